@@ -7,6 +7,7 @@
 package printable
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -17,7 +18,22 @@ import (
 )
 
 // Line makes s one line of printable text.
-func Line(s string) string { return strings.Map(printable, s) }
+func Line(s string) string {
+	if plain(s) {
+		return s
+	}
+	return strings.Map(printable, s)
+}
+
+// plain reports whether text is printable ASCII, as nearly all is.
+func plain[T string | []byte](text T) bool {
+	for i := range len(text) {
+		if text[i] < ' ' || text[i] > '~' {
+			return false
+		}
+	}
+	return true
+}
 
 // Text makes s printable, except for the ends of its lines and tabs.
 func Text(s string) string {
@@ -41,8 +57,11 @@ func printable(r rune) rune {
 var escape = regexp.MustCompile(`\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}|\\u[[:xdigit:]]{4}|\\.`)
 
 // JSON makes every string in a text of JSON one line of printable text. A text that is not JSON
-// may become JSON by that.
+// may become JSON by that. The result may be text itself.
 func JSON(text []byte) []byte {
+	if plain(text) && !bytes.ContainsRune(text, '\\') {
+		return text
+	}
 	return escape.ReplaceAllFunc([]byte(Line(string(text))), func(escaped []byte) []byte {
 		var s string
 		if json.Unmarshal(fmt.Appendf(nil, `"%s"`, escaped), &s) == nil && Line(s) != s {
