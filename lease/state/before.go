@@ -1,8 +1,9 @@
 package state
 
 import (
-	"encoding/json"
 	"time"
+
+	json "github.com/go-json-experiment/json/v1"
 )
 
 // Before is an owner whose kernel may still have an address that has a new owner.

@@ -1,9 +1,10 @@
 package state
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
+
+	json "github.com/go-json-experiment/json/v1"
 )
 
 // MaxPriority is the last of the priorities that a member may be given; 0 is the first.
@@ -39,6 +40,21 @@ type Member struct {
 	// Owner is what the instance wants the others to know about itself: all other
 	// fields of the value.
 	Owner Owner
+}
+
+// Described returns the [Member.Owner] of a node as a T, as far as it fits into one. It is decoded once for
+// all States with the same members, so callers share the result and must not change it.
+func Described[T any](s *State, node string) T {
+	known, _ := s.described.Load(node)
+	if d, ok := known.(T); ok {
+		return d
+	}
+	var d T
+	if m, member := s.Members[node]; member {
+		_ = m.Owner.Decode(&d)
+		s.described.Store(node, d)
+	}
+	return d
 }
 
 // Former is a member that has ended, or is about to begin a new session. It may do so, and take a lock, before
@@ -92,7 +108,7 @@ func (m Member) Same(o Member) bool {
 
 // Encode returns the value to write to the member key.
 func (m Member) Encode() []byte {
-	b, _ := json.Marshal(m) // a Member is strings, numbers and an encoded object
+	b, _ := m.MarshalJSON() // a Member is strings, numbers and an encoded object
 	return b
 }
 

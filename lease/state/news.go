@@ -17,7 +17,7 @@ func (s *State) Since(before *State) News {
 	case s == before:
 		return News{}
 	case before == nil, s.History != before.History, s.Filtered != before.Filtered,
-		!s.sameMembers(before), !maps.Equal(s.Drains, before.Drains), !maps.Equal(s.unheard(), before.unheard()):
+		!s.sameMembers(before), !maps.Equal(s.Drains, before.Drains), !maps.Equal(s.unheard, before.unheard):
 		return News{All: true}
 	}
 	var names []string

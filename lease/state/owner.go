@@ -2,10 +2,12 @@ package state
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+	json "github.com/go-json-experiment/json/v1"
 )
 
 // Owner is what an instance wants readers of a record to know about itself: the
@@ -70,30 +72,30 @@ func (o Owner) Inline(before, after any) ([]byte, error) {
 // ownerOf returns the fields of a JSON object other than known, in their order. As
 // in package json, names that differ in case only are equal.
 func ownerOf(object []byte, known []string) (Owner, error) {
-	dec := json.NewDecoder(bytes.NewReader(object))
-	if _, err := dec.Token(); err != nil { // the opening brace
+	dec := jsontext.NewDecoder(bytes.NewBuffer(object), json.DefaultOptionsV1())
+	if _, err := dec.ReadToken(); err != nil { // the opening brace
 		return "", err
 	}
-	var fields [][]byte
-	for dec.More() {
-		token, err := dec.Token()
+	fields := make([]byte, 0, 256) // each after a comma
+	for dec.PeekKind() == '"' {
+		token, err := dec.ReadToken()
 		if err != nil {
 			return "", err
 		}
-		var value json.RawMessage
-		if err := dec.Decode(&value); err != nil {
+		name := token.String()
+		value, err := dec.ReadValue()
+		if err != nil {
 			return "", err
 		}
-		name, ok := token.(string)
-		if ok && !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, name) }) {
-			// As the owner writes them, so that equal owners are equal texts. Both always encode.
-			name, _ := json.Marshal(name)
-			value, _ := json.Marshal(value)
-			fields = append(fields, fmt.Appendf(nil, "%s:%s", name, value))
+		if !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, name) }) {
+			fields, _ = jsontext.AppendQuote(append(fields, ','), name) // a token's text is UTF-8
+			fields = append(append(fields, ':'), value...)
 		}
 	}
 	if len(fields) == 0 {
 		return "", nil
 	}
-	return Owner(fmt.Appendf(nil, "{%s}", bytes.Join(fields, []byte(",")))), nil
+	fields[0] = '{'
+	// As the owner writes them, so that equal owners are equal texts.
+	return NewOwner(json.RawMessage(append(fields, '}')))
 }

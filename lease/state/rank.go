@@ -22,9 +22,10 @@ type Candidate struct {
 // members share one, because hashing and sorting thousands of names at each change of a lock costs
 // more than all else that a change causes.
 type contest struct {
-	nodes []string               // of the members
-	names []string               // of the locks, in order
-	of    map[string][]Candidate // by name; by priority, and then as rendezvous hashing decides
+	nodes      []string       // of the members
+	names      []string       // of the locks, in order
+	numbers    map[string]int // of the names
+	candidates [][]Candidate  // for each name; by priority, and then as rendezvous hashing decides
 }
 
 // ranking orders the candidates of every lock. It only knows how the locks are shared, and sorts the
@@ -32,10 +33,10 @@ type contest struct {
 // them, to sort all candidates in each takes seconds and half a gigabyte.
 type ranking struct {
 	contest *contest
-	in      []bool   // which members take part, by their numbers
-	share   int      // of the locks, for each member
-	given   []string // the locks that count as free, each given to its best candidate, in order
-	loads   [][]int  // how many locks each member has before each of given, and after the last
+	in      []bool // which members take part, by their numbers
+	share   int    // of the locks, for each member
+	given   []int  // the numbers of the locks that count as free, each given to its best candidate, in order
+	loads   []int  // rows of how many locks each member has: before each of given, and after the last
 }
 
 // rankings are the rankings of one State. Each is worked out when it is first
@@ -64,19 +65,22 @@ func newRankings(s *State) rankings {
 }
 
 func newContest(members map[string]Member) *contest {
-	c := &contest{nodes: slices.Sorted(maps.Keys(members)), of: map[string][]Candidate{}}
+	c := &contest{nodes: slices.Sorted(maps.Keys(members))}
+	of := map[string][]Candidate{}
 	for i, node := range c.nodes {
 		for name, priority := range members[node].VIPs {
-			c.of[name] = append(c.of[name], Candidate{node, members[node].Session, priority, i})
+			of[name] = append(of[name], Candidate{node, members[node].Session, priority, i})
 		}
 	}
-	c.names = slices.Sorted(maps.Keys(c.of))
+	c.names = slices.Sorted(maps.Keys(of))
+	c.numbers, c.candidates = make(map[string]int, len(of)), make([][]Candidate, len(of))
 	scores := make([][sha256.Size]byte, len(c.nodes))
-	for _, name := range c.names {
-		for _, one := range c.of[name] {
+	for n, name := range c.names {
+		c.numbers[name], c.candidates[n] = n, of[name]
+		for _, one := range c.candidates[n] {
 			scores[one.member] = sha256.Sum256([]byte(name + "\x00" + one.Node))
 		}
-		slices.SortFunc(c.of[name], func(a, b Candidate) int {
+		slices.SortFunc(c.candidates[n], func(a, b Candidate) int {
 			return cmp.Or(cmp.Compare(a.priority, b.priority), bytes.Compare(scores[b.member][:], scores[a.member][:]))
 		})
 	}
@@ -90,54 +94,67 @@ func newContest(members map[string]Member) *contest {
 // ranking has assigned to it so far. A drained member has no position and no share,
 // and its locks count as free. So does one whose host may be dead.
 func rank(s *State, locks map[string]Lock, without string) *ranking {
-	c, unheard := s.contest(), s.unheard()
+	c := s.contest()
 	in, numbers := make([]bool, len(c.nodes)), map[string]int{} // by session
 	for i, node := range c.nodes {
-		if in[i] = node != without && !s.Drained(node) && !unheard[node]; in[i] {
+		if in[i] = node != without && !s.Drained(node) && !s.MayBeDead(node); in[i] {
 			numbers[s.Members[node].Session] = i
 		}
 	}
-	load := make([]int, len(c.nodes))
-	for _, l := range locks {
+	load, held := make([]int, len(c.nodes)), make([]bool, len(c.names))
+	for name, l := range locks {
 		if i, member := numbers[l.Session]; member {
 			load[i]++
+			if n, known := c.numbers[name]; known {
+				held[n] = true
+			}
 		}
 	}
 	takesPart := func(one Candidate) bool { return in[one.member] }
 	wanted := 0
-	var free []string
-	for _, name := range c.names {
-		if !slices.ContainsFunc(c.of[name], takesPart) {
+	var free []int
+	for n, candidates := range c.candidates {
+		if !slices.ContainsFunc(candidates, takesPart) {
 			continue
 		}
 		wanted++
-		if _, held := numbers[locks[name].Session]; !held {
-			free = append(free, name)
+		if !held[n] {
+			free = append(free, n)
 		}
 	}
-	r := &ranking{contest: c, in: in, share: (wanted + len(numbers) - 1) / max(len(numbers), 1), loads: [][]int{load}}
-	for _, name := range free {
-		load = slices.Clone(load)
-		load[r.of(name)[0].member]++
-		r.given, r.loads = append(r.given, name), append(r.loads, load)
+	r := &ranking{contest: c, in: in, share: (wanted + len(numbers) - 1) / max(len(numbers), 1), given: free}
+	r.loads = append(make([]int, 0, len(load)*(len(free)+1)), load...)
+	var line []Candidate
+	for _, n := range free {
+		line = r.order(line[:0], n, load)
+		load[line[0].member]++
+		r.loads = append(r.loads, load...)
 	}
 	return r
 }
 
 // of returns the candidates for a lock, the best first.
 func (r *ranking) of(name string) []Candidate {
-	turn, _ := slices.BinarySearch(r.given, name)
-	load := r.loads[turn]
-	all := make([]Candidate, 0, len(r.contest.of[name]))
-	for _, one := range r.contest.of[name] {
+	n, known := r.contest.numbers[name]
+	if !known {
+		return nil
+	}
+	turn, _ := slices.BinarySearch(r.given, n)
+	return r.order(make([]Candidate, 0, len(r.contest.candidates[n])), n, r.loads[turn*len(r.in):])
+}
+
+// order fills an empty line with the candidates for lock number n, the best first, if the members have
+// this many locks.
+func (r *ranking) order(line []Candidate, n int, load []int) []Candidate {
+	for _, one := range r.contest.candidates[n] {
 		if r.in[one.member] {
-			all = append(all, one)
+			line = append(line, one)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Candidate) int {
+	slices.SortStableFunc(line, func(a, b Candidate) int {
 		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(excess(load[a.member], r.share), excess(load[b.member], r.share)))
 	})
-	return all
+	return line
 }
 
 // excess is how much a load is at or above its share.

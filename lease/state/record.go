@@ -2,10 +2,11 @@ package state
 
 import (
 	"bytes"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
+
+	json "github.com/go-json-experiment/json/v1"
 
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
@@ -188,7 +189,7 @@ func (r *Record) UnmarshalJSON(object []byte) error {
 // empty one that `consul lock` writes, is a Record of RecordUnknown.
 func ParseRecord(value []byte) Record {
 	var r Record
-	if json.Unmarshal(printable.JSON(value), &r) != nil {
+	if r.UnmarshalJSON(printable.JSON(value)) != nil {
 		return Record{}
 	}
 	switch r.State {
@@ -210,7 +211,7 @@ const maxRecord = 32 << 10
 // records before may be too long, because anybody may have written them. Then the value only says that
 // somebody may still have the address.
 func (r Record) Encode() []byte {
-	b, _ := json.Marshal(r) // a Record is strings, times and an encoded object
+	b, _ := r.MarshalJSON() // a Record is strings, times and an encoded object
 	if len(b) <= maxRecord {
 		return b
 	}
@@ -218,7 +219,7 @@ func (r Record) Encode() []byte {
 		r.Before = []Before{{}}
 	}
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")
-	if b, _ = json.Marshal(r); len(b) <= maxRecord {
+	if b, _ = r.MarshalJSON(); len(b) <= maxRecord {
 		return b
 	}
 	return nil

@@ -1,11 +1,11 @@
 package state
 
 import (
-	"encoding/json"
 	"slices"
 	"testing"
 	"time"
 
+	json "github.com/go-json-experiment/json/v1"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

@@ -16,7 +16,6 @@
 package state
 
 import (
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -60,11 +59,13 @@ type State struct {
 	Pins     map[string]Pin            // by name
 	Requests map[string]ReleaseRequest // by name
 
-	keys     Keys
-	contest  func() *contest // worked out when it is first asked for
-	rankings rankings
-	reasons  func() reasons    // worked out when it is first asked for
-	members  map[string]uint64 // the ModifyIndex of each key in Members
+	keys      Keys
+	contest   func() *contest // worked out when it is first asked for
+	rankings  rankings
+	described *sync.Map         // by node, see Described
+	reasons   func() reasons    // worked out when it is first asked for
+	members   map[string]uint64 // the ModifyIndex of each key in Members
+	unheard   map[string]bool   // the members of which nothing shows that they live
 }
 
 // Lock is a lock's key. The zero Lock is a key that does not exist.
@@ -112,9 +113,9 @@ func New(keys Keys, pairs api.KVPairs, index uint64) *State {
 func Next(last *State, keys Keys, list List) *State {
 	s := &State{
 		Index: list.Index, History: list.History, Filtered: list.Filtered, Count: len(list.Pairs), keys: keys,
-		Locks: map[string]Lock{}, Members: map[string]Member{}, Former: map[string]Former{}, Drains: map[string]Drain{},
+		Locks: make(map[string]Lock, len(list.Pairs)), Members: map[string]Member{}, Former: map[string]Former{}, Drains: map[string]Drain{},
 		Pins: map[string]Pin{}, Requests: map[string]ReleaseRequest{},
-		members: map[string]uint64{},
+		members: map[string]uint64{}, unheard: map[string]bool{},
 	}
 	// Another history may have used the same index for another value.
 	follows := last != nil && last.History == s.History && last.keys == keys
@@ -130,10 +131,12 @@ func Next(last *State, keys Keys, list List) *State {
 	if follows && s.equal(last) {
 		return last
 	}
+	s.findUnheard()
 	members := s.Members
 	s.contest = sync.OnceValue(func() *contest { return newContest(members) })
+	s.described = new(sync.Map)
 	if follows && s.sameMembers(last) {
-		s.contest = last.contest
+		s.contest, s.described = last.contest, last.described
 	}
 	return s
 }
@@ -174,7 +177,7 @@ func (s *State) addMember(node string, p *api.KVPair, last *State) {
 		f, known := last.Former[node]
 		if !known || f.Index != p.ModifyIndex {
 			f = Former{Index: p.ModifyIndex}
-			_ = json.Unmarshal(printable.JSON(p.Value), &f.Member) // what cannot be read tells nothing
+			_ = f.Member.UnmarshalJSON(printable.JSON(p.Value)) // what cannot be read tells nothing
 		}
 		s.Former[node] = f
 		return
@@ -182,7 +185,7 @@ func (s *State) addMember(node string, p *api.KVPair, last *State) {
 	m, known := last.Members[node]
 	if !known || m.Session != p.Session || last.members[node] != p.ModifyIndex {
 		m = Member{}
-		if json.Unmarshal(printable.JSON(p.Value), &m) != nil {
+		if m.UnmarshalJSON(printable.JSON(p.Value)) != nil {
 			return
 		}
 	}
@@ -258,24 +261,15 @@ func (s *State) StillUnheard(u *Unheard) *Unheard {
 
 // MayBeDead reports whether a lock was taken from a member and nothing shows since that it lives. Then it
 // is nobody's successor.
-func (s *State) MayBeDead(node string) bool {
-	for _, l := range s.Locks {
-		if u := s.StillUnheard(l.Record.Unheard); u != nil && u.Node == node {
-			return true
-		}
-	}
-	return false
-}
+func (s *State) MayBeDead(node string) bool { return s.unheard[node] }
 
-// unheard returns the members of which nothing shows that they live.
-func (s *State) unheard() map[string]bool {
-	nodes := map[string]bool{}
+// findUnheard notes the members that may be dead, after all keys were added.
+func (s *State) findUnheard() {
 	for _, l := range s.Locks {
 		if u := s.StillUnheard(l.Record.Unheard); u != nil {
-			nodes[u.Node] = true
+			s.unheard[u.Node] = true
 		}
 	}
-	return nodes
 }
 
 // LockKnown reports whether s tells the state of a lock: its key is there, or no key
