@@ -27,7 +27,8 @@ var (
 	errUnanswered = errors.New("this Consul does not say which permissions the ACL token has")
 )
 
-// Transport wraps what a Client sends its requests through. It limits the length of answers.
+// Transport wraps what a Client sends its requests through. It limits the length of answers, and
+// decodes lists of keys.
 // Without it a Client cannot tell which permission the ACL token lacks: Consul takes that
 // question by POST, which api.Client cannot send. Nor can it tell a transaction that exceeds Consul's
 // limits, whose status api.Client does not return.
@@ -50,6 +51,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		defer func() { _ = resp.Body.Close() }()
 		reason, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusal))
 		return nil, fmt.Errorf("%w: %s", ErrUnsent, printable.Line(string(reason)))
+	}
+	if err := streamList(r, resp); err != nil {
+		return nil, err
 	}
 	return resp, nil
 }

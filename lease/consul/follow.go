@@ -79,7 +79,7 @@ func (c *Client) list(ctx context.Context, folder string, index uint64, wait, ti
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	options := &api.QueryOptions{WaitIndex: index, WaitTime: wait, RequireConsistent: index == 0}
-	pairs, meta, err := c.api.KV().List(folder, options.WithContext(ctx))
+	pairs, meta, err := c.listKeys(ctx, folder, options)
 	switch {
 	case err != nil:
 		return state.List{}, c.failed("watching "+folder, err)
@@ -151,14 +151,17 @@ func (f *follower) turn(ctx context.Context, pace *rate.Limiter) bool {
 	const shortest = time.Second / watchRate
 	cost := 1
 	if f.last != nil && !f.rereading {
-		cost = min(1+f.last.Count/keysPerTurn, watchBurst)
+		cost = min(1+f.last.Count/keysPerTurn, watchRate) // a list a second at least
+		pace.SetBurst(max(watchBurst, cost))
 	}
-	delay := pace.ReserveN(time.Now(), cost).Delay()
+	turn := pace.ReserveN(time.Now(), cost)
+	delay := turn.Delay()
 	Sleep(ctx, min(delay, shortest))
 	if delay > shortest && !f.rereading {
 		until, wanted := f.untilReread(ctx)
 		Sleep(until, delay-shortest)
 		if wanted() {
+			turn.Cancel() // else the pauses that rereads have cut short would add up to a long one
 			f.beginReread()
 		}
 	}

@@ -372,3 +372,22 @@ func TestFollowAfterAReread(t *testing.T) {
 		assert.Less(t, f.now()-began, time.Second)
 	})
 }
+
+// Each reread cuts the pause after a long list short. The watch does not make up for these pauses.
+func TestFollowAfterManyRereads(t *testing.T) {
+	followed(t, func(f *following) {
+		for i := range 2000 {
+			f.Put(fmt.Sprintf("p/a%d/.lock", i), "", "")
+		}
+		time.Sleep(time.Second)
+		for range 20 {
+			f.reread.Set()
+			time.Sleep(50 * time.Millisecond)
+		}
+		f.all()
+		began := f.now()
+		f.Put("p/a/pin", "h1", "")
+		assert.Equal(t, "h1", (<-f.news).Pin("a"))
+		assert.Less(t, f.now()-began, time.Second)
+	})
+}
