@@ -172,8 +172,8 @@ func (w *waiting) turn(v *state.State, s *session, l state.Lock) time.Duration {
 	}
 	delay += time.Duration(w.keeper.contenders.count()) * lockDelay
 	wait := from + time.Duration(v.Position(w.name, w.keeper.node))*delay - now
-	// The position changes with other locks, which wakes nobody.
-	return min(wait, max(from-now, 0)+positionDelay)
+	// The position changes with other locks, which wakes nobody. Thousands of locks look less often.
+	return min(wait, max(from-now, 0)+max(positionDelay, delay/12))
 }
 
 // orphaned is what the record of the free lock l means for the next owner. A key that

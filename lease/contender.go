@@ -2,14 +2,12 @@ package lease
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
-	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -104,7 +102,7 @@ func (k *Keeper) Contend(lock Lock) *Contender {
 // held, a changed owner is written to its record. The lock's name must be the same. Set
 // never blocks and ends no hold.
 func (c *Contender) Set(lock Lock) {
-	c.keeper.contenders.change(func(all *contenders) { all.want(c, &lock) })
+	c.change(func() { c.keeper.contenders.want(c, &lock) })
 }
 
 // Close ends the contention. Call it after the last Hold has returned.
@@ -120,7 +118,7 @@ func (c *Contender) Close() {
 
 // setHeld notes whether the lock is held. Taking it ends a hold-off.
 func (c *Contender) setHeld(held bool) {
-	c.keeper.contenders.change(func(*contenders) {
+	c.change(func() {
 		c.held = held
 		if held {
 			c.heldOff = 0
@@ -130,7 +128,7 @@ func (c *Contender) setHeld(held bool) {
 
 // holdOff leaves the lock to others until a time on the Keeper's clock; 0 ends that.
 func (c *Contender) holdOff(until time.Duration) {
-	c.keeper.contenders.change(func(*contenders) { c.heldOff = until })
+	c.change(func() { c.heldOff = until })
 }
 
 // holdOffLeft is how long the lock is still left to others.
@@ -155,7 +153,7 @@ func (c *Contender) heldOffUntil() time.Duration {
 // contenders are the locks that this process holds or contends for. It is safe for
 // concurrent use.
 type contenders struct {
-	changes latest.Latest[struct{}] // set after every change of the fields below and of a wanted lock
+	changes latest.Latest[struct{}] // set after every change that may concern the member key
 
 	mu      sync.Mutex // guards all following fields, and some of each Contender
 	byName  map[string]*Contender
@@ -241,11 +239,12 @@ func (a *contenders) unanswered(now time.Duration) {
 	a.unsure = max(a.unsure, now)
 }
 
-// beginOrphan reports whether a lock may be released because nobody here wants it.
-func (a *contenders) beginOrphan(name string) bool {
+// beginOrphan reports whether a lock may be released because nobody here wants it. A State from before
+// the last write shows locks as ours that have been given away.
+func (a *contenders) beginOrphan(s *state.State, name string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.byName[name] != nil {
+	if a.byName[name] != nil || !a.written.shownBy(s) {
 		return false
 	}
 	a.orphans[name] = true
@@ -276,53 +275,6 @@ func (a *contenders) isDead(session string) bool {
 	defer a.mu.Unlock()
 	return a.dead[session] > 0
 }
-
-// member returns this process as a member: its priority for each lock that it holds or
-// can take, the others by the reason why it cannot take them, and its own description.
-// It also returns whether the process is about to end, and a channel that closes when
-// any of these changes.
-func (a *contenders) member() (m state.Member, leaving bool, changed <-chan struct{}) {
-	_, changed = a.changes.Get()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.leaving {
-		return state.Member{}, true, changed // its key is deleted, and each of its locks changes now
-	}
-	m = state.Member{
-		VIPs: map[string]int{}, Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
-		Owner: a.owner, Taken: a.setback.taken,
-	}
-	for name, c := range a.byName {
-		lock, _ := c.wanted.Get()
-		if c.held && lock.Failing != nil {
-			reason := reasonOf(lock.Failing)
-			m.Failing[reason] = append(m.Failing[reason], name)
-		}
-		switch {
-		case c.held, lock.ineligible() == nil && c.heldOff == 0:
-			m.VIPs[name] = clamp(lock.Priority+a.offset, 0, state.MaxPriority)
-			if lock.Unfit != nil {
-				m.MarkUnfit(name, reasonOf(lock.Unfit))
-			}
-		case lock.ineligible() != nil:
-			reason := reasonOf(lock.ineligible())
-			m.Ineligible[reason] = append(m.Ineligible[reason], name)
-		}
-	}
-	for _, reasons := range []map[string][]string{m.Ineligible, m.Unfit, m.Failing} {
-		for _, names := range reasons {
-			slices.Sort(names)
-		}
-	}
-	if a.setback.active {
-		m.RankLast()
-	}
-	return m, false, changed
-}
-
-// reasonOf is an error as a member tells it: just as it is read from Consul again, or the member would
-// write its key for ever.
-func reasonOf(err error) string { return printable.Line(err.Error()) }
 
 func (a *contenders) count() int {
 	a.mu.Lock()

@@ -101,7 +101,7 @@ type Held struct {
 	run       context.Context // that of the function
 	cancel    context.CancelFunc
 
-	known latest.Latest[time.Duration] // when the lock was last known to be ours; set by keep
+	known latest.Latest[time.Duration] // when the lock was last known to be ours; set with mu locked
 	bound chan struct{}                // closed by Bound
 	moved *state.Moved                 // set by Bound before it closes bound
 	once  sync.Once                    // guards the closing
@@ -167,7 +167,8 @@ func (h *Held) finish(end End) {
 // Hold contends for the lock until ctx ends. Once it has the lock it runs fn. When
 // ctx ends, or another member should have the lock, the lock is transferred to that
 // member while fn still runs; without such a member fn ends first. Either way, and
-// the instant the lock is lost, fn's context ends; [Held.Ended] then says why.
+// the instant the lock is lost, fn's context ends; [Held.Ended] then says why. If the contexts
+// of many hundred holds end at once, these stop in turns, and go on until then.
 //
 // As soon as fn returns, a lock that is still held goes to another member if fn
 // stepped down and left nothing behind, else it is released, with a record that
@@ -200,8 +201,10 @@ func (h *Held) serve(ctx context.Context, fn func(context.Context, *Held) Left) 
 		h.finish(End{Kind: SessionLost, Reason: context.Cause(h.session.ctx)})
 	})
 	defer stop()
+	stopping, departed := h.keeper.departures.inTurn(ctx)
+	defer departed()
 	var beside sync.WaitGroup
-	beside.Go(func() { h.keep(ctx) })
+	beside.Go(func() { h.keep(stopping) })
 
 	left := fn(h.run, h)
 	reason := left.Reason

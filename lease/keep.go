@@ -82,6 +82,7 @@ func (h *Held) keep(ctx context.Context) {
 			return
 		}
 		t.write(v, lock)
+		// Nothing uses v from here on: else each tenure would keep the State of its last look in memory.
 		select {
 		case <-seen:
 		case <-h.contender.news:
@@ -98,7 +99,7 @@ func (h *Held) keep(ctx context.Context) {
 			blind = true
 		case <-stopped:
 			stopped = nil
-			t.beginStop(v, lock)
+			t.beginStop(lock)
 		case <-t.giveUp.C:
 			h.finish(t.stopEnd())
 		case <-h.run.Done():
@@ -168,7 +169,7 @@ func (t *tenure) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause
 
 // beginStop gives up a transfer under way: a stop has a second of its own for one.
 // Without a successor there is nothing to wait for.
-func (t *tenure) beginStop(v observed, lock *Lock) {
+func (t *tenure) beginStop(lock *Lock) {
 	timeout, prepares := transferTimeout, t.mustPrepare(lock)
 	if prepares {
 		timeout += lock.PrepareTimeout
@@ -177,6 +178,7 @@ func (t *tenure) beginStop(v observed, lock *Lock) {
 	if t.abort != nil {
 		t.abort(context.Cause(t.stop))
 	}
+	v, _ := t.h.keeper.latest.Get()
 	if _, ok := t.h.successor(v); !ok && !prepares {
 		t.h.finish(t.stopEnd())
 	}

@@ -23,7 +23,8 @@
 // belong to it: they renew it, refresh the check, expire it at its deadline, keep
 // the member key, release orphaned locks and remove the keys of former members. [Contender.Hold] runs in the caller's
 // goroutine; while the lock is held it has one more, which writes to the key, and
-// one for the write under way. It joins both. Goroutines tell each other by
+// one each for the write under way and the wait for its turn to stop. It joins them.
+// Goroutines tell each other by
 // [latest.Latest] values: the newest State and the session, set by Run, and how to
 // contend for each lock, set by [Contender.Set]. A State wakes only the contenders for
 // whose locks it has news: with thousands of locks, each of them changes it.
@@ -32,6 +33,7 @@ package lease
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -108,7 +110,9 @@ type Keeper struct {
 	gaps       gaps // in which this process did not run
 	answers    gaps // in which the local agent did not answer
 	contact    contact
-	reread     latest.Wake // has the watch read all keys anew
+	departures departures
+	reread     latest.Wake  // has the watch read all keys anew
+	asked      atomic.Int64 // when askLeader last set reread
 
 	// Set by identify before the first session, and never changed afterwards.
 	node      string // this instance's name
@@ -141,6 +145,8 @@ func New(cfg Config) *Keeper {
 		keys:   state.NewKeys(cfg.Prefix),
 		reread: latest.NewWake(),
 		now:    cfg.Now,
+
+		departures: make(departures, departuresAtOnce),
 	}
 	if k.now == nil {
 		k.now = newBootClock().now

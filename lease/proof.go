@@ -78,9 +78,10 @@ func (h *Held) CertainChanged() <-chan struct{} {
 }
 
 // Confirm returns nil once the lock is certain and was known to be ours at the time
-// since, or later. If it must ask Consul, the answer serves all locks of this process.
+// since, or later. If it must ask Consul, as a rule one answer serves all locks.
 // The error is the cause of ctx, or of the hold's end.
 func (h *Held) Confirm(ctx context.Context, since time.Duration) error {
+	h.confirmAlone(ctx, since)
 	for {
 		known, changed := h.known.Get()
 		_, gap := h.keeper.look()
@@ -90,7 +91,7 @@ func (h *Held) Confirm(ctx context.Context, since time.Duration) error {
 		case known >= max(gap, since):
 			return nil
 		}
-		h.keeper.reread.Set()
+		h.keeper.askLeader(max(gap, since))
 		select {
 		case <-changed:
 		case <-h.run.Done():
@@ -98,6 +99,34 @@ func (h *Held) Confirm(ctx context.Context, since time.Duration) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+	}
+}
+
+// manyKeys is from how many keys on a list takes so long that what it proves is old when it is there.
+const manyKeys = 2000
+
+// confirmAlone reads the key of a lock that has waited for its turn in a handover, if there are many
+// keys. Whatever is in doubt is left to the list: a gap, a failure, and a key that is not ours.
+func (h *Held) confirmAlone(ctx context.Context, since time.Duration) {
+	k := h.keeper
+	v, _ := k.latest.Get()
+	arriving := h.Previous.State == state.RecordHandover && !h.isBound()
+	if known, _ := h.known.Get(); known >= since || !arriving || v.State == nil || v.Count < manyKeys || !h.Certain() {
+		return
+	}
+	sent := k.now()
+	l, err := k.consul.ReadLock(ctx, k.keys.Lock(h.contender.name))
+	if err == nil && l.Session == h.session.id && l.Record.Session == h.session.id {
+		h.knownAt(sent)
+	}
+}
+
+// askLeader has the watch read all keys anew, unless it was told so after a time: that answer will serve.
+// Else, with thousands of locks to confirm, one list of megabytes would follow the other.
+func (k *Keeper) askLeader(since time.Duration) {
+	if time.Duration(k.asked.Load()) <= max(since, 0) {
+		k.asked.Store(int64(k.now()))
+		k.reread.Set()
 	}
 }
 
@@ -132,6 +161,8 @@ func (k *Keeper) readLock(ctx context.Context, name string) (l state.Lock, sent 
 
 // knownAt notes that the lock was ours at a time on the Keeper's clock.
 func (h *Held) knownAt(t time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if known, _ := h.known.Get(); t > known {
 		h.known.Set(t)
 	}

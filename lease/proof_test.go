@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -131,5 +134,68 @@ func TestARestoredSnapshotShowsALostLock(t *testing.T) {
 		session := b.consul.Get(lockKey).Session
 		b.consul.Replace(20, session) // the snapshot has the session, but not the lock
 		require.ErrorContains(t, h.ends(LockLost), "deleted")
+	})
+}
+
+// slowProofs makes each consistent list take a tenth of a second from now on, and counts them.
+func (b *instance) slowProofs() (lists *atomic.Int64) {
+	lists = new(atomic.Int64)
+	b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
+		if q := r.URL.Query(); q.Has("consistent") && q.Has("recurse") {
+			lists.Add(1)
+			time.Sleep(100 * time.Millisecond)
+		}
+		return false
+	})
+	return lists
+}
+
+func TestConfirmationsShareAListThatIsUnderWay(t *testing.T) {
+	bubble(t, func(b *instance) {
+		h := b.hold()
+		held := <-h.held
+		time.Sleep(2 * time.Second)
+		lists := b.slowProofs()
+		var confirming sync.WaitGroup
+		for range 5 {
+			confirming.Go(func() { assert.NoError(b.t, held.Confirm(b.t.Context(), held.Now()-time.Second)) })
+			time.Sleep(10 * time.Millisecond)
+		}
+		confirming.Wait()
+		time.Sleep(time.Second)
+		assert.EqualValues(b.t, 1, lists.Load())
+		h.stops("done")
+	})
+}
+
+func TestAHandoverAmongManyKeysIsConfirmedByItsOwn(t *testing.T) {
+	bubble(t, func(b *instance) {
+		for i := range manyKeys {
+			b.consul.Put("p/other/"+strconv.Itoa(i), "", "")
+		}
+		h := b.hold()
+		<-h.held
+		o := b.second()
+		time.AfterFunc(3*time.Second, func() { h.cancel(errors.New("done")) })
+		end := o.run(ours, func(ctx context.Context, held *Held) Left {
+			time.Sleep(2 * time.Second)
+			lists := b.slowProofs()
+			assert.NoError(b.t, held.Confirm(ctx, held.Now()))
+			assert.Zero(b.t, lists.Load())
+
+			b.consul.Delay(func(r *http.Request) { // the watch tells last
+				if r.URL.Query().Has("recurse") {
+					time.Sleep(500 * time.Millisecond)
+				}
+			})
+			time.Sleep(5 * time.Second)
+			b.consul.Delete(lockKey)
+			assert.Error(b.t, held.Confirm(ctx, held.Now()))
+			b.consul.Delay(nil)
+			return Left{}
+		})
+		assert.Equal(b.t, LockLost, end.Kind)
+		time.Sleep(5 * time.Second)
+		require.NoError(b.t, o.stop())
 	})
 }

@@ -155,9 +155,9 @@ func (k *Keeper) releaseOrphans(s *session) {
 		var g errgroup.Group
 		var names []string
 		for name, l := range v.Locks {
-			if l.Session == s.id && k.contenders.beginOrphan(name) {
+			if l.Session == s.id && k.contenders.beginOrphan(v.State, name) {
 				names = append(names, name)
-				g.Go(func() error { return k.releaseOrphan(s, v.History, name, l) })
+				g.Go(func() error { return k.releaseOrphan(s, v.History, name, v.Locks[name]) })
 			}
 		}
 		if len(names) > 0 {

@@ -128,8 +128,8 @@ var serviceMutations = []mutation{
 	},
 	{
 		"a host does not say that it is not fit",
-		"lease/contender.go",
-		"if lock.Unfit != nil {", "if false {",
+		"lease/listing.go",
+		`if l.unfit != "" {`, "if false {",
 		"says that it is fit", "service|move|pause",
 	},
 	{
