@@ -39,6 +39,8 @@ type Address struct {
 
 	mu      sync.Mutex // guards all following fields; held while a request for it is under way
 	unbound bool
+	adding  request // the last one
+	seconds uint32  // the lifetime in it; 0: there is none yet
 }
 
 // Bind adds p to the interface ifindex for a lifetime in whole seconds, rounded
@@ -88,11 +90,11 @@ type bind struct {
 	err error // the result, which belongs to the goroutine that binds until the batch is done
 }
 
-// bindAll binds different addresses. The kernel lists all that it has once for all of them.
+// bindAll binds different addresses. The kernel lists all that it has once for all of them, at most.
 func (h *Host) bindAll(all []*bind) {
 	found, err := h.bindings(all)
 	var prepared []*bind
-	var requests []*nl.NetlinkRequest
+	var requests []request
 	for _, b := range all {
 		a, flags := b.address, 0
 		if b.err = err; err == nil {
@@ -103,6 +105,7 @@ func (h *Host) bindAll(all []*bind) {
 			prepared = append(prepared, b)
 			requests = append(requests, a.request(b.seconds, flags))
 			h.ours.add(a)
+			h.census.add(a.prefix.Addr())
 		}
 	}
 	if len(prepared) == 0 {
@@ -152,15 +155,19 @@ func (a *Address) sharesRoute(found map[netip.Addr][]address) bool {
 
 // bindings lists where this host has the addresses that are to be bound, and perhaps others.
 func (h *Host) bindings(all []*bind) (map[netip.Addr][]address, error) {
-	if len(all) == 1 && !all[0].address.bringsRoute() {
-		addr := all[0].address.prefix.Addr()
-		found, err := h.bindingsOf(addr)
-		return map[netip.Addr][]address{addr: found}, err
+	found, routes := map[netip.Addr][]address{}, false
+	for _, b := range all {
+		found[b.address.prefix.Addr()] = nil
+		routes = routes || b.address.bringsRoute()
 	}
-	listed, err := h.addresses()
-	found := map[netip.Addr][]address{}
+	if !routes && h.census.lacks(all) {
+		return found, nil
+	}
+	listed, err := h.census.take(h.addresses)
 	for _, a := range listed {
-		found[a.prefix.Addr()] = append(found[a.prefix.Addr()], a)
+		if same, wanted := found[a.prefix.Addr()]; wanted || !a.floating() {
+			found[a.prefix.Addr()] = append(same, a)
+		}
 	}
 	return found, err
 }
@@ -221,14 +228,18 @@ func (a *Address) add(lifetime time.Duration, flags int) error {
 	return bindError(a.index, a.prefix, a.host.commands.execute(a.request(seconds, flags))[0])
 }
 
-// request returns the request that adds the address for a number of seconds.
-func (a *Address) request(seconds uint32, flags int) *nl.NetlinkRequest {
-	req := newAddr(a.index, a.prefix, a.host.tag, seconds, flags)
-	if a.noRoute {
-		// This attribute replaces the flags of the header, which has no room for the second one.
-		req.AddData(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
+// request returns the request that adds the address for a number of seconds. The caller has locked mu,
+// or alone knows the Address.
+func (a *Address) request(seconds uint32, flags int) request {
+	if seconds != a.seconds {
+		a.seconds, a.adding = seconds, newAddr(a.index, a.prefix, a.host.tag, seconds, flags)
+		if a.noRoute {
+			// This attribute replaces the flags of the header, which has no room for the second one.
+			a.adding.add(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
+		}
 	}
-	return req
+	a.adding.flags = flags
+	return a.adding
 }
 
 // inSeconds returns a lifetime in the kernel's unit.

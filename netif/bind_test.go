@@ -134,7 +134,8 @@ func TestBindWithoutAnAnswer(t *testing.T) {
 	require.NoError(t, h.commands.conn.SetsockoptInt(unix.SOL_SOCKET, unix.SO_RCVBUF, 1))
 	var all []*bind
 	for i := range batchSize {
-		all = append(all, &bind{address: &Address{host: h, index: eth0, prefix: prefix(fmt.Sprintf("10.77.1.%d/32", i))}, seconds: 60})
+		index := eth0 + i%2*1000 // every other one is refused, and these answers fill the socket
+		all = append(all, &bind{address: &Address{host: h, index: index, prefix: prefix(fmt.Sprintf("10.77.1.%d/32", i))}, seconds: 60})
 	}
 	h.bindAll(all)
 	for _, b := range all {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/mdlayher/socket"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -31,6 +30,7 @@ type commands struct {
 
 	mu     sync.Mutex // guards the following; held from a request to its acknowledgement
 	seq    uint32     // of the last request
+	out    []byte     // the last requests; its room serves again
 	buffer [4096]byte // an acknowledgement repeats the request, which has some hundred bytes
 }
 
@@ -52,20 +52,21 @@ func openCommands(log hclog.Logger) (*commands, error) {
 }
 
 // execute sends requests at once and returns the error of each. The kernel carries them out
-// in this order, also after one that failed. The last one must have NLM_F_ACK; one without
-// is only answered if it fails.
-func (c *commands) execute(requests ...*nl.NetlinkRequest) []error {
+// in this order, also after one that failed.
+func (c *commands) execute(requests ...request) []error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first := c.seq + 1
-	var message []byte
-	for _, r := range requests {
+	c.out = c.out[:0]
+	for i, r := range requests {
 		c.seq++
-		r.Seq = c.seq
-		message = append(message, r.Serialize()...) // a multiple of netlink's alignment
+		if i == len(requests)-1 {
+			r.flags |= unix.NLM_F_ACK // the others are only answered if they fail
+		}
+		c.out = r.appendTo(c.out, c.seq)
 	}
 	errs := make([]error, len(requests))
-	if _, err := c.conn.Write(message); err != nil {
+	if _, err := c.conn.Write(c.out); err != nil {
 		return fill(errs, err)
 	}
 	for {
@@ -125,7 +126,9 @@ func parseAck(b []byte) (seq uint32, result, err error) {
 	if errno == 0 {
 		return seq, nil, nil
 	}
-	result = unix.Errno(errno)
+	if result = unix.Errno(errno); result == unix.EEXIST {
+		return seq, result, nil // the answer to every refresh, which needs no explanation
+	}
 	request := int(binary.NativeEndian.Uint32(b[requestAt:]))
 	if flags&unix.NLM_F_ACK_TLVS == 0 || request < 0 || requestAt+align(request) > len(b) {
 		return seq, result, nil

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -18,7 +17,7 @@ func TestCommands(t *testing.T) {
 	eth0 := newVeth(t, "eth0", "peer0")
 	h := newHost(t)
 	// The answer to a request that nobody waited for.
-	_, err := h.commands.conn.Write(delAddr(eth0, prefix("10.77.0.9/32")).Serialize())
+	_, err := h.commands.conn.Write(delAddr(eth0, prefix("10.77.0.9/32")).appendTo(nil, 0))
 	require.NoError(t, err)
 
 	errs := h.commands.execute(
@@ -40,7 +39,7 @@ func TestCommandsOverflow(t *testing.T) {
 	eth0 := newVeth(t, "eth0", "peer0")
 	h := newHost(t)
 	require.NoError(t, h.commands.conn.SetsockoptInt(unix.SOL_SOCKET, unix.SO_RCVBUF, 1))
-	requests := make([]*nl.NetlinkRequest, batchSize)
+	requests := make([]request, batchSize)
 	for i := range requests {
 		requests[i] = delAddr(eth0, prefix("10.77.0.9/32"))
 	}
@@ -69,7 +68,7 @@ func TestParseAck(t *testing.T) {
 		b = binary.NativeEndian.AppendUint32(b, 5)
 		b = binary.NativeEndian.AppendUint32(b, 0)
 		b = binary.NativeEndian.AppendUint32(b, uint32(-int32(errno)))
-		return append(append(b, request.Serialize()...), more...)
+		return append(append(b, request.appendTo(nil, 0)...), more...)
 	}
 	sentence := []byte{7, 0, nlmsgerrAttrMsg, 0, 'n', 'o', 0, 0}
 	for _, tt := range []struct {
@@ -97,7 +96,7 @@ func TestParseAck(t *testing.T) {
 	for name, b := range map[string][]byte{
 		"empty":          {},
 		"short":          ack(0, 0)[:30],
-		"not an answer":  request.Serialize(),
+		"not an answer":  request.appendTo(nil, 0),
 		"a bad sentence": ack(unix.EINVAL, unix.NLM_F_ACK_TLVS, 99, 0, nlmsgerrAttrMsg, 0),
 	} {
 		_, _, err := parseAck(b)

@@ -37,6 +37,7 @@ type Host struct {
 	commands  *commands
 	refreshes batches[*refresh]
 	binds     batches[*bind]
+	census    census
 	events    *socket.Conn // read by Watch only
 	ours      bindings     // has a lock of its own
 	routers   sync.Map     // the names of interfaces that forwarded when asked last
@@ -65,6 +66,11 @@ func open(t Tag, log hclog.Logger, buffer int) (*Host, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open a netlink socket: %w", err), commands.conn.Close(), events.Close())
 	}
+	changes, err := subscribe(t, 1) // the smallest buffer
+	if err != nil {
+		requests.Close()
+		return nil, errors.Join(fmt.Errorf("subscribe to rtnetlink events: %w", err), commands.conn.Close(), events.Close())
+	}
 	// With strict checking the kernel lists only the routes that a request asks for.
 	// Linux before 4.20 has none, and lists all.
 	if err := unix.SetsockoptInt(requests.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1); err != nil {
@@ -75,6 +81,7 @@ func open(t Tag, log hclog.Logger, buffer int) (*Host, error) {
 		log:      log,
 		requests: map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: requests}},
 		commands: commands,
+		census:   census{events: changes},
 		events:   events,
 	}, nil
 }
@@ -111,7 +118,7 @@ func subscribe(t Tag, buffer int) (*socket.Conn, error) {
 // return errors.
 func (h *Host) Close() error {
 	h.requests[unix.NETLINK_ROUTE].Close()
-	return errors.Join(h.commands.conn.Close(), h.events.Close())
+	return errors.Join(h.commands.conn.Close(), h.census.events.Close(), h.events.Close())
 }
 
 // execute sends one request and returns the messages of type reply that answer it.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -49,8 +48,7 @@ func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
 // write refreshes different addresses of one Host with one write. No other request for them
 // is under way meanwhile.
 func write(all []*refresh) {
-	var requests []*nl.NetlinkRequest
-	var written []*refresh
+	requests, written := make([]request, 0, 2*len(all)), make([]*refresh, 0, len(all))
 	for _, r := range all {
 		a := r.address
 		a.mu.Lock()
@@ -60,15 +58,12 @@ func write(all []*refresh) {
 		}
 		// A replacing request does not tell whether there was an address to replace. An
 		// exclusive one does: it fails if there was, and leaves that address unchanged.
-		replace := a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)
-		replace.Flags &^= unix.NLM_F_ACK
-		requests = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_EXCL), replace)
+		requests = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_EXCL), a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE))
 		written = append(written, r)
 	}
 	if len(written) == 0 {
 		return
 	}
-	requests[len(requests)-1].Flags |= unix.NLM_F_ACK
 	errs := written[0].address.host.commands.execute(requests...)
 	for i, r := range written {
 		exclusive, replaced := errs[2*i], errs[2*i+1]

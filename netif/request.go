@@ -1,6 +1,7 @@
 package netif
 
 import (
+	"encoding/binary"
 	"net/netip"
 
 	"github.com/vishvananda/netlink/nl"
@@ -22,10 +23,31 @@ const (
 	ifaProto = 11
 )
 
+// request is a netlink message that changes an address. Its body is never changed, so that the
+// refreshes of every second can use the same one.
+type request struct {
+	kind  uint16 // RTM_NEWADDR or RTM_DELADDR
+	flags int    // NLM_F_CREATE and the like
+	body  []byte // a multiple of netlink's alignment
+}
+
+// add appends a part to the body of a request that is being built.
+func (r *request) add(part nl.NetlinkRequestData) { r.body = append(r.body, part.Serialize()...) }
+
+// appendTo appends the request with its header (struct nlmsghdr of linux/netlink.h).
+func (r request) appendTo(b []byte, seq uint32) []byte {
+	b = binary.NativeEndian.AppendUint32(b, uint32(unix.SizeofNlMsghdr+len(r.body)))
+	b = binary.NativeEndian.AppendUint16(b, r.kind)
+	b = binary.NativeEndian.AppendUint16(b, uint16(r.flags|unix.NLM_F_REQUEST))
+	b = binary.NativeEndian.AppendUint32(b, seq)
+	b = binary.NativeEndian.AppendUint32(b, 0) // the kernel knows the sender
+	return append(b, r.body...)
+}
+
 // newAddr returns the request that adds p to an interface for a number of seconds.
 // The flags are NLM_F_CREATE and the like.
-func newAddr(index int, p netip.Prefix, t Tag, seconds uint32, flags int) *nl.NetlinkRequest {
-	req := nl.NewNetlinkRequest(unix.RTM_NEWADDR, flags|unix.NLM_F_ACK)
+func newAddr(index int, p netip.Prefix, t Tag, seconds uint32, flags int) request {
+	req := request{kind: unix.RTM_NEWADDR, flags: flags}
 	msg := ifAddrmsg(index, p)
 
 	// IPv4 ignores the preferred lifetime when it selects a source address: a
@@ -42,19 +64,19 @@ func newAddr(index int, p netip.Prefix, t Tag, seconds uint32, flags int) *nl.Ne
 	}
 
 	lifetimes := nl.IfaCacheInfo{IfaCacheinfo: unix.IfaCacheinfo{Valid: seconds, Prefered: preferred}}
-	req.AddData(msg)
-	addLocal(req, p.Addr())
-	req.AddData(nl.NewRtAttr(unix.IFA_CACHEINFO, lifetimes.Serialize()))
-	req.AddData(nl.NewRtAttr(ifaProto, nl.Uint8Attr(uint8(t))))
+	req.add(msg)
+	addLocal(&req, p.Addr())
+	req.add(nl.NewRtAttr(unix.IFA_CACHEINFO, lifetimes.Serialize()))
+	req.add(nl.NewRtAttr(ifaProto, nl.Uint8Attr(uint8(t))))
 	return req
 }
 
 // delAddr returns the request that removes p from an interface. The kernel compares
 // the address and the prefix length, never the tag.
-func delAddr(index int, p netip.Prefix) *nl.NetlinkRequest {
-	req := nl.NewNetlinkRequest(unix.RTM_DELADDR, unix.NLM_F_ACK)
-	req.AddData(ifAddrmsg(index, p))
-	addLocal(req, p.Addr())
+func delAddr(index int, p netip.Prefix) request {
+	req := request{kind: unix.RTM_DELADDR}
+	req.add(ifAddrmsg(index, p))
+	addLocal(&req, p.Addr())
 	return req
 }
 
@@ -65,9 +87,9 @@ func ifAddrmsg(index int, p netip.Prefix) *nl.IfAddrmsg {
 	return msg
 }
 
-func addLocal(req *nl.NetlinkRequest, a netip.Addr) {
-	req.AddData(nl.NewRtAttr(unix.IFA_LOCAL, a.AsSlice()))
-	req.AddData(nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice()))
+func addLocal(req *request, a netip.Addr) {
+	req.add(nl.NewRtAttr(unix.IFA_LOCAL, a.AsSlice()))
+	req.add(nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice()))
 }
 
 func family(a netip.Addr) int {

@@ -2,10 +2,10 @@ package netif
 
 import (
 	"encoding/binary"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -15,7 +15,7 @@ func TestRequestBytes(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		req  *nl.NetlinkRequest
+		req  request
 		want []byte // after the header's 16 bytes
 	}{
 		{
@@ -51,17 +51,18 @@ func TestRequestBytes(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			require.Equal(t, tt.want, tt.req.Serialize()[unix.SizeofNlMsghdr:])
+			require.Equal(t, tt.want, tt.req.appendTo(nil, 0)[unix.SizeofNlMsghdr:])
 		})
 	}
 }
 
-func TestRequestFlags(t *testing.T) {
+func TestRequestHeader(t *testing.T) {
 	add := newAddr(7, prefix("10.77.0.100/32"), AgentTag, 5, unix.NLM_F_CREATE|unix.NLM_F_EXCL)
-	require.EqualValues(t, unix.RTM_NEWADDR, add.Type)
-	require.EqualValues(t, unix.NLM_F_REQUEST|unix.NLM_F_ACK|unix.NLM_F_CREATE|unix.NLM_F_EXCL, add.Flags)
-
 	remove := delAddr(7, prefix("10.77.0.100/32"))
-	require.EqualValues(t, unix.RTM_DELADDR, remove.Type)
-	require.EqualValues(t, unix.NLM_F_REQUEST|unix.NLM_F_ACK, remove.Flags)
+	got, err := syscall.ParseNetlinkMessage(remove.appendTo(add.appendTo(nil, 1), 2))
+	require.NoError(t, err)
+	require.Equal(t, []syscall.NetlinkMessage{
+		{Header: syscall.NlMsghdr{Len: 68, Type: unix.RTM_NEWADDR, Flags: unix.NLM_F_REQUEST | unix.NLM_F_CREATE | unix.NLM_F_EXCL, Seq: 1}, Data: add.body},
+		{Header: syscall.NlMsghdr{Len: 40, Type: unix.RTM_DELADDR, Flags: unix.NLM_F_REQUEST, Seq: 2}, Data: remove.body},
+	}, got)
 }

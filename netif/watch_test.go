@@ -182,7 +182,7 @@ func TestWatchIgnoresOtherSenders(t *testing.T) {
 	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, unix.Close(s)) }()
-	forged := delAddr(eth0, prefix("10.77.0.100/32")).Serialize()
+	forged := delAddr(eth0, prefix("10.77.0.100/32")).appendTo(nil, 0)
 	require.NoError(t, unix.Sendto(s, forged, 0, to))
 
 	operatorAdds(t, "eth0", "10.77.0.101/32")
