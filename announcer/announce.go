@@ -1,6 +1,7 @@
 package announcer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -148,11 +149,16 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 // announceOnce sends the frames of announcement number step, also if one of them cannot
 // be sent. It reports whether any was.
 func (w *Wire) announceOnce(ctx context.Context, a Announcement, step int) (sent bool, unsent error) {
+	var from net.HardwareAddr // of all; it may change between two frames
+	var all []Outbound
 	frames := func(own net.HardwareAddr) []Outbound {
 		if a.MAC != nil {
 			own = a.MAC
 		}
-		return w.protocol.announcements(own, a.Addr, a.Form, w.router())
+		if all == nil || !bytes.Equal(own, from) {
+			from, all = own, w.protocol.announcements(own, a.Addr, a.Form, w.router())
+		}
+		return all
 	}
 	n := len(frames(*w.mac.Load()))
 	defer func() {

@@ -99,6 +99,23 @@ type neighbor struct {
 	by       net.HardwareAddr
 	misled   time.Time            // it last answered for an address that it seemed to have let go
 	watchers map[latest.Wake]bool // woken after every answer
+	encoded  encodedEcho          // the last one
+}
+
+// encodedEcho is the frame of an echo between two MACs.
+type encodedEcho struct {
+	to, own net.HardwareAddr
+	frame   Outbound
+}
+
+// request returns the frame of an echo. A host gets the same one many times a second.
+func (n *neighbor) request(p protocol, to, own net.HardwareAddr) Outbound {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !bytes.Equal(to, n.encoded.to) || !bytes.Equal(own, n.encoded.own) {
+		n.encoded = encodedEcho{to, own, p.request(to, own, n.source, n.host.Addr)}
+	}
+	return n.encoded.frame
 }
 
 // accepts reports whether an answer from mac is one of the host.
@@ -163,7 +180,7 @@ func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
 	n.expire()
 	if len(n.underWay) > 0 {
 		close(n.underWay[0].heard)
-		n.underWay = n.underWay[1:]
+		n.underWay = slices.Delete(n.underWay, 0, 1)
 	}
 	for w := range n.watchers {
 		w.Set()
@@ -335,7 +352,7 @@ func (w *Wire) echo(ctx context.Context, n *neighbor, ordinal int) (*echo, error
 // sendEcho sends the next echo to n once the one before was answered or is old enough.
 func (w *Wire) sendEcho(ctx context.Context, n *neighbor, ordinal int, e, before *echo) {
 	defer close(e.sent)
-	if before != nil {
+	if before != nil && !before.answered() {
 		left := time.NewTimer(echoSpacing - time.Since(before.at))
 		defer left.Stop()
 		select {
@@ -345,7 +362,7 @@ func (w *Wire) sendEcho(ctx context.Context, n *neighbor, ordinal int, e, before
 		}
 	}
 	err := w.transmit(ctx, ordinal, func(own net.HardwareAddr) Outbound {
-		return w.protocol.request(n.begin(), own, n.source, n.host.Addr)
+		return n.request(w.protocol, n.begin(), own)
 	})
 	switch {
 	case err == nil:
