@@ -25,7 +25,7 @@ type checker struct {
 // config checks the merged bodies of all files.
 func (c *checker) config(body hcl.Body) *Config {
 	var raw rawConfig
-	c.diags = gohcl.DecodeBody(body, evaluation, &raw)
+	raw, c.diags = decode(body)
 	raw = complete(c.env, raw)
 	if len(raw.VIPs) == 0 {
 		raw.VIPs = c.env.vips()
