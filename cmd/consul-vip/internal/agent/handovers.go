@@ -21,6 +21,17 @@ const (
 	readyTimeout = 500 * time.Millisecond
 )
 
+// listTime is by how much the timeouts of a handover are longer where there are thousands of keys: a
+// successor reads them all to learn of a transfer, and again to confirm a lock that has waited.
+func (v *vip) listTime() time.Duration {
+	const perThousand, longest = 300 * time.Millisecond, 1500 * time.Millisecond
+	keys, _ := v.locks.State()
+	if keys == nil {
+		return 0
+	}
+	return min(time.Duration(keys.Count/1000)*perThousand, longest)
+}
+
 // handovers keep the time without an owner short when hundreds of addresses move at once. They
 // are those of all addresses of the process, and safe for concurrent use.
 type handovers struct {
@@ -43,25 +54,26 @@ func (h *handovers) from(owner string) *arrivals {
 }
 
 // begin waits until this host can bind one more address soon after its owner releases it;
-// first come, first served. It also returns when ctx ends. Call end when the address is bound.
-func (h *arrivals) begin(ctx context.Context) (end func()) {
-	for since, goesOn := time.Now(), true; goesOn; since, goesOn = h.released.after(since) {
-		select {
-		case h.underWay <- struct{}{}:
-			return func() { <-h.underWay }
-		case <-time.After(handoverStall - time.Since(since)):
-		case <-ctx.Done():
-			return func() {}
-		}
+// first come, first served. It also returns when ctx ends, or none was released for stall. Call end
+// when the address is bound.
+func (h *arrivals) begin(ctx context.Context, stall time.Duration) (end func()) {
+	ctx, stalled := context.WithCancel(ctx)
+	defer stalled()
+	// A timer in the select would send the caller to the end of the queue each time it fires.
+	h.released.whenNone(ctx, time.Now(), stall, stalled)
+	select {
+	case h.underWay <- struct{}{}:
+		return func() { <-h.underWay }
+	case <-ctx.Done():
+		return func() {}
 	}
-	return func() {}
 }
 
 // awaitReady waits until the successor of an address is ready. It returns false if no
-// successor of any address was for readyTimeout.
-func (h *handovers) awaitReady(ctx context.Context, of handover, n announcer.Nonce) bool {
+// successor of any address was for timeout.
+func (h *handovers) awaitReady(ctx context.Context, of handover, n announcer.Nonce, timeout time.Duration) bool {
 	for since, goesOn := time.Now(), true; goesOn; since, goesOn = h.ready.after(since) {
-		if of.AwaitReady(ctx, n, readyTimeout-time.Since(since)) {
+		if of.AwaitReady(ctx, n, timeout-time.Since(since)) {
 			h.ready.made()
 			return true
 		}
@@ -83,4 +95,15 @@ func (p *progress) after(t time.Time) (last time.Time, made bool) {
 		return *last, true
 	}
 	return t, false
+}
+
+// whenNone calls f once there was no step for d, counted from since at the earliest, or after ctx has ended.
+func (p *progress) whenNone(ctx context.Context, since time.Time, d time.Duration, f func()) {
+	time.AfterFunc(d-time.Since(since), func() {
+		if last, made := p.after(since); made && ctx.Err() == nil {
+			p.whenNone(ctx, last, d, f)
+			return
+		}
+		f()
+	})
 }

@@ -18,7 +18,7 @@ func TestHandoversBeginInTurn(t *testing.T) {
 		h, began := newHandovers().from("h2"), 0
 		ends := make(chan func(), 20)
 		for range 20 {
-			go func() { ends <- h.begin(t.Context()) }()
+			go func() { ends <- h.begin(t.Context(), handoverStall) }()
 		}
 		count := func() int {
 			synctest.Wait()
@@ -43,12 +43,12 @@ func TestHandoverDoesNotBeginAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHandovers().from("h2")
 		for range handoversAtOnce {
-			h.begin(t.Context())
+			h.begin(t.Context(), handoverStall)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		began := time.Now()
-		h.begin(ctx)()
+		h.begin(ctx, handoverStall)()
 		assert.Zero(t, time.Since(began))
 	})
 }
@@ -70,7 +70,7 @@ func TestOwnerWaitsWhileSuccessorsAreReady(t *testing.T) {
 		h, began := newHandovers(), time.Now()
 		ready := make(chan time.Duration, 11)
 		await := func(after time.Duration) {
-			if h.awaitReady(t.Context(), readyAfter{at: began.Add(after)}, announcer.Nonce{}) {
+			if h.awaitReady(t.Context(), readyAfter{at: began.Add(after)}, announcer.Nonce{}, readyTimeout) {
 				ready <- after
 			} else {
 				ready <- -time.Since(began)
@@ -84,5 +84,26 @@ func TestOwnerWaitsWhileSuccessorsAreReady(t *testing.T) {
 			assert.Equal(t, (i+1)*readyTimeout*9/10, <-ready)
 		}
 		assert.Equal(t, -10*readyTimeout, <-ready)
+	})
+}
+
+// An address that others overtake again and again would lose its lifetime with the owner.
+func TestHandoversBeginInTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 50
+		h, began := newHandovers().from("h2"), make(chan int, n)
+		for i := range n {
+			go func() {
+				defer h.begin(t.Context(), handoverStall)()
+				began <- i
+				time.Sleep(handoverStall / 3)
+				h.released.made()
+			}()
+			time.Sleep(time.Millisecond)
+		}
+		for i := range n {
+			assert.Equal(t, i, <-began)
+		}
+		time.Sleep(handoverStall)
 	})
 }

@@ -124,7 +124,7 @@ func (c *hostChecks) updateSoon(after time.Duration) {
 func (a *agent) updateHostChecks() {
 	a.checks.due = nil
 	keys, _ := a.keeper.State()
-	wanted, known := map[hostKey]map[netip.Addr]*vip{}, map[ownerOn]announcer.Host{}
+	wanted, known := map[hostKey]map[netip.Addr]*vip{}, map[ownerOn]hostKey{}
 	for addr, s := range a.slots {
 		if keys != nil {
 			s.vip.seen.see(keys.Locks[addr.String()].Session)
@@ -167,47 +167,56 @@ func (a *agent) updateHostChecks() {
 type ownerOn struct {
 	node  string
 	owner leasestate.Owner
-	link  int
+	link  *link
 }
 
 // toCheck returns which host to check for an address, if any. A host is checked by those who may have to
 // take the address: the first and the second in line. The owner's record must name its MAC and its own
 // address. Hosts that are known are not worked out again.
-func (a *agent) toCheck(v *vip, keys *leasestate.State, known map[ownerOn]announcer.Host) (key hostKey, ok bool) {
+func (a *agent) toCheck(v *vip, keys *leasestate.State, known map[ownerOn]hostKey) (key hostKey, ok bool) {
 	cfg := v.cfg()
 	if keys == nil || cfg.Takeover == config.TakeoverStrict || cfg.HostCheck.Misses == 0 || v.ineligible() != nil {
 		return hostKey{}, false
 	}
-	l := keys.Locks[cfg.Addr().String()]
+	name := cfg.Addr().String()
+	l := keys.Locks[name]
 	if l.Session == "" || l.Record.State != leasestate.RecordHeld || l.Record.Session != l.Session {
 		return hostKey{}, false
 	}
-	here, _ := v.link.state.Get()
-	on := ownerOn{l.Record.Node, l.Record.Owner, v.link.index}
-	host, ok := known[on]
-	if !ok {
-		host = checkedHost(l.Record, keys, here.identity)
-		known[on] = host
+	on := ownerOn{l.Record.Node, l.Record.Owner, v.link}
+	if key, ok = known[on]; !ok {
+		key = ownerKey(l.Record, keys, v.link)
+		known[on] = key
 	}
-	source := here.identity.Source(host.Addr)
-	if !host.Addr.IsValid() || len(host.MACs) == 0 || !source.IsValid() || host.Has(here.mac) {
+	if key == (hostKey{}) {
 		return hostKey{}, false
 	}
-	position, candidate := a.keeper.InLine(keys, cfg.Addr().String())
+	position, candidate := a.keeper.InLine(keys, name)
 	if !candidate || position >= longestLine {
 		return hostKey{}, false
 	}
-	check := cfg.HostCheck
-	check.Misses *= a.doubledMisses(l.Record.Node, v.link.index)
-	macs := strings.Join(texts(host.MACs), " ")
-	return hostKey{l.Record.Node, v.link, host.Addr, macs, source, check}, true
+	key.check = cfg.HostCheck
+	key.check.Misses *= a.doubledMisses(l.Record.Node, v.link.index)
+	return key, true
+}
+
+// ownerKey names the check of a lock's owner from a link, without its settings. It is zero if that
+// host cannot be checked, or is this one.
+func ownerKey(r leasestate.Record, keys *leasestate.State, l *link) hostKey {
+	here, _ := l.state.Get()
+	host := checkedHost(r, keys, here.identity)
+	source := here.identity.Source(host.Addr)
+	if !host.Addr.IsValid() || len(host.MACs) == 0 || !source.IsValid() || host.Has(here.mac) {
+		return hostKey{}
+	}
+	return hostKey{node: r.Node, link: l, addr: host.Addr, macs: strings.Join(texts(host.MACs), " "), from: source}
 }
 
 // checkedHost returns the host of a lock's owner as it is to be checked. One that owns
 // addresses of both families is checked once, by ARP, if it has an IPv4 address of its own.
 func checkedHost(r leasestate.Record, keys *leasestate.State, here netif.Identity) announcer.Host {
 	host := DecodeOwner(r.Owner).host()
-	other := descriptionOf(keys.Members[r.Node]).on(here, announcer.IPv4)
+	other := descriptionOf(keys, r.Node).on(here, announcer.IPv4)
 	if host.Addr.Is6() && len(host.MACs) > 0 && other.Has(host.MACs[0]) && here.Source(other.Addr).IsValid() {
 		host.Addr = other.Addr
 	}

@@ -23,8 +23,9 @@ type lastHeard struct {
 // look at all interfaces of this host: it serves for a quarter of a second.
 func (l *link) heardNobody() bool {
 	last := <-l.heard // the others wait for this look
-	if now := time.Now(); now.Sub(last.asOf) >= isolatedAfter/4 {
-		last = lastHeard{at: l.wire.LastHeard(), asOf: now}
+	if time.Since(last.asOf) >= isolatedAfter/4 {
+		last.at = l.wire.LastHeard()
+		last.asOf = time.Now() // a look that took long serves those that have waited for it
 	}
 	l.heard <- last
 	return time.Since(last.at) >= isolatedAfter

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -83,7 +82,9 @@ func TestDescribeALinkThatIsDown(t *testing.T) {
 		described := func() []DescribedLink {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			return descriptionOf(leasestate.Member{Owner: h.described}).Links
+			var d Description
+			require.NoError(t, h.described.Decode(&d))
+			return d.Links
 		}
 		macs := []string{"02:00:00:00:00:07"}
 		eth0 := DescribedLink{"eth0", macs, prefixes("10.0.0.11/24"), netip.MustParseAddr("fe80::11")}

@@ -50,9 +50,8 @@ func texts(macs []net.HardwareAddr) (texts []string) {
 }
 
 // descriptionOf returns the description of a member; an older instance gives none.
-func descriptionOf(m leasestate.Member) (d Description) {
-	_ = m.Owner.Decode(&d)
-	return d
+func descriptionOf(s *leasestate.State, node string) Description {
+	return leasestate.Described[Description](s, node)
 }
 
 // has reports whether a MAC is one of the host's.
@@ -99,7 +98,7 @@ func (v *vip) memberHost(node string) announcer.Host {
 		return announcer.Host{}
 	}
 	here, _ := v.link.state.Get()
-	return descriptionOf(keys.Members[node]).on(here.identity, announcer.Of(v.cfg().Addr()))
+	return descriptionOf(keys, node).on(here.identity, announcer.Of(v.cfg().Addr()))
 }
 
 // MemberWith returns the node of the member that has a MAC, other than this host; else
@@ -108,13 +107,14 @@ func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
 	if s == nil {
 		return ""
 	}
-	for node, m := range s.Members {
-		if descriptionOf(m).has(mac) {
+	for node := range s.Members {
+		if descriptionOf(s, node).has(mac) {
 			return node
 		}
 	}
 	for node, f := range s.Former {
-		if descriptionOf(f.Member).has(mac) {
+		var d Description
+		if _ = f.Member.Owner.Decode(&d); d.has(mac) {
 			return node
 		}
 	}
@@ -143,8 +143,8 @@ func otherMembers(s *leasestate.State, here linkState, f announcer.Family, witho
 	if s == nil {
 		return nil
 	}
-	for node, m := range s.Members {
-		d := descriptionOf(m)
+	for node := range s.Members {
+		d := descriptionOf(s, node)
 		if h := d.on(here.identity, f); node != without && h.Addr.IsValid() && !d.has(here.mac) {
 			hosts = append(hosts, h)
 		}

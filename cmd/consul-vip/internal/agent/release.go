@@ -32,7 +32,7 @@ func (v *vip) release(ctx context.Context, handover handover, a *active, o outco
 	v.alive.Turn(activeTurn)
 	defer v.alive.Wait()
 	a.announcing.stop()
-	if transferred && a.address != nil && !v.handovers.awaitReady(context.WithoutCancel(ctx), handover, v.readyNonce(word)) {
+	if transferred && a.address != nil && !v.handovers.awaitReady(context.WithoutCancel(ctx), handover, v.readyNonce(word), readyTimeout+v.listTime()) {
 		v.log.Warn("no ready from the successor, releasing anyway")
 	}
 	failed := a.unbind()
@@ -68,7 +68,7 @@ func (a *active) unbind() error {
 // sendReleased tells the successor that it may bind the address, directly and by
 // broadcast.
 func (v *vip) sendReleased(word leasestate.Record) {
-	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout+v.listTime())
 	defer cancel()
 	if err := v.link.wire.SendReleased(ctx, v.cfg().Addr(), v.successorMAC(word), nonceOf(word)); err != nil {
 		v.log.Warn("could not send released, the successor will probe", "error", err)

@@ -208,7 +208,7 @@ func (v *vip) serve(ctx context.Context, t *tenure, handover handover) outcome {
 // dead and is heard before the address is bound has to prove its release.
 func (v *vip) obtain(ctx context.Context, t *tenure, handover handover, phases *phases) (f freed, b binding, o outcome) {
 	if t.handedOver() {
-		defer v.handovers.from(t.previous.From).begin(ctx)()
+		defer v.handovers.from(t.previous.From).begin(ctx, handoverStall+v.listTime())()
 		// The owner serves meanwhile. To bind the address later, the lock must be as certain;
 		// if it is not, ctx has ended.
 		_ = t.Confirm(ctx, t.Now()-longestGap/2)
