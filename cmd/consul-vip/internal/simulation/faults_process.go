@@ -1,6 +1,12 @@
 package simulation
 
-import "time"
+import (
+	"maps"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease"
+)
 
 // processFaults are the faults of processes and of whole machines.
 var processFaults = []kind{
@@ -31,6 +37,7 @@ func kill(c *cluster, f fault) func() {
 }
 
 func pause(c *cluster, f fault) func() {
+	excuseRemoved := c.removedInPause(c.at(f).kernel)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.at(f).process
@@ -39,7 +46,29 @@ func pause(c *cluster, f fault) func() {
 	}
 	p.hindered = true
 	p.gate.pause()
-	return p.gate.resume
+	return func() {
+		excuseRemoved()
+		p.gate.resume()
+	}
+}
+
+// removedInPause returns the function to call at the end of a pause that begins now. If the pause is too
+// short to notice, and another program removes an address meanwhile, the next refresh adds it. That may
+// come before the news that the lock is gone too: the kernel has no request that only extends.
+func (c *cluster) removedInPause(k *kernel) (ends func()) {
+	began := c.log.elapsed()
+	var had map[netip.Addr]*address
+	c.locked(func() { had = maps.Clone(k.addresses) })
+	return func() {
+		c.net.mu.Lock()
+		defer c.net.mu.Unlock()
+		now := c.log.elapsed()
+		for addr, a := range had {
+			if now-began <= lease.LongestGap && k.addresses[addr] == nil && now < a.until {
+				c.net.excuse(excuse{name: "removed in a short pause", host: k.name, addr: addr, limit: undoTime, after: undoTime})()
+			}
+		}
+	}
 }
 
 // afterStandstill is how long two hosts may answer after a machine stood still: up to
