@@ -130,7 +130,7 @@ func entries(pairs []*api.KVPair, m meta, err error) *answer {
 	case len(pairs) == 0:
 		return m.set(empty(http.StatusNotFound))
 	}
-	text := []byte{'['}
+	text := append(make([]byte, 0, 640*len(pairs)), '[') // the usual length of a lock
 	for i, p := range pairs {
 		if i > 0 {
 			text = append(text, ',')

@@ -25,6 +25,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/simconsul"
 	"github.com/consul-vip/consul-vip/lease"
@@ -47,8 +49,9 @@ type cluster struct {
 	ledger *ledger
 
 	// Owned by the goroutine of run.
-	rounds     [][]fault              // that were injected
-	members    map[string]knownMember // by node
+	rounds     [][]fault    // that were injected
+	pairs      api.KVPairs  // as they were read last; Consul replaces a pair that changes
+	state      *state.State // of pairs
 	recent     []past
 	roundBegan time.Duration
 	otherUntil time.Duration // until then faults that concern more than one address may have an effect
@@ -118,7 +121,7 @@ func newCluster(seed uint64) *cluster {
 // newClusterOf is a cluster with a configuration and a number of hosts. Everything else is drawn.
 func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *cluster {
 	log := newJournal()
-	c := &cluster{log: log, net: newNetwork(log, seed), rand: rand.New(rand.NewPCG(seed, 2)), keys: state.NewKeys("consul-vip"), base: base, theme: drawTheme(seed), takes: newTakes(), members: map[string]knownMember{}}
+	c := &cluster{log: log, net: newNetwork(log, seed), rand: rand.New(rand.NewPCG(seed, 2)), keys: state.NewKeys("consul-vip"), base: base, theme: drawTheme(seed), takes: newTakes()}
 	c.net.client.violated, c.net.client.judge = c.violate, c.judgeBind
 	c.net.segment.noise = drawNoise(rand.New(rand.NewPCG(seed, 8)), c.theme)
 	if c.net.segment.noise > 0 {

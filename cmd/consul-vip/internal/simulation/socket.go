@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -71,7 +72,7 @@ func (s *socket) take() (in announcer.Inbound, ok bool) {
 		return in, false
 	}
 	in = s.queue[0]
-	s.queue = s.queue[1:]
+	s.queue = slices.Delete(s.queue, 0, 1) // as a rule it is the only one, and its room serves again
 	return in, true
 }
 

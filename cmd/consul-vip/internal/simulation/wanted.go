@@ -1,9 +1,7 @@
 package simulation
 
 import (
-	"encoding/json"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -14,25 +12,22 @@ import (
 
 // wrong says what is not as configurations, services and operators want it, or nothing.
 func (c *cluster) wrong() string {
-	members := map[string]state.Member{}
+	keys := c.readKeys()
 	for _, h := range c.hosts {
-		m, wrong := c.member(h)
+		m, wrong := c.member(h, keys)
 		if wrong == "" {
 			wrong = c.wrongMember(h, m)
 		}
 		if wrong != "" {
 			return wrong
 		}
-		members[h.name] = m
 	}
 	for _, addr := range c.addrs {
-		if wrong := c.wrongOwner(addr, members); wrong != "" {
+		if wrong := c.wrongOwner(addr, keys.Members); wrong != "" {
 			return wrong
 		}
 	}
-	const latest = math.MaxUint64 // any index will do
-	keys := state.New(c.keys, c.consul.List(c.keys.Folder()), latest)
-	for name := range members {
+	for name := range keys.Members {
 		if keys.MayBeDead(name) {
 			return name + " lives, and is nobody's successor because it may be dead"
 		}
@@ -40,32 +35,27 @@ func (c *cluster) wrong() string {
 	return ""
 }
 
-// knownMember is the value of a member key that was read at an index.
-type knownMember struct {
-	index uint64
-	state.Member
+// readKeys returns the state of the keys in Consul. It reads them only after a change.
+func (c *cluster) readKeys() *state.State {
+	if pairs := c.consul.List(c.keys.Folder()); c.state == nil || !slices.Equal(pairs, c.pairs) {
+		c.pairs, c.state = pairs, state.New(c.keys, pairs, c.consul.Index())
+	}
+	return c.state
 }
 
-// member reads the member key of a host whose process runs.
-func (c *cluster) member(h *host) (m state.Member, wrong string) {
-	pair := c.consul.Get(c.keys.Member(h.name))
+// member returns the member key of a host whose process runs.
+func (c *cluster) member(h *host, keys *state.State) (m state.Member, wrong string) {
+	m, member := keys.Members[h.name]
 	c.mu.Lock()
 	p := h.process
 	c.mu.Unlock()
 	switch {
 	case p == nil || p.gate.ctx.Err() != nil || p.stopped != 0:
 		return m, h.name + " runs no instance"
-	case pair == nil || pair.Session == "":
+	case !member:
 		return m, h.name + " is no member"
 	}
-	known := c.members[h.name]
-	if known.index != pair.ModifyIndex {
-		known = knownMember{index: pair.ModifyIndex}
-		_ = json.Unmarshal(pair.Value, &known.Member)
-		c.members[h.name] = known
-	}
-	known.Session = pair.Session
-	return known.Member, ""
+	return m, ""
 }
 
 // wrongMember says what is wrong with what a host tells the others of itself, or nothing.
