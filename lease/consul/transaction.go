@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxOps is the most operations that Consul takes in one transaction.
+	// maxOps is the most operations that Consul takes in one transaction, since 1.14.0.
 	maxOps = 128
 	// maxShared is how many bytes of values requests may have together if they share a
 	// transaction. By default Consul takes 512 KiB of JSON (limits.txn_max_req_len). A request that
