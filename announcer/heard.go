@@ -16,6 +16,14 @@ type heard struct {
 	mu        sync.Mutex // guards all following fields
 	last      map[mac48]time.Time
 	forgotten time.Time // of any MAC a frame may have been received until then
+	unsent    time.Time // when a frame was last refused, which somebody might have answered
+}
+
+// refused records that a frame could not be sent.
+func (h *heard) refused() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.unsent = time.Now()
 }
 
 // add records a frame from mac.
@@ -37,8 +45,9 @@ func (h *heard) add(mac net.HardwareAddr, at time.Time) {
 	h.last[key] = at
 }
 
-// HeardSince reports whether a frame from mac was received after t. It may also be
-// true if more than 4,096 stations have sent frames since then.
+// HeardSince reports whether a frame from mac was received after t. It is also true where silence
+// proves nothing: if a frame could not be sent since then, and perhaps if more than 4,096 stations have
+// sent frames.
 func (w *Wire) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 	if len(mac) != macLen {
 		return false
@@ -46,7 +55,7 @@ func (w *Wire) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 	h := &w.heard
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.last[mac48(mac)].After(t) || h.forgotten.After(t)
+	return h.last[mac48(mac)].After(t) || h.forgotten.After(t) || h.unsent.After(t)
 }
 
 // heardFrom returns when a frame from one of the MACs was received last, or the zero

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 )
 
 func TestHeard(t *testing.T) {
@@ -53,4 +54,19 @@ func TestHeardForgets(t *testing.T) {
 	require.True(t, w.HeardSince(peerMAC, start))
 	require.False(t, w.HeardSince(peerMAC, start.Add(maxHeard)))
 	require.True(t, w.HeardSince(mac(2*maxHeard-1), start.Add(maxHeard)))
+}
+
+// A host that could not be asked may be back without a word.
+func TestSilenceWhileFramesAreRefused(t *testing.T) {
+	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		start := time.Now()
+		time.Sleep(time.Second)
+		require.NoError(t, w.SendReady(t.Context(), vip, peerMAC, Nonce{}))
+		require.False(t, w.HeardSince(peerMAC, start))
+		sock.failWith(unix.ENOBUFS)
+		require.ErrorIs(t, w.SendReady(t.Context(), vip, peerMAC, Nonce{}), ErrNotSent)
+		require.True(t, w.HeardSince(peerMAC, start))
+		require.False(t, w.HeardSince(peerMAC, time.Now()))
+		require.Zero(t, w.LastHeard())
+	})
 }

@@ -305,6 +305,7 @@ func (w *Wire) transmitIf(ctx context.Context, ordinal int, maySend func() bool,
 	}
 	w.sending.Record(err)
 	if err != nil {
+		w.heard.refused()
 		return fmt.Errorf("%w: %w", ErrNotSent, err)
 	}
 	return nil
