@@ -131,6 +131,8 @@ func (r *Runner) runOne(ctx context.Context, j *job, h config.Hook) error {
 	case r.turns <- struct{}{}:
 		defer func() { <-r.turns }()
 	case <-ctx.Done():
+	}
+	if ctx.Err() != nil {
 		log.Warn("a hook was not run", "reason", context.Cause(ctx))
 		return context.Cause(ctx)
 	}
