@@ -146,6 +146,9 @@ func (c *cluster) judgeContested(v config.VIP, before, after state.Record) {
 	if t == nil || after.Contested == nil || before.Contested != nil || c.log.elapsed()-t.at > v.DeadMan || c.net.segment.loss > 0 {
 		return
 	}
+	if before.Since != nil && time.Since(*before.Since) > v.DeadMan+sec {
+		return // a restored snapshot has brought back the record of a take of long ago
+	}
 	isNew := after.Contested.At.After(c.log.start.Add(t.at).Truncate(time.Second).Add(-1))
 	a := t.victim.kernel.addresses[v.Addr()]
 	if isNew && after.Contested.MAC == t.victim.kernel.mac.String() && (a == nil || a.ours) {
@@ -199,6 +202,9 @@ func (c *cluster) judgeConflict(p *process, err error) {
 // do so unasked if it can hear the other one again, from which it has taken the lock.
 func (c *cluster) judgeBind(o *overlap) {
 	now := c.log.elapsed()
+	if last := c.net.client.ended[o.addr]; last != nil && o.continues(last) && slices.Equal(o.owners, last.owners) {
+		return // both had it before, and the owner has only asked Consul about the other's claim
+	}
 	for _, t := range c.takes.felt {
 		successor, victim := t.successor.kernel, t.victim.kernel
 		a, s := successor.addresses[o.addr], c.net.sights[[2]*kernel{successor, victim}]
