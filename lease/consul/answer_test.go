@@ -83,7 +83,13 @@ func FuzzAnswers(f *testing.F) {
 		`{"Results":[{"KV":{"ModifyIndex":7}}]}`, `[{"Allow":false}]`, `[{"AggregatedStatus":"critical","Checks":[{"Status":"critical","Output":"no\nway"}]}]`,
 	} {
 		f.Add(byte(kind), 200, "7", false, body)
+		f.Add(byte(kind), 200, "7", false, "[null]")
+		f.Add(byte(kind), 200, "7", false, "null")
 	}
+	f.Add(byte(6), 200, "", false, `{"Results":[null]}`)
+	f.Add(byte(6), 409, "", false, `{"Errors":[null]}`)
+	f.Add(byte(8), 200, "", false, `[{"AggregatedStatus":"critical","Checks":[null]}]`)
+	f.Add(byte(8), 503, "", false, `[{"AggregatedStatus":"critical","Checks":[null]}]`)
 	f.Add(byte(6), 409, "", false, `{"Errors":[{"OpIndex":0,"What":"no"},{"OpIndex":-1}]}`)
 	f.Add(byte(0), 404, "9", true, "")
 	f.Add(byte(4), 404, "9", false, "null")

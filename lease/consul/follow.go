@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -83,7 +84,7 @@ func (c *Client) list(ctx context.Context, folder string, index uint64, wait, ti
 	switch {
 	case err != nil:
 		return state.List{}, c.failed("watching "+folder, err)
-	case meta.LastIndex == 0:
+	case meta.LastIndex == 0, slices.Contains(pairs, nil):
 		// Consul answers 404 with an index for an empty prefix.
 		return state.List{}, fmt.Errorf("watching %s: %w", folder, errNoConsul)
 	}
@@ -137,6 +138,7 @@ type follower struct {
 	reread latest.Wake
 
 	last      *state.State  // as last yielded
+	sums      checksums     // of last
 	index     uint64        // to wait for a change since; 0: read at once
 	rereading bool          // somebody waits for a consistent answer
 	failed    int           // tries since then
@@ -222,8 +224,9 @@ func (f *follower) take(list state.List, asked, written uint64) *state.State {
 	f.pause.Reset()
 	f.rereading, f.failed = false, 0
 	f.index = list.Index
+	rewritten := f.sums.contradict(list.Pairs)
 	switch {
-	case list.Index < asked, asked != 0 && list.Index < written:
+	case list.Index < asked, asked != 0 && (list.Index < written || rewritten):
 		// A restored snapshot, new servers, or a new leader that has not replayed its
 		// log: read anew instead of waiting for an index that may be far away.
 		f.index = 0
@@ -233,11 +236,11 @@ func (f *follower) take(list state.List, asked, written uint64) *state.State {
 	case f.last != nil:
 		list.History = f.last.History
 	}
-	if list.Index < written || (f.last != nil && list.Index < f.last.Index) {
+	if rewritten || list.Index < written || (f.last != nil && list.Index < f.last.Index) {
 		list.History++
 		f.client.writer.written.CompareAndSwap(written, list.Index)
 	}
-	f.last = state.Next(f.last, f.keys, list)
+	f.last, f.sums = state.Next(f.last, f.keys, list), checksumsOf(list.Pairs)
 	return f.last
 }
 

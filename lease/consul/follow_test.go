@@ -391,3 +391,30 @@ func TestFollowAfterManyRereads(t *testing.T) {
 		assert.Less(t, f.now()-began, time.Second)
 	})
 }
+
+// While the watch fails, a snapshot is restored and a key is written at the index that it had before.
+func TestAnotherValueAtTheSameIndexIsAnotherHistory(t *testing.T) {
+	followed(t, func(f *following) {
+		write := func(node string) { f.Put("p/a/.lock", `{"state":"held","node":"`+node+`"}`, "") }
+		latest := func() seen {
+			time.Sleep(time.Minute)
+			all := f.all()
+			return all[len(all)-1]
+		}
+		f.Put("p/a/pin", "", "")
+		snapshot := f.Snapshot()
+		f.Advance(100)
+		write("h1")
+		before := latest()
+		f.On(simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader"))
+		require.Error(t, latest().err)
+		require.NoError(t, f.Restore(snapshot))
+		f.Advance(100)
+		write("h2")
+		f.On(nil)
+		after := latest()
+		require.Equal(t, before.Locks["a"].Index, after.Locks["a"].Index)
+		assert.Equal(t, "h2", after.Locks["a"].Record.Node)
+		assert.Equal(t, before.History+1, after.History)
+	})
+}

@@ -303,7 +303,7 @@ func (w *writer) transact(ctx context.Context, batch []*request) (index uint64, 
 		return 0, refused, err
 	}
 	for _, r := range resp.Results {
-		if r.KV != nil {
+		if r != nil && r.KV != nil {
 			index = max(index, r.KV.ModifyIndex)
 		}
 	}
@@ -327,7 +327,7 @@ func (w *writer) wrote(index uint64) {
 func refusals(errs api.TxnErrors, owner []int) map[int][]string {
 	refused := map[int][]string{}
 	for _, e := range errs {
-		if e.OpIndex >= 0 && e.OpIndex < len(owner) {
+		if e != nil && e.OpIndex >= 0 && e.OpIndex < len(owner) {
 			refused[owner[e.OpIndex]] = append(refused[owner[e.OpIndex]], e.What)
 		}
 	}
