@@ -52,9 +52,9 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"answers for the address break no row of a proof",
-		"announcer/proof.go",
-		"*e = evidence{}", "",
-		"two hosts answer", "",
+		"announcer/round.go",
+		"s.neighbor.misleads()\n\t}\n\ts.evidence.add(f)", "}\nif f != owned {\ns.evidence.add(f)\n}",
+		"two hosts answer", "^(kill|loss|move|pause)$",
 	},
 	{
 		"silence is a proof although no witness answers",
@@ -71,20 +71,20 @@ var takeoverMutations = []mutation{
 	{
 		"a host is dead although no witness answers",
 		"announcer/hostcheck.go",
-		"!backlogged && h.witnesses.answered(iv.again):", "!backlogged:",
-		"which it could hear", "",
+		"!backlogged && h.witnesses.answered(iv.again):", "!backlogged:\nh.witnesses = &witnesses{}",
+		"which it could hear", "^(stall of the switch|frames filtered|move|pause)$",
 	},
 	{
 		"a victim's claim is a stranger's",
 		"cmd/consul-vip/internal/agent/conflict.go",
-		"return a.awaitsReturn() && ", "return false && ",
-		"counts as a stranger", "",
+		"return slices.ContainsFunc(a.freed.silent, ", "return false && slices.ContainsFunc(a.freed.silent, ",
+		"counts as a stranger", "^(stall of a host|suspend|move|pause)$",
 	},
 	{
 		"the claim of a member is a stranger's",
 		"cmd/consul-vip/internal/agent/conflict.go",
 		`if certain && node == "" {`, "if certain {",
-		"which had taken", "",
+		"which had taken", "^(stall of a host|agent cut off|agent frozen|move|pause)$",
 	},
 	{
 		"a victim takes locks soon",
