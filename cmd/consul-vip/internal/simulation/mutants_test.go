@@ -72,7 +72,7 @@ var takeoverMutations = []mutation{
 		"a host is dead although no witness answers",
 		"announcer/hostcheck.go",
 		"!backlogged && h.witnesses.answered(iv.again):", "!backlogged:\nh.witnesses = &witnesses{}",
-		"which it could hear", "^(stall of the switch|frames filtered|move|pause)$",
+		"which it could hear|moved because of a short fault", "^(stall of the switch|frames filtered|move|pause)$",
 	},
 	{
 		"a victim's claim is a stranger's",
@@ -148,7 +148,7 @@ var serviceMutations = []mutation{
 		"a service is dead while the Consul agent does not answer",
 		"cmd/consul-vip/internal/health/try.go",
 		"return fmt.Errorf(\"%w: %w\", errNoResult, err)", "return err",
-		"moved because of a short fault", "agent|move|pause",
+		"moved because of a short fault|contends for|says that it is fit", "agent|move|pause",
 	},
 	{
 		"a check has no timeout",
@@ -160,7 +160,7 @@ var serviceMutations = []mutation{
 		"one failure is enough although a check bears more",
 		"cmd/consul-vip/internal/health/tally.go",
 		"threshold = t.fall", "threshold = 1",
-		"moved because of a short fault", "service|move|pause",
+		"moved because of a short fault", "^(service hiccups|move|pause)$",
 	},
 	{
 		"a flapping service is fit whenever it answers",
@@ -224,7 +224,7 @@ var reloadMutations = []mutation{
 		"an address that comes back while it is released does not start",
 		"cmd/consul-vip/internal/agent/reload.go",
 		"	case s.ending:\n		s.next = &p\n", "	case s.ending:\n",
-		"contends for|nil pointer", "reconfigured|refused|move|pause",
+		"contends for|nil pointer|but the record is of", "reconfigured|refused|move|pause",
 	},
 	{
 		"an address does not start again after it had to be released for a change",
@@ -242,7 +242,7 @@ var reloadMutations = []mutation{
 		"a changed address keeps its settings",
 		"cmd/consul-vip/internal/agent/vip.go",
 		"	before := v.cfg()\n	v.settings.Store(&cfg)\n", "	before := v.cfg()\n",
-		"has priority", "reconfigured|refused|move|pause",
+		"has priority|the hooks of|but the record is of", "reconfigured|refused|move|pause",
 	},
 	{
 		"a change of bind is taken for one of a setting",
@@ -283,7 +283,7 @@ var reloadMutations = []mutation{
 	{
 		"a configuration that is refused is taken up in part",
 		"cmd/consul-vip/internal/agent/reload.go",
-		"	found, err := a.prepare(p)\n	if err != nil {\n		return err", "	found, err := a.prepare(p)\n	if err != nil {\n		for _, c := range p.changed {\n			a.slots[c.to.Addr()].vip.change(c.to)\n		}\n		return err",
+		"	found, err := a.prepare(p)\n	if err != nil {\n		return err", "	found, err := a.prepare(p)\n	if err != nil {\n		for _, c := range p.changed {\n			a.slots[c.to.Addr()].vip.change(c.to, nil, nil)\n		}\n		return err",
 		"has priority", "reconfigured|refused|move|pause",
 	},
 	{

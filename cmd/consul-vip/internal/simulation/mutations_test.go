@@ -46,7 +46,10 @@ func TestMutations(t *testing.T) {
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			output, err := simulateMutant(t, m, "0s")
+			output, err := simulateMutant(t, m, "4000", "0s")
+			if err == nil { // some mistakes need a configuration that few clusters have
+				output, err = simulateMutant(t, m, "12000", "0s")
+			}
 			require.Error(t, err, "the simulation has not found it")
 			require.Regexp(t, m.want, output)
 			line, _, _ := strings.Cut(output[strings.Index(output, ": seed ")+2:], "\n")
@@ -60,14 +63,14 @@ func TestFewFaults(t *testing.T) {
 	if !*mutate {
 		t.Skip("breaks the program: run it with -mutations")
 	}
-	output, err := simulateMutant(t, takeoverMutations[0], "30s")
+	output, err := simulateMutant(t, takeoverMutations[0], "4000", "30s")
 	require.Error(t, err)
 	require.Regexp(t, `: [0-4] faults are enough: make simulate ONLY=\d+ INJECT=`, strings.ReplaceAll(output, "\n                ", ": "))
 }
 
 // simulateMutant runs the simulation of a changed program, which is not written to the
 // source tree.
-func simulateMutant(t *testing.T, m mutation, shrink string) (output string, err error) {
+func simulateMutant(t *testing.T, m mutation, faults, shrink string) (output string, err error) {
 	file, err := filepath.Abs(filepath.Join(root, m.file))
 	require.NoError(t, err)
 	source, err := os.ReadFile(file)
@@ -78,7 +81,7 @@ func simulateMutant(t *testing.T, m mutation, shrink string) (output string, err
 	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{file: mutant}})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, replace, 0o600))
-	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "TestSimulate", ".", "-args", "-seed", "1", "-faults", "4000", "-kinds", m.kinds, "-out", dir,
+	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "TestSimulate", ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", dir,
 		"-enough", "1", "-shrink", shrink)
 	b, err := run.CombinedOutput()
 	require.NotContains(t, string(b), "build failed")
