@@ -113,6 +113,7 @@ type Keeper struct {
 	departures departures
 	reread     latest.Wake  // has the watch read all keys anew
 	asked      atomic.Int64 // when askLeader last set reread
+	blind      atomic.Int64 // when a query of the watch last failed
 
 	// Set by identify before the first session, and never changed afterwards.
 	node      string // this instance's name
@@ -202,6 +203,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		failures.Record(err)
 		k.contact.record(err)
 		if err != nil {
+			k.blind.Store(int64(k.now()))
 			continue
 		}
 		before, _ := k.latest.Get()

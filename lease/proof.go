@@ -102,6 +102,12 @@ func (h *Held) Confirm(ctx context.Context, since time.Duration) error {
 	}
 }
 
+// ConfirmIfBlind is Confirm since the latest failure of the watch, which may have hidden the loss of
+// the lock. As long as the watch works, it asks nobody.
+func (h *Held) ConfirmIfBlind(ctx context.Context) error {
+	return h.Confirm(ctx, time.Duration(h.keeper.blind.Load()))
+}
+
 // manyKeys is from how many keys on a list takes so long that what it proves is old when it is there.
 const manyKeys = 2000
 

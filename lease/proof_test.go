@@ -124,6 +124,25 @@ func TestConfirmAsksIfItMust(t *testing.T) {
 	})
 }
 
+func TestConfirmIfBlind(t *testing.T) {
+	bubble(t, func(b *instance) {
+		h := b.hold()
+		held := <-h.held
+		time.Sleep(time.Minute)
+		lists := b.slowProofs()
+		require.NoError(t, held.ConfirmIfBlind(context.Background()))
+		assert.Zero(t, lists.Load(), "the watch works")
+
+		b.consul.On(simconsul.Answer(500, "text/plain", "No known Consul servers"))
+		b.consul.Put("p/other", "", "") // ends the query under way
+		time.Sleep(100 * time.Millisecond)
+		b.consul.Put(lockKey, "", "other")
+		time.AfterFunc(time.Second, func() { b.consul.On(nil) })
+		require.Error(t, held.ConfirmIfBlind(context.Background()))
+		h.ends(LockLost)
+	})
+}
+
 // A restored snapshot shows another history, whose indexes are lower.
 func TestARestoredSnapshotShowsALostLock(t *testing.T) {
 	bubble(t, func(b *instance) {

@@ -63,6 +63,7 @@ type fakeVIP struct {
 	deadline  atomic.Int64 // the hold deadline on the clock of Now
 	uncertain atomic.Bool  // Consul has not confirmed the lock since a pause
 	silent    atomic.Bool  // Consul does not answer
+	blind     atomic.Bool  // the watch has failed
 	onConfirm func()       // runs when Consul is asked
 	lost      atomic.Bool  // another node has the lock, Consul says if it is asked
 	known     latest.Latest[struct{}]
@@ -220,6 +221,13 @@ func (f *fakeVIP) Confirm(ctx context.Context, since time.Duration) error {
 		}
 	}
 	return ctx.Err()
+}
+
+func (f *fakeVIP) ConfirmIfBlind(ctx context.Context) error {
+	if !f.blind.Load() {
+		return nil
+	}
+	return f.Confirm(ctx, f.Now())
 }
 
 // Close ends nothing.

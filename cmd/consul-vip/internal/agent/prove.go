@@ -39,6 +39,10 @@ func (v *vip) prove(ctx context.Context, t *tenure, before []leasestate.Before, 
 	}
 	v.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", provedFor)
 	f.since = proof.Since
+	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
+	if t.ConfirmIfBlind(ctx) != nil {
+		return f, outcome{how: holdEnded}
+	}
 	return f, outcome{}
 }
 

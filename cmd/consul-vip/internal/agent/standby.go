@@ -48,6 +48,7 @@ type certainty interface {
 type hold interface {
 	deadline
 	certainty
+	ConfirmIfBlind(ctx context.Context) error
 	Bound(took time.Duration)
 	Ended() lease.End
 }

@@ -308,3 +308,16 @@ func TestTakeoverEndsWithTheLink(t *testing.T) {
 		assert.NotContains(t, f.recorded(), "bind")
 	})
 }
+
+func TestALockThatIsLostUnseenDuringTheProof(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.prove = func(announcer.ProofConfig) error {
+			f.blind.Store(true)
+			f.lost.Store(true)
+			return nil
+		}
+		assert.Equal(t, holdEnded, f.serve(t, crashed, stopAtOnce).how)
+		assert.Equal(t, []string{"prove 02:00:00:00:00:02 for 15s", "confirm"}, f.recorded())
+	})
+}
