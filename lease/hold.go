@@ -65,6 +65,9 @@ type Left struct {
 	Reason error
 	// Unclean: this host may still use the address. The next owner makes sure.
 	Unclean bool
+	// Silent: of the owners before, no more is known than that they did not answer, and their
+	// kernels may have the address still. If the lock is released, the next owner asks them.
+	Silent bool
 	// Contested: a stranger has the address, with MAC and Tries.
 	Contested *state.Contested
 }
