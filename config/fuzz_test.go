@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
@@ -18,6 +19,21 @@ import (
 // huge matches a number that the HCL library needs minutes to convert to text.
 var huge = regexp.MustCompile(`[eE]\+?[0-9]{6}`)
 
+// padding matches the comments that fill a line, and the space that aligns the rest.
+var padding = regexp.MustCompile(`(?m)^\s*#.*\n|^\s+|  +`)
+
+// blocksOf makes a short configuration of each block of a file. In a long one, nearly all mutations would
+// hit a comment, and each would take a millisecond.
+func blocksOf(src string) (blocks []string) {
+	for block := range strings.SplitAfterSeq(src, "\n}\n") {
+		if block = padding.ReplaceAllString(block, ""); !strings.Contains(block, "vip \"") {
+			block += inVIP("")
+		}
+		blocks = append(blocks, block)
+	}
+	return blocks
+}
+
 // FuzzParse checks that Parse either explains its refusal or returns values that the rest
 // of the program can rely on, for any file.
 func FuzzParse(f *testing.F) {
@@ -28,7 +44,9 @@ func FuzzParse(f *testing.F) {
 		for _, seed := range seeds {
 			src, err := os.ReadFile(seed)
 			require.NoError(f, err)
-			f.Add(src)
+			for _, block := range blocksOf(string(src)) {
+				f.Add([]byte(block))
+			}
 		}
 	}
 	for _, src := range []string{
