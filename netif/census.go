@@ -1,11 +1,9 @@
 package netif
 
 import (
-	"errors"
 	"net/netip"
 
 	"github.com/mdlayher/socket"
-	"golang.org/x/sys/unix"
 )
 
 // manyAddresses is from how many addresses on it takes longer to list them than to bind one.
@@ -32,12 +30,9 @@ func (c *census) lacks(all []*bind) bool {
 }
 
 // quiet reports whether there was no event since the list was taken.
-func (c *census) quiet() (none bool) {
-	conn, err := c.events.SyscallConn()
-	return err == nil && conn.Control(func(fd uintptr) {
-		_, _, err := unix.Recvfrom(int(fd), nil, unix.MSG_DONTWAIT|unix.MSG_PEEK)
-		none = errors.Is(err, unix.EAGAIN)
-	}) == nil && none
+func (c *census) quiet() bool {
+	some, err := queued(c.events)
+	return err == nil && !some
 }
 
 // take calls list and remembers the result.

@@ -3,8 +3,6 @@ package netif
 import (
 	"bytes"
 	"context"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -45,19 +43,10 @@ func (w *watcher) reportIdentity(ctx context.Context) error {
 	return w.send(ctx, e)
 }
 
-// queued reports whether receive would return at once. Unlike reading, it leaves the
-// report of a lost event (ENOBUFS) in the socket.
+// queued reports whether receive would return at once.
 func (w *watcher) queued() bool {
-	conn, err := w.host.events.SyscallConn()
-	if err != nil {
-		return false
-	}
-	ready := 0
-	err = conn.Control(func(fd uintptr) {
-		// After an error, such as EINTR, no event is worth waiting for.
-		ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-	})
-	return err == nil && ready > 0
+	some, _ := queued(w.host.events) // after an error, such as EINTR, no event is worth waiting for
+	return some
 }
 
 // noteAddress notes a change of an address of the host's own.

@@ -88,6 +88,21 @@ func (c *commands) execute(requests ...request) []error {
 	}
 }
 
+// queued reports whether a read of a netlink socket would return at once. Unlike reading, it leaves the
+// report of a lost event (ENOBUFS) in the socket.
+func queued(s syscall.Conn) (bool, error) {
+	conn, err := s.SyscallConn()
+	if err != nil {
+		return false, err
+	}
+	var ready int
+	var pollErr error
+	err = conn.Control(func(fd uintptr) {
+		ready, pollErr = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+	})
+	return ready > 0, errors.Join(err, pollErr)
+}
+
 // drain discards what a netlink socket has queued. After an overrun the kernel queues nothing more
 // until the queue is empty: a request would wait for its answer for ever.
 func drain(s syscall.Conn, buf []byte) error {
