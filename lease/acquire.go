@@ -26,6 +26,9 @@ const (
 	lockDelay     = time.Millisecond
 )
 
+// looksPerDelay is how often in one such wait a member looks whether its position has changed, at most.
+const looksPerDelay = 12
+
 // longFree is how long a released lock says that nobody has the address. After that, somebody may have
 // given it to another machine. A clock that is wrong costs the next owner a probe, or leaves it out.
 const longFree = 5 * time.Second
@@ -173,7 +176,7 @@ func (w *waiting) turn(v *state.State, s *session, l state.Lock) time.Duration {
 	delay += time.Duration(w.keeper.contenders.count()) * lockDelay
 	wait := from + time.Duration(v.Position(w.name, w.keeper.node))*delay - now
 	// The position changes with other locks, which wakes nobody. Thousands of locks look less often.
-	return min(wait, max(from-now, 0)+max(positionDelay, delay/12))
+	return min(wait, max(from-now, 0)+max(positionDelay, delay/looksPerDelay))
 }
 
 // orphaned is what the record of the free lock l means for the next owner. A key that

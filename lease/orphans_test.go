@@ -102,3 +102,10 @@ func TestKeysOfFormerMembersAreRemoved(t *testing.T) {
 		h.stops("done")
 	})
 }
+
+func TestALockThatWasGivenAwayIsNoOrphan(t *testing.T) {
+	all := contenders{orphans: map[string]bool{}}
+	all.endOrphan("a", mark{index: 8})
+	assert.False(t, all.beginOrphan(&state.State{Index: 7}, "a"), "this State does not show the release")
+	assert.True(t, all.beginOrphan(&state.State{Index: 8}, "a"))
+}
