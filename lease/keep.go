@@ -38,6 +38,11 @@ type tenure struct {
 	giveUp    *time.Timer             // fires at the deadline
 	prepared  bool                    // Prepare of the lock was called and has returned
 	recording *failurelog.Log
+
+	unseen *time.Timer // fires when it is time to look when a State last showed the lock
+	blind  bool        // it has fired
+	// The changes since the last look: another State, if news does not tell, and another way to contend.
+	seen, altered <-chan struct{}
 }
 
 // answer is the result of a write.
@@ -57,36 +62,15 @@ type answer struct {
 // the key meanwhile, and ends the hold as soon as a State shows that the key is not
 // ours or that no node may have it.
 func (h *Held) keep(ctx context.Context) {
-	t := &tenure{h: h, stop: ctx, due: newPendingTransfer(), giveUp: stoppedTimer(), answer: make(chan answer, 1), recording: failurelog.New(h.log, "writing the record")}
+	t := newTenure(ctx, h)
 	defer t.close()
 	stopped, bound := ctx.Done(), h.bound
 	var settle <-chan time.Time
-	blind := false // it is time to look when a State last showed the lock
-	unseen := time.NewTimer(h.session.ttl / 2)
-	defer unseen.Stop()
-	for h.run.Err() == nil {
-		v, seen := h.keeper.latest.Get()
-		if v.State != nil && h.written.shownBy(v.State) {
-			seen = nil // h.contender.news tells
-		}
-		lock, altered := h.contender.wanted.Get()
-		end, over := h.judge(v)
-		if blind && !over {
-			var wait time.Duration
-			wait, end, over = h.unseen()
-			unseen.Reset(wait)
-			blind = false
-		}
-		if over && !t.putOff(end, lock) {
-			h.finish(end)
-			return
-		}
-		t.write(v, lock)
-		// Nothing uses v from here on: else each tenure would keep the State of its last look in memory.
+	for h.run.Err() == nil && t.look() {
 		select {
-		case <-seen:
+		case <-t.seen:
 		case <-h.contender.news:
-		case <-altered:
+		case <-t.altered:
 		case <-bound:
 			bound, settle = nil, time.After(h.settlesIn())
 		case <-settle:
@@ -95,16 +79,48 @@ func (h *Held) keep(ctx context.Context) {
 			t.due.ripe = true
 		case a := <-t.answer:
 			t.onAnswer(a)
-		case <-unseen.C:
-			blind = true
+		case <-t.unseen.C:
+			t.blind = true
 		case <-stopped:
 			stopped = nil
-			t.beginStop(lock)
+			t.beginStop()
 		case <-t.giveUp.C:
 			h.finish(t.stopEnd())
 		case <-h.run.Done():
 		}
 	}
+}
+
+func newTenure(stop context.Context, h *Held) *tenure {
+	return &tenure{
+		h: h, stop: stop, due: newPendingTransfer(), answer: make(chan answer, 1),
+		giveUp: stoppedTimer(), unseen: time.NewTimer(h.session.ttl / 2), recording: failurelog.New(h.log, "writing the record"),
+	}
+}
+
+// look ends the hold or starts the write that is due, as everything is now. It reports whether the
+// hold goes on.
+func (t *tenure) look() bool {
+	h := t.h
+	v, seen := h.keeper.latest.Get()
+	if v.State != nil && h.written.shownBy(v.State) {
+		seen = nil // h.contender.news tells
+	}
+	lock, altered := h.contender.wanted.Get()
+	t.seen, t.altered = seen, altered
+	end, over := h.judge(v)
+	if t.blind && !over {
+		var wait time.Duration
+		wait, end, over = h.unseen()
+		t.unseen.Reset(wait)
+		t.blind = false
+	}
+	if over && !t.putOff(end, lock) {
+		h.finish(end)
+		return false
+	}
+	t.write(v, lock)
+	return true
 }
 
 // settlesIn is how long after the address was bound the record says that nobody before
@@ -121,6 +137,7 @@ func (h *Held) settlesIn() time.Duration {
 func (t *tenure) close() {
 	t.due.timer.Stop()
 	t.giveUp.Stop()
+	t.unseen.Stop()
 	if t.writing {
 		t.onAnswer(<-t.answer)
 	}
@@ -169,7 +186,8 @@ func (t *tenure) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause
 
 // beginStop gives up a transfer under way: a stop has a second of its own for one.
 // Without a successor there is nothing to wait for.
-func (t *tenure) beginStop(lock *Lock) {
+func (t *tenure) beginStop() {
+	lock, _ := t.h.contender.wanted.Get()
 	timeout, prepares := transferTimeout, t.mustPrepare(lock)
 	if prepares {
 		timeout += lock.PrepareTimeout
