@@ -41,7 +41,10 @@ func (f *fakeVIP) Prove(ctx context.Context, c announcer.ProofConfig) (announcer
 
 func (f *fakeVIP) HeardSince(_ net.HardwareAddr, t time.Time) bool { return f.heardAt.After(t) }
 
-func (f *fakeVIP) LastHeard() time.Time { return f.heardAt }
+func (f *fakeVIP) LastHeard() time.Time {
+	time.Sleep(f.lookTakes)
+	return f.heardAt
+}
 
 func (f *fakeVIP) Hears(context.Context, netip.Addr, announcer.Witnesses) bool { return true }
 

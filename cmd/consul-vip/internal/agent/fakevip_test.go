@@ -73,7 +73,8 @@ type fakeVIP struct {
 	// The wire.
 	prove       func(announcer.ProofConfig) error // nil: no station answers
 	proof       announcer.Proof
-	heardAt     time.Time // when any other station was heard last; zero: never
+	heardAt     time.Time     // when any other station was heard last; zero: never
+	lookTakes   time.Duration // to find that out
 	witnessed   bool
 	keys        *leasestate.State
 	mayAnnounce func() bool

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // Addresses stay with their owner until this host can bind them soon, unless the owner has
@@ -106,4 +107,13 @@ func TestHandoversBeginInTheirOrder(t *testing.T) {
 		}
 		time.Sleep(handoverStall)
 	})
+}
+
+func TestListTime(t *testing.T) {
+	f := newFakeVIP(nil)
+	assert.Zero(t, f.vip.listTime(), "before Consul has answered")
+	for keys, want := range map[int]time.Duration{999: 0, 2000: 600 * time.Millisecond, 100_000: 1500 * time.Millisecond} {
+		f.keys = &leasestate.State{Count: keys}
+		assert.Equal(t, want, f.vip.listTime(), "%d keys", keys)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -250,5 +251,18 @@ func TestHeardNobodyIsCached(t *testing.T) {
 		assert.True(t, f.vip.link.heardNobody())
 		time.Sleep(time.Nanosecond)
 		assert.False(t, f.vip.link.heardNobody())
+	})
+}
+
+func TestASlowLookServesThoseThatHaveWaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.lookTakes = isolatedAfter / 2
+		var addresses sync.WaitGroup
+		for range 10 {
+			addresses.Go(func() { f.vip.link.heardNobody() })
+		}
+		addresses.Wait()
+		assert.Equal(t, f.lookTakes, f.Now())
 	})
 }
