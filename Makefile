@@ -9,6 +9,8 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 
 # The packages outside integration: their tests need neither a lab nor Consul.
 UNIT := $(shell go list ./... 2>/dev/null | grep -v /integration)
+# Many of them wait for a shell or the kernel, so more run at a time than there are processors.
+AT_A_TIME := -p $(shell expr $$(nproc) + 1)
 
 # The linters have a module of their own, so that the product's has none of their
 # dependencies. `go tool` builds them once and keeps them in Go's build cache.
@@ -40,7 +42,7 @@ build: ## build the static binary
 check: deps lint ## lint, and run the tests that need no lab; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(UNIT)
+	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(UNIT)
 	@echo '== 20,000 faults in virtual time'
 	go test -count=1 -timeout 30m -run TestSimulate $(SIMULATION) -args -faults 20000
 	@echo '== tests of the lab, bench and chaos code; tests that need a lab are skipped'
@@ -81,7 +83,7 @@ lint: ## format, modules, static analysis, known vulnerabilities, spelling, reti
 test: site unit integration ## run all tests; install or build what is missing
 
 unit: deps ## run the tests outside integration
-	go test -count=1 $(UNIT)
+	go test -count=1 $(AT_A_TIME) $(UNIT)
 	go -C $(RELEASE) test -count=1 ./...
 
 integration: deps consul nomad prometheus build ## run the tests with Consul and Nomad in network namespaces; takes several minutes
