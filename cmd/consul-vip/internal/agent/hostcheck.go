@@ -288,12 +288,13 @@ func (a *agent) witnessesOf(c *hostCheck) announcer.Witnesses {
 
 // canary returns an address that the host owns at this moment: it may have handed one
 // over since the loop has looked. One that is taken from a dead host may still be in its
-// kernel.
+// kernel. Each miss has another one, because a host that lacks one may serve the others.
 func (a *agent) canary(c *hostCheck) announcer.Canary {
 	keys, _ := a.keeper.State()
 	here, _ := c.key.link.state.Get()
-	addrs := *c.addrs.Load()
-	for _, addr := range addrs {
+	addrs, turn := *c.addrs.Load(), int(max(c.missed.Load()-1, 0))
+	for i := range addrs {
+		addr := addrs[(turn+i)%len(addrs)]
 		if r := keys.Locks[addr.String()].Record; r.State == leasestate.RecordHeld && r.Node == c.key.node {
 			return announcer.Canary{Addr: addr, Source: here.identity.Source(addr)}
 		}

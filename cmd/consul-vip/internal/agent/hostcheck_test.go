@@ -156,6 +156,18 @@ func TestOneCheckForAllAddressesOfAHost(t *testing.T) {
 	})
 }
 
+// A host that lives may lack its own address and one of the floating ones.
+func TestEachMissHasAnotherCanary(t *testing.T) {
+	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), onSegment, func(h *fakeHost) {
+		h.setKeys(ownedBy(ownerHost, "s2", 5, "10.0.0.1", "10.0.0.2"), map[string]int{"10.0.0.1": 0, "10.0.0.2": 0})
+		check := h.runningChecks()[0]
+		for _, want := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.1"} {
+			check.Missed.Add(1)
+			assert.Equal(t, want, check.Canary().Addr.String())
+		}
+	})
+}
+
 // Two reloads at once close an interface and open it anew. The check on the closed one has ended.
 func TestHostCheckOnAnInterfaceOpenedAnew(t *testing.T) {
 	const other = `10.0.0.2 interface = "eth1"`
