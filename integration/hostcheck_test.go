@@ -3,10 +3,12 @@ package integration
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -90,8 +92,12 @@ func (s *scene) forgets(h *lab.Host) {
 	bound, err := h.Bound()
 	s.NoError(err)
 	for _, addr := range bound {
-		if slices.Contains(s.vips, addr) {
-			s.NoError(h.RemoveAddress("eth0", netip.PrefixFrom(addr, addr.BitLen())))
+		if !slices.Contains(s.vips, addr) {
+			continue
+		}
+		// Its lifetime may have ended since it was listed.
+		if err := h.RemoveAddress("eth0", netip.PrefixFrom(addr, addr.BitLen())); !errors.Is(err, syscall.EADDRNOTAVAIL) {
+			s.NoError(err)
 		}
 	}
 }
