@@ -65,9 +65,6 @@ type Left struct {
 	Reason error
 	// Unclean: this host may still use the address. The next owner makes sure.
 	Unclean bool
-	// Silent: of the owners before, no more is known than that they did not answer, and their
-	// kernels may have the address still. If the lock is released, the next owner asks them.
-	Silent bool
 	// Contested: a stranger has the address, with MAC and Tries.
 	Contested *state.Contested
 }
@@ -116,8 +113,9 @@ type Held struct {
 	seen     time.Duration // when the query was sent that last showed the lock as ours
 	underWay *transfer     // the transfer under way; nil: there is none
 
-	mu    sync.Mutex // guards all following fields
-	ended *End       // nil while the hold goes on
+	mu      sync.Mutex // guards all following fields
+	ended   *End       // nil while the hold goes on
+	silence silence
 }
 
 // transfer is a transfer under way. A State may show its success before its answer

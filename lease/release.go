@@ -39,7 +39,7 @@ func (h *Held) finalRecord(reason error, left Left) state.Record {
 	own, now := h.record, wallClock()
 	own.Before = h.Before
 	if h.isBound() {
-		own.Before = h.stillBefore(left)
+		own.Before = h.stillBefore()
 	}
 	switch {
 	case left.Contested != nil:
@@ -54,17 +54,6 @@ func (h *Held) finalRecord(reason error, left Left) state.Record {
 		State: state.RecordReleased, Node: own.Node, At: now, Reason: reason.Error(), Before: own.Before,
 		Contested: h.contender.stranger.recall(h.keeper.now()), Unheard: own.Unheard, Unbound: own.Unbound,
 	}
-}
-
-// stillBefore returns the other nodes that may have the address although this one has bound it. While it
-// served, one that was back heard its announcements. Nobody announces the address of a free lock.
-func (h *Held) stillBefore(left Left) (before []state.Before) {
-	for _, b := range h.Before {
-		if left.Silent && b.Node != "" && b.Node != h.keeper.node {
-			before = append(before, b)
-		}
-	}
-	return before
 }
 
 // contestedRecord tells the others of the stranger that this process has met.

@@ -332,19 +332,3 @@ func TestHoldOffEndsWithAnotherOwner(t *testing.T) {
 		require.NoError(t, o.stop())
 	})
 }
-
-func TestAReleasedLockNamesASilentPreviousOwner(t *testing.T) {
-	for silent, want := range map[bool][]state.Before{true: {{Node: "h2", TTL: "15s"}}, false: nil} {
-		bubble(t, func(b *instance) {
-			b.consul.Put(lockKey, `{"state":"held","node":"h2","ttl":"15s","before":[{"node":"h1"},{}]}`, "")
-			served, ended := b.holdUntil(Left{Silent: silent})
-			<-served
-			time.Sleep(time.Second)
-			require.Empty(t, b.record().Before)
-			b.consul.Put(pinKey, state.Nobody, "")
-			<-ended
-			assert.Equal(t, state.RecordReleased, b.record().State)
-			assert.Equal(t, want, b.record().MayAnswer())
-		})
-	}
-}

@@ -76,7 +76,7 @@ func (h *Held) transferEnded(ctx context.Context, reason error) bool {
 		return false
 	}
 	record := h.handoverRecord(to, reason)
-	record.At = wallClock()
+	record.At, record.Silent = wallClock(), h.stillBefore()
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	index, err := h.keeper.consul.Commit(ctx, h.transferOps(record, h.written)...)
@@ -105,7 +105,7 @@ func (h *Held) handoverRecord(to state.Candidate, reason error) state.Record {
 	return state.Record{
 		State: state.RecordHandover, From: h.keeper.node, Node: to.Node, Owner: lock.Owner,
 		Session: to.Session, TTL: h.keeper.cfg.SessionTTL.String(), Version: h.keeper.cfg.Version, Contested: h.contender.stranger.recall(h.keeper.now()),
-		Nonce: newNonce(), Unheard: h.record.Unheard, Unbound: h.record.Unbound, Reason: reason.Error(),
+		Nonce: newNonce(), Silent: h.stillSilent(), Unheard: h.record.Unheard, Unbound: h.record.Unbound, Reason: reason.Error(),
 	}
 }
 

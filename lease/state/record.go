@@ -55,6 +55,10 @@ type Record struct {
 	// Before are the owners before this one whose kernel may still have the address.
 	// An owner clears it after it has bound the address itself.
 	Before []Before
+	// Silent, in a RecordHandover, are owners before From that have never answered that they
+	// have let the address go, and whose lifetime of it may not have ended. Unlike Before, they are
+	// no reason to wait while the address changes hands.
+	Silent []Before
 	// Contested tells of a stranger that had the address in the last minutes.
 	Contested *Contested
 	// Hops counts how often a RecordHandover was forwarded since the owner From wrote
@@ -141,6 +145,7 @@ type (
 		Reason  string     `json:"reason,omitempty"`
 
 		Before    []Before   `json:"before,omitempty"`
+		Silent    []Before   `json:"silent,omitempty"`
 		Contested *Contested `json:"contested,omitempty"`
 		Hops      int        `json:"hops,omitempty"`
 		Nonce     string     `json:"nonce,omitempty"`
@@ -152,13 +157,13 @@ type (
 )
 
 // recordFields are the names of a record's own fields.
-var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "contested", "hops", "nonce", "took_from", "unheard", "unbound", "moved"}
+var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "silent", "contested", "hops", "nonce", "took_from", "unheard", "unbound", "moved"}
 
 // MarshalJSON implements [json.Marshaler].
 func (r Record) MarshalJSON() ([]byte, error) {
 	return r.Owner.Inline(
 		recordHead{r.State, r.From, r.Node},
-		recordTail{r.Since, r.Session, r.TTL, r.Version, r.At, r.Reason, r.Before, r.Contested, r.Hops, r.Nonce, r.TookFrom, r.Unheard, r.Unbound, r.Moved})
+		recordTail{r.Since, r.Session, r.TTL, r.Version, r.At, r.Reason, r.Before, r.Silent, r.Contested, r.Hops, r.Nonce, r.TookFrom, r.Unheard, r.Unbound, r.Moved})
 }
 
 // UnmarshalJSON implements [json.Unmarshaler].
@@ -179,7 +184,7 @@ func (r *Record) UnmarshalJSON(object []byte) error {
 		State: head.State, From: head.From, Node: head.Node, Owner: owner,
 		Since: tail.Since, Session: tail.Session, TTL: tail.TTL, Version: tail.Version,
 		At: tail.At, Reason: tail.Reason,
-		Before: tail.Before, Contested: tail.Contested, Hops: tail.Hops,
+		Before: tail.Before, Silent: tail.Silent, Contested: tail.Contested, Hops: tail.Hops,
 		Nonce: tail.Nonce, TookFrom: tail.TookFrom, Unheard: tail.Unheard, Unbound: tail.Unbound, Moved: tail.Moved,
 	}
 	return nil
@@ -215,7 +220,7 @@ func (r Record) Encode() []byte {
 	if len(b) <= maxRecord {
 		return b
 	}
-	if r.Contested, r.Unheard, r.Moved = nil, nil, nil; len(r.Before) > 0 {
+	if r.Silent, r.Contested, r.Unheard, r.Moved = nil, nil, nil, nil; len(r.Before) > 0 {
 		r.Before = []Before{{}}
 	}
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/slots"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -77,6 +78,9 @@ func (v *vip) activate(ctx context.Context, t *tenure, b binding, l listener, f 
 	a.renewed = link.renewed
 	a.until.Store(int64(b.until))
 	v.present.active.Store(a)
+	if v.cfg().Takeover != config.TakeoverStrict { // which has waited for their TTL
+		t.Silent(f.unanswered, v.returnsWithin())
+	}
 	t.Bound(p.untilBound())
 	a.announcing = a.announce(ctx)
 	v.enter(stateActive, "address bound", "interface", v.link.name)

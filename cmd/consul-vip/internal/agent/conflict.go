@@ -95,10 +95,13 @@ func (a *active) mayBeLate(claim announcer.Claim) bool {
 	return a.handedOver() && claim.Received.Sub(a.freed.since) < lateAnswer && DecodeOwner(a.previous.Owner).host().Has(claim.MAC)
 }
 
+// returnsWithin is how long the kernel of a silent owner may keep the address.
+func (v *vip) returnsWithin() time.Duration { return v.cfg().DeadMan + time.Second }
+
 // awaitsReturn reports whether a previous owner that was taken for dead may still come
 // back with the address, until its lifetime ends.
 func (a *active) awaitsReturn() bool {
-	return len(a.freed.silent) > 0 && a.Now()-a.began < a.cfg().DeadMan+time.Second
+	return len(a.freed.silent) > 0 && a.Now()-a.began < a.returnsWithin()
 }
 
 // mayReturn reports whether a claim can be from a previous owner that has not noticed
@@ -120,7 +123,7 @@ func (a *active) returnsLate(mac net.HardwareAddr) bool {
 	if a.returned == 0 {
 		a.returned = a.Now()
 	}
-	return a.Now()-a.returned < a.cfg().DeadMan+time.Second
+	return a.Now()-a.returned < a.returnsWithin()
 }
 
 // onHeard announces the address to a host that is heard again, if it may be one that

@@ -94,6 +94,10 @@ type fakeVIP struct {
 	onBind     func() // runs before the address is bound
 	onRefresh  func()
 	refreshErr error // of the next refresh
+
+	// The arguments of Silent.
+	toldSilent []leasestate.Before
+	silentFor  time.Duration
 }
 
 func newFakeVIP(change func(*config.VIP)) *fakeVIP {
@@ -179,6 +183,10 @@ func (f *fakeVIP) Remaining() time.Duration { return time.Duration(f.deadline.Lo
 func (f *fakeVIP) Certain() bool            { return !f.uncertain.Load() }
 func (f *fakeVIP) Bound(time.Duration)      { f.record("bound") }
 func (f *fakeVIP) Ended() lease.End         { return f.end }
+
+func (f *fakeVIP) Silent(owners []leasestate.Before, lasts time.Duration) {
+	f.toldSilent, f.silentFor = owners, lasts
+}
 
 func (f *fakeVIP) CertainChanged() <-chan struct{} {
 	_, changed := f.known.Get()

@@ -27,10 +27,9 @@ type outcome struct {
 	err       error                 // why, unless it goes on or the hold has ended
 	contested *leasestate.Contested // the stranger, for the lock's record
 	unclean   bool                  // this host may still answer for the address
-	silent    bool                  // so may a previous owner that was only silent
 }
 
 // left tells lease how the lock was left.
 func (o outcome) left() lease.Left {
-	return lease.Left{Reason: o.err, Unclean: o.unclean, Silent: o.silent, Contested: o.contested}
+	return lease.Left{Reason: o.err, Unclean: o.unclean, Contested: o.contested}
 }

@@ -35,7 +35,7 @@ func (v *vip) prove(ctx context.Context, t *tenure, before []leasestate.Before, 
 		return f, v.unproved(err)
 	}
 	if proof.By != announcer.ProvedByAnswer {
-		f.silent = v.ownersBefore(before)
+		f.silent, f.unanswered = v.ownersBefore(before), before
 	}
 	v.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", provedFor)
 	f.since = proof.Since
@@ -52,7 +52,7 @@ const whileProving time.Duration = math.MaxInt64
 // proveOrHearReleased proves that everybody before has let the address go. The owner
 // that hands over may still send released, which is the best proof.
 func (v *vip) proveOrHearReleased(ctx context.Context, t *tenure, before []leasestate.Before, handover handover) (announcer.Proof, error) {
-	if !t.handedOver() || len(before) < len(t.before) {
+	if !t.awaitsReleased(before) {
 		return v.proveOnce(ctx, t, before)
 	}
 	proving, released := context.WithCancelCause(ctx)

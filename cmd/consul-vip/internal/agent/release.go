@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -37,7 +36,6 @@ func (v *vip) release(ctx context.Context, handover handover, a *active, o outco
 		v.log.Warn("no ready from the successor, releasing anyway")
 	}
 	failed := a.unbind()
-	o.silent = a.awaitsReturn() && v.cfg().Takeover != config.TakeoverStrict // which has waited for its TTL
 	fields := o.conflictFields(time.Now())
 	if transferred && failed == nil {
 		v.sendReleased(word)

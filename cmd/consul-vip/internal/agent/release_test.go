@@ -3,12 +3,9 @@ package agent
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -60,33 +57,6 @@ func TestReleaseNamesTheHandover(t *testing.T) {
 				stop(lease.End{Kind: lease.Transferred, Reason: errTest, Handover: &leasestate.Record{Node: node, Nonce: "0102030405ff"}})
 			})
 			assert.Equal(t, calls, f.recorded()[4:])
-		})
-	}
-}
-
-func TestReleaseTellsOfASilentPreviousOwner(t *testing.T) {
-	for name, test := range map[string]struct {
-		takeover config.Takeover
-		proof    announcer.Proof
-		serves   time.Duration
-		silent   bool
-	}{
-		"silent":                 {config.TakeoverProbe, announcer.Proof{By: announcer.ProvedByWitness}, time.Second, true},
-		"it has answered":        {config.TakeoverProbe, announcer.Proof{By: announcer.ProvedByAnswer}, time.Second, false},
-		"its lifetime has ended": {config.TakeoverProbe, announcer.Proof{By: announcer.ProvedByWitness}, 7 * time.Second, false},
-		"its TTL has passed":     {config.TakeoverStrict, announcer.Proof{By: announcer.ProvedByWitness}, 16 * time.Second, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := newFakeVIP(func(v *config.VIP) { v.Takeover = test.takeover })
-				f.proof = test.proof
-				o := f.serve(t, crashed, func(stop stopper) {
-					time.Sleep(test.serves)
-					stop(stopped)
-				})
-				assert.Contains(t, f.recorded(), "bound")
-				assert.Equal(t, test.silent, o.left().Silent)
-			})
 		})
 	}
 }

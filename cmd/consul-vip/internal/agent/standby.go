@@ -49,6 +49,7 @@ type hold interface {
 	deadline
 	certainty
 	ConfirmIfBlind(ctx context.Context) error
+	Silent(owners []leasestate.Before, lasts time.Duration)
 	Bound(took time.Duration)
 	Ended() lease.End
 }

@@ -40,6 +40,8 @@ type freed struct {
 	// silent are the hosts of previous owners that were only silent. If one is not dead,
 	// it may have the address still, when it is back, until its lifetime ends.
 	silent []announcer.Host
+	// unanswered are the same owners as a record names them.
+	unanswered []leasestate.Before
 }
 
 // awaitFree returns when no previous owner's kernel has the address any more. It knows
@@ -54,8 +56,12 @@ func (v *vip) awaitFree(ctx context.Context, t *tenure, handover handover) (f fr
 	}
 	usable, stop := v.whileUsable(ctx)
 	defer stop()
-	before := t.before
-	if t.handedOver() && v.exchangeReady(usable, t, handover) {
+	before, inherited := t.before, t.previous.Silent
+	switch {
+	case len(inherited) > 0 && t.releasedUnasked(usable, handover):
+		// Nobody has announced the address since: a silent owner may be back, and be its only one.
+		before, inherited = append(t.others(), inherited...), nil
+	case t.handedOver() && v.exchangeReady(usable, t, handover):
 		f.since, before = time.Now(), t.others()
 	}
 	if v.cfg().Takeover == config.TakeoverStrict && len(before) > 0 {
@@ -65,11 +71,12 @@ func (v *vip) awaitFree(ctx context.Context, t *tenure, handover handover) (f fr
 	switch {
 	case len(before) == 0 && t.stranger == nil:
 	case v.stillDead(t):
-		f.silent = []announcer.Host{t.victim.host}
+		f.silent, f.unanswered = []announcer.Host{t.victim.host}, before
 	default:
 		t.victim.doubt()
 		f, o = v.prove(usable, t, before, handover)
 	}
+	f.silent, f.unanswered = append(f.silent, v.ownersBefore(inherited)...), slices.Concat(f.unanswered, inherited)
 	switch {
 	case ctx.Err() != nil:
 		o = outcome{how: holdEnded}
@@ -124,9 +131,20 @@ func (t *tenure) handedOver() bool {
 	return t.previous.State == leasestate.RecordHandover && t.previous.At == nil && len(t.before) > 0
 }
 
+// awaitsReleased reports whether the owner that hands over is among those that may have the address.
+func (t *tenure) awaitsReleased(before []leasestate.Before) bool {
+	return t.handedOver() && slices.ContainsFunc(before, func(b leasestate.Before) bool { return b.Node == t.previous.From })
+}
+
 // others returns whose kernels may have the address after released.
 func (t *tenure) others() []leasestate.Before {
 	return slices.DeleteFunc(slices.Clone(t.before), func(b leasestate.Before) bool { return b.Node == t.previous.From })
+}
+
+// releasedUnasked reports whether the owner that has transferred the lock has unbound the address
+// without waiting for ready.
+func (t *tenure) releasedUnasked(ctx context.Context, handover handover) bool {
+	return t.previous.Stopped() || t.handedOver() && handover.AwaitReleased(ctx, macOf(t.previous.Owner), nonceOf(t.previous), 0)
 }
 
 // exchangeReady sends ready and reports whether the owner has answered with
@@ -167,7 +185,7 @@ func (v *vip) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Befor
 	if left() > 0 {
 		v.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
 	}
-	if t.handedOver() && len(before) == len(t.before) && handover.AwaitReleased(ctx, macOf(t.previous.Owner), nonceOf(t.previous), left()) {
+	if t.awaitsReleased(before) && handover.AwaitReleased(ctx, macOf(t.previous.Owner), nonceOf(t.previous), left()) {
 		v.log.Info("the previous owner has released the address", "from", t.previous.From)
 		before = t.others()
 	}

@@ -321,3 +321,69 @@ func TestALockThatIsLostUnseenDuringTheProof(t *testing.T) {
 		assert.Equal(t, []string{"prove 02:00:00:00:00:02 for 15s", "confirm"}, f.recorded())
 	})
 }
+
+func TestTakeoverTellsOfASilentPreviousOwner(t *testing.T) {
+	for name, test := range map[string]struct {
+		takeover config.Takeover
+		by       announcer.ProofBy
+		silent   []leasestate.Before
+	}{
+		"silent":             {config.TakeoverProbe, announcer.ProvedByWitness, crashed.before},
+		"it has answered":    {config.TakeoverProbe, announcer.ProvedByAnswer, nil},
+		"its TTL has passed": {config.TakeoverStrict, announcer.ProvedByWitness, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(func(v *config.VIP) { v.Takeover = test.takeover })
+				f.proof = announcer.Proof{By: test.by}
+				f.serve(t, crashed, func(stop stopper) {
+					time.Sleep(16 * time.Second)
+					stop(stopped)
+				})
+				assert.Contains(t, f.recorded(), "bound")
+				assert.Equal(t, test.silent, f.toldSilent)
+			})
+		})
+	}
+}
+
+// h2 hands over what it has got from h3, which was only silent.
+func TestHandoverAfterASilentOwner(t *testing.T) {
+	facts := transferred
+	facts.previous.Silent = []leasestate.Before{h3}
+	const looks, asksH3 = "await released from 02:00:00:00:00:02", "prove 02:00:00:00:00:03 for 20s"
+
+	t.Run("in time: nobody is asked, and its claim is no conflict", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			f.releasedAt = time.Now().Add(time.Millisecond)
+			o := f.serve(t, facts, func(stop stopper) {
+				time.Sleep(100 * time.Millisecond)
+				assert.Equal(t, with(looks, exchange, "bind", "bound", "announce"), f.recorded())
+				f.claims <- announcer.Claim{MAC: macOf(h3.Owner), Received: time.Now()}
+				synctest.Wait()
+				stop(stopped)
+			})
+			assert.Equal(t, holdEnded, o.how)
+			assert.Contains(t, f.recorded(), "announce again")
+			assert.Equal(t, facts.previous.Silent, f.toldSilent)
+			assert.Greater(t, f.silentFor, f.vip.cfg().DeadMan)
+		})
+	})
+	t.Run("released before ready", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			f.releasedAt = time.Now().Add(-time.Second)
+			f.serve(t, facts, stopAtOnce)
+			assert.Equal(t, with(looks, asksH3, bindsAndReleases), f.recorded())
+		})
+	})
+	t.Run("unbound before the transfer", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f, ended := newFakeVIP(nil), tenure{previous: facts.previous}
+			ended.previous.At = new(time.Now())
+			f.serve(t, ended, stopAtOnce)
+			assert.Equal(t, with(asksH3, bindsAndReleases), f.recorded())
+		})
+	})
+}
