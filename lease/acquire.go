@@ -29,10 +29,6 @@ const (
 // looksPerDelay is how often in one such wait a member looks whether its position has changed, at most.
 const looksPerDelay = 12
 
-// longFree is how long a released lock says that nobody has the address. After that, somebody may have
-// given it to another machine. A clock that is wrong costs the next owner a probe, or leaves it out.
-const longFree = 5 * time.Second
-
 // acquire waits until this process has the lock. It returns false when ctx has
 // ended.
 func (c *Contender) acquire(ctx context.Context) (*Held, bool) {
@@ -135,6 +131,7 @@ func (w *waiting) consider(ctx context.Context, v observed, s *session, lock *Lo
 	}
 	switch {
 	case l.Session == s.id:
+		l.Record = asOfNow(v.State, l)
 		return w.underOurSession(ctx, v, s, l, lock, ineligible)
 	case heldOff > 0: // also without being eligible: its end makes this process a member again
 		return nil, heldOff
@@ -184,11 +181,8 @@ func (w *waiting) turn(v *state.State, s *session, l state.Lock) time.Duration {
 // this process has seen, and every other member may have had the lock since.
 func (w *waiting) orphaned(v *state.State, l state.Lock) state.Record {
 	if l.Index != 0 || w.last.State == state.RecordUnknown {
-		r := l.Record.Orphaned()
-		if r.State == state.RecordReleased && r.At != nil && time.Since(*r.At) > longFree {
-			r.Unbound = true // which tells nothing either of who has the address
-		}
-		return r
+		l.Record = l.Record.Orphaned()
+		return asOfNow(v, l)
 	}
 	return w.last.Deleted(slices.DeleteFunc(slices.Sorted(maps.Keys(v.Members)), func(node string) bool { return node == w.keeper.node }))
 }

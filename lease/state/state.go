@@ -46,6 +46,9 @@ type State struct {
 	// true, but the indexes of pictures with another History do not compare with its
 	// own. Each process counts for itself.
 	History uint64
+	// Restored is the first Index that this process has seen of this History; 0 in the first one. A key
+	// that was not written after it may have had later values, which Consul has forgotten.
+	Restored uint64
 	// Filtered: Consul left out keys that the ACL token may not read, so nothing follows
 	// from a key that is missing: a lock may exist and be held ([State.LockKnown]), a
 	// node may be a member, drained or have a pin. Consul does not tell the anonymous
@@ -119,6 +122,11 @@ func Next(last *State, keys Keys, list List) *State {
 	}
 	// Another history may have used the same index for another value.
 	follows := last != nil && last.History == s.History && last.keys == keys
+	if follows {
+		s.Restored = last.Restored
+	} else if s.History > 0 {
+		s.Restored = s.Index
+	}
 	if !follows {
 		last = &State{}
 	}

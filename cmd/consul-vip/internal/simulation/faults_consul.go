@@ -157,8 +157,9 @@ func keyUnlocked(c *cluster, f fault) func() {
 }
 
 // snapshotRestored restores a snapshot of some seconds ago. For less than five, a lock that says
-// that it was released is believed, and nobody restores one so young. In it, every node is in
-// the catalog: Consul takes up to a minute to bring back one that is not.
+// that it was released is believed by a process that has not noticed, and nobody restores one so
+// young. In it, every node is in the catalog: Consul takes up to a minute to bring back one
+// that is not.
 func snapshotRestored(c *cluster, _ fault) func() {
 	for _, h := range c.hosts {
 		if c.consul.CheckStatus(h.name, "serfHealth") != "passing" {
