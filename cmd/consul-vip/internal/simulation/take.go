@@ -214,7 +214,7 @@ func (c *cluster) judgeBind(o *overlap) {
 		if c.takes.last[o.addr] != t || now-t.at > setBackFor || a == nil || a.added != now || !slices.Contains(o.owners, victim) || !slices.Contains(o.owners, successor) {
 			continue
 		}
-		back := now - s.unheard
+		back := now - max(s.unheard, s.last) // while frames got lost, it may have heard nothing
 		heard := s.heard && !s.dead && back > 2*t.vip.HostCheck.Interval+undoTime && c.net.segment.noise == 0
 		if heard && !c.net.requestIsLate(successor) {
 			c.violate("%s has bound %s, and has heard %s for %s, from which it was taken", successor.name, o.addr, victim.name, back)
