@@ -276,15 +276,17 @@ func TestHostCheckOff(t *testing.T) {
 func TestProofWithoutAnswers(t *testing.T) {
 	for name, tt := range map[string]struct {
 		family  family
+		vip     string
 		silence func(s *scene, h *lab.Host)
 	}{
-		"no address of its own": {ipv4, (*scene).takeOwnAddress},
-		"arp_ignore=8": {ipv4, func(s *scene, h *lab.Host) {
+		"no address of its own": {ipv4, "", (*scene).takeOwnAddress},
+		// A host check that has heard some requests of the owner's process would take the lock without a proof.
+		"arp_ignore=8": {ipv4, "host_check { misses = 0 }", func(s *scene, h *lab.Host) {
 			const ignore = "net/ipv4/conf/eth0/arp_ignore"
 			s.NoError(h.SetSysctl(ignore, "8"))
 			s.t.Cleanup(func() { s.NoError(h.SetSysctl(ignore, "0")) })
 		}},
-		"no link-local address": {ipv6, func(s *scene, h *lab.Host) {
+		"no link-local address": {ipv6, "", func(s *scene, h *lab.Host) {
 			local := netip.PrefixFrom(h.LinkLocal(), 64)
 			s.NoError(h.RemoveAddress("eth0", local))
 			s.t.Cleanup(func() { s.NoError(h.AddAddress("eth0", local)) })
@@ -295,7 +297,7 @@ func TestProofWithoutAnswers(t *testing.T) {
 			h := s.Servers[0]
 			tt.silence(s, h)
 			// Without answers, only announcements tell the client where the address is.
-			procs := s.startAll(config{vip: "interface = \"eth0\"\nannounce { interval = \"1s\" }"})
+			procs := s.startAll(config{vip: "interface = \"eth0\"\nannounce { interval = \"1s\" }\n" + tt.vip})
 			s.NoError(procs[0].Kill())
 			next := s.takenOver(h)
 			s.await(tells(s.instanceOn(next), "silence"))
