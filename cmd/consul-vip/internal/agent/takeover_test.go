@@ -368,6 +368,7 @@ func TestHandoverAfterASilentOwner(t *testing.T) {
 			assert.Contains(t, f.recorded(), "announce again")
 			assert.Equal(t, facts.previous.Silent, f.toldSilent)
 			assert.Greater(t, f.silentFor, f.vip.cfg().DeadMan)
+			assert.LessOrEqual(t, f.silentFor, 7*time.Second)
 		})
 	})
 	t.Run("released before ready", func(t *testing.T) {
