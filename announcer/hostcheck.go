@@ -44,6 +44,12 @@ type HostCheckConfig struct {
 	// all of them. Nil: nobody wants to know.
 	Missed    *atomic.Int64
 	AllMissed *atomic.Uint64
+
+	// Silent is called after each missed interval of a host that is dead, and before the call that reports
+	// the death, with the time until which that miss shows that the host is silent. A host that comes back
+	// says nothing by itself, so silence counts only while it is asked. It must not block. Nil: nobody wants
+	// to know.
+	Silent func(until time.Time)
 }
 
 // A Canary is a floating address of a host that is checked.
@@ -348,6 +354,10 @@ func (h *hostCheck) countHeard() {
 	}
 }
 
+// missLasts is for how many intervals a miss counts, from when the host was asked last. The next miss is
+// known after one and a half.
+const missLasts = 2
+
 // countMissed counts a missed interval.
 func (h *hostCheck) countMissed(iv *interval) {
 	h.setMissed(h.missed + 1)
@@ -357,7 +367,11 @@ func (h *hostCheck) countMissed(iv *interval) {
 	if h.config.AllMissed != nil {
 		h.config.AllMissed.Add(1)
 	}
-	if !h.state.Dead && h.missed >= h.config.Misses && h.state.Heard >= h.config.Misses && !h.cutOff() {
+	dies := !h.state.Dead && h.missed >= h.config.Misses && h.state.Heard >= h.config.Misses && !h.cutOff()
+	if (dies || h.state.Dead) && h.config.Silent != nil {
+		h.config.Silent(iv.again.Add(missLasts * max(iv.length, h.config.Interval)))
+	}
+	if dies {
 		h.state.Dead = true
 		h.changed(h.state)
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 const (
@@ -151,6 +153,31 @@ func TestCheckHost(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The silence of a dead host counts without a break while it is missed, and not for long after that.
+func TestCheckHostTellsHowLongAMissCounts(t *testing.T) {
+	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		s := arrange(t, w, sock)
+		var silent latest.Latest[time.Time]
+		counts := func() bool { until, _ := silent.Get(); return until.After(time.Now()) }
+		c := checkConfig()
+		c.Silent = silent.Set
+		_, stop := s.check(t, c)
+		defer stop()
+		intervals(10)
+		s.peer.die(true)
+		intervals(checkMisses / 2)
+		require.False(t, counts(), "it is not dead yet")
+		intervals(checkMisses)
+		for range 10 { // each is a fifth of an interval later
+			intervals(1)
+			require.True(t, counts())
+		}
+		s.sock.setBacklogged(true)
+		intervals(missLasts)
+		require.False(t, counts(), "these intervals were void")
+	})
 }
 
 // The misses in a row can be read at any moment.

@@ -76,15 +76,15 @@ func (v *vip) bind(ctx context.Context, t *tenure) (b binding, o outcome) {
 }
 
 // bindOnce looks at the clock and the lock before and after it binds the address. It
-// returns no binding if that was not in time, or if a host that counted as dead is
-// heard again.
+// returns no binding if that was not in time, or if a host that counted as dead may
+// be back.
 func (v *vip) bindOnce(ctx context.Context, t *tenure, limit time.Duration) (binding, outcome) {
 	began, lifetime := t.Now(), kernelLifetime(v.cfg(), t)
 	if !t.Certain() || lifetime < time.Second || ctx.Err() != nil {
 		return binding{}, outcome{}
 	}
-	if t.victim != nil && t.victim.sure && !v.stillDead(t) {
-		return binding{}, outcome{how: returned}
+	if t.victim != nil && t.victim.sure && !v.stillDead(t.victim) {
+		return binding{}, outcome{how: mayBeBack}
 	}
 	v.drainEvents()
 	v.alive.Turn(activeTurn)

@@ -67,6 +67,7 @@ type hostCheck struct {
 	stop context.CancelFunc
 
 	state  latest.Latest[announcer.HostState] // set by the check's goroutine
+	silent latest.Latest[time.Time]           // until when its latest miss counts; set by the check's goroutine
 	missed atomic.Int64                       // intervals in a row; set by the check's goroutine
 	addrs  atomic.Pointer[[]netip.Addr]       // that the host owns, those of the check's family first; set by the loop
 
@@ -241,8 +242,11 @@ func (a *agent) startHostCheck(key hostKey, owned map[netip.Addr]*vip) *hostChec
 			Interval: key.check.Interval, Misses: key.check.Misses,
 			Canary:    func() announcer.Canary { return a.canary(c) },
 			Witnesses: func() announcer.Witnesses { return a.witnessesOf(c) },
-			Missed:    &c.missed, AllMissed: missed,
+			Missed:    &c.missed, AllMissed: missed, Silent: c.silent.Set,
 		}, func(s announcer.HostState) {
+			if !s.Dead {
+				c.silent.Set(time.Time{})
+			}
 			c.state.Set(s)
 			a.checks.changed.Set()
 		})
@@ -350,7 +354,7 @@ func (a *agent) judge(c *hostCheck) {
 	}
 	for _, v := range c.owned {
 		if state.Dead && state.Since.Sub(v.seen.since) >= c.key.check.Interval*time.Duration(c.key.check.Misses) {
-			v.setDead(&dead{v.seen.session, state.Since, c.dead})
+			v.setDead(&dead{session: v.seen.session, since: state.Since, found: c.dead, silent: &c.silent})
 		} else {
 			v.setDead(nil)
 		}

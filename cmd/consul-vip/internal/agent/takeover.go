@@ -70,7 +70,7 @@ func (v *vip) awaitFree(ctx context.Context, t *tenure, handover handover) (f fr
 	}
 	switch {
 	case len(before) == 0 && t.stranger == nil:
-	case v.stillDead(t):
+	case v.awaitMiss(usable, t.victim):
 		f.silent, f.unanswered = []announcer.Host{t.victim.host}, before
 	default:
 		t.victim.doubt()

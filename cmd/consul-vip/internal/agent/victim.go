@@ -1,17 +1,27 @@
 package agent
 
 import (
+	"context"
+	"net"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 )
+
+// missTimeout is how long a takeover waits for the host check to miss a dead host once more. Whatever keeps
+// it from that, late timers or a silent witness, holds a proof up as well.
+const missTimeout = time.Second
 
 // dead is an owner whose host does not answer on the wire. Its lock may be taken.
 type dead struct {
 	session string    // the owner's
 	since   time.Time // when the host was heard last
 	found   time.Time // when it counted as dead
+
+	silent *latest.Latest[time.Time] // until when the latest miss of the host check counts
 }
 
 // victim is the owner from which this host has taken the lock.
@@ -57,16 +67,39 @@ func (n *victim) doubt() {
 }
 
 // stillDead reports whether the lock was taken from a host that certainly had the
-// address, alone, and has not been heard since it counted as dead: then there is
-// nobody to ask.
-func (v *vip) stillDead(t *tenure) bool {
-	if t.victim == nil || !t.victim.sure {
+// address, alone, and has not been heard since it counted as dead, although it was
+// asked until a moment ago: then there is nobody to ask.
+func (v *vip) stillDead(n *victim) bool {
+	if !v.unheard(n) {
 		return false
 	}
-	for _, mac := range t.victim.host.MACs {
-		if v.link.wire.HeardSince(mac, t.victim.dead.since) {
-			return false
+	until, _ := n.dead.silent.Get()
+	return !time.Now().After(until)
+}
+
+// unheard reports whether the lock was taken from a host that certainly had the address, alone, and has not
+// been heard since it counted as dead.
+func (v *vip) unheard(n *victim) bool {
+	if n == nil || !n.sure {
+		return false
+	}
+	return !slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return v.link.wire.HeardSince(mac, n.dead.since) })
+}
+
+// awaitMiss is stillDead, but waits for the next miss if the latest one is old: this process was paused, or
+// is short of CPU. One miss serves all addresses of the host, and a proof only one.
+func (v *vip) awaitMiss(ctx context.Context, n *victim) bool {
+	ctx, cancel := context.WithTimeout(ctx, missTimeout)
+	defer cancel()
+	for ctx.Err() == nil && v.unheard(n) {
+		_, missed := n.dead.silent.Get()
+		if v.stillDead(n) {
+			return true
+		}
+		select {
+		case <-missed:
+		case <-ctx.Done():
 		}
 	}
-	return true
+	return false
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
@@ -30,10 +31,17 @@ func takenFromH2(f *fakeVIP) tenure {
 	t := crashed
 	t.victim = &victim{
 		node: "h2", host: announcer.Host{MACs: []net.HardwareAddr{victimMAC}}, sure: true,
-		dead: dead{"s2", time.Now().Add(-time.Second), time.Now()},
+		dead: dead{session: "s2", since: time.Now().Add(-time.Second), found: time.Now(), silent: new(latest.Latest[time.Time])},
 	}
+	missesNow(t.victim)
 	return t
 }
+
+// missLasts is how long a miss of the host check counts in these tests.
+const missLasts = 50 * time.Millisecond
+
+// missesNow lets the host check miss the host.
+func missesNow(v *victim) { v.dead.silent.Set(time.Now().Add(missLasts)) }
 
 // An address that was taken from a dead host is bound at once, unless anything is open.
 func TestTakenFromADeadHost(t *testing.T) {
@@ -60,6 +68,50 @@ func TestTakenFromADeadHost(t *testing.T) {
 				assert.Equal(t, with(test.calls, bindsAndReleases), f.recorded())
 			})
 		})
+	}
+}
+
+// A host that comes back says nothing by itself. Silence counts only while the host check asks it, which
+// it does not while this process is paused.
+func TestPausedDuringATake(t *testing.T) {
+	const pause = 230 * time.Millisecond
+	proof := "prove 02:00:00:00:00:02 for 15s"
+	for name, test := range map[string]struct {
+		then  func(*fakeVIP, *victim)
+		calls []string
+	}{
+		"missed again": {func(_ *fakeVIP, v *victim) { missesNow(v) }, nil},
+		"back":         {func(f *fakeVIP, v *victim) { f.heardAt = time.Now(); v.dead.silent.Set(time.Time{}) }, []string{proof}},
+		"no miss":      {func(*fakeVIP, *victim) { time.Sleep(missTimeout) }, []string{proof}},
+	} {
+		for moment, paused := range map[string]func(*fakeVIP) (calls []string){
+			"with the write": func(*fakeVIP) []string {
+				time.Sleep(pause)
+				return nil
+			},
+			"before binding": func(f *fakeVIP) []string {
+				f.uncertain.Store(true)
+				f.onConfirm = func() { time.Sleep(pause) }
+				return []string{"confirm"}
+			},
+		} {
+			t.Run(moment+"/"+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := newFakeVIP(nil)
+					facts := takenFromH2(f)
+					before := paused(f)
+					f.serve(t, facts, func(stop stopper) {
+						time.Sleep(2 * pause)
+						synctest.Wait()
+						assert.Equal(t, before, f.recorded(), "nothing is bound yet")
+						test.then(f, facts.victim)
+						synctest.Wait()
+						stop(stopped)
+					})
+					assert.Equal(t, slices.Concat(before, test.calls, bindsAndReleases), f.recorded())
+				})
+			})
+		}
 	}
 }
 

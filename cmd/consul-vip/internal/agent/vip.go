@@ -218,11 +218,10 @@ func (v *vip) obtain(ctx context.Context, t *tenure, handover handover, phases *
 			return f, b, o
 		}
 		phases.proved()
-		if b, o = v.bind(ctx, t); o.how != returned {
+		if b, o = v.bind(ctx, t); o.how != mayBeBack {
 			phases.bound()
 			return f, b, o
 		}
-		t.victim.doubt()
 	}
 }
 

@@ -101,7 +101,7 @@ var takeoverMutations = []mutation{
 	{
 		"an address that was taken is bound unasked",
 		"cmd/consul-vip/internal/agent/victim.go",
-		"	if t.victim == nil || !t.victim.sure {\n\t\treturn false", "	if true {\n\t\treturn t.victim != nil",
+		"	if n == nil || !n.sure {\n\t\treturn false", "	if n != nil && n.dead.silent != nil {\n\t\tn.dead.silent.Set(time.Now().Add(time.Hour))\n\t\treturn true\n\t}\n\tif true {\n\t\treturn false",
 		"from which it was taken", "",
 	},
 	{
