@@ -170,10 +170,15 @@ func (w *waiting) turn(v *state.State, s *session, l state.Lock) time.Duration {
 	if !w.known {
 		from, delay = max(from, s.settled()), freshDelay
 	}
-	delay += time.Duration(w.keeper.contenders.count()) * lockDelay
+	delay = w.perPosition(delay)
 	wait := from + time.Duration(v.Position(w.name, w.keeper.node))*delay - now
 	// The position changes with other locks, which wakes nobody. Thousands of locks look less often.
 	return min(wait, max(from-now, 0)+max(positionDelay, delay/looksPerDelay))
+}
+
+// perPosition is how long to wait for each better placed member, if one lock takes delay.
+func (w *waiting) perPosition(delay time.Duration) time.Duration {
+	return delay + time.Duration(w.keeper.contenders.count())*lockDelay
 }
 
 // orphaned is what the record of the free lock l means for the next owner. A key that

@@ -47,6 +47,10 @@ type Lock struct {
 	// on the key, and this process is the best placed of the others whose hosts answer,
 	// this process takes the lock from it. Empty: there is none.
 	Dead string
+	// Overtaken says, with Dead, that this process was the best placed one when that host fell silent, or
+	// just before. A member that is ahead of it now may never have heard the host, and so cannot find it
+	// dead. If that member does not take the lock soon, this process does.
+	Overtaken bool
 	// Logger receives what is logged about the lock; nil: the Keeper's own.
 	Logger hclog.Logger
 }

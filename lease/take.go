@@ -27,6 +27,7 @@ const (
 type attempt struct {
 	at       mark          // how the key was seen
 	previous state.Record  // what its record means for the next owner
+	found    time.Duration // when its holder's host was first known to be dead
 	sent     time.Duration // when the first try at this index was sent
 	again    time.Duration // not before then is there another one
 }
@@ -56,7 +57,7 @@ func (s *takenSighting) see(r state.Record, now time.Duration) time.Duration {
 }
 
 // fromOther takes the lock, which another session holds as v shows it in l, if that
-// session's host is dead and this process is the best placed of those that live.
+// session's host is dead and this process is the best placed of those that live, or steps in for that one.
 // Otherwise it returns how long to wait for anything else than a change; 0 if the State
 // is to be looked at again.
 func (w *waiting) fromOther(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*Held, time.Duration) {
@@ -65,11 +66,11 @@ func (w *waiting) fromOther(ctx context.Context, v observed, s *session, l state
 	if lock.Dead == "" || lock.Dead != l.Session || l.Record.Session != l.Session {
 		return nil, forever
 	}
-	if !w.best(v.State, s, l) {
-		return nil, positionDelay // the best placed one may be another with other locks, which wakes nobody
-	}
 	if at := (mark{v.History, l.Index}); w.attempt.at != at {
-		w.attempt = attempt{at: at, previous: l.Record.Orphaned()}
+		w.attempt = attempt{at: at, previous: l.Record.Orphaned(), found: now}
+	}
+	if !w.best(v.State, s, l) && !w.stepsIn(v.State, lock, now) {
+		return nil, positionDelay // the best placed one may be another with other locks, which wakes nobody
 	}
 	if wait := max(safe, w.keeper.setbackLeft(), w.attempt.again-now); wait > 0 {
 		return nil, wait
@@ -83,6 +84,16 @@ func (w *waiting) best(v *state.State, s *session, l state.Lock) bool {
 	dead := func(session string) bool { return session != s.id && w.keeper.contenders.isDead(session) }
 	to, ok := v.Survivor(w.name, l.Record.Node, dead)
 	return ok && to.Session == s.id
+}
+
+// stepsIn reports whether this process was overtaken in the line for the lock, and has left the member
+// ahead of it as much time as for a free lock.
+func (w *waiting) stepsIn(v *state.State, lock *Lock, now time.Duration) bool {
+	if !lock.Overtaken || now-w.attempt.found < w.perPosition(positionDelay) {
+		return false
+	}
+	_, candidate := w.keeper.InLine(v, w.name)
+	return candidate
 }
 
 // InLine returns how many other members would take a lock from its holder, as s shows

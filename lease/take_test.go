@@ -176,6 +176,32 @@ func TestTakenByASurvivor(t *testing.T) {
 	})
 }
 
+// The best placed member has come into line too late to notice the death. The one that it has overtaken
+// takes the lock, but lets it go first.
+func TestTakenByAnOvertakenMember(t *testing.T) {
+	overtaken := lesser
+	overtaken.Overtaken = true
+	trio(t, func(c *cluster) {
+		c.h3.finds(overtaken, "h1")
+		time.Sleep(positionDelay / 2)
+		synctest.Wait()
+		require.Empty(t, c.last.held)
+		time.Sleep(2 * positionDelay)
+		synctest.Wait()
+		require.Len(t, c.last.held, 1)
+		c.owner.ends(Taken)
+	})
+	trio(t, func(c *cluster) {
+		c.h3.keeper.Leave()
+		synctest.Wait()
+		c.h3.finds(overtaken, "h1")
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Empty(t, c.last.held, "it is no candidate any more")
+		_ = c.owner.release("done")
+	})
+}
+
 // Two members take the lock at the same moment, because each knows something else of the
 // other hosts. One of them gets it.
 func TestTwoTakes(t *testing.T) {

@@ -82,11 +82,24 @@ type hostCheck struct {
 type ownerSeen struct {
 	session string
 	since   time.Time
+
+	first     bool      // this host is first in line behind it
+	overtaken time.Time // when it has ceased to be; zero: it is, or has never been
 }
 
 func (o *ownerSeen) see(session string) {
 	if o.session != session {
-		*o = ownerSeen{session, time.Now()}
+		*o = ownerSeen{session: session, since: time.Now()}
+	}
+}
+
+// place notes this host's position in the line behind the owner.
+func (o *ownerSeen) place(position int) {
+	switch {
+	case position == 0:
+		o.first, o.overtaken = true, time.Time{}
+	case o.first:
+		o.first, o.overtaken = false, time.Now()
 	}
 }
 
@@ -193,7 +206,10 @@ func (a *agent) toCheck(v *vip, keys *leasestate.State, known map[ownerOn]hostKe
 		return hostKey{}, false
 	}
 	position, candidate := a.keeper.InLine(keys, name)
-	if !candidate || position >= longestLine {
+	if !candidate {
+		return hostKey{}, false
+	}
+	if v.seen.place(position); position >= longestLine {
 		return hostKey{}, false
 	}
 	key.check = cfg.HostCheck
@@ -352,12 +368,15 @@ func (a *agent) judge(c *hostCheck) {
 	case !state.Dead && !c.dead.IsZero():
 		a.onHeardAgain(c)
 	}
+	heard := state.Since.Add(-c.key.check.Interval * time.Duration(c.key.check.Misses)) // since then at least
 	for _, v := range c.owned {
-		if state.Dead && state.Since.Sub(v.seen.since) >= c.key.check.Interval*time.Duration(c.key.check.Misses) {
-			v.setDead(&dead{session: v.seen.session, since: state.Since, found: c.dead, silent: &c.silent})
-		} else {
+		if !state.Dead || v.seen.since.After(heard) {
 			v.setDead(nil)
+			continue
 		}
+		// A member that comes into line begins its check up to lineDebounce later.
+		overtaken := v.seen.overtaken.After(heard.Add(-lineDebounce))
+		v.setDead(&dead{session: v.seen.session, since: state.Since, found: c.dead, overtaken: overtaken, silent: &c.silent})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
@@ -25,6 +26,43 @@ func TestHostCheckMovesUpInLine(t *testing.T) {
 		require.Equal(t, "s2", h.dead(vips[0]))
 		h.setKeys(ownedBy(ownerHost, "s2", 6, vips...), map[string]int{vips[0]: 0, vips[1]: 0})
 		assert.Equal(t, "s2", h.dead(vips[1]), "it has owned this one as long, and was heard since")
+	})
+}
+
+// A member that comes first in line when the owner's host falls silent has not heard it, and cannot find it
+// dead. So the lock learns that this host was first until then.
+func TestOvertakenInLine(t *testing.T) {
+	const vip = "10.0.0.1"
+	for name, test := range map[string]struct {
+		first     int           // the position before it is 1
+		thenHeard time.Duration // for so long
+		overtaken bool
+	}{
+		"as the host dies": {0, 0, true},
+		"long before":      {0, 5 * time.Second, false},
+		"never first":      {1, 0, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
+				h.setKeys(ownedBy(ownerHost, "s2", 5, vip), map[string]int{vip: test.first})
+				check := h.runningChecks()[0]
+				check.isHeard()
+				h.setKeys(ownedBy(ownerHost, "s2", 6, vip), map[string]int{vip: 1})
+				time.Sleep(test.thenHeard)
+				check.diesNow()
+				require.Equal(t, "s2", h.dead(vip))
+				assert.Equal(t, test.overtaken, h.lockOf(vip).Overtaken)
+			})
+		})
+	}
+	runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
+		h.setKeys(ownedBy(ownerHost, "s2", 5, vip), map[string]int{vip: 0})
+		check := h.runningChecks()[0]
+		check.isHeard()
+		check.diesNow()
+		require.False(t, h.lockOf(vip).Overtaken)
+		h.setKeys(ownedBy(ownerHost, "s2", 6, vip), map[string]int{vip: 1})
+		assert.True(t, h.lockOf(vip).Overtaken, "after the death")
 	})
 }
 

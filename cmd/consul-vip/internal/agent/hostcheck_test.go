@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -73,11 +74,14 @@ func (h *fakeHost) runningChecks() (running []*hostCheckCall) {
 	return running
 }
 
-func (h *fakeHost) dead(vip string) string {
+// lockOf returns how the host contends for an address.
+func (h *fakeHost) lockOf(vip string) lease.Lock {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.contenders[vip].lock.Dead
+	return h.contenders[vip].lock
 }
+
+func (h *fakeHost) dead(vip string) string { return h.lockOf(vip).Dead }
 
 func (c *hostCheckCall) report(s announcer.HostState) {
 	c.changed(s)

@@ -101,13 +101,15 @@ func (v *vip) lock() lease.Lock {
 		PreemptDelay: cfg.PreemptDelay,
 		Owner:        v.ownerNow().encode(),
 		Ineligible:   v.ineligible(),
-		Dead:         v.deadSession(),
 		Failing:      v.failing,
 		Logger:       v.log.Named("lease"),
 
 		Unfit: v.fitness.service(), UnfitIneligible: cfg.WhenNoneFit == config.NoneFitRelease,
 		Unbound: cfg.Unbound,
 		Kept:    v.onKept, // a reload may have removed the hooks that have prepared it
+	}
+	if d := v.dead.Load(); d != nil {
+		l.Dead, l.Overtaken = d.session, d.overtaken
 	}
 	if l.Unfit == nil && v.link != nil {
 		if deadEnd := v.link.hearing.unfit(v.present.tenure.Load() != nil); deadEnd != nil {

@@ -21,7 +21,8 @@ type dead struct {
 	since   time.Time // when the host was heard last
 	found   time.Time // when it counted as dead
 
-	silent *latest.Latest[time.Time] // until when the latest miss of the host check counts
+	overtaken bool                      // this host was first in line until the owner's host could hardly be heard any more
+	silent    *latest.Latest[time.Time] // until when the latest miss of the host check counts
 }
 
 // victim is the owner from which this host has taken the lock.
@@ -36,17 +37,9 @@ type victim struct {
 // the loop calls it.
 func (v *vip) setDead(d *dead) {
 	before := v.dead.Swap(d)
-	if (before == nil) != (d == nil) || (d != nil && before.session != d.session) {
+	if (before == nil) != (d == nil) || (d != nil && (before.session != d.session || before.overtaken != d.overtaken)) {
 		v.update()
 	}
-}
-
-// deadSession is the session from which the lock may be taken; empty: none.
-func (v *vip) deadSession() string {
-	if d := v.dead.Load(); d != nil {
-		return d.session
-	}
-	return ""
 }
 
 // victimOf returns from whom this host has taken a lock.
