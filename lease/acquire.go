@@ -333,7 +333,7 @@ func (w *waiting) held(v observed, s *session, previous state.Record, lock *Lock
 	k := w.keeper
 	before := previous.MayAnswer()
 	return &Held{
-		Previous: previous, Before: before, Contested: w.contested,
+		Previous: previous, Before: before, Contested: w.contested, Vacant: longVacant(previous),
 		contender: w.Contender, keeper: k, session: s, log: w.log,
 		bound: make(chan struct{}), written: mark{history: v.History}, seen: v.sent,
 		record: state.Record{

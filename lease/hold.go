@@ -80,6 +80,9 @@ type Held struct {
 	// Before is everybody whose kernel may still have the address; empty: nobody. An
 	// entry without a node is somebody unknown.
 	Before []state.Before
+	// Vacant says that no member has had the address for some seconds, by the clocks of two hosts. A
+	// machine that knows nothing of the lock may have got it meanwhile.
+	Vacant bool
 	// Contested tells of a stranger that had the address in the last ten minutes; nil:
 	// there was none.
 	Contested *state.Contested

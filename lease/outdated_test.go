@@ -17,14 +17,16 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 		age      time.Duration
 		restored bool
 		want     []state.Before
+		vacant   bool
 	}{
-		"transferred just now":        {state.RecordHandover, 0, false, nil},
-		"transferred long ago":        {state.RecordHandover, time.Minute, false, []state.Before{{}}},
-		"transferred, and restored":   {state.RecordHandover, 0, true, []state.Before{{}}},
-		"in a handover":               {state.RecordHandover, serving, false, []state.Before{{Node: "h2"}}},
-		"in a handover, and restored": {state.RecordHandover, serving, true, []state.Before{{Node: "h2"}, {}}},
-		"released just now":           {state.RecordReleased, 0, false, nil},
-		"released, and restored":      {state.RecordReleased, 0, true, []state.Before{{}}},
+		"transferred just now":        {state.RecordHandover, 0, false, nil, false},
+		"transferred long ago":        {state.RecordHandover, time.Minute, false, nil, true},
+		"released long ago":           {state.RecordReleased, time.Minute, false, nil, true},
+		"transferred, and restored":   {state.RecordHandover, 0, true, []state.Before{{}}, false},
+		"in a handover":               {state.RecordHandover, serving, false, []state.Before{{Node: "h2"}}, false},
+		"in a handover, and restored": {state.RecordHandover, serving, true, []state.Before{{Node: "h2"}, {}}, false},
+		"released just now":           {state.RecordReleased, 0, false, nil, false},
+		"released, and restored":      {state.RecordReleased, 0, true, []state.Before{{}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
@@ -47,7 +49,9 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				h := b.hold()
-				assert.Equal(t, test.want, (<-h.held).Before)
+				held := <-h.held
+				assert.Equal(t, test.want, held.Before)
+				assert.Equal(t, test.vacant, held.Vacant)
 				h.stops("done")
 			})
 		})

@@ -60,13 +60,14 @@ type tenure struct {
 	hold
 	previous leasestate.Record
 	before   []leasestate.Before   // whose kernels may still have the address
+	vacant   bool                  // no member has had it for a while, so another machine may
 	stranger *leasestate.Contested // that had the address in the last minutes; may be nil
 	victim   *victim               // the lock was taken from it; nil: it was free, or transferred
 	commit   time.Duration         // how long the write that acquired the lock took
 }
 
 func (v *vip) newTenure(held *lease.Held) *tenure {
-	t := &tenure{hold: held, previous: held.Previous, before: held.Before, stranger: held.Contested, commit: held.Committed}
+	t := &tenure{hold: held, previous: held.Previous, before: held.Before, vacant: held.Vacant, stranger: held.Contested, commit: held.Committed}
 	if held.TookFrom != "" {
 		t.victim = v.victimOf(held)
 	}

@@ -68,6 +68,9 @@ func (v *vip) awaitFree(ctx context.Context, t *tenure, handover handover) (f fr
 		before = v.awaitTTL(usable, t, before, t.ttlBegan(began), handover)
 		f.since = time.Now()
 	}
+	if somebody := (leasestate.Before{}); t.vacant && !slices.Contains(before, somebody) {
+		before = append(slices.Clip(before), somebody) // not a member, so it has no TTL to wait for
+	}
 	switch {
 	case len(before) == 0 && t.stranger == nil:
 	case v.awaitMiss(usable, t.victim):

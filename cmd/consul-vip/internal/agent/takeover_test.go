@@ -146,6 +146,20 @@ func TestStrictTakeoverWaitsForTheTTL(t *testing.T) {
 	}
 }
 
+// An address that has had no owner for a while is asked for. So is one whose owner has a clock that is slow.
+// Neither is a reason to wait for a TTL.
+func TestTakeoverOfAVacantAddress(t *testing.T) {
+	for _, mode := range []config.Takeover{config.TakeoverProbe, config.TakeoverStrict} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(func(c *config.VIP) { c.Takeover = mode })
+			facts := free
+			facts.vacant = true
+			f.serve(t, facts, stopAtOnce)
+			assert.Equal(t, with("prove  for 40s", bindsAndReleases), f.recorded(), mode)
+		})
+	}
+}
+
 // A released frame that comes late ends the wait of a strict takeover.
 func TestStrictTakeoverHearsReleased(t *testing.T) {
 	both := transferred
