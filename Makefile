@@ -43,6 +43,8 @@ check: deps lint ## lint, and run the tests that need no lab; required for every
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
 	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(UNIT)
+	@echo '== the code compiles for make fuzz'
+	go list -export -gcflags=-d=libfuzzer $(UNIT) >/dev/null
 	@echo '== 20,000 faults in virtual time'
 	go test -count=1 -timeout 30m -run TestSimulate $(SIMULATION) -args -faults 20000
 	@echo '== tests of the lab, bench and chaos code; tests that need a lab are skipped'
