@@ -273,15 +273,26 @@ func (w *waiting) underOurSession(ctx context.Context, v observed, s *session, l
 // the key still is as it was seen. A blind acquisition could slip past the end of
 // another's session, and past its record. It returns nil and the time to wait if that
 // did not work.
+//
+// With thousands of locks, the write may wait seconds for its turn. By then another member may have
+// the lock, and a write that Consul refuses costs it as much as one that it carries out.
 func (w *waiting) take(ctx context.Context, s *session, l state.Lock, h *Held) (*Held, time.Duration) {
 	k := w.keeper
 	key := k.keys.Lock(w.name)
-	sent := k.now()
-	index, err := k.consul.Commit(ctx, consul.Unchanged(key, l.Index), consul.Acquire(key, h.record.Encode(), s.id))
+	began, queued := k.now(), time.Now() // the writer holds a mutex while it asks, so only Go's clock is read then
+	sent, changed := began, false
+	unchanged := func() bool {
+		v, _ := k.latest.Get()
+		sent, changed = began+time.Since(queued), v.Locks[w.name].Index != l.Index
+		return !changed
+	}
+	index, err := k.consul.CommitIf(ctx, unchanged, consul.Unchanged(key, l.Index), consul.Acquire(key, h.record.Encode(), s.id))
 	switch {
 	case err == nil:
 		w.failures.Record(nil)
-		return h.taken(index, sent, k.now()-sent), 0
+		return h.taken(index, sent, k.now()-began), 0
+	case changed:
+		return nil, 0
 	case ctx.Err() != nil:
 		// If it was acquired all the same, the end of the session releases it.
 		return nil, forever
@@ -295,7 +306,7 @@ func (w *waiting) take(ctx context.Context, s *session, l state.Lock, h *Held) (
 	}
 	w.failures.Record(err)
 	if !errors.Is(err, consul.ErrUnsent) {
-		if h := w.readBack(ctx, s, h, sent); h != nil {
+		if h := w.readBack(ctx, s, h, began); h != nil {
 			return h, 0
 		}
 	}

@@ -82,6 +82,13 @@ func (c *Client) Commit(ctx context.Context, ops ...Op) (uint64, error) {
 	return c.writer.commit(ctx, common, &request{ops: ops})
 }
 
+// CommitIf is Commit for a write that may be obsolete when its turn comes. Nothing is sent, and the error
+// is ErrUnsent, if wanted returns false right before. Another goroutine may call wanted, but not after
+// CommitIf has returned; it must not block.
+func (c *Client) CommitIf(ctx context.Context, wanted func() bool, ops ...Op) (uint64, error) {
+	return c.writer.commit(ctx, common, &request{ops: ops, wanted: wanted})
+}
+
 // DeleteUnchanged deletes a key as it was at index. The error is ErrConflict if
 // the key has changed since or is gone. (Consul's own delete-cas reports success
 // for a key that is gone.)
@@ -90,10 +97,9 @@ func (c *Client) DeleteUnchanged(ctx context.Context, key string, index uint64) 
 	return err
 }
 
-// Take is Commit for a transaction that takes a lock from a dead host. It gives up what
+// Take is CommitIf for a transaction that takes a lock from a dead host. It gives up what
 // Consul has not answered within [TakeTry], and never waits for another transaction that
-// hangs: see slots. Nothing is sent, and the error is ErrUnsent, if wanted returns false
-// right before; it must not block.
+// hangs: see slots.
 func (c *Client) Take(ctx context.Context, wanted func() bool, ops ...Op) (uint64, error) {
 	return c.writer.commit(ctx, taking, &request{ops: ops, wanted: wanted})
 }
