@@ -60,6 +60,10 @@ const (
 	loneWindows      = 16
 	strangerWindows  = 2
 
+	// lateWindows with a witness count as one that was on time. On a host that is short of CPU, nearly all
+	// timers are late, and a proof has to end there too. A pause swallows the answers of one window.
+	lateWindows = 2
+
 	// WitnessedSilence is how long a host must be silent while a witness answers.
 	WitnessedSilence = witnessedWindows * answerWindow
 
@@ -71,18 +75,19 @@ const (
 type finding int
 
 const (
-	void      finding = iota // nothing: a frame was not sent, a timer was late, a frame may wait unread, or no witness answered
-	owned                    // it has the address
-	letGo                    // it answered for its own address, but not for this one
-	witnessed                // it was silent while a witness answered
-	alone                    // it was silent, and there is no witness
+	void          finding = iota // nothing: a frame was not sent, a frame may wait unread, no witness answered, or there is none and a timer was late
+	owned                        // it has the address
+	letGo                        // it answered for its own address, but not for this one
+	witnessed                    // it was silent while a witness answered
+	witnessedLate                // the same, but a timer was late: if the machine was paused, its answer may have got lost
+	alone                        // it was silent, and there is no witness
 
 	pending // not known yet
 )
 
 // evidence counts the findings of the rounds since the station last had the address.
 type evidence struct {
-	letGo, witnessed, silent int
+	letGo, witnessed, late, silent int
 }
 
 // add counts one finding. Silence between two answers of the host breaks no row: if
@@ -96,6 +101,8 @@ func (e *evidence) add(f finding) {
 	case witnessed:
 		e.witnessed++
 		e.silent++
+	case witnessedLate:
+		e.late++
 	case alone:
 		e.silent++
 	}
@@ -107,7 +114,7 @@ func (e evidence) proves(rounds int) (ProofBy, bool) {
 	switch {
 	case e.letGo >= rounds:
 		return ProvedByAnswer, true
-	case e.witnessed >= witnessedWindows:
+	case e.witnessed+e.late/lateWindows >= witnessedWindows:
 		return ProvedByWitness, true
 	case e.silent >= loneWindows:
 		return ProvedBySilence, true

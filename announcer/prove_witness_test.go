@@ -31,6 +31,55 @@ func TestProveGatewayFallsSilent(t *testing.T) {
 	})
 }
 
+// On a host that is short of CPU, every window ends late. With a witness, twice as many are a proof.
+func TestProveWhileAlwaysLate(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*scene)
+		proved bool
+	}{
+		"the owner is dead":         {func(s *scene) { s.peer.die(true) }, true},
+		"no witness answers either": {func(s *scene) { s.peer.die(true); s.gateway.die(true) }, false},
+		"most answers get lost": {func(s *scene) {
+			s.peer.set(vip, true)
+			s.peer.set(peerAddr, false)
+			probes, answer := 0, s.sock.onSend
+			s.sock.onSend = func(f sentFrame) {
+				if f.to.String() == peerMAC.String() {
+					probes++
+				}
+				s.peer.die(probes%(2*(witnessedWindows+2)) != 1) // two frames a round
+				answer(f)
+			}
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+				s, c := arrange(t, w, sock), peerConfig()
+				require.NoError(t, w.Meet(t.Context(), source, gatewayAddr))
+				test.change(s)
+				answer := sock.onSend
+				sock.onSend = func(f sentFrame) {
+					answer(f)
+					if to := f.to.String(); to == gatewayMAC.String() {
+						time.Sleep(2 * answerWindow)
+					}
+				}
+				c.Timeout = time.Minute
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				proof, err := w.Prove(ctx, c)
+				if !test.proved {
+					require.ErrorIs(t, err, context.DeadlineExceeded)
+					return
+				}
+				require.NoError(t, err)
+				require.Equal(t, ProvedByWitness, proof.By)
+				require.Equal(t, lateWindows*witnessedWindows, proof.Rounds)
+			})
+		})
+	}
+}
+
 // A witness is asked by broadcast until its MAC is known, and when it is silent there.
 func TestProveLearnsTheWitness(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {

@@ -300,7 +300,11 @@ func (p *proving) window(ctx context.Context, s *suspect, e *echo, at time.Time)
 	// window are seen at once.
 	case p.hasAnswered(s):
 		return owned, nil
-	case late, !read:
+	case !read:
+		return void, nil
+	case late && kind != stranger && s.witnesses.answered(at):
+		return witnessedLate, nil
+	case late:
 		return void, nil
 	case kind == stranger:
 		return alone, nil
