@@ -150,7 +150,8 @@ func refusedTransactions(c *conversation) {
 	c.put("/kv/%s/a?acquire="+other, "").is(200, "false")
 	c.put("/kv/%s/a?release="+other, "").is(200, "false")
 	c.put("/kv/%s/a?acquire="+nobody, "").is(500, "invalid session")
-	assert.Equal(c, map[int]string{0: "unknown KV operation: invent"}, c.txn("'Verb':'invent','Key':'%s/a'").refused())
+	wordings := []map[int]string{{0: "unknown KV operation: invent"}, {0: `unknown KV verb "invent"`}} // of 1.22 and 1.14
+	assert.Contains(c, wordings, c.txn("'Verb':'invent','Key':'%s/a'").refused())
 }
 
 // transferOfALock has one client lock a key for the session of another, in one transaction.
