@@ -368,14 +368,15 @@ func (a *agent) judge(c *hostCheck) {
 	case !state.Dead && !c.dead.IsZero():
 		a.onHeardAgain(c)
 	}
-	heard := state.Since.Add(-c.key.check.Interval * time.Duration(c.key.check.Misses)) // since then at least
+	// A check that began after this has not heard the host often enough.
+	inTime := state.Since.Add(-c.key.check.Interval * time.Duration(c.key.check.Misses))
 	for _, v := range c.owned {
-		if !state.Dead || v.seen.since.After(heard) {
+		if !state.Dead || v.seen.since.After(inTime) {
 			v.setDead(nil)
 			continue
 		}
 		// A member that comes into line begins its check up to lineDebounce later.
-		overtaken := v.seen.overtaken.After(heard.Add(-lineDebounce))
+		overtaken := v.seen.overtaken.After(inTime.Add(-lineDebounce))
 		v.setDead(&dead{session: v.seen.session, since: state.Since, found: c.dead, overtaken: overtaken, silent: &c.silent})
 	}
 }

@@ -21,7 +21,7 @@ type dead struct {
 	since   time.Time // when the host was heard last
 	found   time.Time // when it counted as dead
 
-	overtaken bool                      // this host was first in line until the owner's host could hardly be heard any more
+	overtaken bool                      // see lease.Lock.Overtaken
 	silent    *latest.Latest[time.Time] // until when the latest miss of the host check counts
 }
 
