@@ -25,11 +25,12 @@ func TestReasonsOfManyLocks(t *testing.T) {
 	}
 	s := keys{".members/h1": `{"vips":{},"ineligible":{"x":[` + list.String() + `"a"]}}@s1`}.state()
 	names := s.Names()
-	began := time.Now()
+	began, given := time.Now(), map[string]int{}
 	for range 10 {
 		for _, name := range names {
-			require.Equal(t, "x", s.WhyIneligible(name, "h1"))
+			given[s.WhyIneligible(name, "h1")]++ // an assertion would take longer than the look
 		}
 	}
 	require.Less(t, time.Since(began), 10*time.Second)
+	require.Equal(t, map[string]int{"x": 10 * len(names)}, given)
 }
