@@ -101,7 +101,8 @@ var takeoverMutations = []mutation{
 	{
 		"an address that was taken is bound unasked",
 		"cmd/consul-vip/internal/agent/victim.go",
-		"	if n == nil || !n.sure {\n\t\treturn false", "	if n != nil && n.dead.silent != nil {\n\t\tn.dead.silent.Set(time.Now().Add(time.Hour))\n\t\treturn true\n\t}\n\tif true {\n\t\treturn false",
+		"	if n == nil || !n.sure {\n\t\treturn false",
+		"if n != nil {\nn.dead.silent = new(latest.Latest[time.Time])\nn.dead.silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
 		"from which it was taken", "",
 	},
 	{
