@@ -31,6 +31,37 @@ func TestProveGatewayFallsSilent(t *testing.T) {
 	})
 }
 
+// alwaysLate holds each window up, after the gateway was asked at its MAC.
+func (s *scene) alwaysLate() {
+	answer := s.sock.onSend
+	s.sock.onSend = func(f sentFrame) {
+		answer(f)
+		if f.to.String() == gatewayMAC.String() {
+			time.Sleep(2 * answerWindow)
+		}
+	}
+}
+
+// An owner that answers after late windows has misled as much as after others.
+func TestProveMisledWhileLate(t *testing.T) {
+	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		s, c := arrange(t, w, sock), peerConfig()
+		require.NoError(t, w.Meet(t.Context(), source, gatewayAddr))
+		s.peer.set(vip, true)
+		frames, answer := 0, sock.onSend
+		sock.onSend = func(f sentFrame) {
+			if f.to.String() == peerMAC.String() {
+				frames++
+			}
+			s.peer.die(frames != 5) // two frames a round: it answers the probe of the third
+			answer(f)
+		}
+		s.alwaysLate()
+		c.Timeout = time.Minute
+		require.GreaterOrEqual(t, s.prove(t, c).Took, misledFor)
+	})
+}
+
 // On a host that is short of CPU, every window ends late. With a witness, twice as many are a proof.
 func TestProveWhileAlwaysLate(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -57,13 +88,7 @@ func TestProveWhileAlwaysLate(t *testing.T) {
 				s, c := arrange(t, w, sock), peerConfig()
 				require.NoError(t, w.Meet(t.Context(), source, gatewayAddr))
 				test.change(s)
-				answer := sock.onSend
-				sock.onSend = func(f sentFrame) {
-					answer(f)
-					if to := f.to.String(); to == gatewayMAC.String() {
-						time.Sleep(2 * answerWindow)
-					}
-				}
+				s.alwaysLate()
 				c.Timeout = time.Minute
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				defer cancel()

@@ -36,7 +36,7 @@ func (p *proving) prove(ctx context.Context, s *suspect) error {
 // count counts the finding of a round. It returns an InUseError if s has had the
 // address for too long.
 func (p *proving) count(s *suspect, f finding) error {
-	if f == owned && s.neighbor != nil && s.evidence.letGo+s.evidence.silent > 1 && !p.asksAll() {
+	if f == owned && s.neighbor != nil && s.evidence.letGo+s.evidence.silent+s.evidence.late > 1 && !p.asksAll() {
 		s.neighbor.misleads()
 	}
 	s.evidence.add(f)
