@@ -164,7 +164,7 @@ deps: ## install the Debian packages that the tests need
 lab: # the Debian packages without which there are no hosts
 	@sh integration/deps.sh
 
-consul nomad prometheus: # uses CONSUL_BIN or the like, else the program on PATH (not for prometheus), else builds it from its Go module
+consul nomad prometheus: # uses CONSUL_BIN or the like, else the program on PATH (not for prometheus), else builds or installs it
 	@go run -trimpath ./integration/provision $@
 
 clean: ## remove the binary and the release; Consul and Nomad stay in the user's cache

@@ -14,10 +14,6 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// wanted says that the tests must run, and may not be skipped because a program is
-// missing.
-var wanted = lab.Wanted() == nil
-
 // programs are the binaries that the tests run.
 var programs lab.Programs
 

@@ -12,13 +12,20 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
+// The job that gets its Consul token by workload identity, and the first Nomad that can do that.
+const (
+	identityJob     = "consul-vip-identity.nomad.hcl"
+	identityVersion = "1.7"
+)
+
 // TestNomadIdentity has Consul trust Nomad as the job file says, and then give the
 // instance a token.
 func TestNomadIdentity(t *testing.T) {
 	needsNomad(t)
+	needsVersion(t, lab.Nomad, identityVersion)
 	w := ownLab(t, lab.ClusterConfig{RaftMultiplier: 1, Token: managementToken})
 	h := w.Servers[0]
-	s := &jobScene{nomad: startNomad(t, h), file: filepath.Join(jobFiles(t), "consul-vip-identity.nomad.hcl")}
+	s := &jobScene{nomad: startNomad(t, h), file: filepath.Join(jobFiles(t), identityJob)}
 	s.scene = newSceneWith(t, w, everyAddress, netip.MustParseAddr("10.77.2.4"))
 	s.name = "consul-vip" // as in the policy
 	s.vars = []string{"-var=binary=" + s.ConsulVIP, "-var=vips=[\"10.77.2.4\"]"}

@@ -22,13 +22,18 @@ func TestJobFiles(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	for _, file := range files {
-		out, err := nomad.Run(t.Context(), "job", "validate", "-var=image=consul-vip:1", file)
-		if err != nil { // it has no such variable
-			out, err = nomad.Run(t.Context(), "job", "validate", file)
-		}
-		require.NoError(t, err)
-		require.Contains(t, out, "Job validation successful", file)
-		require.NotContains(t, out, "Warning", file)
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			if filepath.Base(file) == identityJob {
+				needsVersion(t, lab.Nomad, identityVersion)
+			}
+			out, err := nomad.Run(t.Context(), "job", "validate", "-var=image=consul-vip:1", file)
+			if err != nil { // it has no such variable
+				out, err = nomad.Run(t.Context(), "job", "validate", file)
+			}
+			require.NoError(t, err)
+			require.Contains(t, out, "Job validation successful")
+			require.NotContains(t, out, "Warning")
+		})
 	}
 }
 

@@ -30,6 +30,7 @@ type values map[string]any
 // TestPack has Nomad parse the job of the pack and the job file, with the same variables.
 func TestPack(t *testing.T) {
 	t.Parallel()
+	hasNomad(t)
 	jobFile := readFile(t, jobFiles(t), "consul-vip.nomad.hcl")
 	for name, tt := range map[string]struct {
 		set   values
@@ -57,6 +58,7 @@ func TestPack(t *testing.T) {
 // type, description and default.
 func TestPackVariables(t *testing.T) {
 	t.Parallel()
+	hasNomad(t)
 	variables := regexp.MustCompile(`(?ms)^variable .*?^}$`).FindAllString(readFile(t, jobFiles(t), "consul-vip.nomad.hcl"), -1)
 	require.NotEmpty(t, variables)
 	for _, variable := range variables {

@@ -5,7 +5,6 @@ package integration
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -70,17 +69,6 @@ func nomadCluster(t *testing.T) *lab.NomadCluster {
 	nomad, err := sharedNomad()
 	require.NoError(t, err)
 	return nomad
-}
-
-// needsNomad skips the test where Nomad is not there or cannot run.
-func needsNomad(t *testing.T) {
-	t.Helper()
-	if _, err := lab.Nomad.Find(); !wanted && errors.Is(err, lab.ErrNotFound) {
-		t.Skip(err)
-	}
-	if lab.Nested() {
-		t.Skip("Nomad needs the machine's own root: it gives directories to other users")
-	}
 }
 
 // jobFiles returns the directory of the job files.

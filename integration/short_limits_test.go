@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
-	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -25,9 +23,7 @@ const requestRate = 10
 // program makes too many. A hundred addresses come up, stay, and move.
 func TestRequestLimits(t *testing.T) {
 	t.Parallel()
-	if strings.HasPrefix(consulVersion(t), "Consul v1.14.") {
-		t.Skip("Consul has request_limits from 1.15 on")
-	}
+	needsVersion(t, lab.Consul, "1.15")
 	cluster := lab.Clients.Cluster()
 	cluster.Limits = map[string]any{"request_limits": map[string]any{
 		"mode": "enforcing", "read_rate": requestRate, "write_rate": requestRate,
@@ -63,14 +59,6 @@ func TestRequestLimits(t *testing.T) {
 		}
 		return nil
 	}})
-}
-
-// consulVersion returns what `consul version` prints.
-func consulVersion(t *testing.T) string {
-	t.Helper()
-	out, err := exec.CommandContext(t.Context(), programs.Consul, "version").Output()
-	require.NoError(t, err)
-	return string(out)
 }
 
 // greedy is another program that uses Consul.

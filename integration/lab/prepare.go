@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -32,8 +33,8 @@ func Wanted() error {
 	return nil
 }
 
-// Prepare provides Consul, other programs that are named, and consul-vip, which it
-// builds as bin/consul-vip if bin is empty. Then it enters a namespace if it has to;
+// Prepare provides Consul, other programs that are named and can be had, and consul-vip,
+// which it builds as bin/consul-vip if bin is empty. Then it enters a namespace if it has to;
 // see [Enter]. The order matters: nothing can be built without a network. A process
 // that Enter starts finds all paths in its environment.
 func Prepare(ctx context.Context, bin string, log io.Writer, others ...Program) (p Programs, err error) {
@@ -41,7 +42,10 @@ func Prepare(ctx context.Context, bin string, log io.Writer, others ...Program) 
 		return p, err
 	}
 	for _, other := range others {
-		if _, err := other.export(ctx, log); err != nil {
+		_, err := other.export(ctx, log)
+		if errors.Is(err, ErrNotFound) {
+			fmt.Fprintln(log, err) // what needs the program finds that out by Find
+		} else if err != nil {
 			return p, err
 		}
 	}

@@ -13,35 +13,35 @@ import (
 	"time"
 )
 
-// Program is a program that the lab runs beside consul-vip. If it is not installed,
-// Provide builds it from the Go module integration/tools/NAME; this module does not
-// depend on it.
+// Program is a program that the lab runs beside consul-vip. If it is not installed, Provide
+// builds it from the Go module integration/tools/NAME, or installs Nomad from conda-forge.
 type Program string
 
-// The programs, and the versions that Provide builds, as in their go.mod files.
+// The programs, and the versions that Provide gets. Those of Consul and Nomad are under the
+// MPL; later ones have parts that are not open source, so users who want them bring their own.
 const (
 	Consul     Program = "consul"
 	Nomad      Program = "nomad"
 	Prometheus Program = "prometheus"
 
-	ConsulVersion     = "1.22.3"
-	NomadVersion      = "1.11.2"
+	ConsulVersion     = "1.14.11"
+	NomadVersion      = "1.6.3"
 	PrometheusVersion = "0.315.1" // of the module; the program's is 3.15.1
 )
 
-// source says how Provide builds a program.
+// source says how Provide gets a program.
 type source struct {
 	version string
-	module  string
+	module  string // or "" if the program comes from conda-forge
 	pkg     string // below the module
 	tags    string // of the build
 }
 
-// source returns how Provide builds the program.
+// source returns how Provide gets the program.
 func (p Program) source() source {
 	switch p {
 	case Nomad:
-		return source{version: NomadVersion, module: "github.com/hashicorp/nomad"}
+		return source{version: NomadVersion}
 	case Prometheus:
 		return source{
 			version: PrometheusVersion, module: "github.com/prometheus/prometheus", pkg: "/cmd/prometheus",
@@ -55,8 +55,8 @@ func (p Program) source() source {
 // progressInterval is the time between two messages that a build still runs.
 const progressInterval = 10 * time.Second
 
-// ErrNotFound is the error of Program.Find if this machine does not have the program
-// yet.
+// ErrNotFound is the error of Program.Find if this machine does not have the program yet, and
+// of Program.Provide if it has no way to get it.
 var ErrNotFound = errors.New("not found")
 
 // tool returns the directory of the Go module that requires the program, below this
@@ -66,7 +66,7 @@ func (p Program) tool() string { return filepath.Join("integration", "tools", st
 // Env returns the environment variable that names the binary to use.
 func (p Program) Env() string { return strings.ToUpper(string(p)) + "_BIN" }
 
-// cached returns the path at which Provide keeps the binary that it built.
+// cached returns the path at which Provide keeps the binary.
 func (p Program) cached() (string, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -76,7 +76,7 @@ func (p Program) cached() (string, error) {
 }
 
 // Find returns the path of the program's binary. It looks into the environment variable
-// that Env names, then into PATH, then for a binary that Provide has built. The Prometheus
+// that Env names, then into PATH, then for a binary that Provide has cached. The Prometheus
 // in PATH is not looked at: Debian builds it without discovery by Consul.
 func (p Program) Find() (string, error) {
 	if path := os.Getenv(p.Env()); path != "" {
@@ -99,16 +99,12 @@ func (p Program) Find() (string, error) {
 	return cached, nil
 }
 
-// Provide returns the path that Find returns. If there is no binary yet, it builds one
-// from the program's Go module, and writes the progress to log.
+// Provide returns the path that Find returns. If there is no binary yet, it puts one into the
+// cache, and writes the progress to log.
 func (p Program) Provide(ctx context.Context, log io.Writer) (string, error) {
 	path, err := p.Find()
 	if !errors.Is(err, ErrNotFound) {
 		return path, err
-	}
-	root, err := ModuleRoot()
-	if err != nil {
-		return "", err
 	}
 	cached, err := p.cached()
 	if err != nil {
@@ -117,20 +113,54 @@ func (p Program) Provide(ctx context.Context, log io.Writer) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(cached), 0o755); err != nil {
 		return "", err
 	}
-	fmt.Fprintf(log, "building %s %s from its Go module, about 6 minutes, once; cached in %s\n", p, p.source().version, filepath.Dir(cached))
-	defer reportProgress(log)()
 	unlock, err := lockFile(ctx, cached+".lock")
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
 	if _, err := os.Stat(cached); err == nil {
-		return cached, nil // another process has built it in the meantime
+		return cached, nil // another process has provided it in the meantime
 	}
-	if err := build(ctx, filepath.Join(root, p.tool()), p.source(), cached); err != nil {
-		return "", fmt.Errorf("building %s: %w", p, err)
+	get := p.build
+	if p.source().module == "" {
+		get = p.install
+	}
+	if err := get(ctx, cached, log); err != nil {
+		return "", err
 	}
 	return cached, nil
+}
+
+// build builds the program from its Go module into a file.
+func (p Program) build(ctx context.Context, path string, log io.Writer) error {
+	root, err := ModuleRoot()
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(log, "building %s %s from its Go module, about 6 minutes, once; cached in %s\n", p, p.source().version, filepath.Dir(path))
+	defer reportProgress(log)()
+	if err := build(ctx, filepath.Join(root, p.tool()), p.source(), path); err != nil {
+		return fmt.Errorf("building %s: %w", p, err)
+	}
+	return nil
+}
+
+// install takes the program from its package in conda-forge. The binary needs nothing else of
+// the environment that micromamba creates.
+func (p Program) install(ctx context.Context, path string, log io.Writer) error {
+	micromamba, err := exec.LookPath("micromamba")
+	if err != nil {
+		return fmt.Errorf("%s: %w, and there is no micromamba to install it from conda-forge", p, ErrNotFound)
+	}
+	fmt.Fprintf(log, "installing %s %s from conda-forge, once; cached in %s\n", p, p.source().version, filepath.Dir(path))
+	env := fmt.Sprintf("%s.%d", path, os.Getpid())
+	defer os.RemoveAll(env)
+	create := exec.CommandContext(ctx, micromamba, "create", "--yes", "--quiet", "--prefix", env,
+		"--override-channels", "--channel", "conda-forge", string(p)+"=="+p.source().version)
+	if out, err := create.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w, and micromamba cannot install it: %w\n%s", p, ErrNotFound, err, out)
+	}
+	return os.Rename(filepath.Join(env, "bin", string(p)), path)
 }
 
 // buildBinary builds consul-vip from the working tree into a file.

@@ -14,7 +14,7 @@ import (
 func TestVersionsAreTheOnesRequired(t *testing.T) {
 	root, err := ModuleRoot()
 	require.NoError(t, err)
-	for _, p := range []Program{Consul, Nomad, Prometheus} {
+	for _, p := range []Program{Consul, Prometheus} {
 		from := p.source()
 		mod, err := os.ReadFile(filepath.Join(root, p.tool(), "go.mod"))
 		require.NoError(t, err)
@@ -72,6 +72,40 @@ func TestFindProgram(t *testing.T) {
 		_, err := Nomad.Provide(t.Context(), os.Stderr)
 		require.ErrorIs(t, err, os.ErrNotExist)
 	})
+}
+
+func TestNomadFromCondaForge(t *testing.T) {
+	// The third argument after "create" is --prefix.
+	const works = `echo "$@" >"$0.args"; /bin/mkdir -p "$5/bin"; echo nomad >"$5/bin/nomad"`
+	setUp := func(t *testing.T, script string) (micromamba string) {
+		micromamba = filepath.Join(t.TempDir(), "micromamba")
+		t.Setenv("NOMAD_BIN", "")
+		t.Setenv("PATH", filepath.Dir(micromamba))
+		t.Setenv("XDG_CACHE_HOME", t.TempDir())
+		if script != "" {
+			require.NoError(t, os.WriteFile(micromamba, []byte("#!/bin/sh\n"+script), 0o755))
+		}
+		return micromamba
+	}
+	t.Run("installed", func(t *testing.T) {
+		micromamba := setUp(t, works)
+		path, err := Nomad.Provide(t.Context(), t.Output())
+		require.NoError(t, err)
+		found, err := Nomad.Find()
+		require.NoError(t, err)
+		require.Equal(t, path, found)
+		args, err := os.ReadFile(micromamba + ".args")
+		require.NoError(t, err)
+		require.Contains(t, string(args), "--override-channels --channel conda-forge nomad=="+NomadVersion)
+	})
+	for script, want := range map[string]string{"": "there is no micromamba", "echo no such package; exit 1": "no such package"} {
+		t.Run(want, func(t *testing.T) {
+			setUp(t, script)
+			_, err := Nomad.Provide(t.Context(), t.Output())
+			require.ErrorIs(t, err, ErrNotFound)
+			require.ErrorContains(t, err, want)
+		})
+	}
 }
 
 func TestOnlyOneBuilds(t *testing.T) {

@@ -1,11 +1,13 @@
 // Command provision makes sure that the named programs, consul, nomad and prometheus, are
 // there for the integration tests, and prints their paths. It looks for each in CONSUL_BIN,
 // NOMAD_BIN or PROMETHEUS_BIN, in PATH (not for prometheus) and in its own cache, and builds
-// it from its Go module if it is in none of them.
+// or installs it if it is in none of them. A Nomad that cannot be had is no error: the tests
+// that need it say so.
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -24,10 +26,14 @@ func provideAll(ctx context.Context, names []string) error {
 			return fmt.Errorf("%q is not consul, nomad or prometheus", name)
 		}
 		path, err := p.Provide(ctx, os.Stderr)
-		if err != nil {
+		switch {
+		case errors.Is(err, lab.ErrNotFound):
+			fmt.Fprintln(os.Stderr, err)
+		case err != nil:
 			return err
+		default:
+			fmt.Println(path)
 		}
-		fmt.Println(path)
 	}
 	return nil
 }

@@ -1,0 +1,53 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"go/version"
+	"os"
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+// hasNomad skips the test if there is no Nomad. With CI=true it fails the test instead, so that
+// a machine without Nomad cannot approve a change.
+func hasNomad(t *testing.T) {
+	t.Helper()
+	if _, err := lab.Nomad.Find(); !errors.Is(err, lab.ErrNotFound) {
+		return
+	}
+	missing := fmt.Sprintf("needs Nomad: set %s, put nomad into PATH, or install micromamba, which gets %s from conda-forge",
+		lab.Nomad.Env(), lab.NomadVersion)
+	if os.Getenv("CI") == "true" {
+		t.Fatal(missing)
+	}
+	t.Skip(missing)
+}
+
+// needsNomad ends the test where Nomad is not there or cannot run jobs.
+func needsNomad(t *testing.T) {
+	t.Helper()
+	hasNomad(t)
+	if lab.Nested() {
+		t.Skip("Nomad needs the machine's own root: it gives directories to other users")
+	}
+}
+
+// needsVersion skips the test if the program is older than a version such as "1.15".
+func needsVersion(t *testing.T, p lab.Program, oldest string) {
+	t.Helper()
+	bin, err := p.Find()
+	require.NoError(t, err)
+	out, err := exec.CommandContext(t.Context(), bin, "version").Output()
+	require.NoError(t, err)
+	found := regexp.MustCompile(` v(\d+\.\d+\.\d+)`).FindSubmatch(out)
+	require.NotNil(t, found, "no version in %q", out)
+	if version.Compare("go"+string(found[1]), "go"+oldest) < 0 { // these are numbered as Go's are
+		t.Skipf("needs %s %s or newer, and has %s: set %s", p, oldest, found[1], p.Env())
+	}
+}
