@@ -15,18 +15,6 @@ var takeoverMutations = []mutation{
 		"two hosts answer", "move|drain|pause",
 	},
 	{
-		"a process does not notice that it was paused",
-		"lease/proof.go",
-		"gap > LongestGap", "gap > 1000*LongestGap",
-		"two hosts answer|ended with 5, which no recent fault explains", "pause|suspend|move",
-	},
-	{
-		"a lock that is lost is not noticed",
-		"lease/hold.go",
-		"case l.Session != h.session.id || l.Record.Session != h.session.id:", "case false:",
-		"and its lock belongs to", "",
-	},
-	{
 		"a lifetime in the kernel is not limited",
 		"cmd/consul-vip/internal/agent/bind.go",
 		"return min(cfg.DeadMan, held.Remaining()).Truncate(time.Second)", "return held.Remaining().Truncate(time.Second) + time.Hour",
@@ -37,12 +25,6 @@ var takeoverMutations = []mutation{
 		"cmd/consul-vip/internal/agent/conflict.go",
 		"how:       contested,", "how:       conflict,",
 		"ended because of one address", "",
-	},
-	{
-		"the previous owner is forgotten when the lock is acquired",
-		"lease/acquire.go",
-		"Previous: previous, Before: before, Contested: w.contested,", "Previous: previous, Contested: w.contested,",
-		"two hosts answer", "",
 	},
 	{
 		"one lost answer is taken for a proof",
@@ -87,12 +69,6 @@ var takeoverMutations = []mutation{
 		"which had taken", "^(stall of a host|agent cut off|agent frozen|move|pause)$",
 	},
 	{
-		"a victim takes locks soon",
-		"lease/setback.go",
-		"firstSetback   = 10 * time.Second", "firstSetback   = 2100 * time.Millisecond",
-		"after a lock was taken from it", "^(stall in turn|move|pause)$",
-	},
-	{
 		"any probe is a release",
 		"announcer/handover.go",
 		"return w.nonce == n && (n != Nonce{} || w.mac == string(owner))", "return true",
@@ -105,12 +81,6 @@ var takeoverMutations = []mutation{
 		"if n != nil {\nn.dead.silent = new(latest.Latest[time.Time])\nn.dead.silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
 		"from which it was taken", "",
 	},
-	{
-		"a contested address is taken at once",
-		"lease/acquire.go",
-		"return l.Record.Contested.Backoff()", "return 0",
-		"after a stranger had it", "stranger|move|pause",
-	},
 }
 
 // serviceMutations are mistakes of checks, of the fitness that follows from them, and of hooks.
@@ -120,30 +90,6 @@ var serviceMutations = []mutation{
 		"cmd/consul-vip/internal/health/health.go",
 		"t.add(err == nil, time.Now())", "t.add(true, time.Now())",
 		"fit|contends for|know of", "service|move|pause",
-	},
-	{
-		"an owner that is not fit keeps the address",
-		"lease/state/decide.go",
-		"case s.Members[node].IsUnfit(name) && other && !s.Members[to.Node].IsUnfit(name):", "case false:",
-		"belongs elsewhere", "service|move|pause",
-	},
-	{
-		"a host does not say that it is not fit",
-		"lease/listing.go",
-		`if l.unfit != "" {`, "if false {",
-		"says that it is fit", "service|move|pause",
-	},
-	{
-		"an address stays although it is to be released where nobody is fit",
-		"lease/keep.go",
-		"if next.Reason == nil && lock.Unfit != nil && lock.UnfitIneligible && ", "if false && ",
-		"nobody may have", "service|move|pause",
-	},
-	{
-		"a host takes an address for which it must not contend while it is not fit",
-		"lease/contender.go",
-		"if l.Ineligible == nil && l.UnfitIneligible {", "if false {",
-		"contends for", "service|move|pause",
 	},
 	{
 		"a service is dead while the Consul agent does not answer",

@@ -1,0 +1,59 @@
+package simulation
+
+// leaseMutations are mistakes in lease and the packages below it.
+var leaseMutations = []mutation{
+	{
+		"a process does not notice that it was paused",
+		"lease/proof.go",
+		"gap > LongestGap", "gap > 1000*LongestGap",
+		"two hosts answer|ended with 5, which no recent fault explains", "pause|suspend|move",
+	},
+	{
+		"a lock that is lost is not noticed",
+		"lease/hold.go",
+		"case l.Session != h.session.id || l.Record.Session != h.session.id:", "case false:",
+		"and its lock belongs to", "",
+	},
+	{
+		"the previous owner is forgotten when the lock is acquired",
+		"lease/acquire.go",
+		"Previous: previous, Before: before, Contested: w.contested,", "Previous: previous, Contested: w.contested,",
+		"two hosts answer", "",
+	},
+	{
+		"a victim takes locks soon",
+		"lease/setback.go",
+		"firstSetback   = 10 * time.Second", "firstSetback   = 2100 * time.Millisecond",
+		"after a lock was taken from it", "^(stall in turn|move|pause)$",
+	},
+	{
+		"a contested address is taken at once",
+		"lease/acquire.go",
+		"return l.Record.Contested.Backoff()", "return 0",
+		"after a stranger had it", "stranger|move|pause",
+	},
+	{
+		"an owner that is not fit keeps the address",
+		"lease/state/decide.go",
+		"case s.Members[node].IsUnfit(name) && other && !s.Members[to.Node].IsUnfit(name):", "case false:",
+		"belongs elsewhere", "service|move|pause",
+	},
+	{
+		"a host does not say that it is not fit",
+		"lease/listing.go",
+		`if l.unfit != "" {`, "if false {",
+		"says that it is fit", "service|move|pause",
+	},
+	{
+		"an address stays although it is to be released where nobody is fit",
+		"lease/keep.go",
+		"if next.Reason == nil && lock.Unfit != nil && lock.UnfitIneligible && ", "if false && ",
+		"nobody may have", "service|move|pause",
+	},
+	{
+		"a host takes an address for which it must not contend while it is not fit",
+		"lease/contender.go",
+		"if l.Ineligible == nil && l.UnfitIneligible {", "if false {",
+		"contends for", "service|move|pause",
+	},
+}
