@@ -123,15 +123,13 @@ func (w *waiting) consider(ctx context.Context, v observed, s *session, lock *Lo
 		w.logIneligible(ineligible, heldOff)
 	}
 	w.contested = w.stranger.see(l.Record.Contested, w.keeper.now())
-	if l.Index != 0 {
-		w.last = l.Record
-	}
+	w.remember(l)
 	if l.Session != "" || ineligible != nil || heldOff > 0 {
 		w.free, w.known = false, true
 	}
 	switch {
 	case l.Session == s.id:
-		l.Record = asOfNow(v.State, l)
+		l.Record = asOfNow(v.State, w.last, l.Index)
 		return w.underOurSession(ctx, v, s, l, lock, ineligible)
 	case heldOff > 0: // also without being eligible: its end makes this process a member again
 		return nil, heldOff
@@ -181,13 +179,21 @@ func (w *waiting) perPosition(delay time.Duration) time.Duration {
 	return delay + time.Duration(w.keeper.contenders.count())*lockDelay
 }
 
-// orphaned is what the record of the free lock l means for the next owner. A key that
-// was deleted tells nothing. Then the previous owners are those of the last record that
-// this process has seen, and every other member may have had the lock since.
+// remember notes the record of l, for the case that its key is deleted or overwritten.
+func (w *waiting) remember(l state.Lock) {
+	switch {
+	case l.Record.State != state.RecordUnknown:
+		w.last = l.Record
+	case l.Index != 0:
+		w.last = w.last.Outdated()
+	}
+}
+
+// orphaned is what the free lock l means for the next owner. If its key was deleted, every other
+// member may have had the lock since the last record that this process has seen.
 func (w *waiting) orphaned(v *state.State, l state.Lock) state.Record {
 	if l.Index != 0 || w.last.State == state.RecordUnknown {
-		l.Record = l.Record.Orphaned()
-		return asOfNow(v, l)
+		return asOfNow(v, w.last.Orphaned(), l.Index)
 	}
 	return w.last.Deleted(slices.DeleteFunc(slices.Sorted(maps.Keys(v.Members)), func(node string) bool { return node == w.keeper.node }))
 }
@@ -251,7 +257,7 @@ func (w *waiting) underOurSession(ctx context.Context, v observed, s *session, l
 		// a restored snapshot, and others may have had the lock meanwhile: it proves nothing.
 		previous := l.Record
 		if previous.Session == s.id {
-			previous = state.Record{Before: previous.Before, Unheard: previous.Unheard}
+			previous = previous.Outdated()
 		}
 		h := w.held(v, s, previous, lock)
 		if l.Record.Session == s.id && l.Record.TookFrom != "" {
@@ -342,16 +348,14 @@ func (h *Held) taken(index uint64, sent, took time.Duration) *Held {
 // held prepares the hold of a lock with this record, as v shows it.
 func (w *waiting) held(v observed, s *session, previous state.Record, lock *Lock) *Held {
 	k := w.keeper
-	before := previous.MayAnswer()
+	record := previous.Next(state.Record{
+		State: state.RecordHeld, Node: k.node, Owner: lock.Owner, Since: wallClock(),
+		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Moved: previous.MovedFrom("", 0),
+	}, previous.PreviousOwners())
+	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
 	return &Held{
-		Previous: previous, Before: before, Contested: w.contested, Vacant: longVacant(previous),
-		contender: w.Contender, keeper: k, session: s, log: w.log,
+		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: longVacant(previous),
+		contender: w.Contender, keeper: k, session: s, log: w.log, record: record,
 		bound: make(chan struct{}), written: mark{history: v.History}, seen: v.sent,
-		record: state.Record{
-			State: state.RecordHeld, Node: k.node, Owner: lock.Owner, Since: wallClock(),
-			Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version,
-			Before: before, Contested: w.contested, Unheard: v.StillUnheard(previous.Unheard), Unbound: lock.Unbound,
-			Moved: previous.MovedFrom("", 0),
-		},
 	}
 }

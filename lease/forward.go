@@ -41,11 +41,10 @@ func (w *waiting) forwardTo(v *state.State, r state.Record, why error) (record s
 	case !r.TransferredTo(w.keeper.node) || r.Hops > 0:
 		return r.Unserved(), ""
 	case r.At == nil && alive && contends:
-		return state.Record{
-			State: state.RecordHandover, From: w.keeper.node, Node: r.From, Session: giver.Session, TTL: r.TTL,
-			Version: w.keeper.cfg.Version, Before: r.Before, Silent: r.Silent, Contested: r.Contested, Unheard: r.Unheard, Unbound: r.Unbound, Hops: r.Hops + 1,
-			At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.keeper.node, why),
-		}, giver.Session
+		return r.Next(state.Record{
+			State: state.RecordHandover, From: w.keeper.node, Node: r.From, Session: giver.Session, TTL: r.TTL, Version: w.keeper.cfg.Version,
+			Hops: r.Hops + 1, At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.keeper.node, why),
+		}, r.PreviousOwners().Without(r.From)), giver.Session
 	}
 	to, ok := v.Successor(w.name, w.keeper.node)
 	if !ok {

@@ -116,9 +116,10 @@ type Held struct {
 	seen     time.Duration // when the query was sent that last showed the lock as ours
 	underWay *transfer     // the transfer under way; nil: there is none
 
-	mu      sync.Mutex // guards all following fields
-	ended   *End       // nil while the hold goes on
-	silence silence
+	mu          sync.Mutex           // guards all following fields
+	ended       *End                 // nil while the hold goes on
+	silent      state.PreviousOwners // set by Silent
+	silentUntil time.Duration        // when their kernels remove the address, on the Keeper's clock
 }
 
 // transfer is a transfer under way. A State may show its success before its answer

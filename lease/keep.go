@@ -74,7 +74,7 @@ func (h *Held) keep(ctx context.Context) {
 		case <-bound:
 			bound, settle = nil, time.After(h.settlesIn())
 		case <-settle:
-			settle, t.settled = nil, true
+			settle, t.settled = h.silenceEnds(), true
 		case <-t.due.timer.C:
 			t.due.ripe = true
 		case a := <-t.answer:
@@ -130,7 +130,20 @@ func (h *Held) settlesIn() time.Duration {
 	if h.Previous.State == state.RecordHandover {
 		delay = settleSlot
 	}
-	return delay - time.Duration(time.Now().UnixNano())%settleSlot
+	return inSlot(delay)
+}
+
+// silenceEnds fires when the record need not name silent owners any more. It is nil if there are none.
+func (h *Held) silenceEnds() <-chan time.Time {
+	if _, left := h.stillSilent(); left > 0 {
+		return time.After(inSlot(left + settleSlot))
+	}
+	return nil
+}
+
+// inSlot shortens a delay so that it ends with a slot.
+func inSlot(delay time.Duration) time.Duration {
+	return delay - time.Duration(time.Now().Add(delay).UnixNano())%settleSlot
 }
 
 // close waits for the write under way.
@@ -164,8 +177,8 @@ func (t *tenure) write(v observed, lock *Lock) {
 		t.transferAtStop(v)
 	case served && t.due.ripe:
 		t.carryOut()
-	case !h.recorded || (t.settled && len(h.record.Before) > 0) || lock.Owner != h.record.Owner:
-		t.rewrite(served, lock.Owner)
+	case !h.recorded || (t.settled && h.namesTooMany()) || lock.Owner != h.record.Owner:
+		t.rewrite(lock.Owner)
 	}
 }
 
@@ -260,15 +273,26 @@ func (t *tenure) onAnswer(a answer) {
 	}
 }
 
-// rewrite makes the record of the lock our own, and brings it up to date. Once the
-// address is bound here, no owner before can have it.
-func (t *tenure) rewrite(served bool, owner state.Owner) {
-	h := t.h
-	record, written := h.record, h.written
+// namesTooMany reports whether the record of a bound address names a host that cannot have it any more.
+func (h *Held) namesTooMany() bool {
+	return len(h.record.Before) > 0 || len(h.record.Silent) > len(h.previousOwners().Silent)
+}
+
+// currentRecord is the record of this tenure, brought up to date. Once the address is bound
+// here, no previous owner can have it but a silent one.
+func (h *Held) currentRecord(owner state.Owner) state.Record {
+	record := h.record
 	record.Owner = owner
-	if served {
-		record.Before, record.Moved = nil, h.moved
+	if h.isBound() {
+		record.Before, record.Silent, record.Moved = nil, h.previousOwners().Silent, h.moved
 	}
+	return record
+}
+
+// rewrite starts to write the current record.
+func (t *tenure) rewrite(owner state.Owner) {
+	h := t.h
+	record, written := h.currentRecord(owner), h.written
 	t.start(h.run, func(ctx context.Context) answer { return h.rewrite(ctx, record, written, t.recording) })
 }
 

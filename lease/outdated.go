@@ -15,12 +15,11 @@ func longVacant(r state.Record) bool {
 	return r.Stopped() && r.At != nil && time.Since(*r.At) > longFree
 }
 
-// asOfNow returns what the record of l still says. One that would spare the next owner a proof does so
+// asOfNow returns what a record that was written at index still says. One that would spare the next owner a proof does so
 // no more if a restored snapshot has brought it back: others may have had the lock since.
-func asOfNow(v *state.State, l state.Lock) state.Record {
-	r := l.Record
+func asOfNow(v *state.State, r state.Record, index uint64) state.Record {
 	spares := r.State == state.RecordReleased || r.State == state.RecordHandover
-	if spares && l.Index <= v.Restored {
+	if spares && index <= v.Restored {
 		r.Unbound = true // which tells nothing either of who has the address
 	}
 	return r

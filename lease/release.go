@@ -36,40 +36,34 @@ const (
 
 // finalRecord is the record to release the lock with.
 func (h *Held) finalRecord(reason error, left Left) state.Record {
-	own, now := h.record, wallClock()
-	own.Before = h.Before
-	if h.isBound() {
-		own.Before = h.stillBefore()
+	if left.clean() && !h.isBound() && h.Previous.State != state.RecordUnknown {
+		return h.Previous.Unserved()
 	}
+	previous := h.previousOwners()
+	own := h.record.Next(h.record, previous)
+	own.At, own.Reason = wallClock(), reason.Error()
+	if left.Unclean {
+		previous = own.PreviousOwners()
+	}
+	final := own.Next(state.Record{Node: own.Node, At: own.At, Reason: own.Reason}, previous)
 	switch {
 	case left.Contested != nil:
-		return h.contestedRecord(*left.Contested, own, left, reason, now)
-	case !h.isBound() && !left.Unclean && h.Previous.State != state.RecordUnknown:
-		return h.Previous.Unserved()
+		final.State, final.Contested = state.RecordContested, h.met(*left.Contested, *own.At)
 	case !h.isBound() || left.Unclean:
-		own.At, own.Reason = now, reason.Error()
 		return own
+	default:
+		final.State, final.Contested = state.RecordReleased, h.contender.stranger.recall(h.keeper.now())
 	}
-	return state.Record{
-		State: state.RecordReleased, Node: own.Node, At: now, Reason: reason.Error(), Before: own.Before,
-		Contested: h.contender.stranger.recall(h.keeper.now()), Unheard: own.Unheard, Unbound: own.Unbound,
-	}
+	return final
 }
 
-// contestedRecord tells the others of the stranger that this process has met.
-func (h *Held) contestedRecord(c state.Contested, own state.Record, left Left, reason error, now *time.Time) state.Record {
-	c.By, c.Since, c.At = own.Node, *now, *now
+// met completes the report of a stranger that this process has met now.
+func (h *Held) met(c state.Contested, now time.Time) *state.Contested {
+	c.By, c.Since, c.At = h.keeper.node, now, now
 	if h.Contested != nil && h.Contested.MAC == c.MAC {
 		c.Since = h.Contested.Since
 	}
-	before := own.Before
-	if left.Unclean {
-		before = own.MayAnswer()
-	}
-	return state.Record{
-		State: state.RecordContested, Node: own.Node, At: now, Reason: reason.Error(),
-		Before: before, Contested: &c, Unheard: own.Unheard,
-	}
+	return &c
 }
 
 // release releases the lock with its final record. It tries until it has

@@ -1,48 +1,38 @@
 package lease
 
 import (
-	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// silence is what is left in doubt after a takeover from owners that did not answer.
-type silence struct {
-	owners []state.Before
-	until  time.Duration // when their kernels remove the address, on the Keeper's clock
-}
-
-// Silent says that of these owners before, no more is known than that they did not answer: their
-// kernels may have the address for the time given. If the lock leaves meanwhile, its record names them.
-// Call it before [Held.Bound].
+// Silent reports previous owners that did not answer, so that their kernels may have the address
+// for the time given. Until then the lock's records name them. Call it before [Held.Bound].
 func (h *Held) Silent(owners []state.Before, lasts time.Duration) {
-	others := slices.DeleteFunc(slices.Clone(owners), func(b state.Before) bool { return b.Node == h.keeper.node })
 	until := h.keeper.now() + lasts
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.silence = silence{others, until}
+	h.silent, h.silentUntil = state.PreviousOwners{Silent: owners}.Without(h.keeper.node), until
 }
 
-// stillSilent returns those that may have the address although this node has bound it.
-func (h *Held) stillSilent() []state.Before {
+// stillSilent returns the hosts that may have the address although this node has bound it, and
+// for how much longer.
+func (h *Held) stillSilent() (state.PreviousOwners, time.Duration) {
 	now := h.keeper.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if now >= h.silence.until || len(h.silence.owners) == 0 {
-		return nil
+	if now >= h.silentUntil {
+		return state.PreviousOwners{}, 0
 	}
-	return h.silence.owners
+	return h.silent, h.silentUntil - now
 }
 
-// stillBefore returns those of them that the next owner has to ask if the address is unbound before
-// the lock leaves: nobody announces it then to one that is back. Somebody unknown is left out, because
-// there is one before every first owner.
-func (h *Held) stillBefore() (before []state.Before) {
-	for _, b := range h.stillSilent() {
-		if b.Node != "" {
-			before = append(before, b)
-		}
+// previousOwners returns the other hosts that may have the address now. An unknown host that was
+// silent is left out: there is one before every first owner, and it would cost the next one a proof.
+func (h *Held) previousOwners() state.PreviousOwners {
+	if !h.isBound() {
+		return h.Previous.PreviousOwners()
 	}
-	return before
+	silent, _ := h.stillSilent()
+	return silent.Without("")
 }

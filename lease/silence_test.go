@@ -1,7 +1,9 @@
 package lease
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -40,4 +42,93 @@ func TestAHandoverNamesASilentPreviousOwner(t *testing.T) {
 			assert.Len(t, got.Before, 1, "only the owner that hands over is waited for")
 		})
 	}
+}
+
+// A successor that never binds the address must not spare the next owner the probe for a silent owner.
+func TestASilentOwnerOutlastsASuccessor(t *testing.T) {
+	silent := state.Before{Node: "h9", Owner: `{"mac":"02:00:00:00:00:09"}`, TTL: "15s"}
+	for _, handover := range []string{"serving", "unbound"} {
+		// transfer gives the lock to h1 under a session, which may be none.
+		transfer := func(b *instance, session string) {
+			r := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Session: session, Silent: []state.Before{silent}}
+			if handover == "unbound" {
+				r.At = wallClock()
+			}
+			b.consul.Put(lockKey, string(r.Encode()), session)
+		}
+		// session returns that of h1, which holds another lock.
+		session := func(b *instance) (id string, other *hold) {
+			other = b.holdLock(Lock{Name: "other"})
+			<-other.held
+			return b.consul.Get("p/other/.lock").Session, other
+		}
+		for name, successor := range map[string]func(b *instance, session string){
+			"dies at once": func(b *instance, _ string) { transfer(b, "") },
+			"does not contend": func(b *instance, session string) {
+				transfer(b, session)
+				time.Sleep(3 * orphanInterval)
+			},
+			"cannot bind": func(b *instance, session string) {
+				transfer(b, session)
+				synctest.Wait()
+				b.run(ours, func(context.Context, *Held) Left { return Left{Reason: assert.AnError} })
+			},
+			"meets a stranger": func(b *instance, session string) {
+				transfer(b, session)
+				synctest.Wait()
+				b.meet()
+			},
+		} {
+			t.Run(handover+", "+name, func(t *testing.T) {
+				bubble(t, func(b *instance) {
+					id, other := session(b)
+					successor(b, id)
+					synctest.Wait()
+					next := b.hold()
+					assert.Contains(t, (<-next.held).Before, silent)
+					next.stops("done")
+					other.stops("done")
+				})
+			})
+		}
+	}
+}
+
+// The record names a silent owner while its lifetime lasts, because this owner may die as well.
+func TestAHeldLockNamesASilentPreviousOwner(t *testing.T) {
+	bubble(t, func(b *instance) {
+		b.consul.Put(lockKey, `{"state":"held","node":"h2","before":[{}]}`, "")
+		served, ended := b.holdBy(func(h *Held) {
+			h.Silent(h.Before, 5*time.Second)
+			h.Bound(0)
+		}, Left{})
+		<-served
+		time.Sleep(4 * time.Second)
+		assert.Empty(t, b.record().Before)
+		assert.Equal(t, []state.Before{{Node: "h2"}}, b.record().Silent)
+		time.Sleep(2 * time.Second)
+		assert.Empty(t, b.record().Silent)
+		b.consul.Put(pinKey, state.Nobody, "")
+		<-ended
+	})
+}
+
+func TestAnOverwrittenRecordIsRemembered(t *testing.T) {
+	bubble(t, func(b *instance) {
+		b.consul.Begin("s2", sessionName)
+		b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2"}`, "s2")
+		served, ended := b.holdBy(func(h *Held) {
+			h.Silent(h.Before, 5*time.Second)
+			h.Bound(0)
+		}, Left{})
+		time.Sleep(5 * time.Second)
+		b.consul.Put(lockKey, "another program's", "s2")
+		time.Sleep(time.Second)
+		b.consul.Destroy("s2")
+		<-served
+		b.consul.Put(pinKey, state.Nobody, "")
+		<-ended
+		assert.Equal(t, state.RecordReleased, b.record().State)
+		assert.Equal(t, []state.Before{{Node: "h2"}}, b.record().MayAnswer())
+	})
 }

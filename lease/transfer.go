@@ -75,8 +75,7 @@ func (h *Held) transferEnded(ctx context.Context, reason error) bool {
 	if !ok || ctx.Err() != nil {
 		return false
 	}
-	record := h.handoverRecord(to, reason)
-	record.At, record.Silent = wallClock(), h.stillBefore()
+	record := h.endedRecord(to, reason)
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	index, err := h.keeper.consul.Commit(ctx, h.transferOps(record, h.written)...)
@@ -100,13 +99,24 @@ func (h *Held) transferOps(record state.Record, written mark) []consul.Op {
 	}
 }
 
+// handoverRecord transfers the lock while this process serves. It names an unknown silent host
+// too, because that delays no successor that is ready in time.
 func (h *Held) handoverRecord(to state.Candidate, reason error) state.Record {
 	lock, _ := h.contender.wanted.Get()
-	return state.Record{
-		State: state.RecordHandover, From: h.keeper.node, Node: to.Node, Owner: lock.Owner,
-		Session: to.Session, TTL: h.keeper.cfg.SessionTTL.String(), Version: h.keeper.cfg.Version, Contested: h.contender.stranger.recall(h.keeper.now()),
-		Nonce: newNonce(), Silent: h.stillSilent(), Unheard: h.record.Unheard, Unbound: h.record.Unbound, Reason: reason.Error(),
-	}
+	silent, _ := h.stillSilent()
+	record := h.record.Next(state.Record{
+		State: state.RecordHandover, From: h.keeper.node, Node: to.Node, Owner: lock.Owner, Session: to.Session,
+		TTL: h.keeper.cfg.SessionTTL.String(), Version: h.keeper.cfg.Version, Nonce: newNonce(), Reason: reason.Error(),
+	}, silent)
+	record.Contested = h.contender.stranger.recall(h.keeper.now())
+	return record
+}
+
+// endedRecord transfers the lock after this process has unbound the address.
+func (h *Held) endedRecord(to state.Candidate, reason error) state.Record {
+	record := h.handoverRecord(to, reason)
+	record.At = wallClock()
+	return record.Next(record, h.previousOwners())
 }
 
 // newNonce draws the nonce of a handover.

@@ -1,51 +1,33 @@
 package state
 
-import (
-	"time"
-
-	json "github.com/go-json-experiment/json/v1"
-)
+import "time"
 
 // Before is an owner whose kernel may still have an address that has a new owner.
 // A Before without a Node is an owner of whom nothing is known.
 type Before struct {
-	Node  string
-	Owner Owner
-	TTL   string // of its session
+	Node  string `json:"node,omitempty"`
+	Owner Owner  `json:"-"`
+	TTL   string `json:"ttl,omitempty"` // of its session
 }
 
-type (
-	beforeHead struct {
-		Node string `json:"node,omitempty"`
-	}
-	beforeTail struct {
-		TTL string `json:"ttl,omitempty"`
-	}
-)
+// plainBefore is a Before without its JSON methods, and so without its owner's fields.
+type plainBefore Before
 
 // beforeFields are the names of a Before's own fields.
 var beforeFields = []string{"node", "ttl"}
 
-// MarshalJSON implements [json.Marshaler].
+// MarshalJSON implements [encoding/json.Marshaler].
 func (b Before) MarshalJSON() ([]byte, error) {
-	return b.Owner.Inline(beforeHead{b.Node}, beforeTail{b.TTL})
+	return b.Owner.Inline(plainBefore{Node: b.Node}, plainBefore{TTL: b.TTL})
 }
 
-// UnmarshalJSON implements [json.Unmarshaler].
-func (b *Before) UnmarshalJSON(object []byte) error {
-	var fields struct {
-		beforeHead
-		beforeTail
+// UnmarshalJSON implements [encoding/json.Unmarshaler].
+func (b *Before) UnmarshalJSON(object []byte) (err error) {
+	var plain plainBefore
+	if plain.Owner, err = decodeInline(object, &plain, beforeFields); err == nil {
+		*b = Before(plain)
 	}
-	if err := json.Unmarshal(object, &fields); err != nil {
-		return err
-	}
-	owner, err := ownerOf(object, beforeFields)
-	if err != nil {
-		return err
-	}
-	*b = Before{fields.Node, owner, fields.beforeTail.TTL}
-	return nil
+	return err
 }
 
 // longestTTL is the longest TTL that Consul takes for a session.

@@ -3,8 +3,6 @@ package state
 import (
 	"maps"
 	"slices"
-
-	json "github.com/go-json-experiment/json/v1"
 )
 
 // MaxPriority is the last of the priorities that a member may be given; 0 is the first.
@@ -20,26 +18,26 @@ const unfitRank = 2 * lastRank
 
 // Member is the value of a member key: an instance that can take locks over.
 type Member struct {
-	Node    string
-	Session string
+	Node    string `json:"node"`
+	Session string `json:"session"`
 	// VIPs are the locks that the instance holds or contends for, with its
 	// priority for each; lower goes first. See [Member.Priority].
-	VIPs map[string]int
+	VIPs map[string]int `json:"vips"`
 	// Ineligible are other locks that it is configured for, by the reason for which it
 	// cannot take them now.
-	Ineligible map[string][]string
+	Ineligible map[string][]string `json:"ineligible,omitempty"`
 	// Unfit are locks among VIPs that it takes only if no fit member is there, by the reason
 	// why it is not fit for them.
-	Unfit map[string][]string
+	Unfit map[string][]string `json:"unfit,omitempty"`
 	// Failing are locks that it holds, by what does not work there nevertheless.
-	Failing map[string][]string
-	Version string
+	Failing map[string][]string `json:"failing,omitempty"`
+	Version string              `json:"version,omitempty"`
 	// Taken is how many locks were taken from it because its host did not answer. It makes the
 	// member write its key after each, which shows that it lives: see [Unheard].
-	Taken int
+	Taken int `json:"taken,omitempty"`
 	// Owner is what the instance wants the others to know about itself: all other
 	// fields of the value.
-	Owner Owner
+	Owner Owner `json:"-"`
 }
 
 // Described returns the [Member.Owner] of a node as a T, as far as it fits into one. It is decoded once for
@@ -64,38 +62,24 @@ type Former struct {
 	Index  uint64 // the key's ModifyIndex; 0: it was deleted
 }
 
-// memberHead are a Member's own fields in JSON; those of its Owner follow.
-type memberHead struct {
-	Node       string              `json:"node"`
-	Session    string              `json:"session"`
-	VIPs       map[string]int      `json:"vips"`
-	Ineligible map[string][]string `json:"ineligible,omitempty"`
-	Unfit      map[string][]string `json:"unfit,omitempty"`
-	Failing    map[string][]string `json:"failing,omitempty"`
-	Version    string              `json:"version,omitempty"`
-	Taken      int                 `json:"taken,omitempty"`
-}
+// plainMember is a Member without its JSON methods, and so without its owner's fields.
+type plainMember Member
 
 // memberFields are the names of a Member's own fields.
 var memberFields = []string{"node", "session", "vips", "ineligible", "unfit", "failing", "version", "taken"}
 
-// MarshalJSON implements [json.Marshaler].
+// MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {
-	return m.Owner.Inline(memberHead{m.Node, m.Session, m.VIPs, m.Ineligible, m.Unfit, m.Failing, m.Version, m.Taken}, struct{}{})
+	return m.Owner.Inline(plainMember(m), struct{}{})
 }
 
-// UnmarshalJSON implements [json.Unmarshaler].
-func (m *Member) UnmarshalJSON(object []byte) error {
-	var head memberHead
-	if err := json.Unmarshal(object, &head); err != nil {
-		return err
+// UnmarshalJSON implements [encoding/json.Unmarshaler].
+func (m *Member) UnmarshalJSON(object []byte) (err error) {
+	var plain plainMember
+	if plain.Owner, err = decodeInline(object, &plain, memberFields); err == nil {
+		*m = Member(plain)
 	}
-	owner, err := ownerOf(object, memberFields)
-	if err != nil {
-		return err
-	}
-	*m = Member{head.Node, head.Session, head.VIPs, head.Ineligible, head.Unfit, head.Failing, head.Version, head.Taken, owner}
-	return nil
+	return err
 }
 
 // Same reports whether two entries say the same.

@@ -45,7 +45,7 @@ func TestMemberAsJSON(t *testing.T) {
 			other.Owner = `{"y":2}`
 			assert.False(t, m.Same(other))
 			// An older instance reads its own fields and leaves out the rest.
-			var older memberHead
+			var older plainMember
 			require.NoError(t, json.Unmarshal([]byte(test.json), &older))
 			assert.Equal(t, m.VIPs, older.VIPs)
 		})

@@ -69,6 +69,14 @@ func (o Owner) Inline(before, after any) ([]byte, error) {
 	return fmt.Appendf(nil, "{%s}", bytes.Join(fields, []byte(","))), nil
 }
 
+// decodeInline stores a JSON object in v, and returns its fields other than known.
+func decodeInline(object []byte, v any, known []string) (Owner, error) {
+	if err := json.Unmarshal(object, v); err != nil {
+		return "", err
+	}
+	return ownerOf(object, known)
+}
+
 // ownerOf returns the fields of a JSON object other than known, in their order. As
 // in package json, names that differ in case only are equal.
 func ownerOf(object []byte, known []string) (Owner, error) {

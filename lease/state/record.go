@@ -2,11 +2,8 @@ package state
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"time"
-
-	json "github.com/go-json-experiment/json/v1"
 
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
@@ -37,50 +34,49 @@ const (
 // Record is the value of a lock: one line of JSON for everybody who asks
 // `consul kv get` for the owner of an address.
 type Record struct {
-	State RecordState
-	From  string // RecordHandover: the owner that transfers; Owner below is its
-	Node  string
-	Owner Owner
-	Since *time.Time
+	State RecordState `json:"state,omitempty"`
+	From  string      `json:"from,omitempty"` // RecordHandover: the owner that transfers; Owner below is its
+	Node  string      `json:"node,omitempty"`
+	Owner Owner       `json:"-"`
+	Since *time.Time  `json:"since,omitempty"`
 	// Session and TTL are the holder's session and the session's TTL.
-	Session string
-	TTL     string
-	Version string
+	Session string `json:"session,omitempty"`
+	TTL     string `json:"ttl,omitempty"`
+	Version string `json:"version,omitempty"`
 	// At and Reason tell when and why the owner stopped: in every RecordReleased and
 	// RecordContested, in a RecordHandover if From stopped before the transfer, and in
 	// a RecordHeld if the owner released the lock but the address may still be in use. In
 	// a RecordHandover whose owner From still serves, Reason tells why it transfers the lock.
-	At     *time.Time
-	Reason string
+	At     *time.Time `json:"at,omitempty"`
+	Reason string     `json:"reason,omitempty"`
 	// Before are the owners before this one whose kernel may still have the address.
 	// An owner clears it after it has bound the address itself.
-	Before []Before
-	// Silent, in a RecordHandover, are owners before From that have never answered that they
-	// have let the address go, and whose lifetime of it may not have ended. Unlike Before, they are
-	// no reason to wait while the address changes hands.
-	Silent []Before
+	Before []Before `json:"before,omitempty"`
+	// Silent, in a RecordHandover or a RecordHeld, are previous owners that never answered and whose
+	// lifetime of the address may not have ended. Unlike Before, they delay no successor.
+	Silent []Before `json:"silent,omitempty"`
 	// Contested tells of a stranger that had the address in the last minutes.
-	Contested *Contested
+	Contested *Contested `json:"contested,omitempty"`
 	// Hops counts how often a RecordHandover was forwarded since the owner From wrote
 	// it, by members that could not take the lock.
-	Hops int
+	Hops int `json:"hops,omitempty"`
 	// Nonce is in every RecordHandover whose owner From still serves: the words of the
 	// handover on the wire repeat it, so that no other frame passes for one. 12
 	// hexadecimal digits; empty in the record of an older instance. In a RecordHeld it
 	// only makes the record of a new tenure differ from the one before under the same
 	// session: Consul counts a write of the same value as none.
-	Nonce string
+	Nonce string `json:"nonce,omitempty"`
 	// TookFrom is in a RecordHeld whose owner has taken the lock from this node, because
 	// the node's host did not answer on the wire. Reason is ReasonHostDead then.
-	TookFrom string
+	TookFrom string `json:"took_from,omitempty"`
 	// Unheard is a member that may be dead. The records of all later owners carry it;
 	// nil: there is none.
-	Unheard *Unheard
+	Unheard *Unheard `json:"unheard,omitempty"`
 	// Unbound says that the owner did not bind the address, so that it cannot tell whether any
 	// kernel still has it: it may have been bound until the configuration was changed.
-	Unbound bool
+	Unbound bool `json:"unbound,omitempty"`
 	// Moved, in a RecordHeld, tells how the lock came to its owner.
-	Moved *Moved
+	Moved *Moved `json:"moved,omitempty"`
 }
 
 // Moved tells how a lock came to its owner.
@@ -129,65 +125,30 @@ type Unheard struct {
 // ReasonHostDead is the reason in a record with TookFrom.
 const ReasonHostDead = "host-dead"
 
-// The JSON of a record: its head, the owner's fields, its tail.
-type (
-	recordHead struct {
-		State RecordState `json:"state"`
-		From  string      `json:"from,omitempty"`
-		Node  string      `json:"node"`
-	}
-	recordTail struct {
-		Since   *time.Time `json:"since,omitempty"`
-		Session string     `json:"session,omitempty"`
-		TTL     string     `json:"ttl,omitempty"`
-		Version string     `json:"version,omitempty"`
-		At      *time.Time `json:"at,omitempty"`
-		Reason  string     `json:"reason,omitempty"`
-
-		Before    []Before   `json:"before,omitempty"`
-		Silent    []Before   `json:"silent,omitempty"`
-		Contested *Contested `json:"contested,omitempty"`
-		Hops      int        `json:"hops,omitempty"`
-		Nonce     string     `json:"nonce,omitempty"`
-		TookFrom  string     `json:"took_from,omitempty"`
-		Unheard   *Unheard   `json:"unheard,omitempty"`
-		Unbound   bool       `json:"unbound,omitempty"`
-		Moved     *Moved     `json:"moved,omitempty"`
-	}
-)
+// plainRecord is a Record without its JSON methods, and so without its owner's fields.
+type plainRecord Record
 
 // recordFields are the names of a record's own fields.
 var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "silent", "contested", "hops", "nonce", "took_from", "unheard", "unbound", "moved"}
 
-// MarshalJSON implements [json.Marshaler].
+// MarshalJSON implements [encoding/json.Marshaler]. The owner's fields follow the node.
 func (r Record) MarshalJSON() ([]byte, error) {
-	return r.Owner.Inline(
-		recordHead{r.State, r.From, r.Node},
-		recordTail{r.Since, r.Session, r.TTL, r.Version, r.At, r.Reason, r.Before, r.Silent, r.Contested, r.Hops, r.Nonce, r.TookFrom, r.Unheard, r.Unbound, r.Moved})
+	head := struct {
+		State RecordState `json:"state"`
+		From  string      `json:"from,omitempty"`
+		Node  string      `json:"node"`
+	}{r.State, r.From, r.Node}
+	r.State, r.From, r.Node = "", "", ""
+	return r.Owner.Inline(head, plainRecord(r))
 }
 
-// UnmarshalJSON implements [json.Unmarshaler].
-func (r *Record) UnmarshalJSON(object []byte) error {
-	var fields struct {
-		recordHead
-		recordTail
+// UnmarshalJSON implements [encoding/json.Unmarshaler].
+func (r *Record) UnmarshalJSON(object []byte) (err error) {
+	var plain plainRecord
+	if plain.Owner, err = decodeInline(object, &plain, recordFields); err == nil {
+		*r = Record(plain)
 	}
-	if err := json.Unmarshal(object, &fields); err != nil {
-		return err
-	}
-	owner, err := ownerOf(object, recordFields)
-	if err != nil {
-		return err
-	}
-	head, tail := fields.recordHead, fields.recordTail
-	*r = Record{
-		State: head.State, From: head.From, Node: head.Node, Owner: owner,
-		Since: tail.Since, Session: tail.Session, TTL: tail.TTL, Version: tail.Version,
-		At: tail.At, Reason: tail.Reason,
-		Before: tail.Before, Silent: tail.Silent, Contested: tail.Contested, Hops: tail.Hops,
-		Nonce: tail.Nonce, TookFrom: tail.TookFrom, Unheard: tail.Unheard, Unbound: tail.Unbound, Moved: tail.Moved,
-	}
-	return nil
+	return err
 }
 
 // ParseRecord reads a lock's value. A value that is not a record, such as the
@@ -220,9 +181,10 @@ func (r Record) Encode() []byte {
 	if len(b) <= maxRecord {
 		return b
 	}
-	if r.Silent, r.Contested, r.Unheard, r.Moved = nil, nil, nil, nil; len(r.Before) > 0 {
+	if len(r.Before)+len(r.Silent) > 0 {
 		r.Before = []Before{{}}
 	}
+	r.Silent, r.Contested, r.Unheard, r.Moved = nil, nil, nil, nil
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")
 	if b, _ = r.MarshalJSON(); len(b) <= maxRecord {
 		return b
@@ -242,76 +204,4 @@ func (r Record) Stopped() bool {
 // TransferredTo reports whether the lock was transferred to node.
 func (r Record) TransferredTo(node string) bool {
 	return r.State == RecordHandover && r.Node == node
-}
-
-// MayAnswer lists everybody whose kernel may still have the address when a new
-// owner finds this record. A record that tells nothing yields an entry without a
-// node.
-func (r Record) MayAnswer() []Before {
-	before := r.Before
-	if r.State == RecordUnknown || r.Unbound {
-		before = with(before, Before{})
-	}
-	switch {
-	case r.State == RecordHeld:
-		return with(before, Before{r.Node, r.Owner, r.TTL})
-	case r.State == RecordHandover && r.At == nil:
-		return with(before, Before{r.From, r.Owner, r.TTL})
-	}
-	return before
-}
-
-// with puts b at the head of a list, once.
-func with(list []Before, b Before) []Before {
-	all := []Before{b}
-	for _, other := range list {
-		if other != b {
-			all = append(all, other)
-		}
-	}
-	return all
-}
-
-// Orphaned is the meaning of r where no session is on the key: the successor of a
-// handover may have served, and have died before it could write that.
-func (r Record) Orphaned() Record {
-	if r.State != RecordHandover {
-		return r
-	}
-	return Record{
-		State: RecordHeld, Node: r.Node, Session: r.Session, TTL: r.TTL, Version: r.Version,
-		Before: r.MayAnswer(), Contested: r.Contested, Unheard: r.Unheard,
-	}
-}
-
-// Deleted is what r means after its key was deleted: those that r names may still answer,
-// and each of these members may have had the lock since. How they can be asked, their
-// own descriptions tell.
-func (r Record) Deleted(members []string) Record {
-	before := r.Orphaned().MayAnswer()
-	for _, node := range members {
-		if !slices.ContainsFunc(before, func(b Before) bool { return b.Node == node }) {
-			before = append(slices.Clip(before), Before{Node: node, TTL: r.TTL})
-		}
-	}
-	return Record{State: RecordReleased, Node: r.Node, Reason: "its key was deleted", Before: before, Contested: r.Contested, Unheard: r.Unheard}
-}
-
-// Unserved is the record to leave behind by an owner that found r and never bound
-// the address: it says the same about the owners before. That one of them had taken the
-// lock was told when it did.
-func (r Record) Unserved() Record {
-	switch {
-	case r.TookFrom != "":
-		r.TookFrom, r.Reason = "", ""
-		return r
-	case r.State != RecordHandover:
-		return r
-	case r.At != nil:
-		return Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason, Before: r.Before, Contested: r.Contested, Unheard: r.Unheard, Unbound: r.Unbound}
-	}
-	return Record{
-		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version,
-		Before: r.Before, Contested: r.Contested, Unheard: r.Unheard, Unbound: r.Unbound,
-	}
 }

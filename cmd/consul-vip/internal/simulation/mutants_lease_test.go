@@ -17,7 +17,7 @@ var leaseMutations = []mutation{
 	{
 		"the previous owner is forgotten when the lock is acquired",
 		"lease/acquire.go",
-		"Previous: previous, Before: before, Contested: w.contested,", "Previous: previous, Contested: w.contested,",
+		"Previous: previous, Before: previous.MayAnswer(), Contested: w.contested,", "Previous: previous, Contested: w.contested,",
 		"two hosts answer", "",
 	},
 	{

@@ -1,0 +1,173 @@
+package lease
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Along any chain of records, no host that may have the address is forgotten before a proof of
+// its release or the end of its lifetime.
+func TestNoPreviousOwnerIsForgotten(t *testing.T) {
+	for seed := range uint64(20) {
+		c := &chain{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), kernels: map[string]time.Duration{}}
+		for range 40 {
+			c.tenure()
+		}
+	}
+}
+
+// lifetime is how long a kernel keeps an address that nobody refreshes.
+const lifetime = 10 * time.Second
+
+var chainNodes = []string{"h1", "h2", "h3", "h4", "h5", "h6"}
+
+// chain passes one lock from node to node at random, by the functions that make the real records.
+// It plays Consul, the kernels and the agent.
+type chain struct {
+	t      *testing.T
+	seed   uint64
+	random *rand.Rand
+	steps  []string
+
+	now     time.Duration
+	kernels map[string]time.Duration // by node: until when it has the address
+	record  state.Record             // the last one that was written
+	index   uint64                   // of the key
+	locked  bool                     // the successor that the record names has its session on the key
+}
+
+func (c *chain) oneIn(n int) bool { return c.random.IntN(n) == 0 }
+
+// other draws a node that is not this one.
+func (c *chain) other(node string) state.Candidate {
+	others := slices.DeleteFunc(slices.Clone(chainNodes), func(n string) bool { return n == node })
+	node = others[c.random.IntN(len(others))]
+	return state.Candidate{Node: node, Session: node}
+}
+
+// write stores a record as Consul does.
+func (c *chain) write(step string, r state.Record) {
+	value := r.Encode()
+	c.record, c.index = state.ParseRecord(value), c.index+1
+	c.locked = r.State == state.RecordHandover
+	c.steps = append(c.steps, fmt.Sprintf("%s %s: %s", c.now, step, value))
+}
+
+// contender returns a process on node that has seen the last record.
+func (c *chain) contender(node string) *waiting {
+	k := New(Config{SessionTTL: ttl, Logger: hclog.NewNullLogger(), Now: func() time.Duration { return c.now }})
+	k.node = node
+	w := &waiting{Contender: k.Contend(Lock{Name: vip, Owner: state.Owner(fmt.Sprintf(`{"mac":%q}`, node))})}
+	w.remember(state.Lock{Record: c.record, Index: c.index})
+	return w
+}
+
+// members is a State in which two nodes contend for the lock.
+func (c *chain) members() *state.State {
+	var pairs api.KVPairs
+	for range 2 {
+		node := c.other("").Node
+		member := state.Member{Node: node, VIPs: map[string]int{vip: 100}}
+		pairs = append(pairs, &api.KVPair{Key: "p/.members/" + node, Value: member.Encode(), Session: node})
+	}
+	return state.New(state.NewKeys("p"), pairs, c.index)
+}
+
+// acquire returns the next hold: that of the successor, or of any node if the lock is free.
+func (c *chain) acquire() *Held {
+	v := c.members()
+	if c.locked && c.oneIn(3) {
+		forwarded, _ := c.contender(c.record.Node).forwardTo(v, c.record, assert.AnError)
+		c.write("forwarded", forwarded)
+	}
+	w, previous := c.contender(c.record.Node), c.record
+	if !c.locked || c.oneIn(4) {
+		w = c.contender(c.other("").Node)
+		l := state.Lock{Record: c.record, Index: c.index}
+		if c.oneIn(5) {
+			l = state.Lock{Index: c.index * uint64(c.random.IntN(2))} // deleted or overwritten
+		}
+		w.remember(l)
+		previous = w.orphaned(v, l)
+	}
+	c.locked = false
+	lock, _ := w.wanted.Get()
+	return w.held(observed{State: v}, newSession(w.keeper.node, ttl, c.now), previous, lock)
+}
+
+// tenure runs one hold, which may end at any of its steps.
+func (c *chain) tenure() {
+	h := c.acquire()
+	c.check(h)
+	if h.Previous.State != state.RecordHandover || !c.oneIn(3) { // a successor writes its record later
+		c.write("acquired", h.record)
+	}
+	if !c.oneIn(3) {
+		c.bind(h)
+	}
+	node, left := h.keeper.node, Left{Unclean: c.oneIn(4)}
+	switch end := c.random.IntN(6); {
+	case end == 0: // the process or its host dies
+		return
+	case end <= 2 && h.isBound():
+		c.write("handed over", h.handoverRecord(c.other(node), assert.AnError))
+		return
+	case end == 3 && h.isBound():
+		delete(c.kernels, node)
+		c.write("transferred", h.endedRecord(c.other(node), assert.AnError))
+		return
+	case end == 4:
+		left.Contested = &state.Contested{MAC: stranger}
+	}
+	if h.isBound() && !left.Unclean {
+		delete(c.kernels, node)
+	}
+	c.write("released", h.finalRecord(assert.AnError, left))
+}
+
+// bind does what the agent does. Each owner that is probed either proves its release or is silent.
+func (c *chain) bind(h *Held) {
+	silent := slices.Clone(h.Previous.Silent)
+	for _, b := range h.Before {
+		if b.Node == "" || c.oneIn(2) {
+			silent = append(silent, b)
+		} else {
+			delete(c.kernels, b.Node)
+		}
+	}
+	h.Silent(silent, lifetime)
+	h.Bound(0)
+	for range c.random.IntN(3) {
+		c.now += time.Duration(c.random.Int64N(int64(lifetime / 2)))
+		h.record = h.currentRecord(h.record.Owner)
+		c.write("rewritten", h.record)
+	}
+	c.kernels[h.keeper.node] = c.now + lifetime
+}
+
+// check requires that a new owner knows of every other host that may have the address. It must
+// probe them unless the address comes from an owner that has not released the lock.
+func (c *chain) check(h *Held) {
+	known := h.Before
+	if h.Previous.State == state.RecordHandover || h.Previous.State == state.RecordHeld {
+		known = slices.Concat(known, h.Previous.Silent)
+	}
+	delete(c.kernels, h.keeper.node) // an owner removes its own leftover
+	for node, until := range c.kernels {
+		if c.now < until && !slices.ContainsFunc(known, func(b state.Before) bool { return b.Node == node }) {
+			require.FailNow(c.t, "a previous owner is forgotten", "seed %d: %s does not know of %s after\n%s",
+				c.seed, h.keeper.node, node, strings.Join(c.steps, "\n"))
+		}
+	}
+}

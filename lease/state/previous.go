@@ -1,0 +1,103 @@
+package state
+
+import "slices"
+
+// PreviousOwners are the hosts whose kernels may still have an address. An entry without a
+// node is an unknown host.
+type PreviousOwners struct {
+	// Unproved may be serving. The next owner needs a proof of their release before it binds.
+	Unproved []Before
+	// Silent did not answer when a later owner probed them, and may come back with the address.
+	// They delay no successor as long as an owner announces the address.
+	Silent []Before
+}
+
+// All returns both kinds, each owner once.
+func (p PreviousOwners) All() (all []Before) {
+	for _, b := range slices.Concat(p.Unproved, p.Silent) {
+		if !slices.Contains(all, b) {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// Without returns p without a node. The empty name removes the unknown host.
+func (p PreviousOwners) Without(node string) PreviousOwners {
+	without := func(list []Before) []Before {
+		return append([]Before(nil), slices.DeleteFunc(slices.Clone(list), func(b Before) bool { return b.Node == node })...)
+	}
+	return PreviousOwners{without(p.Unproved), without(p.Silent)}
+}
+
+// PreviousOwners returns the hosts that may still have the address when a new owner finds r,
+// including r's own owner.
+func (r Record) PreviousOwners() PreviousOwners { return PreviousOwners{r.MayAnswer(), r.Silent} }
+
+// MayAnswer lists the previous owners that are not silent: see [PreviousOwners]. A record that
+// proves nothing yields an entry without a node.
+func (r Record) MayAnswer() []Before {
+	var own []Before
+	switch {
+	case r.State == RecordHeld:
+		own = []Before{{r.Node, r.Owner, r.TTL}}
+	case r.State == RecordHandover && r.At == nil:
+		own = []Before{{r.From, r.Owner, r.TTL}}
+	}
+	if r.State == RecordUnknown || r.Unbound {
+		own = append(own, Before{})
+	}
+	return PreviousOwners{Unproved: append(own, r.Before...)}.All()
+}
+
+// Next completes the record that follows r with the previous owners p and with the facts that
+// outlast an owner: Contested, Unheard and Unbound. Silent owners stay silent only in a
+// handover. After any other step nobody may be announcing the address, so they need a proof.
+func (r Record) Next(next Record, p PreviousOwners) Record {
+	if next.State != RecordHandover {
+		p = PreviousOwners{Unproved: p.All()}
+	}
+	next.Before, next.Silent = p.Unproved, p.Silent
+	next.Contested, next.Unheard, next.Unbound = r.Contested, r.Unheard, r.Unbound
+	return next
+}
+
+// Orphaned is the meaning of r where no session is on the key: the successor of a
+// handover may have served, and have died before it could write that.
+func (r Record) Orphaned() Record {
+	if r.State != RecordHandover {
+		return r
+	}
+	return r.Next(Record{State: RecordHeld, Node: r.Node, Session: r.Session, TTL: r.TTL, Version: r.Version}, r.PreviousOwners())
+}
+
+// Outdated is the meaning of r where an unknown host may have had the lock since, for example
+// because another program has overwritten r.
+func (r Record) Outdated() Record { return r.Next(Record{}, r.Orphaned().PreviousOwners()) }
+
+// Deleted is the meaning of r after its key was deleted: each of these members may have had
+// the lock since. Their member keys say how to probe them.
+func (r Record) Deleted(members []string) Record {
+	all := r.Orphaned().PreviousOwners().All()
+	for _, node := range members {
+		if !slices.ContainsFunc(all, func(b Before) bool { return b.Node == node }) {
+			all = append(all, Before{Node: node, TTL: r.TTL})
+		}
+	}
+	return r.Next(Record{State: RecordReleased, Node: r.Node, Reason: "its key was deleted"}, PreviousOwners{Unproved: all})
+}
+
+// Unserved is the record to leave behind by an owner that found r and never bound the
+// address. It names the same previous owners, and does not report a steal a second time.
+func (r Record) Unserved() Record {
+	switch {
+	case r.TookFrom != "":
+		r.TookFrom, r.Reason = "", ""
+		return r
+	case r.State != RecordHandover:
+		return r
+	case r.At != nil:
+		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason}, r.PreviousOwners())
+	}
+	return r.Next(Record{State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version}, r.PreviousOwners().Without(r.From))
+}
