@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -83,9 +84,13 @@ func (n instanceName) bound() func(yield func(string) bool) {
 			return
 		}
 		defer file.Close()
-		lines := bufio.NewScanner(file)
+		lines, stem := bufio.NewScanner(file), n.stem()
 		for lines.Scan() {
-			if name, ok := n.in(lines.Text()); ok && !yield(name) {
+			name, ok := n.in(lines.Text())
+			if !ok && stem != n {
+				name, ok = stem.in(lines.Text())
+			}
+			if ok && !yield(name) {
 				return
 			}
 		}
@@ -147,7 +152,8 @@ func holderOf(name string) (*unix.Ucred, error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: "@" + name}); err != nil {
+	// Package unix refuses a name of the full length.
+	if err := syscall.Connect(fd, &syscall.SockaddrUnix{Name: "@" + name}); err != nil {
 		return nil, err
 	}
 	return unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)

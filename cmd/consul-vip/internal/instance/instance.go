@@ -5,6 +5,7 @@ package instance
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -59,7 +60,7 @@ func Lock(ctx context.Context, log hclog.Logger, names ...string) (*Instance, er
 	open, closed := context.WithCancel(context.Background())
 	locked := &Instance{closed: closed}
 	for _, name := range names {
-		l, err := lockName(ctx, instanceName("consul-vip "+name), log)
+		l, err := lockName(ctx, newInstanceName(name), log)
 		switch {
 		case errors.Is(err, ErrRunning):
 			err = fmt.Errorf("%w, with %s", err, name)
@@ -119,12 +120,32 @@ func lockName(ctx context.Context, name instanceName, log hclog.Logger) (*net.Un
 	}
 }
 
-// randomLen is the length of a random word: 80 bits. The name of a socket has 107 bytes at most, of which
-// the longest prefix and service that config accepts leave so many.
-const randomLen = 16
+const (
+	// longestName is the limit of an abstract socket's name.
+	longestName = 107
+	// randomLen is the length of a random word: 80 bits.
+	randomLen = 16
+)
 
 // instanceName is the name of an abstract socket, without the zero byte before it.
 type instanceName string
+
+// newInstanceName keeps a name that fits as it is, because earlier versions look for it.
+func newInstanceName(name string) instanceName {
+	n := instanceName("consul-vip " + name)
+	if len(n) > longestName {
+		return n.stem()
+	}
+	return n
+}
+
+// stem is the part before a random word: the name, or its hash if both do not fit.
+func (n instanceName) stem() instanceName {
+	if len(n)+len(" ")+randomLen <= longestName {
+		return n
+	}
+	return instanceName(fmt.Sprintf("consul-vip sha256=%x", sha256.Sum256([]byte(n))))
+}
 
 // take listens at the name, or at one that begins with it if a stranger has it.
 func (n instanceName) take(ctx context.Context) (*net.UnixListener, error) {
@@ -135,7 +156,7 @@ func (n instanceName) take(ctx context.Context) (*net.UnixListener, error) {
 	if holder, err := patientHolderOf(ctx, string(n)); err == nil && ours(holder) {
 		return nil, fmt.Errorf("%w: process %d of user %d", ErrRunning, holder.Pid, holder.Uid)
 	}
-	return listenAt(string(n) + " " + rand.Text()[:randomLen])
+	return listenAt(string(n.stem()) + " " + rand.Text()[:randomLen])
 }
 
 func listenAt(name string) (*net.UnixListener, error) {

@@ -7,7 +7,9 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -70,7 +72,7 @@ func bindAt(t *testing.T, name string, kind int) int {
 		return -1
 	}
 	t.Cleanup(func() { _ = unix.Close(fd) })
-	assert.NoError(t, unix.Bind(fd, &unix.SockaddrUnix{Name: "@" + name}))
+	assert.NoError(t, syscall.Bind(fd, &syscall.SockaddrUnix{Name: "@" + name}))
 	return fd
 }
 
@@ -125,6 +127,34 @@ func requireOneInstance(t *testing.T, c twoNames) {
 	first.Close()
 	_, err = lock(t, c)
 	require.NoError(t, err)
+}
+
+// A prefix of 73 to 89 characters leaves no room for a random word, and a longer one does not fit
+// at all.
+func TestLongPrefixes(t *testing.T) {
+	for _, length := range []int{72, 73, 89, 90, 512} {
+		t.Run(fmt.Sprint(length), func(t *testing.T) {
+			long := func() twoNames {
+				c := unused()
+				c.Prefix = strings.Repeat("p", length-len(c.Prefix)) + c.Prefix
+				return c
+			}
+			c := long()
+			requireOneInstance(t, c)
+			if length <= 89 {
+				_, err := net.Listen("unix", "@"+prefixName(c))
+				require.ErrorIs(t, err, unix.EADDRINUSE, "an earlier version sees the instance")
+			}
+
+			c = long()
+			bindAt(t, string(newInstanceName("prefix="+c.Prefix)), unix.SOCK_STREAM) // taken, but by no instance
+			first, err := lock(t, c)
+			require.NoError(t, err)
+			defer first.Close()
+			_, err = lock(t, twoNames{Prefix: c.Prefix, Service: rand.Text()})
+			require.ErrorIs(t, err, ErrRunning)
+		})
+	}
 }
 
 func TestAStrangerKeepsNoInstanceOut(t *testing.T) {
