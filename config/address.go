@@ -24,12 +24,12 @@ func address(s string) (netip.Prefix, string) {
 		var addr netip.Addr
 		addr, err = netip.ParseAddr(s)
 		if addr.Zone() != "" {
-			return netip.Prefix{}, fmt.Sprintf("%q has a zone, which means nothing on another host. Name the interface by interface.", s)
+			return netip.Prefix{}, fmt.Sprintf("%q has a zone, which is valid only on one host. Remove the zone and set the key interface.", s)
 		}
 		prefix = netip.PrefixFrom(addr, addr.BitLen())
 	}
 	if err != nil {
-		return netip.Prefix{}, fmt.Sprintf("%q is not an IP address. Write one such as 10.77.0.100 or fd77::100, or 10.77.0.100/24 with its prefix length.", s)
+		return netip.Prefix{}, fmt.Sprintf("%q is not an IP address. Use a value such as 10.77.0.100, fd77::100 or, with a prefix length, 10.77.0.100/24.", s)
 	}
 	if complaint := unusable(prefix); complaint != "" {
 		return netip.Prefix{}, fmt.Sprintf("%q %s", s, complaint)
@@ -46,7 +46,7 @@ func unusable(p netip.Prefix) string {
 	case addr.Is6():
 		return unusable6(p)
 	case addr.As4()[0] == 0: // RFC 1122, section 3.2.1.3
-		return "is an address of \"this network\", not of a host."
+		return "is in the reserved range 0.0.0.0/8, not a host address."
 	case addr.IsLoopback():
 		return "is a loopback address, which no other host can reach."
 	case addr.IsMulticast():
@@ -54,9 +54,9 @@ func unusable(p netip.Prefix) string {
 	case addr.As4() == [4]byte{255, 255, 255, 255}:
 		return "is the broadcast address."
 	case addr.IsLinkLocalUnicast(): // RFC 3927, section 1.6
-		return "is a link-local address, which any host may choose for itself. Use one of the subnet that the hosts share."
+		return "is a link-local address, which any host may assign to itself. Use an address in the subnet that the hosts share."
 	case p.Bits() < 8:
-		return fmt.Sprintf("has the prefix length %d, which is no subnet. Leave it out for /32.", p.Bits())
+		return fmt.Sprintf("has the prefix length %d, but the minimum is 8. Omit it to use /32.", p.Bits())
 	}
 	return reserved(p)
 }
@@ -66,17 +66,17 @@ func unusable6(p netip.Prefix) string {
 	addr := p.Addr()
 	switch {
 	case addr.IsUnspecified():
-		return "is the unspecified address, not one of a host."
+		return "is the unspecified address, not a host address."
 	case addr.IsLoopback():
 		return "is a loopback address, which no other host can reach."
 	case addr.IsMulticast():
 		return "is a multicast address, not a host address."
 	case addr.IsLinkLocalUnicast(): // RFC 4291, section 2.5.6
-		return "is a link-local address, which any host may choose for itself. Use one of the subnet that the hosts share."
+		return "is a link-local address, which any host may assign to itself. Use an address in the subnet that the hosts share."
 	case p.Bits() < 16:
-		return fmt.Sprintf("has the prefix length %d, which is no subnet. Leave it out for /128.", p.Bits())
+		return fmt.Sprintf("has the prefix length %d, but the minimum is 16. Omit it to use /128.", p.Bits())
 	case p.Bits() < 127 && addr == p.Masked().Addr(): // RFC 4291, section 2.6.1; RFC 6164
-		return fmt.Sprintf("is the anycast address of the routers of %s, not a host address.", p.Masked())
+		return fmt.Sprintf("is the subnet-router anycast address of %s, not a host address.", p.Masked())
 	}
 	return ""
 }

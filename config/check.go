@@ -15,11 +15,16 @@ import (
 type checker struct {
 	complete bool            // all files were read and parsed
 	env      environment     // what the files leave out
-	diags    hcl.Diagnostics // the problems so far
-	// noDeadMan is the first address that leaves dead_man out.
-	noDeadMan *hcl.Range
-	// checkTTL is where the first consul block gets check_ttl from; nil: it leaves it out.
-	checkTTL *hcl.Attribute
+	diags    hcl.Diagnostics // the errors and warnings so far
+	scope    *hcl.EvalContext
+	read     map[string]bool // the variables that env() has read in scope
+	lifetime lifetimeKeys
+}
+
+func newChecker(env environment, complete bool) *checker {
+	c := &checker{complete: complete, env: env, read: map[string]bool{}}
+	c.scope = newScope(func(name string) { c.read[name] = true })
+	return c
 }
 
 // config checks the merged bodies of all files.
@@ -32,7 +37,7 @@ func (c *checker) config(body hcl.Body) *Config {
 	}
 	if len(raw.VIPs) == 0 && c.complete && !c.diags.HasErrors() { // otherwise a block may have been skipped
 		c.report("Missing vip block", body.MissingItemRange(),
-			`There is no address to look after. Add one, for example: vip "10.77.0.100" {}`)
+			`No floating address is defined. Add one, for example: vip "10.77.0.100" {}`)
 	}
 	cfg := &Config{
 		LogLevel: value(c, raw.LogLevel, DefaultLogLevel, logLevel),
@@ -49,14 +54,15 @@ func (c *checker) config(body hcl.Body) *Config {
 	cfg.HTTP = c.http(raw.HTTP, cfg.VIPs)
 	c.checks(raw.Checks, raw.VIPs, cfg)
 	c.hooks(raw.Hooks, cfg)
-	c.defaultDeadMan(cfg.Consul.CheckTTL)
+	c.lifetimes(cfg)
+	c.diags = append(c.diags, c.env.unknown()...)
 	return cfg
 }
 
 func (c *checker) consul(raw rawConsul) Consul {
 	raw = complete(c.env, raw, "consul")
-	if c.checkTTL == nil {
-		c.checkTTL = raw.CheckTTL
+	if c.lifetime.checkTTL == nil && isSet(raw.CheckTTL) {
+		c.lifetime.checkTTL = raw.CheckTTL
 	}
 	return Consul{
 		Address:    value(c, raw.Address, "", agentAddress),
@@ -84,21 +90,22 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 		OnLoss:       value(c, raw.OnLoss, DefaultOnLoss, choice(LossExit, LossContend)),
 		Takeover:     value(c, raw.Takeover, DefaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
 		PreemptDelay: c.preemptDelay(raw),
-		DeadMan:      value(c, raw.DeadMan, DefaultDeadMan, deadMan(top.Consul)),
+		DeadMan:      value(c, raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
 		Require:      value(c, raw.Require, nil, checkNames),
 		WhenNoneFit:  value(c, raw.WhenNoneFit, DefaultWhenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
 		Announce:     single(c, "announce", raw.Announce, rawAnnounce.at, c.announce),
 		HostCheck:    single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(top.HostCheck)),
 	}
 	if !isSet(raw.Require) {
-		c.needless("It matters only with require.", raw.WhenNoneFit)
+		c.needless("It has no effect without require.", raw.WhenNoneFit)
 	}
-	if c.noDeadMan == nil && !isSet(raw.DeadMan) && !vip.Unbound {
-		c.noDeadMan = &raw.AddressRange
-	}
+	c.lifetime.deadMan = append(c.lifetime.deadMan, raw.DeadMan)
 	switch {
 	case vip.Unbound:
 		vip.Interface, vip.HostCheck.Misses = "", 0
+		if !isSet(raw.DeadMan) {
+			vip.DeadMan = DefaultDeadMan
+		}
 		c.unbound(raw)
 	case vip.Takeover == TakeoverStrict:
 		vip.HostCheck.Misses = 0
@@ -107,12 +114,12 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 	return vip
 }
 
-// unbound reports what can have no effect on an address that is not bound here.
+// unbound warns of keys and blocks that have no effect on an address that is not bound.
 func (c *checker) unbound(raw rawVIP) {
 	why := fmt.Sprintf("With bind = false%s nothing is bound or sent on the network.", byVariable(raw.Bind))
 	c.needless(why, raw.Interface, raw.OnConflict, raw.Takeover, raw.DeadMan)
 	for _, block := range slices.Concat(ranges(raw.Announce, rawAnnounce.at), ranges(raw.HostCheck, rawHostCheck.at)) {
-		c.report("Needless block", block, why+" Leave the block out.")
+		c.warn("Needless block", block, why+" Remove the block.")
 	}
 }
 
@@ -124,11 +131,11 @@ func ranges[R any](blocks []R, at func(R) hcl.Range) (ranges []hcl.Range) {
 	return ranges
 }
 
-// strictHostCheck reports a host_check block that can have no effect.
+// strictHostCheck warns of a host_check block that has no effect.
 func (c *checker) strictHostCheck(raw rawVIP) {
 	if len(raw.HostCheck) > 0 {
-		c.report("Needless host_check block", raw.HostCheck[0].Range, fmt.Sprintf(`With takeover = "strict"%s there is no host check: `+
-			"the address stays with its owner until Consul has ended that session. Leave the block out.", byVariable(raw.Takeover)))
+		c.warn("Needless host_check block", raw.HostCheck[0].Range, fmt.Sprintf(`With takeover = "strict"%s there is no host check: `+
+			"the address stays with its owner until the owner's session has expired. Remove the block.", byVariable(raw.Takeover)))
 	}
 }
 
@@ -148,22 +155,11 @@ func (c *checker) hostCheck(def HostCheck) func(rawHostCheck) HostCheck {
 	}
 }
 
-// defaultDeadMan reports a check_ttl for which the default of dead_man is too short.
-func (c *checker) defaultDeadMan(check time.Duration) {
-	least := LeastDeadMan(check)
-	if c.noDeadMan == nil || least <= DefaultDeadMan {
-		return
-	}
-	c.report("Invalid check_ttl", c.checkTTL.Expr.Range(), fmt.Sprintf(
-		"With %s, dead_man must be at least %s for every address: a killed owner's address must stay until its lock is free. "+
-			"The one at %s leaves it out, which makes it %s.", check, least, position(*c.noDeadMan), DefaultDeadMan))
-}
-
 // preemptDelay returns 0 unless preempt is set. It checks the delay in any case.
 func (c *checker) preemptDelay(raw rawVIP) time.Duration {
 	delay := value(c, raw.PreemptDelay, DefaultPreemptDelay, preemptDelay)
 	if !isSet(raw.Preempt) {
-		c.needless("It matters only with preempt = true.", raw.PreemptDelay)
+		c.needless("It has no effect without preempt = true.", raw.PreemptDelay)
 	}
 	if !value(c, raw.Preempt, false, unchecked[bool]) {
 		return 0
@@ -189,8 +185,8 @@ func (c *checker) distinct(raw []rawVIP, vips []VIP) {
 		}
 		at := raw[i].AddressRange
 		if before, ok := first[vip.Addr()]; ok {
-			c.report("Address given twice", at,
-				fmt.Sprintf("%s is there already, at %s.", vip.Addr(), position(before)))
+			c.report("Duplicate address", at,
+				fmt.Sprintf("%s is already defined at %s.", vip.Addr(), position(before)))
 			continue
 		}
 		first[vip.Addr()] = at
@@ -208,7 +204,7 @@ func single[R, V any](c *checker, kind string, blocks []R, at func(R) hcl.Range,
 	v := check(blocks[0])
 	for _, block := range blocks[1:] {
 		c.report(fmt.Sprintf("Duplicate %s block", kind), at(block),
-			fmt.Sprintf("Only one %s block is allowed here, and there is one at %s already.", kind, position(at(blocks[0]))))
+			fmt.Sprintf("Only one %s block is allowed here. The first is at %s.", kind, position(at(blocks[0]))))
 		check(block)
 	}
 	return v
@@ -225,12 +221,12 @@ func value[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, stri
 		return def
 	}
 	var given *T
-	v, diags := a.Expr.Value(evaluation)
+	v, diags := a.Expr.Value(c.scope)
 	if !diags.HasErrors() && (v.IsNull() || !c.complete && !v.IsWhollyKnown()) { // what is not known could not be parsed
 		return def
 	}
 	if !diags.HasErrors() { // otherwise decoding would only report that the value is missing
-		diags = gohcl.DecodeExpression(a.Expr, evaluation, &given)
+		diags = gohcl.DecodeExpression(a.Expr, c.scope, &given)
 	}
 	if diags.HasErrors() {
 		c.diags = append(c.diags, diags...)
@@ -261,7 +257,7 @@ func byVariable(a *hcl.Attribute) string {
 	if !isVariable(a.NameRange) {
 		return ""
 	}
-	return ", as " + a.NameRange.Filename + " says,"
+	return " (set by " + a.NameRange.Filename + ")"
 }
 
 // bareWord explains a bare word, which HCL reads as a variable, where a T should be.
@@ -269,22 +265,17 @@ func bareWord[T any](word *hclsyntax.ScopeTraversalExpr) string {
 	var wanted any = *new(T)
 	switch wanted.(type) {
 	case bool:
-		return "Write true or false."
+		return "Use true or false."
 	case float64:
-		return "Write a number."
+		return "Use a number."
 	}
 	if len(word.Traversal) == 1 {
-		return fmt.Sprintf("Text needs quotes. Did you mean %q?", word.Traversal.RootName())
+		return fmt.Sprintf("A string needs quotes. Did you mean %q?", word.Traversal.RootName())
 	}
-	return "Text needs quotes."
+	return "A string needs quotes."
 }
 
-// report adds a problem.
+// report adds an error.
 func (c *checker) report(summary string, at hcl.Range, detail string) {
-	c.diags = append(c.diags, &hcl.Diagnostic{
-		Severity: hcl.DiagError,
-		Summary:  summary,
-		Detail:   detail,
-		Subject:  &at,
-	})
+	c.diags = append(c.diags, &hcl.Diagnostic{Severity: hcl.DiagError, Summary: summary, Detail: detail, Subject: &at})
 }

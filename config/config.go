@@ -1,7 +1,8 @@
 // Package config reads the configuration of consul-vip: HCL files and environment
 // variables in, checked values out. A [Config] needs no further checks. An [Error] explains
 // all problems of a configuration at once, each with its file, line and column, the line
-// itself, or with its variable, and a correction where there is one.
+// itself, or with its variable, and a correction where there is one. A setting that is
+// merely needless or unwise is a [Warning].
 //
 // All functions may be called by several goroutines at the same time. The package
 // keeps no state, so a Config belongs to its caller.
@@ -14,7 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Defaults of the keys that a configuration leaves out.
+// Defaults of the keys that a configuration leaves out. If it sets only one of check_ttl
+// and dead_man, the default of the other follows it.
 const (
 	DefaultLogLevel     = hclog.Info
 	DefaultPrefix       = "consul-vip"
@@ -61,6 +63,9 @@ type Config struct {
 	// VIPs are the floating addresses, at least one, in order of appearance. Each
 	// address appears once.
 	VIPs []VIP
+	// Warnings are the needless or unwise settings, in the order of the files and their
+	// lines.
+	Warnings []Warning
 }
 
 // Consul describes how to reach the local Consul agent and which names to use there.
@@ -77,7 +82,8 @@ type Consul struct {
 	Service string
 	// SessionTTL is the TTL of the session, 10s to 24h.
 	SessionTTL time.Duration
-	// CheckTTL is the TTL of the service's check, 2s to 1m; 0: no check.
+	// CheckTTL is the TTL of the service's check, 2s to 1m; 0: no check. The default is
+	// shorter than DefaultCheckTTL, down to 3s, if the DeadMan of an address needs that.
 	CheckTTL time.Duration
 }
 
@@ -101,8 +107,8 @@ type VIP struct {
 	// the owner transfers the address to it, 1s to 1h; 0: the owner keeps it.
 	PreemptDelay time.Duration
 	// DeadMan is the lifetime of the address in the kernel, in whole seconds, at least
-	// 2s, at least CheckTTL plus 2s if there is a check, and less than SessionTTL minus
-	// a second.
+	// 2s and less than SessionTTL minus a second. The default is longer than
+	// DefaultDeadMan if CheckTTL needs that. Less than [LeastDeadMan] is a warning.
 	DeadMan  time.Duration
 	Announce Announce
 	// Require are the names of the checks that must be fit here.

@@ -356,10 +356,10 @@ func TestLoadReportsFiles(t *testing.T) {
 	require.Len(t, problems.Diagnostics, 2)
 	require.ErrorContains(t, err, "the configuration has 2 problems\n")
 	require.ErrorContains(t, err, missing)
-	require.ErrorContains(t, err, dir+" holds no file named *.hcl.")
+	require.Equal(t, "The directory "+dir+" contains no file named *.hcl.", problems.Diagnostics[1].Detail)
 
 	_, err = config.Load(nil)
-	require.ErrorContains(t, err, "Name at least one file or directory, or set CONSUL_VIP_VIPS.")
+	require.ErrorContains(t, err, "Specify at least one file or directory, or set CONSUL_VIP_VIPS.")
 	require.NotErrorIs(t, err, fs.ErrNotExist)
 }
 

@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -98,9 +99,7 @@ func requireSound(t *testing.T, cfg *config.Config) {
 	require.Regexp(t, `^[^/]+(/[^/]+)*$`, cfg.Consul.Prefix)
 	require.NotEmpty(t, cfg.Consul.Service)
 	requireBetween(t, 10*time.Second, cfg.Consul.SessionTTL, 24*time.Hour)
-	least := 2 * time.Second
 	if cfg.Consul.CheckTTL != 0 {
-		least = cfg.Consul.CheckTTL + 2*time.Second
 		requireBetween(t, 2*time.Second, cfg.Consul.CheckTTL, time.Minute)
 	}
 	requireSoundHostCheck(t, cfg.HostCheck)
@@ -117,8 +116,7 @@ func requireSound(t *testing.T, cfg *config.Config) {
 			require.Zero(t, vip.HostCheck.Misses)
 			continue
 		}
-		requireBetween(t, least, vip.DeadMan, cfg.Consul.SessionTTL-time.Second-1)
-		require.Zero(t, vip.DeadMan%time.Second)
+		requireSoundDeadMan(t, cfg, vip.DeadMan)
 		requireBetween(t, time.Second, vip.Announce.Interval, time.Hour)
 		requireBetween(t, 0, vip.Announce.Jitter, vip.Announce.Interval-1)
 		requireSoundHostCheck(t, vip.HostCheck)
@@ -126,6 +124,17 @@ func requireSound(t *testing.T, cfg *config.Config) {
 		require.NotEmpty(t, vip.OnConflict)
 		require.NotEmpty(t, vip.OnLoss)
 		require.NotEmpty(t, vip.Takeover)
+	}
+}
+
+// requireSoundDeadMan requires a lifetime that ends before the session can, and a warning if it
+// ends before the check.
+func requireSoundDeadMan(t *testing.T, cfg *config.Config, deadMan time.Duration) {
+	t.Helper()
+	requireBetween(t, 2*time.Second, deadMan, cfg.Consul.SessionTTL-time.Second-1)
+	require.Zero(t, deadMan%time.Second)
+	if cfg.Consul.CheckTTL != 0 && deadMan < cfg.Consul.CheckTTL+2*time.Second {
+		require.Contains(t, fmt.Sprint(cfg.Warnings), fmt.Sprintf("dead_man is %s, less than", deadMan))
 	}
 }
 

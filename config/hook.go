@@ -64,7 +64,7 @@ func (c *checker) hook(raw rawHook, vips []VIP) Hook {
 		attr *hcl.Attribute
 	}{{"on", raw.On}, {"command", raw.Command}} {
 		if !isSet(key.attr) {
-			c.report("Missing "+key.name, raw.NameRange, `A hook says when to run what, for example: on = ["acquired"] and command = ["/etc/consul-vip/notify.sh"].`)
+			c.report("Missing "+key.name, raw.NameRange, `A hook requires both on and command, for example: on = ["acquired"] and command = ["/etc/consul-vip/notify.sh"].`)
 		}
 	}
 	return Hook{
@@ -76,7 +76,7 @@ func (c *checker) hook(raw rawHook, vips []VIP) Hook {
 	}
 }
 
-var hookTimeout = duration(100*time.Millisecond, 5*time.Minute, "It takes 100ms to 5m.")
+var hookTimeout = duration(100*time.Millisecond, 5*time.Minute, "timeout must be between 100ms and 5m.")
 
 var hookEvent = choice(HookAcquired, HookPreRelease, HookReleased, HookLost, HookConflict, HookUnfit, HookFit)
 
@@ -91,7 +91,7 @@ func hookEvents(names []string) (events []HookEvent, complaint string) {
 		case complaint != "":
 			return nil, complaint
 		case slices.Contains(events, event):
-			return nil, fmt.Sprintf("%q is there twice.", name)
+			return nil, fmt.Sprintf("%q is listed twice.", name)
 		}
 		events = append(events, event)
 	}
@@ -102,7 +102,7 @@ func hookEvents(names []string) (events []HookEvent, complaint string) {
 func (c *checker) addressesOf(vips []VIP) func([]string) ([]netip.Addr, string) {
 	return func(texts []string) (addrs []netip.Addr, complaint string) {
 		if len(texts) == 0 {
-			return nil, "The list is empty, so the hook would never run. Leave the key out for all addresses."
+			return nil, "The list is empty, so the hook would never run. Remove the key to run it for all addresses."
 		}
 		for _, text := range texts {
 			prefix, complaint := address(text)
@@ -110,7 +110,7 @@ func (c *checker) addressesOf(vips []VIP) func([]string) ([]netip.Addr, string) 
 			case complaint != "":
 				return nil, complaint
 			case strings.Contains(text, "/"):
-				return nil, fmt.Sprintf("%q has a prefix length. Write the address alone.", text)
+				return nil, fmt.Sprintf("%q has a prefix length. Use the address without it.", text)
 			case c.complete && !slices.ContainsFunc(vips, func(v VIP) bool { return v.Addr() == prefix.Addr() }):
 				return nil, fmt.Sprintf("%s has no vip block.", text)
 			}

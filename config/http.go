@@ -46,7 +46,7 @@ func (c *checker) http(raw []rawHTTP, vips []VIP) (endpoints []Endpoint) {
 		}
 		e := value(c, block.Address, byDefault, endpoint)
 		if slices.Contains(endpoints, e) {
-			c.report("Address given twice", at, fmt.Sprintf("Another http block listens at %s already.", e))
+			c.report("Duplicate address", at, fmt.Sprintf("Another http block already listens on %s.", e))
 			continue
 		}
 		c.notFloating(e, at, vips)
@@ -63,7 +63,7 @@ func (c *checker) notFloating(e Endpoint, at hcl.Range, vips []VIP) {
 		return
 	}
 	if slices.ContainsFunc(vips, func(v VIP) bool { return v.Addr() == host.Addr().Unmap() }) {
-		c.report("Invalid address", at, fmt.Sprintf("%s is a floating address, which this host has only as its owner. Listen at an address of this host.", host.Addr()))
+		c.report("Invalid address", at, fmt.Sprintf("%s is a floating address, which this host has only while it is the owner. Listen on a permanent address of this host.", host.Addr()))
 	}
 }
 
@@ -75,7 +75,7 @@ func endpoint(s string) (Endpoint, string) {
 			return Endpoint{"unix", path}, complaint
 		}
 	}
-	complaint := fmt.Sprintf("%q is no address to listen at, such as 127.0.0.1:9555, [::1]:9555, :9555 for all addresses, or unix:///run/consul-vip/http.sock.", s)
+	complaint := fmt.Sprintf("%q is not a listen address. Use a value such as 127.0.0.1:9555, [::1]:9555, :9555 for all addresses, or unix:///run/consul-vip/http.sock.", s)
 	host, port, err := net.SplitHostPort(s)
 	if err != nil || port == "" || !validPort(s, port) {
 		return Endpoint{}, complaint

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,11 +18,12 @@ import (
 // the variables CONSUL_VIP_... of environ, whose entries are those of [os.Environ]. With
 // [VIPsVariable] no file is needed, and a directory may be empty. In a directory it reads the
 // files named *.hcl, in lexical order; it skips hidden files and subdirectories. It reads a
-// file that is given twice only once. Any error is an *Error.
+// file that is given twice only once. A variable CONSUL_VIP_... that is no valid setting is
+// an error, unless a file reads it with env(). Any error is an *Error.
 func Load(environ []string, paths ...string) (*Config, error) {
 	s := sources{parser: hclparse.NewParser(), env: newEnvironment(environ)}
 	if len(paths) == 0 && s.env[VIPsVariable] == "" {
-		s.fail("No configuration", "Name at least one file or directory, or set "+VIPsVariable+".", nil)
+		s.fail("No configuration", "Specify at least one file or directory, or set "+VIPsVariable+".", nil)
 	}
 	for _, path := range paths {
 		s.add(path)
@@ -33,7 +35,7 @@ func Load(environ []string, paths ...string) (*Config, error) {
 // talks to Consul. Other variables are not looked at. Any error is an *Error.
 func LoadConsul(environ []string) (Consul, error) {
 	s := sources{parser: hclparse.NewParser()}
-	c := checker{env: newEnvironment(environ)}
+	c := newChecker(newEnvironment(environ), false)
 	consul := c.consul(rawConsul{})
 	return consul, s.problems(c.diags)
 }
@@ -83,7 +85,7 @@ func (s *sources) addDir(dir string) {
 		s.addFile(filepath.Join(dir, name))
 	}
 	if !found && s.env[VIPsVariable] == "" {
-		s.fail("Empty directory", fmt.Sprintf("The directory %s holds no file named *.hcl.", dir), nil)
+		s.fail("Empty directory", fmt.Sprintf("The directory %s contains no file named *.hcl.", dir), nil)
 	}
 }
 
@@ -127,24 +129,48 @@ func (s *sources) fail(summary, detail string, cause error) {
 // config checks the collected files as one body, even if some are missing or broken,
 // so that one run reports all problems.
 func (s *sources) config() (*Config, error) {
-	c := checker{complete: !s.diags.HasErrors(), env: s.env}
-	cfg := c.config(hcl.MergeBodies(s.bodies))
-	if err := s.problems(slices.Concat(s.diags, c.diags, s.env.unknown())); err != nil {
+	cfg, diags := s.check(hcl.MergeBodies(s.bodies))
+	if err := s.problems(slices.Concat(s.diags, diags)); err != nil {
 		return nil, err
 	}
+	cfg.Warnings = warnings(s.sorted(diags))
 	return cfg, nil
 }
 
-// problems returns an *Error, or nil if there are no problems.
+// check checks the body with the environment. A variable that is no valid setting, but that
+// a file reads with env(), is the file's own: the body is checked again without it.
+func (s *sources) check(body hcl.Body) (*Config, hcl.Diagnostics) {
+	env := maps.Clone(s.env)
+	var own hcl.Diagnostics
+	for {
+		c := newChecker(env, !s.diags.HasErrors())
+		cfg := c.config(body)
+		names := c.ownVariables()
+		if len(names) == 0 {
+			return cfg, append(c.diags, own...)
+		}
+		for _, name := range names {
+			delete(env, name)
+			own = append(own, reservedName(name))
+		}
+	}
+}
+
+// problems returns an *Error with the errors among diags, or nil if there are none.
 func (s *sources) problems(diags hcl.Diagnostics) error {
 	if !diags.HasErrors() {
 		return nil
 	}
+	diags = slices.DeleteFunc(diags, func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
+	return &Error{Diagnostics: s.sorted(diags), files: s.parser.Files()}
+}
+
+// sorted sorts diags by position and removes the repeated ones.
+func (s *sources) sorted(diags hcl.Diagnostics) hcl.Diagnostics {
 	// The order of the HCL library's problems is random, as in the maps it reads.
 	slices.SortStableFunc(diags, s.compare)
 	// A variable may be the default of many blocks.
-	diags = slices.CompactFunc(diags, func(a, b *hcl.Diagnostic) bool { return a.Subject != nil && s.compare(a, b) == 0 })
-	return &Error{Diagnostics: diags, files: s.parser.Files()}
+	return slices.CompactFunc(diags, func(a, b *hcl.Diagnostic) bool { return a.Subject != nil && s.compare(a, b) == 0 })
 }
 
 // compare orders problems by position. Problems without a position come first, and those

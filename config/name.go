@@ -15,7 +15,7 @@ func interfaceName(s string) (string, string) {
 	})
 	switch {
 	case s == "":
-		return "", "The name is empty. Leave the key out for the interface whose subnet contains the address."
+		return "", "The name is empty. Remove the key to use the interface whose subnet contains the address."
 	case len(s) > 15:
 		return "", fmt.Sprintf("%q has %d characters; an interface name has at most 15.", s, len(s))
 	case s == "." || s == ".." || bad >= 0:
@@ -34,24 +34,24 @@ func isLetterOrDigit(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigi
 func nodeName(s string) (string, string) {
 	switch {
 	case s == "":
-		return "", "The name is empty. Leave the key out for the node name of the local Consul agent."
+		return "", "The name is empty. Remove the key to use the node name of the local Consul agent."
 	case len(s) > 253 || !isSegment(s) || !strings.ContainsFunc(s, isLetterOrDigit):
 		// In the pin of an address a bare dash means that no node may own it.
-		return "", fmt.Sprintf("%q is not a node name: letters, digits, dots, dashes and underscores, at least one letter or digit.", s)
+		return "", fmt.Sprintf("%q is not a node name. Use letters, digits, dots, dashes and underscores, with at least one letter or digit.", s)
 	}
 	return s, ""
 }
 
-// longestPrefix is the longest prefix of the keys: with it begins the name of a socket that keeps a
-// second instance from running on the host.
-const longestPrefix = 72
+// longestPrefix is Consul's limit for a value in the metadata of a service, where an instance
+// registers its prefix (agent/structs: metaValueMaxLength).
+const longestPrefix = 512
 
 func keyPrefix(s string) (string, string) {
 	// ACL rules contain the prefix with a slash at its end, so accept it here as well.
 	clean := strings.TrimSuffix(strings.TrimPrefix(s, "/"), "/")
 	for part := range strings.SplitSeq(clean, "/") {
 		if !isSegment(part) {
-			return "", fmt.Sprintf("%q is not a key prefix: parts of letters, digits, dots, dashes and underscores, with one slash between two of them, such as \"infra/consul-vip\".", s)
+			return "", fmt.Sprintf("%q is not a key prefix. Use segments of letters, digits, dots, dashes and underscores, separated by single slashes, such as \"infra/consul-vip\".", s)
 		}
 	}
 	if len(clean) > longestPrefix {
@@ -65,7 +65,7 @@ var label = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$`)
 
 func serviceName(s string) (string, string) {
 	if !label.MatchString(s) {
-		return "", fmt.Sprintf("%q is not a service name that Consul's DNS can answer for: at most 63 letters, digits and dashes.", s)
+		return "", fmt.Sprintf("%q is not a service name. Use a DNS label: at most 63 letters, digits and dashes.", s)
 	}
 	return s, ""
 }
@@ -82,14 +82,14 @@ func socketPath(s string) (string, string) {
 	case len(s) > longestSocket:
 		return "", fmt.Sprintf("%q has %d bytes; the path of a socket has at most %d.", s, len(s), longestSocket)
 	case !filepath.IsAbs(s) || strings.HasSuffix(s, "/") || strings.ContainsFunc(s, unicode.IsControl):
-		return "", fmt.Sprintf("%q is not the absolute path of a socket, such as %q. Write \"\" for no socket.", s, DefaultSocket)
+		return "", fmt.Sprintf("%q is not the absolute path of a socket, such as %q. Use \"\" to disable the socket.", s, DefaultSocket)
 	}
 	return filepath.Clean(s), ""
 }
 
 func filename(s string) (string, string) {
 	if strings.TrimSpace(s) == "" {
-		return "", "The file name is empty. Leave the key out to use CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE."
+		return "", "The file name is empty. Remove the key to use CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE."
 	}
 	return s, ""
 }

@@ -79,7 +79,7 @@ func (c *checker) check(raw rawCheck) Check {
 	check.Rise = value(c, raw.Rise, rise, runs)
 	check.Fall = value(c, raw.Fall, fall, runs)
 	if !isSet(raw.HTTP) {
-		c.needless("It belongs to http.", raw.Header, raw.TLSSkipVerify, raw.Expect)
+		c.httpOnly(raw.Header, raw.TLSSkipVerify, raw.Expect)
 		return check
 	}
 	check.Header = value(c, raw.Header, nil, header)
@@ -96,7 +96,7 @@ func (c *checker) check(raw rawCheck) Check {
 // name checks the name of a block.
 func (c *checker) name(name string, at hcl.Range) {
 	if !isSegment(name) {
-		c.report("Invalid name", at, fmt.Sprintf("%q is not a name: letters, digits, dots, dashes and underscores.", name))
+		c.report("Invalid name", at, fmt.Sprintf("%q is not a name. Use letters, digits, dots, dashes and underscores.", name))
 	}
 }
 
@@ -104,7 +104,7 @@ func (c *checker) name(name string, at hcl.Range) {
 func (c *checker) again(kind, name string, at hcl.Range, seen map[string]hcl.Range) bool {
 	before, again := seen[name]
 	if again {
-		c.report("Name given twice", at, fmt.Sprintf("There is a %s %q already, at %s.", kind, name, position(before)))
+		c.report("Duplicate name", at, fmt.Sprintf("A %s named %q is already defined at %s.", kind, name, position(before)))
 	} else {
 		seen[name] = at
 	}
@@ -121,19 +121,19 @@ func (c *checker) oneTarget(raw rawCheck) {
 	}
 	switch {
 	case len(given) == 0:
-		c.report("Missing target", raw.NameRange, "Say what to check: http, tcp, command or service.")
+		c.report("Missing target", raw.NameRange, "A check requires one of http, tcp, command or service.")
 	case len(given) > 1:
-		c.report("Several targets", given[1].NameRange,
-			fmt.Sprintf("The check has %s already, at %s. Use one check block for each.", given[0].Name, position(given[0].NameRange)))
+		c.report("Multiple targets", given[1].NameRange,
+			fmt.Sprintf("The check already sets %s at %s. Use one check block for each target.", given[0].Name, position(given[0].NameRange)))
 	}
 }
 
-// needless reports keys that have no effect. A variable is a default for all blocks, so it
-// may have none in some.
-func (c *checker) needless(why string, attributes ...*hcl.Attribute) {
+// httpOnly reports keys of an HTTP check in a check of another kind. They are errors, because
+// the check would verify less than the block says.
+func (c *checker) httpOnly(attributes ...*hcl.Attribute) {
 	for _, a := range attributes {
-		if isSet(a) && !isVariable(a.NameRange) {
-			c.report("Needless "+a.Name, a.NameRange, why+" Leave the key out.")
+		if isSet(a) {
+			c.report("Invalid "+a.Name, a.NameRange, a.Name+" applies only to a check with http. Remove the key.")
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (c *checker) notThroughVIP(raw rawCheck, check Check, vips []VIP) {
 	for _, v := range vips {
 		if v.Addr() == addr.Unmap() {
 			c.report("Invalid "+attribute.Name, attribute.Expr.Range(), fmt.Sprintf(
-				"%s is a floating address: its owner would answer, on whichever host that is. Check this host's own service, for example at 127.0.0.1.", addr))
+				"%s is a floating address: the check would reach its current owner, not this host. Check the local service, for example at 127.0.0.1.", addr))
 		}
 	}
 }
@@ -191,23 +191,23 @@ func checkNames(names []string) ([]string, string) {
 	seen := map[string]bool{}
 	for _, name := range names {
 		if seen[name] {
-			return nil, fmt.Sprintf("%q is there twice.", name)
+			return nil, fmt.Sprintf("%q is listed twice.", name)
 		}
 		seen[name] = true
 	}
 	return names, ""
 }
 
-var checkInterval = duration(100*time.Millisecond, time.Hour, "It takes 100ms to 1h.")
+var checkInterval = duration(100*time.Millisecond, time.Hour, "interval must be between 100ms and 1h.")
 
 // checkTimeout accepts less than the interval, so that runs never overlap.
 func checkTimeout(interval time.Duration) func(string) (time.Duration, string) {
-	return duration(time.Millisecond, interval-1, fmt.Sprintf("It takes 1ms to less than the interval, %s.", interval))
+	return duration(time.Millisecond, interval-1, fmt.Sprintf("timeout must be at least 1ms and less than interval (%s).", interval))
 }
 
 func runs(n float64) (int, string) {
 	if n < 1 || n > 100 || n != math.Trunc(n) {
-		return 0, fmt.Sprintf("%v is not a whole number from 1 to 100.", n)
+		return 0, fmt.Sprintf("%v is not an integer between 1 and 100.", n)
 	}
 	return int(n), ""
 }
@@ -232,10 +232,10 @@ func hostPort(s string) (string, string) {
 // command accepts a program with its arguments. There is no shell to split a line.
 func command(args []string) ([]string, string) {
 	if len(args) == 0 || strings.TrimSpace(args[0]) == "" {
-		return nil, `The list is empty. Write the program and its arguments, such as ["/usr/local/bin/ok", "-q"].`
+		return nil, `The list is empty. List the program and its arguments, such as ["/usr/local/bin/ok", "-q"].`
 	}
 	if len(args) == 1 && strings.Contains(args[0], " ") {
-		return nil, fmt.Sprintf("%q has a space, and there is no shell to split it. Write each argument by itself.", args[0])
+		return nil, fmt.Sprintf("%q contains a space, but the command runs without a shell. List each argument as a separate string.", args[0])
 	}
 	return args, ""
 }
@@ -251,7 +251,7 @@ func header(h map[string]string) (map[string]string, string) {
 
 func expect(s string) (string, string) {
 	if s == "" {
-		return "", "It is empty. Write a status such as 204, or a text that the answer must contain."
+		return "", "The value is empty. Use a status code such as 204, or a string that the response body must contain."
 	}
 	return s, ""
 }

@@ -28,7 +28,7 @@ func choice[T ~string](names ...T) func(string) (T, string) {
 		for _, name := range names {
 			quoted = append(quoted, strconv.Quote(string(name)))
 		}
-		return "", fmt.Sprintf("%q is none of %s.%s", s, strings.Join(quoted, ", "), suggestion(s, names))
+		return "", fmt.Sprintf("%q is not one of %s.%s", s, strings.Join(quoted, ", "), suggestion(s, names))
 	}
 }
 
@@ -50,7 +50,7 @@ func logLevel(s string) (hclog.Level, string) {
 
 func priority(n float64) (int, string) {
 	if n < 0 || n > 1000 || n != math.Trunc(n) {
-		return 0, fmt.Sprintf("%v is not a whole number from 0 (preferred) to 1000.", n)
+		return 0, fmt.Sprintf("%v is not an integer between 0 (preferred) and 1000.", n)
 	}
 	return int(n), ""
 }
@@ -59,7 +59,7 @@ func priority(n float64) (int, string) {
 // 0, which turns the host check off.
 func misses(n float64) (int, string) {
 	if n != 0 && (n < 3 || n > 100 || n != math.Trunc(n)) {
-		return 0, fmt.Sprintf("%v is not a whole number from 3 to 100, or 0 for no host check.", n)
+		return 0, fmt.Sprintf("%v is not an integer between 3 and 100, or 0 to disable the host check.", n)
 	}
 	return int(n), ""
 }

@@ -93,11 +93,36 @@ func (e environment) unknown() (diags hcl.Diagnostics) {
 		diags = append(diags, &hcl.Diagnostic{
 			Severity: hcl.DiagError,
 			Summary:  "Unknown variable",
-			Detail:   "No setting has this name." + likely(name, known),
+			Detail:   "No setting has this name." + likely(name, known) + " No file reads it with env() either.",
 			Subject:  &at,
 		})
 	}
 	return diags
+}
+
+// ownVariables returns the variables that have an error as settings, and that env() has read.
+func (c *checker) ownVariables() (names []string) {
+	for _, diag := range c.diags {
+		if diag.Severity != hcl.DiagError || diag.Subject == nil || !isVariable(*diag.Subject) {
+			continue
+		}
+		if name := diag.Subject.Filename; c.read[name] && c.env[name] != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// reservedName is the warning for a variable that only env() reads.
+func reservedName(name string) *hcl.Diagnostic {
+	at := variableRange(name)
+	return &hcl.Diagnostic{
+		Severity: hcl.DiagWarning,
+		Summary:  "Reserved variable name",
+		Detail: "A file reads this variable with env(), and it has no other effect. " +
+			"Names that begin with " + variablePrefix + " are reserved for settings. Rename the variable.",
+		Subject: &at,
+	}
 }
 
 // likely suggests the variable that name was meant to be: one that differs in one or two
@@ -121,7 +146,7 @@ func likely(name string, known []variable) string {
 	case best != "":
 		return fmt.Sprintf(" Did you mean %s?", best)
 	case strings.HasSuffix(name, "_TOKEN"):
-		return " Consul's variable for an ACL token is CONSUL_HTTP_TOKEN."
+		return " Set the ACL token in CONSUL_HTTP_TOKEN."
 	}
 	return ""
 }

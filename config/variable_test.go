@@ -124,26 +124,25 @@ func TestBadVariables(t *testing.T) {
 		{"CONSUL_PREFIX=a//b", "not a key prefix"},
 		{"CONSUL_SERVICE=a.b", "not a service name"},
 		{"CONSUL_SESSION_TTL=30", `Did you mean "30s"?`},
-		{"CONSUL_CHECK_TTL=1s", "It takes 2s to 1m"},
-		{"CONSUL_CHECK_TTL=6s", "The one at CONSUL_VIP_VIPS leaves it out"},
+		{"CONSUL_CHECK_TTL=1s", "between 2s and 1m"},
 		{"HOST_CHECK_INTERVAL=25", `Did you mean "25ms"?`},
-		{"HOST_CHECK_MISSES=1", "from 3 to 100"},
+		{"HOST_CHECK_MISSES=1", "between 3 and 100"},
 		{"HOST_CHECK_MISSES=many", "a number is required"},
 		{"VIP_INTERFACE=a b", "not an interface name"},
-		{"VIP_PRIORITY=1001", "from 0 (preferred) to 1000"},
+		{"VIP_PRIORITY=1001", "between 0 (preferred) and 1000"},
 		{"VIP_ON_CONFLICT=deffend", `Did you mean "defend"?`},
 		{"VIP_ON_LOSS=x", `"exit", "contend"`},
 		{"VIP_TAKEOVER=x", `"probe", "strict"`},
 		{"VIP_PREEMPT=2", "a bool is required"},
 		{"VIP_PREEMPT_DELAY=0s", "too short"},
-		{"VIP_DEAD_MAN=1s", "check_ttl + 2s"},
+		{"VIP_DEAD_MAN=1s", "at least 2s"},
 		{"VIP_WHEN_NONE_FIT=x", `"keep", "release"`},
 		{"VIP_ANNOUNCE_INTERVAL=1", "no unit"},
-		{"VIP_ANNOUNCE_JITTER=10s", "less than the interval, 10s"},
+		{"VIP_ANNOUNCE_JITTER=10s", "less than interval (10s)"},
 
-		{"VIPS=10.77.0.100,fd77::/64", `"fd77::/64" is the anycast address`},
+		{"VIPS=10.77.0.100,fd77::/64", `"fd77::/64" is the subnet-router anycast address`},
 		{"VIPS=10.77.0.100,", `"" is not an IP address`},
-		{"VIPS=10.77.0.100,10.77.0.100/24", "10.77.0.100 is there already, at CONSUL_VIP_VIPS."},
+		{"VIPS=10.77.0.100,10.77.0.100/24", "10.77.0.100 is already defined at CONSUL_VIP_VIPS."},
 
 		{"LOG_LEVL=debug", "Did you mean CONSUL_VIP_LOG_LEVEL?"},
 		{"VIP=10.77.0.100", "Did you mean CONSUL_VIP_VIPS?"},
@@ -179,13 +178,13 @@ func TestAllProblemsAtOnce(t *testing.T) {
 	require.Equal(t, `
 CONSUL_VIP_LOG_LEVEL: Error: Invalid log_level
 
-"debgu" is none of "trace", "debug", "info", "warn", "error". Did you mean
+"debgu" is not one of "trace", "debug", "info", "warn", "error". Did you mean
 "debug"?
 
 CONSUL_VIP_TOKEN: Error: Unknown variable
 
-No setting has this name. Consul's variable for an ACL token is
-CONSUL_HTTP_TOKEN.
+No setting has this name. Set the ACL token in CONSUL_HTTP_TOKEN. No file reads
+it with env() either.
 
 CONSUL_VIP_VIP_PRIORITY: Error: Unsuitable value type
 
@@ -195,14 +194,20 @@ Unsuitable value: a number is required
 	require.Contains(t, inFile, "test.hcl:3:14: Error: Invalid takeover")
 }
 
-// A file may contradict a variable that it does not show.
-func TestContradictedByVariable(t *testing.T) {
-	_, err := loadSource(t, inVIP("host_check {}"), "CONSUL_VIP_VIP_TAKEOVER=strict")
-	require.ErrorContains(t, err, "2:1: Error: Needless host_check block")
-	require.ErrorContains(t, err, `With takeover = "strict", as CONSUL_VIP_VIP_TAKEOVER says,`)
-	_, err = loadSource(t, inVIP(`interface = "eth0"`), "CONSUL_VIP_VIP_BIND=false")
-	require.ErrorContains(t, err, "2:1: Error: Needless interface")
-	require.ErrorContains(t, err, "With bind = false, as CONSUL_VIP_VIP_BIND says,")
+// A variable that a file reads excuses no other one.
+func TestMisspeltVariableBesideAnOwnOne(t *testing.T) {
+	t.Setenv("CONSUL_VIP_IFACE", "eth0")
+	_, err := loadSource(t, inVIP(`interface = env("CONSUL_VIP_IFACE")`), "CONSUL_VIP_IFACE=eth0", "CONSUL_VIP_IFCAE=eth1")
+	require.ErrorContains(t, err, "the configuration has 1 problem\n\nCONSUL_VIP_IFCAE: Error: Unknown variable")
+}
+
+// A valid setting remains one if a file also reads it.
+func TestSettingThatAFileReads(t *testing.T) {
+	t.Setenv("CONSUL_VIP_VIP_PRIORITY", "7")
+	cfg, err := loadSource(t, inVIP(`priority = env("CONSUL_VIP_VIP_PRIORITY")`)+"\n"+vipBlock("10.77.0.101"), "CONSUL_VIP_VIP_PRIORITY=7")
+	require.NoError(t, err)
+	require.Equal(t, 7, cfg.VIPs[1].Priority)
+	require.Empty(t, cfg.Warnings)
 }
 
 func TestNoAddress(t *testing.T) {

@@ -59,7 +59,8 @@ consul {
   # refreshes its check twice a second, which costs Consul's servers nothing. The
   # Consul agent of this host may be restarted within check_ttl - 1.5s without any
   # effect on the addresses: with 5s, if it answers again after 3.5s. "0s" turns the
-  # check off; then only session_ttl notices.
+  # check off; then only session_ttl notices. The default follows a dead_man below 7s:
+  # it is 2s less than the shortest one, but at least 3s.
   check_ttl = "5s"
 }
 
@@ -150,8 +151,8 @@ hook "notify" {
 vip "10.77.0.100" {
   # With false, this host does nothing for the address but hold its lock and run its
   # hooks, which attach a cloud's own floating address for example: see examples/cloud.
-  # Then interface, on_conflict, takeover, dead_man, announce and host_check do not
-  # belong in the block.
+  # Then interface, on_conflict, takeover, dead_man, announce and host_check have
+  # no effect, and each is a warning.
   bind = true
 
   # The interface to bind the address to. Unset: the one whose subnet contains the
@@ -194,9 +195,10 @@ vip "10.77.0.100" {
   preempt_delay = "10s"
 
   # How long the kernel keeps the address without a refresh by the agent: whole
-  # seconds, at least check_ttl + 2s (2s without a check) and less than
-  # session_ttl - 1s. The agent refreshes it every second. If the agent is killed or
-  # frozen, the address is gone after this time, and until then it goes on answering.
+  # seconds, at least 2s and less than session_ttl - 1s. The agent refreshes it every
+  # second. If the agent is killed or frozen, the address is gone after this time, and
+  # until then it goes on answering. Less than check_ttl + 2s is a warning: no host
+  # answers until the lock is free. So the default follows a check_ttl above 5s.
   # Raise it on hosts that may stall for seconds, such as small virtual machines.
   dead_man = "7s"
 

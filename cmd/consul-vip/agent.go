@@ -97,7 +97,14 @@ func serve(files []string, caught signals, o agent.Options) int {
 	ctx, stop := untilStopSignal()
 	defer stop()
 	o.Logger.Info("consul-vip started", "version", o.Version, "vips", len(o.Config.VIPs))
-	load := func() (*config.Config, error) { return config.Load(os.Environ(), files...) }
+	logWarnings(o.Logger, o.Config.Warnings)
+	load := func() (*config.Config, error) {
+		cfg, err := config.Load(os.Environ(), files...)
+		if err == nil {
+			logWarnings(o.Logger, cfg.Warnings)
+		}
+		return cfg, err
+	}
 	reload, refused, stopReload := caught.configs(ctx, load)
 	defer stopReload()
 	priority, stopPriority := caught.priorities(ctx)

@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/consul-vip/consul-vip/config"
 )
 
@@ -17,7 +19,8 @@ func (*validateCommand) Help() string {
   Checks the files together with the variables CONSUL_VIP_... of the environment,
   as the agent does when it starts, and prints every problem with its position.
   Without a file it checks the environment alone. It contacts neither Consul nor
-  the network.
+  the network. A needless or unwise setting is a warning, which leaves the
+  configuration valid.
 
   Exit codes: 0 valid, 2 usage, 3 at least one problem.`, nil)
 }
@@ -34,8 +37,21 @@ func (c *validateCommand) Run(args []string) int {
 	if err != nil {
 		return report(c.stderr, err)
 	}
+	for _, w := range cfg.Warnings {
+		fmt.Fprintln(c.stderr, w)
+	}
 	fmt.Fprintf(c.stdout, "The configuration is valid: %s.\n", count(len(cfg.VIPs), "VIP"))
 	return exitOK
+}
+
+// maxLoggedWarnings keeps a template with thousands of addresses from flooding the log.
+const maxLoggedWarnings = 20
+
+// logWarnings logs the first warnings of a configuration; validate prints all.
+func logWarnings(log hclog.Logger, warnings []config.Warning) {
+	for _, w := range warnings[:min(len(warnings), maxLoggedWarnings)] {
+		log.Warn("configuration warning", "position", w.Position, "summary", w.Summary, "detail", w.Detail, "warnings", len(warnings))
+	}
 }
 
 func count(n int, noun string) string {

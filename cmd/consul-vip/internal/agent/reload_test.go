@@ -357,3 +357,12 @@ func TestReloadKeepsAddressesForTheRunningCheck(t *testing.T) {
 	assert.Contains(t, p.restart, "consul.check_ttl")
 	assert.Equal(t, config.DefaultDeadMan, to.VIPs[0].DeadMan, "the file says so after a restart")
 }
+
+// A dead_man that is short for its own check_ttl is the operator's choice.
+func TestReloadKeepsAShortDeadMan(t *testing.T) {
+	cfg, err := config.Parse("test.hcl", []byte(`vip "10.0.0.1" { dead_man = "3s" }`))
+	require.NoError(t, err)
+	p := newPlan(cfg, cfg)
+	assert.Equal(t, 3*time.Second, p.cfg.VIPs[0].DeadMan)
+	assert.Equal(t, 1, p.unchanged)
+}

@@ -10,6 +10,7 @@ vip "10.77.0.100/24" {
   priority = 2
 }
 
+# This is only a warning, which an error does not list.
 vip "10.77.0.101" {
   takeover = "strict"
 

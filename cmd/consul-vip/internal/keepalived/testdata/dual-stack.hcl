@@ -29,8 +29,8 @@ vip "2001:db8:1::10/64" {
 # - line 20, virtual_router_id 92: there is no VRRP: the address itself names the lock in
 #   Consul.
 # - line 22, version 3: there is no VRRP.
-# - line 25 is left out: "fe80::92/64" is a link-local address, which any host may choose for
-#   itself. Use one of the subnet that the hosts share.
+# - line 25 is left out: "fe80::92/64" is a link-local address, which any host may assign to
+#   itself. Use an address in the subnet that the hosts share.
 # - line 26, preferred_lft 0: an address has no options.
 vip "2001:db8:1::11/64" {
   interface = "bond0"

@@ -1,0 +1,6 @@
+consul {
+  check_ttl = "20s"
+}
+vip "10.77.0.100" {
+  bind = false
+}

@@ -1,0 +1,6 @@
+consul {
+  check_ttl = "2s"
+}
+vip "10.77.0.100" {
+  dead_man = "2s"
+}

@@ -1,0 +1,4 @@
+consul {
+  check_ttl = "10s"
+}
+vip "10.77.0.100" {}

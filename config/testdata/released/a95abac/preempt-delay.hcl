@@ -1,0 +1,3 @@
+vip "10.77.0.100" {
+  preempt_delay = "20s"
+}

@@ -1,0 +1,64 @@
+package config_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// TestWarnings has one warning each, its position, and some words of its explanation.
+func TestWarnings(t *testing.T) {
+	const unbound = "With bind = false nothing is bound"
+	for _, tt := range []struct{ name, src, at, says string }{
+		{"preempt_delay alone", inVIP(`preempt_delay = "20s"`), "2:1", "no effect without preempt = true"},
+		{"when_none_fit alone", inVIP(`when_none_fit = "keep"`), "2:1", "no effect without require"},
+		{"host_check of a strict vip", inVIP("takeover = \"strict\"\nhost_check {}"), "3:1", `With takeover = "strict" there is no host check`},
+		{"host_check of a strict vip, off", inVIP("host_check { misses = 0 }\ntakeover = \"strict\""), "2:1", "Remove the block."},
+		{"interface without bind", inVIP("bind = false\ninterface = \"eth0\""), "3:1", unbound},
+		{"dead_man without bind", inVIP("bind = false\ndead_man = \"2s\""), "3:1", unbound},
+		{"takeover without bind", inVIP("bind = false\ntakeover = \"probe\""), "3:1", unbound},
+		{"on_conflict without bind", inVIP("bind = false\non_conflict = \"log\""), "3:1", unbound},
+		{"announce without bind", inVIP("bind = false\nannounce {}"), "3:1", unbound},
+		{"host_check without bind", inVIP("bind = false\nhost_check {}"), "3:1", unbound},
+		{"dead_man below every default check_ttl", inVIP(`dead_man = "4s"`), "2:12", "dead_man is 4s, less than 5s (check_ttl + 2s)"},
+		{"dead_man below its check_ttl", "consul {\ncheck_ttl = \"8s\"\n}\n" + inVIP(`dead_man = "9s"`), "5:12", "dead_man is 9s, less than 10s"},
+		{"check_ttl near session_ttl", inConsul(`check_ttl = "27s"`), "2:13", "Raise session_ttl or lower check_ttl."},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			cfg, err := config.Parse("test.hcl", []byte(tt.src))
+			require.NoError(t, err)
+			require.Len(t, cfg.Warnings, 1)
+			require.Equal(t, "test.hcl:"+tt.at, cfg.Warnings[0].Position)
+			require.Contains(t, cfg.Warnings[0].Detail, tt.says)
+			requireSound(t, cfg)
+		})
+	}
+}
+
+// A variable may make a key of a file needless, or be unwise itself for all addresses.
+func TestWarningsOfVariables(t *testing.T) {
+	for _, tt := range []struct{ src, variable, says string }{
+		{inVIP("host_check {}"), "CONSUL_VIP_VIP_TAKEOVER=strict", `:2:1: Warning: Needless host_check block. With takeover = "strict" (set by CONSUL_VIP_VIP_TAKEOVER)`},
+		{inVIP(`interface = "eth0"`), "CONSUL_VIP_VIP_BIND=false", ":2:1: Warning: Needless interface. With bind = false (set by CONSUL_VIP_VIP_BIND)"},
+		{atTop(vipBlock("10.77.0.101")), "CONSUL_VIP_VIP_DEAD_MAN=3s", "CONSUL_VIP_VIP_DEAD_MAN: Warning: Short dead_man. "},
+	} {
+		cfg, err := loadSource(t, tt.src, tt.variable)
+		require.NoError(t, err)
+		require.Len(t, cfg.Warnings, 1)
+		require.Contains(t, cfg.Warnings[0].String(), tt.says)
+	}
+}
+
+func TestErrorHasNoWarnings(t *testing.T) {
+	_, err := config.Parse("test.hcl", []byte(inVIP("preempt_delay = \"20s\"\npriority = -1")))
+	require.ErrorContains(t, err, "the configuration has 1 problem\n\ntest.hcl:3:12: Error: Invalid priority")
+}
+
+// An address that is not bound has no lifetime for check_ttl to follow.
+func TestCheckTTLIgnoresUnboundAddresses(t *testing.T) {
+	cfg, err := config.Parse("test.hcl", []byte(inVIP("bind = false\ndead_man = \"2s\"")))
+	require.NoError(t, err)
+	require.Equal(t, config.DefaultCheckTTL, cfg.Consul.CheckTTL)
+}
