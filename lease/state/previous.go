@@ -14,9 +14,10 @@ type PreviousOwners struct {
 
 // All returns both kinds, each owner once.
 func (p PreviousOwners) All() (all []Before) {
+	seen := map[Before]bool{} // a record that somebody else has written may name thousands
 	for _, b := range slices.Concat(p.Unproved, p.Silent) {
-		if !slices.Contains(all, b) {
-			all = append(all, b)
+		if !seen[b] {
+			seen[b], all = true, append(all, b)
 		}
 	}
 	return all
