@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/probe"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/operator"
@@ -305,7 +305,7 @@ func (s *survey) state(ctx context.Context) (*state.State, error) {
 // and therefore tell no interface for.
 func (s *survey) known(keys *state.State) (targets []probe.Target) {
 	for _, name := range keys.Names() {
-		if _, node := keys.Owner(name); node != "" && agent.DecodeOwner(keys.Locks[name].Record.Owner).Interface == "" {
+		if _, node := keys.Owner(name); node != "" && peer.DecodeOwner(keys.Locks[name].Record.Owner).Interface == "" {
 			continue
 		}
 		if addr, err := netip.ParseAddr(name); err == nil {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -84,7 +84,7 @@ func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {
 	}
 	var all [][]string
 	for _, r := range rows {
-		owner := agent.DecodeOwner(r.Owner)
+		owner := peer.DecodeOwner(r.Owner)
 		all = append(all, []string{
 			r.VIP, r.State, r.Node, owner.Interface, owner.MAC, timeText(r.Since), r.Session, members(r.Members), r.Note,
 		})

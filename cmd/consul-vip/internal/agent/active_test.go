@@ -136,7 +136,7 @@ func TestIdentityChanges(t *testing.T) {
 		f.serve(t, free, func(stop stopper) {
 			for i := range 10 {
 				state, _ := f.vip.link.state.Get()
-				state.identity.MACs = []net.HardwareAddr{ownMAC, {2, 0, 0, 0, 1, byte(i)}}
+				state.Identity.MACs = []net.HardwareAddr{ownMAC, {2, 0, 0, 0, 1, byte(i)}}
 				f.vip.link.state.Set(state)
 				time.Sleep(time.Second)
 			}

@@ -54,6 +54,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/instance"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease"
@@ -187,7 +188,7 @@ func assemble(m Machine, o Options) *agent {
 			})
 		})
 	}
-	a = newAgent(m.Host, open, leaseKeeper{keeper}, processOwner(), o.Logger)
+	a = newAgent(m.Host, open, leaseKeeper{keeper}, peer.ProcessOwner(), o.Logger)
 	program := m.Program
 	if program == nil {
 		program = command.Run

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry/page"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -69,7 +70,7 @@ func (c *clusterView) get(ctx context.Context, answers bool) ([]page.Address, []
 
 // addressOf returns the row of an address.
 func addressOf(keys *leasestate.State, s operator.Status) page.Address {
-	owner := DecodeOwner(s.Owner)
+	owner := peer.DecodeOwner(s.Owner)
 	a := page.Address{
 		VIP: s.VIP, State: s.State, Node: s.Node, Interface: owner.Interface, MAC: owner.MAC, Pin: s.Pin, Note: s.Note,
 		Problem: needsAttention(keys, s),

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry/page"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -34,23 +34,14 @@ func (n *namer) NameHolders(_ context.Context, statuses []operator.Status) {
 	}
 }
 
-// keysWith returns the State of keys with their values and sessions.
-func keysWith(values map[string][2]string) *leasestate.State {
-	var pairs api.KVPairs
-	for key, v := range values {
-		pairs = append(pairs, &api.KVPair{Key: key, Value: []byte(v[0]), Session: v[1], ModifyIndex: 1})
-	}
-	return leasestate.New(leasestate.NewKeys("p"), pairs, 1)
-}
-
 // A cluster with an address of every kind.
 func TestClusterView(t *testing.T) {
 	since := time.Date(2026, 11, 22, 5, 11, 37, 0, time.UTC)
 	held := leasestate.Record{
-		State: leasestate.RecordHeld, Node: "h1", Session: "s1", Since: &since, Owner: ownerHost.encode(),
+		State: leasestate.RecordHeld, Node: "h1", Session: "s1", Since: &since, Owner: fixture.OwnerHost.Encode(),
 		Moved: &leasestate.Moved{From: "h2", Reason: "drained", Took: 1.5},
 	}
-	keys := keysWith(map[string][2]string{
+	keys := fixture.KeysWith(map[string][2]string{
 		"p/.members/h1":    {`{"node":"h1","vips":{"10.0.0.1":100,"10.0.0.2":100,"10.0.0.4":5}}`, "s1"},
 		"p/.members/h2":    {`{"node":"h2","vips":{"10.0.0.1":100},"ineligible":{"the link is down":["10.0.0.2"]}}`, "s2"},
 		"p/10.0.0.1/.lock": {string(held.Encode()), "s1"},
@@ -61,7 +52,7 @@ func TestClusterView(t *testing.T) {
 	c := &clusterView{locks: keysOnly{keys: keys}, holders: n}
 	addresses, moves := c.get(t.Context(), true)
 	h1, h2 := page.Member{Node: "h1", Priority: 100}, page.Member{Node: "h2", Priority: 100}
-	want := page.Address{VIP: "10.0.0.1", State: "held", Node: "h1", Interface: "eth0", MAC: ownerHost.MAC, Since: since, Members: []page.Member{h1, h2}}
+	want := page.Address{VIP: "10.0.0.1", State: "held", Node: "h1", Interface: "eth0", MAC: fixture.OwnerHost.MAC, Since: since, Members: []page.Member{h1, h2}}
 	require.Len(t, addresses, 4)
 	assert.Equal(t, want, addresses[0])
 	want.VIP, want.Members, want.Problem = "10.0.0.2", []page.Member{h1, {Node: "h2", Ineligible: "the link is down"}}, true

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -92,7 +93,7 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 // mayBeLate reports whether a claim may be an answer of a previous owner that released,
 // which was broadcast, has overtaken.
 func (a *active) mayBeLate(claim announcer.Claim) bool {
-	return a.handedOver() && claim.Received.Sub(a.freed.since) < lateAnswer && DecodeOwner(a.previous.Owner).host().Has(claim.MAC)
+	return a.handedOver() && claim.Received.Sub(a.freed.since) < lateAnswer && peer.DecodeOwner(a.previous.Owner).Station().Has(claim.MAC)
 }
 
 // returnsWithin is how long the kernel of a silent owner may keep the address.
@@ -157,7 +158,7 @@ func (a *active) pauseClaims() { a.claims, a.calm = nil, time.After(defendInterv
 // lock is, however long that takes. It returns whether the claim is settled by that.
 func (a *active) doubt(ctx context.Context, claim announcer.Claim) (o outcome, over bool) {
 	keys, _ := a.locks.State()
-	node := MemberWith(keys, claim.MAC)
+	node := peer.MemberWith(keys, claim.MAC)
 	certain := a.Certain() && a.inKernel()
 	if certain && node == "" {
 		return outcome{}, false

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -79,7 +80,7 @@ func TestAnotherClaimOfAStranger(t *testing.T) {
 			assert.Equal(t, contested, o.how)
 			assert.Equal(t, 3, o.left().Contested.Tries)
 			require.NoError(t, f.vip.exit(lease.End{Kind: lease.SteppedDown, Reason: o.err}, o))
-			assert.Len(t, logged(f.log.String(), "address contested", "mac"), 1)
+			assert.Len(t, fixture.Logged(f.log.String(), "address contested", "mac"), 1)
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
@@ -29,7 +30,7 @@ func (h *fakeHost) facts(t *testing.T) *telemetry.Facts {
 func TestFacts(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
 	prepare := func(h *fakeHost) { onSegment(h); h.services = f }
-	runFakeHost(t, configured(t, twoChecks, "10.0.0.2", `10.0.0.1 require = ["web", "db"]`), prepare, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, twoChecks, "10.0.0.2", `10.0.0.1 require = ["web", "db"]`), prepare, func(h *fakeHost) {
 		time.Sleep(10 * time.Second)
 		facts := h.facts(t)
 		require.Equal(t, []telemetry.VIP{{Addr: "10.0.0.1"}, {Addr: "10.0.0.2"}}, facts.VIPs)
@@ -43,7 +44,7 @@ func TestFacts(t *testing.T) {
 		h.mu.Lock()
 		h.contact = lease.Contact{Session: "s1", Left: 17 * time.Second}
 		h.mu.Unlock()
-		h.setKeys(ownedBy(ownerHost, "s2", 5, "10.0.0.1", "10.0.0.2"), map[string]int{"10.0.0.1": 0, "10.0.0.2": 0})
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1", "10.0.0.2"), map[string]int{"10.0.0.1": 0, "10.0.0.2": 0})
 		h.runningChecks()[0].AllMissed.Add(3)
 		facts = h.facts(t)
 		assert.Equal(t, 17*time.Second, facts.Hold)
@@ -55,7 +56,7 @@ func TestFacts(t *testing.T) {
 		assert.Equal(t, telemetry.Runs{Failed: 1}, facts.Reloads)
 		assert.True(t, facts.ReloadFailed)
 		assert.Equal(t, "vip.hcl:1:1: no", h.status(t).ReloadFailed)
-		h.since(func() { h.reload <- configured(t, "", "10.0.0.2") })
+		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.2") })
 		facts = h.facts(t)
 		assert.Equal(t, telemetry.Runs{Succeeded: 1, Failed: 1}, facts.Reloads)
 		assert.False(t, facts.ReloadFailed)
@@ -111,7 +112,7 @@ func TestFactsOfTheKeys(t *testing.T) {
 		{map[string][2]string{"p/10.77.0.100/.lock": lock}, true, false},
 		{map[string][2]string{"p/10.77.0.100/pin": {"h2"}, "p/.members/" + node: member}, false, false},
 	} {
-		fact := f.vip.fact(keysWith(test.keys))
+		fact := f.vip.fact(fixture.KeysWith(test.keys))
 		assert.Equal(t, test.contested, fact.Contested, test.keys)
 		assert.Equal(t, test.candidate, fact.Candidate, test.keys)
 	}
@@ -119,10 +120,10 @@ func TestFactsOfTheKeys(t *testing.T) {
 
 // The keys of the time before Consul went away are no news: without a session this host takes nothing.
 func TestFactsWithoutASession(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		contested := leasestate.Record{State: leasestate.RecordContested, Contested: &leasestate.Contested{MAC: "02:00:00:00:00:99"}}
 		member := leasestate.Member{Node: h.Node(), Session: "s1", VIPs: map[string]int{"10.0.0.1": 100}}
-		h.setKeys(keysWith(map[string][2]string{
+		h.setKeys(fixture.KeysWith(map[string][2]string{
 			"p/10.0.0.1/.lock": {string(contested.Encode())}, "p/.members/" + h.Node(): {string(member.Encode()), "s1"},
 		}), nil)
 		for _, test := range []struct {
@@ -143,10 +144,10 @@ func TestFactsWithoutASession(t *testing.T) {
 }
 
 func TestReady(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		s := statusOf{h.agent, ""}
 		require.ErrorIs(t, s.Ready(), errNoState)
-		h.keys.Set(ownedBy(ownerHost, "s2", 5, "10.0.0.1"))
+		h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1"))
 		require.ErrorIs(t, s.Ready(), errNoSession)
 		h.mu.Lock()
 		h.contact = lease.Contact{Session: "s1"}
@@ -181,7 +182,7 @@ func TestStuckLoops(t *testing.T) {
 		})
 		require.Empty(t, f.vip.loops.Stuck())
 	})
-	runFakeHost(t, configured(t, "", "10.0.0.1"), func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) {
 		h.onPrioritize = func() { time.Sleep(time.Minute) }
 	}, func(h *fakeHost) {
 		time.Sleep(time.Hour)
@@ -206,7 +207,7 @@ func TestWaitingForConsulIsNotStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.OnConflict = config.ConflictContend })
 		f.vip.alive = f.vip.loops.Add("vip")
-		f.keys = keysWith(map[string][2]string{"p/.members/h2": {`{"node":"h2","links":[{"interface":"eth0","macs":["` + strangerMAC.String() + `"]}]}`, "s2"}})
+		f.keys = fixture.KeysWith(map[string][2]string{"p/.members/h2": {`{"node":"h2","links":[{"interface":"eth0","macs":["` + strangerMAC.String() + `"]}]}`, "s2"}})
 		f.serve(t, free, func(stop stopper) {
 			f.silent.Store(true)
 			f.claim(strangerMAC)

@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
@@ -96,7 +96,7 @@ func runFakeHost(t *testing.T, cfg *config.Config, prepare func(*fakeHost), test
 			prepare(h)
 		}
 		h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
-		h.agent = newAgent(h, h.open, h, Owner{Job: "job"}, h.logger)
+		h.agent = newAgent(h, h.open, h, peer.Owner{Job: "job"}, h.logger)
 		h.agent.consulServices = h.services
 		h.agent.hooks = &h.hooks
 		h.agent.loops = liveness.New()
@@ -125,17 +125,8 @@ func (h *fakeHost) since(do func()) []string {
 }
 
 // logged returns the values of a key in the log lines with this message.
-func (h *fakeHost) logged(message, key string) []any { return logged(h.log.String(), message, key) }
-
-// logged returns the values of a key in the lines of a log with this message.
-func logged(log, message, key string) (values []any) {
-	for line := range strings.Lines(log) {
-		var entry map[string]any
-		if json.Unmarshal([]byte(line), &entry) == nil && entry["@message"] == message {
-			values = append(values, entry[key])
-		}
-	}
-	return values
+func (h *fakeHost) logged(message, key string) []any {
+	return fixture.Logged(h.log.String(), message, key)
 }
 
 // A host.
@@ -358,18 +349,4 @@ func (h *fakeHost) Contact() lease.Contact {
 func (h *fakeHost) InLine(_ *leasestate.State, name string) (int, bool) {
 	position, ok := h.inLine[name]
 	return position, ok
-}
-
-// configured returns a configuration of these addresses. Each may be followed by
-// the lines of its block, separated by "; ".
-func configured(t *testing.T, head string, vips ...string) *config.Config {
-	t.Helper()
-	src := head + "\n"
-	for _, vip := range vips {
-		addr, lines, _ := strings.Cut(vip, " ")
-		src += fmt.Sprintf("vip %q {\n%s\n}\n", addr, strings.ReplaceAll(lines, "; ", "\n"))
-	}
-	cfg, err := config.Parse("test.hcl", []byte(src))
-	require.NoError(t, err)
-	return cfg
 }

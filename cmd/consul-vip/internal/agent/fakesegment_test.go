@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 )
 
 // A segment.
@@ -27,9 +28,9 @@ func (f *fakeVIP) SetHardwareAddr(net.HardwareAddr) {}
 func (f *fakeVIP) Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error) {
 	var owners []string
 	for _, h := range c.Owners {
-		owners = append(owners, strings.Join(texts(h.MACs), "+"))
+		owners = append(owners, strings.Join(peer.FormatMACs(h.MACs), "+"))
 	}
-	f.record(fmt.Sprintf("prove %s for %s", strings.Join(append(owners, texts(c.Strangers)...), ","), c.Timeout))
+	f.record(fmt.Sprintf("prove %s for %s", strings.Join(append(owners, peer.FormatMACs(c.Strangers)...), ","), c.Timeout))
 	if f.prove != nil {
 		if err := f.prove(c); err != nil {
 			return announcer.Proof{}, err

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
@@ -113,7 +114,7 @@ func newFakeVIP(change func(*config.VIP)) *fakeVIP {
 	l := newLink(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, f)
 	l.reported = true
 	log := hclog.New(&hclog.LoggerOptions{Output: &f.log, JSONFormat: true})
-	f.vip = newVIP(cfg, l, nil, shared{f, f, &f.hooks, newTurns(), newHandovers(), Owner{}, 40 * time.Second, log, liveness.New(), nil})
+	f.vip = newVIP(cfg, l, nil, shared{f, f, &f.hooks, newTurns(), newHandovers(), peer.Owner{}, 40 * time.Second, log, liveness.New(), nil})
 	return f
 }
 
@@ -396,6 +397,6 @@ var (
 		before:   []leasestate.Before{h2},
 	}
 
-	h2 = leasestate.Before{Node: "h2", Owner: Owner{MAC: "02:00:00:00:00:02"}.encode(), TTL: "15s"}
-	h3 = leasestate.Before{Node: "h3", Owner: Owner{MAC: "02:00:00:00:00:03"}.encode(), TTL: "20s"}
+	h2 = leasestate.Before{Node: "h2", Owner: peer.Owner{MAC: "02:00:00:00:00:02"}.Encode(), TTL: "15s"}
+	h3 = leasestate.Before{Node: "h3", Owner: peer.Owner{MAC: "02:00:00:00:00:03"}.Encode(), TTL: "20s"}
 )

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -34,7 +33,7 @@ func TestMeetGateways(t *testing.T) {
 
 	set := func(id netif.Identity) {
 		state, _ := l.state.Get()
-		state.identity = id
+		state.Identity = id
 		l.state.Set(state)
 	}
 	both := [][2]string{{"10.0.0.11", "10.0.0.254"}, {"fe80::11", "fe80::254"}}
@@ -53,26 +52,4 @@ func TestMeetGateways(t *testing.T) {
 	set(id)
 	cancel()
 	require.NoError(t, <-ended)
-}
-
-// A gateway that is a floating address may have moved to this host, where it never answers.
-func TestAFloatingGatewayIsNoWitness(t *testing.T) {
-	here := linkState{identity: netif.Identity{
-		Addrs: prefixes("10.0.0.11/24"), Gateway: netip.MustParseAddr("10.0.0.1"), Gateway6: netip.MustParseAddr("fd77::1"),
-	}}
-	for _, test := range []struct {
-		session, vip string
-		family       announcer.Family
-		gateway      netip.Addr
-	}{
-		{"s2", "10.0.0.2", announcer.IPv4, here.identity.Gateway},
-		{"s2", "10.0.0.1", announcer.IPv4, netip.Addr{}},
-		{"", "10.0.0.1", announcer.IPv4, here.identity.Gateway}, // it may be a router's since
-		{"s2", "10.0.0.1", announcer.IPv6, here.identity.Gateway6},
-		{"s2", "fd77::1", announcer.IPv6, netip.Addr{}},
-	} {
-		w := witnesses(ownedBy(ownerHost, test.session, 5, test.vip), here, test.family, "h2")
-		require.Equal(t, test.gateway, w.Gateway.Addr, test)
-		require.Len(t, w.Others, map[announcer.Family]int{announcer.IPv4: 1}[test.family])
-	}
 }

@@ -76,12 +76,12 @@ func (a *agent) hears(ctx context.Context, l *link) (hears, gateway bool) {
 	here, _ := l.state.Get()
 	asked := false
 	for _, f := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
-		w := witnesses(keys, here, f, "")
+		w := here.Witnesses(keys, f, "")
 		addr := w.Gateway.Addr
 		if !addr.IsValid() && len(w.Others) > 0 {
 			addr = w.Others[0].Addr
 		}
-		source := here.identity.Source(addr)
+		source := here.Identity.Source(addr)
 		if !addr.IsValid() || !source.IsValid() || !l.wire.Uses(f) {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -16,7 +17,7 @@ import (
 // A host that hears nobody for a while leaves its place to others, and is behind them for a while after
 // it hears them again. Its own addresses it keeps from that moment on.
 func TestHearing(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), onSegment, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), onSegment, func(h *fakeHost) {
 		unfit := func() error {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -58,11 +59,11 @@ func TestHearing(t *testing.T) {
 // Without a gateway, all other hosts may have died: an owner keeps its addresses.
 func TestHearingWithoutAGateway(t *testing.T) {
 	alone := func(h *fakeHost) {
-		h.identity = map[int]netif.Identity{7: {Addrs: prefixes("10.0.0.11/24")}}
+		h.identity = map[int]netif.Identity{7: {Addrs: fixture.Prefixes("10.0.0.11/24")}}
 		h.deadEnd = true
 	}
-	runFakeHost(t, configured(t, "", "10.0.0.1"), alone, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5), nil)
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), alone, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5), nil)
 		time.Sleep(time.Hour)
 		require.NoError(t, h.agent.links[7].hearing.unfit(true))
 		require.ErrorIs(t, h.agent.links[7].hearing.unfit(false), errDeadEnd)
@@ -71,7 +72,7 @@ func TestHearingWithoutAGateway(t *testing.T) {
 
 // Where nobody could answer, silence says nothing.
 func TestHearingWithoutWitnesses(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.mu.Lock()
 		h.deadEnd = true
 		h.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
@@ -142,7 +143,7 @@ func TestPreviousNode(t *testing.T) {
 
 // An address that is not bound is served by hooks, which must succeed.
 func TestUnboundAddress(t *testing.T) {
-	cfg := configured(t, `hook "attach" {
+	cfg := fixture.Config(t, `hook "attach" {
 		on = ["acquired"]
 		command = ["attach"]
 	}`, "10.0.0.1 bind = false", "10.0.0.2")
@@ -185,7 +186,7 @@ func TestUnboundAddress(t *testing.T) {
 		assert.Equal(t, []string{"lost 10.0.0.1 : session lost"}, h.hooks.texts())
 
 		// It becomes one that is bound.
-		calls := h.since(func() { h.reload <- configured(t, "", "10.0.0.1", "10.0.0.2") })
+		calls := h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2") })
 		assert.Contains(t, calls, "release 10.0.0.1: "+errMoved.Error())
 		assert.NotNil(t, h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.link)
 	})
@@ -201,7 +202,7 @@ func (h *fakeHost) lock(addr string) lease.Lock {
 func TestHooksOfFitness(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
 	const checks = `check "web" { service = "web" }`
-	runFakeHost(t, configured(t, checks, `10.0.0.1 require = ["web"]`, "10.0.0.2"), withServices(f), func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, checks, `10.0.0.1 require = ["web"]`, "10.0.0.2"), withServices(f), func(h *fakeHost) {
 		time.Sleep(500 * time.Millisecond)
 		synctest.Wait()
 		assert.Equal(t, []string{"unfit 10.0.0.1 eth0: check web: no disk"}, h.hooks.texts())
@@ -212,7 +213,7 @@ func TestHooksOfFitness(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		assert.Equal(t, []string{"fit 10.0.0.1 eth0: all checks succeed"}, h.hooks.texts())
-		h.reload <- configured(t, "", "10.0.0.1", "10.0.0.2")
+		h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2")
 		time.Sleep(2 * time.Second)
 		assert.Empty(t, h.hooks.texts())
 	})
@@ -226,9 +227,9 @@ func TestReloadOfHooks(t *testing.T) {
 		timeout = "7s"
 		vips = ["10.0.0.1"]
 	}`
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), nil, func(h *fakeHost) {
 		require.Nil(t, h.lock("10.0.0.1").Prepare)
-		calls := h.since(func() { h.reload <- configured(t, prepare, "10.0.0.1", "10.0.0.2") })
+		calls := h.since(func() { h.reload <- fixture.Config(t, prepare, "10.0.0.1", "10.0.0.2") })
 		assert.ElementsMatch(t, []string{"update 10.0.0.1: 100, 0s", "update 10.0.0.2: 100, 0s"}, calls)
 		lock := h.lock("10.0.0.1")
 		assert.Equal(t, 7*time.Second, lock.PrepareTimeout)
@@ -236,7 +237,7 @@ func TestReloadOfHooks(t *testing.T) {
 		lock.Prepare(context.Background(), errTest)
 		lock.Kept()
 		assert.Equal(t, []string{"pre_release 10.0.0.1 eth0: ended by a test", "acquired 10.0.0.1 eth0: it was not given away after all"}, h.hooks.texts())
-		h.reload <- configured(t, "", "10.0.0.1", "10.0.0.2")
+		h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2")
 		synctest.Wait()
 		assert.Nil(t, h.lock("10.0.0.1").Prepare)
 		assert.NotNil(t, h.lock("10.0.0.1").Kept, "it may be prepared already")

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
-	"github.com/consul-vip/consul-vip/netif"
 )
 
 const (
@@ -57,7 +57,7 @@ type hostKey struct {
 
 // host is the host as the wire knows it.
 func (k hostKey) host() announcer.Host {
-	return announcer.Host{Addr: k.addr, MACs: parseMACs(strings.Fields(k.macs))}
+	return announcer.Host{Addr: k.addr, MACs: peer.ParseMACs(strings.Fields(k.macs))}
 }
 
 // hostCheck is a check of a host that owns addresses for which this host is in line.
@@ -221,20 +221,20 @@ func (a *agent) toCheck(v *vip, keys *leasestate.State, known map[ownerOn]hostKe
 // host cannot be checked, or is this one.
 func ownerKey(r leasestate.Record, keys *leasestate.State, l *link) hostKey {
 	here, _ := l.state.Get()
-	host := checkedHost(r, keys, here.identity)
-	source := here.identity.Source(host.Addr)
-	if !host.Addr.IsValid() || len(host.MACs) == 0 || !source.IsValid() || host.Has(here.mac) {
+	host := checkedHost(r, keys, here.Local)
+	source := here.Identity.Source(host.Addr)
+	if !host.Addr.IsValid() || len(host.MACs) == 0 || !source.IsValid() || host.Has(here.MAC) {
 		return hostKey{}
 	}
-	return hostKey{node: r.Node, link: l, addr: host.Addr, macs: strings.Join(texts(host.MACs), " "), from: source}
+	return hostKey{node: r.Node, link: l, addr: host.Addr, macs: strings.Join(peer.FormatMACs(host.MACs), " "), from: source}
 }
 
 // checkedHost returns the host of a lock's owner as it is to be checked. One that owns
 // addresses of both families is checked once, by ARP, if it has an IPv4 address of its own.
-func checkedHost(r leasestate.Record, keys *leasestate.State, here netif.Identity) announcer.Host {
-	host := DecodeOwner(r.Owner).host()
-	other := descriptionOf(keys, r.Node).on(here, announcer.IPv4)
-	if host.Addr.Is6() && len(host.MACs) > 0 && other.Has(host.MACs[0]) && here.Source(other.Addr).IsValid() {
+func checkedHost(r leasestate.Record, keys *leasestate.State, here peer.Local) announcer.Host {
+	host := peer.DecodeOwner(r.Owner).Station()
+	other := here.Member(keys, r.Node, announcer.IPv4)
+	if host.Addr.Is6() && len(host.MACs) > 0 && other.Has(host.MACs[0]) && here.Identity.Source(other.Addr).IsValid() {
 		host.Addr = other.Addr
 	}
 	return host
@@ -303,7 +303,7 @@ func (a *agent) missedOf(node string) *atomic.Uint64 {
 func (a *agent) witnessesOf(c *hostCheck) announcer.Witnesses {
 	keys, _ := a.keeper.State()
 	here, _ := c.key.link.state.Get()
-	return witnesses(keys, here, announcer.Of(c.key.addr), c.key.node)
+	return here.Witnesses(keys, announcer.Of(c.key.addr), c.key.node)
 }
 
 // canary returns an address that the host owns at this moment: it may have handed one
@@ -316,11 +316,11 @@ func (a *agent) canary(c *hostCheck) announcer.Canary {
 	for i := range addrs {
 		addr := addrs[(turn+i)%len(addrs)]
 		if r := keys.Locks[addr.String()].Record; r.State == leasestate.RecordHeld && r.Node == c.key.node {
-			return announcer.Canary{Addr: addr, Source: here.identity.Source(addr)}
+			return announcer.Canary{Addr: addr, Source: here.Identity.Source(addr)}
 		}
 	}
 	if state, _ := c.state.Get(); state.Dead && len(addrs) > 0 {
-		return announcer.Canary{Addr: addrs[0], Source: here.identity.Source(addrs[0])}
+		return announcer.Canary{Addr: addrs[0], Source: here.Identity.Source(addrs[0])}
 	}
 	return announcer.Canary{}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -18,13 +20,13 @@ import (
 // host it has watched all the while.
 func TestHostCheckMovesUpInLine(t *testing.T) {
 	vips := []string{"10.0.0.1", "10.0.0.2"}
-	runFakeHost(t, configured(t, "", vips...), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, vips...), map[string]int{vips[0]: 0, vips[1]: 2})
+	runFakeHost(t, fixture.Config(t, "", vips...), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vips...), map[string]int{vips[0]: 0, vips[1]: 2})
 		check := h.runningChecks()[0]
 		check.isHeard()
 		check.diesNow()
 		require.Equal(t, "s2", h.dead(vips[0]))
-		h.setKeys(ownedBy(ownerHost, "s2", 6, vips...), map[string]int{vips[0]: 0, vips[1]: 0})
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vips...), map[string]int{vips[0]: 0, vips[1]: 0})
 		assert.Equal(t, "s2", h.dead(vips[1]), "it has owned this one as long, and was heard since")
 	})
 }
@@ -43,11 +45,11 @@ func TestOvertakenInLine(t *testing.T) {
 		"never first":      {1, 0, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
-				h.setKeys(ownedBy(ownerHost, "s2", 5, vip), map[string]int{vip: test.first})
+			runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
+				h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: test.first})
 				check := h.runningChecks()[0]
 				check.isHeard()
-				h.setKeys(ownedBy(ownerHost, "s2", 6, vip), map[string]int{vip: 1})
+				h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vip), map[string]int{vip: 1})
 				time.Sleep(test.thenHeard)
 				check.diesNow()
 				require.Equal(t, "s2", h.dead(vip))
@@ -55,13 +57,13 @@ func TestOvertakenInLine(t *testing.T) {
 			})
 		})
 	}
-	runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, vip), map[string]int{vip: 0})
+	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: 0})
 		check := h.runningChecks()[0]
 		check.isHeard()
 		check.diesNow()
 		require.False(t, h.lockOf(vip).Overtaken)
-		h.setKeys(ownedBy(ownerHost, "s2", 6, vip), map[string]int{vip: 1})
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vip), map[string]int{vip: 1})
 		assert.True(t, h.lockOf(vip).Overtaken, "after the death")
 	})
 }
@@ -70,17 +72,17 @@ func TestOvertakenInLine(t *testing.T) {
 // the questions to the others, or a split passes for a dead host.
 func TestHostCheckByARPForIPv6Addresses(t *testing.T) {
 	const vip = "fd00::1"
-	identity := netif.Identity{Addrs: prefixes("10.0.0.11/24"), LinkLocal: netip.MustParseAddr("fe80::11"), Gateway: netip.MustParseAddr("10.0.0.254")}
+	identity := netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), LinkLocal: netip.MustParseAddr("fe80::11"), Gateway: netip.MustParseAddr("10.0.0.254")}
 	prepare := func(h *fakeHost) { h.identity = map[int]netif.Identity{7: identity} }
-	runFakeHost(t, configured(t, "", vip), prepare, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", vip), prepare, func(h *fakeHost) {
 		keys := leasestate.NewKeys("p")
-		owner := Owner{Interface: "eth0", MAC: "02:00:00:00:00:22", Host: "fe80::22"}
-		record := leasestate.Record{State: leasestate.RecordHeld, Node: "h2", Session: "s2", Owner: owner.encode()}
+		owner := peer.Owner{Interface: "eth0", MAC: "02:00:00:00:00:22", Host: "fe80::22"}
+		record := leasestate.Record{State: leasestate.RecordHeld, Node: "h2", Session: "s2", Owner: owner.Encode()}
 		pairs := api.KVPairs{{Key: keys.Lock(vip), Value: record.Encode(), Session: "s2", ModifyIndex: 5}}
 		for node, last := range map[string]string{"h2": "22", "h3": "33"} {
-			links, err := leasestate.NewOwner(Description{[]DescribedLink{{
+			links, err := leasestate.NewOwner(peer.Description{Links: []peer.DescribedLink{{
 				Interface: "eth0", MACs: []string{"02:00:00:00:00:" + last},
-				Addrs: prefixes("10.0.0." + last + "/24"), LinkLocal: netip.MustParseAddr("fe80::" + last),
+				Addrs: fixture.Prefixes("10.0.0." + last + "/24"), LinkLocal: netip.MustParseAddr("fe80::" + last),
 			}}})
 			require.NoError(t, err)
 			m := leasestate.Member{Node: node, Session: "session of " + node, Owner: links}

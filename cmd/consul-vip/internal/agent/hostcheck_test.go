@@ -13,42 +13,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-var ownerHost = Owner{Interface: "eth0", MAC: "02:00:00:00:00:22", Host: "10.0.0.22"}
-
-// ownedBy returns the keys with locks that node h2 holds, its host as given.
-func ownedBy(owner Owner, session string, index uint64, vips ...string) *leasestate.State {
-	keys := leasestate.NewKeys("p")
-	var pairs api.KVPairs
-	for _, vip := range vips {
-		record := leasestate.Record{State: leasestate.RecordHeld, Node: "h2", Session: session, Owner: owner.encode()}
-		pairs = append(pairs, &api.KVPair{Key: keys.Lock(vip), Value: record.Encode(), Session: session, ModifyIndex: index})
-	}
-	for _, node := range []string{"h2", "h3"} {
-		m := leasestate.Member{Node: node, Session: "session of " + node}
-		if node == "h3" {
-			d, _ := leasestate.NewOwner(Description{[]DescribedLink{{Interface: "eth0", MACs: []string{"02:00:00:00:00:33"}, Addrs: prefixes("10.0.0.33/24")}}})
-			m.Owner = d
-		}
-		pairs = append(pairs, &api.KVPair{Key: keys.Member(node), Value: m.Encode(), Session: m.Session, ModifyIndex: 1})
-	}
-	return leasestate.New(keys, pairs, index)
-}
-
-func prefixes(texts ...string) (prefixes []netip.Prefix) {
-	for _, text := range texts {
-		prefixes = append(prefixes, netip.MustParsePrefix(text))
-	}
-	return prefixes
-}
-
 // onSegment gives the host an own address.
 func onSegment(h *fakeHost) {
-	h.identity = map[int]netif.Identity{7: {Addrs: prefixes("10.0.0.11/24"), Gateway: netip.MustParseAddr("10.0.0.254")}}
+	h.identity = map[int]netif.Identity{7: {Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: netip.MustParseAddr("10.0.0.254")}}
 }
 
 // setKeys lets Consul show keys, and waits until the agent has looked at them.
@@ -90,26 +64,26 @@ func (c *hostCheckCall) report(s announcer.HostState) {
 
 func TestTheFirstTwoInLineCheckAHost(t *testing.T) {
 	const vip = "10.0.0.1"
-	noAddress, ours := ownerHost, ownerHost
+	noAddress, ours := fixture.OwnerHost, fixture.OwnerHost
 	noAddress.Host, ours.MAC = "", "02:00:00:00:00:07"
 	for name, test := range map[string]struct {
 		lines  string
-		owner  Owner
+		owner  peer.Owner
 		inLine map[string]int
 		checks int
 	}{
-		"first":                   {"", ownerHost, map[string]int{vip: 0}, 1},
-		"second":                  {"", ownerHost, map[string]int{vip: 1}, 1},
-		"third":                   {"", ownerHost, map[string]int{vip: 2}, 0},
-		"no candidate":            {"", ownerHost, nil, 0},
-		"strict":                  {`takeover = "strict"`, ownerHost, map[string]int{vip: 0}, 0},
-		"off":                     {"host_check { misses = 0 }", ownerHost, map[string]int{vip: 0}, 0},
+		"first":                   {"", fixture.OwnerHost, map[string]int{vip: 0}, 1},
+		"second":                  {"", fixture.OwnerHost, map[string]int{vip: 1}, 1},
+		"third":                   {"", fixture.OwnerHost, map[string]int{vip: 2}, 0},
+		"no candidate":            {"", fixture.OwnerHost, nil, 0},
+		"strict":                  {`takeover = "strict"`, fixture.OwnerHost, map[string]int{vip: 0}, 0},
+		"off":                     {"host_check { misses = 0 }", fixture.OwnerHost, map[string]int{vip: 0}, 0},
 		"an older owner":          {"", noAddress, map[string]int{vip: 0}, 0},
 		"this host, another name": {"", ours, map[string]int{vip: 0}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runFakeHost(t, configured(t, "", vip+" "+test.lines), onSegment, func(h *fakeHost) {
-				h.setKeys(ownedBy(test.owner, "s2", 5, vip), test.inLine)
+			runFakeHost(t, fixture.Config(t, "", vip+" "+test.lines), onSegment, func(h *fakeHost) {
+				h.setKeys(fixture.OwnedBy(test.owner, "s2", 5, vip), test.inLine)
 				assert.Len(t, h.runningChecks(), test.checks)
 			})
 		})
@@ -119,10 +93,10 @@ func TestTheFirstTwoInLineCheckAHost(t *testing.T) {
 // Each node that has been checked is a series of the metrics. Hosts may be replaced under new names for ever.
 func TestMissesOfFormerHosts(t *testing.T) {
 	const vip = "10.0.0.1"
-	runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 		keys := leasestate.NewKeys("p")
 		for i := range 3 * mostMissed {
-			record := leasestate.Record{State: leasestate.RecordHeld, Node: fmt.Sprint("spot-", i), Session: "s", Owner: ownerHost.encode()}
+			record := leasestate.Record{State: leasestate.RecordHeld, Node: fmt.Sprint("spot-", i), Session: "s", Owner: fixture.OwnerHost.Encode()}
 			pairs := api.KVPairs{{Key: keys.Lock(vip), Value: record.Encode(), Session: "s", ModifyIndex: uint64(i + 1)}}
 			h.setKeys(leasestate.New(keys, pairs, uint64(i+1)), map[string]int{vip: 0})
 			require.Len(t, h.runningChecks(), 1)
@@ -136,34 +110,34 @@ func TestMissesOfFormerHosts(t *testing.T) {
 }
 
 func TestOneCheckForAllAddressesOfAHost(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2", "10.0.0.3 host_check { misses = 5 }"), onSegment, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2", "10.0.0.3 host_check { misses = 5 }"), onSegment, func(h *fakeHost) {
 		all := map[string]int{"10.0.0.1": 0, "10.0.0.2": 1, "10.0.0.3": 0}
-		h.setKeys(ownedBy(ownerHost, "s2", 5, "10.0.0.1", "10.0.0.2", "10.0.0.3"), all)
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1", "10.0.0.2", "10.0.0.3"), all)
 		checks := h.runningChecks()
 		require.Len(t, checks, 2, "one for each setting")
 		for _, c := range checks {
-			assert.Equal(t, ownerHost.host(), c.Host)
+			assert.Equal(t, fixture.OwnerHost.Station(), c.Host)
 			assert.Equal(t, netip.MustParseAddr("10.0.0.11"), c.Source)
 			assert.Equal(t, announcer.Witnesses{
 				Gateway: announcer.Host{Addr: netip.MustParseAddr("10.0.0.254")},
-				Others:  []announcer.Host{{Addr: netip.MustParseAddr("10.0.0.33"), MACs: parseMACs([]string{"02:00:00:00:00:33"})}},
+				Others:  []announcer.Host{{Addr: netip.MustParseAddr("10.0.0.33"), MACs: peer.ParseMACs([]string{"02:00:00:00:00:33"})}},
 			}, c.Witnesses())
 		}
 		canary := checks[0].Canary
 		assert.Contains(t, []string{"10.0.0.1", "10.0.0.3"}, canary().Addr.String())
-		h.keys.Set(ownedBy(ownerHost, "s2", 6, "10.0.0.2"))
+		h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, "10.0.0.2"))
 		assert.Contains(t, []string{"10.0.0.2", "invalid IP"}, canary().Addr.String(), "the others were handed over")
-		h.setKeys(ownedBy(ownerHost, "s2", 7, "10.0.0.1"), all)
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 7, "10.0.0.1"), all)
 		assert.Len(t, h.runningChecks(), 1)
-		h.setKeys(ownedBy(ownerHost, "s2", 8), all)
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 8), all)
 		assert.Empty(t, h.runningChecks())
 	})
 }
 
 // A host that lives may lack its own address and one of the floating ones.
 func TestEachMissHasAnotherCanary(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, "10.0.0.1", "10.0.0.2"), map[string]int{"10.0.0.1": 0, "10.0.0.2": 0})
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1", "10.0.0.2"), map[string]int{"10.0.0.1": 0, "10.0.0.2": 0})
 		check := h.runningChecks()[0]
 		for _, want := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.1"} {
 			check.Missed.Add(1)
@@ -175,12 +149,12 @@ func TestEachMissHasAnotherCanary(t *testing.T) {
 // Two reloads at once close an interface and open it anew. The check on the closed one has ended.
 func TestHostCheckOnAnInterfaceOpenedAnew(t *testing.T) {
 	const other = `10.0.0.2 interface = "eth1"`
-	runFakeHost(t, configured(t, "", "10.0.0.1", other), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, "10.0.0.1"), map[string]int{"10.0.0.1": 0})
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", other), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1"), map[string]int{"10.0.0.1": 0})
 		before := h.runningChecks()
 		require.Len(t, before, 1)
-		h.since(func() { h.reload <- configured(t, "", other) })
-		h.since(func() { h.reload <- configured(t, "", "10.0.0.1", other) })
+		h.since(func() { h.reload <- fixture.Config(t, "", other) })
+		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", other) })
 		time.Sleep(lineDebounce)
 		synctest.Wait()
 		after := h.runningChecks()
@@ -205,16 +179,16 @@ func (c *hostCheckCall) isHeard() {
 func TestADeadHostLosesItsAddresses(t *testing.T) {
 	vips := []string{"10.0.0.1", "10.0.0.2"}
 	inLine := map[string]int{vips[0]: 0, vips[1]: 0}
-	runFakeHost(t, configured(t, "", vips...), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, vips[0]), inLine)
+	runFakeHost(t, fixture.Config(t, "", vips...), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vips[0]), inLine)
 		check := h.runningChecks()[0]
 		check.isHeard()
-		h.setKeys(ownedBy(ownerHost, "s2", 6, vips...), inLine)
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vips...), inLine)
 		check.diesNow()
 		assert.Equal(t, "s2", h.dead(vips[0]))
 		assert.Empty(t, h.dead(vips[1]), "not heard since it became the owner")
 
-		h.setKeys(ownedBy(ownerHost, "s3", 7, vips...), inLine)
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s3", 7, vips...), inLine)
 		assert.Empty(t, h.dead(vips[0]), "another session has the lock")
 		assert.Len(t, h.logged("a host does not answer on the wire", "node"), 1)
 	})
@@ -223,8 +197,8 @@ func TestADeadHostLosesItsAddresses(t *testing.T) {
 func TestAHostThatWasNotDead(t *testing.T) {
 	const vip = "10.0.0.1"
 	inLine := map[string]int{vip: 0}
-	runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, vip), inLine)
+	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), inLine)
 		for _, misses := range []int{8, 16, 32, 32} {
 			checks := h.runningChecks()
 			require.Len(t, checks, 1)
@@ -246,7 +220,7 @@ func TestAHostThatWasNotDead(t *testing.T) {
 		synctest.Wait()
 		assert.Len(t, h.logged("the host was not dead: it may miss more from now on", "node"), 4)
 		time.Sleep(doubledFor)
-		h.setKeys(ownedBy(ownerHost, "s2", 8, vip), inLine)
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 8, vip), inLine)
 		assert.Equal(t, 8, h.runningChecks()[0].Misses, "after a day")
 	})
 }
@@ -254,12 +228,12 @@ func TestAHostThatWasNotDead(t *testing.T) {
 // A host whose addresses were all taken is still checked for a while: it may come back.
 func TestADeadHostIsHeardAgain(t *testing.T) {
 	const vip = "10.0.0.1"
-	runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, vip), map[string]int{vip: 0})
+	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: 0})
 		check := h.runningChecks()[0]
 		check.isHeard()
 		check.diesNow()
-		h.setKeys(ownedBy(ownerHost, "s2", 6), nil)
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6), nil)
 		require.Len(t, h.runningChecks(), 1)
 		time.Sleep(wronglyDead)
 		synctest.Wait()
@@ -270,10 +244,10 @@ func TestADeadHostIsHeardAgain(t *testing.T) {
 func TestHostCheckWithoutAWitness(t *testing.T) {
 	const vip = "10.0.0.1"
 	alone := func(h *fakeHost) {
-		h.identity = map[int]netif.Identity{7: {Addrs: prefixes("192.168.0.11/24", "10.0.0.11/29")}}
+		h.identity = map[int]netif.Identity{7: {Addrs: fixture.Prefixes("192.168.0.11/24", "10.0.0.11/29")}}
 	}
-	runFakeHost(t, configured(t, "", vip), alone, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, vip), map[string]int{vip: 0})
+	runFakeHost(t, fixture.Config(t, "", vip), alone, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: 0})
 		assert.Equal(t, []any{"h2"}, h.logged("host check without effect: no witness, neither a gateway nor a third member, can prove that this host is heard", "node"))
 	})
 }
@@ -281,13 +255,13 @@ func TestHostCheckWithoutAWitness(t *testing.T) {
 // Keys that change while the loop does something else are not overlooked.
 func TestKeysThatChangeMeanwhile(t *testing.T) {
 	const vip = "10.0.0.1"
-	runFakeHost(t, configured(t, "", vip), onSegment, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 		time.Sleep(lineDebounce) // the checks of the start are over
 		synctest.Wait()
 		h.mu.Lock()
 		h.inLine = map[string]int{vip: 0}
 		h.mu.Unlock()
-		h.onPrioritize = func() { h.keys.Set(ownedBy(ownerHost, "s2", 5, vip)) }
+		h.onPrioritize = func() { h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip)) }
 		h.priority <- 1
 		synctest.Wait()
 		time.Sleep(lineDebounce)

@@ -42,7 +42,7 @@ func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	}
 	keys, _ := a.locks.State()
 	here, _ := a.link.state.Get()
-	source, w := here.identity.Source(a.cfg().Addr()), witnesses(keys, here, announcer.Of(a.cfg().Addr()), "")
+	source, w := here.Identity.Source(a.cfg().Addr()), here.Witnesses(keys, announcer.Of(a.cfg().Addr()), "")
 	if !source.IsValid() || w.None() {
 		return outcome{}
 	}

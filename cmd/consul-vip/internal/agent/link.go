@@ -2,17 +2,21 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -62,9 +66,7 @@ type link struct {
 type linkState struct {
 	up     bool // administratively up, and with a carrier
 	usable bool // up, or down for less than carrierDebounce
-	mac    net.HardwareAddr
-	// identity is what other hosts see of this one.
-	identity netif.Identity
+	peer.Local
 	// renewed is how often others may have had to learn anew where the addresses are: the link came up,
 	// got another MAC, or leads to others again.
 	renewed int
@@ -75,7 +77,7 @@ type linkState struct {
 func newLink(ifi *net.Interface, wire segment) *link {
 	l := &link{index: ifi.Index, name: ifi.Name, wire: wire, used: latest.NewWake(), heard: make(chan lastHeard, 1)}
 	l.heard <- lastHeard{}
-	l.state.Set(linkState{up: true, usable: true, mac: ifi.HardwareAddr})
+	l.state.Set(linkState{up: true, usable: true, Local: peer.Local{MAC: ifi.HardwareAddr}})
 	return l
 }
 
@@ -89,11 +91,11 @@ func (l *link) update(e netif.LinkChanged) (before, after linkState) {
 	if before.up {
 		l.downSince = time.Now()
 	}
-	if !e.Removed && !bytes.Equal(before.mac, e.HardwareAddr) {
-		after.mac = e.HardwareAddr
+	if !e.Removed && !bytes.Equal(before.MAC, e.HardwareAddr) {
+		after.MAC = e.HardwareAddr
 		l.wire.SetHardwareAddr(e.HardwareAddr)
 	}
-	if e.Up && !before.up || !bytes.Equal(before.mac, after.mac) {
+	if e.Up && !before.up || !bytes.Equal(before.MAC, after.MAC) {
 		after.renewed++
 	}
 	if !after.equal(before) {
@@ -119,7 +121,7 @@ func (l *link) debounce() (ended bool, left time.Duration) {
 }
 
 func (s linkState) equal(o linkState) bool {
-	return s.up == o.up && s.usable == o.usable && s.renewed == o.renewed && bytes.Equal(s.mac, o.mac) && s.identity.Equal(o.identity)
+	return s.up == o.up && s.usable == o.usable && s.renewed == o.renewed && bytes.Equal(s.MAC, o.MAC) && s.Identity.Equal(o.Identity)
 }
 
 // onLinkReport applies a report of the kernel to the link and the locks on it. A
@@ -138,10 +140,10 @@ func (a *agent) onLinkReport(e netif.LinkChanged) {
 	if before.up != after.up {
 		a.logLink(l, after)
 	}
-	if before.usable != after.usable || !bytes.Equal(before.mac, after.mac) {
+	if before.usable != after.usable || !bytes.Equal(before.MAC, after.MAC) {
 		a.tell(l)
 	}
-	if !bytes.Equal(before.mac, after.mac) {
+	if !bytes.Equal(before.MAC, after.MAC) {
 		a.identify(l)
 	}
 	a.debounceLinks()
@@ -186,10 +188,10 @@ func (a *agent) identify(l *link) {
 		return
 	}
 	state, _ := l.state.Get()
-	if state.identity.Equal(identity) {
+	if state.Identity.Equal(identity) {
 		return
 	}
-	state.identity = identity
+	state.Identity = identity
 	l.state.Set(state)
 	a.tell(l)
 }
@@ -297,8 +299,8 @@ func (l *link) meetGateways(ctx context.Context) error {
 		state, changed := l.state.Get()
 		meeting, stop := context.WithCancel(ctx)
 		var all sync.WaitGroup
-		for _, gateway := range []netip.Addr{state.identity.Gateway, state.identity.Gateway6} {
-			if source := state.identity.Source(gateway); gateway.IsValid() && source.IsValid() {
+		for _, gateway := range []netip.Addr{state.Identity.Gateway, state.Identity.Gateway6} {
+			if source := state.Identity.Source(gateway); gateway.IsValid() && source.IsValid() {
 				all.Go(func() { _ = l.wire.Meet(meeting, source, gateway) }) // the wire tells the loop itself
 			}
 		}
@@ -343,4 +345,21 @@ func (a *agent) closeIfUnused(l *link) {
 	l.close()
 	delete(a.links, l.index)
 	a.describe()
+}
+
+// describe tells the other members how this host can be seen on its links. On one that is down it cannot
+// be asked: as a witness that never answers, it would make the others wait for a dead owner's TTL.
+func (a *agent) describe() {
+	var d peer.Description
+	for _, l := range a.links {
+		state, _ := l.state.Get()
+		described := peer.DescribedLink{Interface: l.name, MACs: peer.FormatMACs(state.Identity.MACs)}
+		if state.usable {
+			described.Addrs, described.LinkLocal = state.Identity.Addrs, state.Identity.LinkLocal
+		}
+		d.Links = append(d.Links, described)
+	}
+	slices.SortFunc(d.Links, func(a, b peer.DescribedLink) int { return cmp.Compare(a.Interface, b.Interface) })
+	encoded, _ := leasestate.NewOwner(d) // a Description is text
+	a.keeper.Describe(encoded)
 }

@@ -10,12 +10,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
 // A node whose link is down is not eligible, and says so once for all addresses.
 func TestLinkDown(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2", `10.0.0.3 interface = "eth1"`), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2", `10.0.0.3 interface = "eth1"`), nil, func(h *fakeHost) {
 		report := netif.LinkChanged{Index: 7, Name: "eth0", Up: true, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 7}}
 		h.since(func() { h.events <- report })
 		down := report
@@ -44,7 +46,7 @@ func TestLinkDown(t *testing.T) {
 
 // Two links whose times to come back end one after the other.
 func TestLinksDown(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`), nil, func(h *fakeHost) {
 		for index := 7; index <= 8; index++ {
 			h.since(func() { h.events <- netif.LinkChanged{Index: index, Up: true} })
 		}
@@ -63,7 +65,7 @@ func TestLinksDown(t *testing.T) {
 
 // The first report tells what nobody knew: it needs no time to come back.
 func TestLinkThatIsDownAtTheStart(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.since(func() { h.events <- netif.LinkChanged{Index: 7, Name: "eth0"} })
 		require.ErrorIs(t, h.ineligible("10.0.0.1"), errLinkDown)
 	})
@@ -74,31 +76,31 @@ func TestDescribeALinkThatIsDown(t *testing.T) {
 	identities := func(h *fakeHost) {
 		mac := net.HardwareAddr{2, 0, 0, 0, 0, 7}
 		h.identity = map[int]netif.Identity{
-			7: {MACs: []net.HardwareAddr{mac}, Addrs: prefixes("10.0.0.11/24"), LinkLocal: netip.MustParseAddr("fe80::11")},
-			8: {MACs: []net.HardwareAddr{mac}, Addrs: prefixes("10.1.0.11/24")},
+			7: {MACs: []net.HardwareAddr{mac}, Addrs: fixture.Prefixes("10.0.0.11/24"), LinkLocal: netip.MustParseAddr("fe80::11")},
+			8: {MACs: []net.HardwareAddr{mac}, Addrs: fixture.Prefixes("10.1.0.11/24")},
 		}
 	}
-	runFakeHost(t, configured(t, "", "10.0.0.1", `10.1.0.1 interface = "eth1"`), identities, func(h *fakeHost) {
-		described := func() []DescribedLink {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", `10.1.0.1 interface = "eth1"`), identities, func(h *fakeHost) {
+		described := func() []peer.DescribedLink {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			var d Description
+			var d peer.Description
 			require.NoError(t, h.described.Decode(&d))
 			return d.Links
 		}
 		macs := []string{"02:00:00:00:00:07"}
-		eth0 := DescribedLink{"eth0", macs, prefixes("10.0.0.11/24"), netip.MustParseAddr("fe80::11")}
-		eth1 := DescribedLink{"eth1", macs, prefixes("10.1.0.11/24"), netip.Addr{}}
+		eth0 := peer.DescribedLink{Interface: "eth0", MACs: macs, Addrs: fixture.Prefixes("10.0.0.11/24"), LinkLocal: netip.MustParseAddr("fe80::11")}
+		eth1 := peer.DescribedLink{Interface: "eth1", MACs: macs, Addrs: fixture.Prefixes("10.1.0.11/24"), LinkLocal: netip.Addr{}}
 		up := netif.LinkChanged{Index: 7, Name: "eth0", Up: true, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 7}}
 		down := up
 		down.Up = false
 		h.since(func() { h.events <- up })
 		h.since(func() { h.events <- down })
-		require.Equal(t, []DescribedLink{eth0, eth1}, described(), "it may come back at once")
+		require.Equal(t, []peer.DescribedLink{eth0, eth1}, described(), "it may come back at once")
 		time.Sleep(carrierDebounce)
 		synctest.Wait()
-		require.Equal(t, []DescribedLink{{Interface: "eth0", MACs: macs}, eth1}, described())
+		require.Equal(t, []peer.DescribedLink{{Interface: "eth0", MACs: macs}, eth1}, described())
 		h.since(func() { h.events <- up })
-		require.Equal(t, []DescribedLink{eth0, eth1}, described())
+		require.Equal(t, []peer.DescribedLink{eth0, eth1}, described())
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -59,7 +60,7 @@ func TestClientsLeaveDescriptors(t *testing.T) {
 func TestListenerComesLater(t *testing.T) {
 	h := &fakeHost{}
 	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
-	a := newAgent(h, h.open, h, Owner{}, h.logger)
+	a := newAgent(h, h.open, h, peer.Owner{}, h.logger)
 	listening := make(chan net.Addr, 1)
 	tries := 0
 	a.local.listenHTTP = func(ctx context.Context, e config.Endpoint) (net.Listener, error) {

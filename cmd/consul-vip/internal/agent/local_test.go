@@ -16,7 +16,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -35,7 +37,7 @@ func (h *fakeHost) status(t *testing.T) *localstatus.Status {
 // A standby tells of its addresses, its checks and Consul.
 func TestLocalStatusOfAStandby(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
-	cfg := configured(t, twoChecks+"\nnode_name = \"h1\"", "10.0.0.3",
+	cfg := fixture.Config(t, twoChecks+"\nnode_name = \"h1\"", "10.0.0.3",
 		`10.0.0.1 require = ["web"]`, `10.0.0.2 require = ["web", "db"]; when_none_fit = "release"`)
 	runFakeHost(t, cfg, withServices(f), func(h *fakeHost) {
 		began := time.Now()
@@ -85,7 +87,7 @@ func TestLocalStatusOfAStandby(t *testing.T) {
 // Checks that have not run are not known, and a link that is down is a reason.
 func TestLocalStatusOfAnIneligibleHost(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{}, asked: map[string]int{}}
-	cfg := configured(t, "check \"web\" {\nservice = \"web\"\nrise = 9\n}", `10.0.0.1 require = ["web"]`, "10.0.0.2")
+	cfg := fixture.Config(t, "check \"web\" {\nservice = \"web\"\nrise = 9\n}", `10.0.0.1 require = ["web"]`, "10.0.0.2")
 	runFakeHost(t, cfg, withServices(f), func(h *fakeHost) {
 		s := h.status(t)
 		assert.Equal(t, "unknown", s.Addresses[0].Fitness)
@@ -101,7 +103,7 @@ func TestLocalStatusOfAnIneligibleHost(t *testing.T) {
 
 // An address that has failed on this host tells for how long it is left to others.
 func TestLocalStatusDuringABackOff(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.fitness.fail(errors.New("too slow"))
 		time.Sleep(shortestBackOff / 4)
 		one := h.status(t).Addresses[0]
@@ -116,8 +118,8 @@ func TestLocalStatusDuringABackOff(t *testing.T) {
 
 // The keys say who owns an address, as far as this host knows.
 func TestLocalStatusOfTheOwner(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), nil, func(h *fakeHost) {
-		h.keys.Set(ownedBy(ownerHost, "s2", 5, "10.0.0.1"))
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), nil, func(h *fakeHost) {
+		h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1"))
 		s := h.status(t)
 		assert.Equal(t, []string{"held", "h2", ""}, []string{s.Addresses[0].Lock, s.Addresses[0].Owner, s.Addresses[0].Note})
 		assert.Equal(t, []string{"free", "", "no members"}, []string{s.Addresses[1].Lock, s.Addresses[1].Owner, s.Addresses[1].Note})
@@ -127,8 +129,8 @@ func TestLocalStatusOfTheOwner(t *testing.T) {
 // A drained host takes no address. An address that it still owns has a remark already.
 func TestLocalStatusOfADrainedHost(t *testing.T) {
 	for node, reason := range map[string]string{"h1": leasestate.ErrDrained.Error(), "h2": ""} {
-		runFakeHost(t, configured(t, "node_name = \""+node+"\"", "10.0.0.1"), nil, func(h *fakeHost) {
-			keys := ownedBy(ownerHost, "s2", 5, "10.0.0.1")
+		runFakeHost(t, fixture.Config(t, "node_name = \""+node+"\"", "10.0.0.1"), nil, func(h *fakeHost) {
+			keys := fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1")
 			keys.Drains[node] = leasestate.Drain{}
 			h.keys.Set(keys)
 			one := h.status(t).Addresses[0]
@@ -174,8 +176,8 @@ func TestLocalStatusOfAnOwner(t *testing.T) {
 // A check of another host tells what it has missed.
 func TestLocalStatusOfAHostCheck(t *testing.T) {
 	vips := []string{"10.0.0.1", "10.0.0.2"}
-	runFakeHost(t, configured(t, "", vips...), onSegment, func(h *fakeHost) {
-		h.setKeys(ownedBy(ownerHost, "s2", 5, vips...), map[string]int{vips[0]: 0, vips[1]: 1})
+	runFakeHost(t, fixture.Config(t, "", vips...), onSegment, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vips...), map[string]int{vips[0]: 0, vips[1]: 1})
 		began := time.Now()
 		check := h.runningChecks()[0]
 		want := localstatus.HostCheck{
@@ -204,7 +206,7 @@ func TestLocalStatusOfAHostCheck(t *testing.T) {
 
 func TestLocalStatusOfABusyAgent(t *testing.T) {
 	busy := func(h *fakeHost) { h.onPrioritize = func() { time.Sleep(10 * time.Second) } }
-	runFakeHost(t, configured(t, "", "10.0.0.1"), busy, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), busy, func(h *fakeHost) {
 		h.priority <- 1
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -243,7 +245,7 @@ func TestLocalSocketFails(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := &fakeHost{}
 			h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
-			a := newAgent(h, h.open, h, Owner{}, h.logger)
+			a := newAgent(h, h.open, h, peer.Owner{}, h.logger)
 			a.local.listen = func(_ context.Context, path string) (net.Listener, error) {
 				require.Equal(t, test.path, path)
 				require.NotEmpty(t, path)
@@ -265,7 +267,7 @@ func TestLocalSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.sock")
 	h := &fakeHost{}
 	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
-	a := newAgent(h, h.open, h, Owner{}, h.logger)
+	a := newAgent(h, h.open, h, peer.Owner{}, h.logger)
 	a.local.listen = localstatus.Listen
 	ctx, cancel := context.WithCancel(t.Context())
 	a.backgroundCtx = ctx

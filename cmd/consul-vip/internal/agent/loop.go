@@ -13,6 +13,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -61,7 +62,7 @@ type agent struct {
 	open   func(*net.Interface) segment
 	keeper keeper
 	hooks  hookRunner
-	owner  Owner // the part that all locks share
+	owner  peer.Owner // the part that all locks share
 	turns  turns
 	moving *handovers
 
@@ -129,7 +130,7 @@ type end struct {
 	err  error
 }
 
-func newAgent(h host, open func(*net.Interface) segment, k keeper, owner Owner, log hclog.Logger) *agent {
+func newAgent(h host, open func(*net.Interface) segment, k keeper, owner peer.Owner, log hclog.Logger) *agent {
 	return &agent{
 		log:      log,
 		host:     h,

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -18,7 +20,7 @@ import (
 func TestForeignAddressAtTheStart(t *testing.T) {
 	one, two := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
 	bound := func(h *fakeHost) { h.setForeign(two) }
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), bound, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), bound, func(h *fakeHost) {
 		assert.Equal(t, []netip.Addr{one}, h.cleared)
 		require.NoError(t, h.ineligible("10.0.0.1"))
 		require.ErrorIs(t, h.ineligible("10.0.0.2"), netif.ErrForeign)
@@ -38,7 +40,7 @@ func TestForeignAddressAtTheStart(t *testing.T) {
 
 func TestNoStartIfAllAddressesAreForeign(t *testing.T) {
 	bound := func(h *fakeHost) { h.setForeign(netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")) }
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), bound, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), bound, func(h *fakeHost) {
 		err := <-h.result
 		require.ErrorIs(t, err, netif.ErrForeign)
 		h.result <- err
@@ -48,8 +50,8 @@ func TestNoStartIfAllAddressesAreForeign(t *testing.T) {
 // The first failure of a VIP ends all of them, unless the VIP was told to end.
 func TestFailures(t *testing.T) {
 	fails := func(h *fakeHost) { h.ends["10.0.0.2"] = lease.End{Kind: lease.SessionLost, Reason: errTest} }
-	runFakeHost(t, configured(t, "", "10.0.0.1"), fails, func(h *fakeHost) {
-		calls := h.since(func() { h.reload <- configured(t, "", "10.0.0.1", "10.0.0.2") })
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), fails, func(h *fakeHost) {
+		calls := h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2") })
 		assert.Equal(t, []string{
 			"contend for 10.0.0.2", "leave", "release 10.0.0.1: " + errTest.Error(),
 		}, calls[:3])
@@ -58,15 +60,15 @@ func TestFailures(t *testing.T) {
 		h.result <- err
 	})
 	removed := func(h *fakeHost) { h.stopEnd = lease.End{Kind: lease.LockLost, Reason: errTest} }
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), removed, func(h *fakeHost) {
-		h.since(func() { h.reload <- configured(t, "", "10.0.0.1") })
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), removed, func(h *fakeHost) {
+		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1") })
 		time.Sleep(time.Minute)
 		assert.Empty(t, h.result, "a removed VIP may fail")
 	})
 }
 
 func TestStartFailsWithoutAnInterface(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1", `10.0.0.2 interface = "eth9"`), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth9"`), nil, func(h *fakeHost) {
 		err := <-h.result
 		require.ErrorIs(t, err, errNoLink)
 		assert.Equal(t, []string{"open eth0", "close eth0"}, h.recorded())
@@ -75,7 +77,7 @@ func TestStartFailsWithoutAnInterface(t *testing.T) {
 }
 
 func TestPriority(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		assert.Equal(t, []string{"prioritize -2"}, h.since(func() { h.priority <- -2 }))
 	})
 }
@@ -84,9 +86,9 @@ func TestPriority(t *testing.T) {
 // before the reload.
 func TestEventsAfterAReload(t *testing.T) {
 	addr := netip.MustParseAddr("10.0.0.2")
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.since(func() { h.events <- netif.LinkChanged{Index: 8, Name: "eth1"} })
-		h.since(func() { h.reload <- configured(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`) })
+		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`) })
 		v := h.agent.slots[addr].vip
 		link, _ := v.link.state.Get()
 		assert.False(t, link.up)
@@ -111,12 +113,12 @@ func TestEventsAfterAReload(t *testing.T) {
 // The record has to name the current MAC: in a handover the successor expects released
 // from it.
 func TestNewMACReachesTheLock(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		vip := h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip
 		up := netif.LinkChanged{Index: vip.link.index, Name: vip.link.name, Up: true, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 77}}
 		calls := h.since(func() { h.events <- up })
 		assert.Contains(t, calls, "update 10.0.0.1: 100, 0s")
-		assert.Equal(t, "02:00:00:00:00:4d", DecodeOwner(vip.lock().Owner).MAC)
+		assert.Equal(t, "02:00:00:00:00:4d", peer.DecodeOwner(vip.lock().Owner).MAC)
 		assert.NotContains(t, h.since(func() { h.events <- up }), "update 10.0.0.1: 100, 0s", "the MAC is the same")
 	})
 }

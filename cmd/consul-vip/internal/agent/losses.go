@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 )
 
@@ -28,10 +29,10 @@ func (a *agent) updateMeasured() {
 	for on, interval := range a.lossIntervals() {
 		keys, _ := a.keeper.State()
 		here, _ := on.link.state.Get()
-		for _, h := range otherMembers(keys, here, on.family, "") {
-			source := here.identity.Source(h.Addr)
+		for _, h := range here.Members(keys, on.family, "") {
+			source := here.Identity.Source(h.Addr)
 			if source.IsValid() && len(h.MACs) > 0 {
-				wanted[lossKey{on.link, h.Addr, strings.Join(texts(h.MACs), " "), source, interval}] = true
+				wanted[lossKey{on.link, h.Addr, strings.Join(peer.FormatMACs(h.MACs), " "), source, interval}] = true
 			}
 		}
 	}
@@ -78,7 +79,7 @@ func (a *agent) lossIntervals() map[linkFamily]time.Duration {
 // startMeasuring starts a measurement.
 func (a *agent) startMeasuring(key lossKey) (stop context.CancelFunc) {
 	ctx, stop := context.WithCancel(a.backgroundCtx)
-	host := announcer.Host{Addr: key.addr, MACs: parseMACs(strings.Fields(key.macs))}
+	host := announcer.Host{Addr: key.addr, MACs: peer.ParseMACs(strings.Fields(key.macs))}
 	a.runInBackground(ctx, func(ctx context.Context) error {
 		if err := key.link.wire.Use(key.addr); err != nil {
 			return err

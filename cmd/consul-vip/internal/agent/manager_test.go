@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -60,7 +61,7 @@ func TestServiceManagerHearsOfReadiness(t *testing.T) {
 		"no permission":       {Refused: errors.New("Permission denied")},
 	} {
 		m := &told{}
-		runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), managed(m, 0), func(h *fakeHost) {
+		runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), managed(m, 0), func(h *fakeHost) {
 			time.Sleep(time.Minute)
 			require.Equal(t, []string{"STATUS=serves 0 of 2 addresses"}, m.take(), "Consul may answer yet")
 			h.setContact(contact)
@@ -82,7 +83,7 @@ func TestServiceManagerHearsOfReadiness(t *testing.T) {
 // A reload is told with its time, also one that was refused, and then that it is over.
 func TestServiceManagerHearsOfReloads(t *testing.T) {
 	m := &told{}
-	runFakeHost(t, configured(t, "", "10.0.0.1"), managed(m, 0), func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), managed(m, 0), func(h *fakeHost) {
 		h.setContact(lease.Contact{Session: "s1"})
 		time.Sleep(tellInterval)
 		m.take()
@@ -93,7 +94,7 @@ func TestServiceManagerHearsOfReloads(t *testing.T) {
 		assert.Regexp(t, regexp.MustCompile(`^MONOTONIC_USEC=\d+$`), lines[1])
 		assert.Equal(t, "STATUS=serves 0 of 1 addresses; the changed configuration was refused, see the log", lines[2])
 		assert.Equal(t, "READY=1", lines[3])
-		h.since(func() { h.reload <- configured(t, "", "10.0.0.1", "10.0.0.2") })
+		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2") })
 		lines = m.take()
 		assert.Equal(t, []string{"STATUS=serves 0 of 2 addresses", "READY=1"}, lines[2:])
 	})
@@ -106,7 +107,7 @@ func TestServiceManagerWatchdog(t *testing.T) {
 		managed(m, 8*time.Second)(h)
 		h.onPrioritize = func() { time.Sleep(5 * time.Minute) }
 	}
-	runFakeHost(t, configured(t, "", "10.0.0.1"), prepare, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), prepare, func(h *fakeHost) {
 		h.setContact(lease.Contact{Session: "s1"})
 		time.Sleep(tellInterval)
 		m.take()
@@ -147,7 +148,7 @@ func TestServiceManagerDoesNotRead(t *testing.T) {
 	require.Equal(t, "READY=1", string(state[:n]))
 
 	unread := func(ctx context.Context, _ string) error { <-ctx.Done(); return ctx.Err() }
-	runFakeHost(t, configured(t, "", "10.0.0.1"), func(h *fakeHost) { h.manager = ServiceManager{Notify: unread} }, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) { h.manager = ServiceManager{Notify: unread} }, func(h *fakeHost) {
 		time.Sleep(time.Minute)
 		h.stop(errTest)
 		time.Sleep(lastWords)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -58,7 +59,7 @@ func (v *vip) proveOrHearReleased(ctx context.Context, t *tenure, before []lease
 	proving, released := context.WithCancelCause(ctx)
 	heard := make(chan bool, 1)
 	go func() {
-		ok := handover.AwaitReleased(proving, macOf(t.previous.Owner), nonceOf(t.previous), whileProving)
+		ok := handover.AwaitReleased(proving, peer.DecodeOwner(t.previous.Owner).InterfaceMAC(), peer.Nonce(t.previous), whileProving)
 		if ok {
 			released(errReleasedLate)
 		}
@@ -83,9 +84,9 @@ func (v *vip) proveOnce(ctx context.Context, t *tenure, before []leasestate.Befo
 	keys, _ := v.locks.State()
 	c := announcer.ProofConfig{
 		Addr:      addr,
-		Source:    state.identity.Source(addr),
+		Source:    state.Identity.Source(addr),
 		Owners:    v.ownersBefore(before),
-		Witnesses: witnesses(keys, state, announcer.Of(addr), ""),
+		Witnesses: state.Witnesses(keys, announcer.Of(addr), ""),
 		Timeout:   v.ttlOf(before),
 	}
 	if suspect := t.suspect(before); suspect != nil {
@@ -100,7 +101,7 @@ func (v *vip) proveOnce(ctx context.Context, t *tenure, before []leasestate.Befo
 // from a restored snapshot, and somebody else may have had the lock since.
 func (v *vip) ownersBefore(before []leasestate.Before) (hosts []announcer.Host) {
 	for _, b := range before {
-		h := DecodeOwner(b.Owner).host()
+		h := peer.DecodeOwner(b.Owner).Station()
 		if b.Owner == "" {
 			h = v.memberHost(b.Node)
 		}
@@ -121,7 +122,7 @@ func (t *tenure) suspect(before []leasestate.Before) net.HardwareAddr {
 	}
 	mac, _ := net.ParseMAC(t.stranger.MAC)
 	for _, b := range before {
-		if DecodeOwner(b.Owner).host().Has(mac) {
+		if peer.DecodeOwner(b.Owner).Station().Has(mac) {
 			return nil
 		}
 	}
@@ -144,4 +145,12 @@ func (v *vip) leaveToOthers(reason string, err error) outcome {
 	backOff := v.fitness.fail(err)
 	v.log.Warn(reason+", leaving the address to others", "for", backOff.String(), "error", err)
 	return outcome{how: unable, err: err}
+}
+
+// memberHost returns the host of a member as it can be seen on the segment of the VIP.
+// The zero Host: the member has not told, or there is none.
+func (v *vip) memberHost(node string) announcer.Host {
+	keys, _ := v.locks.State()
+	here, _ := v.link.state.Get()
+	return here.Member(keys, node, announcer.Of(v.cfg().Addr()))
 }

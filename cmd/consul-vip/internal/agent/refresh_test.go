@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -88,7 +89,7 @@ func TestNothingIsAddedWhileNotCertain(t *testing.T) {
 					assert.Equal(t, []string{"bind", "bound", "announce", "unbind", "bind", "announce again"}, f.recorded(),
 						"as soon as the lock is certain")
 					assert.True(t, f.mayAnnounce())
-					assert.Empty(t, logged(f.log.String(), "another program removed the address, bound it again", "times"))
+					assert.Empty(t, fixture.Logged(f.log.String(), "another program removed the address, bound it again", "times"))
 					stop(stopped)
 				})
 			})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -70,7 +71,7 @@ func (a *active) unbind() error {
 func (v *vip) sendReleased(word leasestate.Record) {
 	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout+v.listTime())
 	defer cancel()
-	if err := v.link.wire.SendReleased(ctx, v.cfg().Addr(), v.successorMAC(word), nonceOf(word)); err != nil {
+	if err := v.link.wire.SendReleased(ctx, v.cfg().Addr(), v.successorMAC(word), peer.Nonce(word)); err != nil {
 		v.log.Warn("could not send released, the successor will probe", "error", err)
 	}
 }
@@ -81,7 +82,7 @@ func (v *vip) readyNonce(word leasestate.Record) announcer.Nonce {
 	if keys, _ := v.locks.State(); keys != nil && keys.Members[word.Node].Owner == "" {
 		return announcer.Nonce{}
 	}
-	return nonceOf(word)
+	return peer.Nonce(word)
 }
 
 // successorMAC is the MAC of the node that a handover names, on this segment; nil

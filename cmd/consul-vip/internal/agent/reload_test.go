@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
 )
 
@@ -35,7 +36,7 @@ func TestPlan(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			p := newPlan(configured(t, "", test.from...), configured(t, "", test.to...))
+			p := newPlan(fixture.Config(t, "", test.from...), fixture.Config(t, "", test.to...))
 			list := func(addrs []string) []string { return append([]string{}, addrs...) }
 			assert.Equal(t, []any{
 				"added", list(test.added), "removed", list(test.removed),
@@ -49,7 +50,7 @@ func TestPlan(t *testing.T) {
 // A reload applies every key of a configuration or names it as one that needs a
 // restart, also keys that will be added to config.
 func TestPlanCoversEveryKey(t *testing.T) {
-	from := configured(t, "", "10.0.0.1")
+	from := fixture.Config(t, "", "10.0.0.1")
 	restarts := map[string]string{
 		"LogJSON": "log_json", "NodeName": "node_name", "Socket": "socket", "HTTP": "http",
 		"Consul.Address": "consul.address", "Consul.TokenFile": "consul.token_file", "Consul.Prefix": "consul.prefix",
@@ -149,7 +150,7 @@ type reloadTest struct{ from, to, calls []string }
 func reloads(t *testing.T, tests map[string]reloadTest) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			from, to := configured(t, "", test.from...), configured(t, "", test.to...)
+			from, to := fixture.Config(t, "", test.from...), fixture.Config(t, "", test.to...)
 			runFakeHost(t, from, nil, func(h *fakeHost) {
 				assert.ElementsMatch(t, test.calls, h.since(func() { h.reload <- to }))
 				assert.Equal(t, to.VIPs, h.agent.cfg.VIPs)
@@ -166,8 +167,8 @@ func reloads(t *testing.T, tests map[string]reloadTest) {
 // A VIP that moves releases the address before its successor contends.
 func TestReloadMovesInOrder(t *testing.T) {
 	slow := func(h *fakeHost) { h.mayRelease = make(chan struct{}) }
-	runFakeHost(t, configured(t, "", "10.0.0.1"), slow, func(h *fakeHost) {
-		to := configured(t, "", `10.0.0.1 interface = "eth1"`)
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), slow, func(h *fakeHost) {
+		to := fixture.Config(t, "", `10.0.0.1 interface = "eth1"`)
 		assert.Equal(t, []string{"open eth1"}, h.since(func() { h.reload <- to }))
 		calls := h.since(func() { close(h.mayRelease) })
 		assert.Equal(t, "release 10.0.0.1: "+errMoved.Error(), calls[0])
@@ -210,11 +211,11 @@ func TestReloadWhileAVIPEnds(t *testing.T) {
 
 func testReloadsWhileAVIPEnds(t *testing.T, from []string, to [][]string, then []string) {
 	slow := func(h *fakeHost) { h.mayRelease = make(chan struct{}) }
-	runFakeHost(t, configured(t, "", from...), slow, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", from...), slow, func(h *fakeHost) {
 		var last *config.Config
 		assert.Subset(t, []string{"open eth1", "close eth1"}, h.since(func() {
 			for _, vips := range to {
-				last = configured(t, "", vips...)
+				last = fixture.Config(t, "", vips...)
 				h.reload <- last
 			}
 		}), "the lock is not released yet")
@@ -230,12 +231,12 @@ func testReloadsWhileAVIPEnds(t *testing.T, from []string, to [][]string, then [
 // A reload looks for the interface of an address only if the address is new or its
 // interface is changed.
 func TestReloadFindsOnlyWhatMoves(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.home = "eth1"
 		assert.Equal(t, []string{"update 10.0.0.1: 3, 0s"},
-			h.since(func() { h.reload <- configured(t, "", "10.0.0.1 priority = 3") }))
+			h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1 priority = 3") }))
 		assert.Equal(t, []string{"open eth1", "contend for 10.0.0.2"},
-			h.since(func() { h.reload <- configured(t, "", "10.0.0.1 priority = 3", "10.0.0.2") }))
+			h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1 priority = 3", "10.0.0.2") }))
 	})
 }
 
@@ -244,17 +245,17 @@ func TestReloadFindsOnlyWhatMoves(t *testing.T) {
 func TestReloadClearsOnlyWhatIsNew(t *testing.T) {
 	one, two, three := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 	slow := func(h *fakeHost) { h.mayRelease = make(chan struct{}) }
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), slow, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), slow, func(h *fakeHost) {
 		assert.Equal(t, []netip.Addr{one, two}, h.cleared)
-		h.since(func() { h.reload <- configured(t, "", "10.0.0.1") })
-		h.since(func() { h.reload <- configured(t, "", `10.0.0.1 interface = "eth1"`, "10.0.0.2", "10.0.0.3") })
+		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1") })
+		h.since(func() { h.reload <- fixture.Config(t, "", `10.0.0.1 interface = "eth1"`, "10.0.0.2", "10.0.0.3") })
 		assert.Equal(t, []netip.Addr{one, two, three}, h.cleared)
 		close(h.mayRelease)
 	})
 }
 
 func TestFailedReloadChangesNothing(t *testing.T) {
-	from := configured(t, "", "10.0.0.1", "10.0.0.2")
+	from := fixture.Config(t, "", "10.0.0.1", "10.0.0.2")
 	for name, test := range map[string]struct {
 		to  []string
 		err string
@@ -264,7 +265,7 @@ func TestFailedReloadChangesNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFakeHost(t, from, nil, func(h *fakeHost) {
-				to := configured(t, `log_level = "debug"`, test.to...)
+				to := fixture.Config(t, `log_level = "debug"`, test.to...)
 				assert.Empty(t, h.since(func() { h.reload <- to }))
 				assert.Equal(t, from.VIPs, h.agent.cfg.VIPs)
 				assert.Equal(t, hclog.Info, h.logger.GetLevel())
@@ -277,15 +278,15 @@ func TestFailedReloadChangesNothing(t *testing.T) {
 	}
 	t.Run("its links are closed", func(t *testing.T) {
 		runFakeHost(t, from, nil, func(h *fakeHost) {
-			to := configured(t, "", `10.0.0.3 interface = "eth1"`, `10.0.0.9 interface = "eth9"`)
+			to := fixture.Config(t, "", `10.0.0.3 interface = "eth1"`, `10.0.0.9 interface = "eth9"`)
 			assert.Equal(t, []string{"open eth1", "close eth1"}, h.since(func() { h.reload <- to }))
 		})
 	})
 }
 
 func TestReloadOfKeysThatNeedARestart(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
-		to := configured(t, "node_name = \"other\"\nconsul { session_ttl = \"60s\" }", "10.0.0.1 priority = 3")
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+		to := fixture.Config(t, "node_name = \"other\"\nconsul { session_ttl = \"60s\" }", "10.0.0.1 priority = 3")
 		assert.Equal(t, []string{"update 10.0.0.1: 3, 0s"}, h.since(func() { h.reload <- to }))
 		keys := []any{"node_name", "consul.session_ttl"}
 		logged := func() []any { return h.logged("a changed key takes effect only after a restart", "key") }
@@ -297,8 +298,8 @@ func TestReloadOfKeysThatNeedARestart(t *testing.T) {
 }
 
 func TestReloadOfTheLogLevel(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
-		assert.Empty(t, h.since(func() { h.reload <- configured(t, `log_level = "warn"`, "10.0.0.1") }))
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+		assert.Empty(t, h.since(func() { h.reload <- fixture.Config(t, `log_level = "warn"`, "10.0.0.1") }))
 		assert.Equal(t, hclog.Warn, h.logger.GetLevel())
 		assert.False(t, h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.log.IsInfo(), "the VIPs' loggers follow")
 	})
@@ -307,8 +308,8 @@ func TestReloadOfTheLogLevel(t *testing.T) {
 // A stop also ends the VIPs that a reload is moving.
 func TestStopDuringReload(t *testing.T) {
 	slow := func(h *fakeHost) { h.mayRelease = make(chan struct{}) }
-	runFakeHost(t, configured(t, "", "10.0.0.1", "10.0.0.2"), slow, func(h *fakeHost) {
-		h.since(func() { h.reload <- configured(t, "", `10.0.0.1 interface = "eth1"`) })
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), slow, func(h *fakeHost) {
+		h.since(func() { h.reload <- fixture.Config(t, "", `10.0.0.1 interface = "eth1"`) })
 		assert.Equal(t, []string{"leave"}, h.since(func() { h.stop(errTest) }))
 		assert.ElementsMatch(t, []string{
 			"release 10.0.0.1: " + errMoved.Error(), "release 10.0.0.2: removed from the configuration",
@@ -330,8 +331,8 @@ func TestInterfaceIsDeletedAfterAReload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			slow := func(h *fakeHost) { h.mayRelease, h.gone = make(chan struct{}), make(chan struct{}) }
-			runFakeHost(t, configured(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`), slow, func(h *fakeHost) {
-				h.since(func() { h.reload <- configured(t, "", test.to...) })
+			runFakeHost(t, fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`), slow, func(h *fakeHost) {
+				h.since(func() { h.reload <- fixture.Config(t, "", test.to...) })
 				calls := h.since(func() { close(h.gone) })
 				assert.Equal(t, test.ends, slices.Contains(calls, "leave"), "the process ends")
 				h.since(func() { close(h.mayRelease) })

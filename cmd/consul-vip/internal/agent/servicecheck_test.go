@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 )
@@ -61,7 +62,7 @@ check "unused" { service = "unused" }`
 
 func TestServiceChecks(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
-	cfg := configured(t, twoChecks,
+	cfg := fixture.Config(t, twoChecks,
 		`10.0.0.1 require = ["web"]`, `10.0.0.2 require = ["web", "db"]; when_none_fit = "release"`, `10.0.0.3 require = ["db"]`, "10.0.0.4")
 	runFakeHost(t, cfg, withServices(f), func(h *fakeHost) {
 		time.Sleep(500 * time.Millisecond)
@@ -92,7 +93,7 @@ func TestServiceChecks(t *testing.T) {
 // Until its checks have run, a host takes nothing.
 func TestServiceChecksThatHaveNotRun(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{}, asked: map[string]int{}}
-	cfg := configured(t, `check "web" {
+	cfg := fixture.Config(t, `check "web" {
 		service = "web"
 		rise = 3
 	}`, `10.0.0.1 require = ["web"]`)
@@ -111,7 +112,7 @@ func TestServiceChecksThatHaveNotRun(t *testing.T) {
 
 func TestReloadOfServiceChecks(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk", "db": "too slow"}, asked: map[string]int{}}
-	load := func(head string, lines string) *config.Config { return configured(t, head, "10.0.0.1 "+lines) }
+	load := func(head string, lines string) *config.Config { return fixture.Config(t, head, "10.0.0.1 "+lines) }
 	runFakeHost(t, load(twoChecks, `require = ["web"]`), withServices(f), func(h *fakeHost) {
 		reload := func(cfg *config.Config, want error) {
 			t.Helper()
@@ -146,8 +147,8 @@ func TestReloadOfServiceChecks(t *testing.T) {
 // that is not fit for what was required must not release the address for that.
 func TestReloadOfFitnessAtOnce(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
-	from := configured(t, twoChecks, `10.0.0.1 require = ["web"]`, `10.0.0.2 require = ["db"]`)
-	to := configured(t, twoChecks, `10.0.0.1 require = ["db"]; when_none_fit = "release"`, `10.0.0.2 require = ["db"]`)
+	from := fixture.Config(t, twoChecks, `10.0.0.1 require = ["web"]`, `10.0.0.2 require = ["db"]`)
+	to := fixture.Config(t, twoChecks, `10.0.0.1 require = ["db"]; when_none_fit = "release"`, `10.0.0.2 require = ["db"]`)
 	runFakeHost(t, from, withServices(f), func(h *fakeHost) {
 		time.Sleep(500 * time.Millisecond)
 		unfit, _, release := h.want("10.0.0.1")

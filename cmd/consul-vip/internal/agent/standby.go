@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -100,7 +101,7 @@ func (v *vip) lock() lease.Lock {
 		Name:         cfg.Addr().String(),
 		Priority:     cfg.Priority,
 		PreemptDelay: cfg.PreemptDelay,
-		Owner:        v.ownerNow().encode(),
+		Owner:        v.ownerNow().Encode(),
 		Ineligible:   v.ineligible(),
 		Failing:      v.failing,
 		Logger:       v.log.Named("lease"),
@@ -124,11 +125,12 @@ func (v *vip) lock() lease.Lock {
 }
 
 // ownerNow is what readers of the lock should know about this host.
-func (v *vip) ownerNow() Owner {
+func (v *vip) ownerNow() peer.Owner {
 	if v.link == nil {
 		return v.owner
 	}
-	return v.owner.on(v.link, v.cfg().Addr())
+	here, _ := v.link.state.Get()
+	return v.owner.On(v.link.name, here.Local, v.cfg().Addr())
 }
 
 // update brings the configuration, the link's state and MAC, and the fitness to the

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
@@ -16,13 +17,13 @@ import (
 
 func TestLockNamesTheOwner(t *testing.T) {
 	f := newFakeVIP(func(c *config.VIP) { c.Priority = 7 })
-	f.vip.owner = Owner{AllocID: "c0ffee", Job: "consul-vip"}
+	f.vip.owner = peer.Owner{AllocID: "c0ffee", Job: "consul-vip"}
 	lock := f.vip.lock()
 	assert.Equal(t, "10.77.0.100", lock.Name)
 	assert.Equal(t, 7, lock.Priority)
-	assert.Equal(t, Owner{
+	assert.Equal(t, peer.Owner{
 		Interface: "eth0", MAC: "02:00:00:00:00:01", AllocID: "c0ffee", Job: "consul-vip",
-	}, DecodeOwner(lock.Owner))
+	}, peer.DecodeOwner(lock.Owner))
 }
 
 // A change of the configuration reaches the lock in any state of the VIP.

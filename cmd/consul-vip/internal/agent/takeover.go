@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -147,13 +148,13 @@ func (t *tenure) others() []leasestate.Before {
 // releasedUnasked reports whether the owner that has transferred the lock has unbound the address
 // without waiting for ready.
 func (t *tenure) releasedUnasked(ctx context.Context, handover handover) bool {
-	return t.previous.Stopped() || t.handedOver() && handover.AwaitReleased(ctx, macOf(t.previous.Owner), nonceOf(t.previous), 0)
+	return t.previous.Stopped() || t.handedOver() && handover.AwaitReleased(ctx, peer.DecodeOwner(t.previous.Owner).InterfaceMAC(), peer.Nonce(t.previous), 0)
 }
 
 // exchangeReady sends ready and reports whether the owner has answered with
 // released.
 func (v *vip) exchangeReady(ctx context.Context, t *tenure, handover handover) bool {
-	owner, nonce := macOf(t.previous.Owner), nonceOf(t.previous)
+	owner, nonce := peer.DecodeOwner(t.previous.Owner).InterfaceMAC(), peer.Nonce(t.previous)
 	for range readyTries {
 		if err := v.link.wire.SendReady(ctx, v.cfg().Addr(), owner, nonce); err != nil && ctx.Err() == nil {
 			v.log.Warn("could not send ready", "error", err)
@@ -188,7 +189,7 @@ func (v *vip) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Befor
 	if left() > 0 {
 		v.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
 	}
-	if t.awaitsReleased(before) && handover.AwaitReleased(ctx, macOf(t.previous.Owner), nonceOf(t.previous), left()) {
+	if t.awaitsReleased(before) && handover.AwaitReleased(ctx, peer.DecodeOwner(t.previous.Owner).InterfaceMAC(), peer.Nonce(t.previous), left()) {
 		v.log.Info("the previous owner has released the address", "from", t.previous.From)
 		before = t.others()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -38,7 +39,7 @@ func with(parts ...any) (calls []string) {
 
 func TestTakeoverProbesWhatMayAnswer(t *testing.T) {
 	both := tenure{previous: crashed.previous, before: []leasestate.Before{h2, h3}}
-	itself := tenure{before: []leasestate.Before{{Node: "h1", Owner: Owner{MAC: ownMAC.String()}.encode(), TTL: "15s"}}}
+	itself := tenure{before: []leasestate.Before{{Node: "h1", Owner: peer.Owner{MAC: ownMAC.String()}.Encode(), TTL: "15s"}}}
 	for name, test := range map[string]struct {
 		facts tenure
 		calls []string
@@ -374,7 +375,7 @@ func TestHandoverAfterASilentOwner(t *testing.T) {
 			o := f.serve(t, facts, func(stop stopper) {
 				time.Sleep(100 * time.Millisecond)
 				assert.Equal(t, with(looks, exchange, "bind", "bound", "announce"), f.recorded())
-				f.claims <- announcer.Claim{MAC: macOf(h3.Owner), Received: time.Now()}
+				f.claims <- announcer.Claim{MAC: peer.DecodeOwner(h3.Owner).InterfaceMAC(), Received: time.Now()}
 				synctest.Wait()
 				stop(stopped)
 			})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 )
@@ -44,7 +45,7 @@ func (v *vip) setDead(d *dead) {
 
 // victimOf returns from whom this host has taken a lock.
 func (v *vip) victimOf(held *lease.Held) *victim {
-	n := &victim{node: held.TookFrom, host: DecodeOwner(held.Previous.Owner).host()}
+	n := &victim{node: held.TookFrom, host: peer.DecodeOwner(held.Previous.Owner).Station()}
 	if d := v.dead.Load(); d != nil && d.session == held.Previous.Session {
 		n.dead, n.sure = *d, held.Answered && len(held.Before) == 1
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
@@ -189,13 +190,13 @@ func TestAPreviousOwnerIsBack(t *testing.T) {
 var memberGateway = netip.MustParseAddr("10.0.0.254")
 
 // withMembers lets Consul show the member h3 and its MAC.
-func withMembers(f *fakeVIP) { f.keys = ownedBy(ownerHost, "s2", 5) }
+func withMembers(f *fakeVIP) { f.keys = fixture.OwnedBy(fixture.OwnerHost, "s2", 5) }
 
 // onMembersSegment gives this host an address beside the member h3, and a gateway.
 func onMembersSegment(f *fakeVIP) {
 	withMembers(f)
 	state, _ := f.vip.link.state.Get()
-	state.identity = netif.Identity{Addrs: prefixes("10.0.0.11/24"), Gateway: memberGateway}
+	state.Identity = netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: memberGateway}
 	f.vip.link.state.Set(state)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -62,7 +63,7 @@ type shared struct {
 	hooks      hooks
 	turns      turns
 	handovers  *handovers
-	owner      Owner // the part that all locks share
+	owner      peer.Owner // the part that all locks share
 	sessionTTL time.Duration
 	log        hclog.Logger
 	loops      *liveness.Loops    // may be nil

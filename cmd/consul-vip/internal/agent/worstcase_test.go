@@ -7,13 +7,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
 )
 
 func TestReloadLogsWorstCases(t *testing.T) {
-	runFakeHost(t, configured(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		first := h.logged("worst case", "address_gone_within")
-		h.since(func() { h.reload <- configured(t, "", `10.0.0.1 dead_man = "9s"`) })
+		h.since(func() { h.reload <- fixture.Config(t, "", `10.0.0.1 dead_man = "9s"`) })
 		second := h.logged("worst case", "address_gone_within")
 		require.Len(t, second, 2*len(first))
 		assert.Equal(t, "8s", second[0])
@@ -23,7 +24,7 @@ func TestReloadLogsWorstCases(t *testing.T) {
 
 func TestWorstCasesOfAStrictTakeover(t *testing.T) {
 	takenOver := func(lines string) (found []any) {
-		runFakeHost(t, configured(t, "", "10.0.0.1 "+lines), nil, func(h *fakeHost) {
+		runFakeHost(t, fixture.Config(t, "", "10.0.0.1 "+lines), nil, func(h *fakeHost) {
 			found = h.logged("worst case", "taken_over_within")
 		})
 		return found
@@ -46,7 +47,7 @@ func TestWorstCasesOfUnboundAddresses(t *testing.T) {
 		on      = ["acquired"]
 		command = ["true"]
 	}`
-	runFakeHost(t, configured(t, hook, "10.0.0.1 bind = false"), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, hook, "10.0.0.1 bind = false"), nil, func(h *fakeHost) {
 		require.Len(t, h.logged("worst case", "failure"), 2)
 		assert.Equal(t, []any{nil, nil}, h.logged("worst case", "address_gone_within"))
 	})

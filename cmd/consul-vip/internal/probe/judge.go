@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -70,9 +70,9 @@ func Judge(f Found, s *leasestate.State) Result {
 		r.add(NotAsked)
 		return r
 	}
-	record := agent.DecodeOwner(s.Locks[name].Record.Owner)
+	record := peer.DecodeOwner(s.Locks[name].Record.Owner)
 	rightful := func(st Station) bool {
-		return r.Status == leasestate.StatusHeld && (record.Has(st.MAC) || st.Node != "" && st.Node == r.Node)
+		return r.Status == leasestate.StatusHeld && (record.Station().Has(st.MAC) || st.Node != "" && st.Node == r.Node)
 	}
 	if owners(r.Stations) > 1 {
 		r.add(TwoOwners)
@@ -112,10 +112,10 @@ func (r *Result) add(p Problem) {
 // stations are those that have the address.
 func stations(f Found, s *leasestate.State) (all []Station) {
 	if f.Here {
-		all = append(all, Station{MAC: f.MAC, Node: agent.MemberWith(s, f.MAC), Direct: true, Here: true})
+		all = append(all, Station{MAC: f.MAC, Node: peer.MemberWith(s, f.MAC), Direct: true, Here: true})
 	}
 	for _, a := range f.Answers {
-		all = append(all, Station{MAC: a.MAC, Node: agent.MemberWith(s, a.MAC), Delay: a.Delay, Direct: a.Direct})
+		all = append(all, Station{MAC: a.MAC, Node: peer.MemberWith(s, a.MAC), Delay: a.Delay, Direct: a.Direct})
 	}
 	return all
 }
@@ -139,7 +139,7 @@ func wrongNeighbor(f Found, all []Station, s *leasestate.State) bool {
 	if f.Neighbor == nil || f.Here || len(all) == 0 {
 		return false
 	}
-	node := agent.MemberWith(s, f.Neighbor)
+	node := peer.MemberWith(s, f.Neighbor)
 	return !slices.ContainsFunc(all, func(st Station) bool {
 		return bytes.Equal(st.MAC, f.Neighbor) || node != "" && st.Node == node
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -32,7 +32,7 @@ func keys(t *testing.T, owner string) *leasestate.State {
 	for node, macs := range map[string][]string{
 		"h1": {h1MAC.String(), h1Second.String()}, "h2": {h2MAC.String()}, "h3": {hereMAC.String()},
 	} {
-		d, err := leasestate.NewOwner(agent.Description{Links: []agent.DescribedLink{{Interface: "eth0", MACs: macs}}})
+		d, err := leasestate.NewOwner(peer.Description{Links: []peer.DescribedLink{{Interface: "eth0", MACs: macs}}})
 		require.NoError(t, err)
 		m := leasestate.Member{Node: node, Session: node, VIPs: map[string]int{addr.String(): 100}, Owner: d}
 		pairs = append(pairs, &api.KVPair{Key: k.Member(node), Value: m.Encode(), Session: node})
@@ -42,7 +42,7 @@ func keys(t *testing.T, owner string) *leasestate.State {
 	case "", "consul lock":
 	default:
 		mac := map[string]net.HardwareAddr{"h1": h1MAC, "h2": h2MAC, "h3": hereMAC}[owner]
-		o, err := leasestate.NewOwner(agent.Owner{Interface: "eth0", MAC: mac.String()})
+		o, err := leasestate.NewOwner(peer.Owner{Interface: "eth0", MAC: mac.String()})
 		require.NoError(t, err)
 		lock.Value = leasestate.Record{State: leasestate.RecordHeld, Node: owner, Session: owner, Owner: o}.Encode()
 	}

@@ -1,4 +1,4 @@
-package agent
+package peer
 
 import (
 	"net"
@@ -29,7 +29,7 @@ func TestHostOfAnOwner(t *testing.T) {
 	} {
 		var r leasestate.Record
 		require.NoError(t, r.UnmarshalJSON([]byte(`{"state":"held",`+text[1:])))
-		assert.Equal(t, want, DecodeOwner(r.Owner).host(), text)
+		assert.Equal(t, want, DecodeOwner(r.Owner).Station(), text)
 	}
 }
 
@@ -64,4 +64,40 @@ func TestMemberWithoutASession(t *testing.T) {
 		assert.Equal(t, "h3", MemberWith(s, net.HardwareAddr{2, 0, 0, 0, 0, 0x33}))
 		assert.Empty(t, MemberWith(s, net.HardwareAddr{2, 0, 0, 0, 0, 0x34}))
 	}
+}
+
+// A gateway that is a floating address may have moved to this host, where it never answers.
+func TestAFloatingGatewayIsNoWitness(t *testing.T) {
+	here := Local{Identity: netif.Identity{
+		Addrs: prefixes("10.0.0.11/24"), Gateway: netip.MustParseAddr("10.0.0.1"), Gateway6: netip.MustParseAddr("fd77::1"),
+	}}
+	for _, test := range []struct {
+		session, vip string
+		family       announcer.Family
+		gateway      netip.Addr
+	}{
+		{"s2", "10.0.0.2", announcer.IPv4, here.Identity.Gateway},
+		{"s2", "10.0.0.1", announcer.IPv4, netip.Addr{}},
+		{"", "10.0.0.1", announcer.IPv4, here.Identity.Gateway}, // it may be a router's since
+		{"s2", "10.0.0.1", announcer.IPv6, here.Identity.Gateway6},
+		{"s2", "fd77::1", announcer.IPv6, netip.Addr{}},
+	} {
+		k := leasestate.NewKeys("p")
+		d, err := leasestate.NewOwner(Description{[]DescribedLink{{Interface: "eth0", Addrs: prefixes("10.0.0.33/24")}}})
+		require.NoError(t, err)
+		keys := leasestate.New(k, api.KVPairs{
+			{Key: k.Lock(test.vip), Session: test.session},
+			{Key: k.Member("h3"), Value: leasestate.Member{Node: "h3", Session: "s3", Owner: d}.Encode(), Session: "s3"},
+		}, 5)
+		w := here.Witnesses(keys, test.family, "h2")
+		require.Equal(t, test.gateway, w.Gateway.Addr, test)
+		require.Len(t, w.Others, map[announcer.Family]int{announcer.IPv4: 1}[test.family])
+	}
+}
+
+func prefixes(texts ...string) (prefixes []netip.Prefix) {
+	for _, text := range texts {
+		prefixes = append(prefixes, netip.MustParsePrefix(text))
+	}
+	return prefixes
 }

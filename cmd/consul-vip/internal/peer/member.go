@@ -1,0 +1,127 @@
+package peer
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// Description describes the host of a member: the fields of the member key that package lease does not
+// know.
+type Description struct {
+	Links []DescribedLink `json:"links,omitempty"`
+}
+
+// DescribedLink is a link of an instance that has, or may get, addresses.
+type DescribedLink struct {
+	Interface string         `json:"interface"`
+	MACs      []string       `json:"macs"`
+	Addrs     []netip.Prefix `json:"addrs,omitempty"` // the host's own
+	LinkLocal netip.Addr     `json:"link_local,omitzero"`
+}
+
+// descriptionOf returns the description of a member. An older instance publishes none.
+func descriptionOf(s *leasestate.State, node string) Description {
+	return leasestate.Described[Description](s, node)
+}
+
+// has reports whether a MAC is one of the host's.
+func (d Description) has(mac net.HardwareAddr) bool {
+	return slices.ContainsFunc(d.Links, func(l DescribedLink) bool { return slices.Contains(l.MACs, mac.String()) })
+}
+
+// on returns the host's address in a subnet of here (for IPv6, its link-local address there), or the zero
+// Host. Subnets of different segments may nest, so a link where each host is in the other's subnet wins.
+func (d Description) on(here netif.Identity, f announcer.Family) announcer.Host {
+	if h := d.sharing(here, f, true); h.Addr.IsValid() {
+		return h
+	}
+	return d.sharing(here, f, false)
+}
+
+func (d Description) sharing(here netif.Identity, f announcer.Family, mutual bool) announcer.Host {
+	for _, l := range d.Links {
+		for _, there := range l.Addrs {
+			addr := there.Addr()
+			if !slices.ContainsFunc(here.Addrs, func(own netip.Prefix) bool {
+				return own.Contains(addr) && (!mutual || there.Contains(own.Addr()))
+			}) {
+				continue
+			}
+			if f == announcer.IPv6 {
+				addr = l.LinkLocal
+			}
+			if addr.IsValid() && announcer.Of(addr) == f {
+				return announcer.Host{Addr: addr, MACs: ParseMACs(l.MACs)}
+			}
+		}
+	}
+	return announcer.Host{}
+}
+
+// MemberWith returns the member that has a MAC, or an empty string. Former members count too: one whose
+// session has just ended may already have a new one.
+func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
+	if s == nil {
+		return ""
+	}
+	for node := range s.Members {
+		if descriptionOf(s, node).has(mac) {
+			return node
+		}
+	}
+	for node, f := range s.Former {
+		var d Description
+		if _ = f.Member.Owner.Decode(&d); d.has(mac) {
+			return node
+		}
+	}
+	return ""
+}
+
+// Local is this host as its peers see it on one segment.
+type Local struct {
+	MAC      net.HardwareAddr // of the interface
+	Identity netif.Identity
+}
+
+// Member returns the host of a member on this segment, or the zero Host if it has published none.
+func (l Local) Member(s *leasestate.State, node string, f announcer.Family) announcer.Host {
+	if s == nil {
+		return announcer.Host{}
+	}
+	return descriptionOf(s, node).on(l.Identity, f)
+}
+
+// Members returns the hosts of all other members on this segment, except for the node without.
+func (l Local) Members(s *leasestate.State, f announcer.Family, without string) (hosts []announcer.Host) {
+	if s == nil {
+		return nil
+	}
+	for node := range s.Members {
+		d := descriptionOf(s, node)
+		if h := d.on(l.Identity, f); node != without && h.Addr.IsValid() && !d.has(l.MAC) {
+			hosts = append(hosts, h)
+		}
+	}
+	slices.SortFunc(hosts, func(a, b announcer.Host) int { return a.Addr.Compare(b.Addr) })
+	return hosts
+}
+
+// Witnesses returns the hosts whose answers prove that this host is connected: the gateway and [Local.Members].
+// A gateway that is a floating address does not count: it may have moved to this host, where it never answers.
+func (l Local) Witnesses(s *leasestate.State, f announcer.Family, without string) announcer.Witnesses {
+	w := announcer.Witnesses{Others: l.Members(s, f, without)}
+	gateway := l.Identity.Gateway
+	if f == announcer.IPv6 {
+		gateway = l.Identity.Gateway6
+	}
+	if s == nil || s.Locks[gateway.String()].Session == "" {
+		w.Gateway.Addr = gateway
+	}
+	return w
+}
