@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
-	"github.com/consul-vip/consul-vip/internal/cloudapi"
+	"github.com/consul-vip/consul-vip/internal/testkit/cloudapi"
 )
 
 // cloud is a provider's API, and what its hook needs.

@@ -12,7 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
-	"github.com/consul-vip/consul-vip/internal/browser"
+	"github.com/consul-vip/consul-vip/internal/testkit/browser"
 )
 
 // screenshot is the file for a picture of the page, for the documentation.

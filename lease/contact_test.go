@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/simconsul"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // Consul answers the queries for the keys, but creates no session.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/completion"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/manual"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/usage"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/completion"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/manual"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/usage"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 

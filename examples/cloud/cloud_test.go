@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/cloudapi"
+	"github.com/consul-vip/consul-vip/internal/testkit/cloudapi"
 )
 
 const address = "203.0.113.10"

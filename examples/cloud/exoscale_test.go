@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/cloudapi"
+	"github.com/consul-vip/consul-vip/internal/testkit/cloudapi"
 )
 
 // The Elastic IP of the tests, this instance and two others.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/cloudapi"
+	"github.com/consul-vip/consul-vip/internal/testkit/cloudapi"
 )
 
 const token = "LRK9DAWQ1ZAEFSrCNEEzLCUwhYX1U3g7wMg4dTlkkDC96fyDuyJ39nVbVjCKSDfj"

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/simconsul"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // written runs test with a Client on a Consul that has a session s.

@@ -27,25 +27,25 @@ var rooms = map[string][]string{
 	"netif":     nil,
 	"lease":     {"lease/state", "lease/consul"},
 
-	"lease/state":         nil,
-	"lease/consul":        {"lease/state"},
-	"lease/operator":      {"lease/state", "lease/consul"},
-	"internal/latest":     nil,
-	"internal/failurelog": nil,
-	"internal/liveness":   nil,
-	"internal/printable":  nil,
-	"internal/slots":      nil,
-	"internal/simconsul":  nil,
-	"internal/cloudapi":   nil,
-	"internal/browser":    nil,
-	"internal/release":    nil,
+	"lease/state":                nil,
+	"lease/consul":               {"lease/state"},
+	"lease/operator":             {"lease/state", "lease/consul"},
+	"internal/latest":            nil,
+	"internal/failurelog":        nil,
+	"internal/liveness":          nil,
+	"internal/printable":         nil,
+	"internal/slots":             nil,
+	"internal/testkit/simconsul": nil,
+	"internal/testkit/cloudapi":  nil,
+	"internal/testkit/browser":   nil,
+	"internal/release":           nil,
 }
 
 // forTests is what the tests of a room may import as well.
 var forTests = map[string][]string{
-	"lease":          {"internal/simconsul", "lease/operator"},
-	"lease/consul":   {"internal/simconsul"},
-	"lease/operator": {"internal/simconsul"},
+	"lease":          {"internal/testkit/simconsul", "lease/operator"},
+	"lease/consul":   {"internal/testkit/simconsul"},
+	"lease/operator": {"internal/testkit/simconsul"},
 }
 
 // TestStar keeps the rooms below the agent from knowing each other.

@@ -28,7 +28,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/simconsul"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/simconsul"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // consulFaults are the faults of Consul's servers, of its agents, and of other clients.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/simconsul"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 

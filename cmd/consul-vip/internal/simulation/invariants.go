@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/simconsul"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/browser"
+	"github.com/consul-vip/consul-vip/internal/testkit/browser"
 )
 
 // serve answers requests at an address, as an agent does.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/usage"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/usage"
 )
 
 // name is the name of a manual page, and its section of the manual.

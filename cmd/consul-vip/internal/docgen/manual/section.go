@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/usage"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/usage"
 )
 
 // section is a heading of a page of docs and what is below it.

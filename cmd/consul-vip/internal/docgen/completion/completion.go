@@ -9,7 +9,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/usage"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/usage"
 )
 
 // The scripts ask `consul-vip status -json` for names, which others may have written into

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/usage"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/usage"
 )
 
 // exitCodes begins the last paragraph of a help text.

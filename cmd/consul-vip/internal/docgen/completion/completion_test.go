@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/completion"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/usage"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/completion"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/usage"
 )
 
 // A real shell tries the whole scripts in cmd/consul-vip. This is what only an unusual help text shows.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/cloudapi"
+	"github.com/consul-vip/consul-vip/internal/testkit/cloudapi"
 )
 
 // The message is the example of Exoscale's documentation. It has no secret to it; the
