@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/slots"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // An Announcement says which address to announce, and how often.
@@ -92,11 +92,11 @@ func (s Schedule) pause(step int) time.Duration {
 		return min(s.Interval, firstPauses[step])
 	}
 	shortest, longest := s.Interval-s.Jitter, s.Interval+s.Jitter
-	if s.Jitter < slots.Length {
+	if s.Jitter < latest.Slot {
 		return shortest + rand.N(longest-shortest+1)
 	}
-	shortest += slots.Length
-	return slots.Shorten(time.Now(), shortest+rand.N(longest-shortest+1))
+	shortest += latest.Slot
+	return latest.Align(time.Now(), shortest+rand.N(longest-shortest+1))
 }
 
 // Announce announces a.Addr by gratuitous ARP request and reply, or by unsolicited

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/consul-vip/consul-vip/internal/clock"
 )
 
 // wallClock is the time as records have it, for people: in UTC, to the second.
@@ -57,7 +57,7 @@ func (c *bootClock) measure() time.Duration {
 	c.measuring.Lock()
 	defer c.measuring.Unlock()
 	for tolerated := differenceError; ; tolerated *= 2 {
-		before, boot := time.Since(c.start), boottime()
+		before, boot := time.Since(c.start), clock.Boot()
 		after := time.Since(c.start)
 		if after-before > tolerated {
 			continue
@@ -69,13 +69,4 @@ func (c *bootClock) measure() time.Duration {
 		c.measured.Store(int64(before))
 		return after + time.Duration(c.difference.Load())
 	}
-}
-
-func boottime() time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		// The clock exists since Linux 2.6.39; without it no deadline can be kept.
-		panic("lease: clock_gettime(CLOCK_BOOTTIME): " + err.Error())
-	}
-	return time.Duration(ts.Nano())
 }

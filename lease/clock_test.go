@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/clock"
 )
 
 // Every look at the clock lies between two at the kernel's, and none before the one before.
@@ -17,7 +19,7 @@ func TestBootClock(t *testing.T) {
 		looks.Go(func() {
 			last := time.Duration(0)
 			for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); {
-				before, now, after := boottime(), c.now(), boottime()
+				before, now, after := clock.Boot(), c.now(), clock.Boot()
 				assert.GreaterOrEqual(t, now, last)
 				assert.InDelta(t, before, now, float64(after-before+2*differenceError))
 				last = now
@@ -32,7 +34,7 @@ func TestBootClockAfterSuspension(t *testing.T) {
 	c := newBootClock()
 	const slept = time.Hour
 	c.difference.Add(-int64(slept)) // as it was before
-	require.Eventually(t, func() bool { return c.now() > boottime()-time.Minute }, time.Second, differenceFor)
+	require.Eventually(t, func() bool { return c.now() > clock.Boot()-time.Minute }, time.Second, differenceFor)
 }
 
 func BenchmarkBootClock(b *testing.B) {

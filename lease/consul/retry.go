@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/clock"
 )
 
 const (
@@ -44,13 +46,4 @@ func Jitter(d time.Duration) time.Duration {
 }
 
 // Sleep reports whether d passed before ctx ended.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) bool { return clock.Sleep(ctx, d) }

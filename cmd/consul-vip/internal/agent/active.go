@@ -9,7 +9,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/slots"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -92,7 +92,7 @@ func (v *vip) activate(ctx context.Context, t *tenure, b binding, l listener, f 
 // run refreshes the address's lifetime and handles claims and events of the link and
 // the kernel.
 func (a *active) run(ctx context.Context) (o outcome) {
-	tick := time.NewTimer(slots.Shorten(time.Now(), refreshInterval))
+	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
 	defer tick.Stop()
 	if o = a.followLink(); o.how != goesOn {
 		return o
@@ -134,7 +134,7 @@ func (a *active) run(ctx context.Context) (o outcome) {
 
 // onTick extends the lifetime of the address, and sees to it that the next tick comes.
 func (a *active) onTick(ctx context.Context, tick *time.Timer) outcome {
-	tick.Reset(slots.Shorten(time.Now(), refreshInterval))
+	tick.Reset(latest.Align(time.Now(), refreshInterval))
 	if o := a.checkIsolation(ctx); o.how != goesOn {
 		return o
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -65,7 +66,7 @@ func (v *vip) bind(ctx context.Context, t *tenure) (b binding, o outcome) {
 	}
 	for limit := longestGap; b.address == nil && o.how == goesOn; limit *= 2 {
 		if left := kernelLifetime(v.cfg(), t); left < time.Second {
-			wait(ctx, max(t.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
+			clock.Sleep(ctx, max(t.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
 		}
 		if ctx.Err() != nil || t.Confirm(ctx, t.Now()-longestGap) != nil {
 			return binding{}, outcome{how: holdEnded}

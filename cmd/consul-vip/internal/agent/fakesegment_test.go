@@ -10,6 +10,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/internal/clock"
 )
 
 // A segment.
@@ -115,10 +116,10 @@ func (f *fakeVIP) AwaitReleased(ctx context.Context, owner net.HardwareAddr, n a
 	}
 	sent := time.Until(f.releasedAt)
 	if f.releasedAt.IsZero() || sent > timeout {
-		wait(ctx, timeout)
+		clock.Sleep(ctx, timeout)
 		return false
 	}
-	wait(ctx, sent)
+	clock.Sleep(ctx, sent)
 	return ctx.Err() == nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry/page"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -85,7 +86,7 @@ func (a *agent) serveHTTP(ctx context.Context, e config.Endpoint, h http.Handler
 		}
 		if ctx.Err() == nil {
 			failures.Record(err)
-			wait(ctx, listenRetry)
+			clock.Sleep(ctx, listenRetry)
 		}
 	}
 }

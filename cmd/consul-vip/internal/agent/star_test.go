@@ -18,7 +18,7 @@ import (
 const module = "github.com/consul-vip/consul-vip/"
 
 // leaves are the packages that every room may import. They import none of ours.
-var leaves = []string{"internal/latest", "internal/failurelog", "internal/liveness", "internal/printable", "internal/slots"}
+var leaves = []string{"internal/latest", "internal/failurelog", "internal/liveness", "internal/printable", "internal/clock"}
 
 // rooms are the packages below the agent, and what else of ours each may import.
 var rooms = map[string][]string{
@@ -34,7 +34,7 @@ var rooms = map[string][]string{
 	"internal/failurelog":        nil,
 	"internal/liveness":          nil,
 	"internal/printable":         nil,
-	"internal/slots":             nil,
+	"internal/clock":             nil,
 	"internal/testkit/simconsul": nil,
 	"internal/testkit/cloudapi":  nil,
 	"internal/testkit/browser":   nil,

@@ -11,6 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -194,7 +195,7 @@ func (v *vip) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Befor
 		before = t.others()
 	}
 	if len(before) > 0 {
-		wait(ctx, left())
+		clock.Sleep(ctx, left())
 	}
 	return before
 }
@@ -205,14 +206,4 @@ func (v *vip) ttlOf(before []leasestate.Before) (longest time.Duration) {
 		longest = max(longest, b.OwnerTTL(max(unknownTTL, v.sessionTTL)))
 	}
 	return longest
-}
-
-// wait returns after d, or when ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

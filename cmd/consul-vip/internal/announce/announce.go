@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
@@ -112,13 +111,4 @@ func (s *service) run(ctx context.Context, watch func(context.Context, chan<- ne
 		return fmt.Errorf("announce %s: %w", s.addr, err)
 	}
 	return nil
-}
-
-// bootTime reads the clock that goes on while the machine is suspended.
-func bootTime() time.Duration {
-	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		panic(err) // only for a clock that there is not; Linux has it since 2.6.39
-	}
-	return time.Duration(t.Nano())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -75,7 +76,7 @@ type service struct {
 
 func newService(o Options, ifi *net.Interface, h host, w wire) *service {
 	s := &service{
-		o: o, addr: o.Prefix.Addr(), ifi: ifi, host: h, wire: w, now: bootTime,
+		o: o, addr: o.Prefix.Addr(), ifi: ifi, host: h, wire: w, now: clock.Boot,
 		log: o.Logger.With("address", o.Prefix.Addr().String(), "interface", ifi.Name),
 		mac: o.MAC, again: latest.NewWake(), rivals: rivals{},
 	}

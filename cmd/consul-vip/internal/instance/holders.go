@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
-	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/internal/clock"
 )
 
 const (
@@ -137,7 +137,7 @@ func (n instanceName) in(line string) (string, bool) {
 func patientHolderOf(ctx context.Context, name string) (holder *unix.Ucred, err error) {
 	for range askTries {
 		holder, err = holderOf(name)
-		if err == nil || !consul.Sleep(ctx, askPause) {
+		if err == nil || !clock.Sleep(ctx, askPause) {
 			break
 		}
 	}

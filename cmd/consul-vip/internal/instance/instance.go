@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -94,7 +95,7 @@ func acceptAll(open context.Context, l *net.UnixListener) {
 		if err == nil {
 			_ = conn.Close()
 		}
-		if !consul.Sleep(open, acceptPause) {
+		if !clock.Sleep(open, acceptPause) {
 			return
 		}
 	}
@@ -114,7 +115,7 @@ func lockName(ctx context.Context, name instanceName, log hclog.Logger) (*net.Un
 			return l, nil
 		}
 		_ = l.Close()
-		if try == lockTries || !consul.Sleep(ctx, consul.Jitter(lockPause)) {
+		if try == lockTries || !clock.Sleep(ctx, consul.Jitter(lockPause)) {
 			return nil, fmt.Errorf("%w: process %d of user %d", ErrRunning, found.instance.Pid, found.instance.Uid)
 		}
 	}

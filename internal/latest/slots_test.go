@@ -1,4 +1,4 @@
-package slots
+package latest
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestShorten(t *testing.T) {
+func TestAlign(t *testing.T) {
 	at := func(ms int) time.Time { return time.UnixMilli(int64(1_000_000 + ms)) }
 	for _, tt := range []struct{ now, d, want int }{
 		{0, 1000, 1000},
@@ -18,7 +18,7 @@ func TestShorten(t *testing.T) {
 		{100, 999, 999},
 		{100, 0, 0},
 	} {
-		got := Shorten(at(tt.now), time.Duration(tt.d)*time.Millisecond)
+		got := Align(at(tt.now), time.Duration(tt.d)*time.Millisecond)
 		require.Equal(t, time.Duration(tt.want)*time.Millisecond, got, "%+v", tt)
 	}
 }
