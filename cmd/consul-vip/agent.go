@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/operator"
@@ -66,7 +67,7 @@ func (c *agentCommand) Run(args []string) int {
 	if err != nil {
 		return report(c.stderr, err)
 	}
-	log, stderr, closeLog := openLog(c.stderr, cfg.LogLevel, cfg.LogJSON)
+	log, stderr, closeLog := daemon.OpenLog(c.stderr, cfg.LogLevel, cfg.LogJSON)
 	defer closeLog()
 	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, log)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/announce"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -84,7 +85,7 @@ func (c *announceCommand) Run(args []string) int {
 	if err != nil {
 		return report(c.stderr, err)
 	}
-	log, stderr, closeLog := openLog(c.stderr, hclog.LevelFromString(f.logLevel), f.json)
+	log, stderr, closeLog := daemon.OpenLog(c.stderr, hclog.LevelFromString(f.logLevel), f.json)
 	defer closeLog()
 	o.Logger = log
 	ctx, stop := untilStopSignal()

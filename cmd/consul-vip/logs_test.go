@@ -18,7 +18,7 @@ import (
 
 // loggers are the packages whose lines the agent logs.
 var loggers = []string{
-	".", "internal/agent", "internal/health", "internal/hook", "internal/httpserver", "internal/instance", "internal/localstatus",
+	".", "internal/agent", "internal/health", "internal/hook", "internal/httpserver", "internal/daemon", "internal/localstatus",
 	"internal/telemetry", "internal/telemetry/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/hashicorp/cli"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
@@ -18,7 +19,7 @@ func main() {
 	// The garbage collector lets a process grow to twice what it needs. It must know the limit of
 	// the control group, at which the kernel kills the process. Without one this is an error.
 	_, _ = memlimit.Set()
-	os.Exit(run(os.Args[1:], os.Stdout, standardError()))
+	os.Exit(run(os.Args[1:], os.Stdout, daemon.StandardError()))
 }
 
 // run is the program without its process: tests call it. It returns the exit code. Whatever a

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/probe"
 	"github.com/consul-vip/consul-vip/config"
@@ -95,7 +95,7 @@ func (c *probeCommand) probe(f *probeFlags) error {
 	if err != nil {
 		return err
 	}
-	if err := capability.Check(capability.NetRaw); err != nil {
+	if err := daemon.CheckCapabilities(daemon.NetRaw); err != nil {
 		return err
 	}
 	asker, err := probe.NewAsker(f.tries, time.Duration(f.window), hclog.NewNullLogger())

@@ -10,14 +10,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/probe"
 )
 
 // needsRaw skips a test where no packet socket can be opened.
 func needsRaw(t *testing.T) {
 	t.Helper()
-	if err := capability.Check(capability.NetRaw); err != nil {
+	if err := daemon.CheckCapabilities(daemon.NetRaw); err != nil {
 		t.Skip(err)
 	}
 }

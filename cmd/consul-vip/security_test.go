@@ -59,7 +59,7 @@ func TestFilesAndPrograms(t *testing.T) {
 	require.Equal(t, []string{
 		"cmd/consul-vip/import.go",
 		"cmd/consul-vip/internal/command/command.go",
-		"cmd/consul-vip/internal/instance/holders.go",
+		"cmd/consul-vip/internal/daemon/holders.go",
 		"cmd/consul-vip/internal/localstatus/socket.go",
 		"config/load.go",
 		"lease/consul/tls.go",

@@ -48,11 +48,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/command"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/instance"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
@@ -90,20 +89,20 @@ type Options struct {
 // lease.ErrLockLost, lease.ErrSessionLost, ErrAddressLost or ErrConflict, or say
 // what failed. Call it once per process.
 func Run(ctx context.Context, o Options) error {
-	if err := capability.Check(capability.NetAdmin, capability.NetRaw); err != nil {
+	if err := daemon.CheckCapabilities(daemon.NetAdmin, daemon.NetRaw); err != nil {
 		return err
 	}
 	// With the same prefix two would destroy each other's session and remove each other's
 	// addresses, as those of a previous process. With the same service they would refresh
 	// each other's check.
 	c := o.Config.Consul
-	locked, err := instance.Lock(ctx, o.Logger, "prefix="+c.Prefix, "service="+c.Service)
+	locked, err := daemon.LockInstance(ctx, o.Logger, "prefix="+c.Prefix, "service="+c.Service)
 	if err != nil {
 		return err
 	}
 	defer locked.Close()
 
-	manager, err := systemd()
+	manager, err := daemon.Systemd()
 	if err != nil {
 		return fmt.Errorf("the service manager's environment: %w", err)
 	}
@@ -128,7 +127,7 @@ type Machine struct {
 	Listen func(ctx context.Context, path string) (net.Listener, error)
 	// ListenHTTP listens at an endpoint of the configuration. Nil: there must be none.
 	ListenHTTP func(ctx context.Context, e config.Endpoint) (net.Listener, error)
-	Manager    ServiceManager
+	Manager    daemon.ServiceManager
 	Loops      *liveness.Loops // of the process. Nil: nobody wants to know which are stuck
 	// Program runs a hook's program. Nil: [command.Run].
 	Program hook.Program
@@ -196,7 +195,7 @@ func assemble(m Machine, o Options) *agent {
 	a.hooks = hook.New(o.Logger.Named("hook"), program)
 	a.consulServices, a.servicesACL = o.Services, o.ServicesACL
 	a.local.listen, a.local.listenHTTP = m.Listen, m.ListenHTTP
-	a.loops, a.failures, a.manager.ServiceManager = m.Loops, o.Client.Failures, m.Manager
+	a.loops, a.failures, a.manager = m.Loops, o.Client.Failures, m.Manager
 	return a
 }
 

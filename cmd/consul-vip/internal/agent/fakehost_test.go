@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
@@ -63,7 +64,7 @@ type fakeHost struct {
 	services  *fakeServices // may be nil
 	hooks     fakeHooks
 	contact   lease.Contact
-	manager   ServiceManager
+	manager   daemon.ServiceManager
 
 	onPrioritize func()           // runs in the loop
 	onSet        func(lease.Lock) // runs whenever a lock is to be contended for in another way; may be nil
@@ -100,7 +101,7 @@ func runFakeHost(t *testing.T, cfg *config.Config, prepare func(*fakeHost), test
 		h.agent.consulServices = h.services
 		h.agent.hooks = &h.hooks
 		h.agent.loops = liveness.New()
-		h.agent.manager.ServiceManager = h.manager
+		h.agent.manager = h.manager
 		ctx, stop := context.WithCancelCause(context.Background())
 		h.stop = stop
 		go func() {

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
@@ -90,14 +91,15 @@ type agent struct {
 	backgroundCtx context.Context
 
 	// Others read these of this process.
-	local    local
-	loops    *liveness.Loops
-	frames   *announcer.Tally          // received on all links
-	failures *consul.Failures          // of requests to Consul
-	missed   map[string]*atomic.Uint64 // by node: intervals of host checks; the loop owns the map
-	metrics  *telemetry.Metrics        // set by run
-	reloads  reloadResults
-	manager  manager
+	local              local
+	loops              *liveness.Loops
+	frames             *announcer.Tally          // received on all links
+	failures           *consul.Failures          // of requests to Consul
+	missed             map[string]*atomic.Uint64 // by node: intervals of host checks; the loop owns the map
+	metrics            *telemetry.Metrics        // set by run
+	reloads            reloadResults
+	manager            daemon.ServiceManager
+	reloaded, stopping latest.Wake // for the service manager
 
 	failed chan error // the failure of a background goroutine
 	ended  chan end   // the end of a VIP
@@ -148,7 +150,8 @@ func newAgent(h host, open func(*net.Interface) segment, k keeper, owner peer.Ow
 		frames:   new(announcer.Tally),
 		failures: new(consul.Failures),
 		missed:   map[string]*atomic.Uint64{},
-		manager:  manager{reloaded: latest.NewWake(), stopping: latest.NewWake()},
+		reloaded: latest.NewWake(),
+		stopping: latest.NewWake(),
 		services: map[string]*serviceCheck{},
 
 		servicesChanged: latest.NewWake(),
@@ -190,7 +193,13 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	events := make(chan netif.Event)
 	a.runInBackground(backgroundCtx, func(ctx context.Context) error { return a.host.Watch(ctx, events) })
 	a.runInBackground(backgroundCtx, func(ctx context.Context) error { a.serveLocal(ctx, o); return nil })
-	a.runInBackground(backgroundCtx, a.tellManager)
+	a.runInBackground(backgroundCtx, func(ctx context.Context) error {
+		a.manager.Report(ctx, daemon.Service{
+			State: a.serviceState, Loops: a.loops, Reloaded: a.reloaded, Stopping: a.stopping,
+			Cleanup: func() time.Duration { return 2 * a.hooks.Longest() }, // the last hooks run after the last VIP
+		}, a.log)
+		return nil
+	})
 	a.startHTTP(o)
 	a.apply(p, found)
 	logWorstCases(a.log, a.cfg)
@@ -251,7 +260,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.keeper.Prioritize(delta)
 		}
 		if err != nil && reason == nil {
-			a.manager.stopping.Set()
+			a.stopping.Set()
 			reason = err
 			stopped, reload, refused, priority = nil, nil, nil, nil
 			a.endAll(err)

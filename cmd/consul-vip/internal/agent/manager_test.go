@@ -3,9 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"net"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -16,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/lease"
 )
@@ -44,7 +42,7 @@ func (m *told) take() []string {
 
 // managed gives a host a service manager with this watchdog.
 func managed(m *told, watchdog time.Duration) func(*fakeHost) {
-	return func(h *fakeHost) { h.manager = ServiceManager{Notify: m.notify, Watchdog: watchdog} }
+	return func(h *fakeHost) { h.manager = daemon.ServiceManager{Notify: m.notify, Watchdog: watchdog} }
 }
 
 func (h *fakeHost) setContact(c lease.Contact) {
@@ -65,7 +63,7 @@ func TestServiceManagerHearsOfReadiness(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.Equal(t, []string{"STATUS=serves 0 of 2 addresses"}, m.take(), "Consul may answer yet")
 			h.setContact(contact)
-			time.Sleep(tellInterval)
+			time.Sleep(daemon.NotifyInterval)
 			lines := m.take()
 			require.Contains(t, lines, "READY=1", name)
 			if contact.Err != nil {
@@ -85,7 +83,7 @@ func TestServiceManagerHearsOfReloads(t *testing.T) {
 	m := &told{}
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), managed(m, 0), func(h *fakeHost) {
 		h.setContact(lease.Contact{Session: "s1"})
-		time.Sleep(tellInterval)
+		time.Sleep(daemon.NotifyInterval)
 		m.take()
 		h.since(func() { h.refused <- errors.New("vip.hcl:1:1: no") })
 		lines := m.take()
@@ -109,7 +107,7 @@ func TestServiceManagerWatchdog(t *testing.T) {
 	}
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), prepare, func(h *fakeHost) {
 		h.setContact(lease.Contact{Session: "s1"})
-		time.Sleep(tellInterval)
+		time.Sleep(daemon.NotifyInterval)
 		m.take()
 		time.Sleep(10 * time.Second)
 		require.GreaterOrEqual(t, len(m.take()), 8, "more often than it must")
@@ -127,31 +125,11 @@ func TestServiceManagerWatchdog(t *testing.T) {
 
 // A service manager that does not read keeps nothing from the end of the process.
 func TestServiceManagerDoesNotRead(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "notify")
-	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	require.NoError(t, err)
-	defer socket.Close()
-	t.Setenv("NOTIFY_SOCKET", path)
-	manager, err := systemd()
-	require.NoError(t, err)
-
-	ctx, stop := context.WithTimeout(t.Context(), lastWords)
-	defer stop()
-	require.NoError(t, manager.Notify(ctx, "READY=1"))
-	for err == nil { // until the socket is full
-		err = manager.Notify(ctx, "STATUS=")
-	}
-	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
-	state := make([]byte, 100)
-	n, err := socket.Read(state)
-	require.NoError(t, err)
-	require.Equal(t, "READY=1", string(state[:n]))
-
 	unread := func(ctx context.Context, _ string) error { <-ctx.Done(); return ctx.Err() }
-	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) { h.manager = ServiceManager{Notify: unread} }, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) { h.manager = daemon.ServiceManager{Notify: unread} }, func(h *fakeHost) {
 		time.Sleep(time.Minute)
 		h.stop(errTest)
-		time.Sleep(lastWords)
+		time.Sleep(daemon.FlushTimeout)
 		synctest.Wait()
 		require.NotEmpty(t, h.result, "the agent has not ended")
 	})

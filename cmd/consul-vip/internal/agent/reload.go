@@ -113,7 +113,7 @@ func (a *agent) onReloaded(err error) {
 		a.log.Error("configuration not reloaded, nothing has changed", "error", err)
 	}
 	a.reloads.record(err)
-	a.manager.reloaded.Set()
+	a.reloaded.Set()
 }
 
 // reloadResults are what became of the changes of the configuration. The loop owns it.

@@ -17,8 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/instance"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -32,11 +31,11 @@ var errDone = errors.New("done")
 // address as it has found it, whatever the reason why it ends.
 //
 // The error wraps netif.ErrNoInterface or netif.ErrAmbiguous if there is no such interface
-// or more than one, capability.ErrMissing, instance.ErrRunning if another process of this
+// or more than one, daemon.ErrMissingCapability, daemon.ErrRunning if another process of this
 // host announces the address, netif.ErrForeign if this host has it already and must not, or
 // ErrConflict.
 func Run(ctx context.Context, o Options) error {
-	if err := capability.Check(needed(o)...); err != nil {
+	if err := daemon.CheckCapabilities(needed(o)...); err != nil {
 		return err
 	}
 	host, err := netif.Open(netif.AnnounceTag, o.Logger.Named("netif"))
@@ -50,7 +49,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	if !o.Unmanaged {
-		locked, err := instance.Lock(ctx, o.Logger, "announce="+addr.String())
+		locked, err := daemon.LockInstance(ctx, o.Logger, "announce="+addr.String())
 		if err != nil {
 			return err
 		}
@@ -73,11 +72,11 @@ func Run(ctx context.Context, o Options) error {
 }
 
 // needed are the capabilities that the options need.
-func needed(o Options) []capability.Capability {
+func needed(o Options) []daemon.Capability {
 	if o.Unmanaged && !o.RemovePreExisting {
-		return []capability.Capability{capability.NetRaw}
+		return []daemon.Capability{daemon.NetRaw}
 	}
-	return []capability.Capability{capability.NetAdmin, capability.NetRaw}
+	return []daemon.Capability{daemon.NetAdmin, daemon.NetRaw}
 }
 
 // kernel is a netif.Host: its Bind returns the interface.

@@ -1,13 +1,34 @@
-package main
+package daemon
 
 import (
 	"bytes"
 	"io"
 	"os"
+	"os/signal"
 
 	"github.com/coreos/go-systemd/v22/journal"
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
 )
+
+// OpenLog returns a logger and its writer. Neither blocks on the reader of stderr, and both outlive it.
+// Call closeLog after the last line.
+func OpenLog(stderr io.Writer, level hclog.Level, json bool) (log hclog.Logger, out io.Writer, closeLog func()) {
+	// The runtime ends a process that writes to a standard error without a reader, unless it
+	// catches the signal.
+	broken := make(chan os.Signal, 1)
+	signal.Notify(broken, unix.SIGPIPE)
+	q := startLogQueue(stderr, func(lines int64) { log.Warn("log lines were lost, the log could not be written", "lines", lines) })
+	options := hclog.LoggerOptions{Level: level, JSONFormat: json, Output: q}
+	if journaled() {
+		options.Output, options.DisableTime = logLines{q}, !json // the journal has the time
+	}
+	log = hclog.New(&options)
+	return log, q, func() {
+		q.Close()
+		signal.Stop(broken)
+	}
+}
 
 // priorities are the prefixes by which systemd's journal learns the level of a line. A line
 // without one is informational (sd-daemon(3)).
@@ -21,8 +42,8 @@ func journaled() bool {
 	return is && err == nil
 }
 
-// standardError is where errors and the log go.
-func standardError() io.Writer {
+// StandardError is where errors and the log go.
+func StandardError() io.Writer {
 	if journaled() {
 		return errorLines{os.Stderr}
 	}

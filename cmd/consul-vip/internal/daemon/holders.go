@@ -1,4 +1,4 @@
-package instance
+package daemon
 
 import (
 	"bufio"
@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// askTries and askPause are how long a socket that does not take a connection is
-	// asked again. An instance binds a name an instant before it listens there.
-	askTries = 5
-	askPause = 20 * time.Millisecond
-	// lookTime limits the search for other instances. Each socket costs some
+	// connectTries and connectPause retry a socket that refuses connections: an instance binds its name an
+	// instant before it listens.
+	connectTries = 5
+	connectPause = 20 * time.Millisecond
+	// scanTimeout limits the search for other instances. Each socket costs some
 	// microseconds, so only an attacker with very many of them makes it that long.
-	lookTime = 2 * time.Second
+	scanTimeout = 2 * time.Second
 )
 
 // holders are the processes that hold the names of an instance.
@@ -33,7 +33,7 @@ type holders struct {
 	late     bool        // there were too many to look at all
 }
 
-// warn tells which sockets are ignored, if there are any.
+// warn logs the sockets that were ignored, if any.
 func (h holders) warn(log hclog.Logger, name instanceName) {
 	args := []any{"name", "@" + string(name), "sockets", h.ignored}
 	if h.stranger != nil {
@@ -50,7 +50,7 @@ func (h holders) warn(log hclog.Logger, name instanceName) {
 // holders finds out who holds the name and those that begin with it, except for own,
 // as net prints it.
 func (n instanceName) holders(own string) (found holders) {
-	deadline := time.Now().Add(lookTime)
+	deadline := time.Now().Add(scanTimeout)
 	for name := range n.bound() {
 		if "@"+name == own {
 			continue
@@ -133,11 +133,11 @@ func (n instanceName) in(line string) (string, bool) {
 	return string(n) + path, true
 }
 
-// patientHolderOf is holderOf for a name that is known to be taken.
-func patientHolderOf(ctx context.Context, name string) (holder *unix.Ucred, err error) {
-	for range askTries {
+// retryHolderOf is holderOf for a name that is known to be in use.
+func retryHolderOf(ctx context.Context, name string) (holder *unix.Ucred, err error) {
+	for range connectTries {
 		holder, err = holderOf(name)
-		if err == nil || !clock.Sleep(ctx, askPause) {
+		if err == nil || !clock.Sleep(ctx, connectPause) {
 			break
 		}
 	}

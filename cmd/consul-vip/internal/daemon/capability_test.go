@@ -1,4 +1,4 @@
-package capability
+package daemon
 
 import (
 	"errors"
@@ -30,7 +30,7 @@ func TestLacking(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := lacking(test.effective, both)
-			require.ErrorIs(t, err, ErrMissing)
+			require.ErrorIs(t, err, ErrMissingCapability)
 			for _, capability := range test.named {
 				assert.ErrorContains(t, err, capability)
 			}
@@ -53,7 +53,7 @@ func TestCheckCapabilities(t *testing.T) {
 	require.NotNil(t, shown)
 	effective, err := strconv.ParseUint(string(shown[1]), 16, 64)
 	require.NoError(t, err)
-	assert.Equal(t, lacking(effective, []Capability{NetAdmin, NetRaw}), Check(NetAdmin, NetRaw))
+	assert.Equal(t, lacking(effective, []Capability{NetAdmin, NetRaw}), CheckCapabilities(NetAdmin, NetRaw))
 }
 
 // An agent under systemd has a user of its own and these capabilities. Any user has them in a user
@@ -82,8 +82,8 @@ func TestCapabilitiesOfProcesses(t *testing.T) {
 			}
 			defer func() { _ = cmd.Wait() }()
 			defer func() { _ = cmd.Process.Kill() }()
-			require.Equal(t, test.want, OfProcess(cmd.Process.Pid, NetAdmin))
+			require.Equal(t, test.want, processHas(cmd.Process.Pid, NetAdmin))
 		})
 	}
-	require.False(t, OfProcess(0, NetAdmin), "a process of another container")
+	require.False(t, processHas(0, NetAdmin), "a process of another container")
 }

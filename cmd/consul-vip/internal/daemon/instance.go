@@ -1,6 +1,4 @@
-// Package instance keeps two processes from running on one host where they would harm each
-// other.
-package instance
+package daemon
 
 import (
 	"context"
@@ -16,7 +14,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/capability"
 	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -55,9 +52,9 @@ type Instance struct {
 	accepting sync.WaitGroup // acceptAll, for each listener
 }
 
-// Lock locks names until Close. The error wraps ErrRunning if another process has one of
+// LockInstance locks names until Close. The error wraps ErrRunning if another process has one of
 // them.
-func Lock(ctx context.Context, log hclog.Logger, names ...string) (*Instance, error) {
+func LockInstance(ctx context.Context, log hclog.Logger, names ...string) (*Instance, error) {
 	open, closed := context.WithCancel(context.Background())
 	locked := &Instance{closed: closed}
 	for _, name := range names {
@@ -87,8 +84,8 @@ func (i *Instance) Close() {
 	i.accepting.Wait()
 }
 
-// acceptAll takes the connections by which others ask for the owner of the socket, and
-// closes them: if the queue were full, nobody could ask.
+// acceptAll accepts and closes the connections by which others identify the socket's owner. With a full
+// backlog they could not.
 func acceptAll(open context.Context, l *net.UnixListener) {
 	for {
 		conn, err := l.Accept()
@@ -105,7 +102,7 @@ func acceptAll(open context.Context, l *net.UnixListener) {
 // instance has locked it.
 func lockName(ctx context.Context, name instanceName, log hclog.Logger) (*net.UnixListener, error) {
 	for try := 1; ; try++ {
-		l, err := name.take(ctx)
+		l, err := name.listen(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -148,13 +145,13 @@ func (n instanceName) stem() instanceName {
 	return instanceName(fmt.Sprintf("consul-vip sha256=%x", sha256.Sum256([]byte(n))))
 }
 
-// take listens at the name, or at one that begins with it if a stranger has it.
-func (n instanceName) take(ctx context.Context) (*net.UnixListener, error) {
+// listen listens at the name, or at one that begins with it if a stranger has it.
+func (n instanceName) listen(ctx context.Context) (*net.UnixListener, error) {
 	l, err := listenAt(string(n))
 	if !errors.Is(err, unix.EADDRINUSE) {
 		return l, err
 	}
-	if holder, err := patientHolderOf(ctx, string(n)); err == nil && ours(holder) {
+	if holder, err := retryHolderOf(ctx, string(n)); err == nil && ours(holder) {
 		return nil, fmt.Errorf("%w: process %d of user %d", ErrRunning, holder.Pid, holder.Uid)
 	}
 	return listenAt(string(n.stem()) + " " + rand.Text()[:randomLen])
@@ -171,5 +168,5 @@ func listenAt(name string) (*net.UnixListener, error) {
 // gives the user as this process's user namespace knows it, so the root of another one is not 0.
 func ours(holder *unix.Ucred) bool {
 	return holder.Uid == 0 || int(holder.Uid) == os.Geteuid() ||
-		capability.OfProcess(int(holder.Pid), capability.NetAdmin) || holder.Pid == 0 && hasPacketSocket(holder.Uid)
+		processHas(int(holder.Pid), NetAdmin) || holder.Pid == 0 && hasPacketSocket(holder.Uid)
 }

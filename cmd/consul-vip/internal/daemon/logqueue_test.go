@@ -1,4 +1,4 @@
-package logqueue
+package daemon
 
 import (
 	"errors"
@@ -27,10 +27,10 @@ func (r *reader) Write(p []byte) (int, error) {
 }
 
 // start starts a Queue to a reader that does not read yet. It tells lost lines in the log.
-func start() (*Queue, *reader) {
+func start() (*logQueue, *reader) {
 	r := &reader{reads: make(chan struct{})}
-	var q *Queue
-	q = Start(r, func(lines int64) { fmt.Fprintf(q, "lost %d\n", lines) })
+	var q *logQueue
+	q = startLogQueue(r, func(lines int64) { fmt.Fprintf(q, "lost %d\n", lines) })
 	return q, r
 }
 
@@ -41,15 +41,15 @@ func TestReaderStops(t *testing.T) {
 		q, r := start()
 		fmt.Fprintln(q, "in the blocked write")
 		synctest.Wait()
-		for i := range capacity + 7 {
+		for i := range logCapacity + 7 {
 			fmt.Fprintln(q, i)
 		}
 		close(r.reads)
 		synctest.Wait()
 		lines := strings.Fields(strings.TrimPrefix(r.text.String(), "in the blocked write\n"))
-		require.Len(t, lines, capacity+2)
+		require.Len(t, lines, logCapacity+2)
 		require.Equal(t, []string{"0", "1", "2"}, lines[:3])
-		require.Equal(t, []string{fmt.Sprint(capacity - 1), "lost", "7"}, lines[capacity-1:])
+		require.Equal(t, []string{fmt.Sprint(logCapacity - 1), "lost", "7"}, lines[logCapacity-1:])
 
 		fmt.Fprintln(q, "later")
 		q.Close()
@@ -80,14 +80,14 @@ func TestClose(t *testing.T) {
 		fmt.Fprintln(q, "b")
 		began := time.Now()
 		q.Close()
-		require.Equal(t, closeTimeout, time.Since(began))
+		require.Equal(t, logCloseTimeout, time.Since(began))
 		close(r.reads) // the bubble must end
 	})
 	synctest.Test(t, func(t *testing.T) {
 		q, r := start()
 		fmt.Fprintln(q, "a")
 		fmt.Fprintln(q, "b")
-		time.AfterFunc(closeTimeout/2, func() { close(r.reads) })
+		time.AfterFunc(logCloseTimeout/2, func() { close(r.reads) })
 		q.Close()
 		require.Equal(t, "a\nb\n", r.text.String())
 	})

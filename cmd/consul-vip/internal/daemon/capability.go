@@ -1,6 +1,9 @@
-// Package capability checks that the process has the capabilities that it needs, before
-// the kernel refuses something in the middle of its work.
-package capability
+// Package daemon makes the program a well-behaved Linux process: it checks capabilities before the kernel
+// refuses a request, keeps out a second instance, logs without blocking, and reports to systemd.
+//
+// An [Instance] runs one goroutine for each name until Close. [OpenLog] starts one that owns standard error
+// until closeLog. [ServiceManager.Report] runs in its caller's goroutine.
+package daemon
 
 import (
 	"errors"
@@ -11,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrMissing means that the process lacks a capability.
-var ErrMissing = errors.New("missing capability")
+// ErrMissingCapability means that the process lacks a capability.
+var ErrMissingCapability = errors.New("missing capability")
 
 // A Capability is one of capabilities(7).
 type Capability struct {
@@ -27,9 +30,9 @@ var (
 	NetRaw   = Capability{unix.CAP_NET_RAW, "cap_net_raw", "to send and hear ARP"}
 )
 
-// Check returns an error that names the missing capabilities and how to add them. In a
+// CheckCapabilities returns an error that names the missing capabilities and how to add them. In a
 // user namespace it checks the capabilities there.
-func Check(needed ...Capability) error {
+func CheckCapabilities(needed ...Capability) error {
 	effective, err := effectiveOf(0)
 	if err != nil {
 		return fmt.Errorf("looking up this process's capabilities: %w", err)
@@ -37,9 +40,9 @@ func Check(needed ...Capability) error {
 	return lacking(effective, needed)
 }
 
-// OfProcess reports whether another process has a capability in the user namespace of this one: in
+// processHas reports whether another process has a capability in the user namespace of this one: in
 // one of its own, any process may have all. False if this process cannot see that.
-func OfProcess(pid int, c Capability) bool {
+func processHas(pid int, c Capability) bool {
 	if pid == os.Getpid() {
 		return false
 	}
@@ -76,5 +79,5 @@ func lacking(effective uint64, needed []Capability) error {
 		return nil
 	}
 	return fmt.Errorf("%w: it lacks %s; add it in Docker, by cap_add and as root, or in systemd, by AmbientCapabilities, "+
-		`run "setcap %s+ep" on the program, or run it as root`, ErrMissing, strings.Join(missing, " and "), strings.Join(all, ","))
+		`run "setcap %s+ep" on the program, or run it as root`, ErrMissingCapability, strings.Join(missing, " and "), strings.Join(all, ","))
 }

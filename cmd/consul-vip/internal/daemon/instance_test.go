@@ -1,4 +1,4 @@
-package instance
+package daemon
 
 import (
 	"bytes"
@@ -32,7 +32,7 @@ func prefixName(c twoNames) string { return "consul-vip prefix=" + c.Prefix }
 // lock locks an instance until the test ends.
 func lock(t *testing.T, c twoNames) (*Instance, error) {
 	t.Helper()
-	i, err := Lock(t.Context(), hclog.NewNullLogger(), namesOf(c)...)
+	i, err := LockInstance(t.Context(), hclog.NewNullLogger(), namesOf(c)...)
 	if err == nil {
 		t.Cleanup(i.Close)
 	}
@@ -209,7 +209,7 @@ func TestAStrangerIsNamedInTheLog(t *testing.T) {
 	listenStranger(t, prefixName(c), 10)
 	bindAt(t, prefixName(c)+" x", unix.SOCK_STREAM)
 	var log bytes.Buffer
-	i, err := Lock(t.Context(), hclog.New(&hclog.LoggerOptions{Output: &log}), namesOf(c)...)
+	i, err := LockInstance(t.Context(), hclog.New(&hclog.LoggerOptions{Output: &log}), namesOf(c)...)
 	require.NoError(t, err)
 	i.Close()
 	assert.Contains(t, log.String(), fmt.Sprintf("sockets=2 uid=%d pid=%d", nobody, os.Getpid()))
@@ -257,7 +257,7 @@ func TestInstancesThatStartTogether(t *testing.T) {
 			)
 			for range 4 {
 				all.Go(func() {
-					i, err := Lock(t.Context(), hclog.NewNullLogger(), "prefix="+c.Prefix)
+					i, err := LockInstance(t.Context(), hclog.NewNullLogger(), "prefix="+c.Prefix)
 					if err != nil {
 						assert.ErrorIs(t, err, ErrRunning)
 						return
@@ -285,7 +285,7 @@ func TestInstancesInAnotherNamespace(t *testing.T) {
 			result <- err
 			return
 		}
-		i, err := Lock(t.Context(), hclog.NewNullLogger(), namesOf(c)...)
+		i, err := LockInstance(t.Context(), hclog.NewNullLogger(), namesOf(c)...)
 		if err == nil {
 			i.Close()
 		}

@@ -1,7 +1,7 @@
-package main
+package daemon
 
 import (
-	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -17,7 +17,7 @@ func TestJournal(t *testing.T) {
 	log.Info("b")
 	log.Warn("c", "text", "two\nlines")
 	log.Error("d")
-	report(stderr, errors.New("x.hcl:1: no\n  1: vip"))
+	fmt.Fprintln(stderr, "consul-vip: x.hcl:1: no\n  1: vip")
 	require.Equal(t, `<7>[DEBUG] a
 <6>[INFO]  b
 <4>[WARN]  c:
