@@ -2,7 +2,6 @@ package lease
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,15 +15,13 @@ import (
 func TestAnOwnerThatCannotSeeItsLock(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		b.consul.On(simconsul.Only("/v1/kv/p/", simconsul.Filtered))
 		b.consul.Put("p/other", "wakes the watch", "")
-		time.Sleep(ttl - 5*time.Second)
-		synctest.Wait()
+		sleep(ttl - 5*time.Second)
 		require.Empty(t, h.lost)
 		b.consul.On(nil)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.lost)
 
 		b.consul.On(simconsul.Only("/v1/kv/p/", simconsul.Filtered))
@@ -41,16 +38,16 @@ func TestRegistersAgainWithANewToken(t *testing.T) {
 	const register, session = "PUT /v1/agent/service/register", "PUT /v1/session/create"
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
-		time.Sleep(time.Minute)
+		h.acquired()
+		sleep(time.Minute)
 		require.Equal(t, 1, b.consul.Count(register))
 		b.consul.On(simconsul.Only("/v1/agent/service/register", simconsul.Answer(500, "text/plain", "")))
 		b.token.Set()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		n := b.consul.Count(register)
 		assert.Greater(t, n, 2, "it is tried again until it works")
 		b.consul.On(nil)
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		assert.Equal(t, n+1, b.consul.Count(register))
 		assert.Equal(t, 1, b.consul.Count(session))
 		h.stops("done")
@@ -61,16 +58,16 @@ func TestRegistersAgainWithANewToken(t *testing.T) {
 func TestRefusedTransactionChecksThePermissions(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		h.stops("done")
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		n := b.consul.Count("POST " + simconsul.AuthorizePath)
 		b.consul.On(simconsul.Only("/v1/txn", simconsul.Answer(409, "application/json", `{"Errors":[{"OpIndex":1,"What":"Permission denied"}]}`)))
 		h = b.hold()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		assert.Greater(t, b.consul.Count("POST "+simconsul.AuthorizePath), n)
 		b.consul.On(nil)
-		<-h.held
+		h.acquired()
 		h.stops("done")
 	})
 }

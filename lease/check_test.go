@@ -27,7 +27,7 @@ const (
 func refreshes(t *testing.T, test func(b *instance, tries func() int)) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		last := 0
 		tries := func() int {
 			synctest.Wait()
@@ -44,7 +44,7 @@ func refreshes(t *testing.T, test func(b *instance, tries func() int)) {
 
 func TestCheckIsRefreshedTwiceASecond(t *testing.T) {
 	refreshes(t, func(_ *instance, tries func() int) {
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		assert.InDelta(t, 120, tries(), 1)
 	})
 }
@@ -53,14 +53,14 @@ func TestCheckIsRefreshedTwiceASecond(t *testing.T) {
 func TestCheckIsRetriedSoon(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }))
-		time.Sleep(time.Second) // until the first refresh has failed
+		sleep(time.Second) // until the first refresh has failed
 		tries()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		n := tries()
 		assert.GreaterOrEqual(t, n, 600, "at least every 100 ms, however long it takes")
 		assert.LessOrEqual(t, n, 1200, "at most every 50 ms")
 		b.consul.On(nil)
-		time.Sleep(100 * time.Millisecond)
+		sleep(100 * time.Millisecond)
 		assert.Equal(t, 1, tries(), "a success ends it")
 	})
 }
@@ -68,12 +68,12 @@ func TestCheckIsRetriedSoon(t *testing.T) {
 func TestAnAgentThatHangsDoesNotDelayTheNextTry(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, b.consul.OrHang(nil)))
-		time.Sleep(10 * time.Second)
+		sleep(10 * time.Second)
 		assert.GreaterOrEqual(t, tries(), 8)
 		b.consul.On(nil)
-		time.Sleep(1100 * time.Millisecond)
+		sleep(1100 * time.Millisecond)
 		tries()
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		assert.InDelta(t, 2, tries(), 1)
 	})
 }
@@ -81,11 +81,11 @@ func TestAnAgentThatHangsDoesNotDelayTheNextTry(t *testing.T) {
 func TestAnAgentThatRefusesIsNotAskedFasterForLong(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, simconsul.Answer(403, "text/plain", "Permission denied")))
-		time.Sleep(2 * time.Second)
+		sleep(2 * time.Second)
 		assert.Greater(t, tries(), 10)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		tries()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		assert.InDelta(t, 120, tries(), 1)
 	})
 }
@@ -112,7 +112,7 @@ func TestAnAgentThatLostItsStateLearnsOfTheServiceAtOnce(t *testing.T) {
 			}
 			return false
 		})
-		time.Sleep(600 * time.Millisecond)
+		sleep(600 * time.Millisecond)
 		assert.Equal(t, before+1, b.consul.Count("PUT "+register))
 		assert.LessOrEqual(t, tries(), 3)
 	})

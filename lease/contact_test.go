@@ -14,13 +14,13 @@ import (
 func TestContactWithoutASession(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.On(simconsul.Only("/v1/session/create", simconsul.Answer(http.StatusForbidden, "text/plain", "Permission denied")))
-		time.Sleep(10 * time.Second)
+		sleep(10 * time.Second)
 		c := b.keeper.Contact()
 		require.Empty(t, c.Session)
 		require.NoError(t, c.Err)
 		require.ErrorContains(t, c.Refused, "Permission denied")
 		b.consul.On(nil)
-		time.Sleep(20 * time.Second)
+		sleep(20 * time.Second)
 		require.NoError(t, b.keeper.Contact().Refused)
 	})
 }
@@ -30,7 +30,7 @@ func TestContactWithoutASession(t *testing.T) {
 func TestContact(t *testing.T) {
 	bubble(t, func(b *instance) {
 		require.Equal(t, Contact{}, b.keeper.Contact(), "nothing has run yet")
-		time.Sleep(20 * time.Second)
+		sleep(20 * time.Second)
 		c := b.keeper.Contact()
 		require.NotEmpty(t, c.Node)
 		require.Equal(t, b.consul.Sessions()[0], c.Session)
@@ -42,7 +42,7 @@ func TestContact(t *testing.T) {
 
 		down := time.Now()
 		b.consul.On(simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader"))
-		time.Sleep(15 * time.Second)
+		sleep(15 * time.Second)
 		out := b.keeper.Contact()
 		require.Equal(t, c.Session, out.Session)
 		require.Less(t, out.Left, c.Left-9*time.Second, "the deadline stays where it is")
@@ -51,7 +51,7 @@ func TestContact(t *testing.T) {
 		require.ErrorContains(t, out.Err, "No cluster leader")
 		since := out.FailingSince
 
-		time.Sleep(ttl)
+		sleep(ttl)
 		out = b.keeper.Contact()
 		require.Empty(t, out.Session)
 		require.Zero(t, out.Left)
@@ -59,7 +59,7 @@ func TestContact(t *testing.T) {
 		require.Equal(t, since, out.FailingSince, "it is the first failure")
 
 		b.consul.On(nil)
-		time.Sleep(20 * time.Second)
+		sleep(20 * time.Second)
 		out = b.keeper.Contact()
 		require.NotEmpty(t, out.Session)
 		require.NotEqual(t, c.Session, out.Session)

@@ -26,25 +26,24 @@ func TestPrioritizeChangesThePosition(t *testing.T) {
 	second.Priority = 101
 	bubble(t, func(b *instance) {
 		h := b.holdLock(eager)
-		<-h.held
+		h.acquired()
 		o := b.second()
 		next := o.holdLock(second)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, next.held)
 		assert.Equal(t, 2, b.keeper.Prioritize(2))
 		synctest.Wait()
 		assert.Equal(t, 102, b.priority("h1"))
 		assert.Equal(t, 101, b.priority("h2"))
 		began := time.Now()
-		<-next.held
+		next.acquired()
 		assert.Equal(t, eager.PreemptDelay, time.Since(began))
 		h.ends(Transferred)
 
 		again := b.holdLock(eager)
 		assert.Equal(t, 0, b.keeper.Prioritize(-2))
 		began = time.Now()
-		<-again.held
+		again.acquired()
 		assert.Equal(t, eager.PreemptDelay, time.Since(began))
 		next.ends(Transferred)
 		again.stops("done")
@@ -55,7 +54,7 @@ func TestPrioritizeChangesThePosition(t *testing.T) {
 func TestPrioritiesStayInRange(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		for _, step := range []struct{ delta, offset, effective int }{
 			{-99, -99, 1}, {-1, -100, 0}, {-1, -101, 0}, {2, -99, 1},
 			{math.MaxInt, 1000, 1000}, {-100, 900, 1000}, {-1, 899, 999}, {math.MinInt, -1000, 0},
@@ -72,7 +71,7 @@ func TestPrioritiesStayInRange(t *testing.T) {
 func TestDescribe(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		o := b.second()
 		_, changed := o.keeper.State()
 		<-changed
@@ -99,8 +98,7 @@ func TestSetDoesNotTouchTheHold(t *testing.T) {
 		changed.Owner = `{"mac":"02:00:00:00:00:99"}`
 		c := b.contenders[vip]
 		c.Set(changed)
-		time.Sleep(20 * time.Second)
-		synctest.Wait()
+		sleep(20 * time.Second)
 		assert.Equal(t, 200, b.priority("h1"))
 		assert.Empty(t, h.lost)
 		assert.Equal(t, changed.Owner, b.record().Owner, "the next owner must know whom to ask")
@@ -109,17 +107,16 @@ func TestSetDoesNotTouchTheHold(t *testing.T) {
 		// A changed delay counts from the start of the wait; with none the owner stays.
 		changed.PreemptDelay = 0
 		c.Set(changed)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Empty(t, h.lost)
 		assert.Equal(t, before, b.consul.Get(lockKey).ModifyIndex, "the lock was not written to")
 		changed.PreemptDelay = time.Hour
 		c.Set(changed)
 		began := time.Now()
-		time.Sleep(20 * time.Second)
+		sleep(20 * time.Second)
 		changed.PreemptDelay = 30 * time.Second
 		c.Set(changed)
-		got := <-next.held
+		got := next.acquired()
 		assert.Equal(t, 30*time.Second, time.Since(began))
 		assert.Equal(t, changed.Owner, got.Previous.Owner)
 		h.ends(Transferred)
@@ -130,15 +127,15 @@ func TestSetWhileContending(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.foreign()
 		h := b.hold()
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		changed := ours
 		changed.Priority = 7
 		changed.Owner = `{"interface":"eth1"}`
 		b.contenders[vip].Set(changed)
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		assert.Equal(t, 7, b.priority("h1"))
 		b.consul.Destroy("foreign")
-		<-h.held
+		h.acquired()
 		assert.Equal(t, changed.Owner, b.record().Owner)
 		h.stops("done")
 	})
@@ -152,17 +149,15 @@ func TestIneligibleLeavesTheMembers(t *testing.T) {
 		synctest.Wait()
 		assert.Contains(t, string(b.consul.Get("p/.members/h2").Value), `"vips":{},"ineligible":{"the link is down":["10.77.0.100"]}`)
 		b.drain("h1")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.lost, "nobody else can take it")
 		b.undrain("h1")
 		_ = h.release("stopped")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, next.held)
 		o.contenders[vip].Set(ours)
 		began := time.Now()
-		<-next.held
+		next.acquired()
 		assert.Zero(t, time.Since(began))
 	})
 }

@@ -3,7 +3,6 @@ package lease
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -59,15 +58,14 @@ func TestContestedIsForgotten(t *testing.T) {
 		h.stops("done")
 		b.meet()
 		h = b.hold()
-		<-h.held
-		synctest.Wait()
+		h.acquired()
 		require.NotNil(t, b.record().Contested)
 		next = o.hold()
-		time.Sleep(9 * time.Minute)
+		sleep(9 * time.Minute)
 		h.stops("stopped")
-		got := <-next.held
+		got := next.acquired()
 		require.NotNil(t, got.Contested, "another owner")
-		time.Sleep(2 * time.Minute)
+		sleep(2 * time.Minute)
 		_ = next.release("done")
 		assert.Nil(t, b.record().Contested)
 	})
@@ -80,11 +78,11 @@ func TestAPinOverridesTheBackoff(t *testing.T) {
 			b.meet()
 		}
 		h := b.hold()
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		require.Empty(t, h.held)
 		b.consul.Put(pinKey, "h1", "")
 		began := time.Now()
-		<-h.held
+		h.acquired()
 		assert.Zero(t, time.Since(began))
 		h.stops("done")
 	})

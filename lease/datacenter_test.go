@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"context"
 	"flag"
 	"io"
 	"net/http"
@@ -33,5 +34,7 @@ func TestAnotherDatacenterEndsTheKeeper(t *testing.T) {
 	client, err := flags.Connect(server.URL, "", hclog.NewNullLogger())
 	require.NoError(t, err)
 	keeper := New(Config{Client: client, Prefix: "p", Service: "s", SessionTTL: ttl, CheckTTL: 3 * time.Second, Logger: hclog.NewNullLogger()})
-	require.ErrorIs(t, keeper.Run(t.Context()), consul.ErrDatacenter)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	require.ErrorIs(t, keeper.Run(ctx), consul.ErrDatacenter)
 }

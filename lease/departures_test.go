@@ -23,7 +23,7 @@ func TestManyLocksAreAllTransferredAtAStop(t *testing.T) {
 				c := on.keeper.Contend(Lock{Name: strconv.Itoa(i)})
 				holding.Go(func() { ends <- c.Hold(ctx, serveUntilTheEnd).Kind })
 			}
-			time.Sleep(5 * time.Second)
+			sleep(5 * time.Second)
 			return func() { on.keeper.Leave(); cancel(); holding.Wait() }
 		}
 		stop := holdAll(b)
@@ -41,7 +41,7 @@ func TestManyLocksAreAllTransferredAtAStop(t *testing.T) {
 		}
 		assert.Equal(b.t, map[Kind]int{Transferred: n}, count)
 		b.consul.Delay(nil)
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		stopSecond()
 		assert.NoError(b.t, o.stop())
 	})

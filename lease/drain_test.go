@@ -24,7 +24,7 @@ func TestDrain(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
 		began := time.Now()
 		b.drain("h1")
-		<-next.held
+		next.acquired()
 		assert.Zero(t, time.Since(began))
 		err := h.ends(Transferred)
 		assert.ErrorContains(t, err, state.ErrDrained.Error())
@@ -33,14 +33,13 @@ func TestDrain(t *testing.T) {
 		h = b.hold()
 		next.stops("stopped")
 		require.NotEqual(t, Transferred, next.ended.Kind)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.held)
 		assert.Equal(t, 100, b.priority("h1"))
 
 		b.undrain("h1")
 		undrained := time.Now()
-		<-h.held
+		h.acquired()
 		assert.Zero(t, time.Since(undrained))
 		h.stops("done")
 	})
@@ -50,19 +49,16 @@ func TestDrainMovesNothingElse(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 		other := Lock{Name: "10.77.0.101", Priority: 100}
 		theirs := o.holdLock(other)
-		<-theirs.held
+		theirs.acquired()
 		standby := b.holdLock(other)
-		time.Sleep(settleDelay)
-		synctest.Wait()
+		sleep(settleDelay)
 		before := b.consul.Get("p/10.77.0.101/.lock").ModifyIndex
 		b.drain("h1")
-		<-next.held
+		next.acquired()
 		h.ends(Transferred)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		b.undrain("h1")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Equal(t, before, b.consul.Get("p/10.77.0.101/.lock").ModifyIndex)
 		assert.Empty(t, next.lost, "the drained node takes nothing back")
 		_ = standby.release("done")
@@ -77,14 +73,13 @@ func TestUndrainedNodePreempts(t *testing.T) {
 		b.drain("h1")
 		o := b.second()
 		next := o.holdLock(second)
-		<-next.held
+		next.acquired()
 		h := b.holdLock(eager)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, next.lost, "a drained node is not better placed")
 		b.undrain("h1")
 		began := time.Now()
-		<-h.held
+		h.acquired()
 		assert.Equal(t, second.PreemptDelay, time.Since(began))
 		next.ends(Transferred)
 		h.stops("done")
@@ -95,19 +90,18 @@ func TestUndrainedNodePreempts(t *testing.T) {
 func TestDrainedNodeServesUntilASuccessorComes(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		b.drain("h1")
 		b.drain("h2")
 		o := b.second()
 		next := o.hold()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.lost, "another drained node cannot take it")
 		require.Empty(t, next.held)
 
 		b.undrain("h2")
 		began := time.Now()
-		<-next.held
+		next.acquired()
 		assert.Zero(t, time.Since(began))
 		h.ends(Transferred)
 		next.stops("done")
@@ -125,12 +119,10 @@ func TestAllMembersDrained(t *testing.T) {
 			h.ends(Transferred)
 			owner, other = next, b.hold()
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, owner.lost)
 		owner.stops("stopped")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, b.consul.Get(lockKey).Session, "it stays free")
 		_ = other.release("done")
 	})
@@ -145,11 +137,10 @@ func TestDrainOutlivesTheProcess(t *testing.T) {
 		again := o2.hold()
 		h.stops("stopped")
 		require.NotEqual(t, Transferred, h.ended.Kind)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, again.held)
 		b.undrain("h2")
-		<-again.held
+		again.acquired()
 		again.stops("done")
 		require.NoError(t, o2.stop())
 	})
@@ -159,16 +150,15 @@ func TestDrainOutlivesTheProcess(t *testing.T) {
 func TestDrainedNodeReturnsATransfer(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 		b.drain("h1")
-		<-next.held
+		next.acquired()
 		h.ends(Transferred)
-		synctest.Wait()
 		h = b.hold()
 		synctest.Wait()
 		member := b.consul.Get("p/.members/h1").Session
 		b.consul.Put(lockKey, `{"state":"handover","from":"h2","node":"h1","session":"`+member+`"}`, member)
 		next.ends(Transferred)
 		back := o.hold()
-		got := <-back.held
+		got := back.acquired()
 		assert.Equal(t, "h1", got.Previous.From)
 		assert.True(t, got.Previous.Stopped())
 		assert.Empty(t, got.Before, "it never left h2's hands")
@@ -189,7 +179,7 @@ func TestDrainRetriesTheTransfer(t *testing.T) {
 		}))
 		began := time.Now()
 		b.drain("h1")
-		<-next.held
+		next.acquired()
 		assert.Equal(t, retryDelay, time.Since(began))
 		assert.Equal(t, int32(2), tries.Load())
 		h.ends(Transferred)
@@ -203,20 +193,18 @@ func TestPinnedToADrainedNode(t *testing.T) {
 			pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
 				b.drain(node)
 				if node == "h1" {
-					<-next.held
+					next.acquired()
 					h.ends(Transferred)
 					h, next = next, b.hold()
 				}
 				b.consul.Put(pinKey, node, "")
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				sleep(time.Minute)
 				require.Empty(t, h.lost, "no member can take it")
 				h.stops("stopped")
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				sleep(time.Minute)
 				require.Empty(t, next.held)
 				b.undrain(node)
-				<-next.held
+				next.acquired()
 				next.stops("done")
 			})
 		})
@@ -227,11 +215,10 @@ func TestDrainedNodeKeepsAPinnedLock(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
 		b.consul.Put(pinKey, "h1", "")
 		b.drain("h1")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.lost, "no other member may have it")
 		b.consul.Delete(pinKey)
-		<-next.held
+		next.acquired()
 		h.ends(Transferred)
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -20,7 +19,7 @@ import (
 // timed runs test with a Consul whose TTLs run out.
 func timed(t *testing.T, seed uint64, test func(t *testing.T, c *simconsul.Cluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	watched(t, func(t *testing.T) {
 		c := simconsul.NewCluster(simconsul.Config{Rand: rand.New(rand.NewPCG(seed, 2))})
 		defer c.Close()
 		test(t, c)
@@ -73,8 +72,7 @@ func TestASessionAlthoughConsulIsSlow(t *testing.T) {
 				})
 				b := on(t, a, slow.checkTTL)
 				h := b.hold()
-				time.Sleep(3 * time.Minute)
-				synctest.Wait()
+				sleep(3 * time.Minute)
 				assert.Len(t, h.held, 1)
 				assert.Empty(t, h.lost)
 				a.SetFate(nil)
@@ -92,11 +90,11 @@ func TestTheReportOfTheCheckIsLost(t *testing.T) {
 			a := c.Agent("h1")
 			b := on(t, a, 5*time.Second)
 			h := b.hold()
-			<-h.held
-			time.Sleep(10*time.Second + 100*time.Millisecond)
+			h.acquired()
+			sleep(10*time.Second + 100*time.Millisecond)
 			assert.NoError(t, a.Client(nil).Agent().UpdateTTL("s-h1", "", "critical"))
 			for range 100 {
-				if time.Sleep(time.Millisecond); c.CheckStatus("h1", "s-h1") == "critical" {
+				if sleep(time.Millisecond); c.CheckStatus("h1", "s-h1") == "critical" {
 					break
 				}
 			}
@@ -104,7 +102,7 @@ func TestTheReportOfTheCheckIsLost(t *testing.T) {
 			h.ends(SessionLost)
 			began := time.Now()
 			h = b.hold()
-			<-h.held
+			h.acquired()
 			assert.Less(t, time.Since(began), 5*time.Second)
 			h.stops("done")
 			assert.NoError(t, b.stop())
@@ -119,10 +117,10 @@ func TestALostLockThatCannotBeReleased(t *testing.T) {
 		c.SetToken("h2", simconsul.FullToken())
 		b := on(t, c.Agent("h1"), 5*time.Second)
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		o := on(t, c.Agent("h2"), 5*time.Second)
 		next := o.hold()
-		time.Sleep(10 * time.Second)
+		sleep(10 * time.Second)
 		token := simconsul.FullToken()
 		token.Keys = nil
 		c.SetToken("h1", token)
@@ -147,13 +145,13 @@ func TestATransferThatAnAgentHasKept(t *testing.T) {
 	timed(t, 1, func(t *testing.T, c *simconsul.Cluster) {
 		b, o := on(t, c.Agent("h1"), 5*time.Second), on(t, c.Agent("h2"), 5*time.Second)
 		h := b.hold()
-		(<-h.held).Bound(0)
+		h.acquired().Bound(0)
 		next := o.hold()
-		time.Sleep(10 * time.Second)
+		sleep(10 * time.Second)
 		c.Agent("h2").Freeze()
 		h.stops("done")
 		require.Equal(t, Transferred, h.ended.Kind)
-		time.Sleep(2 * time.Second)
+		sleep(2 * time.Second)
 		require.NoError(t, c.Delete(lockKey))
 		other, err := c.CreateSession(simconsul.Session{Node: "h1", Name: "other"})
 		require.NoError(t, err)
@@ -172,13 +170,13 @@ func TestATransferThatAnAgentHasKept(t *testing.T) {
 
 func TestAllSessionsAreDestroyed(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
-		time.Sleep(10*time.Second + 100*time.Millisecond) // the next renewal is far away
+		sleep(10*time.Second + 100*time.Millisecond) // the next renewal is far away
 		began := time.Now()
 		for _, id := range b.consul.Sessions() {
 			b.consul.Destroy(id)
 		}
 		h.ends(SessionLost)
-		<-next.held
+		next.acquired()
 		assert.Less(t, time.Since(began), 3*time.Second)
 		next.stops("done")
 	})
@@ -187,17 +185,16 @@ func TestAllSessionsAreDestroyed(t *testing.T) {
 // The session of a standby ends while the lock is being acquired under it.
 func TestALockOfAnEndedSession(t *testing.T) {
 	bubble(t, func(b *instance) {
-		time.Sleep(3 * time.Second)
+		sleep(3 * time.Second)
 		b.consul.Delay(func(r *http.Request) {
 			if r.URL.Path == "/v1/txn" && strings.Contains(body(r), "check-not-exists") {
 				time.Sleep(4 * time.Second)
 			}
 		})
 		h := b.hold()
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		b.consul.Destroy(b.consul.Sessions()[0])
-		time.Sleep(20 * time.Second)
-		synctest.Wait()
+		sleep(20 * time.Second)
 		assert.Empty(t, h.lost)
 		b.consul.Delay(nil)
 		h.stops("done")

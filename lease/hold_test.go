@@ -24,7 +24,7 @@ import (
 func TestHoldWritesAndReleasesTheRecord(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		held := <-h.held
+		held := h.acquired()
 		p := b.consul.Get(lockKey)
 		assert.EqualValues(t, api.LockFlagValue, p.Flags)
 		r := b.record()
@@ -108,8 +108,8 @@ func TestLosingTheLock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
 				h := b.hold()
-				<-h.held
-				time.Sleep(10*time.Second + 500*time.Millisecond)
+				h.acquired()
+				sleep(10*time.Second + 500*time.Millisecond)
 				before := time.Since(b.start)
 				test.lose(b, b.consul.Get(lockKey).Session)
 				assert.Equal(t, before, <-h.lost, "without any delay")
@@ -124,7 +124,7 @@ func TestLosingTheLock(t *testing.T) {
 func TestOverwrittenKeyIsReleased(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		b.consul.Put(lockKey, "mine", "")
 		h.ends(LockLost)
 		assert.Empty(t, b.consul.Get(lockKey).Session)
@@ -160,11 +160,10 @@ func TestAcquisitionWithoutAnAnswer(t *testing.T) {
 					return acquisition(w, r)
 				})
 				h := b.hold()
-				held := <-h.held
+				held := h.acquired()
 				assert.Equal(t, state.RecordUnknown, held.Previous.State)
 				assert.Positive(t, reads.Load(), "a write without an answer is read back")
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				sleep(time.Minute)
 				require.Empty(t, h.lost)
 				h.stops("done")
 			})
@@ -195,7 +194,7 @@ func TestManyAcquisitionsWithoutAnAnswer(t *testing.T) {
 			holds = append(holds, b.holdLock(lock))
 		}
 		for _, h := range holds {
-			<-h.held
+			h.acquired()
 		}
 		assert.Positive(t, reads.Load())
 		assert.LessOrEqual(t, reads.Load(), refused.Load())
@@ -211,11 +210,10 @@ func TestPreviousOwner(t *testing.T) {
 		b.consul.Begin("other", "another program")
 		b.consul.Put(lockKey, `{"state":"held","node":"h2","mac":"02:00:00:00:00:02","ttl":"15s"}`, "other")
 		h := b.hold()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.held)
 		b.consul.Destroy("other")
-		held := <-h.held
+		held := h.acquired()
 		assert.Equal(t, state.RecordHeld, held.Previous.State)
 		assert.JSONEq(t, `{"mac":"02:00:00:00:00:02"}`, string(held.Previous.Owner))
 		assert.Equal(t, 15*time.Second, held.Before[0].OwnerTTL(ttl))
@@ -225,15 +223,21 @@ func TestPreviousOwner(t *testing.T) {
 
 func TestContendsAgainAfterRelease(t *testing.T) {
 	bubble(t, func(b *instance) {
+		b.consul.Delay(func(r *http.Request) {
+			if r.Method == http.MethodGet {
+				time.Sleep(10 * time.Millisecond) // the next hold begins before the watch shows the release
+			}
+		})
 		for range 3 {
 			h := b.hold()
-			held := <-h.held
-			synctest.Wait()
+			held := h.acquired()
 			require.Empty(t, h.lost, "a State from before the release does not count")
 			require.NoError(t, held.Confirm(context.Background(), held.Now()-time.Millisecond))
 			h.stops("again")
 			require.Error(t, held.Confirm(context.Background(), held.Now()))
 		}
+		b.consul.Delay(nil)
+		sleep(time.Second) // for the answers that are still on their way
 	})
 }
 
@@ -249,7 +253,7 @@ func TestLockDelayOfAForeignSession(t *testing.T) {
 			return false
 		}))
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		assert.WithinRange(t, time.Now(), delayed, delayed.Add(2*time.Second))
 		h.stops("done")
 	})
@@ -265,14 +269,14 @@ func TestAnAnswerProvesTheTimeOfItsRequest(t *testing.T) {
 			}
 		})
 		h := b.hold()
-		held := <-h.held
+		held := h.acquired()
 		known, _ := held.known.Get()
 		assert.GreaterOrEqual(t, held.Now()-known, 3*time.Second)
 		require.NoError(t, held.Confirm(context.Background(), held.Now()-time.Second))
 		known, _ = held.known.Get()
 		assert.LessOrEqual(t, held.Now()-known, time.Second)
 		b.consul.Delay(nil)
-		time.Sleep(4 * time.Second) // for the answers that are still on their way
+		sleep(4 * time.Second) // for the answers that are still on their way
 		h.stops("done")
 	})
 }

@@ -32,14 +32,12 @@ func TestARecordNamesTheOwnersBeforeUntilTheAddressIsBound(t *testing.T) {
 			<-bind
 			return Left{}
 		})
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		sleep(5 * time.Second)
 		assert.Equal(t, before, b.record().Before)
 		bind <- struct{}{}
-		time.Sleep(settleDelay - 1)
+		sleep(settleDelay - 1)
 		assert.Equal(t, before, b.record().Before)
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
+		sleep(time.Nanosecond)
 		assert.Empty(t, b.record().Before)
 		assert.Equal(t, "h1", b.record().Node)
 		bind <- struct{}{}
@@ -56,8 +54,8 @@ func TestAnUnboundOwnerKnowsNothing(t *testing.T) {
 				unbound := ours
 				unbound.Unbound = true
 				h := b.holdLock(unbound)
-				<-h.held
-				time.Sleep(5 * time.Second)
+				h.acquired()
+				sleep(5 * time.Second)
 				assert.Empty(t, b.record().Before, "nothing is in progress")
 				if !transferred {
 					h.stops("done")
@@ -66,9 +64,9 @@ func TestAnUnboundOwnerKnowsNothing(t *testing.T) {
 				}
 				o := b.second()
 				next := o.holdLock(ours)
-				time.Sleep(5 * time.Second)
+				sleep(5 * time.Second)
 				h.stops("done")
-				assert.Contains(t, (<-next.held).Before, state.Before{}, "somebody unknown")
+				assert.Contains(t, next.acquired().Before, state.Before{}, "somebody unknown")
 				next.stops("done")
 				require.NoError(t, o.stop())
 			})
@@ -87,7 +85,7 @@ func TestTheOwnersBeforeAreNotForgotten(t *testing.T) {
 		next := o.hold()
 		b.consul.Destroy(b.consul.Get(lockKey).Session)
 		require.Equal(t, SessionLost, (<-ended).Kind)
-		got := <-next.held
+		got := next.acquired()
 		var nodes []string
 		for _, before := range got.Before {
 			nodes = append(nodes, before.Node)
@@ -104,17 +102,15 @@ func TestATenureBeginsWithAWrite(t *testing.T) {
 	bubble(t, func(b *instance) {
 		arrive := b.detain()
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		h.stops("stopped")
 		left := b.consul.Get(lockKey)
 		require.NotEmpty(t, left.Session, "the release is still under way")
 		h = b.hold()
-		<-h.held
-		synctest.Wait()
+		h.acquired()
 		assert.Greater(t, b.consul.Get(lockKey).ModifyIndex, left.ModifyIndex)
 		arrive()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.NotEmpty(t, b.consul.Get(lockKey).Session)
 		assert.Empty(t, h.lost)
 		h.stops("done")
@@ -132,12 +128,10 @@ func TestTheFirstWriteAfterATransfer(t *testing.T) {
 			return simconsul.Answer(500, "text/plain", "No cluster leader")(w, r)
 		}))
 		h.stops("stopped")
-		<-next.held
-		synctest.Wait()
+		next.acquired()
 		assert.Equal(t, state.RecordHandover, b.record().State)
 		b.consul.On(nil)
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		sleep(10 * time.Second)
 		assert.Equal(t, state.RecordHeld, b.record().State)
 		assert.Equal(t, "h2", b.record().Node)
 		assert.Empty(t, next.lost)
@@ -166,7 +160,7 @@ func TestATransferToAnIneligibleMember(t *testing.T) {
 			pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 				third := b.node("h3")
 				last := third.hold()
-				time.Sleep(5 * time.Second)
+				sleep(5 * time.Second)
 				o.contenders[vip].Set(down)
 				b.give(`,"nonce":"0123456789ab"` + test.more)
 				end := <-h.result // h1 may see the transfer, or only what came after it
@@ -177,7 +171,7 @@ func TestATransferToAnIneligibleMember(t *testing.T) {
 				var got *Held
 				switch test.owner {
 				case "h1":
-					got = <-back.held
+					got = back.acquired()
 					assert.Equal(t, 1, got.Previous.Hops)
 					assert.Empty(t, got.Previous.Nonce, "there is nobody to speak to")
 				case "another":
@@ -212,13 +206,12 @@ func TestOurOwnRecordProvesNothing(t *testing.T) {
 		synctest.Wait()
 		snapshot := b.consul.Get(lockKey)
 		b.consul.Put("p/10.77.0.100/release", "h1", "")
-		<-next.held
+		next.acquired()
 		h.ends(Transferred)
-		synctest.Wait()
 		b.consul.Put(lockKey, string(snapshot.Value), snapshot.Session)
 		next.ends(LockLost)
 		h = b.hold()
-		assert.Contains(t, (<-h.held).Before, state.Before{}, "somebody unknown")
+		assert.Contains(t, h.acquired().Before, state.Before{}, "somebody unknown")
 		h.stops("done")
 	})
 }
@@ -228,7 +221,7 @@ func TestOurOwnRecordProvesNothing(t *testing.T) {
 func TestBeforeADeletedKey(t *testing.T) {
 	trio(t, func(c *cluster) {
 		c.h1.consul.Delete(lockKey)
-		got := <-c.second.held
+		got := c.second.acquired()
 		assert.Equal(t, []state.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}, {Node: "h3", TTL: "30s"}}, got.Before)
 		assert.Equal(t, LockLost, (<-c.owner.result).Kind)
 	})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,6 +41,50 @@ type instance struct {
 	contenders map[string]*Contender
 }
 
+// A Keeper's timers never stop, so a bubble never deadlocks: without these limits, a test that
+// waits in vain would run for ever.
+const (
+	waitLimit = 5 * time.Minute // for one event
+	testLimit = time.Hour       // for a whole test
+)
+
+// watched runs test in a synctest bubble, for testLimit at most.
+func watched(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		watchdog := time.AfterFunc(testLimit, func() {
+			debug.SetTraceback("all")
+			panic(t.Name() + " is still waiting after " + testLimit.String())
+		})
+		defer watchdog.Stop()
+		t.Cleanup(func() {
+			if t.Failed() {
+				time.Sleep(time.Minute) // its instances end with the test's context
+			}
+		})
+		test(t)
+	})
+}
+
+// sleep lets time pass. Like receive, it returns only after everything else that is due at that
+// instant has happened, so that no test depends on the order of goroutines.
+func sleep(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// receive returns the next value of a channel, or fails the test if the event does not come.
+func receive[T any](t *testing.T, from <-chan T, event string) (value T) {
+	t.Helper()
+	select {
+	case value = <-from:
+	case <-time.After(waitLimit):
+		t.Fatalf("waited %s for %s", waitLimit, event)
+	}
+	synctest.Wait()
+	return value
+}
+
 // bubble runs test with a Keeper whose boot-time clock is the bubble's.
 func bubble(t *testing.T, test func(b *instance)) {
 	t.Helper()
@@ -73,7 +118,7 @@ func (b *syncBuffer) String() string {
 // bubbleWith is bubble with another configuration.
 func bubbleWith(t *testing.T, change func(*Config), test func(b *instance)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	watched(t, func(t *testing.T) {
 		b := &instance{t: t, consul: simconsul.New(t), start: time.Now().Add(1), token: latest.NewWake(), contenders: map[string]*Contender{}}
 		client, closeClient := b.consul.Client(consul.Transport)
 		defer closeClient()
@@ -92,7 +137,7 @@ func bubbleWith(t *testing.T, change func(*Config), test func(b *instance)) {
 
 // runKeeper runs the Keeper until stop, or the function that it returns.
 func (b *instance) runKeeper() (cancel func()) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(b.t.Context())
 	ended := make(chan error, 1)
 	go func() {
 		time.Sleep(time.Nanosecond) // until the test waits for something: first it prepares Consul
@@ -116,7 +161,7 @@ type hold struct {
 func (b *instance) hold() *hold { return b.holdLock(ours) }
 
 func (b *instance) holdLock(lock Lock) *hold {
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := context.WithCancelCause(b.t.Context())
 	h := &hold{b: b, held: make(chan *Held, 10), lost: make(chan time.Duration, 10), result: make(chan End, 1), cancel: cancel}
 	c := b.contender(lock)
 	go func() {
@@ -153,10 +198,17 @@ func (b *instance) close(name string) {
 	delete(b.contenders, name)
 }
 
+// acquired waits until the lock is held.
+func (h *hold) acquired() *Held {
+	h.b.t.Helper()
+	return receive(h.b.t, h.held, "the lock")
+}
+
 // release ends the hold as a stop would and returns how it ended.
 func (h *hold) release(why string) End {
+	h.b.t.Helper()
 	h.cancel(errors.New(why))
-	return <-h.result
+	return receive(h.b.t, h.result, "the end of the hold")
 }
 
 // stops ends the hold as a stop would, which loses nothing.
@@ -170,14 +222,14 @@ func (h *hold) stops(why string) {
 // ends waits for the end of the hold, which has this kind, and returns its reason.
 func (h *hold) ends(kind Kind) error {
 	h.b.t.Helper()
-	end := <-h.result
+	end := receive(h.b.t, h.result, "the end of the hold")
 	require.Equal(h.b.t, kind, end.Kind, end.Reason)
 	return end.Reason
 }
 
 // run runs fn under the lock and returns how the hold ended.
 func (b *instance) run(lock Lock, fn func(context.Context, *Held) Left) End {
-	return b.contender(lock).Hold(context.Background(), fn)
+	return b.contender(lock).Hold(b.t.Context(), fn)
 }
 
 // holdUntil starts a Hold whose function binds the address, and leaves so when its

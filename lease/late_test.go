@@ -71,7 +71,7 @@ func TestLateReleaseIsIgnored(t *testing.T) {
 		arrive := b.detain()
 		require.Equal(t, why, b.run(ours, served(why)).Reason)
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		arrive()
 		synctest.Wait()
 		assert.NotEmpty(t, b.consul.Get(lockKey).Session)
@@ -92,10 +92,10 @@ func TestLateTransferIsIgnored(t *testing.T) {
 				return Left{Reason: <-fail}
 			})
 		}()
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		o := b.second()
 		next := o.holdLock(ours)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		// The release that follows finds no other member.
 		arrive := b.detainAnd(func() { b.consul.Put("p/"+ours.Name+"/pin", "h1", "") })
 		require.Empty(t, next.held)
@@ -103,7 +103,7 @@ func TestLateTransferIsIgnored(t *testing.T) {
 		fail <- why
 		require.Equal(t, why, (<-result).Reason)
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		arrive()
 		synctest.Wait()
 		assert.Equal(t, "h1", b.record().Node)
@@ -140,7 +140,7 @@ func TestReleaseWithoutAnAnswerAndAnOldState(t *testing.T) {
 		require.Equal(t, why, end.Reason)
 		b.consul.Put(lockKey, `{"state":"held","node":"h2"}`, "other")
 		h := b.hold()
-		time.Sleep(200 * time.Millisecond)
+		sleep(200 * time.Millisecond)
 		assert.Empty(t, h.held, "only the old State shows it under our session")
 		b.consul.On(nil)
 		h.stops("done")
@@ -192,13 +192,12 @@ func TestServersWithAnotherHistory(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Advance(100_000)
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		h.stops("done")
 
 		b.consul.Replace(20)
 		h = b.hold()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Len(t, h.held, 1)
 		h.stops("done")
 	})
@@ -210,14 +209,14 @@ func TestNoTransferToAnEndedSession(t *testing.T) {
 		// Consul keeps it for twice the TTL.
 		old := b.consul.Get("p/.members/h2").Session
 		b.consul.On(simconsul.Only("/v1/session/renew/"+old, func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }))
-		time.Sleep(ttl + 5*time.Second)
+		sleep(ttl + 5*time.Second)
 		b.consul.On(nil)
 		synctest.Wait()
 		member := b.consul.Get("p/.members/h2")
 		require.NotNil(t, member)
 		require.NotEqual(t, old, member.Session)
 		h.stops("stopped")
-		<-next.held
+		next.acquired()
 		assert.Equal(t, member.Session, b.consul.Get(lockKey).Session)
 	})
 }
@@ -225,7 +224,7 @@ func TestNoTransferToAnEndedSession(t *testing.T) {
 func TestSessionEndsAlthoughWritesHang(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		b.consul.On(simconsul.Only("/v1/txn", b.consul.OrHang(nil)))
 		h.stops("stopped")
 		require.NoError(t, b.stop())
@@ -239,7 +238,7 @@ func TestSessionEndsAlthoughWritesHang(t *testing.T) {
 func TestNextContenderAndAnOldState(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		session := b.consul.Get(lockKey).Session
 		h.stops("removed")
 		synctest.Wait() // the next query of the watch has been sent
@@ -247,11 +246,11 @@ func TestNextContenderAndAnOldState(t *testing.T) {
 		transferred := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Session: session}
 		b.consul.Put(lockKey, string(transferred.Encode()), session) // the last that the watch shows
 		h = b.hold()
-		<-h.held
+		h.acquired()
 		h.stops("moved")
 		b.consul.Put(lockKey, `{"state":"held","node":"h2"}`, "other")
 		h = b.hold()
-		time.Sleep(200 * time.Millisecond)
+		sleep(200 * time.Millisecond)
 		assert.Empty(t, h.held, "only the old State shows it under our session")
 		b.consul.On(nil)
 		h.stops("done")

@@ -26,12 +26,12 @@ func TestLoopsTurn(t *testing.T) {
 	var loops *liveness.Loops
 	bubbleWith(t, func(c *Config) { loops = liveness.New(); c.Loops = loops }, func(b *instance) {
 		for range 10 {
-			time.Sleep(time.Minute)
+			sleep(time.Minute)
 			require.Empty(t, stuck(loops))
 		}
 		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool { <-r.Context().Done(); return true })
 		for range 100 {
-			time.Sleep(11 * time.Second)
+			sleep(11 * time.Second)
 			require.Empty(t, stuck(loops), "Consul is silent")
 		}
 		b.consul.On(nil)
@@ -46,10 +46,10 @@ func TestTheRenewalIsStuck(t *testing.T) {
 		c.Loops, c.Renewed = loops, func(time.Duration) { <-release }
 	}
 	bubbleWith(t, stuckRenewal, func(*instance) {
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		require.Equal(t, []string{"session"}, stuck(loops))
 		close(release)
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		require.Empty(t, stuck(loops))
 	})
 }
@@ -75,15 +75,15 @@ func TestTheWatchIsStuck(t *testing.T) {
 		c.Loops, c.Logger = loops, hclog.New(&hclog.LoggerOptions{Output: out})
 	}
 	bubbleWith(t, stuckLog, func(b *instance) {
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		require.Empty(t, stuck(loops))
 		out.full.Store(true)
 		b.consul.On(simconsul.Only("/v1/kv/p/", simconsul.Answer(http.StatusInternalServerError, "text/plain", "")))
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		require.Equal(t, []string{"watch"}, stuck(loops))
 		b.consul.On(nil)
 		close(out.release)
-		time.Sleep(10 * time.Second)
+		sleep(10 * time.Second)
 		require.Empty(t, stuck(loops))
 	})
 }

@@ -2,7 +2,6 @@ package lease
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -12,11 +11,11 @@ import (
 // The record of an owner tells from whom it has the lock, and why.
 func TestTheRecordTellsOfTheMove(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
-		time.Sleep(settleDelay)
+		sleep(settleDelay)
 		require.Nil(t, b.record().Moved, "there was no owner before the first")
 		h.stops("stopped by a test")
-		<-next.held
-		time.Sleep(settleDelay)
+		next.acquired()
+		sleep(settleDelay)
 		require.Equal(t, &state.Moved{From: "h1", Reason: "stopped by a test"}, b.record().Moved)
 		require.Equal(t, "h2", b.record().Node)
 	})

@@ -21,6 +21,6 @@ func TestOperatorMoves(t *testing.T) {
 		assert.Equal(t, operator.Outcome{VIP: vip, From: "h1", State: state.StatusHeld, Node: "h2"}, out, "no time passes in the bubble")
 		assert.Equal(t, "h2", string(b.consul.Get("p/"+vip+"/pin").Value))
 		h.ends(Transferred)
-		<-next.held
+		next.acquired()
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,10 +16,10 @@ import (
 func TestOrphanedLockIsReleased(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		session := b.consul.Get(lockKey).Session
 		b.consul.Put("p/10.77.0.101/.lock", `{"state":"handover","from":"h2","node":"h1","mac":"02:00:00:00:00:02"}`, session)
-		time.Sleep(3 * time.Second)
+		sleep(3 * time.Second)
 		p := b.consul.Get("p/10.77.0.101/.lock")
 		assert.Empty(t, p.Session)
 		r := state.ParseRecord(p.Value)
@@ -34,7 +33,7 @@ func TestOrphanedLockIsReleased(t *testing.T) {
 func TestAnOrphanThatIsWantedAgain(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 			if unlocks(r) {
 				time.Sleep(300 * time.Millisecond)
@@ -43,13 +42,12 @@ func TestAnOrphanThatIsWantedAgain(t *testing.T) {
 		})
 		session := b.consul.Get(lockKey).Session
 		b.consul.Put("p/10.77.0.101/.lock", `{"state":"handover","from":"h2","node":"h1","mac":"02:00:00:00:00:02"}`, session)
-		time.Sleep(orphanInterval + 100*time.Millisecond)
+		sleep(orphanInterval + 100*time.Millisecond)
 		again := ours
 		again.Name = "10.77.0.101"
 		next := b.holdLock(again)
-		<-next.held
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		next.acquired()
+		sleep(10 * time.Second)
 		assert.Empty(t, next.lost)
 		b.consul.On(nil)
 		next.stops("done")
@@ -62,13 +60,12 @@ func TestManyOrphansAreOneLine(t *testing.T) {
 	var out syncBuffer
 	bubbleLogging(t, hclog.New(&hclog.LoggerOptions{Output: &out}), func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		session := b.consul.Get(lockKey).Session
 		for i := range 300 {
 			b.consul.Put(fmt.Sprintf("p/10.78.%d.%d/.lock", i/256, i%256), "", session)
 		}
-		time.Sleep(3 * time.Second)
-		synctest.Wait()
+		sleep(3 * time.Second)
 		assert.Empty(t, b.consul.Get("p/10.78.1.43/.lock").Session)
 		h.stops("done")
 	})
@@ -91,10 +88,10 @@ func TestKeysOfFormerMembersAreRemoved(t *testing.T) {
 		}
 		enroll(200)
 		h := b.hold()
-		<-h.held
-		time.Sleep(formerAfter - settleLimit)
+		h.acquired()
+		sleep(formerAfter - settleLimit)
 		assert.NotNil(t, b.consul.Get(key(0)), "it may be starting again")
-		time.Sleep(formerAfter + 2*settleLimit)
+		sleep(formerAfter + 2*settleLimit)
 		for i := range 200 {
 			assert.Nil(t, b.consul.Get(key(i)))
 		}

@@ -31,7 +31,7 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
 				b.keeper.Contend(ours) // else a lock under the session would be an orphan
-				time.Sleep(2 * time.Second)
+				sleep(2 * time.Second)
 				r := state.Record{State: test.state, Node: "h2"}
 				if test.state == state.RecordHandover {
 					r.From, r.Node, r.Session = "h2", "h1", b.session("h1")
@@ -44,12 +44,12 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 					snapshot := b.consul.Snapshot()
 					b.consul.Advance(100)
 					b.consul.Put(lockKey, `{"state":"held","node":"h3"}`, "")
-					time.Sleep(time.Second)
+					sleep(time.Second)
 					require.NoError(t, b.consul.Restore(snapshot))
 				}
-				time.Sleep(time.Second)
+				sleep(time.Second)
 				h := b.hold()
-				held := <-h.held
+				held := h.acquired()
 				assert.Equal(t, test.want, held.Before)
 				assert.Equal(t, test.vacant, held.Vacant)
 				h.stops("done")

@@ -17,7 +17,7 @@ import (
 func overtaken(t *testing.T, lock Lock, test func(b *instance, h, next *hold)) {
 	bubble(t, func(b *instance) {
 		h := b.holdLock(lock)
-		<-h.held
+		h.acquired()
 		o := b.second()
 		next := o.holdLock(ours)
 		test(b, h, next)
@@ -37,7 +37,7 @@ func patient() Lock {
 func TestPreempt(t *testing.T) {
 	overtaken(t, patient(), func(_ *instance, _, next *hold) {
 		came := time.Now()
-		<-next.held
+		next.acquired()
 		assert.WithinDuration(t, came.Add(patient().PreemptDelay), time.Now(), 500*time.Millisecond)
 	})
 }
@@ -46,14 +46,14 @@ func TestPreempt(t *testing.T) {
 // from both.
 func TestPreemptWithoutALeader(t *testing.T) {
 	overtaken(t, patient(), func(b *instance, h, next *hold) {
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {
 			return !strings.HasPrefix(r.URL.Path, "/v1/agent/") && noLeader(w, r)
 		})
-		time.Sleep(12 * time.Second)
+		sleep(12 * time.Second)
 		assert.Empty(t, h.lost)
 		b.consul.On(nil)
-		<-next.held
+		next.acquired()
 	})
 }

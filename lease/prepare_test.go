@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -51,14 +50,14 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 		"stopped":               {func(_ *instance, h *hold) { h.cancel(assert.AnError) }, false, Transferred, assert.AnError.Error()},
 		"stopped alone":         {func(_ *instance, h *hold) { h.cancel(assert.AnError) }, true, Stopped, assert.AnError.Error()},
 		"pinned to nobody":      {func(b *instance, _ *hold) { b.consul.Put(pinKey, state.Nobody, "") }, false, Released, state.ErrNobody.Error()},
-		"drained, then stopped": {func(b *instance, h *hold) { b.drain("h1"); time.Sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, state.ErrDrained.Error()},
+		"drained, then stopped": {func(b *instance, h *hold) { b.drain("h1"); sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, state.ErrDrained.Error()},
 	} {
 		for takes, want := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, time.Hour: 5 * time.Second} {
 			t.Run(name, func(t *testing.T) {
 				p := &preparation{takes: takes}
 				bubble(t, func(b *instance) {
 					h := b.holdLock(p.lock(5 * time.Second))
-					<-h.held
+					h.acquired()
 					if !end.alone {
 						o := b.second()
 						next := o.holdLock(ours)
@@ -67,7 +66,7 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 							require.NoError(t, o.stop())
 						}()
 					}
-					time.Sleep(5 * time.Second)
+					sleep(5 * time.Second)
 					began := time.Now()
 					end.leave(b, h)
 					h.ends(end.kind)
@@ -83,10 +82,10 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 
 // A lock that is lost is lost at once, whatever Prepare does.
 func TestPrepareDoesNotDelayALoss(t *testing.T) {
-	p := &preparation{takes: time.Hour}
-	pair(t, p.lock(time.Hour), func(b, _ *instance, h, _ *hold, _ *Held) {
+	p := &preparation{takes: time.Minute}
+	pair(t, p.lock(time.Minute), func(b, _ *instance, h, _ *hold, _ *Held) {
 		b.drain("h1")
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		require.Equal(t, int32(1), p.calls.Load())
 		before := time.Since(b.start)
 		b.consul.Delete(lockKey)
@@ -130,7 +129,7 @@ func TestKept(t *testing.T) {
 		}))
 		began := time.Now()
 		b.drain("h1")
-		<-next.held
+		next.acquired()
 		assert.Equal(t, 2*p.takes+retryDelay, time.Since(began))
 		assert.Equal(t, int32(2), p.calls.Load())
 		assert.Equal(t, int32(1), p.kept.Load())
@@ -144,7 +143,7 @@ func TestPrepareInVain(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
 	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *hold, _ *Held) {
 		b.drain("h1")
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		b.undrain("h1")
 		settle()
 		require.Empty(t, next.held)
@@ -163,12 +162,11 @@ func TestFailing(t *testing.T) {
 		assert.Empty(t, v.Members["h2"].Failing, "it holds nothing")
 		assert.Contains(t, v.Remarks(vip), "failing on h1: "+assert.AnError.Error())
 		b.contenders[vip].Set(ours)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		sleep(time.Second)
 		v, _ = o.keeper.latest.Get()
 		assert.Empty(t, v.Members["h1"].Failing)
 		h.stops("done")
-		<-next.held
+		next.acquired()
 	})
 }
 
@@ -179,9 +177,9 @@ func TestPrepareWhileTheSuccessorChanges(t *testing.T) {
 		third, lesser := b.node("h3"), ours
 		lesser.Priority++
 		last := third.holdLock(lesser)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		b.drain("h1")
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		b.drain("h2")
 		h.ends(Transferred)
 		assert.Equal(t, int32(1), p.calls.Load())

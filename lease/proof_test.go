@@ -38,7 +38,7 @@ func TestGaps(t *testing.T) {
 func TestAPauseIsFollowedByARead(t *testing.T) {
 	bubble(t, func(b *instance) {
 		first, second := b.hold(), b.holdLock(Lock{Name: "10.77.0.101"})
-		held, other := <-first.held, <-second.held
+		held, other := first.acquired(), second.acquired()
 		synctest.Wait()
 		require.True(t, held.Certain())
 		lists := 0
@@ -69,7 +69,7 @@ func TestAPauseIsFollowedByARead(t *testing.T) {
 func TestAPauseInWhichTheLockWasLost(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		held := <-h.held
+		held := h.acquired()
 		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 			if r.URL.Query().Has("index") {
 				<-r.Context().Done() // the watch hangs
@@ -77,7 +77,7 @@ func TestAPauseInWhichTheLockWasLost(t *testing.T) {
 			}
 			return false
 		})
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		b.consul.Put(lockKey, "", "other")
 		b.asleep.Add(int64(2 * time.Second))
 		require.False(t, held.Certain())
@@ -90,8 +90,7 @@ func TestAPauseInWhichTheLockWasLost(t *testing.T) {
 func TestAPauseWhileConsulIsSilent(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		held := <-h.held
-		synctest.Wait()
+		held := h.acquired()
 		b.consul.On(simconsul.Answer(500, "text/plain", "No cluster leader"))
 		b.asleep.Add(int64(2 * time.Second))
 		require.False(t, held.Certain())
@@ -111,12 +110,11 @@ func TestAPauseWhileConsulIsSilent(t *testing.T) {
 func TestConfirmAsksIfItMust(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		held := <-h.held
-		synctest.Wait()
+		held := h.acquired()
 		reads := b.consul.Count("GET /v1/kv/p/")
 		require.NoError(t, held.Confirm(context.Background(), held.Now()-time.Second))
 		assert.Equal(t, reads, b.consul.Count("GET /v1/kv/p/"), "it was acquired just now")
-		time.Sleep(2 * time.Second)
+		sleep(2 * time.Second)
 		require.NoError(t, held.Confirm(context.Background(), held.Now()-time.Second))
 		assert.Greater(t, b.consul.Count("GET /v1/kv/p/"), reads)
 		h.stops("done")
@@ -127,15 +125,15 @@ func TestConfirmAsksIfItMust(t *testing.T) {
 func TestConfirmIfBlind(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		held := <-h.held
-		time.Sleep(time.Minute)
+		held := h.acquired()
+		sleep(time.Minute)
 		lists := b.slowProofs()
 		require.NoError(t, held.ConfirmIfBlind(context.Background()))
 		assert.Zero(t, lists.Load(), "the watch works")
 
 		b.consul.On(simconsul.Answer(500, "text/plain", "No known Consul servers"))
 		b.consul.Put("p/other", "", "") // ends the query under way
-		time.Sleep(100 * time.Millisecond)
+		sleep(100 * time.Millisecond)
 		b.consul.Put(lockKey, "", "other")
 		time.AfterFunc(time.Second, func() { b.consul.On(nil) })
 		require.Error(t, held.ConfirmIfBlind(context.Background()))
@@ -148,8 +146,7 @@ func TestARestoredSnapshotShowsALostLock(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Advance(100_000)
 		h := b.hold()
-		<-h.held
-		synctest.Wait()
+		h.acquired()
 		session := b.consul.Get(lockKey).Session
 		b.consul.Replace(20, session) // the snapshot has the session, but not the lock
 		require.ErrorContains(t, h.ends(LockLost), "deleted")
@@ -172,16 +169,16 @@ func (b *instance) slowProofs() (lists *atomic.Int64) {
 func TestConfirmationsShareAListThatIsUnderWay(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		held := <-h.held
-		time.Sleep(2 * time.Second)
+		held := h.acquired()
+		sleep(2 * time.Second)
 		lists := b.slowProofs()
 		var confirming sync.WaitGroup
 		for range 5 {
 			confirming.Go(func() { assert.NoError(b.t, held.Confirm(b.t.Context(), held.Now()-time.Second)) })
-			time.Sleep(10 * time.Millisecond)
+			sleep(10 * time.Millisecond)
 		}
 		confirming.Wait()
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		assert.EqualValues(b.t, 1, lists.Load())
 		h.stops("done")
 	})
@@ -193,7 +190,7 @@ func TestAHandoverAmongManyKeysIsConfirmedByItsOwn(t *testing.T) {
 			b.consul.Put("p/other/"+strconv.Itoa(i), "", "")
 		}
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		o := b.second()
 		time.AfterFunc(3*time.Second, func() { h.cancel(errors.New("done")) })
 		end := o.run(ours, func(ctx context.Context, held *Held) Left {
@@ -214,7 +211,7 @@ func TestAHandoverAmongManyKeysIsConfirmedByItsOwn(t *testing.T) {
 			return Left{}
 		})
 		assert.Equal(b.t, LockLost, end.Kind)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		require.NoError(b.t, o.stop())
 	})
 }

@@ -23,7 +23,7 @@ const busyFor = 3 * time.Second
 // occupy has other writes occupy both connections, and counts the transactions that write the lock.
 func (b *instance) occupy() (writes *atomic.Int64) {
 	b.contender(ours)
-	time.Sleep(10 * time.Second) // the start is over
+	sleep(10 * time.Second) // the start is over
 	writes = new(atomic.Int64)
 	b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 		switch {
@@ -46,13 +46,12 @@ func TestAnObsoleteAcquisitionIsNotSent(t *testing.T) {
 	bubble(t, func(b *instance) {
 		writes := b.occupy()
 		h := b.hold()
-		time.Sleep(busyFor / 2)
+		sleep(busyFor / 2)
 		b.foreign()
-		time.Sleep(busyFor)
-		synctest.Wait()
+		sleep(busyFor)
 		assert.Zero(t, writes.Load())
 		b.consul.Destroy("foreign")
-		<-h.held
+		h.acquired()
 		h.stops("done")
 	})
 }
@@ -67,7 +66,7 @@ func TestALockIsKnownAsOfWhenItsWriteLeft(t *testing.T) {
 			}
 		})
 		h := b.hold()
-		held := <-h.held
+		held := h.acquired()
 		require.Equal(t, busyFor, held.Committed)
 		known, _ := held.known.Get()
 		assert.Equal(t, held.Now(), known)

@@ -33,7 +33,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
 		began := time.Now()
 		b.consul.Put(requestKey, "h1\n", "")
-		got := <-next.held
+		got := next.acquired()
 		assert.Zero(t, time.Since(began))
 		assert.Equal(t, state.RecordHandover, got.Previous.State)
 		err := h.ends(Transferred)
@@ -42,11 +42,10 @@ func TestReleaseRequestTransfers(t *testing.T) {
 
 		// The request takes effect once, and the previous owner contends again.
 		again := b.hold()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, next.lost)
 		next.stops("stopped")
-		<-again.held
+		again.acquired()
 		again.stops("done")
 	})
 }
@@ -54,8 +53,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 func TestReleaseRequestForAnotherNode(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
 		b.consul.Put(requestKey, "h2", "")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Empty(t, h.lost)
 		assert.NotNil(t, b.consul.Get(requestKey), "its writer withdraws it")
 		b.consul.Delete(requestKey)
@@ -66,8 +64,7 @@ func TestReleaseRequestForAnotherNode(t *testing.T) {
 func TestReleaseRequestWithoutSuccessor(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
-		synctest.Wait()
+		h.acquired()
 		b.consul.Put(requestKey, "h1", "")
 		h.ends(Released)
 		began := time.Now()
@@ -78,11 +75,10 @@ func TestReleaseRequestWithoutSuccessor(t *testing.T) {
 		assert.Contains(t, state.ParseRecord(p.Value).Reason, "requested")
 
 		h = b.hold()
-		time.Sleep(holdOffTime - time.Millisecond)
-		synctest.Wait()
+		sleep(holdOffTime - time.Millisecond)
 		assert.Empty(t, h.held)
 		assert.NotContains(t, string(b.consul.Get("p/.members/h1").Value), vip, "the member entry does not offer it")
-		<-h.held
+		h.acquired()
 		assert.Equal(t, holdOffTime, time.Since(began))
 		synctest.Wait()
 		assert.Contains(t, string(b.consul.Get("p/.members/h1").Value), vip)
@@ -93,7 +89,7 @@ func TestReleaseRequestWithoutSuccessor(t *testing.T) {
 // heldOff has h1 release the lock on request, and contend for it again while it holds off.
 func heldOff(b *instance) *hold {
 	h := b.hold()
-	<-h.held
+	h.acquired()
 	b.consul.Put(requestKey, "h1", "")
 	h.ends(Released)
 	return b.hold()
@@ -102,14 +98,13 @@ func heldOff(b *instance) *hold {
 func TestHoldOffLeavesTheLockToAnotherProgram(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := heldOff(b)
-		time.Sleep(3 * time.Second)
+		sleep(3 * time.Second)
 		b.foreign()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.held)
 		b.consul.Destroy("foreign")
 		ended := time.Now()
-		<-h.held
+		h.acquired()
 		assert.Zero(t, time.Since(ended), "the hold-off has ended")
 		h.stops("done")
 	})
@@ -121,8 +116,7 @@ func TestHoldOffEndsWhilePinned(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := heldOff(b)
 		b.consul.Put(pinKey, "h9", "")
-		time.Sleep(holdOffTime + time.Second)
-		synctest.Wait()
+		sleep(holdOffTime + time.Second)
 		assert.Contains(t, string(b.consul.Get("p/.members/h1").Value), vip)
 		h.stops("done")
 	})
@@ -136,13 +130,13 @@ func TestHoldOffDelaysNoOtherMember(t *testing.T) {
 		high := ours
 		high.Priority = 900
 		next := o.holdLock(high)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		require.Len(t, next.held, 1)
 
 		// The transfer was sent before h1 began its hold-off.
 		member := b.consul.Get("p/.members/h1").Session
 		b.consul.Put(lockKey, `{"state":"handover","from":"h2","node":"h1","session":"`+member+`"}`, member)
-		<-h.held
+		h.acquired()
 		end := <-next.result
 		require.Contains(t, []Kind{Transferred, LockLost}, end.Kind, "it may only see what h1 makes of it")
 		synctest.Wait()
@@ -172,8 +166,7 @@ func TestRequestIsWithdrawn(t *testing.T) {
 			return false
 		}))
 		b.consul.Put(requestKey, "h1", "")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Equal(t, int32(1), claims.Load())
 		assert.Empty(t, h.lost)
 
@@ -187,7 +180,7 @@ func TestRequestIsWithdrawn(t *testing.T) {
 			return false
 		}))
 		b.consul.Put(requestKey, "h1", "")
-		<-next.held
+		next.acquired()
 		assert.Equal(t, int32(2), claims.Load())
 		h.ends(Transferred)
 		b.consul.On(nil)
@@ -209,8 +202,7 @@ func TestAcceptWithoutAnAnswer(t *testing.T) {
 					return false
 				}))
 				b.consul.Put(requestKey, "h1", "")
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				sleep(time.Minute)
 				b.consul.On(nil)
 				assert.Nil(t, b.consul.Get(requestKey))
 				if happened {
@@ -235,7 +227,7 @@ func TestReleaseRequestAlthoughTheTransferIsRefused(t *testing.T) {
 		}))
 		b.consul.Put(requestKey, "h1", "")
 		h.ends(Released)
-		got := <-next.held
+		got := next.acquired()
 		assert.Equal(t, state.RecordReleased, got.Previous.State)
 		b.consul.On(nil)
 	})
@@ -252,12 +244,11 @@ func TestPinnedToNobody(t *testing.T) {
 		assert.Empty(t, b.consul.Get(lockKey).Session)
 
 		h = b.hold()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		b.foreign()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		b.consul.Destroy("foreign")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, h.held)
 		require.Empty(t, next.held)
 
@@ -315,18 +306,18 @@ func TestIneligibilityIsLoggedOnce(t *testing.T) {
 func TestHoldOffEndsWithAnotherOwner(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
-		time.Sleep(time.Second)
+		h.acquired()
+		sleep(time.Second)
 		b.consul.Put("p/"+vip+"/release", "h1", "")
 		h.ends(Released)
 		h = b.hold()
 		o := b.second()
 		next := o.hold()
-		<-next.held
-		time.Sleep(time.Second)
+		next.acquired()
+		sleep(time.Second)
 		began := time.Now()
 		next.release("stopped")
-		<-h.held
+		h.acquired()
 		assert.Less(t, time.Since(began), time.Second)
 		h.stops("done")
 		require.NoError(t, o.stop())

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -25,7 +24,7 @@ func TestSessionBody(t *testing.T) {
 			return false
 		}))
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		assert.Equal(t, map[string]any{
 			"Name": "consul-vip", "LockDelay": "0s", "Behavior": "release", "TTL": "30s",
 			"NodeChecks": []any{"serfHealth"}, "ServiceChecks": []any{map[string]any{"ID": "s-h1"}},
@@ -37,8 +36,8 @@ func TestSessionBody(t *testing.T) {
 func TestExpiresExactlyAtTheDeadline(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
-		time.Sleep(12 * time.Second) // renewals at 5 s and 10 s
+		h.acquired()
+		sleep(12 * time.Second) // renewals at 5 s and 10 s
 		b.consul.On(simconsul.Answer(500, "text/plain", "No cluster leader"))
 
 		// The last answered renewal was sent 10 s after the session was created.
@@ -55,9 +54,9 @@ func TestTheDeadlineOutlastsTheCheck(t *testing.T) {
 	for _, ttls := range [][2]time.Duration{{10 * time.Second, 5 * time.Second}, {30 * time.Second, 26 * time.Second}, {64 * time.Second, time.Minute}} {
 		bubbleWith(t, func(c *Config) { c.SessionTTL, c.CheckTTL = ttls[0], ttls[1] }, func(b *instance) {
 			h := b.hold()
-			held := <-h.held
+			held := h.acquired()
 			for range 200 {
-				time.Sleep(100 * time.Millisecond)
+				sleep(100 * time.Millisecond)
 				require.GreaterOrEqual(t, held.Remaining(), ttls[1]+2*time.Second)
 			}
 			h.stops("done")
@@ -68,14 +67,14 @@ func TestTheDeadlineOutlastsTheCheck(t *testing.T) {
 func TestDeadlineCountsFromSending(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		held := <-h.held
+		held := h.acquired()
 		// Answered within its deadline, but 2 s after it was sent.
 		b.consul.Delay(func(r *http.Request) {
 			if strings.HasPrefix(r.URL.Path, "/v1/session/renew/") {
 				time.Sleep(2 * time.Second)
 			}
 		})
-		time.Sleep(8 * time.Second)
+		sleep(8 * time.Second)
 		sent, now := 5*time.Second, time.Since(b.start)
 		assert.Equal(t, sent+ttl-time.Second-now, held.Remaining())
 		b.consul.Delay(nil)
@@ -92,7 +91,7 @@ func TestLateAnswerRevivesNothing(t *testing.T) {
 
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		// Consul takes the renewals, but its answers come only after the deadline.
 		released := make(chan struct{})
 		b.consul.Delay(func(r *http.Request) {
@@ -110,8 +109,8 @@ func TestLateAnswerRevivesNothing(t *testing.T) {
 func TestSuspendedMachineNotices(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
-		time.Sleep(time.Second)
+		h.acquired()
+		sleep(time.Second)
 		began := time.Since(b.start)
 		b.asleep.Store(int64(time.Minute))
 		assert.LessOrEqual(t, <-h.lost-began, deadlinePoll)
@@ -135,14 +134,12 @@ func TestOnlyConsulEndsASession(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
 				h := b.hold()
-				<-h.held
+				h.acquired()
 				b.consul.On(b.consul.OrHang(answer))
-				time.Sleep(20 * time.Second)
-				synctest.Wait()
+				sleep(20 * time.Second)
 				require.Empty(t, h.lost, "the lock is held until the deadline")
 				b.consul.On(nil)
-				time.Sleep(20 * time.Second)
-				synctest.Wait()
+				sleep(20 * time.Second)
 				require.Empty(t, h.lost, "and afterwards, when Consul answers again")
 				h.stops("done")
 			})
@@ -151,10 +148,9 @@ func TestOnlyConsulEndsASession(t *testing.T) {
 			bubble(t, func(b *instance) {
 				b.consul.On(b.consul.OrHang(answer))
 				h := b.hold()
-				time.Sleep(5 * time.Minute)
+				sleep(5 * time.Minute)
 				b.consul.On(nil)
-				time.Sleep(15 * time.Second)
-				synctest.Wait()
+				sleep(15 * time.Second)
 				require.Len(t, h.held, 1, "it contends again")
 				h.stops("done")
 			})
@@ -178,7 +174,7 @@ func TestHistoryIsIgnored(t *testing.T) {
 		})
 		o := b.second()
 		h := o.hold()
-		<-h.held
+		h.acquired()
 		assert.NotContains(t, b.consul.Sessions(), "dead", "the session of the previous process")
 		b.consul.On(nil)
 		_ = h.release("done")
@@ -191,7 +187,7 @@ func TestEvictsPreviousProcessOfThisNode(t *testing.T) {
 		b.consul.Begin("dead", sessionName)
 		b.consul.Put(lockKey, `{"state":"held","node":"h1"}`, "dead")
 		h := b.hold()
-		held := <-h.held
+		held := h.acquired()
 		assert.Equal(t, state.RecordHeld, held.Previous.State, "its kernel may still have the address")
 		assert.NotContains(t, b.consul.Sessions(), "dead")
 		h.stops("done")
@@ -199,7 +195,7 @@ func TestEvictsPreviousProcessOfThisNode(t *testing.T) {
 }
 
 func TestNodeNameInUseElsewhere(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	watched(t, func(t *testing.T) {
 		f := simconsul.New(t)
 		client, closeClient := f.Client(consul.Transport)
 		defer closeClient()
@@ -225,23 +221,21 @@ func TestNodeNameInUseElsewhere(t *testing.T) {
 func TestMemberKeyIsKept(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
-		synctest.Wait()
+		h.acquired()
 		p := b.consul.Get("p/.members/h1")
 		require.NotNil(t, p)
 		assert.JSONEq(t, `{"node":"h1","session":"`+p.Session+`","vips":{"10.77.0.100":100},"version":"v"}`, string(p.Value))
 		b.consul.Delete("p/.members/h1")
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		require.NotNil(t, b.consul.Get("p/.members/h1"))
 
 		// A lock that it no longer contends for is no longer in the entry.
 		h.stops("done")
-		synctest.Wait()
 		assert.Contains(t, string(b.consul.Get("p/.members/h1").Value), `"vips":{}`)
 
 		// The standby creates another session and enrolls under it.
 		b.consul.Destroy(p.Session)
-		time.Sleep(10 * time.Second)
+		sleep(10 * time.Second)
 		q := b.consul.Get("p/.members/h1")
 		require.NotNil(t, q)
 		assert.NotEmpty(t, q.Session)
@@ -252,7 +246,7 @@ func TestMemberKeyIsKept(t *testing.T) {
 func TestStopIsQuickWhateverConsulDoes(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
-		<-h.held
+		h.acquired()
 		b.consul.On(b.consul.OrHang(nil))
 		began := time.Now()
 		h.stops("done")
@@ -278,7 +272,7 @@ func TestACheckThatReachesTheServersLate(t *testing.T) {
 			return false
 		})
 		h := b.hold()
-		time.Sleep(time.Minute)
+		sleep(time.Minute)
 		require.Len(t, h.held, 1)
 		b.consul.On(nil)
 		h.stops("done")

@@ -43,7 +43,7 @@ func TestTakenIsNotLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
 				h := b.hold()
-				<-h.held
+				h.acquired()
 				session := b.consul.Get(lockKey).Session
 				b.takenBy(by)
 				err := h.ends(Taken)
@@ -53,8 +53,7 @@ func TestTakenIsNotLost(t *testing.T) {
 				h = b.hold()
 				synctest.Wait()
 				assert.Equal(t, 1101, b.priority("h1"))
-				time.Sleep(firstSetback)
-				synctest.Wait()
+				sleep(firstSetback)
 				assert.Equal(t, 100, b.priority("h1"))
 				h.cancel(nil)
 				<-h.result
@@ -80,18 +79,18 @@ func TestTakenTwice(t *testing.T) {
 	other.Name = "10.77.0.101"
 	bubble(t, func(b *instance) {
 		first, second := b.holdLock(ours), b.holdLock(other)
-		<-first.held
-		<-second.held
+		first.acquired()
+		second.acquired()
 		o := b.second()
 		next, alsoNext := o.holdLock(ours), o.holdLock(other)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		o.finds(ours, "h1")
-		<-next.held
+		next.acquired()
 		first.ends(Taken)
 		first = b.holdLock(ours)
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		o.finds(other, "h1")
-		<-alsoNext.held
+		alsoNext.acquired()
 		second.ends(Taken)
 		second = b.holdLock(other)
 		o.contenders[other.Name].Set(other) // which answers again
@@ -99,7 +98,7 @@ func TestTakenTwice(t *testing.T) {
 		broken.Unfit = errors.New("no disk")
 		o.contenders[vip].Set(broken)
 		began := time.Now()
-		<-first.held
+		first.acquired()
 		assert.Less(t, time.Since(began), time.Second)
 		next.ends(Transferred)
 		first.stops("done")

@@ -21,7 +21,7 @@ func TestAReleasedLockNamesASilentPreviousOwner(t *testing.T) {
 				h.Bound(0)
 			}, Left{})
 			<-served
-			time.Sleep(time.Second)
+			sleep(time.Second)
 			require.Empty(t, b.record().Before)
 			b.consul.Put(pinKey, state.Nobody, "")
 			<-ended
@@ -35,9 +35,9 @@ func TestAHandoverNamesASilentPreviousOwner(t *testing.T) {
 	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h3"}, {}}, time.Millisecond: nil} {
 		pair(t, ours, func(_, _ *instance, h, next *hold, held *Held) {
 			held.Silent([]state.Before{{Node: "h3"}, {Node: "h1"}, {}}, lasts)
-			time.Sleep(time.Second)
+			sleep(time.Second)
 			h.stops("stopped by a test")
-			got := <-next.held
+			got := next.acquired()
 			assert.Equal(t, want, got.Previous.Silent)
 			assert.Len(t, got.Before, 1, "only the owner that hands over is waited for")
 		})
@@ -59,14 +59,14 @@ func TestASilentOwnerOutlastsASuccessor(t *testing.T) {
 		// session returns that of h1, which holds another lock.
 		session := func(b *instance) (id string, other *hold) {
 			other = b.holdLock(Lock{Name: "other"})
-			<-other.held
+			other.acquired()
 			return b.consul.Get("p/other/.lock").Session, other
 		}
 		for name, successor := range map[string]func(b *instance, session string){
 			"dies at once": func(b *instance, _ string) { transfer(b, "") },
 			"does not contend": func(b *instance, session string) {
 				transfer(b, session)
-				time.Sleep(3 * orphanInterval)
+				sleep(3 * orphanInterval)
 			},
 			"cannot bind": func(b *instance, session string) {
 				transfer(b, session)
@@ -85,7 +85,7 @@ func TestASilentOwnerOutlastsASuccessor(t *testing.T) {
 					successor(b, id)
 					synctest.Wait()
 					next := b.hold()
-					assert.Contains(t, (<-next.held).Before, silent)
+					assert.Contains(t, next.acquired().Before, silent)
 					next.stops("done")
 					other.stops("done")
 				})
@@ -103,10 +103,10 @@ func TestAHeldLockNamesASilentPreviousOwner(t *testing.T) {
 			h.Bound(0)
 		}, Left{})
 		<-served
-		time.Sleep(4 * time.Second)
+		sleep(4 * time.Second)
 		assert.Empty(t, b.record().Before)
 		assert.Equal(t, []state.Before{{Node: "h2"}}, b.record().Silent)
-		time.Sleep(2 * time.Second)
+		sleep(2 * time.Second)
 		assert.Empty(t, b.record().Silent)
 		b.consul.Put(pinKey, state.Nobody, "")
 		<-ended
@@ -121,9 +121,9 @@ func TestAnOverwrittenRecordIsRemembered(t *testing.T) {
 			h.Silent(h.Before, 5*time.Second)
 			h.Bound(0)
 		}, Left{})
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		b.consul.Put(lockKey, "another program's", "s2")
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		b.consul.Destroy("s2")
 		<-served
 		b.consul.Put(pinKey, state.Nobody, "")

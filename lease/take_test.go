@@ -46,11 +46,10 @@ func trio(t *testing.T, test func(c *cluster)) { trioLogging(t, hclog.NewNullLog
 func trioLogging(t *testing.T, log hclog.Logger, test func(c *cluster)) {
 	bubbleLogging(t, log, func(b *instance) {
 		c := &cluster{h1: b, owner: b.hold()}
-		<-c.owner.held
+		c.owner.acquired()
 		c.h2, c.h3 = b.node("h2"), b.node("h3")
 		c.second, c.last = c.h2.holdLock(ours), c.h3.holdLock(lesser)
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		sleep(5 * time.Second)
 		test(c)
 		_ = c.last.release("done")
 		_ = c.second.release("done")
@@ -62,14 +61,13 @@ func trioLogging(t *testing.T, log hclog.Logger, test func(c *cluster)) {
 func TestTakenByTheBestPlaced(t *testing.T) {
 	trio(t, func(c *cluster) {
 		c.h3.finds(lesser, "h1")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, c.owner.lost, "h3 is not the best placed")
 
 		victim := c.h1.session("h1")
 		began := time.Now()
 		c.h2.finds(ours, "h1")
-		got := <-c.second.held
+		got := c.second.acquired()
 		assert.Equal(t, gather, time.Since(began))
 		assert.Equal(t, "h1", got.TookFrom)
 		assert.True(t, got.Answered)
@@ -81,15 +79,13 @@ func TestTakenByTheBestPlaced(t *testing.T) {
 		require.NotErrorIs(t, err, ErrLockLost)
 		require.EqualError(t, err, "taken over by h2: this host did not answer on the wire")
 		assert.Contains(t, c.h1.consul.Sessions(), victim, "the session lives")
-		time.Sleep(settleDelay)
-		synctest.Wait()
+		sleep(settleDelay)
 		r := c.h1.record()
 		assert.Equal(t, "h2", r.Node)
 		assert.Equal(t, "h1", r.TookFrom, "also after the address was bound")
 		assert.Equal(t, state.ReasonHostDead, r.Reason)
 		assert.Empty(t, r.Before)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Empty(t, c.second.lost)
 	})
 }
@@ -98,7 +94,7 @@ func TestTakenByTheBestPlaced(t *testing.T) {
 func TestHowALockWasAcquired(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 		h.stops("stopped")
-		got := <-next.held
+		got := next.acquired()
 		assert.Zero(t, got.Committed, "it was transferred")
 		synctest.Wait() // h1 is no member for it any more
 		_ = next.release("stopped")
@@ -108,7 +104,7 @@ func TestHowALockWasAcquired(t *testing.T) {
 			}
 		})
 		h = b.hold()
-		got = <-h.held
+		got = h.acquired()
 		assert.Equal(t, 20*time.Millisecond, got.Committed)
 		assert.Empty(t, got.TookFrom)
 		assert.False(t, got.Answered)
@@ -143,8 +139,7 @@ func TestNotTaken(t *testing.T) {
 					lock.Dead = c.h1.session("h1")
 				}
 				c.h2.contenders[vip].Set(lock)
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				sleep(time.Minute)
 				assert.NotEqual(t, "h2", c.h1.record().Node)
 				assert.Empty(t, c.second.held)
 				c.h1.consul.Delete(pinKey)
@@ -159,15 +154,14 @@ func TestTakenByASurvivor(t *testing.T) {
 	trio(t, func(c *cluster) {
 		other := Lock{Name: "10.77.0.101"}
 		held := c.h2.holdLock(other)
-		<-held.held
+		held.acquired()
 		c.h3.contender(other)
 		c.h3.finds(lesser, "h1")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, c.last.held)
 		c.h3.finds(other, "h2")
 		c.h3.finds(lesser, "h1") // its contender has to look again
-		<-c.last.held
+		c.last.acquired()
 		c.owner.ends(Taken)
 		c.h3.contenders[other.Name].Set(other)
 		assert.False(t, c.h3.keeper.contenders.isDead(c.h1.session("h2")))
@@ -183,11 +177,9 @@ func TestTakenByAnOvertakenMember(t *testing.T) {
 	overtaken.Overtaken = true
 	trio(t, func(c *cluster) {
 		c.h3.finds(overtaken, "h1")
-		time.Sleep(positionDelay / 2)
-		synctest.Wait()
+		sleep(positionDelay / 2)
 		require.Empty(t, c.last.held)
-		time.Sleep(2 * positionDelay)
-		synctest.Wait()
+		sleep(2 * positionDelay)
 		require.Len(t, c.last.held, 1)
 		c.owner.ends(Taken)
 	})
@@ -195,8 +187,7 @@ func TestTakenByAnOvertakenMember(t *testing.T) {
 		c.h3.keeper.Leave()
 		synctest.Wait()
 		c.h3.finds(overtaken, "h1")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, c.last.held, "it is no candidate any more")
 		_ = c.owner.release("done")
 	})
@@ -208,14 +199,13 @@ func TestTwoTakes(t *testing.T) {
 	trio(t, func(c *cluster) {
 		other := Lock{Name: "10.77.0.101"}
 		held := c.h2.holdLock(other)
-		<-held.held
+		held.acquired()
 		c.h3.contender(other)
 		c.h3.finds(other, "h2")
 		c.h3.finds(lesser, "h1")
 		c.h2.finds(ours, "h1")
 		synctest.Wait()
-		time.Sleep(4 * time.Second)
-		synctest.Wait()
+		sleep(4 * time.Second)
 		assert.Equal(t, 1, len(c.second.held)+len(c.last.held))
 		assert.Equal(t, "h1", c.h1.record().TookFrom)
 		c.owner.ends(Taken)
@@ -240,13 +230,12 @@ func TestAHundredLocksAreTakenTogether(t *testing.T) {
 			held = append(held, b.holdLock(lock))
 		}
 		for _, h := range held {
-			<-h.held
+			h.acquired()
 		}
 		for _, lock := range locks {
 			next = append(next, o.holdLock(lock))
 		}
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		sleep(5 * time.Second)
 		var transactions atomic.Int32
 		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 			if unlocks(r) {
@@ -259,7 +248,7 @@ func TestAHundredLocksAreTakenTogether(t *testing.T) {
 			o.finds(lock, "h1")
 		}
 		for i, h := range next {
-			assert.True(t, (<-h.held).Answered)
+			assert.True(t, h.acquired().Answered)
 			held[i].ends(Taken)
 		}
 		assert.Less(t, time.Since(began), 100*time.Millisecond)
@@ -284,7 +273,7 @@ func TestTakenFromASuccessor(t *testing.T) {
 		c.h1.consul.Put(lockKey, `{"state":"handover","from":"h1","node":"h9","mac":"02:00:00:00:00:01","session":"`+dead+`"}`, dead)
 		c.owner.ends(Transferred)
 		c.h2.finds(ours, "h9")
-		got := <-c.second.held
+		got := c.second.acquired()
 		assert.Equal(t, "h9", got.TookFrom)
 		require.Len(t, got.Before, 2)
 		assert.Equal(t, "h9", got.Before[0].Node)
@@ -301,15 +290,14 @@ func TestTakenFromAnOlderInstance(t *testing.T) {
 		b.consul.Put("p/.members/h9", `{"node":"h9","session":"`+older+`","vips":{"`+vip+`":100},"version":"1"}`, older)
 		b.consul.Put(lockKey, `{"state":"held","node":"h9","mac":"02:00:00:00:00:09","session":"`+older+`","ttl":"15s","version":"1"}`, older)
 		h := b.hold()
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		require.Empty(t, h.held)
 		b.finds(ours, "h9")
-		got := <-h.held
+		got := h.acquired()
 		assert.Equal(t, []state.Before{{Node: "h9", Owner: `{"mac":"02:00:00:00:00:09"}`, TTL: "15s"}}, got.Before)
 		assert.True(t, got.Answered)
 		b.consul.Destroy(older)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Empty(t, h.lost, "its session has nothing to do with the lock any more")
 		h.stops("done")
 	})

@@ -44,11 +44,10 @@ func (b *instance) node(name string) *instance {
 func pair(t *testing.T, lock Lock, test func(b, o *instance, h, next *hold, held *Held)) {
 	bubble(t, func(b *instance) {
 		h := b.holdLock(lock)
-		held := <-h.held
+		held := h.acquired()
 		o := b.second()
 		next := o.holdLock(lock)
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		sleep(5 * time.Second)
 		require.Empty(t, next.held)
 		test(b, o, h, next, held)
 		_ = next.release("done")
@@ -62,7 +61,7 @@ func TestStopTransfers(t *testing.T) {
 		h.stops("stopped by a test")
 		assert.Equal(t, Transferred, h.ended.Kind)
 		assert.ErrorContains(t, h.ended.Reason, "stopped by a test")
-		got := <-next.held
+		got := next.acquired()
 		assert.Zero(t, time.Since(began), "the successor does not wait for its position")
 		assert.Equal(t, state.RecordHandover, got.Previous.State)
 		assert.Equal(t, "h1", got.Previous.From)
@@ -78,8 +77,7 @@ func TestStopTransfers(t *testing.T) {
 		assert.Equal(t, "h2", r.Node)
 		assert.Equal(t, b.consul.Get(lockKey).Session, r.Session)
 		assert.Error(t, held.Confirm(context.Background(), 0))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Empty(t, next.lost)
 	})
 }
@@ -108,13 +106,13 @@ func TestEndOfOneLockTransfersIt(t *testing.T) {
 						return <-fail
 					})
 				}()
-				time.Sleep(5 * time.Second)
+				sleep(5 * time.Second)
 				o := b.second()
 				defer func() { require.NoError(t, o.stop()) }()
-				next := &hold{held: make(chan *Held, 1), cancel: func(error) {}}
+				var next *hold
 				if !test.alone {
 					next = o.holdLock(ours)
-					time.Sleep(5 * time.Second)
+					sleep(5 * time.Second)
 				}
 				began := time.Now()
 				fail <- test.left
@@ -123,7 +121,7 @@ func TestEndOfOneLockTransfersIt(t *testing.T) {
 					assert.Equal(t, test.state, b.record().State)
 					return
 				}
-				got := <-next.held
+				got := next.acquired()
 				assert.Equal(t, test.state, got.Previous.State)
 				assert.Equal(t, test.stopped, got.Previous.Stopped())
 				if test.stopped {
@@ -144,7 +142,7 @@ func TestSuccessorMayHaveServed(t *testing.T) {
 		last := state.Record{State: state.RecordHandover, From: "h3", Node: "h2", Owner: `{"mac":"02:00:00:00:00:03"}`, TTL: "15s", At: &at}
 		b.consul.Put(lockKey, string(last.Encode()), "")
 		h := b.hold()
-		got := <-h.held
+		got := h.acquired()
 		assert.Equal(t, state.Record{State: state.RecordHeld, Node: "h2", TTL: "15s"}, got.Previous)
 		h.stops("done")
 	})
@@ -162,7 +160,7 @@ func TestOwnerServesUntilTheTransferIsCommitted(t *testing.T) {
 		h.cancel(errors.New("stopped"))
 		synctest.Wait()
 		assert.Empty(t, h.lost)
-		<-next.held
+		next.acquired()
 		h.ends(Transferred)
 		assert.Equal(t, 30*time.Millisecond, time.Since(began))
 		b.consul.On(nil)
@@ -190,7 +188,7 @@ func TestTransferWithoutAnAnswer(t *testing.T) {
 				assert.Equal(t, "h2", h.ended.Handover.Node)
 				b.consul.On(nil)
 				require.NoError(t, b.stop())
-				got := <-next.held
+				got := next.acquired()
 				assert.NotEqual(t, state.RecordReleased, got.Previous.State, "the successor must make sure")
 			})
 		})
@@ -206,10 +204,10 @@ func TestTransferBeyondConsulsLimits(t *testing.T) {
 				return true
 			}))
 			b.drain("h1")
-			time.Sleep(5 * time.Second)
+			sleep(5 * time.Second)
 			require.Empty(t, h.lost)
 			b.consul.On(nil)
-			<-next.held
+			next.acquired()
 			_ = h.ends(Transferred)
 		})
 	}
@@ -221,10 +219,10 @@ func TestTransferSeenBeforeItsAnswer(t *testing.T) {
 	var out syncBuffer
 	bubbleLogging(t, hclog.New(&hclog.LoggerOptions{Output: &out}), func(b *instance) {
 		h := b.holdLock(ours)
-		<-h.held
+		h.acquired()
 		o := b.second()
 		next := o.holdLock(ours)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {
 			if !unlocks(r) {
 				return false
@@ -237,7 +235,7 @@ func TestTransferSeenBeforeItsAnswer(t *testing.T) {
 		h.stops("stopped by a test")
 		assert.Equal(t, Transferred, h.ended.Kind)
 		assert.Less(t, time.Since(began), 500*time.Millisecond)
-		<-next.held
+		next.acquired()
 		_ = next.release("done")
 		require.NoError(t, o.stop())
 	})
@@ -259,7 +257,7 @@ func TestTransferRefused(t *testing.T) {
 		b.consul.On(refuse)
 		h.stops("stopped by a test")
 		require.NotEqual(t, Transferred, h.ended.Kind)
-		got := <-next.held
+		got := next.acquired()
 		assert.Equal(t, state.RecordReleased, got.Previous.State)
 		assert.Equal(t, "stopped by a test", got.Previous.Reason)
 	})
@@ -269,13 +267,13 @@ func TestSuccessorDiesBeforeItBinds(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 		// The successor acquires the lock and dies.
 		h.stops("stopped")
-		<-next.held
+		next.acquired()
 		b.consul.Put(lockKey, `{"state":"handover","from":"h1","node":"h2","mac":"02:00:00:00:00:01"}`, b.consul.Get(lockKey).Session)
 		b.consul.Destroy(b.consul.Get(lockKey).Session)
 		end := <-next.result
 		require.Contains(t, []Kind{SessionLost, LockLost}, end.Kind, "what it sees first")
 		again := b.hold()
-		got := <-again.held
+		got := again.acquired()
 		assert.False(t, got.Previous.Stopped(), "the next owner must probe")
 		again.stops("done")
 	})
@@ -284,11 +282,11 @@ func TestSuccessorDiesBeforeItBinds(t *testing.T) {
 func TestLeavingMemberIsNoSuccessor(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 		o.keeper.Leave()
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		require.Nil(t, b.consul.Get("p/.members/h2"))
 		h.stops("stopped")
 		require.NotEqual(t, Transferred, h.ended.Kind)
-		got := <-next.held
+		got := next.acquired()
 		assert.Equal(t, state.RecordReleased, got.Previous.State)
 	})
 }
@@ -296,12 +294,11 @@ func TestLeavingMemberIsNoSuccessor(t *testing.T) {
 func TestPin(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 		b.consul.Put("p/10.77.0.100/pin", "h3\n", "")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		assert.Empty(t, h.lost, "no member has that name")
 
 		b.consul.Put("p/10.77.0.100/pin", "h2\n", "")
-		got := <-next.held
+		got := next.acquired()
 		assert.Equal(t, state.RecordHandover, got.Previous.State)
 		h.ends(Transferred)
 		require.NotNil(t, h.ended.Handover)
@@ -310,11 +307,10 @@ func TestPin(t *testing.T) {
 		// No other node takes it, even if its node leaves.
 		again := b.hold()
 		next.stops("stopped")
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, again.held)
 		b.consul.Delete("p/10.77.0.100/pin")
-		<-again.held
+		again.acquired()
 		again.stops("done")
 	})
 }
@@ -328,7 +324,7 @@ func TestTransferOfARewrittenLock(t *testing.T) {
 		settle()
 		assert.Empty(t, h.lost)
 		b.consul.Put("p/.drain/h1", "", "")
-		<-next.held
+		next.acquired()
 		h.ends(Transferred)
 		next.stops("done")
 	})
@@ -338,7 +334,7 @@ func TestNoTransferBeforeTheLockIsServed(t *testing.T) {
 	bubble(t, func(b *instance) {
 		o := b.second()
 		next := o.holdLock(Lock{Name: "other"})
-		<-next.held
+		next.acquired()
 		ctx, cancel := context.WithCancelCause(context.Background())
 		asking := make(chan struct{})
 		ended := make(chan End, 1)
@@ -351,10 +347,10 @@ func TestNoTransferBeforeTheLockIsServed(t *testing.T) {
 		}()
 		<-asking
 		successor := o.hold()
-		time.Sleep(time.Second)
+		sleep(time.Second)
 		cancel(errors.New("stopped"))
 		require.Equal(t, Stopped, (<-ended).Kind)
-		got := <-successor.held
+		got := successor.acquired()
 		assert.Equal(t, state.RecordHeld, got.Previous.State, "the next owner must probe")
 		successor.stops("done")
 		next.stops("done")

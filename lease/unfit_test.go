@@ -3,7 +3,6 @@ package lease
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -19,17 +18,14 @@ func unfit(release bool) Lock {
 	return lock
 }
 
-func settle() {
-	time.Sleep(time.Minute)
-	synctest.Wait()
-}
+func settle() { sleep(time.Minute) }
 
 func TestUnfitOwnerTransfers(t *testing.T) {
 	for _, release := range []bool{false, true} {
 		pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
 			began := time.Now()
 			b.contenders[vip].Set(unfit(release))
-			<-next.held
+			next.acquired()
 			assert.Less(t, time.Since(began), 100*time.Millisecond)
 			assert.ErrorContains(t, h.ends(Transferred), state.ErrUnfit.Error())
 
@@ -43,7 +39,7 @@ func TestUnfitOwnerTransfers(t *testing.T) {
 			settle()
 			assert.Empty(t, h.held, "the owner is fit, and stays")
 			o.contenders[vip].Set(unfit(release))
-			<-h.held
+			h.acquired()
 			next.ends(Transferred)
 			h.stops("done")
 		})
@@ -59,7 +55,7 @@ func TestNobodyIsFit(t *testing.T) {
 		settle()
 		require.Empty(t, h.lost)
 		o.contenders[vip].Set(ours)
-		<-next.held
+		next.acquired()
 		h.ends(Transferred)
 		next.stops("done")
 	})
@@ -67,7 +63,7 @@ func TestNobodyIsFit(t *testing.T) {
 
 // Without an owner, those that are not fit contend as if they were.
 func TestNobodyIsFitAtAStart(t *testing.T) {
-	overtaken(t, unfit(false), func(_ *instance, _, next *hold) { <-next.held })
+	overtaken(t, unfit(false), func(_ *instance, _, next *hold) { next.acquired() })
 }
 
 func TestNobodyIsFitAndNobodyMayHaveIt(t *testing.T) {
@@ -82,7 +78,7 @@ func TestNobodyIsFitAndNobodyMayHaveIt(t *testing.T) {
 		require.Empty(t, next.held)
 		began := time.Now()
 		b.contenders[vip].Set(ours)
-		<-h.held
+		h.acquired()
 		assert.Less(t, time.Since(began), time.Second)
 		h.stops("done")
 	})
@@ -99,7 +95,7 @@ func TestUnprintableReason(t *testing.T) {
 			b.contenders[vip].Set(broken)
 			settle()
 			o.contenders[vip].Set(ours)
-			<-next.held
+			next.acquired()
 			h.ends(Transferred)
 			next.stops("done")
 		})

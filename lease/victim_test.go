@@ -24,17 +24,16 @@ func TestATakenLockIsSafe(t *testing.T) {
 	trio(t, func(c *cluster) {
 		began := time.Now()
 		c.h2.finds(ours, "h1")
-		<-c.second.held
+		c.second.acquired()
 		c.owner.ends(Taken)
 		c.h3.finds(lesser, "h2")
-		got := <-c.last.held
+		got := c.last.acquired()
 		assert.Equal(t, takenFor+2*gather, time.Since(began), "from when h3 saw the record")
 		assert.Equal(t, "h2", got.TookFrom)
 		c.second.ends(Taken)
 		c.second = c.h2.holdLock(ours)
 		again := c.h1.hold()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		require.Empty(t, c.last.lost)
 		_ = again.release("done")
 	})
@@ -58,7 +57,7 @@ func TestAVictim(t *testing.T) {
 	trioLogging(t, hclog.New(&hclog.LoggerOptions{Output: &out}), func(c *cluster) {
 		began := time.Now()
 		c.h2.finds(ours, "h1")
-		<-c.second.held
+		c.second.acquired()
 		c.owner.ends(Taken)
 		c.owner = c.h1.hold()
 		synctest.Wait()
@@ -67,26 +66,24 @@ func TestAVictim(t *testing.T) {
 
 		c.h1.finds(ours, "h2")
 		unlocked := c.h1.unlocked()
-		time.Sleep(9 * time.Second)
-		synctest.Wait()
+		sleep(9 * time.Second)
 		assert.Zero(t, unlocked(), "it makes no takes")
 		assert.Empty(t, c.second.lost)
 		c.h1.contenders[vip].Set(ours)
 
 		// h3 is better placed than the victim, whatever their priorities.
 		c.second.stops("stopped")
-		<-c.last.held
+		c.last.acquired()
 		assert.Less(t, time.Since(began), 10*time.Second)
 		c.second = c.h2.holdLock(ours)
 		_ = c.second.release("done")
 		// The victim is the only one.
 		c.last.stops("stopped")
-		<-c.owner.held
+		c.owner.acquired()
 		assert.Equal(t, 1101, c.h1.priority("h1"))
 		c.last = c.h3.holdLock(lesser)
 
-		time.Sleep(time.Until(began.Add(10*time.Second + gather)))
-		synctest.Wait()
+		sleep(time.Until(began.Add(10*time.Second + gather)))
 		assert.Equal(t, 100, c.h1.priority("h1"))
 		assert.Equal(t, 1, strings.Count(out.String(), "ranking by priority again"))
 		_ = c.owner.release("done")
@@ -98,12 +95,12 @@ func TestAVictimTakesAfterItsSetback(t *testing.T) {
 	trio(t, func(c *cluster) {
 		began := time.Now()
 		c.h2.finds(ours, "h1")
-		<-c.second.held
+		c.second.acquired()
 		c.owner.ends(Taken)
 		c.owner = c.h1.hold()
 		synctest.Wait()
 		c.h1.finds(ours, "h2")
-		got := <-c.owner.held
+		got := c.owner.acquired()
 		assert.Equal(t, "h2", got.TookFrom)
 		assert.GreaterOrEqual(t, time.Since(began), firstSetback)
 		assert.Less(t, time.Since(began), firstSetback+time.Second)
@@ -140,10 +137,10 @@ func TestAVictimThatHadGivenUp(t *testing.T) {
 		go func() {
 			result <- b.run(ours, func(_ context.Context, h *Held) Left { h.Bound(0); return Left{Reason: <-fail} })
 		}()
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		o := b.second()
 		next := o.holdLock(ours)
-		time.Sleep(5 * time.Second)
+		sleep(5 * time.Second)
 		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 			if unlocks(r) {
 				record, _ := base64.StdEncoding.DecodeString(writtenValue.FindStringSubmatch(body(r))[1])
@@ -155,12 +152,11 @@ func TestAVictimThatHadGivenUp(t *testing.T) {
 		})
 		fail <- errors.New("the link is down")
 		o.finds(ours, "h1")
-		<-next.held
+		next.acquired()
 		b.consul.On(nil)
 		<-result
 		h := b.hold()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		sleep(time.Minute)
 		s, _ := b.keeper.State()
 		_, ok := s.Successor(vip, "h2")
 		assert.True(t, ok)

@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net/http"
@@ -36,15 +37,19 @@ func (a answering) client(t testing.TB) *Client {
 	return New(client, nil)
 }
 
-// endless is a JSON array that does not end.
+// endless is a JSON array that does not end, but breaks off when a client reads far too much of it.
 type endless struct{ read int }
 
 func (e *endless) Read(p []byte) (int, error) {
-	for i := range p {
-		p[i] = "[ "[min(e.read, 1)]
-		e.read++
+	if e.read > 2*maxAnswer {
+		return 0, io.ErrUnexpectedEOF
 	}
-	return len(p), nil
+	n := copy(p, bytes.Repeat([]byte(" "), len(p)))
+	if e.read == 0 && n > 0 {
+		p[0] = '['
+	}
+	e.read += n
+	return n, nil
 }
 
 func TestAnEndlessAnswer(t *testing.T) {

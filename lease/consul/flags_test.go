@@ -211,7 +211,11 @@ func TestUnixSocket(t *testing.T) {
 		go func() { _, err := client.Agent(t.Context()); ended <- err }()
 	}
 	for range 2 {
-		<-asked // one after the other
+		select {
+		case <-asked: // one after the other
+		case err := <-ended:
+			require.FailNow(t, "the request has not reached the socket", "%v", err)
+		}
 		answer <- struct{}{}
 		require.NoError(t, <-ended)
 	}

@@ -306,7 +306,8 @@ func TestFollowTellsThatAListWasFiltered(t *testing.T) {
 		require.NoError(t, filtered.err)
 		assert.True(t, filtered.Filtered)
 		assert.Equal(t, "h1", filtered.Pin("a"))
-		assert.ErrorIs(t, <-f.client.denied, ErrFiltered, "the ACL checker is told")
+		require.NotEmpty(t, f.client.denied, "the ACL checker is told")
+		assert.ErrorIs(t, <-f.client.denied, ErrFiltered)
 
 		show("p/b/pin")
 		time.Sleep(3 * watchWait)
