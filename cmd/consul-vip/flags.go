@@ -40,13 +40,13 @@ func given(fs *flag.FlagSet, name string) (given bool) {
 // noArguments returns a usageError if there is an argument.
 func noArguments(fs *flag.FlagSet, args []string) error {
 	if len(args) > 0 {
-		return usageError(fmt.Sprintf("%s takes no arguments, got %q", command(fs), strings.Join(args, " ")))
+		return usageError(fmt.Sprintf("%s takes no arguments, got %q", commandName(fs), strings.Join(args, " ")))
 	}
 	return nil
 }
 
-// command is the name of the command that has the flags, such as "move".
-func command(fs *flag.FlagSet) string { return strings.TrimPrefix(fs.Name(), "consul-vip ") }
+// commandName is the name of the command that has the flags, such as "move".
+func commandName(fs *flag.FlagSet) string { return strings.TrimPrefix(fs.Name(), "consul-vip ") }
 
 // paths are the values of a flag that may be given several times.
 type paths []string

@@ -3,8 +3,20 @@ package main
 import (
 	"bytes"
 	"flag"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
+
+// overview returns the help text of the program, which lists its commands.
+func overview(commands map[string]command) string {
+	text := "Usage: consul-vip [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n"
+	for _, name := range slices.Sorted(maps.Keys(commands)) {
+		text += fmt.Sprintf("    %-11s %s\n", name, commands[name].Synopsis())
+	}
+	return text
+}
 
 // help returns the help text of a command: its usage, its description and its
 // flags. fs may be nil.

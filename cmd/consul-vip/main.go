@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
-	"github.com/hashicorp/cli"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/internal/printable"
@@ -27,36 +27,45 @@ func main() {
 func run(args []string, stdout, stderr io.Writer) int {
 	screen := stdout
 	stdout, stderr = printable.Writer(stdout), printable.Writer(stderr)
-	c := &cli.CLI{
-		Name:       "consul-vip",
-		Version:    versionLine(),
-		Args:       args,
-		HelpFunc:   cli.BasicHelpFunc("consul-vip"),
-		HelpWriter: stdout,
-		// A usage error must not look like requested help.
-		ErrorWriter: stderr,
-		Commands:    commands(screen, stdout, stderr),
-	}
-	if name := c.Subcommand(); name != "" && c.Commands[name] == nil {
-		return report(stderr, usageError(fmt.Sprintf("there is no command %q; see consul-vip --help", name)))
-	}
-	code, err := c.Run()
+	table := commands(screen, stdout, stderr)
+	line := parseCommandLine(args)
+	c := table[line.name]
 	switch {
-	case err != nil:
-		return report(stderr, err)
-	case code == noCommand:
+	case c == nil && line.name != "":
+		return report(stderr, usageError(fmt.Sprintf("there is no command %q; see consul-vip --help", line.name)))
+	case line.version:
+		fmt.Fprintln(stdout, versionLine())
+	case c == nil && line.help:
+		fmt.Fprintln(stdout, overview(table))
+	case c == nil:
+		fmt.Fprintln(stderr, overview(table))
 		return exitUsage
+	case line.help:
+		fmt.Fprintln(stdout, c.Help())
+	case line.misplaced:
+		fmt.Fprintf(stderr, "%s\n\n%s\n", misplacedFlags, c.Help())
+		return exitFailure
+	default:
+		return c.Run(line.args)
 	}
-	return code
+	return exitOK
 }
 
-// noCommand is the exit code that the cli package returns if args name no command.
-const noCommand = 127
+const misplacedFlags = `Invalid flags before the subcommand. If these flags are for
+the subcommand, please put them after the subcommand.`
 
-// commands returns all commands. The screen is stdout for a command that controls a terminal.
-func commands(screen, stdout, stderr io.Writer) map[string]cli.CommandFactory {
-	factories := map[string]cli.CommandFactory{}
-	for name, command := range map[string]cli.Command{
+// command is a command of the program, such as "move".
+type command interface {
+	// Synopsis is one line for the list of commands.
+	Synopsis() string
+	Help() string
+	// Run gets the arguments after the command's name, and returns the exit code.
+	Run(args []string) int
+}
+
+// commands returns all commands by name. The screen is stdout for a command that controls a terminal.
+func commands(screen, stdout, stderr io.Writer) map[string]command {
+	return map[string]command{
 		"agent":    &agentCommand{stderr: stderr},
 		"validate": &validateCommand{stdout: stdout, stderr: stderr},
 		"status":   &statusCommand{screen: screen, stdout: stdout, stderr: stderr},
@@ -69,8 +78,33 @@ func commands(screen, stdout, stderr io.Writer) map[string]cli.CommandFactory {
 		"announce": &announceCommand{stderr: stderr},
 		"import":   &importCommand{stdin: os.Stdin, stdout: stdout, stderr: stderr},
 		"version":  &versionCommand{stdout: stdout, stderr: stderr},
-	} {
-		factories[name] = func() (cli.Command, error) { return command, nil }
 	}
-	return factories
+}
+
+// commandLine is what the program reads of its arguments before a command parses them.
+type commandLine struct {
+	name      string   // of the command; empty if there is none
+	args      []string // after the name
+	help      bool     // requested anywhere before "--"
+	version   bool     // requested before the name
+	misplaced bool     // another flag precedes the name
+}
+
+func parseCommandLine(args []string) (line commandLine) {
+	for i, arg := range args {
+		switch {
+		case arg == "--":
+			return line
+		case arg == "-h" || arg == "-help" || arg == "--help":
+			line.help = true
+		case line.name != "": // the command parses it
+		case arg == "-v" || arg == "-version" || arg == "--version":
+			line.version = true
+		case strings.HasPrefix(arg, "-"):
+			line.misplaced = true
+		default:
+			line.name, line.args = arg, args[i+1:]
+		}
+	}
+	return line
 }

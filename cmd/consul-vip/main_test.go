@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -67,6 +68,38 @@ func TestRun(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestCommandLine is the table of what the program does before a command runs.
+func TestCommandLine(t *testing.T) {
+	table := commands(nil, nil, nil)
+	program, move, version := overview(table)+"\n", table["move"].Help()+"\n", versionLine()+"\n"
+	unknown := func(name string) string {
+		return `consul-vip: there is no command "` + name + `"; see consul-vip --help` + "\n"
+	}
+	type result struct {
+		code           int
+		stdout, stderr string
+	}
+	for want, lines := range map[result][]string{
+		{exitOK, program, ""}:    {"-h", "-help", "--help", "-x -h", "-h -- move"},
+		{exitUsage, "", program}: {"", "-x", "-", "--h", "--", "-- move", "-- -h"},
+		{exitOK, version, ""}:    {"-v", "-version", "--version", "version", "-h -v", "-x -v", "-v move", "-v move -h"},
+		{exitOK, move, ""}:       {"move -h", "-help move", "move 10.0.0.1 --help", "move -too -h", "move -to -h", "-x move -h"},
+
+		{exitFailure, "", misplacedFlags + "\n\n" + move}:                                            {"-to=h2 move 10.0.0.1", "- move"},
+		{exitUsage, "", unknown("help")}:                                                             {"help", "help move", "help -h", "-v help"},
+		{exitUsage, "", unknown("h2")}:                                                               {"-to h2 move"},
+		{exitUsage, "", "consul-vip: \"-h\" is not an IP address\n"}:                                 {"move -- -h"},
+		{exitUsage, "", "flag provided but not defined: -v\nFor usage see consul-vip move --help\n"}: {"move -v"},
+	} {
+		for _, line := range lines {
+			var stdout, stderr bytes.Buffer
+			code := run(strings.Fields(line), &stdout, &stderr)
+			assert.Equal(t, want, result{code, stdout.String(), stderr.String()}, "consul-vip %s", line)
+		}
+	}
+	assert.Contains(t, program, "\n    validate    Check configuration files\n    version     Print the version\n")
 }
 
 func TestRunByEnvironment(t *testing.T) {

@@ -63,7 +63,7 @@ func (f *operatorFlags) noArguments() error { return noArguments(f.FlagSet, f.ar
 // address returns the only argument, an IP address, in the form that the keys use.
 func (f *operatorFlags) address() (string, error) {
 	if len(f.args) != 1 {
-		return "", usageError(fmt.Sprintf("%s needs one address, got %q", command(f.FlagSet), strings.Join(f.args, " ")))
+		return "", usageError(fmt.Sprintf("%s needs one address, got %q", commandName(f.FlagSet), strings.Join(f.args, " ")))
 	}
 	addr, err := netip.ParseAddr(f.args[0])
 	if err != nil {

@@ -106,11 +106,9 @@ func described(t *testing.T) (list []usage.Command) {
 			t.Setenv(name, "")
 		}
 	}
-	factories := commands(io.Discard, io.Discard, io.Discard)
-	for _, name := range slices.Sorted(maps.Keys(factories)) {
-		c, err := factories[name]()
-		require.NoError(t, err)
-		described, err := usage.Read(name, c.Synopsis(), c.Help())
+	table := commands(io.Discard, io.Discard, io.Discard)
+	for _, name := range slices.Sorted(maps.Keys(table)) {
+		described, err := usage.Read(name, table[name].Synopsis(), table[name].Help())
 		require.NoError(t, err)
 		list = append(list, described)
 	}
