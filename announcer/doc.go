@@ -23,6 +23,23 @@
 //     host. Its answer shows that the host is alive.
 //   - A witness is a host whose answers show that other stations hear this one.
 //
+// # Frames
+//
+//	                     IPv4 (RFC 826, RFC 5227)    IPv6 (RFC 4861, RFC 4862)
+//	announcement         gratuitous request, reply   unsolicited advertisement to all nodes
+//	echo                 from our own address        for its link-local address, from ours
+//	probe of one host    from 0.0.0.0                as an echo; only we get the answer
+//	broadcast probe,     from 0.0.0.0                from ::; the owner answers to all
+//	ready, released                                  nodes, so these are rare
+//	nonce                the target MAC              the Nonce option (RFC 3971)
+//	claim                any frame whose sender      an advertisement for the address, or a
+//	                     is the address              solicitation from it
+//	heard because        it is a broadcast           we join the solicited-node group
+//
+// Each received frame is decoded once and gets one [Verdict]. One pacer sends all frames
+// of a Wire, 10,000 a second at most, and the first frame of every address before the
+// second frame of any.
+//
 // # Proof
 //
 // [Wire.Prove] is called before an address is bound. It sends each previous owner a
@@ -38,6 +55,10 @@
 // needed as make that improbable on this link. Silence takes [WitnessedSilence], or
 // [LoneSilence] if there is no witness.
 //
+// A round ends when all frames of its window have been read. It is void if the reader is
+// 20 ms behind or a timer is late, because a paused machine may lose frames. With a
+// witness a late round counts half: on a host that is short of CPU, nearly all are late.
+//
 // # Host check
 //
 // [Wire.CheckHost] sends an echo once per interval, and tells after several missed
@@ -47,7 +68,9 @@
 // # Loss
 //
 // [Wire.MeasureLoss] sends echoes to a host that may one day have to prove that it has let
-// an address go, so that Prove knows how much the link to it loses.
+// an address go, so that Prove knows how much the link to it loses. The loss is
+// (misses + 3) / samples of the last minute, and 0.1 below 100 samples. Each family is
+// measured separately, because a network may treat them differently.
 //
 // # Concurrency
 //
@@ -65,6 +88,8 @@
 //
 //   - [Wire.Announce], [Wire.CheckHost] and [Wire.MeasureLoss] block until their context
 //     ends or the Wire is closed.
+//   - [Wire.Meet] blocks until the host has answered once, and [Wire.Hears] and
+//     [Wire.Witnessed] for about 50 ms.
 //   - [Wire.Prove] blocks until it has a result, its context ends or the Wire is
 //     closed. It starts one goroutine for each station that may have the address, and
 //     joins them.

@@ -1,33 +1,3 @@
-// Package lease holds locks in Consul, all of them under one session that it
-// keeps alive, and tells within milliseconds when a lock is no longer held.
-//
-// api.Lock of Consul's own client does not serve here: it notices a lost session
-// minutes late and retries blindly every 5 s. Package lease works on the same
-// keys, with the same flag, so `consul lock` contends for the same locks.
-//
-// A lock has a name. A [Contender] owns the facts of one lock; the caller of its
-// Hold gives a function to run while the lock is held. The package knows no address
-// and no network interface.
-//
-// # What is known, and since when
-//
-// Three times are kept apart. That the local agent has answered the refresh of the
-// check says nothing about a lock. An answered renewal proves the session, and
-// moves its hold deadline. Only the watch, a consistent read and a write of our own
-// prove a lock ([Held.Certain], [Held.Confirm]).
-//
-// # Goroutines
-//
-// [Keeper.Run] joins all goroutines that it starts: one follows the keys, one
-// checks the ACL token, one keeps the session. While there is a session, six more
-// belong to it: they renew it, refresh the check, expire it at its deadline, keep
-// the member key, release orphaned locks and remove the keys of former members. [Contender.Hold] runs in the caller's
-// goroutine; while the lock is held it has one more, which writes to the key, and
-// one each for the write under way and the wait for its turn to stop. It joins them.
-// Goroutines tell each other by
-// [latest.Latest] values: the newest State and the session, set by Run, and how to
-// contend for each lock, set by [Contender.Set]. A State wakes only the contenders for
-// whose locks it has news: with thousands of locks, each of them changes it.
 package lease
 
 import (

@@ -11,6 +11,22 @@
 // a leftover looks foreign, and [Host.Bind] refuses it until it has expired, a few
 // seconds later.
 //
+// # Binding
+//
+// An IPv6 address is bound without duplicate address detection, so that it answers at
+// once, and with a preferred lifetime of 0, so that the host never uses it as a source.
+//
+// Binds and refreshes that arrive together go to the kernel in one write of up to 64
+// requests, and an Unbind waits for one such write at most. Before a batch is bound, one
+// dump checks that no other program has the addresses. A host with a hundred addresses or
+// more repeats that dump only after the kernel has reported a change.
+//
+// # Events
+//
+// An [Event] is a reason to check, not a fact: it may be older than the last Bind. Use
+// [Address.Taken] or [Address.Refresh] to read the present state. A socket filter drops
+// the events of our own refreshes and of all routes but default routes.
+//
 // # Concurrency
 //
 // The package starts no goroutine. [Open] takes the network namespace of the calling

@@ -1,15 +1,3 @@
-// Package consul is the part of Consul's HTTP API that consul-vip uses. It is the
-// only package that talks to Consul; what the keys mean is package state's.
-//
-// A [Client] gives every request a deadline of its own, because a query can hang
-// for 20 s and more while a leader freezes. Many writes travel in one transaction
-// ([Client.Commit]); one blocking query follows all keys ([Client.Follow]). A
-// refused request reports itself to the [ACLChecker], which finds out whether the
-// token lacks a permission.
-//
-// A Client starts goroutines only for transactions under way; [Client.Close] joins
-// them. Everything in this package is safe for concurrent use unless it says
-// otherwise.
 package consul
 
 import (

@@ -1,18 +1,3 @@
-// Package state is the meaning of the keys below the prefix: which instance holds
-// which lock, which instances there are, what operators want, and what follows
-// from it. Every instance and every operator's command sees the same keys and
-// must come to the same conclusion, so everything here is a function of the keys
-// alone: the package asks nobody, waits for nothing and has no clock.
-//
-//   - [Keys] names the keys, [Record] and [Member] are the values of two of them.
-//   - [State] is one picture of all keys.
-//   - Its rank says which member should have a lock ([State.Position],
-//     [State.Successor]), its decisions which member may have it now
-//     ([State.Ineligible], [State.Transfer]), its explanations tell people why
-//     ([State.Remarks], [State.Situation]).
-//
-// Anybody with a token for the prefix may have written the keys. All text in a State is
-// therefore one line of printable text; see package printable.
 package state
 
 import (

@@ -1,0 +1,88 @@
+// Package lease holds locks in Consul, all under one session, and reports within
+// milliseconds when a lock is lost.
+//
+// A [Keeper] keeps the session, the watch and the member key. A [Contender] owns the facts
+// of one lock that outlive a hold. [Contender.Hold] waits for the lock, runs a function while
+// it is held, and then transfers or releases it. The package knows no address and no network
+// interface. docs/design.md describes the protocol.
+//
+// Consul's own api.Lock may notice a lost session minutes late, and retries blindly every
+// 5 s. This package uses the same keys and flag, so `consul lock` contends for the same locks.
+//
+// # The session
+//
+// The session is renewed every sixth of its TTL and at least every 5 s, and up to twice a
+// second if the TTL is hardly longer than the check's. If it ends, every hold ends and the
+// Keeper creates a new one.
+//
+// Three answers prove three different things:
+//
+//   - A refresh of the check proves only that the local agent is alive.
+//   - A renewal proves the session, and moves its hold deadline.
+//   - The watch, a consistent read or a write of our own proves a lock, as of the time when the
+//     request was sent ([Held.Certain], [Held.Confirm]).
+//
+// A lock that no answer has shown for the session's TTL is lost, even if renewals succeed.
+//
+// # Writes
+//
+// Every hold begins with a write of its own. A lock that was transferred to us is held at
+// once, and the write follows. Each later write is conditional on the one before, and at most
+// one is in flight, so a late request of an earlier hold cannot change the record.
+//
+// A write whose answer is lost may have been committed, so the key is read consistently before
+// anything is assumed. One read of all keys serves all locks that wait for it.
+//
+// A hold ends as soon as the key has another session or none, is deleted, or has a record that
+// is not ours. A key that is missing from a list that ACLs have filtered proves nothing.
+//
+// The final record of a release depends on what is known:
+//
+//   - The function served and ended cleanly: released.
+//   - It never served: the previous record again.
+//   - There was no previous record, or the address could not be unbound: held, with the
+//     reason, so that the next owner probes.
+//   - A stranger has the address: contested.
+//
+// # Transfers and steals
+//
+// A transfer has three operations, so 42 fit into one transaction. If Consul refuses it, or it
+// is not sent within a second, nothing has happened: a stop or a release request continues with
+// a release, and any other transfer is retried a second later. A transfer that has waited for
+// its delay or for [Lock].Prepare begins with a consistent read, so that the owner keeps the lock
+// if Consul has lost its leader. At a stop, 400 locks are transferred at a time.
+//
+// A hold that ends while the process continues transfers its lock after the function has
+// returned. The record then has the time At, and the successor needs no released frame. A lock
+// under our session that nothing contends for is released within about a second.
+//
+// [Lock].Dead names a holder whose host is dead. The best placed live member then steals the
+// lock. Each attempt has 250 ms, because it may hang on a leader that died with the host, and
+// all are conditional on the same index, so at most one is committed.
+//
+// # Goroutines
+//
+// [Keeper.Run] starts these and joins them:
+//
+//	watch           the only writer of the latest State; one blocking query, 4.2 s at most
+//	ACL checker     finds the missing permission after a refusal
+//	keepSessions    the only writer of the session; cleans up in 1.2 s at most
+//
+// While keepSessions creates a session, passMeanwhile refreshes the check. These belong to a
+// session and end with it:
+//
+//	expireAtDeadline  reads the clock every 250 ms, and ends the session at the hold deadline
+//	renew             moves the deadline; one request, 3 s at most
+//	refreshCheck      unless CheckTTL is 0
+//	keepMember        the only writer of the member key
+//	releaseOrphans    once a second
+//	removeFormer      once, a minute or two after the session began
+//
+// [Contender.Hold] runs in the caller's goroutine. While the lock is held it has three more,
+// which it joins: one owns the lock's key, one carries out the write in flight, and one waits
+// until the hold may stop.
+//
+// They share state through [latest.Latest] values. A State wakes only the contenders whose locks
+// have changed. Callbacks of context.AfterFunc end a session, a hold or a wait with its parent;
+// they never block, and nothing joins them.
+package lease
