@@ -80,7 +80,7 @@ http {
 # answers, the owner's host is dead, and the address moves without waiting for Consul
 # to notice. With these values that takes a quarter of a second. A host that is paused
 # for longer, such as a virtual machine during a snapshot, loses its addresses.
-# misses = 0 turns the check off. docs/operating.md says what it costs your network.
+# misses = 0 turns the check off. docs/network.md says what it costs your network.
 host_check {
   interval = "25ms"
   misses   = 8

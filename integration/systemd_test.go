@@ -68,9 +68,9 @@ func (s *scene) accessSettings() string {
 	for _, found := range optional.FindAllStringSubmatch(string(text), -1) {
 		settings += found[1]
 	}
-	page, err := os.ReadFile("../docs/operating.md")
+	page, err := os.ReadFile("../docs/systemd.md")
 	s.NoError(err)
-	s.Contains(string(page), "```ini\n"+settings+"```", "docs/operating.md")
+	s.Contains(string(page), "```ini\n"+settings+"```", "docs/systemd.md")
 	return settings
 }
 

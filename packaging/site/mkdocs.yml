@@ -5,8 +5,6 @@ site_url: "" # links are relative, so that the pages can be opened from a direct
 use_directory_urls: false
 docs_dir: ../../docs
 site_dir: ../../dist/site
-repo_url: https://github.com/consul-vip/consul-vip
-edit_uri: ""
 theme:
   name: mkdocs
   nav_style: light
@@ -20,22 +18,30 @@ nav:
       - Your first address: tutorials/first-address.md
       - Under Nomad: tutorials/nomad.md
       - In front of Traefik: tutorials/traefik.md
-  - How to:
-      - Operate it: operating.md
-      - Move from keepalived: keepalived.md
-      - Hooks: hooks.md
-      - Metrics, health, status page: telemetry.md
+  - Set up:
+      - Requirements: requirements.md
+      - Network: network.md
+      - Consul: consul.md
+      - Install and upgrade: install.md
+      - systemd: systemd.md
+      - Nomad: nomad.md
+      - From keepalived: keepalived.md
+  - Operate:
+      - Daily work: operating.md
+      - Troubleshooting: troubleshooting.md
+      - Monitoring: telemetry.md
       - Alerts: alerts.md
-      - Make a release: releasing.md
   - Reference:
       - Commands: commands.md
       - Configuration: configuration.md
+      - Hooks: hooks.md
       - Log lines: logs.md
       - Metrics: metrics.md
-      - On the wire: wire.md
-  - Explanation:
+      - announce and probe: wire.md
+  - Background:
       - How an address moves: moving.md
       - Failures and limits: failures.md
       - Design: design.md
       - Comparison: comparison.md
       - Benchmarks: benchmarks.md
+      - Making a release: releasing.md
