@@ -1,75 +1,79 @@
 """Links of the site: mkdocs calls these functions.
 
-The pages are written for GitHub. There they also link to files outside docs, and headings have other
-anchors than mkdocs gives them. At the end every link between pages must lead somewhere.
+The pages are written to be read in the repository, where they also link to files outside docs. The
+site names such a file by its path. Every link in every Markdown file must lead to a file, and to a
+heading if it names one.
 """
 
-import html.parser
 import os
 import re
 
 import mkdocs.exceptions
 
+LINK = re.compile(r"\[([^\]]*)\]\(([^)#\s]*)(?:#([^)\s]*))?\)")
+FENCED = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 
-def github_anchor(text, separator):
+
+def anchor(text, separator="-"):
     """The anchor that GitHub gives a heading."""
     return re.sub(r"[^\w\- ]", "", text.strip().lower()).replace(" ", separator)
 
 
+def prose(path):
+    """A page without its blocks of code."""
+    with open(path, encoding="utf-8") as file:
+        return FENCED.sub("", file.read())
+
+
+def pages(root):
+    """The Markdown files of the repository."""
+    for directory, below, names in os.walk(root):
+        below[:] = [name for name in below if name not in (".git", "dist")]
+        yield from (os.path.join(directory, name) for name in names if name.endswith(".md"))
+
+
+def resolve(page, target):
+    """The file to which a link of a page leads."""
+    return os.path.normpath(os.path.join(os.path.dirname(page), target)) if target else page
+
+
+def dead_links(page):
+    for link in LINK.finditer(prose(page)):
+        _, target, fragment = link.groups()
+        if "://" in target:
+            continue
+        path = resolve(page, target)
+        if not os.path.exists(path):
+            yield target
+        elif fragment and fragment not in map(anchor, re.findall(r"^#+ (.*)", prose(path), re.MULTILINE)):
+            yield f"{target}#{fragment}"
+
+
 def on_config(config):
-    config["mdx_configs"].setdefault("toc", {})["slugify"] = github_anchor
+    config["mdx_configs"].setdefault("toc", {})["slugify"] = anchor
     return config
 
 
+def on_pre_build(config):
+    root = os.path.dirname(config["docs_dir"])
+    dead = [f"{os.path.relpath(page, root)}: {link}" for page in pages(root) for link in dead_links(page)]
+    if dead:
+        raise mkdocs.exceptions.PluginError("dead links:\n" + "\n".join(sorted(dead)))
+
+
 def on_page_markdown(markdown, page, config, files):
-    """Has links to files outside docs lead to the repository."""
-    here = os.path.dirname(page.file.abs_src_path)
-    root = os.path.dirname(os.path.abspath(config["docs_dir"]))
+    """Replaces each link to a file outside docs by the path of the file."""
 
     def outside(link):
-        target, fragment = link[1], link[2] or ""
-        path = os.path.normpath(os.path.join(here, target))
-        if "://" in target or path.startswith(config["docs_dir"]):
+        label, target, _ = link.groups()
+        path = resolve(page.file.abs_src_path, target)
+        if "://" in target or path.startswith(config["docs_dir"] + os.sep):
             return link[0]
-        if not os.path.exists(path):
-            raise mkdocs.exceptions.PluginError(f"{page.file.src_path}: no file {target}")
-        return f"]({config['repo_url']}/blob/main/{os.path.relpath(path, root)}{fragment})"
+        name = os.path.relpath(path, os.path.dirname(config["docs_dir"]))
+        return f"`{name}`" if name.endswith(label) else f"{label} (`{name}`)"
 
-    return re.sub(r"\]\(([^)#\s]+)(#[^)\s]*)?\)", outside, markdown)
-
-
-class Page(html.parser.HTMLParser):
-    """The anchors and links of a page."""
-
-    def __init__(self, path):
-        super().__init__()
-        self.anchors, self.links = set(), []
-        with open(path, encoding="utf-8") as file:
-            self.feed(file.read())
-
-    def handle_starttag(self, tag, attrs):
-        attrs = dict(attrs)
-        self.anchors.add(attrs.get("id"))
-        link = attrs.get("href") or attrs.get("src") or ""
-        if link and "://" not in link and not link.startswith(("mailto:", "data:")):
-            self.links.append(link)
+    return LINK.sub(outside, markdown)
 
 
 def on_post_build(config):
-    site = config["site_dir"]
-    os.remove(os.path.join(site, "404.html"))  # its links work only if the site has a domain of its own
-    pages = {}
-    for directory, _, names in os.walk(site):
-        for name in names:
-            if name.endswith(".html"):
-                path = os.path.join(directory, name)
-                pages[path] = Page(path)
-    dead = []
-    for path, page in pages.items():
-        for link in page.links:
-            target, _, fragment = link.partition("#")
-            target = os.path.normpath(os.path.join(os.path.dirname(path), target.partition("?")[0])) if target else path
-            if not os.path.exists(target) or (fragment and target in pages and fragment not in pages[target].anchors):
-                dead.append(f"{os.path.relpath(path, site)}: {link}")
-    if dead:
-        raise mkdocs.exceptions.PluginError("dead links:\n" + "\n".join(sorted(set(dead))))
+    os.remove(os.path.join(config["site_dir"], "404.html"))  # its links need a domain
