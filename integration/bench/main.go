@@ -93,9 +93,6 @@ func run(ctx context.Context, o options) (err error) {
 		if len(all) == 0 {
 			others = found
 		}
-		if len(all) > 0 {
-			r.adopt(all[0].results)
-		}
 		all = append(all, worldResults{w, r})
 	}
 	return publish(m, o, all, others)

@@ -46,18 +46,16 @@ func (p phases) String() string {
 	return strings.Join(parts, ", ") + " ms"
 }
 
-// phasesTable returns the table of the parts of consul-vip's takeovers.
+// phasesTable returns the table of the parts of consul-vip's takeovers, with its default settings.
 func (w worldResults) phasesTable() string {
 	var b strings.Builder
-	for _, p := range variants {
-		for _, sc := range scenarios(w.world) {
-			if row := phasesRow(w.of(p, sc.name)); row != "" {
-				fmt.Fprintf(&b, "| %s, %s |%s\n", p.name(), sc.name, row)
-			}
+	for _, sc := range scenarios(w.world) {
+		if row := phasesRow(w.of(consulVIP{}, sc.name)); row != "" && !sc.web {
+			fmt.Fprintf(&b, "| %s |%s\n", sc.name, row)
 		}
 	}
 	if b.Len() == 0 {
-		return "Not run.\n"
+		return ""
 	}
 	return "| | " + strings.Join(phaseNames, " | ") + " |\n|" + strings.Repeat(" --- |", 1+len(phaseNames)) + "\n" + b.String()
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,34 +18,80 @@ type worldResults struct {
 // report returns the complete page in Markdown.
 func report(m machine, o options, all []worldResults, others other) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, intro, bound/time.Second, longBound/time.Second)
+	b.WriteString(intro)
 	b.WriteString(conditions(m, o))
-	for _, w := range all {
+	for i, w := range all {
 		b.WriteString(w.section())
+		if i == 0 {
+			b.WriteString(w.details())
+		}
 	}
 	b.WriteString(others.scale.section())
 	b.WriteString(others.telemetry.section())
-	fmt.Fprintf(&b, "\n## How it is measured\n\n"+method, longWatch/time.Second)
+	fmt.Fprintf(&b, "\n## Method\n\n"+method, longWatch/time.Second)
 	return b.String()
 }
 
 // section returns the section of a world.
 func (w worldResults) section() string {
-	var b strings.Builder
-	part := func(title, text, table string) { b.WriteString("\n### " + title + "\n\n" + text + table) }
 	text := worlds[w.world]
-	b.WriteString("\n## " + text.title + "\n\n" + text.consul + "\n")
-	part("The longest time without an answer", gapText, w.table(single, gapCell))
-	part("Time until another host answered", takenText, w.table(single, takenCell))
-	part("A hundred addresses", manyText, w.manyTable())
-	part("A web server behind the address", webText, w.table(withWeb, webCell))
-	part("Time with two owners", doubleText, w.table(anyKind, doubleCell))
-	part("The address on the old host afterwards", fmt.Sprintf(leftText, longWatch/time.Second), w.table(single, leftCell))
-	part("consul-vip against its aims", aimsText, w.aimsTable())
-	part("Where a planned stop of consul-vip spends its time", "", w.handovers())
-	part("Where other takeovers of consul-vip spend their time", phasesText, w.phasesTable())
-	part("Where another program is better", "", w.better())
-	return b.String()
+	gapIntro := fmt.Sprintf(gapText, bound/time.Second, longBound/time.Second)
+	return "\n## " + text.title + "\n\n" + text.consul + "\n" +
+		part("Longest time without an answer", gapIntro, w.table(single, gapCell)) + w.reaction() +
+		part("Time with two owners", "", w.doubles()) +
+		part("A hundred addresses", manyText, w.manyTable())
+}
+
+// details returns the tables that hardly depend on the world, and that the page has once.
+func (w worldResults) details() string {
+	return part("Time until another host answers", takenText, w.table(single, takenCell)) +
+		part("A web server behind the address", webText, w.table(withWeb, webCell)) +
+		part("Phases of a takeover", phasesText, w.phasesTable())
+}
+
+// part returns a part of a section, or "" if its figures were not measured.
+func part(title, text, figures string) string {
+	if figures == "" {
+		return ""
+	}
+	return "\n### " + title + "\n\n" + text + figures
+}
+
+// reaction says how soon consul-vip unbinds an address that another station claims.
+func (w worldResults) reaction() string {
+	cell := w.of(consulVIP{}, foreignClaim)
+	if len(cell) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(reactionText, spreadOf(cell, reactionOf))
+}
+
+// doubles counts the runs in which consul-vip had two owners, and adds the table of the
+// failures after which any peer had.
+func (w worldResults) doubles() string {
+	double, runs := 0, 0
+	for _, p := range variants {
+		for _, sc := range scenarios(w.world) {
+			for _, r := range w.of(p, sc.name) {
+				runs++
+				if r.double > 0 {
+					double++
+				}
+			}
+		}
+	}
+	text := fmt.Sprintf(doubleText, double, runs)
+	if table := w.table(w.troubled, doubleCell); table != "" {
+		text += troubledText + table
+	}
+	return text
+}
+
+// troubled reports whether any peer had two owners after a failure, or left the address bound.
+func (w worldResults) troubled(sc scenario) bool {
+	return slices.ContainsFunc(peers(), func(p peer) bool {
+		return slices.ContainsFunc(w.of(p, sc.name), func(r result) bool { return r.double > 0 || r.left })
+	})
 }
 
 // conditions returns the table of what the figures were measured with.
@@ -102,75 +149,7 @@ func (w worldResults) manyTable() string {
 		}
 	}
 	if b.Len() == 0 {
-		return "Not run.\n"
+		return ""
 	}
 	return "| | gap of each address | the longest of a run | all back |\n| --- | --- | --- | --- |\n" + b.String()
-}
-
-// handovers returns the table of the steps of a planned handover.
-func (w worldResults) handovers() string {
-	var done []result
-	for _, r := range w.of(consulVIP{}, plannedStop) {
-		if r.handover.transferred > 0 {
-			done = append(done, r)
-		}
-	}
-	if len(done) == 0 {
-		return "Not run.\n"
-	}
-	var b strings.Builder
-	b.WriteString(handoverText + "| | median / worst |\n| --- | --- |\n")
-	for _, step := range []struct {
-		text  string
-		value func(handover) time.Duration
-	}{
-		{"the old owner: Consul has committed the transfer of the lock", func(h handover) time.Duration { return h.transferred }},
-		{"the successor: knows that it holds the lock", func(h handover) time.Duration { return h.acquired }},
-		{"the old owner: the address is unbound, the successor has been told", func(h handover) time.Duration { return h.released }},
-		{"the successor: the address is bound", func(h handover) time.Duration { return h.active }},
-	} {
-		value := func(r result) time.Duration { return step.value(r.handover) }
-		fmt.Fprintf(&b, "| %s | %s |\n", step.text, spreadOf(done, value))
-	}
-	return b.String()
-}
-
-// better lists the failures for which a peer's median gap is shorter than
-// consul-vip's.
-func (w worldResults) better() string {
-	var lines []string
-	for _, sc := range scenarios(w.world) {
-		ours := w.of(consulVIP{}, sc.name)
-		if len(ours) == 0 {
-			continue
-		}
-		for _, p := range peers() {
-			theirs := w.of(p, sc.name)
-			if _, isOurs := p.(consulVIP); isOurs || len(theirs) == 0 || spreadOf(theirs, gapOf).median >= spreadOf(ours, gapOf).median {
-				continue
-			}
-			lines = append(lines, fmt.Sprintf("- %s, %s: the client's longest gap is %s ms, with consul-vip %s ms%s.\n",
-				sc.name, p.name(), spreadOf(theirs, gapOf), spreadOf(ours, gapOf), price(theirs)))
-		}
-	}
-	if lines == nil {
-		return "No program has a shorter median of the longest gap than consul-vip, after any failure.\n"
-	}
-	return strings.Join(lines, "")
-}
-
-// price returns the disadvantage that comes with a short gap, or "".
-func price(cell []result) string {
-	var doubles, left bool
-	for _, r := range cell {
-		doubles = doubles || r.double > 0
-		left = left || r.left
-	}
-	switch {
-	case doubles:
-		return "; but the address had two owners"
-	case left:
-		return "; but the address stayed on the host that failed"
-	}
-	return ""
 }

@@ -11,24 +11,29 @@ const (
 	notApplicable = "–"
 )
 
-// table returns a table in Markdown, with a row for every failure that is of this kind,
-// and a column for every peer. cell returns the text of a cell for the repetitions that
-// could be measured.
+// table returns a table in Markdown, with a row for every failure of this kind and a column for
+// every peer, as far as they were run; it is empty if none was. cell returns the text of a cell
+// for the repetitions that could be measured.
 func (w worldResults) table(kind func(scenario) bool, cell func(scenario, []result) string) string {
+	ran := func(p peer, sc scenario) bool { return len(w.results[key{p.name(), sc.name}]) > 0 }
+	rows := slices.DeleteFunc(scenarios(w.world), func(sc scenario) bool {
+		return !kind(sc) || !slices.ContainsFunc(peers(), func(p peer) bool { return ran(p, sc) })
+	})
+	if len(rows) == 0 {
+		return ""
+	}
+	columns := slices.DeleteFunc(peers(), func(p peer) bool {
+		return !slices.ContainsFunc(rows, func(sc scenario) bool { return ran(p, sc) })
+	})
 	var b strings.Builder
 	b.WriteString("| |")
-	rule := "| --- |"
-	for _, p := range peers() {
+	for _, p := range columns {
 		fmt.Fprintf(&b, " %s |", p.name())
-		rule += " --- |"
 	}
-	b.WriteString("\n" + rule + "\n")
-	for _, sc := range scenarios(w.world) {
-		if !kind(sc) {
-			continue
-		}
+	b.WriteString("\n|" + strings.Repeat(" --- |", 1+len(columns)) + "\n")
+	for _, sc := range rows {
 		fmt.Fprintf(&b, "| %s |", sc.name)
-		for _, p := range peers() {
+		for _, p := range columns {
 			fmt.Fprintf(&b, " %s |", fill(w.results, p, sc, cell))
 		}
 		b.WriteString("\n")
@@ -37,7 +42,6 @@ func (w worldResults) table(kind func(scenario) bool, cell func(scenario, []resu
 }
 
 // Kinds of scenarios.
-func anyKind(scenario) bool    { return true }
 func single(sc scenario) bool  { return !sc.many && !sc.web }
 func withWeb(sc scenario) bool { return sc.web }
 
@@ -86,30 +90,16 @@ func gapCell(sc scenario, cell []result) string {
 }
 
 // doubleCell is the time with two owners in milliseconds. It is a lower limit if the old
-// owner still had the address at the end.
+// owner still had the address at the end. An old owner without a cable has it unheard.
 func doubleCell(_ scenario, cell []result) string {
 	text := spreadOf(cell, doubleOf).String()
-	if slices.ContainsFunc(cell, func(r result) bool { return r.left && r.double > 0 }) {
-		text = "> " + text
+	switch {
+	case slices.ContainsFunc(cell, func(r result) bool { return r.left && r.double > 0 }):
+		return "> " + text
+	case slices.ContainsFunc(cell, func(r result) bool { return r.left }):
+		return text + ", still bound"
 	}
 	return text
-}
-
-// leftCell is whether the old host still has the address.
-func leftCell(sc scenario, cell []result) string {
-	if sc.hostGone {
-		return notApplicable
-	}
-	left := 0
-	for _, r := range cell {
-		if r.left {
-			left++
-		}
-	}
-	if left == 0 {
-		return "no"
-	}
-	return some(left, len(cell), "yes")
 }
 
 // takenCell is the time until another host answered, in milliseconds.

@@ -14,7 +14,6 @@ import (
 
 var (
 	ordinary = scenario{name: "SIGKILL"}
-	dead     = scenario{name: "host death", hostGone: true}
 	foreign  = scenario{name: "foreign claim", mayStay: true}
 )
 
@@ -35,10 +34,7 @@ func TestCells(t *testing.T) {
 		"gap, allowed to stay":   {"2.0, stays", gapCell(foreign, with(gaps(2), 0, stays))},
 		"two owners, ended":      {"10", doubleCell(ordinary, with(gaps(1), 0, func(r *result) { r.double = 10 * time.Millisecond }))},
 		"two owners, going on":   {"> 10", doubleCell(ordinary, with(gaps(1), 0, func(r *result) { r.double, r.left = 10*time.Millisecond, true }))},
-		"left, but no two":       {"0", doubleCell(ordinary, with(gaps(1), 0, func(r *result) { r.left = true }))},
-		"left":                   {"yes in 1 of 2", leftCell(ordinary, with(gaps(1, 1), 0, func(r *result) { r.left = true }))},
-		"not left":               {"no", leftCell(ordinary, gaps(1, 1))},
-		"left on a dead host":    {notApplicable, leftCell(dead, gaps(1))},
+		"left, but no two":       {"0, still bound", doubleCell(ordinary, with(gaps(1), 0, func(r *result) { r.left = true }))},
 		"taken over":             {"8.0", takenCell(ordinary, with(gaps(1), 0, func(r *result) { r.takenOver = 8 * time.Millisecond }))},
 		"never taken over":       {"never", takenCell(ordinary, with(gaps(1), 0, stays))},
 		"taken over, but not by": {"8.0, never in 1 of 2", takenCell(ordinary, with(with(gaps(1, 1), 0, stays), 1, func(r *result) { r.takenOver = 8 * time.Millisecond }))},
@@ -56,20 +52,20 @@ func TestTable(t *testing.T) {
 		{"consul-vip", plannedStop}:    gaps(1, 2, 3),
 		{"keepalived 1s", plannedStop}: append(gaps(600), broken),
 		{"consul lock", plannedStop}:   {broken},
+		{"consul-vip", "SIGKILL"}:      gaps(7),
+		{"consul-vip", "key deleted"}:  gaps(18),
+		{"consul-vip", manyKilled}:     gaps(50),
 	}).table(single, gapCell)
-	lines := strings.Split(got, "\n")
-	require.Equal(t, "| | consul-vip | consul-vip 10ms | consul-vip IPv6 | keepalived 1s | keepalived 100ms | keepalived 10ms | consul lock |", lines[0])
-	require.Equal(t, "| planned stop | 2.0 / 3.0 | – | not run | 600 (1 failed) | not run | not run | 1 failed |", lines[2])
-	require.Contains(t, got, "| cut-off from Consul | not run | – | not run | – | – | – | not run |")
-	require.Contains(t, got, "| host death | not run | not run | not run | not run | not run | not run | not run |")
-	require.NotContains(t, got, leaderDeath)
-	require.NotContains(t, got, manyKilled)
-	columns := strings.Count(lines[0], "|")
-	for _, line := range lines[:len(lines)-1] {
-		require.Equal(t, columns, strings.Count(line, "|"), line)
-	}
-	servers := worldResults{world: lab.ServersOnHosts}.table(single, gapCell)
-	require.Contains(t, servers, "| host death, Consul's leader | not run | not run | not run | – | – | – | not run |")
+	require.Equal(t, `| | consul-vip | keepalived 1s | consul lock |
+| --- | --- | --- | --- |
+| planned stop | 2.0 / 3.0 | 600 (1 failed) | 1 failed |
+| SIGKILL | 7.0 | not run | not run |
+| key deleted | 18 | – | not run |
+`, got)
+	require.Empty(t, clientsWith(nil).table(single, gapCell))
+
+	leader := results{{"consul-vip", leaderDeath}: gaps(2000)}
+	require.Contains(t, worldResults{lab.ServersOnHosts, leader}.table(single, gapCell), "| "+leaderDeath+" | 2000 |")
 }
 
 func TestSpreadText(t *testing.T) {
@@ -102,52 +98,34 @@ func TestPhasesTable(t *testing.T) {
 	runs[0].phases = phases{"detect": 200 * time.Millisecond, "prove": 4 * time.Millisecond}
 	runs[1].phases = phases{"detect": 220 * time.Millisecond, "prove": 4 * time.Millisecond}
 	require.Equal(t, "| | detect | commit | prove | bind | announce |\n| --- | --- | --- | --- | --- | --- |\n"+
-		"| consul-vip, host death | 210 / 220 | – | 4.0 | – | – |\n",
+		"| host death | 210 / 220 | – | 4.0 | – | – |\n",
 		clientsWith(results{{"consul-vip", hostDeath}: runs, {"consul-vip", "SIGKILL"}: gaps(1)}).phasesTable())
 }
 
-func TestAims(t *testing.T) {
-	require.Equal(t, "Not run.\n", clientsWith(nil).aimsTable())
-	late := gaps(9, 9)
-	for i := range late {
-		late[i].takenOver = 600 * time.Millisecond
-	}
-	table := clientsWith(results{
-		{"consul-vip", plannedStop}:      gaps(1, 2, 8),
-		{"consul-vip", "SIGKILL"}:        with(gaps(9, 9, 9), 1, func(r *result) { r.double = lab.ObserveInterval }),
-		{"consul-vip 10ms", hostDeath}:   gaps(70, 70, 70, 70, 70, 70, 70, 70, 70, 900),
-		{"consul-vip", foreignClaim}:     gaps(30),
-		{"consul-vip", manyDead}:         late,
-		{"consul-vip IPv6", plannedStop}: gaps(4),
-		{"consul-vip IPv6", "SIGKILL"}:   gaps(12),
-	}).aimsTable()
-	for _, row := range []string{
-		"| consul-vip, planned stop: at most 2.0 ms in the median, at most 5.0 ms in nine of ten runs | 2.0 / 8.0 ms | **missed** |",
-		"| consul-vip, SIGKILL: at most 10 ms in the median, at most 25 ms in nine of ten runs | 9.0 ms | met |",
-		"| consul-vip IPv6, planned stop: as with IPv4, give or take 20 % or 2 ms | 4.0 ms, with IPv4 2.0 ms | met |",
-		"| consul-vip IPv6, SIGKILL: as with IPv4, give or take 20 % or 2 ms | 12 ms, with IPv4 9.0 ms | **missed** |",
-		"| consul-vip 10ms, host death: at most 75 ms in the median, at most 120 ms in nine of ten runs | 70 (900) ms | met |",
-		"| consul-vip, foreign claim: at most 40 ms in the median, at most 60 ms in nine of ten runs | 30 ms | met |",
-		"| consul-vip, foreign claim: unbound after the frame at most 1.0 ms in the median | 0 ms | **missed** |", // no reaction at all
-		"| consul-vip, 100 addresses, host death: all addresses are back at most 500 ms in nine of ten runs | 600 ms | **missed** |",
-		"| consul-vip, every failure: never two owners | 10 ms in 21 runs | **missed** |",
-	} {
-		require.Contains(t, table, row+"\n")
-	}
-	require.NotContains(t, table, "SIGSTOP", "it was not run")
+func TestDoubles(t *testing.T) {
+	double := func(r *result) { r.double = lab.ObserveInterval }
+	got := clientsWith(results{
+		{"consul-vip", plannedStop}:    gaps(1, 2),
+		{"consul-vip", carrierLoss}:    gaps(220),
+		{"consul lock", carrierLoss}:   with(gaps(1), 0, func(r *result) { r.left = true }),
+		{"consul-vip IPv6", "SIGKILL"}: with(gaps(9), 0, double),
+		{"consul lock", "SIGKILL"}:     with(gaps(0), 0, double),
+	}).doubles()
+	require.Contains(t, got, "consul-vip had two owners in 1 of 4 runs.")
+	require.Contains(t, got, "| SIGKILL | not run | 10 | 10 |\n| carrier loss | 0 | not run | 0, still bound |\n")
+	require.NotContains(t, got, plannedStop)
+	require.NotContains(t, clientsWith(results{{"consul-vip", plannedStop}: gaps(1)}).doubles(), "|")
 }
 
-func TestBetterNamesThePrice(t *testing.T) {
-	rs := results{
-		{"consul-vip", "SIGKILL"}:        gaps(50),
-		{"keepalived 1s", "SIGKILL"}:     with(gaps(0), 0, func(r *result) { r.double = time.Second }),
-		{"consul-vip", "host death"}:     gaps(5000),
-		{"keepalived 1s", "host death"}:  gaps(3400),
-		{"consul-vip", plannedStop}:      gaps(1),
-		{"keepalived 10ms", plannedStop}: gaps(8),
-	}
-	require.Equal(t, "- SIGKILL, keepalived 1s: the client's longest gap is 0 ms, with consul-vip 50 ms; but the address had two owners.\n"+
-		"- host death, keepalived 1s: the client's longest gap is 3400 ms, with consul-vip 5000 ms.\n", clientsWith(rs).better())
+func TestDetailsAreOfTheFirstWorld(t *testing.T) {
+	rs := results{{"consul-vip", foreignClaim}: with(gaps(30), 0, func(r *result) { r.reaction = 440 * time.Microsecond })}
+	o := options{worlds: lab.Worlds, only: regexp.MustCompile("")}
+	page := report(machine{}, o, []worldResults{{lab.Clients, rs}, {lab.ServersOnHosts, rs}}, other{})
+	require.Equal(t, 2, strings.Count(page, "### Longest time without an answer"))
+	require.Equal(t, 2, strings.Count(page, "unbound the address 0.44 ms after"))
+	require.Equal(t, 1, strings.Count(page, "### Time until another host answers"))
+	require.NotContains(t, page, "### A hundred addresses", "it was not run")
+	require.NotContains(t, page, "%!", "a format without its argument")
 }
 
 func TestReportOfNothingIsAPage(t *testing.T) {
@@ -171,14 +149,14 @@ func TestSectionOfTheTelemetry(t *testing.T) {
 		scrapes: []time.Duration{3 * time.Millisecond, 9 * time.Millisecond, 4 * time.Millisecond},
 	}
 	require.Contains(t, c.section(), `
-One instance serves 1000 addresses, and nothing happens. Without a listener, and with one whose
-metrics are read every 5 s. Medians of 3 runs.
+One idle agent serves 1000 addresses, without a listener and with one that is scraped every 5 s.
+The figures are medians of 3 runs.
 
-| | without | with | aim |
-| --- | --- | --- | --- |
-| CPU | 4.50 % of a core | 4.75 % | 0.5 % more |
-| resident memory | 80.0 MB | 81.0 MB | 8 MB more |
-| a scrape | | 4.0 ms, at most 9.0 ms | 20 ms |
+| | without | with |
+| --- | --- | --- |
+| CPU | 4.50 % of a core | 4.75 % |
+| resident memory | 80.0 MB | 81.0 MB |
+| a scrape | | 4.0 ms, at most 9.0 ms |
 `)
 	require.Empty(t, telemetryCosts{}.section())
 }
@@ -187,8 +165,8 @@ func TestSectionOfTheScale(t *testing.T) {
 	run := func(up time.Duration, memory float64) scaleResult { return scaleResult{up: up, memory: memory} }
 	rs := scaleResults{1000: {run(3*time.Second, 50), run(time.Second, 30), run(1500*time.Millisecond, 39.6)}}
 	section := rs.section()
-	require.Contains(t, section, "| all addresses are up after a start of all instances | 1.5 s | 2.0 s | not run | 8.0 s |\n")
-	require.Contains(t, section, "| resident memory | 40 MB | 40 MB | not run | 120 MB |\n")
+	require.Contains(t, section, "| cold start: all addresses are up | 1.5 s | not run |\n")
+	require.Contains(t, section, "| resident memory | 40 MB | not run |\n")
 	require.Empty(t, scaleResults{}.section())
 }
 

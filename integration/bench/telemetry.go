@@ -162,20 +162,20 @@ func (c telemetryCosts) section() string {
 	self := func(v float64) float64 { return v }
 	var b strings.Builder
 	fmt.Fprintf(&b, telemetryText, telemetryVIPs, telemetryRuns, scrapeInterval/time.Second)
-	fmt.Fprintf(&b, "| CPU | %.2f %% of a core | %.2f %% | 0.5 %% more |\n", medianOf(c.idle, self), medianOf(c.scraped, self))
-	fmt.Fprintf(&b, "| resident memory | %.1f MB | %.1f MB | 8 MB more |\n", medianOf(c.memory, self), medianOf(c.listening, self))
-	fmt.Fprintf(&b, "| a scrape | | %.1f ms, at most %.1f ms | 20 ms |\n", inMilliseconds(scrapes[len(scrapes)/2]), inMilliseconds(scrapes[len(scrapes)-1]))
+	fmt.Fprintf(&b, "| CPU | %.2f %% of a core | %.2f %% |\n", medianOf(c.idle, self), medianOf(c.scraped, self))
+	fmt.Fprintf(&b, "| resident memory | %.1f MB | %.1f MB |\n", medianOf(c.memory, self), medianOf(c.listening, self))
+	fmt.Fprintf(&b, "| a scrape | | %.1f ms, at most %.1f ms |\n", inMilliseconds(scrapes[len(scrapes)/2]), inMilliseconds(scrapes[len(scrapes)-1]))
 	return b.String()
 }
 
 func inMilliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 const telemetryText = `
-## The price of telemetry
+## Cost of telemetry
 
-One instance serves %d addresses, and nothing happens. Without a listener, and with one whose
-metrics are read every %[3]d s. Medians of %[2]d runs.
+One idle agent serves %d addresses, without a listener and with one that is scraped every %[3]d s.
+The figures are medians of %[2]d runs.
 
-| | without | with | aim |
-| --- | --- | --- | --- |
+| | without | with |
+| --- | --- | --- |
 `
