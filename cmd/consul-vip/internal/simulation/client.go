@@ -15,7 +15,7 @@ type client struct {
 	net      *network
 	overlaps map[netip.Addr]*overlap
 	ended    map[netip.Addr]*overlap // the last one of each address
-	count    map[string]int          // of the overlaps that README's Limits name, by name
+	count    map[string]int          // of the overlaps that docs/failures.md names, by name
 	longest  map[string]time.Duration
 	violated func(format string, args ...any)
 	judge    func(*overlap)     // what no excuse explains
@@ -135,7 +135,7 @@ func names(kernels []*kernel) string {
 	return strings.Join(names, ", ")
 }
 
-// excuse is a reason for two owners that README's Limits, or the design, names.
+// excuse is a reason for two owners that docs/failures.md, or the design, names.
 type excuse struct {
 	name  string
 	host  string        // one of the owners; empty: any

@@ -16,7 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// The exit codes of README, and the ends of a process that has none.
+// The exit codes of docs/commands.md, and the ends of a process that has none.
 const (
 	exitStopped  = 0
 	exitFailure  = 1
