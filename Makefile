@@ -145,7 +145,7 @@ bench: consul build ## compare with keepalived and consul lock in both worlds, o
 	go run ./integration/bench -bin $(BIN) $(IN_WORLD) -out docs/benchmarks.md
 
 docs: ## write what is made from the program: docs/metrics.md, the manual and the shell completion
-	go test -count=1 ./cmd/consul-vip/internal/telemetry -run TestDocumentation -update
+	go test -count=1 ./cmd/consul-vip/internal/status -run TestDocumentation -update
 	go test -count=1 ./cmd/consul-vip -run TestPackaging -update
 
 screenshot: deps consul build ## write the picture of the status page in docs

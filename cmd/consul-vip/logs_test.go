@@ -18,8 +18,8 @@ import (
 
 // loggers are the packages whose lines the agent logs.
 var loggers = []string{
-	".", "internal/agent", "internal/health", "internal/hook", "internal/httpserver", "internal/daemon", "internal/localstatus",
-	"internal/telemetry", "internal/telemetry/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
+	".", "internal/agent", "internal/health", "internal/hook", "internal/daemon",
+	"internal/status", "internal/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 
 // TestLogLinesAreDocumented holds docs/logs.md against the source.

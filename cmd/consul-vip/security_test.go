@@ -60,7 +60,7 @@ func TestFilesAndPrograms(t *testing.T) {
 		"cmd/consul-vip/import.go",
 		"cmd/consul-vip/internal/command/command.go",
 		"cmd/consul-vip/internal/daemon/holders.go",
-		"cmd/consul-vip/internal/localstatus/socket.go",
+		"cmd/consul-vip/internal/status/socket.go",
 		"config/load.go",
 		"lease/consul/tls.go",
 		"lease/consul/token.go",

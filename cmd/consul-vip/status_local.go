@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 )
 
 // checkLocal returns a usageError for flags that do not go together.
@@ -28,9 +28,9 @@ func (c *statusCommand) local(f *statusFlags) error {
 	defer stop()
 	ctx, cancel := context.WithTimeoutCause(ctx, f.timeout, fmt.Errorf("timed out after %s", f.timeout))
 	defer cancel()
-	status, err := localstatus.Get(ctx, f.socket)
+	s, err := status.Get(ctx, f.socket)
 	switch {
-	case errors.Is(err, localstatus.ErrNoAgent):
+	case errors.Is(err, status.ErrNoAgent):
 		return fmt.Errorf("%w: start the agent, with socket = %q in its configuration and with that directory, or name its socket by -socket", err, f.socket)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: run this as root or as the agent's user", err)
@@ -40,8 +40,8 @@ func (c *statusCommand) local(f *statusFlags) error {
 	if f.json {
 		enc := json.NewEncoder(c.stdout)
 		enc.SetIndent("", "  ")
-		return enc.Encode(status)
+		return enc.Encode(s)
 	}
-	_, err = c.stdout.Write(localTables(status, time.Now()))
+	_, err = c.stdout.Write(localTables(s, time.Now()))
 	return err
 }

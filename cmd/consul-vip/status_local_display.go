@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -16,7 +16,7 @@ import (
 const shownTransitions = 10
 
 // localTables is what an agent tells of itself, for people.
-func localTables(s *localstatus.Status, now time.Time) []byte {
+func localTables(s *status.Snapshot, now time.Time) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s, consul-vip %s, prefix %s, running since %s\n", printable.Line(cmp.Or(s.Node, "no node name yet")),
 		printable.Line(s.Version), printable.Line(s.Prefix), s.Started.Format(time.RFC3339))
@@ -70,7 +70,7 @@ func writeRows(b *bytes.Buffer, head string, rows [][]string) {
 }
 
 // consulText is what the agent knows of Consul, in one line.
-func consulText(c localstatus.Consul, now time.Time) string {
+func consulText(c status.Consul, now time.Time) string {
 	var texts []string
 	switch {
 	case c.Answers:
@@ -97,7 +97,7 @@ func consulText(c localstatus.Consul, now time.Time) string {
 // tenths is a duration for people.
 func tenths(d time.Duration) string { return max(d, 0).Round(100 * time.Millisecond).String() }
 
-func leftText(m *localstatus.Milliseconds) string {
+func leftText(m *status.Milliseconds) string {
 	if m == nil {
 		return ""
 	}
@@ -105,7 +105,7 @@ func leftText(m *localstatus.Milliseconds) string {
 }
 
 // ownerText is the node that holds the lock, as far as this host knows.
-func ownerText(a localstatus.Address) string {
+func ownerText(a status.Address) string {
 	switch {
 	case a.Owner != "" || a.Lock == state.StatusFree:
 		return a.Owner
@@ -117,9 +117,9 @@ func ownerText(a localstatus.Address) string {
 
 func fitText(fitness string) string {
 	switch fitness {
-	case localstatus.Fit:
+	case status.Fit:
 		return "yes"
-	case localstatus.NotFit:
+	case status.NotFit:
 		return "no"
 	}
 	return fitness
@@ -127,7 +127,7 @@ func fitText(fitness string) string {
 
 // noteText is what does not work, why this host cannot serve an address, and what else there
 // is to say of it.
-func noteText(a localstatus.Address) string {
+func noteText(a status.Address) string {
 	var texts []string
 	if a.Failing != "" {
 		texts = append(texts, "failing: "+a.Failing)

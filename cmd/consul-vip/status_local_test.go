@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"net"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -12,27 +14,27 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // told is what an agent tells.
-type told struct{ status *localstatus.Status }
+type told struct{ snapshot *status.Snapshot }
 
-func (s told) Status(context.Context) (*localstatus.Status, error) { return s.status, nil }
+func (s told) Snapshot(context.Context) (*status.Snapshot, error) { return s.snapshot, nil }
+
+func (told) Ready() error { return nil }
 
 // answering is the socket of an agent that answers until the end of the test.
-func answering(t *testing.T, s *localstatus.Status) (path string) {
+func answering(t *testing.T, s *status.Snapshot) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "a.sock")
-	l, err := localstatus.Listen(t.Context(), path)
+	l, err := status.ListenSocket(t.Context(), path)
 	require.NoError(t, err)
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- localstatus.Serve(ctx, l, localstatus.Handler(told{s}), hclog.NewNullLogger()) }()
-	t.Cleanup(func() {
-		cancel()
-		assert.NoError(t, <-ended)
-	})
+	server := status.Server{Log: hclog.NewNullLogger(), Listen: func(context.Context, config.Endpoint) (net.Listener, error) { return l, nil }}
+	var serving sync.WaitGroup
+	serving.Go(func() { server.ServeSocket(t.Context(), path, told{s}) })
+	t.Cleanup(serving.Wait)
 	return path
 }
 
@@ -45,30 +47,30 @@ func after(d time.Duration) *time.Time {
 }
 
 // outage is an owner during an outage of Consul, with hostile texts.
-func outage() *localstatus.Status {
-	return &localstatus.Status{
+func outage() *status.Snapshot {
+	return &status.Snapshot{
 		Node: "h1", Version: "1.2.3", Prefix: "consul-vip", Started: started,
-		Consul: localstatus.Consul{
+		Consul: status.Consul{
 			LastContact: after(50 * time.Second), FailingSince: after(52 * time.Second), Error: "No cluster\nleader\x1b[2J",
-			Session: "cdf2f1b7", HoldLeft: localstatus.Left(19450 * time.Millisecond),
+			Session: "cdf2f1b7", HoldLeft: status.Left(19450 * time.Millisecond),
 		},
-		Addresses: []localstatus.Address{
+		Addresses: []status.Address{
 			{VIP: "10.77.0.100", State: "active", Since: after(time.Second), Interface: "eth0", Lock: "held", Owner: "h1", Failing: "hook x: exit\nstatus 1",
-				HoldLeft: localstatus.Left(19450 * time.Millisecond), LifetimeLeft: localstatus.Left(6300 * time.Millisecond), Eligible: true,
-				Require: []string{"web"}, Fitness: localstatus.NotFit, Unfit: "check web: no disk"},
-			{VIP: "10.77.0.101", State: "standby", Since: after(0), Interface: "eth0", Lock: "foreign", Eligible: true, Fitness: localstatus.Fit, Note: "pinned to h\x1b2"},
-			{VIP: "10.77.0.102", Interface: "eth1", Lock: "free", Ineligible: "the link is down", BackoffLeft: localstatus.Left(1500 * time.Millisecond)},
+				HoldLeft: status.Left(19450 * time.Millisecond), LifetimeLeft: status.Left(6300 * time.Millisecond), Eligible: true,
+				Require: []string{"web"}, Fitness: status.NotFit, Unfit: "check web: no disk"},
+			{VIP: "10.77.0.101", State: "standby", Since: after(0), Interface: "eth0", Lock: "foreign", Eligible: true, Fitness: status.Fit, Note: "pinned to h\x1b2"},
+			{VIP: "10.77.0.102", Interface: "eth1", Lock: "free", Ineligible: "the link is down", BackoffLeft: status.Left(1500 * time.Millisecond)},
 			{VIP: "10.77.0.103", State: "standby", Since: after(0), Interface: "eth1", Lock: "unknown", Ineligible: "check web: no disk",
-				Fitness: localstatus.NotFit, Unfit: "check web: no disk"},
+				Fitness: status.NotFit, Unfit: "check web: no disk"},
 		},
-		Checks: []localstatus.Check{
+		Checks: []status.Check{
 			{Name: "db", Fit: true, Known: true, Since: started},
 			{Name: "new", Since: started, Reason: "it has not run yet"},
 			{Name: "web", Known: true, Since: started, Reason: "no disk"},
 			{Name: "worse", Known: true, Flapping: true, Since: started, Reason: "it has changed"},
 		},
-		HostChecks:  []localstatus.HostCheck{{Node: "h2", Host: "10.77.0.12", Interface: "eth0", Addresses: []string{"10.77.0.104", "10.77.0.105"}, State: "dead", Since: started, Missed: 9, Misses: 8}},
-		Transitions: []localstatus.Transition{{Time: *after(1234 * time.Millisecond), VIP: "10.77.0.100", From: "acquired", To: "active", Reason: "address bound"}},
+		HostChecks:  []status.HostCheck{{Node: "h2", Host: "10.77.0.12", Interface: "eth0", Addresses: []string{"10.77.0.104", "10.77.0.105"}, State: "dead", Since: started, Missed: 9, Misses: 8}},
+		Transitions: []status.Transition{{Time: *after(1234 * time.Millisecond), VIP: "10.77.0.100", From: "acquired", To: "active", Reason: "address bound"}},
 
 		ReloadFailed: "vip.hcl:1:1: no", Stuck: []string{"agent", "vip 10.77.0.100"},
 	}
@@ -101,12 +103,12 @@ TRANSITION                VIP          FROM      TO      REASON
 }
 
 func TestLocalTablesOfConsul(t *testing.T) {
-	for want, c := range map[string]localstatus.Consul{
+	for want, c := range map[string]status.Consul{
 		"no answer yet; no session, so no address may be held":                                             {},
 		"answers; last contact 300ms ago; no session, so no address may be held":                           {Answers: true, LastContact: after(time.Minute - 300*time.Millisecond)},
 		"answers; no session, so no address may be held: Permission denied":                                {Answers: true, Error: "Permission denied"},
-		"answers; last contact 0s ago; session s1, without another answer addresses may be held for 1m40s": {Answers: true, LastContact: after(61 * time.Second), Session: "s1", HoldLeft: localstatus.Left(100 * time.Second)},
-		"no answer for 10s: refused; session s1, without another answer addresses may be held for 0s":      {FailingSince: after(50 * time.Second), Error: "refused", Session: "s1", HoldLeft: localstatus.Left(0)},
+		"answers; last contact 0s ago; session s1, without another answer addresses may be held for 1m40s": {Answers: true, LastContact: after(61 * time.Second), Session: "s1", HoldLeft: status.Left(100 * time.Second)},
+		"no answer for 10s: refused; session s1, without another answer addresses may be held for 0s":      {FailingSince: after(50 * time.Second), Error: "refused", Session: "s1", HoldLeft: status.Left(0)},
 		"no answer for 10s: refused; last contact 11s ago; no session, so no address may be held":          {FailingSince: after(50 * time.Second), Error: "refused", LastContact: after(49 * time.Second)},
 	} {
 		assert.Equal(t, want, consulText(c, *after(time.Minute)))
@@ -117,7 +119,7 @@ func TestLocalTablesOfConsul(t *testing.T) {
 func TestStatusLocal(t *testing.T) {
 	s := outage()
 	for range 2 * shownTransitions {
-		s.Transitions = append(s.Transitions, localstatus.Transition{Time: started, VIP: "10.77.0.9", To: "standby"})
+		s.Transitions = append(s.Transitions, status.Transition{Time: started, VIP: "10.77.0.9", To: "standby"})
 	}
 	path := answering(t, s)
 	var stdout, stderr bytes.Buffer
@@ -129,7 +131,7 @@ func TestStatusLocal(t *testing.T) {
 	stdout.Reset()
 	require.Equal(t, exitOK, run([]string{"status", "-local", "-json", "-socket", path}, &stdout, &stderr), stderr.String())
 	assert.NotContains(t, stdout.String(), "\x1b")
-	var got localstatus.Status
+	var got status.Snapshot
 	require.NoError(t, json.Unmarshal(stdout.Bytes(), &got))
 	assert.Equal(t, *s, got)
 }

@@ -13,6 +13,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -84,3 +85,14 @@ func (w writer) Write(p []byte) (int, error) {
 	}
 	return len(p), nil
 }
+
+// Error returns the text of err, or an empty string for nil.
+func Error(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// Duration formats d for the log, to ten microseconds.
+func Duration(d time.Duration) string { return d.Round(10 * time.Microsecond).String() }

@@ -77,14 +77,13 @@ func (v *vip) activate(ctx context.Context, t *tenure, b binding, l listener, f 
 	link, _ := v.link.state.Get()
 	a.renewed = link.renewed
 	a.until.Store(int64(b.until))
-	v.present.active.Store(a)
+	v.published.active.Store(a)
 	if v.cfg().Takeover != config.TakeoverStrict { // which has waited for their TTL
 		t.Silent(f.unanswered, v.returnsWithin())
 	}
 	t.Bound(p.untilBound())
 	a.announcing = a.announce(ctx)
 	v.enter(stateActive, "address bound", "interface", v.link.name)
-	v.present.counts.began(t)
 	v.onAcquired(t, "address bound")
 	return a
 }

@@ -43,6 +43,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -52,9 +53,10 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -69,7 +71,7 @@ type Options struct {
 	// no check may ask for it.
 	Services health.Services
 	// Holders names the holders of foreign locks. Nil: nobody asks Consul for them.
-	Holders holders
+	Holders status.Holders
 	// ServicesACL logs which permissions the token of Services lacks. May be nil.
 	ServicesACL *consul.ACLChecker
 	Version     string
@@ -113,7 +115,7 @@ func Run(ctx context.Context, o Options) error {
 	defer host.Close()
 	host.Loops = liveness.New()
 	return RunOn(ctx, o, Machine{
-		Host: hostKernel{host}, OpenWire: announcer.Open, Listen: localstatus.Listen, ListenHTTP: listenHTTP,
+		Host: hostKernel{host}, OpenWire: announcer.Open, Listen: status.Listen,
 		Manager: manager, Loops: host.Loops,
 	})
 }
@@ -123,12 +125,10 @@ type Machine struct {
 	Host Host
 	// OpenWire opens the wire of an interface for a family.
 	OpenWire func(*net.Interface, announcer.Family, announcer.Options) (*announcer.Wire, error)
-	// Listen listens at the socket for `status -local`. Nil: nobody can ask.
-	Listen func(ctx context.Context, path string) (net.Listener, error)
-	// ListenHTTP listens at an endpoint of the configuration. Nil: there must be none.
-	ListenHTTP func(ctx context.Context, e config.Endpoint) (net.Listener, error)
-	Manager    daemon.ServiceManager
-	Loops      *liveness.Loops // of the process. Nil: nobody wants to know which are stuck
+	// Listen listens at the socket and the HTTP endpoints. If it is nil, the agent serves neither.
+	Listen  func(ctx context.Context, e config.Endpoint) (net.Listener, error)
+	Manager daemon.ServiceManager
+	Loops   *liveness.Loops // of the process. Nil: nobody wants to know which are stuck
 	// Program runs a hook's program. Nil: [command.Run].
 	Program hook.Program
 	// Now reads a clock that continues while the machine is suspended. Nil:
@@ -160,8 +160,7 @@ func RunOn(ctx context.Context, o Options, m Machine) error {
 
 // assemble creates an agent and what it depends on. It starts nothing.
 func assemble(m Machine, o Options) *agent {
-	var a *agent // the keeper calls it only while it runs
-	c := o.Config.Consul
+	c, metrics, frames := o.Config.Consul, status.NewMetrics(o.Version), new(announcer.Tally)
 	keeper := lease.New(lease.Config{
 		Client:     o.Client,
 		Prefix:     c.Prefix,
@@ -172,9 +171,9 @@ func assemble(m Machine, o Options) *agent {
 		Version:    o.Version,
 		Logger:     o.Logger.Named("lease"),
 		Now:        m.Now,
-		Endpoint:   advertised(o.Config.HTTP),
+		Endpoint:   status.Advertised(o.Config.HTTP),
 		Loops:      m.Loops,
-		Renewed:    func(took time.Duration) { a.metrics.Renewed(took) },
+		Renewed:    metrics.Renewed,
 	})
 	open := func(ifi *net.Interface) segment {
 		return newWires(func(f announcer.Family) (*announcer.Wire, error) {
@@ -182,20 +181,51 @@ func assemble(m Machine, o Options) *agent {
 				Own:    m.Host.Own,
 				Router: func() bool { return m.Host.Router(ifi.Name) },
 				Loop:   m.Loops.Add(fmt.Sprintf("wire %s %s", ifi.Name, f)),
-				Tally:  a.frames,
+				Tally:  frames,
 				Logger: o.Logger.Named("announcer").With("interface", ifi.Name),
 			})
 		})
 	}
-	a = newAgent(m.Host, open, leaseKeeper{keeper}, peer.ProcessOwner(), o.Logger)
-	program := m.Program
-	if program == nil {
-		program = command.Run
+	if m.Program == nil {
+		m.Program = command.Run
 	}
-	a.hooks = hook.New(o.Logger.Named("hook"), program)
-	a.consulServices, a.servicesACL = o.Services, o.ServicesACL
-	a.local.listen, a.local.listenHTTP = m.Listen, m.ListenHTTP
-	a.loops, a.failures, a.manager = m.Loops, o.Client.Failures, m.Manager
+	hooks := hook.New(o.Logger.Named("hook"), m.Program)
+	return newAgent(m, o, parts{leaseKeeper{keeper}, hooks, open, metrics, frames, o.Client.Failures})
+}
+
+// parts are what an agent is assembled from. Tests replace the first three.
+type parts struct {
+	keeper   keeper
+	hooks    hookRunner
+	open     func(*net.Interface) segment
+	metrics  *status.Metrics
+	frames   *announcer.Tally // received on all links
+	failures *consul.Failures // of requests to Consul
+}
+
+// newAgent returns an agent without addresses: a start is a reload from that state.
+func newAgent(m Machine, o Options, p parts) *agent {
+	empty := *o.Config
+	empty.VIPs = nil
+	a := &agent{
+		parts: p, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
+		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
+		links:          map[int]*link{},
+		reports:        map[int]netif.LinkChanged{},
+		checks:         newHostChecks(),
+		measured:       map[lossKey]context.CancelFunc{},
+		missed:         map[string]*atomic.Uint64{},
+		hearingChanged: latest.NewWake(),
+	}
+	a.reporter = &reporter{
+		parts: p, loops: m.Loops, version: o.Version, started: time.Now(),
+		requests: make(chan chan<- inspection), ended: make(chan struct{}),
+	}
+	a.services = serviceChecks{
+		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL,
+		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
+	}
+	a.shared = shared{m.Host, p.keeper, p.hooks, newTurns(), newHandovers(), peer.ProcessOwner(), empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history}
 	return a
 }
 

@@ -25,7 +25,7 @@ func (a *active) announce(ctx context.Context) *announcing {
 			Addr:        a.cfg().Addr(),
 			Schedule:    func() announcer.Schedule { return announcer.Schedule(a.cfg().Announce) },
 			MayAnnounce: a.mayAnnounce,
-			Sent:        &a.present.counts.announcements,
+			Sent:        &a.published.announcements,
 		}, n.restart)
 		if err != nil && ctx.Err() == nil {
 			a.log.Error("announcing failed", "error", err)

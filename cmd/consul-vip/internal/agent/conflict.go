@@ -69,7 +69,7 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 	if a.returnsLate(claim.MAC) {
 		return a.onReturned(ctx, claim)
 	}
-	a.present.counts.conflicts.Add(1)
+	a.published.conflicts.Add(1)
 	policy := a.cfg().OnConflict
 	switch policy {
 	case config.ConflictLog:

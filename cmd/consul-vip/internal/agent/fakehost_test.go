@@ -19,11 +19,12 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/consul"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -79,6 +80,15 @@ type hostCheckCall struct {
 
 var errNoLink = errors.New("no such interface")
 
+// assemble creates the agent of the host.
+func (h *fakeHost) assemble(cfg *config.Config) Options {
+	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
+	o := Options{Config: cfg, Services: h.services, Version: "1.2.3", Logger: h.logger, Reload: h.reload, Refused: h.refused, Priority: h.priority}
+	m := Machine{Host: h, Manager: h.manager, Loops: liveness.New()}
+	h.agent = newAgent(m, o, parts{h, &h.hooks, h.open, status.NewMetrics(o.Version), new(announcer.Tally), new(consul.Failures)})
+	return o
+}
+
 // runFakeHost runs an agent with cfg on a fake host, and test beside it.
 func runFakeHost(t *testing.T, cfg *config.Config, prepare func(*fakeHost), test func(*fakeHost)) {
 	t.Helper()
@@ -96,17 +106,10 @@ func runFakeHost(t *testing.T, cfg *config.Config, prepare func(*fakeHost), test
 		if prepare != nil {
 			prepare(h)
 		}
-		h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
-		h.agent = newAgent(h, h.open, h, peer.Owner{Job: "job"}, h.logger)
-		h.agent.consulServices = h.services
-		h.agent.hooks = &h.hooks
-		h.agent.loops = liveness.New()
-		h.agent.manager = h.manager
+		o := h.assemble(cfg)
 		ctx, stop := context.WithCancelCause(context.Background())
 		h.stop = stop
-		go func() {
-			h.result <- h.agent.run(ctx, Options{Config: cfg, Reload: h.reload, Refused: h.refused, Priority: h.priority})
-		}()
+		go func() { h.result <- h.agent.run(ctx, o) }()
 		synctest.Wait()
 		test(h)
 		stop(errTest)

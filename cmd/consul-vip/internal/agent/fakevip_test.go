@@ -18,6 +18,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
@@ -114,7 +115,7 @@ func newFakeVIP(change func(*config.VIP)) *fakeVIP {
 	l := newLink(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, f)
 	l.reported = true
 	log := hclog.New(&hclog.LoggerOptions{Output: &f.log, JSONFormat: true})
-	f.vip = newVIP(cfg, l, nil, shared{f, f, &f.hooks, newTurns(), newHandovers(), peer.Owner{}, 40 * time.Second, log, liveness.New(), nil})
+	f.vip = newVIP(cfg, l, nil, shared{f, f, &f.hooks, newTurns(), newHandovers(), peer.Owner{}, 40 * time.Second, log, liveness.New(), status.NewMetrics(""), new(status.History)})
 	return f
 }
 

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
 // After a failure of this host the address is left to others for shortestBackOff.
@@ -25,6 +28,18 @@ func (v *vip) ineligible() error {
 		return errLinkDown
 	}
 	return v.fitness.reason()
+}
+
+// unfit returns why other hosts should serve the address rather than this one, or nil, and whether that
+// makes this host ineligible.
+func (v *vip) unfit() (ineligible bool, reason error) {
+	reason, _ = v.fitness.required()
+	if reason == nil && v.link != nil {
+		if deadEnd := v.link.hearing.unfit(v.published.tenure.Load() != nil); deadEnd != nil {
+			return false, deadEnd
+		}
+	}
+	return v.cfg().WhenNoneFit == config.NoneFitRelease, reason
 }
 
 // fitness knows why this host cannot serve an address, apart from the state of its
@@ -55,13 +70,6 @@ func (f *fitness) reason() error {
 	return f.unknown
 }
 
-// service returns why the service behind the address is not fit, or nil.
-func (f *fitness) service() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.unfit
-}
-
 // required returns why the services that the address requires are not fit, or not known to be;
 // nil: they are.
 func (f *fitness) required() (unfit, unknown error) {
@@ -83,20 +91,12 @@ func (f *fitness) backOffLeft() time.Duration {
 // require sets why the services that the address requires are not fit, or not known to be.
 func (f *fitness) require(unfit, unknown error) {
 	f.mu.Lock()
-	same := text(f.unfit) == text(unfit) && text(f.unknown) == text(unknown)
+	same := printable.Error(f.unfit) == printable.Error(unfit) && printable.Error(f.unknown) == printable.Error(unknown)
 	f.unfit, f.unknown = unfit, unknown
 	f.mu.Unlock()
 	if !same {
 		f.changed()
 	}
-}
-
-// text is what an error says; empty for nil.
-func text(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
 }
 
 // isForeign reports whether another program is known to have bound the address.
@@ -157,3 +157,6 @@ func (f *fitness) close() {
 		f.retry.Stop()
 	}
 }
+
+// errNotChecked means that a check has not run as often as it takes.
+var errNotChecked = errors.New("the check has not run yet")

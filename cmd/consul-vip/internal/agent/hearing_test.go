@@ -90,7 +90,7 @@ func TestDeadEndAfterATenure(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = f.vip.run(ctx) }()
-		end := f.vip.present.serve(&tenure{hold: f}) // as serve begins
+		end := f.vip.published.serve(&tenure{hold: f}) // as serve begins
 		f.vip.link.hearing.set(false, true)
 		f.vip.update() // as onHearing does
 		require.NoError(t, f.contender.last().Unfit, "an owner stays")

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -39,6 +41,14 @@ func (v *vip) event(kind config.HookEvent, reason string) hook.Event {
 // onAcquired runs the hooks for an address that this host serves from now on. One that is
 // not bound here is served only once they have succeeded.
 func (v *vip) onAcquired(t *tenure, reason string) {
+	counted := status.Acquired
+	switch {
+	case t.victim != nil:
+		counted = status.TookFromDead
+	case t.previous.State == leasestate.RecordHandover:
+		counted = status.Transferred
+	}
+	v.published.transitions[counted].Add(1)
 	e := v.event(config.HookAcquired, reason)
 	e.PreviousNode = t.previousNode()
 	v.postAcquired(e)
@@ -53,29 +63,20 @@ func (v *vip) postAcquired(e hook.Event) {
 
 // onLeft runs the hooks for an address that this host serves no more.
 func (v *vip) onLeft(o outcome, end lease.Kind, reason string) {
-	because := leftBecause(o.how, end)
-	v.present.counts.ended(because)
-	e := v.event(because, reason)
+	kind, counted := config.HookLost, status.Lost
+	switch {
+	case o.how == conflict, o.how == contested:
+		kind, counted = config.HookConflict, status.Conflict
+	case o.how == holdEnded && end != lease.LockLost && end != lease.SessionLost && end != lease.Taken:
+		kind, counted = config.HookReleased, status.Released
+	}
+	v.published.transitions[counted].Add(1)
+	e := v.event(kind, reason)
 	if v.link == nil {
 		v.setFailing(nil)
 		e.Report = func(error) { v.setFailing(nil) } // what failed has ended only now
 	}
 	v.hooks.Post(e)
-}
-
-// leftBecause is the event for a tenure that ended so.
-func leftBecause(how how, end lease.Kind) config.HookEvent {
-	switch how {
-	case conflict, contested:
-		return config.HookConflict
-	case holdEnded:
-		switch end {
-		case lease.LockLost, lease.SessionLost, lease.Taken:
-			return config.HookLost
-		}
-		return config.HookReleased
-	}
-	return config.HookLost
 }
 
 // previousNode is the node that had the address before; empty: none, or unknown.
@@ -106,7 +107,7 @@ func (v *vip) onKept() {
 // setFailing says what does not work although the lock is held; nil: everything works.
 func (v *vip) setFailing(err error) {
 	v.updating.Lock()
-	same := text(v.failing) == text(err)
+	same := printable.Error(v.failing) == printable.Error(err)
 	v.failing = err
 	v.updating.Unlock()
 	if !same {

@@ -13,8 +13,10 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/printable"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -243,12 +245,10 @@ func checkedHost(r leasestate.Record, keys *leasestate.State, here peer.Local) a
 // startHostCheck starts to check the host that owns these addresses.
 func (a *agent) startHostCheck(key hostKey, owned map[netip.Addr]*vip) *hostCheck {
 	c := &hostCheck{key: key, since: time.Now()}
-	ctx, stop := context.WithCancel(a.backgroundCtx)
-	c.stop = stop
 	a.checks.running[key] = c
 	c.own(owned)
 	missed := a.missedOf(key.node)
-	a.runInBackground(ctx, func(ctx context.Context) error {
+	c.stop = a.background.spawn(func(ctx context.Context) error {
 		if err := c.key.link.wire.Use(key.addr); err != nil {
 			return err
 		}
@@ -364,7 +364,7 @@ func (a *agent) judge(c *hostCheck) {
 		c.dead = time.Now()
 		a.checks.updateSoon(wronglyDead)
 		a.log.Warn("a host does not answer on the wire", "node", c.key.node, "interface", c.key.link.name,
-			"misses", c.key.check.Misses, "silent_for", round(c.dead.Sub(state.Since)), "addresses", len(c.owned))
+			"misses", c.key.check.Misses, "silent_for", printable.Duration(c.dead.Sub(state.Since)), "addresses", len(c.owned))
 	case !state.Dead && !c.dead.IsZero():
 		a.onHeardAgain(c)
 	}
@@ -387,7 +387,7 @@ func (a *agent) onHeardAgain(c *hostCheck) {
 	away := time.Since(c.dead)
 	c.dead, c.since = time.Time{}, time.Now()
 	log := a.log.With("node", c.key.node, "interface", c.key.link.name)
-	log.Info("the host answers on the wire again", "after", round(away))
+	log.Info("the host answers on the wire again", "after", printable.Duration(away))
 	for _, v := range a.vipsOn(c.key.link) {
 		v.heard.Set()
 	}
@@ -408,4 +408,39 @@ func (a *agent) doubledMisses(node string, link int) int {
 		return 1
 	}
 	return d.times
+}
+
+// hostStatus describes the checks that run, in order.
+func (a *agent) hostStatus() []status.HostCheck {
+	all := []status.HostCheck{}
+	for _, key := range slices.SortedFunc(maps.Keys(a.checks.running), func(a, b hostKey) int {
+		return cmp.Or(cmp.Compare(a.node, b.node), a.addr.Compare(b.addr),
+			cmp.Compare(a.link.name, b.link.name), cmp.Compare(a.check.Interval, b.check.Interval))
+	}) {
+		c := a.checks.running[key]
+		s := status.HostCheck{
+			Node: key.node, Host: key.addr.String(), Interface: key.link.name, Addresses: []string{},
+			State: status.HostAlive, Since: c.since, Missed: int(c.missed.Load()), Misses: key.check.Misses,
+		}
+		for _, addr := range slices.SortedFunc(maps.Keys(c.owned), netip.Addr.Compare) {
+			s.Addresses = append(s.Addresses, addr.String())
+		}
+		switch state, _ := c.state.Get(); {
+		case state.Dead:
+			s.State, s.Since = status.HostDead, state.Since
+		case state.Heard == 0:
+			s.State = status.HostUnknown
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// misses returns the intervals that each node has missed in total.
+func (a *agent) misses() map[string]uint64 {
+	misses := map[string]uint64{}
+	for node, n := range a.missed {
+		misses[node] = n.Load()
+	}
+	return misses
 }

@@ -102,10 +102,10 @@ func TestMissesOfFormerHosts(t *testing.T) {
 			require.Len(t, h.runningChecks(), 1)
 			h.runningChecks()[0].AllMissed.Add(1)
 		}
-		found, err := h.agent.askLoop(context.Background())
+		found, err := h.agent.reporter.request(context.Background())
 		require.NoError(t, err)
-		require.LessOrEqual(t, len(found.missed), mostMissed)
-		require.Equal(t, uint64(1), found.missed[fmt.Sprint("spot-", 3*mostMissed-1)])
+		require.LessOrEqual(t, len(found.Counters.HostCheckMisses), mostMissed)
+		require.Equal(t, uint64(1), found.Counters.HostCheckMisses[fmt.Sprint("spot-", 3*mostMissed-1)])
 	})
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
@@ -182,7 +184,7 @@ func (a *agent) onIdentityChanged(ifindex int) {
 // identify brings what other hosts see of this one on a link to the locks and to the
 // other members. Without an answer of the kernel everything stays as it is.
 func (a *agent) identify(l *link) {
-	identity, err := a.host.Identity(l.index)
+	identity, err := a.machine.Host.Identity(l.index)
 	if err != nil {
 		a.log.Warn("could not read this host's own addresses", "interface", l.name, "error", err)
 		return
@@ -255,16 +257,16 @@ func (a *agent) linkFor(v config.VIP, has Interfaces) (*link, error) {
 	}
 	a.links[ifi.Index] = l
 	a.identify(l)
-	ctx, cancel := context.WithCancel(a.backgroundCtx)
-	l.close = cancel
-	a.runInBackground(ctx, func(ctx context.Context) error {
-		if err := l.wire.Run(ctx); err != nil {
+	l.close = a.background.spawn(func(ctx context.Context) error {
+		g, ctx := errgroup.WithContext(ctx)
+		g.Go(func() error { return l.wire.Run(ctx) })
+		g.Go(func() error { return l.meetGateways(ctx) })
+		g.Go(func() error { return a.followHearing(ctx, l) })
+		if err := g.Wait(); err != nil {
 			return &linkError{l, err}
 		}
 		return nil
 	})
-	a.runInBackground(ctx, l.meetGateways)
-	a.runInBackground(ctx, func(ctx context.Context) error { return a.followHearing(ctx, l) })
 	return l, nil
 }
 

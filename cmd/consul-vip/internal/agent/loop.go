@@ -5,22 +5,15 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
-	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease"
-	"github.com/consul-vip/consul-vip/lease/consul"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -58,51 +51,30 @@ type host interface {
 // agent runs the VIPs and what they depend on.
 type agent struct {
 	// Set by newAgent, never changed.
-	log    hclog.Logger
-	host   host
-	open   func(*net.Interface) segment
-	keeper keeper
-	hooks  hookRunner
-	owner  peer.Owner // the part that all locks share
-	turns  turns
-	moving *handovers
+	log     hclog.Logger
+	machine Machine
+	parts
+	reporter   *reporter
+	shared     shared
+	background *background
+	ended      chan end // receives the end of each VIP
 
-	// Owned by the goroutine of run.
-	cfg     *config.Config            // as applied
-	slots   map[netip.Addr]*slot      // one per address that runs
-	links   map[int]*link             // by interface index
-	reports map[int]netif.LinkChanged // the latest event of each interface
-	checks  hostChecks
-	// services are the checks of services that run, by name.
-	services        map[string]*serviceCheck
-	servicesChanged latest.Wake         // set by each check's goroutine after its state has changed
-	hearingChanged  latest.Wake         // set by followHearing after the hearing of a link has changed
-	consulServices  health.Services     // may be nil
-	servicesACL     *consul.ACLChecker  // of the token for consulServices; may be nil
-	servicesNeed    []consul.Permission // what servicesACL looks for
-
-	// measured ends the measurements of losses that run.
-	measured map[lossKey]context.CancelFunc
-
-	debounce <-chan time.Time // fires when a link has been down for too long; may be nil
-
-	// The background goroutines. backgroundCtx ends after the last VIP.
-	background    sync.WaitGroup
-	backgroundCtx context.Context
-
-	// Others read these of this process.
-	local              local
-	loops              *liveness.Loops
-	frames             *announcer.Tally          // received on all links
-	failures           *consul.Failures          // of requests to Consul
-	missed             map[string]*atomic.Uint64 // by node: intervals of host checks; the loop owns the map
-	metrics            *telemetry.Metrics        // set by run
-	reloads            reloadResults
-	manager            daemon.ServiceManager
 	reloaded, stopping latest.Wake // for the service manager
 
-	failed chan error // the failure of a background goroutine
-	ended  chan end   // the end of a VIP
+	// Owned by the loop.
+	cfg       *config.Config       // as applied
+	slots     map[netip.Addr]*slot // one per address that runs
+	services  serviceChecks
+	reloads   status.Runs
+	reloadErr error // of the latest reload
+
+	links          map[int]*link             // by interface index
+	reports        map[int]netif.LinkChanged // the latest event of each interface
+	checks         hostChecks
+	hearingChanged latest.Wake // set by followHearing after the hearing of a link has changed
+	measured       map[lossKey]context.CancelFunc
+	debounce       <-chan time.Time          // fires when a link has been down for too long; may be nil
+	missed         map[string]*atomic.Uint64 // by node: intervals of host checks
 }
 
 // slot is an address's place in the loop: the VIP that runs, and what replaces it.
@@ -132,51 +104,13 @@ type end struct {
 	err  error
 }
 
-func newAgent(h host, open func(*net.Interface) segment, k keeper, owner peer.Owner, log hclog.Logger) *agent {
-	return &agent{
-		log:      log,
-		host:     h,
-		open:     open,
-		keeper:   k,
-		owner:    owner,
-		turns:    newTurns(),
-		moving:   newHandovers(),
-		cfg:      &config.Config{},
-		slots:    map[netip.Addr]*slot{},
-		links:    map[int]*link{},
-		reports:  map[int]netif.LinkChanged{},
-		checks:   newHostChecks(),
-		measured: map[lossKey]context.CancelFunc{},
-		frames:   new(announcer.Tally),
-		failures: new(consul.Failures),
-		missed:   map[string]*atomic.Uint64{},
-		reloaded: latest.NewWake(),
-		stopping: latest.NewWake(),
-		services: map[string]*serviceCheck{},
-
-		servicesChanged: latest.NewWake(),
-		hearingChanged:  latest.NewWake(),
-		local:           newLocal(),
-		failed:          make(chan error),
-		ended:           make(chan end),
-	}
-}
-
 // run runs the configured VIPs until ctx ends or one of them fails. The background
 // goroutines end only after the last VIP, which needs them to release its address.
 // It returns why it ended.
 func (a *agent) run(ctx context.Context, o Options) error {
-	backgroundCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	a.backgroundCtx = backgroundCtx
-	defer func() {
-		stop()
-		a.background.Wait()
-	}()
+	defer a.background.stop()
+	defer close(a.reporter.ended)
 
-	a.metrics = telemetry.NewMetrics(o.Version, statusOf{a, o.Version})
-	empty := *o.Config
-	empty.VIPs = nil
-	a.cfg = &empty
 	p := newPlan(a.cfg, o.Config)
 	found, err := a.prepare(p)
 	if err != nil {
@@ -185,26 +119,26 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	if n := len(found.foreign); n > 0 && n == len(p.added) {
 		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
 	}
-	a.runInBackground(backgroundCtx, a.keeper.Run)
-	a.runInBackground(backgroundCtx, a.hooks.Run)
-	if a.servicesACL != nil {
-		a.runInBackground(backgroundCtx, a.servicesACL.Run)
+	a.background.spawn(a.keeper.Run)
+	a.background.spawn(a.hooks.Run)
+	if o.ServicesACL != nil {
+		a.background.spawn(o.ServicesACL.Run)
 	}
 	events := make(chan netif.Event)
-	a.runInBackground(backgroundCtx, func(ctx context.Context) error { return a.host.Watch(ctx, events) })
-	a.runInBackground(backgroundCtx, func(ctx context.Context) error { a.serveLocal(ctx, o); return nil })
-	a.runInBackground(backgroundCtx, func(ctx context.Context) error {
-		a.manager.Report(ctx, daemon.Service{
-			State: a.serviceState, Loops: a.loops, Reloaded: a.reloaded, Stopping: a.stopping,
-			Cleanup: func() time.Duration { return 2 * a.hooks.Longest() }, // the last hooks run after the last VIP
-		}, a.log)
-		return nil
-	})
-	a.startHTTP(o)
+	a.background.spawn(func(ctx context.Context) error { return a.machine.Host.Watch(ctx, events) })
+	a.startReporting(o)
 	a.apply(p, found)
 	logWorstCases(a.log, a.cfg)
 
 	return a.loop(ctx, o, events)
+}
+
+// onServiceStates passes the states of the checks to the addresses that require them.
+func (a *agent) onServiceStates() {
+	a.services.logChanges()
+	for _, s := range a.slots {
+		s.vip.require(a.services.fitness(s.vip.cfg().Require))
+	}
 }
 
 // loopTurn is how long the loop may take from one event to the next. It never waits for
@@ -216,7 +150,7 @@ const loopTurn = 20 * time.Second
 // has ended.
 func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) (reason error) {
 	stopped, reload, refused, priority := ctx.Done(), o.Reload, o.Refused, o.Priority
-	alive := a.loops.Add("agent")
+	alive := a.machine.Loops.Add("agent")
 	defer alive.End()
 	tick := time.NewTicker(loopTurn / 4)
 	defer tick.Stop()
@@ -228,7 +162,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-tick.C: // shows that the loop turns
 		case <-stopped:
 			err = context.Cause(ctx)
-		case err = <-a.failed:
+		case err = <-a.background.failed:
 			err = a.onFailed(err)
 		case e := <-a.ended:
 			err = a.onEnded(e)
@@ -248,9 +182,9 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.onHostStates()
 		case <-a.hearingChanged:
 			a.onHearing()
-		case <-a.servicesChanged:
+		case <-a.services.changed:
 			a.onServiceStates()
-		case to := <-a.local.asked:
+		case to := <-a.reporter.requests:
 			to <- a.inspect()
 		case cfg := <-reload:
 			a.onReloaded(a.reload(cfg))
@@ -269,28 +203,12 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 	return reason
 }
 
-// runInBackground starts a goroutine that VIPs depend on. run ends with ctx, whose
-// parent is backgroundCtx; an error before that is a failure of the agent.
-func (a *agent) runInBackground(ctx context.Context, run func(context.Context) error) {
-	a.background.Go(func() {
-		err := run(ctx)
-		if err == nil || ctx.Err() != nil {
-			return
-		}
-		select {
-		case a.failed <- err:
-		case <-a.backgroundCtx.Done(): // the loop has returned
-		}
-	})
-}
-
 // start runs a VIP whose address has no slot. Its goroutine ends by reporting to
 // the loop, which does not return before it has received every report.
 func (a *agent) start(p placement) {
-	v := newVIP(p.cfg, p.link, p.foreign, shared{a.host, a.keeper, a.hooks, a.turns, a.moving, a.owner, a.cfg.Consul.SessionTTL, a.log, a.loops, a.metrics})
-	ctx, stop := context.WithCancelCause(a.backgroundCtx)
-	v.require(a.serviceFitness(p.cfg.Require))
-	v.present.history = &a.local.history
+	v := newVIP(p.cfg, p.link, p.foreign, a.shared)
+	ctx, stop := context.WithCancelCause(a.background.ctx)
+	v.require(a.services.fitness(p.cfg.Require))
 	addr := p.cfg.Addr()
 	a.slots[addr] = &slot{vip: v, stop: stop}
 	go func() { a.ended <- end{addr, v.run(ctx)} }()

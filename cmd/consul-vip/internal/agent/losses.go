@@ -78,9 +78,8 @@ func (a *agent) lossIntervals() map[linkFamily]time.Duration {
 
 // startMeasuring starts a measurement.
 func (a *agent) startMeasuring(key lossKey) (stop context.CancelFunc) {
-	ctx, stop := context.WithCancel(a.backgroundCtx)
 	host := announcer.Host{Addr: key.addr, MACs: peer.ParseMACs(strings.Fields(key.macs))}
-	a.runInBackground(ctx, func(ctx context.Context) error {
+	return a.background.spawn(func(ctx context.Context) error {
 		if err := key.link.wire.Use(key.addr); err != nil {
 			return err
 		}
@@ -90,5 +89,4 @@ func (a *agent) startMeasuring(key lossKey) (stop context.CancelFunc) {
 		}
 		return err
 	})
-	return stop
 }

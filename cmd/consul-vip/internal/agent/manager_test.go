@@ -136,13 +136,5 @@ func TestServiceManagerDoesNotRead(t *testing.T) {
 }
 
 func TestServedNamesFewAddresses(t *testing.T) {
-	var vips []*vip
-	for range 7 {
-		f := newFakeVIP(nil)
-		f.vip.link = nil // an address that is not bound is served in the state active
-		f.vip.state.set(stateActive)
-		vips = append(vips, f.vip)
-	}
-	const one = "10.77.0.100"
-	require.Equal(t, "serves 7 of 7 addresses: "+strings.Join([]string{one, one, one, one, one}, ", ")+" and 2 more", served(vips))
+	require.Equal(t, "serves 7 of 8 addresses: a, b, c, d, e and 2 more", served(strings.Fields("g f e d c b a"), 8))
 }

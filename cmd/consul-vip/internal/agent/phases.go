@@ -6,7 +6,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
 // phases are the times of a takeover, for its line in the log. The goroutine of the
@@ -39,20 +40,20 @@ func (p *phases) bound() { p.bind = p.lap() }
 func (p *phases) untilBound() time.Duration { return p.detect + p.commit + p.prove + p.bind }
 
 // announced ends the last phase, and tells all, with the first announcement.
-func (p *phases) announced(log hclog.Logger, m *telemetry.Metrics) {
+func (p *phases) announced(log hclog.Logger, m *status.Metrics) {
 	p.once.Do(func() {
 		announce := p.lap()
-		log.Info("taken over", "detect", round(p.detect), "commit", round(p.commit),
-			"prove", round(p.prove), "bind", round(p.bind), "announce", round(announce))
+		log.Info("taken over", "detect", printable.Duration(p.detect), "commit", printable.Duration(p.commit),
+			"prove", printable.Duration(p.prove), "bind", printable.Duration(p.bind), "announce", printable.Duration(announce))
 		if p.detect > 0 {
-			m.TookOver(telemetry.Detect, p.detect)
+			m.TookOver(status.Detect, p.detect)
 		}
 		if p.commit > 0 {
-			m.TookOver(telemetry.Acquire, p.commit)
+			m.TookOver(status.Acquire, p.commit)
 		}
-		m.TookOver(telemetry.Prove, p.prove)
-		m.TookOver(telemetry.Bind, p.bind)
-		m.TookOver(telemetry.Announce, announce)
+		m.TookOver(status.Prove, p.prove)
+		m.TookOver(status.Bind, p.bind)
+		m.TookOver(status.Announce, announce)
 	})
 }
 
@@ -62,5 +63,3 @@ func (p *phases) lap() time.Duration {
 	p.last = now
 	return took
 }
-
-func round(d time.Duration) string { return d.Round(10 * time.Microsecond).String() }

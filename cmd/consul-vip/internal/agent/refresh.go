@@ -132,7 +132,7 @@ func (a *active) onRestored(now time.Duration, lasted bool) outcome {
 		return outcome{}
 	}
 	a.rebound = append(a.rebound, now)
-	a.present.counts.rebinds.Add(1)
+	a.published.rebinds.Add(1)
 	if n := len(a.rebound); n >= rebindLimit && now-a.rebound[n-rebindLimit] < rebindWindow {
 		return outcome{how: addressLost,
 			err: fmt.Errorf("%w: it was removed %d times within %s", ErrAddressLost, rebindLimit, rebindWindow)}

@@ -109,25 +109,13 @@ func (p plan) summary() []any {
 
 // onReloaded notes the result of a reload. After an error nothing has changed.
 func (a *agent) onReloaded(err error) {
-	if err != nil {
+	if a.reloadErr = err; err != nil {
 		a.log.Error("configuration not reloaded, nothing has changed", "error", err)
-	}
-	a.reloads.record(err)
-	a.reloaded.Set()
-}
-
-// reloadResults are what became of the changes of the configuration. The loop owns it.
-type reloadResults struct {
-	succeeded, failed uint64
-	last              error // of the latest; nil: it was taken up
-}
-
-func (r *reloadResults) record(err error) {
-	if r.last = err; err != nil {
-		r.failed++
+		a.reloads.Failed++
 	} else {
-		r.succeeded++
+		a.reloads.Succeeded++
 	}
+	a.reloaded.Set()
 }
 
 // reload replaces the running configuration by cfg. After an error nothing has changed.
@@ -165,7 +153,7 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 			a.closeUnusedLinks()
 		}
 	}()
-	has, err := a.host.Interfaces()
+	has, err := a.machine.Host.Interfaces()
 	if err != nil {
 		return prepared{}, err
 	}
@@ -203,7 +191,7 @@ func (a *agent) clearLeftovers(added []config.VIP) (foreign map[netip.Addr]error
 	}
 	foreign = map[netip.Addr]error{}
 	for {
-		cleared, err := a.host.Clear(addrs)
+		cleared, err := a.machine.Host.Clear(addrs)
 		for _, p := range cleared {
 			a.log.Warn("removed an address left by a previous process", "vip", p.Addr())
 		}
@@ -224,7 +212,7 @@ func (a *agent) apply(p plan, found prepared) {
 	hooksDiffer := !reflect.DeepEqual(a.cfg.Hooks, p.cfg.Hooks)
 	a.cfg = p.cfg
 	a.hooks.Set(p.cfg.Hooks, p.cfg.VIPs)
-	a.updateServiceChecks()
+	a.services.update(p.cfg)
 	for _, addr := range p.removed {
 		a.end(addr, errRemoved)
 	}
@@ -254,7 +242,7 @@ func (a *agent) applyVIP(p placement) {
 	case s.ending:
 		s.next = &p
 	case s.vip.link == p.link && s.vip.cfg().Prefix == p.cfg.Prefix:
-		unfit, unknown := a.serviceFitness(p.cfg.Require)
+		unfit, unknown := a.services.fitness(p.cfg.Require)
 		s.vip.change(p.cfg, unfit, unknown)
 	default:
 		s.end(errMoved)

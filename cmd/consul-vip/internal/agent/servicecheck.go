@@ -2,118 +2,106 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// serviceCheck is a check of a service on this host.
-type serviceCheck struct {
-	// Set when it starts, never changed.
-	cfg  config.Check
-	stop context.CancelFunc
+// serviceChecks runs each check that an address requires once, for all addresses. The loop owns it.
+type serviceChecks struct {
+	log        hclog.Logger
+	background *background
+	consul     health.Services    // may be nil
+	acl        *consul.ACLChecker // of the token for consul; may be nil
 
-	state latest.Latest[health.State] // set by the check's goroutine
-
-	// Owned by the loop.
-	logged health.State
-	since  time.Time // when it became what was logged last
+	running map[string]*serviceCheck // by name
+	needed  []consul.Permission      // what acl looks for
+	changed latest.Wake              // set by a check's goroutine after its state has changed
 }
 
-// updateServiceChecks starts and ends checks as the configuration asks for. One that nothing
-// requires does not run.
-func (a *agent) updateServiceChecks() {
+// serviceCheck is a running check of a service on this host.
+type serviceCheck struct {
+	cfg   config.Check
+	stop  context.CancelFunc
+	state latest.Latest[health.State] // set by the check's goroutine
+
+	logged health.State
+	since  time.Time // when logged last changed
+}
+
+// update starts and stops checks to match a configuration.
+func (s *serviceChecks) update(to *config.Config) {
 	wanted := map[string]config.Check{}
-	for _, c := range a.cfg.Checks {
-		required := func(v config.VIP) bool { return slices.Contains(v.Require, c.Name) }
-		if slices.ContainsFunc(a.cfg.VIPs, required) {
+	for _, c := range to.Checks {
+		if slices.ContainsFunc(to.VIPs, func(v config.VIP) bool { return slices.Contains(v.Require, c.Name) }) {
 			wanted[c.Name] = c
 		}
 	}
-	for name, c := range a.services {
+	for name, c := range s.running {
 		if cfg, ok := wanted[name]; !ok || !reflect.DeepEqual(cfg, c.cfg) {
 			c.stop()
-			delete(a.services, name)
+			delete(s.running, name)
 		}
 	}
-	for name, cfg := range wanted {
-		if a.services[name] == nil {
-			a.services[name] = a.startServiceCheck(cfg)
-		}
-	}
-	a.needHealth(wanted)
-}
-
-// needHealth has the ACL checker look for the permissions that checks need. Without one a
-// check says nothing of its service, and this host takes none of the addresses.
-func (a *agent) needHealth(checks map[string]config.Check) {
+	// Without its permission a check never gets a result, and this host acquires none of its addresses.
 	var needed []consul.Permission
-	for _, name := range slices.Sorted(maps.Keys(checks)) {
-		if service := checks[name].Service; service != "" {
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if s.running[name] == nil {
+			s.running[name] = s.start(wanted[name])
+		}
+		if service := wanted[name].Service; service != "" {
 			needed = append(needed, consul.Permission{Resource: "service", Access: "read", Segment: service})
 		}
 	}
-	if a.servicesACL != nil && !slices.Equal(needed, a.servicesNeed) {
-		a.servicesNeed = needed
-		a.servicesACL.Check(needed)
+	if s.acl != nil && !slices.Equal(needed, s.needed) {
+		s.needed = needed
+		s.acl.Check(needed)
 	}
 }
 
-// startServiceCheck starts a check.
-func (a *agent) startServiceCheck(cfg config.Check) *serviceCheck {
-	ctx, stop := context.WithCancel(a.backgroundCtx)
-	c := &serviceCheck{cfg: cfg, stop: stop, since: time.Now()}
-	a.runInBackground(ctx, func(ctx context.Context) error {
-		health.Check(ctx, cfg, a.consulServices, func(s health.State) {
-			c.state.Set(s)
-			a.servicesChanged.Set()
+func (s *serviceChecks) start(cfg config.Check) *serviceCheck {
+	c := &serviceCheck{cfg: cfg, since: time.Now()}
+	c.stop = s.background.run(func(ctx context.Context) {
+		health.Check(ctx, cfg, s.consul, func(state health.State) {
+			c.state.Set(state)
+			s.changed.Set()
 		})
-		return nil
 	})
 	return c
 }
 
-// onServiceStates brings the states of the checks to the addresses that require them.
-func (a *agent) onServiceStates() {
-	for name, c := range a.services {
+// logChanges logs the checks whose state has changed.
+func (s *serviceChecks) logChanges() {
+	for name, c := range s.running {
 		state, _ := c.state.Get()
-		if !state.Same(c.logged) {
-			c.logged, c.since = state, time.Now()
-			a.logService(name, state)
+		if state.Same(c.logged) {
+			continue
+		}
+		c.logged, c.since = state, time.Now()
+		switch {
+		case state.Fit:
+			s.log.Info("a service is fit", "check", name)
+		case state.Known:
+			s.log.Warn("a service is not fit", "check", name, "reason", state.Reason)
 		}
 	}
-	for _, s := range a.slots {
-		s.vip.require(a.serviceFitness(s.vip.cfg().Require))
-	}
 }
 
-// logService logs the state of a check, once for all addresses that require it.
-func (a *agent) logService(name string, s health.State) {
-	switch {
-	case s.Fit:
-		a.log.Info("a service is fit", "check", name)
-	case s.Known:
-		a.log.Warn("a service is not fit", "check", name, "reason", s.Reason)
-	}
-}
-
-// errNotChecked means that a check has not run as often as it takes.
-var errNotChecked = errors.New("the check has not run yet")
-
-// serviceFitness returns why a service that is required is not fit, and why that is not
-// known yet; nil: it is fit, or known.
-func (a *agent) serviceFitness(required []string) (unfit, unknown error) {
+// fitness returns why one of the required checks fails, and why one has no result yet. Each may be nil.
+func (s *serviceChecks) fitness(required []string) (unfit, unknown error) {
 	for _, name := range required {
 		var state health.State
-		if c := a.services[name]; c != nil { // else the address is about to end
+		if c := s.running[name]; c != nil { // else the address is about to end
 			state, _ = c.state.Get()
 		}
 		switch {
@@ -125,4 +113,15 @@ func (a *agent) serviceFitness(required []string) (unfit, unknown error) {
 		}
 	}
 	return unfit, unknown
+}
+
+// status describes the running checks, ordered by name.
+func (s *serviceChecks) status() []status.Check {
+	all := []status.Check{}
+	for _, name := range slices.Sorted(maps.Keys(s.running)) {
+		c := s.running[name]
+		state, _ := c.state.Get()
+		all = append(all, status.Check{Name: name, Fit: state.Fit, Known: state.Known, Flapping: state.Flapping, Reason: state.Reason, Since: c.since})
+	}
+	return all
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -71,7 +72,7 @@ func TestServiceChecks(t *testing.T) {
 			release bool
 		}{"10.0.0.1": {"check web: no disk", false}, "10.0.0.2": {"check web: no disk", true}, "10.0.0.3": {}, "10.0.0.4": {}} {
 			unfit, ineligible, release := h.want(addr)
-			assert.Equal(t, want.unfit, text(unfit), addr)
+			assert.Equal(t, want.unfit, printable.Error(unfit), addr)
 			assert.NoError(t, ineligible, addr)
 			assert.Equal(t, want.release, release, addr)
 		}
@@ -120,7 +121,7 @@ func TestReloadOfServiceChecks(t *testing.T) {
 			synctest.Wait()
 			time.Sleep(1500 * time.Millisecond)
 			unfit, ineligible, _ := h.want("10.0.0.1")
-			assert.Equal(t, text(want), text(unfit))
+			assert.Equal(t, printable.Error(want), printable.Error(unfit))
 			assert.NoError(t, ineligible)
 		}
 		reload(load(twoChecks, `require = ["db"]`), errors.New("check db: too slow"))

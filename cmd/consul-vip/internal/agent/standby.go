@@ -105,19 +105,13 @@ func (v *vip) lock() lease.Lock {
 		Ineligible:   v.ineligible(),
 		Failing:      v.failing,
 		Logger:       v.log.Named("lease"),
-
-		Unfit: v.fitness.service(), UnfitIneligible: cfg.WhenNoneFit == config.NoneFitRelease,
-		Unbound: cfg.Unbound,
-		Kept:    v.onKept, // a reload may have removed the hooks that have prepared it
+		Unbound:      cfg.Unbound,
+		Kept:         v.onKept, // a reload may have removed the hooks that have prepared it
 	}
 	if d := v.dead.Load(); d != nil {
 		l.Dead, l.Overtaken = d.session, d.overtaken
 	}
-	if l.Unfit == nil && v.link != nil {
-		if deadEnd := v.link.hearing.unfit(v.present.tenure.Load() != nil); deadEnd != nil {
-			l.Unfit, l.UnfitIneligible = deadEnd, false
-		}
-	}
+	l.UnfitIneligible, l.Unfit = v.unfit()
 	if timeout := v.hooks.Timeout(config.HookPreRelease, cfg.Addr()); timeout > 0 {
 		l.Prepare, l.PrepareTimeout = v.prepare, timeout
 	}

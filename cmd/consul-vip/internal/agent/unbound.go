@@ -6,11 +6,10 @@ import "context"
 // example by an API call of a cloud, for as long as the lock is held. No kernel is meant to have such
 // an address, so nobody proves that it is free. The record says so, for an owner that binds it again.
 func (v *vip) serveUnbound(ctx context.Context, t *tenure) outcome {
-	defer v.present.serve(t)()
+	defer v.published.serve(t)()
 	v.enter(stateAcquired, "lock acquired", t.fields()...)
 	t.Bound(t.commit)
 	v.enter(stateActive, "lock held")
-	v.present.counts.began(t)
 	v.onAcquired(t, "lock acquired")
 	<-ctx.Done()
 	end, o := t.Ended(), outcome{how: holdEnded}

@@ -11,10 +11,11 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -66,8 +67,9 @@ type shared struct {
 	owner      peer.Owner // the part that all locks share
 	sessionTTL time.Duration
 	log        hclog.Logger
-	loops      *liveness.Loops    // may be nil
-	metrics    *telemetry.Metrics // may be nil
+	loops      *liveness.Loops // may be nil
+	metrics    *status.Metrics
+	history    *status.History
 }
 
 // vip is one floating address on this node.
@@ -84,8 +86,8 @@ type vip struct {
 	dead     atomic.Pointer[dead] // nil: the owner's host answers, or is not watched
 
 	// Written by the goroutine of run, read wherever a line is logged: atomic.
-	state   currentState
-	present present
+	state     currentState
+	published published
 
 	fitnessTold config.HookEvent // the last event of its fitness; owned by the loop
 	seen        ownerSeen        // owned by the loop
@@ -148,10 +150,12 @@ func (v *vip) change(cfg config.VIP, unfit, unknown error) {
 func (v *vip) enter(s state, reason string, args ...any) {
 	from, now := v.state.set(s), time.Now()
 	fields := []any{"from", string(from), "reason", reason}
-	if last := v.present.last.Load(); last != nil {
-		fields = append(fields, "lasted", round(now.Sub(last.at)))
+	if last := v.published.last.Load(); last != nil {
+		fields = append(fields, "lasted", printable.Duration(now.Sub(last.Time)))
 	}
-	v.present.enter(transition{now, v.cfg().Addr().String(), from, s, reason})
+	t := status.Transition{Time: now, VIP: v.cfg().Addr().String(), From: string(from), To: string(s), Reason: reason}
+	v.published.last.Store(&t)
+	v.history.Add(t)
 	v.log.Info("state changed", append(fields, args...)...)
 }
 
@@ -190,7 +194,7 @@ func (v *vip) run(ctx context.Context) error {
 // handover the lock is transferred first, and a frame tells the successor when the
 // address is unbound.
 func (v *vip) serve(ctx context.Context, t *tenure, handover handover) outcome {
-	defer v.present.serve(t)()
+	defer v.published.serve(t)()
 	v.enter(stateAcquired, "lock acquired", t.fields()...)
 	phases := newPhases(t)
 	// From here on no claim is lost. Those from before the address was free do not

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 )
@@ -31,7 +32,7 @@ func TestLoggerShowsTheCurrentState(t *testing.T) {
 			var out bytes.Buffer
 			f := newFakeVIP(nil)
 			log := hclog.New(&hclog.LoggerOptions{Output: &out, JSONFormat: format == "JSON", DisableTime: true})
-			v := newVIP(*f.vip.cfg(), f.vip.link, nil, shared{locks: f, hooks: &f.hooks, log: log})
+			v := newVIP(*f.vip.cfg(), f.vip.link, nil, shared{locks: f, hooks: &f.hooks, log: log, history: new(status.History)})
 			early := v.log
 			v.enter(stateStandby, "started")
 			early.Info("early")

@@ -124,7 +124,7 @@ var serviceMutations = []mutation{
 	{
 		"the loop does not hear of a check",
 		"cmd/consul-vip/internal/agent/servicecheck.go",
-		"			a.servicesChanged.Set()\n", "",
+		"			s.changed.Set()\n", "",
 		"fit|contends for|know of", "service|move|pause",
 	},
 	{
@@ -200,7 +200,7 @@ var reloadMutations = []mutation{
 	{
 		"new checks do not start",
 		"cmd/consul-vip/internal/agent/reload.go",
-		"	a.updateServiceChecks()\n", "	if len(a.services) == 0 {\n		a.updateServiceChecks()\n	}\n",
+		"	a.services.update(p.cfg)\n", "	if len(a.services.running) == 0 {\n		a.services.update(p.cfg)\n	}\n",
 		"fit|contends for|know of", "",
 	},
 	{

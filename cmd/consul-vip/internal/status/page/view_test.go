@@ -1,4 +1,4 @@
-package agent
+package page
 
 import (
 	"context"
@@ -9,18 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry/page"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
-
-// keysOnly are locks of which only the keys matter.
-type keysOnly struct {
-	locks
-	keys *leasestate.State
-}
-
-func (k keysOnly) State() (*leasestate.State, <-chan struct{}) { return k.keys, nil }
 
 // namer names the holders of all foreign locks, and counts how often.
 type namer struct{ calls int }
@@ -49,29 +41,38 @@ func TestClusterView(t *testing.T) {
 		"p/10.0.0.3/.lock": {"", "another"},
 	})
 	n := &namer{}
-	c := &clusterView{locks: keysOnly{keys: keys}, holders: n}
-	addresses, moves := c.get(t.Context(), true)
-	h1, h2 := page.Member{Node: "h1", Priority: 100}, page.Member{Node: "h2", Priority: 100}
-	want := page.Address{VIP: "10.0.0.1", State: "held", Node: "h1", Interface: "eth0", MAC: fixture.OwnerHost.MAC, Since: since, Members: []page.Member{h1, h2}}
+	c := &Agent{Source: fixed{status.Snapshot{Keys: keys, Consul: status.Consul{Answers: true}}}, Holders: n}
+	v, err := c.View(t.Context())
+	require.NoError(t, err)
+	addresses, moves := v.Addresses, v.Moves
+	h1, h2 := Member{Node: "h1", Priority: 100}, Member{Node: "h2", Priority: 100}
+	want := Address{VIP: "10.0.0.1", State: "held", Node: "h1", Interface: "eth0", MAC: fixture.OwnerHost.MAC, Since: since, Members: []Member{h1, h2}}
 	require.Len(t, addresses, 4)
 	assert.Equal(t, want, addresses[0])
-	want.VIP, want.Members, want.Problem = "10.0.0.2", []page.Member{h1, {Node: "h2", Ineligible: "the link is down"}}, true
+	want.VIP, want.Members, want.Problem = "10.0.0.2", []Member{h1, {Node: "h2", Ineligible: "the link is down"}}, true
 	want.Note = "h2 cannot take it: the link is down"
 	assert.Equal(t, want, addresses[1], "nobody else could take it")
 	assert.Equal(t, []any{"foreign", "h9", false}, []any{addresses[2].State, addresses[2].Node, addresses[2].Problem})
 	assert.Equal(t, []any{"free", "", true}, []any{addresses[3].State, addresses[3].Node, addresses[3].Problem})
-	assert.Equal(t, []page.Move{
+	assert.Equal(t, []Move{
 		{Time: since, VIP: "10.0.0.1", From: "h2", To: "h1", Reason: "drained", Took: 1500 * time.Microsecond},
 		{Time: since, VIP: "10.0.0.2", From: "h2", To: "h1", Reason: "drained", Took: 1500 * time.Microsecond},
 	}, moves)
 
-	_, _ = c.get(t.Context(), true)
+	_, err = c.View(t.Context())
+	require.NoError(t, err)
 	assert.Equal(t, 1, n.calls, "the keys have not changed")
-	assert.Empty(t, c.statuses(t.Context(), false)[2].Node, "nobody asks a Consul that does not answer")
+	assert.Empty(t, (&status.Snapshot{Keys: keys}).Cluster(t.Context(), n)[2].Node, "nobody asks a Consul that does not answer")
 
-	c = &clusterView{locks: keysOnly{}}
-	addresses, moves = c.get(t.Context(), false)
-	assert.Empty(t, addresses)
-	assert.Empty(t, moves)
-	assert.NotNil(t, c.statuses(t.Context(), false), "an empty list in JSON")
+	v, err = (&Agent{Source: fixed{}}).View(t.Context())
+	require.NoError(t, err)
+	assert.Empty(t, v.Addresses)
+	assert.Empty(t, v.Moves)
+	assert.NotNil(t, v.Local.Cluster(t.Context(), nil), "an empty list in JSON")
 }
+
+// fixed is an agent whose state never changes.
+type fixed struct{ snapshot status.Snapshot }
+
+func (f fixed) Snapshot(context.Context) (*status.Snapshot, error) { return &f.snapshot, nil }
+func (fixed) Ready() error                                         { return nil }

@@ -1,4 +1,4 @@
-package localstatus
+package status
 
 import (
 	"context"
@@ -22,7 +22,7 @@ const maxAnswer = 64 << 20
 
 // Get reads the status of the agent that listens at a socket. The error wraps [ErrNoAgent] if
 // there is none, and fs.ErrPermission if the socket is another user's.
-func Get(ctx context.Context, path string) (*Status, error) {
+func Get(ctx context.Context, path string) (*Snapshot, error) {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", path)
 	}
@@ -48,7 +48,7 @@ func Get(ctx context.Context, path string) (*Status, error) {
 	case resp.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%s: %s: %s", path, resp.Status, strings.TrimSpace(string(body)))
 	}
-	var s Status
+	var s Snapshot
 	if err := json.Unmarshal(body, &s); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

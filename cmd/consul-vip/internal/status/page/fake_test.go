@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
@@ -70,10 +70,10 @@ var noon = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 
 // healthy is a cluster of three hosts whose addresses are all well.
 func healthy(addresses int) *View {
-	contact, left := noon, localstatus.Milliseconds(27300)
-	v := &View{Local: &localstatus.Status{
+	contact, left := noon, status.Milliseconds(27300)
+	v := &View{Local: &status.Snapshot{
 		Node: "h1", Version: "1.4.0", Prefix: "consul-vip", Started: noon.Add(-50 * time.Hour),
-		Consul: localstatus.Consul{Answers: true, LastContact: &contact, Session: "1f0c9a2b", HoldLeft: &left},
+		Consul: status.Consul{Answers: true, LastContact: &contact, Session: "1f0c9a2b", HoldLeft: &left},
 	}}
 	for i := range addresses {
 		owner := i%3 + 1
@@ -87,7 +87,7 @@ func healthy(addresses int) *View {
 		if owner == 1 {
 			state = "active"
 		}
-		v.Local.Addresses = append(v.Local.Addresses, localstatus.Address{VIP: vip, State: state, Lock: "held", Owner: fmt.Sprintf("h%d", owner)})
+		v.Local.Addresses = append(v.Local.Addresses, status.Address{VIP: vip, State: state, Lock: "held", Owner: fmt.Sprintf("h%d", owner)})
 	}
 	return v
 }
@@ -99,22 +99,22 @@ func troubled() *View {
 	l := v.Local
 	l.Consul.Answers, l.Consul.FailingSince, l.Consul.LastContact = false, &since, &since
 	l.Consul.Error = `Get "http://127.0.0.1:8500/v1/kv/consul-vip": dial tcp 127.0.0.1:8500: connect: connection refused`
-	left := localstatus.Milliseconds(14200)
+	left := status.Milliseconds(14200)
 	l.Consul.HoldLeft = &left
 	l.ReloadFailed = "/etc/consul-vip.hcl:12,3-9: unknown key \"adress\""
 	l.Stuck = []string{"renewal of the session", "watch of the keys"}
 	l.Addresses[0].Failing = "hook attach: exit status 1: no route to the API"
-	l.Checks = []localstatus.Check{
+	l.Checks = []status.Check{
 		{Name: "dns", Fit: true, Known: true, Since: noon.Add(-time.Hour)},
 		{Name: "ingress", Known: true, Reason: "GET http://127.0.0.1:8080/ping: HTTP 503", Since: since},
 		{Name: "api", Known: true, Flapping: true, Reason: "failed 4 times in 5 min", Since: since},
 		{Name: "new", Since: since},
 	}
-	l.HostChecks = []localstatus.HostCheck{
+	l.HostChecks = []status.HostCheck{
 		{Node: "h2", Host: "10.77.0.12", Interface: "eth1", Addresses: []string{"10.77.0.2", "10.77.0.5"}, State: "alive", Since: noon.Add(-time.Hour), Misses: 3},
 		{Node: "h3", Host: "10.77.0.13", Interface: "eth1", Addresses: []string{"10.77.0.3"}, State: "dead", Since: since, Missed: 3, Misses: 3},
 	}
-	l.Transitions = []localstatus.Transition{
+	l.Transitions = []status.Transition{
 		{Time: noon.Add(-time.Minute), VIP: "10.77.0.1", From: "standby", To: "acquired", Reason: "h3 stopped without releasing it"},
 		{Time: noon.Add(-time.Minute), VIP: "10.77.0.1", From: "acquired", To: "active", Reason: "bound"},
 	}
@@ -146,10 +146,10 @@ func hostile() *View {
 	evil := "</td></table><script>alert(1)</script>\r\n\r\nevent: rows\ndata: <img src=x onerror=alert(1)>\x00\x1b[2J\u202e\"'>" + strings.Repeat("long ", 200_000)
 	l := v.Local
 	l.Node, l.Version, l.Prefix, l.ReloadFailed, l.Stuck = evil, evil, evil, evil, []string{evil}
-	l.Checks = []localstatus.Check{{Name: evil, Reason: evil}}
-	l.HostChecks = []localstatus.HostCheck{{Node: evil, Host: evil, Interface: evil, Addresses: []string{evil}, State: evil}}
-	l.Transitions = []localstatus.Transition{{VIP: evil, From: evil, To: evil, Reason: evil}}
-	l.Addresses[0] = localstatus.Address{VIP: evil, State: evil, Failing: evil}
+	l.Checks = []status.Check{{Name: evil, Reason: evil}}
+	l.HostChecks = []status.HostCheck{{Node: evil, Host: evil, Interface: evil, Addresses: []string{evil}, State: evil}}
+	l.Transitions = []status.Transition{{VIP: evil, From: evil, To: evil, Reason: evil}}
+	l.Addresses[0] = status.Address{VIP: evil, State: evil, Failing: evil}
 	v.Addresses[0] = Address{VIP: evil, State: evil, Node: evil, Interface: evil, MAC: evil, Pin: evil, Note: evil,
 		Members: []Member{{Node: evil, Unfit: evil + ".", Ineligible: evil + "."}}}
 	v.Moves = []Move{{VIP: evil, From: evil, To: evil, Reason: evil}}

@@ -1,8 +1,7 @@
-package telemetry
+package status
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"net/http"
 	"time"
@@ -22,7 +21,7 @@ type Phase string
 const (
 	Detect   Phase = "detect"   // since the dead host was heard last, until its lock is taken
 	Acquire  Phase = "acquire"  // Consul commits the write that acquires the lock
-	Prove    Phase = "prove"    // the owner before lets the address go
+	Prove    Phase = "prove"    // the previous owner releases the address
 	Bind     Phase = "bind"     // the kernel gets the address
 	Announce Phase = "announce" // until the first announcement
 )
@@ -42,14 +41,12 @@ type Metrics struct {
 	registry *prometheus.Registry
 	takeover *prometheus.HistogramVec
 	renewal  prometheus.Histogram
-	source   Source
 }
 
-// NewMetrics returns the metrics of an agent of this version, which source tells of.
-func NewMetrics(version string, source Source) *Metrics {
+// NewMetrics returns the metrics of an agent of this version.
+func NewMetrics(version string) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
-		source:   source,
 		takeover: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: namespace + "takeover_seconds", Buckets: takeoverBuckets,
 			Help: "Time that the phases of a takeover took. Each takeover counts only in the phases that it had.",
@@ -72,29 +69,24 @@ func NewMetrics(version string, source Source) *Metrics {
 	return m
 }
 
-// TookOver notes how long a phase of a takeover took. A nil m notes nothing.
+// TookOver records how long a phase of a takeover took.
 func (m *Metrics) TookOver(p Phase, took time.Duration) {
-	if m == nil {
-		return
-	}
 	m.takeover.WithLabelValues(string(p)).Observe(took.Seconds())
 }
 
-// Renewed notes how long Consul took to answer a renewal.
+// Renewed records how long Consul took to answer a renewal.
 func (m *Metrics) Renewed(took time.Duration) { m.renewal.Observe(took.Seconds()) }
 
-// ServeHTTP answers a scrape in Prometheus's text format. It fails if the source has no facts,
-// so that Prometheus does not take the rest for all.
+// serve answers a scrape in Prometheus's text format. It fails without a snapshot, so that Prometheus
+// does not store a partial scrape.
 //
 // The metrics of thousands of addresses are written here, one line after the other, and not by
 // a [prometheus.Collector]: their series would need more memory than all else of the process.
 // Nor is the answer compressed, which would take as long as all else; a thousand addresses are
 // some 700 kB.
-func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), answerTimeout)
-	defer cancel()
+func (m *Metrics) serve(w http.ResponseWriter, r *http.Request, source Source) {
 	registered, err := m.registry.Gather()
-	facts, missing := m.source.Facts(ctx)
+	s, missing := snapshot(r, source)
 	if err := errors.Join(err, missing); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -107,7 +99,26 @@ func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	for i := range families {
-		families[i].write(out, facts)
+		families[i].write(out, s)
 	}
 	_ = out.Flush() // an error: the client is gone
 }
+
+// Reason is why an agent became, or ceased to be, the owner of an address.
+type Reason int
+
+// The reasons. The first ones begin a tenure, the others end it.
+const (
+	Acquired     Reason = iota // the lock was free
+	Transferred                // the previous owner handed it over
+	TookFromDead               // the host of the previous owner did not answer
+	Released                   // given up on purpose: transferred or released
+	Lost                       // the lock, the session, the link or the address was lost
+	Conflict                   // another station has it
+	Reasons                    // the number of reasons
+)
+
+var reasonNames = [Reasons]string{"acquired", "transferred", "host_dead", "released", "lost", "conflict"}
+
+// String returns the reason as the metrics name it.
+func (r Reason) String() string { return reasonNames[r] }

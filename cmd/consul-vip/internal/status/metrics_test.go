@@ -1,4 +1,4 @@
-package telemetry_test
+package status
 
 import (
 	"context"
@@ -16,46 +16,45 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/telemetry"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 )
 
-// agent is an agent with facts.
+// agent is a source with a fixed snapshot.
 type agent struct {
-	facts  telemetry.Facts
-	failed error
-	ready  error
-	status any
+	snapshot Snapshot
+	failed   error
+	ready    error
 }
 
-func (a *agent) Facts(context.Context) (*telemetry.Facts, error) { return &a.facts, a.failed }
-func (a *agent) Ready() error                                    { return a.ready }
-func (a *agent) Status(context.Context) (any, error)             { return a.status, a.failed }
+func (a *agent) Snapshot(context.Context) (*Snapshot, error) { return &a.snapshot, a.failed }
+
+func (a *agent) Ready() error { return a.ready }
 
 // withVIPs has this many addresses.
 func withVIPs(n int) *agent {
-	a := &agent{facts: telemetry.Facts{
-		Hold: 28500 * time.Millisecond, Members: 3,
-		Checks:          map[string]bool{"web": true, "db": false},
-		HostCheckMisses: map[string]uint64{"h2": 7},
-		Frames:          map[string]uint64{"claim": 2, "probe": 100},
-		ConsulErrors:    map[string]uint64{"watch": 1, "write": 0},
-		Hooks:           map[string]telemetry.Runs{"notify": {Succeeded: 3, Failed: 1}},
-		Reloads:         telemetry.Runs{Failed: 1}, ReloadFailed: true,
+	a := &agent{snapshot: Snapshot{
+		Hold: 28500 * time.Millisecond, Keys: fixture.OwnedBy(fixture.OwnerHost, "s2", 5), ReloadFailed: "no",
+		Checks: []Check{{Name: "db"}, {Name: "web", Fit: true}},
+		Counters: Counters{
+			HostCheckMisses: map[string]uint64{"h2": 7},
+			Frames:          map[string]uint64{"claim": 2, "probe": 100},
+			ConsulErrors:    map[string]uint64{"watch": 1, "write": 0},
+			Hooks:           map[string]Runs{"notify": {Succeeded: 3, Failed: 1}},
+			Reloads:         Runs{Failed: 1},
+		},
 	}}
 	for i := range n {
-		v := telemetry.VIP{Addr: fmt.Sprintf("10.77.%d.%d", i/250, 1+i%250), Owner: i%3 == 0, Candidate: true, Announcements: 9}
-		v.Transitions[telemetry.HostDead] = 1
-		a.facts.VIPs = append(a.facts.VIPs, v)
+		v := Address{VIP: fmt.Sprintf("10.77.%d.%d", i/250, 1+i%250), Serving: i%3 == 0, Candidate: true, Announcements: 9}
+		v.Transitions[TookFromDead] = 1
+		a.snapshot.Addresses = append(a.snapshot.Addresses, v)
 	}
 	return a
 }
 
 // handler serves an agent whose loops turn.
 func handler(a *agent, loops *liveness.Loops) http.Handler {
-	mux := http.NewServeMux()
-	telemetry.Register(mux, a, telemetry.NewMetrics("1.2.3", a), loops)
-	return mux
+	return Handler(a, nil, NewMetrics("1.2.3"), loops)
 }
 
 // get returns the answer to a GET request.
@@ -67,12 +66,10 @@ func get(h http.Handler, path string) (code int, body string) {
 
 func TestMetrics(t *testing.T) {
 	a := withVIPs(2)
-	m := telemetry.NewMetrics("1.2.3", a)
-	m.TookOver(telemetry.Prove, 3*time.Millisecond)
+	m := NewMetrics("1.2.3")
+	m.TookOver(Prove, 3*time.Millisecond)
 	m.Renewed(2 * time.Millisecond)
-	mux := http.NewServeMux()
-	telemetry.Register(mux, a, m, nil)
-	code, body := get(mux, "/metrics")
+	code, body := get(Handler(a, nil, m, nil), "/metrics")
 	require.Equal(t, http.StatusOK, code)
 	for _, line := range []string{
 		`consul_vip_build_info{version="1.2.3"} 1`,
@@ -81,6 +78,7 @@ func TestMetrics(t *testing.T) {
 		`consul_vip_transitions_total{vip="10.77.0.1",reason="host_dead"} 1`,
 		`consul_vip_transitions_total{vip="10.77.0.2",reason="conflict"} 0`,
 		`consul_vip_hold_seconds 28.5`,
+		`consul_vip_members 2`,
 		`consul_vip_check_fit{check="db"} 0`,
 		`consul_vip_hook_runs_total{hook="notify",result="failure"} 1`,
 		`consul_vip_config_last_reload_successful 0`,
@@ -109,7 +107,7 @@ func TestMetricsWithoutFacts(t *testing.T) {
 func TestMetricsOfStrangeNames(t *testing.T) {
 	const name = "a\"} 1\nb\\n{"
 	a := withVIPs(1)
-	a.facts.HostCheckMisses = map[string]uint64{name: 7}
+	a.snapshot.Counters.HostCheckMisses = map[string]uint64{name: 7}
 	misses := scrape(t, a)["consul_vip_host_check_misses_total"].GetMetric()
 	require.Len(t, misses, 1)
 	require.Equal(t, name, misses[0].Label[0].GetValue())
@@ -140,8 +138,8 @@ func TestScrapesAreSeparate(t *testing.T) {
 	a := withVIPs(500)
 	h := handler(a, nil)
 	require.Contains(t, ours(h), `consul_vip_owner{vip="10.77.1.250"} 0`)
-	a.facts = withVIPs(3).facts
-	a.facts.Checks = map[string]bool{"x": true}
+	a.snapshot = withVIPs(3).snapshot
+	a.snapshot.Checks = []Check{{Name: "x", Fit: true}}
 	want := ours(handler(a, nil))
 	var running sync.WaitGroup
 	for range 8 {

@@ -1,4 +1,4 @@
-package telemetry_test
+package status
 
 import (
 	"errors"
@@ -42,9 +42,13 @@ func TestReady(t *testing.T) {
 }
 
 func TestStatus(t *testing.T) {
-	code, body := get(handler(&agent{status: map[string]int{"a": 1}}, nil), "/v1/status")
+	code, body := get(handler(&agent{snapshot: Snapshot{Node: "h1", Hold: time.Second, Addresses: []Address{{VIP: "10.0.0.1", Serving: true}}}}, nil), "/v1/status")
 	require.Equal(t, http.StatusOK, code)
-	require.JSONEq(t, `{"a": 1}`, body)
+	require.JSONEq(t, `{"cluster": [], "local": {
+		"node": "h1", "version": "", "prefix": "", "started": "0001-01-01T00:00:00Z", "consul": {"answers": false},
+		"addresses": [{"vip": "10.0.0.1", "state": "", "lock": "", "eligible": false}],
+		"checks": null, "host_checks": null, "transitions": null
+	}}`, body)
 	code, body = get(handler(&agent{failed: errors.New("the agent is busy")}, nil), "/v1/status")
 	require.Equal(t, http.StatusServiceUnavailable, code)
 	require.Equal(t, "no status: the agent is busy\n", body)

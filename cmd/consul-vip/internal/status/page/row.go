@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 )
 
 // shownMembers is how many members of an address are listed: as many hosts rarely share a
@@ -52,7 +52,7 @@ func (r row) Pinned() string {
 // rowsOf lists the addresses of the cluster and those of this host, which are the only ones
 // that are known before Consul has answered.
 func rowsOf(v *View) []row {
-	here := make(map[string]*localstatus.Address, len(v.Local.Addresses))
+	here := make(map[string]*status.Address, len(v.Local.Addresses))
 	for i := range v.Local.Addresses {
 		here[v.Local.Addresses[i].VIP] = &v.Local.Addresses[i]
 	}
@@ -68,7 +68,7 @@ func rowsOf(v *View) []row {
 }
 
 // newRow joins what the cluster and this host know of an address; here may be nil.
-func newRow(a Address, here *localstatus.Address) row {
+func newRow(a Address, here *status.Address) row {
 	r := row{ID: idOf(a.VIP), Address: a}
 	if here != nil {
 		r.Here, r.Failing = here.State, here.Failing

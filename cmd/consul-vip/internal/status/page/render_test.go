@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 )
 
 var tags = regexp.MustCompile(`<[^>]*>|\s+`)
@@ -51,7 +51,7 @@ func TestRows(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := Address{VIP: "10.0.0.1", State: "held", Node: "h1", Members: []Member{member}}
 			tt.change(&a)
-			e := (*edition)(nil).next(&View{Local: &localstatus.Status{}, Addresses: []Address{a}})
+			e := (*edition)(nil).next(&View{Local: &status.Snapshot{}, Addresses: []Address{a}})
 			assert.Equal(t, tt.want, strings.TrimSpace(textIn(e.rows...)))
 		})
 	}
@@ -95,13 +95,13 @@ func TestScriptKnowsAllSections(t *testing.T) {
 func TestPresent(t *testing.T) {
 	well, failing := healthy(1).Local.Consul, troubled().Local.Consul
 	for name, tt := range map[string]struct {
-		consul localstatus.Consul
+		consul status.Consul
 		want   string
 	}{
 		"well":       {well, "Consul answers Addresses may be held for 27s without an answer"},
 		"failing":    {failing, "Consul no answer for 13s Addresses may be held for 14s without an answer"},
-		"at first":   {localstatus.Consul{}, "Consul no answer yet Addresses may be held no, there is no session"},
-		"no session": {localstatus.Consul{Answers: true}, "Consul answers Addresses may be held no, there is no session"},
+		"at first":   {status.Consul{}, "Consul no answer yet Addresses may be held no, there is no session"},
+		"no session": {status.Consul{Answers: true}, "Consul answers Addresses may be held no, there is no session"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Contains(t, textIn(piece{html: execute("now", presentOf(tt.consul, noon))}), tt.want)
@@ -110,7 +110,7 @@ func TestPresent(t *testing.T) {
 }
 
 func TestEmptyCluster(t *testing.T) {
-	e := (*edition)(nil).next(&View{Local: &localstatus.Status{}})
+	e := (*edition)(nil).next(&View{Local: &status.Snapshot{}})
 	text := textIn(e.sections...)
 	assert.Empty(t, e.rows)
 	for _, want := range []string{"no node name yet", "no answer yet", "no, there is no session", "none yet"} {
@@ -120,7 +120,7 @@ func TestEmptyCluster(t *testing.T) {
 
 // TestBeforeConsulAnswers shows the addresses of this host alone.
 func TestBeforeConsulAnswers(t *testing.T) {
-	v := &View{Local: &localstatus.Status{Addresses: []localstatus.Address{{VIP: "10.0.0.1", State: "standby", Lock: "unknown"}}}}
+	v := &View{Local: &status.Snapshot{Addresses: []status.Address{{VIP: "10.0.0.1", State: "standby", Lock: "unknown"}}}}
 	e := (*edition)(nil).next(v)
 	require.Equal(t, " 10.0.0.1 unknown standby \n", textIn(e.rows...))
 }
@@ -140,7 +140,7 @@ func FuzzRow(f *testing.F) {
 	f.Add(`"><script>`, "x onclick=y", "<!--", "{{.}}\n\u202e&lt;")
 	f.Fuzz(func(t *testing.T, vip, node, iface, reason string) {
 		render := func(text func(string) string) []string {
-			e := (*edition)(nil).next(&View{Local: &localstatus.Status{}, Addresses: []Address{{
+			e := (*edition)(nil).next(&View{Local: &status.Snapshot{}, Addresses: []Address{{
 				VIP: vip, State: text(node), Node: text(node), Interface: text(iface), MAC: text(iface), Note: text(reason),
 				Members: []Member{{Node: text(node), Unfit: text(reason), Ineligible: text(reason)}},
 			}}})
@@ -176,7 +176,7 @@ func TestRendersOnlyChanges(t *testing.T) {
 
 	v, _ := source.view.Get()
 	fewer := *v
-	fewer.Addresses, fewer.Local = v.Addresses[1:], &localstatus.Status{Node: "h1"}
+	fewer.Addresses, fewer.Local = v.Addresses[1:], &status.Snapshot{Node: "h1"}
 	e = e.next(&fewer)
 	require.Len(t, e.rows, 99)
 	require.Equal(t, e.number, e.removed)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 )
 
 const (
@@ -37,8 +37,8 @@ func sectionsOf(v *View, rows []row, now time.Time) []section {
 		{"summary", summaryOf(rows)},
 		{"moves", moves},
 		{"transitions", transitions},
-		{"checks", failingFirst(l.Checks, func(c localstatus.Check) bool { return c.Fit })},
-		{"hosts", failingFirst(l.HostChecks, func(h localstatus.HostCheck) bool { return h.State != localstatus.HostDead })},
+		{"checks", failingFirst(l.Checks, func(c status.Check) bool { return c.Fit })},
+		{"hosts", failingFirst(l.HostChecks, func(h status.HostCheck) bool { return h.State != status.HostDead })},
 	}
 }
 
@@ -57,7 +57,7 @@ type present struct {
 	Hold    *time.Duration // for how long addresses may be held without another answer
 }
 
-func presentOf(c localstatus.Consul, now time.Time) present {
+func presentOf(c status.Consul, now time.Time) present {
 	p := present{Time: now.Truncate(time.Second), Answers: c.Answers, Session: c.Session != ""}
 	switch {
 	case c.Answers:
@@ -82,7 +82,7 @@ type warning struct {
 
 // warningsOf lists the warnings. Their texts do not count seconds, because screen readers read
 // them again whenever they change.
-func warningsOf(l *localstatus.Status) (list []warning) {
+func warningsOf(l *status.Snapshot) (list []warning) {
 	if c := l.Consul; !c.Answers && c.FailingSince != nil {
 		list = append(list, warning{"Consul does not answer", c.Error, *c.FailingSince})
 		if c.LastContact != nil {

@@ -1,9 +1,12 @@
-package agent
+package status
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"net"
 	"net/http"
@@ -12,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -39,7 +42,7 @@ func TestAdvertised(t *testing.T) {
 		"all, written out":   {tcp("[::]:80"), consul.Endpoint{Port: 80, Tags: metrics}},
 		"the one for others": {append([]config.Endpoint{socket}, tcp("127.0.0.1:1", "[fd00::1]:2", "10.0.0.1:3")...), consul.Endpoint{Address: "fd00::1", Port: 2, Tags: metrics}},
 	} {
-		require.Equal(t, test.want, advertised(test.endpoints), name)
+		require.Equal(t, test.want, Advertised(test.endpoints), name)
 	}
 }
 
@@ -52,22 +55,21 @@ func TestClientsLeaveDescriptors(t *testing.T) {
 	}{
 		{1, 1 << 20, 128}, {2, 1 << 20, 128}, {1, 1024, 128}, {4, 1024, 64}, {1, 64, 16}, {2, 4, 1}, {1, math.MaxUint64, 128},
 	} {
-		require.Equal(t, test.want, limitsFor(test.endpoints, test.descriptors).Connections, "%+v", test)
+		require.Equal(t, test.want, limitsFor(test.endpoints, test.descriptors).connections, "%+v", test)
 	}
 }
 
 // An address that this host does not have yet is tried again. The agent works meanwhile.
 func TestListenerComesLater(t *testing.T) {
-	h := &fakeHost{}
-	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
-	a := newAgent(h, h.open, h, peer.Owner{}, h.logger)
+	var log bytes.Buffer
+	s := Server{Log: hclog.New(&hclog.LoggerOptions{Output: &log, JSONFormat: true})}
 	listening := make(chan net.Addr, 1)
 	tries := 0
-	a.local.listenHTTP = func(ctx context.Context, e config.Endpoint) (net.Listener, error) {
+	s.Listen = func(ctx context.Context, e config.Endpoint) (net.Listener, error) {
 		if tries++; tries == 1 {
 			return nil, errors.New("cannot assign requested address")
 		}
-		l, err := listenHTTP(ctx, config.Endpoint{Network: "tcp", Address: "127.0.0.1:0"})
+		l, err := Listen(ctx, config.Endpoint{Network: "tcp", Address: "127.0.0.1:0"})
 		if err == nil {
 			listening <- l.Addr()
 		}
@@ -77,7 +79,7 @@ func TestListenerComesLater(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		a.serveHTTP(ctx, config.Endpoint{Network: "tcp", Address: "10.0.0.1:9555"}, http.NotFoundHandler(), httpLimits)
+		s.ServeEndpoint(ctx, config.Endpoint{Network: "tcp", Address: "10.0.0.1:9555"}, 1, http.NotFoundHandler())
 	}()
 	resp, err := http.Get("http://" + (<-listening).String())
 	require.NoError(t, err)
@@ -86,6 +88,37 @@ func TestListenerComesLater(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, resp.StatusCode)
 	cancel()
 	<-ended
-	require.Len(t, h.logged("listening for HTTP requests failed, trying again", "address"), 1)
-	require.Equal(t, []any{"10.0.0.1:9555"}, h.logged("answering HTTP requests", "address"))
+	require.Len(t, fixture.Logged(log.String(), "listening for HTTP requests failed, trying again", "address"), 1)
+	require.Equal(t, []any{"10.0.0.1:9555"}, fixture.Logged(log.String(), "answering HTTP requests", "address"))
+}
+
+// A socket that cannot be opened is only logged.
+func TestLocalSocketFails(t *testing.T) {
+	for name, test := range map[string]struct {
+		path  string
+		err   error
+		level string // of the line in the log; empty: there is none
+	}{
+		"turned off":                      {"", nil, ""},
+		"the default without a directory": {config.DefaultSocket, fs.ErrNotExist, "info"},
+		"another without a directory":     {"/run/vips/h1.sock", fs.ErrNotExist, "warn"},
+		"in use":                          {config.DefaultSocket, ErrInUse, "warn"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log bytes.Buffer
+			s := Server{Log: hclog.New(&hclog.LoggerOptions{Output: &log, JSONFormat: true})}
+			s.Listen = func(_ context.Context, e config.Endpoint) (net.Listener, error) {
+				require.Equal(t, config.Endpoint{Network: "unix", Address: test.path}, e)
+				require.NotEmpty(t, e.Address)
+				return nil, fmt.Errorf("listening: %w", test.err)
+			}
+			s.ServeSocket(t.Context(), test.path, &agent{})
+			if test.level == "" {
+				require.Empty(t, log.String())
+				return
+			}
+			require.Contains(t, log.String(), `"@level":"`+test.level+`"`)
+			require.Contains(t, log.String(), test.path)
+		})
+	}
 }

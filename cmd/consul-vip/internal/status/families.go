@@ -1,21 +1,25 @@
-package telemetry
+package status
 
 import (
+	"bufio"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // adder adds a series with a value to a family. The values of the labels have the order of
 // the family's labels.
 type adder func(value float64, labels ...string)
 
-// family is a metric that is made of Facts.
+// family is a metric that is derived from a Snapshot.
 type family struct {
 	name   string // without the prefix
 	kind   kind
 	labels []string
 	help   string
-	add    func(f *Facts, add adder)
+	add    func(s *Snapshot, add adder)
 }
 
 type kind string
@@ -25,63 +29,63 @@ const (
 	counter kind = "counter"
 )
 
-// families are all metrics that are made of Facts, ordered by name.
+// families are all metrics that are derived from a Snapshot, ordered by name.
 var families = []family{
 	{"announcements_total", counter, []string{"vip"}, "Announcements of the address by gratuitous ARP or neighbor advertisement.",
-		ofVIP(func(v *VIP) float64 { return float64(v.Announcements) })},
+		ofVIP(func(v *Address) float64 { return float64(v.Announcements) })},
 	{"candidate", gauge, []string{"vip"}, "1 if this instance has the address or could take it now, else 0.",
-		ofVIP(func(v *VIP) float64 { return number(v.Candidate) })},
+		ofVIP(func(v *Address) float64 { return number(v.Candidate) })},
 	{"check_fit", gauge, []string{"check"}, "1 if the check of the service succeeds on this host, else 0.",
-		func(f *Facts, add adder) {
-			for _, name := range slices.Sorted(maps.Keys(f.Checks)) {
-				add(number(f.Checks[name]), name)
+		func(s *Snapshot, add adder) {
+			for _, c := range s.Checks {
+				add(number(c.Fit), c.Name)
 			}
 		}},
 	{"config_last_reload_successful", gauge, nil, "1 unless the latest change of the configuration was refused, then 0 until one is taken up.",
-		func(f *Facts, add adder) { add(number(!f.ReloadFailed)) }},
+		func(s *Snapshot, add adder) { add(number(s.ReloadFailed == "")) }},
 	{"config_reloads_total", counter, []string{"result"}, "Reloads of the configuration, by result: success or failure.",
-		func(f *Facts, add adder) { f.Reloads.add(add) }},
+		func(s *Snapshot, add adder) { s.Counters.Reloads.add(add) }},
 	{"conflicts_total", counter, []string{"vip"}, "Claims of the address by another station while this instance had it.",
-		ofVIP(func(v *VIP) float64 { return float64(v.Conflicts) })},
+		ofVIP(func(v *Address) float64 { return float64(v.Conflicts) })},
 	{"consul_errors_total", counter, []string{"operation"}, "Requests to Consul without an answer in time, or with status 403, 429 or 5xx.",
-		func(f *Facts, add adder) { addAll(f.ConsulErrors, add) }},
+		func(s *Snapshot, add adder) { addAll(s.Counters.ConsulErrors, add) }},
 	{"contested", gauge, []string{"vip"}, "1 if all instances leave the address alone because a station that is no member has it, else 0.",
-		ofVIP(func(v *VIP) float64 { return number(v.Contested) })},
+		ofVIP(func(v *Address) float64 { return number(v.Contested) })},
 	{"frames_total", counter, []string{"verdict"}, "Frames received on all interfaces with floating addresses, by what they were.",
-		func(f *Facts, add adder) { addAll(f.Frames, add) }},
+		func(s *Snapshot, add adder) { addAll(s.Counters.Frames, add) }},
 	{"hold_seconds", gauge, nil, "Time for which addresses may be held without another answer of Consul; 0 without a session.",
-		func(f *Facts, add adder) { add(f.Hold.Seconds()) }},
+		func(s *Snapshot, add adder) { add(s.Hold.Seconds()) }},
 	{"hook_runs_total", counter, []string{"hook", "result"}, "Runs of the hook, by result: success or failure.",
-		func(f *Facts, add adder) {
-			for _, name := range slices.Sorted(maps.Keys(f.Hooks)) {
-				f.Hooks[name].add(add, name)
+		func(s *Snapshot, add adder) {
+			for _, name := range slices.Sorted(maps.Keys(s.Counters.Hooks)) {
+				s.Counters.Hooks[name].add(add, name)
 			}
 		}},
 	{"host_check_misses_total", counter, []string{"peer"}, "Intervals in which the host of another member did not answer on the wire, while it was watched.",
-		func(f *Facts, add adder) { addAll(f.HostCheckMisses, add) }},
+		func(s *Snapshot, add adder) { addAll(s.Counters.HostCheckMisses, add) }},
 	{"members", gauge, nil, "Members of the cluster that this instance knows, with itself.",
-		func(f *Facts, add adder) { add(float64(f.Members)) }},
+		func(s *Snapshot, add adder) { add(float64(s.members())) }},
 	{"owner", gauge, []string{"vip"}, "1 if this instance serves the address, else 0.",
-		ofVIP(func(v *VIP) float64 { return number(v.Owner) })},
+		ofVIP(func(v *Address) float64 { return number(v.Serving) })},
 	{"rebinds_total", counter, []string{"vip"}, "Times that another program had removed the address from the kernel, and it was bound again.",
-		ofVIP(func(v *VIP) float64 { return float64(v.Rebinds) })},
+		ofVIP(func(v *Address) float64 { return float64(v.Rebinds) })},
 	{"stuck_loops", gauge, nil, "Loops of the process that do not turn; /healthz names them.",
-		func(f *Facts, add adder) { add(float64(f.Stuck)) }},
+		func(s *Snapshot, add adder) { add(float64(len(s.Stuck))) }},
 	{"transitions_total", counter, []string{"vip", "reason"}, "Times that this instance became the owner of the address (acquired, transferred, host_dead) or ceased to be it (released, lost, conflict).",
-		func(f *Facts, add adder) {
-			for i := range f.VIPs {
-				for reason, n := range f.VIPs[i].Transitions {
-					add(float64(n), f.VIPs[i].Addr, Reason(reason).String())
+		func(s *Snapshot, add adder) {
+			for i := range s.Addresses {
+				for reason, n := range s.Addresses[i].Transitions {
+					add(float64(n), s.Addresses[i].VIP, Reason(reason).String())
 				}
 			}
 		}},
 }
 
 // ofVIP makes one series for each address.
-func ofVIP(value func(*VIP) float64) func(*Facts, adder) {
-	return func(f *Facts, add adder) {
-		for i := range f.VIPs {
-			add(value(&f.VIPs[i]), f.VIPs[i].Addr)
+func ofVIP(value func(*Address) float64) func(*Snapshot, adder) {
+	return func(s *Snapshot, add adder) {
+		for i := range s.Addresses {
+			add(value(&s.Addresses[i]), s.Addresses[i].VIP)
 		}
 	}
 }
@@ -98,9 +102,54 @@ func (r Runs) add(add adder, labels ...string) {
 	add(float64(r.Failed), append(labels, "failure")...)
 }
 
+func (s *Snapshot) members() int {
+	if s.Keys == nil {
+		return 0
+	}
+	return len(s.Keys.Members)
+}
+
 func number(b bool) float64 {
 	if b {
 		return 1
 	}
 	return 0
+}
+
+// The text format is described at
+// https://prometheus.io/docs/instrumenting/exposition_formats/#text-based-format.
+
+// inQuotes escapes the value of a label.
+var inQuotes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+
+// write writes the series that a family has in a snapshot. The format has no empty families.
+func (f *family) write(out *bufio.Writer, s *Snapshot) {
+	empty := true
+	f.add(s, func(value float64, labels ...string) {
+		if empty {
+			fmt.Fprintf(out, "# HELP %[1]s %[2]s\n# TYPE %[1]s %[3]s\n", namespace+f.name, f.help, f.kind)
+			empty = false
+		}
+		f.writeSeries(out, value, labels)
+	})
+}
+
+func (f *family) writeSeries(out *bufio.Writer, value float64, labels []string) {
+	out.WriteString(namespace)
+	out.WriteString(f.name)
+	separator := byte('{')
+	for i, l := range labels {
+		out.WriteByte(separator)
+		out.WriteString(f.labels[i])
+		out.WriteString(`="`)
+		inQuotes.WriteString(out, l)
+		out.WriteByte('"')
+		separator = ','
+	}
+	if len(labels) > 0 {
+		out.WriteByte('}')
+	}
+	out.WriteByte(' ')
+	out.Write(strconv.AppendFloat(out.AvailableBuffer(), value, 'g', -1, 64))
+	out.WriteByte('\n')
 }

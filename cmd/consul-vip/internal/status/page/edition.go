@@ -51,14 +51,14 @@ type editions struct {
 	failures *failurelog.Log
 	process  string // differs from that of each other process, whose numbers mean nothing here
 
-	turn chan struct{} // holds a value while a request uses the following field
+	sem  chan struct{} // a semaphore that guards the following field
 	last *edition      // nil: there was none yet
 }
 
 func newEditions(s Source, log hclog.Logger) *editions {
 	return &editions{
 		source: s, failures: failurelog.New(log, "making the status page"),
-		process: strconv.FormatInt(time.Now().UnixNano(), 36), turn: make(chan struct{}, 1),
+		process: strconv.FormatInt(time.Now().UnixNano(), 36), sem: make(chan struct{}, 1),
 	}
 }
 
@@ -81,8 +81,8 @@ func (s *editions) get(ctx context.Context, willDo func(*edition) bool) (*editio
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.sem <- struct{}{}:
+		defer func() { <-s.sem }()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("the agent is busy: %w", context.Cause(ctx))
 	}

@@ -1,4 +1,4 @@
-package localstatus_test
+package status
 
 import (
 	"context"
@@ -17,18 +17,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/localstatus"
 )
 
 // source is a process with a status, or a reason why there is none.
 type source struct {
-	status *localstatus.Status
+	status *Snapshot
 	err    error
 	hangs  bool
 }
 
-func (s source) Status(ctx context.Context) (*localstatus.Status, error) {
+func (source) Ready() error { return nil }
+
+func (s source) Snapshot(ctx context.Context) (*Snapshot, error) {
 	if s.hangs {
 		<-ctx.Done()
 		return nil, context.Cause(ctx)
@@ -38,15 +38,15 @@ func (s source) Status(ctx context.Context) (*localstatus.Status, error) {
 
 var since = time.Date(2026, 11, 22, 5, 11, 37, 0, time.UTC)
 
-func example() *localstatus.Status {
-	return &localstatus.Status{
+func example() *Snapshot {
+	return &Snapshot{
 		Node: "h1", Version: "1.2.3", Prefix: "consul-vip", Started: since,
-		Consul: localstatus.Consul{FailingSince: &since, Error: "refused", Session: "cdf2f1b7", HoldLeft: localstatus.Left(8500 * time.Millisecond)},
-		Addresses: []localstatus.Address{{
+		Consul: Consul{FailingSince: &since, Error: "refused", Session: "cdf2f1b7", HoldLeft: Left(8500 * time.Millisecond)},
+		Addresses: []Address{{
 			VIP: "10.77.0.100", State: "active", Since: &since, Interface: "eth0", Lock: "held", Owner: "h1",
-			HoldLeft: localstatus.Left(8500 * time.Millisecond), LifetimeLeft: localstatus.Left(-time.Second), Eligible: true,
+			HoldLeft: Left(8500 * time.Millisecond), LifetimeLeft: Left(-time.Second), Eligible: true,
 		}},
-		Checks: []localstatus.Check{}, HostChecks: []localstatus.HostCheck{}, Transitions: []localstatus.Transition{},
+		Checks: []Check{}, HostChecks: []HostCheck{}, Transitions: []Transition{},
 	}
 }
 
@@ -67,21 +67,21 @@ func TestHandler(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := httptest.NewRecorder()
-			localstatus.Handler(test.source).ServeHTTP(w, httptest.NewRequest(test.method, test.path, nil))
+			LocalHandler(test.source).ServeHTTP(w, httptest.NewRequest(test.method, test.path, nil))
 			assert.Equal(t, test.code, w.Code)
 			assert.Contains(t, w.Body.String(), test.body)
 		})
 	}
 }
 
-// serve answers at a socket until the end of the test, or until stop.
-func serve(t *testing.T, path string, s localstatus.Source) (stop func()) {
+// serveAt answers at a socket until the end of the test, or until stop.
+func serveAt(t *testing.T, path string, s Source) (stop func()) {
 	t.Helper()
-	l, err := localstatus.Listen(t.Context(), path)
+	l, err := ListenSocket(t.Context(), path)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- localstatus.Serve(ctx, l, localstatus.Handler(s), hclog.NewNullLogger()) }()
+	go func() { ended <- serve(ctx, l, LocalHandler(s), socketLimits, hclog.NewNullLogger()) }()
 	stopped := false
 	stop = func() {
 		if !stopped {
@@ -96,37 +96,37 @@ func serve(t *testing.T, path string, s localstatus.Source) (stop func()) {
 
 func TestGet(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.sock")
-	_, err := localstatus.Get(t.Context(), path)
-	require.ErrorIs(t, err, localstatus.ErrNoAgent)
+	_, err := Get(t.Context(), path)
+	require.ErrorIs(t, err, ErrNoAgent)
 
-	stop := serve(t, path, source{status: example()})
+	stop := serveAt(t, path, source{status: example()})
 	for range 10 { // more than may be connected at once
-		s, err := localstatus.Get(t.Context(), path)
+		s, err := Get(t.Context(), path)
 		require.NoError(t, err)
 		require.Equal(t, example(), s)
 	}
 	stop()
 	require.NoFileExists(t, path)
-	_, err = localstatus.Get(t.Context(), path)
-	require.ErrorIs(t, err, localstatus.ErrNoAgent)
+	_, err = Get(t.Context(), path)
+	require.ErrorIs(t, err, ErrNoAgent)
 }
 
 func TestGetNoStatus(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.sock")
-	serve(t, path, source{err: errors.New("the agent is ending")})
-	_, err := localstatus.Get(t.Context(), path)
+	serveAt(t, path, source{err: errors.New("the agent is ending")})
+	_, err := Get(t.Context(), path)
 	require.ErrorContains(t, err, "503 Service Unavailable: no status: the agent is ending")
 }
 
 // A process that listens and does not answer, because it is frozen for example.
 func TestGetNoAnswer(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.sock")
-	l, err := localstatus.Listen(t.Context(), path)
+	l, err := ListenSocket(t.Context(), path)
 	require.NoError(t, err)
 	defer l.Close()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 50*time.Millisecond, errors.New("timed out"))
 	defer cancel()
-	_, err = localstatus.Get(ctx, path)
+	_, err = Get(ctx, path)
 	require.ErrorContains(t, err, path+": timed out")
 }
 
@@ -135,7 +135,7 @@ func TestListenIsPrivate(t *testing.T) {
 	before := syscall.Umask(0)
 	defer syscall.Umask(before)
 	path := filepath.Join(t.TempDir(), "a.sock")
-	l, err := localstatus.Listen(t.Context(), path)
+	l, err := ListenSocket(t.Context(), path)
 	require.NoError(t, err)
 	defer l.Close()
 	info, err := os.Lstat(path)
@@ -156,10 +156,10 @@ func stale(t *testing.T, path string) {
 func TestListenReplacesAStaleSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.sock")
 	stale(t, path)
-	_, err := localstatus.Get(t.Context(), path)
-	require.ErrorIs(t, err, localstatus.ErrNoAgent)
-	serve(t, path, source{status: example()})
-	_, err = localstatus.Get(t.Context(), path)
+	_, err := Get(t.Context(), path)
+	require.ErrorIs(t, err, ErrNoAgent)
+	serveAt(t, path, source{status: example()})
+	_, err = Get(t.Context(), path)
 	require.NoError(t, err)
 	info, err := os.Lstat(path)
 	require.NoError(t, err)
@@ -170,19 +170,19 @@ func TestListenRefuses(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "a.sock")
 
-	serve(t, path, source{status: example()})
-	_, err := localstatus.Listen(t.Context(), path)
-	require.ErrorIs(t, err, localstatus.ErrInUse)
-	_, err = localstatus.Get(t.Context(), path)
+	serveAt(t, path, source{status: example()})
+	_, err := ListenSocket(t.Context(), path)
+	require.ErrorIs(t, err, ErrInUse)
+	_, err = Get(t.Context(), path)
 	require.NoError(t, err, "the first one goes on")
 
 	file := filepath.Join(dir, "file")
 	require.NoError(t, os.WriteFile(file, []byte("precious"), 0o600))
-	_, err = localstatus.Listen(t.Context(), file)
+	_, err = ListenSocket(t.Context(), file)
 	require.ErrorContains(t, err, "is no socket")
 	require.FileExists(t, file)
 
-	_, err = localstatus.Listen(t.Context(), filepath.Join(dir, "missing", "a.sock"))
+	_, err = ListenSocket(t.Context(), filepath.Join(dir, "missing", "a.sock"))
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
@@ -195,7 +195,7 @@ func TestListenAtOnce(t *testing.T) {
 	listeners := make(chan net.Listener, many)
 	for range many {
 		go func() {
-			l, err := localstatus.Listen(t.Context(), path)
+			l, err := ListenSocket(t.Context(), path)
 			if err == nil {
 				listeners <- l
 			}
@@ -207,7 +207,7 @@ func TestListenAtOnce(t *testing.T) {
 		if err := <-results; err == nil {
 			got++
 		} else {
-			assert.ErrorIs(t, err, localstatus.ErrInUse)
+			assert.ErrorIs(t, err, ErrInUse)
 		}
 	}
 	require.Equal(t, 1, got)
@@ -220,7 +220,7 @@ func TestListenAtOnce(t *testing.T) {
 // Clients that say nothing, or too much, keep nobody out for long.
 func TestServeIsBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.sock")
-	serve(t, path, source{status: example()})
+	serveAt(t, path, source{status: example()})
 	for range 6 { // more than may be connected at once
 		conn, err := net.Dial("unix", path)
 		require.NoError(t, err)
@@ -228,7 +228,7 @@ func TestServeIsBounded(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	_, err := localstatus.Get(ctx, path)
+	_, err := Get(ctx, path)
 	require.NoError(t, err)
 
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -1,4 +1,4 @@
-package localstatus
+package status
 
 import (
 	"context"
@@ -23,10 +23,10 @@ const ownerOnly fs.FileMode = 0o600
 // dialTimeout bounds asking whether anybody listens, which the kernel answers at once.
 const dialTimeout = time.Second
 
-// Listen listens at a socket that only this user and root can connect to. It replaces the
+// ListenSocket listens at a socket that only this user and root can connect to. It replaces the
 // socket of a process that has ended. The directory must exist. Closing the listener
 // removes the socket. The error wraps [ErrInUse] if another process listens there.
-func Listen(ctx context.Context, path string) (net.Listener, error) {
+func ListenSocket(ctx context.Context, path string) (net.Listener, error) {
 	// Of two processes that find the same old socket, one must not remove the other's new one.
 	unlock, err := lockDir(ctx, filepath.Dir(path))
 	if err != nil {
