@@ -35,7 +35,7 @@ func newPlan(from, to *config.Config) plan {
 	p := plan{cfg: new(config.Config)}
 	*p.cfg = *from
 	p.cfg.Checks, p.cfg.Hooks, p.cfg.HostCheck, p.cfg.LogLevel = to.Checks, to.Hooks, to.HostCheck, to.LogLevel
-	p.restart = needRestart(from, to)
+	p.cfg.Warnings, p.restart = to.Warnings, needRestart(from, to)
 	p.cfg.VIPs = slices.Clone(to.VIPs)
 	for i := range p.cfg.VIPs { // a shorter check_ttl needs a restart, and so does a dead_man that relies on it
 		if v := &p.cfg.VIPs[i]; !v.Unbound && from.Consul.CheckTTL > to.Consul.CheckTTL {
