@@ -146,19 +146,23 @@ func (k *Keeper) releaseOrphans(s *session) {
 		if v.State == nil {
 			continue
 		}
-		var g errgroup.Group
+		// Collect all of them first: once one is released, v is too old for beginOrphan.
 		var names []string
 		for name, l := range v.Locks {
 			if l.Session == s.id && k.contenders.beginOrphan(v.State, name) {
 				names = append(names, name)
-				g.Go(func() error { return k.releaseOrphan(s, v.History, name, v.Locks[name]) })
 			}
 		}
-		if len(names) > 0 {
-			k.log.Warn("releasing orphaned locks", "locks", len(names), "first", slices.Min(names))
-			if err := g.Wait(); err != nil {
-				k.log.Debug("could not release every orphaned lock", "error", err)
-			}
+		if len(names) == 0 {
+			continue
+		}
+		k.log.Warn("releasing orphaned locks", "locks", len(names), "first", slices.Min(names))
+		var g errgroup.Group
+		for _, name := range names {
+			g.Go(func() error { return k.releaseOrphan(s, v.History, name, v.Locks[name]) })
+		}
+		if err := g.Wait(); err != nil {
+			k.log.Debug("could not release every orphaned lock", "error", err)
 		}
 	}
 }
