@@ -39,6 +39,7 @@ var rooms = map[string][]string{
 	"internal/testkit/cloudapi":  nil,
 	"internal/testkit/browser":   nil,
 	"internal/release":           nil,
+	"internal/compat":            {"lease/state", "lease/operator"},
 }
 
 // forTests is what the tests of a room may import as well.

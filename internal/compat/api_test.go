@@ -1,0 +1,30 @@
+package compat
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// lastRelease is the commit of version 0.2.0.
+const lastRelease = "6525974"
+
+// TestAPI compares the exported API with that of the last release.
+func TestAPI(t *testing.T) {
+	t.Parallel()
+	if exec.Command("git", "cat-file", "-e", lastRelease+"^{commit}").Run() != nil {
+		skipUnlessCI(t, "needs a git clone with the commit "+lastRelease)
+	}
+	// Without its other directories, the release has only the packages that it promised.
+	// apidiff ignores internal ones.
+	old := t.TempDir()
+	archive, api := filepath.Join(old, "source.tar"), filepath.Join(old, "api")
+	output(t, root, "git", "archive", "-o", archive, lastRelease, "go.mod", "go.sum", "announcer", "config", "internal", "lease", "netif")
+	output(t, old, "tar", "-xf", archive)
+
+	apidiff := output(t, root, "go", "tool", "-modfile=internal/lint/go.mod", "-n", "apidiff")
+	output(t, old, apidiff, "-m", "-w", api, module)
+	require.Empty(t, output(t, root, apidiff, "-m", "-incompatible", api, module), "incompatible changes since %s", lastRelease)
+}

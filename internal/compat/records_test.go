@@ -1,0 +1,100 @@
+package compat
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/lease/operator"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// The values in this file have every field of the release set. The files in testdata are their
+// encodings by the release.
+
+const owner = state.Owner(`{"interface":"eth0"}`)
+
+var (
+	since = time.Date(2026, 12, 1, 10, 0, 0, 0, time.UTC)
+	at    = since.Add(time.Hour)
+	moved = &state.Moved{From: "h3", Reason: "drained", Took: 1.5}
+)
+
+func TestLockRecord(t *testing.T) {
+	record := state.Record{
+		State: state.RecordHandover, From: "h1", Node: "h2", Owner: owner, Since: &since, Session: "s", TTL: "30s",
+		Version: "0.2.0", At: &at, Reason: "stopped", Hops: 2, Nonce: "n", TookFrom: "h4", Unbound: true, Moved: moved,
+		Before:    []state.Before{{Node: "h5", Owner: owner, TTL: "10s"}},
+		Silent:    []state.Before{{Node: "h6", Owner: owner, TTL: "20s"}},
+		Contested: &state.Contested{MAC: "02:00:00:00:00:01", By: "h7", Tries: 3, Since: since, At: at},
+		Unheard:   &state.Unheard{Node: "h8", Member: 9},
+	}
+	stored := requireEncoding(t, "record.json", record)
+	assert.Equal(t, record, state.ParseRecord(stored))
+}
+
+func TestMemberKey(t *testing.T) {
+	member := state.Member{
+		Node: "h1", Session: "s", VIPs: map[string]int{"10.77.0.100": 10}, Version: "0.2.0", Taken: 1, Owner: owner,
+		Ineligible: map[string][]string{"no carrier": {"10.77.0.101"}},
+		Unfit:      map[string][]string{"web": {"10.77.0.102"}},
+		Failing:    map[string][]string{"attach": {"10.77.0.103"}},
+	}
+	var got state.Member
+	require.NoError(t, json.Unmarshal(requireEncoding(t, "member.json", member), &got))
+	assert.Equal(t, member, got)
+}
+
+// TestStatus has a row of `status -json`, and of the cluster in /v1/status.
+func TestStatus(t *testing.T) {
+	requireEncoding(t, "status.json", operator.Status{
+		VIP: "10.77.0.100", State: state.StatusHeld, Node: "h1", Owner: owner, Since: &since, Moved: moved, Session: "s",
+		Members: []operator.MemberStatus{{Node: "h2", Priority: 10, Drained: true, Session: "t", RanksLast: true, Unfit: "web"}},
+		Pin:     "h1", Note: "pinned to h1",
+	})
+}
+
+func TestKeys(t *testing.T) {
+	k := state.NewKeys("p")
+	assert.Equal(t, []string{"p/a/.lock", "p/a/pin", "p/a/release", "p/.members/n", "p/.drain/n"},
+		[]string{k.Lock("a"), k.Pin("a"), k.Release("a"), k.Member("n"), k.Drain("n")})
+}
+
+// requireEncoding requires that the encoding of v has every field of a file in testdata, with
+// the same value. It returns the file.
+func requireEncoding(t *testing.T, name string, v any) (stored []byte) {
+	t.Helper()
+	stored = []byte(strings.Join(released(t, name), ""))
+	encoded, err := json.Marshal(v)
+	require.NoError(t, err)
+	var want, got any
+	require.NoError(t, json.Unmarshal(stored, &want))
+	require.NoError(t, json.Unmarshal(encoded, &got))
+	require.Equal(t, want, withoutAdditions(got, want))
+	return stored
+}
+
+// withoutAdditions returns the JSON value got without the fields that want lacks.
+func withoutAdditions(got, want any) any {
+	switch got := got.(type) {
+	case map[string]any:
+		want, _ := want.(map[string]any)
+		for name := range got {
+			if _, ok := want[name]; ok {
+				got[name] = withoutAdditions(got[name], want[name])
+			} else {
+				delete(got, name)
+			}
+		}
+	case []any:
+		want, _ := want.([]any)
+		for i := range min(len(got), len(want)) {
+			got[i] = withoutAdditions(got[i], want[i])
+		}
+	}
+	return got
+}
