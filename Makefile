@@ -39,7 +39,7 @@ help: ## show the targets
 build: ## build the static binary
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
 
-check: deps lint ## lint, and run the tests that need no lab; required for every commit
+check: deps lint compat ## lint, and run the tests that need no lab; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
 	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(UNIT)
@@ -157,6 +157,32 @@ site: deps ## write the documentation as a site, dist/site, and look for dead li
 release: ## build the release of this commit in dist: archives, packages, image, checksums
 	rm -rf dist
 	go -C $(RELEASE) run . -out $(CURDIR)/dist
+
+.PHONY: compat install
+
+compat: ## compare the Go API, the command line, the routes, the metrics, the JSON and the configuration with the last release
+	go test -count=1 ./internal/compat
+	go test -count=1 -run '^TestReleased' ./config ./cmd/consul-vip
+
+PREFIX ?= /usr/local
+INSTALL_TO = $(DESTDIR)$(PREFIX)
+
+# It builds only if a source is newer, so `make build && sudo make install` needs no Go for root.
+$(BIN): go.mod VERSION $(shell find announcer cmd config internal lease netif -type f)
+	$(MAKE) build
+
+install: $(BIN) ## install the binary, the systemd unit, the manual, the completion and the examples; PREFIX=/usr/local, DESTDIR
+	install -D -m 755 $(BIN) '$(INSTALL_TO)/bin/consul-vip'
+	sed -e '1,2d' -e 's|=/usr/local/bin/|=$(PREFIX)/bin/|' examples/consul-vip.service >$(BIN).service
+	install -D -m 644 $(BIN).service '$(INSTALL_TO)/lib/systemd/system/consul-vip.service'
+	rm $(BIN).service
+	install -D -m 644 -t '$(INSTALL_TO)/share/man/man1' packaging/man/*.1
+	install -D -m 644 -t '$(INSTALL_TO)/share/man/man5' packaging/man/*.5
+	install -D -m 644 packaging/completions/consul-vip.bash '$(INSTALL_TO)/share/bash-completion/completions/consul-vip'
+	install -D -m 644 -t '$(INSTALL_TO)/share/fish/vendor_completions.d' packaging/completions/consul-vip.fish
+	install -D -m 644 -t '$(INSTALL_TO)/share/zsh/site-functions' packaging/completions/_consul-vip
+	install -D -m 644 -t '$(INSTALL_TO)/share/doc/consul-vip/examples' examples/*.hcl
+	@echo 'To run the service, write /etc/consul-vip/*.hcl, then: systemctl daemon-reload && systemctl enable --now consul-vip'
 
 deps: ## install the Debian packages that the tests need
 	@sh integration/deps.sh test

@@ -1,6 +1,7 @@
 # Runs consul-vip on one host, by: docker compose up --detach. Run it on every host of the cluster.
-# Load the image before: docker load -i consul-vip-0.2.0-image.tar. It prints the image's name, which
-# with an older Docker ends with the processor.
+# No registry has the image. Build it by `make release`, and load it on each host:
+# docker load -i dist/consul-vip-0.2.0-image.tar. That prints the image's name, which with an older
+# Docker ends with the processor.
 services:
   consul-vip:
     image: consul-vip:0.2.0

@@ -1,5 +1,5 @@
-# Runs consul-vip on every client of the cluster, in a container. The image is that of a release,
-# or what the Dockerfile builds.
+# Runs consul-vip on every client of the cluster, in a container. Build the image by `make release`
+# or from the Dockerfile, and push it to your own registry.
 #
 #   nomad job run -var image=registry.example.com/consul-vip:1.0.0 \
 #     -var 'vips=["10.77.0.100"]' consul-vip.nomad.hcl

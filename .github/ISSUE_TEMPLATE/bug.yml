@@ -3,7 +3,7 @@ description: Something does not do what the documentation says
 body:
   - type: markdown
     attributes:
-      value: Report a vulnerability as [SECURITY.md](../blob/main/SECURITY.md) says, not here.
+      value: Report a vulnerability as `SECURITY.md` says, not here.
   - type: textarea
     id: what
     attributes:

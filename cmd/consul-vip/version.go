@@ -29,14 +29,37 @@ func versionLine() string {
 	return fmt.Sprintf("consul-vip %s %s %s/%s", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// buildVersion is the version of the release, or, if `go install` built the
-// program, the version of the module.
+// sourceVersion is the content of the file VERSION, which go:embed cannot reach from here.
+const sourceVersion = "0.2.0"
+
+// buildVersion is the version that the linker has set, or else what `go install` has recorded.
 func buildVersion() string {
 	if version != "" {
 		return version
 	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return strings.TrimPrefix(info.Main.Version, "v")
+	if info, ok := debug.ReadBuildInfo(); ok {
+		return versionOf(info)
 	}
-	return "dev"
+	return sourceVersion + "+dev"
+}
+
+// versionOf names a build from a checkout as `make build` does, such as 0.2.0+1a2b3c4. Go's own
+// name for a commit without a tag would begin with 0.0.0.
+func versionOf(info *debug.BuildInfo) string {
+	var commit, dirty string
+	for _, s := range info.Settings {
+		switch {
+		case s.Key == "vcs.revision":
+			commit = s.Value
+		case s.Key == "vcs.modified" && s.Value == "true":
+			dirty = ".dirty"
+		}
+	}
+	if commit != "" {
+		return fmt.Sprintf("%s+%.7s%s", sourceVersion, commit, dirty)
+	}
+	if tagged, ok := strings.CutPrefix(info.Main.Version, "v"); ok {
+		return tagged
+	}
+	return sourceVersion + "+dev"
 }

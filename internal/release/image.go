@@ -80,7 +80,6 @@ func (r release) labels() map[string]string {
 		"org.opencontainers.image.description": summary,
 		"org.opencontainers.image.version":     r.version,
 		"org.opencontainers.image.revision":    r.commit,
-		"org.opencontainers.image.source":      homepage,
 		"org.opencontainers.image.licenses":    license,
 	}
 }

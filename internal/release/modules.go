@@ -17,8 +17,8 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// homepage is where the project is.
-const homepage = "https://github.com/consul-vip/consul-vip"
+// modulePath is the name of the program's module. It is no URL.
+const modulePath = "github.com/consul-vip/consul-vip"
 
 // module is a Go module in the program.
 type module struct{ path, version string }
@@ -50,7 +50,7 @@ func (r release) bom(modules []module) ([]byte, error) {
 		url := "pkg:golang/" + m.path + "@" + m.version
 		return cyclonedx.Component{Type: kind, Name: m.path, Version: m.version, PackageURL: url, BOMRef: url}
 	}
-	program := component(cyclonedx.ComponentTypeApplication, module{strings.TrimPrefix(homepage, "https://"), "v" + r.version})
+	program := component(cyclonedx.ComponentTypeApplication, module{modulePath, "v" + r.version})
 	program.Licenses = &cyclonedx.Licenses{{License: &cyclonedx.License{ID: license}}}
 	var parts []cyclonedx.Component
 	var refs []string

@@ -74,7 +74,7 @@ func (r release) info(f format, p program, contents files.Contents) *nfpm.Info {
 	script := func(name string) string { return filepath.Join(r.root, "packaging", f.name, name) }
 	return nfpm.WithDefaults(&nfpm.Info{
 		Name: "consul-vip", Version: r.version, Release: revision, Arch: p.arch + p.arm, MTime: r.time,
-		Section: "net", Maintainer: maintainer, Homepage: homepage, License: license,
+		Section: "net", Maintainer: maintainer, License: license,
 		Description:     summary + "\n" + description,
 		DisableGlobbing: true,
 		Overridables: nfpm.Overridables{

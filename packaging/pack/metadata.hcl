@@ -1,5 +1,5 @@
 app {
-  url = "https://github.com/consul-vip/consul-vip"
+  url = "" # the project has no home page
 }
 
 pack {

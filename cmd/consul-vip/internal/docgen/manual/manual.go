@@ -73,7 +73,7 @@ func (r *roff) seeAlso(names ...name) string {
 		list = append(list, n.reference()...)
 	}
 	r.section("SEE ALSO", paragraph(list), paragraph(inline(
-		"See https://github.com/consul-vip/consul-vip for all documentation and examples.")))
+		"The source tree has all documentation in `docs`, and examples in `examples`.")))
 	return r.String()
 }
 
