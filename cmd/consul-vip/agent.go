@@ -26,10 +26,10 @@ func (c *agentCommand) Help() string {
   SIGINT stops it. A lost lock, session or address, or an address conflict, also
   ends it, and the scheduler must then start it again.
 
-  The variables CONSUL_VIP_... of the environment set the keys that the files
-  leave out: CONSUL_VIP_LOG_LEVEL, CONSUL_VIP_CONSUL_PREFIX, and for every
-  address CONSUL_VIP_VIP_PRIORITY and others. With a list of addresses in
-  CONSUL_VIP_VIPS no file is needed.
+  The CONSUL_VIP_... environment variables set the keys that the files omit:
+  CONSUL_VIP_LOG_LEVEL, CONSUL_VIP_CONSUL_PREFIX, and for every address
+  CONSUL_VIP_VIP_PRIORITY and others. If CONSUL_VIP_VIPS lists addresses, the
+  agent needs no file.
 
   SIGHUP reloads the configuration and applies the changes. SIGUSR1 raises the
   priority of every address on this node by one step, SIGUSR2 lowers it by one

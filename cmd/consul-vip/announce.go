@@ -26,16 +26,16 @@ func (*announceCommand) Synopsis() string { return "Announce an address without 
 func (c *announceCommand) Help() string {
 	return help("announce -ip=ADDRESS[/LENGTH] [options]", `
   Binds an address and announces it until SIGTERM or SIGINT, without Consul: by
-  gratuitous ARP, or for IPv6 by unsolicited neighbor advertisements. Then the
-  address is gone, also from a process that was killed: the kernel removes it
+  gratuitous ARP, or for IPv6 by unsolicited neighbor advertisements. Then it
+  unbinds the address. If the process is killed, the kernel removes the address
   within 4 s.
 
-  It begins only if no other station answers for the address, and ends if another
-  one claims it. Of two instances that run at the same time the one with the
-  higher MAC ends. The first five announcements follow within 4.4 s, then one
-  comes every interval.
+  It starts only if no other station answers for the address, and exits if another
+  station claims it. If two instances run at the same time, the one with the
+  higher MAC exits. It sends the first five announcements within 4.4 s, then one
+  every interval.
 
-  Durations are such as 10s or 500ms; a bare number is in seconds.
+  A duration is a value such as 10s or 500ms; a bare number means seconds.
 
   Exit codes: 0 stopped, all announcements sent, or -watch=quit and another
   station has the address, 1 failure, 2 usage, 5 another station has the address.`, c.flags(nil).FlagSet)
@@ -53,23 +53,23 @@ type announceFlags struct {
 
 func (c *announceCommand) flags(out io.Writer) *announceFlags {
 	f := &announceFlags{FlagSet: flagSet("announce", out), interval: seconds(10 * time.Second)}
-	f.StringVar(&f.ip, "ip", "", "the `address` to announce, with the prefix length to bind it with; without one /32 or /128")
-	f.StringVar(&f.iface, "interface", "", "`interface` to announce on (default: the one in whose subnet the address is)")
+	f.StringVar(&f.ip, "ip", "", "the `address` to announce, with an optional prefix length (default: /32 or /128)")
+	f.StringVar(&f.iface, "interface", "", "`interface` to announce on (default: the one whose subnet contains the address)")
 	f.StringVar(&f.mac, "mac", "", "`MAC` to announce the address for (default: that of the interface)")
-	f.StringVar(&f.target, "target", "", "`MAC` of the only station to tell (default: all stations)")
+	f.StringVar(&f.target, "target", "", "`MAC` of the only station to send announcements to (default: all stations)")
 	f.Var(&f.interval, "interval", "`duration` between two announcements")
-	f.Var(&f.delay, "delay", "`duration` to wait before anything is done")
-	f.Var(&f.jitter, "jitter", "`duration` by which an interval may be shorter or longer (default 1s, or a tenth of a shorter interval than 10s)")
-	f.StringVar(&f.watch, "watch", string(announce.WatchFail), "`fail|quit|log|no` if another station has the address: exit 5, exit 0, log it, or do not look")
-	f.Var(&f.watchDelay, "watch-delay", "`duration` after the first announcement until which claims of other stations do not matter")
+	f.Var(&f.delay, "delay", "`duration` to wait before starting")
+	f.Var(&f.jitter, "jitter", "`duration` by which an interval may be shorter or longer (default 1s, or a tenth of an interval below 10s)")
+	f.StringVar(&f.watch, "watch", string(announce.WatchFail), "`fail|quit|log|no` if another station has the address: exit 5, exit 0, log it, or do not check")
+	f.Var(&f.watchDelay, "watch-delay", "`duration` after the first announcement during which claims of other stations are ignored")
 	f.BoolVar(&f.immediately, "watch-immediately", false, "watch from the start, also during -delay")
-	f.Var(&f.wait, "wait", "`duration` that another station has to let the address go before this one begins")
-	f.BoolVar(&f.request, "arp-request", false, "announce by gratuitous ARP requests (default: by both)")
-	f.BoolVar(&f.reply, "arp-reply", false, "announce by gratuitous ARP replies (default: by both)")
+	f.Var(&f.wait, "wait", "`duration` to wait at the start for another station to release the address")
+	f.BoolVar(&f.request, "arp-request", false, "announce by gratuitous ARP requests (default: requests and replies)")
+	f.BoolVar(&f.reply, "arp-reply", false, "announce by gratuitous ARP replies (default: requests and replies)")
 	f.BoolVar(&f.unmanaged, "unmanaged-ip", false, "neither bind nor unbind the address")
-	f.BoolVar(&f.dieIfExists, "die-if-ip-exists", false, "exit 1 if the interface has the address already; else it is announced and left as it is")
-	f.BoolVar(&f.removePreExisting, "remove-pre-existing-ip", false, "unbind the address in the end, even if another program has bound it")
-	f.IntVar(&f.count, "count", 0, "exit 0 after this `number` of announcements (default: no end)")
+	f.BoolVar(&f.dieIfExists, "die-if-ip-exists", false, "exit 1 if the interface already has the address; by default it is announced and stays bound")
+	f.BoolVar(&f.removePreExisting, "remove-pre-existing-ip", false, "unbind the address on exit, even if another program has bound it")
+	f.IntVar(&f.count, "count", 0, "exit 0 after this `number` of announcements (default: unlimited)")
 	f.BoolVar(&f.once, "once", false, "the same as -count=1 -delay=0 -jitter=0 -watch=no")
 	f.StringVar(&f.logLevel, "log-level", "info", "log `trace|debug|info|warn|error` and above")
 	f.BoolVar(&f.json, "log-json", false, "log JSON")
@@ -122,7 +122,7 @@ func (f *announceFlags) options() (o announce.Options, err error) {
 		return o, err
 	}
 	if hclog.LevelFromString(f.logLevel) == hclog.NoLevel {
-		return o, usageError(fmt.Sprintf("-log-level: %q is none of trace, debug, info, warn, error", f.logLevel))
+		return o, usageError(fmt.Sprintf("-log-level: %q is not a log level; use trace, debug, info, warn or error", f.logLevel))
 	}
 	if o.Prefix, err = f.prefix(); err != nil {
 		return o, err
@@ -166,34 +166,34 @@ func station(name, text string) (net.HardwareAddr, error) {
 	}
 	mac, err := net.ParseMAC(text)
 	if err != nil || !announcer.IsStation(mac) {
-		return nil, usageError(fmt.Sprintf("-%s: %q is not the MAC of one station", name, text))
+		return nil, usageError(fmt.Sprintf("-%s: %q is not a unicast MAC address", name, text))
 	}
 	return mac, nil
 }
 
-// check refuses what makes no sense.
+// check rejects values out of range and flags that contradict each other.
 func (f *announceFlags) check(o announce.Options) error {
 	switch {
 	case f.interval <= 0:
-		return usageError(fmt.Sprintf("-interval: %s is not more than 0", f.interval))
+		return usageError(fmt.Sprintf("-interval: must be greater than 0, got %s", f.interval))
 	case f.jitter > f.interval:
-		return usageError(fmt.Sprintf("-jitter: %s is more than the interval, %s", f.jitter, f.interval))
+		return usageError(fmt.Sprintf("-jitter: must not exceed the interval (%s), got %s", f.interval, f.jitter))
 	case f.count < 0:
-		return usageError(fmt.Sprintf("-count: %d is less than 0", f.count))
+		return usageError(fmt.Sprintf("-count: must not be negative, got %d", f.count))
 	case o.Prefix.Addr().Is6() && f.request:
-		return usageError("-arp-request: an IPv6 address is not announced by ARP")
+		return usageError("-arp-request: applies only to IPv4 addresses")
 	case o.Prefix.Addr().Is6() && f.reply:
-		return usageError("-arp-reply: an IPv6 address is not announced by ARP")
+		return usageError("-arp-reply: applies only to IPv4 addresses")
 	case f.unmanaged && f.dieIfExists:
-		return usageError("-die-if-ip-exists: it makes no sense with -unmanaged-ip, which leaves the interface alone")
+		return usageError("-die-if-ip-exists: cannot be combined with -unmanaged-ip, which does not change the interface")
 	case f.unmanaged && f.removePreExisting:
-		return usageError("-remove-pre-existing-ip: it makes no sense with -unmanaged-ip, which leaves the interface alone")
+		return usageError("-remove-pre-existing-ip: cannot be combined with -unmanaged-ip, which does not change the interface")
 	case f.dieIfExists && f.removePreExisting:
-		return usageError("-remove-pre-existing-ip: it makes no sense with -die-if-ip-exists")
+		return usageError("-remove-pre-existing-ip: cannot be combined with -die-if-ip-exists")
 	}
 	switch o.Watch {
 	case announce.WatchFail, announce.WatchQuit, announce.WatchLog, announce.WatchNo:
 		return nil
 	}
-	return usageError(fmt.Sprintf("-watch: %q is none of fail, quit, log, no", f.watch))
+	return usageError(fmt.Sprintf("-watch: %q is not a mode; use fail, quit, log or no", f.watch))
 }

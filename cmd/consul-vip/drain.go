@@ -18,12 +18,12 @@ func (*drainCommand) Synopsis() string { return "Move all addresses off a node" 
 func (c *drainCommand) Help() string {
 	f, _ := nodeFlags("drain", nil)
 	return help("drain [-node=NODE] [options]", `
-  Tells a node to transfer all its addresses to other nodes, and to contend for
-  none until "consul-vip undrain". The node keeps an address that no other node
-  can take until one can. The command waits until the node has transferred all
-  other addresses. The node stays drained when its instance restarts, and you
-  can drain a node before its instance starts: the drain is a key, whose value
-  does not matter. This command does the same:
+  Makes a node transfer all its addresses to other nodes, and contend for none
+  until "consul-vip undrain". The node keeps an address as long as no other node
+  is eligible for it. The command waits until the node has transferred all other
+  addresses. The node stays drained when its instance restarts, and you can drain
+  a node before its instance starts: the drain is a key, whose value does not
+  matter. This command does the same:
 
     consul kv put consul-vip/.drain/h1
 
@@ -69,7 +69,7 @@ func (c *drainCommand) drain(ctx context.Context, o *operator.Operator, node, un
 	case err != nil:
 		return fmt.Errorf("%w; it stays drained until %s", err, undo)
 	case len(drained.Kept) > 0:
-		return fmt.Errorf("%s keeps %s; it transfers each as soon as another node can take it, until %s", node, kept(drained.Kept), undo)
+		return fmt.Errorf("%s keeps %s; it transfers each as soon as another node is eligible, until %s", node, kept(drained.Kept), undo)
 	case !drained.Member && !drained.Filtered:
 		fmt.Fprintf(c.stdout, "There is no instance %s now; there are: %s\n", node, cmp.Or(strings.Join(drained.Others, ", "), "none"))
 	}

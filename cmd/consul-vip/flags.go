@@ -68,9 +68,9 @@ func (s *seconds) Set(text string) error {
 	}
 	switch {
 	case err != nil:
-		return errors.New("it is no duration such as 10s")
+		return errors.New("not a duration; use a value such as 10s")
 	case d < 0:
-		return errors.New("it is less than 0")
+		return errors.New("must not be negative")
 	}
 	*s = seconds(d)
 	return nil

@@ -17,20 +17,20 @@ type importCommand struct {
 	stdout, stderr io.Writer
 }
 
-func (*importCommand) Synopsis() string { return "Convert a configuration of keepalived" }
+func (*importCommand) Synopsis() string { return "Convert a keepalived configuration" }
 
 func (c *importCommand) Help() string {
 	fs, _ := c.flags(nil)
 	return help("import [-config-id=ID] FILE|-", `
-  Reads a configuration of keepalived, from FILE or from standard input, and prints the
-  one of consul-vip that does the same. Comments name each line that has no counterpart,
+  Reads a keepalived configuration, from FILE or from standard input, and prints the
+  equivalent consul-vip configuration. Comments name each line that has no counterpart,
   with the reason. It changes nothing, and needs neither keepalived nor Consul:
 
     consul-vip import /etc/keepalived/keepalived.conf > vip.hcl
     consul-vip validate vip.hcl
 
-  Run it on each host, because priorities differ. docs/keepalived.md says how to move
-  over.
+  Run it on each host, because priorities differ. docs/keepalived.md describes the
+  migration.
 
   Exit codes: 0 converted, 1 failure, 2 usage, 3 FILE cannot be read or converted.`, fs)
 }

@@ -18,18 +18,18 @@ func (c *moveCommand) Help() string {
 	return help("move ADDRESS [-to=NODE] [options]", `
   Pins an address to a node and waits until that node holds it. The owner
   transfers the address while it still serves it; if the node is the owner, the
-  address stays there. Without -to the address moves to the best placed of the
-  other nodes. No other address moves.
+  address stays there. Without -to the address moves to the highest-ranked
+  other node. No other address moves.
 
-  The pin stays: no other node takes the address, even if this node stops, until
-  "consul-vip unpin ADDRESS". The pin is the key PREFIX/ADDRESS/pin, and its
-  value is the name of the node. This command does the same:
+  The pin stays: no other node acquires the address, even if this node stops,
+  until "consul-vip unpin ADDRESS". The pin is the key PREFIX/ADDRESS/pin, and
+  its value is the name of the node. This command does the same:
 
     consul kv put consul-vip/10.77.0.100/pin h2
 
   It needs write access to that key, and read access to the other keys.
 
-  Exit codes: 0 the node has it, 1 not moved, 2 usage. Nothing is written if the
+  Exit codes: 0 moved, 1 not moved, 2 usage. Nothing is written if the
   node does not contend for the address or is drained. If the timeout expires, the
   pin stays.`, f.FlagSet)
 }

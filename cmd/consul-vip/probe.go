@@ -30,21 +30,21 @@ const (
 type probeCommand struct{ stdout, stderr io.Writer }
 
 func (*probeCommand) Synopsis() string {
-	return "Ask the network who has an address, and compare with Consul"
+	return "Probe the network for an address and compare with Consul"
 }
 
 func (c *probeCommand) Help() string {
 	return help("probe [ADDRESS ...] [-config=FILE|DIR ...] [-prefix=PREFIX] [options]", `
-  Asks on the network who has each ADDRESS, and shows all stations that answer, with
-  their MACs and how fast they are. It claims nothing, and does not need Consul.
+  Probes the network for each ADDRESS, and shows all stations that answer, with their
+  MACs and response times. It claims no address, and does not need Consul.
 
-  With -config or -prefix it asks for every address that is configured, or that the
-  instances with this prefix know, and holds the answers against what Consul says.
-  Then ADDRESSes restrict it to these. Without any of them it takes the addresses of
-  CONSUL_VIP_VIPS as the configured ones. It shows, for each address:
+  With -config or -prefix it probes every address that is configured, or that the
+  instances with this prefix know, and compares the answers with the locks in Consul.
+  ADDRESS arguments then select some of these. Without any argument or either flag it
+  probes the addresses in CONSUL_VIP_VIPS. It reports these problems:
 
     two owners                         several hosts answer
-    another owner than the record      another host answers than Consul names
+    another owner than the record      a host answers that Consul does not name
     bound here without the lock        this host has the address, and should not
     answered without a lock            a host answers, but none has the lock
     silence                            nobody answers, although a node has the lock
@@ -52,10 +52,10 @@ func (c *probeCommand) Help() string {
     owner not known                    the token may not read the key
     wrong neighbor entry               this host sends packets to the wrong MAC
 
-  With Consul, an address with a problem is looked at three times, a second apart: it
-  may just be moving. Only CAP_NET_RAW is needed.
+  With Consul, it probes an address that has a problem three times, a second apart,
+  because the address may be moving. It needs only CAP_NET_RAW.
 
-  Exit codes: 0 every address has one owner, and Consul's, 1 nobody answers, another
+  Exit codes: 0 every address has one owner, which matches Consul, 1 no answer, another
   problem, or failure, 2 usage, 3 configuration, 5 an address has several owners.`, c.flags(nil).FlagSet)
 }
 
@@ -71,10 +71,10 @@ type probeFlags struct {
 func (c *probeCommand) flags(out io.Writer) *probeFlags {
 	f := &probeFlags{operatorFlags: newOperatorFlags("probe", out), window: seconds(100 * time.Millisecond)}
 	f.Var(&f.files, "config", "compare the addresses of this configuration `file`, or of a directory's *.hcl files, with Consul; may be repeated")
-	f.StringVar(&f.iface, "interface", "", "`interface` to ask on (default: the one in whose subnet the address is)")
+	f.StringVar(&f.iface, "interface", "", "`interface` to probe on (default: the one whose subnet contains the address)")
 	f.BoolVar(&f.json, "json", false, "print JSON")
-	f.IntVar(&f.tries, "tries", 3, "`number` of questions to everybody")
-	f.Var(&f.window, "window", "`duration` that an answer to each question may take")
+	f.IntVar(&f.tries, "tries", 3, "`number` of broadcast probes")
+	f.Var(&f.window, "window", "`duration` to wait for answers to each probe")
 	return f
 }
 
@@ -110,7 +110,7 @@ func (c *probeCommand) probe(f *probeFlags) error {
 		return err
 	}
 	if len(results) == 0 && !f.json {
-		_, err := fmt.Fprintf(c.stdout, "No address below %s/ to ask the network for.\n", f.prefix)
+		_, err := fmt.Fprintf(c.stdout, "No address below %s/ to probe.\n", f.prefix)
 		return err
 	}
 	if err := showProbe(c.stdout, f.json, s.operator != nil, results); err != nil {
@@ -152,9 +152,9 @@ func (f *probeFlags) survey() (*survey, error) {
 	s := &survey{iface: f.iface, timeout: f.timeout}
 	switch {
 	case f.tries <= 0:
-		return nil, usageError(fmt.Sprintf("-tries: %d is not more than 0", f.tries))
+		return nil, usageError(fmt.Sprintf("-tries: must be greater than 0, got %d", f.tries))
 	case f.window <= 0:
-		return nil, usageError("-window: 0s is not more than 0")
+		return nil, usageError("-window: must be greater than 0")
 	}
 	for _, text := range f.args {
 		addr, err := netip.ParseAddr(text)
@@ -184,7 +184,7 @@ func (f *probeFlags) survey() (*survey, error) {
 // configured completes a survey from the configuration.
 func (f *probeFlags) configured(s *survey) error {
 	if given(f.FlagSet, "prefix") {
-		return usageError("-prefix: -config names it already")
+		return usageError("-prefix: cannot be combined with -config, which sets the prefix")
 	}
 	cfg, err := config.Load(os.Environ(), f.files...)
 	if err != nil {
@@ -254,7 +254,7 @@ func (s *survey) all(ctx context.Context) (targets []probe.Target, err error) {
 	for _, addr := range s.only {
 		i := slices.IndexFunc(all, func(t probe.Target) bool { return t.Addr == addr })
 		if i < 0 {
-			return nil, usageError(fmt.Sprintf("%s is not among the addresses that are configured or known", addr))
+			return nil, usageError(fmt.Sprintf("%s is not a configured or known address", addr))
 		}
 		targets = append(targets, all[i])
 	}

@@ -30,7 +30,7 @@ func TestProbeMistakes(t *testing.T) {
 		`"fe80::1%lo" is not the IP address`: {"probe", "fe80::1%lo"},
 		"-tries":                             {"probe", "10.77.0.1", "-tries=0"},
 		"-window":                            {"probe", "10.77.0.1", "-window=0"},
-		"-prefix: -config names it already":  {"probe", "-config=x.hcl", "-prefix=x"},
+		"-prefix: cannot be combined":        {"probe", "-config=x.hcl", "-prefix=x"},
 	} {
 		var stderr bytes.Buffer
 		require.Equal(t, exitUsage, run(args, &bytes.Buffer{}, &stderr), args)

@@ -12,24 +12,24 @@ import (
 
 type releaseCommand struct{ stdout, stderr io.Writer }
 
-func (*releaseCommand) Synopsis() string { return "Ask the owner of an address to release it" }
+func (*releaseCommand) Synopsis() string { return "Request that the owner of an address release it" }
 
 func (c *releaseCommand) Help() string {
 	f, _ := c.flags(nil)
 	return help("release ADDRESS [-hold] [options]", `
-  Asks the owner of an address to release it, once, and waits until it has. The
-  owner transfers the address to the best placed of the other nodes. If no other
-  node can take it, the owner unbinds it, and takes it again after 10 s unless
-  another node has. If only the owner is fit, or if no node could take it
-  afterwards because of a drain or a pin, nothing is written. No other address
+  Requests that the owner of an address release it, once, and waits until it has.
+  The owner transfers the address to the highest-ranked other node. If no other
+  node is eligible, the owner unbinds the address, and acquires it again after
+  10 s unless another node has. The command writes nothing if only the owner is
+  fit, or if a drain or a pin would leave no node eligible. No other address
   moves. The request is the key PREFIX/ADDRESS/release, and its value is the name
   of the owner, which deletes the key. This command does the same:
 
     consul kv put consul-vip/10.77.0.100/release h1
 
-  With -hold no node takes the address afterwards, until "consul-vip unpin
+  With -hold no node acquires the address afterwards, until "consul-vip unpin
   ADDRESS". This command does the same, with the pin "-", which Consul's command
-  takes from standard input only:
+  accepts only from standard input:
 
     echo - | consul kv put consul-vip/10.77.0.100/pin -
 
@@ -50,7 +50,7 @@ func (c *releaseCommand) Help() string {
 
 func (c *releaseCommand) flags(out io.Writer) (*operatorFlags, *bool) {
 	f := newOperatorFlags("release", out)
-	return f, f.Bool("hold", false, "let no node take it until \"consul-vip unpin\"")
+	return f, f.Bool("hold", false, "keep the address without an owner until \"consul-vip unpin\"")
 }
 
 func (c *releaseCommand) Run(args []string) int {

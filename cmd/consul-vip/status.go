@@ -22,10 +22,10 @@ func (c *statusCommand) Help() string {
 	return help("status [-json] [-watch | -local] [options]", `
   Shows for every address below the prefix:
 
-    - its owner: a node (with interface, MAC and since when), another program
+    - its owner: a node (with interface, MAC and start time), another program
       such as consul lock, or none
     - the members that contend for it, with their priorities
-    - the reason if no node takes it
+    - the reason if no node acquires it
 
   The command only talks to Consul, so it runs on any host. It needs read access
   to the keys, and to sessions for the names of other programs' locks.
@@ -33,15 +33,15 @@ func (c *statusCommand) Help() string {
   With -watch it shows every change as it happens, until SIGINT or SIGTERM stops
   it. With -watch and -json each change is one line.
 
-  With -local it asks the agent of this host instead, over the unix socket that
-  the agent's configuration names, also while Consul is down: what this host does
-  for each address, for how long it may hold it without an answer from Consul
-  (HOLD) and for how long the kernel keeps it without the agent (KERNEL), the
-  checks of services and of other hosts, and what happened last. Only the agent's
-  user and root may ask. Of the other options only -json and -timeout apply.
+  With -local it queries this host's agent instead, over the Unix socket that the
+  agent's configuration names. That also works while Consul is down. It shows the
+  state of each address, how long this host may hold it without a response from
+  Consul (HOLD), how long the kernel keeps it without the agent (KERNEL), the
+  service checks, the host checks and the latest transitions. Only root and the
+  agent's user have access. Of the other options only -json and -timeout apply.
 
   Exit codes: 0 every address has an owner, 1 an address has none, or failure,
-  2 usage. With -watch: 0 stopped. With -local: 0 the agent has answered, 1 failure.`, c.flags(nil).FlagSet)
+  2 usage. With -watch: 0 stopped. With -local: 0 the agent responded, 1 failure.`, c.flags(nil).FlagSet)
 }
 
 type statusFlags struct {
@@ -54,7 +54,7 @@ func (c *statusCommand) flags(out io.Writer) *statusFlags {
 	f := &statusFlags{operatorFlags: newOperatorFlags("status", out)}
 	f.BoolVar(&f.json, "json", false, "print JSON")
 	f.BoolVar(&f.watch, "watch", false, "keep running and show every change")
-	f.BoolVar(&f.local, "local", false, "ask the agent of this host, not Consul")
+	f.BoolVar(&f.local, "local", false, "query this host's agent instead of Consul")
 	f.StringVar(&f.socket, "socket", cmp.Or(os.Getenv(config.SocketVariable), config.DefaultSocket), "with -local: the `path` of the agent's socket")
 	return f
 }
@@ -103,7 +103,7 @@ func (c *statusCommand) watch(f *statusFlags, d *display) error {
 		switch {
 		case err == nil:
 			if failing {
-				fmt.Fprintln(c.stderr, "consul-vip: Consul answers again")
+				fmt.Fprintln(c.stderr, "consul-vip: Consul is responding again")
 			}
 			if err := d.show(rows); err != nil {
 				return err

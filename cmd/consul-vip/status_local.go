@@ -15,7 +15,7 @@ import (
 func (f *statusFlags) checkLocal() error {
 	switch {
 	case f.local && f.watch:
-		return usageError("-local does not go with -watch; try watch -n1 consul-vip status -local")
+		return usageError("-local cannot be combined with -watch; try watch -n1 consul-vip status -local")
 	case !f.local && given(f.FlagSet, "socket"):
 		return usageError("-socket needs -local")
 	}
@@ -31,7 +31,7 @@ func (c *statusCommand) local(f *statusFlags) error {
 	s, err := status.Get(ctx, f.socket)
 	switch {
 	case errors.Is(err, status.ErrNoAgent):
-		return fmt.Errorf("%w: start the agent, with socket = %q in its configuration and with that directory, or name its socket by -socket", err, f.socket)
+		return fmt.Errorf("%w: start the agent, with socket = %q in its configuration and that directory in place, or give the path of its socket with -socket", err, f.socket)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: run this as root or as the agent's user", err)
 	case err != nil:

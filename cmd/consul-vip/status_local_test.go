@@ -144,7 +144,7 @@ func TestStatusLocalFails(t *testing.T) {
 		says string
 	}{
 		"no agent":       {[]string{"-local", "-socket=" + missing}, exitFailure, missing + `: no agent listens there: start the agent, with socket = "` + missing + `" in its configuration`},
-		"watch":          {[]string{"-local", "-watch"}, exitUsage, "-local does not go with -watch"},
+		"watch":          {[]string{"-local", "-watch"}, exitUsage, "-local cannot be combined with -watch"},
 		"socket alone":   {[]string{"-socket=" + missing}, exitUsage, "-socket needs -local"},
 		"with arguments": {[]string{"-local", "10.77.0.100"}, exitUsage, "takes no arguments"},
 	} {

@@ -10,7 +10,7 @@ import (
 
 type undrainCommand struct{ stdout, stderr io.Writer }
 
-func (*undrainCommand) Synopsis() string { return "Let a node take addresses again" }
+func (*undrainCommand) Synopsis() string { return "Let a node contend for addresses again" }
 
 func (c *undrainCommand) Help() string {
 	f, _ := nodeFlags("undrain", nil)

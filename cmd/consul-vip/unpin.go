@@ -10,20 +10,20 @@ import (
 
 type unpinCommand struct{ stdout, stderr io.Writer }
 
-func (*unpinCommand) Synopsis() string { return "Let any node take an address again" }
+func (*unpinCommand) Synopsis() string { return "Remove the pin of an address" }
 
 func (c *unpinCommand) Help() string {
 	return help("unpin ADDRESS [options]", `
   Deletes the pin that "move" or "release -hold" has written. The owner keeps the
-  address. If the address has no owner and a node can take it, the command waits
-  until a node has taken it. This command does the same:
+  address. If the address has no owner and a node is eligible, the command waits
+  until a node has acquired it. This command does the same:
 
     consul kv delete consul-vip/10.77.0.100/pin
 
   It needs write access to that key, and read access to the other keys.
 
-  Exit codes: 0 no longer pinned, 1 failure, or no node took the address in time,
-  2 usage.`, newOperatorFlags("unpin", nil).FlagSet)
+  Exit codes: 0 no longer pinned, 1 failure, or no node acquired the address in
+  time, 2 usage.`, newOperatorFlags("unpin", nil).FlagSet)
 }
 
 func (c *unpinCommand) Run(args []string) int {
@@ -39,7 +39,7 @@ func (c *unpinCommand) Run(args []string) int {
 		pin, out, err := o.Unpin(ctx, vip)
 		switch {
 		case err != nil && pin != "":
-			return fmt.Errorf("it is no longer pinned, but %w", err)
+			return fmt.Errorf("the address is no longer pinned, but %w", err)
 		case err != nil:
 			return err
 		case pin == "":

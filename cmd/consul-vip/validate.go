@@ -16,7 +16,7 @@ func (*validateCommand) Synopsis() string { return "Check configuration files" }
 
 func (*validateCommand) Help() string {
 	return help("validate [FILE|DIR ...]", `
-  Checks the files together with the variables CONSUL_VIP_... of the environment,
+  Checks the files together with the CONSUL_VIP_... environment variables,
   as the agent does when it starts, and prints every problem with its position.
   Without a file it checks the environment alone. It contacts neither Consul nor
   the network. A needless or unwise setting is a warning, which leaves the

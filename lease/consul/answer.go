@@ -9,7 +9,7 @@ import (
 // a member key has at most 512 KiB.
 const maxAnswer = 64 << 20
 
-var errTooLong = errors.New("the answer is longer than 64 MiB")
+var errTooLong = errors.New("the response exceeds 64 MiB")
 
 // limited is the body of an answer. A client that writes many long values into the KV store
 // must not cost every host its memory.

@@ -31,7 +31,7 @@ const (
 
 // errNoConsul is an answer that Consul does not give: a proxy, a wrong port, a
 // broken agent.
-var errNoConsul = errors.New("the answer is not Consul's")
+var errNoConsul = errors.New("the response is not from Consul")
 
 // Client sends requests to the local Consul agent. Create it with [New] or
 // [Flags.Connect].

@@ -81,9 +81,9 @@ func (c *Client) confirmGone(ctx context.Context, id string) error {
 	entry, meta, err := c.api.Session().Info(id, consistent(ctx))
 	switch {
 	case err != nil:
-		return c.failed("looking for the session", err)
+		return c.failed("reading the session", err)
 	case entry != nil || meta.LastIndex == 0:
-		return fmt.Errorf("looking for the session: %w", errNoConsul)
+		return fmt.Errorf("reading the session: %w", errNoConsul)
 	}
 	return ErrNoSession
 }

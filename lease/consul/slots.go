@@ -27,7 +27,7 @@ const (
 )
 
 // errBrokenOff is why a request was broken off that may have been carried out.
-var errBrokenOff = errors.New("broken off for a transaction that takes locks from a dead host")
+var errBrokenOff = errors.New("canceled for a transaction that steals locks from a dead host")
 
 // slots are the connections that writes and single reads share: the watch, the renewals
 // and the check keep theirs. It is safe for concurrent use.

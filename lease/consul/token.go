@@ -39,7 +39,7 @@ type reading struct {
 // must be renewed, and the process be able to end, nevertheless.
 const readTokenTimeout = 100 * time.Millisecond
 
-var errTokenHangs = errors.New("reading the ACL token takes too long")
+var errTokenHangs = errors.New("reading the ACL token timed out")
 
 // newTokenFile returns an error where the file cannot be read.
 func newTokenFile(path string, base http.RoundTripper, log hclog.Logger) (*tokenFile, error) {

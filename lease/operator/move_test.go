@@ -61,15 +61,15 @@ func TestOverruled(t *testing.T) {
 		command func(context.Context, *Operator) error
 		undo    func(cluster)
 	}{
-		vip + ": somebody else has changed that meanwhile: h1 holds it": {
+		vip + ": another client has overridden the request: h1 holds it": {
 			func(ctx context.Context, o *Operator) error { _, err := o.Move(ctx, vip, "h2"); return err },
 			func(f cluster) { f.Delete(pin) },
 		},
-		vip + ": somebody else has changed that meanwhile: h1 holds it (pinned to h1)": {
+		vip + ": another client has overridden the request: h1 holds it (pinned to h1)": {
 			func(ctx context.Context, o *Operator) error { _, err := o.Withhold(ctx, vip); return err },
 			func(f cluster) { f.Put(pin, "h1", "") },
 		},
-		"draining h1: somebody else has changed that meanwhile: it is not drained": {
+		"draining h1: another client has overridden the request: it is not drained": {
 			func(ctx context.Context, o *Operator) error { _, err := o.Drain(ctx, "h1"); return err },
 			func(f cluster) { f.Delete("p/.drain/h1") },
 		},

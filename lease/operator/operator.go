@@ -27,7 +27,7 @@ var ErrPending = errors.New("not done yet")
 
 // errOverruled means that the key is not as the command has written it, so what it waits for
 // may never come.
-var errOverruled = errors.New("somebody else has changed that meanwhile")
+var errOverruled = errors.New("another client has overridden the request")
 
 // writeTimeout bounds a write after the command's own context has ended.
 const writeTimeout = 5 * time.Second

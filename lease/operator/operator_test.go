@@ -61,7 +61,7 @@ func after(d time.Duration, happens func()) { time.AfterFunc(d, happens) }
 func TestOperatorRefuses(t *testing.T) {
 	operated(t, func(ctx context.Context, o *Operator, f cluster) {
 		_, err := o.Move(ctx, vip, "h2")
-		require.ErrorContains(t, err, "no address "+vip+" below p/, and no other address either")
+		require.ErrorContains(t, err, "no address "+vip+" below p/; the prefix has no addresses")
 		f.join("h1")
 		f.join("h2")
 		f.hold("h1")

@@ -35,7 +35,7 @@ func (o *Operator) Release(ctx context.Context, vip string) (Outcome, error) {
 		return Outcome{}, fmt.Errorf("no node could take %s afterwards, not even %s: %s", vip, c.from, s.Situation(vip))
 	}
 	if other && s.Members[to.Node].IsUnfit(vip) && !s.Members[c.from].IsUnfit(vip) {
-		return Outcome{}, fmt.Errorf("no fit node to release %s to, it would come back at once; %s", vip, s.ContendersText(vip))
+		return Outcome{}, fmt.Errorf("no fit node to release %s to, so the owner would acquire it again at once; %s", vip, s.ContendersText(vip))
 	}
 	key, session := o.keys.Release(vip), s.Locks[vip].Session
 	index, err := o.put(ctx, key, c.from)
@@ -48,7 +48,7 @@ func (o *Operator) Release(ctx context.Context, vip string) (Outcome, error) {
 	if s == nil || s.Filtered || s.Requests[vip].Index == index {
 		// Left in Consul, it would speak to the next instance of this name.
 		if failed := o.withdraw(ctx, key, index); failed != nil {
-			err = fmt.Errorf("%w; the release request is still there: %w", cmp.Or(err, ErrPending), failed)
+			err = fmt.Errorf("%w; could not withdraw the release request: %w", cmp.Or(err, ErrPending), failed)
 		}
 	}
 	if err != nil {

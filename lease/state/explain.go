@@ -60,9 +60,9 @@ func (s *State) CheckName(name string) error {
 	case slices.Contains(names, name):
 		return nil
 	case s.Filtered:
-		return fmt.Errorf("no address %s below %s to be seen, %w; known addresses: %s", name, s.keys.Folder(), ErrIncomplete, enumerate(names))
+		return fmt.Errorf("no address %s is visible below %s: %w; known addresses: %s", name, s.keys.Folder(), ErrIncomplete, enumerate(names))
 	case len(names) == 0:
-		return fmt.Errorf("no address %s below %s, and no other address either", name, s.keys.Folder())
+		return fmt.Errorf("no address %s below %s; the prefix has no addresses", name, s.keys.Folder())
 	}
 	return fmt.Errorf("no address %s below %s; known addresses: %s", name, s.keys.Folder(), enumerate(names))
 }

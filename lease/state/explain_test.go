@@ -147,7 +147,7 @@ func TestNamesAreOrderedAsAddresses(t *testing.T) {
 func TestCheckName(t *testing.T) {
 	require.NoError(t, served.state().CheckName("a"))
 	require.EqualError(t, served.state().CheckName("b"), "no address b below p/; known addresses: a")
-	require.EqualError(t, keys{}.state().CheckName("b"), "no address b below p/, and no other address either")
+	require.EqualError(t, keys{}.state().CheckName("b"), "no address b below p/; the prefix has no addresses")
 
 	many := keys{}
 	for _, c := range "abcdefghijklmnopqrstuvw" {
