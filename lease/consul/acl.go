@@ -24,7 +24,7 @@ var (
 	// ErrUnknownToken means that the ACL token does not exist in Consul.
 	ErrUnknownToken = errors.New("the ACL token is not known to Consul")
 	// errUnanswered is an older Consul, or a proxy that lets only some requests pass.
-	errUnanswered = errors.New("Consul does not report the ACL token's permissions")
+	errUnanswered = errors.New("this Consul does not report the ACL token's permissions")
 )
 
 // Transport wraps what a Client sends its requests through. It limits the length of answers, and
