@@ -81,7 +81,7 @@ vip "10.77.0.100" {
   # this address only and queues up again.
   on_loss = "exit"
 
-  # Before binding an address whose last owner did not release it: "probe" asks
+  # Before binding an address whose previous owner did not release it: "probe" asks
   # the network and binds once nobody answers; "strict" waits out the last
   # owner's session_ttl first, for networks that can split in two halves.
   takeover = "probe"
