@@ -3,11 +3,11 @@ package agent
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/netif"
@@ -28,24 +28,12 @@ const (
 // ErrAddressLost says that another program of this host keeps removing a VIP.
 var ErrAddressLost = errors.New("address lost")
 
-// activeWire is the wire as an active VIP uses it: *announcer.Wire.
-type activeWire interface {
-	Announce(ctx context.Context, a announcer.Announcement, restart <-chan struct{}) error
-	Listen(addr netip.Addr) listener
-}
-
-// listener delivers claims of an address: *announcer.Listener.
-type listener interface {
-	Claims() <-chan announcer.Claim
-	Close()
-}
-
 // active is a VIP while its address is bound and announced.
 type active struct {
 	// Set by activate, never changed.
 	*vip
 	*tenure
-	listener   listener
+	listener   link.Listener
 	freed      freed
 	began      time.Duration
 	phases     *phases
@@ -72,10 +60,10 @@ type active struct {
 
 // activate makes a bound address active: it starts to announce. The listener has
 // listened for claims since before the address was free.
-func (v *vip) activate(ctx context.Context, t *tenure, b binding, l listener, f freed, p *phases) *active {
+func (v *vip) activate(ctx context.Context, t *tenure, b binding, l link.Listener, f freed, p *phases) *active {
 	a := &active{vip: v, tenure: t, listener: l, freed: f, began: t.Now(), phases: p, address: b.address, claims: l.Claims()}
-	link, _ := v.link.state.Get()
-	a.renewed = link.renewed
+	here, _ := v.link.State()
+	a.renewed = here.Renewed
 	a.until.Store(int64(b.until))
 	v.published.active.Store(a)
 	if v.cfg().Takeover != config.TakeoverStrict { // which has waited for their TTL
@@ -83,7 +71,7 @@ func (v *vip) activate(ctx context.Context, t *tenure, b binding, l listener, f 
 	}
 	t.Bound(p.untilBound())
 	a.announcing = a.announce(ctx)
-	v.enter(stateActive, "address bound", "interface", v.link.name)
+	v.enter(stateActive, "address bound", "interface", v.link.Name)
 	v.onAcquired(t, "address bound")
 	return a
 }
@@ -143,9 +131,9 @@ func (a *active) onTick(ctx context.Context, tick *time.Timer) outcome {
 // followLink ends the service of the address when the link has been down for too long. Else it notes
 // how to hear of the next change.
 func (a *active) followLink() outcome {
-	link, changed := a.link.state.Get()
-	if a.linkChanged = changed; !link.usable {
-		return outcome{how: linkDown, err: errLinkDown}
+	here, changed := a.link.State()
+	if a.linkChanged = changed; !here.Usable {
+		return outcome{how: linkDown, err: link.ErrDown}
 	}
 	return outcome{}
 }
@@ -153,8 +141,8 @@ func (a *active) followLink() outcome {
 // onLinkChanged restarts the announcements when the link is up again, has a new MAC or leads to others
 // again.
 func (a *active) onLinkChanged() {
-	if link, _ := a.link.state.Get(); link.up && link.renewed != a.renewed {
-		a.renewed = link.renewed
+	if here, _ := a.link.State(); here.Up && here.Renewed != a.renewed {
+		a.renewed = here.Renewed
 		a.announcing.restart.Set()
 	}
 }

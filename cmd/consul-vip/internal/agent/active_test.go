@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -67,10 +68,10 @@ func TestCarrier(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
 			f.serve(t, free, func(stop stopper) {
-				f.vip.link.update(down)
-				time.Sleep(carrierDebounce - time.Millisecond)
-				f.vip.link.debounce()
-				f.vip.link.update(up)
+				f.vip.link.Update(down)
+				time.Sleep(link.CarrierDebounce - time.Millisecond)
+				f.vip.link.Debounce()
+				f.vip.link.Update(up)
 				time.Sleep(time.Minute)
 				synctest.Wait()
 				assert.Equal(t, []string{"bind", "bound", "announce", "announce again"}, f.recorded())
@@ -82,9 +83,9 @@ func TestCarrier(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
 			o := f.serve(t, free, func(stopper) {
-				f.vip.link.update(down)
-				time.Sleep(carrierDebounce)
-				f.vip.link.debounce()
+				f.vip.link.Update(down)
+				time.Sleep(link.CarrierDebounce)
+				f.vip.link.Debounce()
 			})
 			assert.Equal(t, linkDown, o.how)
 		})
@@ -135,9 +136,7 @@ func TestIdentityChanges(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.serve(t, free, func(stop stopper) {
 			for i := range 10 {
-				state, _ := f.vip.link.state.Get()
-				state.Identity.MACs = []net.HardwareAddr{ownMAC, {2, 0, 0, 0, 1, byte(i)}}
-				f.vip.link.state.Set(state)
+				f.vip.link.SetIdentity(netif.Identity{MACs: []net.HardwareAddr{ownMAC, {2, 0, 0, 0, 1, byte(i)}}})
 				time.Sleep(time.Second)
 			}
 			assert.Equal(t, []string{"bind", "bound", "announce"}, f.recorded())

@@ -43,7 +43,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -53,6 +52,8 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
@@ -175,8 +176,8 @@ func assemble(m Machine, o Options) *agent {
 		Loops:      m.Loops,
 		Renewed:    metrics.Renewed,
 	})
-	open := func(ifi *net.Interface) segment {
-		return newWires(func(f announcer.Family) (*announcer.Wire, error) {
+	open := func(ifi *net.Interface) link.Wire {
+		return link.NewWire(func(f announcer.Family) (*announcer.Wire, error) {
 			return m.OpenWire(ifi, f, announcer.Options{
 				Own:    m.Host.Own,
 				Router: func() bool { return m.Host.Router(ifi.Name) },
@@ -197,7 +198,7 @@ func assemble(m Machine, o Options) *agent {
 type parts struct {
 	keeper   keeper
 	hooks    hookRunner
-	open     func(*net.Interface) segment
+	open     func(*net.Interface) link.Wire
 	metrics  *status.Metrics
 	frames   *announcer.Tally // received on all links
 	failures *consul.Failures // of requests to Consul
@@ -210,13 +211,13 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	a := &agent{
 		parts: p, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
 		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
-		links:          map[int]*link{},
-		reports:        map[int]netif.LinkChanged{},
-		checks:         newHostChecks(),
-		measured:       map[lossKey]context.CancelFunc{},
-		missed:         map[string]*atomic.Uint64{},
-		hearingChanged: latest.NewWake(),
 	}
+	a.noLink = link.New(&net.Interface{}, nil)
+	a.links = link.NewSet(link.Config{
+		OpenWire: p.open, Identity: m.Host.Identity, Keys: p.keeper.State, Spawn: a.background.spawn, Log: a.log,
+		Addresses: func(l *link.Link) int { return len(a.vipsOn(l)) },
+	})
+	a.hosts = hostwatch.New(p.keeper, a.watched, a.background.spawn, a.log)
 	a.reporter = &reporter{
 		parts: p, loops: m.Loops, version: o.Version, started: time.Now(),
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),

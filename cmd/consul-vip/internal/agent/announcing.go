@@ -21,7 +21,7 @@ func (a *active) announce(ctx context.Context) *announcing {
 	ctx, cancel := context.WithCancel(ctx)
 	n := &announcing{cancel: cancel, restart: latest.NewWake()}
 	n.done.Go(func() {
-		err := a.link.wire.Announce(ctx, announcer.Announcement{
+		err := a.link.Wire.Announce(ctx, announcer.Announcement{
 			Addr:        a.cfg().Addr(),
 			Schedule:    func() announcer.Schedule { return announcer.Schedule(a.cfg().Announce) },
 			MayAnnounce: a.mayAnnounce,

@@ -90,12 +90,12 @@ func (v *vip) bindOnce(ctx context.Context, t *tenure, limit time.Duration) (bin
 	v.drainEvents()
 	v.alive.Turn(activeTurn)
 	defer v.alive.Wait()
-	address, err := v.kernel.Bind(v.link.index, v.cfg().Prefix, lifetime)
+	address, err := v.kernel.Bind(v.link.Index, v.cfg().Prefix, lifetime)
 	took := t.Now() - began
 	switch {
 	case errors.Is(err, netif.ErrForeign):
 		o := v.boundByOther(err)
-		v.recheckForeign()
+		v.mode.recheckForeign()
 		return binding{}, o
 	case err != nil:
 		return binding{}, v.refused(err)
@@ -132,15 +132,6 @@ func (v *vip) drainEvents() {
 func (v *vip) boundByOther(err error) outcome {
 	v.setForeign(err)
 	return outcome{how: foreign, err: err, unclean: true}
-}
-
-// recheckForeign makes this host eligible again if no other program has the address
-// any more. The loop does so when an address was removed; this is for one that was
-// removed before the loop knew that it matters.
-func (v *vip) recheckForeign() {
-	if err := v.kernel.Foreign(v.cfg().Addr()); err == nil || errors.Is(err, netif.ErrForeign) {
-		v.setForeign(err)
-	}
 }
 
 // setForeign notes that another program has bound the address, or with nil that none has.

@@ -19,6 +19,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -190,16 +191,16 @@ func (h *fakeHost) Identity(ifindex int) (netif.Identity, error) {
 	return h.identity[ifindex], nil
 }
 
-func (h *fakeHost) open(ifi *net.Interface) segment {
+func (h *fakeHost) open(ifi *net.Interface) link.Wire {
 	h.record("open " + ifi.Name)
 	return &fakeWire{host: h, name: ifi.Name}
 }
 
 // fakeWire is the wire of one of the interfaces.
 type fakeWire struct {
-	segment // nil: no frames are sent or received for an unbound address
-	host    *fakeHost
-	name    string
+	link.Wire // nil: no frames are sent or received for an unbound address
+	host      *fakeHost
+	name      string
 }
 
 func (w *fakeWire) Run(ctx context.Context) error {
@@ -239,7 +240,7 @@ func (w *fakeWire) MeasureLoss(ctx context.Context, source netip.Addr, host anno
 	return nil
 }
 
-func (w *fakeWire) Handover(netip.Addr) handover { return fakeHandover{} }
+func (w *fakeWire) Handover(netip.Addr) link.Handover { return fakeHandover{} }
 
 func (w *fakeWire) CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error {
 	call := &hostCheckCall{HostCheckConfig: c, changed: changed}
@@ -254,7 +255,7 @@ func (w *fakeWire) CheckHost(ctx context.Context, c announcer.HostCheckConfig, c
 }
 
 // fakeHandover can only be closed.
-type fakeHandover struct{ handover }
+type fakeHandover struct{ link.Handover }
 
 func (fakeHandover) Close() {}
 

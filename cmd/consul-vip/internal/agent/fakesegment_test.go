@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/clock"
 )
@@ -44,7 +45,6 @@ func (f *fakeVIP) Prove(ctx context.Context, c announcer.ProofConfig) (announcer
 func (f *fakeVIP) HeardSince(_ net.HardwareAddr, t time.Time) bool { return f.heardAt.After(t) }
 
 func (f *fakeVIP) LastHeard() time.Time {
-	time.Sleep(f.lookTakes)
 	return f.heardAt
 }
 
@@ -79,7 +79,7 @@ func (f *fakeVIP) Announce(ctx context.Context, a announcer.Announcement, restar
 	}
 }
 
-func (f *fakeVIP) Listen(netip.Addr) listener { return f }
+func (f *fakeVIP) Listen(netip.Addr) link.Listener { return f }
 
 func (f *fakeVIP) SendReady(_ context.Context, _ netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error {
 	f.record(nonced("send ready to "+owner.String(), n))
@@ -99,7 +99,7 @@ func nonced(call string, n announcer.Nonce) string {
 	return fmt.Sprintf("%s, nonce %x", call, n[:])
 }
 
-func (f *fakeVIP) Handover(netip.Addr) handover { return f }
+func (f *fakeVIP) Handover(netip.Addr) link.Handover { return f }
 
 // A handover and a listener.
 

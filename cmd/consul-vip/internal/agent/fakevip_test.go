@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
@@ -24,6 +25,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 var (
@@ -75,8 +77,7 @@ type fakeVIP struct {
 	// The wire.
 	prove       func(announcer.ProofConfig) error // nil: no station answers
 	proof       announcer.Proof
-	heardAt     time.Time     // when any other station was heard last; zero: never
-	lookTakes   time.Duration // to find that out
+	heardAt     time.Time // when any other station was heard last; zero: never
 	witnessed   bool
 	keys        *leasestate.State
 	mayAnnounce func() bool
@@ -112,8 +113,8 @@ func newFakeVIP(change func(*config.VIP)) *fakeVIP {
 	if change != nil {
 		change(&cfg)
 	}
-	l := newLink(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, f)
-	l.reported = true
+	l := link.New(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, f)
+	l.Update(netif.LinkChanged{Up: true, HardwareAddr: ownMAC})
 	log := hclog.New(&hclog.LoggerOptions{Output: &f.log, JSONFormat: true})
 	f.vip = newVIP(cfg, l, nil, shared{f, f, &f.hooks, newTurns(), newHandovers(), peer.Owner{}, 40 * time.Second, log, liveness.New(), status.NewMetrics(""), new(status.History)})
 	return f

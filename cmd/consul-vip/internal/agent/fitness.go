@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
@@ -17,15 +18,10 @@ const (
 	longestBackOff  = time.Minute
 )
 
-var errLinkDown = errors.New("the link is down")
-
 // ineligible returns why this host could not serve the address now, or nil.
 func (v *vip) ineligible() error {
-	if v.link == nil {
-		return v.fitness.reason()
-	}
-	if state, _ := v.link.state.Get(); !state.usable {
-		return errLinkDown
+	if state, _ := v.link.State(); !state.Usable {
+		return link.ErrDown
 	}
 	return v.fitness.reason()
 }
@@ -34,8 +30,8 @@ func (v *vip) ineligible() error {
 // makes this host ineligible.
 func (v *vip) unfit() (ineligible bool, reason error) {
 	reason, _ = v.fitness.required()
-	if reason == nil && v.link != nil {
-		if deadEnd := v.link.hearing.unfit(v.published.tenure.Load() != nil); deadEnd != nil {
+	if reason == nil {
+		if deadEnd := v.link.DeadEnd(v.published.tenure.Load() != nil); deadEnd != nil {
 			return false, deadEnd
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 )
 
 const (
@@ -71,7 +72,7 @@ func (h *arrivals) begin(ctx context.Context, stall time.Duration) (end func()) 
 
 // awaitReady waits until the successor of an address is ready. It returns false if no
 // successor of any address was for timeout.
-func (h *handovers) awaitReady(ctx context.Context, of handover, n announcer.Nonce, timeout time.Duration) bool {
+func (h *handovers) awaitReady(ctx context.Context, of link.Handover, n announcer.Nonce, timeout time.Duration) bool {
 	for since, goesOn := time.Now(), true; goesOn; since, goesOn = h.ready.after(since) {
 		if of.AwaitReady(ctx, n, timeout-time.Since(since)) {
 			h.ready.made()

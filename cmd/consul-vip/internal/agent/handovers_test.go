@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -56,7 +57,7 @@ func TestHandoverDoesNotBeginAfterTheEnd(t *testing.T) {
 
 // readyAfter is the handover of an address whose successor is ready after a time.
 type readyAfter struct {
-	handover
+	link.Handover
 	at time.Time
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -28,7 +29,7 @@ func TestHearing(t *testing.T) {
 			h.deadEnd = !others
 			h.mu.Unlock()
 		}
-		l := h.agent.links[7]
+		l := h.agent.links.All()[0]
 		time.Sleep(time.Minute + hearingInterval/2) // between two looks
 		require.NoError(t, unfit())
 		hear(false)
@@ -36,23 +37,23 @@ func TestHearing(t *testing.T) {
 		require.NoError(t, unfit(), "a moment is none")
 		time.Sleep(2 * hearingInterval)
 		synctest.Wait()
-		require.ErrorIs(t, unfit(), errDeadEnd)
-		require.NoError(t, l.hearing.unfit(true), "the others may have died")
+		require.ErrorIs(t, unfit(), link.ErrDeadEnd)
+		require.NoError(t, l.DeadEnd(true), "the others may have died")
 		time.Sleep(ownerAfter * hearingInterval)
-		require.ErrorIs(t, l.hearing.unfit(true), errDeadEnd)
+		require.ErrorIs(t, l.DeadEnd(true), link.ErrDeadEnd)
 		require.Len(t, h.logged("this host hears neither the gateway nor another member, others go first", "interface"), 1)
 
-		before, _ := l.state.Get()
+		before, _ := l.State()
 		hear(true)
 		time.Sleep(hearingInterval)
 		synctest.Wait()
-		assert.NoError(t, l.hearing.unfit(true), "an owner stays")
-		assert.ErrorIs(t, unfit(), errDeadEnd, "a standby does not take its address")
+		assert.NoError(t, l.DeadEnd(true), "an owner stays")
+		assert.ErrorIs(t, unfit(), link.ErrDeadEnd, "a standby does not take its address")
 		time.Sleep(deadEndAfter * hearingInterval)
 		synctest.Wait()
 		require.NoError(t, unfit())
-		after, _ := l.state.Get()
-		require.Equal(t, before.renewed+1, after.renewed, "its addresses are announced again")
+		after, _ := l.State()
+		require.Equal(t, before.Renewed+1, after.Renewed, "its addresses are announced again")
 	})
 }
 
@@ -65,8 +66,8 @@ func TestHearingWithoutAGateway(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), alone, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5), nil)
 		time.Sleep(time.Hour)
-		require.NoError(t, h.agent.links[7].hearing.unfit(true))
-		require.ErrorIs(t, h.agent.links[7].hearing.unfit(false), errDeadEnd)
+		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
+		require.ErrorIs(t, h.agent.links.All()[0].DeadEnd(false), link.ErrDeadEnd)
 	})
 }
 
@@ -77,7 +78,7 @@ func TestHearingWithoutWitnesses(t *testing.T) {
 		h.deadEnd = true
 		h.mu.Unlock()
 		time.Sleep(time.Minute)
-		require.NoError(t, h.agent.links[7].hearing.unfit(true))
+		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
 	})
 }
 
@@ -91,14 +92,21 @@ func TestDeadEndAfterATenure(t *testing.T) {
 		defer cancel()
 		go func() { _ = f.vip.run(ctx) }()
 		end := f.vip.published.serve(&tenure{hold: f}) // as serve begins
-		f.vip.link.hearing.set(false, true)
+		f.vip.link.SetDeadEnd(false, true)
 		f.vip.update() // as onHearing does
 		require.NoError(t, f.contender.last().Unfit, "an owner stays")
 		end() // as serve ends
 		f.contender.ends <- lease.End{Kind: lease.Transferred, Reason: errTest}
 		synctest.Wait()
-		assert.ErrorIs(t, f.contender.last().Unfit, errDeadEnd)
+		assert.ErrorIs(t, f.contender.last().Unfit, link.ErrDeadEnd)
 		cancel()
 		synctest.Wait()
 	})
 }
+
+// The timing that package link promises.
+const (
+	hearingInterval = time.Second
+	deadEndAfter    = 3
+	ownerAfter      = 12
+)

@@ -31,11 +31,7 @@ type hookRunner interface {
 
 // event is something that happens to the address on this host now.
 func (v *vip) event(kind config.HookEvent, reason string) hook.Event {
-	e := hook.Event{Kind: kind, Address: v.cfg().Addr(), Node: v.locks.Node(), Reason: reason}
-	if v.link != nil {
-		e.Interface = v.link.name
-	}
-	return e
+	return hook.Event{Kind: kind, Address: v.cfg().Addr(), Node: v.locks.Node(), Reason: reason, Interface: v.link.Name}
 }
 
 // onAcquired runs the hooks for an address that this host serves from now on. One that is
@@ -51,14 +47,7 @@ func (v *vip) onAcquired(t *tenure, reason string) {
 	v.published.transitions[counted].Add(1)
 	e := v.event(config.HookAcquired, reason)
 	e.PreviousNode = t.previousNode()
-	v.postAcquired(e)
-}
-
-func (v *vip) postAcquired(e hook.Event) {
-	if v.link == nil {
-		e.Insist, e.Report = true, v.setFailing
-	}
-	v.hooks.Post(e)
+	v.mode.post(e)
 }
 
 // onLeft runs the hooks for an address that this host serves no more.
@@ -71,12 +60,7 @@ func (v *vip) onLeft(o outcome, end lease.Kind, reason string) {
 		kind, counted = config.HookReleased, status.Released
 	}
 	v.published.transitions[counted].Add(1)
-	e := v.event(kind, reason)
-	if v.link == nil {
-		v.setFailing(nil)
-		e.Report = func(error) { v.setFailing(nil) } // what failed has ended only now
-	}
-	v.hooks.Post(e)
+	v.mode.post(v.event(kind, reason))
 }
 
 // previousNode is the node that had the address before; empty: none, or unknown.
@@ -101,7 +85,7 @@ func (v *vip) prepare(ctx context.Context, reason error) {
 func (v *vip) onKept() {
 	e := v.event(config.HookAcquired, "it was not given away after all")
 	e.Still = true
-	v.postAcquired(e)
+	v.mode.post(e)
 }
 
 // setFailing says what does not work although the lock is held; nil: everything works.

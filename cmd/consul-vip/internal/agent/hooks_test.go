@@ -15,6 +15,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -100,9 +101,9 @@ func TestHooksOfATenure(t *testing.T) {
 		"session lost": {free, func(_ *fakeVIP, stop stopper) { stop(lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}) },
 			[]string{"acquired 10.77.0.100 eth0: address bound", "lost 10.77.0.100 eth0: session lost"}},
 		"link down": {free, func(f *fakeVIP, _ stopper) {
-			f.vip.link.update(netif.LinkChanged{Index: 7})
-			time.Sleep(carrierDebounce)
-			f.vip.link.debounce()
+			f.vip.link.Update(netif.LinkChanged{Index: 7})
+			time.Sleep(link.CarrierDebounce)
+			f.vip.link.Debounce()
 		}, []string{"acquired 10.77.0.100 eth0: address bound", "lost 10.77.0.100 eth0: the link is down"}},
 		"conflict": {free, func(f *fakeVIP, _ stopper) { f.claim(strangerMAC) },
 			[]string{"acquired 10.77.0.100 eth0: address bound", "conflict 10.77.0.100 eth0: address conflict: 02:00:00:00:00:09 claims 10.77.0.100"}},
@@ -150,7 +151,7 @@ func TestUnboundAddress(t *testing.T) {
 	runFakeHost(t, cfg, nil, func(h *fakeHost) {
 		assert.Equal(t, []netip.Addr{netip.MustParseAddr("10.0.0.2")}, h.cleared, "somebody else may have it bound")
 		v := h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip
-		require.Nil(t, v.link)
+		require.Empty(t, v.link.Name)
 		for _, e := range []netif.Event{
 			netif.AddressRemoved{Addr: v.cfg().Addr(), Index: 7}, netif.AddressForeign{Addr: v.cfg().Addr()}, netif.Resync{},
 			netif.LinkChanged{Index: 7},
@@ -160,7 +161,7 @@ func TestUnboundAddress(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		assert.NoError(t, h.ineligible("10.0.0.1"))
-		require.ErrorIs(t, h.ineligible("10.0.0.2"), errLinkDown)
+		require.ErrorIs(t, h.ineligible("10.0.0.2"), link.ErrDown)
 
 		// A tenure of it.
 		ctx, cancel := context.WithCancel(context.Background())
@@ -188,7 +189,7 @@ func TestUnboundAddress(t *testing.T) {
 		// It becomes one that is bound.
 		calls := h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2") })
 		assert.Contains(t, calls, "release 10.0.0.1: "+errMoved.Error())
-		assert.NotNil(t, h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.link)
+		assert.Equal(t, "eth0", h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.link.Name)
 	})
 }
 

@@ -269,3 +269,11 @@ func TestKeysThatChangeMeanwhile(t *testing.T) {
 		assert.Len(t, h.runningChecks(), 1)
 	})
 }
+
+// The limits that package hostwatch promises.
+const (
+	lineDebounce = 250 * time.Millisecond
+	wronglyDead  = 10 * time.Second
+	doubledFor   = 24 * time.Hour
+	mostMissed   = 100
+)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -24,12 +25,12 @@ func TestLinkDown(t *testing.T) {
 		down.Up = false
 		for range 3 { // flaps that are too short
 			assert.Empty(t, h.since(func() { h.events <- down }))
-			time.Sleep(carrierDebounce - 1)
+			time.Sleep(link.CarrierDebounce - 1)
 			assert.Empty(t, h.since(func() { h.events <- report }))
 		}
 		calls := h.since(func() {
 			h.events <- down
-			time.Sleep(carrierDebounce)
+			time.Sleep(link.CarrierDebounce)
 		})
 		assert.ElementsMatch(t, []string{
 			"update 10.0.0.1: 100, 0s, not eligible: the link is down",
@@ -51,13 +52,13 @@ func TestLinksDown(t *testing.T) {
 			h.since(func() { h.events <- netif.LinkChanged{Index: index, Up: true} })
 		}
 		h.since(func() { h.events <- netif.LinkChanged{Index: 7} })
-		time.Sleep(carrierDebounce / 2)
+		time.Sleep(link.CarrierDebounce / 2)
 		h.since(func() { h.events <- netif.LinkChanged{Index: 8} })
-		time.Sleep(carrierDebounce / 2)
+		time.Sleep(link.CarrierDebounce / 2)
 		synctest.Wait()
 		require.Error(t, h.ineligible("10.0.0.1"))
 		require.NoError(t, h.ineligible("10.0.0.2"))
-		time.Sleep(carrierDebounce / 2)
+		time.Sleep(link.CarrierDebounce / 2)
 		synctest.Wait()
 		require.Error(t, h.ineligible("10.0.0.2"))
 	})
@@ -67,7 +68,7 @@ func TestLinksDown(t *testing.T) {
 func TestLinkThatIsDownAtTheStart(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.since(func() { h.events <- netif.LinkChanged{Index: 7, Name: "eth0"} })
-		require.ErrorIs(t, h.ineligible("10.0.0.1"), errLinkDown)
+		require.ErrorIs(t, h.ineligible("10.0.0.1"), link.ErrDown)
 	})
 }
 
@@ -97,7 +98,7 @@ func TestDescribeALinkThatIsDown(t *testing.T) {
 		h.since(func() { h.events <- up })
 		h.since(func() { h.events <- down })
 		require.Equal(t, []peer.DescribedLink{eth0, eth1}, described(), "it may come back at once")
-		time.Sleep(carrierDebounce)
+		time.Sleep(link.CarrierDebounce)
 		synctest.Wait()
 		require.Equal(t, []peer.DescribedLink{{Interface: "eth0", MACs: macs}, eth1}, described())
 		h.since(func() { h.events <- up })

@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -26,9 +27,7 @@ type keeper interface {
 	Leave()
 	// Describe says what the other members read about this host.
 	Describe(owner leasestate.Owner)
-	// InLine is how many others would take a lock from its holder rather than this
-	// process, or false if it is no candidate.
-	InLine(s *leasestate.State, name string) (position int, ok bool)
+	hostwatch.Cluster
 	// Contact is what is known of Consul and the session.
 	Contact() lease.Contact
 }
@@ -67,14 +66,9 @@ type agent struct {
 	services  serviceChecks
 	reloads   status.Runs
 	reloadErr error // of the latest reload
-
-	links          map[int]*link             // by interface index
-	reports        map[int]netif.LinkChanged // the latest event of each interface
-	checks         hostChecks
-	hearingChanged latest.Wake // set by followHearing after the hearing of a link has changed
-	measured       map[lossKey]context.CancelFunc
-	debounce       <-chan time.Time          // fires when a link has been down for too long; may be nil
-	missed         map[string]*atomic.Uint64 // by node: intervals of host checks
+	links     *link.Set
+	noLink    *link.Link // without an interface, for addresses with bind = false
+	hosts     *hostwatch.Watcher
 }
 
 // slot is an address's place in the loop: the VIP that runs, and what replaces it.
@@ -94,7 +88,7 @@ func (s *slot) end(reason error) {
 // placement is a VIP's configuration and the link it belongs on.
 type placement struct {
 	cfg     config.VIP
-	link    *link
+	link    *link.Link
 	foreign error // another program has bound the address; may be nil
 }
 
@@ -168,20 +162,19 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			err = a.onEnded(e)
 		case e := <-events:
 			a.dispatch(e)
-		case <-a.debounce:
-			a.debounceLinks()
+		case <-a.links.DebounceDue():
+			a.onLinksChanged(a.links.Debounce()...)
 		case <-keysChanged:
 			before := keys
 			if keys, keysChanged = a.keeper.State(); keys != before {
-				a.checks.updateSoon(lineDebounce)
+				a.hosts.Invalidate()
 			}
-		case <-a.checks.due:
-			a.updateHostChecks()
-			a.updateMeasured()
-		case <-a.checks.changed:
-			a.onHostStates()
-		case <-a.hearingChanged:
-			a.onHearing()
+		case <-a.hosts.UpdateDue():
+			a.onVerdicts(a.hosts.Update())
+		case <-a.hosts.JudgeDue():
+			a.onVerdicts(a.hosts.Judge())
+		case <-a.links.DeadEndsDue():
+			a.onDeadEnds()
 		case <-a.services.changed:
 			a.onServiceStates()
 		case to := <-a.reporter.requests:
@@ -237,12 +230,11 @@ func (a *agent) onEnded(e end) error {
 	s.stop(nil)
 	s.vip.close()
 	delete(a.slots, e.addr)
+	a.hosts.Forget(e.addr)
 	if s.next != nil {
 		a.start(*s.next)
 	}
-	if l := s.vip.link; l != nil {
-		a.closeIfUnused(l)
-	}
+	a.closeIfUnused(s.vip.link)
 	if s.ending {
 		return nil
 	}
@@ -253,22 +245,20 @@ func (a *agent) onEnded(e end) error {
 func (a *agent) dispatch(e netif.Event) {
 	switch e := e.(type) {
 	case netif.LinkChanged:
-		a.onLinkReport(e)
+		a.onLinksChanged(a.links.Report(e)...)
 	case netif.IdentityChanged:
-		a.onIdentityChanged(e.Index)
+		a.onLinksChanged(a.links.Identify(e.Index)...)
 	case netif.AddressRemoved:
-		if s, ok := a.slots[e.Addr]; ok && s.vip.link != nil {
+		if s, ok := a.slots[e.Addr]; ok {
 			s.vip.onRemoved(e.Index)
 		}
 	case netif.AddressForeign:
-		if s, ok := a.slots[e.Addr]; ok && s.vip.link != nil {
+		if s, ok := a.slots[e.Addr]; ok {
 			s.vip.onForeign()
 		}
 	case netif.Resync:
 		for _, s := range a.slots {
-			if l := s.vip.link; l != nil {
-				s.vip.onRemoved(l.index)
-			}
+			s.vip.onRemoved(s.vip.link.Index)
 		}
 	}
 }
@@ -276,11 +266,11 @@ func (a *agent) dispatch(e netif.Event) {
 // onRemoved notes that the kernel has removed the address from an interface. Only
 // the loop calls it.
 func (v *vip) onRemoved(ifindex int) {
-	if v.link.index == ifindex {
+	if v.link.Index == ifindex {
 		v.missing.Set()
 	}
 	if v.fitness.isForeign() {
-		v.recheckForeign()
+		v.mode.recheckForeign()
 	}
 }
 
@@ -290,6 +280,6 @@ func (v *vip) onRemoved(ifindex int) {
 func (v *vip) onForeign() {
 	v.taken.Set()
 	if v.state.get() == stateStandby {
-		v.recheckForeign()
+		v.mode.recheckForeign()
 	}
 }

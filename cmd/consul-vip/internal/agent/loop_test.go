@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
@@ -90,9 +91,9 @@ func TestEventsAfterAReload(t *testing.T) {
 		h.since(func() { h.events <- netif.LinkChanged{Index: 8, Name: "eth1"} })
 		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`) })
 		v := h.agent.slots[addr].vip
-		link, _ := v.link.state.Get()
-		assert.False(t, link.up)
-		require.ErrorIs(t, h.ineligible(addr.String()), errLinkDown)
+		here, _ := v.link.State()
+		assert.False(t, here.Up)
+		require.ErrorIs(t, h.ineligible(addr.String()), link.ErrDown)
 		assert.Equal(t, []string{"update 10.0.0.2: 100, 0s"}, h.since(func() {
 			h.events <- netif.LinkChanged{Index: 8, Name: "eth1", Up: true}
 		}))
@@ -115,7 +116,7 @@ func TestEventsAfterAReload(t *testing.T) {
 func TestNewMACReachesTheLock(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		vip := h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip
-		up := netif.LinkChanged{Index: vip.link.index, Name: vip.link.name, Up: true, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 77}}
+		up := netif.LinkChanged{Index: vip.link.Index, Name: vip.link.Name, Up: true, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 77}}
 		calls := h.since(func() { h.events <- up })
 		assert.Contains(t, calls, "update 10.0.0.1: 100, 0s")
 		assert.Equal(t, "02:00:00:00:00:4d", peer.DecodeOwner(vip.lock().Owner).MAC)

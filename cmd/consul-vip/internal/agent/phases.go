@@ -25,7 +25,7 @@ type phases struct {
 func newPhases(t *tenure) *phases {
 	p := &phases{commit: t.commit, last: time.Now()}
 	if t.victim != nil && t.victim.sure {
-		p.detect = t.victim.dead.found.Sub(t.victim.dead.since)
+		p.detect = t.victim.dead.Found.Sub(t.victim.dead.Since)
 	}
 	return p
 }

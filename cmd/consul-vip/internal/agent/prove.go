@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -19,7 +20,7 @@ var errReleasedLate = errors.New("the previous owner has released the address")
 // prove goes on when everybody's kernel that may have had the address has let it go.
 // A station that still answers after the TTL of everybody before is a stranger. A
 // known stranger that answers has the address still.
-func (v *vip) prove(ctx context.Context, t *tenure, before []leasestate.Before, handover handover) (f freed, o outcome) {
+func (v *vip) prove(ctx context.Context, t *tenure, before []leasestate.Before, handover link.Handover) (f freed, o outcome) {
 	began := time.Now()
 	f.since = began
 	proof, err := v.proveOrHearReleased(ctx, t, before, handover)
@@ -52,7 +53,7 @@ const whileProving time.Duration = math.MaxInt64
 
 // proveOrHearReleased proves that everybody before has let the address go. The owner
 // that hands over may still send released, which is the best proof.
-func (v *vip) proveOrHearReleased(ctx context.Context, t *tenure, before []leasestate.Before, handover handover) (announcer.Proof, error) {
+func (v *vip) proveOrHearReleased(ctx context.Context, t *tenure, before []leasestate.Before, handover link.Handover) (announcer.Proof, error) {
 	if !t.awaitsReleased(before) {
 		return v.proveOnce(ctx, t, before)
 	}
@@ -80,7 +81,7 @@ func (v *vip) proveOrHearReleased(ctx context.Context, t *tenure, before []lease
 // proveOnce asks the wire.
 func (v *vip) proveOnce(ctx context.Context, t *tenure, before []leasestate.Before) (announcer.Proof, error) {
 	addr := v.cfg().Addr()
-	state, _ := v.link.state.Get()
+	state, _ := v.link.State()
 	keys, _ := v.locks.State()
 	c := announcer.ProofConfig{
 		Addr:      addr,
@@ -92,7 +93,7 @@ func (v *vip) proveOnce(ctx context.Context, t *tenure, before []leasestate.Befo
 	if suspect := t.suspect(before); suspect != nil {
 		c.Strangers = []net.HardwareAddr{suspect}
 	}
-	return v.link.wire.Prove(ctx, c)
+	return v.link.Wire.Prove(ctx, c)
 }
 
 // ownersBefore returns the hosts whose kernels may have the address. A member of which
@@ -151,6 +152,6 @@ func (v *vip) leaveToOthers(reason string, err error) outcome {
 // The zero Host: the member has not told, or there is none.
 func (v *vip) memberHost(node string) announcer.Host {
 	keys, _ := v.locks.State()
-	here, _ := v.link.state.Get()
+	here, _ := v.link.State()
 	return here.Member(keys, node, announcer.Of(v.cfg().Addr()))
 }

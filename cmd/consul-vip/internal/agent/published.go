@@ -31,11 +31,8 @@ func (p *published) serve(t *tenure) (end func()) {
 func (v *vip) status() status.Address {
 	cfg, p := v.cfg(), &v.published
 	s := status.Address{
-		VIP: cfg.Addr().String(), Require: cfg.Require, Failing: printable.Error(v.failingNow()), Serving: v.serving(),
+		VIP: cfg.Addr().String(), Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.failingNow()), Serving: v.serving(),
 		Announcements: p.announcements.Load(), Conflicts: p.conflicts.Load(), Rebinds: p.rebinds.Load(),
-	}
-	if v.link != nil {
-		s.Interface = v.link.name
 	}
 	for reason := range s.Transitions {
 		s.Transitions[reason] = p.transitions[reason].Load()
@@ -74,13 +71,4 @@ func (v *vip) addFitness(s *status.Address) {
 	default:
 		s.Fitness = status.Fit
 	}
-}
-
-// serving reports whether this host serves the address at this moment.
-func (v *vip) serving() bool {
-	if v.link == nil {
-		return v.state.get() == stateActive
-	}
-	a := v.published.active.Load()
-	return a != nil && a.inKernel()
 }

@@ -83,7 +83,7 @@ func (a *active) extend(ctx context.Context, now, lifetime time.Duration) outcom
 
 // bindAgain binds an address that had to be unbound while the lock was not certain.
 func (a *active) bindAgain(ctx context.Context, now, lifetime time.Duration) outcome {
-	address, err := a.kernel.Bind(a.link.index, a.cfg().Prefix, lifetime)
+	address, err := a.kernel.Bind(a.link.Index, a.cfg().Prefix, lifetime)
 	if err != nil {
 		return a.refused(err)
 	}

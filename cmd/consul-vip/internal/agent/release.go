@@ -3,24 +3,19 @@ package agent
 import (
 	"context"
 	"net"
-	"net/netip"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// releaseWire is the wire as a release uses it: *announcer.Wire.
-type releaseWire interface {
-	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error
-}
-
 // release stops announcing and unbinds the address, because of o. In a handover it
 // first waits until the successor is ready, which makes the time without an owner as
 // short as possible, if this host still has the address.
-func (v *vip) release(ctx context.Context, handover handover, a *active, o outcome) outcome {
+func (v *vip) release(ctx context.Context, handover link.Handover, a *active, o outcome) outcome {
 	reason, transferred, end := o.err, false, lease.End{}
 	var word leasestate.Record // the record that tells the successor of the handover
 	if o.how == holdEnded {
@@ -44,7 +39,7 @@ func (v *vip) release(ctx context.Context, handover handover, a *active, o outco
 	v.onLeft(o, end.Kind, reason.Error())
 	v.fitness.served(a.Now() - a.began)
 	if o.how == foreign {
-		v.recheckForeign() // the address that was removed may have been that program's
+		v.mode.recheckForeign() // the address that was removed may have been that program's
 	}
 	v.enter(stateReleasing, reason.Error())
 	v.logConflict(o)
@@ -71,7 +66,7 @@ func (a *active) unbind() error {
 func (v *vip) sendReleased(word leasestate.Record) {
 	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout+v.listTime())
 	defer cancel()
-	if err := v.link.wire.SendReleased(ctx, v.cfg().Addr(), v.successorMAC(word), peer.Nonce(word)); err != nil {
+	if err := v.link.Wire.SendReleased(ctx, v.cfg().Addr(), v.successorMAC(word), peer.Nonce(word)); err != nil {
 		v.log.Warn("could not send released, the successor will probe", "error", err)
 	}
 }

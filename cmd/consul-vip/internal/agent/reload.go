@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -140,7 +141,7 @@ func (a *agent) reload(cfg *config.Config) error {
 
 // prepared is what a plan needs to be applied.
 type prepared struct {
-	links   map[netip.Addr]*link
+	links   map[netip.Addr]*link.Link
 	foreign map[netip.Addr]error // the new addresses that another program has bound
 }
 
@@ -157,19 +158,13 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 	if err != nil {
 		return prepared{}, err
 	}
-	links := make(map[netip.Addr]*link)
+	links := make(map[netip.Addr]*link.Link)
 	for _, v := range p.added {
-		if v.Unbound {
-			continue // it belongs on no link
-		}
 		if links[v.Addr()], err = a.linkFor(v, has); err != nil {
 			return prepared{}, err
 		}
 	}
 	for _, c := range p.changed {
-		if c.to.Unbound {
-			continue
-		}
 		if links[c.to.Addr()], err = a.linkAfterChange(c, has); err != nil {
 			return prepared{}, err
 		}
@@ -229,7 +224,7 @@ func (a *agent) apply(p plan, found prepared) {
 	}
 	a.closeUnusedLinks()
 	a.onServiceStates()
-	a.checks.updateSoon(lineDebounce)
+	a.hosts.Invalidate()
 }
 
 // applyVIP starts or changes a VIP. If it moves to another link or prefix, the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -97,11 +96,12 @@ func (t *tenure) fields() (fields []any) {
 // now.
 func (v *vip) lock() lease.Lock {
 	cfg := v.cfg()
+	here, _ := v.link.State()
 	l := lease.Lock{
 		Name:         cfg.Addr().String(),
 		Priority:     cfg.Priority,
 		PreemptDelay: cfg.PreemptDelay,
-		Owner:        v.ownerNow().Encode(),
+		Owner:        v.owner.On(v.link.Name, here.Local, cfg.Addr()).Encode(),
 		Ineligible:   v.ineligible(),
 		Failing:      v.failing,
 		Logger:       v.log.Named("lease"),
@@ -109,22 +109,13 @@ func (v *vip) lock() lease.Lock {
 		Kept:         v.onKept, // a reload may have removed the hooks that have prepared it
 	}
 	if d := v.dead.Load(); d != nil {
-		l.Dead, l.Overtaken = d.session, d.overtaken
+		l.Dead, l.Overtaken = d.Session, d.Overtaken
 	}
 	l.UnfitIneligible, l.Unfit = v.unfit()
 	if timeout := v.hooks.Timeout(config.HookPreRelease, cfg.Addr()); timeout > 0 {
 		l.Prepare, l.PrepareTimeout = v.prepare, timeout
 	}
 	return l
-}
-
-// ownerNow is what readers of the lock should know about this host.
-func (v *vip) ownerNow() peer.Owner {
-	if v.link == nil {
-		return v.owner
-	}
-	here, _ := v.link.state.Get()
-	return v.owner.On(v.link.name, here.Local, v.cfg().Addr())
 }
 
 // update brings the configuration, the link's state and MAC, and the fitness to the

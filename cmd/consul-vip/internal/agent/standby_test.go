@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
@@ -38,11 +39,11 @@ func TestChangeIsNotLost(t *testing.T) {
 			t.Cleanup(cancel)
 		},
 		"while the link is down": func(t *testing.T, f *fakeVIP) {
-			f.vip.link.update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
-			time.Sleep(carrierDebounce)
-			f.vip.link.debounce()
+			f.vip.link.Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
+			time.Sleep(link.CarrierDebounce)
+			f.vip.link.Debounce()
 			f.vip.update()
-			require.ErrorIs(t, f.contender.last().Ineligible, errLinkDown)
+			require.ErrorIs(t, f.contender.last().Ineligible, link.ErrDown)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

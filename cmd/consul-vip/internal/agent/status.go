@@ -49,8 +49,8 @@ type inspection struct {
 func (a *agent) inspect() inspection {
 	i := inspection{status.Snapshot{
 		Node: a.cfg.NodeName, Prefix: a.cfg.Consul.Prefix, ReloadFailed: printable.Error(a.reloadErr),
-		Checks: a.services.status(), HostChecks: a.hostStatus(),
-		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.misses()},
+		Checks: a.services.status(), HostChecks: a.hosts.Status(),
+		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.hosts.Misses()},
 	}, make([]*vip, 0, len(a.slots))}
 	for _, s := range a.slots {
 		i.vips = append(i.vips, s.vip)

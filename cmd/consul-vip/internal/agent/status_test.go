@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/printable"
@@ -93,10 +94,10 @@ func TestLocalStatusOfAnIneligibleHost(t *testing.T) {
 		assert.Equal(t, "check web: the check has not run yet", s.Addresses[0].Ineligible)
 		h.since(func() { h.events <- netif.LinkChanged{Index: 7, Up: true} })
 		h.since(func() { h.events <- netif.LinkChanged{Index: 7} })
-		time.Sleep(2 * carrierDebounce)
+		time.Sleep(2 * link.CarrierDebounce)
 		s = h.status(t)
 		assert.False(t, s.Addresses[1].Eligible)
-		assert.Equal(t, errLinkDown.Error(), s.Addresses[1].Ineligible)
+		assert.Equal(t, link.ErrDown.Error(), s.Addresses[1].Ineligible)
 	})
 }
 
@@ -259,8 +260,8 @@ func TestViewsAgree(t *testing.T) {
 		"fit":                {`require = ["db"]`, "", false, true},
 		"a failing check":    {`require = ["web"]`, "check web: no disk", false, true},
 		"it must not serve":  {`require = ["web"]; when_none_fit = "release"`, "check web: no disk", false, false},
-		"a dead end":         {"", errDeadEnd.Error(), true, true},
-		"a dead end, checks": {`require = ["db"]; when_none_fit = "release"`, errDeadEnd.Error(), true, true},
+		"a dead end":         {"", link.ErrDeadEnd.Error(), true, true},
+		"a dead end, checks": {`require = ["db"]; when_none_fit = "release"`, link.ErrDeadEnd.Error(), true, true},
 	} {
 		prepare := func(h *fakeHost) {
 			onSegment(h)

@@ -2,13 +2,12 @@ package agent
 
 import (
 	"context"
-	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/clock"
@@ -28,13 +27,6 @@ const (
 	unknownTTL = 30 * time.Second
 )
 
-// takeoverWire is the wire as a takeover uses it: *announcer.Wire.
-type takeoverWire interface {
-	SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error
-	Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error)
-	HeardSince(mac net.HardwareAddr, t time.Time) bool
-}
-
 // freed says since when no other kernel has the address, as far as could be found out.
 // Claims from before come from a previous owner.
 type freed struct {
@@ -50,7 +42,7 @@ type freed struct {
 // that from the record, which was written after the address had left the kernel; from
 // the owner's released frame in a handover; from the host check, if this lock was taken
 // from a dead host; or from a proof on the wire.
-func (v *vip) awaitFree(ctx context.Context, t *tenure, handover handover) (f freed, o outcome) {
+func (v *vip) awaitFree(ctx context.Context, t *tenure, handover link.Handover) (f freed, o outcome) {
 	began := time.Now()
 	f.since = began
 	if o := v.awaitLink(ctx); o.how != goesOn {
@@ -86,7 +78,7 @@ func (v *vip) awaitFree(ctx context.Context, t *tenure, handover handover) (f fr
 	case ctx.Err() != nil:
 		o = outcome{how: holdEnded}
 	case usable.Err() != nil:
-		o = outcome{how: linkDown, err: errLinkDown}
+		o = outcome{how: linkDown, err: link.ErrDown}
 	}
 	return f, o
 }
@@ -94,11 +86,11 @@ func (v *vip) awaitFree(ctx context.Context, t *tenure, handover handover) (f fr
 // awaitLink waits until the link is up, for no longer than carrierDebounce.
 func (v *vip) awaitLink(ctx context.Context) outcome {
 	for {
-		state, changed := v.link.state.Get()
+		state, changed := v.link.State()
 		switch {
-		case !state.usable:
-			return outcome{how: linkDown, err: errLinkDown}
-		case state.up:
+		case !state.Usable:
+			return outcome{how: linkDown, err: link.ErrDown}
+		case state.Up:
 			return outcome{}
 		}
 		select {
@@ -115,8 +107,8 @@ func (v *vip) whileUsable(ctx context.Context) (usable context.Context, stop fun
 	usable, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		state, changed := v.link.state.Get()
-		for ; state.usable && usable.Err() == nil; state, changed = v.link.state.Get() {
+		state, changed := v.link.State()
+		for ; state.Usable && usable.Err() == nil; state, changed = v.link.State() {
 			select {
 			case <-changed:
 			case <-usable.Done():
@@ -148,16 +140,16 @@ func (t *tenure) others() []leasestate.Before {
 
 // releasedUnasked reports whether the owner that has transferred the lock has unbound the address
 // without waiting for ready.
-func (t *tenure) releasedUnasked(ctx context.Context, handover handover) bool {
+func (t *tenure) releasedUnasked(ctx context.Context, handover link.Handover) bool {
 	return t.previous.Stopped() || t.handedOver() && handover.AwaitReleased(ctx, peer.DecodeOwner(t.previous.Owner).InterfaceMAC(), peer.Nonce(t.previous), 0)
 }
 
 // exchangeReady sends ready and reports whether the owner has answered with
 // released.
-func (v *vip) exchangeReady(ctx context.Context, t *tenure, handover handover) bool {
+func (v *vip) exchangeReady(ctx context.Context, t *tenure, handover link.Handover) bool {
 	owner, nonce := peer.DecodeOwner(t.previous.Owner).InterfaceMAC(), peer.Nonce(t.previous)
 	for range readyTries {
-		if err := v.link.wire.SendReady(ctx, v.cfg().Addr(), owner, nonce); err != nil && ctx.Err() == nil {
+		if err := v.link.Wire.SendReady(ctx, v.cfg().Addr(), owner, nonce); err != nil && ctx.Err() == nil {
 			v.log.Warn("could not send ready", "error", err)
 		}
 		if handover.AwaitReleased(ctx, owner, nonce, releasedTimeout) {
@@ -185,7 +177,7 @@ func (t *tenure) ttlBegan(now time.Time) time.Time {
 // split network where probes do not reach it. The owner that hands over may still
 // send released, which ends the wait for it. It returns whose kernels may have the
 // address then.
-func (v *vip) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Before, began time.Time, handover handover) []leasestate.Before {
+func (v *vip) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Before, began time.Time, handover link.Handover) []leasestate.Before {
 	left := func() time.Duration { return v.ttlOf(before) - time.Since(began) }
 	if left() > 0 {
 		v.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
@@ -286,20 +287,20 @@ func TestTakeoverWaitsForTheLink(t *testing.T) {
 		down time.Duration
 		want how
 	}{
-		"a short loss":  {carrierDebounce - 1, holdEnded},
-		"a longer loss": {carrierDebounce, linkDown},
+		"a short loss":  {link.CarrierDebounce - 1, holdEnded},
+		"a longer loss": {link.CarrierDebounce, linkDown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
-				f.vip.link.update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
+				f.vip.link.Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
 				o := f.serve(t, free, func(stop stopper) {
 					assert.Empty(t, f.recorded())
 					time.Sleep(test.down)
-					if ended, _ := f.vip.link.debounce(); ended {
+					if ended, _ := f.vip.link.Debounce(); ended {
 						return
 					}
-					f.vip.link.update(netif.LinkChanged{Index: 7, Up: true, HardwareAddr: ownMAC})
+					f.vip.link.Update(netif.LinkChanged{Index: 7, Up: true, HardwareAddr: ownMAC})
 					synctest.Wait()
 					assert.Contains(t, f.recorded(), "bind")
 					stop(stopped)
@@ -315,9 +316,9 @@ func TestTakeoverEndsWithTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.Takeover = config.TakeoverStrict })
 		o := f.serve(t, crashed, func(stopper) {
-			f.vip.link.update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
-			time.Sleep(carrierDebounce)
-			f.vip.link.debounce()
+			f.vip.link.Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
+			time.Sleep(link.CarrierDebounce)
+			f.vip.link.Debounce()
 		})
 		assert.Equal(t, linkDown, o.how)
 		assert.NotContains(t, f.recorded(), "bind")

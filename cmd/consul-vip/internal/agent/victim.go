@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
-	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -16,29 +16,19 @@ import (
 // it from that, late timers or a silent witness, holds a proof up as well.
 const missTimeout = time.Second
 
-// dead is an owner whose host does not answer on the wire. Its lock may be taken.
-type dead struct {
-	session string    // the owner's
-	since   time.Time // when the host was heard last
-	found   time.Time // when it counted as dead
-
-	overtaken bool                      // see lease.Lock.Overtaken
-	silent    *latest.Latest[time.Time] // until when the latest miss of the host check counts
-}
-
 // victim is the owner from which this host has taken the lock.
 type victim struct {
 	node string
 	host announcer.Host
-	dead dead
+	dead hostwatch.Dead
 	sure bool // the write that took the lock was answered, and nobody else was before
 }
 
 // setDead says that the owner of the address is dead, or with nil that it is not. Only
 // the loop calls it.
-func (v *vip) setDead(d *dead) {
+func (v *vip) setDead(d *hostwatch.Dead) {
 	before := v.dead.Swap(d)
-	if (before == nil) != (d == nil) || (d != nil && (before.session != d.session || before.overtaken != d.overtaken)) {
+	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.Overtaken != d.Overtaken)) {
 		v.update()
 	}
 }
@@ -46,7 +36,7 @@ func (v *vip) setDead(d *dead) {
 // victimOf returns from whom this host has taken a lock.
 func (v *vip) victimOf(held *lease.Held) *victim {
 	n := &victim{node: held.TookFrom, host: peer.DecodeOwner(held.Previous.Owner).Station()}
-	if d := v.dead.Load(); d != nil && d.session == held.Previous.Session {
+	if d := v.dead.Load(); d != nil && d.Session == held.Previous.Session {
 		n.dead, n.sure = *d, held.Answered && len(held.Before) == 1
 	}
 	return n
@@ -67,7 +57,7 @@ func (v *vip) stillDead(n *victim) bool {
 	if !v.unheard(n) {
 		return false
 	}
-	until, _ := n.dead.silent.Get()
+	until, _ := n.dead.Silent.Get()
 	return !time.Now().After(until)
 }
 
@@ -77,7 +67,7 @@ func (v *vip) unheard(n *victim) bool {
 	if n == nil || !n.sure {
 		return false
 	}
-	return !slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return v.link.wire.HeardSince(mac, n.dead.since) })
+	return !slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return v.link.Wire.HeardSince(mac, n.dead.Since) })
 }
 
 // awaitMiss is stillDead, but waits for the next miss if the latest one is old: this process was paused, or
@@ -86,7 +76,7 @@ func (v *vip) awaitMiss(ctx context.Context, n *victim) bool {
 	ctx, cancel := context.WithTimeout(ctx, missTimeout)
 	defer cancel()
 	for ctx.Err() == nil && v.unheard(n) {
-		_, missed := n.dead.silent.Get()
+		_, missed := n.dead.Silent.Get()
 		if v.stillDead(n) {
 			return true
 		}
@@ -97,3 +87,6 @@ func (v *vip) awaitMiss(ctx context.Context, n *victim) bool {
 	}
 	return false
 }
+
+// onHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
+func (v *vip) onHostHeard() { v.heard.Set() }

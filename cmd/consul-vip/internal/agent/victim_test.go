@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
@@ -32,7 +32,7 @@ func takenFromH2(f *fakeVIP) tenure {
 	t := crashed
 	t.victim = &victim{
 		node: "h2", host: announcer.Host{MACs: []net.HardwareAddr{victimMAC}}, sure: true,
-		dead: dead{session: "s2", since: time.Now().Add(-time.Second), found: time.Now(), silent: new(latest.Latest[time.Time])},
+		dead: hostwatch.Dead{Session: "s2", Since: time.Now().Add(-time.Second), Found: time.Now(), Silent: new(latest.Latest[time.Time])},
 	}
 	missesNow(t.victim)
 	return t
@@ -42,7 +42,7 @@ func takenFromH2(f *fakeVIP) tenure {
 const missLasts = 50 * time.Millisecond
 
 // missesNow lets the host check miss the host.
-func missesNow(v *victim) { v.dead.silent.Set(time.Now().Add(missLasts)) }
+func missesNow(v *victim) { v.dead.Silent.Set(time.Now().Add(missLasts)) }
 
 // An address that was taken from a dead host is bound at once, unless anything is open.
 func TestTakenFromADeadHost(t *testing.T) {
@@ -55,7 +55,7 @@ func TestTakenFromADeadHost(t *testing.T) {
 		"not sure":           {func(_ *fakeVIP, v *victim) { v.sure = false }, []string{proof}},
 		"heard meanwhile":    {func(f *fakeVIP, _ *victim) { f.heardAt = time.Now() }, []string{proof}},
 		"heard, then bound":  {func(f *fakeVIP, _ *victim) { f.onConfirm = func() { f.heardAt = time.Now() } }, []string{"confirm", proof}},
-		"heard before death": {func(f *fakeVIP, v *victim) { f.heardAt = v.dead.since }, nil},
+		"heard before death": {func(f *fakeVIP, v *victim) { f.heardAt = v.dead.Since }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -82,7 +82,7 @@ func TestPausedDuringATake(t *testing.T) {
 		calls []string
 	}{
 		"missed again": {func(_ *fakeVIP, v *victim) { missesNow(v) }, nil},
-		"back":         {func(f *fakeVIP, v *victim) { f.heardAt = time.Now(); v.dead.silent.Set(time.Time{}) }, []string{proof}},
+		"back":         {func(f *fakeVIP, v *victim) { f.heardAt = time.Now(); v.dead.Silent.Set(time.Time{}) }, []string{proof}},
 		"no miss":      {func(*fakeVIP, *victim) { time.Sleep(missTimeout) }, []string{proof}},
 	} {
 		for moment, paused := range map[string]func(*fakeVIP) (calls []string){
@@ -119,7 +119,7 @@ func TestPausedDuringATake(t *testing.T) {
 func TestWhomALockWasTakenFrom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.vip.setDead(&dead{session: "s2"})
+		f.vip.setDead(&hostwatch.Dead{Session: "s2"})
 		assert.Equal(t, "s2", f.contender.last().Dead)
 		held := &lease.Held{Previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2", Session: "s2"}, TookFrom: "h2", Answered: true, Before: crashed.before}
 		victimOf := func() *victim { return f.vip.victimOf(held) }
@@ -195,9 +195,7 @@ func withMembers(f *fakeVIP) { f.keys = fixture.OwnedBy(fixture.OwnerHost, "s2",
 // onMembersSegment gives this host an address beside the member h3, and a gateway.
 func onMembersSegment(f *fakeVIP) {
 	withMembers(f)
-	state, _ := f.vip.link.state.Get()
-	state.Identity = netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: memberGateway}
-	f.vip.link.state.Set(state)
+	f.vip.link.SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: memberGateway})
 }
 
 // A claim of a member is one of the next owner, or a conflict, and only Consul knows.
@@ -292,30 +290,4 @@ func TestIsolation(t *testing.T) {
 	run(func(f *fakeVIP) { f.silent.Store(true); f.witnessed = true }, []string{"ask the witnesses"})
 	run(func(*fakeVIP) {}, []string{"ask the witnesses", "confirm"})
 	run(func(f *fakeVIP) { f.silent.Store(true); f.heardAt = time.Now().Add(time.Hour) }, []string{})
-}
-
-// All addresses of a link share one look at who was heard.
-func TestHeardNobodyIsCached(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(nil)
-		assert.True(t, f.vip.link.heardNobody())
-		f.heardAt = time.Now()
-		time.Sleep(isolatedAfter/4 - 1)
-		assert.True(t, f.vip.link.heardNobody())
-		time.Sleep(time.Nanosecond)
-		assert.False(t, f.vip.link.heardNobody())
-	})
-}
-
-func TestASlowLookServesThoseThatHaveWaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(nil)
-		f.lookTakes = isolatedAfter / 2
-		var addresses sync.WaitGroup
-		for range 10 {
-			addresses.Go(func() { f.vip.link.heardNobody() })
-		}
-		addresses.Wait()
-		assert.Equal(t, f.lookTakes, f.Now())
-	})
 }

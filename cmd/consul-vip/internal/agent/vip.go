@@ -2,14 +2,14 @@ package agent
 
 import (
 	"context"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
@@ -50,13 +50,6 @@ func (c *currentState) String() string { return string(c.get()) }
 
 func (c *currentState) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
-// handover receives the frames of a handover: *announcer.Handover.
-type handover interface {
-	AwaitReady(ctx context.Context, n announcer.Nonce, timeout time.Duration) bool
-	AwaitReleased(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce, timeout time.Duration) bool
-	Close()
-}
-
 // shared is what the VIPs of a process share.
 type shared struct {
 	kernel     kernel
@@ -77,20 +70,20 @@ type vip struct {
 	shared // log: each line has the address and the current state
 
 	// Set by newVIP, never changed.
-	link    *link // nil: the address is not bound on this host
+	link    *link.Link
+	mode    mode
 	fitness *fitness
 
 	// Written by the loop, read by any goroutine: atomic. Prefix and interface never
 	// change.
 	settings atomic.Pointer[config.VIP]
-	dead     atomic.Pointer[dead] // nil: the owner's host answers, or is not watched
+	dead     atomic.Pointer[hostwatch.Dead] // nil: the owner's host answers, or is not watched
 
 	// Written by the goroutine of run, read wherever a line is logged: atomic.
 	state     currentState
 	published published
 
 	fitnessTold config.HookEvent // the last event of its fitness; owned by the loop
-	seen        ownerSeen        // owned by the loop
 
 	alive *liveness.Loop // the turns of the goroutine of run, which owns it
 
@@ -107,8 +100,12 @@ type vip struct {
 
 // newVIP makes this process contend for the lock of an address, until close. An
 // address that another program has bound is not eligible from the start.
-func newVIP(cfg config.VIP, l *link, bound error, s shared) *vip {
+func newVIP(cfg config.VIP, l *link.Link, bound error, s shared) *vip {
 	v := &vip{shared: s, link: l, missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake()}
+	v.mode = kernelMode{v}
+	if cfg.Unbound {
+		v.mode = hookMode{v}
+	}
 	v.fitness = &fitness{changed: v.update, foreign: bound}
 	if len(cfg.Require) > 0 {
 		v.fitness.unknown = errNotChecked
@@ -162,14 +159,13 @@ func (v *vip) enter(s state, reason string, args ...any) {
 // run is the life of the address on this node, until ctx ends; then it returns nil.
 // An error ends the process.
 func (v *vip) run(ctx context.Context) error {
-	serve := v.serveUnbound
 	v.alive = v.loops.Add("vip " + v.cfg().Addr().String())
 	defer v.alive.End()
-	if v.link != nil {
-		handover := v.link.wire.Handover(v.cfg().Addr())
-		defer handover.Close()
-		serve = func(ctx context.Context, t *tenure) outcome { return v.serve(ctx, t, handover) }
-	}
+	return v.mode.run(ctx)
+}
+
+// contend holds the lock again and again, and calls serve for each tenure.
+func (v *vip) contend(ctx context.Context, serve func(context.Context, *tenure) outcome) error {
 	reason := "started"
 	for {
 		v.enter(stateStandby, reason)
@@ -193,13 +189,13 @@ func (v *vip) run(ctx context.Context) error {
 // returns, the address is unbound, and only then the lock is released. In a
 // handover the lock is transferred first, and a frame tells the successor when the
 // address is unbound.
-func (v *vip) serve(ctx context.Context, t *tenure, handover handover) outcome {
+func (v *vip) serve(ctx context.Context, t *tenure, handover link.Handover) outcome {
 	defer v.published.serve(t)()
 	v.enter(stateAcquired, "lock acquired", t.fields()...)
 	phases := newPhases(t)
 	// From here on no claim is lost. Those from before the address was free do not
 	// count.
-	listener := v.link.wire.Listen(v.cfg().Addr())
+	listener := v.link.Wire.Listen(v.cfg().Addr())
 	defer listener.Close()
 	f, b, o := v.obtain(ctx, t, handover, phases)
 	if o.how != goesOn {
@@ -211,7 +207,7 @@ func (v *vip) serve(ctx context.Context, t *tenure, handover handover) outcome {
 
 // obtain binds the address when no other kernel has it any more. A host that counted as
 // dead and is heard before the address is bound has to prove its release.
-func (v *vip) obtain(ctx context.Context, t *tenure, handover handover, phases *phases) (f freed, b binding, o outcome) {
+func (v *vip) obtain(ctx context.Context, t *tenure, handover link.Handover, phases *phases) (f freed, b binding, o outcome) {
 	if t.handedOver() {
 		defer v.handovers.from(t.previous.From).begin(ctx, handoverStall+v.listTime())()
 		// The owner serves meanwhile. To bind the address later, the lock must be as certain;

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 )
@@ -63,5 +64,5 @@ func logWorstCases(log hclog.Logger, cfg *config.Config) {
 		usually = "within " + (slowest + checkSlack).String() + ", as host_check notices"
 	}
 	worst("this host dies", "taken_over_within", (2*ttl + proving).String(), "usually", usually)
-	worst("the link loses its carrier", "address_gone_within", (carrierReport + carrierDebounce).String())
+	worst("the link loses its carrier", "address_gone_within", (carrierReport + link.CarrierDebounce).String())
 }

@@ -78,7 +78,7 @@ var takeoverMutations = []mutation{
 		"an address that was taken is bound unasked",
 		"cmd/consul-vip/internal/agent/victim.go",
 		"	if n == nil || !n.sure {\n\t\treturn false",
-		"if n != nil {\nn.dead.silent = new(latest.Latest[time.Time])\nn.dead.silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
+		"if n != nil {\nn.dead.Silent = new(latest.Latest[time.Time])\nn.dead.Silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
 		"from which it was taken", "",
 	},
 }
@@ -235,7 +235,7 @@ var reloadMutations = []mutation{
 	},
 	{
 		"the end of one address closes the link of the others",
-		"cmd/consul-vip/internal/agent/link.go",
+		"cmd/consul-vip/internal/agent/links.go",
 		"if s.vip.link == l || (s.next != nil && s.next.link == l) {", "if s.next != nil && s.next.link == l {",
 		"", "reconfigured|refused|move|pause",
 	},

@@ -1,4 +1,4 @@
-package agent
+package link
 
 import (
 	"context"
@@ -24,7 +24,8 @@ type wires struct {
 	mac net.HardwareAddr // the last one set; nil: the wires have found it themselves
 }
 
-func newWires(open func(announcer.Family) (*announcer.Wire, error)) *wires {
+// NewWire returns a Wire that opens the wire of a family when an address first uses it.
+func NewWire(open func(announcer.Family) (*announcer.Wire, error)) Wire {
 	return &wires{open: open, used: latest.NewWake(), of: map[announcer.Family]*announcer.Wire{}}
 }
 
@@ -128,8 +129,8 @@ func (w *wires) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 
 // All others are methods of the wire of an address.
 
-func (w *wires) Listen(addr netip.Addr) listener   { return w.wire(addr).Listen(addr) }
-func (w *wires) Handover(addr netip.Addr) handover { return w.wire(addr).Handover(addr) }
+func (w *wires) Listen(addr netip.Addr) Listener   { return w.wire(addr).Listen(addr) }
+func (w *wires) Handover(addr netip.Addr) Handover { return w.wire(addr).Handover(addr) }
 
 func (w *wires) Announce(ctx context.Context, a announcer.Announcement, again <-chan struct{}) error {
 	return w.wire(a.Addr).Announce(ctx, a, again)
@@ -186,4 +187,41 @@ func (w *wires) Hears(ctx context.Context, source netip.Addr, ws announcer.Witne
 func (w *wires) Met(host netip.Addr) bool {
 	wire := w.wire(host)
 	return wire != nil && wire.Met(host)
+}
+
+// Listener delivers claims of an address: *announcer.Listener.
+type Listener interface {
+	Claims() <-chan announcer.Claim
+	Close()
+}
+
+// Handover receives the frames of a handover: *announcer.Handover.
+type Handover interface {
+	AwaitReady(ctx context.Context, n announcer.Nonce, timeout time.Duration) bool
+	AwaitReleased(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce, timeout time.Duration) bool
+	Close()
+}
+
+// Wire is the network segment behind an interface; see [announcer.Wire] for its methods.
+type Wire interface {
+	Run(ctx context.Context) error
+	Use(addr netip.Addr) error // comes before anything else about an address
+	Uses(f announcer.Family) bool
+	SetHardwareAddr(mac net.HardwareAddr)
+
+	Announce(ctx context.Context, a announcer.Announcement, restart <-chan struct{}) error
+	Listen(addr netip.Addr) Listener
+	Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error)
+	Handover(addr netip.Addr) Handover
+	SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error
+	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error
+
+	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
+	MeasureLoss(ctx context.Context, source netip.Addr, host announcer.Host, interval time.Duration) error
+	Meet(ctx context.Context, source, host netip.Addr) error
+	Met(host netip.Addr) bool
+	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
+	Hears(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
+	HeardSince(mac net.HardwareAddr, t time.Time) bool
+	LastHeard() time.Time
 }

@@ -1,0 +1,106 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/clock"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// A link checks every hearingInterval whether it hears a witness. It counts rounds, not time, which also
+// passes while the process does not run.
+const (
+	hearingInterval = time.Second
+	// After deadEndAfter silent rounds the link is a dead end for the addresses of others, until as many
+	// rounds have had an answer. So owners rank first when a whole segment comes back, and nothing moves.
+	deadEndAfter = 3
+	// After ownerAfter silent rounds it is one for this host's own addresses too. By then Consul has removed a
+	// member whose host has died, so the owner cannot hand over to it.
+	ownerAfter = 12
+)
+
+// ErrDeadEnd means that a link is up but leads nowhere: a switch may block the port, and a bridge stays up
+// through its virtual machines when its cable is out.
+var ErrDeadEnd = errors.New("it hears neither the gateway nor another member on the wire")
+
+// followHearing detects whether l is a dead end, until ctx ends.
+func (s *Set) followHearing(ctx context.Context, l *Link) {
+	silent, heard := 0, deadEndAfter // consecutive rounds
+	deadEnd := false
+	for ctx.Err() == nil {
+		keys, _ := s.Keys()
+		hears, gateway := l.hears(ctx, keys)
+		if hears {
+			silent, heard = 0, heard+1
+		} else {
+			silent, heard = silent+1, 0
+		}
+		deadEnd = silent >= deadEndAfter || (deadEnd && heard < deadEndAfter)
+		if ctx.Err() == nil && l.SetDeadEnd(gateway && silent >= ownerAfter, deadEnd) {
+			s.hearing.Set()
+		}
+		clock.Sleep(ctx, hearingInterval)
+	}
+}
+
+// hears probes the gateway and the other members, and is true if there are none. gateway reports whether a
+// gateway has ever answered: without one, all other hosts may have died.
+func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, gateway bool) {
+	here, _ := l.state.Get()
+	asked := false
+	for _, f := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
+		w := here.Witnesses(keys, f, "")
+		addr := w.Gateway.Addr
+		if !addr.IsValid() && len(w.Others) > 0 {
+			addr = w.Others[0].Addr
+		}
+		source := here.Identity.Source(addr)
+		if !addr.IsValid() || !source.IsValid() || !l.Wire.Uses(f) {
+			continue
+		}
+		if l.Wire.Hears(ctx, source, w) {
+			return true, true
+		}
+		asked, gateway = true, gateway || l.Wire.Met(w.Gateway.Addr)
+	}
+	return !asked || !here.Up, gateway
+}
+
+// isolatedAfter is how long a link must be silent before an owner probes the witnesses. Standbys probe an
+// owner many times a second.
+const isolatedAfter = time.Second
+
+// lastHeard caches when a link last heard another station.
+type lastHeard struct {
+	at   time.Time // zero: nobody
+	asOf time.Time
+}
+
+// HeardNobody reports whether no other station was heard for a while. Every address calls it each second,
+// and the answer costs a dump of all interfaces, so it is cached for a quarter of a second.
+func (l *Link) HeardNobody() bool {
+	last := <-l.heard // the others wait for this read
+	if time.Since(last.asOf) >= isolatedAfter/4 {
+		last.at = l.Wire.LastHeard()
+		last.asOf = time.Now() // a slow read also serves those that waited for it
+	}
+	l.heard <- last
+	return time.Since(last.at) >= isolatedAfter
+}
+
+// DeadEnd returns [ErrDeadEnd] if other hosts should serve an address, which this host may own, or nil.
+func (l *Link) DeadEnd(owner bool) error {
+	if l.ownerDeadEnd.Load() || (!owner && l.standbyDeadEnd.Load()) {
+		return ErrDeadEnd
+	}
+	return nil
+}
+
+// SetDeadEnd sets the result of [Link.DeadEnd], and reports whether that has changed.
+func (l *Link) SetDeadEnd(owner, standby bool) (changed bool) {
+	a, b := l.ownerDeadEnd.Swap(owner), l.standbyDeadEnd.Swap(standby)
+	return a != owner || b != standby
+}

@@ -1,0 +1,153 @@
+// Package link keeps the network interfaces that addresses use, each with its wires and its state.
+//
+// The agent's loop owns the [Set]. Its methods return the links that have changed, and the loop passes that
+// on; VIPs follow [Link.State]. An open link runs these goroutines until it is closed: the wire of each
+// family in use, one that introduces the gateways to the wire, and one that detects a dead end.
+package link
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// CarrierDebounce is how long a link may be down before this host gives up the
+// addresses on it.
+const CarrierDebounce = 500 * time.Millisecond
+
+// ErrDown means that a link has been down for longer than [CarrierDebounce].
+var ErrDown = errors.New("the link is down")
+
+// Link is one network interface with its wires, shared by all VIPs on it.
+type Link struct {
+	Index int
+	Name  string
+	Wire  Wire
+
+	state latest.Latest[State] // set by the loop
+	used  latest.Wake          // set after an address has begun to use the wire
+	heard chan lastHeard       // holds its one value, unless a goroutine is using it
+	// Whether the link is a dead end for the addresses that this host owns, and for the others.
+	ownerDeadEnd, standbyDeadEnd atomic.Bool
+
+	// Owned by the loop.
+	stop          context.CancelFunc // ends the goroutines; nil unless the link is open
+	reported      bool               // the kernel has reported the link
+	downSince     time.Time          // while the link is down and still usable
+	deadEndLogged bool
+}
+
+// State returns the latest state, and a channel that closes when there is a newer one.
+func (l *Link) State() (State, <-chan struct{}) { return l.state.Get() }
+
+// Closed reports whether the link is no longer in its [Set]. Only the loop calls it.
+func (l *Link) Closed() bool { return l.stop == nil }
+
+// Use opens the wire for an address, if necessary, and has it meet the gateway.
+func (l *Link) Use(addr netip.Addr) error {
+	defer l.used.Set()
+	return l.Wire.Use(addr)
+}
+
+// SetIdentity reports whether the identity differs from the previous one. Only the loop calls it.
+func (l *Link) SetIdentity(identity netif.Identity) bool {
+	state, _ := l.state.Get()
+	if state.Identity.Equal(identity) {
+		return false
+	}
+	state.Identity = identity
+	l.state.Set(state)
+	return true
+}
+
+// State is the latest that the kernel has reported about a link.
+type State struct {
+	Up     bool // administratively up, and with a carrier
+	Usable bool // up, or down for less than CarrierDebounce
+	peer.Local
+	// Renewed counts the events after which addresses must be announced again: the link came up, got another
+	// MAC, or stopped being a dead end.
+	Renewed int
+}
+
+// New assumes that the link is up. The watch of the kernel begins with a report
+// of every interface, which corrects that at once.
+func New(ifi *net.Interface, wire Wire) *Link {
+	l := &Link{Index: ifi.Index, Name: ifi.Name, Wire: wire, used: latest.NewWake(), heard: make(chan lastHeard, 1)}
+	l.heard <- lastHeard{}
+	l.state.Set(State{Up: true, Usable: true, Local: peer.Local{MAC: ifi.HardwareAddr}})
+	return l
+}
+
+// Update applies a report of the kernel. It returns the states before and after.
+func (l *Link) Update(e netif.LinkChanged) (before, after State) {
+	before, _ = l.state.Get()
+	after = before
+	after.Up = e.Up
+	after.Usable = e.Up || (before.Usable && l.reported)
+	l.reported = true
+	if before.Up {
+		l.downSince = time.Now()
+	}
+	if !e.Removed && !bytes.Equal(before.MAC, e.HardwareAddr) {
+		after.MAC = e.HardwareAddr
+		l.Wire.SetHardwareAddr(e.HardwareAddr)
+	}
+	if e.Up && !before.Up || !bytes.Equal(before.MAC, after.MAC) {
+		after.Renewed++
+	}
+	if !after.equal(before) {
+		l.state.Set(after)
+	}
+	return before, after
+}
+
+// Debounce makes the link unusable if it has been down for too long. Otherwise it returns how much longer
+// it may be down, or 0 if it is not down.
+func (l *Link) Debounce() (ended bool, left time.Duration) {
+	s, _ := l.state.Get()
+	if s.Up || !s.Usable {
+		return false, 0
+	}
+	if left := CarrierDebounce - time.Since(l.downSince); left > 0 {
+		return false, left
+	}
+	s.Usable = false
+	l.state.Set(s)
+	return true, 0
+}
+
+func (s State) equal(o State) bool {
+	return s.Up == o.Up && s.Usable == o.Usable && s.Renewed == o.Renewed && bytes.Equal(s.MAC, o.MAC) && s.Identity.Equal(o.Identity)
+}
+
+// meetGateways has the wire meet the gateways of the link, until ctx ends: in a proof, the
+// silence of one that the wire does not know would pass for a segment without a witness.
+func (l *Link) meetGateways(ctx context.Context) {
+	for ctx.Err() == nil {
+		state, changed := l.state.Get()
+		meeting, stop := context.WithCancel(ctx)
+		var all sync.WaitGroup
+		for _, gateway := range []netip.Addr{state.Identity.Gateway, state.Identity.Gateway6} {
+			if source := state.Identity.Source(gateway); gateway.IsValid() && source.IsValid() {
+				all.Go(func() { _ = l.Wire.Meet(meeting, source, gateway) }) // Run reports a failure of the wire
+			}
+		}
+		select {
+		case <-changed:
+		case <-l.used:
+		case <-ctx.Done():
+		}
+		stop()
+		all.Wait()
+	}
+}
