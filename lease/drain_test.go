@@ -110,22 +110,27 @@ func TestDrainedNodeServesUntilASuccessorComes(t *testing.T) {
 }
 
 func TestAllMembersDrained(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
-		b.drain("h1")
-		b.drain("h2")
-		synctest.Wait()
-		owner, other := h, next
-		if len(next.held) > 0 { // h1 may have been faster than the second key
-			h.ends(Transferred)
-			owner, other = next, b.hold()
-		}
-		sleep(time.Minute)
-		require.Empty(t, owner.lost)
-		owner.stops("stopped")
-		sleep(time.Minute)
-		require.Empty(t, b.consul.Get(lockKey).Session, "it stays free")
-		_ = other.release("done")
-	})
+	for name, order := range map[string][]string{"the owner first": {"h1", "h2"}, "the owner last": {"h2", "h1"}} {
+		t.Run(name, func(t *testing.T) {
+			pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+				for _, node := range order {
+					b.drain(node)
+					synctest.Wait()
+				}
+				owner, other := h, next
+				if order[0] == "h1" {
+					h.ends(Transferred)
+					owner, other = next, b.hold()
+				}
+				sleep(time.Minute)
+				require.Empty(t, owner.lost)
+				owner.stops("stopped")
+				sleep(time.Minute)
+				require.Empty(t, b.consul.Get(lockKey).Session, "it stays free")
+				_ = other.release("done")
+			})
+		})
+	}
 }
 
 func TestDrainOutlivesTheProcess(t *testing.T) {
