@@ -36,7 +36,7 @@ func TestNoProjectURL(t *testing.T) {
 	if exec.Command("git", "rev-parse").Run() != nil {
 		t.Skip("needs a git checkout")
 	}
-	found, err := exec.Command("git", "-C", "..", "grep", "-nE", projectURL, "--", ":!packaging/urls_test.go", ":!*.md", ":!packaging/site").Output()
+	found, err := exec.Command("git", "-C", "..", "grep", "-nE", projectURL, "--", ":!packaging/urls_test.go").Output()
 	require.Empty(t, string(found))
 	if exit := new(exec.ExitError); !errors.As(err, &exit) || exit.ExitCode() != 1 { // 1: no match
 		require.NoError(t, err)
