@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/announce"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -41,9 +41,9 @@ func exitCode(err error) int {
 		return exitUsage
 	case errors.As(err, &cfg), errors.Is(err, errImport):
 		return exitConfig
-	case errors.Is(err, agent.ErrConflict), errors.Is(err, announce.ErrConflict), errors.Is(err, errSeveral):
+	case errors.Is(err, vip.ErrConflict), errors.Is(err, announce.ErrConflict), errors.Is(err, errSeveral):
 		return exitConflict
-	case errors.Is(err, lease.ErrLockLost), errors.Is(err, lease.ErrSessionLost), errors.Is(err, agent.ErrAddressLost):
+	case errors.Is(err, lease.ErrLockLost), errors.Is(err, lease.ErrSessionLost), errors.Is(err, vip.ErrAddressLost):
 		return exitLost
 	}
 	return exitFailure

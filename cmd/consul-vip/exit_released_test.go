@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/announce"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -18,8 +18,8 @@ func TestReleasedExitCodes(t *testing.T) {
 		1: {lease.ErrNodeTaken},
 		2: {consul.ErrDatacenter},
 		3: {errImport},
-		4: {lease.ErrLockLost, lease.ErrSessionLost, agent.ErrAddressLost},
-		5: {agent.ErrConflict, announce.ErrConflict, errSeveral},
+		4: {lease.ErrLockLost, lease.ErrSessionLost, vip.ErrAddressLost},
+		5: {vip.ErrConflict, announce.ErrConflict, errSeveral},
 	} {
 		for _, err := range errs {
 			assert.Equal(t, code, exitCode(err), "%v", err)

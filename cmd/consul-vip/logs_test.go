@@ -18,7 +18,7 @@ import (
 
 // loggers are the packages whose lines the agent logs.
 var loggers = []string{
-	".", "internal/agent", "internal/link", "internal/hostwatch", "internal/health", "internal/hook", "internal/daemon",
+	".", "internal/agent", "internal/vip", "internal/link", "internal/hostwatch", "internal/health", "internal/hook", "internal/daemon",
 	"internal/status", "internal/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 

@@ -1,40 +1,14 @@
-// Package agent is the process: it connects the configuration, the locks in
-// Consul, the network and the kernel, and runs every VIP until it is stopped or
-// one VIP fails.
+// Package agent decides what runs: it assembles the process, and runs a VIP for every configured address
+// until it is stopped or one VIP fails.
 //
-// # Files
+// The goroutine that calls [Run] is the loop. It owns the slots, the links and the checks, receives all
+// events by channels, and never blocks longer than one netlink request. It starts one goroutine for each
+// VIP, and the background goroutines: the keeper, the kernel watch, hooks, links, checks and the status.
 //
-// agent.go assembles the process. loop.go runs the VIPs, reload.go changes which
-// ones run, link.go holds the interfaces they share. The life of one address is
-// in vip.go and in one file per logged state: standby.go, takeover.go and bind.go
-// (the state "acquired"), active.go and refresh.go, and release.go. conflict.go reacts
-// to other stations. outcome.go says how a step ended, fitness.go why this host cannot
-// serve an address. local.go tells on this host what the process knows of itself, history.go
-// keeps what has happened last.
-//
-// # Goroutines
-//
-// The goroutine that calls [Run] is the loop. It alone knows which VIPs run and on
-// which links; all fields of the agent belong to it. The others reach it by
-// channels: events of the kernel, failures, and ends of VIPs.
-//
-// The loop starts one goroutine per VIP, which ends when its context is cancelled
-// or the VIP fails, and reports its end to the loop. The loop returns only after
-// the last of them has reported. It reaches a running VIP in four ways, none of
-// which blocks for long: it cancels the VIP's context, replaces its configuration
-// (an atomic pointer), updates its lock, and sets one of its wakes.
-//
-// The loop also starts the background goroutines that VIPs depend on: the lease
-// keeper, the watch of the kernel, and one wire per link. They end after the last
-// VIP, because a VIP needs all of them to release its address, or, a wire, when no
-// VIP uses its link any more. Run waits for them.
-//
-// A VIP's goroutine goes through all states of its address by itself, inside
-// lease's Hold while the lock is held. It starts one goroutine, which announces
-// the address from "active" on. It reads
-// only what never changes or is atomic, and is joined before the address is unbound.
-//
-// A link's state is a latest.Latest: the loop sets it, the VIPs on it follow it.
+// A start is a reload from a configuration without addresses: newPlan compares, prepare does all that can
+// fail, and apply changes. A VIP that moves ends before its replacement starts, so the process never holds
+// an address twice. A shutdown first leaves the members, so that nobody transfers a lock here, then ends
+// the VIPs, and the background goroutines last.
 package agent
 
 import (
@@ -54,8 +28,8 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
@@ -137,18 +111,11 @@ type Machine struct {
 	Now func() time.Duration
 }
 
-// Host is the interfaces and addresses of a machine: *netif.Host, adapted by
-// hostKernel.
-type Host = host
-
-// Address is an address while it is bound.
-type Address = bound
-
 // RunOn is [Run] on any machine. It does not check the capabilities of the process,
 // nor keep out a second instance.
 func RunOn(ctx context.Context, o Options, m Machine) error {
 	err := assemble(m, o).run(ctx, o)
-	var conflict *ConflictError
+	var conflict *vip.ConflictError
 	switch {
 	case ctx.Err() != nil:
 		o.Logger.Info("stopped", "reason", context.Cause(ctx))
@@ -226,7 +193,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL,
 		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
 	}
-	a.shared = shared{m.Host, p.keeper, p.hooks, newTurns(), newHandovers(), peer.ProcessOwner(), empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history}
+	a.env = vip.NewEnv(m.Host, p.keeper, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
 	return a
 }
 
@@ -235,7 +202,7 @@ type hostKernel struct{ *netif.Host }
 
 func (k hostKernel) Interfaces() (Interfaces, error) { return k.Host.Interfaces() }
 
-func (k hostKernel) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (bound, error) {
+func (k hostKernel) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (vip.Address, error) {
 	a, err := k.Host.Bind(ifindex, p, lifetime)
 	if err != nil {
 		return nil, err // not a nil *netif.Address in a bound

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
@@ -35,7 +37,7 @@ import (
 // acquires a lock. It records what the agent does.
 type fakeHost struct {
 	recorder
-	kernel // nil: no address is bound without a lock
+	vip.Kernel // nil: no address is bound without a lock
 
 	agent  *agent
 	log    bytes.Buffer // JSON
@@ -64,7 +66,7 @@ type fakeHost struct {
 	inLine    map[string]int // by address: this host's place among the successors
 	checks    []*hostCheckCall
 	services  *fakeServices // may be nil
-	hooks     fakeHooks
+	hooks     fixture.Hooks
 	contact   lease.Contact
 	manager   daemon.ServiceManager
 
@@ -267,7 +269,7 @@ func (h *fakeHost) Run(ctx context.Context) error {
 	return nil
 }
 
-func (h *fakeHost) Contend(l lease.Lock) contender {
+func (h *fakeHost) Contend(l lease.Lock) vip.Contender {
 	c := &hostContender{h, l}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -355,3 +357,24 @@ func (h *fakeHost) InLine(_ *leasestate.State, name string) (int, bool) {
 	position, ok := h.inLine[name]
 	return position, ok
 }
+
+// recorder records the calls that the code under test makes. It is safe for
+// concurrent use.
+type recorder struct {
+	mu    sync.Mutex
+	calls []string
+}
+
+func (r *recorder) record(call string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.calls = append(r.calls, call)
+}
+
+func (r *recorder) recorded() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append([]string(nil), r.calls...)
+}
+
+var errTest = errors.New("ended by a test")

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
-	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -79,28 +77,6 @@ func TestHearingWithoutWitnesses(t *testing.T) {
 		h.mu.Unlock()
 		time.Sleep(time.Minute)
 		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
-	})
-}
-
-// A host that hears nobody keeps its own addresses, but is behind the others as soon as an operator has
-// moved one away.
-func TestDeadEndAfterATenure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(nil)
-		f.contender.ends = make(chan lease.End)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go func() { _ = f.vip.run(ctx) }()
-		end := f.vip.published.serve(&tenure{hold: f}) // as serve begins
-		f.vip.link.SetDeadEnd(false, true)
-		f.vip.update() // as onHearing does
-		require.NoError(t, f.contender.last().Unfit, "an owner stays")
-		end() // as serve ends
-		f.contender.ends <- lease.End{Kind: lease.Transferred, Reason: errTest}
-		synctest.Wait()
-		assert.ErrorIs(t, f.contender.last().Unfit, link.ErrDeadEnd)
-		cancel()
-		synctest.Wait()
 	})
 }
 

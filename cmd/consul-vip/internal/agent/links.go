@@ -7,6 +7,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 )
 
@@ -34,7 +35,7 @@ func (a *agent) linkFor(v config.VIP, has Interfaces) (*link.Link, error) {
 func (a *agent) onLinksChanged(changed ...*link.Link) {
 	for _, l := range changed {
 		for _, v := range a.vipsOn(l) {
-			v.update()
+			v.Update()
 		}
 		a.keeper.Describe(a.links.Describe())
 		a.hosts.Invalidate()
@@ -45,14 +46,14 @@ func (a *agent) onLinksChanged(changed ...*link.Link) {
 func (a *agent) onDeadEnds() {
 	a.links.DeadEnds()
 	for _, s := range a.slots {
-		s.vip.update()
+		s.vip.Update()
 	}
 }
 
 // watched yields the addresses for the host checks.
 func (a *agent) watched(yield func(hostwatch.Address) bool) {
 	for _, s := range a.slots {
-		if !yield(hostwatch.Address{Config: s.vip.cfg(), Link: s.vip.link, Eligible: s.vip.ineligible() == nil}) {
+		if !yield(hostwatch.Address{Config: s.vip.Config(), Link: s.vip.Link(), Eligible: s.vip.Ineligible() == nil}) {
 			return
 		}
 	}
@@ -62,17 +63,17 @@ func (a *agent) watched(yield func(hostwatch.Address) bool) {
 func (a *agent) onVerdicts(verdicts hostwatch.Verdicts) {
 	for _, l := range verdicts.HeardOn {
 		for _, v := range a.vipsOn(l) {
-			v.onHostHeard()
+			v.OnHostHeard()
 		}
 	}
 	for addr, dead := range verdicts.Dead {
-		a.slots[addr].vip.setDead(dead)
+		a.slots[addr].vip.SetDead(dead)
 	}
 }
 
-func (a *agent) vipsOn(l *link.Link) (vips []*vip) {
+func (a *agent) vipsOn(l *link.Link) (vips []*vip.VIP) {
 	for _, s := range a.slots {
-		if s.vip.link == l {
+		if s.vip.Link() == l {
 			vips = append(vips, s.vip)
 		}
 	}
@@ -87,7 +88,7 @@ func (a *agent) onFailed(err error) error {
 		return err
 	}
 	for _, s := range a.slots {
-		if (s.vip.link == failed.Link && !s.ending) || (s.next != nil && s.next.link == failed.Link) {
+		if (s.vip.Link() == failed.Link && !s.ending) || (s.next != nil && s.next.link == failed.Link) {
 			return err
 		}
 	}
@@ -104,7 +105,7 @@ func (a *agent) linkAfterChange(c change, has Interfaces) (*link.Link, error) {
 	if s.next != nil {
 		return s.next.link, nil
 	}
-	return s.vip.link, nil
+	return s.vip.Link(), nil
 }
 
 // closeUnusedLinks closes the links that no slot uses.
@@ -117,7 +118,7 @@ func (a *agent) closeUnusedLinks() {
 // closeIfUnused closes l if no slot uses it.
 func (a *agent) closeIfUnused(l *link.Link) {
 	for _, s := range a.slots {
-		if s.vip.link == l || (s.next != nil && s.next.link == l) {
+		if s.vip.Link() == l || (s.next != nil && s.next.link == l) {
 			return
 		}
 	}

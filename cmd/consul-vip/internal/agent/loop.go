@@ -9,9 +9,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
@@ -21,7 +23,7 @@ import (
 
 // keeper holds locks as a member of the cluster: *lease.Keeper.
 type keeper interface {
-	locks
+	vip.Locks
 	Run(ctx context.Context) error
 	Prioritize(delta int) (offset int)
 	Leave()
@@ -37,9 +39,9 @@ type Interfaces interface {
 	Find(addr netip.Addr, name string) (*net.Interface, error)
 }
 
-// host is this machine: *netif.Host, adapted by hostKernel.
-type host interface {
-	kernel
+// Host is the interfaces and addresses of a machine: *netif.Host, adapted by hostKernel.
+type Host interface {
+	vip.Kernel
 	Interfaces() (Interfaces, error)
 	Clear(addrs []netip.Addr) ([]netip.Prefix, error)
 	Watch(ctx context.Context, events chan<- netif.Event) error
@@ -54,7 +56,7 @@ type agent struct {
 	machine Machine
 	parts
 	reporter   *reporter
-	shared     shared
+	env        vip.Env
 	background *background
 	ended      chan end // receives the end of each VIP
 
@@ -73,7 +75,7 @@ type agent struct {
 
 // slot is an address's place in the loop: the VIP that runs, and what replaces it.
 type slot struct {
-	vip    *vip
+	vip    *vip.VIP
 	stop   context.CancelCauseFunc
 	ending bool       // end was called
 	next   *placement // starts when vip has ended; may be nil
@@ -131,13 +133,13 @@ func (a *agent) run(ctx context.Context, o Options) error {
 func (a *agent) onServiceStates() {
 	a.services.logChanges()
 	for _, s := range a.slots {
-		s.vip.require(a.services.fitness(s.vip.cfg().Require))
+		s.vip.Require(a.services.fitness(s.vip.Config().Require))
 	}
 }
 
-// loopTurn is how long the loop may take from one event to the next. It never waits for
+// loopWatchdog is how long the loop may take from one event to the next. It never waits for
 // anything but the kernel.
-const loopTurn = 20 * time.Second
+const loopWatchdog = 20 * time.Second
 
 // loop handles events, reloads and priority steps until ctx ends or something
 // fails. Then it ends all VIPs, and returns the first reason after the last VIP
@@ -146,12 +148,12 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 	stopped, reload, refused, priority := ctx.Done(), o.Reload, o.Refused, o.Priority
 	alive := a.machine.Loops.Add("agent")
 	defer alive.End()
-	tick := time.NewTicker(loopTurn / 4)
+	tick := time.NewTicker(loopWatchdog / 4)
 	defer tick.Stop()
 	keys, keysChanged := a.keeper.State()
 	for reason == nil || len(a.slots) > 0 {
 		var err error
-		alive.Turn(loopTurn)
+		alive.Turn(loopWatchdog)
 		select {
 		case <-tick.C: // shows that the loop turns
 		case <-stopped:
@@ -199,12 +201,12 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 // start runs a VIP whose address has no slot. Its goroutine ends by reporting to
 // the loop, which does not return before it has received every report.
 func (a *agent) start(p placement) {
-	v := newVIP(p.cfg, p.link, p.foreign, a.shared)
+	v := vip.New(p.cfg, p.link, p.foreign, a.env)
 	ctx, stop := context.WithCancelCause(a.background.ctx)
-	v.require(a.services.fitness(p.cfg.Require))
+	v.Require(a.services.fitness(p.cfg.Require))
 	addr := p.cfg.Addr()
 	a.slots[addr] = &slot{vip: v, stop: stop}
-	go func() { a.ended <- end{addr, v.run(ctx)} }()
+	go func() { a.ended <- end{addr, v.Run(ctx)} }()
 }
 
 // endAll ends the VIPs. Leave comes first, so that no other member transfers a
@@ -228,13 +230,13 @@ func (a *agent) end(addr netip.Addr, reason error) {
 func (a *agent) onEnded(e end) error {
 	s := a.slots[e.addr]
 	s.stop(nil)
-	s.vip.close()
+	s.vip.Close()
 	delete(a.slots, e.addr)
 	a.hosts.Forget(e.addr)
 	if s.next != nil {
 		a.start(*s.next)
 	}
-	a.closeIfUnused(s.vip.link)
+	a.closeIfUnused(s.vip.Link())
 	if s.ending {
 		return nil
 	}
@@ -250,36 +252,29 @@ func (a *agent) dispatch(e netif.Event) {
 		a.onLinksChanged(a.links.Identify(e.Index)...)
 	case netif.AddressRemoved:
 		if s, ok := a.slots[e.Addr]; ok {
-			s.vip.onRemoved(e.Index)
+			s.vip.OnRemoved(e.Index)
 		}
 	case netif.AddressForeign:
 		if s, ok := a.slots[e.Addr]; ok {
-			s.vip.onForeign()
+			s.vip.OnForeign()
 		}
 	case netif.Resync:
 		for _, s := range a.slots {
-			s.vip.onRemoved(s.vip.link.Index)
+			s.vip.OnRemoved(s.vip.Link().Index)
 		}
 	}
 }
 
-// onRemoved notes that the kernel has removed the address from an interface. Only
-// the loop calls it.
-func (v *vip) onRemoved(ifindex int) {
-	if v.link.Index == ifindex {
-		v.missing.Set()
-	}
-	if v.fitness.isForeign() {
-		v.mode.recheckForeign()
-	}
-}
+// leaseKeeper makes a lease.Keeper a keeper: its Contend returns the interface.
+type leaseKeeper struct{ *lease.Keeper }
 
-// onForeign notes that another program has bound the address. An active VIP looks
-// for itself, and one that is about to bind the address finds out. Only the loop
-// calls it.
-func (v *vip) onForeign() {
-	v.taken.Set()
-	if v.state.get() == stateStandby {
-		v.mode.recheckForeign()
-	}
+func (k leaseKeeper) Contend(lock lease.Lock) vip.Contender { return k.Keeper.Contend(lock) }
+
+// hookRunner runs hooks for all addresses: *hook.Runner.
+type hookRunner interface {
+	vip.Hooks
+	Set(hooks []config.Hook, vips []config.VIP)
+	Runs() map[string]hook.Runs
+	Longest() time.Duration
+	Run(ctx context.Context) error
 }

@@ -91,23 +91,20 @@ func TestEventsAfterAReload(t *testing.T) {
 		h.since(func() { h.events <- netif.LinkChanged{Index: 8, Name: "eth1"} })
 		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`) })
 		v := h.agent.slots[addr].vip
-		here, _ := v.link.State()
+		here, _ := v.Link().State()
 		assert.False(t, here.Up)
 		require.ErrorIs(t, h.ineligible(addr.String()), link.ErrDown)
 		assert.Equal(t, []string{"update 10.0.0.2: 100, 0s"}, h.since(func() {
 			h.events <- netif.LinkChanged{Index: 8, Name: "eth1", Up: true}
 		}))
-		h.since(func() {
-			h.events <- netif.AddressRemoved{Index: 7, Addr: addr} // on another interface
-		})
-		assert.Empty(t, v.missing)
-		h.since(func() {
-			h.events <- netif.AddressRemoved{Index: 8, Addr: addr}
-			h.events <- netif.AddressForeign{Index: 8, Addr: addr}
-			h.events <- netif.AddressRemoved{Index: 8, Addr: netip.MustParseAddr("10.0.0.99")}
-		})
-		assert.Len(t, v.missing, 1)
-		assert.Len(t, v.taken, 1)
+		h.setForeign(addr)
+		h.since(func() { h.events <- netif.AddressForeign{Index: 8, Addr: addr} })
+		require.ErrorIs(t, h.ineligible(addr.String()), netif.ErrForeign)
+		h.setForeign()
+		h.since(func() { h.events <- netif.AddressRemoved{Index: 8, Addr: netip.MustParseAddr("10.0.0.99")} })
+		require.Error(t, h.ineligible(addr.String()))
+		h.since(func() { h.events <- netif.AddressRemoved{Index: 8, Addr: addr} })
+		require.NoError(t, h.ineligible(addr.String()))
 	})
 }
 
@@ -116,10 +113,10 @@ func TestEventsAfterAReload(t *testing.T) {
 func TestNewMACReachesTheLock(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		vip := h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip
-		up := netif.LinkChanged{Index: vip.link.Index, Name: vip.link.Name, Up: true, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 77}}
+		up := netif.LinkChanged{Index: vip.Link().Index, Name: vip.Link().Name, Up: true, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 77}}
 		calls := h.since(func() { h.events <- up })
 		assert.Contains(t, calls, "update 10.0.0.1: 100, 0s")
-		assert.Equal(t, "02:00:00:00:00:4d", peer.DecodeOwner(vip.lock().Owner).MAC)
+		assert.Equal(t, "02:00:00:00:00:4d", peer.DecodeOwner(h.lock("10.0.0.1").Owner).MAC)
 		assert.NotContains(t, h.since(func() { h.events <- up }), "update 10.0.0.1: 100, 0s", "the MAC is the same")
 	})
 }

@@ -113,7 +113,7 @@ func TestServiceManagerWatchdog(t *testing.T) {
 		require.GreaterOrEqual(t, len(m.take()), 8, "more often than it must")
 
 		h.priority <- 1
-		time.Sleep(2 * loopTurn)
+		time.Sleep(2 * loopWatchdog)
 		m.take()
 		time.Sleep(time.Minute)
 		require.NotContains(t, m.take(), "WATCHDOG=1")

@@ -219,7 +219,7 @@ func (a *agent) apply(p plan, found prepared) {
 	}
 	if hooksDiffer { // one may run before a release
 		for _, s := range a.slots {
-			s.vip.update()
+			s.vip.Update()
 		}
 	}
 	a.closeUnusedLinks()
@@ -236,9 +236,9 @@ func (a *agent) applyVIP(p placement) {
 		a.start(p)
 	case s.ending:
 		s.next = &p
-	case s.vip.link == p.link && s.vip.cfg().Prefix == p.cfg.Prefix:
+	case s.vip.Link() == p.link && s.vip.Config().Prefix == p.cfg.Prefix:
 		unfit, unknown := a.services.fitness(p.cfg.Require)
-		s.vip.change(p.cfg, unfit, unknown)
+		s.vip.Change(p.cfg, unfit, unknown)
 	default:
 		s.end(errMoved)
 		s.next = &p

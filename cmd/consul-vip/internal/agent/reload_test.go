@@ -155,7 +155,7 @@ func reloads(t *testing.T, tests map[string]reloadTest) {
 				assert.ElementsMatch(t, test.calls, h.since(func() { h.reload <- to }))
 				assert.Equal(t, to.VIPs, h.agent.cfg.VIPs)
 				for _, v := range to.VIPs {
-					assert.Equal(t, v.DeadMan, h.agent.slots[v.Addr()].vip.cfg().DeadMan)
+					assert.Equal(t, v.DeadMan, h.agent.slots[v.Addr()].vip.Config().DeadMan)
 				}
 				assert.Len(t, h.logged("configuration reloaded", "unchanged"), 1)
 				assert.Empty(t, h.since(func() { h.reload <- to }), "the second reload changes nothing")
@@ -223,7 +223,7 @@ func testReloadsWhileAVIPEnds(t *testing.T, from []string, to [][]string, then [
 		assert.Equal(t, then, slices.DeleteFunc(calls, func(call string) bool { return call == "close eth0" || call == "close eth1" }))
 		assert.Len(t, h.agent.slots, len(last.VIPs))
 		for _, v := range last.VIPs {
-			assert.Equal(t, v, *h.agent.slots[v.Addr()].vip.cfg())
+			assert.Equal(t, v, *h.agent.slots[v.Addr()].vip.Config())
 		}
 	})
 }
@@ -301,7 +301,8 @@ func TestReloadOfTheLogLevel(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		assert.Empty(t, h.since(func() { h.reload <- fixture.Config(t, `log_level = "warn"`, "10.0.0.1") }))
 		assert.Equal(t, hclog.Warn, h.logger.GetLevel())
-		assert.False(t, h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.log.IsInfo(), "the VIPs' loggers follow")
+		h.since(func() { h.reload <- fixture.Config(t, `log_level = "warn"`, "10.0.0.1", "10.0.0.2") })
+		assert.Equal(t, []any{"10.0.0.1"}, h.logged("state changed", "vip"), "the VIPs' loggers follow")
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -107,7 +108,7 @@ func (s *serviceChecks) fitness(required []string) (unfit, unknown error) {
 		switch {
 		case state.Fit:
 		case !state.Known:
-			unknown = fmt.Errorf("check %s: %w", name, errNotChecked)
+			unknown = fmt.Errorf("check %s: %w", name, vip.ErrNotChecked)
 		case unfit == nil:
 			unfit = fmt.Errorf("check %s: %s", name, state.Reason)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
@@ -102,7 +103,7 @@ func TestServiceChecksThatHaveNotRun(t *testing.T) {
 		for range 2 {
 			unfit, ineligible, _ := h.want("10.0.0.1")
 			assert.NoError(t, unfit)
-			assert.ErrorIs(t, ineligible, errNotChecked)
+			assert.ErrorIs(t, ineligible, vip.ErrNotChecked)
 			time.Sleep(time.Second)
 		}
 		time.Sleep(time.Second)

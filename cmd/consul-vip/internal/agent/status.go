@@ -13,6 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status/page"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
@@ -42,7 +43,7 @@ type reporter struct {
 // inspection is what only the loop knows.
 type inspection struct {
 	status.Snapshot // without the addresses
-	vips            []*vip
+	vips            []*vip.VIP
 }
 
 // inspect lists what runs. The requesting goroutine reads the VIPs, so that thousands do not delay the loop.
@@ -51,7 +52,7 @@ func (a *agent) inspect() inspection {
 		Node: a.cfg.NodeName, Prefix: a.cfg.Consul.Prefix, ReloadFailed: printable.Error(a.reloadErr),
 		Checks: a.services.status(), HostChecks: a.hosts.Status(),
 		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.hosts.Misses()},
-	}, make([]*vip, 0, len(a.slots))}
+	}, make([]*vip.VIP, 0, len(a.slots))}
 	for _, s := range a.slots {
 		i.vips = append(i.vips, s.vip)
 	}
@@ -86,7 +87,7 @@ func (r *reporter) request(ctx context.Context) (*inspection, error) {
 	select {
 	case r.requests <- answer:
 		i := <-answer
-		slices.SortFunc(i.vips, func(a, b *vip) int { return a.cfg().Addr().Compare(b.cfg().Addr()) })
+		slices.SortFunc(i.vips, func(a, b *vip.VIP) int { return a.Config().Addr().Compare(b.Config().Addr()) })
 		r.last.Store(&i)
 		return &i, nil
 	case <-ctx.Done():
@@ -112,7 +113,7 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	s.Keys, _ = r.keeper.State()
 	s.Addresses = make([]status.Address, 0, len(i.vips))
 	for _, v := range i.vips {
-		s.Add(v.status())
+		s.Add(v.Status())
 	}
 	c := &s.Counters
 	c.Frames, c.ConsulErrors, c.Hooks = map[string]uint64{}, map[string]uint64{}, map[string]status.Runs{}
@@ -163,8 +164,8 @@ func (r *reporter) serviceState(ctx context.Context) (line string, ready bool) {
 		texts = append(texts, "stuck: "+strings.Join(stuck, ", "))
 	}
 	for _, v := range i.vips {
-		if v.serving() {
-			serving = append(serving, v.cfg().Addr().String())
+		if v.Serving() {
+			serving = append(serving, v.Config().Addr().String())
 		}
 	}
 	texts = append(texts, served(serving, len(i.vips)))

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -101,21 +100,6 @@ func TestLocalStatusOfAnIneligibleHost(t *testing.T) {
 	})
 }
 
-// An address that has failed on this host tells for how long it is left to others.
-func TestLocalStatusDuringABackOff(t *testing.T) {
-	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
-		h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.fitness.fail(errors.New("too slow"))
-		time.Sleep(shortestBackOff / 4)
-		one := h.status(t).Addresses[0]
-		assert.Equal(t, "too slow", one.Ineligible)
-		assert.Equal(t, status.Left(shortestBackOff*3/4), one.BackoffLeft)
-		time.Sleep(shortestBackOff)
-		one = h.status(t).Addresses[0]
-		assert.True(t, one.Eligible)
-		assert.Nil(t, one.BackoffLeft)
-	})
-}
-
 // The keys say who owns an address, as far as this host knows.
 func TestLocalStatusOfTheOwner(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), nil, func(h *fakeHost) {
@@ -138,38 +122,6 @@ func TestLocalStatusOfADrainedHost(t *testing.T) {
 			assert.Equal(t, reason == "", one.Eligible)
 		})
 	}
-}
-
-// The time that is left to an owner becomes less, and is gone with the address.
-func TestLocalStatusOfAnOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(nil)
-		f.deadline.Store(int64(9 * time.Second))
-		assert.Nil(t, f.vip.status().HoldLeft)
-		f.serve(t, free, func(stop stopper) {
-			s := f.vip.status()
-			assert.Equal(t, "active", s.State)
-			require.NotNil(t, s.HoldLeft)
-			assert.LessOrEqual(t, s.HoldLeft.Duration(), 9*time.Second)
-			require.NotNil(t, s.LifetimeLeft)
-			assert.Equal(t, f.vip.cfg().DeadMan, s.LifetimeLeft.Duration())
-			time.Sleep(3500 * time.Millisecond)
-			later := f.vip.status()
-			assert.Equal(t, 3500*time.Millisecond, s.HoldLeft.Duration()-later.HoldLeft.Duration())
-			assert.LessOrEqual(t, later.LifetimeLeft.Duration(), f.vip.cfg().DeadMan)
-			assert.Positive(t, later.LifetimeLeft.Duration())
-			stopAtOnce(stop)
-		})
-		s := f.vip.status()
-		assert.Equal(t, "releasing", s.State)
-		assert.Nil(t, s.HoldLeft)
-		assert.Nil(t, s.LifetimeLeft)
-		var states []state
-		for _, tr := range f.vip.history.List() {
-			states = append(states, state(tr.From), state(tr.To))
-		}
-		assert.Equal(t, []state{"", stateAcquired, stateAcquired, stateActive, stateActive, stateReleasing}, states)
-	})
 }
 
 // A check of another host tells what it has missed.
@@ -332,37 +284,6 @@ func TestCounters(t *testing.T) {
 	})
 }
 
-// TestCountsOfATenure is the table of how a tenure may begin and end.
-func TestCountsOfATenure(t *testing.T) {
-	for name, test := range map[string]struct {
-		begins tenure
-		end    func(f *fakeVIP, stop stopper)
-		want   []status.Reason
-	}{
-		"a stop":      {free, func(_ *fakeVIP, stop stopper) { stopAtOnce(stop) }, []status.Reason{status.Acquired, status.Released}},
-		"a lost lock": {free, func(_ *fakeVIP, stop stopper) { stop(lease.End{Kind: lease.LockLost, Reason: lease.ErrLockLost}) }, []status.Reason{status.Acquired, status.Lost}},
-		"a conflict":  {free, func(f *fakeVIP, _ stopper) { f.claim(strangerMAC) }, []status.Reason{status.Acquired, status.Conflict}},
-		"a handover":  {tenure{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2"}}, func(_ *fakeVIP, stop stopper) { stopAtOnce(stop) }, []status.Reason{status.Transferred, status.Released}},
-		"a dead host": {tenure{victim: &victim{node: "h2"}}, func(_ *fakeVIP, stop stopper) { stopAtOnce(stop) }, []status.Reason{status.TookFromDead, status.Released}},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			f := newFakeVIP(nil)
-			f.serve(t, test.begins, func(stop stopper) {
-				fact := f.vip.status()
-				assert.True(t, fact.Serving, name)
-				test.end(f, stop)
-			})
-			var want [status.Reasons]uint64
-			for _, r := range test.want {
-				want[r] = 1
-			}
-			fact := f.vip.status()
-			assert.Equal(t, want, fact.Transitions, name)
-			assert.False(t, fact.Serving, name)
-		})
-	}
-}
-
 // The keys of the time before Consul went away are no news: without a session this host takes nothing.
 func TestStatusWithoutASession(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
@@ -401,32 +322,8 @@ func TestReady(t *testing.T) {
 	})
 }
 
-// A kernel that does not answer an owner is found, and so is one that does not answer the
-// loop.
+// A kernel that does not answer the loop is found.
 func TestStuckLoops(t *testing.T) {
-	release := make(chan struct{})
-	synctest.Test(t, func(t *testing.T) {
-		release = make(chan struct{})
-		f := newFakeVIP(nil)
-		f.vip.alive = f.vip.loops.Add("vip 10.77.0.100")
-		f.serve(t, free, func(stop stopper) {
-			time.Sleep(10 * time.Minute)
-			require.Empty(t, f.vip.loops.Stuck())
-			f.mu.Lock()
-			f.onRefresh = func() { <-release }
-			f.mu.Unlock()
-			time.Sleep(time.Minute)
-			require.Len(t, f.vip.loops.Stuck(), 1)
-			require.Equal(t, "vip 10.77.0.100", f.vip.loops.Stuck()[0].Name)
-			f.mu.Lock()
-			f.onRefresh = nil
-			f.mu.Unlock()
-			close(release)
-			synctest.Wait()
-			stopAtOnce(stop)
-		})
-		require.Empty(t, f.vip.loops.Stuck())
-	})
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) {
 		h.onPrioritize = func() { time.Sleep(time.Minute) }
 	}, func(h *fakeHost) {
@@ -444,21 +341,5 @@ func TestStuckLoops(t *testing.T) {
 		require.Len(t, facts.Stuck, 1)
 		time.Sleep(2 * time.Second)
 		require.Empty(t, h.agent.reporter.stuck())
-	})
-}
-
-// While Consul has to say whose the lock is, the address waits, however long that takes.
-func TestWaitingForConsulIsNotStuck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(func(c *config.VIP) { c.OnConflict = config.ConflictContend })
-		f.vip.alive = f.vip.loops.Add("vip")
-		f.keys = fixture.KeysWith(map[string][2]string{"p/.members/h2": {`{"node":"h2","links":[{"interface":"eth0","macs":["` + strangerMAC.String() + `"]}]}`, "s2"}})
-		f.serve(t, free, func(stop stopper) {
-			f.silent.Store(true)
-			f.claim(strangerMAC)
-			time.Sleep(10 * time.Minute)
-			require.Empty(t, f.vip.loops.Stuck())
-			stopAtOnce(stop)
-		})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
@@ -146,9 +147,9 @@ func exitCode(err error) int {
 	switch {
 	case err == nil:
 		return exitStopped
-	case errors.Is(err, agent.ErrConflict):
+	case errors.Is(err, vip.ErrConflict):
 		return exitConflict
-	case errors.Is(err, lease.ErrLockLost), errors.Is(err, lease.ErrSessionLost), errors.Is(err, agent.ErrAddressLost):
+	case errors.Is(err, lease.ErrLockLost), errors.Is(err, lease.ErrSessionLost), errors.Is(err, vip.ErrAddressLost):
 		return exitLost
 	}
 	return exitFailure

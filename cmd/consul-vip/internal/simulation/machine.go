@@ -9,6 +9,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -174,7 +175,7 @@ func (m *machine) Foreign(addr netip.Addr) error {
 }
 
 // Bind implements agent.Host.
-func (m *machine) Bind(_ int, p netip.Prefix, lifetime time.Duration) (agent.Address, error) {
+func (m *machine) Bind(_ int, p netip.Prefix, lifetime time.Duration) (vip.Address, error) {
 	addr := p.Addr()
 	err := m.call(func() error {
 		switch a := m.addresses[addr]; {
@@ -260,13 +261,13 @@ func (b *bound) isUnbound() bool {
 	return b.unbound
 }
 
-// Refresh implements agent.Address.
+// Refresh implements vip.Address.
 func (b *bound) Refresh(lifetime time.Duration) (restored bool, err error) {
 	err = b.renew(lifetime, func() { restored = b.machine.set(b.addr, lifetime) })
 	return restored, err
 }
 
-// Extend implements agent.Address.
+// Extend implements vip.Address.
 func (b *bound) Extend(lifetime time.Duration) (extended bool, err error) {
 	err = b.renew(lifetime, func() {
 		if extended = b.machine.addresses[b.addr] != nil; extended {
@@ -290,7 +291,7 @@ func (b *bound) renew(lifetime time.Duration, act func()) error {
 	})
 }
 
-// Taken implements agent.Address.
+// Taken implements vip.Address.
 func (b *bound) Taken() error {
 	return b.machine.call(func() error {
 		if a := b.machine.addresses[b.addr]; a != nil && !a.ours {
@@ -300,7 +301,7 @@ func (b *bound) Taken() error {
 	})
 }
 
-// Unbind implements agent.Address.
+// Unbind implements vip.Address.
 func (b *bound) Unbind() error {
 	b.mu.Lock()
 	b.unbound = true

@@ -4,25 +4,25 @@ package simulation
 var takeoverMutations = []mutation{
 	{
 		"an address is bound without a probe",
-		"cmd/consul-vip/internal/agent/takeover.go",
-		"case len(before) == 0 && t.stranger == nil:", "case t.stranger == nil:",
+		"cmd/consul-vip/internal/vip/takeover.go",
+		"case len(before) == 0 && !contested:", "case !contested:",
 		"two hosts answer", "",
 	},
 	{
 		"released is sent before the address is unbound",
-		"cmd/consul-vip/internal/agent/release.go",
-		"	failed := a.unbind()\n", "	if transferred {\n\t\tv.sendReleased(word)\n\t}\n\tfailed := a.unbind()\n",
+		"cmd/consul-vip/internal/vip/release.go",
+		"	failed := a.unbind()\n", "	if transferred {\n\t\tv.sendReleased(record)\n\t}\n\tfailed := a.unbind()\n",
 		"two hosts answer", "move|drain|pause",
 	},
 	{
 		"a lifetime in the kernel is not limited",
-		"cmd/consul-vip/internal/agent/bind.go",
+		"cmd/consul-vip/internal/vip/bind.go",
 		"return min(cfg.DeadMan, held.Remaining()).Truncate(time.Second)", "return held.Remaining().Truncate(time.Second) + time.Hour",
 		"beyond every hold deadline", "",
 	},
 	{
 		"every conflict ends the process",
-		"cmd/consul-vip/internal/agent/conflict.go",
+		"cmd/consul-vip/internal/vip/conflict.go",
 		"how:       contested,", "how:       conflict,",
 		"ended because of one address", "",
 	},
@@ -58,13 +58,13 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a victim's claim is a stranger's",
-		"cmd/consul-vip/internal/agent/conflict.go",
+		"cmd/consul-vip/internal/vip/conflict.go",
 		"return slices.ContainsFunc(a.freed.silent, ", "return false && slices.ContainsFunc(a.freed.silent, ",
 		"counts as a stranger", "^(stall of a host|suspend|move|pause)$",
 	},
 	{
 		"the claim of a member is a stranger's",
-		"cmd/consul-vip/internal/agent/conflict.go",
+		"cmd/consul-vip/internal/vip/conflict.go",
 		`if certain && node == "" {`, "if certain {",
 		"which had taken", "^(stall of a host|agent cut off|agent frozen|move|pause)$",
 	},
@@ -76,7 +76,7 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"an address that was taken is bound unasked",
-		"cmd/consul-vip/internal/agent/victim.go",
+		"cmd/consul-vip/internal/vip/victim.go",
 		"	if n == nil || !n.sure {\n\t\treturn false",
 		"if n != nil {\nn.dead.Silent = new(latest.Latest[time.Time])\nn.dead.Silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
 		"from which it was taken", "",
@@ -129,8 +129,8 @@ var serviceMutations = []mutation{
 	},
 	{
 		"the hooks are told only once whether a service is fit",
-		"cmd/consul-vip/internal/agent/hooks.go",
-		"case unknown == nil && kind != v.fitnessTold:", "case unknown == nil && v.fitnessTold == \"\":",
+		"cmd/consul-vip/internal/vip/hooks.go",
+		"case unknown == nil && kind != v.lastFitnessHook:", "case unknown == nil && v.lastFitnessHook == \"\":",
 		"the hooks of .* know of", "service|move|pause",
 	},
 	{
@@ -147,7 +147,7 @@ var serviceMutations = []mutation{
 	},
 	{
 		"the hooks are not told that an address is released",
-		"cmd/consul-vip/internal/agent/release.go",
+		"cmd/consul-vip/internal/vip/release.go",
 		"	v.onLeft(o, end.Kind, reason.Error())\n", "",
 		"the hooks of .* know that it has|acquired .* twice", "move|drain|pause",
 	},
@@ -164,7 +164,7 @@ var reloadMutations = []mutation{
 	{
 		"an address is contended for after it was removed",
 		"cmd/consul-vip/internal/agent/loop.go",
-		"	s.vip.close()\n", "",
+		"	s.vip.Close()\n", "",
 		"is not configured", "reconfigured|refused|move|pause",
 	},
 	{
@@ -181,20 +181,20 @@ var reloadMutations = []mutation{
 	},
 	{
 		"the others are not told of a new priority",
-		"cmd/consul-vip/internal/agent/vip.go",
+		"cmd/consul-vip/internal/vip/vip.go",
 		"if cfg.Priority != before.Priority || ", "if ",
 		"has priority", "reconfigured|refused|move|pause",
 	},
 	{
 		"a changed address keeps its settings",
-		"cmd/consul-vip/internal/agent/vip.go",
-		"	before := v.cfg()\n	v.settings.Store(&cfg)\n", "	before := v.cfg()\n",
+		"cmd/consul-vip/internal/vip/vip.go",
+		"	before := v.Config()\n	v.settings.Store(&cfg)\n", "	before := v.Config()\n",
 		"has priority|the hooks of|but the record is of", "reconfigured|refused|move|pause",
 	},
 	{
 		"a change of bind is taken for one of a setting",
 		"cmd/consul-vip/internal/agent/reload.go",
-		"case s.vip.link == p.link && s.vip.cfg().Prefix == p.cfg.Prefix:", "case s.vip.cfg().Prefix == p.cfg.Prefix:",
+		"case s.vip.Link() == p.link && s.vip.Config().Prefix == p.cfg.Prefix:", "case s.vip.Config().Prefix == p.cfg.Prefix:",
 		"answers for", "reconfigured|refused|move|pause",
 	},
 	{
@@ -230,13 +230,13 @@ var reloadMutations = []mutation{
 	{
 		"a configuration that is refused is taken up in part",
 		"cmd/consul-vip/internal/agent/reload.go",
-		"	found, err := a.prepare(p)\n	if err != nil {\n		return err", "	found, err := a.prepare(p)\n	if err != nil {\n		for _, c := range p.changed {\n			a.slots[c.to.Addr()].vip.change(c.to, nil, nil)\n		}\n		return err",
+		"	found, err := a.prepare(p)\n	if err != nil {\n		return err", "	found, err := a.prepare(p)\n	if err != nil {\n		for _, c := range p.changed {\n			a.slots[c.to.Addr()].vip.Change(c.to, nil, nil)\n		}\n		return err",
 		"has priority", "reconfigured|refused|move|pause",
 	},
 	{
 		"the end of one address closes the link of the others",
 		"cmd/consul-vip/internal/agent/links.go",
-		"if s.vip.link == l || (s.next != nil && s.next.link == l) {", "if s.next != nil && s.next.link == l {",
+		"if s.vip.Link() == l || (s.next != nil && s.next.link == l) {", "if s.next != nil && s.next.link == l {",
 		"", "reconfigured|refused|move|pause",
 	},
 	{

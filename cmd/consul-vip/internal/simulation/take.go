@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -186,7 +186,7 @@ func (c *cluster) judgeTransfer(v config.VIP, after state.Record) {
 // judgeConflict checks the end of a process: a victim does not end because its successor
 // claims the address.
 func (c *cluster) judgeConflict(p *process, err error) {
-	var conflict *agent.ConflictError
+	var conflict *vip.ConflictError
 	if !errors.As(err, &conflict) {
 		return
 	}

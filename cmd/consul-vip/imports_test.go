@@ -1,0 +1,77 @@
+package main
+
+import (
+	"maps"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	module = "github.com/consul-vip/consul-vip/"
+	inCmd  = "cmd/consul-vip/internal/"
+	public = " config announcer netif lease lease/state lease/consul lease/operator"
+	// Every other package may import the leaves.
+	leaves = "internal/clock internal/failurelog internal/latest internal/liveness internal/printable"
+)
+
+// arrows lists every package of the binary but the leaves, and what each may import.
+var arrows = map[string]string{
+	"cmd/consul-vip": "agent vip status daemon peer announce probe keepalived" + public,
+	"agent":          "vip hostwatch link peer status status/page daemon health hook command" + public,
+	"vip":            "hostwatch link peer status hook" + public,
+	"hostwatch":      "link peer status" + public,
+	"link":           "peer announcer netif lease/state",
+	"peer":           "announcer netif lease/state",
+	"status":         "peer" + public,
+	"status/page":    "status peer" + public,
+	"daemon":         "lease/consul",
+	"announce":       "daemon config announcer netif",
+	"probe":          "peer" + public,
+	"health":         "command config lease/consul",
+	"hook":           "command config",
+	"command":        "",
+	"keepalived":     "config",
+	"config":         "",
+	"announcer":      "",
+	"netif":          "",
+	"lease":          "lease/state lease/consul",
+	"lease/operator": "lease/state lease/consul",
+	"lease/consul":   "lease/state",
+	"lease/state":    "",
+}
+
+// TestImports holds what the binary really imports against arrows: it has nothing that is meant for tests
+// or for generating documentation.
+func TestImports(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", `{{.ImportPath}} {{join .Imports " "}}`, ".").Output()
+	require.NoError(t, err)
+	ours := func(path string) (string, bool) {
+		path, ok := strings.CutPrefix(path, module)
+		return strings.TrimPrefix(path, inCmd), ok
+	}
+	var found []string
+	for line := range strings.Lines(string(out)) {
+		paths := strings.Fields(line)
+		assert.NotRegexp(t, `^testing$|/testify/`, paths[0])
+		name, ok := ours(paths[0])
+		if !ok {
+			continue
+		}
+		found = append(found, name)
+		var allowed []string
+		if others, ok := arrows[name]; ok {
+			allowed = strings.Fields(others + " " + leaves)
+		}
+		for _, path := range paths[1:] {
+			if imported, ok := ours(path); ok {
+				assert.Contains(t, allowed, imported, "%s imports %s", name, imported)
+			}
+		}
+	}
+	assert.ElementsMatch(t, slices.AppendSeq(strings.Fields(leaves), maps.Keys(arrows)), found)
+}

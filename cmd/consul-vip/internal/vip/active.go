@@ -1,0 +1,221 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+const (
+	refreshInterval = time.Second
+	// rebindLimit is how often within rebindWindow another program may remove the
+	// address before the VIP is released.
+	rebindLimit  = 5
+	rebindWindow = time.Minute
+	// activeWatchdog is how long an active address may take from one event to the next, and to
+	// release the address. There is an event every refreshInterval; Consul may take
+	// confirmTimeout to answer, and the successors of many addresses some seconds.
+	activeWatchdog = 15 * time.Second
+)
+
+// ErrAddressLost says that another program of this host keeps removing a VIP.
+var ErrAddressLost = errors.New("address lost")
+
+// active is a VIP while its address is bound and announced.
+type active struct {
+	// Set by activate, never changed.
+	*VIP
+	*tenure
+	listener   link.Listener
+	freed      freed
+	began      time.Duration
+	phases     *phases
+	announcing *announcing
+
+	// Written by the goroutine of Run, read by the announcer's goroutine: atomic. When
+	// the kernel removes the address, on the clock of the hold; 0: it is not bound.
+	until atomic.Int64
+
+	// Owned by the goroutine of Run. Times are on the clock of the hold.
+	address Address // nil: not bound until the lock is certain
+	// doubted is when another host may have got the address, because this one heard neither others
+	// nor Consul, or because the lifetime had ended; 0: none may. The address is not bound again
+	// before Consul has confirmed the lock.
+	doubted     time.Duration
+	returned    time.Duration          // when a silent previous owner first claimed the address long after; 0: never
+	due         semaphore              // to bind the address again; nil: that is not due
+	linkChanged <-chan struct{}        // closes when the link is another one than followLink has seen
+	renewed     int                    // of the link, when the address was announced from the beginning
+	claims      <-chan announcer.Claim // nil while calm is set: claims wait in the listener
+	calm        <-chan time.Time       // fires when claims are handled again
+	rebound     []time.Duration        // when another program had removed the address
+}
+
+// activate makes a bound address active: it starts to announce. The listener has
+// listened for claims since before the address was free.
+func (v *VIP) activate(ctx context.Context, t *tenure, b binding, l link.Listener, f freed, p *phases) *active {
+	a := &active{VIP: v, tenure: t, listener: l, freed: f, began: t.Now(), phases: p, address: b.address, claims: l.Claims()}
+	here, _ := v.link.State()
+	a.renewed = here.Renewed
+	a.until.Store(int64(b.until))
+	v.published.active.Store(a)
+	if v.Config().Takeover != config.TakeoverStrict { // which has waited for their TTL
+		t.Silent(f.unanswered, v.returnsWithin())
+	}
+	t.Bound(p.untilBound())
+	a.announcing = a.announce(ctx)
+	v.enter(stateActive, "address bound", "interface", v.link.Name)
+	v.onAcquired(t, "address bound")
+	return a
+}
+
+// run refreshes the address's lifetime and handles claims and events of the link and
+// the kernel.
+func (a *active) run(ctx context.Context) (o outcome) {
+	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
+	defer tick.Stop()
+	if o = a.followLink(); o.done() {
+		return o
+	}
+	for !o.done() && ctx.Err() == nil {
+		known := a.CertainChanged()
+		a.alive.Turn(activeWatchdog)
+		select {
+		case <-ctx.Done():
+		case claim := <-a.claims:
+			o = a.handleClaim(ctx, claim)
+		case <-a.calm:
+			a.claims, a.calm = a.listener.Claims(), nil
+		case <-tick.C:
+			o = a.onTick(ctx, tick)
+		case <-a.missing:
+			o = a.renew(ctx)
+		case <-known:
+			a.onKnown()
+		case a.due <- struct{}{}:
+			o = a.refresh(ctx)
+			<-a.due
+			a.due = nil
+		case <-a.taken:
+			o = a.checkTaken()
+		case <-a.heard:
+			a.onHeard()
+		case <-a.linkChanged:
+			if o = a.followLink(); !o.done() {
+				a.onLinkChanged()
+			}
+		}
+	}
+	if !o.done() {
+		o.how = holdEnded
+	}
+	return o
+}
+
+// onTick extends the lifetime of the address, and sees to it that the next tick comes.
+func (a *active) onTick(ctx context.Context, tick *time.Timer) outcome {
+	tick.Reset(latest.Align(time.Now(), refreshInterval))
+	if o := a.checkIsolation(ctx); o.done() {
+		return o
+	}
+	return a.renew(ctx)
+}
+
+// followLink ends the service of the address when the link has been down for too long. Else it notes
+// how to hear of the next change.
+func (a *active) followLink() outcome {
+	here, changed := a.link.State()
+	if a.linkChanged = changed; !here.Usable {
+		return outcome{how: linkDown, err: link.ErrDown}
+	}
+	return outcome{}
+}
+
+// onLinkChanged restarts the announcements when the link is up again, has a new MAC or leads to others
+// again.
+func (a *active) onLinkChanged() {
+	if here, _ := a.link.State(); here.Up && here.Renewed != a.renewed {
+		a.renewed = here.Renewed
+		a.announcing.restart.Set()
+	}
+}
+
+// onKnown binds an address again that had to be unbound while the lock was not
+// certain.
+func (a *active) onKnown() {
+	if a.address == nil {
+		a.due = a.bindSem
+	}
+}
+
+// mayAnnounce reports whether the address may be announced now. The announcer's
+// goroutine calls it before every frame.
+func (a *active) mayAnnounce() bool {
+	may := a.Certain() && a.Remaining() > 0 && a.inKernel()
+	if may {
+		a.phases.announced(a.log, a.metrics)
+	}
+	return may
+}
+
+// inKernel reports whether the kernel has the address.
+func (a *active) inKernel() bool { return int64(a.Now()) < a.until.Load() }
+
+// checkTaken asks the kernel whether another program has bound the address. The
+// event that said so may be from before the address was bound.
+func (a *active) checkTaken() outcome {
+	if a.address == nil {
+		return outcome{} // binding it will tell
+	}
+	err := a.address.Taken()
+	switch {
+	case err == nil:
+		return outcome{}
+	case errors.Is(err, netif.ErrForeign):
+		// To remove our address may remove that program's as well, which then adds it
+		// again: no reason to take the lock again at once.
+		a.fitness.fail(err)
+		return a.boundByOther(err)
+	}
+	return outcome{how: failed, err: err}
+}
+
+// announcing is the goroutine that announces an address.
+type announcing struct {
+	cancel  context.CancelFunc
+	restart latest.Wake // starts the schedule from its beginning
+	done    sync.WaitGroup
+}
+
+// announce starts the goroutine that announces the address until stop is called or
+// ctx ends.
+func (a *active) announce(ctx context.Context) *announcing {
+	ctx, cancel := context.WithCancel(ctx)
+	n := &announcing{cancel: cancel, restart: latest.NewWake()}
+	n.done.Go(func() {
+		err := a.link.Wire.Announce(ctx, announcer.Announcement{
+			Addr:        a.Config().Addr(),
+			Schedule:    func() announcer.Schedule { return announcer.Schedule(a.Config().Announce) },
+			MayAnnounce: a.mayAnnounce,
+			Sent:        &a.published.announcements,
+		}, n.restart)
+		if err != nil && ctx.Err() == nil {
+			a.log.Error("announcing failed", "error", err)
+		}
+	})
+	return n
+}
+
+// stop ends the goroutine. After it returns no more frames leave this host.
+func (n *announcing) stop() {
+	n.cancel()
+	n.done.Wait()
+}

@@ -1,0 +1,164 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/clock"
+	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// longestGap is the longest time between two clock readings of a process that runs normally. A kernel
+// request that takes longer counts as a pause.
+const longestGap = lease.LongestGap
+
+// Kernel binds addresses to interfaces: *netif.Host. Foreign returns a
+// *netif.ForeignError if another program has bound an address that this process has
+// not.
+type Kernel interface {
+	Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (Address, error)
+	Foreign(addr netip.Addr) error
+	Own(mac net.HardwareAddr) (bool, error)
+}
+
+// Address is an address while it is bound: *netif.Address.
+type Address interface {
+	Refresh(lifetime time.Duration) (restored bool, err error) // adds the address if it is missing
+	Extend(lifetime time.Duration) (extended bool, err error)  // never adds it
+	Taken() error
+	Unbind() error
+}
+
+// binding is an address in the kernel, which removes it at until, on the clock of
+// the hold.
+type binding struct {
+	address Address
+	until   time.Duration
+}
+
+// semaphore has an element for each goroutine that holds it.
+type semaphore chan struct{}
+
+// concurrentBinds addresses go to the kernel together. Even if it is slow, each takes less than longestGap.
+const concurrentBinds = 32
+
+// bind binds the address while the lock is certain. It confirms the lock only once it has the semaphore,
+// so that the wait does not matter. If the kernel is too slow, it unbinds and retries with twice the
+// limit.
+func (v *VIP) bind(ctx context.Context, t *tenure) (b binding, o outcome) {
+	select {
+	case v.bindSem <- struct{}{}:
+		defer func() { <-v.bindSem }()
+	case <-ctx.Done():
+		return binding{}, outcome{how: holdEnded}
+	}
+	for limit := longestGap; b.address == nil && !o.done(); limit *= 2 {
+		if left := kernelLifetime(v.Config(), t); left < time.Second {
+			clock.Sleep(ctx, max(t.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
+		}
+		if ctx.Err() != nil || t.Confirm(ctx, t.Now()-longestGap) != nil {
+			return binding{}, outcome{how: holdEnded}
+		}
+		b, o = v.bindOnce(ctx, t, limit)
+	}
+	return b, o
+}
+
+// bindOnce checks the clock and the lock before and after it binds the address. It returns no binding if
+// it was too late, or if a host that counted as dead may be back.
+func (v *VIP) bindOnce(ctx context.Context, t *tenure, limit time.Duration) (binding, outcome) {
+	began, lifetime := t.Now(), kernelLifetime(v.Config(), t)
+	if !t.Certain() || lifetime < time.Second || ctx.Err() != nil {
+		return binding{}, outcome{}
+	}
+	if t.victim != nil && t.victim.sure && !v.stillDead(t.victim) {
+		return binding{}, outcome{how: mayBeBack}
+	}
+	v.drainEvents()
+	v.alive.Turn(activeWatchdog)
+	defer v.alive.Wait()
+	address, err := v.kernel.Bind(v.link.Index, v.Config().Prefix, lifetime)
+	took := t.Now() - began
+	switch {
+	case errors.Is(err, netif.ErrForeign):
+		o := v.boundByOther(err)
+		v.mode.recheckForeign()
+		return binding{}, o
+	case err != nil:
+		return binding{}, v.refused(err)
+	case took <= limit && t.Certain() && t.Remaining() > 0 && ctx.Err() == nil:
+		return binding{address, began + lifetime}, outcome{}
+	}
+	v.log.Warn("unbinding the address, the kernel took too long", "took", took.String())
+	if err := address.Unbind(); err != nil {
+		return binding{}, outcome{how: failed, err: err, unclean: true}
+	}
+	return binding{}, outcome{}
+}
+
+// refused is the outcome when the kernel did not bind the address, or not extend it.
+func (v *VIP) refused(err error) outcome {
+	switch {
+	case errors.Is(err, netif.ErrForeign):
+		return v.boundByOther(err)
+	case errors.Is(err, netif.ErrIPv6Disabled):
+		return v.leaveToOthers("the interface takes no IPv6 address", err)
+	}
+	return outcome{how: failed, err: err}
+}
+
+// drainEvents drops the events of the time before the address is bound.
+func (v *VIP) drainEvents() {
+	v.missing.Clear()
+	v.taken.Clear()
+}
+
+// boundByOther is the outcome when another program of this host has bound the
+// address: this host continues to answer for it, and is not eligible until that
+// program has removed it.
+func (v *VIP) boundByOther(err error) outcome {
+	v.setForeign(err)
+	return outcome{how: foreign, err: err, unclean: true}
+}
+
+// setForeign notes that another program has bound the address, or with nil that none has.
+func (v *VIP) setForeign(err error) {
+	switch differs := v.fitness.setForeign(err); {
+	case differs && err != nil:
+		v.log.Error("another program of this host has bound the address", "error", err)
+	case differs:
+		v.log.Info("eligible again")
+	}
+}
+
+// kernelLifetime is the time, in whole seconds, after which the kernel removes the
+// address if this process does not refresh it. It ends before the hold deadline.
+func kernelLifetime(cfg *config.VIP, held hold) time.Duration {
+	return min(cfg.DeadMan, held.Remaining()).Truncate(time.Second)
+}
+
+// OnRemoved notes that the kernel has removed the address from an interface. Only
+// the loop calls it.
+func (v *VIP) OnRemoved(ifindex int) {
+	if v.link.Index == ifindex {
+		v.missing.Set()
+	}
+	if v.fitness.isForeign() {
+		v.mode.recheckForeign()
+	}
+}
+
+// OnForeign notes that another program has bound the address. An active VIP looks
+// for itself, and one that is about to bind the address finds out. Only the loop
+// calls it.
+func (v *VIP) OnForeign() {
+	v.taken.Set()
+	if v.state.get() == stateStandby {
+		v.mode.recheckForeign()
+	}
+}

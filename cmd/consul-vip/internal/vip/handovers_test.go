@@ -1,0 +1,120 @@
+package vip
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Addresses stay with their owner until this host can bind them soon, unless the owner has
+// died.
+func TestHandoversBeginInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, began := new(handovers).from("h2"), 0
+		ends := make(chan func(), 20)
+		for range 20 {
+			go func() { ends <- h.begin(t.Context(), handoverStall) }()
+		}
+		count := func() int {
+			synctest.Wait()
+			return began + len(ends)
+		}
+		assert.Equal(t, handoversAtOnce, count())
+		for i := 1; i <= 8; i++ {
+			time.Sleep(handoverStall / 2)
+			h.released.made()
+			(<-ends)()
+			began++
+			assert.Equal(t, handoversAtOnce+i, count())
+		}
+		time.Sleep(handoverStall - time.Nanosecond)
+		assert.Equal(t, handoversAtOnce+8, count())
+		time.Sleep(time.Nanosecond)
+		assert.Equal(t, 20, count())
+	})
+}
+
+func TestHandoverDoesNotBeginAfterTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := new(handovers).from("h2")
+		for range handoversAtOnce {
+			h.begin(t.Context(), handoverStall)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		began := time.Now()
+		h.begin(ctx, handoverStall)()
+		assert.Zero(t, time.Since(began))
+	})
+}
+
+// readyAfter is the handover of an address whose successor is ready after a time.
+type readyAfter struct {
+	link.Handover
+	at time.Time
+}
+
+func (r readyAfter) AwaitReady(_ context.Context, _ announcer.Nonce, timeout time.Duration) bool {
+	time.Sleep(min(timeout, time.Until(r.at)))
+	return !time.Now().Before(r.at)
+}
+
+// The owner waits for a busy successor, but not for one that has died.
+func TestOwnerWaitsWhileSuccessorsAreReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, began := new(handovers), time.Now()
+		ready := make(chan time.Duration, 11)
+		await := func(after time.Duration) {
+			if h.awaitReady(t.Context(), readyAfter{at: began.Add(after)}, announcer.Nonce{}, readyTimeout) {
+				ready <- after
+			} else {
+				ready <- -time.Since(began)
+			}
+		}
+		for i := range time.Duration(10) {
+			go await((i + 1) * readyTimeout * 9 / 10)
+		}
+		go await(time.Hour)
+		for i := range time.Duration(10) {
+			assert.Equal(t, (i+1)*readyTimeout*9/10, <-ready)
+		}
+		assert.Equal(t, -10*readyTimeout, <-ready)
+	})
+}
+
+// An address that others overtake again and again would lose its lifetime with the owner.
+func TestHandoversBeginInTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 50
+		h, began := new(handovers).from("h2"), make(chan int, n)
+		for i := range n {
+			go func() {
+				defer h.begin(t.Context(), handoverStall)()
+				began <- i
+				time.Sleep(handoverStall / 3)
+				h.released.made()
+			}()
+			time.Sleep(time.Millisecond)
+		}
+		for i := range n {
+			assert.Equal(t, i, <-began)
+		}
+		time.Sleep(handoverStall)
+	})
+}
+
+func TestListTime(t *testing.T) {
+	f := newFakeVIP(nil)
+	assert.Zero(t, f.vip.listTime(), "before Consul has answered")
+	for keys, want := range map[int]time.Duration{999: 0, 2000: 600 * time.Millisecond, 100_000: 1500 * time.Millisecond} {
+		f.keys = &leasestate.State{Count: keys}
+		assert.Equal(t, want, f.vip.listTime(), "%d keys", keys)
+	}
+}

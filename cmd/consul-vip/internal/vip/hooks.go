@@ -1,0 +1,104 @@
+package vip
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Hooks runs the programs of the operator: *hook.Runner.
+type Hooks interface {
+	Post(e hook.Event)
+	Await(ctx context.Context, e hook.Event)
+	Timeout(kind config.HookEvent, addr netip.Addr) time.Duration
+}
+
+// event is something that happens to the address on this host now.
+func (v *VIP) event(kind config.HookEvent, reason string) hook.Event {
+	return hook.Event{Kind: kind, Address: v.Config().Addr(), Node: v.locks.Node(), Reason: reason, Interface: v.link.Name}
+}
+
+// onAcquired runs the hooks for an address that this host serves from now on. One that is
+// not bound here is served only once they have succeeded.
+func (v *VIP) onAcquired(t *tenure, reason string) {
+	counted := status.Acquired
+	switch {
+	case t.victim != nil:
+		counted = status.TookFromDead
+	case t.previous.State == leasestate.RecordHandover:
+		counted = status.Transferred
+	}
+	v.published.transitions[counted].Add(1)
+	e := v.event(config.HookAcquired, reason)
+	e.PreviousNode = t.previousNode()
+	v.mode.post(e)
+}
+
+// onLeft runs the hooks for an address that this host serves no more.
+func (v *VIP) onLeft(o outcome, end lease.Kind, reason string) {
+	kind, counted := config.HookLost, status.Lost
+	switch {
+	case o.how == conflict, o.how == contested:
+		kind, counted = config.HookConflict, status.Conflict
+	case o.how == holdEnded && end != lease.LockLost && end != lease.SessionLost && end != lease.Taken:
+		kind, counted = config.HookReleased, status.Released
+	}
+	v.published.transitions[counted].Add(1)
+	v.mode.post(v.event(kind, reason))
+}
+
+// prepare lets the hooks for an address that is about to be given away run while it is
+// still served.
+func (v *VIP) prepare(ctx context.Context, reason error) {
+	v.hooks.Await(ctx, v.event(config.HookPreRelease, reason.Error()))
+}
+
+// onKept runs the hooks for an address that was prepared to be given away, and stays. The goroutine
+// of run may give it up for another reason at the same time.
+func (v *VIP) onKept() {
+	e := v.event(config.HookAcquired, "it was not given away after all")
+	e.Still = true
+	v.mode.post(e)
+}
+
+// setFailing says what does not work although the lock is held; nil: everything works.
+func (v *VIP) setFailing(err error) {
+	v.updating.Lock()
+	same := printable.Error(v.failing) == printable.Error(err)
+	v.failing = err
+	v.updating.Unlock()
+	if !same {
+		v.Update()
+	}
+}
+
+// failingNow is what does not work although the lock is held; nil: everything works.
+func (v *VIP) failingNow() error {
+	v.updating.Lock()
+	defer v.updating.Unlock()
+	return v.failing
+}
+
+// Require sets why the services that the address requires are not fit, or not known to be,
+// and runs the hooks for a change. Only the loop calls it.
+func (v *VIP) Require(unfit, unknown error) {
+	v.fitness.require(unfit, unknown)
+	kind, reason := config.HookFit, "all checks succeed"
+	if unfit != nil {
+		kind, reason = config.HookUnfit, unfit.Error()
+	}
+	switch {
+	case len(v.Config().Require) == 0:
+		v.lastFitnessHook = ""
+	case unknown == nil && kind != v.lastFitnessHook:
+		v.lastFitnessHook = kind
+		v.hooks.Post(v.event(kind, reason))
+	}
+}

@@ -1,0 +1,62 @@
+package vip
+
+import (
+	"context"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Locks are the locks of a cluster: *lease.Keeper, adapted by leaseKeeper.
+type Locks interface {
+	Contend(lock lease.Lock) Contender
+	// State is the latest State of the keys, nil before the first, and a channel that
+	// closes when there is a newer one.
+	State() (*leasestate.State, <-chan struct{})
+	// Node is this instance's name, empty before it is known.
+	Node() string
+}
+
+// Contender contends for one lock: *lease.Contender.
+type Contender interface {
+	Set(lock lease.Lock)
+	Hold(ctx context.Context, fn func(context.Context, *lease.Held) lease.Left) lease.End
+	Close()
+}
+
+// lock describes the lock to contend for, as configuration, link, fitness and hooks are
+// now.
+func (v *VIP) lock() lease.Lock {
+	cfg := v.Config()
+	here, _ := v.link.State()
+	l := lease.Lock{
+		Name:         cfg.Addr().String(),
+		Priority:     cfg.Priority,
+		PreemptDelay: cfg.PreemptDelay,
+		Owner:        v.owner.On(v.link.Name, here.Local, cfg.Addr()).Encode(),
+		Ineligible:   v.Ineligible(),
+		Failing:      v.failing,
+		Logger:       v.log.Named("lease"),
+		Unbound:      cfg.Unbound,
+		Kept:         v.onKept, // a reload may have removed the hooks that have prepared it
+	}
+	if d := v.dead.Load(); d != nil {
+		l.Dead, l.Overtaken = d.Session, d.Overtaken
+	}
+	l.UnfitIneligible, l.Unfit = v.unfit()
+	if timeout := v.hooks.Timeout(config.HookPreRelease, cfg.Addr()); timeout > 0 {
+		l.Prepare, l.PrepareTimeout = v.prepare, timeout
+	}
+	return l
+}
+
+// Update brings the configuration, the link's state and MAC, and the fitness to the
+// lock. Any goroutine may call it; it never blocks.
+func (v *VIP) Update() {
+	v.updating.Lock()
+	defer v.updating.Unlock()
+	if !v.closed {
+		v.contender.Set(v.lock())
+	}
+}

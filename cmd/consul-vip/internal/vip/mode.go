@@ -1,0 +1,78 @@
+package vip
+
+import (
+	"context"
+	"errors"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// mode is everything that depends on the key bind.
+type mode interface {
+	run(ctx context.Context) error
+	serving() bool     // at this moment
+	post(e hook.Event) // the address has come or gone
+	recheckForeign()
+}
+
+// kernelMode binds the address to its link.
+type kernelMode struct{ *VIP }
+
+func (m kernelMode) run(ctx context.Context) error {
+	handover := m.link.Wire.Handover(m.Config().Addr())
+	defer handover.Close()
+	return m.contend(ctx, func(ctx context.Context, t *tenure) outcome { return m.serve(ctx, t, handover) })
+}
+
+func (m kernelMode) serving() bool {
+	a := m.published.active.Load()
+	return a != nil && a.inKernel()
+}
+
+func (m kernelMode) post(e hook.Event) { m.hooks.Post(e) }
+
+// recheckForeign reads from the kernel whether another program has bound the address.
+func (m kernelMode) recheckForeign() {
+	if err := m.kernel.Foreign(m.Config().Addr()); err == nil || errors.Is(err, netif.ErrForeign) {
+		m.setForeign(err)
+	}
+}
+
+// hookMode leaves the address to hooks: bind = false. Its link has no interface and is always up.
+type hookMode struct{ *VIP }
+
+func (m hookMode) run(ctx context.Context) error { return m.contend(ctx, m.serveUnbound) }
+func (m hookMode) serving() bool                 { return m.state.get() == stateActive }
+func (hookMode) recheckForeign()                 {}
+
+// post has the acquired hooks retried until they succeed, and publishes their failure in the member key.
+func (m hookMode) post(e hook.Event) {
+	if e.Kind == config.HookAcquired {
+		e.Insist, e.Report = true, m.setFailing
+	} else {
+		m.setFailing(nil)
+		e.Report = func(error) { m.setFailing(nil) } // a failing hook has ended only now
+	}
+	m.hooks.Post(e)
+}
+
+// Serving reports whether this host serves the address at this moment.
+func (v *VIP) Serving() bool { return v.mode.serving() }
+
+// serveUnbound is serve for an address that is not bound on this host: hooks attach it, for
+// example by an API call of a cloud, for as long as the lock is held. No kernel is meant to have such
+// an address, so nobody proves that it is free. The record says so, for an owner that binds it again.
+func (v *VIP) serveUnbound(ctx context.Context, t *tenure) outcome {
+	defer v.published.serve(t)()
+	v.enter(stateAcquired, "lock acquired", t.fields()...)
+	t.Bound(t.commit)
+	v.enter(stateActive, "lock held")
+	v.onAcquired(t, "lock acquired")
+	<-ctx.Done()
+	end, o := t.Ended(), outcome{how: holdEnded}
+	v.enter(stateReleasing, end.Reason.Error())
+	v.onLeft(o, end.Kind, end.Reason.Error())
+	return o
+}

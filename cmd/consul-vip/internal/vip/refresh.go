@@ -1,0 +1,179 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/announcer"
+)
+
+// renew extends the address's lifetime, or queues a missing address for the bind semaphore.
+func (a *active) renew(ctx context.Context) outcome {
+	if a.address == nil {
+		a.due = a.bindSem
+		return outcome{}
+	}
+	return a.refresh(ctx)
+}
+
+// refresh extends the address's lifetime. While the lock is certain it also binds an
+// address that is missing. While it is not, this process may have been paused, and
+// another node may own the address: nothing is added to the kernel then, and an
+// address that is still there stays until its lifetime or the hold ends.
+func (a *active) refresh(ctx context.Context) outcome {
+	if o := a.checkLapse(ctx); o.done() {
+		return o
+	}
+	now, lifetime := a.Now(), kernelLifetime(a.Config(), a)
+	lasts := a.inKernel()
+	switch {
+	case ctx.Err() != nil, lifetime < time.Second:
+		return outcome{} // less than a second is left to extend it by
+	case !lasts && !a.Certain():
+		return a.drop("its lifetime has ended while the lock is not certain")
+	case a.address == nil && a.awaitsConfirmation():
+		return outcome{}
+	case a.address == nil:
+		return a.bindAgain(ctx, now, lifetime)
+	case !a.Certain():
+		return a.extend(ctx, now, lifetime)
+	}
+	restored, err := a.address.Refresh(lifetime)
+	if (errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM)) && a.inKernel() {
+		a.log.Warn("could not extend the lifetime, trying again", "error", err)
+		return a.verify(ctx, time.Duration(a.until.Load()), true) // it may have been extended
+	}
+	if err != nil {
+		return a.refused(err)
+	}
+	lasts = lasts && a.inKernel() // else the kernel may have added the address
+	if o := a.verify(ctx, now+lifetime, restored || !lasts); o.done() || a.address == nil || !restored {
+		return o
+	}
+	return a.onRestored(now, lasts)
+}
+
+// checkLapse has Consul confirm the lock if the lifetime has ended although this process has run: the kernel
+// was slow, or the last act. If Consul is silent, another host may have got the lock, and with this kernel
+// silent too, the address.
+func (a *active) checkLapse(ctx context.Context) outcome {
+	ended := time.Duration(a.until.Load())
+	if a.address == nil || a.inKernel() || !a.Certain() || a.Remaining() < time.Second || a.confirm(ctx, a.Now()-ended) == nil {
+		return outcome{}
+	}
+	a.doubted = a.Now()
+	return a.drop("its lifetime has ended, and Consul does not answer")
+}
+
+// extend extends the lifetime of an address without adding it. If another program has
+// removed it meanwhile, it stays away until the lock is certain.
+func (a *active) extend(ctx context.Context, now, lifetime time.Duration) outcome {
+	extended, err := a.address.Extend(lifetime)
+	switch {
+	case err != nil:
+		return a.refused(err)
+	case !extended:
+		return a.drop("it is missing while the lock is not certain")
+	}
+	return a.verify(ctx, now+lifetime, !a.inKernel())
+}
+
+// bindAgain binds an address that had to be unbound while the lock was not certain.
+func (a *active) bindAgain(ctx context.Context, now, lifetime time.Duration) outcome {
+	address, err := a.kernel.Bind(a.link.Index, a.Config().Prefix, lifetime)
+	if err != nil {
+		return a.refused(err)
+	}
+	a.address = address
+	o := a.verify(ctx, now+lifetime, true)
+	if a.address != nil {
+		a.log.Info("bound the address again")
+		a.announcing.restart.Set()
+	}
+	return o
+}
+
+// verify checks the clock and the lock after the kernel has set a new lifetime. It removes an address that
+// may have been added while the lock was not certain, or after the hold had ended.
+func (a *active) verify(ctx context.Context, until time.Duration, added bool) outcome {
+	if (added && (!a.Certain() || ctx.Err() != nil)) || a.Remaining() <= 0 {
+		return a.drop("the lock was not certain when the kernel had it")
+	}
+	a.until.Store(int64(until))
+	return outcome{}
+}
+
+// drop removes the address until the lock is certain. The kernel may have it still
+// although its lifetime has ended: lifetimes stand still while the machine is
+// suspended.
+func (a *active) drop(reason string) outcome {
+	a.until.Store(0)
+	if a.address == nil {
+		return outcome{}
+	}
+	if err := a.address.Unbind(); err != nil {
+		return outcome{how: failed, err: err, unclean: true}
+	}
+	a.address = nil
+	a.log.Warn("unbound the address until Consul confirms the lock", "reason", reason)
+	return outcome{}
+}
+
+// onRestored handles that the address was missing and was bound again. Unless its
+// lifetime had ended, another program had removed it.
+func (a *active) onRestored(now time.Duration, lasted bool) outcome {
+	a.announcing.restart.Set()
+	if !lasted {
+		a.log.Info("bound the address again")
+		return outcome{}
+	}
+	a.rebound = append(a.rebound, now)
+	a.published.rebinds.Add(1)
+	if n := len(a.rebound); n >= rebindLimit && now-a.rebound[n-rebindLimit] < rebindWindow {
+		return outcome{how: addressLost,
+			err: fmt.Errorf("%w: it was removed %d times within %s", ErrAddressLost, rebindLimit, rebindWindow)}
+	}
+	a.log.Warn("another program removed the address, bound it again", "times", len(a.rebound))
+	return outcome{}
+}
+
+// checkIsolation unbinds the address if this host hears nobody on the wire and Consul
+// is silent too. Another host may have found this one dead and have taken the address
+// over, and both would answer for it as soon as the network is whole again. The lock
+// is kept: if it is still ours when Consul answers, the address is bound again. A
+// segment where nobody could answer proves nothing.
+func (a *active) checkIsolation(ctx context.Context) (o outcome) {
+	if a.address == nil || a.doubted != 0 || !a.link.HeardNobody() {
+		return outcome{}
+	}
+	keys, _ := a.locks.State()
+	here, _ := a.link.State()
+	source, w := here.Identity.Source(a.Config().Addr()), here.Witnesses(keys, announcer.Of(a.Config().Addr()), "")
+	if !source.IsValid() || w.None() {
+		return outcome{}
+	}
+	if a.link.Wire.Witnessed(ctx, source, w) || a.confirm(ctx, 0) == nil || ctx.Err() != nil {
+		return outcome{}
+	}
+	a.doubted = a.Now()
+	return a.drop("this host hears nobody on the wire, and Consul does not answer")
+}
+
+// awaitsConfirmation reports whether Consul has yet to confirm the lock since a.doubted, and requests
+// that.
+func (a *active) awaitsConfirmation() bool {
+	if a.doubted == 0 {
+		return false
+	}
+	now, cancel := context.WithCancel(context.Background())
+	cancel() // the answer is awaited elsewhere
+	if a.Confirm(now, a.doubted) != nil {
+		return true
+	}
+	a.doubted = 0
+	return false
+}

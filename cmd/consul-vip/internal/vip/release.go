@@ -1,0 +1,90 @@
+package vip
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// release stops announcing and unbinds the address, because of o. In a handover it
+// first waits until the successor is ready, which makes the time without an owner as
+// short as possible, if this host still has the address.
+func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o outcome) outcome {
+	reason, transferred, end := o.err, false, lease.End{}
+	var record leasestate.Record // the record that tells the successor of the handover
+	if o.how == holdEnded {
+		end = a.Ended()
+		reason, transferred = end.Reason, end.Kind == lease.Transferred
+		if end.Handover != nil {
+			record = *end.Handover
+		}
+	}
+	v.alive.Turn(activeWatchdog)
+	defer v.alive.Wait()
+	a.announcing.stop()
+	if transferred && a.address != nil && !v.handovers.awaitReady(context.WithoutCancel(ctx), handover, v.readyNonce(record), readyTimeout+v.listTime()) {
+		v.log.Warn("no ready from the successor, releasing anyway")
+	}
+	failed := a.unbind()
+	fields := o.conflictFields(time.Now())
+	if transferred && failed == nil {
+		v.sendReleased(record)
+	}
+	v.onLeft(o, end.Kind, reason.Error())
+	v.fitness.served(a.Now() - a.began)
+	if o.how == foreign {
+		v.mode.recheckForeign() // the address that was removed may have been that program's
+	}
+	v.enter(stateReleasing, reason.Error())
+	v.logConflict(o)
+	if failed != nil {
+		v.log.Error("could not unbind the address, its lifetime ends", "error", failed, "within", v.Config().DeadMan.String())
+		o.unclean = true
+		return o
+	}
+	v.log.Info("released the address", append(fields, "reason", reason.Error())...)
+	return o
+}
+
+// unbind removes the address from the kernel for good.
+func (a *active) unbind() error {
+	a.until.Store(0)
+	if a.address == nil {
+		return nil
+	}
+	return a.address.Unbind()
+}
+
+// sendReleased tells the successor that it may bind the address, directly and by
+// broadcast.
+func (v *VIP) sendReleased(record leasestate.Record) {
+	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout+v.listTime())
+	defer cancel()
+	if err := v.link.Wire.SendReleased(ctx, v.Config().Addr(), v.successorMAC(record), peer.Nonce(record)); err != nil {
+		v.log.Warn("could not send released, the successor will probe", "error", err)
+	}
+}
+
+// readyNonce is the nonce that ready carries. A successor of an older version, which does
+// not describe its host either, knows of none.
+func (v *VIP) readyNonce(record leasestate.Record) announcer.Nonce {
+	if keys, _ := v.locks.State(); keys != nil && keys.Members[record.Node].Owner == "" {
+		return announcer.Nonce{}
+	}
+	return peer.Nonce(record)
+}
+
+// successorMAC is the MAC of the node that a handover names, on this segment; nil
+// where it has told none.
+func (v *VIP) successorMAC(record leasestate.Record) net.HardwareAddr {
+	if h := v.memberHost(record.Node); len(h.MACs) > 0 {
+		return h.MACs[0]
+	}
+	return nil
+}

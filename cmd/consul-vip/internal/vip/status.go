@@ -1,0 +1,131 @@
+package vip
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/internal/printable"
+)
+
+// published is the part of a VIP that any goroutine may read. The VIP's own goroutine writes it.
+type published struct {
+	last   atomic.Pointer[status.Transition]
+	tenure atomic.Pointer[tenure] // nil unless the lock is held
+	active atomic.Pointer[active] // nil until the address is bound in this tenure
+
+	transitions                       [status.Reasons]atomic.Uint64
+	announcements, conflicts, rebinds atomic.Uint64
+}
+
+// serve publishes a tenure until the caller calls end.
+func (p *published) serve(t *tenure) (end func()) {
+	p.tenure.Store(t)
+	return func() {
+		p.active.Store(nil)
+		p.tenure.Store(nil)
+	}
+}
+
+// Status describes the address on this host. Any goroutine may call it.
+func (v *VIP) Status() status.Address {
+	cfg, p := v.Config(), &v.published
+	s := status.Address{
+		VIP: cfg.Addr().String(), Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.failingNow()), Serving: v.Serving(),
+		Announcements: p.announcements.Load(), Conflicts: p.conflicts.Load(), Rebinds: p.rebinds.Load(),
+	}
+	for reason := range s.Transitions {
+		s.Transitions[reason] = p.transitions[reason].Load()
+	}
+	if last := p.last.Load(); last != nil {
+		s.State, s.Since, s.Reason = last.To, &last.Time, last.Reason
+	}
+	if t := p.tenure.Load(); t != nil {
+		s.HoldLeft = status.Left(t.Remaining())
+	}
+	if a := p.active.Load(); a != nil && a.inKernel() {
+		s.LifetimeLeft = status.Left(time.Duration(a.until.Load()) - a.Now())
+	}
+	if left := v.fitness.backOffLeft(); left > 0 {
+		s.BackoffLeft = status.Left(left)
+	}
+	v.addFitness(&s)
+	return s
+}
+
+// addFitness adds whether this host can serve the address. It reads what the lock is told, so that the
+// Status agrees with the member key.
+func (v *VIP) addFitness(s *status.Address) {
+	why := v.Ineligible()
+	ineligible, unfit := v.unfit()
+	if why == nil && ineligible {
+		why = unfit
+	}
+	s.Eligible, s.Ineligible = why == nil, printable.Error(why)
+	switch _, unknown := v.fitness.required(); {
+	case unfit != nil:
+		s.Fitness, s.Unfit = status.NotFit, unfit.Error()
+	case len(s.Require) == 0:
+	case unknown != nil:
+		s.Fitness = status.FitnessUnknown
+	default:
+		s.Fitness = status.Fit
+	}
+}
+
+// phases are the times of a takeover, for its line in the log. The goroutine of the
+// address sets them all but the last, which the announcing goroutine sets.
+type phases struct {
+	detect time.Duration // since the dead host was heard last; 0: the lock was free
+	commit time.Duration // the write that acquired the lock; 0: it was transferred
+	prove  time.Duration
+	bind   time.Duration
+	last   time.Time // the end of the latest phase
+
+	once sync.Once
+}
+
+func newPhases(t *tenure) *phases {
+	p := &phases{commit: t.commit, last: time.Now()}
+	if t.victim != nil && t.victim.sure {
+		p.detect = t.victim.dead.Found.Sub(t.victim.dead.Since)
+	}
+	return p
+}
+
+// proved ends the phase in which the previous owners are awaited.
+func (p *phases) proved() { p.prove += p.lap() }
+
+// bound ends the phase in which the address is bound.
+func (p *phases) bound() { p.bind = p.lap() }
+
+// untilBound is how long everything took until the address was bound.
+func (p *phases) untilBound() time.Duration { return p.detect + p.commit + p.prove + p.bind }
+
+// announced ends the last phase, and tells all, with the first announcement.
+func (p *phases) announced(log hclog.Logger, m *status.Metrics) {
+	p.once.Do(func() {
+		announce := p.lap()
+		log.Info("taken over", "detect", printable.Duration(p.detect), "commit", printable.Duration(p.commit),
+			"prove", printable.Duration(p.prove), "bind", printable.Duration(p.bind), "announce", printable.Duration(announce))
+		if p.detect > 0 {
+			m.TookOver(status.Detect, p.detect)
+		}
+		if p.commit > 0 {
+			m.TookOver(status.Acquire, p.commit)
+		}
+		m.TookOver(status.Prove, p.prove)
+		m.TookOver(status.Bind, p.bind)
+		m.TookOver(status.Announce, announce)
+	})
+}
+
+func (p *phases) lap() time.Duration {
+	now := time.Now()
+	took := now.Sub(p.last)
+	p.last = now
+	return took
+}

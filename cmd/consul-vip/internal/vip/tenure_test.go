@@ -1,0 +1,45 @@
+package vip
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+func TestRemainingOwners(t *testing.T) {
+	type owners = []leasestate.Before
+	h4 := leasestate.Before{Node: "h4"}
+	facts := tenure{previous: leasestate.Record{From: "h2", Silent: owners{h4}}, before: owners{h2, h3}}
+	for release, want := range map[releaseKind][2]owners{
+		notReleased:     {{h2, h3}, {h4}},
+		releasedOnReady: {{h3}, {h4}},
+		releasedEarly:   {{h3, h4}, nil},
+	} {
+		before, silent := facts.remaining(release)
+		assert.Equal(t, want, [2]owners{before, silent}, release)
+	}
+}
+
+func TestDecide(t *testing.T) {
+	type owners = []leasestate.Before
+	for name, test := range map[string]struct {
+		before                    owners
+		vacant, contested, stolen bool
+		want                      owners
+		needed                    evidence
+	}{
+		"released":           {needed: needNothing},
+		"released long ago":  {vacant: true, want: owners{{}}, needed: needProof},
+		"contested":          {contested: true, needed: needProof},
+		"crashed":            {before: owners{h2}, want: owners{h2}, needed: needProof},
+		"crashed long ago":   {before: owners{h2}, vacant: true, want: owners{h2, {}}, needed: needProof},
+		"unknown and vacant": {before: owners{{}}, vacant: true, want: owners{{}}, needed: needProof},
+		"stolen":             {before: owners{h2}, stolen: true, want: owners{h2}, needed: needMiss},
+	} {
+		before, needed := decide(test.before, test.vacant, test.contested, test.stolen)
+		assert.Equal(t, test.want, before, name)
+		assert.Equal(t, test.needed, needed, name)
+	}
+}

@@ -1,0 +1,91 @@
+package vip
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+// missTimeout is how long a takeover waits for the host check to miss a dead host once more. Whatever keeps
+// it from that, late timers or a silent witness, holds a proof up as well.
+const missTimeout = time.Second
+
+// victim is the owner from which this host has taken the lock.
+type victim struct {
+	node string
+	host announcer.Host
+	dead hostwatch.Dead
+	sure bool // the write that took the lock was answered, and nobody else was before
+}
+
+// SetDead says that the owner of the address is dead, or with nil that it is not. Only
+// the loop calls it.
+func (v *VIP) SetDead(d *hostwatch.Dead) {
+	before := v.dead.Swap(d)
+	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.Overtaken != d.Overtaken)) {
+		v.Update()
+	}
+}
+
+// victimOf returns from whom this host has taken a lock.
+func (v *VIP) victimOf(held *lease.Held, owner peer.Owner) *victim {
+	n := &victim{node: held.TookFrom, host: owner.Station()}
+	if d := v.dead.Load(); d != nil && d.Session == held.Previous.Session {
+		n.dead, n.sure = *d, held.Answered && len(held.Before) == 1
+	}
+	return n
+}
+
+// distrust records that only a proof counts from now on. n may be nil.
+func (n *victim) distrust() {
+	if n != nil {
+		n.sure = false
+	}
+}
+
+// stillDead reports whether the lock was taken from a host that certainly had the
+// address, alone, and has not been heard since it counted as dead, although it was
+// asked until a moment ago: then there is nobody to ask.
+func (v *VIP) stillDead(n *victim) bool {
+	if !v.unheard(n) {
+		return false
+	}
+	until, _ := n.dead.Silent.Get()
+	return !time.Now().After(until)
+}
+
+// unheard reports whether the lock was taken from a host that certainly had the address, alone, and has not
+// been heard since it counted as dead.
+func (v *VIP) unheard(n *victim) bool {
+	if n == nil || !n.sure {
+		return false
+	}
+	return !slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return v.link.Wire.HeardSince(mac, n.dead.Since) })
+}
+
+// awaitMiss is stillDead, but waits for the next miss if the latest one is old: this process was paused, or
+// is short of CPU. One miss serves all addresses of the host, and a proof only one.
+func (v *VIP) awaitMiss(ctx context.Context, n *victim) bool {
+	ctx, cancel := context.WithTimeout(ctx, missTimeout)
+	defer cancel()
+	for ctx.Err() == nil && v.unheard(n) {
+		_, missed := n.dead.Silent.Get()
+		if v.stillDead(n) {
+			return true
+		}
+		select {
+		case <-missed:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
+// OnHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
+func (v *VIP) OnHostHeard() { v.heard.Set() }

@@ -1,0 +1,314 @@
+// Package vip runs one floating address on this host, from standby to release.
+//
+// [VIP.Run] is a loop around lease's Hold, in one goroutine that the agent starts and joins. Each tenure is
+// a straight line, so that the unbind always precedes the release of the lock:
+//
+//	standby -> acquired (takeover.go, prove.go, bind.go) -> active -> releasing -> standby
+//
+// A tenure starts and joins three kinds of goroutine: one that ends a takeover when the link goes down, one
+// that listens for a late released frame during a proof, and the announcer, which stops before the unbind.
+// The agent's loop calls the other exported methods, which never wait for Run. Hooks are posted without
+// blocking, after the kernel and the wire; only pre_release is awaited, by lease before a transfer.
+package vip
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// state is the state of a VIP, as the log shows it.
+type state string
+
+const (
+	stateStandby   state = "standby"   // another node holds the lock, or no node yet
+	stateAcquired  state = "acquired"  // this node holds the lock, the address is not bound yet
+	stateActive    state = "active"    // the address is bound and announced
+	stateReleasing state = "releasing" // the address is unbound, the lock is not released yet
+)
+
+// currentState holds the state that a VIP is in and is the value of the field
+// "state" in its log lines. hclog formats a field when it writes the line, with
+// String in text and MarshalText in JSON, so one logger serves a VIP's whole life.
+// It is empty before the first transition and safe for concurrent use.
+type currentState struct{ value atomic.Value }
+
+// set returns the state before.
+func (c *currentState) set(s state) (before state) {
+	before, _ = c.value.Swap(s).(state)
+	return before
+}
+
+func (c *currentState) get() state {
+	s, _ := c.value.Load().(state)
+	return s
+}
+
+func (c *currentState) String() string { return string(c.get()) }
+
+func (c *currentState) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
+
+// Env is what the VIPs of a process share.
+type Env struct {
+	kernel     Kernel
+	locks      Locks
+	hooks      Hooks
+	owner      peer.Owner // the part that all locks share
+	sessionTTL time.Duration
+	log        hclog.Logger
+	loops      *liveness.Loops // may be nil
+	metrics    *status.Metrics
+	history    *status.History
+	bindSem    semaphore
+	handovers  *handovers
+}
+
+// NewEnv returns the environment for the VIPs of a process.
+func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, history *status.History) Env {
+	return Env{k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}}
+}
+
+// VIP is one floating address on this node.
+type VIP struct {
+	Env // log: each line has the address and the current state
+
+	// Set by New, never changed.
+	link    *link.Link
+	mode    mode
+	fitness *fitness
+
+	// Written by the loop, read by any goroutine: atomic. Prefix and interface never
+	// change.
+	settings atomic.Pointer[config.VIP]
+	dead     atomic.Pointer[hostwatch.Dead] // nil: the owner's host answers, or is not watched
+
+	// Written by the goroutine of Run, read wherever a line is logged: atomic.
+	state     currentState
+	published published
+
+	lastFitnessHook config.HookEvent // the last event of its fitness; owned by the loop
+
+	alive *liveness.Loop // the watchdog of the goroutine of Run, which owns it
+
+	// Set by the loop, received by the goroutine of Run.
+	missing latest.Wake // the address may have been removed
+	taken   latest.Wake // another program may have bound the address
+	heard   latest.Wake // a host that counted as dead is heard again
+
+	updating  sync.Mutex // guards all following fields; held during Set, so that the newest lock wins
+	contender Contender
+	failing   error // what does not work although the lock is held
+	closed    bool
+}
+
+// New makes this process contend for the lock of an address, until close. An
+// address that another program has bound is not eligible from the start.
+func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
+	v := &VIP{Env: s, link: l, missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake()}
+	v.mode = kernelMode{v}
+	if cfg.Unbound {
+		v.mode = hookMode{v}
+	}
+	v.fitness = &fitness{changed: v.Update, foreign: bound}
+	if len(cfg.Require) > 0 {
+		v.fitness.unknown = ErrNotChecked
+	}
+	v.settings.Store(&cfg)
+	v.log = s.log.With("vip", cfg.Addr().String(), "state", &v.state)
+	if bound != nil {
+		v.log.Error("another program of this host has bound the address", "error", bound)
+	}
+	v.contender = s.locks.Contend(v.lock())
+	return v
+}
+
+// Close ends the contention. Call it after run has returned.
+func (v *VIP) Close() {
+	v.fitness.close()
+	v.updating.Lock()
+	defer v.updating.Unlock()
+	v.closed = true
+	v.contender.Close()
+}
+
+// Link returns the link that the address belongs on.
+func (v *VIP) Link() *link.Link { return v.link }
+
+// Config returns the current configuration.
+func (v *VIP) Config() *config.VIP { return v.settings.Load() }
+
+// Change replaces the configuration by one with the same prefix and interface, and what is known of the
+// services that it requires. The lock gets both at once: with the new when_none_fit, a service that is not
+// required any more could cost the address. Only the loop calls it.
+func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
+	before := v.Config()
+	v.settings.Store(&cfg)
+	v.Require(unfit, unknown)
+	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit {
+		v.Update()
+	}
+}
+
+// enter makes a transition and logs it with its reason.
+func (v *VIP) enter(s state, reason string, args ...any) {
+	from, now := v.state.set(s), time.Now()
+	fields := []any{"from", string(from), "reason", reason}
+	if last := v.published.last.Load(); last != nil {
+		fields = append(fields, "lasted", printable.Duration(now.Sub(last.Time)))
+	}
+	t := status.Transition{Time: now, VIP: v.Config().Addr().String(), From: string(from), To: string(s), Reason: reason}
+	v.published.last.Store(&t)
+	v.history.Add(t)
+	v.log.Info("state changed", append(fields, args...)...)
+}
+
+// Run is the life of the address on this node, until ctx ends; then it returns nil.
+// An error ends the process.
+func (v *VIP) Run(ctx context.Context) error {
+	v.alive = v.loops.Add("vip " + v.Config().Addr().String())
+	defer v.alive.End()
+	return v.mode.run(ctx)
+}
+
+// contend holds the lock again and again, and calls serve for each tenure.
+func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) outcome) error {
+	reason := "started"
+	for {
+		v.enter(stateStandby, reason)
+		var own outcome
+		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
+			own = serve(ctx, v.newTenure(held))
+			return own.left()
+		})
+		if end.Kind == lease.Stopped {
+			return nil
+		}
+		if err := v.exit(end, own); err != nil {
+			return err
+		}
+		v.Update() // a link that hears nobody counts sooner for the addresses of others
+		reason = end.Reason.Error()
+	}
+}
+
+// serve goes through acquired, active and releasing while the lock is held. When it
+// returns, the address is unbound, and only then the lock is released. In a
+// handover the lock is transferred first, and a frame tells the successor when the
+// address is unbound.
+func (v *VIP) serve(ctx context.Context, t *tenure, handover link.Handover) outcome {
+	defer v.published.serve(t)()
+	v.enter(stateAcquired, "lock acquired", t.fields()...)
+	phases := newPhases(t)
+	// From here on no claim is lost. Those from before the address was free do not
+	// count.
+	listener := v.link.Wire.Listen(v.Config().Addr())
+	defer listener.Close()
+	f, b, o := v.obtain(ctx, t, handover, phases)
+	if o.done() {
+		return o
+	}
+	a := v.activate(ctx, t, b, listener, f, phases)
+	return v.release(ctx, handover, a, a.run(ctx))
+}
+
+// obtain binds the address when no other kernel has it any more. A host that counted as
+// dead and is heard before the address is bound has to prove its release.
+func (v *VIP) obtain(ctx context.Context, t *tenure, handover link.Handover, phases *phases) (f freed, b binding, o outcome) {
+	if t.handedOver() {
+		defer v.handovers.from(t.previous.From).begin(ctx, handoverStall+v.listTime())()
+		// The owner serves meanwhile. To bind the address later, the lock must be as certain;
+		// if it is not, ctx has ended.
+		_ = t.Confirm(ctx, t.Now()-longestGap/2)
+	}
+	for {
+		if f, o = v.awaitFree(ctx, t, handover); o.done() {
+			return f, b, o
+		}
+		phases.proved()
+		if b, o = v.bind(ctx, t); o.how != mayBeBack {
+			phases.bound()
+			return f, b, o
+		}
+	}
+}
+
+// exit returns the error with which the end of a hold ends the process, or nil if
+// the address returns to standby. own is how serve ended.
+func (v *VIP) exit(end lease.End, own outcome) error {
+	err := v.exitBecause(end, own)
+	if err != nil {
+		v.log.Error("exiting because of this address", "reason", err)
+	}
+	return err
+}
+
+func (v *VIP) exitBecause(end lease.End, own outcome) error {
+	switch end.Kind {
+	case lease.SessionLost:
+		return end.Reason
+	case lease.LockLost:
+		return v.exitOnLoss(end.Reason)
+	case lease.SteppedDown:
+		switch own.how {
+		case addressLost:
+			return v.exitOnLoss(own.err)
+		case conflict, failed:
+			return own.err
+		}
+	}
+	return nil
+}
+
+// exitOnLoss returns reason unless on_loss keeps the process.
+func (v *VIP) exitOnLoss(reason error) error {
+	if v.Config().OnLoss == config.LossContend {
+		return nil
+	}
+	return reason
+}
+
+// how says how a step in the life of a VIP ended.
+type how int
+
+const (
+	running     how = iota // it has not ended
+	holdEnded              // the hold has ended; lease.End says why
+	linkDown               // the link is down
+	unable                 // no frame can be sent although the link is up, or it takes no IPv6 address
+	foreign                // another program of this host has bound the address
+	conflict               // a stranger has the address, and on_conflict ends the process
+	contested              // a stranger has the address, and the process goes on
+	addressLost            // another program keeps removing the address
+	failed                 // the kernel or the wire refused something
+	mayBeBack              // the host from which the lock was taken is heard again, or was not asked for a while
+)
+
+// outcome is how a step ended. The zero outcome goes on.
+type outcome struct {
+	how       how
+	err       error                 // why, unless it goes on or the hold has ended
+	contested *leasestate.Contested // the stranger, for the lock's record
+	unclean   bool                  // this host may still answer for the address
+}
+
+// done reports whether the step has ended.
+func (o outcome) done() bool { return o.how != running }
+
+// left tells lease how the lock was left.
+func (o outcome) left() lease.Left {
+	return lease.Left{Reason: o.err, Unclean: o.unclean, Contested: o.contested}
+}
