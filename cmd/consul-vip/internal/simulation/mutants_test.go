@@ -77,8 +77,9 @@ var takeoverMutations = []mutation{
 	{
 		"an address that was taken is bound unasked",
 		"cmd/consul-vip/internal/vip/victim.go",
-		"	if n == nil || !n.sure {\n\t\treturn false",
-		"if n != nil {\nn.dead.Silent = new(latest.Latest[time.Time])\nn.dead.Silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
+		"func (v *VIP) unheard(n *victim) bool {\n\tif n == nil || !n.sure {\n\t\treturn false",
+		"func renew[T any](p **T) { *p = new(T) }\nfunc (v *VIP) unheard(n *victim) bool {\n" +
+			"if n != nil {\nrenew(&n.dead.Silent)\nn.dead.Silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
 		"from which it was taken", "",
 	},
 }
