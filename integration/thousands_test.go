@@ -16,7 +16,8 @@ const (
 )
 
 // TestThousandsOfAddresses starts three instances at once with many addresses. All come
-// up, however long it takes, and no process ends.
+// up, however long it takes, and no process ends. The observer can ask for each address only
+// rarely, but it also asks whenever a host begins to announce one, as a second owner would.
 func TestThousandsOfAddresses(t *testing.T) {
 	n := numberOf(t, addressesEnv, 1500)
 	every := time.Duration(n) * 5 * time.Millisecond
@@ -28,6 +29,9 @@ func TestThousandsOfAddresses(t *testing.T) {
 	s.pass(2 * deadMan)
 	s.running(procs...)
 	s.holds(s.allBound())
+	for _, vip := range s.vips {
+		s.NotEmpty(s.observer.Announced(vip), "announcements of %s that the observer has heard", vip)
+	}
 }
 
 // manyAddrs returns up to 32,000 addresses.

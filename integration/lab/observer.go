@@ -19,9 +19,10 @@ import (
 const questions = 64
 
 // Observer asks all hosts on the segment at an interval which of them has each of
-// some addresses. It records which hosts answer and which hosts claim an address
-// unasked, and so proves that no address ever has two owners. All methods are safe
-// for concurrent use, except that Stop must be called once.
+// some addresses, and at once when another host announces one. It records which hosts
+// answer and which hosts claim an address unasked, and so proves that no address ever
+// has two owners. All methods are safe for concurrent use, except that Stop must be
+// called once.
 type Observer struct {
 	host  *Host
 	addrs []netip.Addr
@@ -91,17 +92,21 @@ func (h *Host) NewObserver(every time.Duration, addrs ...netip.Addr) (*Observer,
 func (o *Observer) asker() func() {
 	next := 0
 	return func() {
-		addr := o.addrs[next%len(o.addrs)]
+		o.ask(o.addrs[next%len(o.addrs)])
 		next++
-		o.mu.Lock()
-		w := o.watched[addr]
-		number := w.asked % questions
-		w.asked++
-		w.newest[number] = askedQuestion{at: time.Now()}
-		o.mu.Unlock()
-		// A question that could not be sent gets no answer; the next one follows soon.
-		_ = o.wires[addr.Is6()].write(question(o.host.MAC, addr, number))
 	}
+}
+
+// ask asks all hosts for an address.
+func (o *Observer) ask(addr netip.Addr) {
+	o.mu.Lock()
+	w := o.watched[addr]
+	number := w.asked % questions
+	w.asked++
+	w.newest[number] = askedQuestion{at: time.Now()}
+	o.mu.Unlock()
+	// A question that could not be sent gets no answer; the next one follows soon.
+	_ = o.wires[addr.Is6()].write(question(o.host.MAC, addr, number))
 }
 
 // question encodes the question for an address that has this number.
@@ -165,12 +170,20 @@ func (o *Observer) readNDP(frame []byte, at time.Time) {
 	}
 }
 
-// recordClaim records that a host claims an address unasked.
+// recordClaim records that a station claims an address unasked. A second owner announces the
+// address as it begins, so the first claim of each host is the moment to ask, however long the
+// interval is. Strangers cause no question: tests flood the segment with their claims.
 func (o *Observer) recordClaim(addr netip.Addr, mac net.HardwareAddr, at time.Time) {
+	name := o.host.segment.nameOf(mac)
 	o.mu.Lock()
-	defer o.mu.Unlock()
 	w := o.watched[addr]
-	w.announced = extend(w.announced, o.host.segment.nameOf(mac), at)
+	before := len(w.announced)
+	w.announced = extend(w.announced, name, at)
+	first := len(w.announced) > before
+	o.mu.Unlock()
+	if first && name != mac.String() {
+		o.ask(addr)
+	}
 }
 
 // recordAnswer records an answer to the question with this number, if there is such a

@@ -48,6 +48,22 @@ func TestObserverSeesTwoOwners(t *testing.T) {
 	require.Empty(t, o.Owned(other))
 }
 
+func TestObserverAsksWhenAHostAnnounces(t *testing.T) {
+	hosts := newHosts(t)
+	var addrs []netip.Addr
+	for a := netip.MustParseAddr("10.77.128.1"); len(addrs) < 10_000; a = a.Next() {
+		addrs = append(addrs, a)
+	}
+	o, _ := newObserver(t, hosts.Observer, 20*time.Minute, append(addrs, vip)...) // it never gets to the last one
+	for n, h := range hosts.Servers[:2] {
+		require.NoError(t, h.AddAddress("eth0", vipNet))
+		require.NoError(t, h.Send("eth0", Gratuitous(ARPRequest, h.MAC, vip).Frame()))
+		eventually(t, atLeast(n+1, func() int { return answers(o.Owned(vip)) }))
+	}
+	eventually(t, atLeast(1, func() int { return len(o.Doubles()) }))
+	require.Equal(t, 2, o.Asked(vip))
+}
+
 // An answer that was received before the question was asked belongs to an older one.
 func TestObserverReadsAnswersLate(t *testing.T) {
 	var w watched
