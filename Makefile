@@ -17,7 +17,10 @@ AT_A_TIME := -p $(shell expr $$(nproc) + 1)
 LINTERS := internal/lint
 LINT    := go tool -modfile=$(CURDIR)/$(LINTERS)/go.mod
 
-# So has the program that builds releases.
+# The commits of the releases that must keep working beside this one.
+RELEASES := a95abac 6525974
+
+# The program that builds releases has a module of its own too.
 RELEASE := internal/release
 
 # Typos on purpose: two configuration keys that tests misspell, and a field name of
@@ -31,7 +34,7 @@ RETIRED := $(LINTERS)/retired-words
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check lint test unit integration demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad prometheus clean
+.PHONY: help build check lint test unit integration suite programs soak repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad prometheus clean
 
 help: ## show the targets
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-12s %s\n", $$1, $$2 }'
@@ -42,11 +45,11 @@ build: ## build the static binary
 check: deps lint compat ## lint, and run the tests that need no lab; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(UNIT)
+	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(filter-out %/compat,$(UNIT))
 	@echo '== the code compiles for make fuzz'
 	go list -export -gcflags=-d=libfuzzer $(UNIT) >/dev/null
-	@echo '== 20,000 faults in virtual time'
-	go test -count=1 -timeout 30m -run TestSimulate $(SIMULATION) -args -faults 20000
+	@echo '== 4,000 faults in virtual time'
+	go test -count=1 -run TestSimulate $(SIMULATION) -args -faults 4000
 	@echo '== tests of the lab, bench and chaos code; tests that need a lab are skipped'
 	INTEGRATION= go test -count=1 ./integration/...
 
@@ -82,14 +85,32 @@ lint: ## format, modules, static analysis, known vulnerabilities, spelling, reti
 	@if git grep -niwE -f $(RETIRED) -- '*.go' '*.md' '*.hcl' ':!CONTRIBUTING.md' ':!CHANGELOG.md'; then \
 	  echo 'retired words, see CONTRIBUTING.md'; exit 1; fi
 
-test: site unit integration ## run all tests; install or build what is missing
+test: deps suite ## run all tests; install or build what is missing
+	@$(SUITE) site unit lab
 
-unit: deps ## run the tests outside integration
-	go test -count=1 $(AT_A_TIME) $(UNIT)
-	go -C $(RELEASE) test -count=1 ./...
+unit: deps suite ## run the tests outside integration
+	@$(SUITE) unit
 
-integration: deps consul nomad prometheus build ## run the tests with Consul and Nomad in network namespaces; takes several minutes
-	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/$(BIN) go test -count=1 -p 1 -parallel 3 -v -timeout 60m ./integration/...
+integration: deps suite ## run the tests with Consul and Nomad in network namespaces; LABS=n of them side by side
+	@$(SUITE) lab
+
+SUITE = bin/suite $(if $(LABS),-labs $(LABS))
+suite: # runs tests, goes on after a failure, and sums up
+	@go build -o bin/suite ./integration/suite
+
+# The binaries of the releases are built here, because an ordinary user's lab has no network.
+# Without their commits, TestRollingUpgrade says what it needs.
+programs: consul nomad prometheus build # all that runs in the lab
+	@for commit in $(RELEASES); do ! git cat-file -e $$commit 2>/dev/null || sh internal/compat/build.sh $$commit || exit 1; done
+
+# What `make test` runs once and briefly, this runs often and for long.
+SOAK := INTEGRATION_ADDRESSES=1500 INTEGRATION_ALARM=1m INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5
+soak: ## run the long simulation, the mutations, chaos, and the tests often and for long; takes hours
+	$(SOAK) $(MAKE) --keep-going simulate mutations chaos integration repeat FAULTS=200000
+
+COUNT ?= 200
+repeat: deps ## run the unit tests COUNT times; not those of the simulation and of compat, which have targets of their own
+	go test -count=$(COUNT) -timeout 0 $(AT_A_TIME) $(filter-out %/simulation %/compat,$(UNIT))
 
 demo: lab consul build ## show three hosts, a Consul, and an address that moves; PAGE=1 then shows the status page
 	@go run -trimpath ./integration/demo -bin $(BIN) $(if $(PAGE),-page)
@@ -117,7 +138,7 @@ else
 endif
 
 mutations: ## break the program on purpose in several ways; the simulation must find each
-	go test -count=1 -timeout 30m -v -run 'TestMutations$$|TestFewFaults' $(SIMULATION) -args -mutations
+	go test -count=1 -timeout 2h -v -run 'TestMutations$$|TestFewFaults' $(SIMULATION) -args -mutations
 
 # By default, Go may spend all of a minute on making one interesting input shorter. A process of
 # one thread for each processor tries half as many inputs again as processes of several threads.

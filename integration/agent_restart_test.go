@@ -48,7 +48,7 @@ func TestAgentRestart(t *testing.T) {
 			s := newClientsScene(t)
 			procs := s.startOn(byDefault, s.Servers[i], s.Servers[2])
 			tenure := s.tenure(procs[0])
-			for i := range numberOf(t, restartsEnv, 2) {
+			for i := range numberOf(t, restartsEnv, 1) {
 				away := s.restartAgent(procs[0].Host, way.end)
 				t.Logf("restart %d: the agent was away for %v", i+1, away)
 				if away > defaultCheckTTL-time.Second/2 {

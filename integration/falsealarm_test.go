@@ -72,7 +72,7 @@ var disturbances = []disturbance{
 // TestNoFalseAlarm disturbs hosts and wire in ways that are no death of a host. Nothing
 // moves, no process ends, and the client's address never leaves the owner's kernel.
 func TestNoFalseAlarm(t *testing.T) {
-	d := durationOf(t, alarmEnv, 5*time.Second)
+	d := durationOf(t, alarmEnv, 3*time.Second)
 	for _, disturbed := range disturbances {
 		t.Run(disturbed.name, func(t *testing.T) {
 			s := newClientsScene(t)

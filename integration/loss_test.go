@@ -15,7 +15,7 @@ const killsEnv = "INTEGRATION_KILLS"
 // old owner's kernel serves for some seconds more. However many of its answers are lost,
 // no other host takes that for its silence: no question ever gets two answers.
 func TestKilledUnderLoss(t *testing.T) {
-	kills := numberOf(t, killsEnv, 2)
+	kills := numberOf(t, killsEnv, 1)
 	for _, percent := range []int{1, 5} {
 		for _, n := range []int{1, 100} {
 			t.Run(fmt.Sprintf("%d %% lost, %d addresses", percent, n), func(t *testing.T) {

@@ -19,6 +19,9 @@ var programs lab.Programs
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if flag.Lookup("test.list").Value.String() != "" {
+		os.Exit(m.Run()) // needs no lab
+	}
 	if err := lab.Wanted(); err != nil {
 		fmt.Fprintln(os.Stderr, "integration: all tests are skipped:", err)
 		os.Exit(0)

@@ -21,12 +21,13 @@ func TestConsulSlow(t *testing.T) {
 			h1, h2 := s.Servers[0], s.Servers[1]
 			f, c := s.front(h1), s.viaFront()
 			c.consul += "\n  check_ttl = \"5s\"" // the default
-			c.deadMan = longDeadMan
+			// With the shortest TTL, the reads that time out before one gets its 2 s leave no margin.
+			c.sessionTTL, c.deadMan = sessionTTL+slack, longDeadMan
 			owner := s.startOn(c, h1)[0]
 			s.startStandby(h2, config{})
 			tenure := s.tenure(owner)
 			disturb(f)
-			s.pass(holdTime + slack)
+			s.pass(c.sessionTTL + slack)
 			tenure.unbroken()
 			s.stop(owner)
 			s.await(s.ownedBy(h2))

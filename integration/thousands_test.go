@@ -19,7 +19,7 @@ const (
 // up, however long it takes, and no process ends. The observer can ask for each address only
 // rarely, but it also asks whenever a host begins to announce one, as a second owner would.
 func TestThousandsOfAddresses(t *testing.T) {
-	n := numberOf(t, addressesEnv, 1500)
+	n := numberOf(t, addressesEnv, 1000)
 	every := time.Duration(n) * 5 * time.Millisecond
 	s := newSceneWith(t, sharedLabOf(t, lab.Clients), every, manyAddrs(n)...)
 	began := time.Now()

@@ -1,0 +1,40 @@
+// Command suite runs the parts of the test suite that its arguments name: site, unit and lab.
+// It goes on after a part has failed. Its last lines name the tests that were skipped and those
+// that failed, and count them. It must run in the root of the repository.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+func main() {
+	s := suite{report: newReport(os.Stdout)}
+	flag.IntVar(&s.labs, "labs", 5, "`number` of processes that run tests in labs side by side")
+	flag.Parse()
+	parts := map[string]func(context.Context){"site": s.site, "unit": s.unit, "lab": s.lab}
+	for _, name := range flag.Args() {
+		if parts[name] == nil {
+			fmt.Fprintf(os.Stderr, "suite: %q is not site, unit or lab\n", name)
+			os.Exit(lab.ExitUsage)
+		}
+	}
+	if s.labs < 1 {
+		fmt.Fprintln(os.Stderr, "suite: -labs must be at least 1")
+		os.Exit(lab.ExitUsage)
+	}
+	code := lab.Main("suite", func(ctx context.Context) error {
+		for _, name := range flag.Args() {
+			parts[name](ctx)
+		}
+		return nil
+	})
+	if code == 0 && !s.report.summarize() {
+		code = lab.ExitFailed
+	}
+	os.Exit(code)
+}
