@@ -83,19 +83,7 @@
 //   - The closer closes the Wire when the context ends, because nothing else
 //     interrupts a read.
 //
-// All methods may be called from any goroutine. They run in the goroutine of the
-// caller and block as follows:
-//
-//   - [Wire.Announce], [Wire.CheckHost] and [Wire.MeasureLoss] block until their context
-//     ends or the Wire is closed.
-//   - [Wire.Meet] blocks until the host has answered once, and [Wire.Hears] and
-//     [Wire.Witnessed] for about 50 ms.
-//   - [Wire.Prove] blocks until it has a result, its context ends or the Wire is
-//     closed. It starts one goroutine for each station that may have the address, and
-//     joins them.
-//   - [Wire.SendReady] and [Wire.SendReleased] block until the frame has had its
-//     turn. Frames have no turn before Run is called.
-//   - [Handover.AwaitReady] and [Handover.AwaitReleased] block until the frame has
-//     been received, the timeout is over or their context ends.
-//   - All others return without waiting for a frame.
+// All methods may be called from any goroutine, and run in the caller's. Those that wait for a
+// frame say so. [Wire.Prove] starts one goroutine for each station that may have the address, and
+// joins them.
 package announcer

@@ -43,36 +43,29 @@ func unusable(p netip.Prefix) string {
 	switch {
 	case addr.Is4In6():
 		return fmt.Sprintf("is an IPv4 address in IPv6 notation. Did you mean %q?", addr.Unmap())
-	case addr.Is6():
-		return unusable6(p)
-	case addr.As4()[0] == 0: // RFC 1122, section 3.2.1.3
-		return "is in the reserved range 0.0.0.0/8, not a host address."
 	case addr.IsLoopback():
 		return "is a loopback address, which no other host can reach."
 	case addr.IsMulticast():
 		return "is a multicast address, not a host address."
+	case addr.IsLinkLocalUnicast(): // RFC 3927, section 1.6; RFC 4291, section 2.5.6
+		return "is a link-local address, which any host may assign to itself. Use an address in the subnet that the hosts share."
+	case addr.Is6():
+		return unusable6(p)
+	case addr.As4()[0] == 0: // RFC 1122, section 3.2.1.3
+		return "is in the reserved range 0.0.0.0/8, not a host address."
 	case addr.As4() == [4]byte{255, 255, 255, 255}:
 		return "is the broadcast address."
-	case addr.IsLinkLocalUnicast(): // RFC 3927, section 1.6
-		return "is a link-local address, which any host may assign to itself. Use an address in the subnet that the hosts share."
 	case p.Bits() < 8:
 		return fmt.Sprintf("has the prefix length %d, but the minimum is 8. Omit it to use /32.", p.Bits())
 	}
 	return reserved(p)
 }
 
-// unusable6 is unusable for IPv6.
+// unusable6 is the part of unusable that applies only to IPv6.
 func unusable6(p netip.Prefix) string {
-	addr := p.Addr()
-	switch {
+	switch addr := p.Addr(); {
 	case addr.IsUnspecified():
 		return "is the unspecified address, not a host address."
-	case addr.IsLoopback():
-		return "is a loopback address, which no other host can reach."
-	case addr.IsMulticast():
-		return "is a multicast address, not a host address."
-	case addr.IsLinkLocalUnicast(): // RFC 4291, section 2.5.6
-		return "is a link-local address, which any host may assign to itself. Use an address in the subnet that the hosts share."
 	case p.Bits() < 16:
 		return fmt.Sprintf("has the prefix length %d, but the minimum is 16. Omit it to use /128.", p.Bits())
 	case p.Bits() < 127 && addr == p.Masked().Addr(): // RFC 4291, section 2.6.1; RFC 6164

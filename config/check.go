@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
@@ -118,17 +117,12 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 func (c *checker) unbound(raw rawVIP) {
 	why := fmt.Sprintf("With bind = false%s nothing is bound or sent on the network.", byVariable(raw.Bind))
 	c.needless(why, raw.Interface, raw.OnConflict, raw.Takeover, raw.DeadMan)
-	for _, block := range slices.Concat(ranges(raw.Announce, rawAnnounce.at), ranges(raw.HostCheck, rawHostCheck.at)) {
-		c.warn("Needless block", block, why+" Remove the block.")
+	for _, block := range raw.Announce {
+		c.warn("Needless block", block.Range, why+" Remove the block.")
 	}
-}
-
-// ranges returns where blocks are.
-func ranges[R any](blocks []R, at func(R) hcl.Range) (ranges []hcl.Range) {
-	for _, b := range blocks {
-		ranges = append(ranges, at(b))
+	for _, block := range raw.HostCheck {
+		c.warn("Needless block", block.Range, why+" Remove the block.")
 	}
-	return ranges
 }
 
 // strictHostCheck warns of a host_check block that has no effect.

@@ -49,10 +49,9 @@ func (c *checker) hooks(raw []rawHook, cfg *Config) {
 	at := map[string]hcl.Range{}
 	for _, r := range raw {
 		hook := c.hook(r, cfg.VIPs)
-		if c.again("hook", r.Name, r.NameRange, at) {
-			continue
+		if !c.again("hook", r.Name, r.NameRange, at) {
+			cfg.Hooks = append(cfg.Hooks, hook)
 		}
-		cfg.Hooks = append(cfg.Hooks, hook)
 	}
 }
 

@@ -119,11 +119,7 @@ func (s *sources) unreadable(err error) {
 
 // fail adds a problem that has no position in a file.
 func (s *sources) fail(summary, detail string, cause error) {
-	diag := &hcl.Diagnostic{Severity: hcl.DiagError, Summary: summary, Detail: detail}
-	if cause != nil {
-		diag.Extra = cause
-	}
-	s.diags = append(s.diags, diag)
+	s.diags = append(s.diags, &hcl.Diagnostic{Severity: hcl.DiagError, Summary: summary, Detail: detail, Extra: cause})
 }
 
 // config checks the collected files as one body, even if some are missing or broken,

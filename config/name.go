@@ -2,8 +2,10 @@ package config
 
 import (
 	"fmt"
+	"net/url"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -92,4 +94,35 @@ func filename(s string) (string, string) {
 		return "", "The file name is empty. Remove the key to use CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE."
 	}
 	return s, ""
+}
+
+// agentAddress accepts the addresses that Consul's own client accepts.
+func agentAddress(s string) (string, string) {
+	complaint := fmt.Sprintf("%q is not the address of a Consul agent, such as 127.0.0.1:8500, https://consul.example.com:8501 or unix:///run/consul.sock.", s)
+	scheme, rest, ok := strings.Cut(s, "://")
+	if !ok {
+		scheme, rest = "http", s
+	}
+	switch scheme {
+	case "unix":
+		if strings.HasPrefix(rest, "/") {
+			return s, ""
+		}
+	case "http", "https":
+		u, err := url.Parse("http://" + rest)
+		if err == nil && u.Hostname() != "" && u.User == nil && u.RawQuery == "" && validPort(u.Host, u.Port()) {
+			return s, ""
+		}
+	}
+	return "", complaint
+}
+
+// validPort reports whether the port is left out or can be dialled. host still contains
+// it.
+func validPort(host, port string) bool {
+	if port == "" {
+		return !strings.HasSuffix(host, ":")
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	return err == nil && n > 0
 }

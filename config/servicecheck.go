@@ -188,12 +188,10 @@ func checkNames(names []string) ([]string, string) {
 	if len(names) == 0 {
 		return nil, ""
 	}
-	seen := map[string]bool{}
-	for _, name := range names {
-		if seen[name] {
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
 			return nil, fmt.Sprintf("%q is listed twice.", name)
 		}
-		seen[name] = true
 	}
 	return names, ""
 }

@@ -38,9 +38,5 @@
 //     none blocks longer than a few netlink requests, which the kernel answers at once.
 //   - An [Address] orders its own calls: Unbind waits for a Refresh that is running,
 //     and no later Refresh binds the address again.
-//   - [Host.Watch] runs in the goroutine of its caller until its context ends. A Host
-//     has at most one Watch at a time, which alone reads the socket of the events. The
-//     channel belongs to the caller: Watch sends on it and never closes it.
-//   - [Host.Close] comes last. Only a Watch may still be running; it then ends with an
-//     error.
+//   - [Host.Watch] runs in the goroutine of its caller, and never closes the caller's channel.
 package netif

@@ -1,13 +1,10 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -15,8 +12,8 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/announce"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/probe"
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/netif"
 )
 
 type announceCommand struct{ stderr io.Writer }
@@ -90,17 +87,11 @@ func (c *announceCommand) Run(args []string) int {
 	o.Logger = log
 	ctx, stop := untilStopSignal()
 	defer stop()
-	return report(stderr, announceUntil(ctx, o))
-}
-
-// announceUntil runs the announcer. An interface that does not exist is a mistake in the
-// command line.
-func announceUntil(ctx context.Context, o announce.Options) error {
-	err := announce.Run(ctx, o)
-	if errors.Is(err, netif.ErrNoInterface) || errors.Is(err, netif.ErrAmbiguous) {
-		return usageError(fmt.Sprintf("-interface: %v", err))
+	err = announce.Run(ctx, o)
+	if probe.ErrInterface(err) { // a mistake in the command line
+		err = usageError(fmt.Sprintf("-interface: %v", err))
 	}
-	return err
+	return report(stderr, err)
 }
 
 // options checks the flags, and leaves out the logger. Its errors are usageErrors that name the
@@ -124,8 +115,11 @@ func (f *announceFlags) options() (o announce.Options, err error) {
 	if hclog.LevelFromString(f.logLevel) == hclog.NoLevel {
 		return o, usageError(fmt.Sprintf("-log-level: %q is not a log level; use trace, debug, info, warn or error", f.logLevel))
 	}
-	if o.Prefix, err = f.prefix(); err != nil {
-		return o, err
+	if f.ip == "" {
+		return o, usageError("announce needs -ip=ADDRESS")
+	}
+	if o.Prefix, err = config.ParseAddress(f.ip); err != nil {
+		return o, usageError("-ip: " + err.Error())
 	}
 	if o.MAC, err = station("mac", f.mac); err != nil {
 		return o, err
@@ -134,18 +128,6 @@ func (f *announceFlags) options() (o announce.Options, err error) {
 		return o, err
 	}
 	return o, f.check(o)
-}
-
-// prefix is the address to announce.
-func (f *announceFlags) prefix() (p netip.Prefix, err error) {
-	if f.ip == "" {
-		return p, usageError("announce needs -ip=ADDRESS")
-	}
-	p, err = config.ParseAddress(f.ip)
-	if err != nil {
-		return p, usageError("-ip: " + err.Error())
-	}
-	return p, nil
 }
 
 // form is the form of gratuitous ARP.

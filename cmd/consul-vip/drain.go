@@ -16,7 +16,6 @@ type drainCommand struct{ stdout, stderr io.Writer }
 func (*drainCommand) Synopsis() string { return "Move all addresses off a node" }
 
 func (c *drainCommand) Help() string {
-	f, _ := nodeFlags("drain", nil)
 	return help("drain [-node=NODE] [options]", `
   Makes a node transfer all its addresses to other nodes, and contend for none
   until "consul-vip undrain". The node keeps an address as long as no other node
@@ -34,24 +33,14 @@ func (c *drainCommand) Help() string {
   without -node, to the agent.
 
   Exit codes: 0 the node holds no address any more, 1 it still holds some, or
-  failure, 2 usage. A node that still holds some stays drained.`, f.FlagSet)
+  failure, 2 usage. A node that still holds some stays drained.`, newNodeFlags("drain", nil).FlagSet)
 }
 
 func (c *drainCommand) Run(args []string) int {
-	f, node := nodeFlags("drain", c.stderr)
-	if err := f.parse(args); err != nil {
-		return exitCode(err)
-	}
-	if err := f.noArguments(); err != nil {
-		return report(c.stderr, err)
-	}
-	return report(c.stderr, f.operate(func(ctx context.Context, o *operator.Operator) error {
-		node, err := nodeOrLocal(ctx, o, *node)
-		if err != nil {
-			return err
-		}
+	f := newNodeFlags("drain", c.stderr)
+	return f.onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
 		return c.drain(ctx, o, node, f.hint("undrain", "-node="+node))
-	}))
+	})
 }
 
 // drain drains a node and prints the addresses that have moved. undo is the
@@ -84,4 +73,71 @@ func kept(list []operator.Kept) string {
 		texts = append(texts, fmt.Sprintf("%s (%s)", k.VIP, k.Why))
 	}
 	return strings.Join(texts, ", ")
+}
+
+type undrainCommand struct{ stdout, stderr io.Writer }
+
+func (*undrainCommand) Synopsis() string { return "Let a node contend for addresses again" }
+
+func (c *undrainCommand) Help() string {
+	return help("undrain [-node=NODE] [options]", `
+  Ends a drain: the node contends for its addresses again. The current owners
+  keep the addresses, unless their configuration sets "preempt". This command
+  does the same:
+
+    consul kv delete consul-vip/.drain/h1
+
+  It needs write access to that key, and read access to the other keys and,
+  without -node, to the agent.
+
+  Exit codes: 0 no longer drained, 1 failure, 2 usage.`, newNodeFlags("undrain", nil).FlagSet)
+}
+
+func (c *undrainCommand) Run(args []string) int {
+	return newNodeFlags("undrain", c.stderr).onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
+		was, err := o.Undrain(ctx, node)
+		if err != nil {
+			return err
+		}
+		text := "%s may take addresses again\n"
+		if !was {
+			text = "%s was not drained\n"
+		}
+		_, err = fmt.Fprintf(c.stdout, text, node)
+		return err
+	})
+}
+
+// nodeFlags are the flags of a command about a node.
+type nodeFlags struct {
+	*operatorFlags
+	node *string
+}
+
+func newNodeFlags(name string, out io.Writer) nodeFlags {
+	f := newOperatorFlags(name, out)
+	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the node of the local Consul agent")}
+}
+
+// onNode runs a command for -node, or else for the node of the local Consul agent, and returns the exit code.
+func (f nodeFlags) onNode(args []string, do func(ctx context.Context, o *operator.Operator, node string) error) int {
+	if err := f.parse(args); err != nil {
+		return exitCode(err)
+	}
+	if err := noArguments(f.FlagSet, f.args); err != nil {
+		return report(f.Output(), err)
+	}
+	return report(f.Output(), f.operate(func(ctx context.Context, o *operator.Operator) error {
+		switch node := *f.node; {
+		case strings.Contains(node, "/"): // as in a folder that a shell has completed: no key of ours
+			return usageError(fmt.Sprintf("%q is not a node name", node))
+		case node != "":
+			return do(ctx, o, node)
+		}
+		node, err := o.LocalNode(ctx)
+		if err != nil {
+			return fmt.Errorf("-node is not set, and the node name of the local Consul agent is unknown: %w", err)
+		}
+		return do(ctx, o, node)
+	}))
 }

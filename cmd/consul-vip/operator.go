@@ -27,7 +27,7 @@ type operatorFlags struct {
 	timeout time.Duration
 	consul  consul.Flags
 
-	settings    config.Consul // of the environment
+	settings    config.Consul // of the environment, or of probe's -config
 	settingsErr error
 
 	args []string // the arguments that are not flags
@@ -57,19 +57,22 @@ func (f *operatorFlags) parse(args []string) error {
 	}
 }
 
-// noArguments returns a usageError if there is an argument.
-func (f *operatorFlags) noArguments() error { return noArguments(f.FlagSet, f.args) }
-
-// address returns the only argument, an IP address, in the form that the keys use.
-func (f *operatorFlags) address() (string, error) {
+// onAddress runs a command whose only argument is an IP address, and returns the exit code. do gets the
+// address in the form that the keys use.
+func (f *operatorFlags) onAddress(args []string, do func(ctx context.Context, o *operator.Operator, vip string) error) int {
+	if err := f.parse(args); err != nil {
+		return exitCode(err)
+	}
 	if len(f.args) != 1 {
-		return "", usageError(fmt.Sprintf("%s needs one address, got %q", commandName(f.FlagSet), strings.Join(f.args, " ")))
+		return report(f.Output(), usageError(fmt.Sprintf("%s needs one address, got %q", commandName(f.FlagSet), strings.Join(f.args, " "))))
 	}
 	addr, err := netip.ParseAddr(f.args[0])
 	if err != nil {
-		return "", usageError(fmt.Sprintf("%q is not an IP address", f.args[0]))
+		return report(f.Output(), usageError(fmt.Sprintf("%q is not an IP address", f.args[0])))
 	}
-	return addr.Unmap().String(), nil
+	return report(f.Output(), f.operate(func(ctx context.Context, o *operator.Operator) error {
+		return do(ctx, o, addr.Unmap().String())
+	}))
 }
 
 // hint is a command line that the user can enter next, for the same prefix.
@@ -80,18 +83,12 @@ func (f *operatorFlags) hint(command, argument string) string {
 	return fmt.Sprintf("`consul-vip %s %s`", command, argument)
 }
 
-// operator returns an Operator for the Consul agent that flags or the environment name.
+// operator returns an Operator for the Consul agent that the flags name, or else the settings.
 func (f *operatorFlags) operator() (*operator.Operator, error) {
 	if f.settingsErr != nil {
 		return nil, f.settingsErr
 	}
-	return f.newOperator(f.settings.Address, f.settings.TokenFile)
-}
-
-// newOperator returns an Operator for a Consul agent and a token as the configuration names
-// them, unless flags say otherwise.
-func (f *operatorFlags) newOperator(address, tokenFile string) (*operator.Operator, error) {
-	client, err := f.consul.Connect(address, tokenFile, hclog.NewNullLogger())
+	client, err := f.consul.Connect(f.settings.Address, f.settings.TokenFile, hclog.NewNullLogger())
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +104,11 @@ func (f *operatorFlags) operate(do func(context.Context, *operator.Operator) err
 	}
 	ctx, stop := untilStopSignal()
 	defer stop()
-	ctx, cancel := context.WithTimeoutCause(ctx, f.timeout, fmt.Errorf("timed out after %s", f.timeout))
+	ctx, cancel := withTimeout(ctx, f.timeout)
 	defer cancel()
 	return do(ctx, o)
+}
+
+func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, d, fmt.Errorf("timed out after %s", d))
 }

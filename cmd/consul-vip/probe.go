@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/probe"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -121,19 +123,14 @@ func (c *probeCommand) probe(f *probeFlags) error {
 
 // verdict is an error that names the addresses with problems.
 func verdict(results []probe.Result) error {
-	several := false
 	var all []error
 	for _, r := range results {
 		for _, p := range r.Problems {
 			all = append(all, fmt.Errorf("%s: %s", r.Addr, p))
 		}
-		several = several || r.Several()
 	}
-	switch {
-	case several:
+	if slices.ContainsFunc(results, probe.Result.Several) {
 		return fmt.Errorf("%w: %w", errSeveral, errors.Join(all...))
-	case all == nil:
-		return nil
 	}
 	return errors.Join(all...)
 }
@@ -192,17 +189,12 @@ func (f *probeFlags) configured(s *survey) error {
 	}
 	s.targets = []probe.Target{}
 	for _, v := range cfg.VIPs {
-		if v.Unbound {
-			continue // no host has it
+		if !v.Unbound { // else no host has it
+			s.targets = append(s.targets, probe.Target{Addr: v.Addr(), Interface: cmp.Or(f.iface, v.Interface)})
 		}
-		t := probe.Target{Addr: v.Addr(), Interface: v.Interface}
-		if f.iface != "" {
-			t.Interface = f.iface
-		}
-		s.targets = append(s.targets, t)
 	}
-	f.prefix = cfg.Consul.Prefix
-	s.operator, err = f.newOperator(cfg.Consul.Address, cfg.Consul.TokenFile)
+	f.prefix, f.settings, f.settingsErr = cfg.Consul.Prefix, cfg.Consul, nil
+	s.operator, err = f.operator()
 	return err
 }
 
@@ -223,9 +215,7 @@ func (s *survey) run(ctx context.Context, a *probe.Asker) ([]probe.Result, error
 		if again == nil {
 			break
 		}
-		select {
-		case <-time.After(lookPause):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, lookPause) {
 			return nil, context.Cause(ctx)
 		}
 		var second []probe.Result
@@ -264,39 +254,26 @@ func (s *survey) all(ctx context.Context) (targets []probe.Target, err error) {
 // look asks once. Consul is read after the network was asked: an address that has moved
 // meanwhile has the newer record, and is looked at again.
 func (s *survey) look(ctx context.Context, a *probe.Asker, targets []probe.Target) (results []probe.Result, err error) {
-	if s.operator == nil {
-		for _, f := range a.Ask(ctx, targets) {
-			results = append(results, probe.Alone(f))
+	found, judge := a.Ask(ctx, targets), probe.Alone
+	if s.operator != nil {
+		keys, err := s.state(ctx)
+		if err != nil {
+			return nil, err
 		}
-		return results, s.usable(ctx, results)
-	}
-	found := a.Ask(ctx, targets)
-	now, err := s.state(ctx)
-	if err != nil {
-		return nil, err
+		judge = func(f probe.Found) probe.Result { return probe.Judge(f, keys) }
 	}
 	for _, f := range found {
-		results = append(results, probe.Judge(f, now))
-	}
-	return results, s.usable(ctx, results)
-}
-
-// usable is an error if the answers tell nothing.
-func (s *survey) usable(ctx context.Context, results []probe.Result) error {
-	for _, r := range results {
-		if s.iface != "" && probe.ErrInterface(r.Err) {
-			return usageError(fmt.Sprintf("-interface: %v", r.Err))
+		if s.iface != "" && probe.ErrInterface(f.Err) {
+			return nil, usageError(fmt.Sprintf("-interface: %v", f.Err))
 		}
+		results = append(results, judge(f))
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return nil
+	return results, context.Cause(ctx)
 }
 
 // state reads Consul.
 func (s *survey) state(ctx context.Context) (*state.State, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.timeout, fmt.Errorf("timed out after %s", s.timeout))
+	ctx, cancel := withTimeout(ctx, s.timeout)
 	defer cancel()
 	return s.operator.State(ctx)
 }

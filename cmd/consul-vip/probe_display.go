@@ -1,14 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/probe"
@@ -17,13 +14,10 @@ import (
 
 // showProbe prints the results, as a table or as JSON.
 func showProbe(out io.Writer, asJSON, compared bool, results []probe.Result) error {
-	var b bytes.Buffer
 	if asJSON {
-		writeProbeJSON(&b, results)
-	} else {
-		writeProbeTable(&b, compared, results)
+		return printJSON(out, probeRows(results))
 	}
-	_, err := out.Write(b.Bytes())
+	_, err := io.WriteString(out, probeTable(compared, results))
 	return err
 }
 
@@ -48,71 +42,55 @@ type probeStation struct {
 	Here   bool    `json:"here"`
 }
 
-func writeProbeJSON(b *bytes.Buffer, results []probe.Result) {
+func probeRows(results []probe.Result) []probeRow {
 	rows := []probeRow{}
 	for _, r := range results {
 		row := probeRow{
-			Address: r.Addr.String(), Interface: r.Interface, Problems: []string{}, State: r.Status, Node: r.Node,
-			Stations: []probeStation{}, Neighbor: r.Neighbor.String(),
-		}
-		for _, p := range r.Problems {
-			row.Problems = append(row.Problems, string(p))
+			Address: r.Addr.String(), Interface: r.Interface, Problems: problems(r), State: r.Status, Node: r.Node,
+			Stations: []probeStation{}, Neighbor: r.Neighbor.String(), Error: printable.Error(r.Err),
 		}
 		for _, s := range r.Stations {
 			row.Stations = append(row.Stations, probeStation{s.MAC.String(), s.Node, millis(s.Delay), s.Direct, s.Here})
 		}
-		if r.Err != nil {
-			row.Error = r.Err.Error()
-		}
 		rows = append(rows, row)
 	}
-	enc := json.NewEncoder(b)
-	enc.SetIndent("", "  ")
-	_ = enc.Encode(rows) // cannot fail: b is a buffer, and rows hold only text and numbers
+	return rows
 }
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-func writeProbeTable(b *bytes.Buffer, compared bool, results []probe.Result) {
-	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	if compared {
-		fmt.Fprintln(t, "ADDRESS\tRESULT\tLOCK\tNODE\tANSWERED BY\tMAC\tDELAY\tNOTE")
-	} else {
-		fmt.Fprintln(t, "ADDRESS\tINTERFACE\tMAC\tDELAY\tNOTE")
-	}
+func probeTable(compared bool, results []probe.Result) string {
+	var rows [][]string
 	for _, r := range results {
 		stations := r.Stations
 		if len(stations) == 0 {
 			stations = []probe.Station{{}} // one line all the same
 		}
 		for i, s := range stations {
-			first, station := []string{r.Addr.String(), r.Interface}, []string{s.MAC.String(), delay(s)}
+			first, station := []string{r.Addr.String(), r.Interface}, []string{s.MAC.String(), delay(s), note(r, s, i == 0)}
 			if compared {
-				first, station = []string{r.Addr.String(), resultText(r), r.Status, r.Node}, append([]string{s.Node}, station...)
+				result := cmp.Or(strings.Join(problems(r), ", "), "ok")
+				first, station = []string{r.Addr.String(), result, r.Status, r.Node}, append([]string{s.Node}, station...)
 			}
-			for _, c := range first {
-				if i > 0 {
-					fmt.Fprint(t, "\t") // it is the same address
-					continue
-				}
-				fmt.Fprint(t, cmp.Or(printable.Line(c), "-"), "\t")
+			if i > 0 {
+				first = slices.Repeat([]string{" "}, len(first)) // it is the same address
 			}
-			for _, c := range station {
-				fmt.Fprint(t, cmp.Or(printable.Line(c), "-"), "\t")
-			}
-			fmt.Fprintln(t, printable.Line(note(r, s, i == 0)))
+			rows = append(rows, append(first, station...))
 		}
 	}
-	_ = t.Flush() // cannot fail: b is a buffer
+	if compared {
+		return tableText("ADDRESS\tRESULT\tLOCK\tNODE\tANSWERED BY\tMAC\tDELAY\tNOTE", rows)
+	}
+	return tableText("ADDRESS\tINTERFACE\tMAC\tDELAY\tNOTE", rows)
 }
 
-// resultText names the problems of an address.
-func resultText(r probe.Result) string {
-	var texts []string
+// problems names the problems of an address. It never returns nil.
+func problems(r probe.Result) []string {
+	texts := []string{}
 	for _, p := range r.Problems {
 		texts = append(texts, string(p))
 	}
-	return cmp.Or(strings.Join(texts, ", "), "ok")
+	return texts
 }
 
 // delay is how long the answer took.

@@ -55,17 +55,10 @@ func (c *releaseCommand) flags(out io.Writer) (*operatorFlags, *bool) {
 
 func (c *releaseCommand) Run(args []string) int {
 	f, hold := c.flags(c.stderr)
-	if err := f.parse(args); err != nil {
-		return exitCode(err)
-	}
-	vip, err := f.address()
-	if err != nil {
-		return report(c.stderr, err)
-	}
-	if *hold {
-		return report(c.stderr, c.withhold(f, vip))
-	}
-	return report(c.stderr, f.operate(func(ctx context.Context, o *operator.Operator) error {
+	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
+		if *hold {
+			return c.withhold(ctx, o, vip, f.hint("unpin", vip))
+		}
 		out, err := o.Release(ctx, vip)
 		if err != nil {
 			return err
@@ -76,20 +69,18 @@ func (c *releaseCommand) Run(args []string) int {
 		}
 		_, err = fmt.Fprintln(c.stdout, text)
 		return err
-	}))
+	})
 }
 
-// withhold is "release -hold".
-func (c *releaseCommand) withhold(f *operatorFlags, vip string) error {
-	return f.operate(func(ctx context.Context, o *operator.Operator) error {
-		out, err := o.Withhold(ctx, vip)
-		switch {
-		case errors.Is(err, operator.ErrPending):
-			return fmt.Errorf("%w; it stays pinned to nobody until %s", err, f.hint("unpin", vip))
-		case err != nil:
-			return err
-		}
-		_, err = fmt.Fprintf(c.stdout, "%s, and no node takes it until %s\n", transition(out), f.hint("unpin", vip))
+// withhold is "release -hold". undo is the command line that removes the pin.
+func (c *releaseCommand) withhold(ctx context.Context, o *operator.Operator, vip, undo string) error {
+	out, err := o.Withhold(ctx, vip)
+	switch {
+	case errors.Is(err, operator.ErrPending):
+		return fmt.Errorf("%w; it stays pinned to nobody until %s", err, undo)
+	case err != nil:
 		return err
-	})
+	}
+	_, err = fmt.Fprintf(c.stdout, "%s, and no node takes it until %s\n", transition(out), undo)
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -62,11 +63,9 @@ func (s signals) configs(ctx context.Context, load func() (*config.Config, error
 			case <-ctx.Done():
 				return
 			}
-			to, failed := configs, errs // only one of them is ready
+			to, failed := configs, chan error(nil) // only one of them is ready
 			if err != nil {
-				to = nil
-			} else {
-				failed = nil
+				to, failed = nil, errs
 			}
 			select {
 			case to <- cfg:
@@ -139,13 +138,10 @@ func untilStopSignal() (ctx context.Context, stop func()) {
 // until run has returned.
 func background(ctx context.Context, run func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		run(ctx)
-	}()
+	var running sync.WaitGroup
+	running.Go(func() { run(ctx) })
 	return func() {
 		cancel()
-		<-ended
+		running.Wait()
 	}
 }

@@ -64,13 +64,14 @@ func (c *statusCommand) Run(args []string) int {
 	if err := f.parse(args); err != nil {
 		return exitCode(err)
 	}
-	if err := f.noArguments(); err != nil {
+	switch err := noArguments(f.FlagSet, f.args); {
+	case err != nil:
 		return report(c.stderr, err)
-	}
-	if err := f.checkLocal(); err != nil {
-		return report(c.stderr, err)
-	}
-	if f.local {
+	case f.local && f.watch:
+		return report(c.stderr, usageError("-local cannot be combined with -watch; try watch -n1 consul-vip status -local"))
+	case !f.local && given(f.FlagSet, "socket"):
+		return report(c.stderr, usageError("-socket needs -local"))
+	case f.local:
 		return report(c.stderr, c.local(f))
 	}
 	d := newDisplay(c.screen, f)

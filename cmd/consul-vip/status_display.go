@@ -53,28 +53,26 @@ func newDisplay(out io.Writer, f *statusFlags) *display {
 func (d *display) show(rows []operator.Status) error {
 	var b bytes.Buffer
 	switch {
+	case d.json && d.watch:
+		return json.NewEncoder(printable.Writer(d.out)).Encode(rows)
 	case d.json:
-		d.writeJSON(&b, rows)
+		return printJSON(printable.Writer(d.out), rows)
 	case d.watch && d.terminal:
 		b.WriteString(clearScreen)
-		d.writeTable(&b, rows)
 	case d.shown:
 		b.WriteString("\n")
-		d.writeTable(&b, rows)
-	default:
-		d.writeTable(&b, rows)
 	}
+	d.writeTable(&b, rows)
 	d.shown = true
 	_, err := d.out.Write(b.Bytes())
 	return err
 }
 
-func (d *display) writeJSON(b *bytes.Buffer, rows []operator.Status) {
-	enc := json.NewEncoder(printable.Writer(b))
-	if !d.watch {
-		enc.SetIndent("", "  ")
-	}
-	_ = enc.Encode(rows) // cannot fail: b is a buffer, and rows hold only text, numbers and times
+// printJSON prints v, indented, in a single Write.
+func printJSON(out io.Writer, v any) error {
+	enc := json.NewEncoder(out)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
 }
 
 func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {

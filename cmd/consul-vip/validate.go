@@ -40,7 +40,11 @@ func (c *validateCommand) Run(args []string) int {
 	for _, w := range cfg.Warnings {
 		fmt.Fprintln(c.stderr, w)
 	}
-	fmt.Fprintf(c.stdout, "The configuration is valid: %s.\n", count(len(cfg.VIPs), "VIP"))
+	noun := "VIPs"
+	if len(cfg.VIPs) == 1 {
+		noun = "VIP"
+	}
+	fmt.Fprintf(c.stdout, "The configuration is valid: %d %s.\n", len(cfg.VIPs), noun)
 	return exitOK
 }
 
@@ -52,11 +56,4 @@ func logWarnings(log hclog.Logger, warnings []config.Warning) {
 	for _, w := range warnings[:min(len(warnings), maxLoggedWarnings)] {
 		log.Warn("configuration warning", "position", w.Position, "summary", w.Summary, "detail", w.Detail, "warnings", len(warnings))
 	}
-}
-
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -2,19 +2,14 @@
 // comes. A busy goroutine misses values that were replaced meanwhile, but never the
 // newest.
 //
-//   - A [Latest] holds a value and tells when another takes its place. Any
-//     number of goroutines may wait for the same change.
-//   - A [Wake] carries no value. It wakes one goroutine, which then looks for
-//     itself.
-//
-// Neither ever blocks the sender, and neither starts a goroutine.
+// Neither a [Latest] nor a [Wake] blocks the sender or starts a goroutine.
 package latest
 
 import "sync"
 
 // Latest holds the newest value of something. The zero Latest holds the zero T.
-// It is safe for concurrent use; the values should be immutable, because all
-// callers of Get share them.
+// It is safe for concurrent use: any number of goroutines may wait for the same change.
+// The values should be immutable, because all callers of Get share them.
 type Latest[T any] struct {
 	mu      sync.Mutex // guards all following fields
 	value   T

@@ -42,9 +42,8 @@ func (a *agent) onLinksChanged(changed ...*link.Link) {
 	}
 }
 
-// onDeadEnds passes to all locks whether their link leads to other hosts.
-func (a *agent) onDeadEnds() {
-	a.links.DeadEnds()
+// updateLocks updates the lock of every VIP.
+func (a *agent) updateLocks() {
 	for _, s := range a.slots {
 		s.vip.Update()
 	}

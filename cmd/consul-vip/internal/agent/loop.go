@@ -176,7 +176,8 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-a.hosts.JudgeDue():
 			a.onVerdicts(a.hosts.Judge())
 		case <-a.links.DeadEndsDue():
-			a.onDeadEnds()
+			a.links.DeadEnds()
+			a.updateLocks()
 		case <-a.services.changed:
 			a.onServiceStates()
 		case to := <-a.reporter.requests:

@@ -33,8 +33,7 @@ type change struct{ from, to config.VIP }
 
 // newPlan compares the running configuration with its replacement.
 func newPlan(from, to *config.Config) plan {
-	p := plan{cfg: new(config.Config)}
-	*p.cfg = *from
+	p := plan{cfg: new(*from)}
 	p.cfg.Checks, p.cfg.Hooks, p.cfg.HostCheck, p.cfg.LogLevel = to.Checks, to.Hooks, to.HostCheck, to.LogLevel
 	p.cfg.Warnings, p.restart = to.Warnings, needRestart(from, to)
 	p.cfg.VIPs = slices.Clone(to.VIPs)
@@ -218,9 +217,7 @@ func (a *agent) apply(p plan, found prepared) {
 		a.applyVIP(placement{v, found.links[v.Addr()], found.foreign[v.Addr()]})
 	}
 	if hooksDiffer { // one may run before a release
-		for _, s := range a.slots {
-			s.vip.Update()
-		}
+		a.updateLocks()
 	}
 	a.closeUnusedLinks()
 	a.onServiceStates()

@@ -82,7 +82,7 @@ func Run(ctx context.Context, args, env []string) Result {
 	case ctx.Err() != nil:
 		err = fmt.Errorf("killed: %w", context.Cause(ctx))
 	}
-	return Result{Output: out.text(), Err: err}
+	return Result{Output: strings.TrimSpace(printable.Text(out.buf.String())), Err: err}
 }
 
 // awaitFile waits until the file system of a program answers. While the kernel reads a program to start it,
@@ -101,14 +101,9 @@ func awaitFile(path string) {
 // group of their own: timeout(1) makes one for what it runs. An error says that the first has ended.
 func killSession(session int) error {
 	err := unix.Kill(-session, unix.SIGKILL)
-	proc, failed := os.Open("/proc")
-	if failed != nil {
-		return err
-	}
-	defer proc.Close()
-	names, _ := proc.Readdirnames(-1)
-	for _, name := range names {
-		pid, failed := strconv.Atoi(name)
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		pid, failed := strconv.Atoi(e.Name())
 		if failed != nil {
 			continue // no process
 		}
@@ -174,8 +169,4 @@ type beginning struct{ buf bytes.Buffer }
 func (b *beginning) Write(p []byte) (int, error) {
 	b.buf.Write(p[:min(len(p), maxOutput-b.buf.Len())])
 	return len(p), nil
-}
-
-func (b *beginning) text() string {
-	return strings.TrimSpace(printable.Text(b.buf.String()))
 }

@@ -1,8 +1,6 @@
 package health
 
-import (
-	"time"
-)
+import "time"
 
 const (
 	// mostChanges within calmTime are what a check may change. One that changes more often

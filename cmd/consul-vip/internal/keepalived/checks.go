@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -63,11 +64,7 @@ func (c *converter) require(i *instance) (r requirement, err error) {
 			continue
 		}
 		r.names = append(r.names, k.Name)
-		weight := t.weight
-		if weight == "" {
-			weight = k.weight
-		}
-		if weight != "" && weight != "0" {
+		if weight := cmp.Or(t.weight, k.weight); weight != "" && weight != "0" {
 			weighted = true
 			i.note("line %d, %s weight %s: there are no weights. Where this fails, the address goes to another host, whatever the priorities.", t.line, t.name, weight)
 		}

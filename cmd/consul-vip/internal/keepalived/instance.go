@@ -22,8 +22,7 @@ type instance struct {
 	addresses []*directive          // of virtual_ipaddress
 	tracks    []track               // what must work
 	notify    map[string]*directive // notify_master and others
-	notes     []string
-	section   section // what becomes of it
+	section   section               // what becomes of it
 }
 
 const (
@@ -82,7 +81,7 @@ func (i *instance) setting(s *directive) (err error) {
 }
 
 func (i *instance) note(format string, args ...any) {
-	i.notes = append(i.notes, fmt.Sprintf(format, args...))
+	i.section.notes = append(i.section.notes, fmt.Sprintf(format, args...))
 }
 
 // served returns the addresses that consul-vip serves.
@@ -121,7 +120,6 @@ func (c *converter) vips(i *instance) error {
 		v.Require, v.WhenNoneFit = checks.names, checks.whenNoneFit
 		i.section.vips = append(i.section.vips, v)
 	}
-	i.section.notes = i.notes
 	return nil
 }
 

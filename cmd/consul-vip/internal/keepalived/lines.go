@@ -94,11 +94,8 @@ func (e *expander) meant(text string) (string, bool) {
 	if end := strings.IndexAny(condition, " \t\n"); end >= 0 {
 		id, rest = condition[:end], strings.TrimSpace(condition[end:])
 	}
-	other, negative := strings.CutPrefix(id, "^")
-	if negative {
-		return rest, other != e.id
-	}
-	return rest, id == e.id
+	id, negative := strings.CutPrefix(id, "^")
+	return rest, (id == e.id) != negative
 }
 
 var (

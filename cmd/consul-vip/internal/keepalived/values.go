@@ -48,9 +48,7 @@ func seconds(d *directive, least time.Duration) (time.Duration, error) {
 	if err != nil || s < 0 || s != s {
 		return 0, fmt.Errorf("%s: %q is not a number of seconds", d.keyword(), d.argument())
 	}
-	if s >= longest.Seconds() {
-		return longest, nil
-	}
+	s = min(s, longest.Seconds())
 	return max(least, time.Duration(s*float64(time.Second)).Round(time.Millisecond)), nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -119,12 +120,7 @@ func (w *wires) LastHeard() (last time.Time) {
 
 // HeardSince is [announcer.Wire.HeardSince] for all wires.
 func (w *wires) HeardSince(mac net.HardwareAddr, t time.Time) bool {
-	for _, one := range w.all() {
-		if one.HeardSince(mac, t) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(w.all(), func(one *announcer.Wire) bool { return one.HeardSince(mac, t) })
 }
 
 // All others are methods of the wire of an address.

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/netif"
@@ -68,7 +67,7 @@ func (a *Asker) Ask(ctx context.Context, targets []Target) []Found {
 	running, stop := context.WithCancel(ctx)
 	defer a.runs.Wait()
 	defer stop()
-	var all errgroup.Group
+	var all sync.WaitGroup
 	for i, t := range targets {
 		f := &found[i]
 		f.Target = t
@@ -78,12 +77,9 @@ func (a *Asker) Ask(ctx context.Context, targets []Target) []Found {
 			continue
 		}
 		f.Interface, f.MAC = ifi.Name, ifi.HardwareAddr
-		all.Go(func() error {
-			f.Err = a.ask(ctx, f, ifi.Index, wire)
-			return nil
-		})
+		all.Go(func() { f.Err = a.ask(ctx, f, ifi.Index, wire) })
 	}
-	_ = all.Wait() // every error is in its Found
+	all.Wait()
 	clear(a.wires)
 	return found
 }

@@ -223,10 +223,7 @@ func (h *History) List() []Transition {
 type Milliseconds int64
 
 // Left converts d, or 0 if it is negative.
-func Left(d time.Duration) *Milliseconds {
-	ms := Milliseconds(max(d, 0).Milliseconds())
-	return &ms
-}
+func Left(d time.Duration) *Milliseconds { return new(Milliseconds(max(d, 0).Milliseconds())) }
 
 // Duration returns m as a duration.
 func (m Milliseconds) Duration() time.Duration { return time.Duration(m) * time.Millisecond }

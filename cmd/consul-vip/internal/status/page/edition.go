@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 )
 
@@ -67,12 +68,8 @@ func (s *editions) recent(ctx context.Context) (*edition, error) {
 	return s.get(ctx, func(last *edition) bool { return time.Since(last.made) < shortestEdition })
 }
 
-// after returns an edition that is newer than e, which may be nil. Requests that follow the
-// same edition share the next one.
+// after returns an edition that is newer than e. Requests that follow the same edition share the next one.
 func (s *editions) after(ctx context.Context, e *edition) (*edition, error) {
-	if e == nil {
-		return s.recent(ctx)
-	}
 	return s.get(ctx, func(last *edition) bool { return last.number > e.number })
 }
 
@@ -118,18 +115,13 @@ func (s *editions) numberOf(version string) uint64 {
 	return number
 }
 
-// outlive waits until it is time for the next edition.
-func (e *edition) outlive(ctx context.Context) error {
-	select {
-	case <-time.After(time.Until(e.made.Add(shortestEdition))):
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+// outlive waits until the next edition is due, and reports whether ctx is still running.
+func (e *edition) outlive(ctx context.Context) bool {
 	select {
 	case <-e.changed:
 	case <-time.After(time.Until(e.made.Add(longestEdition))):
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return false
 	}
-	return nil
+	return clock.Sleep(ctx, time.Until(e.made.Add(shortestEdition)))
 }

@@ -61,23 +61,23 @@ func (e *edition) render(before piece, id, name string, data any) piece {
 	if reflect.DeepEqual(before.data, data) {
 		return before
 	}
-	p := piece{id: id, data: data, html: execute(name, data), since: e.number}
+	p := piece{id: id, data: data, html: lineBreak.Replace(string(execute(name, data))), since: e.number}
 	if p.html == before.html {
 		p.since = before.since
 	}
 	return p
 }
 
-// execute renders a template in one line, as an event needs it.
-func execute(name string, data any) string {
+// execute renders a template.
+func execute(name string, data any) []byte {
 	var b bytes.Buffer
 	if err := templates.ExecuteTemplate(&b, name, data); err != nil {
 		panic(err) // a template names a field that does not exist: the tests render all
 	}
-	return lineBreak.Replace(b.String())
+	return b.Bytes()
 }
 
-// lineBreak joins lines. The texts of others have no line breaks any more; see textOf.
+// lineBreak joins lines, as an event needs it. textOf has removed the line breaks of untrusted text.
 var lineBreak = strings.NewReplacer("\n", " ", "\r", " ")
 
 // document is the whole page. Rows that do not match the query are hidden, not left out, so
@@ -103,9 +103,5 @@ func document(e *edition, version, query string) []byte {
 		}
 		d.Rows = append(d.Rows, template.HTML(html))
 	}
-	var b bytes.Buffer
-	if err := templates.ExecuteTemplate(&b, "page.html", d); err != nil {
-		panic(err) // as in execute
-	}
-	return b.Bytes()
+	return execute("page.html", d)
 }

@@ -104,7 +104,7 @@ func TestPresent(t *testing.T) {
 		"no session": {status.Consul{Answers: true}, "Consul answers Addresses may be held no, there is no session"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assert.Contains(t, textIn(piece{html: execute("now", presentOf(tt.consul, noon))}), tt.want)
+			assert.Contains(t, textIn(piece{html: lineBreak.Replace(string(execute("now", presentOf(tt.consul, noon))))}), tt.want)
 		})
 	}
 }

@@ -33,7 +33,7 @@ func (p *Page) serveEvents(w http.ResponseWriter, r *http.Request) {
 		unavailable(w, "too many pages follow this agent")
 		return
 	}
-	e, err := p.editions.after(r.Context(), nil)
+	e, err := p.editions.recent(r.Context())
 	if err != nil {
 		unavailable(w, "no status: "+err.Error())
 		return
@@ -43,7 +43,7 @@ func (p *Page) serveEvents(w http.ResponseWriter, r *http.Request) {
 	// A browser that connects again sends the last ID, and the address as it was at first.
 	has := p.editions.numberOf(cmp.Or(r.Header.Get("Last-Event-ID"), r.FormValue("from")))
 	for {
-		if send(w, p.event(e, has)) != nil || e.outlive(r.Context()) != nil {
+		if send(w, p.event(e, has)) != nil || !e.outlive(r.Context()) {
 			return // the client has gone, or reads nothing
 		}
 		has = e.number
