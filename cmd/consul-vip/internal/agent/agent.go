@@ -42,10 +42,9 @@ import (
 type Options struct {
 	Config *config.Config
 	Client *consul.Client // Run closes it
-	// Services tells the health of services that are registered with the local agent. Nil:
-	// no check may ask for it.
+	// Services reports the health of the local Consul agent's services. It may be nil if no check needs it.
 	Services health.Services
-	// Holders names the holders of foreign locks. Nil: nobody asks Consul for them.
+	// Holders names the holders of foreign locks. It may be nil.
 	Holders status.Holders
 	// ServicesACL logs which permissions the token of Services lacks. May be nil.
 	ServicesACL *consul.ACLChecker
@@ -103,11 +102,10 @@ type Machine struct {
 	// Listen listens at the socket and the HTTP endpoints. If it is nil, the agent serves neither.
 	Listen  func(ctx context.Context, e config.Endpoint) (net.Listener, error)
 	Manager daemon.ServiceManager
-	Loops   *liveness.Loops // of the process. Nil: nobody wants to know which are stuck
+	Loops   *liveness.Loops // of the process; may be nil
 	// Program runs a hook's program. Nil: [command.Run].
 	Program hook.Program
-	// Now reads a clock that continues while the machine is suspended. Nil:
-	// CLOCK_BOOTTIME.
+	// Now reads a clock that continues while the machine is suspended. The default is CLOCK_BOOTTIME.
 	Now func() time.Duration
 }
 

@@ -95,7 +95,7 @@ func TestMissesOfFormerHosts(t *testing.T) {
 	const vip = "10.0.0.1"
 	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 		keys := leasestate.NewKeys("p")
-		for i := range 3 * mostMissed {
+		for i := range 3 * maxMissSeries {
 			record := leasestate.Record{State: leasestate.RecordHeld, Node: fmt.Sprint("spot-", i), Session: "s", Owner: fixture.OwnerHost.Encode()}
 			pairs := api.KVPairs{{Key: keys.Lock(vip), Value: record.Encode(), Session: "s", ModifyIndex: uint64(i + 1)}}
 			h.setKeys(leasestate.New(keys, pairs, uint64(i+1)), map[string]int{vip: 0})
@@ -104,8 +104,8 @@ func TestMissesOfFormerHosts(t *testing.T) {
 		}
 		found, err := h.agent.reporter.request(context.Background())
 		require.NoError(t, err)
-		require.LessOrEqual(t, len(found.Counters.HostCheckMisses), mostMissed)
-		require.Equal(t, uint64(1), found.Counters.HostCheckMisses[fmt.Sprint("spot-", 3*mostMissed-1)])
+		require.LessOrEqual(t, len(found.Counters.HostCheckMisses), maxMissSeries)
+		require.Equal(t, uint64(1), found.Counters.HostCheckMisses[fmt.Sprint("spot-", 3*maxMissSeries-1)])
 	})
 }
 
@@ -272,8 +272,8 @@ func TestKeysThatChangeMeanwhile(t *testing.T) {
 
 // The limits that package hostwatch promises.
 const (
-	lineDebounce = 250 * time.Millisecond
-	wronglyDead  = 10 * time.Second
-	doubledFor   = 24 * time.Hour
-	mostMissed   = 100
+	lineDebounce  = 250 * time.Millisecond
+	wronglyDead   = 10 * time.Second
+	doubledFor    = 24 * time.Hour
+	maxMissSeries = 100
 )

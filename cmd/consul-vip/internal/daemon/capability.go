@@ -40,8 +40,8 @@ func CheckCapabilities(needed ...Capability) error {
 	return lacking(effective, needed)
 }
 
-// processHas reports whether another process has a capability in the user namespace of this one: in
-// one of its own, any process may have all. False if this process cannot see that.
+// processHas reports whether another process is known to have a capability in this process's user namespace. In a
+// namespace of its own, any process may have all.
 func processHas(pid int, c Capability) bool {
 	if pid == os.Getpid() {
 		return false

@@ -20,8 +20,7 @@ const (
 	// instant before it listens.
 	connectTries = 5
 	connectPause = 20 * time.Millisecond
-	// scanTimeout limits the search for other instances. Each socket costs some
-	// microseconds, so only an attacker with very many of them makes it that long.
+	// scanTimeout limits the search for other instances. A socket costs microseconds, so only a flood reaches it.
 	scanTimeout = 2 * time.Second
 )
 
@@ -29,8 +28,8 @@ const (
 type holders struct {
 	instance *unix.Ucred // the first that counts as an instance
 	stranger *unix.Ucred // the first of another user
-	ignored  int         // sockets of other users, and those that take no connection
-	late     bool        // there were too many to look at all
+	ignored  int         // sockets of other users, and those that refuse connections
+	late     bool        // the scan timed out
 }
 
 // warn logs the sockets that were ignored, if any.
@@ -47,8 +46,7 @@ func (h holders) warn(log hclog.Logger, name instanceName) {
 	}
 }
 
-// holders finds out who holds the name and those that begin with it, except for own,
-// as net prints it.
+// holders finds the owners of the sockets whose names begin with n. It skips own, which begins with "@".
 func (n instanceName) holders(own string) (found holders) {
 	deadline := time.Now().Add(scanTimeout)
 	for name := range n.bound() {
@@ -71,16 +69,14 @@ func (n instanceName) holders(own string) (found holders) {
 	return found
 }
 
-// bound yields the name, and each that begins with it, of the stream sockets in this
-// network namespace. A name may hold anything, also a line that looks like another
-// socket's: what is yielded need not exist.
+// bound yields the names of this network namespace's stream sockets that begin with n. A name may contain a line
+// that looks like another socket's, so a yielded name need not exist.
 func (n instanceName) bound() func(yield func(string) bool) {
 	return func(yield func(string) bool) {
-		// That of the process would be another one's in a test, which has a thread in a
-		// namespace of its own.
+		// Not /proc/self: a test runs a thread in a namespace of its own.
 		file, err := os.Open("/proc/thread-self/net/unix")
 		if err != nil {
-			yield(string(n)) // without /proc: only the name itself can be asked for
+			yield(string(n)) // without /proc: only the name itself can be checked
 			return
 		}
 		defer file.Close()
@@ -123,7 +119,7 @@ func hasPacketSocket(uid uint32) bool {
 func (n instanceName) in(line string) (string, bool) {
 	const (
 		stream      = "0001" // a name of another type is another name
-		unconnected = "01"   // the connections in the queue of a listener have its name, too
+		unconnected = "01"   // the connections in a listener's backlog have its name, too
 	)
 	facts, path, ok := strings.Cut(line, " @"+string(n))
 	fields := strings.Fields(facts)
@@ -144,8 +140,8 @@ func retryHolderOf(ctx context.Context, name string) (holder *unix.Ucred, err er
 	return holder, err
 }
 
-// holderOf returns the process that listens at a name, as it was when it began to. It
-// never waits: it is an error if nobody listens, or if the queue of connections is full.
+// holderOf returns the credentials that a socket's owner had when it began to listen. It never blocks: it fails if
+// nothing listens or the backlog is full.
 func holderOf(name string) (*unix.Ucred, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -22,30 +22,24 @@ import (
 var ErrRunning = errors.New("an instance is already running on this host")
 
 const (
-	// lockTries is how often an instance that starts looks for others. Two that start
-	// at the same time may see each other; then both step back for a moment.
+	// lockTries limits the scans for other instances. Two that start together may see each other, and both back
+	// off.
 	lockTries = 5
 	lockPause = 100 * time.Millisecond
 
-	// acceptPause limits what a user who connects all the time costs: nobody sends
-	// anything, and the queue of connections is long.
+	// acceptPause limits the CPU that a flood of connections costs. They carry no data, and the backlog is long.
 	acceptPause = 10 * time.Millisecond
 )
 
-// An Instance is a lock that keeps a second process with one of its names from running on
-// this host.
+// An Instance is a lock that keeps a second process with one of its names from running on this host.
 //
-// The lock is an abstract socket for each name. Abstract sockets belong to the
-// network namespace, as the addresses do, across containers, and close when the
-// process ends, even if it is killed. But every user may bind every name. So a socket
-// counts only if it is one of this user, of root or of a process that may configure the
-// network, which the kernel tells about the other end of a connection; and an instance
-// whose name is taken by another user takes another one, which begins with the same words
-// and ends with a random one that nobody can take before it.
+// The lock is an abstract socket for each name. Like addresses, abstract sockets belong to the network namespace,
+// across containers, and they close when the process dies. But any user may bind any name, so a socket counts only
+// if [ours] accepts its peer credentials. If another user has the name, the instance appends a random word, which
+// nobody can bind in advance.
 //
-// Each instance listens first and looks for others then, so the later of two that
-// start at the same time sees the earlier one. The name without a random word is the
-// only one of earlier versions: they are seen, and they see every instance that has it.
+// An instance listens before it scans, so the later of two concurrent starts sees the earlier one. Earlier
+// versions know only the name without a random word: they are seen, and see each instance with it.
 type Instance struct {
 	listeners []*net.UnixListener
 	closed    context.CancelFunc
@@ -161,11 +155,10 @@ func listenAt(name string) (*net.UnixListener, error) {
 	return net.ListenUnix("unix", &net.UnixAddr{Name: "@" + name, Net: "unix"})
 }
 
-// ours reports whether a process may keep this one from running: one of root or of the same user, or
-// one that may configure the network itself, such as the agent that systemd has started as a user of
-// its own. From another container its process cannot be seen (its number is 0), but its packet sockets
-// can. Those of one that can be seen prove nothing: distributions let every user run arping. The kernel
-// gives the user as this process's user namespace knows it, so the root of another one is not 0.
+// ours reports whether a process may keep this one from running: it belongs to root or this user, or has
+// CAP_NET_ADMIN, like an agent under systemd's dynamic user. A process in another container has PID 0 here, so its
+// packet sockets are the evidence. For a visible process they prove nothing: any user may run arping. The kernel
+// maps the UID into this user namespace, so the root of another one is not 0.
 func ours(holder *unix.Ucred) bool {
 	return holder.Uid == 0 || int(holder.Uid) == os.Geteuid() ||
 		processHas(int(holder.Pid), NetAdmin) || holder.Pid == 0 && hasPacketSocket(holder.Uid)

@@ -50,8 +50,7 @@ func StandardError() io.Writer {
 	return os.Stderr
 }
 
-// errorLines writes to the journal. Lines of the log have a priority already; all others tell
-// why a command has failed.
+// errorLines gives the error priority to journal lines that have none: they say why a command has failed.
 type errorLines struct{ journal io.Writer }
 
 // Write implements [io.Writer].

@@ -21,7 +21,7 @@ type logQueue struct {
 	lost  func(lines int64)
 	lines chan []byte
 
-	dropped atomic.Int64 // lines that lost has not told yet
+	dropped atomic.Int64 // not yet reported to lost
 
 	closing, done chan struct{}
 }
@@ -44,8 +44,8 @@ func (q *logQueue) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Close writes the lines that are left. It gives up after a fifth of a second, and leaves its
-// goroutine behind if that is blocked. Later lines are lost. Call it once.
+// Close flushes the queue for logCloseTimeout at most, and abandons a blocked goroutine. Later lines are lost.
+// Call it once.
 func (q *logQueue) Close() {
 	close(q.closing)
 	select {

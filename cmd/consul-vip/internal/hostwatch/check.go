@@ -25,7 +25,7 @@ type hostKey struct {
 	node  string
 	link  *link.Link // a reload may close an interface and open it anew
 	addr  netip.Addr // the host's own
-	macs  string     // of the host, the one to ask first
+	macs  string     // the host's, in the order of probing
 	from  netip.Addr // our own
 	check config.HostCheck
 }
@@ -42,18 +42,17 @@ type hostCheck struct {
 	stop context.CancelFunc
 
 	state  latest.Latest[announcer.HostState] // set by the check's goroutine
-	silent latest.Latest[time.Time]           // until when its latest miss counts; set by the check's goroutine
+	silent latest.Latest[time.Time]           // when its latest miss expires; set by the check's goroutine
 	missed atomic.Int64                       // intervals in a row; set by the check's goroutine
 	addrs  atomic.Pointer[[]netip.Addr]       // that the host owns, those of the check's family first; set by the loop
 
 	// Owned by the loop.
 	owned map[netip.Addr]*ownerSeen
-	dead  time.Time // when it counted as dead; zero: it does not
+	dead  time.Time // when it counted as dead, or zero
 	since time.Time // when the check began, or the host was heard again
 }
 
-// ownerKey names the check of a lock's owner from a link, without its settings. It is zero if that
-// host cannot be checked, or is this one.
+// ownerKey returns the key, without settings, for a lock's owner. It is zero for this host or one it cannot check.
 func ownerKey(r leasestate.Record, keys *leasestate.State, l *link.Link) hostKey {
 	here, _ := l.State()
 	host := checkedHost(r, keys, here.Local)
@@ -64,8 +63,8 @@ func ownerKey(r leasestate.Record, keys *leasestate.State, l *link.Link) hostKey
 	return hostKey{node: r.Node, link: l, addr: host.Addr, macs: strings.Join(peer.FormatMACs(host.MACs), " "), from: source}
 }
 
-// checkedHost returns the host of a lock's owner as it is to be checked. One that owns
-// addresses of both families is checked once, by ARP, if it has an IPv4 address of its own.
+// checkedHost returns the host to probe for a lock's owner. An owner of both families is checked once, by ARP, if
+// it has its own IPv4 address.
 func checkedHost(r leasestate.Record, keys *leasestate.State, here peer.Local) announcer.Host {
 	host := peer.DecodeOwner(r.Owner).Station()
 	other := here.Member(keys, r.Node, announcer.IPv4)
@@ -111,16 +110,16 @@ func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *
 	return c
 }
 
-// mostMissed limits the nodes with a count of misses, unless more are checked at once: each is a series of
-// the metrics, and hosts may be replaced under new names.
-const mostMissed = 100
+// maxMissSeries limits the nodes with a miss counter, unless more are checked at once. Each is a metric series,
+// and hosts may be replaced under new names.
+const maxMissSeries = 100
 
 // missedOf returns the count of all intervals that a node has missed.
 func (w *Watcher) missedOf(node string) *atomic.Uint64 {
 	if n := w.missed[node]; n != nil {
 		return n
 	}
-	if len(w.missed) >= mostMissed {
+	if len(w.missed) >= maxMissSeries {
 		checked := map[string]bool{}
 		for key := range w.running {
 			checked[key.node] = true

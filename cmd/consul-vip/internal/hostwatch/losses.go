@@ -12,11 +12,11 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 )
 
-// lossKey names a measurement: what the link to another member loses.
+// lossKey identifies a measurement of the frame loss to another member.
 type lossKey struct {
 	link     *link.Link
 	addr     netip.Addr // the host's own
-	macs     string     // of the host, the one to ask first
+	macs     string     // the host's, in the order of probing
 	from     netip.Addr // our own
 	interval time.Duration
 }
@@ -48,7 +48,7 @@ func (w *Watcher) updateMeasured() {
 	}
 }
 
-// linkFamily is a wire: that of a family on a link.
+// linkFamily identifies a wire.
 type linkFamily struct {
 	link   *link.Link
 	family announcer.Family

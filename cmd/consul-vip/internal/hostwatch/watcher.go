@@ -30,14 +30,13 @@ const (
 	lineDebounce = 250 * time.Millisecond
 	// lineRefresh is the longest time between two updates: doubled misses expire.
 	lineRefresh = time.Minute
-	// longestLine: this many members in line for an address check the host that owns it.
-	longestLine = 2
+	// checkersPerHost is how many members in line for an address check its owner's host.
+	checkersPerHost = 2
 
-	// wronglyDead is how soon after its death a host must be heard again to prove that
-	// it was alive. Its misses are doubled then, for as long as a day.
-	wronglyDead = 10 * time.Second
-	doubledFor  = 24 * time.Hour
-	mostDoubled = 4 // times
+	// A host that answers within wronglyDead of its death was alive. Its miss limit then doubles for doubledFor.
+	wronglyDead   = 10 * time.Second
+	doubledFor    = 24 * time.Hour
+	maxMissFactor = 4
 )
 
 // Dead is an owner whose host does not answer on the wire. Its lock may be stolen.
@@ -47,7 +46,7 @@ type Dead struct {
 	Found     time.Time // when it counted as dead
 	Overtaken bool      // see lease.Lock.Overtaken
 
-	Silent *latest.Latest[time.Time] // until when the latest miss counts
+	Silent *latest.Latest[time.Time] // when the latest miss expires
 }
 
 // Address is a floating address that this host contends for.
@@ -62,7 +61,7 @@ func (a Address) watched() bool {
 	return a.Config.Takeover != config.TakeoverStrict && a.Config.HostCheck.Misses > 0
 }
 
-// Verdicts are what the VIPs have to learn.
+// Verdicts are the results of the checks, for the VIPs.
 type Verdicts struct {
 	Dead    map[netip.Addr]*Dead // nil for an address whose owner lives or is not watched
 	HeardOn []*link.Link         // where a host that counted as dead answers again
@@ -198,7 +197,7 @@ type ownerSeen struct {
 	since   time.Time
 
 	first     bool      // this host is first in line behind it
-	overtaken time.Time // when it has ceased to be; zero: it is, or has never been
+	overtaken time.Time // when it lost the first place, or zero
 }
 
 func (o *ownerSeen) see(session string) {
@@ -248,7 +247,7 @@ func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]h
 	if !candidate {
 		return hostKey{}, false
 	}
-	if w.owners[cfg.Addr()].place(position); position >= longestLine {
+	if w.owners[cfg.Addr()].place(position); position >= checkersPerHost {
 		return hostKey{}, false
 	}
 	key.check = cfg.HostCheck
@@ -286,7 +285,7 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 	}
 }
 
-// doubledKey names a host on a link that once counted as dead without being so.
+// doubledKey identifies a host on a link that was wrongly counted as dead.
 type doubledKey struct {
 	node string
 	link int
@@ -307,13 +306,13 @@ func (w *Watcher) onHeardAgain(c *hostCheck) {
 		return
 	}
 	key := doubledKey{c.key.node, c.key.link.Index}
-	d := doubled{min(2*w.doubledMisses(key.node, key.link), mostDoubled), time.Now().Add(doubledFor)}
+	d := doubled{min(2*w.doubledMisses(key.node, key.link), maxMissFactor), time.Now().Add(doubledFor)}
 	w.doubled[key] = d
 	w.updateSoon(lineDebounce)
 	log.Warn("the host was not dead: it may miss more from now on", "times", d.times, "for", doubledFor.String())
 }
 
-// doubledMisses is the factor by which a host may miss more than is configured.
+// doubledMisses returns the factor for a host's configured miss limit.
 func (w *Watcher) doubledMisses(node string, link int) int {
 	d, ok := w.doubled[doubledKey{node, link}]
 	if !ok || time.Now().After(d.until) {

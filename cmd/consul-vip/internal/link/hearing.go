@@ -10,8 +10,7 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// A link checks every hearingInterval whether it hears a witness. It counts rounds, not time, which also
-// passes while the process does not run.
+// A link probes its witnesses every hearingInterval. It counts rounds, because time also passes during a pause.
 const (
 	hearingInterval = time.Second
 	// After deadEndAfter silent rounds the link is a dead end for the addresses of others, until as many

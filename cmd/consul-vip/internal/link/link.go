@@ -20,8 +20,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// CarrierDebounce is how long a link may be down before this host gives up the
-// addresses on it.
+// CarrierDebounce is how long a link may be down before this host releases its addresses.
 const CarrierDebounce = 500 * time.Millisecond
 
 // ErrDown means that a link has been down for longer than [CarrierDebounce].
@@ -52,7 +51,7 @@ func (l *Link) State() (State, <-chan struct{}) { return l.state.Get() }
 // Closed reports whether the link is no longer in its [Set]. Only the loop calls it.
 func (l *Link) Closed() bool { return l.stop == nil }
 
-// Use opens the wire for an address, if necessary, and has it meet the gateway.
+// Use opens the wire for an address, if necessary, and triggers a probe of the gateway.
 func (l *Link) Use(addr netip.Addr) error {
 	defer l.used.Set()
 	return l.Wire.Use(addr)
@@ -79,8 +78,7 @@ type State struct {
 	Renewed int
 }
 
-// New assumes that the link is up. The watch of the kernel begins with a report
-// of every interface, which corrects that at once.
+// New assumes that the link is up. The kernel watch first reports every interface, which corrects that at once.
 func New(ifi *net.Interface, wire Wire) *Link {
 	l := &Link{Index: ifi.Index, Name: ifi.Name, Wire: wire, used: latest.NewWake(), heard: make(chan lastHeard, 1)}
 	l.heard <- lastHeard{}
@@ -130,8 +128,8 @@ func (s State) equal(o State) bool {
 	return s.Up == o.Up && s.Usable == o.Usable && s.Renewed == o.Renewed && bytes.Equal(s.MAC, o.MAC) && s.Identity.Equal(o.Identity)
 }
 
-// meetGateways has the wire meet the gateways of the link, until ctx ends: in a proof, the
-// silence of one that the wire does not know would pass for a segment without a witness.
+// meetGateways probes the link's gateways until each has answered once. A proof would otherwise mistake a silent
+// gateway for a segment without a witness. It runs until ctx ends.
 func (l *Link) meetGateways(ctx context.Context) {
 	for ctx.Err() == nil {
 		state, changed := l.state.Get()

@@ -90,8 +90,7 @@ func (s *Set) Close(l *Link) {
 	delete(s.links, l.Index)
 }
 
-// Report applies a report of the kernel. A new MAC is a change too: in a handover the successor expects
-// frames from the MAC in the record.
+// Report applies a link event. A new MAC is a change too: a successor expects frames from the MAC in the record.
 func (s *Set) Report(e netif.LinkChanged) (changed []*Link) {
 	s.reports[e.Index] = e
 	if e.Removed {

@@ -14,15 +14,14 @@ import (
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
-// wires are the wires of an interface, one for each family that has an address there. A
-// family that has none costs nothing. It is safe for concurrent use.
+// wires holds an interface's wire for each family in use. It is safe for concurrent use.
 type wires struct {
 	open func(announcer.Family) (*announcer.Wire, error)
 	used latest.Wake // set after a family was used for the first time
 
 	mu  sync.Mutex // guards all following fields
 	of  map[announcer.Family]*announcer.Wire
-	mac net.HardwareAddr // the last one set; nil: the wires have found it themselves
+	mac net.HardwareAddr // the last one set, or nil if the wires use the interface's
 }
 
 // NewWire returns a Wire that opens the wire of a family when an address first uses it.
@@ -30,8 +29,7 @@ func NewWire(open func(announcer.Family) (*announcer.Wire, error)) Wire {
 	return &wires{open: open, used: latest.NewWake(), of: map[announcer.Family]*announcer.Wire{}}
 }
 
-// Use opens the wire of an address, if it is not open. Everything else that is done with
-// the address comes after that.
+// Use opens the wire of an address, if necessary. Call it before any other method for that address.
 func (w *wires) Use(addr netip.Addr) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -123,7 +121,7 @@ func (w *wires) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 	return slices.ContainsFunc(w.all(), func(one *announcer.Wire) bool { return one.HeardSince(mac, t) })
 }
 
-// All others are methods of the wire of an address.
+// The remaining methods forward to the wire of their address's family.
 
 func (w *wires) Listen(addr netip.Addr) Listener   { return w.wire(addr).Listen(addr) }
 func (w *wires) Handover(addr netip.Addr) Handover { return w.wire(addr).Handover(addr) }
@@ -144,8 +142,7 @@ func (w *wires) SendReleased(ctx context.Context, addr netip.Addr, successor net
 	return w.wire(addr).SendReleased(ctx, addr, successor, n)
 }
 
-// CheckHost is [announcer.Wire.CheckHost]. The canary may be of another family than the
-// check.
+// CheckHost is [announcer.Wire.CheckHost]. The canary may be of the other family.
 func (w *wires) CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error {
 	find := c.Canary
 	c.Canary = func() announcer.Canary {
@@ -153,12 +150,11 @@ func (w *wires) CheckHost(ctx context.Context, c announcer.HostCheckConfig, chan
 		canary.Wire = w.wire(canary.Addr)
 		return canary
 	}
-	c.Others = w.all // the one of the check itself does not matter twice
+	c.Others = w.all // includes the check's own wire, which is harmless
 	return w.wire(c.Host.Addr).CheckHost(ctx, c, changed)
 }
 
-// Meet is [announcer.Wire.Meet]. It returns at once if no address of the host's family is in
-// use.
+// Meet is [announcer.Wire.Meet]. It returns at once if the host's family is not in use.
 func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
 	wire := w.wire(host)
 	if wire == nil {

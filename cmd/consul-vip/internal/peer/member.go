@@ -10,8 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// Description describes the host of a member: the fields of the member key that package lease does not
-// know.
+// Description is the host of a member: the fields of the member key that package lease does not know.
 type Description struct {
 	Links []DescribedLink `json:"links,omitempty"`
 }

@@ -15,11 +15,10 @@ import (
 
 // Owner describes the holder of a lock: the fields of the record that package lease does not know.
 type Owner struct {
-	// Interface has the address; the successor sends ready to its MAC and expects
-	// released from it.
+	// Interface has the address. The successor sends ready to MAC, and expects released from it.
 	Interface string `json:"interface,omitempty"`
 	MAC       string `json:"mac,omitempty"`
-	// MACs are the others of the host's MACs from which the kernel may answer.
+	// MACs are the host's other MACs from which the kernel may answer.
 	MACs []string `json:"macs,omitempty"`
 	// Host is the host's own address on the interface, in the subnet of the VIP if there is one. A kernel
 	// answers requests in order, so an answer for Host and none for the VIP proves the release.

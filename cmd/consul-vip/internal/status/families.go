@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// adder adds a series with a value to a family. The values of the labels have the order of
-// the family's labels.
+// adder adds a series to a family. The label values are in the order of the family's labels.
 type adder func(value float64, labels ...string)
 
 // family is a metric that is derived from a Snapshot.

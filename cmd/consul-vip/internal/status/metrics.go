@@ -19,7 +19,7 @@ type Phase string
 
 // The phases, in their order.
 const (
-	Detect   Phase = "detect"   // since the dead host was heard last, until its lock is taken
+	Detect   Phase = "detect"   // from the dead host's last answer to the steal
 	Acquire  Phase = "acquire"  // Consul commits the write that acquires the lock
 	Prove    Phase = "prove"    // the previous owner releases the address
 	Bind     Phase = "bind"     // the kernel gets the address
@@ -28,15 +28,13 @@ const (
 
 var phases = []Phase{Detect, Acquire, Prove, Bind, Announce}
 
-// Buckets in seconds: a handover takes milliseconds, a takeover without witnesses many
-// seconds.
+// Buckets in seconds: a handover takes milliseconds, a takeover without witnesses many seconds.
 var (
 	takeoverBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
 	renewalBuckets  = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5}
 )
 
-// Metrics are the metrics of an agent, in a registry of their own. Create it with
-// [NewMetrics]. It is safe for concurrent use.
+// Metrics is an agent's registry. Create it with [NewMetrics]. It is safe for concurrent use.
 type Metrics struct {
 	registry *prometheus.Registry
 	takeover *prometheus.HistogramVec
@@ -80,10 +78,8 @@ func (m *Metrics) Renewed(took time.Duration) { m.renewal.Observe(took.Seconds()
 // serve answers a scrape in Prometheus's text format. It fails without a snapshot, so that Prometheus
 // does not store a partial scrape.
 //
-// The metrics of thousands of addresses are written here, one line after the other, and not by
-// a [prometheus.Collector]: their series would need more memory than all else of the process.
-// Nor is the answer compressed, which would take as long as all else; a thousand addresses are
-// some 700 kB.
+// It streams the addresses' metrics, because a [prometheus.Collector] for thousands of them would need more memory
+// than the rest of the process. Compression would double the time; a thousand addresses are 700 kB.
 func (m *Metrics) serve(w http.ResponseWriter, r *http.Request, source Source) {
 	registered, err := m.registry.Gather()
 	s, missing := snapshot(r, source)

@@ -106,8 +106,7 @@ type Address struct {
 	Reason    string     `json:"reason,omitempty"` // of the last transition
 	Interface string     `json:"interface,omitempty"`
 
-	// Owner is the node that holds the lock, and Lock the lock's state in Consul, as far as
-	// this host knows.
+	// Lock is the lock's state in Consul and Owner its holder, as far as this host knows.
 	Lock  string `json:"lock"`
 	Owner string `json:"owner,omitempty"`
 	Note  string `json:"note,omitempty"` // as in the status of the cluster
@@ -117,8 +116,7 @@ type Address struct {
 	HoldLeft     *Milliseconds `json:"hold_left_ms,omitempty"`
 	LifetimeLeft *Milliseconds `json:"lifetime_left_ms,omitempty"`
 
-	// Failing is what does not work although this host holds the lock, such as a hook that
-	// attaches the address.
+	// Failing is the error of a hook that attaches the address, while this host holds the lock.
 	Failing string `json:"failing,omitempty"`
 
 	Eligible    bool          `json:"eligible"`

@@ -20,12 +20,11 @@ var ErrInUse = errors.New("another process listens there")
 // ownerOnly is the mode of the socket.
 const ownerOnly fs.FileMode = 0o600
 
-// dialTimeout bounds asking whether anybody listens, which the kernel answers at once.
+// dialTimeout limits the check for a listener, which the kernel answers at once.
 const dialTimeout = time.Second
 
-// ListenSocket listens at a socket that only this user and root can connect to. It replaces the
-// socket of a process that has ended. The directory must exist. Closing the listener
-// removes the socket. The error wraps [ErrInUse] if another process listens there.
+// ListenSocket listens at a socket that only this user and root can connect to, and replaces a stale one. The
+// directory must exist. Close removes the socket. The error wraps [ErrInUse] if another process listens there.
 func ListenSocket(ctx context.Context, path string) (net.Listener, error) {
 	// Of two processes that find the same old socket, one must not remove the other's new one.
 	unlock, err := lockDir(ctx, filepath.Dir(path))
@@ -85,11 +84,10 @@ func removeStale(ctx context.Context, path string) error {
 	case errors.Is(err, unix.ECONNREFUSED):
 		return os.Remove(path)
 	}
-	return err // such as a full queue: somebody may be there
+	return err // such as a full backlog: a process may be listening
 }
 
-// A listener locks its directory for a moment, and an agent may make several at once: lockTries are
-// the tries to lock it, and lockPause is the time between two.
+// An agent may open several sockets at once, and each locks the directory briefly, so lockDir retries.
 const (
 	lockTries = 50
 	lockPause = 10 * time.Millisecond

@@ -20,9 +20,8 @@ const (
 	// address before the VIP is released.
 	rebindLimit  = 5
 	rebindWindow = time.Minute
-	// activeWatchdog is how long an active address may take from one event to the next, and to
-	// release the address. There is an event every refreshInterval; Consul may take
-	// confirmTimeout to answer, and the successors of many addresses some seconds.
+	// activeWatchdog is the watchdog period of an active address and of its release. An event comes every
+	// refreshInterval, but Consul may take confirmTimeout, and a busy successor some seconds.
 	activeWatchdog = 15 * time.Second
 )
 
@@ -40,27 +39,25 @@ type active struct {
 	phases     *phases
 	announcing *announcing
 
-	// Written by the goroutine of Run, read by the announcer's goroutine: atomic. When
-	// the kernel removes the address, on the clock of the hold; 0: it is not bound.
+	// until is when the kernel removes the address, on the hold's clock, or 0 if it is not bound. The goroutine of
+	// Run writes it, and the announcer's goroutine reads it.
 	until atomic.Int64
 
 	// Owned by the goroutine of Run. Times are on the clock of the hold.
-	address Address // nil: not bound until the lock is certain
-	// doubted is when another host may have got the address, because this one heard neither others
-	// nor Consul, or because the lifetime had ended; 0: none may. The address is not bound again
-	// before Consul has confirmed the lock.
+	address Address // nil while it is unbound because the lock is not certain
+	// doubted is when another host may have got the address, or 0: this host heard neither others nor Consul, or
+	// the lifetime had ended. Consul must confirm the lock before the next bind.
 	doubted     time.Duration
-	returned    time.Duration          // when a silent previous owner first claimed the address long after; 0: never
-	due         semaphore              // to bind the address again; nil: that is not due
-	linkChanged <-chan struct{}        // closes when the link is another one than followLink has seen
-	renewed     int                    // of the link, when the address was announced from the beginning
+	returned    time.Duration          // time of a silent previous owner's first late claim, or 0
+	due         semaphore              // bindSem while a bind is queued, or else nil
+	linkChanged <-chan struct{}        // closes at the link's next change
+	renewed     int                    // the link's Renewed at the last restart of the announcements
 	claims      <-chan announcer.Claim // nil while calm is set: claims wait in the listener
 	calm        <-chan time.Time       // fires when claims are handled again
 	rebound     []time.Duration        // when another program had removed the address
 }
 
-// activate makes a bound address active: it starts to announce. The listener has
-// listened for claims since before the address was free.
+// activate starts to announce a bound address. l has been listening since before the address was free.
 func (v *VIP) activate(ctx context.Context, t *tenure, b binding, l link.Listener, f freed, p *phases) *active {
 	a := &active{VIP: v, tenure: t, listener: l, freed: f, began: t.Now(), phases: p, address: b.address, claims: l.Claims()}
 	here, _ := v.link.State()
@@ -77,8 +74,7 @@ func (v *VIP) activate(ctx context.Context, t *tenure, b binding, l link.Listene
 	return a
 }
 
-// run refreshes the address's lifetime and handles claims and events of the link and
-// the kernel.
+// run refreshes the address's lifetime and handles claims, link events and kernel events.
 func (a *active) run(ctx context.Context) (o outcome) {
 	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
 	defer tick.Stop()
@@ -86,7 +82,7 @@ func (a *active) run(ctx context.Context) (o outcome) {
 		return o
 	}
 	for !o.done() && ctx.Err() == nil {
-		known := a.CertainChanged()
+		certainChanged := a.CertainChanged()
 		a.alive.Turn(activeWatchdog)
 		select {
 		case <-ctx.Done():
@@ -98,14 +94,14 @@ func (a *active) run(ctx context.Context) (o outcome) {
 			o = a.onTick(ctx, tick)
 		case <-a.missing:
 			o = a.renew(ctx)
-		case <-known:
-			a.onKnown()
+		case <-certainChanged:
+			a.onCertainChanged()
 		case a.due <- struct{}{}:
 			o = a.refresh(ctx)
 			<-a.due
 			a.due = nil
 		case <-a.taken:
-			o = a.checkTaken()
+			o = a.checkForeign()
 		case <-a.heard:
 			a.onHeard()
 		case <-a.linkChanged:
@@ -120,7 +116,7 @@ func (a *active) run(ctx context.Context) (o outcome) {
 	return o
 }
 
-// onTick extends the lifetime of the address, and sees to it that the next tick comes.
+// onTick extends the address's lifetime and schedules the next tick.
 func (a *active) onTick(ctx context.Context, tick *time.Timer) outcome {
 	tick.Reset(latest.Align(time.Now(), refreshInterval))
 	if o := a.checkIsolation(ctx); o.done() {
@@ -129,8 +125,7 @@ func (a *active) onTick(ctx context.Context, tick *time.Timer) outcome {
 	return a.renew(ctx)
 }
 
-// followLink ends the service of the address when the link has been down for too long. Else it notes
-// how to hear of the next change.
+// followLink ends the tenure if the link is unusable, and subscribes to the link's next change.
 func (a *active) followLink() outcome {
 	here, changed := a.link.State()
 	if a.linkChanged = changed; !here.Usable {
@@ -139,8 +134,7 @@ func (a *active) followLink() outcome {
 	return outcome{}
 }
 
-// onLinkChanged restarts the announcements when the link is up again, has a new MAC or leads to others
-// again.
+// onLinkChanged restarts the announcements if [link.State].Renewed has changed.
 func (a *active) onLinkChanged() {
 	if here, _ := a.link.State(); here.Up && here.Renewed != a.renewed {
 		a.renewed = here.Renewed
@@ -148,16 +142,14 @@ func (a *active) onLinkChanged() {
 	}
 }
 
-// onKnown binds an address again that had to be unbound while the lock was not
-// certain.
-func (a *active) onKnown() {
+// onCertainChanged queues a bind if the address was unbound while the lock was not certain.
+func (a *active) onCertainChanged() {
 	if a.address == nil {
 		a.due = a.bindSem
 	}
 }
 
-// mayAnnounce reports whether the address may be announced now. The announcer's
-// goroutine calls it before every frame.
+// mayAnnounce reports whether the address may be announced. The announcer calls it before every frame.
 func (a *active) mayAnnounce() bool {
 	may := a.Certain() && a.Remaining() > 0 && a.inKernel()
 	if may {
@@ -169,19 +161,19 @@ func (a *active) mayAnnounce() bool {
 // inKernel reports whether the kernel has the address.
 func (a *active) inKernel() bool { return int64(a.Now()) < a.until.Load() }
 
-// checkTaken asks the kernel whether another program has bound the address. The
-// event that said so may be from before the address was bound.
-func (a *active) checkTaken() outcome {
+// checkForeign reads from the kernel whether another program has bound the address. The event that said so may be
+// older than the bind.
+func (a *active) checkForeign() outcome {
 	if a.address == nil {
-		return outcome{} // binding it will tell
+		return outcome{} // the next bind detects it
 	}
 	err := a.address.Taken()
 	switch {
 	case err == nil:
 		return outcome{}
 	case errors.Is(err, netif.ErrForeign):
-		// To remove our address may remove that program's as well, which then adds it
-		// again: no reason to take the lock again at once.
+		// Our unbind may remove that program's address too, and the program then adds it again. So back off before
+		// acquiring the lock again.
 		a.fitness.fail(err)
 		return a.boundByOther(err)
 	}
@@ -195,8 +187,7 @@ type announcing struct {
 	done    sync.WaitGroup
 }
 
-// announce starts the goroutine that announces the address until stop is called or
-// ctx ends.
+// announce starts the goroutine that announces the address until stop is called or ctx ends.
 func (a *active) announce(ctx context.Context) *announcing {
 	ctx, cancel := context.WithCancel(ctx)
 	n := &announcing{cancel: cancel, restart: latest.NewWake()}

@@ -17,9 +17,8 @@ import (
 // request that takes longer counts as a pause.
 const longestGap = lease.LongestGap
 
-// Kernel binds addresses to interfaces: *netif.Host. Foreign returns a
-// *netif.ForeignError if another program has bound an address that this process has
-// not.
+// Kernel binds addresses to interfaces: *netif.Host. Foreign returns a *netif.ForeignError if another program has
+// bound the address.
 type Kernel interface {
 	Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (Address, error)
 	Foreign(addr netip.Addr) error
@@ -34,8 +33,7 @@ type Address interface {
 	Unbind() error
 }
 
-// binding is an address in the kernel, which removes it at until, on the clock of
-// the hold.
+// binding is a bound address. The kernel removes it at until, on the hold's clock.
 type binding struct {
 	address Address
 	until   time.Duration
@@ -44,12 +42,11 @@ type binding struct {
 // semaphore has an element for each goroutine that holds it.
 type semaphore chan struct{}
 
-// concurrentBinds addresses go to the kernel together. Even if it is slow, each takes less than longestGap.
+// concurrentBinds limits concurrent binds, so that each takes less than longestGap even in a slow kernel.
 const concurrentBinds = 32
 
-// bind binds the address while the lock is certain. It confirms the lock only once it has the semaphore,
-// so that the wait does not matter. If the kernel is too slow, it unbinds and retries with twice the
-// limit.
+// bind binds the address while the lock is certain. It confirms the lock after the wait for the semaphore. If the
+// kernel is too slow, it unbinds and retries with twice the limit.
 func (v *VIP) bind(ctx context.Context, t *tenure) (b binding, o outcome) {
 	select {
 	case v.bindSem <- struct{}{}:
@@ -101,7 +98,7 @@ func (v *VIP) bindOnce(ctx context.Context, t *tenure, limit time.Duration) (bin
 	return binding{}, outcome{}
 }
 
-// refused is the outcome when the kernel did not bind the address, or not extend it.
+// refused is the outcome of a failed bind or refresh.
 func (v *VIP) refused(err error) outcome {
 	switch {
 	case errors.Is(err, netif.ErrForeign):
@@ -118,9 +115,8 @@ func (v *VIP) drainEvents() {
 	v.taken.Clear()
 }
 
-// boundByOther is the outcome when another program of this host has bound the
-// address: this host continues to answer for it, and is not eligible until that
-// program has removed it.
+// boundByOther is the outcome when another program has bound the address. This host still answers for it, and is
+// not eligible until that program removes it.
 func (v *VIP) boundByOther(err error) outcome {
 	v.setForeign(err)
 	return outcome{how: foreign, err: err, unclean: true}
@@ -142,8 +138,7 @@ func kernelLifetime(cfg *config.VIP, held hold) time.Duration {
 	return min(cfg.DeadMan, held.Remaining()).Truncate(time.Second)
 }
 
-// OnRemoved notes that the kernel has removed the address from an interface. Only
-// the loop calls it.
+// OnRemoved reports that the kernel has removed the address from an interface. Only the loop calls it.
 func (v *VIP) OnRemoved(ifindex int) {
 	if v.link.Index == ifindex {
 		v.missing.Set()
@@ -153,9 +148,8 @@ func (v *VIP) OnRemoved(ifindex int) {
 	}
 }
 
-// OnForeign notes that another program has bound the address. An active VIP looks
-// for itself, and one that is about to bind the address finds out. Only the loop
-// calls it.
+// OnForeign reports that another program has bound the address. An active VIP checks the kernel itself, and a
+// pending bind fails. Only the loop calls it.
 func (v *VIP) OnForeign() {
 	v.taken.Set()
 	if v.state.get() == stateStandby {

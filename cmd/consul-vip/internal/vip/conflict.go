@@ -19,15 +19,14 @@ const (
 	// defendInterval limits how often this host answers claims.
 	defendInterval = time.Second
 
-	// confirmTimeout is how long Consul has to confirm the lock before a claim counts
-	// as a conflict.
+	// confirmTimeout is how long Consul has to confirm the lock before a claim counts as a conflict.
 	confirmTimeout = time.Second
-	// defendWithin is how old the confirmation may be with which the address is
-	// defended: the next owner announces it as soon as it has the lock.
+	// defendWithin is the maximum age of the confirmation that allows a defense: the next owner announces the
+	// address as soon as it has the lock.
 	defendWithin = 250 * time.Millisecond
 
-	// lateAnswer is how long after released an answer of the previous owner may come.
-	// Ethernet keeps the order of frames to one station only, not of those to everybody.
+	// lateAnswer is how long after the released frame an answer of the previous owner may arrive. Ethernet keeps
+	// the order of unicast frames, but a broadcast may overtake them.
 	lateAnswer = 25 * time.Millisecond
 )
 
@@ -38,8 +37,7 @@ var ErrConflict = errors.New("address conflict")
 type ConflictError struct {
 	Addr netip.Addr
 	MAC  net.HardwareAddr // of the other station
-	// Received is when the kernel received the claim. It is zero if the other station
-	// answered a probe instead.
+	// Received is when the kernel received the claim, or zero if the station answered a probe.
 	Received time.Time
 	// Quit says that the process is configured to end as if it were stopped.
 	Quit bool
@@ -52,10 +50,9 @@ func (e *ConflictError) Error() string {
 // Unwrap returns ErrConflict.
 func (e *ConflictError) Unwrap() error { return ErrConflict }
 
-// handleClaim reacts to a claim by another station as on_conflict says. A claim from
-// before the address was free comes from a previous owner, and so does, for a while,
-// one of a host that was found dead and is back. One of a member, or one that comes
-// while the lock is not certain, may come from the next owner.
+// handleClaim applies on_conflict to another station's claim. A claim may instead come from a previous owner, if
+// it predates the proof or a dead host is back, or from the next owner, if a member sent it or the lock is not
+// certain.
 func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome {
 	if claim.Received.Before(a.freed.since) || a.mayBeLate(claim) {
 		return outcome{}
@@ -90,8 +87,7 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 	return outcome{}
 }
 
-// mayBeLate reports whether a claim may be an answer of a previous owner that released,
-// which was broadcast, has overtaken.
+// mayBeLate reports whether a claim may be a previous owner's answer that its released frame has overtaken.
 func (a *active) mayBeLate(claim announcer.Claim) bool {
 	return a.handedOver() && claim.Received.Sub(a.freed.since) < lateAnswer && a.tenure.owner.Station().Has(claim.MAC)
 }
@@ -99,14 +95,12 @@ func (a *active) mayBeLate(claim announcer.Claim) bool {
 // returnsWithin is how long the kernel of a silent owner may keep the address.
 func (v *VIP) returnsWithin() time.Duration { return v.Config().DeadMan + time.Second }
 
-// awaitsReturn reports whether a previous owner that was taken for dead may still come
-// back with the address, until its lifetime ends.
+// awaitsReturn reports whether a silent previous owner may still return with the address.
 func (a *active) awaitsReturn() bool {
 	return len(a.freed.silent) > 0 && a.Now()-a.began < a.returnsWithin()
 }
 
-// mayReturn reports whether a claim can be from a previous owner that has not noticed
-// yet that it has lost the address.
+// mayReturn reports whether mac may be a previous owner that does not know yet that it has lost the lock.
 func (a *active) mayReturn(mac net.HardwareAddr) bool {
 	return a.awaitsReturn() && a.wasSilent(mac)
 }
@@ -115,8 +109,8 @@ func (a *active) wasSilent(mac net.HardwareAddr) bool {
 	return slices.ContainsFunc(a.freed.silent, func(h announcer.Host) bool { return h.Has(mac) })
 }
 
-// returnsLate is mayReturn for a virtual machine that was paused: the address's lifetime stood still
-// with it, and goes on from its first claim.
+// returnsLate is mayReturn for a virtual machine that was paused. The address's lifetime was paused too, so it
+// counts from the first claim.
 func (a *active) returnsLate(mac net.HardwareAddr) bool {
 	if !a.wasSilent(mac) {
 		return false
@@ -127,18 +121,16 @@ func (a *active) returnsLate(mac net.HardwareAddr) bool {
 	return a.Now()-a.returned < a.returnsWithin()
 }
 
-// onHeard announces the address to a host that is heard again, if it may be one that
-// comes back with it.
+// onHeard restarts the announcements if the host that answers again may still have the address.
 func (a *active) onHeard() {
 	if a.awaitsReturn() {
 		a.announcing.restart.Set()
 	}
 }
 
-// onReturned announces the address against a previous owner that is back, so that it
-// notices, unless Consul says that the lock has become its own again.
+// onReturned announces the address so that a returning previous owner notices, unless the lock is lost.
 func (a *active) onReturned(ctx context.Context, claim announcer.Claim) outcome {
-	_ = a.confirm(ctx, 0) // without an answer it is ours as far as anybody knows
+	_ = a.confirm(ctx, 0) // without an answer, assume that the lock is ours
 	if ctx.Err() != nil {
 		return outcome{how: holdEnded}
 	}
@@ -148,14 +140,12 @@ func (a *active) onReturned(ctx context.Context, claim announcer.Claim) outcome 
 	return outcome{}
 }
 
-// pauseClaims handles no claim for a while. Until calm fires, the listener keeps the
-// latest.
+// pauseClaims suspends the handling of claims. The listener keeps the latest until calm fires.
 func (a *active) pauseClaims() { a.claims, a.calm = nil, time.After(defendInterval) }
 
-// distrust unbinds the address at once if the claim may come from the next owner, and
-// asks Consul. A member that has found this host dead has taken the lock before it
-// claims the address, so its claim is not answered until Consul has said whose the
-// lock is, however long that takes. It returns whether the claim is settled by that.
+// distrust unbinds the address at once if the claim may come from the next owner, and confirms the lock. A member
+// steals the lock before it claims the address, so after a member's claim the wait for Consul has no timeout. over
+// reports whether o is the result of the claim.
 func (a *active) distrust(ctx context.Context, claim announcer.Claim) (o outcome, over bool) {
 	keys, _ := a.locks.State()
 	node := peer.MemberWith(keys, claim.MAC)
@@ -180,16 +170,15 @@ func (a *active) distrust(ctx context.Context, claim announcer.Claim) (o outcome
 	return a.renew(ctx), false
 }
 
-// confirm asks Consul, if it must, whether the lock is still ours.
+// confirm confirms the lock with Consul, unless the last confirmation is newer than within.
 func (a *active) confirm(ctx context.Context, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	return a.Confirm(ctx, a.Now()-within)
 }
 
-// onClaim is the outcome of a claim that ends the service of the address. The first
-// claim of a stranger ends the process, unless on_conflict is "contend". Another one
-// within ten minutes is the address's own affair: it must not move the others.
+// onClaim is the outcome of a claim that ends the tenure. A stranger's first claim ends the process, unless
+// on_conflict is "contend". Another within ten minutes affects only this address: it must not move the others.
 func (v *VIP) onClaim(t *tenure, claim announcer.Claim) outcome {
 	if t.stranger != nil && t.stranger.MAC == claim.MAC.String() {
 		return v.stillContested(t, claim)
@@ -206,8 +195,7 @@ func (v *VIP) onClaim(t *tenure, claim announcer.Claim) outcome {
 	return o
 }
 
-// stillContested is the outcome when a stranger claims the address that had it
-// before, or answers probes and does not go away.
+// stillContested is the outcome when a known stranger claims the address again, or keeps answering probes.
 func (v *VIP) stillContested(t *tenure, claim announcer.Claim) outcome {
 	tries := 1
 	if t.stranger != nil {
@@ -220,7 +208,7 @@ func (v *VIP) stillContested(t *tenure, claim announcer.Claim) outcome {
 	}
 }
 
-// logConflict logs the stranger that o tells of, if any.
+// logConflict logs the stranger in o, if there is one.
 func (v *VIP) logConflict(o outcome, fields ...any) {
 	switch o.how {
 	case conflict:
@@ -230,8 +218,7 @@ func (v *VIP) logConflict(o outcome, fields ...any) {
 	}
 }
 
-// conflictFields returns as a log field how soon the address was unbound after a
-// claim.
+// conflictFields returns the time from the claim to the unbind as a log field.
 func (o outcome) conflictFields(unbound time.Time) []any {
 	var e *ConflictError
 	if !errors.As(o.err, &e) || e.Received.IsZero() {

@@ -10,9 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
-// After a failure of this host the address is left to others for shortestBackOff.
-// Each further failure doubles that, until longestBackOff; a minute of service
-// resets it.
+// After a failure, this host is ineligible for shortestBackOff. Each further failure doubles that, up to
+// longestBackOff; a minute of service resets it.
 const (
 	shortestBackOff = time.Second
 	longestBackOff  = time.Minute
@@ -38,15 +37,14 @@ func (v *VIP) unfit() (ineligible bool, reason error) {
 	return v.Config().WhenNoneFit == config.NoneFitRelease, reason
 }
 
-// fitness knows why this host cannot serve an address, apart from the state of its
-// link. It is safe for concurrent use.
+// fitness holds why this host cannot serve an address, apart from its link. It is safe for concurrent use.
 type fitness struct {
 	changed func() // called after each change
 
 	mu      sync.Mutex // guards all following fields
 	foreign error      // another program of this host has bound the address
 	unfit   error      // a service that the address requires is not fit
-	unknown error      // whether it is, is not known yet
+	unknown error      // a required check has no result yet
 	failure error      // until retry fires
 	backOff time.Duration
 	retry   *time.Timer
@@ -66,15 +64,14 @@ func (f *fitness) reason() error {
 	return f.unknown
 }
 
-// required returns why the services that the address requires are not fit, or not known to be;
-// nil: they are.
+// required returns why a required check fails, and why one has no result yet. Each may be nil.
 func (f *fitness) required() (unfit, unknown error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.unfit, f.unknown
 }
 
-// backOffLeft is for how long the address is still left to others after a failure.
+// backOffLeft returns the remaining back-off after a failure.
 func (f *fitness) backOffLeft() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,7 +81,7 @@ func (f *fitness) backOffLeft() time.Duration {
 	return max(time.Until(f.retryAt), 0)
 }
 
-// require sets why the services that the address requires are not fit, or not known to be.
+// require sets the results of required.
 func (f *fitness) require(unfit, unknown error) {
 	f.mu.Lock()
 	same := printable.Error(f.unfit) == printable.Error(unfit) && printable.Error(f.unknown) == printable.Error(unknown)
@@ -114,7 +111,7 @@ func (f *fitness) setForeign(err error) (differs bool) {
 	return differs
 }
 
-// fail leaves the address to others for a while, and returns for how long.
+// fail makes this host ineligible for a back-off, and returns its length.
 func (f *fitness) fail(reason error) time.Duration {
 	f.mu.Lock()
 	f.backOff = min(max(2*f.backOff, shortestBackOff), longestBackOff)
@@ -136,7 +133,7 @@ func (f *fitness) retryNow() {
 	f.changed()
 }
 
-// served notes for how long the address was served.
+// served resets the back-off if the address was served for long enough.
 func (f *fitness) served(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

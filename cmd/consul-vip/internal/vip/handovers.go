@@ -11,11 +11,10 @@ import (
 )
 
 const (
-	// handoversAtOnce is how many owners a successor asks for their addresses at once, so that
-	// it binds each soon after its release. The others stay with their owners meanwhile.
+	// handoversAtOnce limits concurrent handovers from one owner, so that the successor binds each address soon
+	// after its release. The owner serves the others meanwhile.
 	handoversAtOnce = 4
-	// handoverStall is how long a successor lets others go first although no address is
-	// released: the owner may have died.
+	// handoverStall is how long a handover stays queued while no address is released: the owner may have died.
 	handoverStall = 500 * time.Millisecond
 	// readyTimeout is how long the owner waits for ready after it has transferred the
 	// lock, or after a successor was ready for another address.
@@ -33,18 +32,17 @@ func (v *VIP) listTime() time.Duration {
 	return min(time.Duration(keys.Count/1000)*perThousand, longest)
 }
 
-// handovers keep the time without an owner short when hundreds of addresses move at once. They
-// are those of all addresses of the process, and safe for concurrent use.
+// handovers paces the handovers of a process, which keeps each gap short when hundreds of addresses move at once.
+// It is safe for concurrent use.
 type handovers struct {
 	owners sync.Map // by node: *arrivals, the addresses that move here from it
 	ready  progress // of the successors of addresses that move away
 }
 
-// arrivals are the addresses that one owner hands over to this host. Each owner has its own semaphore: an
-// owner that receives no ready for readyTimeout releases everything, even if this host is busy with
-// another.
+// arrivals are the addresses that one owner hands over to this host. Each owner has its own semaphore, because an
+// owner that receives no ready for readyTimeout releases everything.
 type arrivals struct {
-	underWay chan struct{} // holds a value for each that has begun and not ended
+	underWay chan struct{} // the semaphore
 	released progress
 }
 
@@ -53,9 +51,8 @@ func (h *handovers) from(owner string) *arrivals {
 	return a.(*arrivals)
 }
 
-// begin waits until this host can bind one more address soon after its owner releases it;
-// first come, first served. It also returns when ctx ends, or none was released for stall. Call end
-// when the address is bound.
+// begin acquires the semaphore, in FIFO order. It also returns when ctx ends, or when no address was released for
+// stall. Call end when the address is bound.
 func (h *arrivals) begin(ctx context.Context, stall time.Duration) (end func()) {
 	ctx, stalled := context.WithCancel(ctx)
 	defer stalled()
@@ -69,8 +66,7 @@ func (h *arrivals) begin(ctx context.Context, stall time.Duration) (end func()) 
 	}
 }
 
-// awaitReady waits until the successor of an address is ready. It returns false if no
-// successor of any address was for timeout.
+// awaitReady waits for the successor's ready. It returns false if none arrives, for any address, for timeout.
 func (h *handovers) awaitReady(ctx context.Context, of link.Handover, n announcer.Nonce, timeout time.Duration) bool {
 	for since, running := time.Now(), true; running; since, running = h.ready.after(since) {
 		if of.AwaitReady(ctx, n, timeout-time.Since(since)) {
@@ -97,7 +93,7 @@ func (p *progress) after(t time.Time) (last time.Time, made bool) {
 	return t, false
 }
 
-// whenNone calls f once there was no step for d, counted from since at the earliest, or after ctx has ended.
+// whenNone calls f once no step was made for d after since, or after ctx has ended.
 func (p *progress) whenNone(ctx context.Context, since time.Time, d time.Duration, f func()) {
 	time.AfterFunc(d-time.Since(since), func() {
 		if last, made := p.after(since); made && ctx.Err() == nil {

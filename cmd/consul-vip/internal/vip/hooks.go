@@ -20,13 +20,12 @@ type Hooks interface {
 	Timeout(kind config.HookEvent, addr netip.Addr) time.Duration
 }
 
-// event is something that happens to the address on this host now.
+// event returns a hook event for this address.
 func (v *VIP) event(kind config.HookEvent, reason string) hook.Event {
 	return hook.Event{Kind: kind, Address: v.Config().Addr(), Node: v.locks.Node(), Reason: reason, Interface: v.link.Name}
 }
 
-// onAcquired runs the hooks for an address that this host serves from now on. One that is
-// not bound here is served only once they have succeeded.
+// onAcquired runs the acquired hooks. With bind = false, the address is served only once they succeed.
 func (v *VIP) onAcquired(t *tenure, reason string) {
 	counted := status.Acquired
 	switch {
@@ -41,7 +40,7 @@ func (v *VIP) onAcquired(t *tenure, reason string) {
 	v.mode.post(e)
 }
 
-// onLeft runs the hooks for an address that this host serves no more.
+// onLeft runs the released, lost or conflict hooks.
 func (v *VIP) onLeft(o outcome, end lease.Kind, reason string) {
 	kind, counted := config.HookLost, status.Lost
 	switch {
@@ -54,21 +53,20 @@ func (v *VIP) onLeft(o outcome, end lease.Kind, reason string) {
 	v.mode.post(v.event(kind, reason))
 }
 
-// prepare lets the hooks for an address that is about to be given away run while it is
-// still served.
+// prepare runs the pre_release hooks while the address is still served.
 func (v *VIP) prepare(ctx context.Context, reason error) {
 	v.hooks.Await(ctx, v.event(config.HookPreRelease, reason.Error()))
 }
 
-// onKept runs the hooks for an address that was prepared to be given away, and stays. The goroutine
-// of run may give it up for another reason at the same time.
+// onKept runs the acquired hooks again after a transfer was prepared but did not happen. The goroutine of Run may
+// release the address concurrently.
 func (v *VIP) onKept() {
 	e := v.event(config.HookAcquired, "it was not given away after all")
 	e.Still = true
 	v.mode.post(e)
 }
 
-// setFailing says what does not work although the lock is held; nil: everything works.
+// setFailing sets, or with nil clears, the failure of a hook while the lock is held.
 func (v *VIP) setFailing(err error) {
 	v.updating.Lock()
 	same := printable.Error(v.failing) == printable.Error(err)
@@ -79,15 +77,14 @@ func (v *VIP) setFailing(err error) {
 	}
 }
 
-// failingNow is what does not work although the lock is held; nil: everything works.
+// failingNow returns the error of setFailing.
 func (v *VIP) failingNow() error {
 	v.updating.Lock()
 	defer v.updating.Unlock()
 	return v.failing
 }
 
-// Require sets why the services that the address requires are not fit, or not known to be,
-// and runs the hooks for a change. Only the loop calls it.
+// Require sets the results of the required checks, and runs the fit or unfit hooks. Only the loop calls it.
 func (v *VIP) Require(unfit, unknown error) {
 	v.fitness.require(unfit, unknown)
 	kind, reason := config.HookFit, "all checks succeed"

@@ -11,8 +11,7 @@ import (
 // Locks are the locks of a cluster: *lease.Keeper, adapted by leaseKeeper.
 type Locks interface {
 	Contend(lock lease.Lock) Contender
-	// State is the latest State of the keys, nil before the first, and a channel that
-	// closes when there is a newer one.
+	// State returns the latest keys, or nil before the first, and a channel that closes at the next change.
 	State() (*leasestate.State, <-chan struct{})
 	// Node is this instance's name, empty before it is known.
 	Node() string
@@ -25,8 +24,7 @@ type Contender interface {
 	Close()
 }
 
-// lock describes the lock to contend for, as configuration, link, fitness and hooks are
-// now.
+// lock describes the lock to contend for, from the current configuration, link, fitness and hooks.
 func (v *VIP) lock() lease.Lock {
 	cfg := v.Config()
 	here, _ := v.link.State()
@@ -51,8 +49,7 @@ func (v *VIP) lock() lease.Lock {
 	return l
 }
 
-// Update brings the configuration, the link's state and MAC, and the fitness to the
-// lock. Any goroutine may call it; it never blocks.
+// Update passes the current description to the contender. Any goroutine may call it; it never blocks.
 func (v *VIP) Update() {
 	v.updating.Lock()
 	defer v.updating.Unlock()

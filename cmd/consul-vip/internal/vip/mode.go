@@ -61,9 +61,8 @@ func (m hookMode) post(e hook.Event) {
 // Serving reports whether this host serves the address at this moment.
 func (v *VIP) Serving() bool { return v.mode.serving() }
 
-// serveUnbound is serve for an address that is not bound on this host: hooks attach it, for
-// example by an API call of a cloud, for as long as the lock is held. No kernel is meant to have such
-// an address, so nobody proves that it is free. The record says so, for an owner that binds it again.
+// serveUnbound is serve for bind = false: hooks attach the address, for example through a cloud API. No kernel
+// should have it, so there is no proof. The record says so, for a later owner that binds it.
 func (v *VIP) serveUnbound(ctx context.Context, t *tenure) outcome {
 	defer v.published.serve(t)()
 	v.enter(stateAcquired, "lock acquired", t.fields()...)

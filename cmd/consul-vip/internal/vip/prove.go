@@ -13,8 +13,7 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// errReleasedLate ends a proof because the owner that hands over has sent released
-// after all.
+// errReleasedLate ends a proof when the previous owner's released frame arrives after all.
 var errReleasedLate = errors.New("the previous owner has released the address")
 
 // prove returns when all previous owners have released the address. A station that answers beyond their
@@ -22,7 +21,7 @@ var errReleasedLate = errors.New("the previous owner has released the address")
 func (v *VIP) prove(ctx context.Context, t *tenure, before []leasestate.Before, handover link.Handover) (f freed, o outcome) {
 	began := time.Now()
 	f.since = began
-	proof, err := v.proveOrHearReleased(ctx, t, before, handover)
+	proof, err := v.proveOrAwaitReleased(ctx, t, before, handover)
 	provedFor := time.Since(began).Round(10 * time.Microsecond).String()
 	var inUse *announcer.InUseError
 	switch {
@@ -50,9 +49,9 @@ func (v *VIP) prove(ctx context.Context, t *tenure, before []leasestate.Before, 
 // whileProving is a timeout that does not end before the proof.
 const whileProving time.Duration = math.MaxInt64
 
-// proveOrHearReleased proves that everybody before has let the address go. The owner
-// that hands over may still send released, which is the best proof.
-func (v *VIP) proveOrHearReleased(ctx context.Context, t *tenure, before []leasestate.Before, handover link.Handover) (announcer.Proof, error) {
+// proveOrAwaitReleased proves that all previous owners have released the address. In a handover it also accepts a
+// late released frame, which is the best proof.
+func (v *VIP) proveOrAwaitReleased(ctx context.Context, t *tenure, before []leasestate.Before, handover link.Handover) (announcer.Proof, error) {
 	if !t.awaitsReleased(before) {
 		return v.proveOnce(ctx, t, before)
 	}
@@ -74,10 +73,10 @@ func (v *VIP) proveOrHearReleased(ctx context.Context, t *tenure, before []lease
 	if others := t.others(); len(others) > 0 || t.stranger != nil {
 		return v.proveOnce(ctx, t, others)
 	}
-	return announcer.Proof{Since: time.Now()}, nil // nobody is left to ask
+	return announcer.Proof{Since: time.Now()}, nil // no previous owner is left to probe
 }
 
-// proveOnce asks the wire.
+// proveOnce runs one proof on the wire.
 func (v *VIP) proveOnce(ctx context.Context, t *tenure, before []leasestate.Before) (announcer.Proof, error) {
 	addr := v.Config().Addr()
 	state, _ := v.link.State()
@@ -95,10 +94,9 @@ func (v *VIP) proveOnce(ctx context.Context, t *tenure, before []leasestate.Befo
 	return v.link.Wire.Prove(ctx, c)
 }
 
-// ownersBefore returns the hosts whose kernels may have the address. A member of which
-// only the name is known has described its host. A record of this host's own tells
-// nothing: what this kernel has shows when the address is bound, but the record may come
-// from a restored snapshot, and somebody else may have had the lock since.
+// ownersBefore returns the hosts whose kernels may have the address. An owner without a description is looked up
+// in its member key. This host becomes an unknown host: the bind checks this kernel, but the record may come from
+// a restored snapshot, and another node may have held the lock since.
 func (v *VIP) ownersBefore(before []leasestate.Before) (hosts []announcer.Host) {
 	for _, b := range before {
 		h := peer.DecodeOwner(b.Owner).Station()
@@ -115,9 +113,8 @@ func (v *VIP) ownersBefore(before []leasestate.Before) (hosts []announcer.Host) 
 	return hosts
 }
 
-// unproved is the outcome of a proof that did not come about. If no frame can be sent
-// although the link is up, the address is left to others for a while: this node may
-// be the best placed one and would take the lock again and again.
+// unproved is the outcome of a failed proof. If no frame can be sent although the link is up, this host backs off:
+// it may rank first, and would acquire the lock again and again.
 func (v *VIP) unproved(err error) outcome {
 	if !errors.Is(err, announcer.ErrNotSent) {
 		return outcome{how: failed, err: err}
@@ -125,16 +122,14 @@ func (v *VIP) unproved(err error) outcome {
 	return v.leaveToOthers("no frame can be sent", err)
 }
 
-// leaveToOthers is the outcome when this host cannot serve the address for a reason that
-// concerns no other one.
+// leaveToOthers starts a back-off after a failure that affects only this address.
 func (v *VIP) leaveToOthers(reason string, err error) outcome {
 	backOff := v.fitness.fail(err)
 	v.log.Warn(reason+", leaving the address to others", "for", backOff.String(), "error", err)
 	return outcome{how: unable, err: err}
 }
 
-// memberHost returns the host of a member as it can be seen on the segment of the VIP.
-// The zero Host: the member has not told, or there is none.
+// memberHost returns a member's host on the VIP's segment, or the zero Host if it has published none.
 func (v *VIP) memberHost(node string) announcer.Host {
 	keys, _ := v.locks.State()
 	here, _ := v.link.State()

@@ -20,10 +20,9 @@ func (a *active) renew(ctx context.Context) outcome {
 	return a.refresh(ctx)
 }
 
-// refresh extends the address's lifetime. While the lock is certain it also binds an
-// address that is missing. While it is not, this process may have been paused, and
-// another node may own the address: nothing is added to the kernel then, and an
-// address that is still there stays until its lifetime or the hold ends.
+// refresh extends the address's lifetime, and binds a missing address if the lock is certain. Otherwise this
+// process may have been paused, and another node may own the address. Then it adds nothing to the kernel, and a
+// bound address stays until its lifetime or the hold ends.
 func (a *active) refresh(ctx context.Context) outcome {
 	if o := a.checkLapse(ctx); o.done() {
 		return o
@@ -57,9 +56,8 @@ func (a *active) refresh(ctx context.Context) outcome {
 	return a.onRestored(now, lasts)
 }
 
-// checkLapse has Consul confirm the lock if the lifetime has ended although this process has run: the kernel
-// was slow, or the last act. If Consul is silent, another host may have got the lock, and with this kernel
-// silent too, the address.
+// checkLapse confirms the lock if the lifetime has ended although this process was running, as after a slow kernel
+// request. If both Consul and this kernel were silent, another host may have the lock and the address.
 func (a *active) checkLapse(ctx context.Context) outcome {
 	ended := time.Duration(a.until.Load())
 	if a.address == nil || a.inKernel() || !a.Certain() || a.Remaining() < time.Second || a.confirm(ctx, a.Now()-ended) == nil {
@@ -107,9 +105,8 @@ func (a *active) verify(ctx context.Context, until time.Duration, added bool) ou
 	return outcome{}
 }
 
-// drop removes the address until the lock is certain. The kernel may have it still
-// although its lifetime has ended: lifetimes stand still while the machine is
-// suspended.
+// drop unbinds the address until the lock is certain. The kernel may still have an address whose lifetime has
+// ended, because lifetimes pause while the machine is suspended.
 func (a *active) drop(reason string) outcome {
 	a.until.Store(0)
 	if a.address == nil {
@@ -123,8 +120,7 @@ func (a *active) drop(reason string) outcome {
 	return outcome{}
 }
 
-// onRestored handles that the address was missing and was bound again. Unless its
-// lifetime had ended, another program had removed it.
+// onRestored handles a refresh that added a missing address. If lasted, another program had removed it.
 func (a *active) onRestored(now time.Duration, lasted bool) outcome {
 	a.announcing.restart.Set()
 	if !lasted {
@@ -141,11 +137,9 @@ func (a *active) onRestored(now time.Duration, lasted bool) outcome {
 	return outcome{}
 }
 
-// checkIsolation unbinds the address if this host hears nobody on the wire and Consul
-// is silent too. Another host may have found this one dead and have taken the address
-// over, and both would answer for it as soon as the network is whole again. The lock
-// is kept: if it is still ours when Consul answers, the address is bound again. A
-// segment where nobody could answer proves nothing.
+// checkIsolation unbinds the address if neither the wire nor Consul answers. Another host may have stolen the
+// lock, and both would answer once the partition heals. The address is bound again if Consul confirms the lock.
+// Silence on a segment without witnesses proves nothing.
 func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	if a.address == nil || a.doubted != 0 || !a.link.HeardNobody() {
 		return outcome{}
@@ -163,8 +157,7 @@ func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	return a.drop("this host hears nobody on the wire, and Consul does not answer")
 }
 
-// awaitsConfirmation reports whether Consul has yet to confirm the lock since a.doubted, and requests
-// that.
+// awaitsConfirmation reports whether the lock is unconfirmed since a.doubted, and requests a confirmation.
 func (a *active) awaitsConfirmation() bool {
 	if a.doubted == 0 {
 		return false

@@ -12,12 +12,11 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// release stops announcing and unbinds the address, because of o. In a handover it
-// first waits until the successor is ready, which makes the time without an owner as
-// short as possible, if this host still has the address.
+// release stops announcing and unbinds the address, because of o. In a handover of a bound address it first waits
+// for the successor's ready, which minimizes the time without an owner.
 func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o outcome) outcome {
 	reason, transferred, end := o.err, false, lease.End{}
-	var record leasestate.Record // the record that tells the successor of the handover
+	var record leasestate.Record // of the handover
 	if o.how == holdEnded {
 		end = a.Ended()
 		reason, transferred = end.Reason, end.Kind == lease.Transferred
@@ -61,8 +60,7 @@ func (a *active) unbind() error {
 	return a.address.Unbind()
 }
 
-// sendReleased tells the successor that it may bind the address, directly and by
-// broadcast.
+// sendReleased sends the released frame, by unicast and by broadcast, so that the successor binds the address.
 func (v *VIP) sendReleased(record leasestate.Record) {
 	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout+v.listTime())
 	defer cancel()
@@ -71,8 +69,7 @@ func (v *VIP) sendReleased(record leasestate.Record) {
 	}
 }
 
-// readyNonce is the nonce that ready carries. A successor of an older version, which does
-// not describe its host either, knows of none.
+// readyNonce is the nonce that ready carries. An older successor, which publishes no description, sends none.
 func (v *VIP) readyNonce(record leasestate.Record) announcer.Nonce {
 	if keys, _ := v.locks.State(); keys != nil && keys.Members[record.Node].Owner == "" {
 		return announcer.Nonce{}
@@ -80,8 +77,7 @@ func (v *VIP) readyNonce(record leasestate.Record) announcer.Nonce {
 	return peer.Nonce(record)
 }
 
-// successorMAC is the MAC of the node that a handover names, on this segment; nil
-// where it has told none.
+// successorMAC returns the successor's MAC on this segment, or nil if it has published none.
 func (v *VIP) successorMAC(record leasestate.Record) net.HardwareAddr {
 	if h := v.memberHost(record.Node); len(h.MACs) > 0 {
 		return h.MACs[0]

@@ -56,8 +56,8 @@ func (v *VIP) Status() status.Address {
 	return s
 }
 
-// addFitness adds whether this host can serve the address. It reads what the lock is told, so that the
-// Status agrees with the member key.
+// addFitness adds whether this host can serve the address. It has the same sources as [VIP.lock], so that the
+// status agrees with the member key.
 func (v *VIP) addFitness(s *status.Address) {
 	why := v.Ineligible()
 	ineligible, unfit := v.unfit()
@@ -76,11 +76,10 @@ func (v *VIP) addFitness(s *status.Address) {
 	}
 }
 
-// phases are the times of a takeover, for its line in the log. The goroutine of the
-// address sets them all but the last, which the announcing goroutine sets.
+// phases times a takeover. The goroutine of Run ends each phase but the last, which the announcer ends.
 type phases struct {
-	detect time.Duration // since the dead host was heard last; 0: the lock was free
-	commit time.Duration // the write that acquired the lock; 0: it was transferred
+	detect time.Duration // since the dead host's last answer, or 0 if the lock was free
+	commit time.Duration // the write that acquired the lock, or 0 if it was transferred
 	prove  time.Duration
 	bind   time.Duration
 	last   time.Time // the end of the latest phase
@@ -105,7 +104,7 @@ func (p *phases) bound() { p.bind = p.lap() }
 // untilBound is how long everything took until the address was bound.
 func (p *phases) untilBound() time.Duration { return p.detect + p.commit + p.prove + p.bind }
 
-// announced ends the last phase, and tells all, with the first announcement.
+// announced ends the last phase at the first announcement, and reports all phases.
 func (p *phases) announced(log hclog.Logger, m *status.Metrics) {
 	p.once.Do(func() {
 		announce := p.lap()

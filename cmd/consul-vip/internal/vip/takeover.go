@@ -15,24 +15,19 @@ import (
 )
 
 const (
-	// readyTries is how often the successor sends ready before it probes: a frame may
-	// get lost.
+	// readyTries is how often the successor sends ready before it probes: a frame may get lost.
 	readyTries = 3
-	// releasedTimeout is how long released may take: the owner to send it, and the
-	// successor to receive it after each ready.
+	// releasedTimeout limits the owner's sending of released, and the successor's wait for it after each ready.
 	releasedTimeout = 50 * time.Millisecond
 
-	// unknownTTL is how long a previous owner may keep answering, at least, if its
-	// record does not tell its session TTL.
+	// unknownTTL is the minimum TTL that is assumed for a previous owner whose record has none.
 	unknownTTL = 30 * time.Second
 )
 
-// freed says since when no other kernel has the address, as far as could be found out.
-// Claims from before come from a previous owner.
+// freed says since when no other kernel is known to have the address. Older claims are a previous owner's.
 type freed struct {
 	since time.Time
-	// silent are the hosts of previous owners that were only silent. If one is not dead,
-	// it may have the address still, when it is back, until its lifetime ends.
+	// silent are the previous owners that never answered. One may return with the address until its lifetime ends.
 	silent []announcer.Host
 	// unanswered are the same owners as a record names them.
 	unanswered []leasestate.Before
@@ -122,7 +117,7 @@ func decide(before []leasestate.Before, vacant, contested, stolen bool) ([]lease
 	return before, needProof
 }
 
-// awaitLink waits until the link is up, for no longer than carrierDebounce.
+// awaitLink waits until the link is up, for [link.CarrierDebounce] at most.
 func (v *VIP) awaitLink(ctx context.Context) outcome {
 	for {
 		state, changed := v.link.State()
@@ -140,8 +135,7 @@ func (v *VIP) awaitLink(ctx context.Context) outcome {
 	}
 }
 
-// whileUsable returns a context that also ends when the link has been down for too
-// long. stop must be called; it ends the goroutine that waits for that.
+// whileUsable returns a context that also ends when the link becomes unusable. Call stop to join its goroutine.
 func (v *VIP) whileUsable(ctx context.Context) (usable context.Context, stop func()) {
 	usable, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -161,14 +155,12 @@ func (v *VIP) whileUsable(ctx context.Context) (usable context.Context, stop fun
 	}
 }
 
-// releasedBeforeReady reports whether the owner that has transferred the lock has unbound the address
-// without waiting for ready.
+// releasedBeforeReady reports whether the previous owner has unbound the address without waiting for ready.
 func (t *tenure) releasedBeforeReady(ctx context.Context, handover link.Handover) bool {
 	return t.previous.Stopped() || t.handedOver() && handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), 0)
 }
 
-// exchangeReady sends ready and reports whether the owner has answered with
-// released.
+// exchangeReady sends ready and reports whether the owner has answered with released.
 func (v *VIP) exchangeReady(ctx context.Context, t *tenure, handover link.Handover) bool {
 	owner, nonce := t.owner.InterfaceMAC(), peer.Nonce(t.previous)
 	for range readyTries {
@@ -187,10 +179,8 @@ func (v *VIP) exchangeReady(ctx context.Context, t *tenure, handover link.Handov
 	return false
 }
 
-// awaitTTL waits until no owner before may serve any more, in another part of a
-// split network where probes do not reach it. The owner that hands over may still
-// send released, which ends the wait for it. It returns whose kernels may have the
-// address then.
+// awaitTTL waits for the previous owners' TTLs, because probes do not cross a network partition. A released frame
+// ends the wait for its sender. It returns the owners whose kernels may still have the address.
 func (v *VIP) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Before, began time.Time, handover link.Handover) []leasestate.Before {
 	left := func() time.Duration { return v.ttlOf(before) - time.Since(began) }
 	if left() > 0 {

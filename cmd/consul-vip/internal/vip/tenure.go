@@ -24,8 +24,7 @@ type hold interface {
 	Ended() lease.End
 }
 
-// tenure is a lock while this node holds it, with what its record said when it was
-// acquired.
+// tenure is a lock while this node holds it, with what its record said when it was acquired.
 type tenure struct {
 	hold
 	previous leasestate.Record
@@ -33,7 +32,7 @@ type tenure struct {
 	before   []leasestate.Before   // whose kernels may still have the address
 	vacant   bool                  // no member has had it for a while, so another machine may
 	stranger *leasestate.Contested // that had the address in the last minutes; may be nil
-	victim   *victim               // the lock was taken from it; nil: it was free, or transferred
+	victim   *victim               // nil unless the lock was stolen
 	commit   time.Duration         // how long the write that acquired the lock took
 }
 
@@ -63,8 +62,7 @@ func (t *tenure) fields() (fields []any) {
 	return fields
 }
 
-// handedOver reports whether the previous owner has transferred the lock and may
-// serve until it sends released.
+// handedOver reports whether the previous owner has transferred the lock and serves until it sends released.
 func (t *tenure) handedOver() bool {
 	return t.previous.State == leasestate.RecordHandover && t.previous.At == nil && len(t.before) > 0
 }
@@ -101,7 +99,7 @@ func (t *tenure) suspect(before []leasestate.Before) net.HardwareAddr {
 	return mac
 }
 
-// previousNode is the node that had the address before; empty: none, or unknown.
+// previousNode returns the previous owner's name, or an empty string if there is none or it is unknown.
 func (t *tenure) previousNode() string {
 	switch {
 	case t.previous.State == leasestate.RecordHandover:

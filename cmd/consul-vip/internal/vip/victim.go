@@ -12,20 +12,19 @@ import (
 	"github.com/consul-vip/consul-vip/lease"
 )
 
-// missTimeout is how long a takeover waits for the host check to miss a dead host once more. Whatever keeps
-// it from that, late timers or a silent witness, holds a proof up as well.
+// missTimeout is how long a takeover waits for the host check's next miss. What delays a miss, such as late timers
+// or a silent witness, also delays a proof.
 const missTimeout = time.Second
 
-// victim is the owner from which this host has taken the lock.
+// victim is the owner from which this host has stolen the lock.
 type victim struct {
 	node string
 	host announcer.Host
 	dead hostwatch.Dead
-	sure bool // the write that took the lock was answered, and nobody else was before
+	sure bool // the steal was answered, and there is no other previous owner
 }
 
-// SetDead says that the owner of the address is dead, or with nil that it is not. Only
-// the loop calls it.
+// SetDead reports that the owner's host is dead, or with nil that it is not. Only the loop calls it.
 func (v *VIP) SetDead(d *hostwatch.Dead) {
 	before := v.dead.Swap(d)
 	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.Overtaken != d.Overtaken)) {
@@ -33,7 +32,7 @@ func (v *VIP) SetDead(d *hostwatch.Dead) {
 	}
 }
 
-// victimOf returns from whom this host has taken a lock.
+// victimOf returns the victim of a stolen lock.
 func (v *VIP) victimOf(held *lease.Held, owner peer.Owner) *victim {
 	n := &victim{node: held.TookFrom, host: owner.Station()}
 	if d := v.dead.Load(); d != nil && d.Session == held.Previous.Session {
@@ -49,9 +48,7 @@ func (n *victim) distrust() {
 	}
 }
 
-// stillDead reports whether the lock was taken from a host that certainly had the
-// address, alone, and has not been heard since it counted as dead, although it was
-// asked until a moment ago: then there is nobody to ask.
+// stillDead reports whether the victim is unheard and its latest miss is recent. Then no proof is needed.
 func (v *VIP) stillDead(n *victim) bool {
 	if !v.unheard(n) {
 		return false
@@ -60,8 +57,7 @@ func (v *VIP) stillDead(n *victim) bool {
 	return !time.Now().After(until)
 }
 
-// unheard reports whether the lock was taken from a host that certainly had the address, alone, and has not
-// been heard since it counted as dead.
+// unheard reports whether the victim was the only previous owner and has sent no frame since it counted as dead.
 func (v *VIP) unheard(n *victim) bool {
 	if n == nil || !n.sure {
 		return false

@@ -41,10 +41,8 @@ const (
 	stateReleasing state = "releasing" // the address is unbound, the lock is not released yet
 )
 
-// currentState holds the state that a VIP is in and is the value of the field
-// "state" in its log lines. hclog formats a field when it writes the line, with
-// String in text and MarshalText in JSON, so one logger serves a VIP's whole life.
-// It is empty before the first transition and safe for concurrent use.
+// currentState is a VIP's state, and the log field "state". hclog formats a field when it writes a line, so one
+// logger serves the VIP's whole life. It is empty before the first transition, and safe for concurrent use.
 type currentState struct{ value atomic.Value }
 
 // set returns the state before.
@@ -91,10 +89,9 @@ type VIP struct {
 	mode    mode
 	fitness *fitness
 
-	// Written by the loop, read by any goroutine: atomic. Prefix and interface never
-	// change.
+	// Written by the loop, read by any goroutine. Prefix and interface never change.
 	settings atomic.Pointer[config.VIP]
-	dead     atomic.Pointer[hostwatch.Dead] // nil: the owner's host answers, or is not watched
+	dead     atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched
 
 	// Written by the goroutine of Run, read wherever a line is logged: atomic.
 	state     currentState
@@ -115,8 +112,8 @@ type VIP struct {
 	closed    bool
 }
 
-// New makes this process contend for the lock of an address, until close. An
-// address that another program has bound is not eligible from the start.
+// New contends for the lock of an address until [VIP.Close]. bound is nil unless another program has bound the
+// address, which makes this host ineligible.
 func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
 	v := &VIP{Env: s, link: l, missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake()}
 	v.mode = kernelMode{v}
@@ -136,7 +133,7 @@ func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
 	return v
 }
 
-// Close ends the contention. Call it after run has returned.
+// Close ends the contention. Call it after Run has returned.
 func (v *VIP) Close() {
 	v.fitness.close()
 	v.updating.Lock()
@@ -151,9 +148,9 @@ func (v *VIP) Link() *link.Link { return v.link }
 // Config returns the current configuration.
 func (v *VIP) Config() *config.VIP { return v.settings.Load() }
 
-// Change replaces the configuration by one with the same prefix and interface, and what is known of the
-// services that it requires. The lock gets both at once: with the new when_none_fit, a service that is not
-// required any more could cost the address. Only the loop calls it.
+// Change replaces the configuration by one with the same prefix and interface, and sets the results of its checks.
+// The lock gets both at once: with the new when_none_fit, a check that is no longer required could cost the
+// address. Only the loop calls it.
 func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	before := v.Config()
 	v.settings.Store(&cfg)
@@ -176,8 +173,7 @@ func (v *VIP) enter(s state, reason string, args ...any) {
 	v.log.Info("state changed", append(fields, args...)...)
 }
 
-// Run is the life of the address on this node, until ctx ends; then it returns nil.
-// An error ends the process.
+// Run runs the address until ctx ends, and then returns nil. An error ends the process.
 func (v *VIP) Run(ctx context.Context) error {
 	v.alive = v.loops.Add("vip " + v.Config().Addr().String())
 	defer v.alive.End()
@@ -200,21 +196,18 @@ func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) 
 		if err := v.exit(end, own); err != nil {
 			return err
 		}
-		v.Update() // a link that hears nobody counts sooner for the addresses of others
+		v.Update() // a silent link becomes a dead end sooner for a standby than for an owner
 		reason = end.Reason.Error()
 	}
 }
 
-// serve goes through acquired, active and releasing while the lock is held. When it
-// returns, the address is unbound, and only then the lock is released. In a
-// handover the lock is transferred first, and a frame tells the successor when the
-// address is unbound.
+// serve runs one tenure. It returns after the unbind, and only then is the lock released. In a handover the lock
+// is transferred first, and the released frame follows the unbind.
 func (v *VIP) serve(ctx context.Context, t *tenure, handover link.Handover) outcome {
 	defer v.published.serve(t)()
 	v.enter(stateAcquired, "lock acquired", t.fields()...)
 	phases := newPhases(t)
-	// From here on no claim is lost. Those from before the address was free do not
-	// count.
+	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
 	listener := v.link.Wire.Listen(v.Config().Addr())
 	defer listener.Close()
 	f, b, o := v.obtain(ctx, t, handover, phases)
@@ -225,8 +218,7 @@ func (v *VIP) serve(ctx context.Context, t *tenure, handover link.Handover) outc
 	return v.release(ctx, handover, a, a.run(ctx))
 }
 
-// obtain binds the address when no other kernel has it any more. A host that counted as
-// dead and is heard before the address is bound has to prove its release.
+// obtain binds the address once no other kernel has it. If a dead host answers before the bind, it needs a proof.
 func (v *VIP) obtain(ctx context.Context, t *tenure, handover link.Handover, phases *phases) (f freed, b binding, o outcome) {
 	if t.handedOver() {
 		defer v.handovers.from(t.previous.From).begin(ctx, handoverStall+v.listTime())()
@@ -246,8 +238,7 @@ func (v *VIP) obtain(ctx context.Context, t *tenure, handover link.Handover, pha
 	}
 }
 
-// exit returns the error with which the end of a hold ends the process, or nil if
-// the address returns to standby. own is how serve ended.
+// exit returns the error that ends the process after a hold, or nil to return to standby. own is serve's outcome.
 func (v *VIP) exit(end lease.End, own outcome) error {
 	err := v.exitBecause(end, own)
 	if err != nil {
@@ -291,16 +282,16 @@ const (
 	unable                 // no frame can be sent although the link is up, or it takes no IPv6 address
 	foreign                // another program of this host has bound the address
 	conflict               // a stranger has the address, and on_conflict ends the process
-	contested              // a stranger has the address, and the process goes on
+	contested              // a stranger has the address, and the process continues
 	addressLost            // another program keeps removing the address
 	failed                 // the kernel or the wire refused something
-	mayBeBack              // the host from which the lock was taken is heard again, or was not asked for a while
+	mayBeBack              // the victim answers again, or its latest miss is old
 )
 
-// outcome is how a step ended. The zero outcome goes on.
+// outcome is how a step ended. The zero outcome means that it continues.
 type outcome struct {
 	how       how
-	err       error                 // why, unless it goes on or the hold has ended
+	err       error                 // nil if the step continues or the hold has ended
 	contested *leasestate.Contested // the stranger, for the lock's record
 	unclean   bool                  // this host may still answer for the address
 }
@@ -308,7 +299,7 @@ type outcome struct {
 // done reports whether the step has ended.
 func (o outcome) done() bool { return o.how != running }
 
-// left tells lease how the lock was left.
+// left converts the outcome for package lease.
 func (o outcome) left() lease.Left {
 	return lease.Left{Reason: o.err, Unclean: o.unclean, Contested: o.contested}
 }

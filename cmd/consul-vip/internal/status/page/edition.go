@@ -14,14 +14,11 @@ import (
 )
 
 const (
-	// shortestEdition is the shortest time between two editions: people do not read faster,
-	// and a burst of changes costs no more than two editions a second.
+	// shortestEdition limits the rate of editions during a burst of changes. People do not read faster.
 	shortestEdition = 500 * time.Millisecond
-	// longestEdition is the time after which there is a new one although no address has
-	// changed. The page shows seconds, such as those that are left until the hold deadline.
+	// longestEdition is the maximum age of an edition: the page shows seconds, such as those to the hold deadline.
 	longestEdition = time.Second
-	// viewTimeout is how long a request waits for a view. An agent answers within
-	// milliseconds unless it is stuck.
+	// viewTimeout limits the wait for a view. An agent answers within milliseconds unless it is stuck.
 	viewTimeout = 2 * time.Second
 )
 
@@ -34,7 +31,7 @@ type edition struct {
 	node     string  // this host's name, for the title
 	sections []piece // in the order of sectionsOf
 	rows     []piece // of the addresses: problems first, then by address
-	removed  uint64  // the number of the last edition that lacked a row of the one before
+	removed  uint64  // the last edition that removed a row
 }
 
 // piece is a part of the page that is sent again only when it has changed.
@@ -43,17 +40,17 @@ type piece struct {
 	data  any    // what it shows
 	order string // the place of a row among the others
 	html  string // in one line
-	since uint64 // the number of the first edition that had it like this
+	since uint64 // the edition in which it last changed
 }
 
 // editions makes an edition when a request needs one. It is safe for concurrent use.
 type editions struct {
 	source   Source
 	failures *failurelog.Log
-	process  string // differs from that of each other process, whose numbers mean nothing here
+	process  string // a unique ID: the edition numbers of other processes mean nothing here
 
 	sem  chan struct{} // a semaphore that guards the following field
-	last *edition      // nil: there was none yet
+	last *edition      // nil before the first
 }
 
 func newEditions(s Source, log hclog.Logger) *editions {
@@ -63,7 +60,7 @@ func newEditions(s Source, log hclog.Logger) *editions {
 	}
 }
 
-// recent returns an edition that is not older than people notice.
+// recent returns an edition that is newer than shortestEdition.
 func (s *editions) recent(ctx context.Context) (*edition, error) {
 	return s.get(ctx, func(last *edition) bool { return time.Since(last.made) < shortestEdition })
 }
@@ -73,8 +70,8 @@ func (s *editions) after(ctx context.Context, e *edition) (*edition, error) {
 	return s.get(ctx, func(last *edition) bool { return last.number > e.number })
 }
 
-// get returns the last edition if it will do, else a new one.
-func (s *editions) get(ctx context.Context, willDo func(*edition) bool) (*edition, error) {
+// get returns the last edition if usable accepts it, or else a new one.
+func (s *editions) get(ctx context.Context, usable func(*edition) bool) (*edition, error) {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	select {
@@ -83,7 +80,7 @@ func (s *editions) get(ctx context.Context, willDo func(*edition) bool) (*editio
 	case <-ctx.Done():
 		return nil, fmt.Errorf("the agent is busy: %w", context.Cause(ctx))
 	}
-	if s.last != nil && willDo(s.last) {
+	if s.last != nil && usable(s.last) {
 		return s.last, nil
 	}
 	changed := s.source.Changed() // before the view, so that no change is missed
@@ -104,8 +101,7 @@ func (s *editions) version(e *edition) string {
 	return s.process + "." + strconv.FormatUint(e.number, 10)
 }
 
-// numberOf returns the number of the edition that a version names; 0: it is not one of this
-// process.
+// numberOf returns the edition number in a version, or 0 if the version is not of this process.
 func (s *editions) numberOf(version string) uint64 {
 	process, text, _ := strings.Cut(version, ".")
 	number, err := strconv.ParseUint(text, 10, 64)

@@ -16,16 +16,15 @@ import (
 //go:embed page.css page.js icon.svg
 var assets embed.FS
 
-// policy lets the page load its own files and follow its own events, and nothing else. So a
-// text that got past the escaping could neither run nor send anything.
+// policy allows only the page's own files and events, so that text that evades escaping cannot run or send
+// anything.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
-// Page serves the status page. Create it with [New]. It has no goroutine of its own: requests
-// do the work, so nothing is done while nobody watches.
+// Page serves the status page. Create it with [New]. It starts no goroutine, and is idle without requests.
 type Page struct {
 	editions *editions
-	streams  chan struct{} // holds a value for each open stream
+	streams  chan struct{} // a semaphore for the open streams
 }
 
 // New returns the page of a source.
@@ -55,7 +54,7 @@ func (p *Page) servePage(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(document(e, p.editions.version(e), r.FormValue("q"))) // fails if the client has gone
 }
 
-// protect sets the headers of all answers that may contain a text of others.
+// protect sets the security headers of a response that may contain untrusted text.
 func protect(h http.Header) {
 	h.Set("Content-Security-Policy", policy)
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -66,12 +65,11 @@ func protect(h http.Header) {
 // unavailable answers that the client should try again soon.
 func unavailable(w http.ResponseWriter, reason string) {
 	w.Header().Set("Retry-After", "5")
-	w.Header().Set("Connection", "close") // it would keep others out
+	w.Header().Set("Connection", "close") // an idle connection counts toward the limit
 	http.Error(w, reason, http.StatusServiceUnavailable)
 }
 
-// asset serves an embedded file. Browsers ask each time whether it is still the same, because
-// the next version of the program has others under the same names.
+// asset serves an embedded file. Browsers revalidate it each time, because an upgrade keeps the names.
 func asset(name string) http.Handler {
 	content, err := assets.ReadFile(name)
 	if err != nil {

@@ -18,8 +18,7 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	"text": textOf, "name": nameOf, "stamp": stamp, "iso": iso, "seconds": seconds, "count": count, "join": strings.Join,
 }).ParseFS(files, "*.html"))
 
-// next returns the edition that shows a view after e, which may be nil. Unchanged parts are
-// not rendered again.
+// next returns the edition after e, which may be nil, for a view. It renders only the parts that have changed.
 func (e *edition) next(v *View) *edition {
 	if e == nil {
 		e = &edition{}
@@ -56,7 +55,7 @@ func (e *edition) renderRows(before []piece, rows []row) {
 	slices.SortFunc(e.rows, func(a, b piece) int { return cmp.Compare(a.order, b.order) })
 }
 
-// render returns the piece that shows data, which is the one before if that shows the same.
+// render returns the piece for data, which is before if the data is unchanged.
 func (e *edition) render(before piece, id, name string, data any) piece {
 	if reflect.DeepEqual(before.data, data) {
 		return before

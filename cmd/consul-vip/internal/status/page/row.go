@@ -10,8 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 )
 
-// shownMembers is how many members of an address are listed: as many hosts rarely share a
-// segment, and a thousand rows must stay readable.
+// shownMembers limits an address's listed members. Few segments have more, and a thousand rows must stay readable.
 const shownMembers = 32
 
 // row is what the row of an address shows.
@@ -19,7 +18,7 @@ type row struct {
 	ID string // of the element
 	Address
 	More    int    // members that are not listed
-	Here    string // its state on this host; empty: this host is not configured for it
+	Here    string // its state on this host, or empty if it is not configured here
 	Failing string // what does not work although this host holds its lock
 }
 
@@ -31,10 +30,10 @@ func (r row) Order() string {
 	return "1" + r.ID
 }
 
-// Told reports whether the note tells a reason already.
+// Told reports whether the note already contains a reason.
 func (r row) Told(reason string) bool { return strings.Contains(r.Note, reason) }
 
-// Pinned tells the only node that may have the address, unless the note does.
+// Pinned describes the pin, unless the note does.
 func (r row) Pinned() string {
 	text := "pinned to " + r.Pin
 	switch {
@@ -49,8 +48,7 @@ func (r row) Pinned() string {
 	return text
 }
 
-// rowsOf lists the addresses of the cluster and those of this host, which are the only ones
-// that are known before Consul has answered.
+// rowsOf lists the addresses of the cluster and of this host. Only the latter are known before Consul answers.
 func rowsOf(v *View) []row {
 	here := make(map[string]*status.Address, len(v.Local.Addresses))
 	for i := range v.Local.Addresses {
@@ -80,8 +78,7 @@ func newRow(a Address, here *status.Address) row {
 	return r
 }
 
-// idOf names the row of an address so that the names are ordered as the addresses are, IPv4
-// first. Other names come last.
+// idOf returns a row ID that sorts as the address does: IPv4, then IPv6, then other names.
 func idOf(vip string) string {
 	addr, err := netip.ParseAddr(vip)
 	switch {
@@ -95,8 +92,7 @@ func idOf(vip string) string {
 	return "v6-" + hex.EncodeToString(addr.AsSlice())
 }
 
-// matches reports whether the text of a row contains all words, which are in lower case. The
-// script does the same.
+// matches reports whether a row's text contains all the lower-case words. page.js does the same.
 func matches(row string, words []string) bool {
 	if len(words) == 0 {
 		return true

@@ -10,15 +10,13 @@ import (
 )
 
 const (
-	// shownEvents is how many of the last moves and transitions are listed. Older ones are in
-	// the log.
+	// shownEvents limits the listed moves and transitions. Older ones are in the log.
 	shownEvents = 20
 	// shownChecks is how many checks are listed, those that fail first.
 	shownChecks = 100
 )
 
-// section is a part of the page that is no row of an address. Its name is that of its
-// template and of its element.
+// section is a part of the page other than a row. name is that of its template and its element.
 type section struct {
 	name string
 	data any
@@ -77,7 +75,7 @@ func presentOf(c status.Consul, now time.Time) present {
 // warning is what people should know before they read the rest.
 type warning struct {
 	Title, Text string
-	Since       time.Time // zero: not known
+	Since       time.Time // zero if unknown
 }
 
 // warningsOf lists the warnings. Their texts do not count seconds, because screen readers read
@@ -136,7 +134,7 @@ func firstOf[T any](all []T, n int) list[T] {
 	return list[T]{all[:n], len(all) - n}
 }
 
-// failingFirst lists the checks that are not well before the others.
+// failingFirst lists the failing checks before the others.
 func failingFirst[T any](checks []T, well func(T) bool) list[T] {
 	rank := func(c T) int {
 		if well(c) {

@@ -8,23 +8,21 @@ import (
 )
 
 const (
-	// maxStreams is how many pages may keep themselves current at once. Each costs a
-	// connection and a goroutine. More people than that hardly look at one agent; their pages
-	// load themselves again instead.
+	// maxStreams limits the event streams, which each cost a connection and a goroutine. Further pages reload
+	// instead.
 	maxStreams = 50
-	// writeTimeout is how long a client may take to receive an event. Its buffers take some
-	// hundred kilobytes at once, so only a client that has stopped reading takes longer.
+	// writeTimeout limits the write of an event. Socket buffers hold some hundred kilobytes, so only a client that
+	// has stopped reading reaches it.
 	writeTimeout = 5 * time.Second
 )
 
-// serveEvents sends what changes on the page until the client goes, as server-sent events
-// (https://html.spec.whatwg.org/multipage/server-sent-events.html). The client says which
-// edition it has. There is one every second, which also keeps proxies from closing the
-// connection.
+// serveEvents streams the changes since the client's edition as server-sent events
+// (https://html.spec.whatwg.org/multipage/server-sent-events.html). An event every second keeps proxies from
+// closing the connection.
 func (p *Page) serveEvents(w http.ResponseWriter, r *http.Request) {
 	protect(w.Header())
 	if r.Method == http.MethodHead {
-		return // nothing is sent, so nothing would tell that the client has gone
+		return // without a write, a disconnect would go unnoticed
 	}
 	select {
 	case p.streams <- struct{}{}:
@@ -40,7 +38,7 @@ func (p *Page) serveEvents(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // else nginx keeps events back
-	// A browser that connects again sends the last ID, and the address as it was at first.
+	// A browser that reconnects sends the last ID, but the original URL.
 	has := p.editions.numberOf(cmp.Or(r.Header.Get("Last-Event-ID"), r.FormValue("from")))
 	for {
 		if send(w, p.event(e, has)) != nil || !e.outlive(r.Context()) {
@@ -53,11 +51,10 @@ func (p *Page) serveEvents(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// send writes an event. The client has some seconds to receive it, however long the server
-// lets other answers take.
+// send writes an event, with writeTimeout instead of the server's timeouts.
 func send(w http.ResponseWriter, event []byte) error {
 	client := http.NewResponseController(w)
-	// The server would also take the end of its timeout for reading for the client's end.
+	// The server would treat an expired read deadline as a disconnect.
 	if err := client.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
@@ -70,8 +67,8 @@ func send(w http.ResponseWriter, event []byte) error {
 	return client.Flush()
 }
 
-// event is what a client needs that has the edition with this number; 0: it has none. The
-// last message has the ID, so that a client that lost some of them gets all again.
+// event returns the changes since the edition has, or everything if that is 0. Only the last message has the ID,
+// so that a client that misses some receives all of them again.
 func (p *Page) event(e *edition, has uint64) []byte {
 	var b bytes.Buffer
 	writeMessage(&b, "sections", e.sections, has)

@@ -7,18 +7,17 @@ import (
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
-// How many bytes of a text are visible. A page of a thousand addresses must stay small whatever
-// somebody has written into Consul.
+// Visible bytes of a text. A page of a thousand addresses must stay small, whatever Consul contains.
 const (
 	longestName = 64   // of an address, a node or a state: a host name has at most as many
 	longestText = 300  // of a reason: a usual error is shorter
-	longestHint = 2000 // of a longer text, when the mouse points to it
+	longestHint = 2000 // of the tooltip of a clipped text
 )
 
-// text is a text that anybody may have written.
+// text is untrusted text, clipped for display.
 type text struct {
 	Short string
-	Whole string // empty: Short is all of it
+	Whole string // empty unless Short is clipped
 }
 
 func nameOf(s string) text { return clip(s, longestName) }
@@ -38,7 +37,7 @@ func stamp(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") 
 // iso is a time for scripts.
 func iso(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// seconds is a duration that changes too often for anything shorter.
+// seconds formats a duration in whole seconds.
 func seconds(d time.Duration) string { return max(d, 0).Truncate(time.Second).String() }
 
 // count groups the digits of a number: 1,000.

@@ -1,6 +1,5 @@
-// Package page is the status page of an agent: every address of the cluster, and what the
-// agent knows of itself. It only shows a [View], which its [Source] makes; nobody can change
-// anything through it.
+// Package page is an agent's read-only status page. It shows a [View] from a [Source]: every address of the
+// cluster, and the state of the agent.
 package page
 
 import (
@@ -26,17 +25,14 @@ type Source interface {
 	Changed() <-chan struct{}
 }
 
-// View is what a page shows, at one moment. Nobody changes it afterwards: the page compares it
-// with the next one. All texts may come from others, who may have written anything.
+// View is what a page shows at one moment. It is immutable, because the page compares it with the next one. All
+// its text is untrusted.
 type View struct {
-	// Local is what the agent knows of itself. Its list of addresses has those that this
-	// agent is configured for, and its transitions are those of this host.
+	// Local is the state of this agent, with only its own addresses and transitions.
 	Local *status.Snapshot
-	// Addresses are those of the cluster, ordered by address. They are as Consul had them
-	// when it answered last: see Local.Consul.
+	// Addresses are the cluster's, in order, as of Consul's last answer; see Local.Consul.
 	Addresses []Address
-	// Moves are the last moves of the cluster, the newest first. There is at most one for
-	// each address.
+	// Moves are the cluster's last moves, the newest first, and at most one for each address.
 	Moves []Move
 }
 
@@ -44,38 +40,36 @@ type View struct {
 type Address struct {
 	VIP   string
 	State string // "held", "foreign" (by another program such as consul lock), "free" or "unknown"
-	// Node is the owner, Interface and MAC are where it has the address. They are empty if
-	// they are not known.
+	// Node, Interface and MAC describe the owner. Each is empty if unknown.
 	Node, Interface, MAC string
-	Since                time.Time // when it became the owner; zero: not known
+	Since                time.Time // when it became the owner, or zero if unknown
 	Members              []Member  // ordered by name
-	Pin                  string    // the only node that may have it; "-": nobody; empty: any
-	// Note says what else there is to say: why the address is free, what does not work.
+	Pin                  string    // the only node that may own it, "-" for none, or empty for any
+	// Note says why the address is free, or what fails.
 	Note string
-	// Problem: somebody should look at it, because it has no owner, or its owner cannot serve
-	// it as it should, or nobody could take it over.
+	// Problem is the result of needsAttention.
 	Problem bool
 }
 
-// Member is a member of the cluster that has an address, or might take it.
+// Member is a member of the cluster that owns an address or may acquire it.
 type Member struct {
 	Node     string
 	Priority int  // a lower number goes first
-	Drained  bool // an operator has told it to take none
-	// RanksLast: its host did not answer a short time ago.
+	Drained  bool // an operator has drained it
+	// RanksLast means that its host recently failed to answer.
 	RanksLast  bool
-	Unfit      string // why the service behind the address is not fit there; empty: it is
-	Ineligible string // why it cannot take the address now; empty: it can
+	Unfit      string // why a required service is not fit there, or empty
+	Ineligible string // why it cannot acquire the address now, or empty
 }
 
 // Move is the last time that an address got another owner.
 type Move struct {
 	Time   time.Time
 	VIP    string
-	From   string // empty: there was no owner before, or it is not known
+	From   string // empty if there was no previous owner, or it is unknown
 	To     string
-	Reason string        // why the owner before has it no more; may be empty
-	Took   time.Duration // until the address was bound; 0: not known
+	Reason string        // why the previous owner lost it; may be empty
+	Took   time.Duration // until the address was bound, or 0 if unknown
 }
 
 // Agent is the [Source] of a running agent. It caches the rows for the latest keys, which take some work
@@ -136,9 +130,8 @@ func addressOf(keys *leasestate.State, s operator.Status) Address {
 	return a
 }
 
-// needsAttention reports whether somebody should look at an address: it has no owner, or one
-// that cannot serve it as it should, or nobody could take it over. An address that an
-// operator has pinned needs no successor.
+// needsAttention reports whether an address has no owner, an owner that is failing or unfit, or no successor. A
+// pinned address needs no successor.
 func needsAttention(keys *leasestate.State, s operator.Status) bool {
 	switch s.State {
 	case leasestate.StatusForeign:
@@ -150,8 +143,7 @@ func needsAttention(keys *leasestate.State, s operator.Status) bool {
 	return true
 }
 
-// movesOf returns the last moves, the newest first. There is one for each address, in its
-// owner's record.
+// movesOf returns the last moves, the newest first. Each owner's record holds one.
 func movesOf(keys *leasestate.State) (moves []Move) {
 	for name, l := range keys.Locks {
 		r := l.Record
