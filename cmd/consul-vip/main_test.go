@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -137,7 +138,9 @@ func TestRunByEnvironment(t *testing.T) {
 // interface.
 func TestRunCannotServe(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "vip.hcl")
-	require.NoError(t, os.WriteFile(file, []byte(`vip "10.77.0.100" { interface = "no-such-link" }`), 0o600))
+	name := fmt.Sprint("test-", os.Getpid()) // an agent of the same name on this machine would be the error
+	text := fmt.Sprintf("consul {\nprefix = %q\nservice = %q\n}\n", name, name) + `vip "10.77.0.100" { interface = "no-such-link" }`
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	var stdout, stderr bytes.Buffer
 	assert.Equal(t, exitFailure, run([]string{"agent", "-config=" + file}, &stdout, &stderr))
 	assert.Regexp(t, "no-such-link|CAP_NET_ADMIN", stderr.String())

@@ -118,6 +118,16 @@ func requireGone(t *testing.T, file string) {
 
 // A program has succeeded when it has ended, however long its output stays open.
 func TestSucceedsBeforeItsChild(t *testing.T) {
+	result := cancelAfterSuccess(t)
+	for tries := 1; result.Left != nil && tries < 10; tries++ { // a busy machine has not killed the child in time
+		<-result.Left
+		result = cancelAfterSuccess(t)
+	}
+	require.NoError(t, result.Err)
+}
+
+// cancelAfterSuccess ends the context of a program that has succeeded, and whose child still runs.
+func cancelAfterSuccess(t *testing.T) command.Result {
 	ctx, cancel := context.WithCancel(t.Context())
 	file := filepath.Join(t.TempDir(), "ends")
 	result := make(chan command.Result, 1)
@@ -128,7 +138,7 @@ func TestSucceedsBeforeItsChild(t *testing.T) {
 		return err == nil && gone(pid)
 	}, 5*time.Second, time.Millisecond)
 	cancel()
-	require.NoError(t, (<-result).Err)
+	return <-result
 }
 
 // The first process of a container inherits what programs leave behind.

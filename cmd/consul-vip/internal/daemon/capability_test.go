@@ -47,7 +47,8 @@ func TestLacking(t *testing.T) {
 
 // The kernel shows the same set in /proc.
 func TestCheckCapabilities(t *testing.T) {
-	status, err := os.ReadFile("/proc/self/status")
+	// /proc/self shows the first thread, on which another test may have dropped capabilities for good.
+	status, err := os.ReadFile("/proc/thread-self/status")
 	require.NoError(t, err)
 	shown := regexp.MustCompile(`(?m)^CapEff:\s*([0-9a-f]+)$`).FindSubmatch(status)
 	require.NotNil(t, shown)

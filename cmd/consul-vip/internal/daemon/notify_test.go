@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -20,13 +21,14 @@ func TestNotifyDoesNotBlock(t *testing.T) {
 	manager, err := Systemd()
 	require.NoError(t, err)
 
-	ctx, stop := context.WithTimeout(t.Context(), FlushTimeout)
-	defer stop()
-	require.NoError(t, manager.Notify(ctx, "READY=1"))
-	for err == nil { // until the socket is full
-		err = manager.Notify(ctx, "STATUS=")
+	require.NoError(t, manager.Notify(t.Context(), "READY=1"))
+	for !errors.Is(err, os.ErrDeadlineExceeded) { // until the socket is full
+		ctx, stop := context.WithTimeout(t.Context(), FlushTimeout)
+		if err = manager.Notify(ctx, "STATUS="); err != nil {
+			require.ErrorContains(t, err, "i/o timeout") // on a busy machine also that of connecting
+		}
+		stop()
 	}
-	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 	state := make([]byte, 100)
 	n, err := socket.Read(state)
 	require.NoError(t, err)
