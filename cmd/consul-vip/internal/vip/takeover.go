@@ -57,6 +57,7 @@ func (v *VIP) awaitFree(ctx context.Context, t *tenure, handover link.Handover) 
 	}
 	switch before, needed := decide(before, t.vacant, t.stranger != nil, t.victim != nil); {
 	case needed == needNothing:
+		t.victim.distrust() // or bind would ask for a miss, again and again
 	case needed == needMiss && v.awaitMiss(usable, t.victim):
 		f.silent, f.unanswered = []announcer.Host{t.victim.host}, before
 	default:
