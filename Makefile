@@ -9,6 +9,8 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 
 # The packages outside integration: their tests need neither a lab nor Consul.
 UNIT := $(shell go list ./... 2>/dev/null | grep -v /integration)
+# Those that only run other programs gain nothing from the race detector.
+RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging,$(UNIT))
 # Many of them wait for a shell or the kernel, so more run at a time than there are processors.
 AT_A_TIME := -p $(shell expr $$(nproc) + 1)
 
@@ -45,7 +47,7 @@ build: ## build the static binary
 check: deps lint compat ## lint, and run the tests that need no lab; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(filter-out %/compat,$(UNIT))
+	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(RACE)
 	@echo '== the code compiles for make fuzz'
 	go list -export -gcflags=-d=libfuzzer $(UNIT) >/dev/null
 	@echo '== 4,000 faults in virtual time'

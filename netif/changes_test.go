@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"syscall"
 	"testing"
 	"time"
@@ -67,6 +68,15 @@ func TestWatchIdentity(t *testing.T) {
 	awaitIdentity(t, h, events, eth0, func(i Identity) bool { return i.MACs[0].String() == changed.String() })
 }
 
+// newQuietNetns is newNetns for tests that count events. Its links get no link-local address, which the
+// kernel would report a second or two later.
+func newQuietNetns(t testing.TB) {
+	t.Helper()
+	newNetns(t)
+	const none = "1" // IN6_ADDR_GEN_MODE_NONE
+	require.NoError(t, os.WriteFile("/proc/sys/net/ipv6/conf/default/addr_gen_mode", []byte(none), 0))
+}
+
 // newWatcher returns a Watch that a test runs step by step, after eth0 and peer0 have come
 // up.
 // The channel of its later events never blocks it.
@@ -114,7 +124,7 @@ func identities(events chan Event) (found []IdentityChanged) {
 }
 
 func TestWatchIdentityOnlyIfItMatters(t *testing.T) {
-	newNetns(t)
+	newQuietNetns(t)
 	h, eth0 := newHost(t), newVeth(t, "eth0", "peer0")
 	operatorAdds(t, "eth0", "10.77.0.11/24")
 	w, events := newWatcher(t, h)
@@ -138,7 +148,7 @@ func TestWatchIdentityOnlyIfItMatters(t *testing.T) {
 }
 
 func TestWatchIdentityOfABurst(t *testing.T) {
-	newNetns(t)
+	newQuietNetns(t)
 	h, eth0 := newHost(t), newVeth(t, "eth0", "peer0")
 	operatorAdds(t, "eth0", "10.77.0.11/24")
 	w, events := newWatcher(t, h)
@@ -199,7 +209,7 @@ func eventsOf(t *testing.T, h *Host, p netip.Prefix) (types []uint16) {
 
 // Where events never end, the first change is reported nevertheless.
 func TestWatchIdentityWhileEventsGoOn(t *testing.T) {
-	newNetns(t)
+	newQuietNetns(t)
 	h, eth0 := newHost(t), newVeth(t, "eth0", "peer0")
 	w, events := newWatcher(t, h)
 
