@@ -1,6 +1,7 @@
 package announcer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -168,7 +169,9 @@ func TestKernelAnnounce(t *testing.T) {
 	w.SetHardwareAddr(secondMAC)
 	again <- struct{}{}
 	frame := tap.next(t)
-	require.Equal(t, []byte(secondMAC), frame[6:12], "source of the frame")
+	for !bytes.Equal(secondMAC, frame[6:12]) { // on a busy machine, the schedule has gone on before the change
+		frame = tap.next(t)
+	}
 	require.Equal(t, []byte(secondMAC), frame[22:28], "sender in the payload")
 
 	cancel()

@@ -21,8 +21,8 @@ func TestKernelEventsLost(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	h1 := s.Servers[0]
-	// On a busy machine, the owner stands still for a minute and more.
-	c := config{sessionTTL: 5 * time.Minute, deadMan: 4 * time.Minute, consul: "  check_ttl = \"3m\""}
+	// On a busy machine, the owner stands still for half a minute and more.
+	c := config{sessionTTL: 2 * time.Minute, deadMan: 70 * time.Second, consul: "  check_ttl = \"1m\""}
 	owner := s.startOn(c, h1, s.Servers[1])[0]
 	s.freeze(owner)
 	began := time.Now()
