@@ -79,7 +79,8 @@ func TestSecondAnnouncer(t *testing.T) {
 			}
 			s.exits(s.announce(h2, "-watch=quit"), 0, soon)
 			s.running(p)
-			s.holds(s.answeredBy(h1))
+			s.holds(s.allOn(h1, s.vip))
+			s.await(s.answeredBy(h1))
 			s.Zero(len(logged(p, "another station claims the address, announcing it again: the higher MAC has to give up")))
 			s.Equal([]string{h1.Name}, s.client.Report().Hosts(), "who has answered")
 
@@ -211,9 +212,9 @@ func TestAnnounceBesideAnAgent(t *testing.T) {
 	s.signal(p, syscall.SIGTERM)
 	s.exits(p, 0, soon)
 	s.running(owner)
-	s.holds(s.ownedBy(owner.Host))
+	s.owns(owner.Host)
 	s.exits(s.announce(s.Servers[1]), 5, soon)
-	s.holds(s.ownedBy(owner.Host))
+	s.owns(owner.Host)
 	s.Empty(logged(owner, "address conflict"))
 }
 

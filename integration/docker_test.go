@@ -103,7 +103,7 @@ func TestDocker(t *testing.T) {
 
 	c1.does("kill", "-s", "HUP")
 	s.await(c1.logs("configuration reloaded"))
-	s.holds(s.ownedBy(h1))
+	s.owns(h1)
 
 	c1.does("stop")
 	s.Equal("exited 0", c1.shows("{{.State.Status}} {{.State.ExitCode}}"))

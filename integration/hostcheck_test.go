@@ -210,7 +210,7 @@ func TestHostStalled(t *testing.T) {
 		s.await(s.memberOn(p.Host))
 		s.pass(calm)
 		s.running(procs...)
-		s.holds(s.ownedBy(next))
+		s.owns(next)
 		after, _ := s.lockOf(s.vip)
 		s.Equal(before.LockIndex+1, after.LockIndex, "times that the lock was acquired")
 		for _, d := range s.observer.Doubles() {

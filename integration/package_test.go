@@ -35,7 +35,7 @@ func TestPackage(t *testing.T) {
 	old := b1.mainPID()
 	b1.writeEtc(`vip "nowhere" {}`)
 	b1.dpkg("--install", "/consul-vip.deb") // whose agent would not start
-	s.holds(s.ownedBy(b1.host))
+	s.owns(b1.host)
 	s.Equal(old, b1.mainPID(), "the process")
 
 	b1.writeEtc(s.hcl(config{}))

@@ -123,6 +123,14 @@ func (s *scene) ownedBy(h *lab.Host) condition {
 	}}
 }
 
+// owns requires that a host has the address now, and waits until the client and Consul agree. On
+// a busy machine, the client may not have run for a moment.
+func (s *scene) owns(h *lab.Host) {
+	s.t.Helper()
+	s.holds(s.allOn(h, s.vip))
+	s.await(s.ownedBy(h))
+}
+
 // owner waits until a host owns the address and returns it.
 func (s *scene) owner() *lab.Host {
 	s.t.Helper()

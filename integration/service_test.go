@@ -161,7 +161,7 @@ func TestNoServiceIsFit(t *testing.T) {
 			if policy == "keep" {
 				s.await(s.noteSays(h1, "h1 is not fit"))
 				s.pass(calm)
-				s.holds(s.ownedBy(h1))
+				s.owns(h1)
 			} else {
 				s.await(s.unbound())
 				s.await(s.statusIs(h1, "free"))

@@ -221,11 +221,11 @@ func (b *system) reloads() {
 	pid := b.mainPID()
 	b.configure(`vip "nowhere" {}`)
 	b.fails("systemctl", "reload", unit)
-	b.s.holds(b.s.ownedBy(b.host))
+	b.s.owns(b.host)
 	b.configure(b.s.hcl(config{vip: "priority = 50"}))
 	b.does("systemctl", "reload", unit)
 	b.s.await(b.logs("configuration reloaded"))
-	b.s.holds(b.s.ownedBy(b.host))
+	b.s.owns(b.host)
 	b.s.Equal(pid, b.mainPID(), "the process")
 }
 

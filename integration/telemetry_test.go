@@ -220,6 +220,6 @@ func TestManyEventStreams(t *testing.T) {
 	}})
 	s.running(owner)
 	s.pass(2 * deadMan)
-	s.holds(s.ownedBy(h1))
+	s.owns(h1)
 	s.Less(s.client.Report().Longest().Length(), deadMan, "the address was always served")
 }
