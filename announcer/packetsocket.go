@@ -61,8 +61,7 @@ func openPacketSocket(ifi *net.Interface, f Family) (*packetSocket, error) {
 		err = s.control(func(fd int) error {
 			// A large buffer needs CAP_NET_ADMIN. The default works too.
 			_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer)
-			err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS_NEW, 1)
-			return os.NewSyscallError("setsockopt SO_TIMESTAMPNS", err)
+			return enableTimestamps(fd)
 		})
 	}
 	if err != nil {
