@@ -2,11 +2,13 @@ package lab
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
 	"time"
 
+	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 )
 
@@ -29,20 +31,41 @@ func (h *Host) openPacket(ifname string, etherType uint16) (*packetSocket, error
 	if err != nil {
 		return nil, err
 	}
+	s, err := h.ns.openPacket(link.Attrs().Index, etherType, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", h.Name, err)
+	}
+	return s, nil
+}
+
+// openPacket opens a packet socket on an interface of the namespace. The filter may be nil.
+func (ns *namespace) openPacket(ifindex int, etherType uint16, filter []bpf.Instruction) (*packetSocket, error) {
 	var fd int
-	err = h.ns.do(func() (err error) {
+	err := ns.do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("packet socket on %s: %w", h.Name, err)
+		return nil, fmt.Errorf("packet socket: %w", err)
 	}
 	s := &packetSocket{file: os.NewFile(uintptr(fd), "packet")}
-	if err := s.setup(fd, link.Attrs().Index, etherType); err != nil {
+	if err := errors.Join(attachFilter(fd, filter), s.setup(fd, ifindex, etherType)); err != nil {
 		s.file.Close()
-		return nil, fmt.Errorf("packet socket on %s: %w", h.Name, err)
+		return nil, fmt.Errorf("packet socket: %w", err)
 	}
 	return s, nil
+}
+
+func attachFilter(fd int, filter []bpf.Instruction) error {
+	raw, err := bpf.Assemble(filter)
+	if err != nil || len(raw) == 0 {
+		return err
+	}
+	program := make([]unix.SockFilter, len(raw))
+	for i, r := range raw {
+		program[i] = unix.SockFilter{Code: r.Op, Jt: r.Jt, Jf: r.Jf, K: r.K}
+	}
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 }
 
 func (s *packetSocket) setup(fd, ifindex int, etherType uint16) (err error) {
