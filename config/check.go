@@ -30,6 +30,7 @@ func newChecker(env environment, complete bool) *checker {
 func (c *checker) config(body hcl.Body) *Config {
 	var raw rawConfig
 	raw, c.diags = decode(body)
+	c.groups(raw.Groups)
 	raw = complete(c.env, raw)
 	if len(raw.VIPs) == 0 {
 		raw.VIPs = c.env.vips()
@@ -82,6 +83,7 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 	}
 	vip := VIP{
 		Prefix:       prefix,
+		Group:        raw.group,
 		Unbound:      !value(c, raw.Bind, true, unchecked[bool]),
 		Interface:    value(c, raw.Interface, "", interfaceName),
 		Priority:     value(c, raw.Priority, DefaultPriority, priority),

@@ -60,8 +60,8 @@ type Config struct {
 	Checks []Check
 	// Hooks are the programs to run on events, each with another name.
 	Hooks []Hook
-	// VIPs are the floating addresses, at least one, in order of appearance. Each
-	// address appears once.
+	// VIPs are the floating addresses, at least one, in order of appearance, also those
+	// in groups. Each address appears once.
 	VIPs []VIP
 	// Warnings are the needless or unwise settings, in the order of the files and their
 	// lines.
@@ -92,6 +92,9 @@ type VIP struct {
 	// Prefix is the address with its prefix length, not masked. The default length
 	// is /32.
 	Prefix netip.Prefix
+	// Group is the name of the addresses that stay on one host with this one; empty: it is placed
+	// alone. They have the same Priority, PreemptDelay, Require and WhenNoneFit.
+	Group string
 	// Unbound: only the lock is held, and hooks do the rest. Nothing is bound or sent on
 	// the network, so that Interface is empty and there is no host check.
 	Unbound bool

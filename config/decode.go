@@ -11,17 +11,30 @@ import (
 // decode reads a body into the types of the language, as gohcl.DecodeBody does. That works out the schema
 // anew for every block, which would be two thirds of a reload with thousands of addresses.
 func decode(body hcl.Body) (raw rawConfig, diags hcl.Diagnostics) {
-	vips, rest, diags := body.PartialContent(&hcl.BodySchema{
-		Blocks: []hcl.BlockHeaderSchema{{Type: "vip", LabelNames: []string{"address"}}},
-	})
+	content, rest, diags := body.PartialContent(addressBlocks)
 	diags = append(diags, gohcl.DecodeBody(rest, evaluation, &raw)...)
 	d := newVIPDecoder()
-	raw.VIPs = make([]rawVIP, len(vips.Blocks))
-	for i, block := range vips.Blocks {
-		diags = append(diags, d.decode(block, &raw.VIPs[i])...)
+	raw.VIPs = make([]rawVIP, 0, len(content.Blocks))
+	for _, block := range content.Blocks {
+		if block.Type == "vip" {
+			raw.VIPs = append(raw.VIPs, rawVIP{})
+			diags = append(diags, d.decode(block, &raw.VIPs[len(raw.VIPs)-1])...)
+			continue
+		}
+		group, problems := d.decodeGroup(block)
+		raw.Groups, diags = append(raw.Groups, group), append(diags, problems...)
+		for _, vip := range group.VIPs {
+			raw.VIPs = append(raw.VIPs, group.member(vip))
+		}
 	}
 	return raw, diags
 }
+
+// addressBlocks are the blocks that define addresses.
+var addressBlocks = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
+	{Type: "vip", LabelNames: []string{"address"}},
+	{Type: "group", LabelNames: []string{"name"}},
+}}
 
 // vipDecoder knows what the tags of rawVIP say.
 type vipDecoder struct {
@@ -50,4 +63,21 @@ func (d vipDecoder) decode(block *hcl.Block, vip *rawVIP) hcl.Diagnostics {
 		reflect.ValueOf(vip).Elem().Field(d.fields[key]).Set(reflect.ValueOf(a))
 	}
 	return diags
+}
+
+// decodeGroup reads a group block.
+func (d vipDecoder) decodeGroup(block *hcl.Block) (rawGroup, hcl.Diagnostics) {
+	content, rest, diags := block.Body.PartialContent(addressBlocks)
+	group := rawGroup{Name: block.Labels[0], NameRange: block.LabelRanges[0], skipped: diags.HasErrors()}
+	diags = append(diags, gohcl.DecodeBody(rest, evaluation, &group)...)
+	for _, inner := range content.Blocks {
+		if inner.Type == "group" {
+			group.nested = append(group.nested, inner.DefRange)
+			continue
+		}
+		var vip rawVIP
+		diags = append(diags, d.decode(inner, &vip)...)
+		group.VIPs = append(group.VIPs, vip)
+	}
+	return group, diags
 }

@@ -21,8 +21,10 @@ type Hook struct {
 	Command []string // a program and its arguments, without a shell
 	// Timeout is how long a run may take, 100ms to 5m.
 	Timeout time.Duration
-	// VIPs are the addresses whose events count; empty: all.
+	// VIPs are the addresses whose events count; empty: all, unless there are Groups.
 	VIPs []netip.Addr
+	// Groups are the groups for which the hook runs once, instead of once for each address.
+	Groups []string
 }
 
 // HookEvent is something that happens to an address on this host.
@@ -41,7 +43,12 @@ const (
 
 // Concerns reports whether the hook is run on an event of an address.
 func (h Hook) Concerns(e HookEvent, addr netip.Addr) bool {
-	return slices.Contains(h.On, e) && (len(h.VIPs) == 0 || slices.Contains(h.VIPs, addr))
+	return slices.Contains(h.On, e) && (len(h.VIPs)+len(h.Groups) == 0 || slices.Contains(h.VIPs, addr))
+}
+
+// ConcernsGroup reports whether the hook is run on an event of a group.
+func (h Hook) ConcernsGroup(e HookEvent, group string) bool {
+	return slices.Contains(h.On, e) && slices.Contains(h.Groups, group)
 }
 
 // hooks checks all hook blocks.
@@ -72,6 +79,7 @@ func (c *checker) hook(raw rawHook, vips []VIP) Hook {
 		Command: value(c, raw.Command, nil, command),
 		Timeout: value(c, raw.Timeout, DefaultHookTimeout, hookTimeout),
 		VIPs:    value(c, raw.VIPs, nil, c.addressesOf(vips)),
+		Groups:  value(c, raw.Groups, nil, c.groupsOf(vips)),
 	}
 }
 

@@ -18,7 +18,8 @@ type (
 		HostCheck []rawHostCheck `hcl:"host_check,block"`
 		Checks    []rawCheck     `hcl:"check,block" env:"-"`
 		Hooks     []rawHook      `hcl:"hook,block" env:"-"`
-		VIPs      []rawVIP       `hcl:"vip,block"`
+		Groups    []rawGroup     `hcl:"group,block" env:"-"`
+		VIPs      []rawVIP       `hcl:"vip,block"` // decode adds those of the groups
 	}
 
 	rawConsul struct {
@@ -52,6 +53,22 @@ type (
 		Announce     []rawAnnounce  `hcl:"announce,block"`
 		HostCheck    []rawHostCheck `hcl:"host_check,block" env:"-"` // the top level's applies to all
 		AddressRange hcl.Range      `hcl:"address,label_range"`
+
+		group string `env:"-"` // the name of the block around it
+	}
+
+	rawGroup struct {
+		Name         string         `hcl:"name,label"`
+		Priority     *hcl.Attribute `hcl:"priority"`
+		Preempt      *hcl.Attribute `hcl:"preempt"`
+		PreemptDelay *hcl.Attribute `hcl:"preempt_delay"`
+		Require      *hcl.Attribute `hcl:"require"`
+		WhenNoneFit  *hcl.Attribute `hcl:"when_none_fit"`
+		VIPs         []rawVIP       `hcl:"vip,block"`
+		NameRange    hcl.Range      `hcl:"name,label_range"`
+
+		nested  []hcl.Range // of group blocks in it, which are errors
+		skipped bool        // a block in it could not be read
 	}
 
 	rawCheck struct {
@@ -76,6 +93,7 @@ type (
 		Command   *hcl.Attribute `hcl:"command"`
 		Timeout   *hcl.Attribute `hcl:"timeout"`
 		VIPs      *hcl.Attribute `hcl:"vips"`
+		Groups    *hcl.Attribute `hcl:"groups"`
 		NameRange hcl.Range      `hcl:"name,label_range"`
 	}
 

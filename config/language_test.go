@@ -30,7 +30,7 @@ func TestEveryKeyHasAVariable(t *testing.T) {
 	var want []string
 	for path := range language() {
 		switch {
-		case strings.HasSuffix(path, "."), strings.HasPrefix(path, "check."), strings.HasPrefix(path, "hook."): // blocks, and those with a name
+		case strings.HasSuffix(path, "."), strings.HasPrefix(path, "check."), strings.HasPrefix(path, "hook."), strings.HasPrefix(path, "group."): // blocks, and those with a name
 		case path == "vip.require": // a list
 		case strings.HasPrefix(path, "vip.host_check."): // as at the top level
 		default:
@@ -68,7 +68,7 @@ func language() map[string]bool {
 	known := make(map[string]bool)
 	for path, raw := range map[string]any{
 		"": rawConfig{}, "consul.": rawConsul{}, "http.": rawHTTP{}, "vip.": rawVIP{}, "vip.announce.": rawAnnounce{},
-		"host_check.": rawHostCheck{}, "check.": rawCheck{}, "hook.": rawHook{}, "vip.host_check.": rawHostCheck{},
+		"host_check.": rawHostCheck{}, "check.": rawCheck{}, "hook.": rawHook{}, "group.": rawGroup{}, "vip.host_check.": rawHostCheck{},
 	} {
 		schema, _ := gohcl.ImpliedBodySchema(raw)
 		for _, attribute := range schema.Attributes {

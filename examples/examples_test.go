@@ -39,7 +39,7 @@ func TestConfigurations(t *testing.T) {
 }
 
 // full.hcl has every key with its default, so it equals minimal.hcl but for the hook, for the
-// check, which nothing requires, and for the http block.
+// check, which nothing requires, for the http block and for the group.
 func TestFullIsTheDefaults(t *testing.T) {
 	full := load(t, "full.hcl")
 	require.Equal(t, []config.Check{{
@@ -51,7 +51,12 @@ func TestFullIsTheDefaults(t *testing.T) {
 		On: []config.HookEvent{config.HookAcquired, config.HookReleased, config.HookLost, config.HookConflict, config.HookUnfit, config.HookFit},
 	}}, full.Hooks)
 	require.Equal(t, []config.Endpoint{{Network: "tcp", Address: config.DefaultHTTPAddress}}, full.HTTP)
-	full.Checks, full.Hooks, full.HTTP = nil, nil, nil
+	for _, grouped := range full.VIPs[1:] {
+		require.Equal(t, "web", grouped.Group)
+		grouped.Prefix, grouped.Group = full.VIPs[0].Prefix, ""
+		require.Equal(t, full.VIPs[0], grouped)
+	}
+	full.Checks, full.Hooks, full.HTTP, full.VIPs = nil, nil, nil, full.VIPs[:1]
 	require.Equal(t, load(t, "minimal.hcl"), full)
 }
 

@@ -141,8 +141,11 @@ hook "notify" {
   # How long a run may take, 100ms to 5m; then it is killed with its children.
   timeout = "5s"
 
-  # The addresses whose events count. Unset: all.
+  # The addresses whose events count. Unset: all, unless groups is set.
   vips = null
+
+  # The groups for which it runs once, instead of once for each address, such as ["web"].
+  groups = null
 }
 
 # One block per floating address, IPv4 or IPv6. A prefix length can follow, as in
@@ -223,4 +226,17 @@ vip "10.77.0.100" {
     interval = "25ms"
     misses   = 8
   }
+}
+
+# Addresses that stay on one host. The keys that decide where they go are the group's, and
+# mean the same as above. Each vip block in it takes all the other keys.
+group "web" {
+  priority      = 100
+  preempt       = false
+  preempt_delay = "10s"
+  require       = []
+  when_none_fit = "keep"
+
+  vip "10.77.0.101" {}
+  vip "fd77::101" {}
 }
