@@ -1,0 +1,11 @@
+//go:build !unix
+
+package textfile
+
+import (
+	"os"
+	"time"
+)
+
+// readable lets programs on other systems import package config.
+func readable(*os.File, time.Duration) bool { return true }
