@@ -5,9 +5,13 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // flagSet returns an empty set of flags for a command. The flag package accepts
@@ -21,14 +25,72 @@ func flagSet(name string, stderr io.Writer) *flag.FlagSet {
 	return fs
 }
 
-// parse parses args. It returns mistakes as a usageError, which the flag package
-// has already printed.
+// parse parses args, in which flags may precede and follow the arguments, up to "--". Afterwards
+// fs.Args returns the arguments. It prints a mistake and returns it as a usageError.
 func parse(fs *flag.FlagSet, args []string) error {
-	err := fs.Parse(args)
-	if err == nil || errors.Is(err, flag.ErrHelp) {
-		return err
+	arguments := []string{"--"}
+	for len(args) > 0 {
+		if len(arguments) > 1 && isFile(fs, args[0]) {
+			arguments, args = append(arguments, args[0]), args[1:]
+			continue
+		}
+		// The flag package stops at the first argument.
+		if err := fs.Parse(args); errors.Is(err, flag.ErrHelp) {
+			return err
+		} else if err != nil {
+			return usageError(err.Error())
+		}
+		last := "" // the word before the rest
+		if n := len(args) - fs.NArg(); n > 0 {
+			last = args[n-1]
+		}
+		if args = fs.Args(); last == "--" || len(args) == 0 {
+			arguments = append(arguments, args...)
+			break
+		}
+		if isSwitch(fs, last) && (args[0] == "true" || args[0] == "false") {
+			err := usageError(fmt.Sprintf("%s takes its value after an equals sign: write %[1]s=%s", last, args[0]))
+			report(fs.Output(), err)
+			return err
+		}
+		arguments, args = append(arguments, args[0]), args[1:]
 	}
-	return usageError(err.Error())
+	return fs.Parse(arguments)
+}
+
+// isFile reports whether word names a file and no flag. In a list of files, a name may begin with a dash.
+func isFile(fs *flag.FlagSet, word string) bool {
+	_, err := os.Lstat(word)
+	return err == nil && fs.Lookup(strings.TrimLeft(word, "-")) == nil
+}
+
+// isSwitch reports whether word is a flag that needs no value.
+func isSwitch(fs *flag.FlagSet, word string) bool {
+	f := fs.Lookup(strings.TrimLeft(word, "-"))
+	if f == nil || !strings.HasPrefix(word, "-") {
+		return false
+	}
+	b, ok := f.Value.(interface{ IsBoolFlag() bool })
+	return ok && b.IsBoolFlag()
+}
+
+// parseAddress parses an argument that names an address. It ignores a prefix length or netmask, so
+// that the address can be copied from a vip block or from "ip address", and the brackets of a URL.
+func parseAddress(text string) (netip.Addr, error) {
+	host := strings.TrimSpace(text)
+	if inner, ok := strings.CutPrefix(host, "["); ok && strings.HasSuffix(inner, "]") {
+		host = strings.TrimSuffix(inner, "]")
+	}
+	addr, err := netip.ParseAddr(host)
+	if prefix, prefixErr := netip.ParsePrefix(host); prefixErr == nil {
+		addr, err = prefix.Addr(), nil
+	} else if prefix, maskErr := config.ParseAddress(host); maskErr == nil {
+		addr, err = prefix.Addr(), nil
+	}
+	if err != nil {
+		return addr, usageError(fmt.Sprintf("%q is not an IP address", text))
+	}
+	return addr.Unmap(), nil
 }
 
 // given reports whether a flag is on the command line.

@@ -5,8 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,27 +34,22 @@ type operatorFlags struct {
 }
 
 func newOperatorFlags(name string, out io.Writer) *operatorFlags {
-	f := &operatorFlags{FlagSet: flagSet(name, out)}
+	f := &operatorFlags{FlagSet: flagSet(name, out), timeout: defaultTimeout}
 	f.settings, f.settingsErr = config.LoadConsul(os.Environ())
 	f.StringVar(&f.prefix, "prefix", f.settings.Prefix, "KV `prefix`, as in the configuration of the instances")
-	f.DurationVar(&f.timeout, "timeout", defaultTimeout, "maximum time to wait, a `duration` such as 30s")
+	f.Var((*seconds)(&f.timeout), "timeout", "maximum time to wait, a `duration` such as 30s")
 	f.consul.Register(f.FlagSet)
 	return f
 }
 
-// parse accepts flags before and after the arguments. The flag package would
-// stop at the first argument.
+// parse parses args. No address begins with a dash, so flags may also follow "-- ADDRESS".
 func (f *operatorFlags) parse(args []string) error {
-	for {
-		if err := parse(f.FlagSet, args); err != nil {
-			return err
-		}
-		if f.NArg() == 0 {
-			return nil
-		}
-		f.args = append(f.args, f.Arg(0))
-		args = f.Args()[1:]
+	if i := slices.Index(args, "--"); i >= 0 && i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+		args = slices.Concat(args[:i], args[i+1:])
 	}
+	err := parse(f.FlagSet, args)
+	f.args = f.Args()
+	return err
 }
 
 // onAddress runs a command whose only argument is an IP address, and returns the exit code. do gets the
@@ -66,12 +61,12 @@ func (f *operatorFlags) onAddress(args []string, do func(ctx context.Context, o 
 	if len(f.args) != 1 {
 		return report(f.Output(), usageError(fmt.Sprintf("%s needs one address, got %q", commandName(f.FlagSet), strings.Join(f.args, " "))))
 	}
-	addr, err := netip.ParseAddr(f.args[0])
+	addr, err := parseAddress(f.args[0])
 	if err != nil {
-		return report(f.Output(), usageError(fmt.Sprintf("%q is not an IP address", f.args[0])))
+		return report(f.Output(), err)
 	}
 	return report(f.Output(), f.operate(func(ctx context.Context, o *operator.Operator) error {
-		return do(ctx, o, addr.Unmap().String())
+		return do(ctx, o, addr.String())
 	}))
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -14,7 +15,8 @@ type validateCommand struct{ stdout, stderr io.Writer }
 
 func (*validateCommand) Synopsis() string { return "Check configuration files" }
 
-func (*validateCommand) Help() string {
+func (c *validateCommand) Help() string {
+	fs, _ := c.flags(nil)
 	return help("validate [FILE|DIR ...]", `
   Checks the files together with the CONSUL_VIP_... environment variables,
   as the agent does when it starts, and prints every problem with its position.
@@ -22,18 +24,25 @@ func (*validateCommand) Help() string {
   the network. A needless or unwise setting is a warning, which leaves the
   configuration valid.
 
-  Exit codes: 0 valid, 2 usage, 3 at least one problem.`, nil)
+  Exit codes: 0 valid, 2 usage, 3 at least one problem.`, fs)
+}
+
+func (*validateCommand) flags(out io.Writer) (*flag.FlagSet, *paths) {
+	fs, files := flagSet("validate", out), new(paths)
+	fs.Var(files, "config", "a `file` or directory, as for the agent; the same as an argument")
+	return fs, files
 }
 
 func (c *validateCommand) Run(args []string) int {
-	fs := flagSet("validate", c.stderr)
+	fs, flagged := c.flags(c.stderr)
 	if err := parse(fs, args); err != nil {
 		return exitCode(err)
 	}
-	if fs.NArg() == 0 && !addressesInEnvironment() {
+	files := append(*flagged, fs.Args()...)
+	if len(files) == 0 && !addressesInEnvironment() {
 		return report(c.stderr, usageError("validate needs a file or directory, or addresses in "+config.VIPsVariable))
 	}
-	cfg, err := config.Load(os.Environ(), fs.Args()...)
+	cfg, err := config.Load(os.Environ(), files...)
 	if err != nil {
 		return report(c.stderr, err)
 	}

@@ -214,6 +214,7 @@ _consul_vip_command() {
         ;;
     validate)
         flags=(
+            '-config=file'
             '-help'
         )
         kind='FILE|DIR'

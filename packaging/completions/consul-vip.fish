@@ -189,6 +189,7 @@ complete -c consul-vip -n '__fish_seen_subcommand_from unpin' -o help -d 'show t
 
 complete -c consul-vip -n __fish_use_subcommand -a validate -d 'Check configuration files'
 complete -c consul-vip -n '__fish_seen_subcommand_from validate' -r -F
+complete -c consul-vip -n '__fish_seen_subcommand_from validate' -o config -r -F -d 'a file or directory, as for the agent; the same as an argument'
 complete -c consul-vip -n '__fish_seen_subcommand_from validate' -o help -d 'show the help text'
 
 complete -c consul-vip -n __fish_use_subcommand -a version -d 'Print the version'
