@@ -248,10 +248,11 @@ func (s *State) history(name string) string {
 		return fmt.Sprintf("contested by %s since %s", r.Contested.MAC, r.Contested.Since.UTC().Format(time.RFC3339))
 	case r.State == RecordReleased:
 		return fmt.Sprintf("released by %s: %s", r.Node, r.Reason)
-	case r.Reason != "" && (r.At != nil || (r.State == RecordHeld && r.TookFrom == "")):
-		return fmt.Sprintf("given up by %s: %s", r.Node, r.Reason)
 	}
-	return r.Node + " stopped without releasing it"
+	if r = r.Orphaned(); r.crashed() {
+		return r.Node + " " + reasonCrashed
+	}
+	return fmt.Sprintf("given up by %s: %s", r.Node, r.Reason)
 }
 
 // taken tells from which node the owner of a lock has taken it.

@@ -69,7 +69,10 @@ func (r Record) Orphaned() Record {
 	if r.State != RecordHandover {
 		return r
 	}
-	return r.Next(Record{State: RecordHeld, Node: r.Node, Session: r.Session, TTL: r.TTL, Version: r.Version}, r.PreviousOwners())
+	return r.Next(Record{
+		State: RecordHeld, Node: r.Node, Session: r.Session, TTL: r.TTL, Version: r.Version,
+		Reason: "stopped during the handover from " + r.From,
+	}, r.PreviousOwners())
 }
 
 // Outdated is the meaning of r where an unknown host may have had the lock since, for example
@@ -100,5 +103,7 @@ func (r Record) Unserved() Record {
 	case r.At != nil:
 		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason}, r.PreviousOwners())
 	}
-	return r.Next(Record{State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version}, r.PreviousOwners().Without(r.From))
+	return r.Next(Record{
+		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason,
+	}, r.PreviousOwners().Without(r.From))
 }

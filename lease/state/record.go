@@ -47,6 +47,7 @@ type Record struct {
 	// RecordContested, in a RecordHandover if From stopped before the transfer, and in
 	// a RecordHeld if the owner released the lock but the address may still be in use. In
 	// a RecordHandover whose owner From still serves, Reason tells why it transfers the lock.
+	// A RecordHeld that is left of an unfinished handover has only a Reason.
 	At     *time.Time `json:"at,omitempty"`
 	Reason string     `json:"reason,omitempty"`
 	// Before are the owners before this one whose kernel may still have the address.
@@ -97,6 +98,12 @@ const (
 	reasonSilent  = "its host did not answer"
 )
 
+// crashed reports whether the record of a free lock gives no reason why its owner has left.
+// The reason beside TookFrom is why that owner came.
+func (r Record) crashed() bool {
+	return r.State == RecordHeld && (r.Reason == "" || (r.At == nil && r.TookFrom != ""))
+}
+
 // MovedFrom returns how a lock came to an owner that found this record, and took it from a
 // dead host if tookFrom names one. Nil: there is nothing to tell.
 func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
@@ -108,7 +115,7 @@ func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
 		m.From, m.Reason = tookFrom, reasonSilent
 	case r.State == RecordHandover:
 		m.From = r.From
-	case r.State == RecordHeld && r.At == nil:
+	case r.crashed():
 		m.Reason = reasonCrashed
 	}
 	return m
