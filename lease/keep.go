@@ -383,7 +383,7 @@ func (t *tenure) carryOut() {
 		}
 		if due.To.Session != "" {
 			a := h.transfer(ctx, record, written, due.Reason)
-			if !a.refused || due.Request == 0 || ctx.Err() != nil {
+			if !a.refused || !errors.Is(due.Reason, state.ErrRequested) || ctx.Err() != nil {
 				return a
 			}
 		}

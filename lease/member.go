@@ -81,6 +81,7 @@ func (k *Keeper) awaitChange(s *session, seen, altered <-chan struct{}, setback 
 func (k *Keeper) entry(s *session) (m state.Member, leaving bool, altered <-chan struct{}) {
 	m, leaving, altered = k.contenders.member()
 	m.Node, m.Session, m.Version = k.node, s.id, k.cfg.Version
+	m.Moves = true
 	return m, leaving, altered
 }
 

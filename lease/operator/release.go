@@ -37,15 +37,22 @@ func (o *Operator) Release(ctx context.Context, vip string) (Outcome, error) {
 	if other && s.Members[to.Node].IsUnfit(vip) && !s.Members[c.from].IsUnfit(vip) {
 		return Outcome{}, fmt.Errorf("no fit node to release %s to, so the owner would acquire it again at once; %s", vip, s.ContendersText(vip))
 	}
-	key, session := o.keys.Release(vip), s.Locks[vip].Session
-	index, err := o.put(ctx, key, c.from)
+	session := s.Locks[vip].Session
+	return o.request(ctx, c, c.from, func(s *state.State) bool {
+		return s.LockKnown(vip) && s.Locks[vip].Session != session && settled(s, vip, c.from)
+	})
+}
+
+// request writes a release request and waits until done accepts a State. It withdraws a
+// request that the owner has not accepted by then, or when ctx ends.
+func (o *Operator) request(ctx context.Context, c command, value string, done func(*state.State) bool) (Outcome, error) {
+	key := o.keys.Release(c.vip)
+	index, err := o.put(ctx, key, value)
 	if err != nil {
 		return Outcome{}, err
 	}
-	s, err = o.await(ctx, vip, func(s *state.State) bool {
-		return s.LockKnown(vip) && s.Locks[vip].Session != session && settled(s, vip, c.from)
-	})
-	if s == nil || s.Filtered || s.Requests[vip].Index == index {
+	s, err := o.await(ctx, c.vip, done)
+	if s == nil || s.Filtered || s.Requests[c.vip].Index == index {
 		// Left in Consul, it would speak to the next instance of this name.
 		if failed := o.withdraw(ctx, key, index); failed != nil {
 			err = fmt.Errorf("%w; could not withdraw the release request: %w", cmp.Or(err, ErrPending), failed)

@@ -16,6 +16,8 @@ var (
 	ErrDrained = errors.New("this node is drained")
 	// ErrRequested: an operator has requested the release.
 	ErrRequested = errors.New("release requested")
+	// ErrMoved: an operator has requested a transfer to that node, without a pin.
+	ErrMoved = errors.New("move requested")
 	// ErrUnfit: the service behind the lock is not fit there.
 	ErrUnfit = errors.New("the service is not fit")
 	// ErrNobody: an operator has pinned the lock to nobody.
@@ -58,10 +60,9 @@ func (t Transfer) Equal(o Transfer) bool {
 func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer {
 	to, other := s.Successor(name, node)
 	pin := s.Pin(name)
-	request, requested := s.Requests[name]
-	switch {
-	case requested && request.Node == node:
-		return Transfer{To: to, Reason: ErrRequested, Request: request.Index}
+	switch requested := s.requested(name, node); {
+	case requested.Reason != nil:
+		return requested
 	case pin != "" && pin != node && other:
 		return Transfer{To: to, Reason: ErrPinned}
 	case s.Drained(node) && other:
@@ -77,6 +78,25 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 	}
 	if r := s.rankings.ideal(); r.position(name, node) > 0 {
 		return Transfer{To: r.of(name)[0], Reason: ErrPreempted, Delay: preemptDelay}
+	}
+	return Transfer{}
+}
+
+// requested is the transfer that a release request asks of node. A request for a certain
+// successor waits while that member cannot take the lock.
+func (s *State) requested(name, node string) Transfer {
+	request, ok := s.Requests[name]
+	if !ok {
+		return Transfer{}
+	}
+	if request.Node == node {
+		to, _ := s.Successor(name, node)
+		return Transfer{To: to, Reason: ErrRequested, Request: request.Index}
+	}
+	for to := range s.line(name, node) {
+		if request.Node == RequestTo(node, to.Node) {
+			return Transfer{To: to, Reason: ErrMoved, Request: request.Index}
+		}
 	}
 	return Transfer{}
 }

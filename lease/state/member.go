@@ -35,6 +35,8 @@ type Member struct {
 	// Taken is how many locks were taken from it because its host did not answer. It makes the
 	// member write its key after each, which shows that it lives: see [Unheard].
 	Taken int `json:"taken,omitempty"`
+	// Moves says that it understands [RequestTo]. Version 0.2.0 does not.
+	Moves bool `json:"moves,omitempty"`
 	// Owner is what the instance wants the others to know about itself: all other
 	// fields of the value.
 	Owner Owner `json:"-"`
@@ -66,7 +68,7 @@ type Former struct {
 type plainMember Member
 
 // memberFields are the names of a Member's own fields.
-var memberFields = []string{"node", "session", "vips", "ineligible", "unfit", "failing", "version", "taken"}
+var memberFields = []string{"node", "session", "vips", "ineligible", "unfit", "failing", "version", "taken", "moves"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {

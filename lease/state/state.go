@@ -76,9 +76,13 @@ type Drain struct {
 
 // ReleaseRequest asks a node to release a lock once, if it holds it.
 type ReleaseRequest struct {
-	Node  string
+	Node  string // the key's value: a node, or the result of [RequestTo]
 	Index uint64 // the key's ModifyIndex
 }
+
+// RequestTo returns the value of a release request that names the successor, such as "h1 to h2".
+// An owner without [Member.Moves] takes it for another node's name and ignores it.
+func RequestTo(owner, successor string) string { return owner + " to " + successor }
 
 // List is Consul's answer to a list of the keys below a prefix.
 type List struct {

@@ -1,0 +1,97 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// HandOver is [Operator.Move] without a pin: it asks the owner of the address vip to transfer it to
+// a node, once, and waits until that node serves it. It never writes a pin and deletes an
+// existing one, so failover is on however the call or its process ends. The ranking applies
+// afterwards: with preemption, the address returns to a better placed node.
+//
+// Nothing is written where Move would refuse, where another program holds the lock, or where the
+// owner is of version 0.2.0 and would choose another successor. An address without an owner first
+// goes to the node that acquires it. The error is ErrPending if ctx ended before the node
+// served the address; a request that was not accepted by then is withdrawn.
+func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error) {
+	s, err := o.readKnown(ctx, vip)
+	if err != nil {
+		return Outcome{}, err
+	}
+	if to, err = destination(s, vip, to); err != nil {
+		return Outcome{}, err
+	}
+	c := begin(s, vip)
+	if s, err = o.prepareHandOver(ctx, s, vip, to); err != nil {
+		return c.pending(), err
+	}
+	if s.ServedBy(vip) == to {
+		return c.outcome(s), nil
+	}
+	request, err := requestFor(s, vip, to)
+	if err != nil {
+		return Outcome{}, err
+	}
+	var failed error
+	out, err := o.request(ctx, c, request, func(now *state.State) bool {
+		failed = whyNotHandedOver(now, vip, to, s.Locks[vip].Session)
+		return failed != nil || now.ServedBy(vip) == to
+	})
+	if err == nil && failed != nil {
+		return Outcome{}, failed
+	}
+	return out, err
+}
+
+// prepareHandOver deletes the pin of an address, and returns a State in which a node serves it.
+func (o *Operator) prepareHandOver(ctx context.Context, s *state.State, vip, to string) (*state.State, error) {
+	if status, owner := s.Owner(vip); status != state.StatusFree && owner != to {
+		if _, err := requestFor(s, vip, to); err != nil {
+			return nil, err
+		}
+	}
+	if pin, ok := s.Pins[vip]; ok {
+		if err := o.ensureRemoved(ctx, o.keys.Pin(vip), pin.Index); err != nil {
+			return nil, err
+		}
+	}
+	if s.ServedBy(vip) != "" {
+		return s, nil
+	}
+	return o.await(ctx, vip, func(s *state.State) bool { return s.ServedBy(vip) != "" })
+}
+
+// requestFor returns the release request on which the owner transfers an address to a node.
+func requestFor(s *state.State, vip, to string) (string, error) {
+	status, owner := s.Owner(vip)
+	best, _ := s.BestPlaced(vip, owner)
+	switch {
+	case status != state.StatusHeld:
+		return "", fmt.Errorf("no instance holds %s: %s", vip, s.Situation(vip))
+	case s.Members[owner].Moves:
+		return state.RequestTo(owner, to), nil
+	case best.Node == to:
+		return owner, nil
+	}
+	return "", fmt.Errorf("%s runs an older version, which without a pin hands %s only to the best placed node, %s; "+
+		"move it to %s with a pin, and then unpin it", owner, vip, best.Node, to)
+}
+
+// whyNotHandedOver returns why an address will not get from the owner with a session to a node, or
+// nil if it has or still may.
+func whyNotHandedOver(s *state.State, vip, to, session string) error {
+	_, owner := s.Owner(vip)
+	switch pin := s.Pin(vip); {
+	case owner == to:
+		return nil
+	case pin != "" && pin != to:
+		return fmt.Errorf("%s: %w: %s", vip, errOverruled, s.Situation(vip))
+	case s.ServedBy(vip) != "" && s.Locks[vip].Session != session:
+		return fmt.Errorf("%s did not go to %s: %s", vip, to, s.Situation(vip))
+	}
+	_, err := destination(s, vip, to)
+	return err
+}
