@@ -126,6 +126,20 @@ func (h *Handover) AwaitReady(ctx context.Context, n Nonce, timeout time.Duratio
 	return h.await(ctx, timeout, func(w word) bool { return n == Nonce{} || w.nonce == n })
 }
 
+// LastProbed returns when another host last probed the address outside a handover, or the zero Time. Probes that
+// are older than a second may be forgotten.
+func (h *Handover) LastProbed() (last time.Time) {
+	h.mu.Lock()
+	probes := maps.Clone(h.words) // the lookup of a MAC may ask the kernel
+	h.mu.Unlock()
+	for w, at := range probes {
+		if w.nonce == (Nonce{}) && at.After(last) && !h.wire.mayBeOwn(net.HardwareAddr(w.mac)) {
+			last = at
+		}
+	}
+	return last
+}
+
 // await waits for a word that matches.
 func (h *Handover) await(ctx context.Context, timeout time.Duration, matches func(word) bool) bool {
 	timer := time.NewTimer(timeout)

@@ -329,34 +329,3 @@ func (m mark) shownBy(s *state.State) bool {
 func (m mark) after(o mark) bool {
 	return m.history > o.history || (m.history == o.history && m.index > o.index)
 }
-
-// sighting is when this process first saw what a record says about a stranger. Its
-// own clock counts, because the clocks of two hosts may differ.
-type sighting struct {
-	contested state.Contested
-	at        time.Duration
-}
-
-// contestedFor is how long after an encounter with a stranger another one counts as
-// its continuation.
-const contestedFor = 10 * time.Minute
-
-// see notes what a record says at the time now, and returns it if it still counts.
-func (s *sighting) see(contested *state.Contested, now time.Duration) *state.Contested {
-	if contested == nil {
-		return nil
-	}
-	if s.contested != *contested {
-		*s = sighting{*contested, now}
-	}
-	return s.recall(now)
-}
-
-// recall returns what was seen last, if it still counts.
-func (s *sighting) recall(now time.Duration) *state.Contested {
-	if s.contested == (state.Contested{}) || now-s.at >= contestedFor {
-		return nil
-	}
-	c := s.contested
-	return &c
-}

@@ -67,6 +67,9 @@ type Left struct {
 	Unclean bool
 	// Contested: a stranger has the address, with MAC and Tries.
 	Contested *state.Contested
+	// SuccessorSilent: the host to which the lock was transferred does not answer. If its process has
+	// not written the record either, the lock is taken back.
+	SuccessorSilent bool
 }
 
 func (l Left) clean() bool { return !l.Unclean && l.Contested == nil }
@@ -225,7 +228,11 @@ func (h *Held) serve(ctx context.Context, fn func(context.Context, *Held) Left) 
 func (h *Held) conclude(ctx context.Context, left Left) End {
 	end := h.Ended()
 	switch end.Kind {
-	case SessionLost, Transferred:
+	case SessionLost:
+	case Transferred:
+		if left.SuccessorSilent && left.clean() && end.Handover != nil {
+			h.takeBack(ctx, *end.Handover)
+		}
 	case Taken:
 		h.keeper.setBack(end.Reason)
 	case LockLost:

@@ -275,7 +275,7 @@ func (t *tenure) onAnswer(a answer) {
 
 // namesTooMany reports whether the record of a bound address names a host that cannot have it any more.
 func (h *Held) namesTooMany() bool {
-	return len(h.record.Before) > 0 || len(h.record.Silent) > len(h.previousOwners().Silent)
+	return len(h.record.Before) > 0 || len(h.record.Silent) > len(h.knownSilent())
 }
 
 // currentRecord is the record of this tenure, brought up to date. Once the address is bound
@@ -284,7 +284,7 @@ func (h *Held) currentRecord(owner state.Owner) state.Record {
 	record := h.record
 	record.Owner = owner
 	if h.isBound() {
-		record.Before, record.Silent, record.Moved = nil, h.previousOwners().Silent, h.moved
+		record.Before, record.Silent, record.Moved = nil, h.knownSilent(), h.moved
 	}
 	return record
 }

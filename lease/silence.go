@@ -27,12 +27,15 @@ func (h *Held) stillSilent() (state.PreviousOwners, time.Duration) {
 	return h.silent, h.silentUntil - now
 }
 
-// previousOwners returns the other hosts that may have the address now. An unknown host that was
-// silent is left out: there is one before every first owner, and it would cost the next one a proof.
+// previousOwners returns the other hosts that may have the address now.
 func (h *Held) previousOwners() state.PreviousOwners {
 	if !h.isBound() {
 		return h.Previous.PreviousOwners()
 	}
 	silent, _ := h.stillSilent()
-	return silent.Without("")
+	return silent
 }
+
+// knownSilent returns the silent owners that the held record names. It leaves out an unknown host, which precedes
+// every first owner and would cost each address a write. Whoever finds a held record probes all hosts anyway.
+func (h *Held) knownSilent() []state.Before { return h.previousOwners().Without("").Silent }

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAReleasedLockNamesASilentPreviousOwner(t *testing.T) {
-	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h2", TTL: "15s"}}, time.Millisecond: nil} {
+	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h2", TTL: "15s"}, {}}, time.Millisecond: nil} {
 		bubble(t, func(b *instance) {
 			b.consul.Put(lockKey, `{"state":"held","node":"h2","ttl":"15s","before":[{"node":"h1"},{}]}`, "")
 			served, ended := b.holdBy(func(h *Held) {
@@ -129,6 +129,6 @@ func TestAnOverwrittenRecordIsRemembered(t *testing.T) {
 		b.consul.Put(pinKey, state.Nobody, "")
 		<-ended
 		assert.Equal(t, state.RecordReleased, b.record().State)
-		assert.Equal(t, []state.Before{{Node: "h2"}}, b.record().MayAnswer())
+		assert.Equal(t, []state.Before{{}, {Node: "h2"}}, b.record().MayAnswer())
 	})
 }

@@ -227,6 +227,8 @@ func (w *fakeWire) Uses(f announcer.Family) bool { return f == announcer.IPv4 }
 
 func (w *fakeWire) Met(host netip.Addr) bool { return host.IsValid() }
 
+func (w *fakeWire) Unanswered(context.Context, netip.Addr, announcer.Host) bool { return false }
+
 func (w *fakeWire) Hears(context.Context, netip.Addr, announcer.Witnesses) bool {
 	w.host.mu.Lock()
 	defer w.host.mu.Unlock()

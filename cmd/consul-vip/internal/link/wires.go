@@ -175,6 +175,10 @@ func (w *wires) Hears(ctx context.Context, source netip.Addr, ws announcer.Witne
 	return w.wire(source).Hears(ctx, source, ws)
 }
 
+func (w *wires) Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool {
+	return w.wire(source).Unanswered(ctx, source, h)
+}
+
 // Met is [announcer.Wire.Met].
 func (w *wires) Met(host netip.Addr) bool {
 	wire := w.wire(host)
@@ -191,6 +195,7 @@ type Listener interface {
 type Handover interface {
 	AwaitReady(ctx context.Context, n announcer.Nonce, timeout time.Duration) bool
 	AwaitReleased(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce, timeout time.Duration) bool
+	LastProbed() time.Time
 	Close()
 }
 
@@ -214,6 +219,7 @@ type Wire interface {
 	Met(host netip.Addr) bool
 	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
 	Hears(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
+	Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool
 	HeardSince(mac net.HardwareAddr, t time.Time) bool
 	LastHeard() time.Time
 }

@@ -49,6 +49,7 @@ type active struct {
 	// the lifetime had ended. Consul must confirm the lock before the next bind.
 	doubted     time.Duration
 	returned    time.Duration          // time of a silent previous owner's first late claim, or 0
+	tolerated   time.Duration          // time of the last claim that did not end the tenure, or 0
 	due         semaphore              // bindSem while a bind is queued, or else nil
 	linkChanged <-chan struct{}        // closes at the link's next change
 	renewed     int                    // the link's Renewed at the last restart of the announcements

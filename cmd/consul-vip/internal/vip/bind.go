@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/lease"
@@ -47,7 +48,7 @@ const concurrentBinds = 32
 
 // bind binds the address while the lock is certain. It confirms the lock after the wait for the semaphore. If the
 // kernel is too slow, it unbinds and retries with twice the limit.
-func (v *VIP) bind(ctx context.Context, t *tenure) (b binding, o outcome) {
+func (v *VIP) bind(ctx context.Context, t *tenure, handover link.Handover) (b binding, o outcome) {
 	select {
 	case v.bindSem <- struct{}{}:
 		defer func() { <-v.bindSem }()
@@ -58,12 +59,32 @@ func (v *VIP) bind(ctx context.Context, t *tenure) (b binding, o outcome) {
 		if left := kernelLifetime(v.Config(), t); left < time.Second {
 			clock.Sleep(ctx, max(t.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
 		}
-		if ctx.Err() != nil || t.Confirm(ctx, t.Now()-longestGap) != nil {
+		if ctx.Err() != nil || t.confirmForBind(ctx, handover) != nil {
 			return binding{}, outcome{how: holdEnded}
 		}
 		b, o = v.bindOnce(ctx, t, limit)
 	}
 	return b, o
+}
+
+// maxConfirmations limits how often probes that keep arriving delay a bind. A rival's probes need only the first.
+const maxConfirmations = 3
+
+// confirmForBind confirms the lock unless that has happened lately, and after the last probe of another host. If
+// the lock was lost unseen, its next holder probes this host before it binds, and would find the address free.
+func (t *tenure) confirmForBind(ctx context.Context, handover link.Handover) error {
+	probed := handover.LastProbed()
+	for range maxConfirmations {
+		if err := t.Confirm(ctx, t.Now()-min(time.Since(probed), longestGap)); err != nil {
+			return err
+		}
+		last := handover.LastProbed()
+		if !last.After(probed) {
+			break
+		}
+		probed = last
+	}
+	return nil
 }
 
 // bindOnce checks the clock and the lock before and after it binds the address. It returns no binding if

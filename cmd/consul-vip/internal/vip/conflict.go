@@ -82,6 +82,8 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 	default:
 		return a.onClaim(a.tenure, claim)
 	}
+	a.Tolerated(claim.MAC.String())
+	a.tolerated = a.Now()
 	a.log.Warn("address conflict", "mac", claim.MAC.String(), "on_conflict", string(policy))
 	a.pauseClaims()
 	return outcome{}

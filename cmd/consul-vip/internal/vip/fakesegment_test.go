@@ -50,6 +50,11 @@ func (f *fakeVIP) LastHeard() time.Time {
 
 func (f *fakeVIP) Hears(context.Context, netip.Addr, announcer.Witnesses) bool { return true }
 
+func (f *fakeVIP) Unanswered(_ context.Context, _ netip.Addr, h announcer.Host) bool {
+	f.record("ask " + h.Addr.String())
+	return f.successorDead
+}
+
 func (f *fakeVIP) Witnessed(context.Context, netip.Addr, announcer.Witnesses) bool {
 	f.record("ask the witnesses")
 	return f.witnessed
@@ -122,5 +127,7 @@ func (f *fakeVIP) AwaitReleased(ctx context.Context, owner net.HardwareAddr, n a
 	clock.Sleep(ctx, sent)
 	return ctx.Err() == nil
 }
+
+func (f *fakeVIP) LastProbed() time.Time { return f.probedAt }
 
 func (f *fakeVIP) Claims() <-chan announcer.Claim { return f.claims }

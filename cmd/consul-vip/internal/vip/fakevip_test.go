@@ -57,16 +57,18 @@ type fakeVIP struct {
 	finish    func(lease.End)
 
 	// The wire.
-	prove       func(announcer.ProofConfig) error // nil: no station answers
-	proof       announcer.Proof
-	heardAt     time.Time // when any other station was heard last; zero: never
-	witnessed   bool
-	keys        *leasestate.State
-	mayAnnounce func() bool
-	schedule    func() announcer.Schedule
-	claims      chan announcer.Claim
-	releasedAt  time.Time // when the previous owner sends released; zero: never
-	notReady    bool      // the successor has not sent ready
+	prove         func(announcer.ProofConfig) error // nil: no station answers
+	proof         announcer.Proof
+	heardAt       time.Time // when any other station was heard last; zero: never
+	witnessed     bool
+	keys          *leasestate.State
+	mayAnnounce   func() bool
+	schedule      func() announcer.Schedule
+	claims        chan announcer.Claim
+	releasedAt    time.Time // when the previous owner sends released; zero: never
+	notReady      bool      // the successor has not sent ready
+	probedAt      time.Time // when another host last probed the address
+	successorDead bool
 
 	// The kernel.
 	takenErr   error
@@ -83,6 +85,8 @@ type fakeVIP struct {
 	// The arguments of Silent.
 	toldSilent []leasestate.Before
 	silentFor  time.Duration
+
+	tolerated string // the argument of Tolerated
 }
 
 func newFakeVIP(change func(*config.VIP)) *fakeVIP {
@@ -168,6 +172,8 @@ func (f *fakeVIP) Remaining() time.Duration { return time.Duration(f.deadline.Lo
 func (f *fakeVIP) Certain() bool            { return !f.uncertain.Load() }
 func (f *fakeVIP) Bound(time.Duration)      { f.record("bound") }
 func (f *fakeVIP) Ended() lease.End         { return f.end }
+
+func (f *fakeVIP) Tolerated(mac string) { f.tolerated = mac }
 
 func (f *fakeVIP) Silent(owners []leasestate.Before, lasts time.Duration) {
 	f.toldSilent, f.silentFor = owners, lasts

@@ -37,6 +37,8 @@ func (v *VIP) prove(ctx context.Context, t *tenure, before []leasestate.Before, 
 	if proof.By != announcer.ProvedByAnswer {
 		f.silent, f.unanswered = v.ownersBefore(before), before
 	}
+	// A held record leaves out an unknown host that was silent for its owner, so there may always be one.
+	f.unanswered = leasestate.PreviousOwners{Unproved: f.unanswered, Silent: []leasestate.Before{{}}}.All()
 	v.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", provedFor)
 	f.since = proof.Since
 	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.

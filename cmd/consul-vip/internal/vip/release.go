@@ -12,6 +12,9 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
+// longestTransfer is far more than the time between the making of a handover's record and the release.
+const longestTransfer = time.Minute
+
 // release stops announcing and unbinds the address, because of o. In a handover of a bound address it first waits
 // for the successor's ready, which minimizes the time without an owner.
 func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o outcome) outcome {
@@ -29,10 +32,11 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 	a.announcing.stop()
 	if transferred && a.address != nil && !v.handovers.awaitReady(context.WithoutCancel(ctx), handover, v.readyNonce(record), readyTimeout+v.listTime()) {
 		v.log.Warn("no ready from the successor, releasing anyway")
+		o.successorSilent = v.successorSilent(context.WithoutCancel(ctx), record)
 	}
 	failed := a.unbind()
 	fields := o.conflictFields(time.Now())
-	if transferred && failed == nil {
+	if transferred && failed == nil && !a.omitsStranger(record) {
 		v.sendReleased(record)
 	}
 	v.onLeft(o, end.Kind, reason.Error())
@@ -49,6 +53,24 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 	}
 	v.log.Info("released the address", append(fields, "reason", reason.Error())...)
 	return o
+}
+
+// omitsStranger reports whether a claim has arrived after the record of a handover was made. The successor then
+// receives no released frame, so that it probes.
+func (a *active) omitsStranger(record leasestate.Record) bool {
+	return record.Contested == nil && a.tolerated != 0 && a.Now()-a.tolerated < longestTransfer
+}
+
+// successorSilent reports whether the successor has neither written the lock's record nor answers on the wire.
+func (v *VIP) successorSilent(ctx context.Context, record leasestate.Record) bool {
+	addr := v.Config().Addr()
+	keys, _ := v.locks.State()
+	here, _ := v.link.State()
+	source := here.Identity.Source(addr)
+	if keys == nil || !source.IsValid() || !keys.Locks[addr.String()].Record.TransferredTo(record.Node) {
+		return false
+	}
+	return v.link.Wire.Unanswered(ctx, source, v.memberHost(record.Node))
 }
 
 // unbind removes the address from the kernel for good.

@@ -1,11 +1,15 @@
 package vip
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -57,6 +61,52 @@ func TestReleaseNamesTheHandover(t *testing.T) {
 				stop(lease.End{Kind: lease.Transferred, Reason: errTest, Handover: &leasestate.Record{Node: node, Nonce: "0102030405ff"}})
 			})
 			assert.Equal(t, calls, f.recorded()[4:])
+		})
+	}
+}
+
+// The successor must probe a station whose claim the owner has tolerated: the record names it, or released is missing.
+func TestHandoverAfterAToleratedClaim(t *testing.T) {
+	for _, policy := range []config.OnConflict{config.ConflictDefend, config.ConflictLog} {
+		for _, named := range []*leasestate.Contested{nil, {MAC: strangerMAC.String()}} {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(func(c *config.VIP) { c.OnConflict = policy })
+				f.serve(t, free, func(stop stopper) {
+					time.Sleep(time.Second)
+					f.claims <- announcer.Claim{MAC: strangerMAC, Received: time.Now()}
+					synctest.Wait()
+					stop(lease.End{Kind: lease.Transferred, Reason: errTest, Handover: &leasestate.Record{Contested: named}})
+				})
+				assert.Equal(t, strangerMAC.String(), f.tolerated)
+				assert.Equal(t, named != nil, slices.Contains(f.recorded(), "send released"))
+			})
+		}
+	}
+}
+
+func TestASuccessorWithoutASignOfLife(t *testing.T) {
+	for name, test := range map[string]struct{ ready, wrote, answers, silent bool }{
+		"none":                {silent: true},
+		"it sent ready":       {ready: true},
+		"it wrote the record": {wrote: true},
+		"its kernel answers":  {answers: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				onMembersSegment(f)
+				f.notReady, f.successorDead = !test.ready, !test.answers
+				handover := leasestate.Record{State: leasestate.RecordHandover, From: "h1", Node: "h3"}
+				current := handover
+				if test.wrote {
+					current.State = leasestate.RecordHeld
+				}
+				f.keys.Locks = map[string]leasestate.Lock{"10.77.0.100": {Record: current}}
+				o := f.serve(t, free, func(stop stopper) {
+					stop(lease.End{Kind: lease.Transferred, Reason: errTest, Handover: &handover})
+				})
+				assert.Equal(t, lease.Left{SuccessorSilent: test.silent}, o.left())
+			})
 		})
 	}
 }

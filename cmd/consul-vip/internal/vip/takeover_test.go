@@ -338,14 +338,57 @@ func TestALockThatIsLostUnseenDuringTheProof(t *testing.T) {
 	})
 }
 
+// The watch hangs without an error, and the lock's next holder waits for the same kernel.
+func TestAProbeOfAnotherHostDelaysTheBindUntilConsulAnswers(t *testing.T) {
+	for name, test := range map[string]struct {
+		probed, lost bool
+		after        []string // the proof
+	}{
+		"no probe":         {after: bindsAndReleases},
+		"the lock is lost": {probed: true, lost: true, after: []string{"confirm"}},
+		"the lock is held": {probed: true, after: append([]string{"confirm"}, bindsAndReleases...)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				f.prove = func(announcer.ProofConfig) error {
+					if test.probed {
+						f.probedAt = time.Now()
+					}
+					f.lost.Store(test.lost)
+					return nil
+				}
+				f.serve(t, crashed, stopAtOnce)
+				assert.Equal(t, test.after, f.recorded()[1:])
+			})
+		})
+	}
+}
+
+func TestEndlessProbesDoNotPreventTheBind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.probedAt = time.Now()
+		f.onConfirm = func() {
+			time.Sleep(time.Millisecond)
+			f.probedAt = time.Now()
+		}
+		f.serve(t, free, func(stop stopper) {
+			time.Sleep(time.Second)
+			stop(stopped)
+		})
+		assert.Equal(t, append([]string{"confirm", "confirm", "confirm"}, bindsAndReleases...), f.recorded())
+	})
+}
+
 func TestTakeoverTellsOfASilentPreviousOwner(t *testing.T) {
 	for name, test := range map[string]struct {
 		takeover config.Takeover
 		by       announcer.ProofBy
 		silent   []leasestate.Before
 	}{
-		"silent":             {config.TakeoverProbe, announcer.ProvedByWitness, crashed.before},
-		"it has answered":    {config.TakeoverProbe, announcer.ProvedByAnswer, nil},
+		"silent":             {config.TakeoverProbe, announcer.ProvedByWitness, []leasestate.Before{h2, {}}},
+		"it has answered":    {config.TakeoverProbe, announcer.ProvedByAnswer, []leasestate.Before{{}}},
 		"its TTL has passed": {config.TakeoverStrict, announcer.ProvedByWitness, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

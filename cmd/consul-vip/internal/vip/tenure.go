@@ -20,6 +20,7 @@ type hold interface {
 	Confirm(ctx context.Context, since time.Duration) error
 	ConfirmIfBlind(ctx context.Context) error
 	Silent(owners []leasestate.Before, lasts time.Duration)
+	Tolerated(stranger string)
 	Bound(took time.Duration)
 	Ended() lease.End
 }

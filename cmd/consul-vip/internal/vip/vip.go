@@ -231,7 +231,7 @@ func (v *VIP) obtain(ctx context.Context, t *tenure, handover link.Handover, pha
 			return f, b, o
 		}
 		phases.proved()
-		if b, o = v.bind(ctx, t); o.how != mayBeBack {
+		if b, o = v.bind(ctx, t, handover); o.how != mayBeBack {
 			phases.bound()
 			return f, b, o
 		}
@@ -294,6 +294,8 @@ type outcome struct {
 	err       error                 // nil if the step continues or the hold has ended
 	contested *leasestate.Contested // the stranger, for the lock's record
 	unclean   bool                  // this host may still answer for the address
+
+	successorSilent bool // the lock was transferred to a host that does not answer
 }
 
 // done reports whether the step has ended.
@@ -301,5 +303,5 @@ func (o outcome) done() bool { return o.how != running }
 
 // left converts the outcome for package lease.
 func (o outcome) left() lease.Left {
-	return lease.Left{Reason: o.err, Unclean: o.unclean, Contested: o.contested}
+	return lease.Left{Reason: o.err, Unclean: o.unclean, Contested: o.contested, SuccessorSilent: o.successorSilent}
 }

@@ -1,0 +1,55 @@
+package integration
+
+import (
+	"fmt"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+// TestSuccessorHasJustDied moves an address while Consul still counts its successor as a member. The third host has
+// it long before Consul notices.
+func TestSuccessorHasJustDied(t *testing.T) {
+	for name, leave := range map[string]func(s *scene, owner *lab.Process){
+		"stop":  func(s *scene, owner *lab.Process) { s.signal(owner, syscall.SIGTERM) },
+		"drain": func(s *scene, owner *lab.Process) { s.put(drainKey(owner.Host.Name), "") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newClientsScene(t)
+			owner := s.startOn(config{}, s.Servers[0])[0]
+			for i, h := range s.Servers[1:] {
+				s.startStandby(h, config{vip: fmt.Sprintf("priority = %d", 110+i)})
+			}
+			stalled := s.machine.stalled()
+			s.dies(s.Servers[1])
+			leave(s, owner)
+			s.await(s.ownedBy(s.Servers[2]))
+			gap := s.client.Report().Longest().Length()
+			t.Logf("%v without an answer", gap)
+			s.Less(gap, quickEnough+s.machine.stalled()-stalled, "time without an answer")
+		})
+	}
+}
+
+// TestHandoverAfterADefendedClaim stops an owner that has defended its address against a host that still has it.
+// The successor does not become a second owner.
+func TestHandoverAfterADefendedClaim(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	procs := s.startOn(config{vip: `on_conflict = "defend"`}, s.Servers[:2]...)
+	owner, next, stranger := procs[0], procs[1], s.Client
+	s.excused = func(lab.Double) bool { return true } // the owner and the stranger; the successor is checked below
+	s.NoError(stranger.AddAddress("eth0", prefixOf(s.vip)))
+	leave := sync.OnceFunc(func() { s.NoError(stranger.RemoveAddress("eth0", prefixOf(s.vip))) })
+	t.Cleanup(leave)
+	s.claim(lab.ARPRequest, stranger.MAC)
+	s.await(mentions(owner, "address conflict"))
+
+	s.stop(owner)
+	s.await(mentions(next, "address contested"))
+	s.NotContains(lab.HostsOf(s.observer.Owned(s.vip)), next.Host.Name)
+	leave()
+	s.awaitWithin(backOff+soon, s.ownedBy(next.Host))
+}
