@@ -33,7 +33,8 @@ type Address struct {
 	prefix netip.Prefix
 	// noRoute: the kernel must not touch the route of the subnet, which an address of the host's own has
 	// brought.
-	noRoute bool
+	noRoute  bool
+	removals *removals // of its subnet
 
 	refreshing sync.Mutex // held during Refresh, so that a batch has the address once
 
@@ -41,6 +42,9 @@ type Address struct {
 	unbound bool
 	adding  request // the last one
 	seconds uint32  // the lifetime in it; 0: there is none yet
+	// removalsEnded is removals.ended before the last request that added the address, if it was missing.
+	removalsEnded uint64
+	removedByUs   bool
 }
 
 // Bind adds p to the interface ifindex for a lifetime in whole seconds, rounded
@@ -64,8 +68,8 @@ type Address struct {
 // the others too, whichever program bound them, unless the sysctl
 // net.ipv4.conf.*.promote_secondaries is set (systemd sets it). This package changes
 // no sysctl. Watch reports such removals like any other, and Refresh binds our own
-// addresses again. Give a host its own address before a floating one of the same
-// subnet.
+// addresses again: see [Address.RemovedByUs]. Give a host its own address before a
+// floating one of the same subnet.
 func (h *Host) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (*Address, error) {
 	if !p.IsValid() {
 		return nil, fmt.Errorf("bind %v: not a valid address", p)
@@ -74,7 +78,9 @@ func (h *Host) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (*Addre
 	if err != nil {
 		return nil, fmt.Errorf("bind %s: %w", p, err)
 	}
-	b := &bind{address: &Address{host: h, index: ifindex, prefix: p}, seconds: seconds}
+	removals := h.removals.of(ifindex, p)
+	a := &Address{host: h, index: ifindex, prefix: p, removals: removals, removalsEnded: removals.ended.Load()}
+	b := &bind{address: a, seconds: seconds}
 	h.binds.do(b, nil, h.bindAll)
 	if b.err != nil {
 		return nil, b.err
@@ -267,7 +273,10 @@ func bindError(index int, p netip.Prefix, err error) error {
 }
 
 func (h *Host) remove(index int, p netip.Prefix) error {
+	removals := h.removals.of(index, p)
+	removals.begun.Add(1)
 	err := h.commands.execute(delAddr(index, p))[0]
+	removals.ended.Add(1)
 	if errors.Is(err, unix.EADDRNOTAVAIL) && p.Addr().Is6() {
 		// It may have another prefix length, which the kernel ignores when it replaces an IPv6 address.
 		return h.Remove(index, p.Addr())

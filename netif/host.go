@@ -40,7 +40,8 @@ type Host struct {
 	census    census
 	events    *socket.Conn // read by Watch only
 	ours      bindings     // has a lock of its own
-	routers   sync.Map     // the names of interfaces that forwarded when asked last
+	removals  subnetRemovals
+	routers   sync.Map // the names of interfaces that forwarded when asked last
 }
 
 // Open opens the network namespace of the calling thread. The kernel collects

@@ -17,6 +17,8 @@ type refresh struct {
 	address *Address
 	seconds uint32
 
+	removalsEnded uint64 // of the subnet, before the request
+
 	// The results, which belong to the goroutine that writes until the batch is done.
 	restored bool
 	err      error
@@ -59,6 +61,7 @@ func write(all []*refresh) {
 		// A replacing request does not tell whether there was an address to replace. An
 		// exclusive one does: it fails if there was, and leaves that address unchanged.
 		requests = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_EXCL), a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE))
+		r.removalsEnded = a.removals.ended.Load()
 		written = append(written, r)
 	}
 	if len(written) == 0 {
@@ -66,11 +69,13 @@ func write(all []*refresh) {
 	}
 	errs := written[0].address.host.commands.execute(requests...)
 	for i, r := range written {
-		exclusive, replaced := errs[2*i], errs[2*i+1]
+		a, exclusive, replaced := r.address, errs[2*i], errs[2*i+1]
+		// One of our removals may have taken effect between the previous request and this one.
+		a.removedByUs, a.removalsEnded = a.removals.begun.Load() > a.removalsEnded, r.removalsEnded
 		if errors.Is(exclusive, unix.EEXIST) {
-			r.err = bindError(r.address.index, r.address.prefix, replaced)
+			r.err = bindError(a.index, a.prefix, replaced)
 			continue
 		}
-		r.restored, r.err = exclusive == nil, bindError(r.address.index, r.address.prefix, exclusive)
+		r.restored, r.err = exclusive == nil, bindError(a.index, a.prefix, exclusive)
 	}
 }
