@@ -3,7 +3,6 @@ package netif
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"net"
 	"net/netip"
 	"slices"
@@ -26,8 +25,14 @@ const containerHint = "; a container needs the network of its host"
 
 // Interfaces is a picture of the interfaces and subnets of a [Host].
 type Interfaces struct {
-	links     []link
-	addresses []address
+	links   []link
+	subnets []subnet // in the order of the links
+}
+
+// subnet is one in which an address could belong, with its link.
+type subnet struct {
+	netip.Prefix
+	link *link
 }
 
 // Interfaces returns the interfaces and subnets as they are now.
@@ -37,7 +42,26 @@ func (h *Host) Interfaces() (*Interfaces, error) {
 		return nil, err
 	}
 	addresses, err := h.addresses()
-	return &Interfaces{links, addresses}, err
+	return newInterfaces(links, addresses), err
+}
+
+func newInterfaces(links []link, addresses []address) *Interfaces {
+	of := map[int][]netip.Prefix{}
+	for _, a := range addresses {
+		if !a.floating() && !a.subnet.IsSingleIP() {
+			of[a.index] = append(of[a.index], a.subnet)
+		}
+	}
+	i := &Interfaces{links: links}
+	for n, l := range links {
+		if l.port || l.flags&unix.IFF_LOOPBACK != 0 {
+			continue
+		}
+		for _, p := range of[l.index] {
+			i.subnets = append(i.subnets, subnet{p, &links[n]})
+		}
+	}
+	return i
 }
 
 // Find is [Interfaces.Find] with the interfaces as they are now.
@@ -58,23 +82,40 @@ func (h *Host) Find(addr netip.Addr, name string) (*net.Interface, error) {
 // wraps ErrAmbiguous and lists the interfaces with equally long subnets.
 func (i *Interfaces) Find(addr netip.Addr, name string) (*net.Interface, error) {
 	if name != "" {
-		return byName(i.links, name)
+		return i.findByName(name)
 	}
-	return bySubnet(i.links, i.addresses, addr)
+	fits := i.longestSubnets(addr)
+	switch len(fits) {
+	case 1:
+		return fits[0].link.netInterface(), nil
+	case 0:
+		var existing []string
+		for _, s := range i.subnets {
+			if s.Addr().Is4() == addr.Is4() {
+				existing = append(existing, fmt.Sprintf("%s on %s", s.Prefix, s.link.name))
+			}
+		}
+		return nil, fmt.Errorf("%w: no subnet contains %s; existing subnets: %s%s", ErrNoInterface, addr, listOrNone(existing), containerHint)
+	}
+	return nil, ambiguous(addr.String(), fits)
 }
 
-func byName(links []link, name string) (*net.Interface, error) {
+func (i *Interfaces) findByName(name string) (*net.Interface, error) {
 	var names []string
-	for _, l := range links {
+	for _, l := range i.links {
 		switch {
 		case l.name == name && l.port:
-			return nil, fmt.Errorf("%w: %s is a port of the bridge %s, which takes all its frames: name the bridge", ErrNoInterface, name, nameOf(links, l.master))
+			return nil, i.portError(l, "name the bridge")
 		case l.name == name:
 			return l.netInterface(), nil
 		}
 		names = append(names, l.name)
 	}
 	return nil, fmt.Errorf("%w: %q; existing interfaces: %s%s", ErrNoInterface, name, strings.Join(names, ", "), containerHint)
+}
+
+func (i *Interfaces) portError(l link, remedy string) error {
+	return fmt.Errorf("%w: %s is a port of the bridge %s, which takes all its frames: %s", ErrNoInterface, l.name, nameOf(i.links, l.master), remedy)
 }
 
 // nameOf returns the name of the link with an index.
@@ -87,55 +128,27 @@ func nameOf(links []link, index int) string {
 	return fmt.Sprint("number ", index)
 }
 
-func bySubnet(links []link, addresses []address, addr netip.Addr) (*net.Interface, error) {
-	fits := longestSubnet(links, addresses, addr)
-	switch len(fits) {
-	case 1:
-		return fits[0].netInterface(), nil
-	case 0:
-		var existing []string
-		for l, subnet := range subnets(links, addresses, addr) {
-			existing = append(existing, fmt.Sprintf("%s on %s", subnet, l.name))
-		}
-		return nil, fmt.Errorf("%w: no subnet contains %s; existing subnets: %s%s", ErrNoInterface, addr, listOrNone(existing), containerHint)
-	}
+func ambiguous(what string, fits []subnet) error {
 	var names []string
-	for _, l := range fits {
-		names = append(names, l.name)
+	for _, s := range fits {
+		names = append(names, s.link.name)
 	}
 	slices.Sort(names)
-	return nil, fmt.Errorf("%w: %s is in a subnet of %s", ErrAmbiguous, addr, strings.Join(names, " and of "))
+	return fmt.Errorf("%w: %s is in a subnet of %s", ErrAmbiguous, what, strings.Join(names, " and of "))
 }
 
-// longestSubnet returns the links with the longest subnet that contains addr.
-func longestSubnet(links []link, addresses []address, addr netip.Addr) (fits []link) {
-	bits := -1 // prefix length of the longest subnet so far
-	for l, subnet := range subnets(links, addresses, addr) {
+// longestSubnets returns the longest subnets that contain addr, one for each link.
+func (i *Interfaces) longestSubnets(addr netip.Addr) (fits []subnet) {
+	for _, s := range i.subnets {
 		switch {
-		case !subnet.Contains(addr) || subnet.Bits() < bits:
-		case subnet.Bits() > bits:
-			fits, bits = []link{l}, subnet.Bits()
-		case fits[len(fits)-1].index != l.index: // a link counts once, even with two addresses in the subnet
-			fits = append(fits, l)
+		case !s.Contains(addr):
+		case len(fits) == 0 || s.Bits() > fits[0].Bits():
+			fits = []subnet{s}
+		case s.Bits() == fits[0].Bits() && s.link != fits[len(fits)-1].link:
+			fits = append(fits, s)
 		}
 	}
 	return fits
-}
-
-// subnets yields the subnets of addr's family in which an address could belong, with their links.
-func subnets(links []link, addresses []address, addr netip.Addr) iter.Seq2[link, netip.Prefix] {
-	return func(yield func(link, netip.Prefix) bool) {
-		for _, l := range links {
-			for _, a := range addresses {
-				if a.index != l.index || l.port || l.flags&unix.IFF_LOOPBACK != 0 || a.floating() || a.subnet.IsSingleIP() || a.subnet.Addr().Is4() != addr.Is4() {
-					continue
-				}
-				if !yield(l, a.subnet) {
-					return
-				}
-			}
-		}
-	}
 }
 
 func listOrNone(s []string) string {

@@ -6,9 +6,9 @@
 // VIP, and the background goroutines: the keeper, the kernel watch, hooks, links, checks and the status.
 //
 // A start is a reload from a configuration without addresses: newPlan compares, prepare does all that can
-// fail, and apply changes. A VIP that moves ends before its replacement starts, so the process never holds
-// an address twice. A shutdown first leaves the members, so that nobody transfers a lock here, then ends
-// the VIPs, and the background goroutines last.
+// fail, and apply changes. A VIP that moves, by a reload or because the host's interfaces have changed, ends
+// before its replacement starts, so the process never holds an address twice. A shutdown first leaves the
+// members, so that nobody transfers a lock here, then ends the VIPs, and the background goroutines last.
 package agent
 
 import (
@@ -31,6 +31,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease"
@@ -177,6 +178,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		parts: p, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
 		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
 	}
+	a.locating = failurelog.New(a.log, "finding the interfaces")
 	a.noLink = link.New(&net.Interface{}, nil)
 	a.links = link.NewSet(link.Config{
 		OpenWire: p.open, Identity: m.Host.Identity, Keys: p.keeper.State, Spawn: a.background.spawn, Log: a.log,

@@ -52,6 +52,7 @@ type fakeHost struct {
 	result   chan error
 
 	home       string                    // the interface whose subnet has all addresses
+	deleted    int                       // the index of an interface that does not exist; guarded by mu
 	foreign    []netip.Addr              // bound by another program
 	cleared    []netip.Addr              // the addresses that Clear was called with
 	gone       chan struct{}             // closes when eth1 is deleted; may be nil
@@ -141,11 +142,18 @@ func (h *fakeHost) logged(message, key string) []any {
 func (h *fakeHost) Interfaces() (Interfaces, error) { return h, nil }
 
 func (h *fakeHost) Find(_ netip.Addr, name string) (*net.Interface, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	index := map[string]int{"eth0": 7, "eth1": 8}[cmp.Or(name, h.home)]
-	if index == 0 {
+	if index == 0 || index == h.deleted {
 		return nil, errNoLink
 	}
 	return &net.Interface{Index: index, Name: fmt.Sprint("eth", index-7), HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, byte(index)}}, nil
+}
+
+func (h *fakeHost) Locate(addr netip.Addr, name string, _ netif.Place) (netif.Place, error) {
+	ifi, err := h.Find(addr, name)
+	return netif.Place{Interface: ifi}, err
 }
 
 func (h *fakeHost) Clear(addrs []netip.Addr) ([]netip.Prefix, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -37,6 +38,7 @@ type keeper interface {
 // Interfaces are those that the host has at a moment: *netif.Interfaces.
 type Interfaces interface {
 	Find(addr netip.Addr, name string) (*net.Interface, error)
+	Locate(addr netip.Addr, name string, last netif.Place) (netif.Place, error)
 }
 
 // Host is the interfaces and addresses of a machine: *netif.Host, adapted by hostKernel.
@@ -71,11 +73,15 @@ type agent struct {
 	links     *link.Set
 	noLink    *link.Link // without an interface, for addresses with bind = false
 	hosts     *hostwatch.Watcher
+
+	relocateDue <-chan time.Time // nil unless the interfaces may have changed
+	locating    *failurelog.Log
 }
 
 // slot is an address's place in the loop: the VIP that runs, and what replaces it.
 type slot struct {
 	vip    *vip.VIP
+	last   netif.Place // of the VIP's site
 	stop   context.CancelCauseFunc
 	ending bool       // end was called
 	next   *placement // starts when vip has ended; may be nil
@@ -89,8 +95,8 @@ func (s *slot) end(reason error) {
 
 // placement is a VIP's configuration and the link it belongs on.
 type placement struct {
-	cfg     config.VIP
-	link    *link.Link
+	cfg config.VIP
+	site
 	foreign error // another program has bound the address; may be nil
 }
 
@@ -166,6 +172,8 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.dispatch(e)
 		case <-a.links.DebounceDue():
 			a.onLinksChanged(a.links.Debounce()...)
+		case <-a.relocateDue:
+			a.relocate()
 		case <-keysChanged:
 			before := keys
 			if keys, keysChanged = a.keeper.State(); keys != before {
@@ -206,7 +214,7 @@ func (a *agent) start(p placement) {
 	ctx, stop := context.WithCancelCause(a.background.ctx)
 	v.Require(a.services.fitness(p.cfg.Require))
 	addr := p.cfg.Addr()
-	a.slots[addr] = &slot{vip: v, stop: stop}
+	a.slots[addr] = &slot{vip: v, last: p.last, stop: stop}
 	go func() { a.ended <- end{addr, v.Run(ctx)} }()
 }
 
@@ -249,8 +257,10 @@ func (a *agent) dispatch(e netif.Event) {
 	switch e := e.(type) {
 	case netif.LinkChanged:
 		a.onLinksChanged(a.links.Report(e)...)
+		a.relocateAfter(relocateDelay)
 	case netif.IdentityChanged:
 		a.onLinksChanged(a.links.Identify(e.Index)...)
+		a.relocateAfter(relocateDelay)
 	case netif.AddressRemoved:
 		if s, ok := a.slots[e.Addr]; ok {
 			s.vip.OnRemoved(e.Index)

@@ -69,10 +69,10 @@ func TestFailures(t *testing.T) {
 }
 
 func TestStartFailsWithoutAnInterface(t *testing.T) {
-	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth9"`), nil, func(h *fakeHost) {
+	runFakeHost(t, fixture.Config(t, "", `10.0.0.1 interface = "eth8"`, `10.0.0.2 interface = "eth9"`), nil, func(h *fakeHost) {
 		err := <-h.result
 		require.ErrorIs(t, err, errNoLink)
-		assert.Equal(t, []string{"open eth0", "close eth0"}, h.recorded())
+		assert.Empty(t, h.recorded())
 		h.result <- err
 	})
 }

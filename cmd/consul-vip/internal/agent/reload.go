@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -131,6 +130,7 @@ func (a *agent) reload(cfg *config.Config) error {
 		a.log.Warn("a changed key takes effect only after a restart", "key", key)
 	}
 	a.apply(p, found)
+	a.forgetSubnets()
 	if len(p.added)+len(p.changed) > 0 {
 		logWorstCases(a.log, a.cfg)
 	}
@@ -140,36 +140,47 @@ func (a *agent) reload(cfg *config.Config) error {
 
 // prepared is what a plan needs to be applied.
 type prepared struct {
-	links   map[netip.Addr]*link.Link
+	locator
+	sites   map[netip.Addr]site
 	foreign map[netip.Addr]error // the new addresses that another program has bound
 }
 
 // prepare does everything in p that can fail: it finds and opens the link of every
 // new or changed VIP, and removes leftovers of new addresses. After an error
 // everything is as before.
+//
+// A reload needs the interface of each new address, because a missing one is probably a typing error and the
+// running configuration works. A start needs only one.
 func (a *agent) prepare(p plan) (found prepared, err error) {
 	defer func() {
 		if err != nil {
 			a.closeUnusedLinks()
 		}
 	}()
-	has, err := a.machine.Host.Interfaces()
+	l, err := a.newLocator()
 	if err != nil {
 		return prepared{}, err
 	}
-	links := make(map[netip.Addr]*link.Link)
+	sites, placed, starting := make(map[netip.Addr]site), 0, len(a.cfg.VIPs) == 0
 	for _, v := range p.added {
-		if links[v.Addr()], err = a.linkFor(v, has); err != nil {
+		if sites[v.Addr()], err = l.locateNew(v, !starting); err != nil {
 			return prepared{}, err
 		}
+		if sites[v.Addr()].link.Missing == nil {
+			placed++
+		}
+	}
+	if placed == 0 && len(p.added) > 0 {
+		_, err := l.locateNew(p.added[0], true)
+		return prepared{}, err
 	}
 	for _, c := range p.changed {
-		if links[c.to.Addr()], err = a.linkAfterChange(c, has); err != nil {
+		if sites[c.to.Addr()], err = l.locateChanged(c); err != nil {
 			return prepared{}, err
 		}
 	}
 	foreign, err := a.clearLeftovers(p.added)
-	return prepared{links, foreign}, err
+	return prepared{l, sites, foreign}, err
 }
 
 // clearLeftovers removes new addresses that a previous process left bound. The
@@ -211,14 +222,15 @@ func (a *agent) apply(p plan, found prepared) {
 		a.end(addr, errRemoved)
 	}
 	for _, c := range p.changed {
-		a.applyVIP(placement{c.to, found.links[c.to.Addr()], nil})
+		a.applyVIP(placement{c.to, found.sites[c.to.Addr()], nil})
 	}
 	for _, v := range p.added {
-		a.applyVIP(placement{v, found.links[v.Addr()], found.foreign[v.Addr()]})
+		a.applyVIP(placement{v, found.sites[v.Addr()], found.foreign[v.Addr()]})
 	}
 	if hooksDiffer { // one may run before a release
 		a.updateLocks()
 	}
+	found.logMissing()
 	a.closeUnusedLinks()
 	a.onServiceStates()
 	a.hosts.Invalidate()
@@ -234,6 +246,7 @@ func (a *agent) applyVIP(p placement) {
 	case s.ending:
 		s.next = &p
 	case s.vip.Link() == p.link && s.vip.Config().Prefix == p.cfg.Prefix:
+		s.last = p.last
 		unfit, unknown := a.services.fitness(p.cfg.Require)
 		s.vip.Change(p.cfg, unfit, unknown)
 	default:

@@ -319,25 +319,23 @@ func TestStopDuringReload(t *testing.T) {
 	})
 }
 
-// An interface may be deleted once it has left the configuration, although its address is still being
-// handed over. One that is configured is needed.
+// An interface may be deleted while its address is still being handed over.
 func TestInterfaceIsDeletedAfterAReload(t *testing.T) {
-	for name, test := range map[string]struct {
-		to   []string
-		ends bool
-	}{
-		"its address is removed": {[]string{"10.0.0.1"}, false},
-		"its address moves":      {[]string{"10.0.0.1", "10.0.0.2"}, false},
-		"it has another address": {[]string{"10.0.0.1", `10.0.0.3 interface = "eth1"`}, true},
+	for name, to := range map[string][]string{
+		"its address is removed": {"10.0.0.1"},
+		"its address moves":      {"10.0.0.1", "10.0.0.2"},
+		"it has another address": {"10.0.0.1", `10.0.0.3 interface = "eth1"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			slow := func(h *fakeHost) { h.mayRelease, h.gone = make(chan struct{}), make(chan struct{}) }
 			runFakeHost(t, fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`), slow, func(h *fakeHost) {
-				h.since(func() { h.reload <- fixture.Config(t, "", test.to...) })
-				calls := h.since(func() { close(h.gone) })
-				assert.Equal(t, test.ends, slices.Contains(calls, "leave"), "the process ends")
+				h.since(func() { h.reload <- fixture.Config(t, "", to...) })
+				h.setDeleted(8)
+				assert.NotContains(t, h.since(func() { close(h.gone); time.Sleep(relocateDelay) }), "leave")
 				h.since(func() { close(h.mayRelease) })
-				assert.Equal(t, test.ends, len(h.result) > 0)
+				assert.Empty(t, h.result)
+				assert.Len(t, h.agent.slots, len(to))
+				assert.NoError(t, h.ineligible("10.0.0.1"))
 			})
 		})
 	}

@@ -7,6 +7,7 @@ package link
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -31,6 +32,8 @@ type Link struct {
 	Index int
 	Name  string
 	Wire  Wire
+	// Missing is why there is no interface, or nil. Such a link has no wire, and is never usable.
+	Missing error
 
 	state latest.Latest[State] // set by the loop
 	used  latest.Wake          // set after an address has begun to use the wire
@@ -40,6 +43,7 @@ type Link struct {
 
 	// Owned by the loop.
 	stop          context.CancelFunc // ends the goroutines; nil unless the link is open
+	gone          bool               // the interface was deleted; one with the same index is another link
 	reported      bool               // the kernel has reported the link
 	downSince     time.Time          // while the link is down and still usable
 	deadEndLogged bool
@@ -47,6 +51,19 @@ type Link struct {
 
 // State returns the latest state, and a channel that closes when there is a newer one.
 func (l *Link) State() (State, <-chan struct{}) { return l.state.Get() }
+
+// Unusable returns why no address can be served on the link, or nil.
+func (l *Link) Unusable() error {
+	if state, _ := l.state.Get(); state.Usable {
+		return nil
+	}
+	return cmp.Or(l.Missing, ErrDown)
+}
+
+// Is reports whether this is the link of an interface. A renamed interface gets a new link. Only the loop calls it.
+func (l *Link) Is(ifi *net.Interface) bool {
+	return l.Index == ifi.Index && l.Name == ifi.Name && !l.gone
+}
 
 // Closed reports whether the link is no longer in its [Set]. Only the loop calls it.
 func (l *Link) Closed() bool { return l.stop == nil }
@@ -86,13 +103,16 @@ func New(ifi *net.Interface, wire Wire) *Link {
 	return l
 }
 
+// NewMissing returns a link for addresses that have no interface, for a reason. name may be empty.
+func NewMissing(name string, reason error) *Link { return &Link{Name: name, Missing: reason} }
+
 // Update applies a report of the kernel. It returns the states before and after.
 func (l *Link) Update(e netif.LinkChanged) (before, after State) {
 	before, _ = l.state.Get()
 	after = before
 	after.Up = e.Up
-	after.Usable = e.Up || (before.Usable && l.reported)
-	l.reported = true
+	after.Usable = e.Up || (before.Usable && l.reported && !e.Removed)
+	l.reported, l.gone = true, e.Removed
 	if before.Up {
 		l.downSince = time.Now()
 	}

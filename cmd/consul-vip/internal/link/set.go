@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"maps"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,7 +12,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
+	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -33,7 +35,7 @@ type Config struct {
 // Set is the links that are open. It belongs to one goroutine.
 type Set struct {
 	Config
-	links    map[int]*Link             // by interface index
+	links    []*Link
 	reports  map[int]netif.LinkChanged // the latest event of each interface
 	debounce <-chan time.Time
 	hearing  latest.Wake
@@ -41,7 +43,7 @@ type Set struct {
 
 // NewSet returns an empty Set.
 func NewSet(c Config) *Set {
-	return &Set{Config: c, links: map[int]*Link{}, reports: map[int]netif.LinkChanged{}, hearing: latest.NewWake()}
+	return &Set{Config: c, reports: map[int]netif.LinkChanged{}, hearing: latest.NewWake()}
 }
 
 // Error is the failure of a link's wire.
@@ -53,22 +55,27 @@ type Error struct {
 func (e *Error) Error() string { return e.Link.Name + ": " + e.Err.Error() }
 func (e *Error) Unwrap() error { return e.Err }
 
+// Gone reports whether a wire has failed, or could not be opened, because its interface was deleted.
+func Gone(err error) bool {
+	return errors.Is(err, announcer.ErrInterfaceGone) || errors.Is(err, unix.ENODEV)
+}
+
 // All returns the open links.
-func (s *Set) All() []*Link { return slices.Collect(maps.Values(s.links)) }
+func (s *Set) All() []*Link { return slices.Clone(s.links) }
 
 // Open returns the link of an interface, ready for an address, and whether it had to open it.
 func (s *Set) Open(ifi *net.Interface, addr netip.Addr) (l *Link, opened bool, err error) {
-	l, known := s.links[ifi.Index]
-	if !known {
-		l = New(ifi, s.OpenWire(ifi))
+	if i := slices.IndexFunc(s.links, func(l *Link) bool { return l.Is(ifi) }); i >= 0 {
+		return s.links[i], false, s.links[i].Use(addr)
 	}
-	if err := l.Use(addr); err != nil || known {
+	l = New(ifi, s.OpenWire(ifi))
+	if err := l.Use(addr); err != nil {
 		return l, false, err
 	}
 	if report, ok := s.reports[ifi.Index]; ok {
 		l.Update(report)
 	}
-	s.links[ifi.Index] = l
+	s.links = append(s.links, l)
 	s.identify(l)
 	l.stop = s.Spawn(func(ctx context.Context) error {
 		g, ctx := errgroup.WithContext(ctx)
@@ -87,31 +94,35 @@ func (s *Set) Open(ifi *net.Interface, addr netip.Addr) (l *Link, opened bool, e
 func (s *Set) Close(l *Link) {
 	l.stop()
 	l.stop = nil
-	delete(s.links, l.Index)
+	s.links = slices.DeleteFunc(s.links, func(open *Link) bool { return open == l })
 }
 
-// Report applies a link event. A new MAC is a change too: a successor expects frames from the MAC in the record.
+// Report applies a link event.
 func (s *Set) Report(e netif.LinkChanged) (changed []*Link) {
 	s.reports[e.Index] = e
 	if e.Removed {
 		delete(s.reports, e.Index)
 	}
-	l, ok := s.links[e.Index]
-	if !ok {
-		return nil
+	for _, l := range s.links {
+		if l.Index == e.Index && !l.gone && s.update(l, e) {
+			changed = append(changed, l)
+		}
 	}
+	return append(changed, s.Debounce()...)
+}
+
+// update applies an event to its link. A new MAC is a change too: a successor expects frames from the MAC in the
+// record.
+func (s *Set) update(l *Link, e netif.LinkChanged) (changed bool) {
 	before, after := l.Update(e)
-	if before.Up != after.Up {
+	if before.Up != after.Up && !e.Removed {
 		s.logState(l)
 	}
 	newMAC := !bytes.Equal(before.MAC, after.MAC)
 	if newMAC {
 		s.identify(l)
 	}
-	if newMAC || before.Usable != after.Usable {
-		changed = []*Link{l}
-	}
-	return append(changed, s.Debounce()...)
+	return newMAC || before.Usable != after.Usable
 }
 
 // DebounceDue fires when [Set.Debounce] has to be called.
@@ -146,11 +157,10 @@ func (s *Set) Identify(ifindex int) (changed []*Link) {
 
 func (s *Set) identify(l *Link) (changed bool) {
 	identity, err := s.Identity(l.Index)
-	if err != nil {
+	if err != nil && !errors.Is(err, netif.ErrNoInterface) { // a link event reports that
 		s.Log.Warn("could not read this host's own addresses", "interface", l.Name, "error", err)
-		return false
 	}
-	return l.SetIdentity(identity)
+	return err == nil && l.SetIdentity(identity)
 }
 
 // DeadEndsDue fires when [Set.DeadEnds] has to be called.

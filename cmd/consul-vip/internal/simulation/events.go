@@ -2,10 +2,12 @@ package simulation
 
 import "net/netip"
 
-// event is an event of the kernel. Exactly one field is set.
+// event is an event of the kernel. Exactly one field is set, besides index.
 type event struct {
 	removed, foreign netip.Addr
 	link, lost       bool
+	deleted          bool // the interface
+	index            int  // of the interface, with removed and deleted
 	identity         bool // the host's own addresses, or its router, may be others
 }
 

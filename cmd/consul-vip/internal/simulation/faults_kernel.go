@@ -8,6 +8,7 @@ var kernelFaults = []kind{
 	{name: "kernel held up", weight: 4, shortest: 200 * ms, longest: 8 * sec, begin: kernelHeldUp, bearable: shorterThanLifetime, exits: []int{exitLost}},
 	{name: "address removed", weight: 4, begin: addressRemoved, exits: []int{exitLost}, address: true, ends: 2},
 	{name: "foreign address", weight: 3, shortest: 100 * ms, longest: 20 * sec, begin: foreignAddress, exits: []int{exitFailure, exitConflict}, address: true, ends: 10},
+	{name: "interface deleted", weight: 4, shortest: 1 * ms, longest: 20 * sec, begin: interfaceDeleted},
 	{name: "events lost", weight: 3, begin: eventsLost, bearable: forEver},
 }
 
@@ -75,6 +76,19 @@ func foreignAddress(c *cluster, f fault) func() {
 			}
 			end()
 		})
+	}
+}
+
+func interfaceDeleted(c *cluster, f fault) func() {
+	h := c.at(f)
+	c.locked(h.kernel.deleteInterface)
+	return func() {
+		c.locked(h.kernel.createInterface)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if p := h.process; p != nil {
+			p.hangup.Set() // it may have refused a configuration for the lack of the interface
+		}
 	}
 }
 

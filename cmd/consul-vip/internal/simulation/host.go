@@ -15,6 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 // The exit codes of docs/commands.md, and the ends of a process that has none.
@@ -131,6 +132,9 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 	p.stop(nil)
 	close(p.done)
 	p.machine.close()
+	if errors.Is(err, netif.ErrNoInterface) && !p.machine.hadInterface.Load() {
+		p.gate.kill() // a start without any interface must fail, so it needs no fault to explain it
+	}
 	p.host.ended(p, err)
 	p.gate.kill()
 }

@@ -9,11 +9,8 @@ import (
 // its timer checks them at most once a second (ADDRCONF_TIMER_FUZZ_MAX).
 const latestRemoval = 1100 * time.Millisecond
 
-// ifindex and ifname are of the only interface of every host.
-const (
-	ifindex = 2
-	ifname  = "eth0"
-)
+// ifname is the name of the only interface of every host.
+const ifname = "eth0"
 
 // egress is what happens to the frames that a host sends.
 type egress int
@@ -34,6 +31,8 @@ type kernel struct {
 
 	on        bool // the host is powered
 	boots     int  // how often it was
+	ifindex   int  // grows when the interface is deleted
+	absent    bool // the interface is deleted
 	carrier   bool
 	stalled   bool // frames are dropped in both directions, although there is a carrier
 	egress    egress
@@ -84,7 +83,7 @@ type standstill struct {
 }
 
 func newKernel(n *network, name string, m mac, own ownAddrs) *kernel {
-	k := &kernel{net: n, name: name, mac: m, own: own, on: true, carrier: true, addresses: map[netip.Addr]*address{},
+	k := &kernel{net: n, name: name, mac: m, own: own, on: true, ifindex: 2, carrier: true, addresses: map[netip.Addr]*address{},
 		sockets: map[*socket]bool{}, events: map[*eventQueue]bool{}}
 	n.kernels = append(n.kernels, k)
 	n.segment.stations = append(n.segment.stations, k)
@@ -94,7 +93,9 @@ func newKernel(n *network, name string, m mac, own ownAddrs) *kernel {
 func (k *kernel) address() mac { return k.mac }
 
 // listening implements station.
-func (k *kernel) listening() bool { return k.on && k.carrier && !k.stalled && k.still == nil }
+func (k *kernel) listening() bool {
+	return k.on && !k.absent && k.carrier && !k.stalled && k.still == nil
+}
 
 // receive implements station: the kernel answers for its addresses, and every packet
 // socket gets a copy.
@@ -166,7 +167,7 @@ func (k *kernel) remove(addr netip.Addr, reason string) {
 	}
 	delete(k.addresses, addr)
 	k.net.log.add(k.name, "kernel: %s removed, %s", addr, reason)
-	k.report(event{removed: addr})
+	k.report(event{removed: addr, index: k.ifindex})
 	k.net.client.look(addr)
 	if k.mute {
 		k.net.look()
@@ -211,6 +212,34 @@ func (k *kernel) setCarrier(up bool) {
 		k.report(event{link: true})
 	})
 }
+
+// deleteInterface deletes the interface with its addresses. Its sockets never work again.
+func (k *kernel) deleteInterface() {
+	k.net.log.add(k.name, "kernel: interface deleted")
+	k.absent = true
+	for addr := range k.addresses {
+		k.remove(addr, "its interface is deleted")
+	}
+	k.report(event{deleted: true, index: k.ifindex})
+	k.ifindex++
+	for s := range k.sockets {
+		s.wakeReceiver()
+	}
+	clear(k.sockets)
+	k.net.look()
+}
+
+// createInterface creates another interface with the same name.
+func (k *kernel) createInterface() {
+	k.net.log.add(k.name, "kernel: interface created")
+	k.absent = false
+	k.report(event{link: true})
+	k.report(event{identity: true})
+	k.net.look()
+}
+
+// lacks reports whether there is no interface with an index.
+func (k *kernel) lacks(ifindex int) bool { return k.absent || ifindex != k.ifindex }
 
 // stall drops all frames from and to the host, until recover.
 func (k *kernel) stall()   { k.setStalled(true) }

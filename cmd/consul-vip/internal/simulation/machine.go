@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -26,6 +27,8 @@ type machine struct {
 	// underWay counts requests: a killed process ends only when the kernel has
 	// carried out its last one.
 	underWay sync.WaitGroup
+	// hadInterface: the process has seen the interface, so it must not end for the lack of one.
+	hadInterface atomic.Bool
 }
 
 func newMachine(k *kernel, g *gate) *machine {
@@ -96,22 +99,35 @@ func (m *machine) heldUp() bool {
 	return m.still != nil || m.held != nil
 }
 
-func (m *machine) netInterface() *net.Interface {
-	return &net.Interface{Index: ifindex, Name: ifname, MTU: 1500, HardwareAddr: net.HardwareAddr(m.mac[:]),
-		Flags: net.FlagUp | net.FlagBroadcast | net.FlagRunning}
-}
+// interfaces is the interface of a host at one moment, or none: an agent.Interfaces.
+type interfaces struct{ only *net.Interface }
 
 // Interfaces implements agent.Host.
 func (m *machine) Interfaces() (agent.Interfaces, error) {
-	return m, m.call(func() error { return nil })
+	var has interfaces
+	err := m.call(func() error {
+		if !m.absent {
+			has.only = &net.Interface{Index: m.ifindex, Name: ifname, MTU: 1500, HardwareAddr: net.HardwareAddr(m.mac[:]),
+				Flags: net.FlagUp | net.FlagBroadcast | net.FlagRunning}
+			m.hadInterface.Store(true)
+		}
+		return nil
+	})
+	return has, err
 }
 
 // Find implements agent.Interfaces.
-func (m *machine) Find(_ netip.Addr, name string) (*net.Interface, error) {
-	if name != ifname {
+func (i interfaces) Find(_ netip.Addr, name string) (*net.Interface, error) {
+	if name != ifname || i.only == nil {
 		return nil, netif.ErrNoInterface
 	}
-	return m.netInterface(), nil
+	return i.only, nil
+}
+
+// Locate implements agent.Interfaces.
+func (i interfaces) Locate(addr netip.Addr, name string, _ netif.Place) (netif.Place, error) {
+	ifi, err := i.Find(addr, name)
+	return netif.Place{Interface: ifi}, err
 }
 
 // Own implements agent.Host.
@@ -175,12 +191,14 @@ func (m *machine) Foreign(addr netip.Addr) error {
 }
 
 // Bind implements agent.Host.
-func (m *machine) Bind(_ int, p netip.Prefix, lifetime time.Duration) (vip.Address, error) {
+func (m *machine) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (vip.Address, error) {
 	addr := p.Addr()
 	err := m.call(func() error {
 		switch a := m.addresses[addr]; {
 		case lifetime < time.Second:
 			return netif.ErrLifetime
+		case m.lacks(ifindex):
+			return netif.ErrNoInterface
 		case a != nil && !a.ours:
 			return &netif.ForeignError{Addr: addr, Interface: ifname}
 		}
@@ -191,7 +209,7 @@ func (m *machine) Bind(_ int, p netip.Prefix, lifetime time.Duration) (vip.Addre
 	if err != nil {
 		return nil, err
 	}
-	return &bound{machine: m, addr: addr}, nil
+	return &bound{machine: m, ifindex: ifindex, addr: addr}, nil
 }
 
 // Watch implements agent.Host.
@@ -222,16 +240,22 @@ func (m *machine) Watch(ctx context.Context, events chan<- netif.Event) error {
 func (m *machine) take() (events []netif.Event) {
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
+	ifindex := m.ifindex
 	identity := netif.IdentityChanged{Index: ifindex}
 	link := netif.LinkChanged{Index: ifindex, Name: ifname, Up: m.carrier, HardwareAddr: net.HardwareAddr(m.mac[:])}
+	if m.absent {
+		link = netif.LinkChanged{Index: ifindex - 1, Name: ifname, Removed: true}
+	}
 	for _, e := range m.events.take() {
 		switch {
+		case e.deleted:
+			events = append(events, netif.LinkChanged{Index: e.index, Name: ifname, Removed: true})
 		case e.link:
 			events = append(events, link)
 		case e.identity:
 			events = append(events, identity)
 		case e.removed.IsValid():
-			events = append(events, netif.AddressRemoved{Index: ifindex, Addr: e.removed})
+			events = append(events, netif.AddressRemoved{Index: e.index, Addr: e.removed})
 		case e.foreign.IsValid():
 			events = append(events, netif.AddressForeign{Index: ifindex, Addr: e.foreign})
 		case e.lost:
@@ -249,6 +273,7 @@ func (m *machine) take() (events []netif.Event) {
 // bound is an address that a process has bound.
 type bound struct {
 	machine *machine
+	ifindex int
 	addr    netip.Addr
 
 	mu      sync.Mutex // guards unbound
@@ -285,11 +310,16 @@ func (b *bound) renew(lifetime time.Duration, act func()) error {
 			return netif.ErrUnbound
 		case lifetime < time.Second:
 			return netif.ErrLifetime
+		case b.machine.lacks(b.ifindex):
+			return netif.ErrNoInterface
 		}
 		act()
 		return nil
 	})
 }
+
+// RemovedByUs implements vip.Address.
+func (b *bound) RemovedByUs() bool { return false }
 
 // Taken implements vip.Address.
 func (b *bound) Taken() error {
@@ -307,7 +337,9 @@ func (b *bound) Unbind() error {
 	b.unbound = true
 	b.mu.Unlock()
 	return b.machine.call(func() error {
-		b.machine.remove(b.addr, "unbound")
+		if !b.machine.lacks(b.ifindex) {
+			b.machine.remove(b.addr, "unbound")
+		}
 		delete(b.machine.serves, b.addr)
 		return nil
 	})
@@ -319,5 +351,5 @@ func (m *machine) openWire(ifi *net.Interface, f announcer.Family, o announcer.O
 	if m.gate.ctx.Err() != nil {
 		return nil, errKilled
 	}
-	return announcer.New(newSocket(m, f), ifi.HardwareAddr, f, o), nil
+	return announcer.New(newSocket(m, ifi.Index, f), ifi.HardwareAddr, f, o), nil
 }

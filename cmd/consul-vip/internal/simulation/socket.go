@@ -15,6 +15,7 @@ const socketQueue = 4096
 // socket is a packet socket for the frames of a family: an announcer.Socket.
 type socket struct {
 	machine *machine
+	ifindex int
 	family  announcer.Family
 	wake    chan struct{} // has one element if there may be a frame
 	closed  chan struct{}
@@ -25,11 +26,11 @@ type socket struct {
 	busy  bool // the last frame may not be processed yet
 }
 
-func newSocket(m *machine, f announcer.Family) *socket {
-	s := &socket{machine: m, family: f, wake: make(chan struct{}, 1), closed: make(chan struct{})}
+func newSocket(m *machine, ifindex int, f announcer.Family) *socket {
+	s := &socket{machine: m, ifindex: ifindex, family: f, wake: make(chan struct{}, 1), closed: make(chan struct{})}
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
-	if m.boots == m.boot {
+	if m.boots == m.boot && !m.lacks(ifindex) {
 		m.sockets[s] = true
 	}
 	return s
@@ -41,6 +42,10 @@ func (s *socket) enqueue(f *frame) {
 		return
 	}
 	s.queue = append(s.queue, announcer.Inbound{From: f.from[:], Payload: f.payload, Received: time.Now()})
+	s.wakeReceiver()
+}
+
+func (s *socket) wakeReceiver() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -56,12 +61,22 @@ func (s *socket) Receive([]byte) (announcer.Inbound, error) {
 			}
 			return in, nil
 		}
+		if s.gone() {
+			_ = s.machine.gate.pass()
+			return announcer.Inbound{}, announcer.ErrInterfaceGone
+		}
 		select {
 		case <-s.wake:
 		case <-s.closed:
 			return announcer.Inbound{}, announcer.ErrClosed
 		}
 	}
+}
+
+func (s *socket) gone() bool {
+	s.machine.net.mu.Lock()
+	defer s.machine.net.mu.Unlock()
+	return s.machine.lacks(s.ifindex)
 }
 
 func (s *socket) take() (in announcer.Inbound, ok bool) {
@@ -93,6 +108,8 @@ func (s *socket) Send(o announcer.Outbound) error {
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
 	switch {
+	case m.lacks(s.ifindex):
+		return syscall.ENODEV
 	case m.boots != m.boot || !m.carrier:
 		return syscall.ENETDOWN
 	case m.egress == egressRefuse:

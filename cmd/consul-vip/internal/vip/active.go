@@ -199,7 +199,7 @@ func (a *active) announce(ctx context.Context) *announcing {
 			MayAnnounce: a.mayAnnounce,
 			Sent:        &a.published.announcements,
 		}, n.restart)
-		if err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil && !errors.Is(err, announcer.ErrClosed) { // the link reports that
 			a.log.Error("announcing failed", "error", err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/clock"
@@ -30,6 +31,7 @@ type Kernel interface {
 type Address interface {
 	Refresh(lifetime time.Duration) (restored bool, err error) // adds the address if it is missing
 	Extend(lifetime time.Duration) (extended bool, err error)  // never adds it
+	RemovedByUs() bool                                         // why the last Refresh may have had to add it
 	Taken() error
 	Unbind() error
 }
@@ -126,8 +128,17 @@ func (v *VIP) refused(err error) outcome {
 		return v.boundByOther(err)
 	case errors.Is(err, netif.ErrIPv6Disabled):
 		return v.leaveToOthers("the interface takes no IPv6 address", err)
+	case errors.Is(err, netif.ErrNoInterface):
+		return v.interfaceGone()
 	}
 	return outcome{how: failed, err: err}
+}
+
+// interfaceGone is the outcome if the kernel or the wire reports a deleted interface before the link does. The
+// back-off lasts until the agent has replaced this VIP.
+func (v *VIP) interfaceGone() outcome {
+	v.fitness.fail(announcer.ErrInterfaceGone)
+	return outcome{how: linkDown, err: announcer.ErrInterfaceGone}
 }
 
 // drainEvents drops the events of the time before the address is bound.

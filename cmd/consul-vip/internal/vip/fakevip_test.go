@@ -319,6 +319,8 @@ func (f *fakeVIP) refreshes() []time.Duration {
 	return slices.Clone(f.lifetimes)
 }
 
+func (f *fakeVIP) RemovedByUs() bool { return false }
+
 func (f *fakeVIP) Taken() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
@@ -19,8 +18,8 @@ const (
 
 // Ineligible returns why this host could not serve the address now, or nil.
 func (v *VIP) Ineligible() error {
-	if state, _ := v.link.State(); !state.Usable {
-		return link.ErrDown
+	if err := v.link.Unusable(); err != nil {
+		return err
 	}
 	return v.fitness.reason()
 }

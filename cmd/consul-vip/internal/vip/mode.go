@@ -21,6 +21,9 @@ type mode interface {
 type kernelMode struct{ *VIP }
 
 func (m kernelMode) run(ctx context.Context) error {
+	if missing := m.link.Missing; missing != nil { // an ineligible contender still forwards a transferred lock
+		return m.contend(ctx, func(context.Context, *tenure) outcome { return outcome{how: linkDown, err: missing} })
+	}
 	handover := m.link.Wire.Handover(m.Config().Addr())
 	defer handover.Close()
 	return m.contend(ctx, func(ctx context.Context, t *tenure) outcome { return m.serve(ctx, t, handover) })

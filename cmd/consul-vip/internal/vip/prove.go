@@ -118,10 +118,13 @@ func (v *VIP) ownersBefore(before []leasestate.Before) (hosts []announcer.Host) 
 // unproved is the outcome of a failed proof. If no frame can be sent although the link is up, this host backs off:
 // it may rank first, and would acquire the lock again and again.
 func (v *VIP) unproved(err error) outcome {
-	if !errors.Is(err, announcer.ErrNotSent) {
-		return outcome{how: failed, err: err}
+	switch {
+	case errors.Is(err, announcer.ErrNotSent):
+		return v.leaveToOthers("no frame can be sent", err)
+	case errors.Is(err, announcer.ErrClosed): // any other failure of the wire ends the process
+		return v.interfaceGone()
 	}
-	return v.leaveToOthers("no frame can be sent", err)
+	return outcome{how: failed, err: err}
 }
 
 // leaveToOthers starts a back-off after a failure that affects only this address.

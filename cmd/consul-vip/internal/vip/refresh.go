@@ -53,7 +53,7 @@ func (a *active) refresh(ctx context.Context) outcome {
 	if o := a.verify(ctx, now+lifetime, restored || !lasts); o.done() || a.address == nil || !restored {
 		return o
 	}
-	return a.onRestored(now, lasts)
+	return a.onRestored(now, lasts && !a.address.RemovedByUs())
 }
 
 // checkLapse confirms the lock if the lifetime has ended although this process was running, as after a slow kernel
@@ -120,10 +120,10 @@ func (a *active) drop(reason string) outcome {
 	return outcome{}
 }
 
-// onRestored handles a refresh that added a missing address. If lasted, another program had removed it.
-func (a *active) onRestored(now time.Duration, lasted bool) outcome {
+// onRestored handles a refresh that added a missing address. byOther says that another program had removed it.
+func (a *active) onRestored(now time.Duration, byOther bool) outcome {
 	a.announcing.restart.Set()
-	if !lasted {
+	if !byOther {
 		a.log.Info("bound the address again")
 		return outcome{}
 	}

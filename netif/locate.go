@@ -1,0 +1,66 @@
+package netif
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+)
+
+// Place is where an address belongs. The zero Place is none.
+type Place struct {
+	Interface *net.Interface
+	Subnet    netip.Prefix // by which the interface was found; zero if it was named
+}
+
+// Locate is [Interfaces.Find] for a program that follows an address's interface while the host changes. last is
+// the latest result without an error, or the zero Place.
+//
+// A name means the interface that has it now. Without one, the address follows its subnet to another interface,
+// such as a new bridge. It stays where it was while no single interface has the subnet, as during a reconfiguration,
+// and never falls back to another interface's wider subnet, which may be another segment.
+//
+// The error wraps ErrNoInterface or ErrAmbiguous. Its text names only the cause, so it is the same for all
+// addresses of an interface, whatever else changes on the host.
+func (i *Interfaces) Locate(addr netip.Addr, name string, last Place) (Place, error) {
+	was := i.link(func(l link) bool { return last.Interface != nil && l.index == last.Interface.Index })
+	if name != "" {
+		return i.locateByName(name, was)
+	}
+	fits := i.longestSubnets(addr)
+	wider := len(fits) > 0 && fits[0].Bits() < last.Subnet.Bits()
+	switch {
+	case len(fits) == 1 && (!wider || fits[0].link == was):
+		return Place{fits[0].link.netInterface(), fits[0].Prefix}, nil
+	case was != nil && !was.port:
+		return Place{was.netInterface(), last.Subnet}, nil
+	case len(fits) > 1 && !wider:
+		return Place{}, ambiguous("the address", fits)
+	case was != nil:
+		return Place{}, i.portError(*was, "give the bridge its address")
+	case last.Subnet.IsValid():
+		return Place{}, fmt.Errorf("%w: %s is gone, and no other has the subnet %s", ErrNoInterface, last.Interface.Name, last.Subnet)
+	}
+	return Place{}, fmt.Errorf("%w: none has a subnet that contains the address", ErrNoInterface)
+}
+
+// locateByName returns the interface with a name. was is the one that had it, or nil.
+func (i *Interfaces) locateByName(name string, was *link) (Place, error) {
+	switch l := i.link(func(l link) bool { return l.name == name }); {
+	case l != nil && l.port:
+		return Place{}, i.portError(*l, "name the bridge")
+	case l != nil:
+		return Place{Interface: l.netInterface()}, nil
+	case was != nil:
+		return Place{}, fmt.Errorf("%w: %s was renamed to %s", ErrNoInterface, name, was.name)
+	}
+	return Place{}, fmt.Errorf("%w: %q", ErrNoInterface, name)
+}
+
+// link returns the first link that matches, or nil.
+func (i *Interfaces) link(matches func(link) bool) *link {
+	if n := slices.IndexFunc(i.links, matches); n >= 0 {
+		return &i.links[n]
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package netif
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestLocate(t *testing.T) {
+	var (
+		eth0, eth1, br0 = link{index: 2, name: "eth0"}, link{index: 3, name: "eth1"}, link{index: 4, name: "br0"}
+		port, renamed   = link{index: 2, name: "eth0", port: true, master: 4}, link{index: 2, name: "lan0"}
+		onEth0          = Place{&net.Interface{Index: 2, Name: "eth0"}, prefix("10.0.0.0/24")}
+		none            = Place{}
+	)
+	type subnets = map[int]string
+	for name, test := range map[string]struct {
+		links     []link
+		subnets   subnets
+		name      string
+		last      Place
+		want, err string
+	}{
+		"by subnet":                {[]link{eth0, eth1}, subnets{2: "10.0.0.0/24", 3: "10.0.0.0/8"}, "", none, "eth0", ""},
+		"no subnet":                {[]link{eth0}, nil, "", none, "", "none has a subnet that contains the address"},
+		"two subnets":              {[]link{eth0, eth1}, subnets{2: "10.0.0.0/24", 3: "10.0.0.0/24"}, "", none, "", "a subnet of eth0 and of eth1"},
+		"a second subnet comes":    {[]link{eth1, eth0}, subnets{2: "10.0.0.0/24", 3: "10.0.0.0/24"}, "", onEth0, "eth0", ""},
+		"the own address is gone":  {[]link{eth0, eth1}, subnets{3: "10.0.0.0/8"}, "", onEth0, "eth0", ""},
+		"the own address moves":    {[]link{eth0, eth1}, subnets{3: "10.0.0.0/24"}, "", onEth0, "eth1", ""},
+		"the subnet grows":         {[]link{eth0}, subnets{2: "10.0.0.0/16"}, "", onEth0, "eth0", ""},
+		"deleted":                  {[]link{eth1}, subnets{3: "10.0.0.0/8"}, "", onEth0, "", "eth0 is gone, and no other has the subnet 10.0.0.0/24"},
+		"a bridge without address": {[]link{port, br0}, subnets{2: "10.0.0.0/24"}, "", onEth0, "", "eth0 is a port of the bridge br0"},
+		"a bridge with it":         {[]link{port, br0}, subnets{2: "10.0.0.0/24", 4: "10.0.0.0/24"}, "", onEth0, "br0", ""},
+		"renamed":                  {[]link{renamed}, nil, "", onEth0, "lan0", ""},
+		"named":                    {[]link{eth0, eth1}, subnets{3: "10.0.0.0/24"}, "eth0", none, "eth0", ""},
+		"named and deleted":        {[]link{eth1}, nil, "eth0", onEth0, "", `no such interface: "eth0"`},
+		"named and a port":         {[]link{port, br0}, subnets{4: "10.0.0.0/24"}, "eth0", onEth0, "", "port of the bridge br0, which takes all its frames: name the bridge"},
+		"named and renamed":        {[]link{renamed}, nil, "eth0", onEth0, "", "eth0 was renamed to lan0"},
+		"another takes the name":   {[]link{renamed, {index: 5, name: "eth0"}}, nil, "eth0", onEth0, "eth0", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var addresses []address
+			for index, subnet := range test.subnets {
+				addresses = append(addresses, address{index: index, subnet: prefix(subnet)})
+			}
+			got, err := newInterfaces(test.links, addresses).Locate(netip.MustParseAddr("10.0.0.100"), test.name, test.last)
+			if test.err != "" {
+				assert.ErrorContains(t, err, test.err)
+				return
+			}
+			require.NoError(t, err)
+			assert.Equal(t, test.want, got.Interface.Name)
+		})
+	}
+}
