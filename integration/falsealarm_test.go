@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"os"
 	"syscall"
 	"testing"
 	"time"
@@ -12,6 +13,9 @@ import (
 const (
 	// alarmEnv is how long each disturbance of TestNoFalseAlarm lasts, such as "1m".
 	alarmEnv = "INTEGRATION_ALARM"
+	// intervalEnv and missesEnv replace the defaults of its host check, such as "5ms" and "3".
+	intervalEnv = "INTEGRATION_INTERVAL"
+	missesEnv   = "INTEGRATION_MISSES"
 	// busyLoops are as many processes as keep a small machine busy three times over.
 	busyLoops = 6
 )
@@ -25,6 +29,7 @@ type disturbance struct {
 }
 
 var disturbances = []disturbance{
+	{"quiet", func(s *scene, d time.Duration, _ *lab.Process, _ []*lab.Process) { s.pass(d) }},
 	{"busy machine", func(s *scene, d time.Duration, _ *lab.Process, _ []*lab.Process) {
 		for range busyLoops {
 			p := s.launch(s.Observer, "busy loop", lab.Command{Args: []string{"sh", "-c", "while :; do :; done"}})
@@ -76,7 +81,7 @@ func TestNoFalseAlarm(t *testing.T) {
 	for _, disturbed := range disturbances {
 		t.Run(disturbed.name, func(t *testing.T) {
 			s := newClientsScene(t)
-			procs := s.startAll(config{deadMan: longDeadMan})
+			procs := s.startAll(config{deadMan: longDeadMan, env: hostCheckVariables()})
 			tenure := s.tenure(procs[0])
 			s.pass(time.Second) // the host check has heard the owner often enough
 			disturbed.last(s, d, procs[0], procs[1:])
@@ -86,6 +91,16 @@ func TestNoFalseAlarm(t *testing.T) {
 			tenure.unbroken()
 		})
 	}
+}
+
+// hostCheckVariables returns the agent's variables for the host check that the test was asked to try.
+func hostCheckVariables() (env []string) {
+	for from, to := range map[string]string{intervalEnv: "CONSUL_VIP_HOST_CHECK_INTERVAL", missesEnv: "CONSUL_VIP_HOST_CHECK_MISSES"} {
+		if value := os.Getenv(from); value != "" {
+			env = append(env, to+"="+value)
+		}
+	}
+	return env
 }
 
 // again does something every so often for a time, and at least once.

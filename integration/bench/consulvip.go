@@ -15,12 +15,17 @@ import (
 type consulVIP struct {
 	hostCheck string // the content of the block; "": the default
 	ipv6      bool   // the addresses are IPv6 ones
+	release   bool   // the binary of releaseCommit
 }
 
 func (c consulVIP) name() string {
 	switch c {
 	case quickCheck:
 		return "consul-vip 10ms"
+	case quickestCheck:
+		return "consul-vip 5ms"
+	case lastRelease:
+		return "consul-vip " + releaseVersion
 	case overIPv6:
 		return "consul-vip IPv6"
 	}
@@ -50,6 +55,9 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 		text = fmt.Appendf(text, "vip %q {%s}\n", addr, require)
 	}
 	file, err := h.WriteFile("consul-vip.hcl", text)
+	if c.release {
+		return lab.Programs{ConsulVIP: e.programs.release}.AgentCommand(file), err
+	}
 	return e.AgentCommand(file), err
 }
 

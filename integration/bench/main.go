@@ -74,6 +74,11 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
+	if o.measures(lastRelease) {
+		if p.release, err = buildRelease(ctx); err != nil {
+			return err
+		}
+	}
 	if err := o.makeLogs(); err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ type result struct {
 	open   bool            // the gap had not ended when the repetition ended
 	double time.Duration   // with two owners
 	left   bool            // the old host still has the address
+	frames *frameRates     // nil if the peer has shared the ports with others
 
 	next      string        // the host that answered the client then, "" if no other did
 	takenOver time.Duration // from the failure to that answer, for the last address
@@ -44,6 +45,9 @@ func (r result) String() string {
 	}
 	if r.left {
 		text += "; the address is still on " + r.owner
+	}
+	if r.frames != nil {
+		text += fmt.Sprintf("; up to %d ARP or ND frames a second", r.frames.failure)
 	}
 	if r.reaction > 0 {
 		text += fmt.Sprintf("; unbound after %s ms", ms(r.reaction))

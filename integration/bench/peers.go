@@ -35,18 +35,33 @@ type peer interface {
 // measured where a host fails.
 var quickCheck = consulVIP{hostCheck: `interval = "10ms"  misses = 5`}
 
+// quickestCheck is consul-vip with the shortest host check that the configuration allows. It is
+// measured where a host dies.
+var quickestCheck = consulVIP{hostCheck: `interval = "5ms"  misses = 3`}
+
+// The release that this version is compared with.
+const (
+	releaseVersion = "0.2.0"
+	releaseCommit  = "6525974"
+)
+
+// lastRelease is that release with its defaults.
+var lastRelease = consulVIP{release: true}
+
 // overIPv6 is consul-vip with IPv6 addresses.
 var overIPv6 = consulVIP{ipv6: true}
 
 // variants are the configurations of consul-vip in the order of the tables.
-var variants = []consulVIP{{}, quickCheck, overIPv6}
+var variants = []consulVIP{{}, quickCheck, quickestCheck, overIPv6, lastRelease}
 
 // peers returns all of them in the order of the tables.
 func peers() []peer {
 	return []peer{
 		consulVIP{},
 		quickCheck,
+		quickestCheck,
 		overIPv6,
+		lastRelease,
 		keepalived{advert: time.Second},
 		keepalived{advert: 100 * time.Millisecond},
 		keepalived{advert: 10 * time.Millisecond},

@@ -52,6 +52,11 @@ func plan(o options, w lab.World) []item {
 	return items
 }
 
+// measures reports whether the command line names any failure of a peer.
+func (o options) measures(p peer) bool {
+	return slices.ContainsFunc(scenarios(lab.ServersOnHosts), func(sc scenario) bool { return o.only.MatchString(key{p.name(), sc.name}.String()) })
+}
+
 // adopts reports whether a world has the results of a peer from the first one.
 func (o options) adopts(p peer, w lab.World) bool { return w != o.worlds[0] && !p.needsConsul() }
 
@@ -74,11 +79,11 @@ func groups(sc scenario) [][]peer {
 	slow, medium, fast := keepalived{time.Second}, keepalived{100 * time.Millisecond}, keepalived{10 * time.Millisecond}
 	switch {
 	case sc.name == plannedStop || sc.web:
-		return [][]peer{{consulVIP{}}, {overIPv6}, {slow}, {medium}, {fast}, {consulLock{}}}
+		return [][]peer{{consulVIP{}}, {overIPv6}, {lastRelease}, {slow}, {medium}, {fast}, {consulLock{}}}
 	case sc.ofHost:
-		return [][]peer{{consulVIP{}}, {quickCheck}, {overIPv6}, {slow, medium, consulLock{}}, {fast}}
+		return [][]peer{{consulVIP{}}, {quickCheck}, {quickestCheck}, {overIPv6}, {lastRelease}, {slow, medium, consulLock{}}, {fast}}
 	}
-	return [][]peer{{consulVIP{}}, {overIPv6}, {slow, medium}, {fast}, {consulLock{}}}
+	return [][]peer{{consulVIP{}}, {overIPv6}, {lastRelease}, {slow, medium}, {fast}, {consulLock{}}}
 }
 
 // runAll runs the plan. After an interrupt it returns the results so far.

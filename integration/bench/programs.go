@@ -22,6 +22,7 @@ type programs struct {
 	arping     string
 	nginx      string
 	wrk        string
+	release    string // of consul-vip, if it is measured
 }
 
 // findPrograms looks for the programs. The error says how to install those that are
@@ -46,6 +47,21 @@ func findPrograms() (programs, error) {
 		return p, fmt.Errorf("programs to compare with are missing; on Debian: sudo apt-get install --no-install-recommends %s", strings.Join(missing, " "))
 	}
 	return p, nil
+}
+
+// buildRelease returns the path of the binary of releaseCommit.
+func buildRelease(ctx context.Context) (string, error) {
+	root, err := lab.ModuleRoot()
+	if err != nil {
+		return "", err
+	}
+	build := exec.CommandContext(ctx, "sh", filepath.Join(root, "internal", "compat", "build.sh"), releaseCommit)
+	build.Stderr = os.Stderr
+	path, err := build.Output()
+	if err != nil {
+		return "", fmt.Errorf("building consul-vip %s, which needs a clone with commit %s: %w", releaseVersion, releaseCommit, err)
+	}
+	return strings.TrimSpace(string(path)), nil
 }
 
 // find returns the path of a program, or "". It also looks into the directories for

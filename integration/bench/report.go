@@ -46,6 +46,7 @@ func (w worldResults) section() string {
 func (w worldResults) details() string {
 	return part("Time until another host answers", takenText, w.table(single, takenCell)) +
 		part("A web server behind the address", webText, w.table(withWeb, webCell)) +
+		part("Frames a second", framesText, w.framesTable()) +
 		part("Phases of a takeover", phasesText, w.phasesTable())
 }
 
@@ -71,6 +72,9 @@ func (w worldResults) reaction() string {
 func (w worldResults) doubles() string {
 	double, runs := 0, 0
 	for _, p := range variants {
+		if p == lastRelease {
+			continue
+		}
 		for _, sc := range scenarios(w.world) {
 			for _, r := range w.of(p, sc.name) {
 				runs++
@@ -99,7 +103,7 @@ func conditions(m machine, o options) string {
 	ours, theirs := o.repetitions(consulVIP{}, scenario{}), o.repetitions(consulLock{}, scenario{})
 	rows := [][2]string{
 		{"date", m.date},
-		{"command", "`" + o.command() + "`"},
+		{"command", "`" + strings.ReplaceAll(o.command(), "|", `\|`) + "`"},
 		{"repetitions", fmt.Sprintf("%d of consul-vip, %d of the others; with a web server half as many", ours, theirs)},
 		{"consul-vip", m.consulVIP},
 		{"Consul", m.consul},

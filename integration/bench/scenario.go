@@ -104,6 +104,8 @@ func (s scenario) applies(p peer) bool {
 	switch {
 	case p == quickCheck:
 		return s.ofHost && (s.hostGone || !s.ofConsul)
+	case p == quickestCheck:
+		return s.name == hostDeath
 	case p == overIPv6:
 		return !s.web
 	case isOurs:

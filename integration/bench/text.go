@@ -44,6 +44,12 @@ Counts are sums over all runs. Waiting for a connection shows as a gap, not as a
 
 `
 
+const framesText = `These are the most ARP or neighbor discovery frames that the port of any host sent in one second of any run,
+its kernel's included. "Idle" begins 1.5 s after the start, so it has some of the first announcements.
+"–" also stands for programs that ran side by side.
+
+`
+
 const phasesText = `These are from the log of the successor.
 
 `
@@ -56,7 +62,8 @@ Each run starts all daemons anew, with another owner where possible. A daemon th
 after a second, unless the failure hit it.
 
 - **consul-vip** has one ` + "`vip`" + ` block, a JSON log and otherwise the defaults. "10ms" adds
-  ` + "`host_check`" + ` with ` + "`interval = \"10ms\"` and `misses = 5`" + `.
+  ` + "`host_check`" + ` with ` + "`interval = \"10ms\"` and `misses = 5`" + `, and "5ms" with ` + "`\"5ms\"` and `3`" + `.
+  "` + releaseVersion + `" is that release, built from commit ` + releaseCommit + `.
 - **keepalived** is Debian's, with adverts every 1 s (VRRP version 2), 100 ms or 10 ms (version 3), and
   priorities 150, 100 and 50. It needs no Consul, so it is measured once.
 - **consul lock** runs a script that binds the address, runs arping every 5 s, and removes the address

@@ -76,12 +76,17 @@ func (t *trial) play(ctx context.Context) (undo undo, err error) {
 	if err := t.chooseOwner(); err != nil {
 		return undo, err
 	}
+	frames, err := t.countFrames()
+	if err != nil {
+		return undo, err
+	}
+	defer frames.meter.Stop()
 	each(t.entries, func(e *entry) error { return e.start(ctx) })
 	t.entries = slices.DeleteFunc(t.entries, func(e *entry) bool { return e.result.err != nil })
 	if len(t.entries) == 0 {
 		return undo, nil
 	}
-	if err := lab.Sleep(ctx, settleTime); err != nil {
+	if err := frames.settle(ctx); err != nil {
 		return undo, err
 	}
 	if err := t.checkRole(); err != nil {
@@ -95,6 +100,7 @@ func (t *trial) play(ctx context.Context) (undo undo, err error) {
 			return err
 		}
 		r, err := e.collect(ctx)
+		r.frames = frames.result()
 		e.result = r
 		return err
 	})
