@@ -4,20 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-
-	"github.com/consul-vip/consul-vip/internal/printable"
-)
-
-// authorizePath answers whether the token of the request has certain permissions,
-// to POST only.
-const authorizePath = "/v1/internal/acl/authorize"
-
-const (
-	txnPath = "/v1/txn"
-	// maxRefusal is how much is read of why a transaction was refused, in bytes.
-	maxRefusal = 1 << 10
 )
 
 var (
@@ -26,37 +13,6 @@ var (
 	// errUnanswered is an older Consul, or a proxy that lets only some requests pass.
 	errUnanswered = errors.New("this Consul does not report the ACL token's permissions")
 )
-
-// Transport wraps what a Client sends its requests through. It limits the length of answers, and
-// decodes lists of keys.
-// Without it a Client cannot tell which permission the ACL token lacks: Consul takes that
-// question by POST, which api.Client cannot send. Nor can it tell a transaction that exceeds Consul's
-// limits, whose status api.Client does not return.
-func Transport(base http.RoundTripper) http.RoundTripper { return transport{base} }
-
-type transport struct{ http.RoundTripper }
-
-// RoundTrip implements [http.RoundTripper].
-func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.URL.Path == authorizePath {
-		r = r.Clone(r.Context())
-		r.Method = http.MethodPost
-	}
-	resp, err := t.RoundTripper.RoundTrip(r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Body = &limited{resp.Body, maxAnswer}
-	if r.URL.Path == txnPath && (resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable) {
-		defer func() { _ = resp.Body.Close() }()
-		reason, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusal))
-		return nil, fmt.Errorf("%w: %s", ErrUnsent, printable.Line(string(reason)))
-	}
-	if err := streamList(r, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
-}
 
 // Permission is something that the ACL token has to allow, in the words of
 // Consul's authorization endpoint.

@@ -82,12 +82,14 @@
 //     the store. One on a prefix that has become empty wakes only at writes below it.
 //   - A transaction takes 128 operations, all or none. A delete-cas reports success for a key that
 //     does not exist.
+//   - Consul 1.21.5 refuses a colon in a path below /v1/kv, but not in the keys of a transaction.
 //   - An agent allows 200 connections per client address (http_max_conns_per_client).
 //
 // ACLs:
 //
 //   - A missing permission shows as a 403, as a refused transaction with the reason only in its text,
 //     or as a list without some keys. A header marks a filtered list, except for the anonymous token.
+//     A transaction that reads such a key succeeds without a result.
 //   - /v1/internal/acl/authorize reports what a token may do. It answers 401 if ACLs are off and 403
 //     for an unknown token. It accepts only POST, which the Go client cannot send.
 package consul

@@ -66,11 +66,11 @@ func refused(status int) bool {
 
 // operationOf returns the operation of a request of this package.
 func operationOf(r *http.Request) Operation {
-	path := r.URL.Path
+	path := apiPath(r)
 	switch {
 	case strings.HasPrefix(path, "/v1/kv/") && r.URL.Query().Has("index"):
 		return OperationWatch
-	case strings.HasPrefix(path, "/v1/kv/"):
+	case strings.HasPrefix(path, "/v1/kv/"), path == txnPath && r.URL.Query().Has("consistent"):
 		return OperationRead
 	case path == txnPath:
 		return OperationWrite

@@ -114,6 +114,9 @@ func (f *Flags) config(address, tokenFile string) *api.Config {
 	c.Address = defaultAddress
 	override(&c.Address, os.Getenv(api.HTTPAddrEnvName), address, f.address)
 	c.Address = strings.TrimRight(c.Address, "/") // with one, Consul's client leaves out the /v1 of each path
+	if strings.Contains(c.Address, "/") && !strings.Contains(c.Address, "://") {
+		c.Address = c.Scheme + "://" + c.Address // Consul's client finds a path only behind a scheme
+	}
 	override(&c.TokenFile, tokenFile, f.tokenFile)
 	if tokenFile != "" || f.tokenFile != "" {
 		c.Token = ""

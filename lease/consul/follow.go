@@ -286,25 +286,3 @@ func (f *follower) untilReread(ctx context.Context) (until context.Context, want
 		return received
 	}
 }
-
-// ReadLock reads the key of a lock from a leader that has made sure that it is
-// one. A key that does not exist is the zero Lock.
-func (c *Client) ReadLock(ctx context.Context, key string) (state.Lock, error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	ctx, free, err := c.writer.slot(ctx)
-	if err != nil {
-		return state.Lock{}, fmt.Errorf("reading %s: %w", key, err)
-	}
-	defer free()
-	pair, meta, err := c.api.KV().Get(key, consistent(ctx))
-	switch {
-	case err != nil:
-		return state.Lock{}, c.failed("reading "+key, err)
-	case pair == nil && meta.LastIndex == 0:
-		return state.Lock{}, fmt.Errorf("reading %s: %w", key, errNoConsul)
-	case pair == nil:
-		return state.Lock{}, nil
-	}
-	return state.NewLock(pair), nil
-}

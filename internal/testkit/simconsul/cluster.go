@@ -35,6 +35,8 @@ type Config struct {
 	// nor call the cluster.
 	Changed func(Change)
 	Log     func(string)
+	// RefusesColons makes it refuse a colon in a path below /v1/kv, as Consul 1.21.5 does.
+	RefusesColons bool
 }
 
 // Change is the change of one key. The pairs are immutable; New is nil for a key that

@@ -61,6 +61,7 @@ var conformity = []struct {
 	{"a blocking query", false, blockingQuery},
 	{"deletion", false, deletion},
 	{"a transaction", false, transaction},
+	{"a transaction that reads", false, readingTransaction},
 	{"refused transactions", false, refusedTransactions},
 	{"a transaction that transfers a lock", false, transferOfALock},
 	{"a transaction that takes a lock from another session", false, takeOfALock},

@@ -44,6 +44,8 @@ func hiddenKeys(c *conversation) {
 	assert.Equal(c, whole.index(), part.index(), "the index is that of all keys")
 	assert.Less(c, c.get("/kv/%s/a/?recurse&consistent").is(404, "").filtered(true).index(), whole.index(), "of those below the prefix")
 	c.get("/kv/%s/a/x").is(403, "Permission denied")
+	assert.Empty(c, c.txn("'Verb':'get-or-empty','Key':'%s/a/x'").results())
+	assert.Empty(c, c.txn("'Verb':'get-or-empty','Key':'%s/a/missing'").results())
 	c.token = ""
 	c.get("/kv/%s/?recurse").is(404, "").filtered(false).index()
 }

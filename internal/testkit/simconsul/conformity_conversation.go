@@ -132,6 +132,8 @@ func (r *reply) results() (entries []entry) {
 	var body struct {
 		Results []struct{ KV entry }
 		Errors  []txnError
+		// A transaction that only reads has more fields, which no client of ours reads.
+		Index, LastContact, KnownLeader, ConsistencyLevel, NotModified, Backend, ResultsFilteredByACLs any
 	}
 	r.decode(&body)
 	assert.Empty(r.c, body.Errors)

@@ -116,6 +116,13 @@ func transaction(c *conversation) {
 	assert.Empty(c, c.a().Value)
 }
 
+func readingTransaction(c *conversation) {
+	const get = "'Verb':'get-or-empty','Key':'%s/a'"
+	assert.Equal(c, []entry{{Key: c.Prefix + "/a"}}, c.txn(get).results(), "a missing key has no index")
+	c.put("/kv/%s/a?flags=7&acquire="+c.session(aSession), "one").is(200, "true")
+	assert.Equal(c, []entry{c.a()}, c.txn(get).results())
+}
+
 func refusedTransactions(c *conversation) {
 	id, other := c.session(aSession), c.session(aSession)
 	c.txn("'Verb':'lock','Key':'%s/a','Session':'" + id + "'").results()

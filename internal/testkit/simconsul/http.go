@@ -14,6 +14,9 @@ const AuthorizePath = "/v1/internal/acl/authorize"
 
 // writes reports whether a request changes something.
 func writes(q Request) bool {
+	if q.Query.Has("consistent") { // also a transaction that only reads
+		return false
+	}
 	return q.Method != http.MethodGet && q.Path != AuthorizePath && !strings.HasPrefix(q.Path, "/v1/session/renew/")
 }
 

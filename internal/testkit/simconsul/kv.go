@@ -24,6 +24,8 @@ const (
 func (a *Agent) kv(ctx context.Context, r *run, key string, q Request) *answer {
 	recurse := q.Query.Has("recurse")
 	switch {
+	case a.c.RefusesColons && strings.Contains(key, ":"):
+		return plain(http.StatusInternalServerError, "invalid key name")
 	case q.Method == http.MethodGet && recurse:
 		return a.list(ctx, r, key, q)
 	case q.Method != http.MethodGet && q.Method != http.MethodPut && q.Method != http.MethodDelete:

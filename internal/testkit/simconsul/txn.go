@@ -1,6 +1,7 @@
 package simconsul
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -38,6 +39,9 @@ func (a *Agent) txn(ctx context.Context, r *run, _ string, q Request) *answer {
 	if len(ops) > maxOps {
 		return plain(http.StatusRequestEntityTooLarge, fmt.Sprintf("Transaction contains too many operations (%d > %d)", len(ops), maxOps))
 	}
+	if len(ops) == 1 && ops[0].KV != nil && ops[0].KV.Verb == api.KVGetOrEmpty {
+		return a.getOrEmpty(ctx, r, ops[0].KV.Key, q)
+	}
 	var (
 		results []*api.KVPair
 		errs    []txnError
@@ -61,7 +65,23 @@ func (a *Agent) txn(ctx context.Context, r *run, _ string, q Request) *answer {
 		text, _ := json.Marshal(map[string]any{"Results": nil, "Errors": errs}) // numbers and strings
 		return asJSON(http.StatusConflict, text)
 	}
-	return asJSON(http.StatusOK, resultsOf(results, a.c, q.Token))
+	return asJSON(http.StatusOK, resultsOf(results, a.c, q.Token, false))
+}
+
+// getOrEmpty serves a transaction that reads one key. It is a query, which does not pass Raft.
+func (a *Agent) getOrEmpty(ctx context.Context, r *run, key string, q Request) *answer {
+	var (
+		pair    *api.KVPair
+		unknown error
+	)
+	err := a.read(ctx, r, query{q.Query.Has("consistent"), 0, func(s *store, _ bool) bool {
+		pair, unknown = cmp.Or(s.keys[key], &api.KVPair{Key: key}), a.c.unknown(q.Token)
+		return true
+	}})
+	if err = cmp.Or(err, unknown); err != nil {
+		return failure(err)
+	}
+	return asJSON(http.StatusOK, resultsOf([]*api.KVPair{pair}, a.c, q.Token, true))
 }
 
 // txnOp is an operation of a transaction; others than those on keys are not simulated.
@@ -88,8 +108,8 @@ func (a *Agent) transact(s *store, token string, ops []txnOp) (results []*api.KV
 	return results, errs
 }
 
-// resultsOf encodes the results that the token may read.
-func resultsOf(pairs []*api.KVPair, c *Cluster, token string) []byte {
+// resultsOf encodes the results that the token may read, with or without their values.
+func resultsOf(pairs []*api.KVPair, c *Cluster, token string, values bool) []byte {
 	c.mu.Lock()
 	pairs = c.readable(token, pairs)
 	c.mu.Unlock()
@@ -99,7 +119,7 @@ func resultsOf(pairs []*api.KVPair, c *Cluster, token string) []byte {
 			text = append(text, ',')
 		}
 		text = append(text, `{"KV":`...)
-		text = append(appendEntry(text, p, false), '}')
+		text = append(appendEntry(text, p, values), '}')
 	}
 	return append(text, `],"Errors":null}`...)
 }

@@ -136,6 +136,8 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 		Rand:    rand.New(rand.NewPCG(seed, 3)),
 		Changed: c.ledger.changed,
 		Log:     func(line string) { log.add("consul", "%s", line) },
+
+		RefusesColons: seed%2 == 0,
 	})
 	c.consul.SetToken(token, simconsul.FullToken())
 	for i := range hosts {
