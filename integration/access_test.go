@@ -35,6 +35,7 @@ func TestAccess(t *testing.T) {
 	t.Run("missing rules", func(t *testing.T) { testMissingRules(t, w) })
 	run("rule withdrawn", testRuleWithdrawn)
 	run("rule for a check", testRuleForACheck)
+	run("binding rule", testBindingRule)
 	run("unknown token", testUnknownToken)
 	run("token replaced", testTokenReplaced)
 	run("client certificate", func(t *testing.T, s *accessScene) { testClientCertificate(t, s, certs) })
@@ -291,7 +292,7 @@ var commented = regexp.MustCompile(`(?m)^#\s+(service "traefik" \{.*\})$`)
 
 // testRuleForACheck has an address require the health of a service that the token may not
 // read. The instance names the rule that the shipped policy mentions, takes nothing, and
-// serves when the rule is there.
+// serves when the rule is there. It names the rule again when that is withdrawn.
 func testRuleForACheck(t *testing.T, s *accessScene) {
 	h1, shipped := s.Servers[0], example(t, "acl-policy.hcl")
 	agent := s.Cluster.Of(h1).API.Agent()
@@ -309,6 +310,15 @@ func testRuleForACheck(t *testing.T, s *accessScene) {
 	s.change(policy, shipped+needed[1])
 	s.await(s.ownedBy(h1))
 	s.await(mentions(p, "all required permissions"))
+
+	s.change(policy, shipped)
+	s.awaitWithin(2*soon, condition{"the rule to be named again", func() error {
+		if named := rules(p); len(named) != 2 || named[1] != needed[1] {
+			return fmt.Errorf("rules named: %q", named)
+		}
+		return nil
+	}})
+	s.owns(h1)
 }
 
 // testUnknownToken starts with a token that Consul does not know.

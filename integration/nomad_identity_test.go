@@ -2,11 +2,21 @@ package integration
 
 import (
 	"context"
+	"crypto"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"fmt"
 	"net/netip"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -38,7 +48,7 @@ func TestNomadIdentity(t *testing.T) {
 		{"role", "create", "-name=consul-vip", "-policy-name=consul-vip"},
 		{
 			"binding-rule", "create", "-method=nomad-workloads", "-bind-type=role",
-			"-bind-name=consul-vip", `-selector=value.nomad_job_id == "consul-vip"`,
+			"-bind-name=consul-vip", "-selector=" + bindingSelector(t),
 		},
 	} {
 		args := append([]string{s.Consul, "acl"}, command...)
@@ -48,6 +58,48 @@ func TestNomadIdentity(t *testing.T) {
 	s.submit("-detach")
 	s.awaitWithin(2*soon, s.ownedBy(h))
 	s.NotContains(s.operate("alloc", "logs", "-stderr", s.allocation(h).ID), missingRule)
+}
+
+// bindingSelector returns the selector of the binding rule that the job file tells users to create.
+func bindingSelector(t *testing.T) string {
+	t.Helper()
+	found := regexp.MustCompile(`-selector='(.*)'`).FindStringSubmatch(readFile(t, jobFiles(t), identityJob))
+	require.Len(t, found, 2, "a selector in %s", identityJob)
+	return found[1]
+}
+
+// testBindingRule logs in to Consul with identities like Nomad's. Only the job in its own
+// namespace gets a token.
+func testBindingRule(t *testing.T, s *accessScene) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	s.NoError(err)
+	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
+	s.NoError(err)
+	acl := s.server.API.ACL()
+	method, _, err := acl.AuthMethodCreate(&api.ACLAuthMethod{Name: "nomad-workloads", Type: "jwt", Config: map[string]any{
+		"JWTValidationPubKeys": []string{string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}))},
+		"ClaimMappings":        map[string]string{"nomad_namespace": "nomad_namespace", "nomad_job_id": "nomad_job_id"},
+	}}, nil)
+	s.NoError(err)
+	_, _, err = acl.RoleCreate(&api.ACLRole{Name: "consul-vip"}, nil)
+	s.NoError(err)
+	_, _, err = acl.BindingRuleCreate(&api.ACLBindingRule{
+		AuthMethod: method.Name, BindType: api.BindingRuleBindTypeRole, BindName: "consul-vip", Selector: bindingSelector(t),
+	}, nil)
+	s.NoError(err)
+	login := func(namespace, job string) error {
+		encode := base64.RawURLEncoding.EncodeToString
+		claims := fmt.Appendf(nil, `{"nomad_namespace":%q,"nomad_job_id":%q,"iat":%d,"exp":%d}`, namespace, job, time.Now().Unix(), time.Now().Add(time.Hour).Unix())
+		signed := encode([]byte(`{"alg":"RS256"}`)) + "." + encode(claims)
+		sum := sha256.Sum256([]byte(signed))
+		signature, err := rsa.SignPKCS1v15(nil, key, crypto.SHA256, sum[:])
+		s.NoError(err)
+		_, _, err = acl.Login(&api.ACLLoginParams{AuthMethod: method.Name, BearerToken: signed + "." + encode(signature)}, nil)
+		return err
+	}
+	s.retry("the login of the job", func() error { return login("default", "consul-vip") })
+	s.ErrorContains(login("other", "consul-vip"), "Permission denied")
+	s.ErrorContains(login("default", "other"), "Permission denied")
 }
 
 // startNomad starts a Nomad cluster of one host for a Consul with ACLs.

@@ -8,7 +8,14 @@
 #   consul acl policy create -name=consul-vip -rules=@acl-policy.hcl
 #   consul acl role create -name=consul-vip -policy-name=consul-vip
 #   consul acl binding-rule create -method=nomad-workloads -bind-type=role \
-#     -bind-name=consul-vip -selector='value.nomad_job_id == "consul-vip"'
+#     -bind-name=consul-vip \
+#     -selector='value.nomad_namespace == "default" and value.nomad_job_id == "consul-vip"'
+#
+# Name the namespace in which you run the job. Without that condition, a job of this name in any
+# namespace could move every address.
+#
+# The auth method must not have a MaxTokenTTL: Nomad never renews a Consul token, so all addresses
+# would go down when the tokens expire. "consul acl auth-method read -name=nomad-workloads" shows it.
 #
 # acl-policy.hcl is among consul-vip's examples. Then run the job:
 #
@@ -73,8 +80,9 @@ job "consul-vip" {
     task "consul-vip" {
       driver = "raw_exec"
 
-      # The agent transfers its addresses and exits within 4 seconds.
-      kill_timeout = "10s"
+      # The agent transfers its addresses and exits within 4 seconds, and needs longer for hundreds.
+      # Above 2000 addresses, raise max_kill_timeout of the clients, which is 30s by default.
+      kill_timeout = "${10 + floor(length(var.vips) / 100)}s"
 
       config {
         command = var.binary
@@ -88,7 +96,7 @@ job "consul-vip" {
       identity {
         name = "consul_default"
         aud  = ["consul.io"]
-        ttl  = "1h"
+        ttl  = "1h" # of the identity, which Nomad renews; it does not renew the token
       }
 
       template {

@@ -166,8 +166,9 @@ job "consul-vip" {
     task "consul-vip" {
       driver = "raw_exec"
 
-      # The agent transfers its addresses and exits within 4 seconds.
-      kill_timeout = "10s"
+      # The agent transfers its addresses and exits within 4 seconds, and needs longer for hundreds.
+      # Above 2000 addresses, raise max_kill_timeout of the clients, which is 30s by default.
+      kill_timeout = "${10 + floor(length(var.vips) / 100)}s"
 
       config {
         command = var.binary

@@ -61,7 +61,8 @@ job "consul-vip" {
     task "consul-vip" {
       driver = "raw_exec"
 
-      # The agent transfers its addresses and exits within 4 seconds.
+      # The agent transfers its addresses and exits within 4 seconds. Add a second for each 100
+      # addresses. Above 30s, raise max_kill_timeout of the clients too.
       kill_timeout = "10s"
 
       config {

@@ -88,6 +88,23 @@ func TestJobs(t *testing.T) {
 	}
 }
 
+// The agent needs 4 s to stop, and 3 s more for each 400 addresses beyond the first 400.
+func TestKillTimeoutFollowsTheAddresses(t *testing.T) {
+	for file := range drivers {
+		if file == "consul-vip-variables.nomad.hcl" { // it reads its addresses only on the client
+			continue
+		}
+		j := load(t, file)
+		for _, n := range []int{1, 401, 1201, 5000} {
+			vars := j.eval.Variables["var"].AsValueMap()
+			vars["vips"] = cty.ListVal(slices.Repeat([]cty.Value{cty.StringVal("10.77.0.100")}, n))
+			j.eval.Variables["var"] = cty.ObjectVal(vars)
+			stop := 4*time.Second + time.Duration((n-1)/400)*3*time.Second
+			require.Greater(t, duration(t, j, j.task(t), "kill_timeout"), stop, "%s with %d addresses", file, n)
+		}
+	}
+}
+
 // The address must require the service that Nomad registers, whose check must ask where
 // Traefik listens. The address must have moved before Traefik ends, and Traefik must get the
 // ten seconds that it gives open requests.
@@ -169,7 +186,7 @@ func load(t *testing.T, path string) *jobFile {
 			"var":            cty.ObjectVal(vars),
 			"NOMAD_TASK_DIR": cty.StringVal("local"),
 		},
-		Functions: map[string]function.Function{"ceil": stdlib.CeilFunc, "length": stdlib.LengthFunc},
+		Functions: map[string]function.Function{"ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "length": stdlib.LengthFunc},
 	}}
 }
 

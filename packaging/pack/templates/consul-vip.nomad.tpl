@@ -33,7 +33,7 @@ job "[[ var "job_name" . ]]" {
 
     task "consul-vip" {
       driver       = "docker"
-      kill_timeout = "10s"
+      kill_timeout = "${10 + floor([[ len (var "vips" .) ]] / 100)}s"
 
       config {
         image        = "[[ var "image" . ]]"
