@@ -99,7 +99,8 @@ func (s *scene) moves() {
 	uncommon := strings.ToUpper(s.vip.StringExpanded()) // all output has the canonical form
 	out := s.succeed(h3, "move", uncommon, "-to="+h2.Name)
 	unpin := fmt.Sprintf("`consul-vip unpin -prefix=%s %s`", s.name, s.vip)
-	s.Regexp(fmt.Sprintf(`^%s: %s -> %s in %s, pinned there until %s\n$`, s.vip, h1.Name, h2.Name, took, unpin), out)
+	s.Regexp(fmt.Sprintf(`^%s: %s -> %s in %s, pinned there until %s\nFailover is off: if %[3]s stops or fails, .*-pin=false.*\n$`,
+		s.vip, h1.Name, h2.Name, took, unpin), out)
 	s.await(s.ownedBy(h2))
 	s.Equal(h2.Name, s.pin())
 	row := s.status(h1)

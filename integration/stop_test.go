@@ -91,6 +91,7 @@ func TestStopAtOnce(t *testing.T) {
 				}
 				return err
 			}})
+			s.Regexp("^(released|given up) by ", s.status(procs[0].Host).text("note"), "none has crashed")
 			for _, p := range procs {
 				if mentioned(p, "could not clean up in Consul") == 0 { // it has a second for that
 					s.forgotten(p.Host)

@@ -14,44 +14,73 @@ type moveCommand struct{ stdout, stderr io.Writer }
 func (*moveCommand) Synopsis() string { return "Move an address to another node" }
 
 func (c *moveCommand) Help() string {
-	f, _ := c.flags(nil)
-	return help("move ADDRESS [-to=NODE] [options]", `
-  Pins an address to a node and waits until that node holds it. The owner
+	return help("move ADDRESS [-to=NODE] [-pin=false] [options]", `
+  Moves an address to a node and waits until that node holds it. The owner
   transfers the address while it still serves it; if the node is the owner, the
   address stays there. Without -to the address moves to the highest-ranked
   other node. No other address moves.
 
-  The pin stays: no other node acquires the address, even if this node stops,
-  until "consul-vip unpin ADDRESS". The pin is the key PREFIX/ADDRESS/pin, and
-  its value is the name of the node. This command does the same:
+  By default the address is pinned to the node, which switches failover off: no
+  other node acquires it, even if this node dies, until "consul-vip unpin
+  ADDRESS". The pin is the key PREFIX/ADDRESS/pin. This command does the same:
 
     consul kv put consul-vip/10.77.0.100/pin h2
 
-  It needs write access to that key, and read access to the other keys.
+  With -pin=false failover stays on, even if the command is interrupted. It
+  removes an existing pin, and asks the owner once to transfer the address. With
+  "preempt" the address later returns to a higher-ranked node. An owner of
+  version 0.2.0 can transfer it only to the highest-ranked other node. This
+  command makes the same request of the owner h1:
+
+    consul kv put consul-vip/10.77.0.100/release "h1 to h2"
+
+  It needs write access to these keys, and read access to the other keys.
 
   Exit codes: 0 moved, 1 not moved, 2 usage. Nothing is written if the
   node does not contend for the address or is drained. If the timeout expires, the
-  pin stays.`, f.FlagSet)
+  pin stays, but a request that the owner has not accepted is withdrawn.`, c.flags(nil).FlagSet)
 }
 
-func (c *moveCommand) flags(out io.Writer) (*operatorFlags, *string) {
-	f := newOperatorFlags("move", out)
-	return f, f.String("to", "", "`node` to move the address to")
+type moveFlags struct {
+	*operatorFlags
+	to  string
+	pin bool
+}
+
+func (c *moveCommand) flags(out io.Writer) *moveFlags {
+	f := &moveFlags{operatorFlags: newOperatorFlags("move", out)}
+	f.StringVar(&f.to, "to", "", "`node` to move the address to")
+	f.BoolVar(&f.pin, "pin", true, "pin the address to the node; -pin=false leaves failover on")
+	return f
 }
 
 func (c *moveCommand) Run(args []string) int {
-	f, to := c.flags(c.stderr)
+	f := c.flags(c.stderr)
 	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
-		out, err := o.Move(ctx, vip, *to)
-		switch {
-		case errors.Is(err, operator.ErrPending):
-			return fmt.Errorf("%w; it stays pinned to %s until %s", err, out.Node, f.hint("unpin", vip))
-		case err != nil:
+		if f.pin {
+			return c.pin(ctx, o, vip, f.to, f.hint("unpin", vip))
+		}
+		out, err := o.HandOver(ctx, vip, f.to)
+		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.stdout, "%s, pinned there until %s\n", transition(out), f.hint("unpin", vip))
+		_, err = fmt.Fprintf(c.stdout, "%s, not pinned\n", transition(out))
 		return err
 	})
+}
+
+// pin is "move" with a pin. undo is the command line that removes the pin.
+func (c *moveCommand) pin(ctx context.Context, o *operator.Operator, vip, to, undo string) error {
+	out, err := o.Move(ctx, vip, to)
+	switch {
+	case errors.Is(err, operator.ErrPending):
+		return fmt.Errorf("%w; it stays pinned to %s, without failover, until %s", err, out.Node, undo)
+	case err != nil:
+		return err
+	}
+	_, err = fmt.Fprintf(c.stdout, "%s, pinned there until %s\n"+
+		"Failover is off: if %s stops or fails, the address stays down. Use -pin=false to move without a pin.\n", transition(out), undo, out.Node)
+	return err
 }
 
 type unpinCommand struct{ stdout, stderr io.Writer }

@@ -9,6 +9,7 @@ import (
 // operatorFaults are what operators and their services do.
 var operatorFaults = []kind{
 	{name: "move", weight: 6, shortest: 100 * ms, longest: 10 * sec, begin: move, address: true, followed: true},
+	{name: "move without a pin", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: moveWithoutPin, address: true},
 	{name: "release and hold", weight: 3, shortest: 100 * ms, longest: 10 * sec, begin: releaseAndHold, address: true, followed: true},
 	{name: "release", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: release, address: true},
 	{name: "drain", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: drain, followed: true},
@@ -29,6 +30,14 @@ func (c *cluster) written(key, value string) func() {
 
 func move(c *cluster, f fault) func() {
 	return c.written(c.keys.Pin(c.addrs[f.addr].String()), c.at(f).name)
+}
+
+func moveWithoutPin(c *cluster, f fault) func() {
+	pair := c.consul.Get(c.lockKey(f))
+	if pair == nil {
+		return nil
+	}
+	return c.written(c.keys.Release(c.addrs[f.addr].String()), state.RequestTo(state.ParseRecord(pair.Value).Node, c.at(f).name))
 }
 
 func releaseAndHold(c *cluster, f fault) func() {
