@@ -17,7 +17,7 @@ session_prefix "" {
 # rules:
 #
 #   key "consul-vip/10.77.0.100/pin"     { policy = "write" }  # move, unpin, release -hold
-#   key "consul-vip/10.77.0.100/release" { policy = "write" }  # release
+#   key "consul-vip/10.77.0.100/release" { policy = "write" }  # release, move -pin=false
 #   key_prefix "consul-vip/.drain/"      { policy = "write" }  # drain, undrain
 #   agent_prefix ""                      { policy = "read" }   # drain and undrain without -node
 #

@@ -98,6 +98,7 @@ _consul_vip_command() {
             '-http-addr=address'
             '-namespace=name'
             '-partition=name'
+            '-pin'
             '-prefix=prefix'
             '-timeout=duration'
             '-tls-server-name=name'

@@ -85,6 +85,7 @@ complete -c consul-vip -n '__fish_seen_subcommand_from move' -o datacenter -x -d
 complete -c consul-vip -n '__fish_seen_subcommand_from move' -o http-addr -x -d 'address of the Consul agent, host:port or URL'
 complete -c consul-vip -n '__fish_seen_subcommand_from move' -o namespace -x -d 'name of the namespace (Consul Enterprise)'
 complete -c consul-vip -n '__fish_seen_subcommand_from move' -o partition -x -d 'name of the admin partition (Consul Enterprise)'
+complete -c consul-vip -n '__fish_seen_subcommand_from move' -o pin -d 'pin the address to the node; -pin=false leaves failover on (default true)'
 complete -c consul-vip -n '__fish_seen_subcommand_from move' -o prefix -x -d 'KV prefix, as in the configuration of the instances (default "consul-vip")'
 complete -c consul-vip -n '__fish_seen_subcommand_from move' -o timeout -x -d 'maximum time to wait, a duration such as 30s (default 15s)'
 complete -c consul-vip -n '__fish_seen_subcommand_from move' -o tls-server-name -x -d 'server name to expect in Consul\'s certificate'
