@@ -28,6 +28,7 @@ test)
 	need prometheus command -v promtool              # it reads the alerts and the metrics
 	need zsh command -v zsh                          # it completes command lines, as bash does
 	need fish command -v fish                        # so does this one
+	need keepalived command -v keepalived            # import is compared with it
 	need mandoc command -v mandoc                    # it reads the manual pages
 	need mkdocs command -v mkdocs                    # it writes the documentation as a site
 	need lintian command -v lintian                  # it reads the packages of a release

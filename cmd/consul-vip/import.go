@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/keepalived"
+	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/internal/textfile"
 )
 
 type importCommand struct {
@@ -21,10 +23,11 @@ func (*importCommand) Synopsis() string { return "Convert a keepalived configura
 
 func (c *importCommand) Help() string {
 	fs, _ := c.flags(nil)
-	return help("import [-config-id=ID] FILE|-", `
-  Reads a keepalived configuration, from FILE or from standard input, and prints the
-  equivalent consul-vip configuration. Comments name each line that has no counterpart,
-  with the reason. It changes nothing, and needs neither keepalived nor Consul:
+	return help("import [-config-id=ID] [-strict] FILE|-", `
+  Reads a keepalived configuration with its includes, from FILE or from standard input,
+  and prints the equivalent consul-vip configuration. Each line that has another effect
+  than under keepalived gets a comment, and a warning on standard error. It changes
+  nothing, and needs neither keepalived nor Consul:
 
     consul-vip import /etc/keepalived/keepalived.conf > vip.hcl
     consul-vip validate vip.hcl
@@ -32,59 +35,82 @@ func (c *importCommand) Help() string {
   Run it on each host, because priorities differ. docs/keepalived.md describes the
   migration.
 
-  Exit codes: 0 converted, 1 failure, 2 usage, 3 FILE cannot be read or converted.`, fs)
+  Exit codes: 0 converted, 1 failure or a warning with -strict, 2 usage, 3 FILE cannot be
+  read or converted.`, fs)
 }
 
-func (c *importCommand) flags(out io.Writer) (*flag.FlagSet, *string) {
-	fs := flagSet("import", out)
-	return fs, fs.String("config-id", "", "read lines that begin with @ as on the host with this `id`, as keepalived -i does (default: this host's name up to the first dot)")
+type importOptions struct {
+	id     string
+	strict bool
+}
+
+func (c *importCommand) flags(out io.Writer) (*flag.FlagSet, *importOptions) {
+	fs, o := flagSet("import", out), new(importOptions)
+	fs.StringVar(&o.id, "config-id", "", "read lines that begin with @ as on the host with this `id`, as keepalived -i does (default: this host's name up to the first dot)")
+	fs.BoolVar(&o.strict, "strict", false, "exit with code 1 if there is a warning; the configuration is still printed")
+	return fs, o
 }
 
 func (c *importCommand) Run(args []string) int {
-	fs, id := c.flags(c.stderr)
+	fs, o := c.flags(c.stderr)
 	if err := parse(fs, args); err != nil {
 		return exitCode(err)
 	}
 	if fs.NArg() != 1 {
 		return report(c.stderr, usageError("import needs one file, or - for standard input"))
 	}
-	return report(c.stderr, c.convert(fs.Arg(0), *id))
+	return report(printable.Writer(c.stderr), c.convert(fs.Arg(0), o))
 }
 
-// errImport means that a configuration of keepalived cannot be read or converted.
+// errImport means that a keepalived configuration cannot be read or converted.
 var errImport = errors.New("cannot import")
 
-// convert prints the configuration for a file.
-func (c *importCommand) convert(name, id string) error {
-	text, err := c.read(name)
+// convert prints the configuration for a file, and its warnings.
+func (c *importCommand) convert(name string, o *importOptions) error {
+	source, err := importSource(name, o.id)
 	if err != nil {
-		return fmt.Errorf("%w %s: %w", errImport, name, err)
-	}
-	source := keepalived.Source{Name: filepath.Base(name), ID: id}
-	if name == "-" {
-		source.Name = "standard input"
-	}
-	if source.Dir, err = filepath.Abs(filepath.Dir(name)); err != nil {
 		return err
 	}
-	if id == "" {
-		host, err := os.Hostname()
-		if err != nil {
-			return err
-		}
-		source.ID, _, _ = strings.Cut(host, ".")
-	}
-	converted, err := keepalived.Import(text, source)
+	text, err := c.read(name)
 	if err != nil {
 		return fmt.Errorf("%w %s: %w", errImport, source.Name, err)
 	}
-	_, err = c.stdout.Write(converted)
-	return err
+	result, err := keepalived.Import(string(text), source)
+	if err != nil {
+		return fmt.Errorf("%w %s: %w", errImport, source.Name, err)
+	}
+	if _, err := c.stdout.Write(result.HCL); err != nil {
+		return err
+	}
+	for _, w := range result.Warnings {
+		fmt.Fprintln(c.stderr, w)
+	}
+	if o.strict && len(result.Warnings) > 0 {
+		return errors.New("the result behaves differently than keepalived, which -strict does not allow")
+	}
+	return nil
 }
 
 func (c *importCommand) read(name string) ([]byte, error) {
 	if name == "-" {
-		return io.ReadAll(c.stdin)
+		return textfile.ReadAll(c.stdin, keepalived.MaxSize)
 	}
-	return os.ReadFile(name)
+	return textfile.Read(name, keepalived.MaxSize)
+}
+
+// importSource describes a file, or "-" for standard input, on this host.
+func importSource(name, id string) (s keepalived.Source, err error) {
+	s = keepalived.Source{Name: filepath.Base(name), ID: id, Root: os.DirFS("/")}
+	if name == "-" {
+		s.Name = "standard input"
+	}
+	if id == "" {
+		host, err := os.Hostname()
+		if err != nil {
+			return s, err
+		}
+		s.ID, _, _ = strings.Cut(host, ".")
+	}
+	s.Dir, err = filepath.Abs(filepath.Dir(name))
+	return s, err
 }

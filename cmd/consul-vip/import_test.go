@@ -16,6 +16,9 @@ func TestImport(t *testing.T) {
 	dir := t.TempDir()
 	good, bad := filepath.Join(dir, "keepalived.conf"), filepath.Join(dir, "bad.conf")
 	require.NoError(t, os.WriteFile(good, []byte(sample), 0o600))
+	differs, marked := filepath.Join(dir, "differs.conf"), filepath.Join(dir, "marked.conf")
+	require.NoError(t, os.WriteFile(differs, []byte("include keepalived.conf\nstatic_routes {\n}\n"), 0o600))
+	require.NoError(t, os.WriteFile(marked, []byte("\ufeff"+sample+"# Gr\xfc\xdfe\n"), 0o600))
 	require.NoError(t, os.WriteFile(bad, []byte("vrrp_instance A {"), 0o600))
 
 	tests := map[string]struct {
@@ -23,15 +26,20 @@ func TestImport(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		"nothing":        {nil, exitUsage, "", "needs one file"},
-		"two files":      {[]string{good, bad}, exitUsage, "", "needs one file"},
-		"unknown flag":   {[]string{"-i", good}, exitUsage, "", "-i"},
-		"help":           {[]string{"-h"}, exitOK, "-config-id", ""},
-		"one host":       {[]string{"-config-id=h1", good}, exitOK, "255 - 150", ""},
-		"another host":   {[]string{"-config-id=h2", good}, exitOK, "255 - 50", ""},
-		"standard input": {[]string{"-config-id=h1", "-"}, exitOK, "From standard input", ""},
-		"no such file":   {[]string{filepath.Join(dir, "none")}, exitConfig, "", "none: no such file"},
-		"bad file":       {[]string{bad}, exitConfig, "", "cannot import bad.conf: line 1: the block of vrrp_instance has no end"},
+		"nothing":         {nil, exitUsage, "", "needs one file"},
+		"two files":       {[]string{good, bad}, exitUsage, "", "needs one file"},
+		"unknown flag":    {[]string{"-i", good}, exitUsage, "", "-i"},
+		"help":            {[]string{"-h"}, exitOK, "-config-id", ""},
+		"one host":        {[]string{"-config-id=h1", good}, exitOK, "255 - 150", ""},
+		"another host":    {[]string{"-config-id=h2", good}, exitOK, "255 - 50", ""},
+		"standard input":  {[]string{"-config-id=h1", "-"}, exitOK, "from standard input", ""},
+		"a warning":       {[]string{differs}, exitOK, "Warning: line 2, static_routes", "differs.conf: line 2: Warning: static_routes"},
+		"strict":          {[]string{differs, "-strict"}, exitFailure, "Warning: line 2, static_routes", "differs.conf: line 2: Warning: static_routes"},
+		"strict and same": {[]string{"-strict", good}, exitOK, "vip ", ""},
+		"BOM and Latin-1": {[]string{"-strict", marked}, exitOK, "vip ", ""},
+		"endless device":  {[]string{"/dev/zero"}, exitConfig, "", "size limit of 4 MiB"},
+		"no such file":    {[]string{filepath.Join(dir, "none")}, exitConfig, "", "none: no such file"},
+		"bad file":        {[]string{bad}, exitConfig, "", "cannot import bad.conf: line 1: the block of vrrp_instance has no end"},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -44,6 +52,9 @@ func TestImport(t *testing.T) {
 			}
 			assert.Contains(t, stdout.String(), test.stdout)
 			assert.Contains(t, stderr.String(), test.stderr)
+			if test.stderr == "" {
+				assert.Empty(t, stderr.String())
+			}
 			if test.stdout == "" {
 				assert.Empty(t, stdout.String())
 			}

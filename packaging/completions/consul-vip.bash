@@ -84,6 +84,7 @@ _consul_vip_command() {
     import)
         flags=(
             '-config-id=id'
+            '-strict'
             '-help'
         )
         kind='FILE'

@@ -73,6 +73,7 @@ complete -c consul-vip -n '__fish_seen_subcommand_from drain' -o help -d 'show t
 complete -c consul-vip -n __fish_use_subcommand -a import -d 'Convert a keepalived configuration'
 complete -c consul-vip -n '__fish_seen_subcommand_from import' -x
 complete -c consul-vip -n '__fish_seen_subcommand_from import' -o config-id -x -d 'read lines that begin with @ as on the host with this id, as keepalived -i does (default: this host\'s name up to the first dot)'
+complete -c consul-vip -n '__fish_seen_subcommand_from import' -o strict -d 'exit with code 1 if there is a warning; the configuration is still printed'
 complete -c consul-vip -n '__fish_seen_subcommand_from import' -o help -d 'show the help text'
 
 complete -c consul-vip -n __fish_use_subcommand -a move -d 'Move an address to another node'

@@ -2,193 +2,168 @@ package keepalived
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"slices"
+	"net"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// track is something on which a vrrp_instance depends.
-type track struct {
-	kind    string // the keyword: track_script, track_process or track_interface
-	name    string
-	line    int
-	weight  string // "": that of the script or process
-	reverse bool
+// check is a check block.
+type check struct {
+	config.Check
+	comment
 }
 
-// tracksOf reads a list of what is tracked.
-func tracksOf(list *directive) (tracks []track) {
-	for _, d := range list.block {
-		t := track{kind: list.keyword(), name: d.keyword(), line: d.line, reverse: slices.Contains(d.words, "reverse")}
-		if at := slices.Index(d.words, "weight"); at >= 0 && at+1 < len(d.words) {
-			t.weight = d.words[at+1]
-		}
-		tracks = append(tracks, t)
-	}
-	return tracks
-}
-
-// requirement is what the addresses of an instance require.
-type requirement struct {
-	names       []string
-	whenNoneFit config.WhenNoneFit
-}
-
-// require makes checks of what an instance tracks. In keepalived, something without a weight
-// takes the addresses down where it fails, on all hosts if need be; with a weight, one host
-// keeps them.
-func (c *converter) require(i *instance) (r requirement, err error) {
-	links, tracks := i.links(), i.tracks
-	if len(links) > 1 {
-		tracks = slices.Concat(tracks, links) // keepalived takes all addresses down when one of them fails
-	}
-	weighted := false
-	for _, t := range tracks {
-		if t.kind == "track_interface" && len(links) == 1 && links[0].name == t.name {
-			continue // the agent watches the link of an address by itself
-		}
-		k, err := c.check(t)
-		switch {
-		case errors.Is(err, errUndefined):
-			i.note("line %d, %s: %v.", t.line, t.name, err)
-			continue
-		case err != nil:
-			return r, err
-		case t.reverse || k.reverse:
-			i.note("line %d, %s reverse: a check cannot be reversed.", t.line, t.name)
-			continue
-		case slices.Contains(r.names, k.Name):
-			continue
-		}
-		r.names = append(r.names, k.Name)
-		if weight := cmp.Or(t.weight, k.weight); weight != "" && weight != "0" {
-			weighted = true
-			i.note("line %d, %s weight %s: there are no weights. Where this fails, the address goes to another host, whatever the priorities.", t.line, t.name, weight)
-		}
-	}
-	if len(r.names) > 0 && !weighted {
-		r.whenNoneFit = config.NoneFitRelease
-	}
-	return r, nil
-}
-
-// errUndefined means that something is tracked, and the file does not say what it is.
-var errUndefined = errors.New("the file does not say what this is")
-
-// check returns the check for something that is tracked. It makes each once.
+// check returns the check for a track. All tracks of one thing share it.
 func (c *converter) check(t track) (*check, error) {
-	key := t.kind + " " + t.name
-	if k := c.checks[key]; k != nil {
+	if k := c.checks[t.blockID]; k != nil {
 		return k, nil
 	}
-	var k *check
-	var err error
-	switch t.kind {
-	case "track_interface":
-		k, err = carrier(t)
-	case "track_script":
-		k, err = describe(c.scripts, t.name)
-	case "track_process":
-		k, err = describe(c.processes, t.name)
+	k := &check{Check: config.Check{Name: c.checkNames.unique(t.name), Interval: time.Second, Rise: 1, Fall: 1}}
+	c.checks[t.blockID], c.out.checks = k, append(c.out.checks, k)
+	if t.kind == kindInterface {
+		return k, k.carrier(t)
 	}
-	if err != nil {
-		return nil, err
-	}
-	k.Name = c.unique(t.name)
-	c.checks[key] = k
-	c.out.checks = append(c.out.checks, k)
-	return k, nil
+	return k, k.read(c.defined[t.blockID])
 }
 
-// unique makes a name that no other check and no hook has.
-func (c *converter) unique(name string) string {
-	name = segment(name)
-	unique := name
-	for n := 2; c.names[unique]; n++ {
-		unique = fmt.Sprintf("%s-%d", name, n)
-	}
-	c.names[unique] = true
-	return unique
-}
-
-// carrier checks that a link has a carrier.
-func carrier(t track) (*check, error) {
+// carrier makes the check test that an interface has a carrier.
+func (k *check) carrier(t track) error {
 	iface, err := interfaceName(t.name)
 	if err != nil {
-		return nil, fmt.Errorf("line %d: %w", t.line, err)
+		return t.entry.at.wrap(err)
 	}
-	k := newCheck(t.line, t.kind+" "+t.name)
+	k.title = fmt.Sprintf("interface %s, %s", iface, t.entry.at)
 	k.Command = []string{"grep", "-q", "1", "/sys/class/net/" + iface + "/carrier"}
-	return k, nil
+	return nil
 }
 
-// newCheck returns a check with the defaults of keepalived.
-func newCheck(line int, title string) *check {
-	return &check{title: fmt.Sprintf("%s, line %d", title, line), Check: config.Check{Interval: time.Second, Rise: 1, Fall: 1}}
-}
-
-// describe makes a check of the vrrp_script or vrrp_track_process with a name.
-func describe(list []*directive, name string) (*check, error) {
-	at := slices.IndexFunc(list, func(d *directive) bool { return d.argument() == name })
-	if at < 0 {
-		return nil, errUndefined
-	}
-	k := newCheck(list[at].line, list[at].String())
-	for _, s := range list[at].block {
-		if err := k.setting(s); err != nil {
-			return nil, fmt.Errorf("line %d: %w", s.line, err)
+// read reads a vrrp_script or a vrrp_track_process.
+func (k *check) read(block *directive) error {
+	k.comment = titled(block)
+	var timeout *directive
+	for _, d := range block.block {
+		if err := k.setting(d); err != nil {
+			return d.at.wrap(err)
+		}
+		if d.keyword() == "timeout" {
+			timeout = d
 		}
 	}
 	if k.Command == nil && k.TCP == "" {
-		return nil, fmt.Errorf("line %d: %s does not say what to run", list[at].line, list[at])
+		return block.at.wrap(fmt.Errorf("%s %s does not say what to run", block.keyword(), block.argument()))
 	}
-	k.limit()
-	return k, nil
+	interval, tooLong := k.Interval, k.Timeout > k.Interval
+	if k.Interval, k.Timeout = schedule(k.Interval, k.Timeout); tooLong {
+		k.warn(timeout, "a timeout must be shorter than the interval, so the check runs every %s instead of every %s", k.Interval, interval)
+	}
+	return nil
+}
+
+// margin separates a timeout from an equal interval, which consul-vip does not accept.
+const margin = 10 * time.Millisecond
+
+// schedule returns the interval and the timeout of a check. It keeps a timeout that is set, since
+// a shorter one would fail a slow script for ever. In keepalived the default is the interval.
+func schedule(interval, timeout time.Duration) (_, _ time.Duration) {
+	timeout = min(cmp.Or(timeout, interval-margin), longest-margin)
+	return max(interval, timeout+margin), timeout
 }
 
 // setting reads a directive of a vrrp_script or a vrrp_track_process.
-func (k *check) setting(s *directive) (err error) {
-	switch s.keyword() {
+func (k *check) setting(d *directive) (err error) {
+	switch d.keyword() {
 	case "script":
-		err = k.script(s)
+		err = k.script(d)
 	case "process":
-		k.Command = process(s.words[1:])
-		k.notes = append(k.notes, hidden)
+		k.process(d)
 	case "interval":
-		k.Interval, err = seconds(s, 100*time.Millisecond)
+		k.Interval, err = k.period(d)
 	case "timeout":
-		k.Timeout, err = seconds(s, time.Millisecond)
+		k.Timeout, err = k.period(d)
 	case "rise":
-		k.Rise, err = runs(s)
+		k.Rise, err = k.runs(d)
 	case "fall":
-		k.Fall, err = runs(s)
-	case "weight":
-		k.weight, k.reverse = s.argument(), k.reverse || slices.Contains(s.words, "reverse")
-	case "init_fail", "full_command": // as always here
+		k.Fall, err = k.runs(d)
+	case "weight": // see defaultWeighting
 	default:
-		k.reverse = k.reverse || s.keyword() == "quorum_max" && s.argument() == "0" // the process must not run
-		k.notes = append(k.notes, leftOut(s))
+		k.leaveOut(d)
 	}
 	return err
 }
 
-// runs reads rise and fall. keepalived takes 0 for 1.
-func runs(d *directive) (int, error) {
-	n, err := number(d, 0, 1<<30)
-	return min(max(n, 1), 100), err
+// period reads interval or timeout. keepalived reads 0 as 1.
+func (k *check) period(d *directive) (time.Duration, error) {
+	const shortest = 100 * time.Millisecond
+	period, err := seconds(&k.comment, d)
+	if period = cmp.Or(period, time.Second); period < shortest {
+		k.warn(d, "it becomes %s, the minimum", shortest)
+	}
+	return max(period, shortest), err
 }
 
-// limit makes the timeout shorter than the interval. In keepalived, it is the interval if the
-// file does not say otherwise.
-func (k *check) limit() {
-	most := k.Interval - k.Interval/10
-	if k.Timeout > k.Interval {
-		k.notes = append(k.notes, fmt.Sprintf("The timeout was %s, and must be less than the interval here.", k.Timeout))
+// runs reads rise or fall. keepalived reads 0 as 1.
+func (k *check) runs(d *directive) (int, error) {
+	const most = 100
+	n, err := number(d, 0, 1<<30)
+	if n > most {
+		k.warn(d, "it becomes %d, the maximum", most)
 	}
-	if k.Timeout == 0 || k.Timeout > most {
-		k.Timeout = most
+	return min(max(n, 1), most), err
+}
+
+// connects matches a script that only opens a TCP connection to this host, by a feature of bash.
+var connects = regexp.MustCompile(`^<\s*/dev/tcp/(localhost|127\.0\.0\.1)/([1-9][0-9]{0,4})$`)
+
+// script reads the program of a vrrp_script. Of several, the last one counts.
+func (k *check) script(d *directive) error {
+	s, err := parseScript(d)
+	if err != nil {
+		return err
 	}
+	if s.trailing {
+		k.warn(d, "keepalived ignores arguments outside the script's quotes, so they are left out")
+	}
+	k.Command, k.TCP = nil, ""
+	if match := connects.FindStringSubmatch(s.text); match != nil {
+		if _, err := strconv.ParseUint(match[2], 10, 16); err == nil {
+			k.TCP = net.JoinHostPort(match[1], match[2])
+			return nil
+		}
+	}
+	s.review(&k.comment, d)
+	k.Command = s.command()
+	if args := s.args; len(args) == 3 && path.Base(args[0]) == "killall" && args[1] == "-0" {
+		k.remark(d, "killall -0 becomes pgrep, because only root may signal the processes of other users")
+		k.Command = pgrep(args[2:])
+	}
+	return nil
+}
+
+// process reads the process of a vrrp_track_process. Of several, the first one counts.
+func (k *check) process(d *directive) {
+	switch {
+	case k.Command != nil:
+		k.remark(d, onlyFirst)
+	case len(d.words) > 1:
+		k.Command = pgrep(d.words[1:])
+		k.warn(d, "pgrep searches for it once a second, and %s", hiddenProcesses)
+	}
+}
+
+// commLength is how much of a process's name the kernel keeps (TASK_COMM_LEN).
+const commLength = 15
+
+// pgrep returns a command that succeeds while a process with this name or command line runs.
+func pgrep(args []string) []string {
+	if len(args) > 1 {
+		return exactly([]string{"pgrep", "-fx", regexp.QuoteMeta(strings.Join(args, " "))})
+	}
+	name := path.Base(args[0])
+	return exactly([]string{"pgrep", "-x", regexp.QuoteMeta(name[:min(len(name), commLength)])})
 }

@@ -2,76 +2,121 @@ package keepalived
 
 import "slices"
 
-// group is a vrrp_sync_group.
-type group struct {
+// syncGroup is a vrrp_sync_group.
+type syncGroup struct {
 	*directive
-	members []*instance
+	comment
+	list    *directive // the block group, or nil
+	weights bool       // sync_group_tracking_weight
 	tracks  []track
-	notify  map[string]*directive
+	notify  notifiers
 }
 
-// syncGroups reads the groups, and has the members of each depend on the same things. So they
-// prefer the same hosts, although each address has a lock of its own.
-func (c *converter) syncGroups() (groups []group) {
-	for _, d := range c.groups {
-		g := group{directive: d, notify: map[string]*directive{}}
-		for _, s := range d.block {
-			g.setting(c, s)
+// syncGroup reads a vrrp_sync_group.
+func (c *converter) syncGroup(block *directive) *syncGroup {
+	g := &syncGroup{directive: block, comment: titled(block), notify: notifiers{}}
+	for _, d := range block.block {
+		switch keyword := d.keyword(); {
+		case keyword == "group" && g.list == nil:
+			g.list = d
+		case keyword == "group":
+			g.warn(d, onlyFirst)
+		case keyword == "sync_group_tracking_weight", keyword == "global_tracking":
+			g.weights = true
+		case tracked[keyword] != "":
+			g.tracks = append(g.tracks, c.tracks(&g.comment, d)...)
+		case isNotify(keyword):
+			g.notify.add(&g.comment, d)
+		default:
+			g.leaveOut(d)
 		}
-		for _, i := range g.members {
-			if i.iface != "" {
-				g.tracks = append(g.tracks, track{kind: "track_interface", name: i.iface, line: i.line})
-			}
-			g.tracks = append(g.tracks, i.tracks...)
-		}
-		for n := range g.tracks {
-			g.tracks[n].weight = "0" // keepalived does the same (keepalived.conf(5), "VRRP synchronization group(s)")
-		}
-		for _, i := range g.members {
-			i.tracks = g.tracks
-		}
-		if len(g.members) > 1 {
-			c.out.remark("line %d, %s: there are no groups. All addresses of this one require the same checks, so they usually move together. Give them the same priorities on a host.", d.line, d)
-		}
-		groups = append(groups, g)
 	}
-	return groups
+	return g
 }
 
-// setting reads a directive of a vrrp_sync_group.
-func (g *group) setting(c *converter, s *directive) {
-	switch s.keyword() {
-	case "group":
-		for _, name := range s.block {
-			for _, word := range name.words {
-				at := slices.IndexFunc(c.instances, func(i *instance) bool { return i.argument() == word })
-				if at < 0 {
-					c.out.remark("line %d, %s: %v.", name.line, word, errUndefined)
-					continue
-				}
-				g.members = append(g.members, c.instances[at])
+// join adds the listed instances to the group, and reports whether there is one.
+func (g *syncGroup) join(instances map[string]*instance) (joined bool) {
+	if g.list == nil {
+		return false
+	}
+	for _, entry := range g.list.block {
+		valid := true
+		for _, name := range entry.words {
+			if i := instances[name]; i != nil && i.sync == nil {
+				i.sync, joined = g, true
+			} else {
+				valid = false
 			}
 		}
-	case "track_script", "track_process", "track_interface":
-		g.tracks = append(g.tracks, tracksOf(s)...)
-	case "notify", "notify_master", "notify_backup", "notify_fault", "notify_stop":
-		keepFirst(g.notify, s, c.out.remark)
-	default:
-		c.out.remark("%s", leftOut(s))
+		if !valid {
+			g.warn(entry, "keepalived ignores a member that is no vrrp_instance or is already in a group, so it is left out")
+		}
 	}
+	return joined
 }
 
-// subjects are all instances and groups, with the addresses that they have here.
-func (c *converter) subjects(groups []group) (all []subject) {
+// unit is a set of addresses that move together: a sync group, or an instance outside all groups.
+type unit struct {
+	sync    *syncGroup // or nil
+	members []*instance
+
+	group    string // the name of its group block, or "" for a single vip block
+	election election
+	requirement
+}
+
+// units returns the units in the order of their first instances.
+func (c *converter) units() (units []*unit) {
+	byName := map[string]*instance{}
 	for _, i := range c.instances {
-		all = append(all, subject{"INSTANCE", i.argument(), i.priority, i.served(), i.notify})
+		byName[i.argument()] = i
 	}
-	for _, g := range groups {
-		s := subject{kind: "GROUP", name: g.argument(), notify: g.notify} // keepalived tells 0 as its priority
-		for _, i := range g.members {
-			s.addresses = append(s.addresses, i.served()...)
+	for _, g := range c.groups {
+		if !g.join(byName) {
+			c.out.top.warn(g.directive, "keepalived ignores a group without members, so it is left out")
 		}
-		all = append(all, s)
 	}
-	return all
+	bySync := map[*syncGroup]*unit{}
+	for _, i := range c.instances {
+		u := bySync[i.sync]
+		if u == nil || i.sync == nil {
+			u = &unit{sync: i.sync}
+			units, bySync[i.sync] = append(units, u), u
+		}
+		u.members = append(u.members, i)
+	}
+	return units
+}
+
+// unit converts the placement, the checks and the scripts of a unit.
+func (c *converter) unit(u *unit) (err error) {
+	at := slices.IndexFunc(u.members, func(i *instance) bool { return len(i.vips) > 0 })
+	if at < 0 {
+		for _, i := range u.members {
+			c.out.top.warn(i.directive, "it is left out, because it has no address that consul-vip can serve; %s", withoutAddress)
+			c.out.top.notes = append(c.out.top.notes, i.notes...)
+		}
+		return nil
+	}
+	first := u.members[at]
+	for _, i := range u.members {
+		i.resolve(c.strict)
+	}
+	u.election = first.election
+	for _, i := range u.members {
+		if !i.sameAs(u.election) {
+			i.warn(i.directive, "a group has one priority and one setting for preemption, and takes those of the instance in %s", first.at)
+		}
+	}
+	switch {
+	case u.sync != nil:
+		u.group = c.groupNames.unique(u.sync.argument())
+	case len(first.vips) > 1:
+		u.group = c.groupNames.unique(first.argument())
+	}
+	if u.requirement, err = c.require(u); err != nil {
+		return err
+	}
+	c.out.units = append(c.out.units, u)
+	return c.hooks(u)
 }

@@ -2,101 +2,124 @@ package keepalived
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// subject is what has scripts that are run when its state changes: an instance or a group.
-type subject struct {
-	kind, name string // as keepalived tells them to a script
-	priority   int
-	addresses  []netip.Addr
-	notify     map[string]*directive
+// hook is a hook block.
+type hook struct {
+	comment
+	name    string
+	on      []config.HookEvent
+	command []string
+	unit    *unit // whose events count
 }
 
-// Events after which this host does not have the address any more.
+// hookTimeout is the longest that a hook can have. keepalived sets its scripts no limit.
+const hookTimeout = 5 * time.Minute
+
+// notifyKeywords name the scripts that keepalived runs when a state changes.
+var notifyKeywords = []string{"notify_master", "notify_backup", "notify_fault", "notify_stop", "notify"}
+
+func isNotify(keyword string) bool { return slices.Contains(notifyKeywords, keyword) }
+
+// notifiers holds the notify directives of an instance or a sync group, by keyword.
+type notifiers map[string]*directive
+
+func (n notifiers) add(notes *comment, d *directive) {
+	if n[d.keyword()] != nil {
+		notes.remark(d, onlyFirst)
+		return
+	}
+	n[d.keyword()] = d
+}
+
+// The events of an address.
 var (
-	onPurpose = []config.HookEvent{config.HookReleased}
-	byFailure = []config.HookEvent{config.HookLost, config.HookConflict}
+	onAcquire = []config.HookEvent{config.HookAcquired}
+	onRelease = []config.HookEvent{config.HookReleased}
+	onFailure = []config.HookEvent{config.HookLost, config.HookConflict}
 )
 
-// scripts are the keywords for the scripts of one state, the state, and when a hook runs them.
-// The address has left this host by one of onPurpose and byFailure. If a file has no script for
-// one of the two, that for the other one does both.
-func (s subject) scripts() map[string][]config.HookEvent {
-	events := map[string][]config.HookEvent{"notify_master": {config.HookAcquired}}
+// events returns the events for the script of each state. If a file has no script for either a
+// release or a failure, the script for the other handles both.
+func (n notifiers) events() map[string][]config.HookEvent {
 	first := func(keywords ...string) string {
-		at := slices.IndexFunc(keywords, func(k string) bool { return s.notify[k] != nil })
+		at := slices.IndexFunc(keywords, func(k string) bool { return n[k] != nil })
 		return keywords[max(at, 0)]
 	}
-	planned := first("notify_backup", "notify_stop", "notify_fault")
+	released := first("notify_backup", "notify_stop", "notify_fault")
 	failed := first("notify_fault", "notify_backup", "notify_stop")
-	events[planned] = append(events[planned], onPurpose...)
-	events[failed] = append(events[failed], byFailure...)
+	events := map[string][]config.HookEvent{"notify_master": onAcquire, released: onRelease}
+	events[failed] = slices.Concat(events[failed], onFailure)
 	return events
 }
 
-// keepFirst adds the script of a state, as keepalived does: it runs only the first one.
-func keepFirst(scripts map[string]*directive, d *directive, note func(format string, args ...any)) {
-	if scripts[d.keyword()] != nil {
-		note("line %d, %s: keepalived runs only the first one.", d.line, d)
-		return
-	}
-	scripts[d.keyword()] = d
+// subject is an instance or a sync group, as keepalived describes it to a notify script.
+type subject struct {
+	kind, name string
+	priority   int
+	notify     notifiers
+	notes      *comment
 }
 
-// hooks converts the scripts of a subject.
-func (c *converter) hooks(s subject) error {
-	if len(s.addresses) == 0 {
-		return nil
+// hooks converts the notify scripts of a unit. The members of a sync group change their state
+// together, so the script of each runs once for the group.
+func (c *converter) hooks(u *unit) error {
+	var subjects []subject
+	for _, i := range u.members {
+		subjects = append(subjects, subject{"INSTANCE", i.argument(), i.priority, i.notify, &i.comment})
 	}
-	events := s.scripts()
-	for _, keyword := range []string{"notify_master", "notify_backup", "notify_fault", "notify_stop"} {
-		d := s.notify[keyword]
-		if d == nil {
-			continue
-		}
-		if events[keyword] == nil {
-			c.out.remark("%s", leftOut(d))
-			continue
-		}
-		if err := c.hook(s, d, keyword[len("notify_"):], events[keyword]); err != nil {
-			return err
-		}
+	if g := u.sync; g != nil {
+		subjects = append(subjects, subject{"GROUP", g.argument(), 0, g.notify, &g.comment})
 	}
-	d := s.notify["notify"]
-	if d == nil {
-		return nil
-	}
-	for _, state := range []struct {
-		name, suffix string
-		on           []config.HookEvent
-	}{{"MASTER", "notify-master", []config.HookEvent{config.HookAcquired}}, {"BACKUP", "notify-backup", onPurpose}, {"FAULT", "notify-fault", byFailure}} {
-		// keepalived adds these arguments (keepalived.conf(5), "notify").
-		if err := c.hook(s, d, state.suffix, state.on, s.kind, s.name, state.name, strconv.Itoa(s.priority)); err != nil {
-			return err
+	for _, s := range subjects {
+		for _, keyword := range notifyKeywords {
+			if d := s.notify[keyword]; d != nil {
+				hooks, err := s.hooks(d)
+				if err != nil {
+					return d.at.wrap(err)
+				}
+				for _, h := range hooks {
+					h.name, h.unit = c.hookNames.unique(s.name+"-"+h.name), u
+					c.out.hooks = append(c.out.hooks, h)
+				}
+			}
 		}
 	}
 	return nil
 }
 
-// hook adds a hook that runs the script of a directive with more arguments.
-func (c *converter) hook(s subject, d *directive, suffix string, on []config.HookEvent, more ...string) error {
-	args, err := command(d.argument(), more...)
+// hooks converts one notify directive. The names of the hooks lack that of the subject.
+func (s subject) hooks(d *directive) ([]hook, error) {
+	program, err := parseScript(d)
 	if err != nil {
-		return fmt.Errorf("line %d: %w", d.line, err)
+		return nil, err
 	}
-	h := hook{title: fmt.Sprintf("%s of %s, line %d", d.keyword(), s.name, d.line)}
-	if len(d.words) > 2 {
-		h.notes = append(h.notes, fmt.Sprintf("It ran as %s: %s.", d.words[2], agentsUser))
+	notes := comment{title: fmt.Sprintf("%s of %s, %s", d.keyword(), s.name, d.at)}
+	program.review(&notes, d)
+	if program.trailing {
+		notes.warn(d, "the word after the script names a user, but %s", agentsUser)
 	}
-	h.Hook = config.Hook{Name: c.unique(s.name + "-" + suffix), On: on, Command: args}
-	if len(s.addresses) < len(c.out.vips()) {
-		h.VIPs = s.addresses
+	if d.keyword() != "notify_master" {
+		notes.warn(d, "a hook runs only where the addresses arrive or leave, never on a standby. A stop or a failed check counts as released, that is BACKUP")
 	}
-	c.out.hooks = append(c.out.hooks, h)
-	return nil
+	if d.keyword() == "notify" {
+		state := func(name string, on []config.HookEvent, notes comment) hook {
+			command := program.command(s.kind, s.name, name, strconv.Itoa(s.priority)) // keepalived.conf(5), "notify"
+			return hook{comment: notes, name: "notify-" + strings.ToLower(name), on: on, command: command}
+		}
+		title := comment{title: notes.title}
+		return []hook{state("MASTER", onAcquire, notes), state("BACKUP", onRelease, title), state("FAULT", onFailure, title)}, nil
+	}
+	on := s.notify.events()[d.keyword()]
+	if on == nil {
+		s.notes.warn(d, "it is left out: an agent that stops releases its addresses, which runs the script of notify_backup")
+		return nil, nil
+	}
+	return []hook{{comment: notes, name: strings.TrimPrefix(d.keyword(), "notify_"), on: on, command: program.command()}}, nil
 }

@@ -2,11 +2,14 @@ package keepalived
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
+	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -28,17 +31,16 @@ func TestSamples(t *testing.T) {
 			assert.Contains(t, string(notes), "`"+name+"`", "testdata/README.md does not say where the shape comes from")
 			src, err := os.ReadFile(sample)
 			require.NoError(t, err)
-			converted, err := Import(src, Source{Name: filepath.Base(sample), Dir: "/etc/keepalived", ID: "first"})
+			result, err := Import(string(src), Source{Name: filepath.Base(sample), Dir: "/etc/keepalived", ID: "first", Root: fstest.MapFS{}})
 			require.NoError(t, err)
-			_, err = config.Parse(name, converted)
-			require.NoError(t, err)
+			load(t, result)
 			golden := filepath.Join("testdata", name+".hcl")
 			if *update {
-				require.NoError(t, os.WriteFile(golden, converted, 0o644))
+				require.NoError(t, os.WriteFile(golden, result.HCL, 0o644))
 			}
 			want, err := os.ReadFile(golden)
 			require.NoError(t, err)
-			require.Equal(t, string(want), string(converted))
+			require.Equal(t, string(want), string(result.HCL))
 		})
 	}
 }
@@ -52,7 +54,7 @@ func TestPage(t *testing.T) {
 	_, rest, _ = strings.Cut(rest, "```hcl\n")
 	ours, _, _ := strings.Cut(rest, "```\n")
 	var lines []string
-	for line := range strings.Lines(imported(t, "vrrp_script"+theirs)) {
+	for line := range strings.Lines(string(imported(t, "vrrp_script"+theirs, nil).HCL)) {
 		if !strings.HasPrefix(line, "#") {
 			lines = append(lines, line)
 		}
@@ -60,77 +62,208 @@ func TestPage(t *testing.T) {
 	require.Equal(t, strings.TrimSpace(ours), strings.TrimSpace(strings.Join(lines, "")))
 }
 
-// inInstance is a configuration with these lines in its vrrp_instance, from line 3 on.
+// inInstance returns a configuration with these lines in its vrrp_instance, from line 3 on.
 func inInstance(lines string) string {
 	return "vrrp_instance A {\nvirtual_ipaddress { 10.77.0.100 }\n" + lines + "\n}\n"
 }
 
-func imported(t *testing.T, src string) string {
-	t.Helper()
-	converted, err := Import([]byte(src), Source{Name: "test", ID: "h1"})
-	require.NoError(t, err)
-	_, err = config.Parse("converted", converted)
-	require.NoError(t, err, "%s", converted)
-	return string(converted)
+// withScript returns a configuration that tracks a vrrp_script with these lines, from line 2 on.
+func withScript(lines string) string {
+	return "vrrp_script s {\n" + lines + "\n}\n" + inInstance("track_script { s }")
 }
 
-func TestImport(t *testing.T) {
-	script := func(lines string) string {
-		return inInstance("track_script { s }") + "vrrp_script s {\n" + lines + "\n}"
+// withProcess is withScript for a vrrp_track_process.
+func withProcess(lines string) string {
+	return "vrrp_track_process p {\n" + lines + "\n}\n" + inInstance("track_process { p }")
+}
+
+// scripts defines, in line 1, the script s without a weight and the script w with one.
+const scripts = "vrrp_script s { script /bin/s } vrrp_script w { weight 5 { } script /bin/w }\n"
+
+// inGroup returns a configuration with one line each in the sync group G and in its members A and
+// B: lines 3, 6 and 9.
+func inGroup(g, a, b string) string {
+	return scripts + "vrrp_sync_group G { group { A B }\n" + g + "\n}\n" +
+		"vrrp_instance A { virtual_ipaddress { 10.77.0.100 }\n" + a + "\n}\n" +
+		"vrrp_instance B { virtual_ipaddress { 10.77.0.101 }\n" + b + "\n}\n"
+}
+
+// source describes /etc/k/main.conf on a machine with these files.
+func source(files fstest.MapFS) Source {
+	return Source{Name: "main.conf", Dir: "/etc/k", ID: "h1", Root: files}
+}
+
+func imported(t *testing.T, text string, files fstest.MapFS) Result {
+	t.Helper()
+	result, err := Import(text, source(files))
+	require.NoError(t, err)
+	load(t, result)
+	return result
+}
+
+// load checks what holds for every result, and returns its configuration.
+func load(t *testing.T, r Result) *config.Config {
+	t.Helper()
+	cfg, err := config.Parse("converted.hcl", r.HCL)
+	require.NoError(t, err, "%s", r.HCL)
+	require.Equal(t, string(hclwrite.Format(r.HCL)), string(r.HCL))
+	require.Len(t, r.Warnings, strings.Count(unwrapped(r), "# - Warning: line "), "a comment for each warning in\n%s", r.HCL)
+	return cfg
+}
+
+// unwrapped returns the configuration with each note on one line.
+func unwrapped(r Result) string {
+	return strings.NewReplacer("\n#   ", " ", "\n  #   ", " ").Replace(string(r.HCL))
+}
+
+// warnedLines returns the lines that have warnings.
+func warnedLines(r Result) (lines []int) {
+	for _, w := range r.Warnings {
+		lines = append(lines, w.Line)
 	}
+	return lines
+}
+
+// TestSameBehaviour converts what needs no warning.
+func TestSameBehaviour(t *testing.T) {
+	const preemptsAtOnce = "preempt       = true\n  preempt_delay = \"1s\""
 	tests := map[string]struct{ src, want string }{
-		"priority":                  {inInstance("priority 255"), "priority = 0 # 255 - 255"},
-		"no priority":               {inInstance(""), "priority = 155 # 255 - 100"},
-		"no priority of a master":   {inInstance("state MASTER"), "priority = 0 # 255 - 255"},
-		"preempt":                   {inInstance("preempt_delay 0"), `preempt_delay = "1s"`},
-		"nopreempt of a master":     {inInstance("state MASTER\nnopreempt"), "line 4, nopreempt: keepalived ignores this with state MASTER"},
-		"interface after addresses": {inInstance("interface eth1"), `interface = "eth1"`},
-		"another interface":         {"vrrp_instance A { interface eth0\nvirtual_ipaddress {\n10.77.0.1 dev eth1\n} }", `interface = "eth1"`},
-		"address twice":             {inInstance("virtual_ipaddress {\n10.77.0.100/24\n}"), "line 4 is left out: 10.77.0.100 is there already, from line 2."},
-		"refresh for all":           {"global_defs {\nvrrp_garp_master_refresh 60\n}\n" + inInstance(""), `interval = "1m"`},
-		"unknown keyword":           {inInstance("flux_capacitor on"), "line 3, flux_capacitor on: this keyword is not known here."},
-		"unknown script":            {inInstance("track_script { none }"), "line 3, none: the file does not say what this is."},
-		"reversed script":           {script("script /bin/a\nweight 5 reverse"), "s reverse: a check cannot be reversed."},
-		"own interface":             {inInstance("interface eth0\ntrack_interface { eth0 }"), "vip \"10.77.0.100\" {\n  interface = \"eth0\"\n  priority  = 155 # 255 - 100\n  preempt   = true\n}"},
-		"two links":                 {inInstance("interface eth0\nvirtual_ipaddress {\n10.78.0.100 dev eth1\n}"), "require       = [\"eth0\", \"eth1\"]\n  when_none_fit = \"release\""},
-		"other interface":           {inInstance("track_interface { eth1 }"), `["grep", "-q", "1", "/sys/class/net/eth1/carrier"]`},
-		"down without the script":   {script("script /bin/a"), `when_none_fit = "release"`},
-		"quoted arguments":          {script(`script "/bin/a 'b c' \"d e\""`), `["/bin/a", "b c", "d e"]`},
-		"arguments not in quotes":   {script(`script /bin/a b`), "line 6, b: keepalived ignores arguments"},
-		"program with a blank":      {script(`script "'/opt/a b/c'"`), `["sh", "-c", "\"$0\"", "/opt/a b/c"]`},
-		"shell":                     {script(`script "a || b"`), `["sh", "-c", "a || b"]`},
-		"shell for the background":  {script(`script "a &"`), `["sh", "-c", "a &"]`},
-		"URL with a &":              {script(`script "curl -sf http://localhost/?a=1&b=2"`), `["curl", "-sf", "http://localhost/?a=1&b=2"]`},
-		"TCP":                       {script(`script "</dev/tcp/localhost/443"`), `"localhost:443"`},
-		"two scripts":               {script("script \"</dev/tcp/localhost/443\"\nscript /bin/a"), "{\n  command = [\"/bin/a\"]"},
-		"no port":                   {script(`script "</dev/tcp/localhost/70000"`), `["bash", "-c", "</dev/tcp/localhost/70000"]`},
-		"long timeout":              {script("script a\ninterval 3\ntimeout 10"), "The timeout was 10s, and must be less than the interval here."},
-		"limits":                    {script("script a\ninterval 9999\nrise 0\nfall 1000"), "interval = \"1h\"\n  timeout  = \"54m\"\n  rise     = 1\n  fall     = 100"},
-		"process with arguments":    {inInstance("track_process { p }") + "vrrp_track_process p {\nprocess /bin/a -b\n}", `["pgrep", "-fx", "/bin/a -b"]`},
-		"process that must not run": {inInstance("track_process { p }") + "vrrp_track_process p {\nprocess a\nquorum_max 0\nweight 5\n}", "line 3, p reverse: a check cannot be reversed."},
-		"arguments of notify":       {inInstance("notify \"/bin/n x\" root"), `["/bin/n", "x", "INSTANCE", "A", "MASTER", "100"]`},
-		"notify in a shell":         {inInstance("notify \"n | logger\""), `["sh", "-c", "n | logger \"$@\"", "sh", "INSTANCE", "A", "BACKUP", "100"]`},
-		"user of notify":            {inInstance("notify_master /bin/n root"), "It ran as root: programs run as the user of the agent."},
-		"notify_master twice":       {inInstance("notify_master /bin/a\nnotify_master /bin/b"), `command = ["/bin/a"]`},
-		"a password":                {inInstance("authentication {\nauth_type PASS\nauth_pass secret\n}"), "line 3, authentication: there is no VRRP"},
-		"link-local address":        {inInstance("virtual_ipaddress_excluded {\nfe80::1\n}"), `line 4 is left out: "fe80::1" is a link-local address`},
-		"condition":                 {inInstance("@h1 priority 5\n@^h1 priority 6\n@h2 priority 7"), "255 - 5"},
-		"definition":                {"$P=9\n" + inInstance("priority $P"), "255 - 9"},
-		"comment in a definition":   {"$P= \\\npriority 9 \\\n# a comment \\\ninterface eth1\n" + inInstance("$P"), `interface = "eth1"`},
-		"comment in a word":         {inInstance("interface eth0#eth1"), `interface = "eth0"`},
-		"several directives a line": {"vrrp_instance A { virtual_ipaddress { 10.77.0.1 } }", `vip "10.77.0.1"`},
+		"priority":                    {inInstance("priority 255"), "= 0 # 255 - 255"},
+		"no priority":                 {inInstance(""), "= 155 # 255 - 100"},
+		"no priority of a master":     {inInstance("state MASTER"), "= 0 # 255 - 255"},
+		"preempt":                     {inInstance(""), preemptsAtOnce},
+		"nopreempt":                   {inInstance("nopreempt\npreempt_delay 9"), "priority = 155 # 255 - 100\n}"},
+		"delay":                       {inInstance("preempt_delay 300"), `preempt_delay = "5m"`},
+		"nopreempt of a master":       {inInstance("state MASTER\npriority 9\nnopreempt"), preemptsAtOnce},
+		"nopreempt of an owner":       {inInstance("state BACKUP\npriority 255\nnopreempt"), preemptsAtOnce},
+		"delay of a master":           {inInstance("state MASTER\npriority 9\npreempt_delay 300"), preemptsAtOnce},
+		"preempt after nopreempt":     {inInstance("nopreempt\npreempt"), preemptsAtOnce},
+		"VRRP":                        {inInstance("virtual_router_id 7\nadvert_int 1\nunicast_peer { 10.77.0.2 }"), "line 5, unicast_peer: the hosts find"},
+		"interface after addresses":   {inInstance("interface eth1"), `= "eth1"`},
+		"own interface":               {inInstance("interface eth0\nnopreempt\ntrack_interface { eth0 weight 5 }"), "255 - 100\n}"},
+		"another interface":           {"vrrp_instance A { interface eth0\nvirtual_ipaddress {\n10.77.0.1 dev eth1 scope global\n} }", `require       = ["eth0"]`},
+		"two links":                   {inInstance("interface eth0\nvirtual_ipaddress {\n10.78.0.100 dev eth1\n}"), "[\"eth0\", \"eth1\"]\n  when_none_fit = \"release\""},
+		"tracked interface":           {inInstance("track_interface { eth1 }"), `["grep", "-q", "1", "/sys/class/net/eth1/carrier"]`},
+		"refresh for all":             {"global_defs {\nvrrp_garp_master_refresh 60\n}\n" + inInstance(""), `interval = "1m"`},
+		"down without the script":     {withScript("script /bin/a"), `when_none_fit = "release"`},
+		"no weight here":              {scripts + inInstance("track_script { w weight 0 }"), `when_none_fit = "release"`},
+		"default timeout":             {withScript("script a\ninterval 3"), "interval = \"3s\"\n  timeout  = \"2.99s\""},
+		"timeout of an interval":      {withScript("script a\ninterval 3\ntimeout 3"), "interval = \"3.01s\"\n  timeout  = \"3s\""},
+		"zeros":                       {withScript("script a\ninterval 0\nrise 0"), "timeout = \"990ms\"\n  rise    = 1"},
+		"TCP":                         {withScript(`script "</dev/tcp/localhost/443"`), `"localhost:443"`},
+		"two scripts":                 {withScript("script \"</dev/tcp/localhost/443\"\nscript /bin/a"), "{\n  command = [\"/bin/a\"]"},
+		"notify_master twice":         {inInstance("notify_master /bin/a\nnotify_master /bin/b"), `command = ["/bin/a"]`},
+		"hook of one address":         {inInstance("notify_master /bin/a") + "vrrp_instance B { virtual_ipaddress { fd77::1 } }", `vips    = ["10.77.0.100"]`},
+		"name of digits":              {"vrrp_instance 1 { virtual_ipaddress {\n10.77.0.1\n10.77.0.2 } }", `group "vrrp-1" {`},
+		"script of a member":          {inGroup("", "", "track_script { s }"), "require       = [\"s\"]\n  when_none_fit = \"release\""},
+		"interface weight in a group": {inGroup("", "", "track_interface { eth3 weight 9 }"), `when_none_fit = "release"`},
+		"condition":                   {inInstance("@h1 priority 5\n@^h1 priority 6\n@h2 priority 7"), "255 - 5"},
+		"definition":                  {"$P=9\n" + inInstance("priority $P"), "255 - 9"},
+		"comment in a definition":     {"$P= \\\npriority 9 \\\n# a comment \\\ninterface eth1\n" + inInstance("$P"), `= "eth1"`},
+		"comment in a word":           {inInstance("interface eth0#eth1"), `= "eth0"`},
+		"any bytes in a comment":      {"# \xfc\x00\"\n" + inInstance(""), "vip "},
+		"quote in a password":         {inInstance("authentication {\nauth_pass a\"b'\n}"), "vip "},
+		"one line":                    {"vrrp_instance A { virtual_ipaddress { 10.77.0.1 } }", `vip "10.77.0.1"`},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := imported(t, test.src)
-			// Comments are wrapped.
-			require.Contains(t, strings.ReplaceAll(got, "\n#   ", " "), test.want)
-			require.NotContains(t, got, "secret")
+			got := imported(t, test.src, nil)
+			assert.Contains(t, unwrapped(got), test.want)
+			assert.Empty(t, got.Warnings)
 		})
 	}
 }
 
-// TestHookEvents checks which script is run when the address has left the host.
+// TestWarnings converts what behaves differently.
+func TestWarnings(t *testing.T) {
+	const release = `"release"` + "\n"
+	tests := map[string]struct {
+		src       string
+		lines     []int // of the warnings
+		want, not string
+	}{
+		"unknown keyword":           {inInstance("flux_capacitor on"), []int{3}, "flux_capacitor: this keyword is not known", ""},
+		"unknown global":            {"global_defs {\nrouter_id a\nflux\n}\n" + inInstance(""), []int{3}, "flux: this keyword", ""},
+		"no counterpart":            {inInstance("use_vmac\nvirtual_routes { }\ntrack_file { f }"), []int{3, 4, 5}, "", ""},
+		"instance twice":            {inInstance("") + inInstance("priority 7"), []int{5}, "has the same name", "255 - 7"},
+		"only scripts":              {inInstance("") + "vrrp_instance B { notify_master /bin/a }", []int{5}, "bind = false", "/bin/a"},
+		"address twice":             {inInstance("virtual_ipaddress {\n10.77.0.100/24\n}"), []int{4}, "line 2 has the same address", "group"},
+		"other family":              {inInstance("virtual_ipaddress { fd77::1 }"), []int{3}, "other family", "group"},
+		"link-local address":        {inInstance("virtual_ipaddress_excluded { fe80::1 }"), []int{3}, "is a link-local address", "group"},
+		"label":                     {inInstance("virtual_ipaddress { 10.77.0.1 label eth0:1 }"), []int{3}, `vip "10.77.0.1"`, ""},
+		"no refresh":                {inInstance("garp_master_refresh 0"), []int{3}, "", "announce {"},
+		"AH of a master":            {inInstance("state MASTER\nnopreempt\nauthentication { auth_type AH }"), []int{4}, "AH overrides", ""},
+		"random number":             {withScript(`script "/bin/a ${_RANDOM 1 9}"`), []int{2}, "does not replace", ""},
+		"unknown script":            {inInstance("track_script { s }"), []int{3}, "", "require"},
+		"script after its use":      {inInstance("track_script { s }") + scripts, []int{3}, "comes before this line", "require"},
+		"two scripts in a line":     {scripts + inInstance("track_script { s w }"), []int{4}, "", "require"},
+		"reversed script":           {withScript("script /bin/a\nweight 5 reverse"), []int{7}, "cannot be reversed", "require"},
+		"weight":                    {scripts + inInstance("track_script { w }"), []int{4}, `require       = ["w"]`, release},
+		"weight and none":           {scripts + inInstance("track_script { s\nw }"), []int{4, 5}, `require       = ["s", "w"]`, release},
+		"weight of an owner":        {scripts + inInstance("state MASTER\ntrack_script { w }"), []int{5}, "at priority 255", "require"},
+		"weight in a group":         {inGroup("", "track_script { w }", ""), []int{6}, "with a weight in a sync group", "require"},
+		"group allows weights":      {inGroup("sync_group_tracking_weight", "track_script { w }", ""), []int{6}, `["w"]`, release},
+		"weight of a group":         {inGroup("track_script { w }", "", ""), []int{3}, `["w"]`, release},
+		"members differ":            {inGroup("", "priority 7", "priority 8"), []int{8}, "255 - 7", "255 - 8"},
+		"empty group":               {"vrrp_sync_group G { group { X } }\n" + inInstance(""), []int{1}, "without members", `group "`},
+		"long timeout":              {withScript("script a\ninterval 3\ntimeout 10"), []int{4}, "interval = \"10.01s\"\n  timeout  = \"10s\"", ""},
+		"beyond the ranges":         {withScript("script a\ninterval 9999\nfall 1000"), []int{3, 4}, "fall     = 100", ""},
+		"arguments not in quotes":   {withScript(`script /bin/a b`), []int{2}, `["/bin/a"]`, ""},
+		"operator":                  {withScript(`script "a || b"`), []int{2}, `["a", "||", "b"]`, ""},
+		"no program":                {withScript(`script "[[ -f a ]]"`), []int{2}, `["bash", "-c", "[[ -f a ]]"]`, ""},
+		"no port":                   {withScript(`script "</dev/tcp/localhost/70000"`), []int{2}, `["bash", "-c", "</dev/tcp/localhost/70000"]`, ""},
+		"relative path":             {withScript(`script ./a`), []int{2}, "working directory", ""},
+		"pidof":                     {withScript(`script "/bin/pidof a"`), []int{2}, "see-processes.conf", ""},
+		"killall":                   {withScript(`script "killall -0 a"`), []int{2}, `["pgrep", "-x", "a"]`, ""},
+		"process with arguments":    {withProcess("process /bin/a -b"), []int{2}, `["pgrep", "-fx", "/bin/a -b"]`, ""},
+		"process that must not run": {withProcess("process a\nquorum_max 0"), []int{7}, "cannot be reversed", "require"},
+		"arguments of notify":       {inInstance(`notify "/bin/n x"`), []int{3}, `["/bin/n", "x", "INSTANCE", "A", "MASTER", "100"]`, ""},
+		"notify in a shell":         {inInstance(`notify "cd /; n"`), []int{3, 3}, `["bash", "-c", "cd /; n \"$@\"", "bash", "INSTANCE", "A", "BACKUP", "100"]`, ""},
+		"user of notify":            {inInstance("notify_master /bin/n root"), []int{3}, "the agent's user", ""},
+		"needs root":                {inInstance(`notify_master "systemctl start a"`), []int{3}, "it needs root", ""},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			got := imported(t, test.src, nil)
+			assert.Equal(t, test.lines, warnedLines(got), "%v", got.Warnings)
+			assert.Contains(t, unwrapped(got), test.want)
+			if test.not != "" {
+				assert.NotContains(t, unwrapped(got), test.not)
+			}
+		})
+	}
+}
+
+// TestGroups checks that addresses which move together in keepalived form a group, for which each
+// notify script runs once.
+func TestGroups(t *testing.T) {
+	cfg := load(t, imported(t, inGroup("notify_master /bin/g", "", "notify_master /bin/b")+
+		"vrrp_instance G { notify_master /bin/c\nvirtual_ipaddress { 10.77.0.102 } virtual_ipaddress_excluded { fd77::1 } }\n"+
+		"vrrp_instance D { virtual_ipaddress { 10.77.0.103 } }", nil))
+	assert.Equal(t, "map[G:[10.77.0.100 10.77.0.101] G-2:[10.77.0.102 fd77::1]]", fmt.Sprint(config.Groups(cfg.VIPs)))
+	assert.Len(t, cfg.VIPs, 5)
+	var hooks []string
+	for _, h := range cfg.Hooks {
+		hooks = append(hooks, fmt.Sprint(h.Command, h.Groups, h.VIPs))
+	}
+	assert.Equal(t, []string{"[/bin/b] [G] []", "[/bin/g] [G] []", "[/bin/c] [G-2] []"}, hooks)
+}
+
+// TestNoSecrets puts a password wherever a line is left out.
+func TestNoSecrets(t *testing.T) {
+	for _, lines := range []string{
+		"authentication {\nauth_pass secret\n}", "auth_pass secret", "auth_pass=secret", "auth_hmac {\nkey 1 secret\n}",
+		"unknown secret", "unknown { secret }", "unicast_peer { 10.77.0.2 secret }", "notify_master /bin/a secret",
+		"notify_master /bin/a\nnotify_master \"/bin/a secret\"", "virtual_ipaddress { 10.77.0.1 secret }", "script /bin/a secret",
+	} {
+		for _, src := range []string{inInstance(lines), lines + "\n" + inInstance(""), withScript("script a\n" + lines), inGroup(lines, "", "")} {
+			got := imported(t, src, nil)
+			assert.NotContains(t, fmt.Sprint(string(got.HCL), got.Warnings), "secret")
+		}
+	}
+}
+
+// TestHookEvents checks which script runs when the address has left the host.
 func TestHookEvents(t *testing.T) {
 	tests := map[string]map[string]string{
 		"notify_backup":                           {"backup": `["released", "lost", "conflict"]`},
@@ -145,7 +278,7 @@ func TestHookEvents(t *testing.T) {
 			for _, k := range strings.Fields(keywords) {
 				lines = append(lines, k+" /bin/"+k)
 			}
-			got := imported(t, inInstance(strings.Join(lines, "\n")))
+			got := string(imported(t, inInstance(strings.Join(lines, "\n")), nil).HCL)
 			require.Equal(t, len(want), strings.Count(got, "\nhook "))
 			for suffix, on := range want {
 				require.Contains(t, got, "hook \"A-"+suffix+"\" {\n  on      = "+on+"\n  command = [\"/bin/notify_"+suffix+"\"]")
@@ -157,9 +290,11 @@ func TestHookEvents(t *testing.T) {
 func TestErrors(t *testing.T) {
 	tests := map[string]struct{ src, want string }{
 		"empty":             {"", "there is no vrrp_instance with an address that consul-vip can serve"},
-		"only includes":     {"\ninclude conf.d/*", "line 2 includes other files: import those"},
+		"missing include":   {"\ninclude conf.d/*", "line 2, include: conf.d/* does not exist here"},
+		"only scripts":      {"vrrp_instance A {\nnotify_master /bin/a\n}", "bind = false, and hooks"},
+		"netmask":           {"vrrp_instance A { virtual_ipaddress { 10.77.0.9/255.255.252.0 } }", "line 1: \"10.77.0.9/255.255.252.0\" has a netmask, which keepalived reads as /32: write /22"},
 		"only LVS":          {"virtual_server 10.0.0.1 80 {\n}", "there is no vrrp_instance"},
-		"only link-local":   {"vrrp_instance A {\nvirtual_ipaddress {\nfe80::1\n}\n}", "there is no vrrp_instance"},
+		"only link-local":   {"vrrp_instance A {\nvirtual_ipaddress {\nfe80::1\n}\n}", `line 3, fe80::1: it is left out: "fe80::1" is a link-local`},
 		"no address":        {"vrrp_instance A {\nvirtual_ipaddress {\nexample.com\n}\n}", `line 3: "example.com" is not an IP address`},
 		"placeholder":       {inInstance("interface ${INTERFACE}"), `line 3: "${INTERFACE}" is not the name of an interface`},
 		"priority":          {inInstance("priority 300"), `line 3: priority: "300" is not a number from 1 to 255`},
@@ -168,42 +303,18 @@ func TestErrors(t *testing.T) {
 		"open block":        {"a {\nvrrp_instance A {\n}", "line 1: the block of a has no end"},
 		"closed block":      {"a {\n}\n}", "line 3: there is a } without a {"},
 		"brace alone":       {"a { } {", "line 1: there is a { without a keyword"},
-		"open quote":        {"a \"b", "line 1: the quote \" has no end"},
-		"script":            {inInstance("track_script { s }") + "vrrp_script s {\n}", "line 5: vrrp_script s does not say what to run"},
+		"open quote":        {inInstance(`notify "b`), "line 3: the quote \" has no end"},
+		"script":            {withScript(""), "line 1: vrrp_script s does not say what to run"},
 		"empty script":      {inInstance(`notify ""`), "line 3: the script has no name"},
 		"sequence":          {"~SEQ(A, 1, 3) $A", "line 1: ~SEQ and ~LST cannot be imported"},
-		"endless":           {"$A=$B $B\n$B=$A $A\n$A", "line 3: the definitions have no end"},
-		"not text":          {"\xff", "it is not UTF-8 text"},
+		"not text":          {"\n\x7fELF\x00", "line 2: the line has a NUL byte"},
 		"tracked interface": {inInstance("track_interface { a/b }"), `line 3: "a/b" is not the name of an interface`},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			got, err := Import([]byte(test.src), Source{Name: "test", ID: "h1"})
+			got, err := Import(test.src, source(nil))
 			require.ErrorContains(t, err, test.want)
-			require.Nil(t, got)
+			require.Zero(t, got)
 		})
 	}
-}
-
-// FuzzImport checks that Import either refuses a text with a reason or returns a configuration
-// that consul-vip accepts.
-func FuzzImport(f *testing.F) {
-	samples, err := filepath.Glob("testdata/*.conf")
-	require.NoError(f, err)
-	for _, sample := range samples {
-		src, err := os.ReadFile(sample)
-		require.NoError(f, err)
-		f.Add(src)
-	}
-	f.Add([]byte("$A=$A$A\n$A"))
-	f.Add([]byte(inInstance("notify_master \"'a b'\"\ntrack_process { p }") + "vrrp_track_process p {\nprocess 'a b'\n}"))
-	f.Fuzz(func(t *testing.T, src []byte) {
-		converted, err := Import(src, Source{Name: "fuzz", ID: "first"})
-		if err != nil {
-			require.NotEmpty(t, err.Error())
-			return
-		}
-		_, err = config.Parse("fuzz.hcl", converted)
-		require.NoError(t, err, "%s", converted)
-	})
 }

@@ -7,135 +7,210 @@ import (
 	"strings"
 )
 
-// line is a line of a configuration after its comments, conditions and definitions have been
-// dealt with.
-type line struct {
-	number int // in the file
-	text   string
+// file is a file that is being read.
+type file struct {
+	name   string // for messages; "" for the main file
+	dir    string // absolute
+	parent *file  // the file that includes it, or nil
 }
 
-const (
-	// maxExpansion limits what definitions may expand to, in bytes. keepalived has no limit:
-	// one that names itself would never end.
-	maxExpansion = 1 << 20
-	// expansionCost is what each expansion counts beside its length, so that empty ones end too.
-	expansionCost = 256
-)
-
-// expander does what keepalived does with the text of a configuration before it looks for
-// keywords (keepalived.conf(5), "ADVANCED CONFIGURATION").
+// expander preprocesses a configuration as keepalived does before it searches for keywords
+// (keepalived.conf(5), "ADVANCED CONFIGURATION").
 type expander struct {
-	id          string // keepalived's config-id
-	definitions map[string]string
-	conditional bool // there was a line with a condition
-	left        int  // of maxExpansion
-	lines       []line
+	source Source
+	notes  *comment
+	emit   func(position, string) error // receives each resulting line
+
+	definitions map[string]*strings.Builder
+	continued   *strings.Builder // the definition that the next line continues, or nil
+	conditional bool             // a line had a condition
+	lines       int
+
+	size, expansion, names budget
 }
 
-func newExpander(s Source) *expander {
-	return &expander{id: s.ID, left: maxExpansion, definitions: map[string]string{
-		"_INSTANCE": s.ID, "_PWD": s.Dir, "_HASH": "#", "_BANG": "!",
-	}}
+func newExpander(s Source, notes *comment, emit func(position, string) error) *expander {
+	return &expander{
+		source: s, notes: notes, emit: emit, definitions: map[string]*strings.Builder{},
+		size:      budget{limit: MaxSize, format: "the file and its includes exceed the limit of %d bytes"},
+		expansion: budget{limit: maxExpansion, format: "the definitions expand beyond the limit of %d bytes"},
+		names:     budget{limit: maxNames, format: "the includes exceed the limit of %d file names"},
+	}
 }
 
-// read adds all lines of a text.
-func (e *expander) read(text string) error {
-	rest := strings.Split(text, "\n")
-	for i := 0; i < len(rest); i++ {
-		number, text := i+1, withoutComment(rest[i])
-		for ; strings.HasSuffix(text, `\`) && i+1 < len(rest); i++ {
-			text = strings.TrimSuffix(text, `\`) + "\n" + withoutComment(rest[i+1])
-		}
-		if err := e.add(number, text); err != nil {
-			return fmt.Errorf("line %d: %w", number, err)
+// read processes all lines of a file.
+func (e *expander) read(f *file, text string) error {
+	if err := e.size.spend(len(text)); err != nil {
+		return err
+	}
+	at := position{file: f.name}
+	for raw := range strings.Lines(text) {
+		e.lines++
+		at.line, at.order = at.line+1, e.lines
+		raw = strings.TrimRight(raw, "\r\n")
+		line := withoutComment(raw)
+		switch {
+		case raw == "":
+			e.continued = nil
+		case line == "":
+		case e.continued != nil:
+			e.define(e.continued, line)
+		default:
+			if err := e.line(f, at, line, 0); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// add adds a text, which has several lines if it is continued, or stands for several.
-func (e *expander) add(number int, text string) error {
-	text, ok := e.meant(strings.TrimSpace(text))
-	if !ok {
-		return nil
+// define adds a line to the value of a definition. A backslash at its end continues the value.
+func (e *expander) define(value *strings.Builder, line string) {
+	line, continues := strings.CutSuffix(line, `\`)
+	if line = strings.Trim(line, blanks); line != "" && value.Len() > 0 {
+		value.WriteByte('\n')
 	}
-	if match := definition.FindStringSubmatch(text); match != nil {
-		e.definitions[match[1]] = strings.TrimSpace(match[2])
+	value.WriteString(line)
+	e.continued = nil
+	if continues {
+		e.continued = value
+	}
+}
+
+// line processes a line without a comment, which results from depth expansions.
+func (e *expander) line(f *file, at position, text string, depth int) error {
+	switch {
+	case len(text) > maxLine:
+		return at.wrap(fmt.Errorf("the line exceeds the limit of %d bytes", maxLine))
+	case strings.Contains(text, "\x00"):
+		return at.wrap(errors.New("the line has a NUL byte, so this is not a text file"))
+	case depth > maxDepth:
+		return at.wrap(fmt.Errorf("the definitions exceed the limit of %d levels; one may refer to itself", maxDepth))
+	}
+	text = e.selected(strings.Trim(text, blanks))
+	if name, value, ok := strings.Cut(text, "="); ok && definedName.MatchString(name) {
+		e.definitions[name[1:]] = new(strings.Builder)
+		e.define(e.definitions[name[1:]], value)
 		return nil
 	}
 	if strings.HasPrefix(text, "~SEQ") || strings.HasPrefix(text, "~LST") {
-		return errors.New("~SEQ and ~LST cannot be imported: write down the lines that they stand for")
+		return at.wrap(errors.New("~SEQ and ~LST cannot be imported: write out the lines that they generate"))
 	}
-	expanded := e.expand(text)
-	if expanded == text && !strings.Contains(text, "\n") {
-		e.lines = append(e.lines, line{number, text})
-		return nil
-	}
-	if e.left -= len(expanded) + expansionCost; e.left < 0 {
-		return errors.New("the definitions have no end")
+	expanded, replaced, err := e.expand(f, text)
+	switch {
+	case err != nil:
+		return at.wrap(err)
+	case !replaced:
+		return e.final(f, at, text)
 	}
 	for part := range strings.SplitSeq(expanded, "\n") {
-		if err := e.add(number, part); err != nil {
+		if err := e.line(f, at, part, depth+1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// meant takes the condition off a text: @ID before a line that is for that config-id only, and
-// @^ID before one that is for all others. It reports whether the line is for ours.
-func (e *expander) meant(text string) (string, bool) {
+// final processes a line that has nothing left to expand.
+func (e *expander) final(f *file, at position, text string) error {
+	for _, name := range []string{"_RANDOM", "_ENV"} {
+		if strings.Contains(text, "${"+name) {
+			e.notes.warn(&directive{at: at, words: []string{name}}, "import does not replace it, so write out the value")
+		}
+	}
+	if keyword, pattern := cutBlank(text); isInclude(keyword) && pattern != "" {
+		return e.include(f, &directive{at: at, words: []string{keyword, pattern}})
+	}
+	if err := e.emit(at, strings.TrimSuffix(text, `\`)); err != nil {
+		return at.wrap(err)
+	}
+	return nil
+}
+
+// selected removes the condition from a line: @ID for that config-id only, or @^ID for all
+// others. It returns "" if the line is for another host.
+func (e *expander) selected(text string) string {
 	condition, ok := strings.CutPrefix(text, "@")
 	if !ok {
-		return text, true
+		return text
 	}
 	e.conditional = true
-	id, rest := condition, ""
-	if end := strings.IndexAny(condition, " \t\n"); end >= 0 {
-		id, rest = condition[:end], strings.TrimSpace(condition[end:])
+	id, rest := cutBlank(condition)
+	if id, negated := strings.CutPrefix(id, "^"); (id == e.source.ID) == negated {
+		return ""
 	}
-	id, negative := strings.CutPrefix(id, "^")
-	return rest, (id == e.id) != negative
+	return rest
 }
 
 var (
-	// definition matches $NAME=VALUE. The value may have several lines.
-	definition = regexp.MustCompile(`(?s)^\$([A-Za-z_][A-Za-z0-9_]*)=(.*)$`)
-	// use matches ${NAME}, and $NAME before a blank.
-	use = regexp.MustCompile(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*)(?:[ \t\n]|$))`)
+	// definedName matches the left side of $NAME=VALUE.
+	definedName = regexp.MustCompile(`^\$[A-Za-z_]\w*$`)
+	// reference matches ${NAME}, and $NAME with the character that may end it.
+	reference = regexp.MustCompile(`\$(?:\{[A-Za-z_]\w*\}|[A-Za-z_]\w*(?:[ \t,)]|$))`)
 )
 
-// expand replaces the names that are defined, once.
-func (e *expander) expand(text string) string {
-	return use.ReplaceAllStringFunc(text, func(found string) string {
-		name := strings.Trim(found, "${} \t\n")
-		value, ok := e.definitions[name]
+// expand replaces each defined name in a line once, and reports whether there was one.
+func (e *expander) expand(f *file, text string) (expanded string, replaced bool, err error) {
+	if !strings.Contains(text, "$") {
+		return text, false, nil
+	}
+	expanded = reference.ReplaceAllStringFunc(text, func(found string) string {
+		name := strings.Trim(found, "${} \t,)")
+		value, ok := e.value(f, name)
 		if !ok {
 			return found
 		}
-		_, blank, _ := strings.Cut(found, name)
-		return value + strings.TrimPrefix(blank, "}")
+		replaced = true
+		if err = e.expansion.spend(len(value)); err != nil {
+			return ""
+		}
+		_, end, _ := strings.Cut(found, name)
+		return value + strings.TrimPrefix(end, "}")
 	})
+	if replaced {
+		err = e.expansion.spend(len(text)) // the rest of the line is copied too
+	}
+	return expanded, replaced, err
 }
 
-// withoutComment removes a comment, which begins with # or ! outside double quotes, and the
-// blanks at the end. A backslash at the end continues the line also after a comment.
+// value returns the value of a name that the file or keepalived defines.
+func (e *expander) value(f *file, name string) (string, bool) {
+	if value, ok := e.definitions[name]; ok {
+		return value.String(), true
+	}
+	switch name {
+	case "_INSTANCE":
+		return e.source.ID, true
+	case "_PWD":
+		return f.dir, true
+	case "_HASH":
+		return "#", true
+	case "_BANG":
+		return "!", true
+	}
+	return "", false
+}
+
+// withoutComment removes the comment, which begins with # or ! outside double quotes, and the
+// blanks around the rest. A backslash escapes both characters. One that ends the comment is kept.
 func withoutComment(text string) string {
+	var line strings.Builder
 	quoted := false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
-		case c == '\\':
-			i++
+		case c == '\\' && i+1 < len(text):
+			if i++; quoted || text[i] != '#' && text[i] != '!' {
+				line.WriteByte(c)
+			}
 		case c == '"':
 			quoted = !quoted
 		case !quoted && (c == '#' || c == '!'):
-			rest := strings.TrimRight(text[i:], " \t\r")
-			text = strings.TrimRight(text[:i], " \t\r")
-			if strings.HasSuffix(rest, `\`) {
-				text += `\`
+			if strings.HasSuffix(text, `\`) {
+				line.WriteByte('\\')
 			}
-			return text
+			return strings.Trim(line.String(), blanks)
 		}
+		line.WriteByte(text[i])
 	}
-	return strings.TrimRight(text, " \t\r")
+	return strings.Trim(line.String(), blanks)
 }

@@ -1,219 +1,139 @@
 package keepalived
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
-	"net/netip"
-	"strings"
+	"slices"
+	"strconv"
 	"time"
-	"unicode/utf8"
-
-	"github.com/hashicorp/hcl/v2/hclwrite"
-	"github.com/zclconf/go-cty/cty"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
-// output is a configuration of consul-vip with its comments.
+// output is a consul-vip configuration with its comments.
 type output struct {
-	source   string
-	general  []string // what to know about all of it
-	remarks  []string // what has no counterpart, and is in no vrrp_instance
-	checks   []*check
-	hooks    []hook
-	sections []*section
-}
-
-// section is what becomes of a vrrp_instance.
-type section struct {
-	title string
-	notes []string
-	vips  []*vip
-}
-
-type vip struct {
-	config.VIP
-	line    int
-	theirs  int // the priority in keepalived
-	preempt bool
-}
-
-type check struct {
-	config.Check
-	title   string
-	notes   []string
-	weight  string // in keepalived
-	reverse bool
-}
-
-type hook struct {
-	config.Hook
-	title string
-	notes []string
+	source  string
+	general []string // notes on the whole configuration
+	top     comment  // notes on lines outside all converted blocks
+	checks  []*check
+	hooks   []hook
+	units   []*unit
 }
 
 func (o *output) explain(format string, args ...any) {
 	o.general = append(o.general, fmt.Sprintf(format, args...))
 }
 
-func (o *output) remark(format string, args ...any) {
-	o.remarks = append(o.remarks, fmt.Sprintf(format, args...))
-}
-
-// vips returns all addresses.
-func (o *output) vips() (all []*vip) {
-	for _, s := range o.sections {
-		all = append(all, s.vips...)
-	}
-	return all
-}
-
-// vip returns the address if it is there already, or nil.
-func (o *output) vip(addr netip.Addr) *vip {
-	for _, v := range o.vips() {
-		if v.Addr() == addr {
-			return v
-		}
-	}
-	return nil
-}
-
-// bytes writes the configuration.
-func (o *output) bytes() []byte {
+// result writes the configuration. The warnings are those that it shows as comments.
+func (o *output) result() (Result, error) {
 	var w writer
-	w.comment(fmt.Sprintf("From %s, by consul-vip import.", o.source), o.general)
-	if len(o.remarks) > 0 {
+	w.wrap("# ", "# ", fmt.Sprintf("Converted from %s by consul-vip import.", o.source))
+	for _, text := range o.general {
+		w.item(text)
+	}
+	if len(o.top.notes) > 0 {
+		o.top.title = "Left out:"
 		w.line("")
-		w.comment("Left out:", o.remarks)
+		w.comment(o.top)
 	}
 	for _, k := range o.checks {
-		w.line("")
 		w.check(k)
 	}
 	for _, h := range o.hooks {
-		w.line("")
-		w.hook(h)
+		w.hook(h, len(o.units) > 1)
 	}
-	for _, s := range o.sections {
-		w.line("")
-		w.comment(s.title, s.notes)
-		for n, v := range s.vips {
-			if n > 0 {
-				w.line("")
-			}
-			w.vip(v)
-		}
+	for _, u := range o.units {
+		w.unit(u)
 	}
-	return hclwrite.Format(w.Bytes())
-}
-
-// writer writes the parts of a configuration. hclwrite.Format aligns them.
-type writer struct{ bytes.Buffer }
-
-func (w *writer) line(format string, args ...any) {
-	fmt.Fprintf(w, format, args...)
-	w.WriteByte('\n')
-}
-
-// set writes a key with its value, unless that is the default.
-func (w *writer) set(key string, value cty.Value, byDefault bool) {
-	if !byDefault {
-		w.line("%s = %s", key, hclwrite.TokensForValue(value).Bytes())
+	if w.full() {
+		return Result{}, fmt.Errorf("the result exceeds the limit of %d bytes", maxOutput)
 	}
+	r := Result{HCL: w.text}
+	slices.SortStableFunc(w.warnings, byLine)
+	for _, n := range w.warnings {
+		r.Warnings = append(r.Warnings, Warning{cmp.Or(n.at.file, o.source), n.at.line, n.text})
+	}
+	return r, nil
 }
 
 func (w *writer) check(k *check) {
-	w.comment(k.title, k.notes)
-	w.line("check %s {", quote(k.Name))
-	w.set("tcp", cty.StringVal(k.TCP), k.TCP == "")
-	w.set("command", list(k.Command), k.Command == nil)
-	w.set("interval", duration(k.Interval), k.Interval == config.DefaultCheckInterval)
-	w.set("timeout", duration(k.Timeout), k.Timeout == 0)
-	w.set("rise", cty.NumberIntVal(int64(k.Rise)), k.Rise == config.DefaultRise)
-	w.set("fall", cty.NumberIntVal(int64(k.Fall)), k.Fall == config.DefaultFall)
-	w.line("}")
+	w.line("")
+	w.comment(k.comment)
+	w.open("check", k.Name)
+	w.attributes(
+		attribute{"tcp", quote(k.TCP), k.TCP != ""},
+		attribute{"command", list(k.Command), k.Command != nil},
+		attribute{"interval", duration(k.Interval), k.Interval != config.DefaultCheckInterval},
+		attribute{"timeout", duration(k.Timeout), k.Timeout != 0},
+		attribute{"rise", strconv.Itoa(k.Rise), k.Rise != config.DefaultRise},
+		attribute{"fall", strconv.Itoa(k.Fall), k.Fall != config.DefaultFall},
+	)
+	w.close()
 }
 
-func (w *writer) hook(h hook) {
-	var addresses []string
-	for _, addr := range h.VIPs {
-		addresses = append(addresses, addr.String())
+// hook writes a hook block. That of a single address names it only if there are others.
+func (w *writer) hook(h hook, others bool) {
+	scope := attribute{"groups", list([]string{h.unit.group}), true}
+	if h.unit.group == "" {
+		scope = attribute{"vips", list([]string{h.unit.members[0].vips[0].prefix.Addr().String()}), others}
 	}
-	w.comment(h.title, h.notes)
-	w.line("hook %s {", quote(h.Name))
-	w.set("on", list(h.On), false)
-	w.set("command", list(h.Command), false)
-	w.set("vips", list(addresses), addresses == nil)
-	w.line("}")
+	w.line("")
+	w.comment(h.comment)
+	w.open("hook", h.name)
+	w.attributes(attribute{"on", list(h.on), true}, attribute{"command", list(h.command), true}, attribute{"timeout", duration(hookTimeout), true}, scope)
+	w.close()
 }
 
-func (w *writer) vip(v *vip) {
-	address := v.Prefix.String()
-	if v.Prefix.IsSingleIP() {
-		address = v.Addr().String()
+// unit writes a group block, or the vip block of a single address.
+func (w *writer) unit(u *unit) {
+	w.line("")
+	if u.sync != nil {
+		w.comment(u.sync.comment)
+	} else {
+		w.comment(u.members[0].comment)
 	}
-	w.line("vip %s {", quote(address))
-	w.set("interface", cty.StringVal(v.Interface), v.Interface == "")
-	w.line("priority = %d # %d - %d", v.Priority, highestPriority, v.theirs)
-	w.set("preempt", cty.True, !v.preempt)
-	w.set("preempt_delay", duration(v.PreemptDelay), v.PreemptDelay == 0)
-	w.set("require", list(v.Require), v.Require == nil)
-	w.set("when_none_fit", cty.StringVal(string(v.WhenNoneFit)), v.WhenNoneFit == "")
-	if v.Announce.Interval != 0 {
-		w.line("announce {")
-		w.set("interval", duration(v.Announce.Interval), false)
-		w.line("}")
+	if i := u.members[0]; u.group == "" {
+		w.vip(i.vips[0], i.refresh, u.placement())
+		return
 	}
-	w.line("}")
-}
-
-// width is how long a line of a comment may be, in characters.
-const width = 95
-
-// comment writes a title and a list as a comment.
-func (w *writer) comment(title string, items []string) {
-	w.wrap("# ", "# ", title)
-	for _, item := range items {
-		w.wrap("# - ", "#   ", item)
-	}
-}
-
-// wrap writes a text in lines, the first of which begins with first and all others with next.
-func (w *writer) wrap(first, next, text string) {
-	line, empty := first, true
-	for _, word := range strings.Fields(printable.Line(text)) {
-		if !empty && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
-			w.line("%s", line)
-			line, empty = next, true
+	w.open("group", u.group)
+	w.attributes(u.placement()...)
+	for _, i := range u.members {
+		w.line("")
+		if u.sync != nil {
+			w.comment(i.comment)
 		}
-		if !empty {
-			line += " "
+		for _, v := range i.vips {
+			w.vip(v, i.refresh, nil)
 		}
-		line, empty = line+word, false
 	}
-	w.line("%s", strings.TrimRight(line, " "))
+	w.close()
 }
 
-func quote(s string) []byte { return hclwrite.TokensForValue(cty.StringVal(s)).Bytes() }
-
-// list returns a list of texts.
-func list[S ~string](texts []S) cty.Value {
-	var values []cty.Value
-	for _, text := range texts {
-		values = append(values, cty.StringVal(string(text)))
+// placement returns the keys that decide which host serves a unit.
+func (u *unit) placement() []attribute {
+	e := u.election
+	delay := max(e.delay, time.Second) // the minimum; keepalived's default is none
+	return []attribute{
+		{"priority", fmt.Sprintf("%d # %d - %d", ownerPriority-e.priority, ownerPriority, e.priority), true},
+		{"preempt", "true", !e.nopreempt},
+		{"preempt_delay", duration(delay), !e.nopreempt},
+		{"require", list(u.require), u.require != nil},
+		{"when_none_fit", quote(string(u.whenNoneFit)), u.whenNoneFit != ""},
 	}
-	return cty.TupleVal(values)
 }
 
-// duration returns a time as people write it: "1m", not "1m0s".
-func duration(d time.Duration) cty.Value {
-	text := d.String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
+func (w *writer) vip(v vip, refresh time.Duration, placement []attribute) {
+	address := v.prefix.String()
+	if v.prefix.IsSingleIP() {
+		address = v.prefix.Addr().String()
 	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
+	w.open("vip", address)
+	w.attributes(append([]attribute{{"interface", quote(v.iface), v.iface != ""}}, placement...)...)
+	if refresh != 0 {
+		w.open("announce")
+		w.attributes(attribute{"interval", duration(refresh), true})
+		w.close()
 	}
-	return cty.StringVal(text)
+	w.close()
 }

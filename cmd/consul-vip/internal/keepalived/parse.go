@@ -3,14 +3,15 @@ package keepalived
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
-	"unicode/utf8"
 )
 
-// directive is a keyword of a configuration with its arguments and its block.
+// directive is a keyword or a list entry, with its arguments and its block.
 type directive struct {
-	line  int
-	words []string // at least one: the keyword, or in a list the first value
+	at    position
+	text  string   // as written, without the block
+	words []string // at least one
 	block []*directive
 }
 
@@ -24,137 +25,108 @@ func (d *directive) argument() string {
 	return d.words[1]
 }
 
-// String returns the directive as an operator knows it, without its block.
-func (d *directive) String() string { return strings.Join(d.words, " ") }
+// labelled matches the part of a first word that a message may show.
+var labelled = regexp.MustCompile(`^[^=]{0,64}`)
+
+// label names the directive in a message. It omits all values, because one may be a password.
+func (d *directive) label() string { return labelled.FindString(d.keyword()) }
 
 // parser builds the tree of directives.
 type parser struct {
-	open    []*directive // the blocks around the current line, from the outermost; the first is the file
-	current *directive   // gets the next word; nil: the word begins another directive
-	before  *directive   // the last one of this block: a brace may be on the line after it
+	open []*directive // the blocks around the current line; the first is the file
+	last *directive   // the directive that a { would belong to, or nil
+
+	directives, scripts budget
 }
 
-// parse returns the directives of a configuration outside all blocks.
-func parse(src []byte, e *expander) ([]*directive, error) {
-	if !utf8.Valid(src) {
-		return nil, errors.New("it is not UTF-8 text")
+func newParser() *parser {
+	return &parser{
+		open:       []*directive{{}},
+		directives: budget{limit: maxDirectives, format: "the configuration exceeds the limit of %d keywords and list entries"},
+		scripts:    budget{limit: maxScripts, format: "the lines with scripts exceed the limit of %d bytes"},
 	}
-	if err := e.read(string(src)); err != nil {
-		return nil, err
-	}
-	file := &directive{}
-	p := parser{open: []*directive{file}}
-	for _, l := range e.lines {
-		if err := p.line(l); err != nil {
-			return nil, fmt.Errorf("line %d: %w", l.number, err)
-		}
-	}
+}
+
+// finish returns the directives at the top level.
+func (p *parser) finish() ([]*directive, error) {
 	if len(p.open) > 1 {
 		d := p.open[len(p.open)-1]
-		return nil, fmt.Errorf("line %d: the block of %s has no end", d.line, d.keyword())
+		return nil, d.at.wrap(fmt.Errorf("the block of %s has no end: add a }", d.label()))
 	}
-	return file.block, nil
+	return p.open[0].block, nil
 }
 
-// line adds the words and braces of a line.
-func (p *parser) line(l line) error {
-	p.current = nil
-	for text := l.text; ; {
-		text = strings.TrimLeft(text, blanks)
+// line adds the directives and braces of a line.
+func (p *parser) line(at position, text string) (err error) {
+	for text = strings.TrimLeft(text, blanks); text != "" && err == nil; text = strings.TrimLeft(text, blanks) {
+		length := 1
 		switch {
-		case text == "":
-			return nil
 		case strings.HasPrefix(text, "{{"), strings.HasPrefix(text, "{%"):
-			return errors.New("this is a template: import the file that it becomes on a host")
+			err = errors.New("this is a template: import the rendered file")
 		case text[0] == '{':
-			if err := p.begin(); err != nil {
-				return err
-			}
-			text = text[1:]
+			err = p.begin()
 		case text[0] == '}':
-			if len(p.open) == 1 {
-				return errors.New("there is a } without a {")
-			}
-			p.open = p.open[:len(p.open)-1]
-			p.current, p.before = nil, nil
-			text = text[1:]
+			err = p.end()
 		default:
-			word, rest, err := cutWord(text, "{}")
-			if err != nil {
-				return err
-			}
-			p.word(l.number, word)
-			text = rest
+			length = beforeBrace(text)
+			err = p.add(at, text[:length])
+		}
+		text = text[length:]
+	}
+	return err
+}
+
+// add adds a directive to the innermost block.
+func (p *parser) add(at position, text string) error {
+	block := p.open[len(p.open)-1]
+	p.last = &directive{at: at, text: text, words: fields(text)}
+	block.block = append(block.block, p.last)
+	if keyword := p.last.keyword(); keyword == "script" || keyword == "process" || isNotify(keyword) {
+		if err := p.scripts.spend(len(text)); err != nil {
+			return err
 		}
 	}
+	return p.directives.spend(1)
 }
 
-// word adds a word to the current directive, or begins one with it.
-func (p *parser) word(number int, word string) {
-	if p.current == nil {
-		block := p.open[len(p.open)-1]
-		p.current = &directive{line: number}
-		block.block = append(block.block, p.current)
-		p.before = p.current
-	}
-	p.current.words = append(p.current.words, word)
-}
-
-// begin begins the block of the last directive.
+// begin opens the block of the last directive, which may be on an earlier line.
 func (p *parser) begin() error {
-	if p.before == nil || p.before.block != nil {
+	switch {
+	case p.last == nil:
 		return errors.New("there is a { without a keyword")
+	case len(p.open) > maxDepth:
+		return fmt.Errorf("the blocks exceed the limit of %d levels", maxDepth)
 	}
-	p.before.block = []*directive{}
-	p.open = append(p.open, p.before)
-	p.current, p.before = nil, nil
+	p.open, p.last = append(p.open, p.last), nil
 	return nil
 }
 
-const blanks = " \t\r\v\f"
-
-// cutWord takes the first word off a text that does not begin with a blank or a stop. Quotes
-// keep blanks and stops together, a backslash keeps the character after it, and both are
-// removed. ${NAME} without a definition stays as it is.
-func cutWord(text, stops string) (word, rest string, err error) {
-	var b strings.Builder
-	var quote byte
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c == '\\' && i+1 < len(text):
-			i++
-			b.WriteByte(text[i])
-		case c == quote:
-			quote = 0
-		case quote != 0:
-			b.WriteByte(c)
-		case c == '"', c == '\'' && strings.Contains(text[i+1:], "'"): // a password may have one
-			quote = c
-		case strings.HasPrefix(text[i:], "${") && strings.Contains(text[i:], "}"):
-			end := i + strings.IndexByte(text[i:], '}')
-			b.WriteString(text[i : end+1])
-			i = end
-		case strings.IndexByte(blanks+stops, c) >= 0:
-			return b.String(), text[i:], nil
-		default:
-			b.WriteByte(c)
-		}
+// end closes the innermost block.
+func (p *parser) end() error {
+	if len(p.open) == 1 {
+		return errors.New("there is a } without a {")
 	}
-	if quote != 0 {
-		return "", "", fmt.Errorf("the quote %c has no end", quote)
-	}
-	return b.String(), "", nil
+	p.open, p.last = p.open[:len(p.open)-1], nil
+	return nil
 }
 
-// splitWords splits a text as keepalived splits the text of a script into the program and its
-// arguments.
-func splitWords(text string) (words []string, err error) {
-	for text = strings.TrimLeft(text, blanks); text != ""; text = strings.TrimLeft(text, blanks) {
-		word, rest, err := cutWord(text, "")
-		if err != nil {
-			return nil, err
+// beforeBrace returns the length of the text before the first brace outside double quotes. It
+// skips an undefined ${NAME}, so that an error can show it.
+func beforeBrace(text string) int {
+	var closer byte
+	for i := range len(text) {
+		switch c := text[i]; {
+		case closer != 0:
+			if c == closer {
+				closer = 0
+			}
+		case c == '"':
+			closer = c
+		case strings.HasPrefix(text[i:], "${"):
+			closer = '}'
+		case c == '{', c == '}':
+			return i
 		}
-		words, text = append(words, word), rest
 	}
-	return words, nil
+	return len(text)
 }

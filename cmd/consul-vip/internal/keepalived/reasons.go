@@ -1,99 +1,114 @@
 package keepalived
 
-import "fmt"
-
-// Reasons of several keywords.
-const (
-	noVRRP      = "there is no VRRP"
-	noAdverts   = "there are no adverts: host_check says how soon a dead host is noticed"
-	byConsul    = "the hosts find each other in Consul"
-	noBalancing = "consul-vip does not balance load. keepalived can go on doing that: leave this in its configuration, and take the vrrp blocks out"
-	inBursts    = "announcements follow at 0, 0.2, 1.1, 2.2 and 4.4 s"
-	onConflict  = "on_conflict says what happens if another station claims the address"
-	hostsOwn    = "it belongs to the network configuration of the host"
-	addressOnly = "only the address moves. Configure this on all hosts, or let a hook add and remove it"
-	byMail      = "a hook can send a mail"
-	noFIFO      = "there are hooks, but no FIFO"
-	agentsUser  = "programs run as the user of the agent"
-	bySystem    = "the supervisor of the agent can run it"
-	ownMAC      = "the address has the MAC of the host's interface"
-	byRise      = "rise and fall say how soon a change counts"
-	oneProcess  = "one process is enough"
-	watchesLink = "the agent always watches the link of the address"
+import (
+	"regexp"
+	"strings"
 )
 
-// reasons tell why a keyword has no counterpart.
-var reasons = map[string]string{
-	// in vrrp_instance
-	"state":             "the lock in Consul decides who begins",
-	"virtual_router_id": "there is no VRRP: the address itself names the lock in Consul",
-	"authentication":    "there is no VRRP: ACLs of Consul protect the lock",
-	"version":           noVRRP, "strict_mode": noVRRP, "skip_check_adv_addr": noVRRP, "kernel_rx_buf_size": noVRRP,
-	"advert_int": noAdverts, "down_timer_adverts": noAdverts, "lower_prio_no_advert": noAdverts, "higher_prio_send_advert": noAdverts,
-	"unicast_peer": byConsul, "unicast_src_ip": byConsul, "unicast_ttl": byConsul, "unicast_fault_no_peer": byConsul,
-	"mcast_src_ip": byConsul, "mcast_dst_ip": byConsul, "track_src_ip": byConsul, "check_unicast_src": byConsul,
-	"use_vmac": ownMAC, "use_vmac_addr": ownMAC, "vmac_xmit_base": ownMAC, "use_ipvlan": ownMAC,
-	"garp_master_delay": inBursts, "garp_master_repeat": inBursts, "garp_master_refresh_repeat": inBursts,
-	"garp_lower_prio_delay": onConflict, "garp_lower_prio_repeat": onConflict,
-	"dont_track_primary": watchesLink, "linkbeat_use_polling": watchesLink,
-	"native_ipv6":                "the address says which protocol it needs",
-	"accept":                     "the host always accepts packets to the address",
-	"no_accept":                  "the host always accepts packets to the address",
-	"smtp_alert":                 byMail,
-	"debug":                      "log_level sets what is logged",
-	"track_file":                 "a check of a command can look at the file",
-	"track_bfd":                  "there is no BFD; host_check watches the host of the owner",
-	"notify_master_rx_lower_pri": "there is no VRRP; a hook can be run on conflict",
-	"notify_stop":                "an agent that stops has released its addresses, which another hook is told",
-	"notify_deleted":             "an address that is taken out of the configuration is released, which hooks are told",
-	"notify_priority_changes":    noFIFO,
-	"virtual_routes":             addressOnly, "virtual_rules": addressOnly,
-	"promote_secondaries":       hostsOwn,
-	"lvs_sync_daemon_interface": noBalancing,
+// Reasons that apply in several places.
+const (
+	onlyFirst       = "keepalived uses only the first one, so this one is left out"
+	agentsUser      = "programs run as the agent's user"
+	hiddenProcesses = "the packaged systemd unit hides other users' processes. Use an http or tcp check, or copy " +
+		"/usr/share/doc/consul-vip/examples/see-processes.conf to /etc/systemd/system/consul-vip.service.d/"
+)
 
-	// in global_defs
-	"notification_email": byMail,
-	"vrrp_strict":        noVRRP,
-	"script_user":        agentsUser,
-	"startup_script":     bySystem, "shutdown_script": bySystem,
-	"notify_fifo": noFIFO, "vrrp_notify_fifo": noFIFO,
-	"lvs_sync_daemon": noBalancing,
-
-	// in vrrp_script and vrrp_track_process
-	"user":  agentsUser,
-	"delay": byRise, "fork_delay": byRise, "terminate_delay": byRise,
-	"quorum": oneProcess, "quorum_max": "there is no upper limit",
-	"param_match": "the whole command line has to match",
-
-	// in vrrp_sync_group
-	"global_tracking":            "all addresses of a group require the same checks",
-	"sync_group_tracking_weight": "there are no weights",
-
-	// outside all blocks
-	"virtual_server": noBalancing, "virtual_server_group": noBalancing,
-	"static_ipaddress": hostsOwn, "static_routes": hostsOwn, "static_rules": hostsOwn, "track_group": hostsOwn,
-	"garp_group":               "the agent limits its frames itself",
-	"linkbeat_interfaces":      watchesLink,
-	"interface_up_down_delays": "a link counts as down after half a second",
-	"net_namespace":            "the supervisor of the agent can choose the network namespace",
-	"instance":                 "one agent serves all addresses of a host",
+// restrictions lists the programs that do not work under the packaged systemd unit.
+var restrictions = []struct {
+	programs *regexp.Regexp
+	reason   string
+}{
+	{programs("killall|pidof|pgrep|pkill|ps"), hiddenProcesses},
+	{programs("sudo|su|systemctl (?:start|stop|restart|reload)"), "it needs root, but " + agentsUser + " (docs/systemd.md)"},
 }
 
-// maxListed is up to how many values of a list a comment names.
-const maxListed = 4
+// programs matches a script that calls one of the programs, which are separated by |.
+func programs(names string) *regexp.Regexp {
+	return regexp.MustCompile(`(?:^|[\s/'"(;|&` + "`" + `])(?:` + names + `)(?:$|\s)`)
+}
 
-// leftOut tells that a directive has no counterpart, with its line and the reason.
-func leftOut(d *directive) string {
-	reason, known := reasons[d.keyword()]
-	if !known {
-		reason = "this keyword is not known here. Look it up before you do without it"
-	}
-	text := d.String()
-	// A password must not get into a comment.
-	if list := d.block; len(d.words) == 1 && len(list) <= maxListed && d.keyword() != "authentication" {
-		for _, value := range list {
-			text += " " + value.String()
+// omission explains why some keywords are left out.
+type omission struct {
+	keywords string // separated by blanks; * at the end of one matches any suffix
+	reason   string
+}
+
+// differences lists the keywords whose effect the result lacks.
+var differences = newReasons([]omission{
+	{"use_vmac use_vmac_addr vmac_xmit_base use_ipvlan", "an address uses the host's interface and its MAC"},
+	{"dont_track_primary", "the agent always watches the link of an address"},
+	{"interface_up_down_delays", "a link counts as down after half a second"},
+	{"no_accept vrrp_strict strict_mode", "the host always accepts packets to an address"},
+	{"smtp_alert smtp_alert_vrrp notification_email", "the agent sends no mail, but a hook can"},
+	{"enable_snmp* enable_traps enable_dbus", "the agent has metrics instead of SNMP and D-Bus"},
+	{"notify_fifo* vrrp_notify_* notify_priority_changes", "there are hooks, but no FIFO"},
+	{"notify_master_rx_lower_pri", "there is no VRRP, but a hook can run on conflict"},
+	{"notify_deleted", "an address that leaves the configuration runs the hooks on released"},
+	{"track_file vrrp_track_file", "no file is tracked, but a check with a command can read one"},
+	{"track_bfd bfd_instance", "there is no BFD; host_check watches the owner's host"},
+	{"track_src_ip unicast_fault_no_peer", "an address does not depend on a source address or on peers"},
+	{"virtual_routes virtual_rules", "only addresses move. Configure this on all hosts, or let hooks add and remove it"},
+	{"static_ipaddress static_routes static_rules track_group promote_secondaries", "move it to the host's network configuration"},
+	{"virtual_server virtual_server_group lvs_sync_daemon*", "consul-vip does not balance load. keepalived can go on doing that without the vrrp blocks"},
+	{"user script_user", agentsUser},
+	{"startup_script shutdown_script", "the agent's supervisor must run it"},
+	{"vrrp_startup_delay vrrp_delay_after_boot", "the agent starts without a delay"},
+	{"net_namespace vrf", "the agent's supervisor must select the network namespace or the VRF"},
+	{"delay fork_delay terminate_delay", "rise and fall set how soon a change counts"},
+	{"quorum quorum_max", "the check succeeds with any number of processes above zero"},
+	{"param_match full_command", "the name must match, or with arguments the whole command line"},
+})
+
+// replacements lists the keywords that tune VRRP or the daemon, and that the result does not need.
+var replacements = newReasons([]omission{
+	{"state", "the lock in Consul decides which host begins"},
+	{"virtual_router_id", "the address itself names the lock in Consul"},
+	{"authentication auth_type auth_pass auth_hmac", "Consul's ACLs protect the lock"},
+	{"advert_int down_timer_adverts vrrp_down_timer_adverts", "host_check sets how soon a dead host is detected"},
+	{"unicast_* mcast_* vrrp_mcast_* check_unicast_src vrrp_check_unicast_src old_unicast_checksum", "the hosts find each other in Consul"},
+	{"version vrrp_version native_ipv6 v3_checksum_as_v2 kernel_rx_buf_size skip_check_adv_addr vrrp_skip_check_adv_addr " +
+		"lower_prio_no_advert vrrp_lower_prio_no_advert higher_prio_send_advert vrrp_higher_prio_send_advert " +
+		"owner_ignore_adverts vrrp_owner_ignore_adverts timer_expired_backup log_unknown_vrids", "there is no VRRP"},
+	{"garp_* vrrp_garp_* vrrp_gna_interval vrrp_min_garp", "the agent announces at 0, 0.2, 1.1, 2.2 and 4.4 s, and then periodically"},
+	{"accept init_fail linkbeat_* dynamic_interfaces", "the agent needs no setting for it"},
+	{"router_id instance debug enable_script_security max_auto_priority min_auto_priority_delay process_name* use_pid_dir umask " +
+		"smtp_server smtp_helo_name smtp_connect_timeout notification_email_from no_email_faults no_virtual_ipaddress include_check " +
+		"vrrp_priority vrrp_rt_priority vrrp_no_swap vrrp_cpu_affinity vrrp_rlimit_* vrrp_rx_bufs_* vrrp_netlink_* vrrp_iptables vrrp_ipsets " +
+		"nftables* lvs_* checker_* bfd_* reload_* default_interface startup_script_timeout shutdown_script_timeout", "it configures keepalived itself"},
+})
+
+// reasons maps a keyword, or a prefix with *, to the reason for leaving it out.
+type reasons map[string]string
+
+func newReasons(omissions []omission) reasons {
+	r := reasons{}
+	for _, o := range omissions {
+		for keyword := range strings.FieldsSeq(o.keywords) {
+			r[keyword] = o.reason
 		}
 	}
-	return fmt.Sprintf("line %d, %s: %s.", d.line, text, reason)
+	return r
+}
+
+// of returns the reason for a keyword or for its longest prefix, or "".
+func (r reasons) of(keyword string) string {
+	reason := r[keyword]
+	for n := min(len(keyword), longestPrefix); n > 0 && reason == ""; n-- {
+		reason = r[keyword[:n]+"*"]
+	}
+	return reason
+}
+
+// longestPrefix is at least the length of each prefix in the tables.
+const longestPrefix = 16
+
+// leaveOut notes a directive that has no counterpart, and warns unless the result does not need it.
+func (c *comment) leaveOut(d *directive) {
+	if reason := differences.of(d.keyword()); reason != "" {
+		c.warn(d, "%s", reason)
+	} else if reason := replacements.of(d.keyword()); reason != "" {
+		c.remark(d, "%s", reason)
+	} else {
+		c.warn(d, "this keyword is not known here, so it is left out")
+	}
 }

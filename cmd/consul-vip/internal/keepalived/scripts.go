@@ -3,99 +3,104 @@ package keepalived
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/zclconf/go-cty/cty"
 )
 
-// command returns the program and the arguments of a script, which is a text with blanks and
-// quotes. Arguments that keepalived adds follow.
-//
-// Up to version 1.3, keepalived gave the text to a shell, and scripts in the wild still rely on
-// that. Such a text gets a shell here.
-func command(text string, more ...string) ([]string, error) {
-	if shell := shellFor(text); shell != "" {
-		if len(more) > 0 {
-			text += ` "$@"`
-			more = append([]string{shell}, more...) // the first one is $0
-		}
-		return append([]string{shell, "-c", text}, more...), nil
-	}
-	args, err := splitWords(text)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(args) == 0 || strings.TrimSpace(args[0]) == "":
-		return nil, errors.New("the script has no name")
-	case len(args) == 1 && len(more) == 0 && strings.Contains(args[0], " "):
-		return []string{"sh", "-c", `"$0"`, args[0]}, nil // a list of one word with a blank is a mistake
-	}
-	return append(args, more...), nil
+// script is the program of a vrrp_script or of a notify keyword.
+type script struct {
+	text     string   // the word after the keyword
+	args     []string // the program and its arguments
+	trailing bool     // more words follow the text
 }
 
-// ampersand matches && and a & after which a word ends. One within a word is part of a URL: a shell
-// would run curl in the background, and the check would always succeed.
-var ampersand = regexp.MustCompile(`&(&|\s|$)`)
-
-// shellFor returns the shell that a text needs, or "".
-func shellFor(text string) string {
-	switch {
-	case strings.Contains(text, "[["), strings.Contains(text, "/dev/tcp/"):
-		return "bash"
-	case strings.ContainsAny(text, "|;<>()`$"), ampersand.MatchString(text):
-		return "sh"
+func parseScript(d *directive) (s script, err error) {
+	words, err := unquote(d.text)
+	if err == nil && len(words) > 1 {
+		s.text, s.trailing = words[1], len(words) > 2
+		s.args, err = unquote(s.text)
 	}
-	return ""
+	if err == nil && (len(s.args) == 0 || strings.TrimSpace(s.args[0]) == "") {
+		err = errors.New("the script has no name")
+	}
+	return s, err
 }
-
-// hidden is the note on a check that looks for a process.
-const hidden = "The systemd unit of the examples hides the processes of others from the agent (ProtectProc=invisible). " +
-	"Better check what the process does, by http or tcp. Otherwise remove that line from the unit."
 
 var (
-	// connects matches a script that only opens a TCP connection to this host, by a feature of bash.
-	connects = regexp.MustCompile(`^<\s*/dev/tcp/(localhost|127\.0\.0\.1)/([1-9][0-9]{0,4})$`)
-	// looks matches programs that look for processes.
-	looks = regexp.MustCompile(`\b(killall|pidof|pgrep|ps)\b`)
+	// shellCommand matches a first word that only a shell can run.
+	shellCommand = regexp.MustCompile(`^(?:[<(]|\w+=|(?:\[\[|\{|!|if|for|while|until|case|cd|exit|exec|export|source|\.)$)`)
+	// shellOperator matches an argument that was probably meant for a shell.
+	shellOperator = regexp.MustCompile(`^(?:\|\|?|&&?|;|[12&]?[<>].*)$`)
 )
 
-// script reads the program of a vrrp_script. Of several, the last one counts.
-func (k *check) script(s *directive) (err error) {
-	k.Command, k.TCP = nil, ""
-	text := s.argument()
-	if match := connects.FindStringSubmatch(text); match != nil {
-		if _, err := strconv.ParseUint(match[2], 10, 16); err == nil {
-			k.TCP = net.JoinHostPort(match[1], match[2])
-			return nil
-		}
+// needsShell reports whether the text is no program with arguments. keepalived gives a shell to
+// one that begins with "</", and up to version 1.2 gave one to all.
+func (s script) needsShell() bool { return shellCommand.MatchString(s.args[0]) }
+
+// command returns the command line with the arguments that keepalived adds.
+func (s script) command(more ...string) []string {
+	switch {
+	case s.needsShell() && len(more) > 0:
+		return exactly(append([]string{"bash", "-c", s.text + ` "$@"`, "bash"}, more...))
+	case s.needsShell():
+		return exactly([]string{"bash", "-c", s.text})
 	}
-	if more := s.words[min(2, len(s.words)):]; len(more) > 0 {
-		k.notes = append(k.notes, fmt.Sprintf("line %d, %s: keepalived ignores arguments that are not in the quotes of the script.", s.line, strings.Join(more, " ")))
-	}
-	k.Command, err = command(text)
-	if looks.MatchString(text) {
-		k.notes = append(k.notes, hidden)
-	}
-	// Signal 0 asks whether a process is there, but only root may send it to the processes of others.
-	if args := k.Command; len(args) == 3 && path.Base(args[0]) == "killall" && args[1] == "-0" {
-		k.Command = process(args[2:])
-	}
-	return err
+	return exactly(slices.Concat(s.args, more))
 }
 
-// longestName is how much the kernel keeps of the name of a process (TASK_COMM_LEN).
-const longestName = 15
-
-// process is a command that succeeds while a process runs; nil: there is no name.
-func process(args []string) []string {
-	switch len(args) {
-	case 0:
-		return nil
-	case 1:
-		name := path.Base(args[0])
-		return []string{"pgrep", "-x", regexp.QuoteMeta(strings.ToValidUTF8(name[:min(len(name), longestName)], ""))}
+// review warns of what may keep a script from running as it does under keepalived.
+func (s script) review(notes *comment, d *directive) {
+	switch program := s.args[0]; {
+	case s.needsShell():
+		notes.warn(d, "it does not begin with a program, so bash runs it. keepalived 2 ignores such a script, or gives it to sh")
+	case slices.ContainsFunc(s.args[1:], shellOperator.MatchString):
+		notes.warn(d, `operators such as | and > are plain arguments, as in keepalived 2. For the shell of keepalived 1.2, write ["sh", "-c", "..."]`)
+	case strings.Contains(program, "/") && !path.IsAbs(program):
+		notes.warn(d, "the path is relative to the agent's working directory, so make it absolute")
 	}
-	return []string{"pgrep", "-fx", regexp.QuoteMeta(strings.Join(args, " "))}
+	if slices.ContainsFunc(s.args, changesInHCL) {
+		notes.warn(d, "sh starts the program, because an HCL string cannot hold the exact bytes of an argument")
+	}
+	for _, r := range restrictions {
+		if r.programs.MatchString(s.text) {
+			notes.warn(d, "%s", r.reason)
+		}
+	}
+}
+
+// changesInHCL reports whether HCL, whose strings are UTF-8 in normal form C, would alter a text.
+func changesInHCL(text string) bool {
+	return !utf8.ValidString(text) || cty.NormalizeString(text) != text
+}
+
+// exactly returns a command that a configuration can hold, and that runs args byte for byte.
+func exactly(args []string) []string {
+	mistaken := len(args) == 1 && strings.Contains(args[0], " ") // config takes it for a command line
+	if !mistaken && !slices.ContainsFunc(args, changesInHCL) {
+		return args
+	}
+	line := "exec"
+	for _, arg := range args {
+		line += " " + shellWord(arg)
+	}
+	return []string{"sh", "-c", line}
+}
+
+// nonASCII matches bytes above 127, valid UTF-8 or not.
+var nonASCII = regexp.MustCompile(`[^\x00-\x7f]+`)
+
+// shellWord quotes a text for sh, in ASCII.
+func shellWord(text string) string {
+	return "'" + nonASCII.ReplaceAllStringFunc(strings.ReplaceAll(text, "'", `'\''`), func(run string) string {
+		var octal []byte
+		for _, c := range []byte(run) {
+			octal = fmt.Appendf(octal, `\%o`, c)
+		}
+		return `'"$(printf '` + string(octal) + `')"'`
+	}) + "'"
 }

@@ -2,28 +2,21 @@ package keepalived
 
 import (
 	"fmt"
-	"net/netip"
+	"math"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
-// isAddress reports whether a text is an IP address, with or without a prefix length.
-func isAddress(text string) bool {
-	_, err := netip.ParseAddr(text)
-	if strings.Contains(text, "/") {
-		_, err = netip.ParsePrefix(text)
-	}
-	return err == nil
-}
-
-// interfaceName returns a name that Linux accepts (IFNAMSIZ).
+// interfaceName checks that Linux accepts a name (IFNAMSIZ), and that it is no placeholder.
 func interfaceName(name string) (string, error) {
 	odd := strings.ContainsFunc(name, func(r rune) bool {
-		return strings.ContainsRune("/:$<>", r) || unicode.IsSpace(r) || !unicode.IsPrint(r)
+		return strings.ContainsRune(`/:$<>"'`, r) || unicode.IsSpace(r) || !unicode.IsPrint(r)
 	})
-	if name == "" || len(name) > 15 || name == "." || name == ".." || odd {
+	if name == "" || len(name) > 15 || name == "." || name == ".." || odd || changesInHCL(name) {
 		return "", fmt.Errorf("%q is not the name of an interface", name)
 	}
 	return name, nil
@@ -38,39 +31,54 @@ func number(d *directive, least, most int) (int, error) {
 	return n, nil
 }
 
-// longest is the longest time that consul-vip accepts for any of these keys.
+// longest is the maximum of all durations that an import sets.
 const longest = time.Hour
 
-// seconds reads the argument of a directive, a number of seconds. consul-vip accepts least to
-// longest, so the result is the nearest time.
-func seconds(d *directive, least time.Duration) (time.Duration, error) {
+// seconds reads the argument of a directive as a duration.
+func seconds(notes *comment, d *directive) (time.Duration, error) {
 	s, err := strconv.ParseFloat(d.argument(), 64)
-	if err != nil || s < 0 || s != s {
+	if err != nil || s < 0 || math.IsNaN(s) {
 		return 0, fmt.Errorf("%s: %q is not a number of seconds", d.keyword(), d.argument())
 	}
-	s = min(s, longest.Seconds())
-	return max(least, time.Duration(s*float64(time.Second)).Round(time.Millisecond)), nil
-}
-
-// refresh reads how often a master announces its addresses again. In keepalived 0 means never;
-// here the default applies then.
-func refresh(d *directive) (time.Duration, error) {
-	if d.argument() == "0" {
-		return 0, nil
+	if s > longest.Seconds() {
+		notes.warn(d, "it becomes one hour, the maximum")
+		return longest, nil
 	}
-	return seconds(d, time.Second)
+	return time.Duration(s * float64(time.Second)).Round(time.Millisecond), nil
 }
 
-// segment makes a name for a block of consul-vip: letters, digits, dots, dashes and underscores.
-func segment(name string) string {
+// refresh reads how often a master repeats its announcements. It returns 0 for the default.
+func refresh(notes *comment, d *directive) (time.Duration, error) {
+	interval, err := seconds(notes, d)
+	if interval == 0 {
+		notes.warn(d, "periodic announcements cannot be turned off, so the default interval applies")
+		return 0, err
+	}
+	return max(interval, time.Second), nil
+}
+
+// names counts the uses of each name for one kind of block.
+type names map[string]int
+
+// maxName is the length to which a name is cut, before the suffix that makes it unique.
+const maxName = 56
+
+// unique returns an unused name of letters, digits, dots, dashes and underscores.
+func (n names) unique(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if r < unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r)) || strings.ContainsRune("._-", r) {
 			return r
 		}
 		return '-'
 	}, name)
-	if name == "" || name == "." || name == ".." {
-		return "unnamed" + strings.ReplaceAll(name, ".", "-")
+	if name = name[:min(len(name), maxName)]; !config.IsGroupName(name) { // the strictest rule for names
+		name = "vrrp-" + name
 	}
-	return name
+	unique := name
+	for n[unique] > 0 {
+		n[name]++
+		unique = fmt.Sprintf("%s-%d", name, n[name])
+	}
+	n[unique]++
+	return unique
 }

@@ -1,30 +1,30 @@
-# From debian.conf, by consul-vip import.
-# - keepalived prefers the highest priority and consul-vip the lowest, so each one is
-#   subtracted from 255.
-# - Each address has a lock of its own. Those with the same priorities and checks prefer the
-#   same host, but can be on different ones.
+# Converted from debian.conf by consul-vip import.
+# - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
+#   from 255.
 
 # Left out:
-# - line 4, notification_email root@localhost: a hook can send a mail.
-# - line 26, virtual_server 198.51.100.21 80: consul-vip does not balance load. keepalived can
-#   go on doing that: leave this in its configuration, and take the vrrp blocks out.
+# - Warning: line 4, notification_email: the agent sends no mail, but a hook can.
+# - line 7, notification_email_from: it configures keepalived itself.
+# - line 8, smtp_server: it configures keepalived itself.
+# - line 9, smtp_connect_timeout: it configures keepalived itself.
+# - line 10, router_id: it configures keepalived itself.
+# - Warning: line 26, virtual_server: consul-vip does not balance load. keepalived can go on
+#   doing that without the vrrp blocks.
 
 # vrrp_instance VI_1, line 13
-# - line 15, virtual_router_id 50: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 18, advert_int 1: there are no adverts: host_check says how soon a dead host is
-#   noticed.
-vip "198.51.100.21" {
-  interface = "eth0"
-  priority  = 155 # 255 - 100
-}
+# - line 15, virtual_router_id: the address itself names the lock in Consul.
+# - line 16, nopreempt: the owner's setting counts here, so use the same on all hosts.
+# - line 18, advert_int: host_check sets how soon a dead host is detected.
+group "VI_1" {
+  priority = 155 # 255 - 100
 
-vip "198.51.100.22" {
-  interface = "eth0"
-  priority  = 155 # 255 - 100
-}
-
-vip "198.51.100.23" {
-  interface = "eth0"
-  priority  = 155 # 255 - 100
+  vip "198.51.100.21" {
+    interface = "eth0"
+  }
+  vip "198.51.100.22" {
+    interface = "eth0"
+  }
+  vip "198.51.100.23" {
+    interface = "eth0"
+  }
 }

@@ -1,30 +1,33 @@
-# From haproxy.conf, by consul-vip import.
-# - keepalived prefers the highest priority and consul-vip the lowest, so each one is
-#   subtracted from 255.
-# - Programs run as the user of the agent, which is not root under the systemd unit of the
-#   examples.
+# Converted from haproxy.conf by consul-vip import.
+# - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
+#   from 255.
+# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
+#   script needs a #! line.
+# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
 
 # vrrp_script haproxy_runs, line 2
-# - The systemd unit of the examples hides the processes of others from the agent
-#   (ProtectProc=invisible). Better check what the process does, by http or tcp. Otherwise
-#   remove that line from the unit.
+# - Warning: line 3, script: the packaged systemd unit hides other users' processes. Use an
+#   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
+#   /etc/systemd/system/consul-vip.service.d/.
+# - line 3, script: killall -0 becomes pgrep, because only root may signal the processes of
+#   other users.
 check "haproxy_runs" {
   command  = ["pgrep", "-x", "haproxy"]
   interval = "2s"
-  timeout  = "1.8s"
+  timeout  = "1.99s"
   rise     = 1
   fall     = 1
 }
 
 # vrrp_instance WEB, line 8
-# - line 9, state MASTER: the lock in Consul decides who begins.
-# - line 11, virtual_router_id 61: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 17, haproxy_runs weight 2: there are no weights. Where this fails, the address goes to
-#   another host, whatever the priorities.
+# - line 9, state: the lock in Consul decides which host begins.
+# - line 11, virtual_router_id: the address itself names the lock in Consul.
+# - Warning: line 17, haproxy_runs: there are no weights. Where this fails, the addresses move
+#   to a fit host, whatever the priorities and nopreempt.
 vip "10.77.0.100" {
-  interface = "eth0"
-  priority  = 154 # 255 - 101
-  preempt   = true
-  require   = ["haproxy_runs"]
+  interface     = "eth0"
+  priority      = 154 # 255 - 101
+  preempt       = true
+  preempt_delay = "1s"
+  require       = ["haproxy_runs"]
 }

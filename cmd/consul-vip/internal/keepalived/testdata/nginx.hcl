@@ -1,67 +1,77 @@
-# From nginx.conf, by consul-vip import.
-# - keepalived prefers the highest priority and consul-vip the lowest, so each one is
-#   subtracted from 255.
-# - Programs run as the user of the agent, which is not root under the systemd unit of the
-#   examples.
-# - A hook is killed after 5s, or after its timeout. keepalived sets its scripts no limit.
+# Converted from nginx.conf by consul-vip import.
+# - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
+#   from 255.
+# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
+#   script needs a #! line.
+# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
+# - Hooks run one after the other, and their background processes end with them.
+
+# Left out:
+# - line 2, vrrp_version: there is no VRRP.
 
 # vrrp_script by_hand, line 5
 check "by_hand" {
   command  = ["/usr/local/lib/nginx/no-failover-requested"]
   interval = "10s"
-  timeout  = "9s"
+  timeout  = "9.99s"
   rise     = 1
   fall     = 1
 }
 
 # vrrp_track_process nginx_runs, line 11
-# - The systemd unit of the examples hides the processes of others from the agent
-#   (ProtectProc=invisible). Better check what the process does, by http or tcp. Otherwise
-#   remove that line from the unit.
-# - line 14, delay 1: rise and fall say how soon a change counts.
+# - Warning: line 12, process: pgrep searches for it once a second, and the packaged systemd
+#   unit hides other users' processes. Use an http or tcp check, or copy
+#   /usr/share/doc/consul-vip/examples/see-processes.conf to
+#   /etc/systemd/system/consul-vip.service.d/.
+# - Warning: line 14, delay: rise and fall set how soon a change counts.
 check "nginx_runs" {
   command = ["pgrep", "-x", "nginx"]
-  timeout = "900ms"
+  timeout = "990ms"
   rise    = 1
   fall    = 1
 }
 
 # notify of NGINX, line 42
+# - Warning: line 42, notify: a hook runs only where the addresses arrive or leave, never on a
+#   standby. A stop or a failed check counts as released, that is BACKUP.
 hook "NGINX-notify-master" {
   on      = ["acquired"]
   command = ["/usr/local/lib/nginx/state-changed", "INSTANCE", "NGINX", "MASTER", "101"]
+  timeout = "5m"
 }
 
 # notify of NGINX, line 42
 hook "NGINX-notify-backup" {
   on      = ["released"]
   command = ["/usr/local/lib/nginx/state-changed", "INSTANCE", "NGINX", "BACKUP", "101"]
+  timeout = "5m"
 }
 
 # notify of NGINX, line 42
 hook "NGINX-notify-fault" {
   on      = ["lost", "conflict"]
   command = ["/usr/local/lib/nginx/state-changed", "INSTANCE", "NGINX", "FAULT", "101"]
+  timeout = "5m"
 }
 
 # vrrp_instance NGINX, line 17
-# - line 20, virtual_router_id 71: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 21, advert_int 1: there are no adverts: host_check says how soon a dead host is
-#   noticed.
-# - line 22, accept: the host always accepts packets to the address.
-# - line 24, garp_master_refresh_repeat 1: announcements follow at 0, 0.2, 1.1, 2.2 and 4.4 s.
-# - line 26, unicast_src_ip 192.0.2.11: the hosts find each other in Consul.
-# - line 27, unicast_peer 192.0.2.12: the hosts find each other in Consul.
-# - line 36, by_hand weight 50: there are no weights. Where this fails, the address goes to
-#   another host, whatever the priorities.
-# - line 39, nginx_runs weight 50: there are no weights. Where this fails, the address goes to
-#   another host, whatever the priorities.
+# - line 20, virtual_router_id: the address itself names the lock in Consul.
+# - line 21, advert_int: host_check sets how soon a dead host is detected.
+# - line 22, accept: the agent needs no setting for it.
+# - line 24, garp_master_refresh_repeat: the agent announces at 0, 0.2, 1.1, 2.2 and 4.4 s, and
+#   then periodically.
+# - line 26, unicast_src_ip: the hosts find each other in Consul.
+# - line 27, unicast_peer: the hosts find each other in Consul.
+# - Warning: line 36, by_hand: there are no weights. Where this fails, the addresses move to a
+#   fit host, whatever the priorities and nopreempt.
+# - Warning: line 39, nginx_runs: there are no weights. Where this fails, the addresses move to
+#   a fit host, whatever the priorities and nopreempt.
 vip "192.0.2.100" {
-  interface = "eth0"
-  priority  = 154 # 255 - 101
-  preempt   = true
-  require   = ["by_hand", "nginx_runs"]
+  interface     = "eth0"
+  priority      = 154 # 255 - 101
+  preempt       = true
+  preempt_delay = "1s"
+  require       = ["by_hand", "nginx_runs"]
   announce {
     interval = "5s"
   }

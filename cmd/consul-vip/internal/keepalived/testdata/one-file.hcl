@@ -1,23 +1,23 @@
-# From one-file.conf, by consul-vip import.
-# - Lines that begin with @ were read as on the host "first"; -config-id names another one.
-# - keepalived prefers the highest priority and consul-vip the lowest, so each one is
-#   subtracted from 255.
-# - Each address has a lock of its own. Those with the same priorities and checks prefer the
-#   same host, but can be on different ones.
-# - Programs run as the user of the agent, which is not root under the systemd unit of the
-#   examples.
+# Converted from one-file.conf by consul-vip import.
+# - Lines that begin with @ were read as on the host "first"; -config-id selects another one.
+# - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
+#   from 255.
+# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
+#   script needs a #! line.
+# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
 
 # Left out:
-# - line 6, include /etc/keepalived/conf.d/*.conf: this reads no other files. Import them too.
+# - Warning: line 6, include: /etc/keepalived/conf.d/*.conf does not exist here. If keepalived
+#   finds it, the result lacks its contents.
 
-# track_interface eth3, line 25
+# interface eth3, line 25
 check "eth3" {
   command = ["grep", "-q", "1", "/sys/class/net/eth3/carrier"]
   rise    = 1
   fall    = 1
 }
 
-# track_interface eth2, line 25
+# interface eth2, line 25
 check "eth2" {
   command = ["grep", "-q", "1", "/sys/class/net/eth2/carrier"]
   rise    = 1
@@ -25,29 +25,35 @@ check "eth2" {
 }
 
 # vrrp_instance VI_7, line 25
-# - line 25, state BACKUP: the lock in Consul decides who begins.
-# - line 25, virtual_router_id 7: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 25, smtp_alert: a hook can send a mail.
-# - line 25, eth2 weight 20: there are no weights. Where this fails, the address goes to
-#   another host, whatever the priorities.
+# - line 25, state: the lock in Consul decides which host begins.
+# - line 25, virtual_router_id: the address itself names the lock in Consul.
+# - Warning: line 25, smtp_alert: the agent sends no mail, but a hook can.
+# - Warning: line 25, eth3: where this fails, keepalived never serves the addresses. Here a
+#   host serves them if none is fit, because when_none_fit = "release" would also apply to the
+#   checks with a weight.
+# - Warning: line 25, eth2: there are no weights. Where this fails, the addresses move to a fit
+#   host, whatever the priorities and nopreempt.
 vip "10.77.0.7" {
-  interface = "eth0.7"
-  priority  = 85 # 255 - 170
-  preempt   = true
-  require   = ["eth3", "eth2"]
+  interface     = "eth0.7"
+  priority      = 85 # 255 - 170
+  preempt       = true
+  preempt_delay = "1s"
+  require       = ["eth3", "eth2"]
 }
 
 # vrrp_instance VI_8, line 27
-# - line 27, state BACKUP: the lock in Consul decides who begins.
-# - line 27, virtual_router_id 8: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 27, smtp_alert: a hook can send a mail.
-# - line 27, eth2 weight 20: there are no weights. Where this fails, the address goes to
-#   another host, whatever the priorities.
+# - line 27, state: the lock in Consul decides which host begins.
+# - line 27, virtual_router_id: the address itself names the lock in Consul.
+# - Warning: line 27, smtp_alert: the agent sends no mail, but a hook can.
+# - Warning: line 27, eth3: where this fails, keepalived never serves the addresses. Here a
+#   host serves them if none is fit, because when_none_fit = "release" would also apply to the
+#   checks with a weight.
+# - Warning: line 27, eth2: there are no weights. Where this fails, the addresses move to a fit
+#   host, whatever the priorities and nopreempt.
 vip "10.77.0.8" {
-  interface = "eth0.8"
-  priority  = 85 # 255 - 170
-  preempt   = true
-  require   = ["eth3", "eth2"]
+  interface     = "eth0.8"
+  priority      = 85 # 255 - 170
+  preempt       = true
+  preempt_delay = "1s"
+  require       = ["eth3", "eth2"]
 }

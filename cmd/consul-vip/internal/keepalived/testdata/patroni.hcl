@@ -1,33 +1,37 @@
-# From patroni.conf, by consul-vip import.
-# - keepalived prefers the highest priority and consul-vip the lowest, so each one is
-#   subtracted from 255.
-# - The prefix lengths are keepalived's. Without them the address affects no other one, so
-#   leave them out if each host has an address of its own in the subnet.
-# - Programs run as the user of the agent, which is not root under the systemd unit of the
-#   examples.
+# Converted from patroni.conf by consul-vip import.
+# - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
+#   from 255.
+# - The prefix lengths are keepalived's. Remove them if each host has its own address in the
+#   subnet.
+# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
+#   script needs a #! line.
+# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
 
 # Left out:
-# - line 3, script_user root: programs run as the user of the agent.
+# - line 2, enable_script_security: it configures keepalived itself.
+# - Warning: line 3, script_user: programs run as the agent's user.
 
 # vrrp_script primary, line 7
-# - The timeout was 5s, and must be less than the interval here.
+# - Warning: line 8, script: operators such as | and > are plain arguments, as in keepalived 2.
+#   For the shell of keepalived 1.2, write ["sh", "-c", "..."].
+# - Warning: line 10, timeout: a timeout must be shorter than the interval, so the check runs
+#   every 5.01s instead of every 3s.
 check "primary" {
-  command  = ["sh", "-c", "/usr/bin/curl -s http://127.0.0.1:8008/patroni | grep -q '\"role\": \"primary\"'"]
-  interval = "3s"
-  timeout  = "2.7s"
+  command  = ["/usr/bin/curl", "-s", "http://127.0.0.1:8008/patroni", "|", "grep", "-q", "\"role\": \"primary\""]
+  interval = "5.01s"
+  timeout  = "5s"
   rise     = 1
 }
 
 # vrrp_instance POSTGRES, line 15
-# - line 16, state BACKUP: the lock in Consul decides who begins.
-# - line 18, virtual_router_id 54: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 20, advert_int 1: there are no adverts: host_check says how soon a dead host is
-#   noticed.
+# - line 16, state: the lock in Consul decides which host begins.
+# - line 18, virtual_router_id: the address itself names the lock in Consul.
+# - line 20, advert_int: host_check sets how soon a dead host is detected.
 vip "10.77.0.54/24" {
   interface     = "ens3"
   priority      = 155 # 255 - 100
   preempt       = true
+  preempt_delay = "1s"
   require       = ["primary"]
   when_none_fit = "release"
 }

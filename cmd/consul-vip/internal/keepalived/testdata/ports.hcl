@@ -1,19 +1,20 @@
-# From ports.conf, by consul-vip import.
-# - keepalived prefers the highest priority and consul-vip the lowest, so each one is
-#   subtracted from 255.
-# - The prefix lengths are keepalived's. Without them the address affects no other one, so
-#   leave them out if each host has an address of its own in the subnet.
-# - Programs run as the user of the agent, which is not root under the systemd unit of the
-#   examples.
+# Converted from ports.conf by consul-vip import.
+# - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
+#   from 255.
+# - The prefix lengths are keepalived's. Remove them if each host has its own address in the
+#   subnet.
+# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
+#   script needs a #! line.
+# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
 
-# track_interface eth1, line 30
+# interface eth1, line 30
 check "eth1" {
   command = ["grep", "-q", "1", "/sys/class/net/eth1/carrier"]
   rise    = 1
   fall    = 1
 }
 
-# track_interface eth3, line 31
+# interface eth3, line 31
 check "eth3" {
   command = ["grep", "-q", "1", "/sys/class/net/eth3/carrier"]
   rise    = 1
@@ -21,48 +22,56 @@ check "eth3" {
 }
 
 # vrrp_script sshd, line 13
-# - The systemd unit of the examples hides the processes of others from the agent
-#   (ProtectProc=invisible). Better check what the process does, by http or tcp. Otherwise
-#   remove that line from the unit.
+# - Warning: line 14, script: the packaged systemd unit hides other users' processes. Use an
+#   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
+#   /etc/systemd/system/consul-vip.service.d/.
+# - line 14, script: killall -0 becomes pgrep, because only root may signal the processes of
+#   other users.
 check "sshd" {
   command  = ["pgrep", "-x", "sshd"]
   interval = "2s"
-  timeout  = "1.8s"
+  timeout  = "1.99s"
   rise     = 2
 }
 
 # vrrp_script http, line 2
 check "http" {
   tcp     = "127.0.0.1:80"
-  timeout = "900ms"
+  timeout = "990ms"
   rise    = 1
   fall    = 1
 }
 
 # vrrp_script smtp, line 8
+# - Warning: line 9, script: it does not begin with a program, so bash runs it. keepalived 2
+#   ignores such a script, or gives it to sh.
 check "smtp" {
   command = ["bash", "-c", "</dev/tcp/10.77.0.11/25"]
-  timeout = "900ms"
+  timeout = "990ms"
   rise    = 1
   fall    = 1
 }
 
 # vrrp_instance VI_1, line 21
-# - line 23, state MASTER: the lock in Consul decides who begins.
-# - line 24, virtual_router_id 51: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 30, eth1 weight 2: there are no weights. Where this fails, the address goes to another
-#   host, whatever the priorities.
-# - line 34, sshd weight -4: there are no weights. Where this fails, the address goes to
-#   another host, whatever the priorities.
-# - line 35, http weight 2: there are no weights. Where this fails, the address goes to another
-#   host, whatever the priorities.
-# - line 36, smtp weight -2: there are no weights. Where this fails, the address goes to
-#   another host, whatever the priorities.
-# - line 37, imap: the file does not say what this is.
+# - line 23, state: the lock in Consul decides which host begins.
+# - line 24, virtual_router_id: the address itself names the lock in Consul.
+# - Warning: line 30, eth1: there are no weights. Where this fails, the addresses move to a fit
+#   host, whatever the priorities and nopreempt.
+# - Warning: line 31, eth3: where this fails, keepalived never serves the addresses. Here a
+#   host serves them if none is fit, because when_none_fit = "release" would also apply to the
+#   checks with a weight.
+# - Warning: line 34, sshd: there are no weights. Where this fails, the addresses move to a fit
+#   host, whatever the priorities and nopreempt.
+# - Warning: line 35, http: there are no weights. Where this fails, the addresses move to a fit
+#   host, whatever the priorities and nopreempt.
+# - Warning: line 36, smtp: there are no weights. Where this fails, the addresses move to a fit
+#   host, whatever the priorities and nopreempt.
+# - Warning: line 37, imap: keepalived ignores it, because no vrrp_script of that name comes
+#   before this line. It is left out.
 vip "10.77.0.18/25" {
-  interface = "eth0"
-  priority  = 155 # 255 - 100
-  preempt   = true
-  require   = ["eth1", "eth3", "sshd", "http", "smtp"]
+  interface     = "eth0"
+  priority      = 155 # 255 - 100
+  preempt       = true
+  preempt_delay = "1s"
+  require       = ["eth1", "eth3", "sshd", "http", "smtp"]
 }

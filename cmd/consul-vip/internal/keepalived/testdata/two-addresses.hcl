@@ -1,32 +1,35 @@
-# From two-addresses.conf, by consul-vip import.
-# - keepalived prefers the highest priority and consul-vip the lowest, so each one is
-#   subtracted from 255.
-# - The prefix lengths are keepalived's. Without them the address affects no other one, so
-#   leave them out if each host has an address of its own in the subnet.
-# - Each address has a lock of its own. Those with the same priorities and checks prefer the
-#   same host, but can be on different ones.
-# - Programs run as the user of the agent, which is not root under the systemd unit of the
-#   examples.
-# - A hook is killed after 5s, or after its timeout. keepalived sets its scripts no limit.
+# Converted from two-addresses.conf by consul-vip import.
+# - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
+#   from 255.
+# - The prefix lengths are keepalived's. Remove them if each host has its own address in the
+#   subnet.
+# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
+#   script needs a #! line.
+# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
+# - Hooks run one after the other, and their background processes end with them.
 
 # Left out:
-# - line 3, notification_email ops@example.com: a hook can send a mail.
+# - Warning: line 3, notification_email: the agent sends no mail, but a hook can.
+# - line 6, smtp_server: it configures keepalived itself.
+# - line 7, router_id: it configures keepalived itself.
 
 # vrrp_script haproxy, line 10
-# - The systemd unit of the examples hides the processes of others from the agent
-#   (ProtectProc=invisible). Better check what the process does, by http or tcp. Otherwise
-#   remove that line from the unit.
+# - Warning: line 11, script: the packaged systemd unit hides other users' processes. Use an
+#   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
+#   /etc/systemd/system/consul-vip.service.d/.
 check "haproxy" {
   command = ["pidof", "haproxy"]
-  timeout = "900ms"
+  timeout = "990ms"
   rise    = 1
   fall    = 1
 }
 
 # vrrp_script in_service, line 15
+# - Warning: line 16, script: it does not begin with a program, so bash runs it. keepalived 2
+#   ignores such a script, or gives it to sh.
 check "in_service" {
   command = ["bash", "-c", "[[ -f /etc/keepalived/out-of-service ]] && exit 1 || exit 0"]
-  timeout = "900ms"
+  timeout = "990ms"
   rise    = 1
   fall    = 1
 }
@@ -35,20 +38,27 @@ check "in_service" {
 hook "FIRST-master" {
   on      = ["acquired"]
   command = ["/etc/keepalived/notify.sh", "master"]
+  timeout = "5m"
   vips    = ["10.77.0.101"]
 }
 
 # notify_backup of FIRST, line 41
+# - Warning: line 41, notify_backup: a hook runs only where the addresses arrive or leave,
+#   never on a standby. A stop or a failed check counts as released, that is BACKUP.
 hook "FIRST-backup" {
   on      = ["released"]
   command = ["/etc/keepalived/notify.sh", "backup"]
+  timeout = "5m"
   vips    = ["10.77.0.101"]
 }
 
 # notify_fault of FIRST, line 42
+# - Warning: line 42, notify_fault: a hook runs only where the addresses arrive or leave, never
+#   on a standby. A stop or a failed check counts as released, that is BACKUP.
 hook "FIRST-fault" {
   on      = ["lost", "conflict"]
   command = ["/etc/keepalived/notify.sh", "fault"]
+  timeout = "5m"
   vips    = ["10.77.0.101"]
 }
 
@@ -56,49 +66,60 @@ hook "FIRST-fault" {
 hook "SECOND-master" {
   on      = ["acquired"]
   command = ["/etc/keepalived/notify.sh", "master"]
+  timeout = "5m"
   vips    = ["10.77.0.102"]
 }
 
 # notify_backup of SECOND, line 66
+# - Warning: line 66, notify_backup: a hook runs only where the addresses arrive or leave,
+#   never on a standby. A stop or a failed check counts as released, that is BACKUP.
 hook "SECOND-backup" {
   on      = ["released"]
   command = ["/etc/keepalived/notify.sh", "backup"]
+  timeout = "5m"
   vips    = ["10.77.0.102"]
 }
 
 # notify_fault of SECOND, line 67
+# - Warning: line 67, notify_fault: a hook runs only where the addresses arrive or leave, never
+#   on a standby. A stop or a failed check counts as released, that is BACKUP.
 hook "SECOND-fault" {
   on      = ["lost", "conflict"]
   command = ["/etc/keepalived/notify.sh", "fault"]
+  timeout = "5m"
   vips    = ["10.77.0.102"]
 }
 
 # vrrp_instance FIRST, line 20
-# - line 21, state MASTER: the lock in Consul decides who begins.
-# - line 23, virtual_router_id 81: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 25, garp_master_delay 1: announcements follow at 0, 0.2, 1.1, 2.2 and 4.4 s.
-# - line 26, authentication: there is no VRRP: ACLs of Consul protect the lock.
-# - line 34, label eth0:1: an address has no options.
+# - line 21, state: the lock in Consul decides which host begins.
+# - line 23, virtual_router_id: the address itself names the lock in Consul.
+# - line 25, garp_master_delay: the agent announces at 0, 0.2, 1.1, 2.2 and 4.4 s, and then
+#   periodically.
+# - line 26, authentication: Consul's ACLs protect the lock.
+# - Warning: line 34, 10.77.0.101/24: all that follows the address is left out, except dev: an
+#   address has no label and no other options.
 vip "10.77.0.101/24" {
   interface     = "eth0"
   priority      = 154 # 255 - 101
   preempt       = true
+  preempt_delay = "1s"
   require       = ["haproxy", "in_service"]
   when_none_fit = "release"
 }
 
 # vrrp_instance SECOND, line 45
-# - line 46, state BACKUP: the lock in Consul decides who begins.
-# - line 48, virtual_router_id 82: there is no VRRP: the address itself names the lock in
-#   Consul.
-# - line 50, garp_master_delay 1: announcements follow at 0, 0.2, 1.1, 2.2 and 4.4 s.
-# - line 51, authentication: there is no VRRP: ACLs of Consul protect the lock.
-# - line 59, label eth0:2: an address has no options.
+# - line 46, state: the lock in Consul decides which host begins.
+# - line 48, virtual_router_id: the address itself names the lock in Consul.
+# - line 50, garp_master_delay: the agent announces at 0, 0.2, 1.1, 2.2 and 4.4 s, and then
+#   periodically.
+# - line 51, authentication: Consul's ACLs protect the lock.
+# - Warning: line 59, 10.77.0.102/24: all that follows the address is left out, except dev: an
+#   address has no label and no other options.
 vip "10.77.0.102/24" {
   interface     = "eth0"
   priority      = 155 # 255 - 100
   preempt       = true
+  preempt_delay = "1s"
   require       = ["haproxy", "in_service"]
   when_none_fit = "release"
 }

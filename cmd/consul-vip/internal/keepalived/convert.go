@@ -1,0 +1,142 @@
+package keepalived
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// converter maps directives to blocks.
+type converter struct {
+	out *output
+
+	strict     bool                   // vrrp_strict
+	refresh    time.Duration          // vrrp_garp_master_refresh, or 0
+	defined    map[blockID]*directive // the named blocks so far
+	weightings map[blockID]weighting  // of the scripts and processes
+	instances  []*instance
+	groups     []*syncGroup
+
+	served                            map[netip.Addr]position
+	checks                            map[blockID]*check
+	checkNames, hookNames, groupNames names
+}
+
+// blockID identifies a named block, or a tracked interface.
+type blockID struct{ kind, name string }
+
+func newConverter(out *output) *converter {
+	return &converter{
+		out: out, defined: map[blockID]*directive{}, served: map[netip.Addr]position{}, checks: map[blockID]*check{},
+		weightings: map[blockID]weighting{}, checkNames: names{}, hookNames: names{}, groupNames: names{},
+	}
+}
+
+// convert fills the output. It reads the directives in order, because keepalived ignores a
+// reference to a later script.
+func (c *converter) convert(directives []*directive) error {
+	for _, d := range directives {
+		if err := c.topLevel(d); err != nil {
+			return err
+		}
+	}
+	if len(c.served) == 0 {
+		return c.noAddress()
+	}
+	for _, u := range c.units() {
+		if err := c.unit(u); err != nil {
+			return err
+		}
+	}
+	c.explain()
+	return nil
+}
+
+// topLevel reads a directive outside all blocks.
+func (c *converter) topLevel(d *directive) error {
+	switch d.keyword() {
+	case "global_defs":
+		return c.globals(d)
+	case kindScript, kindProcess:
+		if c.define(d) {
+			c.weightings[blockID{d.keyword(), d.argument()}] = defaultWeighting(d)
+		}
+	case "vrrp_sync_group":
+		if c.define(d) {
+			c.groups = append(c.groups, c.syncGroup(d))
+		}
+	case "vrrp_instance":
+		if c.define(d) {
+			return c.instance(d)
+		}
+	default:
+		c.out.top.leaveOut(d)
+	}
+	return nil
+}
+
+// define records a named block, and reports whether keepalived uses it.
+func (c *converter) define(d *directive) bool {
+	id := blockID{d.keyword(), d.argument()}
+	if first := c.defined[id]; first != nil {
+		c.out.top.warn(d, "keepalived ignores this block, because the one in %s has the same name. It is left out", first.at)
+		return false
+	}
+	c.defined[id] = d
+	return true
+}
+
+// globals reads global_defs.
+func (c *converter) globals(block *directive) (err error) {
+	for _, d := range block.block {
+		switch {
+		case d.keyword() == "vrrp_garp_master_refresh":
+			if c.refresh, err = refresh(&c.out.top, d); err != nil {
+				return d.at.wrap(err)
+			}
+		case d.keyword() == "vrrp_strict":
+			c.strict = true
+			c.out.top.leaveOut(d)
+		default:
+			c.out.top.leaveOut(d)
+		}
+	}
+	return nil
+}
+
+// noAddress returns the error for a file without an address that consul-vip can serve.
+func (c *converter) noAddress() error {
+	text := "there is no vrrp_instance with an address that consul-vip can serve"
+	notes := c.out.top.notes
+	if len(c.instances) > 0 {
+		first := c.instances[0]
+		if len(first.addresses) == 0 {
+			return errors.New(text + "; " + withoutAddress)
+		}
+		notes = first.notes[len(first.notes)-1:] // why its last address is left out
+	}
+	if at := slices.IndexFunc(notes, func(n note) bool { return n.warning }); at >= 0 {
+		text += "; " + notes[at].at.String() + ", " + notes[at].text
+	}
+	return errors.New(text)
+}
+
+// explain adds the notes on the configuration as a whole.
+func (c *converter) explain() {
+	o := c.out
+	o.explain("keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted from %d.", ownerPriority)
+	if slices.ContainsFunc(c.instances, (*instance).hasPrefixLength) {
+		o.explain("The prefix lengths are keepalived's. Remove them if each host has its own address in the subnet.")
+	}
+	runsCheck := slices.ContainsFunc(o.checks, func(k *check) bool { return k.Command != nil })
+	if runsCheck || len(o.hooks) > 0 {
+		o.explain("Programs run as the agent's user, which is not root under the packaged systemd unit. A script needs a #! line.")
+	}
+	if runsCheck {
+		o.explain("A check fails if its program cannot be run, whereas keepalived ignores such a script.")
+	}
+	if len(o.hooks) > 0 {
+		o.explain("Hooks run one after the other, and their background processes end with them.")
+	}
+}
