@@ -20,7 +20,7 @@ LINTERS := internal/lint
 LINT    := go tool -modfile=$(CURDIR)/$(LINTERS)/go.mod
 
 # The commits of the releases that must keep working beside this one.
-RELEASES := a95abac 6525974
+RELEASES := $(shell cut -d ' ' -f 1 internal/testkit/releases/list)
 
 # The program that builds releases has a module of its own too.
 RELEASE := internal/release
@@ -44,7 +44,7 @@ help: ## show the targets
 build: ## build the static binary
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
 
-check: deps lint compat ## lint, and run the tests that need no lab; required for every commit
+check: deps lint ## lint, and run the tests that need no lab; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
 	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(RACE)

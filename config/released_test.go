@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
 // testdata/released has configurations that a release accepted: its examples, the rendered
@@ -19,7 +20,7 @@ import (
 // NAME.values lists the values that the release itself loaded. These files never change.
 
 // firstRelease has other defaults for check_ttl and dead_man, 3s and 5s.
-const firstRelease = "a95abac"
+var firstRelease = releases.Commit("0.1.0")
 
 // sinceFirstRelease are the times and the warnings that its configurations have now. The
 // others have the default times and no warning.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
 // TestMoveWithoutPin moves an address to the worst placed node, which then stops.
@@ -58,7 +59,7 @@ func TestMoveWithoutPinInterrupted(t *testing.T) {
 
 // TestMoveWithoutPinFromARelease has an owner of 0.2.0, which knows no request for a certain successor.
 func TestMoveWithoutPinFromARelease(t *testing.T) {
-	old := releasedBinary(t, "6525974")
+	old := releasedBinary(t, releases.Commit("0.2.0"))
 	s := newScene(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	s.startAs(h1, lab.Command{Args: []string{old, "agent", "-config=" + s.configure(h1, s.hcl(config{}))}})

@@ -15,19 +15,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
 // oldEnv names a binary that TestRollingUpgrade tests instead of the releases.
 const oldEnv = "INTEGRATION_OLD"
 
-// releases are the commits from which users upgrade, each with a configuration that it accepted.
-var releases = []struct {
-	commit string
-	config config
-}{
-	// Version 0.2.0 refused both lines.
-	{"a95abac", config{consul: `  check_ttl = "10s"`, vip: `preempt_delay = "20s"`}},
-	{"6525974", config{}},
+// upgradeConfigs are configurations that a version accepted and a later one may not. The other
+// versions run with the defaults.
+var upgradeConfigs = map[string]config{
+	"0.1.0": {consul: `  check_ttl = "10s"`, vip: `preempt_delay = "20s"`}, // 0.2.0 refused both lines
 }
 
 // TestRollingUpgrade replaces a release by the new version, one host after the other, and then
@@ -40,8 +37,8 @@ func TestRollingUpgrade(t *testing.T) {
 		rollingUpgrade(t, abs, config{})
 		return
 	}
-	for _, r := range releases {
-		t.Run(r.commit, func(t *testing.T) { rollingUpgrade(t, releasedBinary(t, r.commit), r.config) })
+	for _, r := range releases.All() {
+		t.Run(r.Commit, func(t *testing.T) { rollingUpgrade(t, releasedBinary(t, r.Commit), upgradeConfigs[r.Version]) })
 	}
 }
 

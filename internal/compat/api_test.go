@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-)
 
-// lastRelease is the commit of version 0.2.0.
-const lastRelease = "6525974"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
+)
 
 // TestAPI compares the exported API with that of the last release.
 func TestAPI(t *testing.T) {
 	t.Parallel()
+	lastRelease := releases.Last().Commit
 	if exec.Command("git", "cat-file", "-e", lastRelease+"^{commit}").Run() != nil {
 		skipUnlessCI(t, "needs a git clone with the commit "+lastRelease)
 	}

@@ -3,6 +3,6 @@
 // `make compat` runs them, with those of the exit codes and the released configurations.
 //
 // The tables and the files in testdata say what the release had. Add to them after a release,
-// and never remove anything. The tests import no internal package, so that those are free to
-// move.
+// and never remove anything. The tests import no internal package of the program, so that those
+// are free to move.
 package compat
