@@ -123,7 +123,7 @@ func New(cfg Config) *Keeper {
 		k.now = newBootClock().now
 	}
 	k.contenders.byName, k.contenders.dead, k.contenders.orphans = map[string]*Contender{}, map[string]int{}, map[string]bool{}
-	k.acl = consul.NewACLChecker(cfg.Client, cfg.Logger, k.permissions())
+	k.acl = consul.NewACLChecker(cfg.Client, cfg.Logger, cfg.Permissions(""))
 	return k
 }
 
@@ -240,12 +240,6 @@ func (k *Keeper) identify(ctx context.Context) error {
 	if err := k.consul.CheckDatacenter(agent); err != nil {
 		return err
 	}
-	if agent.Server {
-		k.log.Warn("the local Consul agent is a server: its restarts and its load end or delay this node's session as well; run consul-vip beside a client agent unless all hosts are servers of a small cluster")
-	}
-	if agent.LeaveOnTerm {
-		k.log.Warn("stopping the Consul agent ends this node's sessions and moves its addresses: set leave_on_terminate = false in the agent's configuration")
-	}
 	k.agentNode, k.node = agent.NodeName, agent.NodeName
 	if k.cfg.Node != "" {
 		k.node = k.cfg.Node
@@ -254,21 +248,21 @@ func (k *Keeper) identify(ctx context.Context) error {
 	if k.cfg.CheckTTL > 0 {
 		k.checkID = k.cfg.Service + "-" + k.node
 	}
-	k.acl.Check(k.permissions())
+	k.acl.Check(k.cfg.Permissions(k.agentNode))
 	return nil
 }
 
-// permissions are those that this configuration needs of
-// examples/acl-policy.hcl. The agent's node is empty before it is known.
-func (k *Keeper) permissions() []consul.Permission {
+// Permissions returns those of examples/acl-policy.hcl that this configuration needs on a node of Consul,
+// whose name is empty before it is known.
+func (c Config) Permissions(node string) []consul.Permission {
 	permissions := []consul.Permission{
-		{Resource: "key", Access: "write", Segment: k.keys.Folder()},
+		{Resource: "key", Access: "write", Segment: state.NewKeys(c.Prefix).Folder()},
 		{Resource: "session", Access: "read", Segment: ""},
-		{Resource: "session", Access: "write", Segment: k.agentNode},
-		{Resource: "agent", Access: "read", Segment: k.agentNode},
+		{Resource: "session", Access: "write", Segment: node},
+		{Resource: "agent", Access: "read", Segment: node},
 	}
-	if k.cfg.CheckTTL > 0 {
-		permissions = append(permissions, consul.Permission{Resource: "service", Access: "write", Segment: k.cfg.Service})
+	if c.CheckTTL > 0 {
+		permissions = append(permissions, consul.Permission{Resource: "service", Access: "write", Segment: c.Service})
 	}
 	return permissions
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/doctor"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/operator"
@@ -99,6 +100,7 @@ func serve(files []string, caught signals, o agent.Options) int {
 	defer stop()
 	o.Logger.Info("consul-vip started", "version", o.Version, "vips", len(o.Config.VIPs))
 	logWarnings(o.Logger, o.Config.Warnings)
+	go doctor.Warn(ctx, o.Config, o.Client.KnownAgent, o.Logger) // not joined: a script's file system may hang
 	load := func() (*config.Config, error) {
 		cfg, err := config.Load(os.Environ(), files...)
 		if err == nil {

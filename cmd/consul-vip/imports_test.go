@@ -16,12 +16,12 @@ const (
 	inCmd  = "cmd/consul-vip/internal/"
 	public = " config announcer netif lease lease/state lease/consul lease/operator"
 	// Every other package may import the leaves.
-	leaves = "internal/clock internal/failurelog internal/latest internal/liveness internal/printable"
+	leaves = "internal/clock internal/failurelog internal/latest internal/liveness internal/printable internal/textfile"
 )
 
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
-	"cmd/consul-vip": "agent vip status daemon peer announce probe keepalived" + public,
+	"cmd/consul-vip": "agent vip status daemon peer announce probe doctor keepalived" + public,
 	"agent":          "vip hostwatch link peer status status/page daemon health hook command" + public,
 	"vip":            "hostwatch link peer status hook" + public,
 	"hostwatch":      "link peer status" + public,
@@ -32,6 +32,7 @@ var arrows = map[string]string{
 	"daemon":         "lease/consul",
 	"announce":       "daemon config announcer netif",
 	"probe":          "peer" + public,
+	"doctor":         "peer daemon command" + public,
 	"health":         "command config lease/consul",
 	"hook":           "command config",
 	"command":        "",

@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/doctor"
 )
 
 // loggers are the packages whose lines the agent logs.
@@ -32,7 +34,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 			rows = append(rows, strings.Trim(text, "`"))
 		}
 	}
-	var lines []string
+	lines := doctor.Warnings()
 	for _, dir := range loggers {
 		lines = append(lines, logged(t, dir)...)
 	}

@@ -71,6 +71,7 @@ func commands(screen, stdout, stderr io.Writer) map[string]command {
 	return map[string]command{
 		"agent":    &agentCommand{stderr: stderr},
 		"validate": &validateCommand{stdout: stdout, stderr: stderr},
+		"doctor":   &doctorCommand{stdout: stdout, stderr: stderr},
 		"status":   &statusCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"move":     &moveCommand{stdout: stdout, stderr: stderr},
 		"unpin":    &unpinCommand{stdout: stdout, stderr: stderr},

@@ -47,7 +47,7 @@ func TestSecurityClaims(t *testing.T) {
 // the configuration, the command line or the kernel, never from Consul or the network: check
 // that before you add to the list.
 func TestFilesAndPrograms(t *testing.T) {
-	opens := regexp.MustCompile(`\b(os\.(Open|Create|Read|Write|Remove|Rename|Mkdir|Symlink|Link|Ch)\w*|exec\.Command\w*|tls\.LoadX509KeyPair)\(`)
+	opens := regexp.MustCompile(`\b(os\.(Open|Create|Read|Write|Remove|Rename|Mkdir|Symlink|Link|Ch)\w*|textfile\.Read\w*|exec\.Command\w*|tls\.LoadX509KeyPair)\(`)
 	var found []string
 	for _, folder := range []string{"announcer", "cmd", "config", "lease", "netif"} {
 		sources(t, folder, func(path, source string) {
@@ -60,6 +60,9 @@ func TestFilesAndPrograms(t *testing.T) {
 		"cmd/consul-vip/import.go",
 		"cmd/consul-vip/internal/command/command.go",
 		"cmd/consul-vip/internal/daemon/holders.go",
+		"cmd/consul-vip/internal/doctor/readhost.go",
+		"cmd/consul-vip/internal/doctor/readsystemd.go",
+		"cmd/consul-vip/internal/keepalived/include.go",
 		"cmd/consul-vip/internal/status/socket.go",
 		"config/load.go",
 		"lease/consul/tls.go",

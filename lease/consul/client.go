@@ -42,6 +42,7 @@ type Client struct {
 	api    *api.Client
 	writer *writer
 	denied denials
+	agent  latest.Latest[*Agent]
 
 	tenancy      tenancy
 	datacenter   string      // empty: the local agent's
@@ -77,6 +78,7 @@ type Agent struct {
 	// LeaveOnTerm: stopping the agent makes it leave the cluster, which ends the
 	// sessions of its node.
 	LeaveOnTerm bool
+	Settings
 }
 
 // Agent asks the local agent about itself.
@@ -88,17 +90,24 @@ func (c *Client) Agent(ctx context.Context) (Agent, error) {
 			NodeName   string
 			Datacenter string
 			Server     bool
+			Version    string
 		}
-		DebugConfig struct{ LeaveOnTerm bool }
+		DebugConfig debugConfig
 	}
-	_, err := c.api.Raw().Query("/v1/agent/self", &self, query(ctx))
+	var remote string
+	_, err := c.api.Raw().Query("/v1/agent/self", &self, query(traceRemote(ctx, &remote)))
 	if err == nil && self.Config.NodeName == "" {
 		err = errNoConsul
 	}
 	if err != nil {
 		return Agent{}, c.failed("asking the agent for its node name", err)
 	}
-	return Agent{printable.Line(self.Config.NodeName), self.Config.Datacenter, self.Config.Server, self.DebugConfig.LeaveOnTerm}, nil
+	agent := Agent{
+		NodeName: printable.Line(self.Config.NodeName), Datacenter: self.Config.Datacenter, Server: self.Config.Server,
+		LeaveOnTerm: self.DebugConfig["LeaveOnTerm"] == true, Settings: self.DebugConfig.settings(self.Config.Version, remote),
+	}
+	c.agent.Set(&agent)
+	return agent, nil
 }
 
 // failed wraps err and reports a refusal to the ACL checker.

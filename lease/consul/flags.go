@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -86,7 +85,6 @@ func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) 
 			return new(net.Dialer).DialContext(ctx, "unix", path)
 		}
 	}
-	c.Transport.DialContext = warnOfRemote(c.Transport.DialContext, log)
 	failures := new(Failures)
 	c.HttpClient = &http.Client{Transport: Transport(failures.counting(c.Transport))}
 	var tokenChanged latest.Wake
@@ -143,31 +141,4 @@ func override(target *string, values ...string) {
 			*target = v
 		}
 	}
-}
-
-type dialer func(ctx context.Context, network, address string) (net.Conn, error)
-
-// warnOfRemote warns, once, of a Consul agent on another host.
-func warnOfRemote(dial dialer, log hclog.Logger) dialer {
-	var once sync.Once
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
-		if err == nil && !onThisHost(conn) {
-			once.Do(func() {
-				log.Warn("the Consul agent is on another host: its failure moves this host's addresses, and a failure of this host goes unnoticed; use the agent of this host", "address", conn.RemoteAddr().String())
-			})
-		}
-		return conn, err
-	}
-}
-
-// onThisHost reports whether conn has not left the host: a connection to one of
-// the host's own addresses comes from the same address.
-func onThisHost(conn net.Conn) bool {
-	remote, ok := conn.RemoteAddr().(*net.TCPAddr)
-	if !ok {
-		return true // a unix socket
-	}
-	local, ok := conn.LocalAddr().(*net.TCPAddr)
-	return remote.IP.IsLoopback() || ok && remote.IP.Equal(local.IP)
 }

@@ -330,19 +330,7 @@ func TestOnThisHost(t *testing.T) {
 		"another host":     {tcp("10.77.0.11"), tcp("10.77.0.12"), false},
 		"unix socket":      {&net.UnixAddr{}, &net.UnixAddr{Name: "/run/consul.sock"}, true},
 	} {
-		var log bytes.Buffer
-		dial := warnOfRemote(func(context.Context, string, string) (net.Conn, error) {
-			return fakeConn{local: test.local, remote: test.remote}, nil
-		}, hclog.New(&hclog.LoggerOptions{Output: &log}))
-		for range 2 {
-			_, err := dial(t.Context(), "tcp", "")
-			require.NoError(t, err)
-		}
-		want := 1
-		if test.want {
-			want = 0
-		}
-		assert.Equal(t, want, bytes.Count(log.Bytes(), []byte("another host")), name)
+		assert.Equal(t, test.want, onThisHost(fakeConn{local: test.local, remote: test.remote}), name)
 	}
 }
 

@@ -62,6 +62,24 @@ _consul_vip_command() {
             '-help'
         )
         ;;
+    doctor)
+        flags=(
+            '-ca-file=file'
+            '-ca-path=directory'
+            '-client-cert=file'
+            '-client-key=file'
+            '-config=file'
+            '-datacenter=name'
+            '-http-addr=address'
+            '-json'
+            '-namespace=name'
+            '-partition=name'
+            '-tls-server-name=name'
+            '-token=token'
+            '-token-file=file'
+            '-help'
+        )
+        ;;
     drain)
         flags=(
             '-ca-file=file'
@@ -245,7 +263,7 @@ _consul_vip() {
     typed=${line##*[[:blank:]]}
     read -ra words <<<"${line%"$typed"}"
     if ((COMP_CWORD == 1)); then
-        _consul_vip_offer agent announce drain import move probe release status undrain unpin validate version
+        _consul_vip_offer agent announce doctor drain import move probe release status undrain unpin validate version
         return
     fi
     _consul_vip_command "${COMP_WORDS[1]}"

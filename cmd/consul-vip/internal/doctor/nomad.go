@@ -1,0 +1,77 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+)
+
+// Nomad is what the Nomad client of this host found at its start, in its order.
+type Nomad struct{ Addrs []NomadAddr }
+
+// NomadAddr is an address that Nomad gives to the ports of a host network.
+type NomadAddr struct {
+	Addr            netip.Addr
+	Device, Network string
+}
+
+// nomad finds floating addresses that Nomad gives, or would give, to allocations. A client reads the addresses of
+// its interface at its start, and a port gets the first on which it is free. Linux lists IPv4 before IPv6, IPv4
+// addresses from the oldest and IPv6 addresses from the newest. No setting excludes one from the default network.
+func nomad(f *Facts) []Finding {
+	switch {
+	case f.NomadErr != nil:
+		return skipped("%v; set NOMAD_ADDR, NOMAD_TOKEN and NOMAD_CACERT as for the nomad command", f.NomadErr)
+	case f.Nomad == nil:
+		return ok("no Nomad client answers on this host")
+	case len(f.Config.VIPs) == 0:
+		return skipped("this host's addresses are unknown")
+	}
+	floats := func(a NomadAddr) bool { return slices.Contains(f.floating(), a.Addr) }
+	defaults := filter(f.Nomad.Addrs, func(a NomadAddr) bool { return a.Network == "default" })
+	own, taken := filter(defaults, func(a NomadAddr) bool { return !floats(a) }), filter(defaults, floats)
+	switch {
+	case len(own) > 0 && len(listedFirst(f.Links, own[0])) > 0:
+		return []Finding{nomadFirst(f, own[0], len(taken) > 0)}
+	case len(taken) > 0:
+		return []Finding{{
+			Status: Problem, Found: fmt.Sprintf("Nomad started while this host had %s, and takes it for the host's own", taken[0].Addr),
+			Cost: "an allocation can get it, and is unreachable when it moves",
+			Fix:  "consul-vip drain && systemctl restart nomad && sleep 10 && consul-vip undrain",
+		}}
+	}
+	return ok("Nomad gives allocations the host's own address")
+}
+
+// listedFirst returns the floating addresses that Linux lists before the first of the host's own.
+func listedFirst(links []Link, first NomadAddr) []netip.Addr {
+	i := slices.IndexFunc(links, func(l Link) bool { return l.Name == first.Device })
+	if i < 0 || first.Addr.Is4() {
+		return nil
+	}
+	// With an IPv4 address of the host's own, Nomad must be set to prefer IPv6.
+	prefers6 := slices.ContainsFunc(links[i].Identity.Addrs, func(p netip.Prefix) bool { return p.Addr().Is4() })
+	return links[i].floating(func(addr netip.Addr) bool { return addr.Is6() || !prefers6 })
+}
+
+// nomadFirst describes a host on which a floating address comes first whenever Nomad starts on its owner.
+func nomadFirst(f *Facts, own NomadAddr, happened bool) Finding {
+	addrs := list(listedFirst(f.Links, own))
+	finding := Finding{
+		Status: Problem, Found: fmt.Sprintf("if Nomad starts while this host has %s, it takes that for the host's first address", addrs),
+		Cost:  "new allocations get the floating address, and are unreachable when it moves",
+		Fix:   fmt.Sprintf(`host_network "own" { cidr = %q }`, netip.PrefixFrom(own.Addr, own.Addr.BitLen())),
+		Where: `Nomad's client block, with host_network = "own" in the ports of the jobs`,
+	}
+	if happened {
+		finding.Found = fmt.Sprintf("Nomad started while this host had %s, and takes that for the host's first address", addrs)
+	}
+	for _, a := range f.Nomad.Addrs {
+		shared := func(b NomadAddr) bool { return b.Network == a.Network && slices.Contains(f.floating(), b.Addr) }
+		if a.Network != "default" && a.Addr == own.Addr && !slices.ContainsFunc(f.Nomad.Addrs, shared) {
+			finding.Status, finding.Cost = Warning, "ports without a host_network get the floating address"
+			finding.Fix, finding.Where = fmt.Sprintf("host_network = %q", a.Network), "the ports of the jobs"
+		}
+	}
+	return finding
+}

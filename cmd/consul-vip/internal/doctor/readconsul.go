@@ -1,0 +1,67 @@
+package doctor
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/operator"
+)
+
+// readConsul reads the local agent's settings, the token's permissions and the keys.
+func (f *Facts) readConsul(ctx context.Context, connect func() (*consul.Client, error)) {
+	client, err := connect()
+	if err != nil {
+		f.ConsulErr, f.ACLErr, f.KeysErr = err, err, err
+		return
+	}
+	defer client.Close()
+	agent, err := client.Agent(ctx)
+	if err == nil {
+		err = client.CheckDatacenter(agent)
+	}
+	switch f.ConsulErr = err; {
+	case err == nil:
+		f.Consul = &agent
+	case !consul.MayLackPermission(err):
+		f.ACLErr, f.KeysErr = err, err
+		return
+	}
+	f.Lacking, f.ACLErr = client.Lacking(ctx, needed(f.Config, agent.NodeName))
+	f.Keys, f.KeysErr = operator.New(client, f.Config.Consul.Prefix).State(ctx)
+}
+
+// needed returns the permissions that an agent with this configuration needs on a Consul node.
+func needed(cfg *config.Config, node string) []consul.Permission {
+	c := cfg.Consul
+	all := lease.Config{Prefix: c.Prefix, Service: c.Service, CheckTTL: c.CheckTTL}.Permissions(node)
+	for _, check := range required(cfg) {
+		if check.Service != "" {
+			all = append(all, consul.Permission{Resource: "service", Access: "read", Segment: check.Service})
+		}
+	}
+	return all
+}
+
+// required returns the checks that run, because an address requires them.
+func required(cfg *config.Config) []config.Check {
+	return filter(cfg.Checks, func(c config.Check) bool {
+		return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return slices.Contains(v.Require, c.Name) })
+	})
+}
+
+// inferAddresses takes the addresses from the agent that runs on this host. Under Nomad, its configuration
+// is in a directory that an operator has to search for.
+func (f *Facts) inferAddresses() {
+	cfg := *f.Config
+	m, _ := f.member()
+	for _, name := range configured(m) {
+		if addr, err := netip.ParseAddr(name); err == nil {
+			cfg.VIPs = append(cfg.VIPs, config.VIP{Prefix: netip.PrefixFrom(addr, addr.BitLen()), HostCheck: cfg.HostCheck})
+		}
+	}
+	f.Config = &cfg
+}

@@ -1,0 +1,155 @@
+package doctor
+
+import (
+	"cmp"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// readHost reads what the kernel and the file system know.
+func (f *Facts) readHost() error {
+	var name unix.Utsname
+	_ = unix.Uname(&name) // cannot fail
+	f.Kernel = unix.ByteSliceToString(name.Release[:])
+	f.Capabilities = daemon.CheckCapabilities(daemon.NetAdmin, daemon.NetRaw)
+	f.Programs = readPrograms(f.Config)
+
+	floating := map[netip.Addr]bool{}
+	for _, addr := range f.floating() {
+		floating[addr] = true
+	}
+	host, err := netif.Open(netif.AgentTag, hclog.NewNullLogger())
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	has, err := host.Interfaces()
+	if err != nil {
+		return err
+	}
+	f.place(has)
+	listed, err := host.Addresses()
+	if err != nil {
+		return err
+	}
+	foreign := f.sortOut(listed, floating)
+	for i := range f.Links {
+		l := &f.Links[i]
+		if l.Identity, err = host.Identity(l.Index); err != nil {
+			return err
+		}
+		// Before Linux 5.18, the addresses that the agent has bound look like the host's own.
+		l.Identity.Addrs = filter(l.Identity.Addrs, func(p netip.Prefix) bool { return !floating[p.Addr()] })
+		l.Foreign = l.floating(func(addr netip.Addr) bool { return foreign[addr] })
+		l.NetworkFile, l.Kept = readNetworkd(os.DirFS("/"), l.Index)
+	}
+	f.Sysctls = readSysctls(f.Links)
+	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
+		table, _ := os.ReadFile(file) // a kernel may lack IPv6
+		f.Listeners = append(f.Listeners, filter(parseListeners(string(table)), func(l netip.AddrPort) bool { return floating[l.Addr()] })...)
+	}
+	return nil
+}
+
+// sortOut notes the host's own addresses, and returns the floating ones that another program has bound.
+func (f *Facts) sortOut(listed []netif.Listed, floating map[netip.Addr]bool) (foreign map[netip.Addr]bool) {
+	foreign = map[netip.Addr]bool{}
+	for _, a := range listed {
+		switch {
+		case floating[a.Addr] && (a.Permanent || !a.Floating && keepsTag(f.Kernel)):
+			foreign[a.Addr] = true
+		case !floating[a.Addr] && !a.Floating && a.Active:
+			f.Addrs = append(f.Addrs, a.Addr)
+		}
+	}
+	return foreign
+}
+
+// place finds the interface of each address, as the agent does.
+func (f *Facts) place(has *netif.Interfaces) {
+	for _, v := range f.Config.VIPs {
+		if v.Unbound {
+			continue
+		}
+		ifi, err := has.Find(v.Addr(), v.Interface)
+		if err != nil {
+			f.Unplaced = append(f.Unplaced, Unplaced{v.Addr(), err})
+			continue
+		}
+		i := slices.IndexFunc(f.Links, func(l Link) bool { return l.Index == ifi.Index })
+		if i < 0 {
+			l := Link{Name: ifi.Name, Index: ifi.Index, Up: ifi.Flags&net.FlagRunning != 0}
+			l.MAC = ifi.HardwareAddr
+			i, f.Links = len(f.Links), append(f.Links, l)
+		}
+		f.Links[i].VIPs = append(f.Links[i].VIPs, v)
+	}
+	slices.SortFunc(f.Links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// Sysctls are values by name, such as net.ipv4.conf.eth0.proxy_arp. One that cannot be read is missing.
+type Sysctls map[string]int
+
+// perInterface are the sysctls that the checks read for "all" and for each link.
+var perInterface = map[string][]string{
+	"ipv4": {"forwarding", "proxy_arp", "proxy_arp_pvlan", "arp_ignore", "promote_secondaries"},
+	"ipv6": {"disable_ipv6"},
+}
+
+// sysctlName returns the name of an interface's setting. For sysctl(8), the dot in eth0.100 is a slash.
+func sysctlName(family, ifname, key string) string {
+	return fmt.Sprintf("net.%s.conf.%s.%s", family, strings.ReplaceAll(ifname, ".", "/"), key)
+}
+
+func readSysctls(links []Link) Sysctls {
+	names := []string{optmemMax, nonlocalBind4, nonlocalBind6}
+	for _, l := range links {
+		for family, keys := range perInterface {
+			for _, key := range keys {
+				names = append(names, sysctlName(family, "all", key), sysctlName(family, l.Name, key))
+			}
+		}
+	}
+	values, toPath := Sysctls{}, strings.NewReplacer(".", "/", "/", ".")
+	for _, name := range names {
+		text, _ := os.ReadFile("/proc/sys/" + toPath.Replace(name))
+		if value, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
+			values[name] = value
+		}
+	}
+	return values
+}
+
+// parseListeners returns the listening sockets in the text of /proc/net/tcp or tcp6.
+func parseListeners(table string) (listeners []netip.AddrPort) {
+	const local, state, listening = 1, 3, "0A"
+	for line := range strings.Lines(table) {
+		fields := strings.Fields(line)
+		if len(fields) <= state || fields[state] != listening {
+			continue
+		}
+		hexAddr, hexPort, _ := strings.Cut(fields[local], ":")
+		raw, _ := hex.DecodeString(hexAddr)
+		for word := raw; len(word) >= 4; word = word[4:] { // the kernel prints words of 32 bits as numbers
+			binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
+		}
+		port, err := strconv.ParseUint(hexPort, 16, 16)
+		if addr, valid := netip.AddrFromSlice(raw); valid && err == nil {
+			listeners = append(listeners, netip.AddrPortFrom(addr.Unmap(), uint16(port)))
+		}
+	}
+	return listeners
+}

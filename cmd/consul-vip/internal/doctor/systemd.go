@@ -1,0 +1,67 @@
+package doctor
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+)
+
+// Sandbox is what systemd allows the agent and its programs.
+type Sandbox struct {
+	Network bool // it has CAP_NET_ADMIN and CAP_NET_RAW
+	Sees    bool // the processes of other users
+	Signals bool // to these processes
+}
+
+// Program is what a check or hook runs.
+type Program struct {
+	Name string // such as `check "haproxy"`
+	Text string // its command line, and the beginning of the scripts in it
+}
+
+// The commands that need to see other users' processes, and those that also signal them, if only with signal 0.
+var (
+	seeing     = regexp.MustCompile("(?m)^(?:[^#\\n]*[\\s/;|&(`])?(pidof|pgrep|ps|pkill|killall|kill)(?:\\s|$)")
+	signalling = regexp.MustCompile("(?m)^(?:[^#\\n]*[\\s/;|&(`])?(pkill|killall|kill)(?:\\s|$)")
+)
+
+func sandbox(f *Facts) (findings []Finding) {
+	if f.Sandbox == nil || len(f.Programs) == 0 {
+		return nil
+	}
+	for _, p := range f.Programs {
+		var denied []string
+		switch {
+		case !f.Sandbox.Sees:
+			denied = seeing.FindStringSubmatch(p.Text)
+		case !f.Sandbox.Signals:
+			denied = signalling.FindStringSubmatch(p.Text)
+		}
+		if denied != nil {
+			findings = append(findings, Finding{
+				Status: Problem, Found: fmt.Sprintf("%s runs %s, but the unit keeps it from other users' processes", p.Name, denied[1]),
+				Cost: "it takes a running service for dead",
+				Fix: "install -D -m 644 -t /etc/systemd/system/consul-vip.service.d /usr/share/doc/consul-vip/examples/see-processes.conf" +
+					" && systemctl daemon-reload && systemctl restart consul-vip",
+			})
+		}
+	}
+	return orOK(findings, "the unit hides no process that a check or hook looks for")
+}
+
+func networkd(f *Facts) (findings []Finding) {
+	for _, l := range f.Links {
+		switch {
+		case l.NetworkFile == "":
+		case l.Kept:
+			findings = append(findings, ok("systemd-networkd keeps other programs' addresses on %s", l.Name)...)
+		default:
+			findings = append(findings, Finding{
+				Status: Warning, Found: "systemd-networkd removes floating addresses when it reconfigures " + l.Name,
+				Cost: "the agent binds them again within milliseconds, but gives up at the fifth time in a minute",
+				Fix:  "KeepConfiguration=yes", Where: "[Network] of /etc/systemd/network/" + path.Base(l.NetworkFile) + ".d/keep.conf",
+			})
+		}
+	}
+	return findings
+}

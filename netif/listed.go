@@ -1,0 +1,36 @@
+package netif
+
+import (
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
+
+// Listed is an address of the host.
+type Listed struct {
+	Addr netip.Addr
+	// Floating: a Host has bound it. A kernel before Linux 5.18 does not say so.
+	Floating bool
+	// Permanent: it has no lifetime, so no Host has bound it.
+	Permanent bool
+	// Active: its interface is set up, and is not the loopback interface.
+	Active bool
+}
+
+// Addresses returns all addresses of the host, in the kernel's order.
+func (h *Host) Addresses() ([]Listed, error) {
+	links, err := h.links()
+	if err != nil {
+		return nil, err
+	}
+	addresses, err := h.addresses()
+	active := map[int]bool{}
+	for _, l := range links {
+		active[l.index] = l.flags&unix.IFF_UP != 0 && l.flags&unix.IFF_LOOPBACK == 0
+	}
+	listed := make([]Listed, 0, len(addresses))
+	for _, a := range addresses {
+		listed = append(listed, Listed{a.prefix.Addr(), a.floating(), a.permanent, active[a.index]})
+	}
+	return listed, err
+}
