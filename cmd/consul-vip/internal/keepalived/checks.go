@@ -24,6 +24,9 @@ func (c *converter) check(t track) (*check, error) {
 	if k := c.checks[t.blockID]; k != nil {
 		return k, nil
 	}
+	if len(c.checks) == maxBlocks {
+		return nil, t.entry.at.wrap(fmt.Errorf("the configuration exceeds the limit of %d checks", maxBlocks))
+	}
 	k := &check{Check: config.Check{Name: c.checkNames.unique(t.name), Interval: time.Second, Rise: 1, Fall: 1}}
 	c.checks[t.blockID], c.out.checks = k, append(c.out.checks, k)
 	if t.kind == kindInterface {

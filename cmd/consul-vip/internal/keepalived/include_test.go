@@ -72,6 +72,11 @@ func TestLimits(t *testing.T) {
 	for n := range maxDepth + 1 {
 		root[fmt.Sprint("etc/k/", n)] = &fstest.MapFile{Data: fmt.Appendf(nil, "include %d\ninclude %[1]d", n+1)}
 	}
+	var instances, links strings.Builder
+	for n := range maxBlocks + 1 {
+		fmt.Fprintln(&instances, "vrrp_instance", n)
+		fmt.Fprintf(&links, "eth%d\n", n)
+	}
 	doubling := "$D0=\n"
 	for n := range 30 {
 		doubling += fmt.Sprintf("$D%d=\\\n$D%d\\\n$D%[2]d\n", n+1, n)
@@ -86,12 +91,14 @@ func TestLimits(t *testing.T) {
 		"alternatives":    {"include " + strings.Repeat("{x,y}", 99), "the includes exceed the limit of 20000 file names"},
 		"line":            {strings.Repeat("x", maxLine+1), "line 1: the line exceeds the limit of 4096 bytes"},
 		"blocks":          {strings.Repeat("a {\n", 100_000), "line 33: the blocks exceed the limit of 32 levels"},
-		"directives":      {strings.Repeat("a\n", maxDirectives+1), "the limit of 200000 keywords"},
+		"directives":      {strings.Repeat("a\n", maxDirectives+1), "the limit of 100000 keywords"},
 		"scripts":         {strings.Repeat("notify /bin/a\n", maxScripts/10), "the lines with scripts exceed the limit of 524288 bytes"},
+		"instances":       {instances.String(), "line 10001: the configuration exceeds the limit of 10000 instances"},
+		"checks":          {inInstance("track_interface {\n" + links.String() + "}"), "the limit of 10000 checks"},
 		"self-reference":  {"$A=$A\n$A", "line 2: the definitions exceed the limit of 32 levels"},
 		"doubling":        {doubling + "$D30", "the definitions expand beyond the limit of 4194304 bytes"},
 		"wide definition": {"$A=\\\n" + strings.Repeat("a\\\n", 1<<19) + "\n" + strings.Repeat("${A}", 1000), "the definitions expand beyond"},
-		"warnings":        {strings.Repeat("a\n", maxDirectives-3) + inInstance(""), "the result exceeds the limit"},
+		"warnings":        {strings.Repeat("virtual_server\n", maxDirectives-3) + inInstance(""), "the result exceeds the limit"},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -25,6 +26,9 @@ const withoutAddress = "to run scripts on one host at a time, write a vip block 
 
 // instance reads a vrrp_instance.
 func (c *converter) instance(block *directive) error {
+	if len(c.instances) == maxBlocks {
+		return block.at.wrap(fmt.Errorf("the configuration exceeds the limit of %d instances", maxBlocks))
+	}
 	i := &instance{directive: block, comment: titled(block), refresh: c.refresh, settings: map[string]*directive{}, notify: notifiers{}}
 	for _, d := range block.block {
 		i.settings[d.keyword()] = d

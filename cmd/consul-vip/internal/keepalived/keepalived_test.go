@@ -163,6 +163,7 @@ func TestSameBehaviour(t *testing.T) {
 		"comment in a word":           {inInstance("interface eth0#eth1"), `= "eth0"`},
 		"any bytes in a comment":      {"# \xfc\x00\"\n" + inInstance(""), "vip "},
 		"quote in a password":         {inInstance("authentication {\nauth_pass a\"b'\n}"), "vip "},
+		"CR alone":                    {strings.ReplaceAll("# a comment\n"+inInstance("priority 9"), "\n", "\r"), "255 - 9"},
 		"one line":                    {"vrrp_instance A { virtual_ipaddress { 10.77.0.1 } }", `vip "10.77.0.1"`},
 	}
 	for name, test := range tests {

@@ -14,7 +14,9 @@ const (
 	// maxLine limits the bytes of a line without its comment. keepalived reads at most 1,023.
 	maxLine = 4096
 	// maxDirectives limits the keywords and list entries, each of which may become a warning.
-	maxDirectives = 200_000
+	maxDirectives = 100_000
+	// maxBlocks limits the instances, and the checks. VRRP allows 255 instances for each link and family.
+	maxBlocks = 10_000
 	// maxScripts limits the bytes of all lines with a script, which cost the most to convert.
 	maxScripts = 512 << 10
 	// maxDepth limits the nesting of blocks, of includes and of definitions. Real files need five.

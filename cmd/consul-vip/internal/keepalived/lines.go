@@ -43,6 +43,9 @@ func (e *expander) read(f *file, text string) error {
 	if err := e.size.spend(len(text)); err != nil {
 		return err
 	}
+	if !strings.Contains(strings.TrimRight(text, "\n"), "\n") { // the lines may end with CR alone
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
 	at := position{file: f.name}
 	for raw := range strings.Lines(text) {
 		e.lines++

@@ -73,6 +73,9 @@ func (w *writer) check(k *check) {
 
 // hook writes a hook block. That of a single address names it only if there are others.
 func (w *writer) hook(h hook, others bool) {
+	if w.full() {
+		return
+	}
 	scope := attribute{"groups", list([]string{h.unit.group}), true}
 	if h.unit.group == "" {
 		scope = attribute{"vips", list([]string{h.unit.members[0].vips[0].prefix.Addr().String()}), others}
@@ -124,6 +127,9 @@ func (u *unit) placement() []attribute {
 }
 
 func (w *writer) vip(v vip, refresh time.Duration, placement []attribute) {
+	if w.full() {
+		return
+	}
 	address := v.prefix.String()
 	if v.prefix.IsSingleIP() {
 		address = v.prefix.Addr().String()
