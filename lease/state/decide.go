@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -56,19 +57,21 @@ func (t Transfer) Equal(o Transfer) bool {
 // Transfer decides where the lock that node holds should go. An operator's release
 // request, pin or drain comes before the ranking, and so does fitness: an owner that is
 // not fit gives the lock to a member that is. With a preemptDelay of 0 a better placed
-// member is no other reason to move the lock.
+// member is no other reason to move the lock. The locks of a group also follow each other.
 func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer {
 	to, other := s.Successor(name, node)
 	pin := s.Pin(name)
-	switch requested := s.requested(name, node); {
-	case requested.Reason != nil:
-		return requested
+	switch requests := s.RequestsOf(name, node); {
+	case len(requests) > 0:
+		return s.Requested(name, node, s.Requests[requests[0]])
 	case pin != "" && pin != node && other:
 		return Transfer{To: to, Reason: ErrPinned}
 	case s.Drained(node) && other:
 		return Transfer{To: to, Reason: ErrDrained}
 	case pin != "" || s.Drained(node):
 		return Transfer{}
+	case s.groups.together(name) != nil:
+		return s.groupTransfer(name, node, preemptDelay)
 	case s.Members[node].IsUnfit(name) && other && !s.Members[to.Node].IsUnfit(name):
 		return Transfer{To: to, Reason: ErrUnfit}
 	case preemptDelay == 0, s.Members[node].VIPs[name] > MaxPriority:
@@ -76,19 +79,45 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 		// another link were taken from it. Neither is a reason to move what it serves.
 		return Transfer{}
 	}
-	if r := s.rankings.ideal(); r.position(name, node) > 0 {
-		return Transfer{To: r.of(name)[0], Reason: ErrPreempted, Delay: preemptDelay}
+	if to, ok := s.preferred(name, node); ok {
+		return Transfer{To: to, Reason: ErrPreempted, Delay: preemptDelay}
 	}
 	return Transfer{}
 }
 
-// requested is the transfer that a release request asks of node. A request for a certain
-// successor waits while that member cannot take the lock.
-func (s *State) requested(name, node string) Transfer {
-	request, ok := s.Requests[name]
-	if !ok {
-		return Transfer{}
+// preferred is the member that would get a lock if all locks were free, unless that is node. While members
+// disagree about a group, only a better priority counts: the shares change again as soon as they agree.
+func (s *State) preferred(name, node string) (to Candidate, ok bool) {
+	line := s.rankingsOf(name).ideal().ofWhole(name)
+	position := positionIn(line, node)
+	if position <= 0 || (s.groups.disputed && line[0].priority >= line[position].priority) {
+		return Candidate{}, false
 	}
+	return line[0], true
+}
+
+// RequestsOf returns the locks whose release requests make node give up a lock: the lock itself, and those
+// of its group that node holds. The lock itself is first, and the others are in order.
+func (s *State) RequestsOf(name, node string) (locks []string) {
+	group := s.groups.together(name)
+	asks := func(lock string) bool { return s.Requested(name, node, s.Requests[lock]).Reason != nil }
+	if group != nil {
+		for lock := range s.Requests {
+			if _, owner := s.Owner(lock); lock != name && owner == node && s.groups.together(lock) == group && asks(lock) {
+				locks = append(locks, lock)
+			}
+		}
+		slices.Sort(locks)
+	}
+	if _, ok := s.Requests[name]; ok && asks(name) {
+		locks = slices.Insert(locks, 0, name)
+	}
+	return locks
+}
+
+// Requested is the transfer of a lock that a release request asks of node. A request for a certain
+// successor waits while that member cannot take the lock.
+func (s *State) Requested(name, node string, request ReleaseRequest) Transfer {
 	if request.Node == node {
 		to, _ := s.Successor(name, node)
 		return Transfer{To: to, Reason: ErrRequested, Request: request.Index}

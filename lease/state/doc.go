@@ -19,6 +19,11 @@
 // locks that a member holds and those already assigned to it count towards its share. The locks
 // of a member that is leaving count as free, and preemption ranks as if all locks were free.
 //
+// # Groups
+//
+// A [Group] that the members agree on is ranked as one lock. Members come first by how many of its locks
+// they can serve, and then if they hold some already. Each lock keeps its own key and its own [Transfer].
+//
 // # Untrusted text
 //
 // Anybody with a token for the prefix may have written the keys. All text in a State is therefore

@@ -95,12 +95,15 @@ func (s *State) Owner(name string) (status, node string) {
 // ServedBy is the node that holds a lock and has bound the address. It is empty
 // where there is none.
 func (s *State) ServedBy(name string) string {
-	if r := s.Locks[name].Record; r.State == RecordHeld && len(r.Before) == 0 {
+	if s.Locks[name].Record.served() {
 		_, node := s.Owner(name)
 		return node
 	}
 	return ""
 }
+
+// served reports whether the record of a held lock says that its owner has bound the address.
+func (r Record) served() bool { return r.State == RecordHeld && len(r.Before) == 0 }
 
 // Contenders lists the members that hold a lock or contend for it, by name.
 func (s *State) Contenders(name string) []string {
@@ -227,6 +230,9 @@ func (s *State) Remarks(name string) []string {
 	}
 	if r, ok := s.Requests[name]; ok {
 		remarks = append(remarks, "release requested from "+r.Node)
+	}
+	if g := s.groups.of[name]; g != nil {
+		remarks = append(remarks, s.remarks()[g]...)
 	}
 	if s.Filtered {
 		remarks = append(remarks, ErrIncomplete.Error())

@@ -31,6 +31,9 @@ type Member struct {
 	Unfit map[string][]string `json:"unfit,omitempty"`
 	// Failing are locks that it holds, by what does not work there nevertheless.
 	Failing map[string][]string `json:"failing,omitempty"`
+	// Groups are the locks that it wants on one node, by the name of their group, whether it can take
+	// them now or not. It is nil, not empty, for a version without groups.
+	Groups  map[string][]string `json:"groups,omitzero"`
 	Version string              `json:"version,omitempty"`
 	// Taken is how many locks were taken from it because its host did not answer. It makes the
 	// member write its key after each, which shows that it lives: see [Unheard].
@@ -68,7 +71,7 @@ type Former struct {
 type plainMember Member
 
 // memberFields are the names of a Member's own fields.
-var memberFields = []string{"node", "session", "vips", "ineligible", "unfit", "failing", "version", "taken", "moves"}
+var memberFields = []string{"node", "session", "vips", "ineligible", "unfit", "failing", "groups", "version", "taken", "moves"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {
@@ -88,7 +91,7 @@ func (m *Member) UnmarshalJSON(object []byte) (err error) {
 func (m Member) Same(o Member) bool {
 	return m.Session == o.Session && m.Taken == o.Taken && maps.Equal(m.VIPs, o.VIPs) &&
 		maps.EqualFunc(m.Ineligible, o.Ineligible, slices.Equal) &&
-		maps.EqualFunc(m.Unfit, o.Unfit, slices.Equal) &&
+		maps.EqualFunc(m.Unfit, o.Unfit, slices.Equal) && maps.EqualFunc(m.Groups, o.Groups, slices.Equal) &&
 		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && m.Owner == o.Owner
 }
 

@@ -6,7 +6,7 @@ import "maps"
 type News struct {
 	// All: the members, the drains, or what the State proves are others. That concerns every lock.
 	All bool
-	// Locks have another lock, pin or release request. They are not told with All.
+	// Locks have another lock, pin or release request, or are in a group with such a lock. They are not told with All.
 	Locks []string
 }
 
@@ -21,7 +21,15 @@ func (s *State) Since(before *State) News {
 		return News{All: true}
 	}
 	var names []string
-	add := func(name string) { names = append(names, name) }
+	added := map[*Group]bool{}
+	add := func(name string) {
+		switch g := s.groups.together(name); {
+		case g == nil:
+			names = append(names, name)
+		case !added[g]:
+			names, added[g] = append(names, g.Locks...), true
+		}
+	}
 	eachDifference(s.Locks, before.Locks, func(a, b Lock) bool { return a.Index == b.Index && a.Session == b.Session }, add)
 	eachDifference(s.Pins, before.Pins, func(a, b Pin) bool { return a == b }, add)
 	eachDifference(s.Requests, before.Requests, func(a, b ReleaseRequest) bool { return a == b }, add)

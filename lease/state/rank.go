@@ -7,6 +7,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -15,17 +16,25 @@ type Candidate struct {
 	Node     string
 	Session  string
 	priority int
+	reach    reach
 	member   int // its number in contest.nodes
+}
+
+// compare puts first the candidate that can serve more of a group, and then that with the better priority.
+func (c Candidate) compare(o Candidate) int {
+	return cmp.Or(c.reach.compare(o.reach), cmp.Compare(c.priority, o.priority))
 }
 
 // contest is who contends for which lock. It follows from the members alone. States with the same
 // members share one, because hashing and sorting thousands of names at each change of a lock costs
-// more than all else that a change causes.
+// more than all else that a change causes. A group counts as one lock.
 type contest struct {
+	members    map[string]Member
 	nodes      []string       // of the members
 	names      []string       // of the locks, in order
-	numbers    map[string]int // of the names
-	candidates [][]Candidate  // for each name; by priority, and then as rendezvous hashing decides
+	numbers    map[string]int // of the names; the locks of a group have its number
+	groups     map[int]*Group // by number
+	candidates [][]Candidate  // for each name; by reach, by priority, and then as rendezvous hashing decides
 }
 
 // ranking orders the candidates of every lock. It only knows how the locks are shared, and sorts the
@@ -37,6 +46,8 @@ type ranking struct {
 	share   int    // of the locks, for each member
 	given   []int  // the numbers of the locks that count as free, each given to its best candidate, in order
 	loads   []int  // rows of how many locks each member has: before each of given, and after the last
+
+	holders map[int][]holder // of each group, by its number
 }
 
 // rankings are the rankings of one State. Each is worked out when it is first
@@ -47,31 +58,60 @@ type rankings struct {
 	successors func(without string) *ranking // which member should get what one member transfers
 }
 
-func newRankings(s *State) rankings {
+func newRankings(s *State, c func() *contest) rankings {
 	var mu sync.Mutex
 	successors := map[string]*ranking{}
 	return rankings{
-		free:  sync.OnceValue(func() *ranking { return rank(s, s.Locks, "") }),
-		ideal: sync.OnceValue(func() *ranking { return rank(s, nil, "") }),
+		free:  sync.OnceValue(func() *ranking { return rank(s, c(), s.Locks, "") }),
+		ideal: sync.OnceValue(func() *ranking { return rank(s, c(), nil, "") }),
 		successors: func(without string) *ranking {
 			mu.Lock()
 			defer mu.Unlock()
 			if successors[without] == nil {
-				successors[without] = rank(s, s.Locks, without)
+				successors[without] = rank(s, c(), s.Locks, without)
 			}
 			return successors[without]
 		},
 	}
 }
 
-func newContest(members map[string]Member) *contest {
-	c := &contest{nodes: slices.Sorted(maps.Keys(members))}
+// rankingsOf returns the rankings that place a lock. An older member counts the locks of groups one by
+// one. The others must then do so too for the locks that they share with it, or each would wait for the other.
+func (s *State) rankingsOf(name string) rankings {
+	if s.groups.older && len(s.groups.of) > 0 && s.groups.together(name) == nil {
+		return s.older
+	}
+	return s.rankings
+}
+
+// groupPrefix sets the name of a group apart from those of locks, which are printable.
+const groupPrefix = "\x00"
+
+// candidatesOf returns the candidates for each group and for each other lock, by name.
+func (c *contest) candidatesOf(all groups) map[string][]Candidate {
 	of := map[string][]Candidate{}
 	for i, node := range c.nodes {
-		for name, priority := range members[node].VIPs {
-			of[name] = append(of[name], Candidate{node, members[node].Session, priority, i})
+		m := c.members[node]
+		for name, priority := range m.VIPs {
+			if all.together(name) == nil {
+				of[name] = append(of[name], Candidate{Node: node, Session: m.Session, priority: priority, member: i})
+			}
+		}
+		for name := range m.Groups {
+			if g := all.byName[name]; g != nil && g.agreed() {
+				if one, ok := groupCandidate(g, m); ok {
+					one.Node, one.Session, one.member = node, m.Session, i
+					of[groupPrefix+name] = append(of[groupPrefix+name], one)
+				}
+			}
 		}
 	}
+	return of
+}
+
+func newContest(members map[string]Member, all groups) *contest {
+	c := &contest{members: members, nodes: slices.Sorted(maps.Keys(members)), groups: map[int]*Group{}}
+	of := c.candidatesOf(all)
 	c.names = slices.Sorted(maps.Keys(of))
 	c.numbers, c.candidates = make(map[string]int, len(of)), make([][]Candidate, len(of))
 	scores := make([][sha256.Size]byte, len(c.nodes))
@@ -81,8 +121,14 @@ func newContest(members map[string]Member) *contest {
 			scores[one.member] = sha256.Sum256([]byte(name + "\x00" + one.Node))
 		}
 		slices.SortFunc(c.candidates[n], func(a, b Candidate) int {
-			return cmp.Or(cmp.Compare(a.priority, b.priority), bytes.Compare(scores[b.member][:], scores[a.member][:]))
+			return cmp.Or(a.compare(b), bytes.Compare(scores[b.member][:], scores[a.member][:]))
 		})
+		if group, ok := strings.CutPrefix(name, groupPrefix); ok {
+			c.groups[n] = all.byName[group]
+			for _, lock := range c.groups[n].Locks {
+				c.numbers[lock] = n
+			}
+		}
 	}
 	return c
 }
@@ -93,23 +139,15 @@ func newContest(members map[string]Member) *contest {
 // does only roughly. It counts the locks that a member holds and those that the
 // ranking has assigned to it so far. A drained member has no position and no share,
 // and its locks count as free. So does one whose host may be dead.
-func rank(s *State, locks map[string]Lock, without string) *ranking {
-	c := s.contest()
+func rank(s *State, c *contest, locks map[string]Lock, without string) *ranking {
 	in, numbers := make([]bool, len(c.nodes)), map[string]int{} // by session
 	for i, node := range c.nodes {
 		if in[i] = node != without && !s.Drained(node) && !s.MayBeDead(node); in[i] {
 			numbers[s.Members[node].Session] = i
 		}
 	}
-	load, held := make([]int, len(c.nodes)), make([]bool, len(c.names))
-	for name, l := range locks {
-		if i, member := numbers[l.Session]; member {
-			load[i]++
-			if n, known := c.numbers[name]; known {
-				held[n] = true
-			}
-		}
-	}
+	r := &ranking{contest: c, in: in, holders: map[int][]holder{}}
+	load, held := r.count(locks, numbers)
 	takesPart := func(one Candidate) bool { return in[one.member] }
 	wanted := 0
 	var free []int
@@ -122,7 +160,7 @@ func rank(s *State, locks map[string]Lock, without string) *ranking {
 			free = append(free, n)
 		}
 	}
-	r := &ranking{contest: c, in: in, share: (wanted + len(numbers) - 1) / max(len(numbers), 1), given: free}
+	r.share, r.given = (wanted+len(numbers)-1)/max(len(numbers), 1), free
 	r.loads = append(make([]int, 0, len(load)*(len(free)+1)), load...)
 	var line []Candidate
 	for _, n := range free {
@@ -133,8 +171,42 @@ func rank(s *State, locks map[string]Lock, without string) *ranking {
 	return r
 }
 
+// count returns how many locks each member holds, and which locks are held, both by number. It notes the
+// holders of the groups, each of which counts where it gathers. members are the members' numbers by session.
+func (r *ranking) count(locks map[string]Lock, members map[string]int) (load []int, held []bool) {
+	c := r.contest
+	load, held = make([]int, len(c.nodes)), make([]bool, len(c.names))
+	for name, l := range locks {
+		i, member := members[l.Session]
+		switch n, known := c.numbers[name]; {
+		case !member:
+		case !known:
+			load[i]++
+		case c.groups[n] == nil:
+			load[i]++
+			held[n] = true
+		}
+	}
+	for n, g := range c.groups {
+		if holders := holdersOf(g, c.candidates[n], r.in, locks); len(holders) > 0 {
+			load[holders[0].member]++
+			held[n], r.holders[n] = true, holders
+		}
+	}
+	return load, held
+}
+
 // of returns the candidates for a lock, the best first.
 func (r *ranking) of(name string) []Candidate {
+	line := r.ofWhole(name)
+	if n, known := r.contest.numbers[name]; known && r.contest.groups[n] != nil {
+		return r.narrow(line, n, name)
+	}
+	return line
+}
+
+// ofWhole is of, except that for a lock of a group it returns the candidates for the whole group.
+func (r *ranking) ofWhole(name string) []Candidate {
 	n, known := r.contest.numbers[name]
 	if !known {
 		return nil
@@ -152,7 +224,7 @@ func (r *ranking) order(line []Candidate, n int, load []int) []Candidate {
 		}
 	}
 	slices.SortStableFunc(line, func(a, b Candidate) int {
-		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(excess(load[a.member], r.share), excess(load[b.member], r.share)))
+		return cmp.Or(a.compare(b), cmp.Compare(excess(load[a.member], r.share), excess(load[b.member], r.share)))
 	})
 	return line
 }
@@ -163,7 +235,12 @@ func excess(load, share int) int { return max(load-share+1, 0) }
 // position is node's position among the candidates for a lock, 0 for the best. A
 // node that is not among them yet has no reason to wait for a better one.
 func (r *ranking) position(name, node string) int {
-	return max(slices.IndexFunc(r.of(name), func(c Candidate) bool { return c.Node == node }), 0)
+	return max(positionIn(r.of(name), node), 0)
+}
+
+// positionIn is node's position in a line, or -1.
+func positionIn(line []Candidate, node string) int {
+	return slices.IndexFunc(line, func(c Candidate) bool { return c.Node == node })
 }
 
 // Position is the number of members that should rather take the free lock than
@@ -172,7 +249,7 @@ func (s *State) Position(name, node string) int {
 	if s.Pin(name) == node {
 		return 0 // nobody else may have it
 	}
-	return s.rankings.free().position(name, node)
+	return s.rankingsOf(name).free().position(name, node)
 }
 
 // Successor is the best placed candidate for a lock other than the node without,
@@ -209,7 +286,7 @@ func (s *State) InLine(name, node, session string) (position int, ok bool) {
 func (s *State) line(name, without string) iter.Seq[Candidate] {
 	pin := s.Pin(name)
 	return func(yield func(Candidate) bool) {
-		for _, c := range s.rankings.successors(without).of(name) {
+		for _, c := range s.rankingsOf(name).successors(without).of(name) {
 			if (pin == "" || pin == c.Node) && !yield(c) {
 				return
 			}
@@ -220,7 +297,7 @@ func (s *State) line(name, without string) iter.Seq[Candidate] {
 // BestPlaced is the best placed candidate for a lock other than the node without,
 // wherever the lock is pinned.
 func (s *State) BestPlaced(name, without string) (to Candidate, ok bool) {
-	if c := s.rankings.successors(without).of(name); len(c) > 0 {
+	if c := s.rankingsOf(name).successors(without).of(name); len(c) > 0 {
 		return c[0], true
 	}
 	return Candidate{}, false

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -49,11 +50,16 @@ type State struct {
 
 	keys      Keys
 	contest   func() *contest // worked out when it is first asked for
-	rankings  rankings
-	described *sync.Map         // by node, see Described
-	reasons   func() reasons    // worked out when it is first asked for
-	members   map[string]uint64 // the ModifyIndex of each key in Members
-	unheard   map[string]bool   // the members of which nothing shows that they live
+	ungrouped func() *contest // the same as a version without groups sees it
+	rankings  rankings        // of contest
+	older     rankings        // of ungrouped
+	groups    groups
+	groupPins map[*Group]string
+	remarks   func() map[*Group][]string // worked out when it is first asked for
+	described *sync.Map                  // by node, see Described
+	reasons   func() reasons             // worked out when it is first asked for
+	members   map[string]uint64          // the ModifyIndex of each key in Members
+	unheard   map[string]bool            // the members of which nothing shows that they live
 }
 
 // Lock is a lock's key. The zero Lock is a key that does not exist.
@@ -119,7 +125,7 @@ func Next(last *State, keys Keys, list List) *State {
 	if !follows {
 		last = &State{}
 	}
-	s.rankings = newRankings(s)
+	s.remarks = sync.OnceValue(s.allGroupRemarks)
 	s.reasons = sync.OnceValue(func() reasons { return newReasons(s.Members) })
 	for _, p := range list.Pairs {
 		s.add(p, last)
@@ -129,13 +135,22 @@ func Next(last *State, keys Keys, list List) *State {
 		return last
 	}
 	s.findUnheard()
-	members := s.Members
-	s.contest = sync.OnceValue(func() *contest { return newContest(members) })
-	s.described = new(sync.Map)
 	if follows && s.sameMembers(last) {
-		s.contest, s.described = last.contest, last.described
+		s.groups, s.contest, s.ungrouped, s.described = last.groups, last.contest, last.ungrouped, last.described
+	} else {
+		s.readMembers()
 	}
+	s.findGroupPins()
+	s.rankings, s.older = newRankings(s, s.contest), newRankings(s, s.ungrouped)
 	return s
+}
+
+// readMembers prepares what follows from the members alone.
+func (s *State) readMembers() {
+	members, all := s.Members, newGroups(s.Members)
+	s.groups, s.described = all, new(sync.Map)
+	s.contest = sync.OnceValue(func() *contest { return newContest(members, all) })
+	s.ungrouped = sync.OnceValue(func() *contest { return newContest(members, groups{}) })
 }
 
 // sameMembers reports whether s and last have the same members, which say the same.
@@ -230,8 +245,10 @@ func NewLock(p *api.KVPair) Lock {
 func text(p *api.KVPair) string { return strings.TrimSpace(printable.Line(string(p.Value))) }
 
 // Pin is the only node that may hold a lock, [Nobody], or empty where every node
-// may.
-func (s *State) Pin(name string) string { return s.Pins[name].Node }
+// may. A lock without a pin of its own has that of its group.
+func (s *State) Pin(name string) string {
+	return cmp.Or(s.Pins[name].Node, s.groupPins[s.groups.together(name)])
+}
 
 // Drained reports whether a node may hold no lock.
 func (s *State) Drained(node string) bool {

@@ -1,0 +1,171 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+)
+
+// gatherDelay is how long a group stays apart before it gathers. Its locks move one by one, so it is
+// apart for some milliseconds of every move, and those that arrive first must not turn back.
+const gatherDelay = time.Second
+
+// Reasons why a lock of a group should move.
+var (
+	// ErrApart: the group is on several nodes, and gathers at that one.
+	ErrApart = errors.New("its group gathers there")
+	// ErrPartial: another member is fit for more of the group's locks.
+	ErrPartial = errors.New("that node can serve more of its group")
+)
+
+// reach is how much of a group a member can serve. It is zero for a lock without a group.
+type reach struct {
+	fit    int // locks for which it is fit
+	listed int // locks that it holds or contends for, fit or not
+}
+
+// compare puts the greater reach first.
+func (a reach) compare(b reach) int {
+	return cmp.Or(cmp.Compare(b.fit, a.fit), cmp.Compare(b.listed, a.listed))
+}
+
+// groupCandidate returns a member as a candidate for a whole group, and whether it is one.
+func groupCandidate(g *Group, m Member) (c Candidate, ok bool) {
+	c.priority = unfitRank
+	for _, lock := range g.Locks {
+		if priority, listed := m.VIPs[lock]; listed {
+			c.priority = min(c.priority, priority%unfitRank)
+			c.reach.listed++
+			c.reach.fit += btoi(!m.IsUnfit(lock))
+		}
+	}
+	return c, c.reach.listed > 0
+}
+
+// holder is a candidate that holds locks of its group.
+type holder struct {
+	Candidate
+	held, served int
+	from         string // the previous owner of the lowest of them
+}
+
+// compareStanding puts first the member that is better for a group, wherever its locks are.
+func compareStanding(a, b Candidate) int {
+	return cmp.Or(a.reach.compare(b.reach), cmp.Compare(btoi(a.setBack()), btoi(b.setBack())))
+}
+
+// setBack reports whether a group's candidate ranks last because locks were stolen from it.
+func (c Candidate) setBack() bool { return c.priority > MaxPriority }
+
+// holdersOf returns the candidates that take part and hold locks of a group. The first is where the group
+// gathers. Among equals that is the one with the most locks, so each move confirms the choice, and then
+// the one with the lowest.
+func holdersOf(g *Group, candidates []Candidate, in []bool, locks map[string]Lock) (holders []holder) {
+	for _, name := range g.Locks {
+		l := locks[name]
+		holds := func(c Candidate) bool { return c.Session == l.Session && in[c.member] }
+		i := slices.IndexFunc(holders, func(h holder) bool { return holds(h.Candidate) })
+		if i < 0 {
+			c := slices.IndexFunc(candidates, holds)
+			if c < 0 {
+				continue
+			}
+			i, holders = len(holders), append(holders, holder{Candidate: candidates[c], from: l.Record.cameFrom()})
+		}
+		holders[i].held++
+		holders[i].served += btoi(l.Record.served())
+	}
+	slices.SortStableFunc(holders, func(a, b holder) int {
+		return cmp.Or(compareStanding(a.Candidate, b.Candidate), cmp.Compare(b.served, a.served), cmp.Compare(b.held, a.held))
+	})
+	return holders
+}
+
+// cameFrom is the node that had a held lock before, or empty.
+func (r Record) cameFrom() string {
+	if r.Moved != nil {
+		return r.Moved.From
+	}
+	return r.From
+}
+
+// placeOf is a node's position among holders, or their number if it is none of them.
+func placeOf(holders []holder, node string) int {
+	if i := slices.IndexFunc(holders, func(h holder) bool { return h.Node == node }); i >= 0 {
+		return i
+	}
+	return len(holders)
+}
+
+// narrow turns the line for group number n into that for one of its locks: the members that contend for
+// it, with the holders ahead of their equals. Fitness for the lock itself comes first, because an
+// address that works is better than one that is with its group.
+func (r *ranking) narrow(line []Candidate, n int, name string) []Candidate {
+	members, holders := r.contest.members, r.holders[n]
+	line = slices.DeleteFunc(line, func(c Candidate) bool {
+		_, listed := members[c.Node].VIPs[name]
+		return !listed
+	})
+	slices.SortStableFunc(line, func(a, b Candidate) int {
+		return cmp.Or(
+			cmp.Compare(btoi(members[a.Node].IsUnfit(name)), btoi(members[b.Node].IsUnfit(name))),
+			a.reach.compare(b.reach),
+			cmp.Compare(placeOf(holders, a.Node), placeOf(holders, b.Node)),
+		)
+	})
+	return line
+}
+
+// groupTransfer is the part of [State.Transfer] for a lock of a group that operators have left alone.
+func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Transfer {
+	r := s.rankings.free()
+	line, holders := r.of(name), r.holders[r.contest.numbers[name]]
+	position := positionIn(line, node)
+	if position < 0 {
+		return Transfer{}
+	}
+	own, best := line[position], line[0]
+	holds := func(c Candidate) bool { return placeOf(holders, c.Node) < len(holders) }
+	// A group follows at once a lock that has left this node for a better one. Anything else may be a
+	// change that not all keys show yet.
+	delay := func(to Candidate) time.Duration {
+		if holds(to) && holders[placeOf(holders, to.Node)].from == node && compareStanding(to, own) < 0 {
+			return 0
+		}
+		return gatherDelay
+	}
+	preferred, preempted := s.preferred(name, node)
+	preempted = preempted && preemptDelay > 0 && own.reach.fit > 0 && !own.setBack() && s.covers(preferred.Node, node, name)
+	home := slices.IndexFunc(line[:position], holds)
+	switch {
+	case s.Members[node].IsUnfit(name) && !s.Members[best.Node].IsUnfit(name):
+		return Transfer{To: best, Reason: ErrUnfit}
+	case best.reach.fit > own.reach.fit:
+		return Transfer{To: best, Reason: ErrPartial, Delay: delay(best)}
+	case preempted && holds(preferred): // sooner than that node sends its part here
+		return Transfer{To: preferred, Reason: ErrPreempted, Delay: gatherDelay / 2}
+	case home >= 0:
+		return Transfer{To: line[home], Reason: ErrApart, Delay: delay(line[home])}
+	case preempted:
+		return Transfer{To: preferred, Reason: ErrPreempted, Delay: preemptDelay}
+	}
+	return Transfer{}
+}
+
+// covers reports whether one node can serve every lock of a lock's group as well as another node.
+func (s *State) covers(one, other, lock string) bool {
+	a, b := s.Members[one], s.Members[other]
+	return !slices.ContainsFunc(s.Together(lock), func(name string) bool {
+		_, can := a.VIPs[name]
+		_, listed := b.VIPs[name]
+		return listed && (!can || (a.IsUnfit(name) && !b.IsUnfit(name)))
+	})
+}
+
+func btoi(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
