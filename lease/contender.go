@@ -15,6 +15,9 @@ import (
 type Lock struct {
 	Name     string
 	Priority int // lower goes first
+	// Group names the locks that should be on one node with this one; empty: there are none. They
+	// should have the same Priority and PreemptDelay.
+	Group string
 	// PreemptDelay is how long a better placed member must be there before the lock
 	// is transferred to it. Zero means never: a running owner stays.
 	PreemptDelay time.Duration
@@ -81,6 +84,8 @@ type Contender struct {
 	heldOff time.Duration // until when the lock is left to others; 0: it is not
 	dead    string        // of the wanted lock
 
+	following following // during a hold; guarded by the same mutex
+
 	// Owned by the goroutine of Hold.
 	written  mark          // our last write to the key
 	stranger sighting      // the latest stranger in the lock's record
@@ -123,7 +128,7 @@ func (c *Contender) Close() {
 // setHeld notes whether the lock is held. Taking it ends a hold-off.
 func (c *Contender) setHeld(held bool) {
 	c.change(func() {
-		c.held = held
+		c.held, c.following = held, following{}
 		if held {
 			c.heldOff = 0
 		}

@@ -56,6 +56,9 @@
 // returned. The record then has the time At, and the successor needs no released frame. A lock
 // under our session that nothing contends for is released within about a second.
 //
+// The locks of a group ([Lock].Group) are transferred one by one, at the same moment and to the same
+// member, so they usually share a transaction. One of them accepts a release request for all.
+//
 // [Lock].Dead names a holder whose host is dead. The best placed live member then steals the
 // lock. Each attempt has 250 ms, because it may hang on a leader that died with the host, and
 // all are conditional on the same index, so at most one is committed.

@@ -165,6 +165,9 @@ func (t *tenure) write(v observed, lock *Lock) {
 	served := h.isBound()
 	if served && v.State != nil && !t.stopping() {
 		t.due.consider(t.next(v, lock))
+		if t.due.ripe && lock.Group != "" {
+			h.contender.lead(v.State, t.due.Transfer)
+		}
 	}
 	leaving := t.stopping() || (served && t.due.ripe)
 	if !leaving {
@@ -188,6 +191,9 @@ func (t *tenure) write(v observed, lock *Lock) {
 func (t *tenure) next(v observed, lock *Lock) state.Transfer {
 	node := t.h.keeper.node
 	next := v.Transfer(lock.Name, node, lock.PreemptDelay)
+	if lock.Group != "" {
+		next = t.h.contender.follow(v.State, next)
+	}
 	if next.Reason == nil && lock.Unfit != nil && lock.UnfitIneligible && v.Members[node].IsUnfit(lock.Name) {
 		return state.Transfer{Reason: state.ErrUnfit}
 	}
@@ -269,6 +275,7 @@ func (t *tenure) onAnswer(a answer) {
 		}
 	}
 	if a.refused {
+		h.contender.stay()
 		t.due.timer.Reset(max(retryDelay, t.due.left()))
 	}
 }

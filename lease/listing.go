@@ -15,15 +15,16 @@ type listing struct {
 	unfit      string // if it contends: why others should go first
 	ineligible string // if it does not contend: why not
 	failing    string // if it holds the lock: what does not work
+	group      string
 }
 
 // listing returns how the lock is to be listed now. The caller holds the mutex of contenders.
 func (c *Contender) listing() listing {
 	lock, _ := c.wanted.Get()
 	if !c.held && (lock.ineligible() != nil || c.heldOff != 0) {
-		return listing{ineligible: reasonOf(lock.ineligible())}
+		return listing{ineligible: reasonOf(lock.ineligible()), group: lock.Group}
 	}
-	l := listing{contends: true, priority: lock.Priority, unfit: reasonOf(lock.Unfit)}
+	l := listing{contends: true, priority: lock.Priority, unfit: reasonOf(lock.Unfit), group: lock.Group}
 	if c.held {
 		l.failing = reasonOf(lock.Failing)
 	}
@@ -65,7 +66,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	}
 	m = state.Member{
 		VIPs: make(map[string]int, len(a.byName)), Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
-		Owner: a.owner, Taken: a.setback.taken,
+		Groups: map[string][]string{}, Owner: a.owner, Taken: a.setback.taken,
 	}
 	for name, c := range a.byName {
 		l := c.listing()
@@ -81,9 +82,13 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 		if l.failing != "" {
 			m.Failing[l.failing] = append(m.Failing[l.failing], name)
 		}
+		if l.group != "" {
+			group := printable.Line(l.group)
+			m.Groups[group] = append(m.Groups[group], name)
+		}
 	}
-	for _, reasons := range []map[string][]string{m.Ineligible, m.Unfit, m.Failing} {
-		for _, names := range reasons {
+	for _, lists := range []map[string][]string{m.Ineligible, m.Unfit, m.Failing, m.Groups} {
+		for _, names := range lists {
 			slices.Sort(names)
 		}
 	}

@@ -29,6 +29,8 @@ const (
 
 	// acceptTimeout leaves Consul as much time as for a transfer.
 	acceptTimeout = transferTimeout
+	// acceptedAtOnce is how many release requests of a group fit into one transaction.
+	acceptedAtOnce = 64
 
 	// orphanInterval is how often locks without a holder are looked for.
 	orphanInterval = time.Second
@@ -130,7 +132,35 @@ func (h *Held) releaseOnce(ctx context.Context, record state.Record) error {
 func (h *Held) accept(ctx context.Context, index uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, acceptTimeout)
 	defer cancel()
-	err := h.keeper.consul.DeleteUnchanged(ctx, h.keeper.keys.Release(h.contender.name), index)
+	v, _ := h.keeper.latest.Get()
+	if v.State == nil {
+		return false
+	}
+	a, requests := h.contender.joinAcceptance(v.State, index)
+	if a == nil {
+		return false
+	}
+	if requests != nil {
+		h.contender.endAcceptance(v.State, a, h.deleteRequests(ctx, v.State, requests))
+		return a.ok
+	}
+	select {
+	case <-a.done:
+		return a.ok
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// deleteRequests deletes the release requests of these locks as s shows them, and reports whether Consul
+// has confirmed that.
+func (h *Held) deleteRequests(ctx context.Context, s *state.State, locks []string) bool {
+	var ops []consul.Op
+	for _, name := range locks[:min(len(locks), acceptedAtOnce)] {
+		key := h.keeper.keys.Release(name)
+		ops = append(ops, consul.Unchanged(key, s.Requests[name].Index), consul.Delete(key))
+	}
+	_, err := h.keeper.consul.Commit(ctx, ops...)
 	if err != nil && !errors.Is(err, consul.ErrConflict) {
 		h.log.Warn("could not accept the release request", "error", err)
 	}

@@ -48,8 +48,10 @@ func (p *pendingTransfer) consider(t state.Transfer) {
 			p.timer.Reset(t.Delay)
 		}
 	case t.Delay != p.Delay:
-		p.ripe = false
-		p.timer.Reset(t.Delay - time.Since(p.since))
+		left := t.Delay - time.Since(p.since)
+		if p.ripe = p.ripe && left <= 0; !p.ripe {
+			p.timer.Reset(left)
+		}
 	}
 	p.Transfer = t
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -218,14 +219,15 @@ func TestGroupsComeToRest(t *testing.T) {
 		for moves := 0; ; moves++ {
 			s := k.state()
 			r.Shuffle(len(locks), func(i, j int) { locks[i], locks[j] = locks[j], locks[i] })
-			i := slices.IndexFunc(locks, func(lock string) bool { return s.Transfer(lock, s.ServedBy(lock), preempt).Reason != nil })
-			if i < 0 {
+			next := func(lock string) Transfer { return s.Transfer(lock, s.ServedBy(lock), preempt) }
+			due := slices.DeleteFunc(slices.Clone(locks), func(lock string) bool { return next(lock).Reason == nil })
+			if len(due) == 0 {
 				require.False(t, whole && len(s.Owners(s.Groups()[0])) != 1, "seed %d: apart: %v", seed, k)
 				break
 			}
 			require.Less(t, moves, 12, "seed %d: moves without an end: %v", seed, k)
-			from := s.ServedBy(locks[i])
-			k = merged(k, holding(s.Transfer(locks[i], from, preempt).To.Node, from, locks[i]))
+			first := slices.MinFunc(due, func(a, b string) int { return cmp.Compare(next(a).Delay, next(b).Delay) })
+			k = merged(k, holding(next(first).To.Node, s.ServedBy(first), first))
 		}
 	}
 }

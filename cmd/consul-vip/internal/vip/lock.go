@@ -31,6 +31,7 @@ func (v *VIP) lock() lease.Lock {
 	l := lease.Lock{
 		Name:         cfg.Addr().String(),
 		Priority:     cfg.Priority,
+		Group:        cfg.Group,
 		PreemptDelay: cfg.PreemptDelay,
 		Owner:        v.owner.On(v.link.Name, here.Local, cfg.Addr()).Encode(),
 		Ineligible:   v.Ineligible(),

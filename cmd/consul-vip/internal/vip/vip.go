@@ -155,7 +155,7 @@ func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	before := v.Config()
 	v.settings.Store(&cfg)
 	v.Require(unfit, unknown)
-	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit {
+	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit || cfg.Group != before.Group {
 		v.Update()
 	}
 }

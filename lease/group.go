@@ -1,0 +1,100 @@
+package lease
+
+import (
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// The locks of a group read the same keys, and so each finds its own reason to move. Two reasons are not in
+// the keys for long enough: a release request, which is deleted when it is accepted, and the end of a delay.
+// The lock that meets one passes it to the others of its group.
+
+// following is what the other locks of its group have passed to a held lock.
+type following struct {
+	accepted *acceptance    // nil: no release request is accepted
+	ripe     state.Transfer // whose delay is over for another lock
+}
+
+// acceptance is the deletion of a release request, which one lock does for its whole group.
+type acceptance struct {
+	request state.ReleaseRequest
+	done    chan struct{}
+	ok      bool // set before done is closed
+}
+
+// eachOfGroup calls f for every held lock that is placed with c, including c, and wakes it. The caller
+// holds the mutex of contenders.
+func (c *Contender) eachOfGroup(s *state.State, f func(*following)) {
+	for _, name := range s.Together(c.name) {
+		if other := c.keeper.contenders.byName[name]; other != nil && other.held {
+			f(&other.following)
+			other.news.Set()
+		}
+	}
+}
+
+// follow returns the transfer that is due if the keys in s ask for next.
+func (c *Contender) follow(s *state.State, next state.Transfer) state.Transfer {
+	c.keeper.contenders.mu.Lock()
+	defer c.keeper.contenders.mu.Unlock()
+	f := &c.following
+	if f.accepted != nil {
+		if requested := s.Requested(c.name, c.keeper.node, f.accepted.request); requested.Reason != nil {
+			return requested
+		}
+		f.accepted = nil
+	}
+	if !next.Equal(f.ripe) {
+		f.ripe = state.Transfer{}
+		return next
+	}
+	next.Delay = min(next.Delay, time.Nanosecond) // not 0: it has waited, see carryOut
+	return next
+}
+
+// lead ends the delay of a transfer for the whole group. Its locks may have begun to wait at different times.
+func (c *Contender) lead(s *state.State, ripe state.Transfer) {
+	c.keeper.contenders.mu.Lock()
+	defer c.keeper.contenders.mu.Unlock()
+	if ripe.Delay > 0 && !ripe.Equal(c.following.ripe) {
+		c.eachOfGroup(s, func(f *following) { f.ripe = ripe })
+	}
+}
+
+// stay forgets an accepted request whose transfer has failed: it counts once.
+func (c *Contender) stay() {
+	c.keeper.contenders.mu.Lock()
+	defer c.keeper.contenders.mu.Unlock()
+	c.following.accepted = nil
+}
+
+// joinAcceptance returns the acceptance of the lock's group. If there is none, it begins one for the
+// request at index, and returns the locks whose requests the caller must delete before it calls
+// endAcceptance. It returns nil if s does not have that request any more.
+func (c *Contender) joinAcceptance(s *state.State, index uint64) (a *acceptance, requests []string) {
+	c.keeper.contenders.mu.Lock()
+	defer c.keeper.contenders.mu.Unlock()
+	if a = c.following.accepted; a != nil {
+		return a, nil
+	}
+	if requests = s.RequestsOf(c.name, c.keeper.node); len(requests) == 0 || s.Requests[requests[0]].Index != index {
+		return nil, nil
+	}
+	a = &acceptance{request: s.Requests[requests[0]], done: make(chan struct{})}
+	c.eachOfGroup(s, func(f *following) { f.accepted = a })
+	return a, requests
+}
+
+// endAcceptance tells the group whether Consul has confirmed the deletion.
+func (c *Contender) endAcceptance(s *state.State, a *acceptance, ok bool) {
+	c.keeper.contenders.mu.Lock()
+	defer c.keeper.contenders.mu.Unlock()
+	a.ok = ok
+	close(a.done)
+	c.eachOfGroup(s, func(f *following) {
+		if !ok && f.accepted == a {
+			f.accepted = nil
+		}
+	})
+}

@@ -1,0 +1,106 @@
+package lease
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+var webLocks = []string{"10.77.0.100", "10.77.0.101", "10.77.0.102"}
+
+// holdGroup contends for the locks of the group "web".
+func (b *instance) holdGroup(like Lock) (holds []*hold) {
+	for _, name := range webLocks {
+		like.Name, like.Group = name, "web"
+		holds = append(holds, b.holdLock(like))
+	}
+	return holds
+}
+
+// groupPair runs test with h1 holding a group and h2 waiting for it.
+func groupPair(t *testing.T, like Lock, test func(b *instance, holds, next []*hold)) {
+	bubble(t, func(b *instance) {
+		holds := b.holdGroup(like)
+		for _, h := range holds {
+			h.acquired()
+		}
+		o := b.second()
+		next := o.holdGroup(like)
+		sleep(5 * time.Second)
+		test(b, holds, next)
+		for _, h := range next {
+			_ = h.release("done")
+		}
+		require.NoError(t, o.stop())
+	})
+}
+
+func TestKeyOfOneLockMovesItsGroup(t *testing.T) {
+	for name, test := range map[string]struct {
+		keys   map[string]string
+		reason error
+	}{
+		"pin":           {map[string]string{"10.77.0.101/pin": "h2"}, state.ErrPinned},
+		"release":       {map[string]string{"10.77.0.101/release": "h1"}, state.ErrRequested},
+		"release twice": {map[string]string{"10.77.0.101/release": "h1", "10.77.0.102/release": "h1"}, state.ErrRequested},
+		"move":          {map[string]string{"10.77.0.101/release": state.RequestTo("h1", "h2")}, state.ErrMoved},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var kept atomic.Int32
+			like := ours
+			like.Prepare, like.PrepareTimeout = func(context.Context, error) { time.Sleep(time.Second) }, time.Minute
+			like.Kept = func() { kept.Add(1) }
+			groupPair(t, like, func(b *instance, holds, next []*hold) {
+				began := time.Now()
+				for key, value := range test.keys {
+					b.consul.Put("p/"+key, value, "")
+				}
+				for i := range holds {
+					next[i].acquired()
+					assert.Equal(t, time.Second, time.Since(began))
+					assert.ErrorIs(t, holds[i].ends(Transferred), test.reason)
+					assert.Nil(t, b.consul.Get("p/"+webLocks[i]+"/release"))
+				}
+				assert.Zero(t, kept.Load())
+			})
+		})
+	}
+}
+
+func TestGroupIsPreemptedAtOnce(t *testing.T) {
+	bubble(t, func(b *instance) {
+		var prepared [3]atomic.Int64
+		var holds [3]*hold
+		o := b.second()
+		better := ours
+		better.Priority = 1
+		for _, name := range webLocks {
+			b.contender(Lock{Name: name, Group: "web", Priority: 100})
+			o.contender(Lock{Name: name, Group: "web", Priority: 1}) // a member that does not take the free locks
+		}
+		for i, name := range webLocks { // their delays begin two seconds apart
+			holds[i] = b.holdLock(Lock{
+				Name: name, Group: "web", Priority: 100, PreemptDelay: 10 * time.Second, PrepareTimeout: time.Minute,
+				Prepare: func(context.Context, error) { prepared[i].Store(int64(time.Since(b.start) / time.Millisecond)) },
+			})
+			holds[i].acquired()
+			sleep(2 * time.Second)
+		}
+		next := o.holdGroup(better)
+		for i := range holds {
+			assert.ErrorIs(t, holds[i].ends(Transferred), state.ErrPreempted)
+			assert.Positive(t, prepared[i].Load())
+			assert.Equal(t, prepared[0].Load(), prepared[i].Load(), "the time at which each prepares")
+		}
+		for _, h := range next {
+			_ = h.release("done")
+		}
+		require.NoError(t, o.stop())
+	})
+}
