@@ -12,9 +12,12 @@
 // replaced. There are three kinds: what becomes of the address here, that it is about to
 // leave, and whether this host is fit for it.
 //
+// A group has a queue of its own. Its events follow from those of its addresses: it is acquired when
+// the last one has arrived, and gone when the last one has left.
+//
 // # Goroutines
 //
-// [Runner.Run] has one goroutine for each address that has something to run, and joins
+// [Runner.Run] has one goroutine for each address or group that has something to run, and joins
 // them. [Runner.Post] and [Runner.Set] never block.
 package hook
 
@@ -95,7 +98,8 @@ type Runner struct {
 	vips   map[netip.Addr]bool          // that are configured
 	former map[netip.Addr][]config.Hook // of addresses that were, at least until their last events
 	served map[netip.Addr]bool          // whose last event of its tenure was that it was acquired
-	queues map[netip.Addr]*queue
+	groups map[netip.Addr]*group        // of the addresses that are in one
+	queues map[subject]*queue
 	runs   map[string]Runs // of each hook that has run
 }
 
@@ -103,7 +107,7 @@ type Runner struct {
 func New(log hclog.Logger, program Program) *Runner {
 	return &Runner{
 		log: log, program: program, turns: make(chan struct{}, atOnce), posted: latest.NewWake(),
-		former: map[netip.Addr][]config.Hook{}, served: map[netip.Addr]bool{}, queues: map[netip.Addr]*queue{}, runs: map[string]Runs{},
+		former: map[netip.Addr][]config.Hook{}, served: map[netip.Addr]bool{}, queues: map[subject]*queue{}, runs: map[string]Runs{},
 	}
 }
 
@@ -114,7 +118,9 @@ func (r *Runner) Set(hooks []config.Hook, vips []config.VIP) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.vips
-	maps.DeleteFunc(r.former, func(addr netip.Addr, _ []config.Hook) bool { return !r.served[addr] && r.queues[addr] == nil })
+	maps.DeleteFunc(r.former, func(addr netip.Addr, _ []config.Hook) bool {
+		return !r.served[addr] && r.queues[subject{addr: addr}] == nil
+	})
 	r.vips = map[netip.Addr]bool{}
 	for _, v := range vips {
 		r.vips[v.Addr()] = true
@@ -126,12 +132,21 @@ func (r *Runner) Set(hooks []config.Hook, vips []config.VIP) {
 		}
 	}
 	r.hooks = hooks
+	r.setGroups(vips)
 }
 
-// concerned returns the hooks for an event.
-func (r *Runner) concerned(kind config.HookEvent, addr netip.Addr) []config.Hook {
+// concerned returns the hooks for a job.
+func (r *Runner) concerned(j *job) []config.Hook {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if j.group != nil {
+		return j.group.concerned(j.Kind)
+	}
+	return r.concernedLocked(j.Kind, j.Address)
+}
+
+// concernedLocked returns the hooks for an event of an address. The caller holds mu.
+func (r *Runner) concernedLocked(kind config.HookEvent, addr netip.Addr) []config.Hook {
 	return slices.DeleteFunc(slices.Clone(r.of(addr)), func(h config.Hook) bool { return !h.Concerns(kind, addr) })
 }
 
@@ -143,9 +158,19 @@ func (r *Runner) of(addr netip.Addr) []config.Hook {
 	return r.hooks
 }
 
-// Timeout is how long all hooks for an event may take together.
-func (r *Runner) Timeout(kind config.HookEvent, addr netip.Addr) (all time.Duration) {
-	for _, h := range r.concerned(kind, addr) {
+// Timeout is how long all hooks for an event may take together. Before a release, an address of a group
+// also waits for those of the group and of its other addresses.
+func (r *Runner) Timeout(kind config.HookEvent, addr netip.Addr) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := r.groups[addr]; g != nil && kind == config.HookPreRelease {
+		return g.prepare
+	}
+	return timeoutOf(r.concernedLocked(kind, addr))
+}
+
+func timeoutOf(hooks []config.Hook) (all time.Duration) {
+	for _, h := range hooks {
 		all += h.Timeout
 	}
 	return all
@@ -153,48 +178,68 @@ func (r *Runner) Timeout(kind config.HookEvent, addr netip.Addr) (all time.Durat
 
 // Post runs the hooks for an event as soon as those of the address's events before it have
 // ended.
-func (r *Runner) Post(e Event) { r.post(&job{Event: e}) }
+func (r *Runner) Post(e Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.note(e) {
+		return
+	}
+	r.enqueue(&job{Event: e})
+	if g := r.groups[e.Address]; g != nil && e.sort() != leaving {
+		g.on(e)
+	}
+}
 
 // Await runs the hooks for an event and returns when they have ended, or with ctx. Then
 // they are killed, or not started.
 func (r *Runner) Await(ctx context.Context, e Event) {
-	ended := make(chan struct{})
-	report := e.Report
-	e.Report = func(err error) {
-		if report != nil {
-			report(err)
+	for _, ended := range r.begin(ctx, e) {
+		select {
+		case <-ended:
+		case <-ctx.Done():
 		}
-		close(ended)
-	}
-	if !r.post(&job{Event: e, ctx: ctx}) {
-		return
-	}
-	select {
-	case <-ended:
-	case <-ctx.Done():
 	}
 }
 
-// post reports whether there is something to run. An address that is not served here any more is
-// not about to leave, nor does it stay: who gives it away may not know yet that it was lost.
-func (r *Runner) post(j *job) bool {
+// begin starts the hooks that Await waits for, and returns their ends.
+func (r *Runner) begin(ctx context.Context, e Event) []<-chan struct{} {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch {
-	case (j.Still || j.sort() == leaving) && !r.served[j.Address]:
-		return false
-	case j.Kind == config.HookAcquired:
-		r.served[j.Address] = true
-	case j.sort() == tenure:
-		delete(r.served, j.Address)
+	j, g, counts := &job{Event: e, ctx: ctx}, r.groups[e.Address], r.note(e)
+	if counts && g != nil && e.sort() == leaving {
+		d := g.join(j)
+		r.mu.Unlock()
+		return g.await(ctx, d, j)
 	}
-	q := r.queues[j.Address]
-	if q == nil && len(r.of(j.Address)) == 0 {
+	defer r.mu.Unlock()
+	if !counts {
+		return nil
+	}
+	return []<-chan struct{}{r.enqueueAwaited(j)}
+}
+
+// note reports whether an event counts. An address that is not served here any more is not about to leave,
+// nor does it stay: who gives it away may not know yet that it was lost. The caller holds mu.
+func (r *Runner) note(e Event) bool {
+	switch {
+	case (e.Still || e.sort() == leaving) && !r.served[e.Address]:
+		return false
+	case e.Kind == config.HookAcquired:
+		r.served[e.Address] = true
+	case e.sort() == tenure:
+		delete(r.served, e.Address)
+	}
+	return true
+}
+
+// enqueue reports whether there is something to run. The caller holds mu.
+func (r *Runner) enqueue(j *job) bool {
+	q := r.queues[j.subject()]
+	if q == nil && len(r.of(j.Address)) == 0 && (j.group == nil || len(j.group.hooks) == 0) {
 		return false
 	}
 	if q == nil {
-		q = &queue{addr: j.Address, posted: latest.NewWake()}
-		r.queues[j.Address] = q
+		q = &queue{subject: j.subject(), posted: latest.NewWake()}
+		r.queues[q.subject] = q
 	}
 	q.add(j)
 	if q.superseded != nil && j.sort() == tenure {
@@ -203,6 +248,21 @@ func (r *Runner) post(j *job) bool {
 	q.posted.Set()
 	r.posted.Set()
 	return true
+}
+
+// enqueueAwaited is enqueue, and returns a channel that closes when the hooks have ended.
+func (r *Runner) enqueueAwaited(j *job) <-chan struct{} {
+	ended, report := make(chan struct{}), j.Report
+	j.Report = func(err error) {
+		if report != nil {
+			report(err)
+		}
+		close(ended)
+	}
+	if !r.enqueue(j) {
+		close(ended)
+	}
+	return ended
 }
 
 // Run runs hooks until ctx ends and all that was posted before that has been done, or has
@@ -269,7 +329,7 @@ func (r *Runner) next(q *queue, stay bool) *job {
 	defer r.mu.Unlock()
 	if len(q.jobs) == 0 {
 		if !stay {
-			delete(r.queues, q.addr)
+			delete(r.queues, q.subject)
 		}
 		return nil
 	}

@@ -70,7 +70,7 @@ func (r *Runner) work(ctx, programs context.Context, q *queue) {
 			if j.sort() != fitness {
 				again = nil // an address that is about to leave and stays is acquired anew
 			}
-			if succeeded, all := r.run(q, j, r.concerned(j.Kind, j.Address)); !all && j.Insist && ctx.Err() == nil {
+			if succeeded, all := r.run(q, j, r.concerned(j)); !all && j.Insist && ctx.Err() == nil {
 				again = insistOn(j, succeeded, shortestPause)
 			}
 		}
@@ -92,7 +92,7 @@ func (r *Runner) pause(ctx context.Context, q *queue, again *insistence) bool {
 // insist runs the hooks that have not succeeded, also those that a reload has brought since. It
 // returns nil once all have.
 func (r *Runner) insist(q *queue, again *insistence) *insistence {
-	hooks := slices.DeleteFunc(r.concerned(again.Kind, again.Address), func(h config.Hook) bool { return slices.Contains(again.succeeded, h.Name) })
+	hooks := slices.DeleteFunc(r.concerned(again.job), func(h config.Hook) bool { return slices.Contains(again.succeeded, h.Name) })
 	succeeded, all := r.run(q, again.job, hooks)
 	if all {
 		return nil
@@ -126,7 +126,7 @@ func (r *Runner) run(q *queue, j *job, hooks []config.Hook) (succeeded []string,
 // runOne runs one hook and logs how it ended. It waits for its turn first, which does not count for
 // the hook's own timeout.
 func (r *Runner) runOne(ctx context.Context, j *job, h config.Hook) error {
-	log := r.log.With("vip", j.Address.String(), "hook", h.Name, "event", string(j.Kind))
+	log := r.log.With(append(j.subject().logField(), "hook", h.Name, "event", string(j.Kind))...)
 	select {
 	case r.turns <- struct{}{}:
 		defer func() { <-r.turns }()
@@ -160,13 +160,17 @@ const (
 // environment adds what hooks are told to the environment of this process.
 func environment(own []string, j *job) []string {
 	env := slices.DeleteFunc(slices.Clone(own), func(s string) bool { return strings.HasPrefix(s, settings) })
-	family := "ipv4"
+	address, family := j.Address.String(), "ipv4"
 	if j.Address.Is6() {
 		family = "ipv6"
 	}
+	if j.group != nil {
+		address, family = "", ""
+		env = append(env, variables+"GROUP="+line(j.group.name), variables+"ADDRESSES="+spaced(j.addrs))
+	}
 	for _, v := range []struct{ name, value string }{
 		{"EVENT", string(j.Kind)},
-		{"ADDRESS", j.Address.String()},
+		{"ADDRESS", address},
 		{"FAMILY", family},
 		{"INTERFACE", j.Interface},
 		{"NODE", j.Node},
@@ -179,6 +183,15 @@ func environment(own []string, j *job) []string {
 	return env
 }
 
+// spaced lists addresses as a shell splits them.
+func spaced(addrs []netip.Addr) string {
+	texts := make([]string, len(addrs))
+	for i, addr := range addrs {
+		texts[i] = addr.String()
+	}
+	return strings.Join(texts, " ")
+}
+
 // line makes a value one short line of text: it may come from Consul, where anybody may
 // have written it, and scripts print it.
 func line(s string) string {
@@ -189,10 +202,23 @@ func line(s string) string {
 	return s
 }
 
-// queue are the events of an address that wait for their hooks, guarded by the Runner's
+// subject is an address or, without one, a group.
+type subject struct {
+	addr  netip.Addr
+	group string
+}
+
+func (s subject) logField() []any {
+	if s.group != "" {
+		return []any{"group", s.group}
+	}
+	return []any{"vip", s.addr.String()}
+}
+
+// queue are the events of a subject that wait for their hooks, guarded by the Runner's
 // mutex.
 type queue struct {
-	addr    netip.Addr
+	subject subject
 	posted  latest.Wake // set after a job was added
 	working bool        // a worker takes the jobs
 	jobs    []*job      // one of each sort at most, in the order of the events
@@ -205,6 +231,16 @@ type job struct {
 	Event
 	ctx     context.Context // ends the job; nil: only the end of Run does
 	skipped int             // how many events of its sort it has replaced
+
+	group *group       // nil unless the event is a group's; then it has no Address
+	addrs []netip.Addr // of the group, as far as the event concerns them
+}
+
+func (j *job) subject() subject {
+	if j.group != nil {
+		return subject{group: j.group.name}
+	}
+	return subject{addr: j.Address}
 }
 
 // add appends a job. The one of the same sort that still waits is not run any more.
