@@ -40,11 +40,12 @@ func (c *checker) config(body hcl.Body) *Config {
 			`No floating address is defined. Add one, for example: vip "10.77.0.100" {}`)
 	}
 	cfg := &Config{
-		LogLevel: value(c, raw.LogLevel, DefaultLogLevel, logLevel),
-		LogJSON:  value(c, raw.LogJSON, false, unchecked[bool]),
-		NodeName: value(c, raw.NodeName, "", nodeName),
-		Socket:   value(c, raw.Socket, DefaultSocket, socketPath),
-		Consul:   single(c, "consul", raw.Consul, rawConsul.at, c.consul),
+		LogLevel:   value(c, raw.LogLevel, DefaultLogLevel, logLevel),
+		LogJSON:    value(c, raw.LogJSON, false, unchecked[bool]),
+		NodeName:   value(c, raw.NodeName, "", nodeName),
+		Socket:     value(c, raw.Socket, DefaultSocket, socketPath),
+		MaxARPRate: value(c, raw.MaxARPRate, 0, arpRate),
+		Consul:     single(c, "consul", raw.Consul, rawConsul.at, c.consul),
 	}
 	cfg.HostCheck = single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.topHostCheck)
 	for _, vip := range raw.VIPs {

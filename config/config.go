@@ -36,6 +36,9 @@ const (
 	DefaultHostCheckMisses   = 8
 )
 
+// MinARPRate is the lowest max_arp_rate. Less leaves no room for the frames that a proof sends back to back.
+const MinARPRate = 15
+
 // Config is a complete configuration, merged from all its files and checked. Keys
 // that are left out have their defaults.
 type Config struct {
@@ -50,7 +53,10 @@ type Config struct {
 	// Empty: there is none. With DefaultSocket there is none either if the directory does
 	// not exist.
 	Socket string
-	Consul Consul
+	// MaxARPRate is the most ARP frames, and the most frames of neighbor discovery, that a host's
+	// port may send in a second: [MinARPRate] to 10,000, or 0 for no limit.
+	MaxARPRate int
+	Consul     Consul
 	// HTTP is where the instance tells its metrics, health and status, and shows its page.
 	// Empty: nowhere.
 	HTTP []Endpoint

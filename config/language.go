@@ -9,17 +9,18 @@ import "github.com/hashicorp/hcl/v2"
 // lists, blocks with a name, and what another variable sets already.
 type (
 	rawConfig struct {
-		LogLevel  *hcl.Attribute `hcl:"log_level"`
-		LogJSON   *hcl.Attribute `hcl:"log_json"`
-		NodeName  *hcl.Attribute `hcl:"node_name"`
-		Socket    *hcl.Attribute `hcl:"socket"`
-		Consul    []rawConsul    `hcl:"consul,block"`
-		HTTP      []rawHTTP      `hcl:"http,block"`
-		HostCheck []rawHostCheck `hcl:"host_check,block"`
-		Checks    []rawCheck     `hcl:"check,block" env:"-"`
-		Hooks     []rawHook      `hcl:"hook,block" env:"-"`
-		Groups    []rawGroup     `hcl:"group,block" env:"-"`
-		VIPs      []rawVIP       `hcl:"vip,block"` // decode adds those of the groups
+		LogLevel   *hcl.Attribute `hcl:"log_level"`
+		LogJSON    *hcl.Attribute `hcl:"log_json"`
+		NodeName   *hcl.Attribute `hcl:"node_name"`
+		Socket     *hcl.Attribute `hcl:"socket"`
+		MaxARPRate *hcl.Attribute `hcl:"max_arp_rate"`
+		Consul     []rawConsul    `hcl:"consul,block"`
+		HTTP       []rawHTTP      `hcl:"http,block"`
+		HostCheck  []rawHostCheck `hcl:"host_check,block"`
+		Checks     []rawCheck     `hcl:"check,block" env:"-"`
+		Hooks      []rawHook      `hcl:"hook,block" env:"-"`
+		Groups     []rawGroup     `hcl:"group,block" env:"-"`
+		VIPs       []rawVIP       `hcl:"vip,block"` // decode adds those of the groups
 	}
 
 	rawConsul struct {

@@ -63,3 +63,11 @@ func misses(n float64) (int, string) {
 	}
 	return int(n), ""
 }
+
+// arpRate accepts no more than an interface sends without a limit.
+func arpRate(n float64) (int, string) {
+	if n != 0 && (n < MinARPRate || n > 10_000 || n != math.Trunc(n)) {
+		return 0, fmt.Sprintf("%v is not an integer between %d and 10000 frames a second, or 0 for no limit.", n, MinARPRate)
+	}
+	return int(n), ""
+}

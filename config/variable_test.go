@@ -43,6 +43,7 @@ func TestVariables(t *testing.T) {
 		{"top level", "", []string{oneVIP, "CONSUL_VIP_LOG_LEVEL=debug", "CONSUL_VIP_LOG_JSON=true", "CONSUL_VIP_NODE_NAME=h1"}, func(c *config.Config) {
 			c.LogLevel, c.LogJSON, c.NodeName = hclog.Debug, true, "h1"
 		}},
+		{"ARP rate", "", []string{oneVIP, "CONSUL_VIP_MAX_ARP_RATE=15"}, func(c *config.Config) { c.MaxARPRate = 15 }},
 		{"consul", "", []string{
 			oneVIP, "CONSUL_VIP_CONSUL_ADDRESS=10.77.0.1:8500", "CONSUL_VIP_CONSUL_TOKEN_FILE=/token", "CONSUL_VIP_CONSUL_PREFIX=infra/vips/",
 			"CONSUL_VIP_CONSUL_SERVICE=vips", "CONSUL_VIP_CONSUL_SESSION_TTL=10s", "CONSUL_VIP_CONSUL_CHECK_TTL=0s",
@@ -119,6 +120,8 @@ func TestBadVariables(t *testing.T) {
 		{"LOG_LEVEL=debgu", `Did you mean "debug"?`},
 		{"LOG_JSON=yes", "a bool is required"},
 		{"NODE_NAME=a/b", `"a/b" is not a node name`},
+		{"MAX_ARP_RATE=14", "between 15 and 10000"},
+		{"MAX_ARP_RATE=15.5", "not an integer"},
 		{"CONSUL_ADDRESS=ftp://x", "not the address of a Consul agent"},
 		{"CONSUL_TOKEN_FILE= ", "The file name is empty."},
 		{"CONSUL_PREFIX=a//b", "not a key prefix"},

@@ -26,6 +26,11 @@ node_name = null
 # default is off without it. With several instances on one host each needs its own.
 socket = "/run/consul-vip/agent.sock"
 
+# The most ARP frames a second that this host's switch port may send, and as many of
+# neighbor discovery: 15 to 10000, or 0 for no limit. Set the limit of the switch's ARP
+# inspection here, on all members. Takeovers then take seconds.
+max_arp_rate = 0
+
 consul {
   # The agent on this host: host:port, or an http, https or unix URL. Unset:
   # CONSUL_HTTP_ADDR, else 127.0.0.1:8500. TLS and other settings come from the
