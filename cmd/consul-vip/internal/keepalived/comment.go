@@ -46,6 +46,14 @@ func (c *comment) warn(d *directive, format string, args ...any) {
 	c.notes[len(c.notes)-1].warning = true
 }
 
+// entries returns the entries of a list, and warns of words outside its braces.
+func (c *comment) entries(list *directive) []*directive {
+	if len(list.words) > 1 {
+		c.warn(list, "the words after the keyword are left out, because the entries of a list belong in braces")
+	}
+	return list.block
+}
+
 // titled returns a comment that names a block of the input.
 func titled(d *directive) comment {
 	return comment{title: fmt.Sprintf("%s, %s", strings.TrimSpace(d.keyword()+" "+d.argument()), d.at)}

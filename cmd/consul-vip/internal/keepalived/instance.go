@@ -56,7 +56,7 @@ func (c *converter) setting(i *instance, d *directive) (err error) {
 	case keyword == "garp_master_refresh":
 		i.refresh, err = refresh(&i.comment, d)
 	case keyword == "virtual_ipaddress", keyword == "virtual_ipaddress_excluded":
-		for _, entry := range d.block {
+		for _, entry := range i.entries(d) {
 			i.addresses = append(i.addresses, address{entry, keyword == "virtual_ipaddress"})
 		}
 	case tracked[keyword] != "":

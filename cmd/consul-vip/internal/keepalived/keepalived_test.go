@@ -78,7 +78,7 @@ func withProcess(lines string) string {
 }
 
 // scripts defines, in line 1, the script s without a weight and the script w with one.
-const scripts = "vrrp_script s { script /bin/s } vrrp_script w { weight 5 { } script /bin/w }\n"
+const scripts = "vrrp_script s { script /bin/s } vrrp_script w { weight 5 {} script /bin/w }\n" // {} separates two keywords
 
 // inGroup returns a configuration with one line each in the sync group G and in its members A and
 // B: lines 3, 6 and 9.
@@ -195,6 +195,7 @@ func TestWarnings(t *testing.T) {
 		"no refresh":                {inInstance("garp_master_refresh 0"), []int{3}, "", "announce {"},
 		"AH of a master":            {inInstance("state MASTER\nnopreempt\nauthentication { auth_type AH }"), []int{4}, "AH overrides", ""},
 		"random number":             {withScript(`script "/bin/a ${_RANDOM 1 9}"`), []int{2}, "does not replace", ""},
+		"list without braces":       {scripts + inInstance("track_script s\nvirtual_ipaddress fd77::1"), []int{4, 5}, "belong in braces", "require"},
 		"unknown script":            {inInstance("track_script { s }"), []int{3}, "", "require"},
 		"script after its use":      {inInstance("track_script { s }") + scripts, []int{3}, "comes before this line", "require"},
 		"two scripts in a line":     {scripts + inInstance("track_script { s w }"), []int{4}, "", "require"},

@@ -43,7 +43,7 @@ func (w weighting) with(words []string) weighting {
 // tracks reads a list such as track_script.
 func (c *converter) tracks(notes *comment, list *directive) (tracks []track) {
 	seen := map[string]bool{}
-	for _, d := range list.block {
+	for _, d := range notes.entries(list) {
 		t := track{blockID: blockID{tracked[list.keyword()], d.keyword()}, entry: d, notes: notes}
 		switch {
 		case t.kind != kindInterface && c.defined[t.blockID] == nil:
