@@ -45,7 +45,7 @@ func (o *Operator) Drain(ctx context.Context, node string) (Drained, error) {
 	if err != nil {
 		return Drained{}, err
 	}
-	if _, err := o.put(ctx, o.keys.Drain(node), string(value)); err != nil {
+	if _, err := o.put(ctx, string(value), o.keys.Drain(node)); err != nil {
 		return Drained{}, err
 	}
 	for s, err = range o.states(ctx) {
@@ -82,7 +82,7 @@ func (d *drain) done(s *state.State) bool {
 		case !d.held[vip]:
 		case settled(s, vip, d.node):
 			d.held[vip] = false
-			d.moved = append(d.moved, command{began: d.began, vip: vip, from: d.node}.outcome(s))
+			d.moved = append(d.moved, command{target: target{name: vip, vip: vip}, began: d.began, from: d.node}.outcome(s))
 		default:
 			done = false
 		}

@@ -17,15 +17,18 @@ import (
 // goes to the node that acquires it. The error is ErrPending if ctx ended before the node
 // served the address; a request that was not accepted by then is withdrawn.
 func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error) {
-	s, err := o.readKnown(ctx, vip)
+	s, t, err := o.readKnown(ctx, vip)
 	if err != nil {
 		return Outcome{}, err
 	}
-	if to, err = destination(s, vip, to); err != nil {
+	if err := t.agreed(s); err != nil {
 		return Outcome{}, err
 	}
-	c := begin(s, vip)
-	if s, err = o.prepareHandOver(ctx, s, vip, to); err != nil {
+	if to, err = t.destination(s, to); err != nil {
+		return Outcome{}, err
+	}
+	c, vip := begin(s, t), t.vip
+	if s, err = o.prepareHandOver(ctx, s, t, to); err != nil {
 		return c.pending(), err
 	}
 	if s.ServedBy(vip) == to {
@@ -38,7 +41,7 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	var failed error
 	out, err := o.request(ctx, c, request, func(now *state.State) bool {
 		failed = whyNotHandedOver(now, vip, to, s.Locks[vip].Session)
-		return failed != nil || now.ServedBy(vip) == to
+		return failed != nil || t.arrived(now, to)
 	})
 	if err == nil && failed != nil {
 		return Outcome{}, failed
@@ -46,17 +49,16 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	return out, err
 }
 
-// prepareHandOver deletes the pin of an address, and returns a State in which a node serves it.
-func (o *Operator) prepareHandOver(ctx context.Context, s *state.State, vip, to string) (*state.State, error) {
+// prepareHandOver deletes the pins of a target, and returns a State in which a node serves its address.
+func (o *Operator) prepareHandOver(ctx context.Context, s *state.State, t target, to string) (*state.State, error) {
+	vip := t.vip
 	if status, owner := s.Owner(vip); status != state.StatusFree && owner != to {
 		if _, err := requestFor(s, vip, to); err != nil {
 			return nil, err
 		}
 	}
-	if pin, ok := s.Pins[vip]; ok {
-		if err := o.ensureRemoved(ctx, o.keys.Pin(vip), pin.Index); err != nil {
-			return nil, err
-		}
+	if err := o.unpin(ctx, s, t.withPins(s)); err != nil {
+		return nil, err
 	}
 	if s.ServedBy(vip) != "" {
 		return s, nil

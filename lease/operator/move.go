@@ -17,18 +17,18 @@ import (
 // contend for it, is drained, may be dead or is not fit although another is. The
 // error is ErrPending if ctx ended before the node served the address; the pin stays.
 func (o *Operator) Move(ctx context.Context, vip, to string) (Outcome, error) {
-	s, err := o.readKnown(ctx, vip)
+	s, t, err := o.readKnown(ctx, vip)
 	if err != nil {
 		return Outcome{}, err
 	}
-	if to, err = destination(s, vip, to); err != nil {
+	if to, err = t.destination(s, to); err != nil {
 		return Outcome{}, err
 	}
-	c := begin(s, vip)
-	if _, err := o.put(ctx, o.keys.Pin(vip), to); err != nil {
+	c := begin(s, t)
+	if err := o.pin(ctx, t.withPins(s), to); err != nil {
 		return Outcome{}, err
 	}
-	s, err = o.awaitPinned(ctx, vip, to, func(s *state.State) bool { return s.ServedBy(vip) == to })
+	s, err = o.awaitPinned(ctx, t.vip, to, func(s *state.State) bool { return t.arrived(s, to) })
 	if err != nil {
 		out := c.pending()
 		out.Node = to
@@ -77,20 +77,27 @@ func (o *Operator) Unpin(ctx context.Context, vip string) (string, Outcome, erro
 	if err != nil {
 		return "", Outcome{}, err
 	}
-	c := begin(s, vip)
-	pin, ok := s.Pins[vip]
-	if !ok {
-		c.from = ""
-		return "", c.outcome(s), cmp.Or(s.CheckName(vip), absent(s))
+	t, unknown := resolve(s, vip)
+	if !t.byGroup() && s.Pin(vip) == state.Nobody {
+		t = t.alone()
 	}
-	if err := o.ensureRemoved(ctx, o.keys.Pin(vip), pin.Index); err != nil {
+	c := begin(s, t)
+	pinned := slices.DeleteFunc(slices.Concat(t.named(), t.pinned(s)), func(vip string) bool { return s.Pins[vip] == state.Pin{} })
+	if len(pinned) == 0 {
+		c.from = ""
+		return "", c.outcome(s), cmp.Or(unknown, absent(s))
+	}
+	pin := s.Pins[pinned[0]].Node
+	if err := o.unpin(ctx, s, slices.Compact(slices.Sorted(slices.Values(pinned)))); err != nil {
 		return "", Outcome{}, err
 	}
-	s, err = o.await(ctx, vip, func(s *state.State) bool { return settled(s, vip, "") })
+	s, err = o.await(ctx, t.vip, func(s *state.State) bool {
+		return !slices.ContainsFunc(t.all, func(vip string) bool { return !settled(s, vip, "") && (vip == t.vip || !unavailable(s, vip)) })
+	})
 	if err != nil {
-		return pin.Node, c.pending(), err
+		return pin, c.pending(), err
 	}
-	return pin.Node, c.outcome(s), nil
+	return pin, c.outcome(s), nil
 }
 
 // settled reports whether an address stays as it is until something else happens:

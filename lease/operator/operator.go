@@ -6,6 +6,9 @@
 // A command reads before it writes and refuses what cannot come true. Then it
 // writes or deletes one key and follows the keys until it sees the result. No
 // goroutine outlives a call.
+//
+// Every command that takes an address also takes the name of a group. Either way the whole
+// group moves; only [Operator.Withhold] can concern one of its addresses alone.
 package operator
 
 import (
@@ -51,8 +54,10 @@ func New(client *consul.Client, prefix string) *Operator {
 
 // Outcome is the owner of an address after a command.
 type Outcome struct {
-	VIP  string
-	From string // the node that held it before; empty: none
+	VIP string // or the group, if the command has named that
+	// Group is the group that the command has concerned; empty: only the address.
+	Group string
+	From  string // the node that held it before; empty: none
 	// FromForeign says that another program held it before.
 	FromForeign bool
 	State       string // state.StatusHeld, StatusForeign, StatusFree or StatusUnknown
@@ -63,33 +68,37 @@ type Outcome struct {
 
 // command is one command about one address under way.
 type command struct {
+	target
 	began time.Time
-	vip   string
 	from  string // the node that held the address before
 	// foreign says that another program held it before.
 	foreign bool
 }
 
-func begin(s *state.State, vip string) command {
-	status, from := s.Owner(vip)
-	return command{began: time.Now(), vip: vip, from: from, foreign: status == state.StatusForeign}
+func begin(s *state.State, t target) command {
+	status, from := s.Owner(t.vip)
+	return command{target: t, began: time.Now(), from: from, foreign: status == state.StatusForeign}
 }
 
 // outcome is the result that s shows.
 func (c command) outcome(s *state.State) Outcome {
 	status, node := s.Owner(c.vip)
-	return Outcome{VIP: c.vip, From: c.from, FromForeign: c.foreign, State: status, Node: node, Took: time.Since(c.began)}
+	return Outcome{VIP: c.name, Group: c.group, From: c.from, FromForeign: c.foreign, State: status, Node: node, Took: time.Since(c.began)}
 }
 
 // pending is the outcome of a command whose result was not seen.
-func (c command) pending() Outcome { return Outcome{VIP: c.vip, From: c.from} }
+func (c command) pending() Outcome { return Outcome{VIP: c.name, Group: c.group, From: c.from} }
 
-// put writes a key and returns the index it was written at. To Consul a write of the same value is
+// put writes keys and returns the index they were written at. To Consul a write of the same value is
 // none, but an operator who gives a command again means now: by a later pin, for example, the node tries
 // a contested address at once. So the key is deleted first.
-func (o *Operator) put(ctx context.Context, key, value string) (uint64, error) {
-	index, err := o.consul.Commit(ctx, consul.Delete(key), consul.Set(key, []byte(value)))
-	return index, o.explain(ctx, err, consul.Permission{Resource: "key", Access: "write", Segment: key})
+func (o *Operator) put(ctx context.Context, value string, keys ...string) (uint64, error) {
+	var ops []consul.Op
+	for _, key := range keys {
+		ops = append(ops, consul.Delete(key), consul.Set(key, []byte(value)))
+	}
+	index, err := o.consul.Commit(ctx, ops...)
+	return index, o.explain(ctx, err, consul.Permission{Resource: "key", Access: "write", Segment: keys[0]})
 }
 
 // remove deletes a key as it was at index. The error is consul.ErrConflict if it
@@ -157,13 +166,14 @@ func (o *Operator) read(ctx context.Context) (*state.State, error) {
 	return o.seen(ctx, s, err)
 }
 
-// readKnown is read for an address that must be known.
-func (o *Operator) readKnown(ctx context.Context, vip string) (*state.State, error) {
+// readKnown is read for an address or a group that must be known.
+func (o *Operator) readKnown(ctx context.Context, name string) (*state.State, target, error) {
 	s, err := o.read(ctx)
 	if err != nil {
-		return nil, err
+		return nil, target{}, err
 	}
-	return s, s.CheckName(vip)
+	t, err := resolve(s, name)
+	return s, t, err
 }
 
 // absent is the error of something that is not in s; nil where it does not exist.

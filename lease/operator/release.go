@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -19,35 +20,49 @@ import (
 // The error is ErrPending if ctx ended before it was released; a request that was not
 // accepted by then is withdrawn.
 func (o *Operator) Release(ctx context.Context, vip string) (Outcome, error) {
-	s, err := o.readKnown(ctx, vip)
+	s, t, err := o.readKnown(ctx, vip)
 	if err != nil {
 		return Outcome{}, err
 	}
-	c := begin(s, vip)
-	if c.from == "" {
-		return Outcome{}, fmt.Errorf("no instance holds %s: %s", vip, s.Situation(vip))
+	c := begin(s, t)
+	if err := cmp.Or(t.agreed(s), whyNotReleased(s, c)); err != nil {
+		return Outcome{}, err
 	}
-	if s.Pin(vip) == c.from {
-		return Outcome{}, fmt.Errorf("%s is pinned to %s: no other node may take it; unpin it first", vip, c.from)
-	}
-	to, other := s.Successor(vip, c.from)
-	if !other && !s.Filtered && s.Ineligible(vip, c.from) != nil {
-		return Outcome{}, fmt.Errorf("no node could take %s afterwards, not even %s: %s", vip, c.from, s.Situation(vip))
-	}
-	if other && s.Members[to.Node].IsUnfit(vip) && !s.Members[c.from].IsUnfit(vip) {
-		return Outcome{}, fmt.Errorf("no fit node to release %s to, so the owner would acquire it again at once; %s", vip, s.ContendersText(vip))
-	}
-	session := s.Locks[vip].Session
+	session, leaving := s.Locks[t.vip].Session, append(t.servedBy(s, c.from), t.vip)
 	return o.request(ctx, c, c.from, func(s *state.State) bool {
-		return s.LockKnown(vip) && s.Locks[vip].Session != session && settled(s, vip, c.from)
+		return !slices.ContainsFunc(leaving, func(vip string) bool {
+			return !s.LockKnown(vip) || s.Locks[vip].Session == session || !settled(s, vip, c.from)
+		})
 	})
+}
+
+// whyNotReleased returns why a release is refused, or nil.
+func whyNotReleased(s *state.State, c command) error {
+	to, other := s.Successor(c.vip, c.from)
+	switch {
+	case c.from == "":
+		return fmt.Errorf("no instance holds %s: %s", c.name, s.Situation(c.vip))
+	case s.Pin(c.vip) == c.from:
+		return fmt.Errorf("%s is pinned to %s: no other node may take it; unpin it first", c.name, c.from)
+	case !other && !s.Filtered && s.Ineligible(c.vip, c.from) != nil:
+		return fmt.Errorf("no node could take %s afterwards, not even %s: %s", c.name, c.from, s.Situation(c.vip))
+	case !other:
+		return nil
+	}
+	for _, vip := range append(c.servedBy(s, c.from), c.vip) {
+		_, contends := s.Members[to.Node].VIPs[vip]
+		if !contends || (s.Members[to.Node].IsUnfit(vip) && !s.Members[c.from].IsUnfit(vip)) {
+			return fmt.Errorf("no fit node to release %s to, so the owner would acquire it again at once; %s", vip, s.ContendersText(vip))
+		}
+	}
+	return nil
 }
 
 // request writes a release request and waits until done accepts a State. It withdraws a
 // request that the owner has not accepted by then, or when ctx ends.
 func (o *Operator) request(ctx context.Context, c command, value string, done func(*state.State) bool) (Outcome, error) {
 	key := o.keys.Release(c.vip)
-	index, err := o.put(ctx, key, value)
+	index, err := o.put(ctx, value, key)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -80,17 +95,22 @@ func (o *Operator) withdraw(ctx context.Context, key string, index uint64) error
 // stays so until the pin is changed or deleted. The error is ErrPending if ctx
 // ended before the owner had released it; the pin stays.
 func (o *Operator) Withhold(ctx context.Context, vip string) (Outcome, error) {
-	s, err := o.readKnown(ctx, vip)
+	s, t, err := o.readKnown(ctx, vip)
 	if err != nil {
 		return Outcome{}, err
 	}
-	c := begin(s, vip)
-	if _, err := o.put(ctx, o.keys.Pin(vip), state.Nobody); err != nil {
+	if !t.byGroup() {
+		t = t.alone()
+	}
+	c := begin(s, t)
+	if err := o.pin(ctx, t.all, state.Nobody); err != nil {
 		return Outcome{}, err
 	}
-	s, err = o.awaitPinned(ctx, vip, state.Nobody, func(s *state.State) bool {
-		status, _ := s.Owner(vip)
-		return status == state.StatusFree || status == state.StatusForeign
+	s, err = o.awaitPinned(ctx, t.vip, state.Nobody, func(s *state.State) bool {
+		return !slices.ContainsFunc(t.all, func(vip string) bool {
+			status, _ := s.Owner(vip)
+			return status != state.StatusFree && status != state.StatusForeign
+		})
 	})
 	if err != nil {
 		return c.pending(), err

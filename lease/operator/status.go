@@ -14,6 +14,7 @@ import (
 // Status is a lock as Consul alone shows it.
 type Status struct {
 	VIP   string
+	Group string // in which a member has it; empty: none
 	State string // state.StatusHeld, StatusForeign, StatusFree or StatusUnknown
 	Node  string // that holds it, or Consul's node of a foreign session
 	// Owner is what the owner tells readers about itself. Its fields become fields
@@ -49,6 +50,7 @@ type MemberStatus struct {
 func (s Status) MarshalJSON() ([]byte, error) {
 	type head struct {
 		VIP   string `json:"vip"`
+		Group string `json:"group,omitempty"`
 		State string `json:"state"`
 		Node  string `json:"node,omitempty"`
 	}
@@ -61,8 +63,8 @@ func (s Status) MarshalJSON() ([]byte, error) {
 		Note    string         `json:"note,omitempty"`
 	}
 	// A record can have any fields, but must not pass for that of another address.
-	owner := s.Owner.Without("vip", "members", "pin", "note")
-	return owner.Inline(head{s.VIP, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Pin, s.Note})
+	owner := s.Owner.Without("vip", "group", "members", "pin", "note")
+	return owner.Inline(head{s.VIP, s.Group, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Pin, s.Note})
 }
 
 // List reads the state of every lock that exists or has a contender, ordered by
@@ -148,6 +150,8 @@ func status(s *state.State, name string) Status {
 		Note: strings.Join(s.Remarks(name), "; "),
 	}
 	st.State, st.Node = s.Owner(name)
+	group, _ := s.GroupOf(name)
+	st.Group = group.Name
 	// During a transfer the rest of the record is about the previous owner.
 	if s.ServedBy(name) != "" {
 		st.Owner, st.Since, st.Moved = l.Record.Owner, l.Record.Since, l.Record.Moved
