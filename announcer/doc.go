@@ -3,7 +3,7 @@
 // other stations that claim it, proves that no station has it, exchanges the two frames of
 // a handover, and checks whether other hosts are alive.
 //
-// One [Wire] serves all addresses of a [Family] on an interface through one packet socket.
+// One [Wire] serves all addresses of a [Family] on an interface through one packet socket, and one more for pings.
 // A family differs from the other by its protocol: how to encode and to decode, in arp.go
 // and ndp.go.
 //
@@ -21,6 +21,7 @@
 //     address; the owner sends released after it has removed the address.
 //   - An echo is a request for a host's own address, sent from an address of this
 //     host. Its answer shows that the host is alive.
+//   - A ping is an ICMP echo request, sent to a known MAC with a hop limit of 1.
 //   - A witness is a host whose answers show that other stations hear this one.
 //
 // # Frames
@@ -37,7 +38,7 @@
 //	heard because        it is a broadcast           we join the solicited-node group
 //
 // Each received frame is decoded once and gets one [Verdict]. One pacer sends all frames
-// of a Wire, 10,000 a second at most, and the first frame of every address before the
+// of a Wire but pings, 10,000 a second at most, and the first frame of every address before the
 // second frame of any.
 //
 // # Proof
@@ -65,20 +66,28 @@
 // intervals in a row that the host is dead. An interval counts as missed only if a
 // witness has answered in it and this process was on time.
 //
+// # Pings
+//
+// Switches punish a high rate of ARP, so a Wire with [Options.Pings] watches by ping. An answer shows life. A missing
+// one proves nothing, because firewalls drop and limit ICMP: it only makes the Wire turn to ARP. Prove pings the address
+// at an owner that still has it, with two rounds a second. CheckHost pings the host, and uses ARP for the first
+// interval of a silence and for the last three. A host that answers ARP and too few pings is asked as without pings.
+//
 // # Loss
 //
-// [Wire.MeasureLoss] sends echoes to a host that may one day have to prove that it has let
-// an address go, so that Prove knows how much the link to it loses. The loss is
-// (misses + 3) / samples of the last minute, and 0.1 below 100 samples. Each family is
-// measured separately, because a network may treat them differently.
+// The requests of CheckHost and the pings of Prove measure the loss of the path to a host: (misses + 3) / samples of
+// the last minute, and 0.1 below 100 samples. A network may treat ARP worse than pings, so a Wire that pings assumes
+// less than 0.1 only if the address has answered pings and stopped, and no round of the proof was lost. Each family is
+// measured separately.
 //
 // # Concurrency
 //
-// [Open] starts no goroutine. [Wire.Run] starts three and joins them:
+// [Open] starts no goroutine. [Wire.Run] starts these and joins them:
 //
 //   - The reader receives frames, gives each a [Verdict] and delivers it to the
 //     subscribers. It never waits for a subscriber; of the caller's code it calls
 //     only [Options.Own].
+//   - The ping reader does the same for pings, if there is a socket for them.
 //   - The pacer sends the frames that wait for their turn.
 //   - The closer closes the Wire when the context ends, because nothing else
 //     interrupts a read.

@@ -151,9 +151,15 @@ func (f *fakeSocket) word(addr netip.Addr, mac net.HardwareAddr, n Nonce) {
 // until f returns.
 func inBubble(t *testing.T, o Options, f func(t *testing.T, w *Wire, sock *fakeSocket)) {
 	t.Helper()
+	inBubbleWith(t, func() Options { return o }, f)
+}
+
+// inBubbleWith is inBubble with options that are made in the bubble.
+func inBubbleWith(t *testing.T, options func() Options, f func(t *testing.T, w *Wire, sock *fakeSocket)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		sock := newFakeSocket()
-		w := New(sock, ourMAC, IPv4, o)
+		w := New(sock, ourMAC, IPv4, options())
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- w.Run(ctx) }()

@@ -97,6 +97,8 @@ type neighbor struct {
 	next     *echo      // not sent yet
 	answered time.Time  // the last answer was received
 	by       net.HardwareAddr
+	unheard  time.Time // since when it has been asked regularly, and answered nothing; zero: it has answered
+	pings    pingHistory
 	misled   time.Time            // it last answered for an address that it seemed to have let go
 	watchers map[latest.Wake]bool // woken after every answer
 	encoded  encodedEcho          // the last one
@@ -148,8 +150,12 @@ func (n *neighbor) begin() (to net.HardwareAddr) {
 	default:
 		to = broadcast
 	}
+	now := time.Now()
+	if n.unheard.IsZero() || !n.askedAround(now) {
+		n.unheard = now
+	}
 	n.last, n.next = n.next, nil
-	n.last.at = time.Now()
+	n.last.at = now
 	n.expire() // a host that never answers may be asked for weeks
 	n.underWay = append(n.underWay, n.last)
 	return to
@@ -182,6 +188,13 @@ func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
 		close(n.underWay[0].heard)
 		n.underWay = slices.Delete(n.underWay, 0, 1)
 	}
+	n.pings.passed = n.pings.passed || !at.Before(n.pings.sent) && at.Sub(n.pings.sent) < answerWindow
+	n.answeredAny()
+}
+
+// answeredAny records an answer to an echo or a ping. n.mu is locked.
+func (n *neighbor) answeredAny() {
+	n.unheard = time.Time{}
 	for w := range n.watchers {
 		w.Set()
 	}
@@ -193,11 +206,36 @@ func (n *neighbor) expire() {
 	n.underWay = slices.DeleteFunc(n.underWay, func(e *echo) bool { return e.over(now) })
 }
 
-// lastAnswer returns when the last answer was received, and its MAC.
+// lastAnswer returns when the last answer to an echo was received, and its MAC.
 func (n *neighbor) lastAnswer() (time.Time, net.HardwareAddr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.answered, n.by
+}
+
+// lastSeen returns when the last answer to an echo or a ping was received.
+func (n *neighbor) lastSeen() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.pings.answered.After(n.answered) {
+		return n.pings.answered
+	}
+	return n.answered
+}
+
+// awayBefore is how long a member must have been asked in vain to be away.
+const awayBefore = 10 * time.Second
+
+// awayAt reports whether the host had been asked in vain for awayBefore at a time, and has not answered since.
+func (n *neighbor) awayAt(t time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.unheard.IsZero() && t.Sub(n.unheard) > awayBefore && n.askedAround(t)
+}
+
+// askedAround reports whether an echo was sent shortly before t, or later. n.mu is locked.
+func (n *neighbor) askedAround(t time.Time) bool {
+	return n.last != nil && t.Sub(n.last.at) < awayBefore/2
 }
 
 // misledFor is how long nothing is proved by a host after its answers have misled. Something on the way,
@@ -241,7 +279,7 @@ func (n *neighbor) unused(now time.Time) bool {
 	if n.last != nil {
 		asked = n.last.at
 	}
-	return len(n.watchers) == 0 && n.next == nil && now.Sub(asked) > 10*time.Minute
+	return len(n.watchers) == 0 && n.next == nil && min(now.Sub(asked), now.Sub(n.pings.sent)) > 10*time.Minute
 }
 
 // watch wakes w after every answer until stop is called.
@@ -259,80 +297,6 @@ func (n *neighbor) watch(w latest.Wake) (stop func()) {
 	}
 }
 
-// neighbors are the hosts that this Wire has asked. A host whose MACs change is another one, and
-// replaces those with the same address that nobody asks any more: the interfaces of a host may come and
-// go with its containers. The zero value is ready to use. It is safe for concurrent use.
-type neighbors struct {
-	mu     sync.RWMutex // guards all following fields
-	byAddr map[neighborAddr][]*neighbor
-	macs   map[netip.Addr]net.HardwareAddr // by which each address was answered last
-}
-
-// neighborAddr holds the addresses of an answer.
-type neighborAddr struct{ sender, target netip.Addr }
-
-// of returns the neighbor for a host, asked from source.
-func (ns *neighbors) of(h Host, source netip.Addr) *neighbor {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	key := neighborAddr{h.Addr.Unmap(), source.Unmap()}
-	for _, n := range ns.byAddr[key] {
-		if sameMACs(n.host.MACs, h.MACs) {
-			return n
-		}
-	}
-	now := time.Now()
-	n := &neighbor{host: Host{Addr: key.sender, MACs: h.MACs}, source: key.target, since: now}
-	if ns.byAddr == nil {
-		ns.byAddr = map[neighborAddr][]*neighbor{}
-		ns.macs = map[netip.Addr]net.HardwareAddr{}
-	}
-	ns.byAddr[key] = append(slices.DeleteFunc(ns.byAddr[key], func(o *neighbor) bool { return o.unused(now) }), n)
-	return n
-}
-
-func sameMACs(a, b []net.HardwareAddr) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if !bytes.Equal(a[i], b[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-// lastMAC returns the MAC that answered last for addr, or nil if none ever has.
-func (ns *neighbors) lastMAC(addr netip.Addr) net.HardwareAddr {
-	ns.mu.RLock()
-	defer ns.mu.RUnlock()
-	return ns.macs[addr.Unmap()]
-}
-
-// answer delivers a reply.
-func (ns *neighbors) answer(a neighborAddr, mac net.HardwareAddr, at time.Time) {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	for _, n := range ns.byAddr[a] {
-		if n.accepts(mac) {
-			ns.macs[a.sender] = mac
-		}
-		n.answer(mac, at)
-	}
-}
-
-// deliverToNeighbors delivers a message that answers an echo. Only a reply to an address
-// of this host does: it proves that the host has heard it.
-func (w *Wire) deliverToNeighbors(m message) {
-	switch m.verdict {
-	case VerdictClaim, VerdictOtherAddress, VerdictStale:
-		if a, ok := m.answer(); ok {
-			w.neighbors.answer(a, m.mac, m.received)
-		}
-	}
-}
-
 // echo returns an echo to n that was sent after the call began. Its answer may have
 // been received already. The ordinal is that of the first caller that shares it. The
 // error wraps ErrNotSent, or is errAbandoned, ErrClosed or the cause of ctx.
@@ -347,6 +311,19 @@ func (w *Wire) echo(ctx context.Context, n *neighbor, ordinal int) (*echo, error
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+}
+
+// echoAll sends echoes to those for whose answer no other caller waits. It returns only ErrClosed or the cause of ctx.
+func (w *Wire) echoAll(ctx context.Context, ns []*neighbor, ordinal int) error {
+	for _, n := range ns {
+		if n.waiting() {
+			continue
+		}
+		if _, err := w.echo(ctx, n, ordinal); err != nil && !notAsked(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 // sendEcho sends the next echo to n once the one before was answered or is old enough.

@@ -2,12 +2,9 @@ package announcer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,6 +47,10 @@ type HostCheckConfig struct {
 	// says nothing by itself, so silence counts only while it is asked. It must not block. Nil: nobody wants
 	// to know.
 	Silent func(until time.Time)
+
+	// Needed reports whether the caller needs another call of Silent, for a host that has counted as dead for so long.
+	// Otherwise a Wire that pings asks the host by ARP only once a second. It must not block. Nil: always.
+	Needed func(deadFor time.Duration) bool
 }
 
 // A Canary is a floating address of a host that is checked.
@@ -91,6 +92,9 @@ type HostState struct {
 // quarter of the interval, if a frame was not sent, or if frames wait unread. Void
 // intervals neither count nor break a row.
 //
+// A Wire with [Options.Pings] pings instead, as long as the host answers pings. Only ARP can count the last three
+// misses, and those of a dead host.
+//
 // All checks of a Wire share 1,000 frames per second.
 func (w *Wire) CheckHost(ctx context.Context, c HostCheckConfig, changed func(HostState)) error {
 	if err := c.check(w.family); err != nil {
@@ -126,7 +130,8 @@ type hostCheck struct {
 
 	state    HostState
 	sampling lossSampling
-	missed   int       // intervals in a row
+	silence  silence
+	greeted  time.Time // when the other members were greeted last
 	halfway  time.Time // when half of the misses were there
 	weight   int       // frames per interval, as Wire.checks counts them
 	canary   Canary    // its Wire is not nil
@@ -143,25 +148,28 @@ type interval struct {
 	again  time.Time // when the host was asked again, right before the witness
 	heard  bool      // the host has answered
 	void   bool      // it cannot be a miss
+
+	inquiry inquiry
+	usedARP bool // for the inquiry
 }
 
 // once asks the host once, and waits until the interval is over. The error is
 // ErrClosed or the cause of ctx.
 func (h *hostCheck) once(ctx context.Context) error {
 	iv := h.begin()
-	_, err := h.wire.echo(ctx, h.neighbor, urgentOrdinal)
-	if err != nil && !notAsked(err) {
-		return err
+	pinged := h.wire.ping(h.neighbor)
+	if !pinged {
+		if err := h.echo(ctx, iv); err != nil {
+			return err
+		}
 	}
-	iv.void = err != nil
+	sent := !iv.void
 	if err := h.await(ctx, iv, iv.length/2, true); err != nil {
 		return err
 	}
-	h.sampling.count(iv.began, err == nil) // before the host is asked again
-	if !iv.heard {
-		if err := h.askFurther(ctx, iv); err != nil {
-			return err
-		}
+	h.sampling.count(iv.began, sent) // before the host is asked again
+	if err := h.inquire(ctx, iv, pinged); err != nil {
+		return err
 	}
 	if err := h.await(ctx, iv, iv.length, false); err != nil {
 		return err
@@ -180,22 +188,33 @@ func (h *hostCheck) once(ctx context.Context) error {
 	switch {
 	case iv.heard:
 		h.countHeard()
-	case !iv.void && !backlogged && h.witnesses.answered(iv.again):
+	case !iv.void && !backlogged && h.witnessed(iv):
 		h.countMissed(iv)
+	default:
+		h.silence.add(iv.began, iv.usedARP, false)
 	}
 	return nil
 }
 
+// witnessed reports whether a witness confirms the host's silence in an interval. A switch may drop ARP and pass
+// pings, so only ARP vouches for ARP.
+func (h *hostCheck) witnessed(iv *interval) bool {
+	if iv.inquiry == byARP {
+		return h.witnesses.answered(iv.again)
+	}
+	return iv.inquiry != noInquiry && !h.silence.deciding(h.config.Misses) && h.witnesses.seen(iv.again)
+}
+
 // backlogged reports whether an answer of the host may wait unread.
 func (h *hostCheck) backlogged() bool {
-	return !h.wire.sock.Idle() || !h.canary.Wire.sock.Idle()
+	return !h.wire.idle() || !h.canary.Wire.idle()
 }
 
 // begin begins an interval. It is longer than configured if there are many checks. All
 // checks of an interval end theirs together, so that they wake the process once.
 func (h *hostCheck) begin() *interval {
 	frames := 1
-	if h.missed > 0 {
+	if h.silence.missed > 0 {
 		frames = 4 // also the host again, a witness and the canary
 	}
 	h.weigh(frames)
@@ -239,51 +258,6 @@ func (h *hostCheck) await(ctx context.Context, iv *interval, d time.Duration, en
 	return nil
 }
 
-// askFurther asks a witness and, from the first miss on, other members and for the canary.
-func (h *hostCheck) askFurther(ctx context.Context, iv *interval) error {
-	all := h.config.Witnesses()
-	ws := h.wire.newWitnesses(all, h.config.Source, h.config.Host, func(mac net.HardwareAddr) bool {
-		// Cloned hosts have inner bridges of the same MAC.
-		return h.config.Host.Has(mac) && !slices.ContainsFunc(all.Others, func(o Host) bool { return o.Has(mac) })
-	})
-	ws.next, ws.asked = h.witnesses.next, h.witnesses.asked
-	h.witnesses = ws
-	// A switch that limits the rate of ARP could drop each request to the host, and pass the later one to
-	// the witness. So the host is asked again, and the witness right behind it.
-	iv.again = time.Now()
-	if _, err := h.wire.echo(ctx, h.neighbor, urgentOrdinal); err != nil {
-		if !notAsked(err) {
-			return err
-		}
-		iv.void = true
-	}
-	if err := ws.ask(ctx, iv.again); err != nil {
-		return err
-	}
-	if h.missed == 0 {
-		return nil
-	}
-	if err := ws.askOthers(ctx); err != nil || h.config.Canary == nil {
-		return err
-	}
-	canary := h.config.Canary()
-	if canary.Addr = canary.Addr.Unmap(); canary.Wire == nil {
-		canary.Wire = h.wire
-	}
-	h.follow(canary)
-	if h.listener == nil {
-		return nil
-	}
-	err := canary.Wire.transmit(ctx, 0, func(own net.HardwareAddr) Outbound {
-		return canary.Wire.protocol.probe(h.config.Host.MACs[0], own, canary.Source, canary.Addr, netip.Addr{})
-	})
-	if errors.Is(err, ErrNotSent) {
-		iv.void = true
-		return nil
-	}
-	return err
-}
-
 // follow listens for the host's claims of the canary.
 func (h *hostCheck) follow(canary Canary) {
 	if canary == h.canary {
@@ -313,7 +287,7 @@ func (h *hostCheck) recordClaim(c Claim) {
 // shows as well that the host lives: it may have no address of its own at the moment, or
 // not answer for it.
 func (h *hostCheck) hear(iv *interval) {
-	last, _ := h.neighbor.lastAnswer()
+	last := h.neighbor.lastSeen()
 	for _, w := range h.wires() {
 		if other := w.heardFrom(h.config.Host.MACs); other.After(last) {
 			last = other
@@ -328,6 +302,7 @@ func (h *hostCheck) hear(iv *interval) {
 		return
 	}
 	h.state.Since, iv.heard = last, true
+	h.silence = silence{}
 	h.setMissed(0)
 	if h.state.Dead {
 		h.state.Dead = false
@@ -360,14 +335,19 @@ const missLasts = 2
 
 // countMissed counts a missed interval.
 func (h *hostCheck) countMissed(iv *interval) {
-	h.setMissed(h.missed + 1)
-	if h.missed == (h.config.Misses+1)/2 {
+	missed := h.silence.missed + 1
+	h.setMissed(missed)
+	if missed == (h.config.Misses+1)/2 {
 		h.halfway = iv.began
 	}
 	if h.config.AllMissed != nil {
 		h.config.AllMissed.Add(1)
 	}
-	dies := !h.state.Dead && h.missed >= h.config.Misses && h.state.Heard >= h.config.Misses && !h.cutOff()
+	dies := !h.state.Dead && missed >= h.config.Misses && h.state.Heard >= h.config.Misses && !h.cutOff()
+	if dies {
+		h.silence.dead = time.Now()
+	}
+	h.silence.add(iv.began, iv.usedARP, dies || h.state.Dead || missed < h.config.Misses)
 	if (dies || h.state.Dead) && h.config.Silent != nil {
 		h.config.Silent(iv.again.Add(missLasts * max(iv.length, h.config.Interval)))
 	}
@@ -377,9 +357,9 @@ func (h *hostCheck) countMissed(iv *interval) {
 	}
 }
 
-// splitTime is within which time hosts fall silent together if a segment splits: MeasureLoss asks each
-// several times a second, or every few intervals of a slow check.
-const splitTime = time.Second
+// splitTime is within which time hosts seem to fall silent together if a segment splits. Each is greeted three times
+// in it.
+const splitTime = 3 * greetPause
 
 // cutOff reports whether the other members fell silent together with the host, and have been since half of
 // the misses.
@@ -390,7 +370,7 @@ func (h *hostCheck) cutOff() bool {
 
 // setMissed sets the number of intervals in a row that were missed.
 func (h *hostCheck) setMissed(n int) {
-	h.missed = n
+	h.silence.missed = n
 	if h.config.Missed != nil {
 		h.config.Missed.Store(int64(n))
 	}

@@ -26,6 +26,13 @@ const (
 
 	// minRounds are needed on a link without any loss.
 	minRounds = 3
+
+	// cleanLoss is the least loss that pings can vouch for, because they are not ARP: four rounds.
+	cleanLoss = 0.005
+
+	// contradictedLoss is assumed while the address still answers pings: 30 rounds. A missing answer and an answer
+	// behind it are most likely at this loss.
+	contradictedLoss = 0.5
 )
 
 // losses counts the answers that did not come in the last minute, by MAC. The zero
@@ -113,4 +120,21 @@ func (l *losses) count(mac net.HardwareAddr, now time.Time) (samples, misses int
 func proofRounds(loss float64) int {
 	const rounding = 1e-9
 	return max(minRounds, int(math.Ceil(falseProof/math.Log10(min(loss, maxLoss))-rounding)))
+}
+
+// arpLoss returns the loss to assume for ARP. path is what was measured, mostly by ping, and a network may treat ARP
+// worse. So it counts in an owner's favour only if the pings for the address have ended, and none of the rounds of
+// this proof was lost.
+func arpLoss(path float64, h hint, lost, rounds int) float64 {
+	loss := max(path, cleanLoss)
+	if h != pingsEnded {
+		loss = max(loss, unknownLoss)
+	}
+	if h == pingsAnswer {
+		loss = max(loss, contradictedLoss)
+	}
+	if lost > 0 {
+		loss = max(loss, unknownLoss, float64(lost+1)/float64(rounds+1))
+	}
+	return loss
 }

@@ -34,6 +34,9 @@ const (
 // have a MAC. The error wraps ErrUnsupportedFamily for an address of another family.
 //
 // All measurements of a Wire share 200 frames per second.
+//
+// Deprecated: switches punish that many ARP frames. A Wire with [Options.Pings] measures the loss while it waits for
+// an owner, and Prove needs only five more rounds where the loss is unknown.
 func (w *Wire) MeasureLoss(ctx context.Context, source netip.Addr, host Host, interval time.Duration) error {
 	switch {
 	case !w.family.has(source), !w.family.has(host.Addr):
@@ -83,11 +86,11 @@ type lossSampling struct {
 
 // count counts a request that was sent, if it was, at this time. Its answer should have come.
 func (s *lossSampling) count(asked time.Time, sent bool) {
-	switch last, _ := s.neighbor.lastAnswer(); {
-	case !last.Before(asked):
+	switch {
+	case !s.neighbor.lastSeen().Before(asked):
 		s.missed = 0
 		s.wire.losses.add(s.mac, false, asked)
-	case !sent, !s.wire.sock.Idle(): // an answer may wait unread
+	case !sent, !s.wire.idle(): // an answer may wait unread
 	case s.missed < mostMissed:
 		s.missed++
 		s.wire.losses.add(s.mac, true, asked)

@@ -133,13 +133,18 @@ func ndpFrame(to net.HardwareAddr, source, destination netip.Addr, m ndp.Message
 	if err != nil {
 		panic(err) // only for addresses that are not IPv6, or MACs of another length
 	}
+	return Outbound{To: to, Payload: ipv6Packet(source, destination, ndpHopLimit, body)}
+}
+
+// ipv6Packet returns the packet of an ICMPv6 message.
+func ipv6Packet(source, destination netip.Addr, hopLimit byte, body []byte) []byte {
 	b := make([]byte, ipv6HeaderLen, ipv6HeaderLen+len(body))
 	b[0] = 6 << 4
 	binary.BigEndian.PutUint16(b[4:], uint16(len(body)))
-	b[6], b[7] = ipv6ICMP, ndpHopLimit
+	b[6], b[7] = ipv6ICMP, hopLimit
 	copy(b[8:], source.AsSlice())
 	copy(b[24:], destination.AsSlice())
-	return Outbound{To: to, Payload: append(b, body...)}
+	return append(b, body...)
 }
 
 // ndpMessage decodes a received frame from a MAC. The verdict is VerdictClaim if its
@@ -191,23 +196,9 @@ func ndpBody(payload []byte) (source, destination netip.Addr, body []byte, verdi
 // icmpv6Sum returns the checksum over a message with its pseudo-header; 0: the message's
 // own is right (RFC 4443, section 2.3).
 func icmpv6Sum(source, destination netip.Addr, body []byte) uint16 {
-	var sum uint32
-	add := func(b []byte) {
-		for ; len(b) > 1; b = b[2:] {
-			sum += uint32(binary.BigEndian.Uint16(b))
-		}
-		if len(b) == 1 {
-			sum += uint32(b[0]) << 8
-		}
-	}
-	add(source.AsSlice())
-	add(destination.AsSlice())
-	sum += uint32(len(body)) + ipv6ICMP
-	add(body)
-	for sum > 0xffff {
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
+	rest := [4]byte{3: ipv6ICMP}
+	binary.BigEndian.PutUint16(rest[:], uint16(len(body)))
+	return checksum(source.AsSlice(), destination.AsSlice(), rest[:], body)
 }
 
 // solicitation says that its source has the MAC of the option, as caches learn it (RFC

@@ -27,7 +27,7 @@ const (
 	goneInterval = 200 * time.Millisecond
 )
 
-// A packetSocket is an AF_PACKET socket for ARP or neighbor discovery of the datagram
+// A packetSocket is an AF_PACKET socket for ARP, neighbor discovery or pings, of the datagram
 // kind: the kernel adds and removes the Ethernet header. So the source is always the
 // current MAC of the interface, VLAN tags need no handling, and the driver pads short
 // frames to 60 bytes, as it does for the ARP of the kernel.
@@ -46,17 +46,12 @@ type packetSocket struct {
 
 // openPacketSocket opens a socket on an interface in the network namespace of the
 // calling thread.
-func openPacketSocket(ifi *net.Interface, f Family) (*packetSocket, error) {
-	var config packet.Config
-	if f == IPv6 {
-		config.Filter = ndpFilter
-	}
-	etherType := protocols[f].etherType
-	conn, err := packet.Listen(ifi, packet.Datagram, int(etherType), &config)
+func openPacketSocket(ifi *net.Interface, t traffic) (*packetSocket, error) {
+	conn, err := packet.Listen(ifi, packet.Datagram, int(t.etherType), &packet.Config{Filter: t.filter})
 	if err != nil {
 		return nil, err
 	}
-	s := &packetSocket{conn: conn, ifindex: ifi.Index, etherType: etherType}
+	s := &packetSocket{conn: conn, ifindex: ifi.Index, etherType: t.etherType}
 	if s.raw, err = conn.SyscallConn(); err == nil {
 		err = s.control(func(fd int) error {
 			// A large buffer needs CAP_NET_ADMIN. The default works too.

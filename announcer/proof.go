@@ -108,6 +108,17 @@ func (e *evidence) add(f finding) {
 	}
 }
 
+// refutedBy returns how many of the rounds so far a finding shows to have lost a frame.
+func (e evidence) refutedBy(f finding) int {
+	switch f {
+	case owned:
+		return e.letGo + e.silent + e.late
+	case letGo:
+		return e.silent + e.late
+	}
+	return 0
+}
+
 // proves reports whether the evidence is a proof, and of which kind. rounds is how
 // many answers of the host are needed.
 func (e evidence) proves(rounds int) (ProofBy, bool) {

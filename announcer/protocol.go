@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 
+	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 )
 
@@ -39,9 +40,15 @@ func Of(addr netip.Addr) Family {
 // has reports whether addr is an address of the family.
 func (f Family) has(addr netip.Addr) bool { return addr.IsValid() && Of(addr) == f }
 
+// traffic is what a packet socket sends and receives.
+type traffic struct {
+	etherType uint16
+	filter    []bpf.RawInstruction // nil: all frames of the type
+}
+
 // protocol is how the hosts of a segment ask for the addresses of a family, and answer.
 type protocol struct {
-	etherType uint16
+	frames, pings traffic // of its two sockets
 
 	// announcements encodes the frames that tell every station of the segment which MAC
 	// has addr. router: this host forwards packets.
@@ -65,7 +72,8 @@ type protocol struct {
 
 var protocols = map[Family]protocol{
 	IPv4: {
-		etherType:     unix.ETH_P_ARP,
+		frames:        traffic{unix.ETH_P_ARP, nil},
+		pings:         traffic{unix.ETH_P_IP, icmpFilter},
 		announcements: arpAnnouncements,
 		request:       arpRequest,
 		probe:         arpProbe,
@@ -73,7 +81,8 @@ var protocols = map[Family]protocol{
 		decode:        func(in Inbound) (message, Verdict) { return arpMessage(in.Payload) },
 	},
 	IPv6: {
-		etherType:     unix.ETH_P_IPV6,
+		frames:        traffic{unix.ETH_P_IPV6, ndpFilter},
+		pings:         traffic{unix.ETH_P_IPV6, icmpv6Filter},
 		announcements: ndpAnnouncements,
 		request:       ndpRequest,
 		probe:         ndpProbe,

@@ -14,6 +14,10 @@ func (p *proving) prove(ctx context.Context, s *suspect) error {
 	defer p.setHas(s, false)
 	s.witnesses = p.wire.newWitnesses(p.config.Witnesses, p.config.Source, s.host, p.suspected)
 	s.witnesses.watched = s.neighbor
+	if s.pinger != nil {
+		p.wire.pingers.add(p.addr, s.pinger, func() {})
+		defer p.wire.pingers.remove(p.addr, s.pinger)
+	}
 	for {
 		f, err := p.inTurn(ctx, s)
 		if err != nil {
@@ -27,7 +31,12 @@ func (p *proving) prove(ctx context.Context, s *suspect) error {
 				return err
 			}
 		}
-		if err := p.pause(ctx, s); err != nil {
+		if f == owned && !s.pinger.dropped() {
+			err = p.awaitPingsEnd(ctx, s)
+		} else {
+			err = p.pause(ctx, s)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -36,7 +45,8 @@ func (p *proving) prove(ctx context.Context, s *suspect) error {
 // count counts the finding of a round. It returns an InUseError if s has had the
 // address for too long.
 func (p *proving) count(s *suspect, f finding) error {
-	if f == owned && s.neighbor != nil && s.evidence.letGo+s.evidence.silent+s.evidence.late > 1 && !p.asksAll() {
+	s.lost += s.evidence.refutedBy(f)
+	if f == owned && s.neighbor != nil && s.evidence.refutedBy(f) > 1 && !p.asksAll() {
 		s.neighbor.misleads()
 	}
 	s.evidence.add(f)
@@ -78,7 +88,11 @@ func (p *proving) proves(s *suspect) (ProofBy, bool) {
 	if s.neighbor != nil && s.neighbor.misledLately() {
 		return 0, false
 	}
-	return s.evidence.proves(proofRounds(p.wire.losses.loss(s.target(), time.Now())))
+	loss := p.wire.losses.loss(s.target(), time.Now())
+	if p.wire.pings != nil {
+		loss = arpLoss(loss, s.pinger.hint(), s.lost, s.rounds)
+	}
+	return s.evidence.proves(proofRounds(loss))
 }
 
 func (p *proving) kindOf(s *suspect) suspectKind {
@@ -156,8 +170,11 @@ func (p *proving) inTurn(ctx context.Context, s *suspect) (finding, error) {
 			return void, context.Cause(ctx)
 		}
 	}
+	answers := s.pinger.count()
 	f, err := p.round(ctx, s)
-	s.silent = f != owned && f != letGo
+	if s.silent = f != owned && f != letGo; s.silent && p.stillPinged(s, answers) {
+		f = void
+	}
 	return f, err
 }
 
@@ -167,6 +184,7 @@ func (p *proving) round(ctx context.Context, s *suspect) (finding, error) {
 	if d := p.blocked(s); d > 0 {
 		return void, sleep(ctx, d)
 	}
+	p.pingAddress(s)
 	switch sent, err := p.probe(ctx, s); {
 	case err != nil:
 		return void, err

@@ -22,6 +22,7 @@ type suspect struct {
 	kind     suspectKind // of a lead guarded by proving.mu, else constant
 	host     Host        // without MACs of this host; without MACs: somebody unknown
 	neighbor *neighbor   // nil: its own address cannot be asked for
+	pinger   *pinger     // nil: it is not pinged
 	news     latest.Wake // set after every answer, and when all is proved
 
 	// Guarded by proving.mu.
@@ -41,6 +42,7 @@ type suspect struct {
 	silent         bool // it has not answered in its last round
 	evidence       evidence
 	rounds         int
+	lost           int       // rounds in which a frame turned out to be lost
 	round          time.Time // when the last one began
 	sinceBroadcast int       // rounds; 0: none since it last had the address
 	unsentSince    time.Time // the first of the frames that could not be sent; zero: the last one was sent
@@ -73,6 +75,9 @@ func (w *Wire) suspectsOf(c ProofConfig) []*suspect {
 		}
 		if !s.unknown() && w.family.has(s.host.Addr) && w.family.has(c.Source) {
 			s.neighbor = w.neighbors.of(s.host, c.Source)
+		}
+		if !s.unknown() && w.pings != nil && w.family.has(c.Source) {
+			s.pinger = &pinger{host: s.host}
 		}
 		all = append(all, s)
 	}

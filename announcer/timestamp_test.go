@@ -83,7 +83,7 @@ func TestKernelTimestampsBeforeLinux51(t *testing.T) {
 	tap := peer.tap(t)
 	refuseSocketOption(t, unix.SO_TIMESTAMPNS_NEW)
 	ours.enter(t)
-	s, err := openPacketSocket(ours.ifi, IPv4)
+	s, err := openPacketSocket(ours.ifi, protocols[IPv4].frames)
 	require.NoError(t, err)
 	defer s.Close()
 	require.NoError(t, s.control(func(fd int) error {

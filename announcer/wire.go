@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +51,11 @@ type Options struct {
 	// not forward any.
 	Router func() bool
 
+	// Pings is a second socket, for IP packets of the Wire's family. With it the Wire watches other hosts by ICMP echo
+	// requests, and needs ARP or neighbor discovery only to decide. The Wire closes it. [OpenPinging] sets it. Nil: no
+	// ping is sent.
+	Pings Socket
+
 	// Loop is the turns of the goroutine that receives frames. Run ends it. May be nil.
 	Loop *liveness.Loop
 
@@ -68,6 +74,7 @@ type Wire struct {
 	family   Family
 	protocol protocol
 	sock     Socket
+	pings    Socket  // nil: the Wire does not ping
 	groups   *groups // nil: the segment has none
 	pacer    *pacer
 	router   func() bool
@@ -79,6 +86,9 @@ type Wire struct {
 	loop      *liveness.Loop
 	listeners subscribers[*Listener]
 	handovers subscribers[*Handover]
+	pingers   subscribers[*pinger]
+	sequence  atomic.Uint32 // of the last ping
+	dropping  sync.Map      // the addresses of the hosts that were logged for dropping pings
 	neighbors neighbors
 	losses    losses
 	heard     heard
@@ -98,21 +108,40 @@ type Wire struct {
 // received before Run. The error wraps ErrUnsupportedInterface if the interface
 // has no Ethernet address, or is loopback.
 func Open(ifi *net.Interface, f Family, o Options) (*Wire, error) {
-	// The MAC of loopback has six bytes, all zero. So has that of a bridge without ports, which may get some.
-	if len(ifi.HardwareAddr) != macLen || ifi.Flags&net.FlagLoopback != 0 {
-		return nil, fmt.Errorf("%s: %w", ifi.Name, ErrUnsupportedInterface)
-	}
-	sock, err := openPacketSocket(ifi, f)
+	sock, err := openSocket(ifi, protocols[f].frames)
 	if err != nil {
-		return nil, fmt.Errorf("open a packet socket on %s: %w", ifi.Name, err)
+		return nil, err
 	}
 	w := New(sock, ifi.HardwareAddr, f, o)
 	if f == IPv6 {
 		if w.groups, err = openGroups(ifi.Index); err != nil {
-			return nil, errors.Join(err, sock.Close())
+			return nil, errors.Join(err, w.Close())
 		}
 	}
 	return w, nil
+}
+
+// OpenPinging is [Open] with a second packet socket as [Options.Pings].
+func OpenPinging(ifi *net.Interface, f Family, o Options) (w *Wire, err error) {
+	if o.Pings, err = openSocket(ifi, protocols[f].pings); err != nil {
+		return nil, err
+	}
+	if w, err = Open(ifi, f, o); err != nil {
+		return nil, errors.Join(err, o.Pings.Close())
+	}
+	return w, nil
+}
+
+func openSocket(ifi *net.Interface, t traffic) (Socket, error) {
+	// The MAC of loopback has six bytes, all zero. So has that of a bridge without ports, which may get some.
+	if len(ifi.HardwareAddr) != macLen || ifi.Flags&net.FlagLoopback != 0 {
+		return nil, fmt.Errorf("%s: %w", ifi.Name, ErrUnsupportedInterface)
+	}
+	sock, err := openPacketSocket(ifi, t)
+	if err != nil {
+		return nil, fmt.Errorf("open a packet socket on %s: %w", ifi.Name, err)
+	}
+	return sock, nil
 }
 
 // New returns a Wire that uses sock and closes it. Its frames carry mac.
@@ -130,6 +159,7 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 		family:    f,
 		protocol:  protocols[f],
 		sock:      sock,
+		pings:     o.Pings,
 		router:    o.Router,
 		pacer:     newPacer(),
 		own:       o.Own,
@@ -160,7 +190,10 @@ func (w *Wire) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return w.Close() // nothing else interrupts the reader
 	})
-	g.Go(func() error { return w.read(ctx) })
+	g.Go(func() error { return w.read(ctx, w.sock, w.loop, w.dispatch) })
+	if w.pings != nil {
+		g.Go(func() error { return w.read(ctx, w.pings, nil, w.dispatchPing) })
+	}
 	return g.Wait()
 }
 
@@ -169,6 +202,9 @@ func (w *Wire) Run(ctx context.Context) error {
 func (w *Wire) Close() error {
 	w.pacer.close()
 	err := w.sock.Close()
+	if w.pings != nil {
+		err = errors.Join(err, w.pings.Close())
+	}
 	if w.groups != nil {
 		err = errors.Join(err, w.groups.Close())
 	}
@@ -193,15 +229,15 @@ func (w *Wire) Counts() map[Verdict]uint64 { return w.tally.Counts() }
 // for longer than some microseconds.
 const readTurn = 10 * time.Second
 
-// read receives frames until ctx ends or an error is final.
-func (w *Wire) read(ctx context.Context) error {
-	defer w.loop.End()
+// read receives the frames of a socket until ctx ends or an error is final. loop may be nil.
+func (w *Wire) read(ctx context.Context, sock Socket, loop *liveness.Loop, dispatch func(Inbound)) error {
+	defer loop.End()
 	buf := make([]byte, maxPayload)
 	var backoff readBackoff
 	for {
-		w.loop.Wait()
-		in, err := w.sock.Receive(buf)
-		w.loop.Turn(readTurn)
+		loop.Wait()
+		in, err := sock.Receive(buf)
+		loop.Turn(readTurn)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -210,7 +246,7 @@ func (w *Wire) read(ctx context.Context) error {
 		}
 		w.receiving.Record(err)
 		if err == nil {
-			w.dispatch(in)
+			dispatch(in)
 			continue
 		}
 		pause, err := backoff.after(err, time.Now())

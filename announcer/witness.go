@@ -78,22 +78,36 @@ func (r *witnesses) exist() bool {
 	return r.gatewayCounts() || slices.ContainsFunc(r.countingOthers(), func(n *neighbor) bool { return !r.wasAway(n) })
 }
 
-// awayBefore is how long a member must have been silent, while the watched host still answered, to be away.
-// MeasureLoss asks each at least every few seconds.
-const awayBefore = 10 * time.Second
-
-// wasAway reports whether one of the others had long been silent when the watched host was heard last: its
+// wasAway reports whether one of the others had long been asked in vain when the watched host was heard last: its
 // port may be in another VLAN. That it does not answer tells nothing about this host.
 func (r *witnesses) wasAway(n *neighbor) bool {
-	if r.watched == nil {
-		return false
-	}
-	heard, _ := r.watched.lastAnswer()
-	last, _ := n.lastAnswer()
-	return heard.Sub(last) > awayBefore && heard.Sub(n.since) > awayBefore
+	return r.watched != nil && n.awayAt(r.watched.lastSeen())
 }
 
-// answered reports whether a witness has answered since t.
+// counting returns the witnesses that count now.
+func (r *witnesses) counting() []*neighbor {
+	if r.gatewayCounts() {
+		return []*neighbor{r.gateway}
+	}
+	return r.countingOthers()
+}
+
+// ping pings some of the witnesses, and reports whether an answer may be expected.
+func (r *witnesses) ping() (expected bool) {
+	counting := r.counting()
+	for _, n := range counting[:min(len(counting), mostAsked)] {
+		expected = r.wire.ping(n) || expected
+	}
+	return expected
+}
+
+// seen reports whether a witness has answered an echo or a ping since t. That shows that this host is heard, but not
+// that its ARP is.
+func (r *witnesses) seen(since time.Time) bool {
+	return r.answered(since) || slices.ContainsFunc(r.counting(), func(n *neighbor) bool { return !n.lastSeen().Before(since) })
+}
+
+// answered reports whether a witness has answered an echo since t.
 func (r *witnesses) answered(since time.Time) bool {
 	if r.gateway != nil && r.answeredBy(r.gateway, since) {
 		return true
@@ -114,12 +128,12 @@ func (r *witnesses) answeredBy(n *neighbor, since time.Time) bool {
 	return !at.Before(since) && !r.exclude(mac)
 }
 
-// cutOff reports whether all others have been silent since a time, although askOthers has asked them, and
+// cutOff reports whether all others have been silent since a time, although greetOthers has asked them, and
 // at least one was heard after an earlier one. Then this host is on the other side of a split, whose
 // gateway may answer on both: in some fabrics each switch answers for it.
 func (r *witnesses) cutOff(heard, since time.Time) (cut bool) {
 	for _, n := range r.countingOthers() {
-		at, _ := n.lastAnswer()
+		at := n.lastSeen()
 		if at.After(since) {
 			return false
 		}
@@ -142,27 +156,26 @@ func (r *witnesses) ask(ctx context.Context, since time.Time) error {
 	if others := r.countingOthers(); len(others) > 0 && !r.gatewayCounts() {
 		ask = append(ask, r.nextOther(others))
 	}
-	return r.echo(ctx, ask, urgentOrdinal)
+	return r.wire.echoAll(ctx, ask, urgentOrdinal)
 }
 
-// askOthers sends echoes to some of the others, whether the gateway counts or not, so that cutOff
-// knows whether they still answer. Its errors are those of ask.
-func (r *witnesses) askOthers(ctx context.Context) error {
+// greetOthers greets some of the others that have been silent since a time, whether the gateway counts or not, so
+// that cutOff knows whether they still answer. skip is how many groups of them to pass over. It reports whether it has
+// turned to ARP. Its errors are those of ask.
+func (r *witnesses) greetOthers(ctx context.Context, since time.Time, skip int) (byARP bool, err error) {
 	others := r.countingOthers()
-	return r.echo(ctx, others[:min(len(others), mostAsked)], 0)
-}
-
-// echo sends echoes to those for whose answer no other caller waits.
-func (r *witnesses) echo(ctx context.Context, ns []*neighbor, ordinal int) error {
-	for _, n := range ns {
-		if n.waiting() {
+	for i := range min(len(others), mostAsked) {
+		n := others[(skip*mostAsked+i)%len(others)]
+		if n.lastSeen().After(since) {
 			continue
 		}
-		if _, err := r.wire.echo(ctx, n, ordinal); err != nil && !notAsked(err) {
-			return err
+		used, err := r.wire.greet(ctx, n)
+		if err != nil {
+			return false, err
 		}
+		byARP = byARP || used
 	}
-	return nil
+	return byARP, nil
 }
 
 // nextOther returns the one of others to ask: the same as before as long as it answers.
@@ -200,7 +213,7 @@ func (w *Wire) Meet(ctx context.Context, source, host netip.Addr) error {
 	return nil
 }
 
-// Witnessed and Hears ask askedTimes, and mostAsked hosts, as askOthers does. A window in which this
+// Witnessed and Hears ask askedTimes, and mostAsked hosts, as greetOthers does. A window in which this
 // process was late does not count, but there are mostWindows at most.
 const (
 	askedTimes  = 5
@@ -209,7 +222,7 @@ const (
 )
 
 // Witnessed reports whether this host hears any other station. It asks the witnesses,
-// and waits 50 ms, or longer if this process is late or was paused. Unlike in a proof, every
+// and waits 60 ms at most, or longer if this process is late or was paused. Unlike in a proof, every
 // station counts, because nobody's silence is to be judged.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
 	heard, _ := w.asks(ctx, w.neighborsAmong(ws, source), func(since time.Time) bool { return w.LastHeard().After(since) })
@@ -223,10 +236,7 @@ func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) b
 func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool {
 	ns := w.neighborsAmong(ws, source)
 	answered := func(since time.Time) bool {
-		return slices.ContainsFunc(ns, func(n *neighbor) bool {
-			at, _ := n.lastAnswer()
-			return at.After(since)
-		})
+		return slices.ContainsFunc(ns, func(n *neighbor) bool { return n.lastSeen().After(since) })
 	}
 	if answered(time.Now().Add(-time.Second)) {
 		return true
@@ -247,13 +257,17 @@ func (w *Wire) neighborsAmong(ws Witnesses, source netip.Addr) []*neighbor {
 // Met reports whether a host has ever answered for an address of its own.
 func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != nil }
 
-// asks asks hosts until answered is true of the time when it began, or they had time enough. It also
-// reports whether any request was sent.
+// asks asks hosts until answered is true of the time when it began, or they had time enough: one of them by ping,
+// and then several by ARP. It also reports whether any request was sent.
 func (w *Wire) asks(ctx context.Context, ns []*neighbor, answered func(since time.Time) bool) (heard, sent bool) {
 	began := time.Now()
+	if slices.ContainsFunc(ns, w.ping) && sleep(ctx, answerWindow) == nil && answered(began) {
+		return true, true
+	}
 	for windows, silent := 0, 0; silent < askedTimes && windows < mostWindows; windows++ {
 		asked := time.Now()
 		for _, n := range ns[:min(len(ns), mostAsked)] {
+			w.ping(n) // to learn whether it drops them
 			_, err := w.echo(ctx, n, urgentOrdinal)
 			if err != nil && !notAsked(err) {
 				return false, sent

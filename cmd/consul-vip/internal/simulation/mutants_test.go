@@ -53,7 +53,7 @@ var takeoverMutations = []mutation{
 	{
 		"a host is dead although no witness answers",
 		"announcer/hostcheck.go",
-		"!backlogged && h.witnesses.answered(iv.again):", "!backlogged:\nh.witnesses = &witnesses{}",
+		"!backlogged && h.witnessed(iv):", "!backlogged:\nh.witnesses = &witnesses{}",
 		"which it could hear|moved because of a short fault", "^(stall of the switch|frames filtered|move|pause)$",
 	},
 	{

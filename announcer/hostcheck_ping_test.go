@@ -1,0 +1,208 @@
+package announcer
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// watch checks the peer, with the third host as another member, until the peer is established.
+func (s pingScene) watch(t *testing.T, change func(*HostCheckConfig)) (told *states, stop func()) {
+	t.Helper()
+	c := checkConfig()
+	c.Witnesses = func() Witnesses { return Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}} }
+	c.Needed = func(time.Duration) bool { return false }
+	if change != nil {
+		change(&c)
+	}
+	told, stop = s.check(t, c)
+	intervals(200)
+	require.Len(t, told.all(), 1)
+	told.forget()
+	return told, stop
+}
+
+// requireDeadInTime lets the peer die, and expects the verdict as soon as without pings.
+func (s pingScene) requireDeadInTime(t *testing.T, told *states) {
+	t.Helper()
+	s.peer.die(true)
+	intervals(checkMisses + 2)
+	require.Len(t, told.all(), 1)
+	require.True(t, told.all()[0].Dead)
+	require.GreaterOrEqual(t, told.at()[0].Sub(told.all()[0].Since), checkMisses*checkInterval)
+}
+
+func TestPingsWatchAndARPDecides(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		told, stop := s.watch(t, nil)
+		defer stop()
+		require.Empty(t, s.sock.frames(), "ARP while the host answers")
+		require.InDelta(t, 200, s.pings.count(peerAddr), 1)
+		require.InDelta(t, 10, s.pings.count(thirdAddr), 1)
+
+		s.requireDeadInTime(t, told)
+		require.Len(t, s.sock.sentTo(peerMAC, peerAddr), 1+decidingMisses)
+		require.Len(t, s.sock.sentTo(peerMAC, vip), decidingMisses)
+		require.Len(t, s.sock.sentTo(gatewayMAC, gatewayAddr), decidingMisses)
+		require.Len(t, s.sock.frames(), 1+3*decidingMisses)
+
+		s.sock.forget()
+		time.Sleep(5 * time.Second)
+		require.LessOrEqual(t, len(s.sock.frames()), 5*3, "ARP for a dead host")
+		s.peer.die(false)
+		intervals(1)
+		require.False(t, told.all()[1].Dead)
+		require.Zero(t, s.warnings())
+	})
+}
+
+// Only ARP extends the silence of a dead host, and it does so as soon as the caller needs it.
+func TestMissesOfADeadHostOnDemand(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		var needed atomic.Bool
+		var misses atomic.Int64
+		told, stop := s.watch(t, func(c *HostCheckConfig) {
+			c.Needed = func(time.Duration) bool { return needed.Load() }
+			c.Silent = func(time.Time) { misses.Add(1) }
+		})
+		defer stop()
+		s.requireDeadInTime(t, told)
+		intervals(10)
+		require.EqualValues(t, 1, misses.Load())
+		needed.Store(true)
+		intervals(10)
+		require.GreaterOrEqual(t, misses.Load(), int64(10))
+	})
+}
+
+func TestCheckHostWhereICMPIsFiltered(t *testing.T) {
+	for name, tc := range map[string]struct {
+		filter   func(s pingScene)
+		warnings int
+	}{
+		"the host drops":     {func(s pingScene) { s.pings.filter(s.peer, dropAll) }, 1},
+		"the host limits":    {func(s pingScene) { s.pings.filter(s.peer, limitTo5()) }, 1},
+		"the gateway drops":  {func(s pingScene) { s.pings.filter(s.gateway, dropAll) }, 0},
+		"the gateway limits": {func(s pingScene) { s.pings.filter(s.gateway, limitTo5()) }, 0},
+		"a member drops":     {func(s pingScene) { s.pings.filter(s.third, dropAll) }, 1},
+		"all drop": {func(s pingScene) {
+			for _, one := range s.pings.stations {
+				s.pings.filter(one, dropAll)
+			}
+		}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPingScene(t, func(t *testing.T, s pingScene) {
+				var missed atomic.Uint64
+				told, stop := s.watch(t, func(c *HostCheckConfig) { c.AllMissed = &missed })
+				defer stop()
+				tc.filter(s)
+				time.Sleep(3 * pingPause)
+				require.Empty(t, told.all())
+				require.Zero(t, missed.Load())
+				require.Equal(t, tc.warnings, s.warnings())
+				s.requireDeadInTime(t, told)
+			})
+		})
+	}
+}
+
+func TestPingsPauseAndResume(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.pings.filter(s.peer, dropAll)
+		_, stop := s.watch(t, nil)
+		defer stop()
+		require.LessOrEqual(t, s.pings.count(peerAddr), 2*dropsAfter)
+		s.pings.filter(s.peer, nil)
+		time.Sleep(pingPause)
+		s.sock.forget()
+		intervals(100)
+		require.Empty(t, s.sock.frames())
+	})
+}
+
+// A switch drops this host's ARP and passes its pings, and then the peer begins to drop those.
+func TestPingedWitnessDoesNotVouchForARP(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		told, stop := s.watch(t, nil)
+		defer stop()
+		for _, one := range s.pings.stations {
+			one.loseARP(1)
+		}
+		s.pings.filter(s.peer, dropAll)
+		time.Sleep(time.Second)
+		require.LessOrEqual(t, len(s.sock.frames()), 30, "ARP in vain")
+		time.Sleep(time.Minute)
+		require.Empty(t, told.all())
+	})
+}
+
+// The other member falls silent together with the host, at any moment between two greetings.
+func TestPingsNoticeASplit(t *testing.T) {
+	for at := time.Duration(0); at < greetPause; at += 70 * time.Millisecond {
+		inPingScene(t, func(t *testing.T, s pingScene) {
+			told, stop := s.watch(t, nil)
+			defer stop()
+			time.Sleep(at)
+			s.peer.die(true)
+			s.third.die(true)
+			time.Sleep(time.Second)
+			require.Empty(t, told.all())
+			require.LessOrEqual(t, len(s.sock.frames()), 40)
+			s.third.die(false)
+			time.Sleep(2 * retryPause)
+			require.Len(t, told.all(), 1)
+		})
+	}
+}
+
+func TestHearsByPing(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		hears := func() bool {
+			time.Sleep(2 * time.Second)
+			return s.wire.Hears(t.Context(), source, Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}})
+		}
+		require.True(t, hears())
+		require.Empty(t, s.sock.frames())
+		require.Zero(t, s.pings.count(thirdAddr), "one answer is enough")
+
+		s.pings.filter(s.gateway, dropAll)
+		for range 2 * dropsAfter {
+			require.True(t, hears())
+		}
+		require.Equal(t, 1, s.warnings())
+		s.gateway.die(true)
+		s.third.die(true)
+		require.False(t, hears())
+	})
+}
+
+func TestNextInquiry(t *testing.T) {
+	now := time.Now()
+	lately, before := now.Add(-checkInterval), now.Add(-retryPause)
+	known := standing{misses: checkMisses, established: true}
+	for name, tc := range map[string]struct {
+		silence silence
+		host    standing
+		want    inquiry
+	}{
+		"first interval":      {silence{}, known, hostByARP},
+		"second interval":     {silence{intervals: 1, missed: 1, asked: lately}, known, byPing},
+		"third last miss":     {silence{intervals: 5, missed: 5, asked: lately}, known, byARP},
+		"three misses in all": {silence{}, standing{misses: 3, established: true}, byARP},
+		"void for long":       {silence{intervals: 9, asked: before}, known, byARP},
+		"in vain":             {silence{intervals: 9, missed: 5, fruitless: maxFruitless, asked: lately}, known, noInquiry},
+		"in vain, rested":     {silence{intervals: 9, missed: 5, fruitless: maxFruitless, asked: before}, known, byARP},
+		"drops pings":         {silence{intervals: 1, missed: 1, asked: lately}, standing{misses: checkMisses, drops: true}, byARP},
+		"doubted":             {silence{intervals: 1, missed: 1, asked: lately}, standing{misses: checkMisses, established: true, doubted: true}, byARP},
+		"never heard":         {silence{intervals: 6, missed: 5, asked: lately}, standing{misses: checkMisses}, noInquiry},
+		"never heard, rested": {silence{intervals: 6, missed: 5, asked: before}, standing{misses: checkMisses}, hostByARP},
+		"dead":                {silence{intervals: 9, missed: 8, asked: before, dead: before}, known, noInquiry},
+		"dead for long":       {silence{intervals: 48, missed: 8, asked: now.Add(-deadPause), dead: before}, known, byARP},
+		"dead, needed":        {silence{intervals: 8, missed: 8, asked: lately, dead: now}, standing{misses: checkMisses, established: true, needed: true}, byARP},
+	} {
+		require.Equal(t, tc.want, tc.silence.next(tc.host, now), name)
+	}
+}

@@ -1,0 +1,117 @@
+package announcer
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// awaitRelease proves the release of an address that the peer has for so long, and returns how late that is.
+func (s pingScene) awaitRelease(t *testing.T, keeps time.Duration) (Proof, time.Duration) {
+	t.Helper()
+	s.peer.set(vip, true)
+	s.after(keeps, func() { s.peer.set(vip, false) })
+	c := peerConfig()
+	c.Timeout = time.Minute
+	proof := s.prove(t, c)
+	require.GreaterOrEqual(t, proof.Took, keeps, "a false proof")
+	return proof, proof.Took - keeps
+}
+
+func TestProveWaitsByPing(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		proof, late := s.awaitRelease(t, 3200*time.Millisecond+300*time.Microsecond)
+		require.Equal(t, ProvedByAnswer, proof.By)
+		require.Less(t, late, 6*time.Millisecond)
+		require.Len(t, s.sock.sentTo(peerMAC, peerAddr), 1+4)
+		require.Len(t, s.sock.sentTo(peerMAC, vip), 7+4, "two a second, and the rounds of the proof")
+		require.Zero(t, s.warnings())
+	})
+}
+
+func TestProveWhereICMPIsFiltered(t *testing.T) {
+	for name, rule := range map[string]func() pingRule{
+		"dropped":                 func() pingRule { return dropAll },
+		"dropped for the address": func() pingRule { return dropVIP },
+		"limited":                 limitTo5,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPingScene(t, func(t *testing.T, s pingScene) {
+				s.wire.knowNoLoss(peerMAC)
+				s.pings.filter(s.peer, rule())
+				_, late := s.awaitRelease(t, 3*time.Second+300*time.Microsecond)
+				require.Less(t, late, 11*time.Millisecond)
+				require.Len(t, s.sock.sentTo(peerMAC, peerAddr), 1+9, "the loss of pings says nothing about these rounds")
+				require.Less(t, s.pings.count(vip), 40)
+				require.Equal(t, 1, s.warnings())
+			})
+		})
+	}
+}
+
+// NAT or IPVS answer pings for an address that the kernel does not have.
+func TestARPOverrulesPings(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.pings.filter(s.peer, answerAll)
+		proof, late := s.awaitRelease(t, 1200*time.Millisecond)
+		require.Equal(t, ProvedByAnswer, proof.By)
+		require.Less(t, late, ownedPause)
+	})
+}
+
+func TestProveWhereARPIsLostAndPingsPass(t *testing.T) {
+	for _, loss := range []float64{0.05, 0.3, 0.6, 1} {
+		inPingScene(t, func(t *testing.T, s pingScene) {
+			s.wire.knowNoLoss(peerMAC)
+			for range 3 {
+				s.peer.loseARP(0)
+				s.after(time.Millisecond, func() { s.peer.loseARP(loss) })
+				s.awaitRelease(t, 5*time.Second)
+			}
+		})
+	}
+}
+
+// Only previous owners are pinged, and only ARP finds that an address is in use.
+func TestStrangersAreNotPinged(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.third.set(vip, true)
+		var inUse *InUseError
+		for _, strangers := range [][]net.HardwareAddr{nil, {thirdMAC}} {
+			_, err := s.wire.Prove(t.Context(), ProofConfig{Addr: vip, Source: source, Strangers: strangers, Timeout: time.Second})
+			require.ErrorAs(t, err, &inUse)
+		}
+		require.Zero(t, s.pings.count(vip))
+	})
+}
+
+func TestPingWaitEndsAtTheTimeout(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.peer.set(vip, true)
+		c, began := peerConfig(), time.Now()
+		c.Timeout = 700 * time.Millisecond
+		_, err := s.wire.Prove(t.Context(), c)
+		require.ErrorAs(t, err, new(*InUseError))
+		require.InDelta(t, c.Timeout, time.Since(began), float64(2*minRound))
+	})
+}
+
+func TestARPLoss(t *testing.T) {
+	for name, tc := range map[string]struct {
+		path         float64
+		hint         hint
+		lost, rounds int
+		want         int
+	}{
+		"pings have ended":    {0.001, pingsEnded, 0, 10, 4},
+		"on a lossy path":     {0.02, pingsEnded, 0, 10, 6},
+		"no ping answered":    {0.001, noHint, 0, 10, 9},
+		"pings are answered":  {0.001, pingsAnswer, 0, 10, 30},
+		"one round was lost":  {0.001, pingsEnded, 1, 1000, 9},
+		"many have been lost": {0.001, pingsEnded, 299, 999, 18},
+	} {
+		require.Equal(t, tc.want, proofRounds(arpLoss(tc.path, tc.hint, tc.lost, tc.rounds)), name)
+	}
+}
