@@ -90,7 +90,7 @@ func Run(ctx context.Context, o Options) error {
 	defer host.Close()
 	host.Loops = liveness.New()
 	return RunOn(ctx, o, Machine{
-		Host: hostKernel{host}, OpenWire: announcer.Open, Listen: status.Listen,
+		Host: hostKernel{host}, OpenWire: announcer.OpenPinging, Listen: status.Listen,
 		Manager: manager, Loops: host.Loops,
 	})
 }

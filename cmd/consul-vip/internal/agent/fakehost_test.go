@@ -12,7 +12,6 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -244,13 +243,6 @@ func (w *fakeWire) Hears(context.Context, netip.Addr, announcer.Witnesses) bool 
 }
 
 func (w *fakeWire) Meet(context.Context, netip.Addr, netip.Addr) error { return nil }
-
-func (w *fakeWire) MeasureLoss(ctx context.Context, source netip.Addr, host announcer.Host, interval time.Duration) error {
-	w.host.record(fmt.Sprintf("measure the loss to %s from %s every %s", host.Addr, source, interval))
-	<-ctx.Done()
-	w.host.record(fmt.Sprintf("end the measurement to %s", host.Addr))
-	return nil
-}
 
 func (w *fakeWire) Handover(netip.Addr) link.Handover { return fakeHandover{} }
 

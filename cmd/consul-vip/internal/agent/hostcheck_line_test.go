@@ -2,7 +2,6 @@ package agent
 
 import (
 	"net/netip"
-	"strings"
 	"testing"
 	"time"
 
@@ -92,6 +91,8 @@ func TestHostCheckByARPForIPv6Addresses(t *testing.T) {
 		checks := h.runningChecks()
 		require.Len(t, checks, 1)
 		require.Equal(t, "10.0.0.22", checks[0].Host.Addr.String())
-		assert.Contains(t, strings.Join(h.recorded(), "\n"), "10.0.0.33")
+		others := checks[0].Witnesses().Others
+		require.Len(t, others, 1)
+		assert.Equal(t, "10.0.0.33", others[0].Addr.String())
 	})
 }

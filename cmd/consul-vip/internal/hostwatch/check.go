@@ -43,6 +43,7 @@ type hostCheck struct {
 
 	state  latest.Latest[announcer.HostState] // set by the check's goroutine
 	silent latest.Latest[time.Time]           // when its latest miss expires; set by the check's goroutine
+	needed atomic.Bool                        // a VIP waits for another miss; cleared by the check's goroutine
 	missed atomic.Int64                       // intervals in a row; set by the check's goroutine
 	addrs  atomic.Pointer[[]netip.Addr]       // that the host owns, those of the check's family first; set by the loop
 
@@ -89,7 +90,7 @@ func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *
 			Interval: key.check.Interval, Misses: key.check.Misses,
 			Canary:    func() announcer.Canary { return w.canary(c) },
 			Witnesses: func() announcer.Witnesses { return w.witnessesOf(c) },
-			Missed:    &c.missed, AllMissed: missed, Silent: c.silent.Set,
+			Missed:    &c.missed, AllMissed: missed, Silent: c.onMiss, Needed: c.needsMiss,
 		}, func(s announcer.HostState) {
 			if !s.Dead {
 				c.silent.Set(time.Time{})
@@ -108,6 +109,24 @@ func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *
 			"interface", c.key.link.Name, "node", key.node)
 	}
 	return c
+}
+
+// The misses of a dead host continue unasked for as long as its addresses usually need until they are bound. A VIP that
+// has to request a miss waits an interval for it.
+const (
+	stealTime       = 8 * time.Millisecond
+	stealPerAddress = time.Millisecond
+)
+
+// needsMiss reports whether a VIP needs another miss of the dead host, or soon will.
+func (c *hostCheck) needsMiss(deadFor time.Duration) bool {
+	return c.needed.Load() || deadFor < stealTime+time.Duration(len(*c.addrs.Load()))*stealPerAddress
+}
+
+// onMiss publishes until when the latest miss of the dead host counts.
+func (c *hostCheck) onMiss(until time.Time) {
+	c.needed.Store(false)
+	c.silent.Set(until)
 }
 
 // maxMissSeries limits the nodes with a miss counter, unless more are checked at once. Each is a metric series,

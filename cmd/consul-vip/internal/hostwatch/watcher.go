@@ -2,10 +2,10 @@
 //
 // The first two members in line for an address probe its owner's host. The wire only suspects; Consul
 // decides, when the VIP steals the lock. A host that is heard again soon was not dead, and may miss more
-// from then on. The package also measures the loss to every member, on which the length of a proof depends.
+// from then on.
 //
 // The agent's loop owns the [Watcher], and passes the [Verdicts] to the VIPs in the same iteration. Each
-// check and each measurement is a goroutine that runs until the Watcher no longer needs it.
+// check is a goroutine that runs until the Watcher no longer needs it.
 package hostwatch
 
 import (
@@ -47,6 +47,15 @@ type Dead struct {
 	Overtaken bool      // see lease.Lock.Overtaken
 
 	Silent *latest.Latest[time.Time] // when the latest miss expires
+
+	needed *atomic.Bool
+}
+
+// RequestMiss asks for another miss, which sets Silent. A miss costs ARP frames, so a dead host gets few unasked.
+func (d *Dead) RequestMiss() {
+	if d.needed != nil {
+		d.needed.Store(true)
+	}
 }
 
 // Address is a floating address that this host contends for.
@@ -74,29 +83,28 @@ type Cluster interface {
 	InLine(s *leasestate.State, name string) (position int, ok bool)
 }
 
-// Watcher runs the host checks and loss measurements. It belongs to one goroutine.
+// Watcher runs the host checks. It belongs to one goroutine.
 type Watcher struct {
 	cluster   Cluster
 	addresses iter.Seq[Address]
 	spawn     func(func(context.Context) error) (stop context.CancelFunc)
 	log       hclog.Logger
 
-	running  map[hostKey]*hostCheck
-	measured map[lossKey]context.CancelFunc
-	owners   map[netip.Addr]*ownerSeen
-	doubled  map[doubledKey]doubled
-	missed   map[string]*atomic.Uint64 // by node
-	alone    map[*link.Link]bool       // the lack of a witness was logged
-	changed  latest.Wake               // set by a check's goroutine after its state has changed
-	due      <-chan time.Time
-	dueAt    time.Time
+	running map[hostKey]*hostCheck
+	owners  map[netip.Addr]*ownerSeen
+	doubled map[doubledKey]doubled
+	missed  map[string]*atomic.Uint64 // by node
+	alone   map[*link.Link]bool       // the lack of a witness was logged
+	changed latest.Wake               // set by a check's goroutine after its state has changed
+	due     <-chan time.Time
+	dueAt   time.Time
 }
 
 // New returns a Watcher for the addresses. spawn starts a goroutine, whose error is a failure of the agent.
 func New(c Cluster, addresses iter.Seq[Address], spawn func(func(context.Context) error) context.CancelFunc, log hclog.Logger) *Watcher {
 	return &Watcher{
 		cluster: c, addresses: addresses, spawn: spawn, log: log, changed: latest.NewWake(),
-		running: map[hostKey]*hostCheck{}, measured: map[lossKey]context.CancelFunc{}, owners: map[netip.Addr]*ownerSeen{},
+		running: map[hostKey]*hostCheck{}, owners: map[netip.Addr]*ownerSeen{},
 		doubled: map[doubledKey]doubled{}, missed: map[string]*atomic.Uint64{}, alone: map[*link.Link]bool{},
 	}
 }
@@ -113,11 +121,10 @@ func (w *Watcher) UpdateDue() <-chan time.Time { return w.due }
 // JudgeDue fires when [Watcher.Judge] has to be called.
 func (w *Watcher) JudgeDue() <-chan struct{} { return w.changed }
 
-// Update starts and stops checks and measurements to match the latest state of the keys.
+// Update starts and stops checks to match the latest state of the keys.
 func (w *Watcher) Update() Verdicts {
 	out := Verdicts{Dead: map[netip.Addr]*Dead{}}
 	w.updateHostChecks(&out)
-	w.updateMeasured()
 	return out
 }
 
@@ -281,7 +288,7 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 		}
 		// A member that comes into line begins its check up to lineDebounce later.
 		overtaken := seen.overtaken.After(inTime.Add(-lineDebounce))
-		out.Dead[addr] = &Dead{Session: seen.session, Since: state.Since, Found: c.dead, Overtaken: overtaken, Silent: &c.silent}
+		out.Dead[addr] = &Dead{Session: seen.session, Since: state.Since, Found: c.dead, Overtaken: overtaken, Silent: &c.silent, needed: &c.needed}
 	}
 }
 

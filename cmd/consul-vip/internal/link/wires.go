@@ -163,10 +163,6 @@ func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
 	return wire.Meet(ctx, source, host)
 }
 
-func (w *wires) MeasureLoss(ctx context.Context, source netip.Addr, host announcer.Host, interval time.Duration) error {
-	return w.wire(host.Addr).MeasureLoss(ctx, source, host, interval)
-}
-
 func (w *wires) Witnessed(ctx context.Context, source netip.Addr, ws announcer.Witnesses) bool {
 	return w.wire(source).Witnessed(ctx, source, ws)
 }
@@ -214,7 +210,6 @@ type Wire interface {
 	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error
 
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
-	MeasureLoss(ctx context.Context, source netip.Addr, host announcer.Host, interval time.Duration) error
 	Meet(ctx context.Context, source, host netip.Addr) error
 	Met(host netip.Addr) bool
 	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool

@@ -226,6 +226,7 @@ func init() {
 	kinds = append(kinds, processFaults...)
 	kinds = append(kinds, networkFaults...)
 	kinds = append(kinds, silenceFaults...)
+	kinds = append(kinds, pingFaults...)
 	kinds = append(kinds, kernelFaults...)
 	for _, k := range consulFaults {
 		k.late = true

@@ -30,9 +30,12 @@ type operation uint16
 const (
 	opRequest operation = 1
 	opReply   operation = 2
+
+	opPing      operation = 3 // from sender to target
+	opPingReply operation = 4
 )
 
-// frame is an ARP packet or a message of neighbor discovery, and its way on the segment.
+// frame is an ARP packet, a message of neighbor discovery or a ping, and its way on the segment.
 // It is immutable but for answers.
 type frame struct {
 	from, to  mac
@@ -79,6 +82,8 @@ func (f *frame) answerBy(own mac) *frame {
 
 func answer(asked *frame, own mac) *frame {
 	switch {
+	case asked.isPing():
+		return pingReply(asked, own)
 	case asked.family == announcer.IPv4:
 		return newARP(own, asked.senderMAC, opReply, asked.target, asked.sender)
 	case asked.sender.IsUnspecified(): // RFC 4861, section 7.2.4
@@ -185,6 +190,10 @@ func parseNDP(f *frame) *frame {
 func (f *frame) String() string {
 	way := fmt.Sprintf("%s > %s", f.from, f.to)
 	switch {
+	case f.operation == opPing:
+		return fmt.Sprintf("%s: %s pings %s", way, f.sender, f.target)
+	case f.operation == opPingReply:
+		return fmt.Sprintf("%s: %s answers a ping", way, f.sender)
 	case f.probes() && f.nonce != mac{}:
 		return fmt.Sprintf("%s: probe for %s, with nonce %s", way, f.target, hex.EncodeToString(f.nonce[:]))
 	case f.probes():

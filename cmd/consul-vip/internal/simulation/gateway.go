@@ -28,7 +28,7 @@ func (g *gateway) listening() bool { return g.on }
 
 // receive implements station.
 func (g *gateway) receive(f *frame) {
-	if f.operation == opRequest && gatewayAddrs.has(f.target) {
+	if gatewayAddrs.has(f.target) && g.net.asks(g.mac, f) {
 		g.net.segment.transmit(f.answerBy(g.mac))
 	}
 }

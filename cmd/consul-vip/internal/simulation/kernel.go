@@ -100,11 +100,11 @@ func (k *kernel) listening() bool {
 // receive implements station: the kernel answers for its addresses, and every packet
 // socket gets a copy.
 func (k *kernel) receive(f *frame) {
-	if f.operation == opRequest && f.senderMAC != k.mac && k.has(f.target) && k.egress != egressDrop {
+	if f.senderMAC != k.mac && k.has(f.target) && k.net.asks(k.mac, f) && k.egress != egressDrop {
 		k.net.segment.transmit(f.answerBy(k.mac))
 	}
 	for s := range k.sockets {
-		if s.family == f.family {
+		if s.family == f.family && s.pings == f.isPing() {
 			s.enqueue(f)
 		}
 	}

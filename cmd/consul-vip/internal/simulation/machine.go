@@ -351,5 +351,6 @@ func (m *machine) openWire(ifi *net.Interface, f announcer.Family, o announcer.O
 	if m.gate.ctx.Err() != nil {
 		return nil, errKilled
 	}
-	return announcer.New(newSocket(m, ifi.Index, f), ifi.HardwareAddr, f, o), nil
+	o.Pings = newSocket(m, ifi.Index, f, true)
+	return announcer.New(newSocket(m, ifi.Index, f, false), ifi.HardwareAddr, f, o), nil
 }

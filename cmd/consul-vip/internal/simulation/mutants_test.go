@@ -57,6 +57,30 @@ var takeoverMutations = []mutation{
 		"which it could hear|moved because of a short fault", "^(stall of the switch|frames filtered|move|pause)$",
 	},
 	{
+		"a missing ping is a release",
+		"announcer/round.go",
+		"err = p.awaitPingsEnd(ctx, s)\n", "err = p.awaitPingsEnd(ctx, s)\nif s.pinger.alarm {\np.clear(s, ProvedByAnswer)\nreturn nil\n}\n",
+		"two hosts answer", "^(pings filtered.*|move|pause)$",
+	},
+	{
+		"a missing ping is a miss that decides",
+		"announcer/hostcheck.go",
+		"if err := h.inquire(ctx, iv, pinged); ", "h.findWitnesses()\niv.inquiry, iv.again = byARP, time.Now()\nif err := h.askWitness(ctx, iv); ",
+		"which it could hear|moved because of a short fault", "^(pings filtered|move|pause)$",
+	},
+	{
+		"a witness that answers pings vouches for ARP",
+		"announcer/hostcheck.go",
+		"return h.witnesses.answered(iv.again)", "h.witnesses.ping()\nreturn h.witnesses.seen(iv.began.Add(-iv.length))",
+		"which it could hear", "^(ARP policed|move|pause)$",
+	},
+	{
+		"silence is a proof although the address answers pings",
+		"announcer/round.go",
+		"s.silent && p.stillPinged(s, answers)", "false && p.stillPinged(s, answers)",
+		"two hosts answer", "^(ARP dropped in a proof|move|pause)$",
+	},
+	{
 		"a victim's claim is a stranger's",
 		"cmd/consul-vip/internal/vip/conflict.go",
 		"return slices.ContainsFunc(a.freed.silent, ", "return false && slices.ContainsFunc(a.freed.silent, ",

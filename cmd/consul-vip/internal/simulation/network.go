@@ -22,6 +22,7 @@ type network struct {
 	gateway   *gateway // nil: there is none, or it is one of the hosts
 	router    ownAddrs // the next hop of every host's default routes; zero: none
 	strangers map[netip.Addr]*stranger
+	firewalls map[mac]*firewall
 	client    *client
 	sights    map[[2]*kernel]sight // by observer and host
 	death     *death               // the latest one while everything else is well; nil: none
@@ -29,7 +30,7 @@ type network struct {
 }
 
 func newNetwork(log *journal, seed uint64) *network {
-	n := &network{log: log, rand: rand.New(rand.NewPCG(seed, 1)), strangers: map[netip.Addr]*stranger{}, sights: map[[2]*kernel]sight{}}
+	n := &network{log: log, rand: rand.New(rand.NewPCG(seed, 1)), strangers: map[netip.Addr]*stranger{}, firewalls: map[mac]*firewall{}, sights: map[[2]*kernel]sight{}}
 	n.segment = newSegment(n)
 	n.client = newClient(n)
 	return n
@@ -44,6 +45,11 @@ func (n *network) drawSegment(draw *rand.Rand) {
 	default:
 		n.gateway, n.router = newGateway(n), gatewayAddrs
 	}
+	if draw.IntN(5) == 0 {
+		for _, s := range n.segment.stations {
+			n.setFirewall(s.address(), n.drawFirewall(draw))
+		}
+	}
 	n.log.add(sourceWire, "%g of all frames are lost, the router is %v", n.segment.noise, n.router)
 }
 
@@ -51,6 +57,9 @@ func (n *network) drawSegment(draw *rand.Rand) {
 // address of its own. A probe for the address of a host would look like a duplicate of
 // that (RFC 5227, section 2.4; RFC 4862, section 5.4.3).
 func (n *network) checkSender(k *kernel, f *frame) {
+	if f.isPing() {
+		n.checkPing(k, f)
+	}
 	switch {
 	case f.probes() && n.isOwn(f.target):
 		n.client.violated("%s probes for %s, which is the own address of a machine", k.name, f.target)

@@ -4,6 +4,8 @@ import (
 	"container/heap"
 	"net/netip"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // latency is how long a frame is under way at least, and at most without a fault.
@@ -34,9 +36,11 @@ type segment struct {
 	duplicate float64       // the probability that a frame reaches a receiver twice
 	delay     time.Duration // frames are late by up to this much
 	cut       map[[2]mac]int
-	sides     map[mac]bool // stations that are separated from the others
-	stalled   bool         // no frame gets through
-	awaited   []func()     // called when the stall ends
+	sides     map[mac]bool  // stations that are separated from the others
+	stalled   bool          // no frame gets through
+	policer   *rate.Limiter // of all ARP requests and solicitations
+	arpless   map[mac]bool  // stations whose answers to these are dropped
+	awaited   []func()      // called when the stall ends
 
 	arrival map[flow]time.Time // of the last frame
 	known   map[encoded]*frame // that were sent before
@@ -68,13 +72,17 @@ func (s *segment) decode(from, to mac, payload []byte) *frame {
 type flow struct{ from, to, receiver mac }
 
 func newSegment(n *network) *segment {
-	return &segment{net: n, cut: map[[2]mac]int{}, sides: map[mac]bool{}, arrival: map[flow]time.Time{}, known: map[encoded]*frame{}, next: time.NewTimer(time.Hour)}
+	return &segment{net: n, cut: map[[2]mac]int{}, sides: map[mac]bool{}, arpless: map[mac]bool{}, arrival: map[flow]time.Time{}, known: map[encoded]*frame{}, next: time.NewTimer(time.Hour)}
 }
 
 // transmit sends a frame to its receivers.
 func (s *segment) transmit(f *frame) {
 	s.net.log.add(sourceWire, "%s", f)
 	s.net.sent.happens(f)
+	if f.operation == opRequest && s.policer != nil && !s.policer.Allow() || f.operation == opReply && s.arpless[f.from] {
+		s.net.log.add(sourceWire, "policed: %s", f)
+		return
+	}
 	for _, to := range s.stations {
 		if to.address() == f.from || !f.to.isGroup() && f.to != to.address() {
 			continue
@@ -125,7 +133,7 @@ func (s *segment) whole() bool {
 			return false
 		}
 	}
-	return !s.stalled && s.loss == 0 && len(s.sides) == 0
+	return !s.stalled && s.loss == 0 && s.policer == nil && len(s.sides) == 0
 }
 
 // stranger is a machine that is none of the cluster's and has an address.

@@ -17,6 +17,7 @@ type socket struct {
 	machine *machine
 	ifindex int
 	family  announcer.Family
+	pings   bool          // it is for pings, not for ARP or neighbor discovery
 	wake    chan struct{} // has one element if there may be a frame
 	closed  chan struct{}
 	once    sync.Once
@@ -26,8 +27,8 @@ type socket struct {
 	busy  bool // the last frame may not be processed yet
 }
 
-func newSocket(m *machine, ifindex int, f announcer.Family) *socket {
-	s := &socket{machine: m, ifindex: ifindex, family: f, wake: make(chan struct{}, 1), closed: make(chan struct{})}
+func newSocket(m *machine, ifindex int, f announcer.Family, pings bool) *socket {
+	s := &socket{machine: m, ifindex: ifindex, family: f, pings: pings, wake: make(chan struct{}, 1), closed: make(chan struct{})}
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
 	if m.boots == m.boot && !m.lacks(ifindex) {
@@ -115,7 +116,11 @@ func (s *socket) Send(o announcer.Outbound) error {
 	case m.egress == egressRefuse:
 		return syscall.ENOBUFS
 	}
-	f := m.net.segment.decode(m.mac, mac(o.To), o.Payload)
+	decode := m.net.segment.decode
+	if s.pings {
+		decode = m.net.segment.decodePing
+	}
+	f := decode(m.mac, mac(o.To), o.Payload)
 	m.net.checkSender(m.kernel, f)
 	if m.egress == egressSent && !m.stalled {
 		m.net.segment.transmit(f)

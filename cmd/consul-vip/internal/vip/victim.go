@@ -65,8 +65,8 @@ func (v *VIP) unheard(n *victim) bool {
 	return !slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return v.link.Wire.HeardSince(mac, n.dead.Since) })
 }
 
-// awaitMiss is stillDead, but waits for the next miss if the latest one is old: this process was paused, or
-// is short of CPU. One miss serves all addresses of the host, and a proof only one.
+// awaitMiss is stillDead, but waits for the next miss if the latest one is old: Consul or this process was
+// slow. One miss serves all addresses of the host, and a proof only one.
 func (v *VIP) awaitMiss(ctx context.Context, n *victim) bool {
 	ctx, cancel := context.WithTimeout(ctx, missTimeout)
 	defer cancel()
@@ -75,6 +75,7 @@ func (v *VIP) awaitMiss(ctx context.Context, n *victim) bool {
 		if v.stillDead(n) {
 			return true
 		}
+		n.dead.RequestMiss()
 		select {
 		case <-missed:
 		case <-ctx.Done():
