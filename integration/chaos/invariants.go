@@ -25,6 +25,8 @@ const (
 	// owner that dies or is cut off keeps it for dead_man, 8 s here, and removes it up to a
 	// second late; the lock may be taken a quarter of a second after the death.
 	orphanLimit = 10 * time.Second
+	// cappedProof is how long a proof takes with the lowest max_arp_rate, beside announcements.
+	cappedProof = 12 * time.Second
 	// silence is how long an address must not answer to count as without an owner,
 	// which one lost question does not prove.
 	silence = 50 * time.Millisecond
@@ -36,6 +38,8 @@ const (
 // grace is the time until which addresses may have no owner. It is safe for concurrent
 // use.
 type grace struct {
+	slower time.Duration // added to every limit
+
 	mu       sync.Mutex // guards all following fields
 	deadline time.Time
 	one      map[netip.Addr]time.Time // the deadline of one address, if it is later
@@ -66,6 +70,7 @@ func (g *grace) extendOne(vip netip.Addr, now time.Time, limit time.Duration) {
 func (g *grace) overdue(vip netip.Addr, since, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	now = now.Add(-g.slower)
 	return now.After(g.deadline) && now.After(g.one[vip]) && now.Sub(since) > ownerLimit
 }
 

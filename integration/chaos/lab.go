@@ -45,6 +45,9 @@ type chaosLab struct {
 	journal *journal
 	groups  []*lab.Cgroup // of the instances
 
+	maxARPRate int
+	meter      *lab.Meter // of the ports of the hosts and the gateway
+
 	switchOff, lossy *refcount // of the switch of the addresses
 }
 
@@ -64,6 +67,8 @@ type node struct {
 	*machine
 	instance *supervisor
 
+	maxARPRate int
+
 	halted, linkDown *refcount // linkDown: the cable of the addresses
 	serviceDown      *refcount
 	starved          *refcount // nil where the machine has no control groups
@@ -75,7 +80,10 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	if err != nil {
 		return nil, err
 	}
-	l := &chaosLab{Lab: started, journal: j}
+	l := &chaosLab{Lab: started, journal: j, maxARPRate: o.maxARPRate}
+	if err := l.limitPorts(); err != nil {
+		return nil, errors.Join(err, started.Close())
+	}
 	l.foreign.host = l.Client
 	l.excuses.unaware = func(host string, since time.Time) bool { return l.nodeOf(host).instance.unaware(since) }
 	l.harmSwitch()
@@ -98,6 +106,7 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 
 // Close ends everything.
 func (l *chaosLab) Close() error {
+	l.meter.Stop()
 	err := l.Lab.Close() // ends the processes of the groups
 	for _, g := range l.groups {
 		err = errors.Join(err, g.Close())
@@ -145,7 +154,7 @@ func cable(h *lab.Host, ifname string) *refcount {
 }
 
 func (l *chaosLab) newNode(m *machine, violated reportViolation) (*node, error) {
-	n := &node{machine: m, linkDown: m.unplugged}
+	n := &node{machine: m, linkDown: m.unplugged, maxARPRate: l.maxARPRate}
 	if m.ConsulInterface != serviceInterface {
 		n.linkDown = cable(m.Host, serviceInterface)
 	}
@@ -199,7 +208,11 @@ func (l *chaosLab) leader() (*machine, error) {
 // configure writes the configuration, without one of the addresses. The instance reads
 // it at its next start or reload.
 func (n *node) configure(without int) (file string, err error) {
-	return n.WriteFile("consul-vip.hcl", []byte(configuration(without, filepath.Join(n.Dir, serviceDown))))
+	text := configuration(without, filepath.Join(n.Dir, serviceDown))
+	if n.maxARPRate > 0 { // a release that is tried may not know the key
+		text += fmt.Sprintf("max_arp_rate = %d\n", n.maxARPRate)
+	}
+	return n.WriteFile("consul-vip.hcl", []byte(text))
 }
 
 // request calls f with the API of one Consul server after the other until one has

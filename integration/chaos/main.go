@@ -30,6 +30,7 @@ func main() {
 	flag.IntVar(&o.faults, "faults", 200, "how many faults")
 	flag.DurationVar(&o.limit, "for", 0, "begin no fault after this `time` (default: no limit)")
 	flag.StringVar(&o.dir, "out", ".", "`directory` for the files of violations")
+	flag.IntVar(&o.maxARPRate, "max-arp-rate", 0, "set max_arp_rate to this `number`, and let the switch shut down a port that exceeds it")
 	list := flag.Bool("list", false, "only list the faults")
 	flag.Parse()
 	if *list {

@@ -20,13 +20,22 @@ const settleLimit = 90 * time.Second
 
 // options says what to run.
 type options struct {
-	programs lab.Programs
-	world    lab.World
-	seed     uint64
-	faults   int
-	limit    time.Duration // begin no group after this time; 0: no limit
-	dir      string        // for the files of violations
-	out      io.Writer
+	programs   lab.Programs
+	world      lab.World
+	seed       uint64
+	faults     int
+	limit      time.Duration // begin no group after this time; 0: no limit
+	maxARPRate int           // of the instances and the switch; 0: no limit
+	dir        string        // for the files of violations
+	out        io.Writer
+}
+
+// slower is how much longer an address may be without an owner because of max_arp_rate.
+func (o options) slower() time.Duration {
+	if o.maxARPRate == 0 {
+		return 0
+	}
+	return vips / 2 * cappedProof // one host may have to prove all addresses of a family
 }
 
 // run is one run of faults.
@@ -45,7 +54,7 @@ type run struct {
 
 // chaos runs the faults and returns the violations.
 func chaos(ctx context.Context, o options) (found []violation, err error) {
-	r := &run{options: o}
+	r := &run{options: o, grace: grace{slower: o.slower()}}
 	if r.lab, err = newChaosLab(ctx, o, &r.journal, r.violated); err != nil {
 		return nil, err
 	}
@@ -69,6 +78,7 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 	err = g.Wait()
 	r.write(true)
 	r.summary.print(o.out)
+	r.lab.printRates(o.out)
 	r.lab.excuses.print(o.out)
 	return r.violations, err
 }
@@ -180,7 +190,7 @@ func (r *run) excuse(f Fault, limit time.Duration) {
 
 // settle waits until Consul is ready and every address has an owner.
 func (r *run) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	ctx, cancel := context.WithTimeout(ctx, settleLimit+r.slower())
 	defer cancel()
 	if err := r.lab.Cluster.WaitReady(ctx); err != nil {
 		return fmt.Errorf("consul did not recover: %w", err)

@@ -60,6 +60,8 @@ func (w *watch) run(ctx context.Context) error {
 	var d doubles
 	every(wireInterval, func() error { w.lookAtWire(&d); return nil })
 	every(kernelInterval, w.lookAtKernels)
+	shut := 0
+	every(kernelInterval, func() error { w.lookAtPorts(&shut); return nil })
 	var o orphans
 	every(consulInterval, func() error { w.lookAtConsul(ctx, &o); return nil })
 	looking.Wait()
