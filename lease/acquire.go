@@ -149,7 +149,7 @@ func (w *waiting) ineligibleFor(s *state.State, lock *Lock) error {
 	if err := lock.ineligible(); err != nil {
 		return err
 	}
-	return s.Ineligible(w.name, w.keeper.node)
+	return s.Ineligible(w.name, w.keeper.Node())
 }
 
 // turn is how long to wait before taking the free lock l: better placed members go
@@ -169,7 +169,7 @@ func (w *waiting) turn(v *state.State, s *session, l state.Lock) time.Duration {
 		from, delay = max(from, s.settled()), freshDelay
 	}
 	delay = w.perPosition(delay)
-	wait := from + time.Duration(v.Position(w.name, w.keeper.node))*delay - now
+	wait := from + time.Duration(v.Position(w.name, w.keeper.Node()))*delay - now
 	// The position changes with other locks, which wakes nobody. Thousands of locks look less often.
 	return min(wait, max(from-now, 0)+max(positionDelay, delay/looksPerDelay))
 }
@@ -195,14 +195,14 @@ func (w *waiting) orphaned(v *state.State, l state.Lock) state.Record {
 	if l.Index != 0 || w.last.State == state.RecordUnknown {
 		return asOfNow(v, w.last.Orphaned(), l.Index)
 	}
-	return w.last.Deleted(slices.DeleteFunc(slices.Sorted(maps.Keys(v.Members)), func(node string) bool { return node == w.keeper.node }))
+	return w.last.Deleted(slices.DeleteFunc(slices.Sorted(maps.Keys(v.Members)), func(node string) bool { return node == w.keeper.Node() }))
 }
 
 // backoff is how long to leave a contested address alone. A later pin to this node
 // is an operator's decision to try at once.
 func (w *waiting) backoff(v *state.State, l state.Lock) time.Duration {
 	pin := v.Pins[w.name]
-	if l.Record.State != state.RecordContested || (pin.Node == w.keeper.node && pin.Index > l.Index) {
+	if l.Record.State != state.RecordContested || (pin.Node == w.keeper.Node() && pin.Index > l.Index) {
 		return 0
 	}
 	return l.Record.Contested.Backoff()
@@ -252,7 +252,7 @@ func (w *waiting) underOurSession(ctx context.Context, v observed, s *session, l
 	switch {
 	case ineligible == nil && w.isTaken(v, s, l):
 		return w.foundTaken(v, s, l, lock), 0
-	case !l.Record.TransferredTo(w.keeper.node) && ineligible == nil:
+	case !l.Record.TransferredTo(w.keeper.Node()) && ineligible == nil:
 		// Our own record may be the trace of an earlier try of ours. It may also come from
 		// a restored snapshot, and others may have had the lock meanwhile: it proves nothing.
 		previous := l.Record
@@ -349,7 +349,7 @@ func (h *Held) taken(index uint64, sent, took time.Duration) *Held {
 func (w *waiting) held(v observed, s *session, previous state.Record, lock *Lock) *Held {
 	k := w.keeper
 	record := previous.Next(state.Record{
-		State: state.RecordHeld, Node: k.node, Owner: lock.Owner, Since: wallClock(),
+		State: state.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
 		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Moved: previous.MovedFrom("", 0),
 	}, previous.PreviousOwners())
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound

@@ -67,7 +67,7 @@ func (c *chain) write(step string, r state.Record) {
 // contender returns a process on node that has seen the last record.
 func (c *chain) contender(node string) *waiting {
 	k := New(Config{SessionTTL: ttl, Logger: hclog.NewNullLogger(), Now: func() time.Duration { return c.now }})
-	k.node = node
+	k.contact.named(node)
 	w := &waiting{Contender: k.Contend(Lock{Name: vip, Owner: state.Owner(fmt.Sprintf(`{"mac":%q}`, node))})}
 	w.remember(state.Lock{Record: c.record, Index: c.index})
 	return w
@@ -103,7 +103,7 @@ func (c *chain) acquire() *Held {
 	}
 	c.locked = false
 	lock, _ := w.wanted.Get()
-	return w.held(observed{State: v}, newSession(w.keeper.node, ttl, c.now), previous, lock)
+	return w.held(observed{State: v}, newSession(w.keeper.Node(), ttl, c.now), previous, lock)
 }
 
 // tenure runs one hold, which may end at any of its steps.
@@ -116,7 +116,7 @@ func (c *chain) tenure() {
 	if !c.oneIn(3) {
 		c.bind(h)
 	}
-	node, left := h.keeper.node, Left{Unclean: c.oneIn(4)}
+	node, left := h.keeper.Node(), Left{Unclean: c.oneIn(4)}
 	switch end := c.random.IntN(6); {
 	case end == 0: // the process or its host dies
 		return
@@ -153,7 +153,7 @@ func (c *chain) bind(h *Held) {
 		h.record = h.currentRecord(h.record.Owner)
 		c.write("rewritten", h.record)
 	}
-	c.kernels[h.keeper.node] = c.now + lifetime
+	c.kernels[h.keeper.Node()] = c.now + lifetime
 }
 
 // check requires that a new owner knows of every other host that may have the address. It must
@@ -163,11 +163,11 @@ func (c *chain) check(h *Held) {
 	if h.Previous.State == state.RecordHandover || h.Previous.State == state.RecordHeld {
 		known = slices.Concat(known, h.Previous.Silent)
 	}
-	delete(c.kernels, h.keeper.node) // an owner removes its own leftover
+	delete(c.kernels, h.keeper.Node()) // an owner removes its own leftover
 	for node, until := range c.kernels {
 		if c.now < until && !slices.ContainsFunc(known, func(b state.Before) bool { return b.Node == node }) {
 			require.FailNow(c.t, "a previous owner is forgotten", "seed %d: %s does not know of %s after\n%s",
-				c.seed, h.keeper.node, node, strings.Join(c.steps, "\n"))
+				c.seed, h.keeper.Node(), node, strings.Join(c.steps, "\n"))
 		}
 	}
 }

@@ -38,15 +38,15 @@ func (w *waiting) forwardTo(v *state.State, r state.Record, why error) (record s
 	giver, alive := v.Members[r.From]
 	_, contends := giver.VIPs[w.name]
 	switch {
-	case !r.TransferredTo(w.keeper.node) || r.Hops > 0:
+	case !r.TransferredTo(w.keeper.Node()) || r.Hops > 0:
 		return r.Unserved(), ""
 	case r.At == nil && alive && contends:
 		return r.Next(state.Record{
-			State: state.RecordHandover, From: w.keeper.node, Node: r.From, Session: giver.Session, TTL: r.TTL, Version: w.keeper.cfg.Version,
-			Hops: r.Hops + 1, At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.keeper.node, why),
+			State: state.RecordHandover, From: w.keeper.Node(), Node: r.From, Session: giver.Session, TTL: r.TTL, Version: w.keeper.cfg.Version,
+			Hops: r.Hops + 1, At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.keeper.Node(), why),
 		}, r.PreviousOwners().Without(r.From)), giver.Session
 	}
-	to, ok := v.Successor(w.name, w.keeper.node)
+	to, ok := v.Successor(w.name, w.keeper.Node())
 	if !ok {
 		return r.Unserved(), ""
 	}

@@ -40,7 +40,7 @@ func (c *Contender) follow(s *state.State, next state.Transfer) state.Transfer {
 	defer c.keeper.contenders.mu.Unlock()
 	f := &c.following
 	if f.accepted != nil {
-		if requested := s.Requested(c.name, c.keeper.node, f.accepted.request); requested.Reason != nil {
+		if requested := s.Requested(c.name, c.keeper.Node(), f.accepted.request); requested.Reason != nil {
 			return requested
 		}
 		f.accepted = nil
@@ -78,7 +78,7 @@ func (c *Contender) joinAcceptance(s *state.State, index uint64) (a *acceptance,
 	if a = c.following.accepted; a != nil {
 		return a, nil
 	}
-	if requests = s.RequestsOf(c.name, c.keeper.node); len(requests) == 0 || s.Requests[requests[0]].Index != index {
+	if requests = s.RequestsOf(c.name, c.keeper.Node()); len(requests) == 0 || s.Requests[requests[0]].Index != index {
 		return nil, nil
 	}
 	a = &acceptance{request: s.Requests[requests[0]], done: make(chan struct{})}

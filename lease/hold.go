@@ -300,7 +300,7 @@ func (h *Held) lost(l state.Lock) End {
 	switch {
 	case h.underWay != nil && l.Session == h.underWay.session:
 		return h.underWay.end
-	case l.Record.State == state.RecordHandover && l.Record.From == h.keeper.node && l.Session != "" && l.Session != h.session.id:
+	case l.Record.State == state.RecordHandover && l.Record.From == h.keeper.Node() && l.Session != "" && l.Session != h.session.id:
 		return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
 	case l.Index == 0:
 		return lost("its key was deleted")

@@ -189,7 +189,7 @@ func (t *tenure) write(v observed, lock *Lock) {
 // member is fit for it is released as soon as the others know that this one is not: one
 // of them may have become fit meanwhile.
 func (t *tenure) next(v observed, lock *Lock) state.Transfer {
-	node := t.h.keeper.node
+	node := t.h.keeper.Node()
 	next := v.Transfer(lock.Name, node, lock.PreemptDelay)
 	if lock.Group != "" {
 		next = t.h.contender.follow(v.State, next)

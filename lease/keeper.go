@@ -16,8 +16,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// ErrNodeTaken means that a live instance on another of Consul's nodes has the
-// same name. Waiting does not help.
+// ErrNodeTaken means that a live instance on another machine has the same name, or that
+// Consul knows another live machine by the local agent's node name. Waiting does not help.
 var ErrNodeTaken = errors.New("node name is taken")
 
 const sessionName = "consul-vip"
@@ -85,15 +85,12 @@ type Keeper struct {
 	asked      atomic.Int64 // when askLeader last set reread
 	blind      atomic.Int64 // when a query of the watch last failed
 
-	// Set by identify before the first session, and never changed afterwards.
-	node      string // this instance's name
-	agentNode string // Consul's name for the node
-	checkID   string // empty where no check is wanted
-
-	// Owned by keepSessions.
-	evicted    bool   // no session of a previous process, or of ours, is left
-	own        string // the last session of this process
-	registered bool   // the agent may know the service
+	// Owned by keepSessions, which changes them only between two sessions.
+	agent      consul.Agent // the local one
+	checkID    string       // empty where no check is wanted
+	evicted    bool         // no session of a previous process, or of ours, is left
+	own        string       // the last session of this process
+	registered bool         // the agent may know the service
 }
 
 // observed is a State and what it proves. Times are on the Keeper's clock. The
@@ -135,7 +132,7 @@ func (k *Keeper) State() (s *state.State, changed <-chan struct{}) {
 }
 
 // Node is this instance's name. It is empty as long as the local agent, whose node name it
-// is by default, has not answered.
+// is by default, has not answered. If the agent gets another name, it changes between two sessions.
 func (k *Keeper) Node() string {
 	if k.cfg.Node != "" {
 		return k.cfg.Node
@@ -225,30 +222,6 @@ func (k *Keeper) keepSessions(ctx context.Context) error {
 			k.log.Warn("session ended", "session", s.id, "reason", err)
 		}
 	}
-	return nil
-}
-
-// identify settles the names that need the agent's answer.
-func (k *Keeper) identify(ctx context.Context) error {
-	if k.agentNode != "" {
-		return nil
-	}
-	agent, err := k.consul.Agent(ctx)
-	if err != nil {
-		return err
-	}
-	if err := k.consul.CheckDatacenter(agent); err != nil {
-		return err
-	}
-	k.agentNode, k.node = agent.NodeName, agent.NodeName
-	if k.cfg.Node != "" {
-		k.node = k.cfg.Node
-	}
-	k.contact.named(k.node)
-	if k.cfg.CheckTTL > 0 {
-		k.checkID = k.cfg.Service + "-" + k.node
-	}
-	k.acl.Check(k.cfg.Permissions(k.agentNode))
 	return nil
 }
 

@@ -1,9 +1,7 @@
 package lease
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -27,17 +25,17 @@ func (k *Keeper) keepMember(s *session) {
 		v, seen := k.latest.Get()
 		setback := k.setbackLeft()
 		entry, leaving, altered := k.entry(s)
-		if v.State != nil && written.shownBy(v.State) && !leaving && v.MayBeDead(k.node) {
+		if v.State != nil && written.shownBy(v.State) && !leaving && v.MayBeDead(k.Node()) {
 			// This process may not see otherwise that a lock was taken from it: it may have just given
 			// that up.
 			k.setBack(errors.New("others take this host for dead"))
 			entry, leaving, altered = k.entry(s)
 		}
-		if v.State == nil || !written.shownBy(v.State) || current(v.Members[k.node], entry, leaving) {
+		if v.State == nil || !written.shownBy(v.State) || current(v.Members[k.Node()], entry, leaving) {
 			k.awaitChange(s, seen, altered, setback)
 			continue
 		}
-		ops := []consul.Op{consul.Enroll(k.keys.Member(k.node), entry.Encode(), s.id)}
+		ops := []consul.Op{consul.Enroll(k.keys.Member(k.Node()), entry.Encode(), s.id)}
 		if leaving {
 			ops = k.withdraw(s)
 		}
@@ -80,8 +78,8 @@ func (k *Keeper) awaitChange(s *session, seen, altered <-chan struct{}, setback 
 // end, and a channel that closes when either changes.
 func (k *Keeper) entry(s *session) (m state.Member, leaving bool, altered <-chan struct{}) {
 	m, leaving, altered = k.contenders.member()
-	m.Node, m.Session, m.Version = k.node, s.id, k.cfg.Version
-	m.Moves = true
+	m.Node, m.Session, m.Version = k.Node(), s.id, k.cfg.Version
+	m.Agent, m.Moves = k.agent.Identity(), true
 	return m, leaving, altered
 }
 
@@ -95,7 +93,7 @@ func current(m, entry state.Member, leaving bool) bool {
 
 // withdraw deletes the member key if it is ours.
 func (k *Keeper) withdraw(s *session) []consul.Op {
-	key := k.keys.Member(k.node)
+	key := k.keys.Member(k.Node())
 	return []consul.Op{consul.HeldBy(key, s.id), consul.Delete(key)}
 }
 
@@ -124,34 +122,4 @@ func (k *Keeper) removeFormer(s *session) {
 	if err := g.Wait(); err != nil { // another member was faster, or it is back
 		k.log.Debug("could not delete the key of every former member", "error", err)
 	}
-}
-
-// evictPrevious ends the sessions that a dead process of this node left behind, so
-// that its locks are free at once. It does so until it has succeeded once, before
-// this process has a session of its own.
-func (k *Keeper) evictPrevious(ctx context.Context) error {
-	if k.evicted {
-		return nil
-	}
-	s, err := k.consul.List(ctx, k.keys)
-	if err != nil {
-		return err
-	}
-	for _, id := range s.SessionsOf(k.node) {
-		previous, err := k.consul.Session(ctx, id)
-		switch {
-		case err != nil:
-			return err
-		case previous.Name != sessionName:
-			continue
-		case previous.Node != k.agentNode && id != k.own: // Consul's node may have another name by now
-			return fmt.Errorf("%w: %q is in use by an instance on Consul's node %q", ErrNodeTaken, k.node, previous.Node)
-		}
-		k.log.Info("destroying the session of a previous process", "session", id)
-		if err := k.consul.DestroySession(ctx, id); err != nil {
-			return err
-		}
-	}
-	k.evicted = true
-	return nil
 }

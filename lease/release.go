@@ -61,7 +61,7 @@ func (h *Held) finalRecord(reason error, left Left) state.Record {
 
 // met completes the report of a stranger that this process has met now.
 func (h *Held) met(c state.Contested, now time.Time) *state.Contested {
-	c.By, c.Since, c.At = h.keeper.node, now, now
+	c.By, c.Since, c.At = h.keeper.Node(), now, now
 	if h.Contested != nil && h.Contested.MAC == c.MAC {
 		c.Since = h.Contested.Since
 	}
@@ -116,7 +116,7 @@ func (h *Held) releaseOnce(ctx context.Context, record state.Record) error {
 			return readErr
 		case l.Session != h.session.id:
 			return nil // not ours any more
-		case l.Index != h.written.index && l.Record.TransferredTo(h.keeper.node):
+		case l.Index != h.written.index && l.Record.TransferredTo(h.keeper.Node()):
 			return nil // transferred to us again meanwhile: the giver may serve still
 		case l.Index == h.written.index:
 			return err // refused for another reason, such as a missing permission

@@ -123,14 +123,14 @@ func (s *session) renewedAt() time.Duration { return s.deadline() + Margin - s.t
 // that was created although ctx has ended comes with the error, so that it can be
 // destroyed.
 func (k *Keeper) establish(ctx context.Context) (*session, error) {
-	pause := consul.Backoff{}
+	pause, name := consul.Backoff{}, nameWait{}
 	failures := failurelog.New(k.log, "creating a session")
 	loop := k.cfg.Loops.Add("session")
 	defer loop.End()
 	for {
 		loop.Turn(establishTurn)
 		s, err := k.tryEstablish(ctx)
-		switch {
+		switch err = name.outcome(k, err); {
 		case ctx.Err() != nil:
 			return s, context.Cause(ctx)
 		case errors.Is(err, ErrNodeTaken), errors.Is(err, consul.ErrDatacenter):
@@ -138,7 +138,7 @@ func (k *Keeper) establish(ctx context.Context) (*session, error) {
 		case err == nil:
 			failures.Record(nil)
 			k.contact.refused(nil)
-			k.log.Info("session created", "session", s.id, "node", k.node)
+			k.log.Info("session created", "session", s.id, "node", k.Node())
 			return s, nil
 		}
 		// The check usually reaches the catalog between the first try and the second.

@@ -208,7 +208,7 @@ func TestNodeNameInUseElsewhere(t *testing.T) {
 		f.Begin("live", sessionName)
 		f.Put("p/.members/web", `{"node":"web"}`, "live")
 		k = New(Config{Client: consul.New(client, nil), Prefix: "p", Node: "web", SessionTTL: ttl, Logger: hclog.NewNullLogger()})
-		k.agentNode, k.node = "h2", "web"
+		f.On(agentIs("h2", "", ""))
 		require.ErrorIs(t, k.Run(t.Context()), ErrNodeTaken)
 		assert.Contains(t, f.Sessions(), "live")
 

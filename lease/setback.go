@@ -82,8 +82,8 @@ func (k *Keeper) setbackLeft() time.Duration {
 // host, as l shows it, and whether that is so.
 func (h *Held) takenByOther(l state.Lock) (End, bool) {
 	r := l.Record
-	takenBack := r.Unheard != nil && r.Unheard.Node == h.keeper.node
-	if (r.TookFrom != h.keeper.node && !takenBack) || r.Session == h.session.id {
+	takenBack := r.Unheard != nil && r.Unheard.Node == h.keeper.Node()
+	if (r.TookFrom != h.keeper.Node() && !takenBack) || r.Session == h.session.id {
 		return End{}, false
 	}
 	return End{Kind: Taken, Reason: fmt.Errorf("taken over by %s: this host did not answer on the wire", r.Node)}, true

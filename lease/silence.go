@@ -12,7 +12,7 @@ func (h *Held) Silent(owners []state.Before, lasts time.Duration) {
 	until := h.keeper.now() + lasts
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.silent, h.silentUntil = state.PreviousOwners{Silent: owners}.Without(h.keeper.node), until
+	h.silent, h.silentUntil = state.PreviousOwners{Silent: owners}.Without(h.keeper.Node()), until
 }
 
 // stillSilent returns the hosts that may have the address although this node has bound it, and

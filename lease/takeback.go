@@ -42,14 +42,14 @@ func (h *Held) takeBack(ctx context.Context, handover state.Record) {
 // address after all, so the next owner needs a proof of its release.
 func (h *Held) takenBack(v *state.State, handover state.Record, stopping bool) state.Record {
 	record := state.Record{
-		State: state.RecordReleased, Node: h.keeper.node, At: wallClock(),
+		State: state.RecordReleased, Node: h.keeper.Node(), At: wallClock(),
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node),
 	}
 	if !stopping { // as if the successor had returned it, so that a drained owner takes it too
-		record.State, record.From, record.Hops = state.RecordHandover, h.keeper.node, 1
+		record.State, record.From, record.Hops = state.RecordHandover, h.keeper.Node(), 1
 		record.Session, record.TTL, record.Version = h.session.id, handover.TTL, handover.Version
 	}
-	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(h.keeper.node))
+	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(h.keeper.Node()))
 	record.Unheard = v.Unheard(handover.Node)
 	return record
 }

@@ -64,7 +64,7 @@ func (h *Held) successor(v observed) (to state.Candidate, ok bool) {
 	if v.State == nil || !h.isBound() {
 		return state.Candidate{}, false
 	}
-	return v.Successor(h.contender.name, h.keeper.node)
+	return v.Successor(h.contender.name, h.keeper.Node())
 }
 
 // transferEnded transfers the lock after this process has stopped serving for the
@@ -107,7 +107,7 @@ func (h *Held) handoverRecord(to state.Candidate, reason error) state.Record {
 	lock, _ := h.contender.wanted.Get()
 	silent, _ := h.stillSilent()
 	record := h.record.Next(state.Record{
-		State: state.RecordHandover, From: h.keeper.node, Node: to.Node, Owner: lock.Owner, Session: to.Session,
+		State: state.RecordHandover, From: h.keeper.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
 		TTL: h.keeper.cfg.SessionTTL.String(), Version: h.keeper.cfg.Version, Nonce: newNonce(), Reason: reason.Error(),
 	}, silent)
 	record.Contested = h.contender.stranger.recall(h.keeper.now())

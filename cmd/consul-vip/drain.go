@@ -26,8 +26,9 @@ func (c *drainCommand) Help() string {
 
     consul kv put consul-vip/.drain/h1
 
-  Without -node it drains the node of the local Consul agent. If the
-  configuration of the instance sets node_name, give that name with -node.
+  Without -node it drains the instance that uses the local Consul agent, whatever
+  its name. If that instance is stopped and its configuration sets node_name, give
+  that name with -node.
 
   It needs write access to that key, and read access to the other keys and,
   without -node, to the agent.
@@ -116,10 +117,10 @@ type nodeFlags struct {
 
 func newNodeFlags(name string, out io.Writer) nodeFlags {
 	f := newOperatorFlags(name, out)
-	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the node of the local Consul agent")}
+	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the instance that uses the local Consul agent")}
 }
 
-// onNode runs a command for -node, or else for the node of the local Consul agent, and returns the exit code.
+// onNode runs a command for -node, or else for this host's instance, and returns the exit code.
 func (f nodeFlags) onNode(args []string, do func(ctx context.Context, o *operator.Operator, node string) error) int {
 	if err := f.parse(args); err != nil {
 		return exitCode(err)
@@ -134,9 +135,9 @@ func (f nodeFlags) onNode(args []string, do func(ctx context.Context, o *operato
 		case node != "":
 			return do(ctx, o, node)
 		}
-		node, err := o.LocalNode(ctx)
+		node, err := o.LocalInstance(ctx)
 		if err != nil {
-			return fmt.Errorf("-node is not set, and the node name of the local Consul agent is unknown: %w", err)
+			return fmt.Errorf("-node is not set, and this host's instance is unknown: %w", err)
 		}
 		return do(ctx, o, node)
 	}))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -78,6 +79,9 @@ type Agent struct {
 	// LeaveOnTerm: stopping the agent makes it leave the cluster, which ends the
 	// sessions of its node.
 	LeaveOnTerm bool
+	NodeID      string
+	// Gossip is where the other agents reach it.
+	Gossip netip.AddrPort
 	Settings
 }
 
@@ -88,9 +92,14 @@ func (c *Client) Agent(ctx context.Context) (Agent, error) {
 	var self struct {
 		Config struct {
 			NodeName   string
+			NodeID     string
 			Datacenter string
 			Server     bool
 			Version    string
+		}
+		Member struct {
+			Addr netip.Addr
+			Port uint16
 		}
 		DebugConfig debugConfig
 	}
@@ -104,6 +113,7 @@ func (c *Client) Agent(ctx context.Context) (Agent, error) {
 	}
 	agent := Agent{
 		NodeName: printable.Line(self.Config.NodeName), Datacenter: self.Config.Datacenter, Server: self.Config.Server,
+		NodeID: printable.Line(self.Config.NodeID), Gossip: netip.AddrPortFrom(self.Member.Addr, self.Member.Port),
 		LeaveOnTerm: self.DebugConfig["LeaveOnTerm"] == true, Settings: self.DebugConfig.settings(self.Config.Version, remote),
 	}
 	c.agent.Set(&agent)

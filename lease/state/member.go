@@ -40,6 +40,8 @@ type Member struct {
 	Taken int `json:"taken,omitempty"`
 	// Moves says that it understands [RequestTo]. Version 0.2.0 does not.
 	Moves bool `json:"moves,omitempty"`
+	// Agent is the Consul agent that it uses.
+	Agent ConsulAgent `json:"consul_agent,omitzero"`
 	// Owner is what the instance wants the others to know about itself: all other
 	// fields of the value.
 	Owner Owner `json:"-"`
@@ -71,7 +73,7 @@ type Former struct {
 type plainMember Member
 
 // memberFields are the names of a Member's own fields.
-var memberFields = []string{"node", "session", "vips", "ineligible", "unfit", "failing", "groups", "version", "taken", "moves"}
+var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "version", "taken", "moves"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {
@@ -89,7 +91,7 @@ func (m *Member) UnmarshalJSON(object []byte) (err error) {
 
 // Same reports whether two entries say the same.
 func (m Member) Same(o Member) bool {
-	return m.Session == o.Session && m.Taken == o.Taken && maps.Equal(m.VIPs, o.VIPs) &&
+	return m.Session == o.Session && m.Agent == o.Agent && m.Taken == o.Taken && maps.Equal(m.VIPs, o.VIPs) &&
 		maps.EqualFunc(m.Ineligible, o.Ineligible, slices.Equal) &&
 		maps.EqualFunc(m.Unfit, o.Unfit, slices.Equal) && maps.EqualFunc(m.Groups, o.Groups, slices.Equal) &&
 		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && m.Owner == o.Owner

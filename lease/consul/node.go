@@ -1,0 +1,54 @@
+package consul
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Identity returns the agent as a member publishes it.
+func (a Agent) Identity() state.ConsulAgent {
+	if !a.Gossip.IsValid() {
+		return state.ConsulAgent{}
+	}
+	return state.ConsulAgent{Node: a.NodeName, ID: a.NodeID, Address: a.Gossip.String()}
+}
+
+// Namesake returns the address of another live machine that the catalog has under the agent's node name, or the
+// zero Addr. The servers refuse to register such an agent, but they let it create and destroy that node's sessions.
+//
+// Another node ID at the agent's own address is an earlier installation of this machine. Without read access to
+// the node, Consul hides it, and there seems to be none.
+func (c *Client) Namesake(ctx context.Context, a Agent) (netip.Addr, error) {
+	if !a.Gossip.IsValid() {
+		return netip.Addr{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	found, _, err := c.api.Catalog().Node(a.NodeName, query(ctx))
+	if err != nil || found == nil || found.Node == nil {
+		return netip.Addr{}, c.failedUnlessHidden(err)
+	}
+	addr, _ := netip.ParseAddr(found.Node.Address)
+	if found.Node.ID == a.NodeID || addr == a.Gossip.Addr() {
+		return netip.Addr{}, nil
+	}
+	checks, _, err := c.api.Health().Node(a.NodeName, query(ctx))
+	if !slices.ContainsFunc(checks, func(c *api.HealthCheck) bool { return c.CheckID == "serfHealth" && c.Status == api.HealthPassing }) {
+		return netip.Addr{}, c.failedUnlessHidden(err)
+	}
+	return addr, nil
+}
+
+// failedUnlessHidden wraps the error of a read of the catalog, which a token or a proxy need not allow.
+func (c *Client) failedUnlessHidden(err error) error {
+	if status := HTTPStatus(err); err == nil || status == http.StatusForbidden || status == http.StatusNotFound {
+		return nil
+	}
+	return c.failed("reading the node from the catalog", err)
+}

@@ -1,0 +1,129 @@
+package lease
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// errOtherMachine means that a session has this node's name, but came from another Consul agent. That is either the
+// machine of which this one is a copy, or this one before it was reinstalled. Only the former renews the session.
+var errOtherMachine = errors.New("another machine has the name")
+
+// longestUnrenewed is how long Consul keeps a session without a renewal: twice its TTL, and a margin.
+func (k *Keeper) longestUnrenewed() time.Duration { return 2*k.cfg.SessionTTL + 5*time.Second }
+
+// identify reads who this host is from the local agent. It runs before each session, because the agent may have been
+// restarted under another name, which ends the sessions of the old one.
+func (k *Keeper) identify(ctx context.Context) error {
+	agent, err := k.consul.Agent(ctx)
+	if err != nil || (agent.NodeName == k.agent.NodeName && agent.Identity() == k.agent.Identity()) {
+		return err
+	}
+	if err := k.consul.CheckDatacenter(agent); err != nil {
+		return err
+	}
+	node := cmp.Or(k.cfg.Node, agent.NodeName)
+	if old := k.Node(); old != "" && old != node {
+		if err := k.rename(ctx, old, node); err != nil {
+			return err
+		}
+	}
+	k.agent, k.evicted = agent, false
+	k.contact.named(node)
+	if k.cfg.CheckTTL > 0 {
+		k.checkID = k.cfg.Service + "-" + node
+	}
+	k.acl.Check(k.cfg.Permissions(agent.NodeName))
+	return nil
+}
+
+// rename removes what this process has under its old name. A drain is meant for the host, so it moves to the new
+// name, unless this process never was the member with the old one.
+func (k *Keeper) rename(ctx context.Context, from, to string) error {
+	if k.own != "" {
+		if err := k.moveDrain(ctx, from, to); err != nil {
+			return err
+		}
+		_ = k.consul.DestroySession(ctx, k.own) // the token may be for the new name only; it ends with the old node
+	}
+	if k.registered {
+		ctx, cancel := context.WithTimeout(ctx, firstCheckTry)
+		defer cancel()
+		_ = k.consul.Deregister(ctx, k.checkID) // else the agent removes it a minute after its check has expired
+	}
+	k.own, k.registered = "", false
+	k.log.Warn("the Consul agent has another node name, following it", "from", from, "node", to)
+	return nil
+}
+
+func (k *Keeper) moveDrain(ctx context.Context, from, to string) error {
+	s, err := k.consul.List(ctx, k.keys)
+	if err != nil || !s.Drained(from) {
+		return err
+	}
+	_, err = k.consul.Commit(ctx, consul.Set(k.keys.Drain(to), nil), consul.Delete(k.keys.Drain(from)))
+	return err
+}
+
+// evictPrevious ends the sessions that a dead process of this machine left behind, so that its locks are free at
+// once. It does so until it has succeeded once, before this process has a session of its own.
+func (k *Keeper) evictPrevious(ctx context.Context) error {
+	if k.evicted {
+		return nil
+	}
+	switch other, err := k.consul.Namesake(ctx, k.agent); {
+	case err != nil:
+		return err
+	case other.IsValid():
+		return fmt.Errorf("%w: Consul's node %q is another machine, at %s; give this one a node name of its own", ErrNodeTaken, k.agent.NodeName, other)
+	}
+	s, err := k.consul.List(ctx, k.keys)
+	if err != nil {
+		return err
+	}
+	for _, id := range s.SessionsOf(k.Node()) {
+		if err := k.evict(ctx, id, s.Members[k.Node()]); err != nil {
+			return err
+		}
+	}
+	k.evicted = true
+	return nil
+}
+
+// evict ends a session that has this instance's name, if it is of this machine. m is the member with that name.
+func (k *Keeper) evict(ctx context.Context, id string, m state.Member) error {
+	previous, err := k.consul.Session(ctx, id)
+	switch {
+	case err != nil || previous.Name != sessionName:
+		return err
+	case id == k.own: // the agent may have another name or ID by now
+	case previous.Node != k.agent.NodeName:
+		return fmt.Errorf("%w: %q is in use by an instance on Consul's node %q", ErrNodeTaken, k.Node(), previous.Node)
+	case id == m.Session && m.Agent.Differs(k.agent.Identity()):
+		return fmt.Errorf("%w: %q is in use by an instance whose Consul agent is at %s, with the node ID %s", errOtherMachine, k.Node(), m.Agent.Address, m.Agent.ID)
+	}
+	k.log.Info("destroying the session of a previous process", "session", id)
+	return k.consul.DestroySession(ctx, id)
+}
+
+// nameWait is the wait for the end of another machine's session with this node's name.
+type nameWait struct{ since time.Time }
+
+// outcome returns err, or ErrNodeTaken once that machine has proved to be alive.
+func (w *nameWait) outcome(k *Keeper, err error) error {
+	switch {
+	case !errors.Is(err, errOtherMachine):
+	case w.since.IsZero():
+		w.since = time.Now()
+		k.log.Error("another machine has this node name, waiting for its session to end", "error", err, "for", k.longestUnrenewed().String())
+	case time.Since(w.since) > k.longestUnrenewed():
+		return fmt.Errorf("%w: %w", ErrNodeTaken, err)
+	}
+	return err
+}

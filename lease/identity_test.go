@@ -1,0 +1,102 @@
+package lease
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+// answers has Consul answer the requests for some paths with JSON.
+func answers(byPath map[string]string) func(http.ResponseWriter, *http.Request) bool {
+	return func(w http.ResponseWriter, r *http.Request) bool {
+		text, ok := byPath[r.URL.Path]
+		if !ok {
+			return false
+		}
+		w.Header().Set("X-Consul-Index", "1")
+		w.Header().Set("X-Consul-LastContact", "0")
+		return simconsul.Answer(http.StatusOK, "application/json", text)(w, r)
+	}
+}
+
+func self(node, id, addr string) string {
+	return fmt.Sprintf(`{"Config":{"Datacenter":"dc1","NodeName":%q,"NodeID":%q},"Member":{"Addr":%q,"Port":8301}}`, node, id, addr)
+}
+
+// agentIs has the local agent describe itself.
+func agentIs(node, id, addr string) func(http.ResponseWriter, *http.Request) bool {
+	return answers(map[string]string{"/v1/agent/self": self(node, id, addr)})
+}
+
+// The session "first" has this node's name. This machine has the node ID b, and the address 10.0.0.2.
+func TestWhoseSessionItIs(t *testing.T) {
+	agent := func(id, addr string) string {
+		return fmt.Sprintf(`{"node":"h1","consul_agent":{"node":"h1","id":%q,"address":"%s:8301"}}`, id, addr)
+	}
+	node := func(id, addr string) string { return fmt.Sprintf(`{"Node":{"ID":%q,"Address":%q}}`, id, addr) }
+	const older, hidden = `{"node":"h1"}`, "null"
+	for name, test := range map[string]struct {
+		member, catalog, serf string
+		want                  error
+	}{
+		"a previous process":           {agent("b", "10.0.0.2"), node("b", "10.0.0.2"), "passing", nil},
+		"of an older version":          {older, hidden, "", nil},
+		"the original":                 {older, node("a", "10.0.0.1"), "passing", ErrNodeTaken},
+		"the original, catalog hidden": {agent("a", "10.0.0.1"), hidden, "", errOtherMachine},
+		"the original, same node ID":   {agent("b", "10.0.0.1"), node("b", "10.0.0.1"), "passing", errOtherMachine},
+		"a failed machine":             {older, node("a", "10.0.0.1"), "critical", nil},
+		"an earlier installation":      {agent("a", "10.0.0.2"), node("a", "10.0.0.2"), "passing", errOtherMachine},
+	} {
+		t.Run(name, func(t *testing.T) {
+			watched(t, func(t *testing.T) {
+				f := simconsul.New(t)
+				client, closeClient := f.Client(consul.Transport)
+				defer closeClient()
+				f.Begin("first", sessionName)
+				f.Put("p/.members/h1", test.member, "first")
+				f.On(answers(map[string]string{
+					"/v1/agent/self": self("h1", "b", "10.0.0.2"), "/v1/catalog/node/h1": test.catalog,
+					"/v1/health/node/h1": fmt.Sprintf(`[{"CheckID":"serfHealth","Status":%q}]`, test.serf),
+				}))
+				k := New(Config{Client: consul.New(client, nil), Prefix: "p", SessionTTL: ttl, Logger: hclog.NewNullLogger()})
+				require.NoError(t, k.identify(t.Context()))
+				require.ErrorIs(t, k.evictPrevious(t.Context()), test.want)
+				assert.Equal(t, test.want != nil, slices.Contains(f.Sessions(), "first"), "the session lives")
+			})
+		})
+	}
+}
+
+// Only time tells a live original from an earlier installation.
+func TestAnotherMachinesSessionIsAwaited(t *testing.T) {
+	for _, lives := range []bool{false, true} {
+		watched(t, func(t *testing.T) {
+			f := simconsul.New(t)
+			client, closeClient := f.Client(consul.Transport)
+			defer closeClient()
+			f.Begin("first", sessionName)
+			f.Put("p/.members/h1", `{"node":"h1","consul_agent":{"id":"a","address":"10.0.0.1:8301"}}`, "first")
+			f.On(agentIs("h1", "b", "10.0.0.2"))
+			if !lives {
+				time.AfterFunc(2*ttl, func() { f.Destroy("first") })
+			}
+			k := New(Config{Client: consul.New(client, nil), Prefix: "p", SessionTTL: ttl, Logger: hclog.NewNullLogger()})
+			_, err := k.establish(t.Context())
+			if !lives {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorIs(t, err, ErrNodeTaken)
+			assert.Equal(t, []string{"first"}, f.Sessions())
+		})
+	}
+}
