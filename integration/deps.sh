@@ -24,6 +24,9 @@ test)
 	need jq command -v jq                            # the hooks in examples/cloud read JSON with it
 	need shellcheck command -v shellcheck            # it reads those hooks
 	need systemd-container command -v systemd-nspawn # it boots systemd on the hosts
+	need iputils-ping command -v ping                # a check under systemd runs it
+	need procps command -v pgrep                     # and this one
+	need psmisc command -v killall                   # and this one
 	need chromium command -v chromium                # the status page is looked at with it
 	need prometheus command -v promtool              # it reads the alerts and the metrics
 	need zsh command -v zsh                          # it completes command lines, as bash does

@@ -29,7 +29,7 @@ type tree struct {
 }
 
 // examples match the files that show how to use the program.
-var examples = []string{"examples/*.hcl", "examples/*.yml", "examples/*.json", "examples/cloud/*", "nomad/*.hcl",
+var examples = []string{"examples/*.hcl", "examples/*.conf", "examples/*.yml", "examples/*.json", "examples/cloud/*", "nomad/*.hcl",
 	"packaging/pack/*.hcl", "packaging/pack/templates/*"}
 
 // add adds a file.

@@ -15,6 +15,7 @@ var installed = []string{
 	"/etc/consul-vip", "/etc/default/consul-vip", "/usr/bin/consul-vip", "/usr/lib/systemd/system/consul-vip.service",
 	"/usr/share/bash-completion/completions/consul-vip", "/usr/share/fish/vendor_completions.d/consul-vip.fish",
 	"/usr/share/doc/consul-vip/changelog.gz", "/usr/share/doc/consul-vip/copyright", "/usr/share/doc/consul-vip/notices.gz",
+	"/usr/share/doc/consul-vip/examples/see-processes.conf",
 	"/usr/share/doc/consul-vip/examples/full.hcl", "/usr/share/doc/consul-vip/nomad/consul-vip.nomad.hcl",
 	"/usr/share/doc/consul-vip/packaging/pack/variables.hcl",
 	"/usr/share/man/man1/consul-vip.1.gz", "/usr/share/man/man5/consul-vip.hcl.5.gz",

@@ -28,6 +28,7 @@ nav:
       - From keepalived: keepalived.md
   - Operate:
       - Daily work: operating.md
+      - Checking a host: doctor.md
       - Troubleshooting: troubleshooting.md
       - Monitoring: telemetry.md
       - Alerts: alerts.md
