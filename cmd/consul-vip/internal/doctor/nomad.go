@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // Nomad is what the Nomad client of this host found at its start, in its order.
@@ -37,10 +39,18 @@ func nomad(f *Facts) []Finding {
 		return []Finding{{
 			Status: Problem, Found: fmt.Sprintf("Nomad started while this host had %s, and takes it for the host's own", taken[0].Addr),
 			Cost: "an allocation can get it, and is unreachable when it moves",
-			Fix:  "consul-vip drain && systemctl restart nomad && sleep 10 && consul-vip undrain",
+			Fix:  operate(f, "drain") + " && systemctl restart nomad && sleep 10 && " + operate(f, "undrain"),
 		}}
 	}
 	return ok("Nomad gives allocations the host's own address")
+}
+
+// operate returns the command line of an operator's command for this configuration.
+func operate(f *Facts, command string) string {
+	if prefix := f.Config.Consul.Prefix; prefix != config.DefaultPrefix {
+		return shell("consul-vip", command, "-prefix="+prefix)
+	}
+	return shell("consul-vip", command)
 }
 
 // listedFirst returns the floating addresses that Linux lists before the first of the host's own.

@@ -29,7 +29,20 @@ func unitSandbox(ctx context.Context) *Sandbox {
 	defer cancel()
 	r := command.Run(ctx, []string{"systemctl", "show", "consul-vip.service",
 		"--property=LoadState,User,DynamicUser,ProtectProc,AmbientCapabilities,CapabilityBoundingSet"}, nil)
-	return parseUnit(r.Output)
+	s := parseUnit(r.Output)
+	if s != nil {
+		s.DropIn = installedDropIn()
+	}
+	return s
+}
+
+func installedDropIn() string {
+	program, _ := os.Executable() // PREFIX/bin/consul-vip
+	file := path.Join(program, "../..", dropIn)
+	if _, err := os.Stat(file); err != nil {
+		return ""
+	}
+	return file
 }
 
 // parseUnit reads the output of systemctl show.
@@ -56,7 +69,7 @@ func ownSandbox() *Sandbox {
 		return nil
 	}
 	_, hidden := os.ReadFile("/proc/1/comm")
-	return &Sandbox{Network: true, Sees: hidden == nil, Signals: daemon.CheckCapabilities(daemon.Kill) == nil}
+	return &Sandbox{Network: true, Sees: hidden == nil, Signals: daemon.CheckCapabilities(daemon.Kill) == nil, DropIn: installedDropIn()}
 }
 
 // assignments returns the last value of each key in lines of the form KEY=VALUE.

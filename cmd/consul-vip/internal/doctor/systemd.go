@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -8,10 +9,14 @@ import (
 
 // Sandbox is what systemd allows the agent and its programs.
 type Sandbox struct {
-	Network bool // it has CAP_NET_ADMIN and CAP_NET_RAW
-	Sees    bool // the processes of other users
-	Signals bool // to these processes
+	Network bool   // it has CAP_NET_ADMIN and CAP_NET_RAW
+	Sees    bool   // the processes of other users
+	Signals bool   // to these processes
+	DropIn  string // the file of [dropIn] beside this program; empty if it is not there
 }
+
+// dropIn lets the agent see and signal all processes. Its path is below the installation's prefix.
+const dropIn = "share/doc/consul-vip/examples/see-processes.conf"
 
 // Program is what a check or hook runs.
 type Program struct {
@@ -41,7 +46,7 @@ func sandbox(f *Facts) (findings []Finding) {
 			findings = append(findings, Finding{
 				Status: Problem, Found: fmt.Sprintf("%s runs %s, but the unit keeps it from other users' processes", p.Name, denied[1]),
 				Cost: "it takes a running service for dead",
-				Fix: "install -D -m 644 -t /etc/systemd/system/consul-vip.service.d /usr/share/doc/consul-vip/examples/see-processes.conf" +
+				Fix: shell("install", "-D", "-m", "644", "-t", "/etc/systemd/system/consul-vip.service.d", cmp.Or(f.Sandbox.DropIn, "/usr/"+dropIn)) +
 					" && systemctl daemon-reload && systemctl restart consul-vip",
 			})
 		}
