@@ -20,44 +20,43 @@ func (c *Client) ReadLock(ctx context.Context, key string) (state.Lock, error) {
 		return state.Lock{}, fmt.Errorf("reading %s: %w", key, err)
 	}
 	defer free()
-	get := c.getByPath
+	read := c.readByPath
 	if strings.Contains(key, ":") { // of an IPv6 address; Consul 1.21.5 refuses it in a path
-		get = c.getByTransaction
+		read = c.readByTransaction
 	}
-	pair, err := get(ctx, key)
+	l, err := read(ctx, key)
+	if err != nil {
+		return state.Lock{}, c.failed("reading "+key, err)
+	}
+	return l, nil
+}
+
+func (c *Client) readByPath(ctx context.Context, key string) (state.Lock, error) {
+	pair, meta, err := c.api.KV().Get(key, consistent(ctx))
 	switch {
 	case err != nil:
-		return state.Lock{}, c.failed("reading "+key, err)
+		return state.Lock{}, err
+	case pair == nil && meta.LastIndex == 0:
+		return state.Lock{}, errNoConsul
 	case pair == nil:
 		return state.Lock{}, nil
 	}
 	return state.NewLock(pair), nil
 }
 
-// getByPath returns a key, or nil if it does not exist.
-func (c *Client) getByPath(ctx context.Context, key string) (*api.KVPair, error) {
-	pair, meta, err := c.api.KV().Get(key, consistent(ctx))
-	if err == nil && pair == nil && meta.LastIndex == 0 {
-		err = errNoConsul
-	}
-	return pair, err
-}
-
-// getByTransaction is getByPath with the key in the body of the request. A transaction that only
-// reads costs no Raft write.
-func (c *Client) getByTransaction(ctx context.Context, key string) (*api.KVPair, error) {
+// readByTransaction has the key in the body of its request. A transaction that only reads costs
+// no Raft write, and returns a missing key as one without index, session and value.
+func (c *Client) readByTransaction(ctx context.Context, key string) (state.Lock, error) {
 	get := c.tenancy.operation(&api.KVTxnOp{Verb: api.KVGetOrEmpty, Key: key})
 	ok, resp, _, err := c.api.Txn().Txn(api.TxnOps{get}, consistent(ctx))
 	switch {
 	case err != nil:
-		return nil, err
+		return state.Lock{}, err
 	case ok && len(resp.Results) == 0:
 		c.denied.report(ErrFiltered)
-		return nil, ErrFiltered
+		return state.Lock{}, ErrFiltered
 	case !ok || resp.Results[0] == nil || resp.Results[0].KV == nil || resp.Results[0].KV.Key != key:
-		return nil, errNoConsul
-	case resp.Results[0].KV.ModifyIndex == 0:
-		return nil, nil
+		return state.Lock{}, errNoConsul
 	}
-	return resp.Results[0].KV, nil
+	return state.NewLock(resp.Results[0].KV), nil
 }
