@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 // defaultAddress is the agent of this host. Its name, localhost, would need an
@@ -65,6 +66,10 @@ func (f *Flags) ConnectBeside(address, tokenFile string, log hclog.Logger) (*Cli
 
 func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) (*Client, error) {
 	c := f.config(address, tokenFile)
+	if err := checkToken(c.Token); err != nil && c.TokenFile == "" {
+		return nil, fmt.Errorf("the ACL token in -token or %s %w", api.HTTPTokenEnvName, err)
+	}
+	typed := c.Address
 	c.Transport.MaxConnsPerHost = conns
 	c.Transport.MaxIdleConnsPerHost = conns
 	c.Transport.TLSHandshakeTimeout = connectTimeout
@@ -86,7 +91,7 @@ func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) 
 		}
 	}
 	failures := new(Failures)
-	c.HttpClient = &http.Client{Transport: Transport(failures.counting(c.Transport))}
+	c.HttpClient = &http.Client{Transport: Transport(failures.counting(withAddressHint(c.Transport, typed)))}
 	var tokenChanged latest.Wake
 	if c.TokenFile != "" {
 		t, err := newTokenFile(c.TokenFile, c.HttpClient.Transport, log)
@@ -109,6 +114,12 @@ func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) 
 // config is the configuration of Consul's client.
 func (f *Flags) config(address, tokenFile string) *api.Config {
 	c := api.DefaultConfig() // from the environment, which comes last
+	for _, s := range []*string{
+		&c.Token, &c.TokenFile, &c.Namespace, &c.Partition,
+		&c.TLSConfig.CAFile, &c.TLSConfig.CAPath, &c.TLSConfig.CertFile, &c.TLSConfig.KeyFile, &c.TLSConfig.Address,
+	} {
+		*s = setting.Trim(*s)
+	}
 	c.Address = defaultAddress
 	override(&c.Address, os.Getenv(api.HTTPAddrEnvName), address, f.address)
 	c.Address = strings.TrimRight(c.Address, "/") // with one, Consul's client leaves out the /v1 of each path
@@ -134,10 +145,10 @@ func (f *Flags) config(address, tokenFile string) *api.Config {
 	return c
 }
 
-// override leaves the last of values that is not empty in target.
+// override leaves the last of values that is not empty in target, without blanks and quotes around it.
 func override(target *string, values ...string) {
 	for _, v := range values {
-		if v != "" {
+		if v = setting.Trim(v); v != "" {
 			*target = v
 		}
 	}

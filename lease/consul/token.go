@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/textfile"
 )
 
 // tokenFile sends requests with the ACL token that is in a file at the time, so
@@ -39,6 +40,9 @@ type reading struct {
 // must be renewed, and the process be able to end, nevertheless.
 const readTokenTimeout = 100 * time.Millisecond
 
+// maxTokenFile limits the bytes of a token file. A token has 36.
+const maxTokenFile = 64 << 10
+
 var errTokenHangs = errors.New("reading the ACL token timed out")
 
 // newTokenFile returns an error where the file cannot be read.
@@ -54,11 +58,26 @@ func newTokenFile(path string, base http.RoundTripper, log hclog.Logger) (*token
 }
 
 func readToken(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, maxTokenFile)
 	if err != nil {
 		return "", fmt.Errorf("reading the ACL token: %w", err)
 	}
-	return strings.TrimSpace(string(text)), nil
+	token := setting.Trim(string(text))
+	if err := checkToken(token); err != nil {
+		return "", fmt.Errorf("the ACL token file %s %w", path, err)
+	}
+	return token, nil
+}
+
+// checkToken refuses a token that no request can carry. The error does not quote it.
+func checkToken(token string) error {
+	switch {
+	case strings.ContainsAny(token, "\r\n"):
+		return errors.New("has several lines; it must contain only the token's SecretID, without comments")
+	case strings.ContainsFunc(token, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }):
+		return errors.New("has control characters; it must contain only the token's SecretID")
+	}
+	return nil
 }
 
 // RoundTrip implements [http.RoundTripper].
