@@ -110,6 +110,7 @@ func Statuses(s *state.State) []Status {
 	for _, name := range s.Names() {
 		statuses = append(statuses, status(s, name))
 	}
+	noteStrays(statuses, s.Strays())
 	return statuses
 }
 

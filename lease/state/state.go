@@ -49,6 +49,7 @@ type State struct {
 	Requests map[string]ReleaseRequest // by name
 
 	keys      Keys
+	ignored   []string        // the keys with unknown names, for Strays
 	contest   func() *contest // worked out when it is first asked for
 	ungrouped func() *contest // the same as a version without groups sees it
 	rankings  rankings        // of contest
@@ -171,6 +172,7 @@ func (s *State) add(p *api.KVPair, last *State) {
 	dir, base, ok := s.keys.split(p.Key)
 	switch {
 	case !ok || base == "" || printable.Line(p.Key) != p.Key:
+		s.ignore(p)
 	case dir == membersDir:
 		s.addMember(base, p, last)
 	case dir == drainDir:
@@ -181,6 +183,8 @@ func (s *State) add(p *api.KVPair, last *State) {
 		s.Pins[dir] = Pin{text(p), p.ModifyIndex}
 	case base == releaseBase:
 		s.Requests[dir] = ReleaseRequest{text(p), p.ModifyIndex}
+	default:
+		s.ignore(p)
 	}
 }
 
