@@ -3,12 +3,13 @@ package config
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"strings"
 )
 
 // ParseAddress parses a floating address as a vip block names it: an IPv4 or IPv6 unicast
-// address, with or without a prefix length. The error says what is wrong in a sentence.
+// address, with or without a prefix length or netmask. The error says what is wrong in a sentence.
 func ParseAddress(s string) (netip.Prefix, error) {
 	prefix, complaint := address(s)
 	if complaint != "" {
@@ -19,7 +20,16 @@ func ParseAddress(s string) (netip.Prefix, error) {
 
 // address accepts an IPv4 or IPv6 unicast address with or without a prefix length.
 func address(s string) (netip.Prefix, string) {
-	prefix, err := netip.ParsePrefix(s)
+	s = strings.TrimSpace(s)
+	if strings.ContainsAny(s, " \t,;") {
+		return netip.Prefix{}, fmt.Sprintf("%q is not an IP address. Write one address for each vip block, with commas between them in %s, "+
+			"and a netmask as in 10.77.0.100/24.", s, VIPsVariable)
+	}
+	withLength, complaint := withoutNetmask(s)
+	if complaint != "" {
+		return netip.Prefix{}, complaint
+	}
+	prefix, err := netip.ParsePrefix(withLength)
 	if !strings.Contains(s, "/") {
 		var addr netip.Addr
 		addr, err = netip.ParseAddr(s)
@@ -35,6 +45,20 @@ func address(s string) (netip.Prefix, string) {
 		return netip.Prefix{}, fmt.Sprintf("%q %s", s, complaint)
 	}
 	return prefix, ""
+}
+
+// withoutNetmask replaces the netmask of an IPv4 address by the prefix length.
+func withoutNetmask(s string) (string, string) {
+	host, rest, _ := strings.Cut(s, "/")
+	mask, err := netip.ParseAddr(rest)
+	if err != nil || !mask.Is4() || strings.Contains(host, ":") {
+		return s, ""
+	}
+	ones, bits := net.IPMask(mask.AsSlice()).Size()
+	if bits == 0 {
+		return "", fmt.Sprintf("%s is not a netmask. Write a prefix length, such as /24 for 255.255.255.0.", mask)
+	}
+	return fmt.Sprintf("%s/%d", host, ones), ""
 }
 
 // unusable explains why p cannot be a floating address. It returns "" if p can.

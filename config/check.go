@@ -3,11 +3,12 @@ package config
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
-	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 // checker turns raw values into checked ones and collects the problems.
@@ -15,15 +16,12 @@ type checker struct {
 	complete bool            // all files were read and parsed
 	env      environment     // what the files leave out
 	diags    hcl.Diagnostics // the errors and warnings so far
-	scope    *hcl.EvalContext
-	read     map[string]bool // the variables that env() has read in scope
+	read     map[string]bool // the variables that env() has read
 	lifetime lifetimeKeys
 }
 
-func newChecker(env environment, complete bool) *checker {
-	c := &checker{complete: complete, env: env, read: map[string]bool{}}
-	c.scope = newScope(func(name string) { c.read[name] = true })
-	return c
+func newChecker(env environment, read map[string]bool, complete bool) *checker {
+	return &checker{complete: complete, env: env, read: read}
 }
 
 // config checks the merged bodies of all files.
@@ -65,8 +63,12 @@ func (c *checker) consul(raw rawConsul) Consul {
 	if c.lifetime.checkTTL == nil && isSet(raw.CheckTTL) {
 		c.lifetime.checkTTL = raw.CheckTTL
 	}
+	address := value(c, raw.Address, "", agentAddress)
+	if hint := setting.ConsulAddressHint(address); address != "" && hint != "" {
+		c.warn("Unusual address", raw.Address.Expr.Range(), strings.ToUpper(hint[:1])+hint[1:]+".")
+	}
 	return Consul{
-		Address:    value(c, raw.Address, "", agentAddress),
+		Address:    address,
 		TokenFile:  value(c, raw.TokenFile, "", filename),
 		Prefix:     value(c, raw.Prefix, DefaultPrefix, keyPrefix),
 		Service:    value(c, raw.Service, DefaultService, serviceName),
@@ -207,69 +209,12 @@ func single[R, V any](c *checker, kind string, blocks []R, at func(R) hcl.Range,
 	return v
 }
 
-// value evaluates an attribute as a T and checks it with parse. It returns def if the
-// attribute is left out or null. It also returns def after reporting a problem.
-func value[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, string)) V {
-	if a == nil {
-		return def
-	}
-	if word, ok := a.Expr.(*hclsyntax.ScopeTraversalExpr); ok {
-		c.report("Invalid "+a.Name, a.Expr.Range(), bareWord[T](word))
-		return def
-	}
-	var given *T
-	v, diags := a.Expr.Value(c.scope)
-	if !diags.HasErrors() && (v.IsNull() || !c.complete && !v.IsWhollyKnown()) { // what is not known could not be parsed
-		return def
-	}
-	if !diags.HasErrors() { // otherwise decoding would only report that the value is missing
-		diags = gohcl.DecodeExpression(a.Expr, c.scope, &given)
-	}
-	if diags.HasErrors() {
-		c.diags = append(c.diags, diags...)
-		return def
-	}
-	if given == nil {
-		return def
-	}
-	parsed, complaint := parse(*given)
-	if complaint != "" {
-		c.report("Invalid "+a.Name, a.Expr.Range(), complaint)
-		return def
-	}
-	return parsed
-}
-
-// isSet reports whether an attribute is there and not null.
-func isSet(a *hcl.Attribute) bool {
-	if a == nil {
-		return false
-	}
-	v, diags := a.Expr.Value(evaluation)
-	return diags.HasErrors() || !v.IsNull()
-}
-
 // byVariable names the variable that an attribute comes from, if it does.
 func byVariable(a *hcl.Attribute) string {
 	if !isVariable(a.NameRange) {
 		return ""
 	}
 	return " (set by " + a.NameRange.Filename + ")"
-}
-
-// bareWord explains a bare word, which HCL reads as a variable, where a T should be.
-func bareWord[T any](word *hclsyntax.ScopeTraversalExpr) string {
-	var wanted any = *new(T)
-	switch wanted.(type) {
-	case bool:
-		return "Use true or false."
-	case float64:
-		return "Use a number."
-	}
-	if len(word.Traversal) == 1 {
-		return fmt.Sprintf("A string needs quotes. Did you mean %q?", word.Traversal.RootName())
-	}
-	return "A string needs quotes."
 }
 
 // report adds an error.

@@ -374,7 +374,7 @@ func TestLoadReportsUnreadableEntries(t *testing.T) {
 // A file that is not a configuration must not flood the terminal.
 func TestParseOtherFiles(t *testing.T) {
 	_, err := config.Parse("consul-vip", []byte("\x7fELF\x02\x01\xff"))
-	require.ErrorContains(t, err, "The file consul-vip is not UTF-8 text.")
+	require.ErrorContains(t, err, "consul-vip:1:7: Error: Invalid character encoding")
 
 	_, err = config.Parse("vips.hcl", []byte(strings.Repeat("vip \"10.77.0.100\" {}\n", 61)))
 	require.ErrorContains(t, err, "the configuration has 60 problems\n")

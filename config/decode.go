@@ -12,7 +12,7 @@ import (
 // anew for every block, which would be two thirds of a reload with thousands of addresses.
 func decode(body hcl.Body) (raw rawConfig, diags hcl.Diagnostics) {
 	content, rest, diags := body.PartialContent(addressBlocks)
-	diags = append(diags, gohcl.DecodeBody(rest, evaluation, &raw)...)
+	diags = append(diags, gohcl.DecodeBody(rest, nil, &raw)...)
 	d := newVIPDecoder()
 	raw.VIPs = make([]rawVIP, 0, len(content.Blocks))
 	for _, block := range content.Blocks {
@@ -57,7 +57,7 @@ func (d vipDecoder) decode(block *hcl.Block, vip *rawVIP) hcl.Diagnostics {
 	vip.Address, vip.AddressRange = block.Labels[0], block.LabelRanges[0]
 	content, diags := block.Body.Content(d.schema)
 	if len(content.Blocks) > 0 {
-		return gohcl.DecodeBody(block.Body, evaluation, vip)
+		return gohcl.DecodeBody(block.Body, nil, vip)
 	}
 	for key, a := range content.Attributes {
 		reflect.ValueOf(vip).Elem().Field(d.fields[key]).Set(reflect.ValueOf(a))
@@ -69,7 +69,7 @@ func (d vipDecoder) decode(block *hcl.Block, vip *rawVIP) hcl.Diagnostics {
 func (d vipDecoder) decodeGroup(block *hcl.Block) (rawGroup, hcl.Diagnostics) {
 	content, rest, diags := block.Body.PartialContent(addressBlocks)
 	group := rawGroup{Name: block.Labels[0], NameRange: block.LabelRanges[0], skipped: diags.HasErrors()}
-	diags = append(diags, gohcl.DecodeBody(rest, evaluation, &group)...)
+	diags = append(diags, gohcl.DecodeBody(rest, nil, &group)...)
 	for _, inner := range content.Blocks {
 		if inner.Type == "group" {
 			group.nested = append(group.nested, inner.DefRange)

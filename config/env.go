@@ -8,9 +8,6 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// evaluation is the scope for a look at an expression that is not yet checked.
-var evaluation = newScope(func(string) {})
-
 // newScope returns the scope of all expressions: one function, no variables. It calls
 // onRead with the name of each environment variable that an expression reads.
 func newScope(onRead func(name string)) *hcl.EvalContext {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -13,6 +14,8 @@ const (
 	// maxRendered limits the problems in an error text. A file that is not a
 	// configuration has one problem per character.
 	maxRendered = 50
+	// maxQuoted limits the bytes of the lines and of the explanation of one problem.
+	maxQuoted = 2000
 )
 
 // Error lists all problems of a configuration. It wraps the errors of the files that
@@ -31,14 +34,8 @@ type Error struct {
 func (e *Error) Error() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "the configuration has %s\n\n", count(len(e.Diagnostics), "problem"))
-	writer := hcl.NewDiagnosticTextWriter(&text, mask(e.files), wrapWidth, false)
 	for _, diag := range e.Diagnostics[:min(maxRendered, len(e.Diagnostics))] {
-		if diag.Subject != nil {
-			fmt.Fprintf(&text, "%s: ", position(*diag.Subject))
-			diag = withoutVariable(diag)
-		}
-		// A strings.Builder never fails.
-		_ = writer.WriteDiagnostic(diag)
+		e.render(&text, *diag)
 	}
 	if rest := len(e.Diagnostics) - maxRendered; rest > 0 {
 		fmt.Fprintf(&text, "and %d more", rest)
@@ -57,15 +54,48 @@ func (e *Error) Unwrap() []error {
 	return errs
 }
 
-// withoutVariable returns a problem without its position if that is a variable: there is no
-// line to quote.
-func withoutVariable(diag *hcl.Diagnostic) *hcl.Diagnostic {
-	if !isVariable(*diag.Subject) {
-		return diag
+// render writes one problem, with its lines if they can be quoted.
+func (e *Error) render(text *strings.Builder, diag hcl.Diagnostic) {
+	var files map[string]*hcl.File
+	if diag.Subject != nil {
+		fmt.Fprintf(text, "%s: ", position(*diag.Subject))
+		if file := e.excerpt(diag); file != nil {
+			files = map[string]*hcl.File{diag.Subject.Filename: file}
+		} else {
+			diag.Subject = nil
+		}
 	}
-	bare := *diag
-	bare.Subject, bare.Context = nil, nil
-	return &bare
+	diag.Expression = nil // the values of its variables may be long, or secret
+	if len(diag.Detail) > maxQuoted {
+		diag.Detail = strings.ToValidUTF8(diag.Detail[:maxQuoted/2]+" ... "+diag.Detail[len(diag.Detail)-maxQuoted/2:], "")
+	}
+	// A strings.Builder never fails.
+	_ = hcl.NewDiagnosticTextWriter(text, files, wrapWidth, false).WriteDiagnostic(&diag)
+}
+
+// excerpt returns the file of a problem up to its last line, with the secrets in its lines masked.
+// It returns nil if there are no such lines, as for a variable, or if they are too long.
+func (e *Error) excerpt(diag hcl.Diagnostic) *hcl.File {
+	at, file := *diag.Subject, e.files[diag.Subject.Filename]
+	if diag.Context != nil {
+		at = hcl.RangeOver(at, *diag.Context)
+	}
+	if file == nil || isVariable(at) {
+		return nil
+	}
+	src := file.Bytes
+	start, end := bytes.LastIndexByte(src[:min(at.Start.Byte, len(src))], '\n')+1, len(src)
+	from := min(max(start, at.End.Byte), end)
+	if n := bytes.IndexByte(src[from:], '\n'); n >= 0 {
+		end = from + n + 1
+	}
+	if end-start > maxQuoted {
+		return nil
+	}
+	excerpt := *file
+	excerpt.Bytes = bytes.Clone(src[:end])
+	mask(excerpt.Bytes[start:])
+	return &excerpt
 }
 
 // position returns the start of r as file:line:column, which editors and terminals can

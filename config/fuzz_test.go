@@ -9,16 +9,13 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf8"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/textfile"
 )
-
-// huge matches a number that the HCL library needs minutes to convert to text.
-var huge = regexp.MustCompile(`[eE]\+?[0-9]{6}`)
 
 // padding matches the comments that fill a line, and the space that aligns the rest.
 var padding = regexp.MustCompile(`(?m)^\s*#.*\n|^\s+|  +`)
@@ -60,17 +57,18 @@ func FuzzParse(f *testing.F) {
 		inTCP("interval = \"100ms\"\nrise = 1\nfall = 100"),
 		inCheck("service = \"web\""), inCheck("command = [\"true\"]"),
 		inHook("timeout = \"1s\"\nvips = [\"10.77.0.100\"]"), inVIP("bind = false"),
+		inVIP("dead_man = 1e99999999"), inVIP(`interface = "${"1e99999999" * 1}"`),
+		inVIP(`interface = "%{for a in [1, 2]}${[for b in [a] : b][*][0]}%{endfor}"`),
+		`{"vip": {"10.77.0.100": {"priority": "${env(\"A\", 1)}", "announce": [{"jitter": null}]}}}`,
 	} {
 		f.Add([]byte(src))
 	}
 	f.Fuzz(func(t *testing.T, src []byte) {
-		if huge.Match(src) {
-			t.Skip("huge number")
-		}
 		cfg, err := config.Parse("fuzz.hcl", src)
 		if err != nil {
 			require.Nil(t, cfg)
-			requireExplained(t, err, utf8.Valid(src))
+			_, undecodable := textfile.Decode(src)
+			requireExplained(t, err, undecodable == nil)
 			return
 		}
 		requireSound(t, cfg)

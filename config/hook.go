@@ -93,7 +93,7 @@ func hookEvents(names []string) (events []HookEvent, complaint string) {
 		return nil, "The list is empty, so the hook would never run."
 	}
 	for _, name := range names {
-		event, complaint := hookEvent(name)
+		event, complaint := hookEvent(strings.ToLower(strings.TrimSpace(name)))
 		switch {
 		case complaint != "":
 			return nil, complaint
@@ -111,6 +111,10 @@ func (c *checker) addressesOf(vips []VIP) func([]string) ([]netip.Addr, string) 
 		if len(texts) == 0 {
 			return nil, "The list is empty, so the hook would never run. Remove the key to run it for all addresses."
 		}
+		known := make(map[netip.Addr]bool, len(vips))
+		for i := range vips {
+			known[vips[i].Addr()] = true
+		}
 		for _, text := range texts {
 			prefix, complaint := address(text)
 			switch {
@@ -118,7 +122,7 @@ func (c *checker) addressesOf(vips []VIP) func([]string) ([]netip.Addr, string) 
 				return nil, complaint
 			case strings.Contains(text, "/"):
 				return nil, fmt.Sprintf("%q has a prefix length. Use the address without it.", text)
-			case c.complete && !slices.ContainsFunc(vips, func(v VIP) bool { return v.Addr() == prefix.Addr() }):
+			case c.complete && !known[prefix.Addr()]:
 				return nil, fmt.Sprintf("%s has no vip block.", text)
 			}
 			addrs = append(addrs, prefix.Addr())

@@ -1,27 +1,36 @@
 package config
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hclparse"
+
+	"github.com/consul-vip/consul-vip/config/internal/bounded"
+	"github.com/consul-vip/consul-vip/internal/textfile"
 )
+
+// maxSize limits the bytes of all files together. 50,000 addresses with every key have 20 MB.
+const maxSize = 32 << 20
 
 // Load reads one configuration from files and directories, and what they leave out from
 // the variables CONSUL_VIP_... of environ, whose entries are those of [os.Environ]. With
-// [VIPsVariable] no file is needed, and a directory may be empty. In a directory it reads the
-// files named *.hcl, in lexical order; it skips hidden files and subdirectories. It reads a
+// [VIPsVariable] no file is needed, and a directory may be empty. A file has HCL's native
+// syntax or its JSON form, in UTF-8 or UTF-16.
+//
+// In a directory Load reads the files named *.hcl, in lexical order; it skips hidden files and
+// subdirectories. If there are none and VIPsVariable is not set, it reads *.json and *.HCL. It reads a
 // file that is given twice only once. A variable CONSUL_VIP_... that is no valid setting is
-// an error, unless a file reads it with env(). Any error is an *Error.
+// an error, unless a file reads it with env(). So is a configuration that exceeds the limits on
+// size, nesting or evaluation. Any error is an *Error.
 func Load(environ []string, paths ...string) (*Config, error) {
-	s := sources{parser: hclparse.NewParser(), env: newEnvironment(environ)}
+	s := newSources(environ)
 	if len(paths) == 0 && s.env[VIPsVariable] == "" {
 		s.fail("No configuration", "Specify at least one file or directory, or set "+VIPsVariable+".", nil)
 	}
@@ -34,27 +43,43 @@ func Load(environ []string, paths ...string) (*Config, error) {
 // LoadConsul returns the consul block that environ alone gives, for a program that only
 // talks to Consul. Other variables are not looked at. Any error is an *Error.
 func LoadConsul(environ []string) (Consul, error) {
-	s := sources{parser: hclparse.NewParser()}
-	c := newChecker(newEnvironment(environ), false)
+	c := newChecker(newEnvironment(environ, nil), nil, false)
 	consul := c.consul(rawConsul{})
-	return consul, s.problems(c.diags)
+	return consul, new(sources).problems(c.diags)
 }
 
 // Parse reads a complete configuration from src. Only error texts use the filename. Any
 // error is an *Error.
 func Parse(filename string, src []byte) (*Config, error) {
-	s := sources{parser: hclparse.NewParser()}
-	s.parse(filename, src)
+	s := newSources(nil)
+	text, err := textfile.ReadAll(bytes.NewReader(src), maxSize)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", filename, err)
+	}
+	s.addText(filename, text, err)
 	return s.config()
 }
 
 // sources collects the files of one configuration and their problems.
 type sources struct {
-	parser *hclparse.Parser
-	env    environment
-	names  []string // of the parsed files, in order
-	bodies []hcl.Body
-	diags  hcl.Diagnostics
+	environ []string
+	env     environment
+	read    map[string]bool // the variables that env() has read
+	reader  *bounded.Reader
+	order   map[string]int    // of the files, from 1
+	skipped map[string]string // why a file in a directory was not read
+	size    int               // of all files; more than maxSize ends the reading
+	files   map[string]*hcl.File
+	diags   hcl.Diagnostics
+}
+
+func newSources(environ []string) *sources {
+	s := &sources{
+		environ: environ, env: newEnvironment(environ, nil),
+		read: map[string]bool{}, order: map[string]int{}, skipped: map[string]string{},
+	}
+	s.reader = bounded.NewReader(reflect.TypeFor[rawConfig](), newScope(func(name string) { s.read[name] = true }))
+	return s
 }
 
 func (s *sources) add(path string) {
@@ -69,49 +94,30 @@ func (s *sources) add(path string) {
 	}
 }
 
-func (s *sources) addDir(dir string) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		s.unreadable(err)
-		return
-	}
-	found := false
-	for _, entry := range entries {
-		name := entry.Name()
-		if entry.IsDir() || filepath.Ext(name) != ".hcl" || strings.HasPrefix(name, ".") {
-			continue
-		}
-		found = true
-		s.addFile(filepath.Join(dir, name))
-	}
-	if !found && s.env[VIPsVariable] == "" {
-		s.fail("Empty directory", fmt.Sprintf("The directory %s contains no file named *.hcl.", dir), nil)
-	}
-}
-
 func (s *sources) addFile(path string) {
-	path = filepath.Clean(path)
-	if slices.Contains(s.names, path) {
-		return
+	if path = filepath.Clean(path); s.order[path] == 0 && !s.exceeded() {
+		text, err := textfile.Read(path, maxSize)
+		s.addText(path, text, err)
 	}
-	src, err := os.ReadFile(path)
-	if err != nil {
-		s.unreadable(err)
-		return
-	}
-	s.parse(path, src)
 }
 
-func (s *sources) parse(name string, src []byte) {
-	if !utf8.Valid(src) {
-		s.fail("Not a text file", fmt.Sprintf("The file %s is not UTF-8 text.", name), nil)
-		return
+// addText adds the result of reading a file.
+func (s *sources) addText(name string, text []byte, err error) {
+	s.order[name] = len(s.order) + 1
+	s.size += len(text)
+	switch _, large := errors.AsType[*textfile.SizeError](err); {
+	case large || s.size > maxSize:
+		s.size = maxSize + 1
+		s.fail("Limit exceeded", fmt.Sprintf("The size limit for all files together is %d MiB, and %s exceeds it.", maxSize>>20, name), nil)
+	case err != nil:
+		s.unreadable(err)
+	default:
+		s.diags = append(s.diags, s.reader.Add(name, text)...)
 	}
-	file, diags := s.parser.ParseHCL(src, name)
-	s.names = append(s.names, name)
-	s.bodies = append(s.bodies, file.Body)
-	s.diags = append(s.diags, diags...)
 }
+
+// exceeded reports whether the configuration is past a limit, and gets no more work.
+func (s *sources) exceeded() bool { return s.size > maxSize || s.reader.Exceeded() }
 
 func (s *sources) unreadable(err error) {
 	s.fail("Cannot read the configuration", err.Error()+".", err)
@@ -125,8 +131,16 @@ func (s *sources) fail(summary, detail string, cause error) {
 // config checks the collected files as one body, even if some are missing or broken,
 // so that one run reports all problems.
 func (s *sources) config() (*Config, error) {
-	cfg, diags := s.check(hcl.MergeBodies(s.bodies))
-	if err := s.problems(slices.Concat(s.diags, diags)); err != nil {
+	if s.exceeded() {
+		return nil, s.problems(s.diags)
+	}
+	bodies, files, diags := s.reader.Parse()
+	if s.files, s.diags = files, append(s.diags, diags...); s.exceeded() {
+		return nil, s.problems(s.diags)
+	}
+	cfg, diags := s.check(hcl.MergeBodies(bodies))
+	diags = slices.Concat(s.diags, diags, s.skippedFiles(), misspeltVariables(s.environ, s.read))
+	if err := s.problems(diags); err != nil {
 		return nil, err
 	}
 	cfg.Warnings = warnings(s.sorted(diags))
@@ -136,10 +150,10 @@ func (s *sources) config() (*Config, error) {
 // check checks the body with the environment. A variable that is no valid setting, but that
 // a file reads with env(), is the file's own: the body is checked again without it.
 func (s *sources) check(body hcl.Body) (*Config, hcl.Diagnostics) {
-	env := maps.Clone(s.env)
+	env := newEnvironment(s.environ, s.read)
 	var own hcl.Diagnostics
 	for {
-		c := newChecker(env, !s.diags.HasErrors())
+		c := newChecker(env, s.read, !s.diags.HasErrors())
 		cfg := c.config(body)
 		names := c.ownVariables()
 		if len(names) == 0 {
@@ -158,7 +172,13 @@ func (s *sources) problems(diags hcl.Diagnostics) error {
 		return nil
 	}
 	diags = slices.DeleteFunc(diags, func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
-	return &Error{Diagnostics: s.sorted(diags), files: s.parser.Files()}
+	diags = s.sorted(diags)
+	for i, diag := range diags {
+		if diag.Subject != nil && s.files[diag.Subject.Filename] != nil {
+			diags[i] = withHint(diag, s.files[diag.Subject.Filename].Bytes)
+		}
+	}
+	return &Error{Diagnostics: diags, files: s.files}
 }
 
 // sorted sorts diags by position and removes the repeated ones.
@@ -176,7 +196,7 @@ func (s *sources) compare(a, b *hcl.Diagnostic) int {
 		return cmp.Compare(btoi(a.Subject != nil), btoi(b.Subject != nil))
 	}
 	return cmp.Or(
-		cmp.Compare(slices.Index(s.names, a.Subject.Filename), slices.Index(s.names, b.Subject.Filename)),
+		cmp.Compare(s.order[a.Subject.Filename], s.order[b.Subject.Filename]),
 		cmp.Compare(a.Subject.Filename, b.Subject.Filename),
 		cmp.Compare(a.Subject.Start.Byte, b.Subject.Start.Byte),
 		cmp.Compare(a.Summary, b.Summary),

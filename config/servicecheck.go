@@ -188,10 +188,12 @@ func checkNames(names []string) ([]string, string) {
 	if len(names) == 0 {
 		return nil, ""
 	}
-	for i, name := range names {
-		if slices.Contains(names[:i], name) {
+	seen := make(map[string]bool, len(names))
+	for _, name := range names {
+		if seen[name] {
 			return nil, fmt.Sprintf("%q is listed twice.", name)
 		}
+		seen[name] = true
 	}
 	return names, ""
 }

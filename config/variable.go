@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -10,6 +11,8 @@ import (
 	"github.com/agext/levenshtein"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 const (
@@ -30,17 +33,65 @@ const (
 type environment map[string]string
 
 // newEnvironment picks the settings of "NAME=value" entries. As in the process's own
-// environment, the first of several entries counts.
-func newEnvironment(environ []string) environment {
+// environment, the first of several entries counts. It trims all but the verbatim ones.
+func newEnvironment(environ []string, verbatim map[string]bool) environment {
 	e := environment{}
 	for _, entry := range environ {
 		name, text, _ := strings.Cut(entry, "=")
-		_, twice := e[name]
-		if text != "" && !twice && strings.HasPrefix(name, variablePrefix) && !strings.HasPrefix(name, hookPrefix) {
+		if _, twice := e[name]; twice || !strings.HasPrefix(name, variablePrefix) || strings.HasPrefix(name, hookPrefix) {
+			continue
+		}
+		set := text != ""
+		if !verbatim[name] {
+			text, set = trimVariable(name, text)
+		}
+		if set {
 			e[name] = text
 		}
 	}
 	return e
+}
+
+// trimVariable returns the value of a variable, and whether it is set. The socket is the only
+// key for which an empty value means something, so its variable has words for that.
+func trimVariable(name, text string) (value string, set bool) {
+	value = setting.Trim(text)
+	if name == SocketVariable && (strings.EqualFold(value, "off") || value == "" && strings.ContainsAny(text, `"'`)) {
+		return "", true
+	}
+	return value, value != ""
+}
+
+// Getenv returns a variable CONSUL_VIP_... of the process as [Load] reads it: without blanks and
+// quotes around it. It returns "" if the variable is not set, or turns the socket off.
+func Getenv(name string) string {
+	value, _ := trimVariable(name, os.Getenv(name))
+	return value
+}
+
+// readsVariable reports whether an attribute comes from a variable that a file also reads with env().
+// Such a variable is a setting only in its exact spelling: with any other it is the file's own,
+// and a more lenient reading would change the meaning of the configuration.
+func (c *checker) readsVariable(a *hcl.Attribute) bool {
+	return isVariable(a.NameRange) && c.read[a.NameRange.Filename]
+}
+
+// misspeltVariables warns of variables that would be settings if their names were in upper case.
+func misspeltVariables(environ []string, read map[string]bool) (diags hcl.Diagnostics) {
+	for _, entry := range environ {
+		name, _, _ := strings.Cut(entry, "=")
+		meant := strings.ToUpper(setting.Trim(name))
+		if strings.HasPrefix(name, variablePrefix) || !strings.HasPrefix(meant, variablePrefix) || read[name] {
+			continue
+		}
+		if slices.ContainsFunc(variables(), func(v variable) bool { return v.name == meant }) {
+			diags = append(diags, &hcl.Diagnostic{
+				Severity: hcl.DiagWarning, Summary: "Ignored variable", Subject: variableRange(name).Ptr(),
+				Detail: fmt.Sprintf("%q has no effect. Did you mean %s?", name, meant),
+			})
+		}
+	}
+	return diags
 }
 
 // complete returns raw, which is a block of the language, with the keys from the
@@ -73,10 +124,15 @@ func (e environment) vips() (blocks []rawVIP) {
 	if !ok {
 		return nil
 	}
-	for i, text := range strings.Split(list, ",") {
+	// Blanks do not separate: in "10.77.0.100 255.255.255.0" the netmask would become an address.
+	texts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == '\n' })
+	if texts = slices.DeleteFunc(texts, func(text string) bool { return setting.Trim(text) == "" }); len(texts) == 0 {
+		texts = []string{list} // for the error
+	}
+	for i, text := range texts {
 		at := variableRange(VIPsVariable)
 		at.Start.Byte = i // for the order of the problems
-		blocks = append(blocks, rawVIP{Address: strings.TrimSpace(text), AddressRange: at})
+		blocks = append(blocks, rawVIP{Address: setting.Trim(text), AddressRange: at})
 	}
 	return blocks
 }
@@ -93,7 +149,7 @@ func (e environment) unknown() (diags hcl.Diagnostics) {
 		diags = append(diags, &hcl.Diagnostic{
 			Severity: hcl.DiagError,
 			Summary:  "Unknown variable",
-			Detail:   "No setting has this name." + likely(name, known) + " No file reads it with env() either.",
+			Detail:   "No setting has this name." + likely(strings.ToUpper(name), known) + " No file reads it with env() either.",
 			Subject:  &at,
 		})
 	}

@@ -123,7 +123,6 @@ func TestBadVariables(t *testing.T) {
 		{"MAX_ARP_RATE=14", "between 15 and 10000"},
 		{"MAX_ARP_RATE=15.5", "not an integer"},
 		{"CONSUL_ADDRESS=ftp://x", "not the address of a Consul agent"},
-		{"CONSUL_TOKEN_FILE= ", "The file name is empty."},
 		{"CONSUL_PREFIX=a//b", "not a key prefix"},
 		{"CONSUL_SERVICE=a.b", "not a service name"},
 		{"CONSUL_SESSION_TTL=30", `Did you mean "30s"?`},
@@ -144,7 +143,10 @@ func TestBadVariables(t *testing.T) {
 		{"VIP_ANNOUNCE_JITTER=10s", "less than interval (10s)"},
 
 		{"VIPS=10.77.0.100,fd77::/64", `"fd77::/64" is the subnet-router anycast address`},
-		{"VIPS=10.77.0.100,", `"" is not an IP address`},
+		{"VIPS=,", `"," is not an IP address`},
+		{"VIPS=10.77.0.100 255.255.255.0", "with commas between them"},
+		{"VIPS=10.77.0.100/255.0.255.0", "is not a netmask"},
+		{"log_level=info", "Did you mean CONSUL_VIP_LOG_LEVEL?"},
 		{"VIPS=10.77.0.100,10.77.0.100/24", "10.77.0.100 is already defined at CONSUL_VIP_VIPS."},
 
 		{"LOG_LEVL=debug", "Did you mean CONSUL_VIP_LOG_LEVEL?"},
@@ -191,7 +193,7 @@ it with env() either.
 
 CONSUL_VIP_VIP_PRIORITY: Error: Unsuitable value type
 
-Unsuitable value: a number is required
+Unsuitable value: a number is required, but the value is "many". Use a number.
 
 `, text)
 	require.Contains(t, inFile, "test.hcl:3:14: Error: Invalid takeover")
@@ -242,7 +244,7 @@ func TestLoadConsul(t *testing.T) {
 // any environment.
 func FuzzVariables(f *testing.F) {
 	for _, seed := range []string{
-		oneVIP, oneVIP + ",fd77::100/64\nCONSUL_VIP_LOG_JSON=1", "CONSUL_VIP_VIPS=,\nCONSUL_VIP_X=y",
+		oneVIP, oneVIP + ",fd77::100/64\nCONSUL_VIP_LOG_JSON=1", "CONSUL_VIP_VIPS=,\nCONSUL_VIP_X=y", oneVIP + "\nCONSUL_VIP_VIP_PRIORITY=1e99999999",
 		oneVIP + "\nCONSUL_VIP_VIP_TAKEOVER=strict\nCONSUL_VIP_HOST_CHECK_MISSES=3",
 		oneVIP + "\nCONSUL_VIP_CONSUL_CHECK_TTL=20s\nCONSUL_VIP_VIP_DEAD_MAN=25s\nCONSUL_VIP_VIP_PRIORITY=1e2",
 		oneVIP + "\nCONSUL_VIP_VIP_ANNOUNCE_INTERVAL=1s\nCONSUL_VIP_VIP_ANNOUNCE_JITTER=999ms",
@@ -250,9 +252,6 @@ func FuzzVariables(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, environ string) {
-		if huge.MatchString(environ) {
-			t.Skip("huge number")
-		}
 		cfg, err := config.Load(strings.Split(environ, "\n"))
 		if err == nil {
 			requireSound(t, cfg)

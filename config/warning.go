@@ -8,7 +8,7 @@ import (
 
 // Warning describes a setting that is valid, but needless or unwise.
 type Warning struct {
-	// Position is file:line:column, or the name of an environment variable.
+	// Position is file:line:column, the name of a file, or the name of an environment variable.
 	Position string
 	// Summary names the problem in a few words. Detail explains it and its remedy, in
 	// complete sentences.

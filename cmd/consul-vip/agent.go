@@ -91,7 +91,7 @@ func (c *agentCommand) Run(args []string) int {
 }
 
 // addressesInEnvironment reports whether a configuration needs no file.
-func addressesInEnvironment() bool { return os.Getenv(config.VIPsVariable) != "" }
+func addressesInEnvironment() bool { return config.Getenv(config.VIPsVariable) != "" }
 
 // serve runs the agent until a signal or a failure ends it, and returns the exit
 // code. It passes the caught signals on to the agent; SIGHUP reads files again.

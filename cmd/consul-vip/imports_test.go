@@ -16,7 +16,7 @@ const (
 	inCmd  = "cmd/consul-vip/internal/"
 	public = " config announcer netif lease lease/state lease/consul lease/operator"
 	// Every other package may import the leaves.
-	leaves = "internal/clock internal/failurelog internal/latest internal/liveness internal/printable internal/textfile"
+	leaves = "internal/clock internal/failurelog internal/latest internal/liveness internal/printable internal/setting internal/textfile"
 )
 
 // arrows lists every package of the binary but the leaves, and what each may import.
@@ -37,13 +37,15 @@ var arrows = map[string]string{
 	"hook":           "command config",
 	"command":        "",
 	"keepalived":     "config",
-	"config":         "",
+	"config":         "config/internal/bounded",
 	"announcer":      "",
 	"netif":          "",
 	"lease":          "lease/state lease/consul",
 	"lease/operator": "lease/state lease/consul",
 	"lease/consul":   "lease/state",
 	"lease/state":    "",
+
+	"config/internal/bounded": "",
 }
 
 // TestImports holds what the binary really imports against arrows: it has nothing that is meant for tests

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -55,7 +54,7 @@ func (c *statusCommand) flags(out io.Writer) *statusFlags {
 	f.BoolVar(&f.json, "json", false, "print JSON")
 	f.BoolVar(&f.watch, "watch", false, "keep running and show every change")
 	f.BoolVar(&f.local, "local", false, "query this host's agent instead of Consul")
-	f.StringVar(&f.socket, "socket", cmp.Or(os.Getenv(config.SocketVariable), config.DefaultSocket), "with -local: the `path` of the agent's socket")
+	f.StringVar(&f.socket, "socket", cmp.Or(config.Getenv(config.SocketVariable), config.DefaultSocket), "with -local: the `path` of the agent's socket")
 	return f
 }
 
