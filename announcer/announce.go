@@ -103,7 +103,7 @@ func (s Schedule) pause(step int) time.Duration {
 // neighbor advertisement, until ctx ends: at once, four more times within 4.4 s, and then
 // once every interval. No pause is longer than an interval. A receive from again starts
 // over; again may be nil. Frames that MayAnnounce forbids are dropped, frames that cannot be
-// sent are dropped and logged.
+// sent are dropped and logged. With [Options.Budget], the pauses grow as far as the budget needs.
 //
 // Announce returns nil when ctx ends and ErrClosed when the Wire ends. The error wraps
 // ErrUnsupportedFamily for an address of another family; a schedule that makes no sense is
@@ -119,10 +119,13 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 		if err := schedule.check(); err != nil {
 			return fmt.Errorf("announce %s: %w", addr, err)
 		}
-		sent, err := w.announceOnce(ctx, a, step)
+		sent, err := w.announceOnce(ctx, a, step, again)
 		switch {
 		case ctx.Err() != nil:
 			return nil
+		case errors.Is(err, errInterrupted):
+			step = 0
+			continue
 		case err != nil && (a.Count > 0 || !errors.Is(err, ErrNotSent)):
 			return err
 		}
@@ -148,7 +151,12 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 
 // announceOnce sends the frames of announcement number step, also if one of them cannot
 // be sent. It reports whether any was.
-func (w *Wire) announceOnce(ctx context.Context, a Announcement, step int) (sent bool, unsent error) {
+func (w *Wire) announceOnce(ctx context.Context, a Announcement, step int, again <-chan struct{}) (sent bool, unsent error) {
+	ctx, end, err := w.reserveAnnouncement(ctx, &a, step, again)
+	if err != nil {
+		return false, err
+	}
+	defer end()
 	var from net.HardwareAddr // of all; it may change between two frames
 	var all []Outbound
 	frames := func(own net.HardwareAddr) []Outbound {

@@ -45,7 +45,9 @@ const echoSpacing = 2 * time.Millisecond
 var errAbandoned = errors.New("the echo was not sent")
 
 // notAsked reports whether an error says that an echo was not sent, but the next may be.
-func notAsked(err error) bool { return errors.Is(err, ErrNotSent) || errors.Is(err, errAbandoned) }
+func notAsked(err error) bool {
+	return errors.Is(err, ErrNotSent) || errors.Is(err, errAbandoned) || errors.Is(err, errOverBudget)
+}
 
 // An echo is a request for a host's own address, sent from an address of this host. It must
 // not be a probe from 0.0.0.0 or ::, because a host that probes for its own address at that
@@ -301,6 +303,11 @@ func (n *neighbor) watch(w latest.Wake) (stop func()) {
 // been received already. The ordinal is that of the first caller that shares it. The
 // error wraps ErrNotSent, or is errAbandoned, ErrClosed or the cause of ctx.
 func (w *Wire) echo(ctx context.Context, n *neighbor, ordinal int) (*echo, error) {
+	ctx, end, err := w.reserve(ctx, demand{lane: checkLane, frames: 1}) // first, or those who join would wait too
+	if err != nil {
+		return nil, err
+	}
+	defer end()
 	e, before, first := n.join()
 	if first {
 		w.sendEcho(ctx, n, ordinal, e, before)

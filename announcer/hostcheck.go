@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -109,7 +110,11 @@ func (w *Wire) CheckHost(ctx context.Context, c HostCheckConfig, changed func(Ho
 	defer func() { h.follow(Canary{Wire: w}) }()
 	defer h.weigh(0)
 	for {
-		err := h.once(ctx)
+		reserved, end, err := h.reserveInterval(ctx)
+		if err == nil {
+			err = h.once(reserved)
+			end()
+		}
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -364,6 +369,11 @@ const splitTime = 3 * greetPause
 // cutOff reports whether the other members fell silent together with the host, and have been since half of
 // the misses.
 func (h *hostCheck) cutOff() bool {
+	if h.wire.budget != nil { // a member that drops pings was not greeted before, and may have been there
+		return len(h.witnesses.countingOthers()) > 0 && !slices.ContainsFunc(h.witnesses.countingOthers(), func(n *neighbor) bool {
+			return n.lastSeen().After(h.halfway)
+		})
+	}
 	together := max(splitTime, (rarer+1)*h.config.Interval) + 2*h.config.Interval // answers may have got lost before
 	return h.witnesses.cutOff(h.state.Since.Add(-together), h.halfway)
 }

@@ -2,7 +2,6 @@ package announcer
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -138,7 +137,7 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 	err := w.transmit(ctx, 0, func(own net.HardwareAddr) Outbound {
 		return w.protocol.probe(to, own, canary.Source, canary.Addr, netip.Addr{})
 	})
-	if errors.Is(err, ErrNotSent) {
+	if notAsked(err) {
 		iv.void = true
 		return nil
 	}

@@ -125,7 +125,9 @@ func (w *Wire) greet(ctx context.Context, n *neighbor) (byARP bool, err error) {
 // their own rates. A ping that cannot be sent is like one that got lost: the caller turns to ARP.
 func (w *Wire) sendPing(to net.HardwareAddr, source, addr netip.Addr) {
 	request := pingMessage{source: source, destination: addr}
-	_ = w.pings.Send(Outbound{To: to, Payload: request.encode(uint16(w.sequence.Add(1)))})
+	if w.pings.Send(Outbound{To: to, Payload: request.encode(uint16(w.sequence.Add(1)))}) == nil {
+		w.sent.add(pingFrame)
+	}
 }
 
 // logDropped logs, once for each host, that pings for one of its addresses have no answers.

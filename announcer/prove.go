@@ -110,7 +110,8 @@ type ProofConfig struct {
 // use is then unknown. Else it wraps ErrUnsupportedFamily, or is ErrClosed or the cause
 // of ctx.
 //
-// All calls of a Wire share its rate limit, and their requests to the same host.
+// All calls of a Wire share its rate limit, and their requests to the same host. With [Options.Budget] they run one
+// at a time.
 func (w *Wire) Prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	addr, err := w.supported(c.Addr)
 	if err != nil {
@@ -121,6 +122,11 @@ func (w *Wire) Prove(ctx context.Context, c ProofConfig) (Proof, error) {
 		wire: w, config: c, addr: addr, end: began.Add(c.Timeout),
 		suspects: w.suspectsOf(c), added: latest.NewWake(), done: make(chan struct{}),
 	}
+	end, err := w.beginProof(ctx) // the owners' lifetimes, which Timeout stands for, run meanwhile
+	if err != nil {
+		return Proof{}, err
+	}
+	defer end()
 	l := w.listenAll(addr, p.record)
 	defer l.Close()
 	if err := p.run(ctx); err != nil {
@@ -143,6 +149,7 @@ type proving struct {
 	mu          sync.Mutex // guards all following fields
 	suspects    []*suspect
 	broadcastAt time.Time // the last one
+	answeredAt  time.Time // the last answer of a suspect
 	proof       Proof
 	proved      bool
 }
@@ -210,6 +217,7 @@ func (p *proving) record(c Claim) {
 // answered counts an answer of s. p.mu is locked.
 func (p *proving) answered(s *suspect, mac net.HardwareAddr) {
 	s.answers++
+	p.answeredAt = time.Now()
 	s.mac, s.cleared = mac, false
 	if s.kind == lead {
 		s.kind = owner
@@ -251,8 +259,12 @@ func (p *proving) clear(s *suspect, by ProofBy) (ok bool) {
 // answered a broadcast since, or that was long ago. No other broadcast follows, so this ends.
 // It reports whether there are any. p.mu is locked.
 func (p *proving) reopen() (reopened bool) {
+	now := time.Now()
+	if p.wire.budget != nil { // rounds are so slow that two silent suspects would outdate each other for ever
+		now = p.answeredAt
+	}
 	for _, s := range p.suspects {
-		if s.doubted || (s.clearedBy != ProvedByAnswer && time.Since(s.clearedAt) > maxSilence) {
+		if s.doubted || (s.clearedBy != ProvedByAnswer && now.Sub(s.clearedAt) > maxSilence) {
 			s.doubted, s.cleared, reopened = false, false, true
 			s.news.Set()
 		}

@@ -170,6 +170,11 @@ func (p *proving) inTurn(ctx context.Context, s *suspect) (finding, error) {
 			return void, context.Cause(ctx)
 		}
 	}
+	ctx, end, err := p.reserveRound(ctx, s)
+	if err != nil {
+		return void, err
+	}
+	defer end()
 	answers := s.pinger.count()
 	f, err := p.round(ctx, s)
 	if s.silent = f != owned && f != letGo; s.silent && p.stillPinged(s, answers) {
@@ -282,6 +287,8 @@ func (p *proving) send(ctx context.Context, s *suspect, to net.HardwareAddr) (se
 	case err == nil:
 		s.unsentSince = time.Time{}
 		return true, nil
+	case errors.Is(err, errOverBudget):
+		return false, nil
 	case !errors.Is(err, ErrNotSent):
 		return false, err
 	case s.unsentSince.IsZero():

@@ -14,6 +14,6 @@ func (w *Wire) Unanswered(ctx context.Context, source netip.Addr, h Host) bool {
 	heardSince := func(t time.Time) bool {
 		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return w.HeardSince(mac, t) })
 	}
-	heard, sent := w.asks(ctx, w.neighborsAmong(Witnesses{Others: []Host{h}}, source), heardSince)
+	heard, sent := w.asks(w.withoutFrames(ctx), w.neighborsAmong(Witnesses{Others: []Host{h}}, source), heardSince)
 	return sent && !heard && len(h.MACs) > 0 && ctx.Err() == nil
 }

@@ -63,6 +63,13 @@ type Options struct {
 	// its own.
 	Tally *Tally
 
+	// Sent counts the frames that were sent, also by other wires. May be nil.
+	Sent *Sent
+
+	// Budget limits the ARP or neighbor discovery frames of this and other wires of the family. With it, a host
+	// check needs Pings. Nil: only the limit of 10,000 frames a second applies.
+	Budget *Budget
+
 	// Logger gets one line when receiving, sending or Own starts to fail, and one
 	// when it works again. Nil: nothing is logged.
 	Logger hclog.Logger
@@ -77,12 +84,16 @@ type Wire struct {
 	pings    Socket  // nil: the Wire does not ping
 	groups   *groups // nil: the segment has none
 	pacer    *pacer
+	budget   *Budget         // may be nil
+	open     context.Context // ends when the Wire is closed
+	shut     context.CancelFunc
 	router   func() bool
 	own      func(net.HardwareAddr) (bool, error)
 	log      hclog.Logger
 
 	mac       atomic.Pointer[net.HardwareAddr]
 	tally     *Tally
+	sent      *Sent
 	loop      *liveness.Loop
 	listeners subscribers[*Listener]
 	handovers subscribers[*Handover]
@@ -162,6 +173,8 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 		pings:     o.Pings,
 		router:    o.Router,
 		pacer:     newPacer(),
+		budget:    o.Budget,
+		sent:      cmp.Or(o.Sent, new(Sent)),
 		own:       o.Own,
 		log:       o.Logger,
 		tally:     cmp.Or(o.Tally, new(Tally)),
@@ -173,6 +186,7 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 		lookingUp: failurelog.New(o.Logger, "looking up this host's MACs"),
 		joining:   failurelog.New(o.Logger, "joining the group of an address"),
 	}
+	w.open, w.shut = context.WithCancel(context.Background())
 	w.SetHardwareAddr(mac)
 	return w
 }
@@ -200,6 +214,7 @@ func (w *Wire) Run(ctx context.Context) error {
 // Close closes the socket and ends every Announce, Prove, CheckHost and MeasureLoss with
 // ErrClosed. It may be called more than once.
 func (w *Wire) Close() error {
+	w.shut()
 	w.pacer.close()
 	err := w.sock.Close()
 	if w.pings != nil {
@@ -319,7 +334,7 @@ func (w *Wire) lookUp(mac net.HardwareAddr) (bool, error) {
 
 // transmit waits for the frame's turn and sends it. It calls encode at that moment,
 // so the frame carries the current MAC. The error wraps ErrNotSent if the kernel
-// refused the frame; any other error means that ctx or the Wire ended before the
+// refused the frame, or is errOverBudget; any other error means that ctx or the Wire ended before the
 // frame's turn, and the frame will not be sent.
 func (w *Wire) transmit(ctx context.Context, ordinal int, encode func(own net.HardwareAddr) Outbound) error {
 	return w.transmitIf(ctx, ordinal, nil, encode)
@@ -328,13 +343,20 @@ func (w *Wire) transmit(ctx context.Context, ordinal int, encode func(own net.Ha
 // transmitIf is transmit, but it drops the frame without an error if maySend, called
 // when the frame has its turn, returns false. A nil maySend allows every frame.
 func (w *Wire) transmitIf(ctx context.Context, ordinal int, maySend func() bool, encode func(own net.HardwareAddr) Outbound) error {
+	ctx, end, err := w.reserve(ctx, demand{lane: checkLane, frames: 1})
+	if err != nil {
+		return err
+	}
+	defer end()
 	tried := false
-	err := w.pacer.do(ctx, ordinal, func() error {
+	err = w.pacer.do(ctx, ordinal, func() error {
 		if maySend != nil && !maySend() {
 			return nil
 		}
-		tried = true
-		return w.sock.Send(encode(*w.mac.Load()))
+		return w.spend(ctx, func() error {
+			tried = true
+			return w.send(encode)
+		})
 	})
 	if !tried {
 		return err
@@ -344,6 +366,17 @@ func (w *Wire) transmitIf(ctx context.Context, ordinal int, maySend func() bool,
 		w.heard.refused()
 		return fmt.Errorf("%w: %w", ErrNotSent, err)
 	}
+	return nil
+}
+
+// send sends a frame, and counts it.
+func (w *Wire) send(encode func(own net.HardwareAddr) Outbound) error {
+	own := *w.mac.Load()
+	frame := encode(own)
+	if err := w.sock.Send(frame); err != nil {
+		return err
+	}
+	w.sent.add(w.protocol.kindOf(frame, own))
 	return nil
 }
 

@@ -225,6 +225,9 @@ const (
 // and waits 60 ms at most, or longer if this process is late or was paused. Unlike in a proof, every
 // station counts, because nobody's silence is to be judged.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
+	if w.budget != nil {
+		return w.witnessedByPing(ctx, w.neighborsAmong(ws, source))
+	}
 	heard, _ := w.asks(ctx, w.neighborsAmong(ws, source), func(since time.Time) bool { return w.LastHeard().After(since) })
 	return heard
 }
@@ -265,14 +268,9 @@ func (w *Wire) asks(ctx context.Context, ns []*neighbor, answered func(since tim
 		return true, true
 	}
 	for windows, silent := 0, 0; silent < askedTimes && windows < mostWindows; windows++ {
-		asked := time.Now()
-		for _, n := range ns[:min(len(ns), mostAsked)] {
-			w.ping(n) // to learn whether it drops them
-			_, err := w.echo(ctx, n, urgentOrdinal)
-			if err != nil && !notAsked(err) {
-				return false, sent
-			}
-			sent = sent || err == nil
+		asked, some, err := w.askOnce(ctx, w.askedIn(windows, ns))
+		if sent = sent || some; err != nil {
+			return false, sent
 		}
 		select {
 		case <-time.After(answerWindow):
@@ -287,4 +285,24 @@ func (w *Wire) asks(ctx context.Context, ns []*neighbor, answered func(since tim
 		}
 	}
 	return false, sent
+}
+
+// askOnce sends an echo to each of some hosts. It returns when it began to send, and whether any was sent. The
+// error is ErrClosed or the cause of ctx.
+func (w *Wire) askOnce(ctx context.Context, ns []*neighbor) (asked time.Time, sent bool, err error) {
+	ctx, end, err := w.reserve(ctx, demand{lane: checkLane, frames: len(ns)})
+	if err != nil {
+		return asked, false, err
+	}
+	defer end()
+	asked = time.Now()
+	for _, n := range ns {
+		w.ping(n) // to learn whether it drops them
+		_, err := w.echo(ctx, n, urgentOrdinal)
+		if err != nil && !notAsked(err) {
+			return asked, sent, err
+		}
+		sent = sent || err == nil
+	}
+	return asked, sent, nil
 }

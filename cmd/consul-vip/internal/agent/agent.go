@@ -128,6 +128,7 @@ func RunOn(ctx context.Context, o Options, m Machine) error {
 // assemble creates an agent and what it depends on. It starts nothing.
 func assemble(m Machine, o Options) *agent {
 	c, metrics, frames := o.Config.Consul, status.NewMetrics(o.Version), new(announcer.Tally)
+	sent, limit := new(announcer.Sent), newARPCap(o.Config.MaxARPRate)
 	keeper := lease.New(lease.Config{
 		Client:     o.Client,
 		Prefix:     c.Prefix,
@@ -149,6 +150,8 @@ func assemble(m Machine, o Options) *agent {
 				Router: func() bool { return m.Host.Router(ifi.Name) },
 				Loop:   m.Loops.Add(fmt.Sprintf("wire %s %s", ifi.Name, f)),
 				Tally:  frames,
+				Sent:   sent,
+				Budget: limit.budgets[f],
 				Logger: o.Logger.Named("announcer").With("interface", ifi.Name),
 			})
 		})
@@ -157,7 +160,7 @@ func assemble(m Machine, o Options) *agent {
 		m.Program = command.Run
 	}
 	hooks := hook.New(o.Logger.Named("hook"), m.Program)
-	return newAgent(m, o, parts{leaseKeeper{keeper}, hooks, open, metrics, frames, o.Client.Failures})
+	return newAgent(m, o, parts{leaseKeeper{keeper}, hooks, open, metrics, frames, sent, o.Client.Failures, limit})
 }
 
 // parts are what an agent is assembled from. Tests replace the first three.
@@ -167,7 +170,9 @@ type parts struct {
 	open     func(*net.Interface) link.Wire
 	metrics  *status.Metrics
 	frames   *announcer.Tally // received on all links
+	sent     *announcer.Sent  // on all links
 	failures *consul.Failures // of requests to Consul
+	arpCap   *arpCap
 }
 
 // newAgent returns an agent without addresses: a start is a reload from that state.
@@ -182,7 +187,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	a.noLink = link.New(&net.Interface{}, nil)
 	a.links = link.NewSet(link.Config{
 		OpenWire: p.open, Identity: m.Host.Identity, Keys: p.keeper.State, Spawn: a.background.spawn, Log: a.log,
-		Addresses: func(l *link.Link) int { return len(a.vipsOn(l)) },
+		Addresses: func(l *link.Link) int { return len(a.vipsOn(l)) }, MaxARPRate: empty.MaxARPRate,
 	})
 	a.hosts = hostwatch.New(p.keeper, a.watched, a.background.spawn, a.log)
 	a.reporter = &reporter{
@@ -194,6 +199,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
 	}
 	a.env = vip.NewEnv(m.Host, p.keeper, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
+	a.env.Capped = empty.MaxARPRate > 0
 	return a
 }
 

@@ -157,6 +157,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 	tick := time.NewTicker(loopWatchdog / 4)
 	defer tick.Stop()
 	keys, keysChanged := a.keeper.State()
+	a.arpCap.follow(keys, a.keeper.Node(), a.log)
 	for reason == nil || len(a.slots) > 0 {
 		var err error
 		alive.Turn(loopWatchdog)
@@ -178,6 +179,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			before := keys
 			if keys, keysChanged = a.keeper.State(); keys != before {
 				a.hosts.Invalidate()
+				a.arpCap.follow(keys, a.keeper.Node(), a.log)
 			}
 		case <-a.hosts.UpdateDue():
 			a.onVerdicts(a.hosts.Update())

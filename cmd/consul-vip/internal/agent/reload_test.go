@@ -52,7 +52,7 @@ func TestPlan(t *testing.T) {
 func TestPlanCoversEveryKey(t *testing.T) {
 	from := fixture.Config(t, "", "10.0.0.1")
 	restarts := map[string]string{
-		"LogJSON": "log_json", "NodeName": "node_name", "Socket": "socket", "HTTP": "http",
+		"LogJSON": "log_json", "NodeName": "node_name", "Socket": "socket", "HTTP": "http", "MaxARPRate": "max_arp_rate",
 		"Consul.Address": "consul.address", "Consul.TokenFile": "consul.token_file", "Consul.Prefix": "consul.prefix",
 		"Consul.Service": "consul.service", "Consul.SessionTTL": "consul.session_ttl", "Consul.CheckTTL": "consul.check_ttl",
 	}
@@ -88,7 +88,7 @@ func alter(t *testing.T, field reflect.Value) {
 		field.SetBool(!field.Bool())
 	case reflect.String:
 		field.SetString(field.String() + "-other")
-	case reflect.Int32, reflect.Int64:
+	case reflect.Int, reflect.Int32, reflect.Int64:
 		field.SetInt(field.Int() + 1)
 	case reflect.Struct:
 		alter(t, field.Field(0))

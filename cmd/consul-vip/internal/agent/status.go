@@ -117,6 +117,7 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	}
 	c := &s.Counters
 	c.Frames, c.ConsulErrors, c.Hooks = map[string]uint64{}, map[string]uint64{}, map[string]status.Runs{}
+	c.FramesSent = r.sent.Counts()
 	for verdict, n := range r.frames.Counts() {
 		c.Frames[strings.ReplaceAll(strings.ToLower(verdict.String()), " ", "_")] = n
 	}

@@ -41,6 +41,9 @@ func logWorstCases(log hclog.Logger, cfg *config.Config) {
 		checking = checking && v.Takeover != config.TakeoverStrict && v.HostCheck.Misses > 0
 		slowest = max(slowest, v.HostCheck.Interval*time.Duration(v.HostCheck.Misses))
 	}
+	if cfg.MaxARPRate > 0 && bound {
+		proving, slowest = proving+logCapCost(log, cfg), slowest+cappedCheck
+	}
 	deadMan += kernelSlack
 	detected := cfg.Consul.CheckTTL
 	if detected == 0 {

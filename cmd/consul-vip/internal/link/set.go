@@ -27,9 +27,10 @@ type Config struct {
 	Identity func(ifindex int) (netif.Identity, error)
 	Keys     func() (*leasestate.State, <-chan struct{})
 	// Spawn starts a goroutine, whose error is a failure of the agent.
-	Spawn     func(func(context.Context) error) (stop context.CancelFunc)
-	Addresses func(*Link) int // for the log
-	Log       hclog.Logger
+	Spawn      func(func(context.Context) error) (stop context.CancelFunc)
+	Addresses  func(*Link) int // for the log
+	MaxARPRate int             // for the description
+	Log        hclog.Logger
 }
 
 // Set is the links that are open. It belongs to one goroutine.
@@ -187,7 +188,7 @@ func (s *Set) DeadEnds() {
 // Describe returns what the other members read about this host. An unusable link has no addresses: as a
 // witness that never answers, it would make them wait for a dead owner's TTL.
 func (s *Set) Describe() leasestate.Owner {
-	var d peer.Description
+	d := peer.Description{MaxARPRate: s.MaxARPRate}
 	for _, l := range s.links {
 		state, _ := l.state.Get()
 		described := peer.DescribedLink{Interface: l.Name, MACs: peer.FormatMACs(state.Identity.MACs)}
@@ -197,7 +198,7 @@ func (s *Set) Describe() leasestate.Owner {
 		d.Links = append(d.Links, described)
 	}
 	slices.SortFunc(d.Links, func(a, b peer.DescribedLink) int { return cmp.Compare(a.Interface, b.Interface) })
-	encoded, _ := leasestate.NewOwner(d) // cannot fail: all fields are text
+	encoded, _ := leasestate.NewOwner(d) // cannot fail: all fields are text or numbers
 	return encoded
 }
 

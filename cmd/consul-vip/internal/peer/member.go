@@ -12,7 +12,8 @@ import (
 
 // Description is the host of a member: the fields of the member key that package lease does not know.
 type Description struct {
-	Links []DescribedLink `json:"links,omitempty"`
+	Links      []DescribedLink `json:"links,omitempty"`
+	MaxARPRate int             `json:"max_arp_rate,omitempty"`
 }
 
 // DescribedLink is a link of an instance that has, or may get, addresses.

@@ -35,7 +35,7 @@ func TestHostOfAnOwner(t *testing.T) {
 
 // The subnet of eth0 is a part of the one of eth1: only the addresses there can be asked on eth1.
 func TestMemberOnASegmentInALargerSubnet(t *testing.T) {
-	d := Description{[]DescribedLink{
+	d := Description{Links: []DescribedLink{
 		{"eth0", []string{"02:00:00:00:00:02"}, prefixes("10.0.0.2/24"), netip.MustParseAddr("fe80::2")},
 		{"eth1", []string{"02:00:00:00:00:12"}, prefixes("10.0.1.2/16"), netip.MustParseAddr("fe80::12")},
 	}}
@@ -56,7 +56,7 @@ func TestMemberOnASegmentInALargerSubnet(t *testing.T) {
 // The host of a member is known also between two sessions: it may claim an address under the next one.
 func TestMemberWithoutASession(t *testing.T) {
 	keys := leasestate.NewKeys("p")
-	d, err := leasestate.NewOwner(Description{[]DescribedLink{{Interface: "eth0", MACs: []string{"02:00:00:00:00:33"}}}})
+	d, err := leasestate.NewOwner(Description{Links: []DescribedLink{{Interface: "eth0", MACs: []string{"02:00:00:00:00:33"}}}})
 	require.NoError(t, err)
 	for _, session := range []string{"s3", ""} {
 		m := leasestate.Member{Node: "h3", Session: "s3", Owner: d}
@@ -83,7 +83,7 @@ func TestAFloatingGatewayIsNoWitness(t *testing.T) {
 		{"s2", "fd77::1", announcer.IPv6, netip.Addr{}},
 	} {
 		k := leasestate.NewKeys("p")
-		d, err := leasestate.NewOwner(Description{[]DescribedLink{{Interface: "eth0", Addrs: prefixes("10.0.0.33/24")}}})
+		d, err := leasestate.NewOwner(Description{Links: []DescribedLink{{Interface: "eth0", Addrs: prefixes("10.0.0.33/24")}}})
 		require.NoError(t, err)
 		keys := leasestate.New(k, api.KVPairs{
 			{Key: k.Lock(test.vip), Session: test.session},

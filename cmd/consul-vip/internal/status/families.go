@@ -52,6 +52,8 @@ var families = []family{
 		ofVIP(func(v *Address) float64 { return number(v.Contested) })},
 	{"frames_total", counter, []string{"verdict"}, "Frames received on all interfaces with floating addresses, by what they were.",
 		func(s *Snapshot, add adder) { addAll(s.Counters.Frames, add) }},
+	{"frames_sent_total", counter, []string{"kind"}, "Frames that the agent has sent, without its kernel's answers: announcement, probe (other ARP or neighbor discovery), handover and ping.",
+		func(s *Snapshot, add adder) { addAll(s.Counters.FramesSent, add) }},
 	{"hold_seconds", gauge, nil, "Time for which addresses may be held without another answer of Consul; 0 without a session.",
 		func(s *Snapshot, add adder) { add(s.Hold.Seconds()) }},
 	{"hook_runs_total", counter, []string{"hook", "result"}, "Runs of the hook, by result: success or failure.",

@@ -42,6 +42,7 @@ type Snapshot struct {
 type Counters struct {
 	HostCheckMisses map[string]uint64 // by node
 	Frames          map[string]uint64 // received, by verdict
+	FramesSent      map[string]uint64 // by kind
 	ConsulErrors    map[string]uint64 // by operation
 	Hooks           map[string]Runs   // by name
 	Reloads         Runs

@@ -26,6 +26,7 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 		if end.Handover != nil {
 			record = *end.Handover
 		}
+		transferred = transferred && record.At == nil // otherwise the record follows the unbind, and replaces the frames
 	}
 	v.alive.Turn(activeWatchdog)
 	defer v.alive.Wait()

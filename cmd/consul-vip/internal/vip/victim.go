@@ -16,6 +16,9 @@ import (
 // or a silent witness, also delays a proof.
 const missTimeout = time.Second
 
+// cappedMissTimeout is the same if the miss waits for its frames, behind the announcements of the victim's addresses.
+const cappedMissTimeout = 6 * time.Second
+
 // victim is the owner from which this host has stolen the lock.
 type victim struct {
 	node string
@@ -68,7 +71,11 @@ func (v *VIP) unheard(n *victim) bool {
 // awaitMiss is stillDead, but waits for the next miss if the latest one is old: Consul or this process was
 // slow. One miss serves all addresses of the host, and a proof only one.
 func (v *VIP) awaitMiss(ctx context.Context, n *victim) bool {
-	ctx, cancel := context.WithTimeout(ctx, missTimeout)
+	timeout := missTimeout
+	if v.Capped {
+		timeout = cappedMissTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for ctx.Err() == nil && v.unheard(n) {
 		_, missed := n.dead.Silent.Get()

@@ -62,6 +62,8 @@ func (c *currentState) MarshalText() ([]byte, error) { return []byte(c.String())
 
 // Env is what the VIPs of a process share.
 type Env struct {
+	Capped bool // max_arp_rate is set, so frames may have to wait
+
 	kernel     Kernel
 	locks      Locks
 	hooks      Hooks
@@ -77,7 +79,7 @@ type Env struct {
 
 // NewEnv returns the environment for the VIPs of a process.
 func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, history *status.History) Env {
-	return Env{k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}}
+	return Env{false, k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}}
 }
 
 // VIP is one floating address on this node.

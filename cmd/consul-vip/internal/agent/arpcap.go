@@ -1,0 +1,85 @@
+package agent
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// arpCap keeps this host within its share of max_arp_rate. The zero arpCap is no limit.
+type arpCap struct {
+	rate    int
+	budgets map[announcer.Family]*announcer.Budget
+
+	rotates bool // as it was logged last; owned by the loop
+}
+
+func newARPCap(rate int) *arpCap {
+	if rate == 0 {
+		return &arpCap{}
+	}
+	return &arpCap{rate: rate, budgets: map[announcer.Family]*announcer.Budget{
+		announcer.IPv4: announcer.NewBudget(), announcer.IPv6: announcer.NewBudget(),
+	}}
+}
+
+// follow derives the share of a node from the keys, which may be nil.
+func (c *arpCap) follow(keys *leasestate.State, node string, log hclog.Logger) {
+	if c.rate == 0 || keys == nil {
+		return
+	}
+	hosts, holders := senders(keys)
+	share := announcer.ShareOf(c.rate, placeOf(node, hosts), placeOf(node, holders))
+	for _, b := range c.budgets {
+		b.SetShare(share)
+	}
+	if share.Rotates() && !c.rotates {
+		log.Warn("max_arp_rate is too low for all hosts to probe at once, they probe in rotation", "max_arp_rate", c.rate, "hosts", len(hosts))
+	}
+	c.rotates = share.Rotates()
+}
+
+// senders returns the nodes that may send frames, and those of them that hold locks. A former member counts, because
+// it may still run and not know. So does an owner that has left the members and is giving its locks away.
+func senders(keys *leasestate.State) (hosts, holders []string) {
+	holding := map[string]bool{}
+	for _, l := range keys.Locks {
+		if l.Session != "" && l.Record.Session == l.Session && !l.Record.Unbound {
+			holding[l.Record.Node] = true
+		}
+	}
+	holders = slices.Sorted(maps.Keys(holding))
+	hosts = slices.Concat(holders, slices.Collect(maps.Keys(keys.Members)), slices.Collect(maps.Keys(keys.Former)))
+	slices.Sort(hosts)
+	return slices.Compact(hosts), holders
+}
+
+func placeOf(node string, nodes []string) announcer.Place {
+	return announcer.Place{Index: slices.Index(nodes, node), Of: len(nodes)}
+}
+
+// cappedCheck is how much longer a host check takes with a cap: its last three misses are a second apart.
+const cappedCheck = 3 * time.Second
+
+// logCapCost logs how long max_arp_rate makes takeovers last if three hosts share it, and returns the time for the
+// proofs of all addresses.
+func logCapCost(log hclog.Logger, cfg *config.Config) time.Duration {
+	addrs := map[announcer.Family]int{}
+	for _, v := range cfg.VIPs {
+		if !v.Unbound {
+			addrs[announcer.Of(v.Addr())]++
+		}
+	}
+	most := max(addrs[announcer.IPv4], addrs[announcer.IPv6])
+	share := announcer.ShareOf(cfg.MaxARPRate, announcer.Place{Of: 1}, announcer.Place{Of: 1})
+	each, all := share.ProofTime(1).Round(100*time.Millisecond), share.ProofTime(most).Round(100*time.Millisecond)
+	log.Info("max_arp_rate makes takeovers slower", "max_arp_rate", cfg.MaxARPRate, "frames_per_second", share.Frames,
+		"proof_of_each_address", each.String(), "proof_of_all", all.String(), "announcement_of_all", share.AnnouncementTime(most).String())
+	return all
+}
