@@ -112,6 +112,7 @@ type exit struct {
 func newCluster(seed uint64) *cluster {
 	draw := rand.New(rand.NewPCG(seed, 0))
 	base := drawConfig(draw)
+	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
 	// Hosts measure the links between all of them: one cluster of seven costs as much as ten of
 	// three.
 	hosts := pick(draw, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 7)

@@ -85,6 +85,7 @@ func drawPriorities(draw *rand.Rand, base config.Config) *config.Config {
 			v.Priority = pick(draw, 50, 100, 100, 150)
 		}
 		cfg.VIPs = append(cfg.VIPs, v)
+		placeGroup(&cfg, len(cfg.VIPs)-1)
 	}
 	return &cfg
 }

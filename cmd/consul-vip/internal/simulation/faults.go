@@ -234,6 +234,7 @@ func init() {
 	}
 	kinds = append(kinds, operatorFaults...)
 	kinds = append(kinds, reloadFaults...)
+	kinds = append(kinds, groupFaults...)
 	kinds = append(kinds, serviceFaults...)
 }
 

@@ -43,6 +43,7 @@ func reconfigureAddress(c *cluster, f fault) func() {
 	apply := func(cfg *config.Config) {
 		i := slices.IndexFunc(cfg.VIPs, func(v config.VIP) bool { return v.Addr() == addr })
 		change(&cfg.VIPs[i], rand.New(rand.NewPCG(seed, 0)))
+		placeGroup(cfg, i)
 	}
 	if draw.IntN(3) == 0 && len(c.addrs) > 1 {
 		apply = func(cfg *config.Config) { removeVIP(cfg, addr) }

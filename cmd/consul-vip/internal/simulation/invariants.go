@@ -238,7 +238,7 @@ func (c *cluster) checkExits(round []fault) (unasked int) {
 }
 
 // checkOthers checks a round whose faults all concern one address: processes end only as
-// often as those faults explain, and if none ends, no other address moves.
+// often as those faults explain, and if none ends, no address moves but those of its group.
 func (c *cluster) checkOthers(round []fault, before map[netip.Addr]int, exits int) {
 	if len(round) == 0 || slices.ContainsFunc(round, func(f fault) bool { return !f.kind.address }) {
 		return
@@ -258,7 +258,8 @@ func (c *cluster) checkOthers(round []fault, before map[netip.Addr]int, exits in
 	}
 	moves := c.moves()
 	for i, v := range c.base.VIPs {
-		if exits == 0 && i != round[0].addr && v.PreemptDelay == 0 && moves[v.Addr()] != before[v.Addr()] {
+		concerned := i == round[0].addr || (v.Group != "" && v.Group == c.base.VIPs[round[0].addr].Group)
+		if exits == 0 && !concerned && v.PreemptDelay == 0 && moves[v.Addr()] != before[v.Addr()] {
 			c.violate("%s moved because of another address", v.Addr())
 		}
 	}

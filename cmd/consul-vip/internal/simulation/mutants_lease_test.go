@@ -56,4 +56,16 @@ var leaseMutations = []mutation{
 		"if l.Ineligible == nil && l.UnfitIneligible {", "if false {",
 		"contends for", "service|move|pause",
 	},
+	{
+		"a group that is apart stays so",
+		"lease/state/gather.go",
+		"case home >= 0:", "case false:",
+		"a group is apart", "group changed|move|pause",
+	},
+	{
+		"the pin of an address does not concern its group",
+		"lease/state/state.go",
+		"	s.findGroupPins()\n", "",
+		"belongs elsewhere", "move|drain|pause",
+	},
 }

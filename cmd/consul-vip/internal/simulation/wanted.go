@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -112,7 +111,7 @@ func (c *cluster) wrongOwner(addr netip.Addr, members map[string]state.Member) s
 	case len(w.willing) == 0 && !slices.Contains(w.able, owner):
 		return fmt.Sprintf("%s has %s, which it must not have", owner.name, addr)
 	}
-	return c.wrongRank(addr, owner, w, members) + c.wrongHooks(addr, owner)
+	return c.apart(addr, owner, w) + c.wrongRank(addr, owner, w, members) + c.wrongHooks(addr, owner)
 }
 
 // wanted is where an address may be.
@@ -131,10 +130,7 @@ func (w wanted) answers(owner *host) string {
 
 // wanted returns where configurations, services and operators want an address.
 func (c *cluster) wanted(addr netip.Addr) (w wanted) {
-	pin := ""
-	if pair := c.consul.Get(c.keys.Pin(addr.String())); pair != nil {
-		pin = strings.TrimSpace(string(pair.Value))
-	}
+	pin := c.pinOf(addr)
 	if pin == state.Nobody {
 		return w
 	}
