@@ -33,7 +33,10 @@ service "consul-vip" {
 #   service "traefik" { policy = "read" }
 
 # The agent reads the node name and the settings of the local Consul agent. It changes
-# none of them, and needs no rule for nodes.
+# none of them, and needs no rule for nodes. With this optional one, a copy of a live
+# machine is recognized at once, and also while the original's agent restarts:
+#
+#   node_prefix "" { policy = "read" }
 agent_prefix "" {
   policy = "read"
 }

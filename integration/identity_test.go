@@ -26,21 +26,44 @@ func nameConfigured(s *scene) {
 	s.Contains(s.succeed(h1, "undrain"), "web may take addresses again")
 }
 
-// h3 boots as a copy of the owner's machine.
 func hostCopied(s *scene) {
 	owner, twin := s.startOn(config{}, s.Servers[:2]...)[0], s.Servers[2]
-	tenure, agent := s.tenure(owner), s.Cluster.Of(twin)
-	s.NoError(agent.Kill())
-	s.NoError(agent.Wipe())
-	s.NoError(agent.Rename(owner.Host.Name))
-	s.NoError(agent.Start())
-	defer func() { s.NoError(agent.Kill()) }()
+	tenure := s.tenure(owner)
+	s.bootAsCopy(twin, owner.Host)
 
 	p := s.start(twin, config{})
 	s.exits(p, 1, soon)
 	s.Contains(p.String(), fmt.Sprintf("is another machine, at %s", owner.Host.ConsulAddr))
 	s.Contains(s.fail(twin, "drain").stderr, "h1 is an instance on another machine")
 	tenure.unbroken()
+}
+
+// TestCopyWithShippedPolicy has a token that may not read the catalog, so only the member key shows the original.
+func TestCopyWithShippedPolicy(t *testing.T) {
+	cluster := lab.Clients.Cluster()
+	cluster.Token = managementToken
+	s := newAccessScene(t, ownLab(t, cluster))
+	_, token := s.grant(example(t, "acl-policy.hcl"))
+	owner, twin := s.startOn(withToken(token.SecretID), s.Servers[0])[0], s.Servers[2]
+	tenure := s.tenure(owner)
+	s.bootAsCopy(twin, owner.Host)
+
+	p := s.start(twin, withToken(token.SecretID))
+	s.await(mentions(p, "another machine has this node name"))
+	s.pass(calm)
+	tenure.unbroken()
+	s.Empty(rules(p))
+}
+
+// bootAsCopy runs a host's Consul agent with another host's node name and a new node ID, until the end of the test.
+func (s *scene) bootAsCopy(twin, original *lab.Host) {
+	s.t.Helper()
+	agent := s.Cluster.Of(twin)
+	s.NoError(agent.Kill())
+	s.NoError(agent.Wipe())
+	s.NoError(agent.Rename(original.Name))
+	s.NoError(agent.Start())
+	s.t.Cleanup(func() { s.NoError(agent.Kill()) })
 }
 
 // The Consul agent of h2, a drained standby, restarts as h2b.

@@ -90,7 +90,7 @@ func TestReloadRefused(t *testing.T) {
 }
 
 // TestReloadMovesToAnotherInterface moves the address to another interface and
-// back. Then that interface goes, which would end an instance that still used it.
+// back. Then that interface goes, which must not concern the address any more.
 func TestReloadMovesToAnotherInterface(t *testing.T) {
 	s := newScene(t)
 	p := s.startOn(config{}, s.Servers[0])[0]

@@ -13,7 +13,8 @@
 //
 // The session is renewed every sixth of its TTL and at least every 5 s, and up to twice a
 // second if the TTL is hardly longer than the check's. If it ends, every hold ends and the
-// Keeper creates a new one.
+// Keeper creates a new one. Before each, it reads the node name again, and destroys the sessions
+// of this machine's previous process, but never those of another machine with the same name.
 //
 // Three answers prove three different things:
 //

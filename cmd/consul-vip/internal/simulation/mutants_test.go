@@ -259,6 +259,18 @@ var reloadMutations = []mutation{
 		"has priority", "reconfigured|refused|move|pause",
 	},
 	{
+		"an interface that is back is not found",
+		"cmd/consul-vip/internal/agent/locate.go",
+		"		s.moveTo(to)\n", "		if p.link.Missing == nil {\n			s.moveTo(to)\n		}\n",
+		"contends for", "interface deleted|move",
+	},
+	{
+		"a deleted interface ends the process",
+		"cmd/consul-vip/internal/agent/links.go",
+		"if !link.Gone(err) {", "if err != nil {",
+		"which no recent fault explains", "interface deleted|move",
+	},
+	{
 		"the end of one address closes the link of the others",
 		"cmd/consul-vip/internal/agent/links.go",
 		"if s.vip.Link() == l || (s.next != nil && s.next.link == l) {", "if s.next != nil && s.next.link == l {",
