@@ -38,7 +38,7 @@ type pinger struct {
 
 // answer is called by the ping reader.
 func (g *pinger) answer(mac net.HardwareAddr) {
-	if g.host.Has(mac) {
+	if len(g.host.MACs) == 0 || g.host.Has(mac) {
 		g.answers.Add(1)
 	}
 }

@@ -2,7 +2,7 @@
 // the host's other programs. It changes nothing.
 //
 // [Gather] reads the [Facts], and [Examine] applies the checks, which are pure. [Warn] logs the findings of
-// the same checks at the agent's start. The package starts no goroutine.
+// the same checks at the agent's start. Gather joins the goroutines that ping other hosts.
 package doctor
 
 import (
@@ -31,6 +31,7 @@ var checks = []check{
 	{"sysctls", sysctls, ""},
 	{"listeners", listeners, ""},
 	{"witness", witness, ""},
+	{"icmp", icmp, ""},
 	{"networkd", networkd, ""},
 	{"sandbox", sandbox, ""},
 	{"consul", consulAnswers, ""},

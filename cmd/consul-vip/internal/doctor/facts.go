@@ -24,6 +24,7 @@ type Facts struct {
 	Addrs        []netip.Addr     // of all interfaces that are up, except loopback and the floating ones
 	Listeners    []netip.AddrPort // TCP sockets that listen on a floating address
 	Sysctls      Sysctls
+	Pings        []Pinged
 	Programs     []Program // of the checks and hooks
 	Sandbox      *Sandbox  // nil if systemd does not run the agent
 
@@ -69,6 +70,7 @@ func Gather(ctx context.Context, cfg *config.Config, connect func() (*consul.Cli
 	if err := f.readHost(); err != nil {
 		return nil, err
 	}
+	f.readPings(ctx)
 	f.Sandbox = unitSandbox(ctx)
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
 	return f, nil

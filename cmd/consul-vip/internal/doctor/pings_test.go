@@ -1,0 +1,37 @@
+package doctor
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer"
+)
+
+func TestICMP(t *testing.T) {
+	pinged := func(sent, answered int, err error) func(*Facts) {
+		return func(f *Facts) {
+			f.Pings = []Pinged{{Name: "h2", Count: announcer.PingCount{Sent: sent, Answered: answered}, Err: err}}
+		}
+	}
+	expect(t, "icmp", map[string]situation{
+		"answered":     {pinged(20, 20, nil), OK, "answered by h2"},
+		"one got lost": {pinged(20, 19, nil), OK, "answered by h2"},
+		"limited":      {pinged(20, 7, nil), Warning, "h2 drops or limits ICMP: it answered 7 of 20"},
+		"dropped":      {pinged(20, 0, nil), Warning, "answered 0 of 20"},
+		"dead":         {pinged(0, 0, nil), Skipped, "no answer to ARP"},
+		"no socket":    {pinged(0, 0, errors.New("not permitted")), Skipped, "not permitted"},
+	})
+}
+
+func TestPingTargets(t *testing.T) {
+	f := healthy()
+	f.Links[0].Identity.Gateway = ip("10.77.0.1")
+	var names []string
+	for _, p := range f.pingTargets(f.Links[0], announcer.IPv4) {
+		names = append(names, p.Name)
+	}
+	require.Equal(t, []string{"the gateway 10.77.0.1", "h2 at 10.77.0.12", "h3 at 10.77.0.13"}, names)
+	require.Empty(t, f.pingTargets(f.Links[0], announcer.IPv6), "no address of that family floats")
+}
