@@ -13,12 +13,17 @@ const (
 	ConsulTLSPort = 8501
 )
 
+// MaxHosts is the most hosts that can serve addresses in a lab.
+const MaxHosts = 20
+
 // ClusterConfig says how a cluster is set up. In the zero value, each of h1, h2 and h3
 // has a server, and Consul uses the segment of the floating addresses.
 type ClusterConfig struct {
 	// ClientAgents has client agents on h1, h2 and h3, and the servers on machines of
 	// their own.
 	ClientAgents bool
+	// Hosts is the number of hosts that serve addresses, at most [MaxHosts]. 0 means three.
+	Hosts int
 	// ConsulNetwork gives Consul a network of its own: every machine has a second
 	// interface for it, and the servers' own machines have only that one.
 	ConsulNetwork bool

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -24,11 +25,14 @@ type Hosts struct {
 
 // addHosts adds the machines of a lab to the segment.
 func (s *segment) addHosts() (hosts Hosts, err error) {
-	if hosts.Servers, err = s.addThree("h", 0, attachment{service: true, consul: true}); err != nil {
+	if s.config.Hosts > MaxHosts {
+		return Hosts{}, fmt.Errorf("%d hosts: a lab has at most %d", s.config.Hosts, MaxHosts)
+	}
+	if hosts.Servers, err = s.addSeveral("h", cmp.Or(s.config.Hosts, 3), 0, attachment{service: true, consul: true}); err != nil {
 		return Hosts{}, err
 	}
 	if s.config.ClientAgents {
-		if hosts.ConsulServers, err = s.addThree("c", 20, attachment{consul: true}); err != nil {
+		if hosts.ConsulServers, err = s.addSeveral("c", 3, MaxHosts, attachment{consul: true}); err != nil {
 			return Hosts{}, err
 		}
 	}
@@ -49,10 +53,10 @@ func (s *segment) addHosts() (hosts Hosts, err error) {
 	return hosts, nil
 }
 
-// addThree adds three hosts with these first parts of their names and numbers.
-func (s *segment) addThree(name string, number byte, to attachment) ([]*Host, error) {
+// addSeveral adds n hosts with these first parts of their names and numbers.
+func (s *segment) addSeveral(name string, n int, number byte, to attachment) ([]*Host, error) {
 	var hosts []*Host
-	for i := byte(1); i <= 3; i++ {
+	for i := byte(1); int(i) <= n; i++ {
 		h, err := s.addHost(fmt.Sprintf("%s%d", name, i), number+i, to)
 		if err != nil {
 			return nil, err
