@@ -60,6 +60,7 @@ func TestFilesAndPrograms(t *testing.T) {
 		"cmd/consul-vip/import.go",
 		"cmd/consul-vip/internal/command/command.go",
 		"cmd/consul-vip/internal/daemon/holders.go",
+		"cmd/consul-vip/internal/doctor/readadvertise.go",
 		"cmd/consul-vip/internal/doctor/readhost.go",
 		"cmd/consul-vip/internal/doctor/readsystemd.go",
 		"cmd/consul-vip/internal/keepalived/include.go",

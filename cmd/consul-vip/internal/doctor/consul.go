@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -28,7 +29,7 @@ func consulAnswers(f *Facts) []Finding {
 	switch err := f.ConsulErr; {
 	case f.Consul != nil && f.KeysErr == nil:
 		return ok("node %s in datacenter %s", f.Consul.NodeName, f.Consul.Datacenter)
-	case consul.MayLackPermission(err), len(f.Lacking) > 0:
+	case consul.MayLackPermission(err), consul.MayLackPermission(f.KeysErr), len(f.Lacking) > 0:
 		return ok("answers, but refuses this token")
 	case err == nil:
 		finding.Fix = "check that the Consul agent has joined, and that the servers have a leader: consul operator raft list-peers"
@@ -98,7 +99,7 @@ func consulDetects(bind, addr netip.Addr) bool {
 }
 
 // consulBind finds a Consul agent that chooses its address itself: it starts only if there is exactly one
-// candidate. Its API does not say whether advertise_addr is set, but it must be if there is no such candidate.
+// candidate, or it has an advertise_addr, as it must if what it advertises is no candidate.
 func consulBind(f *Facts, a *consul.Agent) []Finding {
 	switch {
 	case a.Remote != "":
@@ -119,7 +120,7 @@ func consulBind(f *Facts, a *consul.Agent) []Finding {
 	switch {
 	case len(f.Config.VIPs) == 0:
 		return skipped("Consul binds to all addresses, and the floating ones are unknown")
-	case len(rivals) == 0 || !slices.Contains(own, a.Advertise):
+	case len(rivals) == 0 || f.Advertises || !slices.Contains(own, a.Advertise):
 		return ok("no floating address competes with %s, which Consul advertises", a.Advertise)
 	}
 	kind := "private IPv4"
@@ -128,7 +129,7 @@ func consulBind(f *Facts, a *consul.Agent) []Finding {
 	}
 	finding := Finding{
 		Status: Problem, Found: fmt.Sprintf("Consul binds to all addresses, and would find %s beside %s", list(rivals), a.Advertise),
-		Cost: fmt.Sprintf(`unless advertise_addr is set, which its API does not show, Consul does not start again on the owner: "Multiple %s addresses found"`, kind),
+		Cost: fmt.Sprintf(`unless it has an advertise_addr, Consul does not start again on the owner: "Multiple %s addresses found"`, kind),
 		Fix:  fmt.Sprintf("bind_addr = %q", a.Advertise), Where: consulConfiguration,
 	}
 	if len(own) > 1 { // it has advertise_addr, or an interface such as docker0 came later
@@ -186,11 +187,11 @@ func consulSessions(f *Facts, a *consul.Agent) (findings []Finding) {
 
 func permissions(f *Facts) (findings []Finding) {
 	const cost = "an agent with this token takes no address, or loses those that it has"
-	switch {
+	switch refused := cmp.Or(f.ConsulErr, f.KeysErr); {
 	case errors.Is(f.ACLErr, consul.ErrUnknownToken):
 		return []Finding{{Status: Problem, Found: f.ACLErr.Error(), Cost: cost, Fix: "create a token with examples/acl-policy.hcl, and name its file with -token-file"}}
-	case f.ACLErr != nil && consul.MayLackPermission(f.ConsulErr):
-		return []Finding{{Status: Problem, Found: f.ConsulErr.Error(), Cost: cost, Fix: "give the token the rules of examples/acl-policy.hcl"}}
+	case len(f.Lacking) == 0 && consul.MayLackPermission(refused):
+		return []Finding{{Status: Problem, Found: refused.Error(), Cost: cost, Fix: "give the token the rules of examples/acl-policy.hcl"}}
 	case f.ACLErr != nil:
 		return skipped("the token's permissions are unknown")
 	}

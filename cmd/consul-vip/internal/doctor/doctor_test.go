@@ -121,7 +121,7 @@ func TestHost(t *testing.T) {
 	})
 	lacks := errors.New("missing capability")
 	expect(t, "capabilities", map[string]situation{
-		"no agent":        {func(f *Facts) { f.Capabilities = lacks; f.join() }, Problem, "setcap"},
+		"no agent":        {func(f *Facts) { f.Capabilities = lacks; f.join() }, Problem, "systemd unit"},
 		"beside an agent": {func(f *Facts) { f.Capabilities = lacks }, OK, "running agent"},
 		"the unit":        {func(f *Facts) { f.Capabilities, f.Sandbox = lacks, &Sandbox{Network: true}; f.join() }, OK, "unit"},
 		"a changed unit":  {func(f *Facts) { f.Sandbox = new(Sandbox); f.join() }, Problem, "AmbientCapabilities="},
@@ -200,6 +200,7 @@ func TestConsul(t *testing.T) {
 		"the default":      {byDefault, Problem, "bind_addr = \"10.77.0.11\"\n"},
 		"a public address": {binds("0.0.0.0", "10.77.0.11", "203.0.113.5/32"), OK, ""},
 		"another family":   {binds("0.0.0.0", "10.77.0.11", vip6+"/128"), OK, ""},
+		"advertise_addr":   {func(f *Facts) { byDefault(f); f.Advertises = true }, OK, ""},
 		"behind NAT":       {binds("0.0.0.0", "10.1.1.1"), OK, ""},
 		"unbound":          {func(f *Facts) { byDefault(f); f.Config.VIPs[0].Unbound = true }, OK, ""},
 		"beside Docker":    {func(f *Facts) { byDefault(f); f.Addrs = append(f.Addrs, ip("172.17.0.1")) }, Warning, "bind_addr"},
@@ -228,8 +229,9 @@ func TestConsul(t *testing.T) {
 		"dev":           {func(f *Facts) { f.Consul.Dev = true }, Warning, "data_dir"},
 	})
 	expect(t, "acl", map[string]situation{
-		"unknown": {func(f *Facts) { f.ACLErr = consul.ErrUnknownToken }, Problem, "not known"},
-		"lacking": {func(f *Facts) { f.Lacking = []consul.Permission{{Resource: "service", Access: "read", Segment: "web"}} }, Problem, "\nservice \"web\" { policy = \"read\" }\n"},
+		"unknown":     {func(f *Facts) { f.ACLErr = consul.ErrUnknownToken }, Problem, "not known"},
+		"unexplained": {func(f *Facts) { f.Consul, f.ConsulErr = nil, api.StatusError{Code: 403} }, Problem, "acl-policy.hcl"},
+		"lacking":     {func(f *Facts) { f.Lacking = []consul.Permission{{Resource: "service", Access: "read", Segment: "web"}} }, Problem, "\nservice \"web\" { policy = \"read\" }\n"},
 	})
 }
 
@@ -254,8 +256,9 @@ func TestMembers(t *testing.T) {
 		}, Warning, "10s on h2"},
 	})
 	expect(t, "node-name", map[string]situation{
-		"taken": {func(f *Facts) { f.join(twin) }, Problem, "02:00:00:00:00:03"},
-		"free":  {func(f *Facts) { f.join() }, OK, ""},
+		"taken":  {func(f *Facts) { f.join(twin) }, Problem, "02:00:00:00:00:03"},
+		"a copy": {func(f *Facts) { f.Namesake = ip("10.77.0.12") }, Problem, "another machine, at 10.77.0.12"},
+		"free":   {func(f *Facts) { f.join() }, OK, ""},
 	})
 }
 

@@ -30,10 +30,13 @@ type Facts struct {
 
 	Consul    *consul.Agent // nil if unknown
 	ConsulErr error         // why it is unknown
-	Lacking   []consul.Permission
-	ACLErr    error             // why Lacking is unknown
-	Keys      *leasestate.State // nil if unknown
-	KeysErr   error
+	// Advertises: the Consul agent is known to have an advertise_addr.
+	Advertises bool
+	Namesake   netip.Addr // of another machine that is in the catalog under the agent's node name
+	Lacking    []consul.Permission
+	ACLErr     error             // why Lacking is unknown
+	Keys       *leasestate.State // nil if unknown
+	KeysErr    error
 
 	Nomad    *Nomad // nil if this host has no client, or it is unknown
 	NomadErr error
@@ -71,7 +74,7 @@ func Gather(ctx context.Context, cfg *config.Config, connect func() (*consul.Cli
 		return nil, err
 	}
 	f.readPings(ctx)
-	f.Sandbox = unitSandbox(ctx)
+	f.Listeners, f.Sandbox = readListeners(f.floatingSet()), unitSandbox(ctx)
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
 	return f, nil
 }
@@ -100,6 +103,15 @@ func (f *Facts) floating() (addrs []netip.Addr) {
 		}
 	}
 	return addrs
+}
+
+// floatingSet is floating as a set.
+func (f *Facts) floatingSet() map[netip.Addr]bool {
+	set := map[netip.Addr]bool{}
+	for _, addr := range f.floating() {
+		set[addr] = true
+	}
+	return set
 }
 
 // floating returns the addresses of the link that keep accepts.

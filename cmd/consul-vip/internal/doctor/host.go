@@ -53,7 +53,7 @@ func capabilities(f *Facts) []Finding {
 	case f.Capabilities != nil:
 		return []Finding{{
 			Status: Problem, Found: "this user lacks CAP_NET_ADMIN or CAP_NET_RAW", Cost: "if this user starts it, " + cost,
-			Fix: `sudo setcap cap_net_admin,cap_net_raw+ep "$(command -v consul-vip)"`,
+			Fix: "start the agent by its systemd unit or Nomad job, which grant both, or as root",
 		}}
 	}
 	return ok("this user has CAP_NET_ADMIN and CAP_NET_RAW")

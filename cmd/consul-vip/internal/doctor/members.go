@@ -20,8 +20,15 @@ func ofKeys(run func(*Facts) []Finding) func(*Facts) []Finding {
 	}
 }
 
-// nodeName finds another host that is a member under this host's name.
+// nodeName finds another machine that is a node or a member under this host's name.
 func nodeName(f *Facts) []Finding {
+	const cost = "an agent on this host takes no address"
+	if f.Namesake.IsValid() {
+		return []Finding{{
+			Status: Problem, Found: fmt.Sprintf("Consul's node %s is another machine, at %s", f.Consul.NodeName, f.Namesake),
+			Cost: cost, Fix: `node_name = "NAME"`, Where: consulConfiguration,
+		}}
+	}
 	links := leasestate.Described[peer.Description](f.Keys, f.node()).Links
 	for _, l := range f.Links {
 		for _, described := range links {
@@ -35,7 +42,7 @@ func nodeName(f *Facts) []Finding {
 	}
 	return []Finding{{
 		Status: Problem, Found: fmt.Sprintf("the member %s has other MACs than this host: %s", f.node(), list(links[0].MACs)),
-		Cost: "an agent on this host takes no address", Fix: "give this host a node_name of its own, in Consul or in consul-vip",
+		Cost: cost, Fix: "give this host a node_name of its own, in Consul or in consul-vip",
 	}}
 }
 

@@ -29,7 +29,8 @@ func nomad(f *Facts) []Finding {
 	case len(f.Config.VIPs) == 0:
 		return skipped("this host's addresses are unknown")
 	}
-	floats := func(a NomadAddr) bool { return slices.Contains(f.floating(), a.Addr) }
+	floating := f.floatingSet()
+	floats := func(a NomadAddr) bool { return floating[a.Addr] }
 	defaults := filter(f.Nomad.Addrs, func(a NomadAddr) bool { return a.Network == "default" })
 	own, taken := filter(defaults, func(a NomadAddr) bool { return !floats(a) }), filter(defaults, floats)
 	switch {
@@ -76,8 +77,9 @@ func nomadFirst(f *Facts, own NomadAddr, happened bool) Finding {
 	if happened {
 		finding.Found = fmt.Sprintf("Nomad started while this host had %s, and takes that for the host's first address", addrs)
 	}
+	floating := f.floatingSet()
 	for _, a := range f.Nomad.Addrs {
-		shared := func(b NomadAddr) bool { return b.Network == a.Network && slices.Contains(f.floating(), b.Addr) }
+		shared := func(b NomadAddr) bool { return b.Network == a.Network && floating[b.Addr] }
 		if a.Network != "default" && a.Addr == own.Addr && !slices.ContainsFunc(f.Nomad.Addrs, shared) {
 			finding.Status, finding.Cost = Warning, "ports without a host_network get the floating address"
 			finding.Fix, finding.Where = fmt.Sprintf("host_network = %q", a.Network), "the ports of the jobs"

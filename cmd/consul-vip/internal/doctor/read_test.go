@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -67,6 +68,25 @@ func TestReadPrograms(t *testing.T) {
 	require.Len(t, programs, 2)
 	for _, p := range programs {
 		assert.Contains(t, p.Text, "pidof nginx", p.Name)
+	}
+}
+
+func TestAdvertises(t *testing.T) {
+	root := t.TempDir()
+	for name, text := range map[string]string{
+		"a/consul.hcl":  "server = true\nadvertise_addr = \"10.77.0.11\"\n",
+		"b/consul.json": `{"data_dir":"/opt/consul","advertise_addr":"10.77.0.11"}`,
+		"c/consul.hcl":  "#advertise_addr = \"10.77.0.11\"\n// advertise_addr = \"\"\nadvertise_addr_wan = \"203.0.113.1\"\n",
+		"c/consul.bak":  "advertise_addr = \"10.77.0.11\"\n",
+	} {
+		require.NoError(t, os.MkdirAll(filepath.Join(root, filepath.Dir(name)), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o644))
+	}
+	for args, want := range map[string]bool{
+		"-advertise 10.77.0.11": true, `-hcl advertise_addr="10.77.0.11"`: true, "-config-dir=/a/": true, "--config-file consul.json": true,
+		"-advertise-wan=203.0.113.1": false, "-config-dir /c": false, "-config-file=/missing": false,
+	} {
+		assert.Equal(t, want, advertises(strings.Fields(args), root, root+"/b"), args)
 	}
 }
 

@@ -25,7 +25,8 @@ func (f *Facts) readConsul(ctx context.Context, connect func() (*consul.Client, 
 	}
 	switch f.ConsulErr = err; {
 	case err == nil:
-		f.Consul = &agent
+		f.Consul, f.Advertises = &agent, agent.Bind.IsUnspecified() && consulAdvertises()
+		f.Namesake, _ = client.Namesake(ctx, agent) // reading the keys reports a failure
 	case !consul.MayLackPermission(err):
 		f.ACLErr, f.KeysErr = err, err
 		return

@@ -19,7 +19,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// readHost reads what the kernel and the file system know.
+// readHost reads the facts about the host that are cheap enough for every start of the agent.
 func (f *Facts) readHost() error {
 	var name unix.Utsname
 	_ = unix.Uname(&name) // cannot fail
@@ -27,10 +27,7 @@ func (f *Facts) readHost() error {
 	f.Capabilities = daemon.CheckCapabilities(daemon.NetAdmin, daemon.NetRaw)
 	f.Programs = readPrograms(f.Config)
 
-	floating := map[netip.Addr]bool{}
-	for _, addr := range f.floating() {
-		floating[addr] = true
-	}
+	floating := f.floatingSet()
 	host, err := netif.Open(netif.AgentTag, hclog.NewNullLogger())
 	if err != nil {
 		return err
@@ -57,10 +54,6 @@ func (f *Facts) readHost() error {
 		l.NetworkFile, l.Kept = readNetworkd(os.DirFS("/"), l.Index)
 	}
 	f.Sysctls = readSysctls(f.Links)
-	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		table, _ := os.ReadFile(file) // a kernel may lack IPv6
-		f.Listeners = append(f.Listeners, filter(parseListeners(string(table)), func(l netip.AddrPort) bool { return floating[l.Addr()] })...)
-	}
 	return nil
 }
 
@@ -131,6 +124,15 @@ func readSysctls(links []Link) Sysctls {
 		}
 	}
 	return values
+}
+
+// readListeners returns the TCP sockets that listen on these addresses.
+func readListeners(on map[netip.Addr]bool) (listeners []netip.AddrPort) {
+	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
+		table, _ := os.ReadFile(file) // a kernel may lack IPv6
+		listeners = append(listeners, parseListeners(string(table))...)
+	}
+	return filter(listeners, func(l netip.AddrPort) bool { return on[l.Addr()] })
 }
 
 // parseListeners returns the listening sockets in the text of /proc/net/tcp or tcp6.

@@ -19,8 +19,8 @@ import (
 
 const (
 	systemctlTimeout = 5 * time.Second
-	// maxScript is how much of a script is searched for commands, in bytes.
-	maxScript = 64 << 10
+	// maxSearched is how much of a script or of Consul's configuration is searched, in bytes.
+	maxSearched = 64 << 10
 )
 
 // unitSandbox returns the sandbox of the installed unit, or nil if there is none.
@@ -114,7 +114,9 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 		text := strings.Join(args, " ")
 		program, _ := exec.LookPath(args[0])
 		for _, word := range append(strings.Fields(strings.Join(args[1:], " ")), program) {
-			text += "\n" + readScript(word)
+			if script := readBeginning(word); strings.HasPrefix(script, "#!") {
+				text += "\n" + script
+			}
 		}
 		programs = append(programs, Program{fmt.Sprintf("%s %q", kind, name), text})
 	}
@@ -127,8 +129,8 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 	return programs
 }
 
-// readScript returns the beginning of a file if it is a script.
-func readScript(name string) string {
+// readBeginning returns the beginning of a regular file, or nothing if it cannot.
+func readBeginning(name string) string {
 	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
@@ -137,9 +139,6 @@ func readScript(name string) string {
 		return ""
 	}
 	defer file.Close()
-	text, _ := io.ReadAll(io.LimitReader(file, maxScript))
-	if !strings.HasPrefix(string(text), "#!") {
-		return ""
-	}
+	text, _ := io.ReadAll(io.LimitReader(file, maxSearched))
 	return string(text)
 }

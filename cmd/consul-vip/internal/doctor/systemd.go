@@ -45,7 +45,7 @@ func sandbox(f *Facts) (findings []Finding) {
 		if denied != nil {
 			findings = append(findings, Finding{
 				Status: Problem, Found: fmt.Sprintf("%s runs %s, but the unit keeps it from other users' processes", p.Name, denied[1]),
-				Cost: "it takes a running service for dead",
+				Cost: "it cannot find or signal the service, so a check fails although the service runs",
 				Fix: shell("install", "-D", "-m", "644", "-t", "/etc/systemd/system/consul-vip.service.d", cmp.Or(f.Sandbox.DropIn, "/usr/"+dropIn)) +
 					" && systemctl daemon-reload && systemctl restart consul-vip",
 			})
