@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -65,6 +67,7 @@ func interfaceRenamed(s *scene) {
 	p := s.startWith(s.hcl(config{})+block(named, `interface = "mv0"`)+block(bySubnet), h1)[0]
 	s.await(s.servedOn("mv0", named, bySubnet))
 
+	s.t.Cleanup(func() { _ = h1.RemoveInterface("lan0") }) // after a failure
 	s.ip(h1, "link set mv0 down", "link set mv0 name lan0", "link set lan0 up")
 	s.await(s.servedOn("lan0", bySubnet))
 	s.await(s.ineligibleOn(h1, "mv0 was renamed to lan0"))
@@ -94,7 +97,7 @@ func secondariesRemoved(s *scene) {
 			bound, err := h1.Bound()
 			bound = slices.DeleteFunc(bound, func(a netip.Addr) bool { return !slices.Contains(vips, a) })
 			if err != nil || len(bound) == 0 {
-				return fmt.Errorf("none: %w", err)
+				return cmp.Or(err, errors.New("none"))
 			}
 			first = bound[0]
 			return nil
@@ -173,7 +176,7 @@ func (s *scene) servedOn(ifname string, vips ...netip.Addr) condition {
 			}
 			out, err := s.host(r.Node).Run(s.t.Context(), lab.Command{Args: []string{"ip", "addr", "show", "dev", ifname, "to", vip.String()}})
 			if err != nil || len(out) == 0 {
-				return fmt.Errorf("%s is not bound on %s: %w", vip, r.Node, err)
+				return cmp.Or(err, fmt.Errorf("%s is not bound on %s", vip, r.Node))
 			}
 		}
 		return nil
@@ -184,9 +187,12 @@ func (s *scene) servedOn(ifname string, vips ...netip.Addr) condition {
 func (s *scene) ineligibleOn(h *lab.Host, reason string) condition {
 	return condition{fmt.Sprintf("%s to be ineligible: %s", h.Name, reason), func() error {
 		pair, err := s.read(memberKey(h))
-		if err == nil && (pair == nil || !strings.Contains(string(pair.Value), reason)) {
-			return fmt.Errorf("its member key %s", pair)
+		switch {
+		case err != nil || pair == nil:
+			return cmp.Or(err, errors.New("no member key"))
+		case !strings.Contains(string(pair.Value), reason):
+			return fmt.Errorf("its member key %s", pair.Value)
 		}
-		return err
+		return nil
 	}}
 }
