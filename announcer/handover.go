@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"net"
 	"net/netip"
 	"sync"
@@ -52,6 +53,12 @@ func (w *Wire) SendReleased(ctx context.Context, addr netip.Addr, successor net.
 		err = w.sendProbe(ctx, addr, to, n)
 	}
 	return errors.Join(err, w.sendProbe(ctx, addr, broadcast, n))
+}
+
+// Probe asks all stations whether they have addr. A [Listener] receives the answers as claims. It blocks and fails
+// as [Wire.SendReady] does.
+func (w *Wire) Probe(ctx context.Context, addr netip.Addr) error {
+	return w.sendProbe(ctx, addr, broadcast, Nonce{})
 }
 
 // sendProbe sends one probe for addr that carries n.
@@ -111,7 +118,7 @@ func (w *Wire) Handover(addr netip.Addr) *Handover {
 // owner of an older version sends none: with the zero Nonce any probe from the MAC of
 // owner counts.
 func (h *Handover) AwaitReleased(ctx context.Context, owner net.HardwareAddr, n Nonce, timeout time.Duration) bool {
-	return h.await(ctx, timeout, func(w word) bool {
+	return h.await(ctx, timeout, func(w word, _ time.Time) bool {
 		return w.nonce == n && (n != Nonce{} || w.mac == string(owner))
 	})
 }
@@ -123,7 +130,13 @@ func (h *Handover) AwaitReleased(ctx context.Context, owner net.HardwareAddr, n 
 // With the zero Nonce any probe counts. A probe of a third station looks the same, so
 // the result may only decide when to release the address.
 func (h *Handover) AwaitReady(ctx context.Context, n Nonce, timeout time.Duration) bool {
-	return h.await(ctx, timeout, func(w word) bool { return n == Nonce{} || w.nonce == n })
+	return h.await(ctx, timeout, func(w word, _ time.Time) bool { return n == Nonce{} || w.nonce == n })
+}
+
+// AwaitRecentReady waits for a ready frame with the nonce n until ctx ends. Unlike [Handover.AwaitReady] it ignores
+// one that is more than a second old, for a sender that repeats the frame as long as it holds.
+func (h *Handover) AwaitRecentReady(ctx context.Context, n Nonce) bool {
+	return h.await(ctx, math.MaxInt64, func(w word, at time.Time) bool { return w.nonce == n && time.Since(at) <= maxFrameAge })
 }
 
 // LastProbed returns when another host last probed the address outside a handover, or the zero Time. Probes that
@@ -141,7 +154,7 @@ func (h *Handover) LastProbed() (last time.Time) {
 }
 
 // await waits for a word that matches.
-func (h *Handover) await(ctx context.Context, timeout time.Duration, matches func(word) bool) bool {
+func (h *Handover) await(ctx context.Context, timeout time.Duration, matches func(word, time.Time) bool) bool {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	for !h.take(matches) {
@@ -158,11 +171,11 @@ func (h *Handover) await(ctx context.Context, timeout time.Duration, matches fun
 
 // take removes the words that match, so that each counts once. It reports whether one
 // of them was recent.
-func (h *Handover) take(matches func(word) bool) (recent bool) {
+func (h *Handover) take(matches func(word, time.Time) bool) (recent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.words, func(w word, at time.Time) bool {
-		if !matches(w) {
+		if !matches(w, at) {
 			return false
 		}
 		recent = recent || w.nonce != (Nonce{}) || time.Since(at) <= maxFrameAge

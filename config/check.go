@@ -92,6 +92,7 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 		Priority:     value(c, raw.Priority, DefaultPriority, priority),
 		OnConflict:   value(c, raw.OnConflict, DefaultOnConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
 		OnLoss:       value(c, raw.OnLoss, DefaultOnLoss, choice(LossExit, LossContend)),
+		KeepOnOutage: value(c, raw.OnOutage, "release", choice("release", "keep")) == "keep",
 		Takeover:     value(c, raw.Takeover, DefaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
 		PreemptDelay: c.preemptDelay(raw),
 		DeadMan:      value(c, raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
@@ -103,6 +104,7 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 	if !isSet(raw.Require) {
 		c.needless("It has no effect without require.", raw.WhenNoneFit)
 	}
+	c.keepable(raw, &vip)
 	c.lifetime.deadMan = append(c.lifetime.deadMan, raw.DeadMan)
 	switch {
 	case vip.Unbound:

@@ -60,11 +60,14 @@ func (c *checker) groupName(name string, at hcl.Range) {
 	}
 }
 
-// member returns a vip block of the group with the group's keys of placement.
+// member returns a vip block of the group with the group's keys of placement, and its on_outage as the default.
 func (g rawGroup) member(vip rawVIP) rawVIP {
 	vip.group = g.Name
 	vip.Priority, vip.Preempt, vip.PreemptDelay = g.Priority, g.Preempt, g.PreemptDelay
 	vip.Require, vip.WhenNoneFit = g.Require, g.WhenNoneFit
+	if !isSet(vip.OnOutage) {
+		vip.OnOutage = g.OnOutage
+	}
 	return vip
 }
 

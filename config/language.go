@@ -45,6 +45,7 @@ type (
 		Priority     *hcl.Attribute `hcl:"priority"`
 		OnConflict   *hcl.Attribute `hcl:"on_conflict"`
 		OnLoss       *hcl.Attribute `hcl:"on_loss"`
+		OnOutage     *hcl.Attribute `hcl:"on_outage"`
 		Takeover     *hcl.Attribute `hcl:"takeover"`
 		Preempt      *hcl.Attribute `hcl:"preempt"`
 		PreemptDelay *hcl.Attribute `hcl:"preempt_delay"`
@@ -65,6 +66,7 @@ type (
 		PreemptDelay *hcl.Attribute `hcl:"preempt_delay"`
 		Require      *hcl.Attribute `hcl:"require"`
 		WhenNoneFit  *hcl.Attribute `hcl:"when_none_fit"`
+		OnOutage     *hcl.Attribute `hcl:"on_outage"`
 		VIPs         []rawVIP       `hcl:"vip,block"`
 		NameRange    hcl.Range      `hcl:"name,label_range"`
 

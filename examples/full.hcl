@@ -189,6 +189,11 @@ vip "10.77.0.100" {
   # only this address and contends for it again.
   on_loss = "exit"
 
+  # What the owner does when Consul does not answer for session_ttl: "release" unbinds
+  # the address and exits with code 4, "keep" serves on until Consul returns or a host
+  # that has the lock asks for the address.
+  on_outage = "release"
+
   # What to do before binding an address that the previous owner did not release:
   # "probe" asks on the wire and binds when no station answers; "strict" first
   # waits for the previous owner's session_ttl, for networks that can split in two
@@ -241,6 +246,9 @@ group "web" {
   preempt_delay = "10s"
   require       = []
   when_none_fit = "keep"
+
+  # The default for its addresses.
+  on_outage = "release"
 
   vip "10.77.0.101" {}
   vip "fd77::101" {}

@@ -131,6 +131,8 @@ func (w *waiting) consider(ctx context.Context, v observed, s *session, lock *Lo
 	case l.Session == s.id:
 		l.Record = asOfNow(v.State, w.last, l.Index)
 		return w.underOurSession(ctx, v, s, l, lock, ineligible)
+	case w.resumes(l, lock):
+		return w.resume(ctx, v, s, l, lock)
 	case heldOff > 0: // also without being eligible: its end makes this process a member again
 		return nil, heldOff
 	case ineligible != nil:
@@ -164,7 +166,7 @@ func (w *waiting) turn(v *state.State, s *session, l state.Lock) time.Duration {
 			w.log.Warn("leaving a contested address alone", "mac", l.Record.Contested.MAC, "tries", l.Record.Contested.Tries, "for", backoff.String())
 		}
 	}
-	from, delay := w.from+w.backoff(v, l), positionDelay
+	from, delay := max(w.from+w.backoff(v, l), w.leftToKeeper(l.Record)), positionDelay
 	if !w.known {
 		from, delay = max(from, s.settled()), freshDelay
 	}
@@ -350,12 +352,12 @@ func (w *waiting) held(v observed, s *session, previous state.Record, lock *Lock
 	k := w.keeper
 	record := previous.Next(state.Record{
 		State: state.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
-		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Moved: previous.MovedFrom("", 0),
+		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Keep: lock.keepNonce(""), Moved: previous.MovedFrom("", 0),
 	}, previous.PreviousOwners())
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
 	return &Held{
 		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: longVacant(previous),
 		contender: w.Contender, keeper: k, session: s, log: w.log, record: record,
-		bound: make(chan struct{}), written: mark{history: v.History}, seen: v.sent,
+		bound: make(chan struct{}), written: mark{history: v.History}, seen: v.sent, began: v.Index,
 	}
 }

@@ -35,6 +35,10 @@ type Lock struct {
 	// Unbound says that this process does not bind the address while it holds the lock. Its record
 	// says so: an owner after it cannot know from the record whose kernel has the address.
 	Unbound bool
+	// Keep says that the address may be served beyond a hold that an outage has ended: see [End].Outage
+	// and [Held.Keeps]. Keeping is the result of Keeps while that is the case, and otherwise empty.
+	Keep    bool
+	Keeping string
 	// Failing is what does not work here although the lock is held, for people who read the
 	// members; nil: everything works.
 	Failing error

@@ -53,6 +53,9 @@ type End struct {
 	Reason error
 	// Clean: the function left nothing behind that may still use the lock.
 	Clean bool
+	// Outage, with LockLost or SessionLost: Consul has not answered lately, and has not said that
+	// the lock is another's.
+	Outage bool
 	// Handover, with Transferred, is the record that tells the successor, with the nonce
 	// of the handover; nil if it is not known, or if the lock has returned.
 	Handover *state.Record
@@ -106,6 +109,7 @@ type Held struct {
 	log       hclog.Logger
 	run       context.Context // that of the function
 	cancel    context.CancelFunc
+	began     uint64 // the index of the State in which the lock was acquired
 
 	known latest.Latest[time.Duration] // when the lock was last known to be ours; set with mu locked
 	bound chan struct{}                // closed by Bound
@@ -121,6 +125,7 @@ type Held struct {
 
 	mu          sync.Mutex           // guards all following fields
 	ended       *End                 // nil while the hold goes on
+	keeps       string               // see Keeps
 	silent      state.PreviousOwners // set by Silent
 	silentUntil time.Duration        // when their kernels remove the address, on the Keeper's clock
 }
@@ -206,9 +211,12 @@ func (c *Contender) hold(ctx context.Context, h *Held, fn func(context.Context, 
 func (h *Held) serve(ctx context.Context, fn func(context.Context, *Held) Left) Left {
 	h.run, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(h.session.ctx, func() {
-		h.finish(End{Kind: SessionLost, Reason: context.Cause(h.session.ctx)})
+		h.finish(End{Kind: SessionLost, Reason: context.Cause(h.session.ctx), Outage: h.Outage()})
 	})
 	defer stop()
+	if h.recorded {
+		h.committed()
+	}
 	stopping, departed := h.keeper.departures.inTurn(ctx)
 	defer departed()
 	var beside sync.WaitGroup
@@ -260,7 +268,7 @@ func (h *Held) afterLoss(ctx context.Context, lost End, left Left) End {
 	defer cancel()
 	_ = h.keeper.renewOnce(once, h.session) // the session's context has the result
 	if h.session.ctx.Err() != nil {
-		return End{Kind: SessionLost, Reason: context.Cause(h.session.ctx)}
+		return End{Kind: SessionLost, Reason: context.Cause(h.session.ctx), Outage: lost.Outage}
 	}
 	h.release(ctx, lost.Reason, left)
 	return lost
@@ -309,7 +317,9 @@ func (h *Held) lost(l state.Lock) End {
 		// that `consul lock` looks for, are gone.
 		return lost("its key was overwritten")
 	case l.Session == "":
-		return lost("its key has no session")
+		end := lost("its key has no session")
+		end.Outage = h.Outage()
+		return end
 	}
 	return lost("session " + l.Session + " holds it")
 }

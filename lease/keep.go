@@ -180,8 +180,8 @@ func (t *tenure) write(v observed, lock *Lock) {
 		t.transferAtStop(v)
 	case served && t.due.ripe:
 		t.carryOut()
-	case !h.recorded || (t.settled && h.namesTooMany()) || lock.Owner != h.record.Owner:
-		t.rewrite(lock.Owner)
+	case !h.recorded || (t.settled && h.namesTooMany()) || lock.Owner != h.record.Owner || lock.Keep != (h.record.Keep != ""):
+		t.rewrite(lock)
 	}
 }
 
@@ -263,6 +263,7 @@ func (t *tenure) onAnswer(a answer) {
 	}
 	if a.record != nil {
 		h.record, h.recorded = *a.record, true
+		h.committed()
 		h.knownAt(a.sent)
 	}
 	if a.end != nil {
@@ -297,9 +298,10 @@ func (h *Held) currentRecord(owner state.Owner) state.Record {
 }
 
 // rewrite starts to write the current record.
-func (t *tenure) rewrite(owner state.Owner) {
+func (t *tenure) rewrite(lock *Lock) {
 	h := t.h
-	record, written := h.currentRecord(owner), h.written
+	record, written := h.currentRecord(lock.Owner), h.written
+	record.Keep = lock.keepNonce(record.Keep)
 	t.start(h.run, func(ctx context.Context) answer { return h.rewrite(ctx, record, written, t.recording) })
 }
 

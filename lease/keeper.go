@@ -80,6 +80,7 @@ type Keeper struct {
 	gaps       gaps // in which this process did not run
 	answers    gaps // in which the local agent did not answer
 	contact    contact
+	outage     outage
 	departures departures
 	reread     latest.Wake  // has the watch read all keys anew
 	asked      atomic.Int64 // when askLeader last set reread
@@ -169,6 +170,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		loop.Turn(watchTurn)
 		failures.Record(err)
 		k.contact.record(err)
+		k.outage.note(err, k.now())
 		if err != nil {
 			k.blind.Store(int64(k.now()))
 			continue

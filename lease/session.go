@@ -272,6 +272,7 @@ func (k *Keeper) renew(s *session) {
 func (k *Keeper) renewOnce(ctx context.Context, s *session) error {
 	sent := k.now()
 	err := k.consul.RenewSession(ctx, s.id)
+	k.outage.note(err, k.now())
 	switch {
 	case errors.Is(err, consul.ErrNoSession):
 		s.lose(fmt.Errorf("%w: %w", ErrSessionLost, err))

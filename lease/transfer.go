@@ -110,7 +110,7 @@ func (h *Held) handoverRecord(to state.Candidate, reason error) state.Record {
 		State: state.RecordHandover, From: h.keeper.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
 		TTL: h.keeper.cfg.SessionTTL.String(), Version: h.keeper.cfg.Version, Nonce: newNonce(), Reason: reason.Error(),
 	}, silent)
-	record.Contested = h.contender.stranger.recall(h.keeper.now())
+	record.Contested, record.Keep = h.contender.stranger.recall(h.keeper.now()), h.record.Keep
 	return record
 }
 

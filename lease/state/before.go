@@ -7,18 +7,19 @@ import "time"
 type Before struct {
 	Node  string `json:"node,omitempty"`
 	Owner Owner  `json:"-"`
-	TTL   string `json:"ttl,omitempty"` // of its session
+	TTL   string `json:"ttl,omitempty"`  // of its session
+	Keep  string `json:"keep,omitempty"` // see [Record].Keep
 }
 
 // plainBefore is a Before without its JSON methods, and so without its owner's fields.
 type plainBefore Before
 
 // beforeFields are the names of a Before's own fields.
-var beforeFields = []string{"node", "ttl"}
+var beforeFields = []string{"node", "ttl", "keep"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (b Before) MarshalJSON() ([]byte, error) {
-	return b.Owner.Inline(plainBefore{Node: b.Node}, plainBefore{TTL: b.TTL})
+	return b.Owner.Inline(plainBefore{Node: b.Node}, plainBefore{TTL: b.TTL, Keep: b.Keep})
 }
 
 // UnmarshalJSON implements [encoding/json.Unmarshaler].

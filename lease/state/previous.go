@@ -41,9 +41,9 @@ func (r Record) MayAnswer() []Before {
 	var own []Before
 	switch {
 	case r.State == RecordHeld:
-		own = []Before{{r.Node, r.Owner, r.TTL}}
+		own = []Before{{r.Node, r.Owner, r.TTL, r.Keep}}
 	case r.State == RecordHandover && r.At == nil:
-		own = []Before{{r.From, r.Owner, r.TTL}}
+		own = []Before{{r.From, r.Owner, r.TTL, r.Keep}}
 	}
 	if r.State == RecordUnknown || r.Unbound {
 		own = append(own, Before{})
@@ -104,6 +104,6 @@ func (r Record) Unserved() Record {
 		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason}, r.PreviousOwners())
 	}
 	return r.Next(Record{
-		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason,
+		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason, Keep: r.Keep,
 	}, r.PreviousOwners().Without(r.From))
 }

@@ -67,6 +67,10 @@ type Record struct {
 	// only makes the record of a new tenure differ from the one before under the same
 	// session: Consul counts a write of the same value as none.
 	Nonce string `json:"nonce,omitempty"`
+	// Keep, in a RecordHeld or a RecordHandover, says that the owner may serve beyond its session if
+	// Consul does not answer. It identifies the tenure, like a Nonce: the owner gives way to a ready
+	// frame that carries it.
+	Keep string `json:"keep,omitempty"`
 	// TookFrom is in a RecordHeld whose owner has taken the lock from this node, because
 	// the node's host did not answer on the wire. Reason is ReasonHostDead then.
 	TookFrom string `json:"took_from,omitempty"`
@@ -136,7 +140,7 @@ const ReasonHostDead = "host-dead"
 type plainRecord Record
 
 // recordFields are the names of a record's own fields.
-var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "silent", "contested", "hops", "nonce", "took_from", "unheard", "unbound", "moved"}
+var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "silent", "contested", "hops", "nonce", "keep", "took_from", "unheard", "unbound", "moved"}
 
 // MarshalJSON implements [encoding/json.Marshaler]. The owner's fields follow the node.
 func (r Record) MarshalJSON() ([]byte, error) {

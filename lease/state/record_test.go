@@ -28,7 +28,7 @@ func TestRecordAsJSON(t *testing.T) {
 			`{"state":"handover","from":"h1","node":"h2","interface":"eth0","mac":"06:a4:92:26:13:30","alloc_id":"a","session":"s2","ttl":"30s"}`,
 		},
 		"held, not bound yet": {
-			Record{State: RecordHeld, Node: "h2", Session: "s2", Before: []Before{{"h1", owner, "30s"}, {}}},
+			Record{State: RecordHeld, Node: "h2", Session: "s2", Before: []Before{{Node: "h1", Owner: owner, TTL: "30s"}, {}}},
 			`{"state":"held","node":"h2","session":"s2","before":[{"node":"h1","interface":"eth0","mac":"06:a4:92:26:13:30","alloc_id":"a","ttl":"30s"},{}]}`,
 		},
 		"contested": {
@@ -44,7 +44,7 @@ func TestRecordAsJSON(t *testing.T) {
 			`{"state":"handover","from":"h1","node":"h3","session":"s3","nonce":"0123456789ab"}`,
 		},
 		"taken": {
-			Record{State: RecordHeld, Node: "h2", Session: "s2", Reason: ReasonHostDead, Before: []Before{{"h1", owner, "30s"}}, TookFrom: "h1"},
+			Record{State: RecordHeld, Node: "h2", Session: "s2", Reason: ReasonHostDead, Before: []Before{{Node: "h1", Owner: owner, TTL: "30s"}}, TookFrom: "h1"},
 			`{"state":"held","node":"h2","session":"s2","reason":"host-dead","before":[{"node":"h1","interface":"eth0","mac":"06:a4:92:26:13:30","alloc_id":"a","ttl":"30s"}],"took_from":"h1"}`,
 		},
 		"released": {
@@ -216,7 +216,7 @@ func FuzzParseRecord(f *testing.F) {
 
 func TestRecordOfADeletedKey(t *testing.T) {
 	held := Record{State: RecordHeld, Node: "h1", Owner: `{"mac":"m1"}`, TTL: "30s", Before: []Before{{Node: "h4"}}}
-	h1 := Before{"h1", held.Owner, "30s"}
+	h1 := Before{Node: "h1", Owner: held.Owner, TTL: "30s"}
 	assert.Equal(t, []Before{h1, {Node: "h4"}, {Node: "h2", TTL: "30s"}}, held.Deleted([]string{"h2", "h4"}).MayAnswer())
 	assert.Equal(t, []Before{{Node: "h2"}}, Record{State: RecordReleased, Node: "h1"}.Deleted([]string{"h2"}).MayAnswer())
 	passing := Record{State: RecordHandover, From: "h1", Node: "h2", Owner: held.Owner, TTL: "30s"}

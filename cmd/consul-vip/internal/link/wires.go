@@ -134,6 +134,10 @@ func (w *wires) Prove(ctx context.Context, c announcer.ProofConfig) (announcer.P
 	return w.wire(c.Addr).Prove(ctx, c)
 }
 
+func (w *wires) Probe(ctx context.Context, addr netip.Addr) error {
+	return w.wire(addr).Probe(ctx, addr)
+}
+
 func (w *wires) SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error {
 	return w.wire(addr).SendReady(ctx, addr, owner, n)
 }
@@ -191,6 +195,7 @@ type Listener interface {
 type Handover interface {
 	AwaitReady(ctx context.Context, n announcer.Nonce, timeout time.Duration) bool
 	AwaitReleased(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce, timeout time.Duration) bool
+	AwaitRecentReady(ctx context.Context, n announcer.Nonce) bool
 	LastProbed() time.Time
 	Close()
 }
@@ -205,6 +210,7 @@ type Wire interface {
 	Announce(ctx context.Context, a announcer.Announcement, restart <-chan struct{}) error
 	Listen(addr netip.Addr) Listener
 	Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error)
+	Probe(ctx context.Context, addr netip.Addr) error
 	Handover(addr netip.Addr) Handover
 	SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error
 	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error

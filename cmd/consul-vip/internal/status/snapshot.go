@@ -102,7 +102,7 @@ func ConsulOf(c lease.Contact) Consul {
 // Address is a floating address on this host.
 type Address struct {
 	VIP       string     `json:"vip"`
-	State     string     `json:"state"` // standby, acquired, active or releasing; empty at the start
+	State     string     `json:"state"` // standby, acquired, active, keeping or releasing; empty at the start
 	Since     *time.Time `json:"since,omitempty"`
 	Reason    string     `json:"reason,omitempty"` // of the last transition
 	Interface string     `json:"interface,omitempty"`
@@ -129,6 +129,7 @@ type Address struct {
 
 	// For the metrics.
 	Serving       bool            `json:"-"`
+	Keeping       bool            `json:"-"` // this host serves it without the lock
 	Candidate     bool            `json:"-"` // this host serves it or could acquire it now
 	Contested     bool            `json:"-"` // a station that is not a member has it
 	Transitions   [Reasons]uint64 `json:"-"`

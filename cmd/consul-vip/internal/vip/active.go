@@ -55,6 +55,7 @@ type active struct {
 	renewed     int                    // the link's Renewed at the last restart of the announcements
 	claims      <-chan announcer.Claim // nil while calm is set: claims wait in the listener
 	calm        <-chan time.Time       // fires when claims are handled again
+	ready       readyWatch             // for a member that has the lock, if the address may be kept
 	rebound     []time.Duration        // when another program had removed the address
 }
 
@@ -65,26 +66,35 @@ func (v *VIP) activate(ctx context.Context, t *tenure, b binding, l link.Listene
 	a.renewed = here.Renewed
 	a.until.Store(int64(b.until))
 	v.published.active.Store(a)
+	if v.published.keeper.Swap(nil) != nil {
+		v.Update()
+	}
 	if v.Config().Takeover != config.TakeoverStrict { // which has waited for their TTL
 		t.Silent(f.unanswered, v.returnsWithin())
 	}
 	t.Bound(p.untilBound())
 	a.announcing = a.announce(ctx)
 	v.enter(stateActive, "address bound", "interface", v.link.Name)
-	v.onAcquired(t, "address bound")
+	if !t.resumed {
+		v.onAcquired(t, "address bound")
+	}
 	return a
 }
 
 // run refreshes the address's lifetime and handles claims, link events and kernel events.
-func (a *active) run(ctx context.Context) (o outcome) {
+func (a *active) run(ctx context.Context, handover link.Handover) (o outcome) {
 	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
 	defer tick.Stop()
+	defer func() { a.ready.stop() }()
 	if o = a.followLink(); o.done() {
 		return o
 	}
 	for !o.done() && ctx.Err() == nil {
 		certainChanged := a.CertainChanged()
 		a.alive.Turn(activeWatchdog)
+		if o = a.followKeep(handover); o.done() {
+			break
+		}
 		select {
 		case <-ctx.Done():
 		case claim := <-a.claims:
@@ -103,6 +113,9 @@ func (a *active) run(ctx context.Context) (o outcome) {
 			a.due = nil
 		case <-a.taken:
 			o = a.checkForeign()
+		case <-a.ready.heard:
+			o = outcome{how: gaveWay, err: errGaveWay}
+		case <-a.changed:
 		case <-a.heard:
 			a.onHeard()
 		case <-a.linkChanged:

@@ -91,7 +91,8 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 
 // mayBeLate reports whether a claim may be a previous owner's answer that its released frame has overtaken.
 func (a *active) mayBeLate(claim announcer.Claim) bool {
-	return a.handedOver() && claim.Received.Sub(a.freed.since) < lateAnswer && a.tenure.owner.Station().Has(claim.MAC)
+	return claim.Received.Sub(a.freed.since) < lateAnswer &&
+		((a.handedOver() && a.tenure.owner.Station().Has(claim.MAC)) || mayKeep(a.before, claim.MAC))
 }
 
 // returnsWithin is how long the kernel of a silent owner may keep the address.
@@ -104,7 +105,7 @@ func (a *active) awaitsReturn() bool {
 
 // mayReturn reports whether mac may be a previous owner that does not know yet that it has lost the lock.
 func (a *active) mayReturn(mac net.HardwareAddr) bool {
-	return a.awaitsReturn() && a.wasSilent(mac)
+	return (a.awaitsReturn() && a.wasSilent(mac)) || mayKeep(a.StillSilent(), mac)
 }
 
 func (a *active) wasSilent(mac net.HardwareAddr) bool {
@@ -125,7 +126,7 @@ func (a *active) returnsLate(mac net.HardwareAddr) bool {
 
 // onHeard restarts the announcements if the host that answers again may still have the address.
 func (a *active) onHeard() {
-	if a.awaitsReturn() {
+	if a.awaitsReturn() || len(a.StillSilent()) > 0 {
 		a.announcing.restart.Set()
 	}
 }

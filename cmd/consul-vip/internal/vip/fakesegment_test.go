@@ -123,6 +123,24 @@ func (f *fakeVIP) AwaitReleased(ctx context.Context, owner net.HardwareAddr, n a
 	return ctx.Err() == nil
 }
 
+func (f *fakeVIP) Probe(context.Context, netip.Addr) error {
+	f.probes.Add(1)
+	return nil
+}
+
+func (f *fakeVIP) AwaitRecentReady(ctx context.Context, n announcer.Nonce) bool {
+	for {
+		select {
+		case got := <-f.readies:
+			if got == n {
+				return true
+			}
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
 func (f *fakeVIP) LastProbed() time.Time { return f.probedAt }
 
 func (f *fakeVIP) Claims() <-chan announcer.Claim { return f.claims }

@@ -70,6 +70,12 @@ type fakeVIP struct {
 	probedAt      time.Time // when another host last probed the address
 	successorDead bool
 
+	// An outage.
+	keep    string // of the committed record
+	outage  atomic.Bool
+	probes  atomic.Int64
+	readies chan announcer.Nonce
+
 	// The kernel.
 	takenErr   error
 	foreignErr error // another program has bound the address
@@ -90,7 +96,7 @@ type fakeVIP struct {
 }
 
 func newFakeVIP(change func(*config.VIP)) *fakeVIP {
-	f := &fakeVIP{born: time.Now(), contender: &fakeContender{}, claims: make(chan announcer.Claim, 1)}
+	f := &fakeVIP{born: time.Now(), contender: &fakeContender{}, claims: make(chan announcer.Claim, 1), readies: make(chan announcer.Nonce)}
 	f.deadline.Store(int64(time.Hour))
 	cfg := config.VIP{
 		Prefix: netip.MustParsePrefix("10.77.0.100/32"), DeadMan: 5 * time.Second,
@@ -172,6 +178,13 @@ func (f *fakeVIP) Remaining() time.Duration { return time.Duration(f.deadline.Lo
 func (f *fakeVIP) Certain() bool            { return !f.uncertain.Load() }
 func (f *fakeVIP) Bound(time.Duration)      { f.record("bound") }
 func (f *fakeVIP) Ended() lease.End         { return f.end }
+
+func (f *fakeVIP) Keeps() string { return f.keep }
+func (f *fakeVIP) Outage() bool  { return f.outage.Load() }
+
+func (f *fakeVIP) StillSilent() []leasestate.Before {
+	return slices.DeleteFunc(slices.Clone(f.toldSilent), func(b leasestate.Before) bool { return b.Keep == "" })
+}
 
 func (f *fakeVIP) Tolerated(mac string) { f.tolerated = mac }
 

@@ -38,7 +38,11 @@ func (v *VIP) lock() lease.Lock {
 		Failing:      v.failing,
 		Logger:       v.log.Named("lease"),
 		Unbound:      cfg.Unbound,
+		Keep:         cfg.KeepOnOutage,
 		Kept:         v.onKept, // a reload may have removed the hooks that have prepared it
+	}
+	if k := v.published.keeper.Load(); k != nil {
+		l.Keeping = k.nonce
 	}
 	if d := v.dead.Load(); d != nil {
 		l.Dead, l.Overtaken = d.Session, d.Overtaken
@@ -57,4 +61,5 @@ func (v *VIP) Update() {
 	if !v.closed {
 		v.contender.Set(v.lock())
 	}
+	v.changed.Set()
 }

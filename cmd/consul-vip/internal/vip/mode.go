@@ -30,8 +30,8 @@ func (m kernelMode) run(ctx context.Context) error {
 }
 
 func (m kernelMode) serving() bool {
-	a := m.published.active.Load()
-	return a != nil && a.inKernel()
+	a, k := m.published.active.Load(), m.published.keeper.Load()
+	return (a != nil && a.inKernel()) || (k != nil && k.inKernel())
 }
 
 func (m kernelMode) post(e hook.Event) { m.hooks.Post(e) }

@@ -21,7 +21,7 @@ var errReleasedLate = errors.New("the previous owner has released the address")
 func (v *VIP) prove(ctx context.Context, t *tenure, before []leasestate.Before, handover link.Handover) (f freed, o outcome) {
 	began := time.Now()
 	f.since = began
-	proof, err := v.proveOrAwaitReleased(ctx, t, before, handover)
+	proof, err := v.proveBesideKeepers(ctx, t, before, handover)
 	provedFor := time.Since(began).Round(10 * time.Microsecond).String()
 	var inUse *announcer.InUseError
 	switch {

@@ -28,17 +28,20 @@ func (a *active) refresh(ctx context.Context) outcome {
 		return o
 	}
 	now, lifetime := a.Now(), kernelLifetime(a.Config(), a)
-	lasts := a.inKernel()
+	lasts, expiring := a.inKernel(), lifetime < time.Second
+	if a.keeps(a) != "" { // the lifetime may outlast the hold, but only a hold adds the address
+		lifetime = a.Config().DeadMan
+	}
 	switch {
 	case ctx.Err() != nil, lifetime < time.Second:
 		return outcome{} // less than a second is left to extend it by
-	case !lasts && !a.Certain():
+	case !lasts && (expiring || !a.Certain()):
 		return a.drop("its lifetime has ended while the lock is not certain")
-	case a.address == nil && a.awaitsConfirmation():
+	case a.address == nil && (expiring || a.awaitsConfirmation()):
 		return outcome{}
 	case a.address == nil:
 		return a.bindAgain(ctx, now, lifetime)
-	case !a.Certain():
+	case expiring || !a.Certain():
 		return a.extend(ctx, now, lifetime)
 	}
 	restored, err := a.address.Refresh(lifetime)
@@ -98,7 +101,7 @@ func (a *active) bindAgain(ctx context.Context, now, lifetime time.Duration) out
 // verify checks the clock and the lock after the kernel has set a new lifetime. It removes an address that
 // may have been added while the lock was not certain, or after the hold had ended.
 func (a *active) verify(ctx context.Context, until time.Duration, added bool) outcome {
-	if (added && (!a.Certain() || ctx.Err() != nil)) || a.Remaining() <= 0 {
+	if (added && (!a.Certain() || ctx.Err() != nil)) || (a.Remaining() <= 0 && (added || a.keeps(a) == "")) {
 		return a.drop("the lock was not certain when the kernel had it")
 	}
 	a.until.Store(int64(until))

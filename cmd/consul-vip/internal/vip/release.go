@@ -38,8 +38,12 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 	failed := a.unbind()
 	fields := o.conflictFields(time.Now())
 	if transferred && failed == nil && !a.omitsStranger(record) {
-		v.sendReleased(record)
+		v.sendReleased(v.successorMAC(record), peer.Nonce(record))
 	}
+	if o.how == gaveWay && failed == nil {
+		a.gaveWay(ctx)
+	}
+	v.setMayKeep(false)
 	v.onLeft(o, end.Kind, reason.Error())
 	v.fitness.served(a.Now() - a.began)
 	if o.how == foreign {
@@ -47,13 +51,18 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 	}
 	v.enter(stateReleasing, reason.Error())
 	v.logConflict(o)
+	v.logUnbind(failed, reason, fields)
+	o.unclean = o.unclean || failed != nil
+	return o
+}
+
+// logUnbind logs the result of the final unbind.
+func (v *VIP) logUnbind(failed, reason error, fields []any) {
 	if failed != nil {
 		v.log.Error("could not unbind the address, its lifetime ends", "error", failed, "within", v.Config().DeadMan.String())
-		o.unclean = true
-		return o
+		return
 	}
 	v.log.Info("released the address", append(fields, "reason", reason.Error())...)
-	return o
 }
 
 // omitsStranger reports whether a claim has arrived after the record of a handover was made. The successor then
@@ -84,10 +93,10 @@ func (a *active) unbind() error {
 }
 
 // sendReleased sends the released frame, by unicast and by broadcast, so that the successor binds the address.
-func (v *VIP) sendReleased(record leasestate.Record) {
+func (v *VIP) sendReleased(successor net.HardwareAddr, n announcer.Nonce) {
 	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout+v.listTime())
 	defer cancel()
-	if err := v.link.Wire.SendReleased(ctx, v.Config().Addr(), v.successorMAC(record), peer.Nonce(record)); err != nil {
+	if err := v.link.Wire.SendReleased(ctx, v.Config().Addr(), successor, n); err != nil {
 		v.log.Warn("could not send released, the successor will probe", "error", err)
 	}
 }

@@ -16,6 +16,9 @@ type published struct {
 	last   atomic.Pointer[status.Transition]
 	tenure atomic.Pointer[tenure] // nil unless the lock is held
 	active atomic.Pointer[active] // nil until the address is bound in this tenure
+	keeper atomic.Pointer[keeper] // nil unless the address is kept
+
+	mayKeep atomic.Bool // the address counts in Env.keepers
 
 	transitions                       [status.Reasons]atomic.Uint64
 	announcements, conflicts, rebinds atomic.Uint64
@@ -48,6 +51,9 @@ func (v *VIP) Status() status.Address {
 	}
 	if a := p.active.Load(); a != nil && a.inKernel() {
 		s.LifetimeLeft = status.Left(time.Duration(a.until.Load()) - a.Now())
+	}
+	if k := p.keeper.Load(); k != nil && k.inKernel() {
+		s.Keeping, s.LifetimeLeft = true, status.Left(time.Duration(k.until.Load())-k.now())
 	}
 	if left := v.fitness.backOffLeft(); left > 0 {
 		s.BackoffLeft = status.Left(left)

@@ -2,6 +2,7 @@ package vip
 
 import (
 	"context"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -165,9 +166,7 @@ func (t *tenure) releasedBeforeReady(ctx context.Context, handover link.Handover
 func (v *VIP) exchangeReady(ctx context.Context, t *tenure, handover link.Handover) bool {
 	owner, nonce := t.owner.InterfaceMAC(), peer.Nonce(t.previous)
 	for range readyTries {
-		if err := v.link.Wire.SendReady(ctx, v.Config().Addr(), owner, nonce); err != nil && ctx.Err() == nil {
-			v.log.Warn("could not send ready", "error", err)
-		}
+		v.sendReady(ctx, owner, nonce)
 		if handover.AwaitReleased(ctx, owner, nonce, releasedTimeout) {
 			v.handovers.from(t.previous.From).released.made()
 			return true
@@ -178,6 +177,12 @@ func (v *VIP) exchangeReady(ctx context.Context, t *tenure, handover link.Handov
 	}
 	v.log.Warn("no release from the previous owner, probing", "from", t.previous.From)
 	return false
+}
+
+func (v *VIP) sendReady(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce) {
+	if err := v.link.Wire.SendReady(ctx, v.Config().Addr(), owner, n); err != nil && ctx.Err() == nil {
+		v.log.Warn("could not send ready", "error", err)
+	}
 }
 
 // awaitTTL waits for the previous owners' TTLs, because probes do not cross a network partition. A released frame

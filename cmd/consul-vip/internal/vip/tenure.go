@@ -20,6 +20,9 @@ type hold interface {
 	Confirm(ctx context.Context, since time.Duration) error
 	ConfirmIfBlind(ctx context.Context) error
 	Silent(owners []leasestate.Before, lasts time.Duration)
+	StillSilent() []leasestate.Before
+	Keeps() string
+	Outage() bool
 	Tolerated(stranger string)
 	Bound(took time.Duration)
 	Ended() lease.End
@@ -35,6 +38,7 @@ type tenure struct {
 	stranger *leasestate.Contested // that had the address in the last minutes; may be nil
 	victim   *victim               // nil unless the lock was stolen
 	commit   time.Duration         // how long the write that acquired the lock took
+	resumed  bool                  // the address was kept, and is still bound
 }
 
 func (v *VIP) newTenure(held *lease.Held) *tenure {

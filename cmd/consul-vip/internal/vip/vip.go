@@ -5,6 +5,9 @@
 //
 //	standby -> acquired (takeover.go, prove.go, bind.go) -> active -> releasing -> standby
 //
+// With on_outage = "keep", a tenure that an outage ends passes the bound address to a keeper (keeper.go). That
+// goroutine serves beside the next Hold, and Run joins it before the next tenure or its own end.
+//
 // A tenure starts and joins three kinds of goroutine: one that ends a takeover when the link goes down, one
 // that listens for a late released frame during a proof, and the announcer, which stops before the unbind.
 // The agent's loop calls the other exported methods, which never wait for Run. Hooks are posted without
@@ -38,6 +41,7 @@ const (
 	stateStandby   state = "standby"   // another node holds the lock, or no node yet
 	stateAcquired  state = "acquired"  // this node holds the lock, the address is not bound yet
 	stateActive    state = "active"    // the address is bound and announced
+	stateKeeping   state = "keeping"   // the address is bound without the lock, because Consul does not answer
 	stateReleasing state = "releasing" // the address is unbound, the lock is not released yet
 )
 
@@ -75,11 +79,12 @@ type Env struct {
 	history    *status.History
 	bindSem    semaphore
 	handovers  *handovers
+	keepers    *atomic.Int64 // addresses that are kept or may be: the process outlives an outage for them
 }
 
 // NewEnv returns the environment for the VIPs of a process.
 func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, history *status.History) Env {
-	return Env{false, k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}}
+	return Env{false, k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}, new(atomic.Int64)}
 }
 
 // VIP is one floating address on this node.
@@ -101,11 +106,14 @@ type VIP struct {
 
 	lastFitnessHook config.HookEvent // the last event of its fitness; owned by the loop
 
-	alive *liveness.Loop // the watchdog of the goroutine of Run, which owns it
+	// Owned by the goroutine of Run.
+	alive  *liveness.Loop // its watchdog
+	keeper *keeper        // nil unless one was started and not joined yet
 
 	// Set by the loop, received by the goroutine of Run.
 	missing latest.Wake // the address may have been removed
 	taken   latest.Wake // another program may have bound the address
+	changed latest.Wake // the configuration, the link or the fitness has changed
 	heard   latest.Wake // a host that counted as dead is heard again
 
 	updating  sync.Mutex // guards all following fields; held during Set, so that the newest lock wins
@@ -117,7 +125,7 @@ type VIP struct {
 // New contends for the lock of an address until [VIP.Close]. bound is nil unless another program has bound the
 // address, which makes this host ineligible.
 func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
-	v := &VIP{Env: s, link: l, missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake()}
+	v := &VIP{Env: s, link: l, missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake(), changed: latest.NewWake()}
 	v.mode = kernelMode{v}
 	if cfg.Unbound {
 		v.mode = hookMode{v}
@@ -157,7 +165,7 @@ func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	before := v.Config()
 	v.settings.Store(&cfg)
 	v.Require(unfit, unknown)
-	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit || cfg.Group != before.Group {
+	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit || cfg.KeepOnOutage != before.KeepOnOutage || cfg.Group != before.Group {
 		v.Update()
 	}
 }
@@ -184,9 +192,9 @@ func (v *VIP) Run(ctx context.Context) error {
 
 // contend holds the lock again and again, and calls serve for each tenure.
 func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) outcome) error {
-	reason := "started"
+	defer func() { v.endKeeper(context.Cause(ctx)) }()
+	v.enter(stateStandby, "started")
 	for {
-		v.enter(stateStandby, reason)
 		var own outcome
 		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
 			own = serve(ctx, v.newTenure(held))
@@ -199,7 +207,9 @@ func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) 
 			return err
 		}
 		v.Update() // a silent link becomes a dead end sooner for a standby than for an owner
-		reason = end.Reason.Error()
+		if own.how != kept {
+			v.enter(stateStandby, end.Reason.Error())
+		}
 	}
 }
 
@@ -207,17 +217,24 @@ func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) 
 // is transferred first, and the released frame follows the unbind.
 func (v *VIP) serve(ctx context.Context, t *tenure, handover link.Handover) outcome {
 	defer v.published.serve(t)()
+	f, b := v.resume(t)
 	v.enter(stateAcquired, "lock acquired", t.fields()...)
 	phases := newPhases(t)
 	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
 	listener := v.link.Wire.Listen(v.Config().Addr())
 	defer listener.Close()
-	f, b, o := v.obtain(ctx, t, handover, phases)
-	if o.done() {
-		return o
+	if !t.resumed {
+		var o outcome
+		if f, b, o = v.obtain(ctx, t, handover, phases); o.done() {
+			return o
+		}
 	}
 	a := v.activate(ctx, t, b, listener, f, phases)
-	return v.release(ctx, handover, a, a.run(ctx))
+	o := a.run(ctx, handover)
+	if v.beginKeeping(a, o, handover) {
+		return outcome{how: kept, unclean: true}
+	}
+	return v.release(ctx, handover, a, o)
 }
 
 // obtain binds the address once no other kernel has it. If a dead host answers before the bind, it needs a proof.
@@ -250,6 +267,9 @@ func (v *VIP) exit(end lease.End, own outcome) error {
 }
 
 func (v *VIP) exitBecause(end lease.End, own outcome) error {
+	if end.Outage && (own.how == kept || own.how == gaveWay || own.how == unkept || v.keepers.Load() > 0) {
+		return nil
+	}
 	switch end.Kind {
 	case lease.SessionLost:
 		return end.Reason
@@ -287,6 +307,9 @@ const (
 	contested              // a stranger has the address, and the process continues
 	addressLost            // another program keeps removing the address
 	failed                 // the kernel or the wire refused something
+	kept                   // the hold has ended, and a keeper serves the address
+	unkept                 // the address cannot be served without Consul
+	gaveWay                // another member has the lock, and waits for the released frame
 	mayBeBack              // the victim answers again, or its latest miss is old
 )
 

@@ -1,0 +1,268 @@
+package vip
+
+import (
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+const (
+	keepNonce = "0102030405ff"
+	// gaveWayCall is the released frame for keepNonce.
+	gaveWayCall = "send released, nonce fefdfcfbfa00"
+)
+
+var (
+	outage     = lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost, Outage: true}
+	keptRecord = leasestate.Record{State: leasestate.RecordHeld, Node: "h1", Keep: keepNonce}
+)
+
+// newKeepingVIP returns a VIP with on_outage = "keep" whose record says so.
+func newKeepingVIP() *fakeVIP {
+	f := newFakeVIP(func(c *config.VIP) { c.KeepOnOutage, c.WhenNoneFit = true, config.NoneFitRelease })
+	f.keep = keepNonce
+	onMembersSegment(f)
+	f.heardAt = time.Now().Add(time.Hour) // others are heard throughout
+	f.keys.Locks = map[string]leasestate.Lock{"10.77.0.100": {Record: keptRecord}}
+	return f
+}
+
+// whileKeeping runs test after an outage has ended the hold at its deadline.
+func whileKeeping(t *testing.T, test func(f *fakeVIP)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		f := newKeepingVIP()
+		f.deadline.Store(int64(30 * time.Second))
+		o := f.serve(t, free, func(stop stopper) {
+			time.Sleep(31 * time.Second)
+			stop(outage)
+		})
+		require.Equal(t, kept, o.how)
+		require.NoError(t, f.vip.exitBecause(outage, o))
+		defer f.vip.endKeeper(errTest)
+		time.Sleep(time.Minute + time.Second/2)
+		synctest.Wait()
+		require.NotContains(t, f.recorded(), "unbind")
+		f.hooks.Take()
+		test(f)
+	})
+}
+
+func TestAKeeperServesAndProbes(t *testing.T) {
+	whileKeeping(t, func(f *fakeVIP) {
+		s := f.vip.Status()
+		assert.True(t, s.Serving && s.Keeping)
+		assert.Equal(t, "keeping", s.State)
+		assert.Zero(t, f.lapses)
+		assert.EqualValues(t, 61, f.probes.Load())
+		assert.Equal(t, "stop announcing", f.recorded()[len(f.recorded())-1])
+		assert.Equal(t, keepNonce, f.contender.last().Keeping)
+		assert.NoError(t, f.vip.exitBecause(outage, outcome{how: holdEnded}), "nor does another address end the process")
+	})
+}
+
+func TestAKeeperEnds(t *testing.T) {
+	ready, _ := keepNonces(keepNonce)
+	for name, test := range map[string]struct {
+		event   func(f *fakeVIP)
+		hook    config.HookEvent
+		gaveWay bool
+	}{
+		"a stranger's claim": {func(f *fakeVIP) { f.claims <- announcer.Claim{MAC: strangerMAC, Received: time.Now()} }, config.HookConflict, false},
+		"ready":              {func(f *fakeVIP) { f.readies <- ready }, config.HookLost, true},
+		"a failing check":    {func(f *fakeVIP) { f.vip.fitness.require(errTest, nil) }, config.HookLost, false},
+		"removed":            {(*fakeVIP).remove, config.HookLost, false},
+		"stop":               {func(f *fakeVIP) { f.vip.endKeeper(errTest) }, config.HookReleased, false},
+		"reloaded":           {func(f *fakeVIP) { f.reconfigure(func(c *config.VIP) { c.KeepOnOutage = false }) }, config.HookLost, false},
+		"suspended": {func(f *fakeVIP) {
+			f.pause(time.Minute)
+			time.Sleep(refreshInterval)
+		}, config.HookLost, false},
+		"no witness": {func(f *fakeVIP) {
+			f.vip.link.SetDeadEnd(false, true)
+			f.vip.Update()
+		}, config.HookLost, false},
+		"no carrier": {func(f *fakeVIP) {
+			f.vip.link.Update(netif.LinkChanged{HardwareAddr: ownMAC})
+			time.Sleep(link.CarrierDebounce)
+			f.vip.link.Debounce()
+		}, config.HookLost, false},
+		"the lock is another's": {func(f *fakeVIP) {
+			f.keys.Locks["10.77.0.100"] = leasestate.Lock{Session: "s9"}
+			f.vip.Update()
+		}, config.HookLost, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			whileKeeping(t, func(f *fakeVIP) {
+				test.event(f)
+				synctest.Wait()
+				assert.Contains(t, f.recorded(), "unbind")
+				assert.Equal(t, test.gaveWay, slices.Contains(f.recorded(), gaveWayCall))
+				assert.Equal(t, "standby", f.vip.Status().State)
+				assert.Empty(t, f.contender.last().Keeping)
+				events := f.hooks.Take()
+				require.Len(t, events, 1)
+				assert.Equal(t, test.hook, events[0].Kind)
+				assert.Error(t, f.vip.exitBecause(outage, outcome{how: holdEnded}), "nothing is kept any more")
+			})
+		})
+	}
+}
+
+func TestOnlyAnOutageLeadsToKeeping(t *testing.T) {
+	for name, test := range map[string]struct {
+		keep string
+		end  lease.End
+	}{
+		"the record does not say so": {"", outage},
+		"the session was destroyed":  {keepNonce, lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newKeepingVIP()
+			f.keep = test.keep
+			o := f.serve(t, free, func(stop stopper) { stop(test.end) })
+			assert.Equal(t, bindsAndReleases, f.recorded(), name)
+			assert.ErrorIs(t, f.vip.exitBecause(test.end, o), lease.ErrSessionLost, name)
+		})
+	}
+}
+
+// Before the deadline, an owner that Consul does not answer stops for the same reasons as a keeper.
+func TestAFailingCheckBeforeTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newKeepingVIP()
+		f.outage.Store(true)
+		o := f.serve(t, free, func(stopper) { f.vip.fitness.require(errTest, nil) })
+		assert.Equal(t, outcome{how: unkept, err: errTest}, o)
+	})
+}
+
+func TestAnOwnerGivesWayBeforeTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newKeepingVIP()
+		f.outage.Store(true)
+		ready, released := keepNonces(keepNonce)
+		o := f.serve(t, free, func(stopper) {
+			f.readies <- released // of no effect
+			f.readies <- ready
+		})
+		assert.Equal(t, gaveWay, o.how)
+		assert.Equal(t, with(bindsAndReleases, gaveWayCall), f.recorded())
+	})
+}
+
+func TestTheNextTenureAfterKeeping(t *testing.T) {
+	for name, test := range map[string]struct {
+		facts tenure
+		want  []string
+		hooks int
+	}{
+		"the same record": {tenure{previous: keptRecord, before: keptRecord.MayAnswer()}, []string{"bound", "announce"}, 0},
+		"another host's":  {crashed, []string{"unbind", "prove 02:00:00:00:00:02 for 15s", "bind", "bound", "announce"}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			whileKeeping(t, func(f *fakeVIP) {
+				f.deadline.Store(int64(time.Hour))
+				before := len(f.recorded())
+				f.serve(t, test.facts, func(stop stopper) {
+					assert.Equal(t, test.want, f.recorded()[before:])
+					assert.Len(t, f.hooks.Take(), test.hooks)
+					assert.Empty(t, f.contender.last().Keeping)
+					time.Sleep(time.Minute)
+					assert.Zero(t, f.lapses)
+					stop(stopped)
+				})
+			})
+		})
+	}
+}
+
+func TestOfTwoKeepersTheSmallerMACWaits(t *testing.T) {
+	other := peer.DecodeOwner(h2.Owner).InterfaceMAC()
+	smaller, greater := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 3}
+	keeper := h2
+	keeper.Keep = keepNonce
+	for name, test := range map[string]struct {
+		own    net.HardwareAddr
+		claims []time.Duration // the keeper outlasts all but perhaps the last
+		want   bool
+	}{
+		"greater":               {greater, []time.Duration{0}, false},
+		"smaller":               {smaller, []time.Duration{0, time.Second}, true},
+		"the answers go on":     {smaller, []time.Duration{0, time.Second, 2 * time.Second}, false},
+		"another split follows": {smaller, []time.Duration{0, time.Minute}, true},
+	} {
+		r, began := &rivals{silent: []leasestate.Before{keeper}}, time.Now()
+		for i, at := range test.claims {
+			got := r.outlasts(test.own, announcer.Claim{MAC: other, Received: began.Add(at)}, nil)
+			assert.Equal(t, test.want || i < len(test.claims)-1, got, "%s, claim %d", name, i)
+		}
+	}
+}
+
+func TestAKeeperAnnouncesOnceAfterARivalHasYielded(t *testing.T) {
+	whileKeeping(t, func(f *fakeVIP) {
+		before := len(f.recorded())
+		f.claims <- announcer.Claim{MAC: f.vip.memberHost("h3").MACs[0], Received: time.Now()}
+		time.Sleep(time.Minute)
+		assert.Equal(t, []string{"announce", "stop announcing"}, f.recorded()[before:])
+	})
+}
+
+// A previous owner that may keep the address is asked to give way, and is never a stranger.
+func TestTakeoverFromAKeeper(t *testing.T) {
+	keeper := h2
+	keeper.Keep = keepNonce
+	facts := tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}
+	mac := peer.DecodeOwner(h2.Owner).InterfaceMAC()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.releasedAt = time.Now().Add(100*time.Second + time.Millisecond)
+		f.prove = func(announcer.ProofConfig) error {
+			time.Sleep(15 * time.Second)
+			return &announcer.InUseError{MAC: mac}
+		}
+		f.serve(t, facts, func(stop stopper) {
+			time.Sleep(100 * time.Second)
+			assert.NotContains(t, f.recorded(), "bind")
+			assert.Contains(t, f.recorded(), "send ready to 02:00:00:00:00:02, nonce "+keepNonce)
+			time.Sleep(5*time.Second + time.Millisecond)
+			assert.Contains(t, f.recorded(), "bind")
+			stop(stopped)
+		})
+	})
+}
+
+// A silent owner that may keep the address can return at any time.
+func TestTheClaimOfASilentKeeperCausesAnAnnouncement(t *testing.T) {
+	keeper := h2
+	keeper.Keep = keepNonce
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.proof.By = announcer.ProvedByWitness
+		facts := tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}
+		o := f.serve(t, facts, func(stop stopper) {
+			for range 3 {
+				time.Sleep(time.Minute)
+				f.claims <- announcer.Claim{MAC: peer.DecodeOwner(h2.Owner).InterfaceMAC(), Received: time.Now()}
+			}
+			synctest.Wait()
+			stop(stopped)
+		})
+		assert.Equal(t, holdEnded, o.how)
+		assert.Contains(t, f.recorded(), "announce again")
+	})
+}

@@ -1,0 +1,90 @@
+package vip
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/internal/clock"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// rivalInterval is how often a keeper probes its own address, so that two keepers meet when a split heals.
+	rivalInterval = time.Second
+	// rivalYields is the time in which the keeper with the greater MAC has probed, heard an answer and unbound.
+	rivalYields = rivalInterval * 3 / 2
+)
+
+// rivals are the other members that serve a kept address, because they got it while the segment was split. It is
+// safe for concurrent use.
+type rivals struct {
+	silent []leasestate.Before // previous owners that may keep, and are no members any more
+
+	mu          sync.Mutex // guards all following fields
+	first, last time.Time  // of the current series of claims
+}
+
+// outlasts reports whether the keeper with the MAC own continues in spite of a claim. The smaller MAC waits for the
+// greater one to yield, but not for a host that has the lock, whose claims go on.
+func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *leasestate.State) bool {
+	known := peer.MemberWith(keys, claim.MAC) != "" || mayKeep(r.silent, claim.MAC)
+	if !known || bytes.Compare(own, claim.MAC) > 0 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if claim.Received.Sub(r.last) > rivalInterval+rivalYields {
+		r.first = claim.Received
+	}
+	r.last = claim.Received
+	return r.last.Sub(r.first) < rivalYields
+}
+
+// lastHeard returns when a rival was last heard, given the time of another host's last probe.
+func (r *rivals) lastHeard(probed time.Time) time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if probed.After(r.last) {
+		return probed
+	}
+	return r.last
+}
+
+// startProbing probes the kept address until stop is called. A keeper announces only once after a rival has fallen
+// silent, for the clients on the rival's side.
+func (k *keeper) startProbing(handover link.Handover) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var probing sync.WaitGroup
+	probing.Go(func() {
+		for announced := time.Now(); ctx.Err() == nil; {
+			round, over := context.WithTimeout(ctx, rivalInterval)
+			if heard := k.rivals.lastHeard(handover.LastProbed()); heard.After(announced) && time.Since(heard) > rivalYields {
+				announced = time.Now()
+				k.announce(round)
+			}
+			_ = k.link.Wire.Probe(ctx, k.Config().Addr()) // the wire logs a frame that it cannot send
+			clock.Sleep(round, rivalInterval)
+			over()
+		}
+	})
+	return func() {
+		cancel()
+		probing.Wait()
+	}
+}
+
+// announce announces the address until ctx ends.
+func (k *keeper) announce(ctx context.Context) {
+	_ = k.link.Wire.Announce(ctx, announcer.Announcement{ // its error is ctx's, or the link reports it
+		Addr:        k.Config().Addr(),
+		Schedule:    func() announcer.Schedule { return announcer.Schedule(k.Config().Announce) },
+		MayAnnounce: k.inKernel,
+		Sent:        &k.published.announcements,
+	}, nil)
+}

@@ -1,0 +1,93 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// aftermath is how long an outage counts after the last request without an answer. Retries pause for up to 5 s, so
+// a keeper has at least 10 s after Consul's return to create a session and acquire its lock.
+const aftermath = 15 * time.Second
+
+// outage tracks whether Consul has failed to answer lately. It is safe for concurrent use.
+type outage struct {
+	until atomic.Int64 // a time.Duration on the Keeper's clock
+}
+
+// note records the result of a request at the time now.
+func (o *outage) note(err error, now time.Duration) {
+	if unanswered(err) {
+		o.until.Store(int64(now + aftermath))
+	}
+}
+
+// ends returns when the last outage stops counting, or 0 if there was none.
+func (o *outage) ends() time.Duration { return time.Duration(o.until.Load()) }
+
+// unanswered reports whether err leaves open what Consul would have said. A denied permission is an answer.
+func unanswered(err error) bool {
+	if err == nil || errors.Is(err, consul.ErrNoSession) || errors.Is(err, context.Canceled) {
+		return false
+	}
+	status := consul.HTTPStatus(err)
+	return status == 0 || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
+}
+
+// Outage reports whether Consul does not answer this process, or has only just returned.
+func (h *Held) Outage() bool { return h.keeper.now() < h.keeper.outage.ends() }
+
+// Keeps returns [state.Record].Keep of this hold as Consul has committed it. Unless it is empty, the next owner
+// knows that this process may serve beyond the hold.
+func (h *Held) Keeps() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.keeps
+}
+
+// committed notes that h.record is in the key.
+func (h *Held) committed() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.keeps = h.record.Keep
+}
+
+// keepNonce returns the value of Keep in a record that has had the value current.
+func (l *Lock) keepNonce(current string) string {
+	switch {
+	case !l.Keep:
+		return ""
+	case current == "":
+		return newNonce()
+	}
+	return current
+}
+
+// resumes reports whether the free lock l is one whose address this process has kept. It then comes before the
+// ranking and the operators' keys: it is the only host that needs no gap, and can hand the address over afterwards.
+func (w *waiting) resumes(l state.Lock, lock *Lock) bool {
+	return l.Session == "" && lock.ineligible() == nil && l.AllowsKeeping(w.keeper.Node(), lock.Keeping)
+}
+
+// resume acquires the lock of a kept address.
+func (w *waiting) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*Held, time.Duration) {
+	previous := w.orphaned(v.State, l)
+	if previous.Keep == lock.Keeping {
+		previous.At, previous.Reason = wallClock(), "kept through an outage of Consul"
+	}
+	return w.take(ctx, s, l, w.held(v, s, previous, lock))
+}
+
+// leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through
+// an outage that this process has seen too.
+func (w *waiting) leftToKeeper(r state.Record) time.Duration {
+	if r.State != state.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.keeper.Node() {
+		return 0
+	}
+	return w.keeper.outage.ends()
+}

@@ -1,0 +1,152 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+func keptLock() Lock {
+	lock := ours
+	lock.Keep = true
+	return lock
+}
+
+// answerAll has Consul answer each request with a status; 0 ends that.
+func (b *instance) answerAll(status int) {
+	b.consul.On(func(w http.ResponseWriter, _ *http.Request) bool {
+		if status != 0 {
+			http.Error(w, "by a test", status)
+		}
+		return status != 0
+	})
+}
+
+func TestUnanswered(t *testing.T) {
+	for err, want := range map[error]bool{
+		nil:                              false,
+		consul.ErrNoSession:              false,
+		context.Canceled:                 false,
+		api.StatusError{Code: 403}:       false,
+		api.StatusError{Code: 429}:       true,
+		api.StatusError{Code: 500}:       true,
+		context.DeadlineExceeded:         true,
+		errors.New("connection refused"): true,
+	} {
+		assert.Equal(t, want, unanswered(err), "%v", err)
+	}
+}
+
+func TestTheEndOfAHoldSaysWhetherConsulAnswered(t *testing.T) {
+	destroy := func(b *instance) { b.consul.Destroy(b.record().Session) }
+	brief := func(b *instance) {
+		b.answerAll(http.StatusInternalServerError)
+		sleep(10 * time.Second)
+		b.answerAll(0)
+	}
+	for name, test := range map[string]struct {
+		fault  func(b *instance)
+		outage bool
+	}{
+		"no leader":         {func(b *instance) { b.answerAll(http.StatusInternalServerError) }, true},
+		"permission denied": {func(b *instance) { b.answerAll(http.StatusForbidden) }, false},
+		"session destroyed": {destroy, false},
+		"session gone after a short outage": {func(b *instance) {
+			brief(b)
+			destroy(b)
+		}, true},
+		"session destroyed long after an outage": {func(b *instance) {
+			brief(b)
+			sleep(aftermath)
+			destroy(b)
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(b *instance) {
+				h := b.holdLock(keptLock())
+				h.acquired()
+				test.fault(b)
+				end := receive(t, h.result, "the end of the hold")
+				assert.Equal(t, SessionLost, end.Kind)
+				assert.Equal(t, test.outage, end.Outage)
+				assert.Equal(t, test.outage, h.ended.Outage, "as the function saw it")
+				b.answerAll(0)
+			})
+		})
+	}
+}
+
+func TestKeepsFollowsTheCommittedRecord(t *testing.T) {
+	bubble(t, func(b *instance) {
+		h := b.hold()
+		held := h.acquired()
+		require.Empty(t, held.Keeps())
+
+		b.answerAll(http.StatusInternalServerError)
+		b.contender(keptLock())
+		sleep(3 * time.Second)
+		require.Empty(t, held.Keeps(), "no other host knows of it")
+
+		b.answerAll(0)
+		sleep(10 * time.Second)
+		require.NotEmpty(t, held.Keeps())
+		require.Equal(t, b.record().Keep, held.Keeps())
+
+		b.contender(ours)
+		sleep(time.Second)
+		require.Empty(t, b.record().Keep)
+		h.stops("done")
+	})
+}
+
+// After an outage the keeper has its lock again, although it is drained and another member is back seconds earlier.
+func TestAKeeperResumes(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		pair(t, keptLock(), func(b, _ *instance, h, next *hold, held *Held) {
+			lock := keptLock()
+			lock.Keeping = held.Keeps()
+			b.answerAll(http.StatusInternalServerError)
+			_ = h.ends(SessionLost)
+			b.answerAll(0)
+			sleep(9 * time.Second)
+			require.Empty(t, b.consul.Get(lockKey).Session)
+			if !returns {
+				assert.Equal(t, lock.Keeping, next.acquired().Before[0].Keep)
+				return
+			}
+			b.consul.Put("p/.drain/h1", "", "")
+			again := b.holdLock(lock)
+			assert.Equal(t, lock.Keeping, again.acquired().Previous.Keep)
+			_ = again.ends(Transferred)
+		})
+	}
+}
+
+func TestASilentKeeperIsNamedUntilItRejoins(t *testing.T) {
+	bubble(t, func(b *instance) {
+		b.consul.Put(lockKey, `{"state":"held","node":"h2","keep":"0102030405ff","before":[{"node":"h3"}]}`, "")
+		served, ended := b.holdBy(func(h *Held) {
+			h.Silent(h.Before, 5*time.Second)
+			h.Bound(0)
+		}, Left{})
+		<-served
+		sleep(10 * time.Minute)
+		assert.Equal(t, []state.Before{{Node: "h2", Keep: "0102030405ff"}}, b.record().Silent)
+
+		b.consul.Begin("s2", sessionName)
+		b.consul.Put("p/.members/h2", string(state.Member{Node: "h2", Session: "s2"}.Encode()), "s2")
+		sleep(time.Second)
+		assert.Empty(t, b.record().Silent)
+		b.consul.Put(pinKey, state.Nobody, "")
+		<-ended
+	})
+}
