@@ -1,6 +1,9 @@
 package keepalived
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // syncGroup is a vrrp_sync_group.
 type syncGroup struct {
@@ -99,7 +102,11 @@ func (c *converter) unit(u *unit) (err error) {
 		return nil
 	}
 	first := u.members[at]
+	addresses := 0
 	for _, i := range u.members {
+		if addresses += len(i.vips); addresses > maxGroup {
+			return i.at.wrap(fmt.Errorf("the group exceeds the limit of %d addresses", maxGroup))
+		}
 		i.resolve(c.strict)
 	}
 	u.election = first.election

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // files returns a file system from pairs of a name below /etc/k and a text.
@@ -95,6 +97,7 @@ func TestLimits(t *testing.T) {
 		"scripts":         {strings.Repeat("notify /bin/a\n", maxScripts/10), "the lines with scripts exceed the limit of 524288 bytes"},
 		"instances":       {instances.String(), "line 10001: the configuration exceeds the limit of 10000 instances"},
 		"checks":          {inInstance("track_interface {\n" + links.String() + "}"), "the limit of 10000 checks"},
+		"group":           {instanceOf(0, maxGroup+1), "line 1: the group exceeds the limit of 10000 addresses"},
 		"self-reference":  {"$A=$A\n$A", "line 2: the definitions exceed the limit of 32 levels"},
 		"doubling":        {doubling + "$D30", "the definitions expand beyond the limit of 4194304 bytes"},
 		"wide definition": {"$A=\\\n" + strings.Repeat("a\\\n", 1<<19) + "\n" + strings.Repeat("${A}", 1000), "the definitions expand beyond"},
@@ -108,14 +111,25 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-func TestManyAddresses(t *testing.T) {
-	var addresses strings.Builder
-	for n := range 50_000 {
-		fmt.Fprintf(&addresses, "        fd77::1:%x/64 dev eth0\n", n)
+// instanceOf returns an instance with many addresses, each with all keys that import writes.
+func instanceOf(number, addresses int) string {
+	text := fmt.Appendf(nil, "vrrp_instance I%d {\ninterface eth0\ngarp_master_refresh 5\nvirtual_ipaddress {\n", number)
+	for n := range addresses {
+		text = fmt.Appendf(text, "        fd77::%x:%x/64 dev eth0\n", number+1, n)
 	}
-	got, err := Import(inInstance("virtual_ipaddress_excluded {\n"+addresses.String()+"}"), source(nil))
+	return string(text) + "}\n}\n"
+}
+
+func TestManyAddresses(t *testing.T) {
+	var text string
+	for n := range 5 {
+		text += instanceOf(n, maxGroup)
+	}
+	got, err := Import(text, source(nil))
 	require.NoError(t, err)
-	assert.Equal(t, 50_001, strings.Count(string(got.HCL), `vip "`))
+	cfg, err := config.Parse("converted.hcl", got.HCL)
+	require.NoError(t, err)
+	assert.Equal(t, 50_000, len(cfg.VIPs))
 }
 
 // FuzzImport checks that Import either refuses a file and the two that it may include, or returns

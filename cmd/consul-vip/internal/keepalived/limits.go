@@ -17,6 +17,8 @@ const (
 	maxDirectives = 100_000
 	// maxBlocks limits the instances, and the checks. VRRP allows 255 instances for each link and family.
 	maxBlocks = 10_000
+	// maxGroup limits the addresses of a group, so that its block stays within config's limit on tokens.
+	maxGroup = 10_000
 	// maxScripts limits the bytes of all lines with a script, which cost the most to convert.
 	maxScripts = 512 << 10
 	// maxDepth limits the nesting of blocks, of includes and of definitions. Real files need five.
