@@ -156,8 +156,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 	defer alive.End()
 	tick := time.NewTicker(loopWatchdog / 4)
 	defer tick.Stop()
-	keys, keysChanged := a.keeper.State()
-	a.arpCap.follow(keys, a.keeper.Node(), a.log)
+	keys, keysChanged := a.followKeys(nil)
 	for reason == nil || len(a.slots) > 0 {
 		var err error
 		alive.Turn(loopWatchdog)
@@ -176,11 +175,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-a.relocateDue:
 			a.relocate()
 		case <-keysChanged:
-			before := keys
-			if keys, keysChanged = a.keeper.State(); keys != before {
-				a.hosts.Invalidate()
-				a.arpCap.follow(keys, a.keeper.Node(), a.log)
-			}
+			keys, keysChanged = a.followKeys(keys)
 		case <-a.hosts.UpdateDue():
 			a.onVerdicts(a.hosts.Update())
 		case <-a.hosts.JudgeDue():
@@ -207,6 +202,15 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		}
 	}
 	return reason
+}
+
+// followKeys returns the latest keys, and passes them on if they differ from before.
+func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, changed <-chan struct{}) {
+	if keys, changed = a.keeper.State(); keys != before {
+		a.hosts.Invalidate()
+		a.arpCap.follow(keys, a.keeper.Node(), a.log)
+	}
+	return keys, changed
 }
 
 // start runs a VIP whose address has no slot. Its goroutine ends by reporting to
