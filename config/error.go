@@ -26,7 +26,8 @@ type Error struct {
 	// about an environment variable has the variable's name as its file, and line 0.
 	Diagnostics hcl.Diagnostics
 
-	files map[string]*hcl.File // for the lines to quote
+	files  map[string]*hcl.File // for the lines to quote
+	unread []Warning            // of files and variables that were not read, which may explain a problem
 }
 
 // Error renders the problems for an operator's terminal, in several lines. The first
@@ -38,7 +39,10 @@ func (e *Error) Error() string {
 		e.render(&text, *diag)
 	}
 	if rest := len(e.Diagnostics) - maxRendered; rest > 0 {
-		fmt.Fprintf(&text, "and %d more", rest)
+		fmt.Fprintf(&text, "and %d more\n", rest)
+	}
+	for _, w := range e.unread[:min(maxRendered, len(e.unread))] {
+		fmt.Fprintln(&text, w)
 	}
 	return strings.TrimRight(text.String(), "\n")
 }

@@ -24,6 +24,10 @@ func withHint(diag *hcl.Diagnostic, src []byte) *hcl.Diagnostic {
 		} else {
 			hinted.Detail += " A string needs quotes."
 		}
+	case "Argument or block definition required":
+		if string(src[start:end]) == "{" {
+			hinted.Detail += " If this is JSON, nothing may precede it, not even a comment."
+		}
 	case "Invalid template control keyword":
 		hinted.Detail += " Write %%{ for the text %{."
 	case "Unsupported argument", "Unsupported block type", "Extraneous JSON object property":

@@ -139,7 +139,8 @@ func (s *sources) config() (*Config, error) {
 		return nil, s.problems(s.diags)
 	}
 	cfg, diags := s.check(hcl.MergeBodies(bodies))
-	diags = slices.Concat(s.diags, diags, s.skippedFiles(), misspeltVariables(s.environ, s.read))
+	s.diags = slices.Concat(s.diags, s.skippedFiles(), misspeltVariables(s.environ, s.read))
+	diags = slices.Concat(s.diags, diags)
 	if err := s.problems(diags); err != nil {
 		return nil, err
 	}
@@ -171,14 +172,18 @@ func (s *sources) problems(diags hcl.Diagnostics) error {
 	if !diags.HasErrors() {
 		return nil
 	}
-	diags = slices.DeleteFunc(diags, func(d *hcl.Diagnostic) bool { return d.Severity != hcl.DiagError })
-	diags = s.sorted(diags)
+	unread := warnings(s.sorted(only(hcl.DiagWarning, s.diags)))
+	diags = s.sorted(only(hcl.DiagError, diags))
 	for i, diag := range diags {
 		if diag.Subject != nil && s.files[diag.Subject.Filename] != nil {
 			diags[i] = withHint(diag, s.files[diag.Subject.Filename].Bytes)
 		}
 	}
-	return &Error{Diagnostics: diags, files: s.files}
+	return &Error{Diagnostics: diags, files: s.files, unread: unread}
+}
+
+func only(severity hcl.DiagnosticSeverity, diags hcl.Diagnostics) hcl.Diagnostics {
+	return slices.DeleteFunc(slices.Clone(diags), func(d *hcl.Diagnostic) bool { return d.Severity != severity })
 }
 
 // sorted sorts diags by position and removes the repeated ones.

@@ -99,6 +99,8 @@ func TestMessagesNameTheCause(t *testing.T) {
 		"log_json = true\r" + vipBlock("10.77.0.100"):   "The lines end with CR alone",
 		inCheck(`command = ["sh", "-c", "ls ${HOME}"]`): "Write $${HOME} to pass",
 		inCheck(`command = ["curl", "%{http_code}"]`):   "Write %%{ for",
+		"# a\r" + vipBlock("10.77.0.100"):               "The lines end with CR alone",
+		"// a\n{}":                                      "If this is JSON",
 		inVIP("PRIORITY = 1"):                           "written in lower case",
 		inVIP(`preempt = "yes"`):                        `the value is "yes". Use true or false.`,
 
@@ -183,6 +185,15 @@ func TestFilesOfADirectory(t *testing.T) {
 		assert.Equal(t, tt.loads, strings.Join(loads, " "), tt.files)
 		assert.Equal(t, tt.skips, strings.Join(skips, " "), tt.files)
 	}
+}
+
+func TestErrorNamesSkippedFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("a.hcl", []byte("log_json = true"), 0o600))
+	require.NoError(t, os.WriteFile("b.json", []byte(`{"vip": {"10.77.0.2": {}}}`), 0o600))
+	_, err := config.Load(nil, ".")
+	require.ErrorContains(t, err, "Missing vip block")
+	require.ErrorContains(t, err, "b.json: Warning: Skipped file.")
 }
 
 func TestSpecialFilesOfADirectory(t *testing.T) {

@@ -110,23 +110,21 @@ func (r *Reader) Parse() (bodies []hcl.Body, files map[string]*hcl.File, diags h
 			parse = r.parseJSON
 		}
 		file, pieces, problems := parse(src)
-		problems = append(problems, loneCarriageReturns(src, problems.HasErrors())...)
+		problems = append(problems, loneCarriageReturns(src)...)
 		file.Bytes = src.text
 		files[src.name], bodies, diags = file, append(bodies, pieces...), append(diags, problems...)
 	}
 	return bodies, files, diags
 }
 
-// loneCarriageReturns reports a file whose lines end with CR. That is only a warning if the file
-// is valid all the same, because it begins with a comment, which then never ends.
-func loneCarriageReturns(src source, invalid bool) hcl.Diagnostics {
+// loneCarriageReturns warns of a file whose lines end with CR. Such a file is valid if it begins
+// with a comment, which then never ends.
+func loneCarriageReturns(src source) hcl.Diagnostics {
 	if src.json || bytes.Contains(src.text, []byte("\n")) || !bytes.Contains(bytes.TrimSpace(src.text), []byte("\r")) {
 		return nil
 	}
 	diags := problem("Unsupported line ends", "The lines end with CR alone, so the file is read as one line. Save it with LF or CRLF.", rangeAt(src.name, src.text, 0))
-	if !invalid {
-		diags[0].Severity = hcl.DiagWarning
-	}
+	diags[0].Severity = hcl.DiagWarning
 	return diags
 }
 
