@@ -63,7 +63,7 @@ func TestUsageErrors(t *testing.T) {
 	for _, args := range [][]string{
 		{}, {"nonsense"}, {"agent"}, {"agent", "-nonsense"}, {"agent", "-config=a", "b"},
 		{"validate"}, {"status", "-nonsense"}, {"status", "nonsense"},
-		{"move"}, {"move", "nonsense"}, {"unpin"}, {"release"}, {"drain", "nonsense"}, {"undrain", "nonsense"},
+		{"move"}, {"move", "10.77.0"}, {"unpin"}, {"release"}, {"drain", "nonsense"}, {"undrain", "nonsense"},
 	} {
 		code, output := c.cli(args...)
 		c.Equal(2, code, "%q: %s", args, output)

@@ -18,7 +18,8 @@ func (c *moveCommand) Help() string {
   Moves an address to a node and waits until that node holds it. The owner
   transfers the address while it still serves it; if the node is the owner, the
   address stays there. Without -to the address moves to the highest-ranked
-  other node. No other address moves.
+  other node. The rest of its group moves with it, and no other address. ADDRESS
+  may also be the name of a group.
 
   By default the address is pinned to the node, which switches failover off: no
   other node acquires it, even if this node dies, until "consul-vip unpin
@@ -95,7 +96,10 @@ func (c *unpinCommand) Help() string {
 
     consul kv delete consul-vip/10.77.0.100/pin
 
-  It needs write access to that key, and read access to the other keys.
+  ADDRESS may also be the name of a group. For an address of a group, the command
+  unpins the whole group, unless it only ends a "release -hold" of that address.
+
+  It needs write access to these keys, and read access to the other keys.
 
   Exit codes: 0 no longer pinned, 1 failure, or no node acquired the address in
   time, 2 usage.`, newOperatorFlags("unpin", nil).FlagSet)

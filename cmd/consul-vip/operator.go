@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -52,22 +53,28 @@ func (f *operatorFlags) parse(args []string) error {
 	return err
 }
 
-// onAddress runs a command whose only argument is an IP address, and returns the exit code. do gets the
-// address in the form that the keys use.
+// onAddress runs a command whose only argument is an IP address or the name of a group, and returns the exit
+// code. do gets an address in the form that the keys use.
 func (f *operatorFlags) onAddress(args []string, do func(ctx context.Context, o *operator.Operator, vip string) error) int {
 	if err := f.parse(args); err != nil {
 		return exitCode(err)
 	}
 	if len(f.args) != 1 {
-		return report(f.Output(), usageError(fmt.Sprintf("%s needs one address, got %q", commandName(f.FlagSet), strings.Join(f.args, " "))))
+		return report(f.Output(), usageError(fmt.Sprintf("%s needs one address or group, got %q", commandName(f.FlagSet), strings.Join(f.args, " "))))
 	}
-	addr, err := parseAddress(f.args[0])
-	if err != nil {
-		return report(f.Output(), err)
+	name := f.args[0]
+	if !config.IsGroupName(name) {
+		addr, err := parseAddress(name)
+		if err != nil {
+			return report(f.Output(), err)
+		}
+		name = addr.String()
 	}
-	return report(f.Output(), f.operate(func(ctx context.Context, o *operator.Operator) error {
-		return do(ctx, o, addr.String())
-	}))
+	err := f.operate(func(ctx context.Context, o *operator.Operator) error { return do(ctx, o, name) })
+	if errors.Is(err, operator.ErrUnknownName) {
+		err = usageError(err.Error())
+	}
+	return report(f.Output(), err)
 }
 
 // hint is a command line that the user can enter next, for the same prefix.

@@ -22,10 +22,14 @@ func transition(o operator.Outcome) string {
 	if o.FromForeign {
 		from = anotherProgram
 	}
+	text := fmt.Sprintf("%s: %s -> %s in %s", o.VIP, from, to, formatDuration(o.Took))
 	if from == to {
-		return fmt.Sprintf("%s: %s", o.VIP, ownership(o))
+		text = fmt.Sprintf("%s: %s", o.VIP, ownership(o))
 	}
-	return fmt.Sprintf("%s: %s -> %s in %s", o.VIP, from, to, formatDuration(o.Took))
+	if o.Group != "" && o.Group != o.VIP {
+		text += " with its group " + o.Group
+	}
+	return text
 }
 
 // owner names the owner of an address after a command.

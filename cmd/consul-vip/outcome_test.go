@@ -18,6 +18,7 @@ func TestTransition(t *testing.T) {
 		"10.0.0.1: h1 -> another program in 999 ms": {From: "h1", State: state.StatusForeign, Took: 999 * time.Millisecond},
 		"10.0.0.1: another program -> h1 in 1 ms":   {FromForeign: true, State: state.StatusHeld, Node: "h1", Took: time.Millisecond},
 		"10.0.0.1: another program holds its lock":  {FromForeign: true, State: state.StatusForeign, Took: time.Millisecond},
+		"10.0.0.1: h1 holds it with its group web":  {Group: "web", From: "h1", State: state.StatusHeld, Node: "h1"},
 		"10.0.0.1: h1 holds it":                     {From: "h1", State: state.StatusHeld, Node: "h1"},
 		"10.0.0.1: no node holds it":                {State: state.StatusFree},
 	} {

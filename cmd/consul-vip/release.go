@@ -21,15 +21,16 @@ func (c *releaseCommand) Help() string {
   The owner transfers the address to the highest-ranked other node. If no other
   node is eligible, the owner unbinds the address, and acquires it again after
   10 s unless another node has. The command writes nothing if only the owner is
-  fit, or if a drain or a pin would leave no node eligible. No other address
-  moves. The request is the key PREFIX/ADDRESS/release, and its value is the name
+  fit, or if a drain or a pin would leave no node eligible. The rest of its
+  group moves with it, and no other address. ADDRESS may also be the name of a
+  group. The request is the key PREFIX/ADDRESS/release, and its value is the name
   of the owner, which deletes the key. This command does the same:
 
     consul kv put consul-vip/10.77.0.100/release h1
 
   With -hold no node acquires the address afterwards, until "consul-vip unpin
-  ADDRESS". This command does the same, with the pin "-", which Consul's command
-  accepts only from standard input:
+  ADDRESS"; the rest of its group stays where it is. This command does the same,
+  with the pin "-", which Consul's command accepts only from standard input:
 
     echo - | consul kv put consul-vip/10.77.0.100/pin -
 
