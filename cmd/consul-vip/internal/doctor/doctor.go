@@ -44,6 +44,7 @@ var checks = []check{
 	{"acl", permissions, ""},
 	{"node-name", ofKeys(nodeName), ""},
 	{"members", ofKeys(members), ""},
+	{"groups", ofKeys(groups), ""},
 	{"nomad", nomad, ""},
 }
 
