@@ -39,6 +39,7 @@ type View struct {
 // Address is a floating address of the cluster.
 type Address struct {
 	VIP   string
+	Group string // empty if it is in none
 	State string // "held", "foreign" (by another program such as consul lock), "free" or "unknown"
 	// Node, Interface and MAC describe the owner. Each is empty if unknown.
 	Node, Interface, MAC string
@@ -94,10 +95,7 @@ func (a *Agent) View(ctx context.Context) (*View, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if s.Keys != nil && s.Keys != a.keys {
-		a.keys, a.addresses, a.moves = s.Keys, nil, movesOf(s.Keys)
-		for _, lock := range s.Cluster(ctx, a.Holders) {
-			a.addresses = append(a.addresses, addressOf(s.Keys, lock))
-		}
+		a.keys, a.addresses, a.moves = s.Keys, addressesOf(s.Keys, s.Cluster(ctx, a.Holders)), movesOf(s.Keys)
 	}
 	return &View{Local: s, Addresses: a.addresses, Moves: a.moves}, nil
 }
@@ -108,11 +106,25 @@ func (a *Agent) Changed() <-chan struct{} {
 	return changed
 }
 
+// addressesOf returns the rows of the addresses. Those of a group that is apart or disputed need attention.
+func addressesOf(keys *leasestate.State, locks []operator.Status) (addresses []Address) {
+	troubled := map[string]bool{}
+	for _, g := range keys.Groups() {
+		troubled[g.Name] = g.Disagreement != "" || len(keys.Owners(g)) > 1
+	}
+	for _, lock := range locks {
+		a := addressOf(keys, lock)
+		a.Problem = a.Problem || troubled[a.Group]
+		addresses = append(addresses, a)
+	}
+	return addresses
+}
+
 // addressOf returns the row of an address.
 func addressOf(keys *leasestate.State, s operator.Status) Address {
 	owner := peer.DecodeOwner(s.Owner)
 	a := Address{
-		VIP: s.VIP, State: s.State, Node: s.Node, Interface: owner.Interface, MAC: owner.MAC, Pin: s.Pin, Note: s.Note,
+		VIP: s.VIP, Group: s.Group, State: s.State, Node: s.Node, Interface: owner.Interface, MAC: owner.MAC, Pin: s.Pin, Note: s.Note,
 		Problem: needsAttention(keys, s),
 	}
 	if s.Since != nil {
