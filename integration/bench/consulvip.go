@@ -51,9 +51,14 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 		text = fmt.Appendf(text, "check \"service\" {\n  command  = [\"test\", \"-e\", %q]\n  interval = \"100ms\"\n  timeout  = \"90ms\"\n  rise     = 1\n  fall     = 1\n}\n", alive(h))
 		require = "\n  require = [\"service\"]\n"
 	}
+	var blocks []byte
 	for _, addr := range e.addrs {
-		text = fmt.Appendf(text, "vip %q {%s}\n", addr, require)
+		blocks = fmt.Appendf(blocks, "vip %q {%s}\n", addr, require)
 	}
+	if e.scenario.group {
+		blocks = fmt.Appendf(nil, "group \"bench\" {\n%s}\n", blocks)
+	}
+	text = append(text, blocks...)
 	file, err := h.WriteFile("consul-vip.hcl", text)
 	if c.release {
 		return lab.Programs{ConsulVIP: e.programs.release}.AgentCommand(file), err

@@ -40,6 +40,8 @@ type entry struct {
 const (
 	// many is the number of addresses of the scenarios with many.
 	many = 100
+	// inGroup is that of the scenarios with a group. Each has a client like a single address.
+	inGroup = 10
 	// manyClientInterval and manyObserveInterval are the times between two requests and
 	// between two questions about each of them: on a machine with two cores, the
 	// measurement must leave most of the time to what it measures.
@@ -55,11 +57,16 @@ func newEntry(t *trial, p peer, number int) *entry {
 	if p == overIPv6 {
 		addr = addr6
 	}
-	if t.scenario.many {
+	switch {
+	case t.scenario.many:
 		for i := range byte(many) {
 			e.addrs = append(e.addrs, addr(1, 1+i))
 		}
-	} else {
+	case t.scenario.group:
+		for i := range byte(inGroup) {
+			e.addrs = append(e.addrs, addr(2, 1+i))
+		}
+	default:
 		e.addrs = []netip.Addr{addr(0, byte(100+number))}
 	}
 	e.addr = e.addrs[0]
@@ -83,7 +90,7 @@ func (s scenario) clientInterval() time.Duration {
 
 // observeInterval is the time between two questions of the observer about an address.
 func (s scenario) observeInterval() time.Duration {
-	if s.many {
+	if s.many || s.group {
 		return manyObserveInterval
 	}
 	return lab.ObserveInterval

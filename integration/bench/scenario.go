@@ -68,6 +68,8 @@ type scenario struct {
 	mayStay bool
 	// many: there are a hundred addresses. Only consul-vip is measured.
 	many bool
+	// group: there is a group of ten addresses. Only consul-vip in its default form is measured.
+	group bool
 	// service: an address requires a check of a service. Only consul-vip is measured.
 	service bool
 	// web: there is a web server behind the address, and a load on it.
@@ -91,6 +93,8 @@ func scenarios(w lab.World) []scenario {
 		{name: carrierLoss, watch: longWatch, ofHost: true, role: notLeader, cause: unplug},
 		{name: foreignClaim, watch: shortWatch, mayStay: true, cause: claim},
 		{name: serviceDies, watch: shortWatch, service: true, cause: killService},
+		{name: "group of 10, planned stop", watch: shortWatch, group: true, cause: stop},
+		{name: "group of 10, host death", watch: shortWatch, group: true, ofHost: true, hostGone: true, role: notLeader, cause: killHost},
 		{name: manyKilled, watch: longWatch, many: true, cause: kill},
 		{name: manyDead, watch: shortWatch, many: true, ofHost: true, hostGone: true, role: notLeader, cause: killHost},
 		{name: webPlannedStop, watch: shortWatch, web: true, cause: stop},
@@ -102,6 +106,8 @@ func scenarios(w lab.World) []scenario {
 func (s scenario) applies(p peer) bool {
 	_, isOurs := p.(consulVIP)
 	switch {
+	case s.group:
+		return p == consulVIP{}
 	case p == quickCheck:
 		return s.ofHost && (s.hostGone || !s.ofConsul)
 	case p == quickestCheck:

@@ -13,7 +13,8 @@ Times are in milliseconds, as "median / 90th percentile (maximum)"; equal figure
 `
 
 const gapText = `The client sends an echo request every millisecond. "Not taken over" means not within %d s,
-or %d s for a killed or frozen ` + "`consul lock`" + `. "Stays" means that the address did not move.
+or %d s for a killed or frozen ` + "`consul lock`" + `. "Stays" means that the address did not move. A group has
+a client for each address, and its row shows the slowest.
 
 `
 
