@@ -17,6 +17,9 @@ const (
 	vips  = 10
 )
 
+// pairFirst and pairSecond are the numbers of the addresses in a group, one of each family.
+const pairFirst, pairSecond = 1, 2
+
 // none is not the number of any address.
 const none = -1
 
@@ -60,11 +63,17 @@ hook "events" {
   command = ["true"]
 }
 `, serviceDown)
+	var grouped strings.Builder
 	for i, vip := range allVIPs() {
-		if i != without {
+		switch {
+		case i == without:
+		case i == pairFirst, i == pairSecond:
+			fmt.Fprintf(&grouped, "  vip %q {}\n", vip)
+		default:
 			fmt.Fprintf(&b, "vip %q {\n  %s\n}\n", vip, settings(i))
 		}
 	}
+	fmt.Fprintf(&b, "group \"pair\" {\n%s}\n", &grouped)
 	return b.String()
 }
 

@@ -147,8 +147,8 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 	}
 }
 
-// settled returns an error unless every instance is a member and every address has one
-// owner.
+// settled returns an error unless every instance is a member, every address has one
+// owner, and the group is together.
 func (w *watch) settled() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -173,6 +173,9 @@ func (w *watch) settled() error {
 		case w.consul.locks[vip] != a.host:
 			return fmt.Errorf("%s answers for %s but %q holds the lock", a.host, vip, w.consul.locks[vip])
 		}
+	}
+	if a, b := w.answers[vipOf(pairFirst)], w.answers[vipOf(pairSecond)]; a.host != b.host {
+		return fmt.Errorf("the group is apart: %s has %s, and %s has %s", a.host, a.vip, b.host, b.vip)
 	}
 	return nil
 }
