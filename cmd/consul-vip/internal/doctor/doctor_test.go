@@ -316,9 +316,9 @@ func TestWarnsOnce(t *testing.T) {
 	var out bytes.Buffer
 	log, logged, f := hclog.New(&hclog.LoggerOptions{Output: &out}), map[string]bool{}, healthy()
 	agent := f.Consul
-	f.Consul = nil
+	f.Kernel, f.Consul = "5.10.0", nil
 	warn(log, f, logged)
 	f.Consul, agent.Remote = agent, "10.77.0.12:8500"
 	warn(log, f, logged)
-	assert.Regexp(t, `^.*the Consul agent is on another host: .* address=10.77.0.12:8500 .*\n$`, out.String())
+	assert.Regexp(t, `^.*this kernel .*\n.*the Consul agent is on another host: .* address=10.77.0.12:8500 .*\n$`, out.String())
 }
