@@ -83,6 +83,30 @@ groups:
             place. Look for instances that are down, drained or not fit, and for a pin of the
             address, with "consul-vip status".
 
+      - alert: ConsulVIPGroupApart
+        expr: max by (cluster, group) (consul_vip_group_owners) > 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The addresses of group {{ $labels.group }} are on {{ $value }} hosts"
+          description: >-
+            The addresses of group {{ $labels.group }} in {{ $labels.cluster }} belong on one host.
+            "consul-vip status" says why they are apart: pins that contradict each other, members
+            that disagree about the group, or no host that can serve all of it.
+
+      - alert: ConsulVIPGroupDisputed
+        expr: max by (cluster, group) (consul_vip_group_disputed) == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Members disagree about group {{ $labels.group }}"
+          description: >-
+            The hosts of {{ $labels.cluster }} define group {{ $labels.group }} differently, or one
+            runs a version without groups, so the next failover may separate its addresses.
+            "consul-vip status" names the host.
+
       # The instances.
 
       - alert: ConsulVIPClusterDown

@@ -286,3 +286,17 @@ tests:
         eval_time: 5m
         exp_samples:
           - {value: 1, labels: 'ALERTS{alertname="ConsulVIPNoHostFit", alertstate="firing", severity="critical", cluster="a", check="web"}'}
+
+  - name: one group is apart for a moment, another one for good
+    interval: 15s
+    input_series:
+      - {series: 'consul_vip_group_owners{cluster="a",instance="h1",group="db"}', values: '1x9 2 1x200'}
+      - {series: 'consul_vip_group_disputed{cluster="a",instance="h1",group="db"}', values: '0x9 1x40 0x160'}
+      - {series: 'consul_vip_group_owners{cluster="a",instance="h1",group="web"}', values: '1x9 2x200'}
+      - {series: 'consul_vip_group_disputed{cluster="a",instance="h1",group="web"}', values: '0x9 1x200'}
+    promql_expr_test:
+      - expr: group by (alertname, group) (count_over_time(ALERTS{alertname=~"ConsulVIPGroup.*", alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples:
+          - {value: 1, labels: '{alertname="ConsulVIPGroupApart", group="web"}'}
+          - {value: 1, labels: '{alertname="ConsulVIPGroupDisputed", group="web"}'}

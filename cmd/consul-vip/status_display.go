@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -80,14 +81,21 @@ func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {
 		fmt.Fprintf(b, "No addresses below %s/ in Consul's KV store.\n", d.prefix)
 		return
 	}
+	// The column of the groups is there only if there is one, and moves no other but the note.
+	head, grouped := "VIP\tSTATE\tNODE\tINTERFACE\tMAC\tSINCE\tSESSION\tMEMBERS", slices.ContainsFunc(rows, func(r operator.Status) bool { return r.Group != "" })
+	if grouped {
+		head += "\tGROUP"
+	}
 	var all [][]string
 	for _, r := range rows {
 		owner := peer.DecodeOwner(r.Owner)
-		all = append(all, []string{
-			r.VIP, r.State, r.Node, owner.Interface, owner.MAC, timeText(r.Since), r.Session, members(r.Members), r.Note,
-		})
+		cells := []string{r.VIP, r.State, r.Node, owner.Interface, owner.MAC, timeText(r.Since), r.Session, members(r.Members)}
+		if grouped {
+			cells = append(cells, r.Group)
+		}
+		all = append(all, append(cells, r.Note))
 	}
-	d.writeLines(b, tableText("VIP\tSTATE\tNODE\tINTERFACE\tMAC\tSINCE\tSESSION\tMEMBERS\tNOTE", all), rows)
+	d.writeLines(b, tableText(head+"\tNOTE", all), rows)
 }
 
 // tableText aligns rows below a head, whose cells are separated by tabs. The last cell of a row

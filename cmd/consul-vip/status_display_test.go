@@ -60,3 +60,12 @@ func FuzzStatusTable(f *testing.F) {
 		require.Equal(t, plainText.String(), strings.NewReplacer(red, "", green, "", plain, "").Replace(coloured.String()))
 	})
 }
+
+func TestDisplayOfGroups(t *testing.T) {
+	var out bytes.Buffer
+	d := display{out: &out}
+	require.NoError(t, d.show([]operator.Status{{VIP: "10.0.0.1", State: state.StatusFree}, {VIP: "10.0.0.2", Group: "web", State: state.StatusFree, Note: "no members"}}))
+	assert.Equal(t, "VIP       STATE  NODE  INTERFACE  MAC  SINCE  SESSION  MEMBERS  GROUP  NOTE\n"+
+		"10.0.0.1  free   -     -          -    -      -        -        -\n"+
+		"10.0.0.2  free   -     -          -    -      -        -        web    no members\n", out.String())
+}

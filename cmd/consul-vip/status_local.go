@@ -62,6 +62,12 @@ func localTables(s *status.Snapshot, now time.Time) []byte {
 	writeRows(&b, "VIP\tSTATE\tSINCE\tINTERFACE\tOWNER\tHOLD\tKERNEL\tFIT\tNOTE", rows)
 
 	rows = nil
+	for _, g := range s.Groups {
+		rows = append(rows, []string{g.Name, strings.Join(g.Owners, " "), strings.Join(g.Addresses, " ")})
+	}
+	writeRows(&b, "GROUP\tOWNERS\tADDRESSES", rows)
+
+	rows = nil
 	for _, c := range s.Checks {
 		rows = append(rows, []string{c.Name, c.State(), timeText(&c.Since), c.Reason})
 	}

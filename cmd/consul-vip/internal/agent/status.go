@@ -115,6 +115,7 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	for _, v := range i.vips {
 		s.Add(v.Status())
 	}
+	s.AddGroups()
 	c := &s.Counters
 	c.Frames, c.ConsulErrors, c.Hooks = map[string]uint64{}, map[string]uint64{}, map[string]status.Runs{}
 	c.FramesSent = r.sent.Counts()

@@ -36,6 +36,7 @@ func withVIPs(n int) *agent {
 	a := &agent{snapshot: Snapshot{
 		Hold: 28500 * time.Millisecond, Keys: fixture.OwnedBy(fixture.OwnerHost, "s2", 5), ReloadFailed: "no",
 		Checks: []Check{{Name: "db"}, {Name: "web", Fit: true}},
+		Groups: []Group{{Name: "web", Addresses: []string{"10.77.0.1"}}},
 		Counters: Counters{
 			HostCheckMisses: map[string]uint64{"h2": 7},
 			Frames:          map[string]uint64{"claim": 2, "probe": 100},

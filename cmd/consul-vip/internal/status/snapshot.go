@@ -29,6 +29,7 @@ type Snapshot struct {
 	Stuck []string `json:"stuck,omitempty"`
 	// The lists are ordered by address or name, and the transitions by time.
 	Addresses   []Address    `json:"addresses"`
+	Groups      []Group      `json:"groups,omitempty"`
 	Checks      []Check      `json:"checks"`
 	HostChecks  []HostCheck  `json:"host_checks"`
 	Transitions []Transition `json:"transitions"` // the most recent
@@ -102,6 +103,7 @@ func ConsulOf(c lease.Contact) Consul {
 // Address is a floating address on this host.
 type Address struct {
 	VIP       string     `json:"vip"`
+	Group     string     `json:"group,omitempty"`
 	State     string     `json:"state"` // standby, acquired, active, keeping or releasing; empty at the start
 	Since     *time.Time `json:"since,omitempty"`
 	Reason    string     `json:"reason,omitempty"` // of the last transition

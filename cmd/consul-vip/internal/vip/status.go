@@ -37,7 +37,7 @@ func (p *published) serve(t *tenure) (end func()) {
 func (v *VIP) Status() status.Address {
 	cfg, p := v.Config(), &v.published
 	s := status.Address{
-		VIP: cfg.Addr().String(), Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.failingNow()), Serving: v.Serving(),
+		VIP: cfg.Addr().String(), Group: cfg.Group, Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.failingNow()), Serving: v.Serving(),
 		Announcements: p.announcements.Load(), Conflicts: p.conflicts.Load(), Rebinds: p.rebinds.Load(),
 	}
 	for reason := range s.Transitions {
