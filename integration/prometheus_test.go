@@ -37,7 +37,7 @@ func (s *scene) startScraped(h *lab.Host) (p *lab.Process, fit string) {
 	s.t.Helper()
 	fit, err := h.WriteFile(filepath.Join(s.name, "fit"), nil)
 	s.NoError(err)
-	hcl := s.listening() + s.hcl(config{vip: `require = ["web"]`}) + fmt.Sprintf(scraped, filepath.Dir(fit))
+	hcl := s.listening() + s.head(config{}) + groupBlock("front", `require = ["web"]`, s.vips...) + fmt.Sprintf(scraped, filepath.Dir(fit))
 	own := fmt.Sprintf("service = %q", s.name)
 	s.Contains(hcl, own)
 	return s.startFrom(h, s.configure(h, strings.Replace(hcl, own, `service = "consul-vip"`, 1))), fit
