@@ -47,6 +47,7 @@ type Budget struct {
 	mu       sync.Mutex // guards all following fields
 	share    Share
 	settled  time.Time // when this host may ask again after a change of the share
+	holding  time.Time // the same for the rotation of the holders alone, which changes more often
 	heads    [lanes]*demand
 	sent     []time.Time // within the last budgetWindow, oldest first
 	reserved int
@@ -74,10 +75,15 @@ func NewBudget() *Budget {
 func (b *Budget) SetShare(s Share) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s != b.share {
-		b.share, b.settled = s, time.Now().Add(slotTime)
-		b.changed.Set(struct{}{})
+	if s == b.share {
+		return
 	}
+	b.holding = time.Now().Add(slotTime)
+	if s.Frames != b.share.Frames || s.hosts != b.share.hosts {
+		b.settled = b.holding
+	}
+	b.share = s
+	b.changed.Set(struct{}{})
 }
 
 // rotates reports whether the hosts ask in rotation.
@@ -160,6 +166,8 @@ func (b *Budget) opensIn(l lane, now time.Time) time.Duration {
 		return 0
 	case now.Before(b.settled):
 		return b.settled.Sub(now)
+	case now.Before(b.holding):
+		return min(b.holding.Sub(now), b.share.hosts.opensIn(now))
 	}
 	return b.share.opensIn(now)
 }

@@ -74,7 +74,7 @@ func (p *proving) reserveRound(ctx context.Context, s *suspect) (_ context.Conte
 	if s.neighbor != nil {
 		frames++
 	}
-	if !s.unknown() && !s.has && s.sinceBroadcast%broadcastRounds == 0 && s.evidence.letGo == 0 {
+	if !s.unknown() && !s.has && s.sinceBroadcast%broadcastRounds == 0 && (s.seen == 0 || s.evidence.letGo == 0) {
 		frames++ // a broadcast
 	}
 	if s.silent || s.rounds == 0 {

@@ -1,0 +1,234 @@
+package announcer
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// threeHosts is the share of one of three hosts at the lowest rate.
+var threeHosts = ShareOf(MinRate, Place{Of: 3}, Place{Of: 3})
+
+// inCappedScene is inPingScene with a budget. It expects that the frames stay within the share.
+func inCappedScene(t *testing.T, share Share, f func(t *testing.T, s pingScene)) {
+	t.Helper()
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.wire.budget = NewBudget()
+		s.wire.budget.SetShare(share)
+		f(t, s)
+		frames := s.sock.frames()
+		for i := share.Frames; i < len(frames); i++ {
+			require.GreaterOrEqual(t, frames[i].at.Sub(frames[i-share.Frames].at), budgetWindow, "frame %d", i)
+		}
+	})
+}
+
+func nthVIP(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 77, 1, byte(n)}) }
+
+func (s pingScene) proveOf(ctx context.Context, addr netip.Addr, owners ...Host) (Proof, error) {
+	return s.wire.Prove(ctx, ProofConfig{
+		Addr: addr, Source: source, Owners: owners, Witnesses: Witnesses{Gateway: gatewayHost}, Timeout: time.Hour,
+	})
+}
+
+// announceAll announces addresses every second until stop is called.
+func (s pingScene) announceAll(t *testing.T, first, n int, again <-chan struct{}) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() {
+			assert.NoError(t, s.wire.Announce(ctx, Announcement{Addr: nthVIP(first + i), Schedule: fixed(time.Second, 0)}, again))
+		})
+	}
+	return func() {
+		cancel()
+		all.Wait()
+	}
+}
+
+func (s pingScene) announced(addr netip.Addr) int { return len(s.sock.sentTo(broadcast, addr)) }
+
+func TestCappedProofsNeedAllTheirRounds(t *testing.T) {
+	for name, tt := range map[string]struct {
+		share  Share
+		dead   bool
+		by     ProofBy
+		rounds int
+	}{
+		"released":            {threeHosts, false, ProvedByAnswer, 9},
+		"dead":                {threeHosts, true, ProvedByWitness, witnessedWindows},
+		"dead, in a rotation": {ShareOf(MinRate, Place{2, 7}, Place{2, 7}), true, ProvedByWitness, witnessedWindows},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCappedScene(t, tt.share, func(t *testing.T, s pingScene) {
+				defer s.announceAll(t, 100, 30, nil)()
+				s.peer.die(tt.dead)
+				var all sync.WaitGroup
+				for i := range 5 {
+					all.Go(func() {
+						proof, err := s.proveOf(t.Context(), nthVIP(i), peerHost)
+						assert.NoError(t, err)
+						assert.Equal(t, tt.by, proof.By)
+						assert.Equal(t, tt.rounds, proof.Rounds)
+					})
+				}
+				all.Wait()
+			})
+		})
+	}
+}
+
+func TestProofTimeIsAFairEstimate(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		s.peer.die(true)
+		proof, err := s.proveOf(t.Context(), nthVIP(1), peerHost)
+		require.NoError(t, err)
+		require.InEpsilon(t, threeHosts.ProofTime(1), proof.Took, 0.15)
+	})
+}
+
+func TestCappedProofWaitsForAnOwner(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		s.peer.set(vip, true)
+		s.pings.filter(s.peer, dropAll)
+		time.AfterFunc(time.Minute, func() { s.peer.set(vip, false) })
+		proof, err := s.proveOf(t.Context(), vip, peerHost)
+		require.NoError(t, err)
+		require.Greater(t, proof.Took, time.Minute)
+	})
+}
+
+// Their rounds are further apart than maxSilence.
+func TestCappedProofOfTwoSilentOwnersEnds(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		s.peer.die(true)
+		s.third.die(true)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := s.proveOf(ctx, vip, peerHost, thirdHost)
+		require.NoError(t, err)
+	})
+}
+
+func TestAProofEndsWhileTheHoldersKeepChanging(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		var changing sync.WaitGroup
+		defer changing.Wait()
+		defer cancel()
+		changing.Go(func() {
+			for i := 0; sleep(ctx, time.Second) == nil; i++ {
+				s.wire.budget.SetShare(ShareOf(MinRate, Place{Of: 5}, Place{Of: 2 + i%2}))
+			}
+		})
+		_, err := s.proveOf(ctx, vip, peerHost)
+		require.NoError(t, err)
+	})
+}
+
+func TestWithoutAShareNothingIsSentOrProved(t *testing.T) {
+	inCappedScene(t, Share{}, func(t *testing.T, s pingScene) {
+		s.peer.die(true)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+		defer cancel()
+		_, err := s.proveOf(ctx, vip, peerHost)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Empty(t, s.sock.frames())
+	})
+}
+
+func TestCloseEndsTheWaitForFrames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := New(newFakeSocket(), ourMAC, IPv4, Options{Budget: NewBudget()})
+		time.AfterFunc(time.Second, func() { _ = w.Close() })
+		require.ErrorIs(t, w.SendReady(t.Context(), vip, peerMAC, Nonce{1}), ErrClosed)
+	})
+}
+
+func TestFirstAnnouncementsGoFirst(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		defer s.announceAll(t, 0, 100, nil)()
+		time.Sleep(threeHosts.AnnouncementTime(100) * 3 / 2)
+		for i := range 100 {
+			require.NotZero(t, s.announced(nthVIP(i)), "address %d", i)
+		}
+		time.Sleep(2 * time.Minute)
+		for i := range 100 {
+			require.Greater(t, s.announced(nthVIP(i)), 1, "address %d", i)
+		}
+
+		again := make(chan struct{}, 1)
+		defer s.announceAll(t, 200, 1, again)()
+		time.Sleep(time.Millisecond)
+		require.Equal(t, 1, s.announced(nthVIP(200)), "a new address, beside a hundred periodic ones")
+		time.Sleep(5 * time.Second)
+		again <- struct{}{}
+		time.Sleep(time.Millisecond)
+		require.Equal(t, 2, s.announced(nthVIP(200)), "a restart while the second announcement waits")
+	})
+}
+
+func TestCappedHostCheck(t *testing.T) {
+	for name, tt := range map[string]struct {
+		share   Share
+		arrange func(s pingScene)
+		verdict bool
+	}{
+		"a dead host":               {threeHosts, func(s pingScene) { s.peer.die(true) }, true},
+		"it begins to drop pings":   {threeHosts, func(s pingScene) { s.pings.filter(s.peer, dropAll) }, false},
+		"all others fall silent":    {threeHosts, func(s pingScene) { s.peer.die(true); s.third.die(true) }, false},
+		"the witness is silent":     {threeHosts, func(s pingScene) { s.peer.die(true); s.gateway.die(true) }, false},
+		"a dead host in a rotation": {ShareOf(MinRate, Place{Of: 4}, Place{Of: 1}), func(s pingScene) { s.peer.die(true) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCappedScene(t, tt.share, func(t *testing.T, s pingScene) {
+				told, stop := s.watch(t, nil)
+				defer stop()
+				require.Empty(t, s.sock.frames())
+				tt.arrange(s)
+				time.Sleep(3 * time.Second)
+				require.Equal(t, tt.verdict, len(told.all()) == 1)
+				time.Sleep(time.Minute)
+				require.Equal(t, tt.verdict, len(told.all()) == 1)
+				if tt.verdict {
+					require.Len(t, s.sock.sentTo(peerMAC, peerAddr), decidingMisses)
+				}
+			})
+		})
+	}
+}
+
+// The caller of Witnessed refreshes the lifetimes of addresses.
+func TestCappedWitnessedDoesNotWait(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		ws := Witnesses{Gateway: gatewayHost}
+		require.True(t, s.wire.Witnessed(t.Context(), source, ws))
+		s.gateway.die(true)
+		time.Sleep(time.Second)
+		began := time.Now()
+		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
+		require.LessOrEqual(t, time.Since(began), askedTimes*answerWindow)
+		require.Empty(t, s.sock.frames())
+	})
+}
+
+func TestCappedWitnessedWithoutPings(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		ws := Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}}
+		s.pings.filter(s.gateway, dropAll)
+		s.pings.filter(s.third, dropAll)
+		time.Sleep(2 * time.Second)
+		require.True(t, s.wire.Hears(t.Context(), source, ws))
+		require.Len(t, s.sock.frames(), 1)
+		time.Sleep(2 * time.Second)
+		require.True(t, s.wire.Witnessed(t.Context(), source, ws), "nobody was asked")
+		time.Sleep(unwitnessedAfter)
+		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
+	})
+}
