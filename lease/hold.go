@@ -58,7 +58,10 @@ type End struct {
 	Outage bool
 	// Handover, with Transferred, is the record that tells the successor, with the nonce
 	// of the handover; nil if it is not known, or if the lock has returned.
+	// With At, the lock is transferred only after the function has returned.
 	Handover *state.Record
+
+	deferred *deferredTransfer // may be nil
 }
 
 // Left is how the function of a hold left the lock. The zero Left is that of a
@@ -238,7 +241,9 @@ func (h *Held) conclude(ctx context.Context, left Left) End {
 	switch end.Kind {
 	case SessionLost:
 	case Transferred:
-		if left.SuccessorSilent && left.clean() && end.Handover != nil {
+		if end.deferred != nil {
+			h.commitDeferred(ctx, end.deferred, left)
+		} else if left.SuccessorSilent && left.clean() && end.Handover != nil {
 			h.takeBack(ctx, *end.Handover)
 		}
 	case Taken:

@@ -406,6 +406,9 @@ func (t *tenure) carryOut() {
 // commit. If the answer is not refused the lock was transferred, or may have been; in
 // the latter case it may be found under our session afterwards.
 func (h *Held) transfer(ctx context.Context, record state.Record, written mark, reason error) answer {
+	if h.stopsFirst() {
+		return answer{end: new(deferTransfer(record, reason))}
+	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	began := time.Now()

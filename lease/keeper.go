@@ -52,6 +52,10 @@ type Config struct {
 	// CheckTTL is how long this process may be silent to the local agent before
 	// its session ends. Zero leaves that to the session's TTL.
 	CheckTTL time.Duration
+	// StopFirst ends the function of a hold before its lock is transferred, unless the lock is Unbound. The record
+	// then tells the successor that the address is free, so a handover needs no frames, but the address is away
+	// for a write.
+	StopFirst bool
 	// Version is shown to readers of the records.
 	Version string
 	Logger  hclog.Logger

@@ -74,9 +74,11 @@ func (h *Held) successor(v observed) (to state.Candidate, ok bool) {
 func (h *Held) transferEnded(ctx context.Context, reason error) bool {
 	v, _ := h.keeper.latest.Get()
 	to, ok := h.successor(v)
-	if !ok || ctx.Err() != nil {
-		return false
-	}
+	return ok && ctx.Err() == nil && h.transferEndedTo(ctx, to, reason)
+}
+
+// transferEndedTo is transferEnded to a given successor.
+func (h *Held) transferEndedTo(ctx context.Context, to state.Candidate, reason error) bool {
 	record := h.endedRecord(to, reason)
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()

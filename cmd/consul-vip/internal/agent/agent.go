@@ -136,6 +136,7 @@ func assemble(m Machine, o Options) *agent {
 		Node:       o.Config.NodeName,
 		SessionTTL: c.SessionTTL,
 		CheckTTL:   c.CheckTTL,
+		StopFirst:  o.Config.MaxARPRate > 0, // ready and released could not be sent in time
 		Version:    o.Version,
 		Logger:     o.Logger.Named("lease"),
 		Now:        m.Now,
