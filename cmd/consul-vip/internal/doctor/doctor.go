@@ -45,6 +45,7 @@ var checks = []check{
 	{"node-name", ofKeys(nodeName), ""},
 	{"members", ofKeys(members), ""},
 	{"groups", ofKeys(groups), ""},
+	{"arp-rate", ofKeys(arpRate), ""},
 	{"nomad", nomad, ""},
 }
 
