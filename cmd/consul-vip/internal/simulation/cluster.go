@@ -112,6 +112,7 @@ type exit struct {
 func newCluster(seed uint64) *cluster {
 	draw := rand.New(rand.NewPCG(seed, 0))
 	base := drawConfig(draw)
+	base.MaxARPRate = drawCap(seed)
 	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
 	// Hosts measure the links between all of them: one cluster of seven costs as much as ten of
 	// three.
@@ -128,6 +129,7 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 	if c.net.segment.noise > 0 {
 		c.tolerate()
 	}
+	c.net.ports = ports{limit: base.MaxARPRate, second: map[portFamily][]time.Duration{}}
 	c.net.longestLifetime = c.base.Consul.SessionTTL - lease.Margin
 	for _, v := range c.base.VIPs {
 		c.addrs = append(c.addrs, v.Addr())

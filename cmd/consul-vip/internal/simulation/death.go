@@ -40,7 +40,7 @@ func (c *cluster) dies(h *host, setBack bool) {
 	for _, v := range c.base.VIPs {
 		owners := c.net.client.owners(v.Addr())
 		if len(owners) == 1 && owners[0] == h.kernel && v.Takeover != config.TakeoverStrict {
-			d.addrs[v.Addr()] = d.at + c.takeoverBound(v, h, setBack)
+			d.addrs[v.Addr()] = d.at + c.takeoverBound(v, h, setBack) + c.capDelay()
 		}
 	}
 	c.net.death = d

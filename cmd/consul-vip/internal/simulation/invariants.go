@@ -72,7 +72,7 @@ func (c *cluster) violate(format string, args ...any) {
 // servers end a session at twice its TTL, a scheduler starts a process again, and a
 // node that found nobody to ask waits a moment.
 func (c *cluster) settleLimit() time.Duration {
-	limit := 2*c.base.Consul.SessionTTL + 10*time.Second
+	limit := 2*c.base.Consul.SessionTTL + 10*time.Second + c.capDelay()
 	if c.contested() {
 		limit += time.Minute
 	}

@@ -24,6 +24,7 @@ type network struct {
 	strangers map[netip.Addr]*stranger
 	firewalls map[mac]*firewall
 	client    *client
+	ports     ports
 	sights    map[[2]*kernel]sight // by observer and host
 	death     *death               // the latest one while everything else is well; nil: none
 	excuses   []*excuse

@@ -79,6 +79,7 @@ func newSegment(n *network) *segment {
 func (s *segment) transmit(f *frame) {
 	s.net.log.add(sourceWire, "%s", f)
 	s.net.sent.happens(f)
+	s.net.inspect(f)
 	if f.operation == opRequest && s.policer != nil && !s.policer.Allow() || f.operation == opReply && s.arpless[f.from] {
 		s.net.log.add(sourceWire, "policed: %s", f)
 		return
