@@ -84,14 +84,14 @@ func TestCheckHostWhereICMPIsFiltered(t *testing.T) {
 	}{
 		"the host drops":     {func(s pingScene) { s.pings.filter(s.peer, dropAll) }, 1},
 		"the host limits":    {func(s pingScene) { s.pings.filter(s.peer, limitTo5()) }, 1},
-		"the gateway drops":  {func(s pingScene) { s.pings.filter(s.gateway, dropAll) }, 0},
+		"the gateway drops":  {func(s pingScene) { s.pings.filter(s.gateway, dropAll) }, 1},
 		"the gateway limits": {func(s pingScene) { s.pings.filter(s.gateway, limitTo5()) }, 0},
 		"a member drops":     {func(s pingScene) { s.pings.filter(s.third, dropAll) }, 1},
 		"all drop": {func(s pingScene) {
 			for _, one := range s.pings.stations {
 				s.pings.filter(one, dropAll)
 			}
-		}, 2},
+		}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPingScene(t, func(t *testing.T, s pingScene) {
@@ -166,16 +166,30 @@ func TestHearsByPing(t *testing.T) {
 		}
 		require.True(t, hears())
 		require.Empty(t, s.sock.frames())
-		require.Zero(t, s.pings.count(thirdAddr), "one answer is enough")
+		require.Zero(t, s.pings.count(gatewayAddr), "one answer is enough")
+
+		s.pings.filter(s.third, dropAll)
+		require.True(t, hears())
+		require.Empty(t, s.sock.frames())
 
 		s.pings.filter(s.gateway, dropAll)
 		for range 2 * dropsAfter {
 			require.True(t, hears())
 		}
-		require.Equal(t, 1, s.warnings())
+		require.Equal(t, 2, s.warnings())
 		s.gateway.die(true)
 		s.third.die(true)
 		require.False(t, hears())
+	})
+}
+
+func TestEachHostPingsAnotherMember(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		time.Sleep(2 * time.Second) // the gateway has just answered
+		lower := Host{Addr: source.Prev(), MACs: peerHost.MACs}
+		require.True(t, s.wire.Hears(t.Context(), source, Witnesses{Gateway: gatewayHost, Others: []Host{lower, thirdHost}}))
+		require.Equal(t, 1, s.pings.count(thirdAddr))
+		require.Zero(t, s.pings.count(lower.Addr))
 	})
 }
 

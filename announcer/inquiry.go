@@ -86,7 +86,7 @@ func (h *hostCheck) findWitnesses() {
 	h.witnesses = ws
 }
 
-// keepInTouch greets some other members, if that is due.
+// keepInTouch greets the gateway and some other members, if that is due. So it is known beforehand which drop pings.
 func (h *hostCheck) keepInTouch(ctx context.Context) error {
 	now := time.Now()
 	if h.wire.pings == nil || now.Sub(h.greeted) < greetPause {
@@ -94,7 +94,13 @@ func (h *hostCheck) keepInTouch(ctx context.Context) error {
 	}
 	h.greeted = now
 	h.findWitnesses()
-	_, err := h.witnesses.greetOthers(ctx, now.Add(-greetPause/2), 0) // another check may have greeted them
+	ws, since := h.witnesses, now.Add(-greetPause/2) // another check may have greeted them
+	if ws.gatewayCounts() && !ws.gateway.lastSeen().After(since) {
+		if _, err := h.wire.greet(ctx, ws.gateway); err != nil {
+			return err
+		}
+	}
+	_, err := ws.greetOthers(ctx, since, 0)
 	return err
 }
 

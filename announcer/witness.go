@@ -49,6 +49,11 @@ func (w *Wire) newWitnesses(ws Witnesses, source netip.Addr, watched Host, exclu
 			r.others = append(r.others, w.neighbors.of(h, source))
 		}
 	}
+	// Each host begins with the one after its own address. A kernel that all of them pinged would verify all their MACs
+	// by ARP, and at the same time if they had started together.
+	if next := slices.IndexFunc(r.others, func(n *neighbor) bool { return n.source.Less(n.host.Addr) }); next > 0 && w.pings != nil {
+		r.others = slices.Concat(r.others[next:], r.others[:next])
+	}
 	return r
 }
 
@@ -222,7 +227,7 @@ const (
 )
 
 // Witnessed reports whether this host hears any other station. It asks the witnesses,
-// and waits 60 ms at most, or longer if this process is late or was paused. Unlike in a proof, every
+// and waits 70 ms at most, or longer if this process is late or was paused. Unlike in a proof, every
 // station counts, because nobody's silence is to be judged.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
 	if w.budget != nil {
@@ -260,12 +265,14 @@ func (w *Wire) neighborsAmong(ws Witnesses, source netip.Addr) []*neighbor {
 // Met reports whether a host has ever answered for an address of its own.
 func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != nil }
 
-// asks asks hosts until answered is true of the time when it began, or they had time enough: one of them by ping,
+// asks asks hosts until answered is true of the time when it began, or they had time enough: two of them by ping,
 // and then several by ARP. It also reports whether any request was sent.
 func (w *Wire) asks(ctx context.Context, ns []*neighbor, answered func(since time.Time) bool) (heard, sent bool) {
 	began := time.Now()
-	if slices.ContainsFunc(ns, w.ping) && sleep(ctx, answerWindow) == nil && answered(began) {
-		return true, true
+	for _, n := range slices.Backward(ns[:min(len(ns), 2)]) { // the gateway last, because all hosts share it
+		if w.ping(n) && sleep(ctx, answerWindow) == nil && answered(began) {
+			return true, true
+		}
 	}
 	for windows, silent := 0, 0; silent < askedTimes && windows < mostWindows; windows++ {
 		asked, some, err := w.askOnce(ctx, w.askedIn(windows, ns))
