@@ -38,7 +38,7 @@ type Facts struct {
 	Keys       *leasestate.State // nil if unknown
 	KeysErr    error
 
-	Nomad    *Nomad // nil if this host has no client, or it is unknown
+	Nomad    *Nomad // nil if unknown; without addresses if this host has no client
 	NomadErr error
 }
 

@@ -24,7 +24,7 @@ func nomad(f *Facts) []Finding {
 	switch {
 	case f.NomadErr != nil:
 		return skipped("%v; set NOMAD_ADDR, NOMAD_TOKEN and NOMAD_CACERT as for the nomad command", f.NomadErr)
-	case f.Nomad == nil:
+	case f.Nomad == nil || len(f.Nomad.Addrs) == 0:
 		return ok("no Nomad client answers on this host")
 	case len(f.Config.VIPs) == 0:
 		return skipped("this host's addresses are unknown")

@@ -28,7 +28,7 @@ const (
 )
 
 // readNomad reads the Nomad client of the host that has these addresses, at NOMAD_ADDR or else at Nomad's port.
-// It returns nil if nothing listens there, or only a server.
+// The result has no address if nothing listens there, or only a server.
 func readNomad(ctx context.Context, own []netip.Addr) (*Nomad, error) {
 	ctx, cancel := context.WithTimeout(ctx, nomadTimeout)
 	defer cancel()
@@ -51,7 +51,7 @@ func readNomad(ctx context.Context, own []netip.Addr) (*Nomad, error) {
 			return found, err
 		}
 	}
-	return nil, nil
+	return new(Nomad), nil
 }
 
 // nomadAPI is the HTTP API of a Nomad agent.
@@ -72,7 +72,7 @@ func (n nomadAPI) read(ctx context.Context, own []netip.Addr) (*Nomad, error) {
 	id := self.Stats.Client["node_id"]
 	switch server := self.Member.Addr; {
 	case id == "" && (server.IsLoopback() || slices.Contains(own, server)):
-		return nil, nil
+		return new(Nomad), nil
 	case id == "":
 		return nil, elsewhere
 	}

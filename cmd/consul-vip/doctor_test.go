@@ -1,0 +1,34 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/doctor"
+)
+
+func TestPrintFindings(t *testing.T) {
+	findings := []doctor.Finding{
+		{Check: "members", Status: doctor.Warning, Found: "h2\nok forged", Fix: "upgrade"},
+		{Check: "consul-leave", Status: doctor.Problem, Found: "it leaves", Cost: "a move", Fix: "a = b", Where: "a file"},
+	}
+	var out strings.Builder
+	printFindings(&out, findings)
+	assert.Equal(t, `warning  members          h2 ok forged
+                     fix: upgrade
+problem  consul-leave     it leaves
+                    cost: a move
+                     fix: a = b
+                      in: a file
+`, out.String())
+	assert.NoError(t, problemsIn(findings[:1]), "a warning")
+	assert.Equal(t, exitFailure, exitCode(problemsIn(findings)))
+}
+
+func TestDoctorRefusesBadInput(t *testing.T) {
+	assert.Equal(t, exitUsage, run([]string{"doctor", "vip.hcl"}, io.Discard, io.Discard))
+	assert.Equal(t, exitConfig, run([]string{"doctor", "-config=" + t.TempDir()}, io.Discard, io.Discard))
+}
