@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -10,8 +12,9 @@ import (
 // the keys for long enough: a release request, which is deleted when it is accepted, and the end of a delay.
 // The lock that meets one passes it to the others of its group.
 
-// following is what the other locks of its group have passed to a held lock.
+// following is what a held lock shares with the other locks of its group.
 type following struct {
+	served   bool           // follow was called
 	accepted *acceptance    // nil: no release request is accepted
 	ripe     state.Transfer // whose delay is over for another lock
 }
@@ -34,11 +37,12 @@ func (c *Contender) eachOfGroup(s *state.State, f func(*following)) {
 	}
 }
 
-// follow returns the transfer that is due if the keys in s ask for next.
+// follow returns the transfer of a served lock that is due if the keys in s ask for next.
 func (c *Contender) follow(s *state.State, next state.Transfer) state.Transfer {
 	c.keeper.contenders.mu.Lock()
 	defer c.keeper.contenders.mu.Unlock()
 	f := &c.following
+	f.served = true
 	if f.accepted != nil {
 		if requested := s.Requested(c.name, c.keeper.Node(), f.accepted.request); requested.Reason != nil {
 			return requested
@@ -53,13 +57,24 @@ func (c *Contender) follow(s *state.State, next state.Transfer) state.Transfer {
 	return next
 }
 
-// lead ends the delay of a transfer for the whole group. Its locks may have begun to wait at different times.
-func (c *Contender) lead(s *state.State, ripe state.Transfer) {
-	c.keeper.contenders.mu.Lock()
-	defer c.keeper.contenders.mu.Unlock()
-	if ripe.Delay > 0 && !ripe.Equal(c.following.ripe) {
-		c.eachOfGroup(s, func(f *following) { f.ripe = ripe })
+// lead ends the delay of a transfer for the whole group, whose locks may have begun to wait at different
+// times. It returns false if a preemption has to wait for a lock that is not served yet: that one cannot be
+// transferred, so the others would only gather here again.
+func (c *Contender) lead(s *state.State, ripe state.Transfer) bool {
+	all := &c.keeper.contenders
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if ripe.Delay == 0 || ripe.Equal(c.following.ripe) {
+		return true
 	}
+	if errors.Is(ripe.Reason, state.ErrPreempted) && slices.ContainsFunc(s.Together(c.name), func(name string) bool {
+		other := all.byName[name]
+		return other != nil && other.held && !other.following.served
+	}) {
+		return false
+	}
+	c.eachOfGroup(s, func(f *following) { f.ripe = ripe })
+	return true
 }
 
 // stay forgets an accepted request whose transfer has failed: it counts once.

@@ -104,3 +104,35 @@ func TestGroupIsPreemptedAtOnce(t *testing.T) {
 		require.NoError(t, o.stop())
 	})
 }
+
+// A lock that is not served yet cannot be transferred. If the others went ahead, they would gather again.
+func TestGroupIsNotPreemptedInParts(t *testing.T) {
+	bubble(t, func(b *instance) {
+		slow, quick := ours, ours
+		slow.Group, slow.PreemptDelay = "web", time.Second
+		quick.Name, quick.Group, quick.PreemptDelay = webLocks[1], "web", time.Second
+		h := b.holdLock(quick)
+		h.acquired()
+		c, ended := b.contender(slow), make(chan End, 1)
+		go func() {
+			ended <- c.Hold(b.t.Context(), func(ctx context.Context, held *Held) Left {
+				time.Sleep(time.Minute)
+				held.Bound(0)
+				<-ctx.Done()
+				return Left{}
+			})
+		}()
+		sleep(5 * time.Second)
+		o := b.second()
+		next := []*hold{o.holdLock(Lock{Name: slow.Name, Group: "web", Priority: 1}), o.holdLock(Lock{Name: quick.Name, Group: "web", Priority: 1})}
+		sleep(50 * time.Second)
+		require.Empty(t, h.lost)
+
+		assert.ErrorIs(t, h.ends(Transferred), state.ErrPreempted)
+		assert.Equal(t, Transferred, receive(t, ended, "the end of the slow hold").Kind)
+		for _, h := range next {
+			_ = h.release("done")
+		}
+		require.NoError(t, o.stop())
+	})
+}

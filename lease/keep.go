@@ -165,8 +165,9 @@ func (t *tenure) write(v observed, lock *Lock) {
 	served := h.isBound()
 	if served && v.State != nil && !t.stopping() {
 		t.due.consider(t.next(v, lock))
-		if t.due.ripe && lock.Group != "" {
-			h.contender.lead(v.State, t.due.Transfer)
+		if t.due.ripe && lock.Group != "" && !h.contender.lead(v.State, t.due.Transfer) {
+			t.due.ripe = false
+			t.due.timer.Reset(retryDelay)
 		}
 	}
 	leaving := t.stopping() || (served && t.due.ripe)
