@@ -193,8 +193,20 @@ groups:
           summary: "consul-vip on {{ $labels.instance }} gets no answer from Consul"
           description: >-
             The instance of {{ $labels.cluster }} on {{ $labels.instance }} may hold its addresses
-            for another {{ $value | humanizeDuration }}; then it gives them up. Bring Consul back:
-            the agent on that host first, then the leader of the servers.
+            for another {{ $value | humanizeDuration }}; then it gives them up, except those with
+            on_outage = "keep". Bring Consul back: the agent on that host first, then the leader of the servers.
+
+      - alert: ConsulVIPKeeping
+        expr: consul_vip_keeping == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.vip }} has no failover"
+          description: >-
+            The instance of {{ $labels.cluster }} on {{ $labels.instance }} serves {{ $labels.vip }}
+            without its lock, because Consul does not answer. If that host fails now, the address
+            goes down. Bring Consul back, and do not restart consul-vip there meanwhile.
 
       - alert: ConsulVIPConsulErrors
         expr: sum by (cluster, instance) (increase(consul_vip_consul_errors_total[5m])) > 0

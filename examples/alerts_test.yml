@@ -276,6 +276,17 @@ tests:
           - {value: 1, labels: 'ALERTS{alertname="ConsulVIPCheckUnfit", alertstate="firing", severity="warning", cluster="a", instance="h1", check="web"}'}
           - {value: 1, labels: 'ALERTS{alertname="ConsulVIPHookFailing", alertstate="firing", severity="warning", cluster="a", instance="h1", hook="notify"}'}
 
+  - name: an address is kept through an outage
+    interval: 15s
+    input_series:
+      - {series: 'consul_vip_keeping{cluster="a",instance="h1",vip="10.0.0.1"}', values: '0x9 1x20'}
+      - {series: 'consul_vip_keeping{cluster="a",instance="h2",vip="10.0.0.1"}', values: '0x30'}
+    promql_expr_test:
+      - expr: ALERTS{alertname="ConsulVIPKeeping", alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertname="ConsulVIPKeeping", alertstate="firing", severity="critical", cluster="a", instance="h1", vip="10.0.0.1"}'}
+
   - name: a service that works nowhere
     interval: 15s
     input_series:

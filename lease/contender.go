@@ -39,6 +39,9 @@ type Lock struct {
 	// and [Held.Keeps]. Keeping is the result of Keeps while that is the case, and otherwise empty.
 	Keep    bool
 	Keeping string
+	// Strict says that this process relies on other owners stopping at their deadline, for people who
+	// read the members.
+	Strict bool
 	// Failing is what does not work here although the lock is held, for people who read the
 	// members; nil: everything works.
 	Failing error

@@ -16,15 +16,16 @@ type listing struct {
 	ineligible string // if it does not contend: why not
 	failing    string // if it holds the lock: what does not work
 	group      string
+	strict     bool
 }
 
 // listing returns how the lock is to be listed now. The caller holds the mutex of contenders.
 func (c *Contender) listing() listing {
 	lock, _ := c.wanted.Get()
 	if !c.held && (lock.ineligible() != nil || c.heldOff != 0) {
-		return listing{ineligible: reasonOf(lock.ineligible()), group: lock.Group}
+		return listing{ineligible: reasonOf(lock.ineligible()), group: lock.Group, strict: lock.Strict}
 	}
-	l := listing{contends: true, priority: lock.Priority, unfit: reasonOf(lock.Unfit), group: lock.Group}
+	l := listing{contends: true, priority: lock.Priority, unfit: reasonOf(lock.Unfit), group: lock.Group, strict: lock.Strict}
 	if c.held {
 		l.failing = reasonOf(lock.Failing)
 	}
@@ -82,6 +83,9 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 		if l.failing != "" {
 			m.Failing[l.failing] = append(m.Failing[l.failing], name)
 		}
+		if l.strict {
+			m.Strict = append(m.Strict, name)
+		}
 		if l.group != "" {
 			group := printable.Line(l.group)
 			m.Groups[group] = append(m.Groups[group], name)
@@ -92,6 +96,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 			slices.Sort(names)
 		}
 	}
+	slices.Sort(m.Strict)
 	if a.setback.active {
 		m.RankLast()
 	}

@@ -158,6 +158,9 @@ func fitText(fitness string) string {
 // noteText lists the failures of an address, why this host cannot serve it, and its note.
 func noteText(a status.Address) string {
 	var texts []string
+	if a.State == "keeping" {
+		texts = append(texts, "served without the lock until Consul answers")
+	}
 	if a.Failing != "" {
 		texts = append(texts, "failing: "+a.Failing)
 	}

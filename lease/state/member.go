@@ -35,6 +35,8 @@ type Member struct {
 	// them now or not. It is nil, not empty, for a version without groups.
 	Groups  map[string][]string `json:"groups,omitzero"`
 	Version string              `json:"version,omitempty"`
+	// Strict are the locks for which it relies on other owners stopping at their deadline, in order.
+	Strict []string `json:"strict,omitempty"`
 	// Taken is how many locks were taken from it because its host did not answer. It makes the
 	// member write its key after each, which shows that it lives: see [Unheard].
 	Taken int `json:"taken,omitempty"`
@@ -73,7 +75,7 @@ type Former struct {
 type plainMember Member
 
 // memberFields are the names of a Member's own fields.
-var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "version", "taken", "moves"}
+var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "strict", "version", "taken", "moves"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {
@@ -94,7 +96,7 @@ func (m Member) Same(o Member) bool {
 	return m.Session == o.Session && m.Agent == o.Agent && m.Taken == o.Taken && maps.Equal(m.VIPs, o.VIPs) &&
 		maps.EqualFunc(m.Ineligible, o.Ineligible, slices.Equal) &&
 		maps.EqualFunc(m.Unfit, o.Unfit, slices.Equal) && maps.EqualFunc(m.Groups, o.Groups, slices.Equal) &&
-		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && m.Owner == o.Owner
+		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && slices.Equal(m.Strict, o.Strict) && m.Owner == o.Owner
 }
 
 // Encode returns the value to write to the member key.

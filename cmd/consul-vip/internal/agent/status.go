@@ -162,6 +162,7 @@ func (r *reporter) serviceState(ctx context.Context) (line string, ready bool) {
 		return err.Error(), ready
 	}
 	var texts, serving []string
+	kept := 0
 	if stuck := r.stuck(); len(stuck) > 0 {
 		texts = append(texts, "stuck: "+strings.Join(stuck, ", "))
 	}
@@ -169,8 +170,14 @@ func (r *reporter) serviceState(ctx context.Context) (line string, ready bool) {
 		if v.Serving() {
 			serving = append(serving, v.Config().Addr().String())
 		}
+		if v.Keeping() {
+			kept++
+		}
 	}
 	texts = append(texts, served(serving, len(i.vips)))
+	if kept > 0 {
+		texts = append(texts, fmt.Sprintf("keeping %d without a lock", kept))
+	}
 	if i.ReloadFailed != "" {
 		texts = append(texts, "the changed configuration was refused, see the log")
 	}

@@ -46,6 +46,7 @@ var checks = []check{
 	{"members", ofKeys(members), ""},
 	{"groups", ofKeys(groups), ""},
 	{"arp-rate", ofKeys(arpRate), ""},
+	{"outage", ofKeys(outage), ""},
 	{"nomad", nomad, ""},
 }
 

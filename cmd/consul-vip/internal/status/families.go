@@ -69,6 +69,8 @@ var families = []family{
 		}},
 	{"host_check_misses_total", counter, []string{"peer"}, "Intervals in which the host of another member did not answer on the wire, while it was watched.",
 		func(s *Snapshot, add adder) { addAll(s.Counters.HostCheckMisses, add) }},
+	{"keeping", gauge, []string{"vip"}, `1 if this instance serves the address without its lock because Consul does not answer (on_outage = "keep"), else 0.`,
+		ofVIP(func(v *Address) float64 { return number(v.Keeping) })},
 	{"members", gauge, nil, "Members of the cluster that this instance knows, with itself.",
 		func(s *Snapshot, add adder) { add(float64(s.members())) }},
 	{"owner", gauge, []string{"vip"}, "1 if this instance serves the address, else 0.",

@@ -48,6 +48,9 @@ func (v *VIP) keeps(h hold) string {
 	return h.Keeps()
 }
 
+// Keeping reports whether this host serves the address without its lock.
+func (v *VIP) Keeping() bool { return v.published.keeper.Load() != nil }
+
 // cannotKeep returns why this host must not serve the address without Consul, or nil.
 func (v *VIP) cannotKeep() error {
 	if err := v.link.Unusable(); err != nil {

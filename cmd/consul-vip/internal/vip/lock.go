@@ -39,6 +39,7 @@ func (v *VIP) lock() lease.Lock {
 		Logger:       v.log.Named("lease"),
 		Unbound:      cfg.Unbound,
 		Keep:         cfg.KeepOnOutage,
+		Strict:       cfg.Takeover == config.TakeoverStrict,
 		Kept:         v.onKept, // a reload may have removed the hooks that have prepared it
 	}
 	if k := v.published.keeper.Load(); k != nil {

@@ -165,7 +165,8 @@ func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	before := v.Config()
 	v.settings.Store(&cfg)
 	v.Require(unfit, unknown)
-	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit || cfg.KeepOnOutage != before.KeepOnOutage || cfg.Group != before.Group {
+	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit ||
+		cfg.KeepOnOutage != before.KeepOnOutage || cfg.Takeover != before.Takeover || cfg.Group != before.Group {
 		v.Update()
 	}
 }

@@ -1,0 +1,54 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// outage finds hosts that do not work well beside an owner with on_outage = "keep".
+func outage(f *Facts) (findings []Finding) {
+	var kept, strict []string // of this host's addresses
+	for _, v := range f.Config.VIPs {
+		switch name := v.Addr().String(); {
+		case v.KeepOnOutage:
+			kept = append(kept, name)
+		case v.Takeover == config.TakeoverStrict && f.Keys.Locks[name].Record.Keep != "":
+			strict = append(strict, name)
+		}
+	}
+	slices.Sort(kept)
+	if len(kept)+len(strict) == 0 {
+		return nil
+	}
+	findings = strictBesideKeep("this host", strict)
+	for _, node := range slices.Sorted(maps.Keys(f.Keys.Members)) {
+		m := f.Keys.Members[node]
+		notShared := without(kept, configured(m))
+		switch {
+		case node == f.node() || len(notShared) == len(kept):
+		case m.Groups == nil: // no version with groups lacks on_outage
+			findings = append(findings, Finding{
+				Status: Warning, Found: fmt.Sprintf(`%s runs %s, which does not know on_outage = "keep"`, node, m.Version),
+				Cost: "if it gets the lock of a kept address, it marks the address as contested instead of taking it over",
+				Fix:  "upgrade " + node,
+			})
+		default:
+			findings = append(findings, strictBesideKeep(node, without(kept, without(kept, m.Strict)))...)
+		}
+	}
+	return orOK(findings, "all members can take over from a host that keeps %s", list(kept))
+}
+
+func strictBesideKeep(who string, addrs []string) []Finding {
+	if len(addrs) == 0 {
+		return nil
+	}
+	return []Finding{{
+		Status: Problem, Found: fmt.Sprintf(`%s has takeover = "strict" for %s, which another host keeps through an outage`, who, list(addrs)),
+		Cost: "a takeover there waits for session_ttl, and yet a split segment can have two owners",
+		Fix:  `takeover = "probe"`, Where: "the configuration of " + who,
+	}}
+}
