@@ -115,10 +115,11 @@ func TestReload(t *testing.T) {
 		},
 		"keys that do not concern the lock": {
 			[]string{"10.0.0.1"},
-			[]string{`10.0.0.1 on_conflict = "log"; on_loss = "contend"; takeover = "strict"; dead_man = "9s"; announce { interval = "3s" }`},
+			[]string{`10.0.0.1 on_conflict = "log"; on_loss = "contend"; dead_man = "9s"; announce { interval = "3s" }`},
 			nil,
 		},
-		"the current interface": {[]string{"10.0.0.1"}, []string{`10.0.0.1 interface = "eth0"`}, nil},
+		"takeover, which members publish": {[]string{"10.0.0.1"}, []string{`10.0.0.1 takeover = "strict"`}, []string{"update 10.0.0.1: 100, 0s"}},
+		"the current interface":           {[]string{"10.0.0.1"}, []string{`10.0.0.1 interface = "eth0"`}, nil},
 	})
 }
 
