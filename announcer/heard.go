@@ -42,7 +42,9 @@ func (h *heard) add(mac net.HardwareAddr, at time.Time) {
 	if h.last == nil {
 		h.last = map[mac48]time.Time{}
 	}
-	h.last[key] = at
+	if at.After(h.last[key]) { // the two readers may be apart
+		h.last[key] = at
+	}
 }
 
 // HeardSince reports whether a frame from mac was received after t. It is also true where silence

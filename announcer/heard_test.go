@@ -70,3 +70,13 @@ func TestSilenceWhileFramesAreRefused(t *testing.T) {
 		require.Zero(t, w.LastHeard())
 	})
 }
+
+// The ping reader may be far behind the other one.
+func TestHeardNeverGoesBack(t *testing.T) {
+	var h heard
+	now := time.Now()
+	h.add(peerMAC, now)
+	h.add(peerMAC, now.Add(-time.Second))
+	_, at := h.latest(nil)
+	require.Equal(t, now, at)
+}

@@ -46,6 +46,9 @@ func (g *pinger) answer(mac net.HardwareAddr) {
 // dropped reports whether pings tell nothing about the address. g may be nil.
 func (g *pinger) dropped() bool { return g == nil || g.falseAlarms >= maxFalseAlarms }
 
+// alarmed reports whether the last wait ended because answers were missing. g may be nil.
+func (g *pinger) alarmed() bool { return g != nil && g.alarm }
+
 // owned records that the owner has the address, according to ARP.
 func (g *pinger) owned(now time.Time) {
 	switch {
@@ -91,12 +94,16 @@ func (p *proving) pingAddress(s *suspect) {
 // awaitPingsEnd pings the address, for which s has just answered by ARP, until the answers stop or the next round is
 // due. It proves nothing.
 func (p *proving) awaitPingsEnd(ctx context.Context, s *suspect) error {
-	g, due := s.pinger, s.round.Add(ownedPause)
+	const leastPings = 5 // for each round, where thousands of addresses share ownedRate
+	g, due := s.pinger, s.round.Add(max(ownedPause, leastPings*p.wire.ownedSpacing()))
 	if g.owned(time.Now()); g.dropped() {
 		p.wire.logDropped(s.host.Addr, p.addr)
 		return nil
 	}
 	for missing := 0; !g.alarm && time.Now().Before(due) && time.Now().Before(p.end); {
+		if err := sleep(ctx, p.wire.pingLimit.Reserve().Delay()); err != nil {
+			return err
+		}
 		seen := g.answers.Load()
 		s.round = time.Now()
 		p.pingAddress(s)

@@ -2,9 +2,11 @@ package announcer
 
 import (
 	"net"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -43,7 +45,7 @@ func TestProveWhereICMPIsFiltered(t *testing.T) {
 				s.pings.filter(s.peer, rule())
 				_, late := s.awaitRelease(t, 3*time.Second+300*time.Microsecond)
 				require.Less(t, late, 11*time.Millisecond)
-				require.Len(t, s.sock.sentTo(peerMAC, peerAddr), 1+9, "the loss of pings says nothing about these rounds")
+				require.Len(t, s.sock.sentTo(peerMAC, peerAddr), 1+maxFalseAlarms+9, "the loss of pings says nothing about these rounds")
 				require.Less(t, s.pings.count(vip), 40)
 				require.Equal(t, 1, s.warnings())
 			})
@@ -95,6 +97,47 @@ func TestPingWaitEndsAtTheTimeout(t *testing.T) {
 		_, err := s.wire.Prove(t.Context(), c)
 		require.ErrorAs(t, err, new(*InUseError))
 		require.InDelta(t, c.Timeout, time.Since(began), float64(2*minRound))
+	})
+}
+
+func TestSilentOwnerGetsFewRounds(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.peer.die(true)
+		c := peerConfig()
+		c.Timeout = time.Minute
+		require.Equal(t, WitnessedSilence, s.prove(t, c).Took, "with a witness and timers on time")
+
+		s.gateway.die(true)
+		s.sock.forget()
+		s.after(2500*time.Millisecond, func() {
+			assert.LessOrEqual(t, len(s.sock.frames()), 3*33)
+			s.gateway.die(false)
+		})
+		require.Equal(t, ProvedByWitness, s.prove(t, c).By)
+	})
+}
+
+// Each release wakes the waits for all other addresses of the host.
+func TestPingsOfManyWaitsAreLimited(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		var proofs sync.WaitGroup
+		addrs := manyVIPs(300)
+		for i, addr := range addrs {
+			s.peer.set(addr, true)
+			s.after(200*time.Millisecond+time.Duration(i)*time.Millisecond, func() { s.peer.set(addr, false) })
+			c := peerConfig()
+			c.Addr = addr
+			proofs.Go(func() {
+				_, err := s.wire.Prove(t.Context(), c)
+				assert.NoError(t, err)
+			})
+		}
+		began, pings := time.Now(), 0
+		proofs.Wait()
+		for _, addr := range addrs {
+			pings += s.pings.count(addr)
+		}
+		require.Less(t, float64(pings)/time.Since(began).Seconds(), 2*float64(frameRate), "those of the rounds included")
 	})
 }
 

@@ -125,6 +125,9 @@ func (p *proving) awaitOthers(ctx context.Context, s *suspect) (finished bool, e
 // further apart if there are many such addresses, but the next one begins at once when
 // the host lets any address go: a kernel removes all that expire at one moment.
 func (p *proving) pause(ctx context.Context, s *suspect) error {
+	if err := p.rest(ctx, s); err != nil {
+		return err
+	}
 	var letGo <-chan struct{}
 	if s.has && s.neighbor != nil {
 		_, letGo = s.neighbor.letGo.Get()
@@ -132,8 +135,35 @@ func (p *proving) pause(ctx context.Context, s *suspect) error {
 	if err := sleepUntil(ctx, s.round.Add(minRound), nil); err != nil || !s.has {
 		return err
 	}
-	d := time.Duration(p.wire.owned.Load()) * time.Second / ownedRate
-	return sleepUntil(ctx, s.round.Add(d), letGo)
+	return sleepUntil(ctx, s.round.Add(p.wire.ownedSpacing()), letGo)
+}
+
+// ownedSpacing is the time between two frames for an address that its owner still has.
+func (w *Wire) ownedSpacing() time.Duration {
+	return time.Duration(w.owned.Load()) * time.Second / ownedRate
+}
+
+// unansweredRounds is how many rounds a second a silent host gets from a Wire that pings. Eight are a proof, unless
+// timers are late or the witness is silent too.
+const unansweredRounds = 10
+
+// rest limits the ARP for a silent host that is the only suspect; the silence of several must be simultaneous.
+func (p *proving) rest(ctx context.Context, s *suspect) error {
+	p.mu.Lock()
+	only := len(p.suspects) == 1
+	p.mu.Unlock()
+	if !s.silent || !only || s.pinger == nil || s.neighbor == nil || !s.witnesses.exist() {
+		s.unanswered = 0
+		return nil
+	}
+	if s.unanswered++; s.unanswered == 1 {
+		s.restUntil = s.round.Add(time.Second)
+	}
+	if s.unanswered < unansweredRounds {
+		return nil
+	}
+	s.unanswered = 0
+	return sleepUntil(ctx, s.restUntil, s.news)
 }
 
 // sleep waits for d. It returns the cause of ctx if that ends first.
@@ -197,7 +227,7 @@ func (p *proving) round(ctx context.Context, s *suspect) (finding, error) {
 		return void, sleep(ctx, answerWindow)
 	}
 	s.rounds++
-	if s.has {
+	if s.has && !s.pinger.alarmed() {
 		// An owner that still answers is not asked for its own address as well.
 		if f, err := p.watch(ctx, s, nil, time.Now().Add(ownedDelay)); f != pending || err != nil {
 			return f, err

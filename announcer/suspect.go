@@ -45,6 +45,8 @@ type suspect struct {
 	lost           int       // rounds in which a frame turned out to be lost
 	round          time.Time // when the last one began
 	sinceBroadcast int       // rounds; 0: none since it last had the address
+	unanswered     int       // rounds in a row since the last rest
+	restUntil      time.Time // a second after the first of these
 	unsentSince    time.Time // the first of the frames that could not be sent; zero: the last one was sent
 }
 

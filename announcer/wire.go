@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/liveness"
@@ -98,6 +99,7 @@ type Wire struct {
 	listeners subscribers[*Listener]
 	handovers subscribers[*Handover]
 	pingers   subscribers[*pinger]
+	pingLimit *rate.Limiter // of all waits for an owner
 	sequence  atomic.Uint32 // of the last ping
 	dropping  sync.Map      // the addresses of the hosts that were logged for dropping pings
 	neighbors neighbors
@@ -171,6 +173,7 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 		protocol:  protocols[f],
 		sock:      sock,
 		pings:     o.Pings,
+		pingLimit: rate.NewLimiter(frameRate, frameBurst),
 		router:    o.Router,
 		pacer:     newPacer(),
 		budget:    o.Budget,

@@ -264,8 +264,11 @@ func TestHostCheckOff(t *testing.T) {
 	procs := s.startAll(config{vip: "host_check { misses = 0 }"})
 	victim := procs[0].Host
 	s.pass(calm)
-	s.dies(victim)
-	next := s.takenOver(victim)
+	var next *lab.Host
+	s.quietWhile(s.meter(), "host death", eventFrames, func() {
+		s.dies(victim)
+		next = s.takenOver(victim)
+	})
 	s.holds(s.noted(next, noteOf(victim), false))
 	s.Greater(s.client.Report().Longest().Length(), quickEnough, "time without an answer")
 }

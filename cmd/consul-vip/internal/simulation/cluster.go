@@ -114,8 +114,7 @@ func newCluster(seed uint64) *cluster {
 	base := drawConfig(draw)
 	base.MaxARPRate = drawCap(seed)
 	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
-	// Hosts measure the links between all of them: one cluster of seven costs as much as ten of
-	// three.
+	// Large clusters take longer to simulate, and rarely find more.
 	hosts := pick(draw, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 7)
 	return newClusterOf(seed, draw, base, hosts)
 }
