@@ -21,18 +21,19 @@ var (
 type lane int
 
 const (
-	firstLane  lane = iota // first announcements, for which clients wait
+	firstLane  lane = iota // first announcements and released, for which clients wait
 	proofLane              // rounds of proofs
+	rivalLane              // calls of Probe, of which there may be one a second for each address
 	checkLane              // all other requests
 	repeatLane             // later announcements
 	lanes
 )
 
 // laneDelay ranks the lanes: the head of one is served as if it had come that much later. So none starves.
-var laneDelay = [lanes]time.Duration{proofLane: time.Second, checkLane: time.Second, repeatLane: 4 * time.Second}
+var laneDelay = [lanes]time.Duration{proofLane: time.Second, rivalLane: 2 * time.Second, checkLane: time.Second, repeatLane: 4 * time.Second}
 
 // asks reports whether other hosts answer the frames of the lane.
-func (l lane) asks() bool { return l == proofLane || l == checkLane }
+func (l lane) asks() bool { return l != firstLane && l != repeatLane }
 
 // A Budget keeps the ARP or neighbor discovery frames of one host within its [Share]. All wires of a family
 // use the same one, because their interfaces may be VLANs of one port. Pings are free.

@@ -47,7 +47,11 @@ func (w *Wire) SendReady(ctx context.Context, addr netip.Addr, owner net.Hardwar
 // It blocks and fails as [Wire.SendReady] does. The broadcast is sent even if the
 // first probe fails.
 func (w *Wire) SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n Nonce) error {
-	var err error
+	ctx, end, err := w.reserve(ctx, demand{lane: firstLane, frames: 2}) // nobody has the address, so nobody answers
+	if err != nil {
+		return err
+	}
+	defer end()
 	// A switch may drop broadcasts above a limit, but not frames to one station.
 	if to := w.probeTarget(successor); !bytes.Equal(to, broadcast) {
 		err = w.sendProbe(ctx, addr, to, n)
@@ -58,6 +62,11 @@ func (w *Wire) SendReleased(ctx context.Context, addr netip.Addr, successor net.
 // Probe asks all stations whether they have addr. A [Listener] receives the answers as claims. It blocks and fails
 // as [Wire.SendReady] does.
 func (w *Wire) Probe(ctx context.Context, addr netip.Addr) error {
+	ctx, end, err := w.reserve(ctx, demand{lane: rivalLane, frames: 1})
+	if err != nil {
+		return err
+	}
+	defer end()
 	return w.sendProbe(ctx, addr, broadcast, Nonce{})
 }
 

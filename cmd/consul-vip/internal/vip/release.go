@@ -15,6 +15,9 @@ import (
 // longestTransfer is far more than the time between the making of a handover's record and the release.
 const longestTransfer = time.Minute
 
+// cappedReleased is how long the released frame of an owner that gives way may wait for max_arp_rate.
+const cappedReleased = 2 * time.Second
+
 // release stops announcing and unbinds the address, because of o. In a handover of a bound address it first waits
 // for the successor's ready, which minimizes the time without an owner.
 func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o outcome) outcome {
@@ -94,7 +97,11 @@ func (a *active) unbind() error {
 
 // sendReleased sends the released frame, by unicast and by broadcast, so that the successor binds the address.
 func (v *VIP) sendReleased(successor net.HardwareAddr, n announcer.Nonce) {
-	ctx, cancel := context.WithTimeout(context.Background(), releasedTimeout+v.listTime())
+	timeout := releasedTimeout + v.listTime()
+	if v.Capped {
+		timeout += cappedReleased
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := v.link.Wire.SendReleased(ctx, v.Config().Addr(), successor, n); err != nil {
 		v.log.Warn("could not send released, the successor will probe", "error", err)
