@@ -1,0 +1,122 @@
+package integration
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+const (
+	// cappedEnv is the number of addresses of each family in TestMaxARPRate, up to 100.
+	cappedEnv = "INTEGRATION_CAPPED"
+
+	// inspectionLimit is the default limit of ARP inspection.
+	inspectionLimit = 15
+	// cappedProof is how long the proof of one address may take with that cap, if no witness answers.
+	cappedProof = 20 * time.Second
+)
+
+var capped = config{env: []string{fmt.Sprint("CONSUL_VIP_MAX_ARP_RATE=", inspectionLimit)}}
+
+// TestMaxARPRate runs behind a switch that shuts a port down above the cap. All addresses arrive after a start, a
+// planned stop, a kill and a host's death.
+func TestMaxARPRate(t *testing.T) {
+	n := numberOf(t, cappedEnv, 1)
+	for i, name := range []string{"pings pass", "pings dropped"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			vips := hundreds(byte(10 + i))[:2*n]
+			s := newSceneWith(t, ownLab(t, lab.Clients.Cluster()), time.Duration(n)*everyAddress, vips...)
+			if name == "pings dropped" {
+				s.filterPings("drop")
+			}
+			c := s.behindInspection()
+
+			c.after("the start", nil, func() {
+				for _, h := range s.Servers {
+					s.start(h, capped)
+				}
+			})
+			s.await(logs(s.instanceOn(s.owner()), "max_arp_rate makes takeovers slower", 1))
+
+			stopped, proofs := s.owner(), c.settledProofs()
+			c.after("a planned stop", stopped, func() { s.stop(s.instanceOn(stopped)) })
+			s.Equal(proofs, c.proofs(), "proofs after a planned stop")
+			s.startStandby(stopped, capped)
+
+			killed := s.owner()
+			c.after("a kill", killed, func() { s.signal(s.instanceOn(killed), syscall.SIGKILL) })
+			s.startStandby(killed, capped)
+
+			dead, proofs := s.owner(), c.settledProofs()
+			c.after("a host's death", dead, func() { s.dies(dead) })
+			t.Logf("the death needed %d proofs", c.proofs()-proofs)
+		})
+	}
+}
+
+// inspected is a scene whose switch limits the ARP and ND of the hosts and the gateway.
+type inspected struct {
+	*scene
+	ports *lab.Meter
+}
+
+func (s *scene) behindInspection() inspected {
+	s.t.Helper()
+	m, err := s.NewMeter(inspectionLimit, append(slices.Clone(s.Servers), s.Gateway)...)
+	s.NoError(err)
+	s.t.Cleanup(m.Stop)
+	return inspected{s, m}
+}
+
+// after causes an event, and waits until other hosts than without, which may be nil, have bound and announced all
+// addresses. No port may be shut down meanwhile.
+func (s inspected) after(what string, without *lab.Host, event func()) {
+	s.t.Helper()
+	began := time.Now()
+	event()
+	s.awaitWithin(soon+time.Duration(len(s.vips)/2)*cappedProof, condition{"all addresses to arrive after " + what, func() error {
+		s.Empty(s.ports.Shut(), "ports that were shut down after %s", what)
+		s.pass(time.Duration(len(s.vips)) * 2 * time.Millisecond) // listing many addresses is costly
+		return s.arrived(without)
+	}})
+	arp, _ := s.ports.Busiest(lab.ARPFrames)
+	nd, _ := s.ports.Busiest(lab.NDFrames)
+	s.t.Logf("%s: all arrived after %v; up to %d ARP and %d ND frames a second so far", what, time.Since(began).Round(time.Millisecond), arp, nd)
+	s.Positive(min(arp, nd), "frames that the switch has counted")
+	s.Empty(s.ports.Shut(), "ports that were shut down after %s", what)
+}
+
+// proofs counts those that all instances have completed.
+func (s inspected) proofs() (n int) {
+	for _, p := range s.instances {
+		n += len(p.Logged("no station has the address"))
+	}
+	return n
+}
+
+// settledProofs is proofs, once the owners have forgotten who was silent in them. Until then every move needs another.
+func (s inspected) settledProofs() int {
+	s.pass(deadMan + time.Second + calm)
+	return s.proofs()
+}
+
+// arrived returns an error unless each address is bound on the host that has announced it last, which is not without.
+func (s inspected) arrived(without *lab.Host) error {
+	bound, err := s.Bound()
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(s.vips, func(vip netip.Addr) bool {
+		by := lab.HostsOf(s.observer.Announced(vip))
+		return len(by) == 0 || !slices.ContainsFunc(bound[vip], func(h *lab.Host) bool { return h != without && h.Name == by[len(by)-1] })
+	}); i >= 0 {
+		return fmt.Errorf("%s is bound on %v, and was announced by %v", s.vips[i], lab.NamesOf(bound[s.vips[i]]), lab.HostsOf(s.observer.Announced(s.vips[i])))
+	}
+	return nil
+}
