@@ -109,6 +109,7 @@ programs: consul nomad prometheus build # all that runs in the lab
 SOAK := INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_ALARM=1m INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5 INTEGRATION_VARIANTS=1
 soak: ## run the long simulation, the mutations, chaos, and the tests often and for long; takes hours
 	$(SOAK) $(MAKE) --keep-going simulate mutations chaos integration repeat FAULTS=200000
+	$(MAKE) chaos KEEP=1
 
 COUNT ?= 200
 repeat: deps ## run the unit tests COUNT times; not those of the simulation and of compat, which have targets of their own
@@ -151,8 +152,8 @@ fuzz: ## run every fuzz target for FUZZTIME, such as 1m or 10000000x
 	  go test -exec 'env GOMAXPROCS=1' -parallel $$(nproc) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x ./$$package </dev/null || exit 1; \
 	done
 
-chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, WORLD=clients (default) or servers
-	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) -faults 200 -seed $(SEED)
+chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, WORLD=clients (default) or servers, KEEP=1 adds long outages
+	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) $(if $(KEEP),-keep) -faults 200 -seed $(SEED)
 
 # Tests that depend on times: of frames, of claims, of lifetimes and of deadlines.
 CLOCKED := TestForeignClaim|TestNoConflict|TestOnConflict.*|TestStranger|TestCrash|TestStop|TestPreempt|TestHundredAddresses|TestKilledUnderLoss

@@ -46,7 +46,7 @@ func allVIPs() []netip.Addr {
 // configuration returns the configuration of an instance, without one of the addresses.
 // The addresses differ in their settings, so that one run tries them all. The service is well
 // as long as a file does not exist.
-func configuration(without int, serviceDown string) string {
+func configuration(without int, serviceDown string, keep bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `log_level = "debug"
 log_json = true
@@ -65,17 +65,23 @@ hook "events" {
 `, serviceDown)
 	var grouped strings.Builder
 	for i, vip := range allVIPs() {
+		mode := ""
+		if keep && keeps(i) {
+			mode = "  on_outage = \"keep\"\n"
+		}
 		switch {
 		case i == without:
 		case i == pairFirst, i == pairSecond:
-			fmt.Fprintf(&grouped, "  vip %q {}\n", vip)
+			fmt.Fprintf(&grouped, "  vip %q {\n%s  }\n", vip, mode)
 		default:
-			fmt.Fprintf(&b, "vip %q {\n  %s\n}\n", vip, settings(i))
+			fmt.Fprintf(&b, "vip %q {\n  %s\n%s}\n", vip, settings(i), mode)
 		}
 	}
 	fmt.Fprintf(&b, "group \"pair\" {\n%s}\n", &grouped)
 	return b.String()
 }
+
+const preempts = "preempt = true\n  preempt_delay = \"2s\""
 
 // settings returns the lines in the block of an address.
 func settings(i int) string {
@@ -85,7 +91,7 @@ func settings(i int) string {
 	case i < 4:
 		return `require = ["service"]`
 	case i < 6:
-		return "preempt = true\n  preempt_delay = \"2s\""
+		return preempts
 	case i < 7:
 		return `on_loss = "contend"`
 	case i < 8:

@@ -42,10 +42,12 @@ func (l *chaosLab) apply(ctx context.Context, f Fault) error {
 		return l.consulLock(ctx, n, vip, f.Lasts)
 	case Stop, Interrupt, Crash, Freeze, Reload, Priority, LittleCPU, NoDescriptors:
 		return l.applyToInstance(ctx, f, n)
-	case HostDeath, HostStall, Carrier, LinkDown, CutOff, AgentRestart, AgentFreeze, ServiceDown:
+	case HostDeath, HostStall, Carrier, LinkDown, CutOff, LongCutOff, AgentRestart, AgentFreeze, ServiceDown:
 		return l.applyToHost(ctx, f, n)
 	case LeaderCrash, LeaderDeath, ConsulRestart:
 		return l.applyToServers(ctx, f)
+	case ServersDown, QuorumLost, AgentsDown:
+		return during(func() { f.last(ctx) }, l.downIn(f)...)
 	case SwitchStall:
 		return during(func() { f.last(ctx) }, l.switchOff)
 	case FrameLoss:
@@ -110,7 +112,7 @@ func (l *chaosLab) applyToHost(ctx context.Context, f Fault, n *node) error {
 		return l.excuses.during(n.Name, func() error { return during(last, n.stalled) })
 	case Carrier, LinkDown:
 		return l.excuses.during(n.Name, func() error { return during(last, n.linkDown) })
-	case CutOff:
+	case CutOff, LongCutOff:
 		return during(last, n.cut)
 	case AgentRestart:
 		return during(last, n.consulDown)

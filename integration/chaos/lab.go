@@ -45,6 +45,7 @@ type chaosLab struct {
 	journal *journal
 	groups  []*lab.Cgroup // of the instances
 
+	keep       bool
 	maxARPRate int
 	meter      *lab.Meter // of the ports of the hosts and the gateway
 
@@ -67,6 +68,7 @@ type node struct {
 	*machine
 	instance *supervisor
 
+	keep       bool
 	maxARPRate int
 
 	halted, linkDown *refcount // linkDown: the cable of the addresses
@@ -80,7 +82,7 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	if err != nil {
 		return nil, err
 	}
-	l := &chaosLab{Lab: started, journal: j, maxARPRate: o.maxARPRate}
+	l := &chaosLab{Lab: started, journal: j, keep: o.keep, maxARPRate: o.maxARPRate}
 	if err := l.limitPorts(); err != nil {
 		return nil, errors.Join(err, started.Close())
 	}
@@ -154,7 +156,7 @@ func cable(h *lab.Host, ifname string) *refcount {
 }
 
 func (l *chaosLab) newNode(m *machine, violated reportViolation) (*node, error) {
-	n := &node{machine: m, linkDown: m.unplugged, maxARPRate: l.maxARPRate}
+	n := &node{machine: m, linkDown: m.unplugged, keep: l.keep, maxARPRate: l.maxARPRate}
 	if m.ConsulInterface != serviceInterface {
 		n.linkDown = cable(m.Host, serviceInterface)
 	}
@@ -208,7 +210,7 @@ func (l *chaosLab) leader() (*machine, error) {
 // configure writes the configuration, without one of the addresses. The instance reads
 // it at its next start or reload.
 func (n *node) configure(without int) (file string, err error) {
-	text := configuration(without, filepath.Join(n.Dir, serviceDown))
+	text := configuration(without, filepath.Join(n.Dir, serviceDown), n.keep)
 	if n.maxARPRate > 0 { // a release that is tried may not know the key
 		text += fmt.Sprintf("max_arp_rate = %d\n", n.maxARPRate)
 	}

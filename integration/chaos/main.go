@@ -31,6 +31,7 @@ func main() {
 	flag.DurationVar(&o.limit, "for", 0, "begin no fault after this `time` (default: no limit)")
 	flag.StringVar(&o.dir, "out", ".", "`directory` for the files of violations")
 	flag.IntVar(&o.maxARPRate, "max-arp-rate", 0, "set max_arp_rate to this `number`, and let the switch shut down a port that exceeds it")
+	flag.BoolVar(&o.keep, "keep", false, "set on_outage = \"keep\" for most addresses, and add long outages of Consul")
 	list := flag.Bool("list", false, "only list the faults")
 	flag.Parse()
 	if *list {
@@ -45,7 +46,7 @@ func shortSeed() uint64 { return rand.Uint64N(1_000_000) }
 
 // printSchedule prints the faults, each with the time since the end of the group before.
 func printSchedule(o options) {
-	for _, g := range Schedule(o.world, o.seed, o.faults) {
+	for _, g := range Schedule(kindsOf(o.world, o.keep), o.seed, o.faults) {
 		for _, f := range g.Faults {
 			fmt.Fprintf(o.out, "%v later, %s\n", g.Pause+f.After, f)
 		}

@@ -26,6 +26,7 @@ type options struct {
 	faults     int
 	limit      time.Duration // begin no group after this time; 0: no limit
 	maxARPRate int           // of the instances and the switch; 0: no limit
+	keep       bool          // most addresses have on_outage = "keep", and there are long outages
 	dir        string        // for the files of violations
 	out        io.Writer
 }
@@ -59,7 +60,7 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.lab.Close()) }()
-	r.watch = newWatch(r.lab, &r.grace, r.violated)
+	r.watch = newWatch(r.lab, &r.grace, o.keeping(), r.violated)
 	r.grace.extend(time.Now(), settleLimit)
 
 	g, ctx := errgroup.WithContext(ctx)
@@ -100,7 +101,7 @@ func (r *run) play(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	for _, g := range Schedule(r.world, r.seed, r.faults) {
+	for _, g := range Schedule(kindsOf(r.world, r.keep), r.seed, r.faults) {
 		if r.limit > 0 && time.Since(began) > r.limit || lab.Sleep(ctx, g.Pause) != nil {
 			break
 		}
@@ -116,7 +117,11 @@ func (r *run) play(ctx context.Context) error {
 func (r *run) group(ctx context.Context, g Group) error {
 	r.begin(g.String())
 	began := time.Now()
-	noTarget, err := r.allFaults(ctx, g)
+	play := r.allFaults
+	if g.outageAlone() {
+		play = r.keepThrough
+	}
+	noTarget, err := play(ctx, g)
 	if err != nil {
 		return fmt.Errorf("%s: %w", g, err)
 	}
@@ -170,6 +175,9 @@ func (r *run) fault(ctx context.Context, f Fault) error {
 	if f.Kind == HostDeath || f.Kind == LeaderDeath {
 		limit = deathLimit
 	}
+	if kinds[f.Kind].outage() {
+		limit += f.Lasts
+	}
 	r.excuse(f, limit)
 	r.journal.note("FAULT", "%s begins", f)
 	err := r.lab.apply(ctx, f)
@@ -179,12 +187,17 @@ func (r *run) fault(ctx context.Context, f Fault) error {
 }
 
 // excuse lets all addresses have no owner for a time, and an address that a stranger
-// claims for longer.
+// claims or that is left to its keeper for longer.
 func (r *run) excuse(f Fault, limit time.Duration) {
 	now := time.Now()
 	r.grace.extend(now, limit)
 	if f.Kind == ForeignClaim || f.Kind == ForeignHost {
 		r.grace.extendOne(vipOf(f.VIP), now, contestLimit)
+	}
+	if kinds[f.Kind].consul {
+		for _, vip := range r.keeping() {
+			r.grace.extendOne(vip, now, limit+leftToKeeper)
+		}
 	}
 }
 

@@ -47,6 +47,12 @@ const (
 	ServiceDown      Kind = "service down"      // the check of the service fails on the host
 	LittleCPU        Kind = "little CPU"        // the instance gets a tenth of a core
 	NoDescriptors    Kind = "no descriptors"    // the instance can open no more files and sockets
+
+	// Only in a run with -keep.
+	ServersDown Kind = "servers down" // all Consul servers killed, and started after the sessions' TTL
+	QuorumLost  Kind = "quorum lost"  // the same for two of them
+	AgentsDown  Kind = "agents down"  // the same for the Consul agents of all hosts
+	LongCutOff  Kind = "long cut-off" // a cut-off for as long
 )
 
 // target is what a kind of fault hits.
@@ -68,6 +74,8 @@ type traits struct {
 	lasts []time.Duration
 	// consul means that Consul may take a while to recover.
 	consul bool
+	// long means that it outlasts a session. Only a run with -keep has such faults.
+	long bool
 	// world is the only one that has the kind; "" means all.
 	world lab.World
 }
@@ -105,13 +113,20 @@ var kinds = map[Kind]traits{
 	ServiceDown:      {target: aHost, shortest: 200 * time.Millisecond, longest: 10 * time.Second},
 	LittleCPU:        {target: aHost, shortest: time.Second, longest: 15 * time.Second},
 	NoDescriptors:    {target: aHost, shortest: time.Second, longest: 15 * time.Second},
+	ServersDown:      {target: consul, shortest: shortestOutage, longest: longestOutage, consul: true, long: true},
+	QuorumLost:       {target: consul, shortest: shortestOutage, longest: longestOutage, consul: true, long: true},
+	AgentsDown:       {target: consul, shortest: shortestOutage, longest: longestOutage, consul: true, long: true, world: lab.Clients},
+	LongCutOff:       {target: aHost, shortest: shortestOutage, longest: longestOutage, consul: true, long: true},
 }
 
-// kindsOf returns the kinds of faults of a world, in order.
-func kindsOf(w lab.World) []Kind {
+// outage reports whether no host reaches Consul for longer than a session lasts.
+func (t traits) outage() bool { return t.long && t.target == consul }
+
+// kindsOf returns the kinds of faults of a world, in order, with or without the long ones.
+func kindsOf(w lab.World, long bool) []Kind {
 	var found []Kind
 	for k, t := range kinds {
-		if t.world == "" || t.world == w {
+		if (t.world == "" || t.world == w) && (long || !t.long) {
 			found = append(found, k)
 		}
 	}
@@ -180,14 +195,17 @@ func (g Group) String() string {
 
 // Schedule returns groups with n faults in all. The result depends only on the
 // arguments.
-func Schedule(w lab.World, seed uint64, n int) []Group {
-	s := &scheduler{world: w, r: rand.New(rand.NewPCG(seed, 0))}
+func Schedule(of []Kind, seed uint64, n int) []Group {
+	s := &scheduler{kinds: of, r: rand.New(rand.NewPCG(seed, 0))}
 	var groups []Group
 	for s.number < n {
 		g := Group{Pause: s.between(200*time.Millisecond, 5*time.Second), Faults: []Fault{s.fault()}}
 		if s.number < n && s.r.IntN(2) == 0 {
 			if second := s.fault(); compatible(g.Faults[0], second) {
 				second.After = s.offset()
+				if first := g.Faults[0]; kinds[first.Kind].long {
+					second.After = s.between(0, first.Lasts)
+				}
 				if s.r.IntN(2) == 0 && second.Kind != ConsulLock && g.Faults[0].Kind != ConsulLock {
 					second.VIP, second.Host = g.Faults[0].VIP, g.Faults[0].Host
 				}
@@ -218,7 +236,7 @@ func compatible(a, b Fault) bool {
 
 // scheduler draws faults. It draws every kind once before it draws any again.
 type scheduler struct {
-	world  lab.World
+	kinds  []Kind
 	r      *rand.Rand
 	number int
 	bag    []Kind
@@ -226,7 +244,7 @@ type scheduler struct {
 
 func (s *scheduler) fault() Fault {
 	if len(s.bag) == 0 {
-		s.bag = kindsOf(s.world)
+		s.bag = slices.Clone(s.kinds)
 		s.r.Shuffle(len(s.bag), func(i, j int) { s.bag[i], s.bag[j] = s.bag[j], s.bag[i] })
 	}
 	k := s.bag[0]

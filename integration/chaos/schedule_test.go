@@ -10,10 +10,10 @@ import (
 )
 
 func TestScheduleDependsOnSeedOnly(t *testing.T) {
-	require.Equal(t, Schedule(lab.Clients, 7, 200), Schedule(lab.Clients, 7, 200))
-	require.NotEqual(t, Schedule(lab.Clients, 7, 200), Schedule(lab.Clients, 8, 200))
+	require.Equal(t, Schedule(kindsOf(lab.Clients, false), 7, 200), Schedule(kindsOf(lab.Clients, false), 7, 200))
+	require.NotEqual(t, Schedule(kindsOf(lab.Clients, false), 7, 200), Schedule(kindsOf(lab.Clients, false), 8, 200))
 	// A shorter run is the beginning of a longer one, except for its last group.
-	short, long := Schedule(lab.Clients, 7, 50), Schedule(lab.Clients, 7, 200)
+	short, long := Schedule(kindsOf(lab.Clients, false), 7, 50), Schedule(kindsOf(lab.Clients, false), 7, 200)
 	require.Equal(t, short[:len(short)-1], long[:len(short)-1])
 }
 
@@ -27,7 +27,7 @@ func testSchedule(t *testing.T, world lab.World) {
 	for seed := range uint64(50) {
 		number, pairs := 0, 0
 		seen := make(map[Kind]int)
-		for _, g := range Schedule(world, seed, 200) {
+		for _, g := range Schedule(kindsOf(world, false), seed, 200) {
 			require.GreaterOrEqual(t, g.Pause, 200*time.Millisecond)
 			require.LessOrEqual(t, g.Pause, 5*time.Second)
 			require.LessOrEqual(t, len(g.Faults), 2)
@@ -51,17 +51,19 @@ func testSchedule(t *testing.T, world lab.World) {
 		}
 		require.Equal(t, 200, number)
 		require.Greater(t, pairs, 20)
-		for _, k := range kindsOf(world) {
-			require.InDelta(t, 200/len(kindsOf(world)), seen[k], 1, "every kind comes about equally often: %s", k)
+		for _, k := range kindsOf(world, false) {
+			require.InDelta(t, 200/len(kindsOf(world, false)), seen[k], 1, "every kind comes about equally often: %s", k)
 		}
 	}
 }
 
 // TestKindsOf has a fault of the addresses' link alone only where Consul has another.
 func TestKindsOf(t *testing.T) {
-	require.Contains(t, kindsOf(lab.Clients), LinkDown)
-	require.NotContains(t, kindsOf(lab.ServersOnHosts), LinkDown)
-	require.Subset(t, kindsOf(lab.Clients), kindsOf(lab.ServersOnHosts))
+	require.Contains(t, kindsOf(lab.Clients, false), LinkDown)
+	require.NotContains(t, kindsOf(lab.ServersOnHosts, false), LinkDown)
+	require.NotContains(t, kindsOf(lab.Clients, false), ServersDown)
+	require.Contains(t, kindsOf(lab.Clients, true), ServersDown)
+	require.Subset(t, kindsOf(lab.Clients, false), kindsOf(lab.ServersOnHosts, false))
 }
 
 func TestCompatible(t *testing.T) {

@@ -26,19 +26,21 @@ const (
 type watch struct {
 	lab      *chaosLab
 	grace    *grace
+	keeping  []netip.Addr // those with on_outage = "keep"
 	violated reportViolation
 
 	mu      sync.Mutex // guards all following fields
 	answers map[netip.Addr]*answers
 	gaps    []gap                   // that have ended
 	bound   map[netip.Addr][]string // names of the hosts
+	pinned  map[netip.Addr]string   // hosts that an address must not leave
 	consul  consulState
 	known   bool          // consul is up to date
 	used    map[int]usage // by process ID, when the process had first settled
 }
 
-func newWatch(l *chaosLab, g *grace, violated reportViolation) *watch {
-	w := &watch{lab: l, grace: g, violated: violated, answers: make(map[netip.Addr]*answers), used: make(map[int]usage)}
+func newWatch(l *chaosLab, g *grace, keeping []netip.Addr, violated reportViolation) *watch {
+	w := &watch{lab: l, grace: g, keeping: keeping, violated: violated, answers: make(map[netip.Addr]*answers), used: make(map[int]usage)}
 	for _, vip := range allVIPs() {
 		w.answers[vip] = &answers{vip: vip, last: time.Now()}
 	}
@@ -115,6 +117,7 @@ func (w *watch) lookAtKernels() error {
 		}
 	}
 	w.bound = bound
+	w.checkPinned()
 	return nil
 }
 
@@ -142,7 +145,13 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 		w.lab.journal.note("consul", "members: %v", slices.Sorted(maps.Keys(consul.members)))
 	}
 	w.consul = consul
-	for _, b := range o.look(now, w.bound, consul.locks) {
+	bound := maps.Clone(w.bound)
+	for _, vip := range w.keeping {
+		if consul.locks[vip] == "" { // a keeper serves until another member has the lock
+			delete(bound, vip)
+		}
+	}
+	for _, b := range o.look(now, bound, consul.locks) {
 		w.violated("address without lock", "%s has been bound on %s for more than %v while %q holds the lock", b.vip, b.host, orphanLimit, consul.locks[b.vip])
 	}
 }
