@@ -73,6 +73,11 @@
 // at an owner that still has it, with two rounds a second. CheckHost pings the host, and uses ARP for the first
 // interval of a silence and for the last three. A host that answers ARP and too few pings is asked as without pings.
 //
+// # Budget
+//
+// With [Options.Budget], a frame other than a ping waits until it fits into this host's [Share] of a rate. budgeted.go
+// has what each method then reserves, and how it differs.
+//
 // # Loss
 //
 // The requests of CheckHost and the pings of Prove measure the loss of the path to a host: (misses + 3) / samples of
