@@ -21,6 +21,7 @@ type client struct {
 	judge    func(*overlap)     // what no excuse explains
 	moves    map[netip.Addr]int // how often an address got another owner
 	last     map[netip.Addr]string
+	gaps     gaps
 }
 
 // overlap is a time in which an address has two owners.
@@ -31,11 +32,14 @@ type overlap struct {
 	until  time.Duration
 	excuse *excuse
 	timer  *time.Timer
+
+	overdue bool          // it has outlasted its excuse, and one owner keeps the address
+	unheard time.Duration // when the owners last could not hear each other
 }
 
 func newClient(n *network) *client {
 	return &client{net: n, overlaps: map[netip.Addr]*overlap{}, ended: map[netip.Addr]*overlap{}, count: map[string]int{}, longest: map[string]time.Duration{},
-		moves: map[netip.Addr]int{}, last: map[netip.Addr]string{}}
+		moves: map[netip.Addr]int{}, last: map[netip.Addr]string{}, gaps: newGaps()}
 }
 
 // owners returns the hosts that answer for an address.
@@ -67,6 +71,7 @@ func (c *client) lookAll() {
 // look asks for an address.
 func (c *client) look(addr netip.Addr) {
 	owners := c.owners(addr)
+	c.gaps.note(addr, len(owners) > 0, c.net.log.elapsed())
 	if len(owners) == 1 && c.last[addr] != owners[0].name {
 		c.last[addr] = owners[0].name
 		c.moves[addr]++
@@ -102,7 +107,7 @@ func (c *client) begin(o *overlap) {
 	o.timer = time.AfterFunc(o.excuse.limit, func() {
 		c.net.mu.Lock()
 		defer c.net.mu.Unlock()
-		if c.overlaps[o.addr] == o {
+		if o.overdue = o.hasKeeper(c.net.log.elapsed()); c.overlaps[o.addr] == o && !o.overdue {
 			c.violated("two hosts answer for %s for %s: %s; excuse: %s", o.addr, o.excuse.limit, names(o.owners), o.excuse.name)
 		}
 	})

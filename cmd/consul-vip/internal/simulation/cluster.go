@@ -6,7 +6,8 @@
 // cluster.go assembles a cluster and runs it, faults.go draws what breaks it (each
 // faults_*.go has some kinds, occasion.go waits for the moment), invariants.go says what
 // must hold, wanted.go what configurations, services and operators want, take.go and
-// death.go what must hold of a host that does not answer. host.go is a machine with its
+// death.go what must hold of a host that does not answer, keepers.go of on_outage = "keep".
+// host.go is a machine with its
 // process and its scheduler, configuration.go what it is configured with, service.go what it serves.
 // machine.go, socket.go and events.go are what a process sees of its machine, gate.go stops
 // it. kernel.go, gateway.go, segment.go, delivery.go and frame.go are the network, sight.go is
@@ -113,6 +114,7 @@ func newCluster(seed uint64) *cluster {
 	draw := rand.New(rand.NewPCG(seed, 0))
 	base := drawConfig(draw)
 	base.MaxARPRate = drawCap(seed)
+	drawKeeping(seed, &base)
 	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
 	// Large clusters take longer to simulate, and rarely find more.
 	hosts := pick(draw, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 7)
@@ -212,7 +214,7 @@ func (c *cluster) run(rounds [][]fault) {
 			break
 		}
 		c.rounds = append(c.rounds, round)
-		if c.theme == bearableFaults {
+		if c.theme == bearableFaults || c.theme == outageFaults {
 			time.Sleep(recovers) // two that are short need not be, one after the other
 		}
 		if len(round) == 1 && round[0].kind.name == "crash" {

@@ -128,6 +128,10 @@ func (h *host) written() *config.Config {
 	for _, change := range h.changes {
 		(*change)(&cfg)
 	}
+	for i := range cfg.VIPs { // as package config requires
+		v := &cfg.VIPs[i]
+		v.KeepOnOutage = v.KeepOnOutage && !v.Unbound && v.Takeover != config.TakeoverStrict
+	}
 	return &cfg
 }
 

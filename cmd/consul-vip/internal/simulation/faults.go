@@ -46,6 +46,8 @@ type kind struct {
 	bearable func(c *config.Config) time.Duration
 	// followed: it changes what should be, and the cluster settles while it lasts.
 	followed bool
+	// outage: it is a case of on_outage = "keep", and checks that itself.
+	outage bool
 }
 
 // String names the fault and its target.
@@ -65,11 +67,17 @@ const (
 	oneAddress           // those of a round concern the same address only
 	bearableFaults       // they come one at a time, and are too short to move an address
 	followedFaults       // they change what should be, and the cluster follows before they end
+	outageFaults         // they are long outages of Consul, and come one at a time
 )
 
 // drawTheme draws the theme of a cluster. Many faults at once take less time to simulate than the
 // same faults one after the other.
 func drawTheme(seed uint64) theme {
+	outages := slices.ContainsFunc(kinds, func(k kind) bool { return k.outage })
+	others := slices.ContainsFunc(kinds, func(k kind) bool { return !k.outage })
+	if outages && (seed%20 == 4 || !others) {
+		return outageFaults
+	}
 	return pick(rand.New(rand.NewPCG(seed, 6)),
 		anyFaults, anyFaults, manyFaults, manyFaults, manyFaults, manyFaults, oneAddress, bearableFaults, followedFaults)
 }
@@ -81,7 +89,7 @@ func (c *cluster) drawRounds(seed uint64, n int) (rounds [][]fault) {
 		var round []fault
 		size := pick(draw, 1, 1, 2, 3, 4)
 		switch c.theme {
-		case bearableFaults:
+		case bearableFaults, outageFaults:
 			size = 1
 		case manyFaults:
 			size = pick(draw, 8, 13, 20)
@@ -136,6 +144,8 @@ func (f fault) suits(t theme) bool {
 		return f.kind.bearable != nil
 	case followedFaults:
 		return f.kind.followed
+	case outageFaults:
+		return f.kind.outage
 	}
 	return true
 }
@@ -236,6 +246,7 @@ func init() {
 	kinds = append(kinds, reloadFaults...)
 	kinds = append(kinds, groupFaults...)
 	kinds = append(kinds, serviceFaults...)
+	kinds = append(kinds, keepingKinds()...)
 }
 
 // leaveOut removes the kinds with a matching name. The same seed then draws others.

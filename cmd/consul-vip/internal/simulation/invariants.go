@@ -172,6 +172,7 @@ func (l *ledger) lock(key string) state.Lock {
 
 // check checks what must hold at any time.
 func (c *cluster) check() {
+	c.checkKeepers()
 	c.checkUnlocked()
 	c.checkTakes()
 	c.checkDeath()

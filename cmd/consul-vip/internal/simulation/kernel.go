@@ -70,7 +70,8 @@ type address struct {
 	until   time.Duration // since the start: when the kernel removes it
 	expires *time.Timer   // nil if it has no lifetime
 
-	unlocked time.Duration // since the start: since when its lock belongs to somebody else; 0: it does not
+	unlocked  time.Duration // since the start: since when its lock belongs to somebody else; 0: it does not
+	keptUntil time.Duration // since the start: until then its process may have on_outage = "keep" for it
 }
 
 // standstill is a time in which a machine does not run.

@@ -253,7 +253,7 @@ func (c *cluster) checkTakes() {
 // connected reports whether a host's process runs, and hears Consul and the segment.
 func (c *cluster) connected(h *host) bool {
 	c.mu.Lock()
-	runs := h.process != nil && !h.standing && !h.powerless && !h.process.gate.isClosed()
+	runs := h.runs()
 	c.mu.Unlock()
 	if !runs || c.late() || !c.consul.Leader() || !h.consul.Connected() {
 		return false
