@@ -110,6 +110,8 @@ SOAK := INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_ALARM=1m IN
 soak: ## run the long simulation, the mutations, chaos, and the tests often and for long; takes hours
 	$(SOAK) $(MAKE) --keep-going simulate mutations chaos integration repeat FAULTS=200000
 	$(MAKE) chaos KEEP=1
+	$(MAKE) chaos MAX_ARP_RATE=15
+	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/$(BIN) INTEGRATION_CAPPED=100 go test -count=1 -timeout 2h ./integration -run TestMaxARPRate
 
 COUNT ?= 200
 repeat: deps ## run the unit tests COUNT times; not those of the simulation and of compat, which have targets of their own
@@ -153,7 +155,7 @@ fuzz: ## run every fuzz target for FUZZTIME, such as 1m or 10000000x
 	done
 
 chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, WORLD=clients (default) or servers, KEEP=1 adds long outages
-	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) $(if $(KEEP),-keep) -faults 200 -seed $(SEED)
+	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) $(if $(KEEP),-keep) -faults 200 -seed $(SEED) $(if $(MAX_ARP_RATE),-max-arp-rate $(MAX_ARP_RATE))
 
 # Tests that depend on times: of frames, of claims, of lifetimes and of deadlines.
 CLOCKED := TestForeignClaim|TestNoConflict|TestOnConflict.*|TestStranger|TestCrash|TestStop|TestPreempt|TestHundredAddresses|TestKilledUnderLoss
