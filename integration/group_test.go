@@ -67,7 +67,6 @@ func (s *scene) groupMoves(event string, from *lab.Host, cause func()) *lab.Host
 				arrived = append(arrived, e.Time())
 			}
 		}
-		s.Zero(mentioned(p, "its group gathers there"), "after %s: lines of %s about gathering", event, p.Host.Name)
 	}
 	s.Len(arrived, len(s.vips), "takeovers after %s", event)
 	slices.SortFunc(arrived, time.Time.Compare)
@@ -132,6 +131,9 @@ func TestGroupMovesAsOne(t *testing.T) {
 	h = s.groupMoves("a stop", h, func() { s.stop(s.instanceOn(h)) })
 	s.restart(old)
 	s.groupMoves("a crash", h, func() { s.NoError(s.instanceOn(h).Kill()) })
+	for _, p := range s.instances {
+		s.Zero(mentioned(p, "its group gathers there"), "lines of %s about an address that was left behind", p.Host.Name)
+	}
 }
 
 // addInterface gives every host an interface eth1 in 10.98.0.0/24, until the end of the test.
@@ -155,8 +157,7 @@ func TestGroupOnTwoInterfaces(t *testing.T) {
 	s.pass(calm) // the host checks have heard the owner often enough
 	unplug := func(h *lab.Host) { s.NoError(h.Unplug("eth1")) }
 	old := h
-	unplug(old)
-	h = s.together(old, s.vips...)
+	h = s.groupMoves("the loss of one carrier", h, func() { unplug(h) })
 
 	for _, other := range s.Servers {
 		if other != old && other != h {
@@ -177,9 +178,10 @@ func TestGroupOnTwoInterfaces(t *testing.T) {
 		s.await(s.allContend(other))
 	}
 	s.pass(calm)
-	s.dies(h)
-	unplug(h)
-	s.together(h, s.vips...)
+	s.groupMoves("the owner's death", h, func() {
+		unplug(h)
+		s.dies(h)
+	})
 }
 
 // TestGroupWithoutOneAddress takes one address from a group in three ways. The others still move together.
