@@ -28,6 +28,7 @@ nav:
       - From keepalived: keepalived.md
   - Operate:
       - Daily work: operating.md
+      - Groups: groups.md
       - Checking a host: doctor.md
       - Troubleshooting: troubleshooting.md
       - Monitoring: telemetry.md
