@@ -33,7 +33,10 @@ func (c *checker) config(body hcl.Body) *Config {
 	if len(raw.VIPs) == 0 {
 		raw.VIPs = c.env.vips()
 	}
-	if len(raw.VIPs) == 0 && c.complete && !c.diags.HasErrors() { // otherwise a block may have been skipped
+	if len(raw.Pools) == 0 {
+		raw.Pools = c.env.pools()
+	}
+	if len(raw.VIPs)+len(raw.Pools) == 0 && c.complete && !c.diags.HasErrors() { // otherwise a block may have been skipped
 		c.report("Missing vip block", body.MissingItemRange(),
 			`No floating address is defined. Add one, for example: vip "10.77.0.100" {}`)
 	}
@@ -50,8 +53,9 @@ func (c *checker) config(body hcl.Body) *Config {
 		cfg.VIPs = append(cfg.VIPs, c.vip(vip, cfg))
 	}
 	c.distinct(raw.VIPs, cfg.VIPs)
+	cfg.Pools = c.pools(raw.Pools, cfg)
 	cfg.HTTP = c.http(raw.HTTP, cfg.VIPs)
-	c.checks(raw.Checks, raw.VIPs, cfg)
+	c.checks(raw.Checks, raw.settings(), cfg)
 	c.hooks(raw.Hooks, cfg)
 	c.lifetimes(cfg)
 	c.diags = append(c.diags, c.env.unknown()...)
@@ -79,29 +83,34 @@ func (c *checker) consul(raw rawConsul) Consul {
 
 // vip checks a block, given the top level and the consul block.
 func (c *checker) vip(raw rawVIP, top *Config) VIP {
-	raw = complete(c.env, raw, "vip")
 	prefix, complaint := address(raw.Address)
 	if complaint != "" {
 		c.report("Invalid address", raw.AddressRange, complaint)
 	}
+	vip := c.settings(raw, vipDefaults, top)
+	vip.Prefix, vip.Group = prefix, raw.group
+	return vip
+}
+
+// settings checks the keys that a vip block and a pool have in common.
+func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
+	raw = complete(c.env, raw, "vip")
 	vip := VIP{
-		Prefix:       prefix,
-		Group:        raw.group,
 		Unbound:      !value(c, raw.Bind, true, unchecked[bool]),
 		Interface:    value(c, raw.Interface, "", interfaceName),
 		Priority:     value(c, raw.Priority, DefaultPriority, priority),
-		OnConflict:   value(c, raw.OnConflict, DefaultOnConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
-		OnLoss:       value(c, raw.OnLoss, DefaultOnLoss, choice(LossExit, LossContend)),
+		OnConflict:   value(c, raw.OnConflict, def.onConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
+		OnLoss:       value(c, raw.OnLoss, def.onLoss, choice(LossExit, LossContend)),
 		KeepOnOutage: value(c, raw.OnOutage, "release", choice("release", "keep")) == "keep",
 		Takeover:     value(c, raw.Takeover, DefaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
 		PreemptDelay: c.preemptDelay(raw),
 		DeadMan:      value(c, raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
 		Require:      value(c, raw.Require, nil, checkNames),
-		WhenNoneFit:  value(c, raw.WhenNoneFit, DefaultWhenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
+		WhenNoneFit:  value(c, raw.WhenNoneFit, def.whenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
 		Announce:     single(c, "announce", raw.Announce, rawAnnounce.at, c.announce),
 		HostCheck:    single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(top.HostCheck)),
 	}
-	if !isSet(raw.Require) {
+	if !isSet(raw.Require) && def != poolDefaults {
 		c.needless("It has no effect without require.", raw.WhenNoneFit)
 	}
 	c.keepable(raw, &vip)

@@ -66,9 +66,11 @@ type Config struct {
 	Checks []Check
 	// Hooks are the programs to run on events, each with another name.
 	Hooks []Hook
-	// VIPs are the floating addresses, at least one, in order of appearance, also those
-	// in groups. Each address appears once.
+	// VIPs are the floating addresses in order of appearance, also those in groups.
+	// Each address appears once. There is at least one, unless there are Pools.
 	VIPs []VIP
+	// Pools are the addresses that services may ask for, each with another name.
+	Pools []Pool
 	// Warnings are the needless or unwise settings, in the order of the files and their
 	// lines.
 	Warnings []Warning
@@ -101,6 +103,9 @@ type VIP struct {
 	// Group is the name of the addresses that stay on one host with this one; empty: it is placed
 	// alone. They have the same Priority, PreemptDelay, Require and WhenNoneFit.
 	Group string
+	// Service is the service that has asked for the address, and Pool the pool that it is from. Both are
+	// empty for a vip block, and so in all that Load and Parse return.
+	Service, Pool string
 	// Unbound: only the lock is held, and hooks do the rest. Nothing is bound or sent on
 	// the network, so that Interface is empty and there is no host check.
 	Unbound bool
@@ -133,6 +138,9 @@ type VIP struct {
 
 // Addr returns the address without its prefix length.
 func (v *VIP) Addr() netip.Addr { return v.Prefix.Addr() }
+
+// Checked reports whether the address depends on a service, so that a host may be unfit for it.
+func (v *VIP) Checked() bool { return len(v.Require) > 0 || v.Service != "" }
 
 // Announce is the schedule of announcements while an address is held.
 type Announce struct {

@@ -29,7 +29,7 @@ func (s *sources) addDir(dir string) {
 	reads, why := isHCL, "The directory has files named *.hcl, so only those are read."
 	switch {
 	case slices.ContainsFunc(names, isHCL):
-	case s.env[VIPsVariable] != "":
+	case s.env.hasAddresses():
 		why = VIPsVariable + " is set, so only files named *.hcl are read from a directory."
 	case slices.ContainsFunc(names, isHCLOrJSON):
 		reads, why = isHCLOrJSON, "Only files named *.hcl or *.json are read from a directory."

@@ -55,7 +55,7 @@ func (h Hook) ConcernsGroup(e HookEvent, group string) bool {
 func (c *checker) hooks(raw []rawHook, cfg *Config) {
 	at := map[string]hcl.Range{}
 	for _, r := range raw {
-		hook := c.hook(r, cfg.VIPs)
+		hook := c.hook(r, cfg)
 		if !c.again("hook", r.Name, r.NameRange, at) {
 			cfg.Hooks = append(cfg.Hooks, hook)
 		}
@@ -63,7 +63,7 @@ func (c *checker) hooks(raw []rawHook, cfg *Config) {
 }
 
 // hook checks a hook block.
-func (c *checker) hook(raw rawHook, vips []VIP) Hook {
+func (c *checker) hook(raw rawHook, cfg *Config) Hook {
 	c.name(raw.Name, raw.NameRange)
 	for _, key := range []struct {
 		name string
@@ -78,8 +78,8 @@ func (c *checker) hook(raw rawHook, vips []VIP) Hook {
 		On:      value(c, raw.On, nil, hookEvents),
 		Command: value(c, raw.Command, nil, command),
 		Timeout: value(c, raw.Timeout, DefaultHookTimeout, hookTimeout),
-		VIPs:    value(c, raw.VIPs, nil, c.addressesOf(vips)),
-		Groups:  value(c, raw.Groups, nil, c.groupsOf(vips)),
+		VIPs:    value(c, raw.VIPs, nil, c.addressesOf(cfg)),
+		Groups:  value(c, raw.Groups, nil, c.groupsOf(cfg.VIPs)),
 	}
 }
 
@@ -105,15 +105,15 @@ func hookEvents(names []string) (events []HookEvent, complaint string) {
 	return events, ""
 }
 
-// addressesOf accepts addresses that have a vip block. If not all was parsed, it may have been skipped.
-func (c *checker) addressesOf(vips []VIP) func([]string) ([]netip.Addr, string) {
+// addressesOf accepts addresses that have a vip block, or are in a pool. If not all was parsed, the block may have been skipped.
+func (c *checker) addressesOf(cfg *Config) func([]string) ([]netip.Addr, string) {
 	return func(texts []string) (addrs []netip.Addr, complaint string) {
 		if len(texts) == 0 {
 			return nil, "The list is empty, so the hook would never run. Remove the key to run it for all addresses."
 		}
-		known := make(map[netip.Addr]bool, len(vips))
-		for i := range vips {
-			known[vips[i].Addr()] = true
+		known := make(map[netip.Addr]bool, len(cfg.VIPs))
+		for i := range cfg.VIPs {
+			known[cfg.VIPs[i].Addr()] = true
 		}
 		for _, text := range texts {
 			prefix, complaint := address(text)
@@ -122,7 +122,7 @@ func (c *checker) addressesOf(vips []VIP) func([]string) ([]netip.Addr, string) 
 				return nil, complaint
 			case strings.Contains(text, "/"):
 				return nil, fmt.Sprintf("%q has a prefix length. Use the address without it.", text)
-			case c.complete && !known[prefix.Addr()]:
+			case c.complete && !known[prefix.Addr()] && cfg.PoolOf(prefix.Addr()) == nil:
 				return nil, fmt.Sprintf("%s has no vip block.", text)
 			}
 			addrs = append(addrs, prefix.Addr())

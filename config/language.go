@@ -20,6 +20,7 @@ type (
 		Checks     []rawCheck     `hcl:"check,block" env:"-"`
 		Hooks      []rawHook      `hcl:"hook,block" env:"-"`
 		Groups     []rawGroup     `hcl:"group,block" env:"-"`
+		Pools      []rawPool      `hcl:"pool,block" env:"-"`
 		VIPs       []rawVIP       `hcl:"vip,block"` // decode adds those of the groups
 	}
 
@@ -72,6 +73,14 @@ type (
 
 		nested  []hcl.Range // of group blocks in it, which are errors
 		skipped bool        // a block in it could not be read
+	}
+
+	rawPool struct {
+		Name      string         `hcl:"name,label"`
+		Addresses *hcl.Attribute `hcl:"addresses"`
+		Services  *hcl.Attribute `hcl:"services"`
+		Settings  rawVIP         `hcl:",remain"`
+		NameRange hcl.Range      `hcl:"name,label_range"`
 	}
 
 	rawCheck struct {

@@ -30,14 +30,14 @@ func TestEveryKeyHasAVariable(t *testing.T) {
 	var want []string
 	for path := range language() {
 		switch {
-		case strings.HasSuffix(path, "."), strings.HasPrefix(path, "check."), strings.HasPrefix(path, "hook."), strings.HasPrefix(path, "group."): // blocks, and those with a name
+		case strings.HasSuffix(path, "."), strings.HasPrefix(path, "check."), strings.HasPrefix(path, "hook."), strings.HasPrefix(path, "group."), strings.HasPrefix(path, "pool."): // blocks, and those with a name
 		case path == "vip.require": // a list
 		case strings.HasPrefix(path, "vip.host_check."): // as at the top level
 		default:
 			want = append(want, "CONSUL_VIP_"+strings.ToUpper(strings.ReplaceAll(path, ".", "_")))
 		}
 	}
-	want = append(want, VIPsVariable)
+	want = append(want, VIPsVariable, PoolVariable)
 	var got, rows []string
 	for _, v := range variables() {
 		require.False(t, strings.HasPrefix(v.name, hookPrefix), v.name)
@@ -53,6 +53,9 @@ func TestEveryKeyHasAVariable(t *testing.T) {
 
 // row is the line of a variable in the documentation.
 func row(v variable) string {
+	if v.name == PoolVariable {
+		return "| `" + v.name + "` | `pool \"default\" { addresses }`, if no file has a pool |"
+	}
 	if v.path == nil {
 		return "| `" + v.name + "` | an empty `vip` block for each address, if no file has one |"
 	}
@@ -68,7 +71,7 @@ func language() map[string]bool {
 	known := make(map[string]bool)
 	for path, raw := range map[string]any{
 		"": rawConfig{}, "consul.": rawConsul{}, "http.": rawHTTP{}, "vip.": rawVIP{}, "vip.announce.": rawAnnounce{},
-		"host_check.": rawHostCheck{}, "check.": rawCheck{}, "hook.": rawHook{}, "group.": rawGroup{}, "vip.host_check.": rawHostCheck{},
+		"host_check.": rawHostCheck{}, "check.": rawCheck{}, "hook.": rawHook{}, "group.": rawGroup{}, "pool.": rawPool{}, "vip.host_check.": rawHostCheck{},
 	} {
 		schema, _ := gohcl.ImpliedBodySchema(raw)
 		for _, attribute := range schema.Attributes {

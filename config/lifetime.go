@@ -74,18 +74,19 @@ func defaultCheckTTL(vips []VIP) time.Duration {
 // lifetimeKeys are the keys whose defaults depend on each other.
 type lifetimeKeys struct {
 	checkTTL *hcl.Attribute   // nil if it is not set
-	deadMan  []*hcl.Attribute // for each address, in order
+	deadMan  []*hcl.Attribute // for each of Config.Settings
 }
 
 // lifetimes completes check_ttl, and warns of each address that leaves the kernel before its
 // lock is free.
 func (c *checker) lifetimes(cfg *Config) {
+	vips := cfg.Settings()
 	if c.lifetime.checkTTL == nil {
-		cfg.Consul.CheckTTL = defaultCheckTTL(cfg.VIPs)
+		cfg.Consul.CheckTTL = defaultCheckTTL(vips)
 	}
 	least := LeastDeadMan(cfg.Consul.CheckTTL)
 	for i, key := range c.lifetime.deadMan {
-		vip := &cfg.VIPs[i]
+		vip := &vips[i]
 		if vip.Unbound || vip.DeadMan >= least {
 			continue
 		}

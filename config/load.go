@@ -21,17 +21,17 @@ const maxSize = 32 << 20
 
 // Load reads one configuration from files and directories, and what they leave out from
 // the variables CONSUL_VIP_... of environ, whose entries are those of [os.Environ]. With
-// [VIPsVariable] no file is needed, and a directory may be empty. A file has HCL's native
+// [VIPsVariable] or [PoolVariable] no file is needed, and a directory may be empty. A file has HCL's native
 // syntax or its JSON form, in UTF-8 or UTF-16.
 //
 // In a directory Load reads the files named *.hcl, in lexical order; it skips hidden files and
-// subdirectories. If there are none and VIPsVariable is not set, it reads *.json and *.HCL. It reads a
+// subdirectories. If there are none and neither variable is set, it reads *.json and *.HCL. It reads a
 // file that is given twice only once. A variable CONSUL_VIP_... that is no valid setting is
 // an error, unless a file reads it with env(). So is a configuration that exceeds the limits on
 // size, nesting or evaluation. Any error is an *Error.
 func Load(environ []string, paths ...string) (*Config, error) {
 	s := newSources(environ)
-	if len(paths) == 0 && s.env[VIPsVariable] == "" {
+	if len(paths) == 0 && !s.env.hasAddresses() {
 		s.fail("No configuration", "Specify at least one file or directory, or set "+VIPsVariable+".", nil)
 	}
 	for _, path := range paths {

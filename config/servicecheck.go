@@ -149,7 +149,7 @@ func (c *checker) checks(raw []rawCheck, vips []rawVIP, cfg *Config) {
 		c.notThroughVIP(r, check, cfg.VIPs)
 		cfg.Checks = append(cfg.Checks, check)
 	}
-	for i, vip := range cfg.VIPs {
+	for i, vip := range cfg.Settings() {
 		for _, name := range vip.Require {
 			if _, known := at[name]; !known && c.complete { // otherwise its block may have been skipped
 				c.report("Unknown check", vips[i].Require.Expr.Range(), fmt.Sprintf("There is no check %q.%s", name, suggestion(name, slices.Sorted(maps.Keys(at)))))

@@ -124,17 +124,22 @@ func (e environment) vips() (blocks []rawVIP) {
 	if !ok {
 		return nil
 	}
-	// Blanks do not separate: in "10.77.0.100 255.255.255.0" the netmask would become an address.
-	texts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == '\n' })
-	if texts = slices.DeleteFunc(texts, func(text string) bool { return setting.Trim(text) == "" }); len(texts) == 0 {
-		texts = []string{list} // for the error
-	}
-	for i, text := range texts {
+	for i, text := range splitList(list) {
 		at := variableRange(VIPsVariable)
 		at.Start.Byte = i // for the order of the problems
 		blocks = append(blocks, rawVIP{Address: setting.Trim(text), AddressRange: at})
 	}
 	return blocks
+}
+
+// splitList returns the items of a variable's list, at least one. Blanks do not separate: in
+// "10.77.0.100 255.255.255.0" the netmask would become an address.
+func splitList(list string) []string {
+	texts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == '\n' })
+	if texts = slices.DeleteFunc(texts, func(text string) bool { return setting.Trim(text) == "" }); len(texts) == 0 {
+		return []string{list} // for the error
+	}
+	return texts
 }
 
 // unknown reports the variables that set nothing. The texts are not shown: one may be an
@@ -215,19 +220,19 @@ func withoutVIP(name string) string {
 // variable is an environment variable that sets a key.
 type variable struct {
 	name string
-	path []string // of the key: its blocks, and itself; nil for the list of addresses
+	path []string // of the key: its blocks, and itself; nil for a list of addresses
 }
 
 func (v variable) key() string {
 	if v.path == nil {
-		return "vips"
+		return strings.ToLower(strings.TrimPrefix(v.name, variablePrefix))
 	}
 	return v.path[len(v.path)-1]
 }
 
 // variables returns all variables, in the order of the language.
 func variables() []variable {
-	return append([]variable{{name: VIPsVariable}}, variablesOf(reflect.TypeFor[rawConfig]())...)
+	return append([]variable{{name: VIPsVariable}, {name: PoolVariable}}, variablesOf(reflect.TypeFor[rawConfig]())...)
 }
 
 func variablesOf(block reflect.Type, path ...string) (list []variable) {

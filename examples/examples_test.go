@@ -39,7 +39,7 @@ func TestConfigurations(t *testing.T) {
 }
 
 // full.hcl has every key with its default, so it equals minimal.hcl but for the hook, for the
-// check, which nothing requires, for the http block and for the group.
+// check, which nothing requires, for the http block, the group and the pool.
 func TestFullIsTheDefaults(t *testing.T) {
 	full := load(t, "full.hcl")
 	require.Equal(t, []config.Check{{
@@ -56,7 +56,8 @@ func TestFullIsTheDefaults(t *testing.T) {
 		grouped.Prefix, grouped.Group = full.VIPs[0].Prefix, ""
 		require.Equal(t, full.VIPs[0], grouped)
 	}
-	full.Checks, full.Hooks, full.HTTP, full.VIPs = nil, nil, nil, full.VIPs[:1]
+	require.Equal(t, []string{"*"}, full.Pools[0].Services)
+	full.Checks, full.Hooks, full.HTTP, full.Pools, full.VIPs = nil, nil, nil, nil, full.VIPs[:1]
 	require.Equal(t, load(t, "minimal.hcl"), full)
 }
 

@@ -253,3 +253,15 @@ group "web" {
   vip "10.77.0.101" {}
   vip "fd77::101" {}
 }
+
+# Addresses that services ask for, by a tag such as "consul-vip.address=10.77.0.110".
+# A host contends for one while a service of its Consul agent has the tag, and is fit
+# while that is healthy. The block also takes all keys and blocks of a vip, with other
+# defaults for three: on_conflict and on_loss are "contend", and when_none_fit is "release".
+pool "public" {
+  # Addresses, ranges and CIDR blocks.
+  addresses = ["10.77.0.110-10.77.0.150", "fd77::200/120"]
+
+  # The services that may ask: names, or prefixes such as "web-*".
+  services = ["*"]
+}

@@ -355,6 +355,7 @@ func (w *waiting) held(v observed, s *session, previous state.Record, lock *Lock
 		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Keep: lock.keepNonce(""), Moved: previous.MovedFrom("", 0),
 	}, previous.PreviousOwners())
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
+	record.Service = lock.Service
 	return &Held{
 		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: longVacant(previous),
 		contender: w.Contender, keeper: k, session: s, log: w.log, record: record,

@@ -18,6 +18,9 @@ type Lock struct {
 	// Group names the locks that should be on one node with this one; empty: there are none. They
 	// should have the same Priority and PreemptDelay.
 	Group string
+	// Service is the service for which the lock is wanted; empty: none. Records and the member key name it.
+	// It must not change during a hold.
+	Service string
 	// PreemptDelay is how long a better placed member must be there before the lock
 	// is transferred to it. Zero means never: a running owner stays.
 	PreemptDelay time.Duration

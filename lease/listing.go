@@ -16,6 +16,7 @@ type listing struct {
 	ineligible string // if it does not contend: why not
 	failing    string // if it holds the lock: what does not work
 	group      string
+	service    string
 	strict     bool
 }
 
@@ -23,9 +24,9 @@ type listing struct {
 func (c *Contender) listing() listing {
 	lock, _ := c.wanted.Get()
 	if !c.held && (lock.ineligible() != nil || c.heldOff != 0) {
-		return listing{ineligible: reasonOf(lock.ineligible()), group: lock.Group, strict: lock.Strict}
+		return listing{ineligible: reasonOf(lock.ineligible()), group: lock.Group, service: lock.Service, strict: lock.Strict}
 	}
-	l := listing{contends: true, priority: lock.Priority, unfit: reasonOf(lock.Unfit), group: lock.Group, strict: lock.Strict}
+	l := listing{contends: true, priority: lock.Priority, unfit: reasonOf(lock.Unfit), group: lock.Group, service: lock.Service, strict: lock.Strict}
 	if c.held {
 		l.failing = reasonOf(lock.Failing)
 	}
@@ -67,7 +68,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	}
 	m = state.Member{
 		VIPs: make(map[string]int, len(a.byName)), Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
-		Groups: map[string][]string{}, Owner: a.owner, Taken: a.setback.taken,
+		Groups: map[string][]string{}, Services: map[string][]string{}, Owner: a.owner, Taken: a.setback.taken,
 	}
 	for name, c := range a.byName {
 		l := c.listing()
@@ -90,8 +91,12 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 			group := printable.Line(l.group)
 			m.Groups[group] = append(m.Groups[group], name)
 		}
+		if l.service != "" {
+			service := printable.Line(l.service)
+			m.Services[service] = append(m.Services[service], name)
+		}
 	}
-	for _, lists := range []map[string][]string{m.Ineligible, m.Unfit, m.Failing, m.Groups} {
+	for _, lists := range []map[string][]string{m.Ineligible, m.Unfit, m.Failing, m.Groups, m.Services} {
 		for _, names := range lists {
 			slices.Sort(names)
 		}

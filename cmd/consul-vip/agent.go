@@ -29,8 +29,8 @@ func (c *agentCommand) Help() string {
 
   The CONSUL_VIP_... environment variables set the keys that the files omit:
   CONSUL_VIP_LOG_LEVEL, CONSUL_VIP_CONSUL_PREFIX, and for every address
-  CONSUL_VIP_VIP_PRIORITY and others. If CONSUL_VIP_VIPS lists addresses, the
-  agent needs no file.
+  CONSUL_VIP_VIP_PRIORITY and others. If CONSUL_VIP_VIPS lists addresses, or
+  CONSUL_VIP_POOL ranges that services may ask for, the agent needs no file.
 
   SIGHUP reloads the configuration and applies the changes. SIGUSR1 raises the
   priority of every address on this node by one step, SIGUSR2 lowers it by one
@@ -83,6 +83,7 @@ func (c *agentCommand) Run(args []string) int {
 		Config:      cfg,
 		Client:      client,
 		Services:    services,
+		Discovery:   services,
 		Holders:     operator.New(services, cfg.Consul.Prefix),
 		ServicesACL: consul.NewACLChecker(services, log.Named("health"), nil),
 		Version:     buildVersion(),
@@ -91,7 +92,9 @@ func (c *agentCommand) Run(args []string) int {
 }
 
 // addressesInEnvironment reports whether a configuration needs no file.
-func addressesInEnvironment() bool { return config.Getenv(config.VIPsVariable) != "" }
+func addressesInEnvironment() bool {
+	return config.Getenv(config.VIPsVariable) != "" || config.Getenv(config.PoolVariable) != ""
+}
 
 // serve runs the agent until a signal or a failure ends it, and returns the exit
 // code. It passes the caught signals on to the agent; SIGHUP reads files again.

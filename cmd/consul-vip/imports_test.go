@@ -22,7 +22,7 @@ const (
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
 	"cmd/consul-vip": "agent vip status daemon peer announce probe doctor keepalived" + public,
-	"agent":          "vip hostwatch link peer status status/page daemon health hook command" + public,
+	"agent":          "vip hostwatch link peer status status/page daemon discovery health hook command" + public,
 	"vip":            "hostwatch link peer status hook" + public,
 	"hostwatch":      "link peer status" + public,
 	"link":           "peer announcer netif lease/state",
@@ -33,6 +33,7 @@ var arrows = map[string]string{
 	"announce":       "daemon config announcer netif",
 	"probe":          "peer" + public,
 	"doctor":         "peer daemon command" + public,
+	"discovery":      "peer config lease/state lease/consul",
 	"health":         "command config lease/consul",
 	"hook":           "command config",
 	"command":        "",

@@ -25,6 +25,9 @@ func (c *statusCommand) Help() string {
       such as consul lock, or none
     - the members that contend for it, with their priorities
     - the reason if no node acquires it
+    - the service that has asked for it, if it is from a pool
+
+  A second table lists the tags that nodes ignore, except with -json or -watch.
 
   The command only talks to Consul, so it runs on any host. It needs read access
   to the keys, and to sessions for the names of other programs' locks.
@@ -78,11 +81,13 @@ func (c *statusCommand) Run(args []string) int {
 		return report(c.stderr, c.watch(f, d))
 	}
 	return report(c.stderr, f.operate(func(ctx context.Context, o *operator.Operator) error {
-		rows, err := o.List(ctx)
+		keys, err := o.State(ctx)
 		if err != nil {
 			return err
 		}
-		if err := d.show(rows); err != nil {
+		rows := operator.Statuses(keys)
+		o.NameHolders(ctx, rows)
+		if err := cmp.Or(d.show(rows), d.showIgnored(keys)); err != nil {
 			return err
 		}
 		return ownerless(rows)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -69,6 +70,27 @@ func (d *display) show(rows []operator.Status) error {
 	return err
 }
 
+// showIgnored prints the tags that the members ignore. The JSON is a list of addresses, and has no place for them.
+func (d *display) showIgnored(keys *state.State) error {
+	if d.json {
+		return nil
+	}
+	var rows [][]string
+	for _, node := range slices.Sorted(maps.Keys(keys.Members)) {
+		pools := peer.PoolsOf(keys, node)
+		for _, i := range pools.Ignored {
+			rows = append(rows, []string{i.Tag, i.Service, node, i.Reason})
+		}
+		if pools.MoreIgnored > 0 {
+			rows = append(rows, []string{fmt.Sprintf("(%d more)", pools.MoreIgnored), "", node, "status -local on that node lists all"})
+		}
+	}
+	var b bytes.Buffer
+	writeRows(&b, "IGNORED TAG\tSERVICE\tNODE\tREASON", rows)
+	_, err := b.WriteTo(d.out)
+	return err
+}
+
 // printJSON prints v, indented, in a single Write.
 func printJSON(out io.Writer, v any) error {
 	enc := json.NewEncoder(out)
@@ -81,10 +103,15 @@ func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {
 		fmt.Fprintf(b, "No addresses below %s/ in Consul's KV store.\n", d.prefix)
 		return
 	}
-	// The column of the groups is there only if there is one, and moves no other but the note.
-	head, grouped := "VIP\tSTATE\tNODE\tINTERFACE\tMAC\tSINCE\tSESSION\tMEMBERS", slices.ContainsFunc(rows, func(r operator.Status) bool { return r.Group != "" })
+	// The columns of groups and services are there only if there is one, and move no other but the note.
+	head := "VIP\tSTATE\tNODE\tINTERFACE\tMAC\tSINCE\tSESSION\tMEMBERS"
+	grouped := slices.ContainsFunc(rows, func(r operator.Status) bool { return r.Group != "" })
+	asked := slices.ContainsFunc(rows, func(r operator.Status) bool { return r.Service != "" })
 	if grouped {
 		head += "\tGROUP"
+	}
+	if asked {
+		head += "\tSERVICE"
 	}
 	var all [][]string
 	for _, r := range rows {
@@ -92,6 +119,9 @@ func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {
 		cells := []string{r.VIP, r.State, r.Node, owner.Interface, owner.MAC, timeText(r.Since), r.Session, members(r.Members)}
 		if grouped {
 			cells = append(cells, r.Group)
+		}
+		if asked {
+			cells = append(cells, r.Service)
 		}
 		all = append(all, append(cells, r.Note))
 	}

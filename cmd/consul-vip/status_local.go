@@ -66,6 +66,7 @@ func localTables(s *status.Snapshot, now time.Time) []byte {
 		rows = append(rows, []string{g.Name, strings.Join(g.Owners, " "), strings.Join(g.Addresses, " ")})
 	}
 	writeRows(&b, "GROUP\tOWNERS\tADDRESSES", rows)
+	writePools(&b, s)
 
 	rows = nil
 	for _, c := range s.Checks {
@@ -86,6 +87,25 @@ func localTables(s *status.Snapshot, now time.Time) []byte {
 	}
 	writeRows(&b, "TRANSITION\tVIP\tFROM\tTO\tREASON", rows)
 	return b.Bytes()
+}
+
+// writePools writes the pools, the addresses that services have from them, and the ignored tags.
+func writePools(b *bytes.Buffer, s *status.Snapshot) {
+	var pools, asked, ignored [][]string
+	for _, p := range s.Pools {
+		pools = append(pools, []string{p.Name, strings.Join(p.Services, " "), strings.Join(p.Addresses, " ")})
+	}
+	for _, a := range s.Addresses {
+		if a.Service != "" {
+			asked = append(asked, []string{a.Service, a.Pool, a.VIP})
+		}
+	}
+	for _, i := range s.IgnoredTags {
+		ignored = append(ignored, []string{i.Tag, i.Service, i.Reason})
+	}
+	writeRows(b, "POOL\tSERVICES\tADDRESSES", pools)
+	writeRows(b, "SERVICE\tPOOL\tVIP", asked)
+	writeRows(b, "IGNORED TAG\tSERVICE\tREASON", ignored)
 }
 
 // writeRows writes a section: an empty line and a table. Without rows it writes nothing.

@@ -49,12 +49,19 @@ func (c *validateCommand) Run(args []string) int {
 	for _, w := range cfg.Warnings {
 		fmt.Fprintln(c.stderr, w)
 	}
-	noun := "VIPs"
-	if len(cfg.VIPs) == 1 {
-		noun = "VIP"
+	content := counted(len(cfg.VIPs), "VIP")
+	if len(cfg.Pools) > 0 {
+		content += ", " + counted(len(cfg.Pools), "pool")
 	}
-	fmt.Fprintf(c.stdout, "The configuration is valid: %d %s.\n", len(cfg.VIPs), noun)
+	fmt.Fprintf(c.stdout, "The configuration is valid: %s.\n", content)
 	return exitOK
+}
+
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
 }
 
 // maxLoggedWarnings keeps a template with thousands of addresses from flooding the log.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 )
 
 var (
@@ -15,8 +16,17 @@ var (
 )
 
 // Permission is something that the ACL token has to allow, in the words of
-// Consul's authorization endpoint.
+// Consul's authorization endpoint. A service that ends with * stands for all with that prefix:
+// only a rule for a prefix matches such a name.
 type Permission struct{ Resource, Access, Segment string }
+
+// ReadServices returns the permissions to read services.
+func ReadServices(names []string) (permissions []Permission) {
+	for _, name := range names {
+		permissions = append(permissions, Permission{"service", "read", name})
+	}
+	return permissions
+}
 
 // question is a Permission as Consul is asked about it.
 type question struct {
@@ -93,6 +103,12 @@ func Rules(lacking []Permission) []string {
 			add("agent_prefix", "", p.Access)
 		case "session":
 			session[p.Access] = p.Segment
+		case "service":
+			if prefix, ok := strings.CutSuffix(p.Segment, "*"); ok {
+				add("service_prefix", prefix, p.Access)
+			} else {
+				add("service", p.Segment, p.Access)
+			}
 		default:
 			add(p.Resource, p.Segment, p.Access)
 		}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"reflect"
@@ -16,7 +17,9 @@ type Status struct {
 	VIP   string
 	Group string // in which a member has it; empty: none
 	State string // state.StatusHeld, StatusForeign, StatusFree or StatusUnknown
-	Node  string // that holds it, or Consul's node of a foreign session
+	// Service is the service that has asked for it; empty: none.
+	Service string
+	Node    string // that holds it, or Consul's node of a foreign session
 	// Owner is what the owner tells readers about itself. Its fields become fields
 	// of the JSON.
 	Owner   state.Owner
@@ -49,10 +52,11 @@ type MemberStatus struct {
 // MarshalJSON implements [json.Marshaler].
 func (s Status) MarshalJSON() ([]byte, error) {
 	type head struct {
-		VIP   string `json:"vip"`
-		Group string `json:"group,omitempty"`
-		State string `json:"state"`
-		Node  string `json:"node,omitempty"`
+		VIP     string `json:"vip"`
+		Group   string `json:"group,omitempty"`
+		Service string `json:"service,omitempty"`
+		State   string `json:"state"`
+		Node    string `json:"node,omitempty"`
 	}
 	type tail struct {
 		Since   *time.Time     `json:"since,omitempty"`
@@ -63,8 +67,8 @@ func (s Status) MarshalJSON() ([]byte, error) {
 		Note    string         `json:"note,omitempty"`
 	}
 	// A record can have any fields, but must not pass for that of another address.
-	owner := s.Owner.Without("vip", "group", "members", "pin", "note")
-	return owner.Inline(head{s.VIP, s.Group, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Pin, s.Note})
+	owner := s.Owner.Without("vip", "group", "service", "members", "pin", "note")
+	return owner.Inline(head{s.VIP, s.Group, s.Service, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Pin, s.Note})
 }
 
 // List reads the state of every lock that exists or has a contender, ordered by
@@ -152,7 +156,7 @@ func status(s *state.State, name string) Status {
 	}
 	st.State, st.Node = s.Owner(name)
 	group, _ := s.GroupOf(name)
-	st.Group = group.Name
+	st.Group, st.Service = group.Name, cmp.Or(s.Service(name), l.Record.LastService())
 	// During a transfer the rest of the record is about the previous owner.
 	if s.ServedBy(name) != "" {
 		st.Owner, st.Since, st.Moved = l.Record.Owner, l.Record.Since, l.Record.Moved

@@ -18,11 +18,14 @@ const (
 	StatusUnknown = "unknown" // its key is not in a list that is incomplete
 )
 
-// Names lists every lock that exists or has a candidate, in order.
+// Names lists every lock that exists or has a candidate, in order. It leaves out those that a service has
+// given back.
 func (s *State) Names() []string {
 	names := map[string]bool{}
 	for name := range s.Locks {
-		names[name] = true
+		if !s.unwanted(name) {
+			names[name] = true
+		}
 	}
 	for _, m := range s.Members {
 		for name := range m.VIPs {

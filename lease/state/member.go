@@ -33,8 +33,10 @@ type Member struct {
 	Failing map[string][]string `json:"failing,omitempty"`
 	// Groups are the locks that it wants on one node, by the name of their group, whether it can take
 	// them now or not. It is nil, not empty, for a version without groups.
-	Groups  map[string][]string `json:"groups,omitzero"`
-	Version string              `json:"version,omitempty"`
+	Groups map[string][]string `json:"groups,omitzero"`
+	// Services are the locks that it wants for a service, by the name of that, whether it can take them now or not.
+	Services map[string][]string `json:"services,omitempty"`
+	Version  string              `json:"version,omitempty"`
 	// Strict are the locks for which it relies on other owners stopping at their deadline, in order.
 	Strict []string `json:"strict,omitempty"`
 	// Taken is how many locks were taken from it because its host did not answer. It makes the
@@ -75,7 +77,7 @@ type Former struct {
 type plainMember Member
 
 // memberFields are the names of a Member's own fields.
-var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "strict", "version", "taken", "moves"}
+var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "services", "strict", "version", "taken", "moves"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {
@@ -96,7 +98,7 @@ func (m Member) Same(o Member) bool {
 	return m.Session == o.Session && m.Agent == o.Agent && m.Taken == o.Taken && maps.Equal(m.VIPs, o.VIPs) &&
 		maps.EqualFunc(m.Ineligible, o.Ineligible, slices.Equal) &&
 		maps.EqualFunc(m.Unfit, o.Unfit, slices.Equal) && maps.EqualFunc(m.Groups, o.Groups, slices.Equal) &&
-		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && slices.Equal(m.Strict, o.Strict) && m.Owner == o.Owner
+		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && maps.EqualFunc(m.Services, o.Services, slices.Equal) && slices.Equal(m.Strict, o.Strict) && m.Owner == o.Owner
 }
 
 // Encode returns the value to write to the member key.

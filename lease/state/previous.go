@@ -52,14 +52,14 @@ func (r Record) MayAnswer() []Before {
 }
 
 // Next completes the record that follows r with the previous owners p and with the facts that
-// outlast an owner: Contested, Unheard and Unbound. Silent owners stay silent only in a
+// outlast an owner: Contested, Unheard, Unbound and Service. Silent owners stay silent only in a
 // handover. After any other step nobody may be announcing the address, so they need a proof.
 func (r Record) Next(next Record, p PreviousOwners) Record {
 	if next.State != RecordHandover {
 		p = PreviousOwners{Unproved: p.All()}
 	}
 	next.Before, next.Silent = p.Unproved, p.Silent
-	next.Contested, next.Unheard, next.Unbound = r.Contested, r.Unheard, r.Unbound
+	next.Contested, next.Unheard, next.Unbound, next.Service = r.Contested, r.Unheard, r.Unbound, r.Service
 	return next
 }
 

@@ -80,6 +80,8 @@ type Record struct {
 	// Unbound says that the owner did not bind the address, so that it cannot tell whether any
 	// kernel still has it: it may have been bound until the configuration was changed.
 	Unbound bool `json:"unbound,omitempty"`
+	// Service is the service for which the lock is held, or was held last; empty: none.
+	Service string `json:"service,omitempty"`
 	// Moved, in a RecordHeld, tells how the lock came to its owner.
 	Moved *Moved `json:"moved,omitempty"`
 }
@@ -140,7 +142,7 @@ const ReasonHostDead = "host-dead"
 type plainRecord Record
 
 // recordFields are the names of a record's own fields.
-var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "silent", "contested", "hops", "nonce", "keep", "took_from", "unheard", "unbound", "moved"}
+var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "silent", "contested", "hops", "nonce", "keep", "took_from", "unheard", "unbound", "service", "moved"}
 
 // MarshalJSON implements [encoding/json.Marshaler]. The owner's fields follow the node.
 func (r Record) MarshalJSON() ([]byte, error) {
@@ -195,7 +197,7 @@ func (r Record) Encode() []byte {
 	if len(r.Before)+len(r.Silent) > 0 {
 		r.Before = []Before{{}}
 	}
-	r.Silent, r.Contested, r.Unheard, r.Moved = nil, nil, nil, nil
+	r.Silent, r.Contested, r.Unheard, r.Moved, r.Service = nil, nil, nil, nil, ""
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")
 	if b, _ = r.MarshalJSON(); len(b) <= maxRecord {
 		return b

@@ -55,6 +55,7 @@ type State struct {
 	rankings  rankings        // of contest
 	older     rankings        // of ungrouped
 	groups    groups
+	interests func() map[string][]Interest // worked out when it is first asked for
 	groupPins map[*Group]string
 	remarks   func() map[*Group][]string // worked out when it is first asked for
 	described *sync.Map                  // by node, see Described
@@ -138,6 +139,7 @@ func Next(last *State, keys Keys, list List) *State {
 	s.findUnheard()
 	if follows && s.sameMembers(last) {
 		s.groups, s.contest, s.ungrouped, s.described = last.groups, last.contest, last.ungrouped, last.described
+		s.interests = last.interests
 	} else {
 		s.readMembers()
 	}
@@ -150,6 +152,7 @@ func Next(last *State, keys Keys, list List) *State {
 func (s *State) readMembers() {
 	members, all := s.Members, newGroups(s.Members)
 	s.groups, s.described = all, new(sync.Map)
+	s.interests = sync.OnceValue(func() map[string][]Interest { return newInterests(members) })
 	s.contest = sync.OnceValue(func() *contest { return newContest(members, all) })
 	s.ungrouped = sync.OnceValue(func() *contest { return newContest(members, groups{}) })
 }

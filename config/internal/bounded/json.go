@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -59,6 +60,11 @@ func (t *translator) schema(language reflect.Type) schema {
 	for f := range language.Fields() {
 		if name, ok := strings.CutSuffix(f.Tag.Get("hcl"), ",block"); ok {
 			s.blocks[name] = f.Type.Elem()
+		}
+		if f.Tag.Get("hcl") == ",remain" { // the block also takes the keys of another kind
+			rest := t.schema(f.Type)
+			s.Attributes, s.Blocks = append(s.Attributes, rest.Attributes...), append(s.Blocks, rest.Blocks...)
+			maps.Copy(s.blocks, rest.blocks)
 		}
 	}
 	t.schemas[language] = s

@@ -3,10 +3,10 @@
 //
 // The goroutine that calls [Run] is the loop. It owns the slots, the links and the checks, receives all
 // events by channels, and never blocks longer than one netlink request. It starts one goroutine for each
-// VIP, and the background goroutines: the keeper, the kernel watch, hooks, links, checks and the status.
+// VIP, and the background goroutines: the keeper, the kernel watch, hooks, links, checks, discovery and the status.
 //
 // A start is a reload from a configuration without addresses: newPlan compares, prepare does all that can
-// fail, and apply changes. A VIP that moves, by a reload or because the host's interfaces have changed, ends
+// fail, and apply changes. So are the addresses that services ask for. A VIP that moves, by a reload or because the host's interfaces have changed, ends
 // before its replacement starts, so the process never holds an address twice. A shutdown first leaves the
 // members, so that nobody transfers a lock here, then ends the VIPs, and the background goroutines last.
 package agent
@@ -24,6 +24,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/command"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
@@ -45,6 +46,8 @@ type Options struct {
 	Client *consul.Client // Run closes it
 	// Services reports the health of the local Consul agent's services. It may be nil if no check needs it.
 	Services health.Services
+	// Discovery lists the local Consul agent's services. It may be nil if there is no pool.
+	Discovery discovery.Agent
 	// Holders names the holders of foreign locks. It may be nil.
 	Holders status.Holders
 	// ServicesACL logs which permissions the token of Services lacks. May be nil.
@@ -179,7 +182,7 @@ type parts struct {
 // newAgent returns an agent without addresses: a start is a reload from that state.
 func newAgent(m Machine, o Options, p parts) *agent {
 	empty := *o.Config
-	empty.VIPs = nil
+	empty.VIPs, empty.Pools = nil, nil
 	a := &agent{
 		parts: p, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
 		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
@@ -198,6 +201,10 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	a.services = serviceChecks{
 		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL,
 		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
+	}
+	a.pools = pools{
+		consul: o.Discovery, polled: latest.NewWake(),
+		reading: failurelog.New(a.log, "reading the services"), applying: failurelog.New(a.log, "following the services"),
 	}
 	a.env = vip.NewEnv(m.Host, p.keeper, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
 	a.env.Capped = empty.MaxARPRate > 0

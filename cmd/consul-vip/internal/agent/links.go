@@ -16,10 +16,13 @@ func (a *agent) onLinksChanged(changed ...*link.Link) {
 		for _, v := range a.vipsOn(l) {
 			v.Update()
 		}
-		a.keeper.Describe(a.links.Describe())
+		a.describe()
 		a.hosts.Invalidate()
 	}
 }
+
+// describe tells the other members about this host.
+func (a *agent) describe() { a.keeper.Describe(a.links.Describe(a.pools.published)) }
 
 // updateLocks updates the lock of every VIP.
 func (a *agent) updateLocks() {
@@ -92,6 +95,6 @@ func (a *agent) closeIfUnused(l *link.Link) {
 	}
 	if !l.Closed() {
 		a.links.Close(l)
-		a.keeper.Describe(a.links.Describe())
+		a.describe()
 	}
 }

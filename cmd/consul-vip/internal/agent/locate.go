@@ -84,6 +84,15 @@ func (l locator) locateNew(v config.VIP, required bool) (site, error) {
 	return s, nil
 }
 
+// locateAsked returns the site of a new address from a pool. If its link cannot be opened, relocate tries again.
+func (l locator) locateAsked(v config.VIP) site {
+	s, err := l.locate(v, site{})
+	if err != nil {
+		l.relocateAfter(relocateRetry)
+	}
+	return s
+}
+
 // locateChanged returns the site of a changed address. It is another one only if the configuration names another
 // interface, or changes bind.
 func (l locator) locateChanged(c change) (site, error) {
@@ -116,7 +125,7 @@ func (a *agent) relocateAfter(d time.Duration) {
 // relocate finds the interface of each address again, after links or the host's own addresses have changed. A VIP
 // never changes its link: it releases the address and is replaced, as in a reload.
 func (a *agent) relocate() {
-	a.relocateDue = nil
+	a.relocateDue, a.pools.network = nil, nil
 	l, failed := a.newLocator()
 	if failed == nil {
 		failed = l.relocateAll()

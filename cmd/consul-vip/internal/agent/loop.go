@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
@@ -68,6 +70,7 @@ type agent struct {
 	cfg       *config.Config       // as applied
 	slots     map[netip.Addr]*slot // one per address that runs
 	services  serviceChecks
+	pools     pools
 	reloads   status.Runs
 	reloadErr error // of the latest reload
 	links     *link.Set
@@ -118,7 +121,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	if n := len(found.foreign); n > 0 && n == len(p.added) {
+	if n := len(found.foreign); n > 0 && n == len(p.added) && len(p.cfg.Pools) == 0 {
 		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
 	}
 	a.background.spawn(a.keeper.Run)
@@ -139,8 +142,23 @@ func (a *agent) run(ctx context.Context, o Options) error {
 func (a *agent) onServiceStates() {
 	a.services.logChanges()
 	for _, s := range a.slots {
-		s.vip.Require(a.services.fitness(s.vip.Config().Require))
+		if !s.ending { // its checks and its grant may be gone
+			s.vip.Require(a.fitness(s.vip.Config()))
+		}
 	}
+}
+
+// fitness returns why this host is not fit for an address, and why that is not known yet. Each may be nil.
+func (a *agent) fitness(v *config.VIP) (unfit, unknown error) {
+	unfit, unknown = a.services.fitness(v.Require)
+	if v.Service == "" {
+		return unfit, unknown
+	}
+	g, _ := a.pools.decision.Grant(v.Addr())
+	if g.Health == discovery.Unknown {
+		return unfit, vip.ErrNotChecked
+	}
+	return cmp.Or(g.Unfit(), unfit), unknown
 }
 
 // loopWatchdog is how long the loop may take from one event to the next. It never waits for
@@ -151,7 +169,7 @@ const loopWatchdog = 20 * time.Second
 // fails. Then it ends all VIPs, and returns the first reason after the last VIP
 // has ended.
 func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) (reason error) {
-	stopped, reload, refused, priority := ctx.Done(), o.Reload, o.Refused, o.Priority
+	stopped, reload, refused, priority, polled := ctx.Done(), o.Reload, o.Refused, o.Priority, a.pools.polled
 	alive := a.machine.Loops.Add("agent")
 	defer alive.End()
 	tick := time.NewTicker(loopWatchdog / 4)
@@ -185,6 +203,8 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.updateLocks()
 		case <-a.services.changed:
 			a.onServiceStates()
+		case <-polled:
+			a.onPolled()
 		case to := <-a.reporter.requests:
 			to <- a.inspect()
 		case cfg := <-reload:
@@ -197,7 +217,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		if err != nil && reason == nil {
 			a.stopping.Set()
 			reason = err
-			stopped, reload, refused, priority = nil, nil, nil, nil
+			stopped, reload, refused, priority, polled = nil, nil, nil, nil, nil
 			a.endAll(err)
 		}
 	}
@@ -218,7 +238,7 @@ func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, ch
 func (a *agent) start(p placement) {
 	v := vip.New(p.cfg, p.link, p.foreign, a.env)
 	ctx, stop := context.WithCancelCause(a.background.ctx)
-	v.Require(a.services.fitness(p.cfg.Require))
+	v.Require(a.fitness(&p.cfg))
 	addr := p.cfg.Addr()
 	a.slots[addr] = &slot{vip: v, last: p.last, stop: stop}
 	go func() { a.ended <- end{addr, v.Run(ctx)} }()

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -14,12 +15,14 @@ import (
 // Why a reload ends a VIP. Both reach the log and, in a released lock, the record.
 var (
 	errRemoved = errors.New("removed from the configuration")
+	errService = errors.New("it is now for another service, or for none")
 	errMoved   = errors.New("its interface, bind or prefix length has changed in the configuration")
 )
 
 // plan lists the steps from one configuration to another.
 type plan struct {
-	cfg       *config.Config // the configuration as far as it applies without a restart
+	cfg       *config.Config     // the configuration as far as it applies without a restart
+	decision  discovery.Decision // on which its addresses from pools are based
 	added     []config.VIP
 	removed   []netip.Addr
 	changed   []change
@@ -35,11 +38,9 @@ func newPlan(from, to *config.Config) plan {
 	p := plan{cfg: new(*from)}
 	p.cfg.Checks, p.cfg.Hooks, p.cfg.HostCheck, p.cfg.LogLevel = to.Checks, to.Hooks, to.HostCheck, to.LogLevel
 	p.cfg.Warnings, p.restart = to.Warnings, needRestart(from, to)
-	p.cfg.VIPs = slices.Clone(to.VIPs)
-	for i := range p.cfg.VIPs { // a shorter check_ttl needs a restart, and so does a dead_man that relies on it
-		if v := &p.cfg.VIPs[i]; !v.Unbound && from.Consul.CheckTTL > to.Consul.CheckTTL {
-			v.DeadMan = max(v.DeadMan, config.LeastDeadMan(from.Consul.CheckTTL))
-		}
+	p.cfg.VIPs, p.cfg.Pools = slices.Clone(to.VIPs), slices.Clone(to.Pools)
+	if from.Consul.CheckTTL > to.Consul.CheckTTL { // that needs a restart, and so does a dead_man that relies on it
+		raiseDeadMan(p.cfg)
 	}
 
 	gone := make(map[netip.Addr]config.VIP)
@@ -64,6 +65,21 @@ func newPlan(from, to *config.Config) plan {
 		}
 	}
 	return p
+}
+
+// raiseDeadMan makes each dead_man as long as check_ttl needs it.
+func raiseDeadMan(cfg *config.Config) {
+	raise := func(v *config.VIP) {
+		if !v.Unbound {
+			v.DeadMan = max(v.DeadMan, config.LeastDeadMan(cfg.Consul.CheckTTL))
+		}
+	}
+	for i := range cfg.VIPs {
+		raise(&cfg.VIPs[i])
+	}
+	for i := range cfg.Pools {
+		raise(&cfg.Pools[i].Template)
+	}
 }
 
 // needRestart names the keys that differ and that a running process cannot change.
@@ -121,7 +137,11 @@ func (a *agent) onReloaded(err error) {
 // reload replaces the running configuration by cfg. After an error nothing has changed.
 // It does not wait for VIPs to end or to start.
 func (a *agent) reload(cfg *config.Config) error {
-	p := newPlan(a.cfg, cfg)
+	d, err := a.decide(cfg)
+	if err != nil {
+		return err
+	}
+	p := a.planWith(cfg, d)
 	found, err := a.prepare(p)
 	if err != nil {
 		return err
@@ -151,7 +171,8 @@ type prepared struct {
 // everything is as before.
 //
 // A reload needs the interface of each new address, because a missing one is probably a typing error and the
-// running configuration works. A start needs only one.
+// running configuration works. A start needs only one, and with a pool none. What a service asks for never
+// fails for its interface.
 func (a *agent) prepare(p plan) (found prepared, err error) {
 	defer func() {
 		if err != nil {
@@ -162,16 +183,18 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 	if err != nil {
 		return prepared{}, err
 	}
-	sites, placed, starting := make(map[netip.Addr]site), 0, len(a.cfg.VIPs) == 0
+	sites, placed, starting := make(map[netip.Addr]site), 0, len(a.cfg.VIPs)+len(a.cfg.Pools) == 0
 	for _, v := range p.added {
-		if sites[v.Addr()], err = l.locateNew(v, !starting); err != nil {
+		if v.Service != "" {
+			sites[v.Addr()] = l.locateAsked(v)
+		} else if sites[v.Addr()], err = l.locateNew(v, !starting); err != nil {
 			return prepared{}, err
 		}
 		if sites[v.Addr()].link.Missing == nil {
 			placed++
 		}
 	}
-	if placed == 0 && len(p.added) > 0 {
+	if placed == 0 && len(p.added) > 0 && len(p.cfg.Pools) == 0 {
 		_, err := l.locateNew(p.added[0], true)
 		return prepared{}, err
 	}
@@ -219,8 +242,10 @@ func (a *agent) apply(p plan, found prepared) {
 	a.cfg = p.cfg
 	a.hooks.Set(p.cfg.Hooks, p.cfg.VIPs)
 	a.services.update(p.cfg)
+	a.pools.watch(len(p.cfg.Pools) > 0, a.background)
+	a.setDecision(p.decision)
 	for _, addr := range p.removed {
-		a.end(addr, errRemoved)
+		a.end(addr, a.pools.removal(a.slots[addr].wanted()))
 	}
 	for _, c := range p.changed {
 		a.applyVIP(placement{c.to, found.sites[c.to.Addr()], nil})
@@ -246,9 +271,12 @@ func (a *agent) applyVIP(p placement) {
 		a.start(p)
 	case s.ending:
 		s.next = &p
+	case s.vip.Config().Service != p.cfg.Service:
+		s.end(errService)
+		s.next = &p
 	case s.vip.Link() == p.link && s.vip.Config().Prefix == p.cfg.Prefix:
 		s.last = p.last
-		unfit, unknown := a.services.fitness(p.cfg.Require)
+		unfit, unknown := a.fitness(&p.cfg)
 		s.vip.Change(p.cfg, unfit, unknown)
 	default:
 		s.end(errMoved)

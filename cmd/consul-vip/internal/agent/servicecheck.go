@@ -43,10 +43,8 @@ type serviceCheck struct {
 // update starts and stops checks to match a configuration.
 func (s *serviceChecks) update(to *config.Config) {
 	wanted := map[string]config.Check{}
-	for _, c := range to.Checks {
-		if slices.ContainsFunc(to.VIPs, func(v config.VIP) bool { return slices.Contains(v.Require, c.Name) }) {
-			wanted[c.Name] = c
-		}
+	for _, c := range to.Required() {
+		wanted[c.Name] = c
 	}
 	for name, c := range s.running {
 		if cfg, ok := wanted[name]; !ok || !reflect.DeepEqual(cfg, c.cfg) {
@@ -54,17 +52,13 @@ func (s *serviceChecks) update(to *config.Config) {
 			delete(s.running, name)
 		}
 	}
-	// Without its permission a check never gets a result, and this host acquires none of its addresses.
-	var needed []consul.Permission
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if s.running[name] == nil {
 			s.running[name] = s.start(wanted[name])
 		}
-		if service := wanted[name].Service; service != "" {
-			needed = append(needed, consul.Permission{Resource: "service", Access: "read", Segment: service})
-		}
 	}
-	if s.acl != nil && !slices.Equal(needed, s.needed) {
+	// Without its permission a check never gets a result, and a pool sees no tag.
+	if needed := consul.ReadServices(to.ReadServices()); s.acl != nil && !slices.Equal(needed, s.needed) {
 		s.needed = needed
 		s.acl.Check(needed)
 	}

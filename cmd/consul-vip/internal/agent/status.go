@@ -50,6 +50,7 @@ type inspection struct {
 func (a *agent) inspect() inspection {
 	i := inspection{status.Snapshot{
 		Node: a.cfg.NodeName, Prefix: a.cfg.Consul.Prefix, ReloadFailed: printable.Error(a.reloadErr),
+		Pools: status.PoolsOf(a.cfg), IgnoredTags: a.pools.decision.Ignored,
 		Checks: a.services.status(), HostChecks: a.hosts.Status(),
 		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.hosts.Misses()},
 	}, make([]*vip.VIP, 0, len(a.slots))}

@@ -29,7 +29,7 @@ func logWorstCases(log hclog.Logger, cfg *config.Config) {
 	ttl := cfg.Consul.SessionTTL
 	deadMan, proving, bound := time.Duration(0), announcer.LoneSilence, false
 	checking, slowest := true, time.Duration(0)
-	for _, v := range cfg.VIPs {
+	for _, v := range cfg.Settings() {
 		if v.Unbound { // Consul alone says who has it
 			checking = false
 			continue

@@ -13,6 +13,7 @@ import (
 // Description is the host of a member: the fields of the member key that package lease does not know.
 type Description struct {
 	Links      []DescribedLink `json:"links,omitempty"`
+	Pools      Pools           `json:"pools,omitzero"`
 	MaxARPRate int             `json:"max_arp_rate,omitempty"`
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -28,11 +29,13 @@ type Snapshot struct {
 	// Stuck names the loops that have missed their watchdog period.
 	Stuck []string `json:"stuck,omitempty"`
 	// The lists are ordered by address or name, and the transitions by time.
-	Addresses   []Address    `json:"addresses"`
-	Groups      []Group      `json:"groups,omitempty"`
-	Checks      []Check      `json:"checks"`
-	HostChecks  []HostCheck  `json:"host_checks"`
-	Transitions []Transition `json:"transitions"` // the most recent
+	Addresses   []Address         `json:"addresses"`
+	Groups      []Group           `json:"groups,omitempty"`
+	Pools       []Pool            `json:"pools,omitempty"`
+	IgnoredTags []peer.IgnoredTag `json:"ignored_tags,omitempty"`
+	Checks      []Check           `json:"checks"`
+	HostChecks  []HostCheck       `json:"host_checks"`
+	Transitions []Transition      `json:"transitions"` // the most recent
 
 	Keys     *leasestate.State `json:"-"` // the latest state of the keys, or nil before the first
 	Hold     time.Duration     `json:"-"` // until the hold deadline; 0 if nothing may be held
@@ -104,6 +107,8 @@ func ConsulOf(c lease.Contact) Consul {
 type Address struct {
 	VIP       string     `json:"vip"`
 	Group     string     `json:"group,omitempty"`
+	Service   string     `json:"service,omitempty"` // that has asked for it
+	Pool      string     `json:"pool,omitempty"`
 	State     string     `json:"state"` // standby, acquired, active, keeping or releasing; empty at the start
 	Since     *time.Time `json:"since,omitempty"`
 	Reason    string     `json:"reason,omitempty"` // of the last transition

@@ -92,7 +92,7 @@ func (v *VIP) Require(unfit, unknown error) {
 		kind, reason = config.HookUnfit, unfit.Error()
 	}
 	switch {
-	case len(v.Config().Require) == 0:
+	case !v.Config().Checked():
 		v.lastFitnessHook = ""
 	case unknown == nil && kind != v.lastFitnessHook:
 		v.lastFitnessHook = kind

@@ -32,6 +32,7 @@ func (v *VIP) lock() lease.Lock {
 		Name:         cfg.Addr().String(),
 		Priority:     cfg.Priority,
 		Group:        cfg.Group,
+		Service:      cfg.Service,
 		PreemptDelay: cfg.PreemptDelay,
 		Owner:        v.owner.On(v.link.Name, here.Local, cfg.Addr()).Encode(),
 		Ineligible:   v.Ineligible(),

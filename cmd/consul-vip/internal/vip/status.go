@@ -37,7 +37,8 @@ func (p *published) serve(t *tenure) (end func()) {
 func (v *VIP) Status() status.Address {
 	cfg, p := v.Config(), &v.published
 	s := status.Address{
-		VIP: cfg.Addr().String(), Group: cfg.Group, Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.failingNow()), Serving: v.Serving(),
+		VIP: cfg.Addr().String(), Group: cfg.Group, Service: cfg.Service, Pool: cfg.Pool,
+		Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.failingNow()), Serving: v.Serving(),
 		Announcements: p.announcements.Load(), Conflicts: p.conflicts.Load(), Rebinds: p.rebinds.Load(),
 	}
 	for reason := range s.Transitions {
@@ -74,7 +75,7 @@ func (v *VIP) addFitness(s *status.Address) {
 	switch _, unknown := v.fitness.required(); {
 	case unfit != nil:
 		s.Fitness, s.Unfit = status.NotFit, unfit.Error()
-	case len(s.Require) == 0:
+	case !v.Config().Checked():
 	case unknown != nil:
 		s.Fitness = status.FitnessUnknown
 	default:

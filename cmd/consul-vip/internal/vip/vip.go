@@ -131,7 +131,7 @@ func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
 		v.mode = hookMode{v}
 	}
 	v.fitness = &fitness{changed: v.Update, foreign: bound}
-	if len(cfg.Require) > 0 {
+	if cfg.Checked() {
 		v.fitness.unknown = ErrNotChecked
 	}
 	v.settings.Store(&cfg)

@@ -60,7 +60,7 @@ func rowsOf(v *View) []row {
 		delete(here, a.VIP)
 	}
 	for _, a := range here {
-		rows = append(rows, newRow(Address{VIP: a.VIP, Group: a.Group, State: a.Lock, Node: a.Owner, Note: a.Note}, a))
+		rows = append(rows, newRow(Address{VIP: a.VIP, Group: a.Group, Service: a.Service, State: a.Lock, Node: a.Owner, Note: a.Note}, a))
 	}
 	return rows
 }

@@ -2,6 +2,7 @@ package page
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,8 @@ const (
 	shownEvents = 20
 	// shownChecks is how many checks are listed, those that fail first.
 	shownChecks = 100
+	// shownTags is how many ignored tags are listed above the addresses.
+	shownTags = 5
 )
 
 // section is a part of the page other than a row. name is that of its template and its element.
@@ -92,6 +95,13 @@ func warningsOf(l *status.Snapshot) (list []warning) {
 	}
 	if len(l.Stuck) > 0 {
 		list = append(list, warning{Title: "Parts of the agent are stuck", Text: strings.Join(l.Stuck, ", ")})
+	}
+	tags := firstOf(l.IgnoredTags, shownTags)
+	for _, i := range tags.Shown {
+		list = append(list, warning{Title: "A tag is ignored", Text: fmt.Sprintf("%s of the service %s: %s", i.Tag, i.Service, i.Reason)})
+	}
+	if tags.More > 0 {
+		list = append(list, warning{Title: "More tags are ignored", Text: fmt.Sprintf("%d, which consul-vip status -local lists", tags.More)})
 	}
 	return list
 }

@@ -38,9 +38,10 @@ type View struct {
 
 // Address is a floating address of the cluster.
 type Address struct {
-	VIP   string
-	Group string // empty if it is in none
-	State string // "held", "foreign" (by another program such as consul lock), "free" or "unknown"
+	VIP     string
+	Group   string // empty if it is in none
+	Service string // that has asked for it, or empty
+	State   string // "held", "foreign" (by another program such as consul lock), "free" or "unknown"
 	// Node, Interface and MAC describe the owner. Each is empty if unknown.
 	Node, Interface, MAC string
 	Since                time.Time // when it became the owner, or zero if unknown
@@ -124,7 +125,7 @@ func addressesOf(keys *leasestate.State, locks []operator.Status) (addresses []A
 func addressOf(keys *leasestate.State, s operator.Status) Address {
 	owner := peer.DecodeOwner(s.Owner)
 	a := Address{
-		VIP: s.VIP, Group: s.Group, State: s.State, Node: s.Node, Interface: owner.Interface, MAC: owner.MAC, Pin: s.Pin, Note: s.Note,
+		VIP: s.VIP, Group: s.Group, Service: s.Service, State: s.State, Node: s.Node, Interface: owner.Interface, MAC: owner.MAC, Pin: s.Pin, Note: s.Note,
 		Problem: needsAttention(keys, s),
 	}
 	if s.Since != nil {

@@ -1,0 +1,150 @@
+package discovery
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+// fakeAgent is a Consul agent with a watch on it.
+type fakeAgent struct {
+	mu       sync.Mutex // guards all following fields
+	services map[string]consul.LocalService
+	critical map[string]consul.CriticalCheck
+	down     error
+	denied   bool // the token may read no service
+	asked    int  // for an ID
+	last     Poll
+}
+
+func (a *fakeAgent) LocalServices(context.Context) (map[string]consul.LocalService, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	listed := map[string]consul.LocalService{}
+	for id, s := range a.services {
+		if s.Tags = slices.Clone(s.Tags); !a.denied {
+			listed[id] = s
+		}
+	}
+	return listed, a.down
+}
+
+func (a *fakeAgent) CriticalChecks(context.Context) (map[string]consul.CriticalCheck, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return maps.Clone(a.critical), a.down
+}
+
+func (a *fakeAgent) Registered(_ context.Context, id string) (bool, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.asked++
+	_, registered := a.services[id]
+	if registered && a.denied {
+		return false, api.StatusError{Code: http.StatusForbidden}
+	}
+	return registered, a.down
+}
+
+// after changes the agent, and returns the health of each instance some time later.
+func (a *fakeAgent) after(d time.Duration, change func()) map[string]Health {
+	a.mu.Lock()
+	change()
+	a.mu.Unlock()
+	time.Sleep(d)
+	synctest.Wait()
+	health := map[string]Health{}
+	for _, i := range a.last.Instances {
+		health[i.ID] = i.Health
+	}
+	return health
+}
+
+func (a *fakeAgent) register(id string, kind api.ServiceKind, tags ...string) {
+	a.services[id] = consul.LocalService{ID: id, Name: id, Kind: kind, Tags: tags}
+}
+
+const tag = AddressTag + "10.0.0.100"
+
+var (
+	none      = map[string]Health{}
+	healthy   = map[string]Health{"web": Healthy}
+	unhealthy = map[string]Health{"web": Unhealthy}
+	errDown   = errors.New("connection refused")
+)
+
+func nothing() {}
+
+// watching runs a test with an agent on which web is known to be healthy.
+func watching(t *testing.T, test func(t *testing.T, a *fakeAgent)) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &fakeAgent{services: map[string]consul.LocalService{}, critical: map[string]consul.CriticalCheck{}}
+		a.register("web", "", "http", tag)
+		a.register("web-sidecar-proxy", api.ServiceKindConnectProxy, "http", tag)
+		a.register("db", "", "consul-vip")
+		go Watch(t.Context(), a, func(p Poll) { a.last = p })
+		assert.Equal(t, map[string]Health{"web": Unknown}, a.after(0, nothing), "its checks may not be registered yet")
+		assert.Equal(t, healthy, a.after(confirmDelay, nothing))
+		assert.Equal(t, []string{tag}, a.last.Instances[0].Tags)
+		test(t, a)
+	})
+}
+
+func TestHealthAndLeaving(t *testing.T) {
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		for _, c := range []consul.CriticalCheck{{ServiceID: "web", Type: "http", Output: "500"}, {ServiceID: "web", Type: "ttl"}, {Type: "maintenance"}} {
+			assert.Equal(t, unhealthy, a.after(time.Second, func() { a.critical["c"] = c }), "%+v", c)
+			assert.Equal(t, healthy, a.after(time.Second, func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "db"} }))
+		}
+		assert.Equal(t, none, a.after(time.Second, func() { a.register("web", "") }), "without the tag")
+		assert.Equal(t, unhealthy, a.after(time.Second, func() {
+			a.register("web", "", tag)
+			a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "http"}
+		}), "before the first result")
+		assert.Equal(t, none, a.after(time.Second, func() { delete(a.services, "web") }))
+	})
+}
+
+func TestRestartOfTheAgentRemovesNothing(t *testing.T) {
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		restart := func() {
+			assert.Equal(t, healthy, a.after(time.Hour, func() { a.down = errDown }))
+			assert.ErrorIs(t, a.last.Err, errDown)
+			a.after(0, func() { a.down = nil })
+		}
+		restart()
+		assert.Equal(t, healthy, a.after(25*time.Second, func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "script"} }))
+		assert.Equal(t, unhealthy, a.after(time.Second, func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Output: "no disk"} }))
+		assert.Equal(t, healthy, a.after(time.Second, func() { clear(a.critical) }))
+
+		restart()
+		assert.Equal(t, healthy, a.after(25*time.Second, func() { clear(a.services) }), "the agent has lost its state")
+		assert.Equal(t, none, a.after(6*time.Second, nothing))
+
+		a.after(time.Second, func() { a.register("web", "", tag) })
+		restart()
+		assert.Equal(t, healthy, a.after(time.Second, nothing))
+		assert.Equal(t, none, a.after(time.Second, func() { clear(a.services) }), "the agent has listed it since")
+	})
+}
+
+func TestWithdrawnPermissionRemovesNothing(t *testing.T) {
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		assert.Equal(t, healthy, a.after(time.Minute, func() { a.denied = true }))
+		assert.Equal(t, http.StatusForbidden, consul.HTTPStatus(a.last.Err))
+		assert.InDelta(t, 12, a.asked, 1)
+		assert.Equal(t, none, a.after(deniedPause+time.Second, func() { delete(a.services, "web") }))
+		assert.NoError(t, a.last.Err)
+	})
+}

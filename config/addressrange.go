@@ -1,0 +1,114 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Range is the addresses from First to Last, both included. They are of one family.
+type Range struct{ First, Last netip.Addr }
+
+// String returns the range as a pool may name it.
+func (r Range) String() string {
+	if r.First == r.Last {
+		return r.First.String()
+	}
+	return r.First.String() + "-" + r.Last.String()
+}
+
+// compare is 0 if r contains addr, and otherwise orders r relative to it.
+func (r Range) compare(addr netip.Addr) int {
+	switch {
+	case r.Last.Less(addr):
+		return -1
+	case addr.Less(r.First):
+		return 1
+	}
+	return 0
+}
+
+const rangeForms = "Use an address, a range such as 10.77.0.100-10.77.0.150, or a block such as fd77::100/120."
+
+// addressRanges accepts addresses, ranges and CIDR blocks, and sorts them.
+func addressRanges(texts []string) ([]Range, string) {
+	if len(texts) == 0 {
+		return nil, "The list is empty. " + rangeForms
+	}
+	ranges := make([]Range, len(texts))
+	for i, text := range texts {
+		var complaint string
+		if ranges[i], complaint = addressRange(strings.TrimSpace(text)); complaint != "" {
+			return nil, complaint
+		}
+	}
+	slices.SortFunc(ranges, func(a, b Range) int { return a.First.Compare(b.First) })
+	for i, r := range ranges[1:] {
+		if before := ranges[i]; before.compare(r.First) == 0 {
+			return nil, fmt.Sprintf("%s and %s overlap.", before, r)
+		}
+	}
+	return ranges, ""
+}
+
+func addressRange(s string) (r Range, complaint string) {
+	if strings.Contains(s, "/") {
+		r, complaint = cidrBlock(s)
+	} else {
+		r, complaint = firstAndLast(s)
+	}
+	if complaint != "" {
+		return Range{}, complaint
+	}
+	for _, end := range []netip.Addr{r.First, r.Last} {
+		if complaint := unusable(netip.PrefixFrom(end, end.BitLen())); complaint != "" {
+			return Range{}, fmt.Sprintf("%s in %q %s", end, s, complaint)
+		}
+	}
+	return r, ""
+}
+
+func firstAndLast(s string) (Range, string) {
+	from, to, isRange := strings.Cut(s, "-")
+	if !isRange {
+		to = from
+	}
+	first, errFirst := netip.ParseAddr(strings.TrimSpace(from))
+	last, errLast := netip.ParseAddr(strings.TrimSpace(to))
+	switch {
+	case errFirst != nil || errLast != nil || strings.Contains(s, "%"):
+		return Range{}, fmt.Sprintf("%q is not a range of addresses. %s", s, rangeForms)
+	case first.Is4() != last.Is4():
+		return Range{}, fmt.Sprintf("%q mixes IPv4 and IPv6. List a range for each.", s)
+	case last.Less(first):
+		return Range{}, fmt.Sprintf("%q ends before it begins. Did you mean %q?", s, Range{last, first})
+	}
+	return Range{first, last}, ""
+}
+
+// cidrBlock refuses an address with its subnet's prefix length, which would give the whole subnet away.
+func cidrBlock(s string) (Range, string) {
+	p, err := netip.ParsePrefix(s)
+	switch {
+	case err != nil:
+		return Range{}, fmt.Sprintf("%q is not a range of addresses. %s", s, rangeForms)
+	case p != p.Masked():
+		return Range{}, fmt.Sprintf("%q is not the beginning of a block. Write %q for the address alone, or %q for the whole block.", s, p.Addr(), p.Masked())
+	}
+	bytes := p.Addr().AsSlice()
+	for bit := p.Bits(); bit < p.Addr().BitLen(); bit++ {
+		bytes[bit/8] |= 0x80 >> (bit % 8)
+	}
+	last, _ := netip.AddrFromSlice(bytes)
+	return Range{p.Addr(), last}, ""
+}
+
+// Reserved reports whether the address of p is one that no host in the subnet p may have: the network or the
+// broadcast address, or the subnet-router anycast address.
+func Reserved(p netip.Prefix) bool {
+	if p.Addr().Is6() {
+		return p.Bits() < 127 && p == p.Masked()
+	}
+	return reserved(p) != ""
+}

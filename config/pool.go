@@ -1,0 +1,183 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/consul-vip/consul-vip/internal/setting"
+)
+
+// PoolVariable is the environment variable that lists addresses, ranges and blocks, with commas between them.
+// They are the pool "default", if no file has a pool block.
+const PoolVariable = variablePrefix + "POOL"
+
+// Pool is a set of addresses that services ask for by a tag.
+type Pool struct {
+	Name string
+	// Addresses are in order, and overlap neither each other nor those of another pool.
+	Addresses []Range
+	// Services are the names of the services that may ask. A name that ends with * is a prefix; the default is "*".
+	Services []string
+	// Template has the settings of each address, without Prefix.
+	Template VIP
+}
+
+// Contains reports whether an address is in the pool.
+func (p *Pool) Contains(addr netip.Addr) bool {
+	_, found := slices.BinarySearchFunc(p.Addresses, addr, Range.compare)
+	return found
+}
+
+// Allows reports whether a service may ask for the pool's addresses.
+func (p *Pool) Allows(service string) bool {
+	return slices.ContainsFunc(p.Services, func(name string) bool {
+		prefix, isPrefix := strings.CutSuffix(name, "*")
+		return name == service || (isPrefix && strings.HasPrefix(service, prefix))
+	})
+}
+
+// PoolOf returns the pool that contains an address, or nil.
+func (c *Config) PoolOf(addr netip.Addr) *Pool {
+	for i := range c.Pools {
+		if c.Pools[i].Contains(addr) {
+			return &c.Pools[i]
+		}
+	}
+	return nil
+}
+
+// Settings returns the VIPs and then the template of each pool: all that decides how an address may be served.
+func (c *Config) Settings() []VIP {
+	all := slices.Clip(c.VIPs)
+	for i := range c.Pools {
+		all = append(all, c.Pools[i].Template)
+	}
+	return all
+}
+
+// Required returns the checks that an address or a pool requires.
+func (c *Config) Required() []Check {
+	names := map[string]bool{}
+	for _, v := range c.Settings() {
+		for _, name := range v.Require {
+			names[name] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(c.Checks), func(check Check) bool { return !names[check.Name] })
+}
+
+// ReadServices returns the services that the agent reads from Consul, for checks and pools, in order. A name that
+// ends with * is a prefix.
+func (c *Config) ReadServices() (names []string) {
+	for _, check := range c.Required() {
+		if check.Service != "" {
+			names = append(names, check.Service)
+		}
+	}
+	for i := range c.Pools {
+		names = append(names, c.Pools[i].Services...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// settings returns the blocks that [Config.Settings] come from.
+func (r rawConfig) settings() []rawVIP {
+	all := slices.Clip(r.VIPs)
+	for _, pool := range r.Pools {
+		all = append(all, pool.Settings)
+	}
+	return all
+}
+
+// defaults are those that differ between a vip block and a pool.
+type defaults struct {
+	onConflict  OnConflict
+	onLoss      OnLoss
+	whenNoneFit WhenNoneFit
+}
+
+var (
+	vipDefaults = defaults{DefaultOnConflict, DefaultOnLoss, DefaultWhenNoneFit}
+	// One job must not end the process, and an address leaves with its service.
+	poolDefaults = defaults{ConflictContend, LossContend, NoneFitRelease}
+)
+
+// pools checks all pool blocks.
+func (c *checker) pools(raw []rawPool, top *Config) (pools []Pool) {
+	at := map[string]hcl.Range{}
+	for _, r := range raw {
+		c.name(r.Name, r.NameRange)
+		c.again("pool", r.Name, r.NameRange, at)
+		if !isSet(r.Addresses) {
+			c.report("Missing addresses", r.NameRange, `A pool requires addresses, for example: addresses = ["10.77.0.100-10.77.0.150"].`)
+		}
+		r.Settings.Address = "The pool " + r.Name // for messages
+		pools = append(pools, Pool{
+			Name:      r.Name,
+			Addresses: value(c, r.Addresses, nil, addressRanges),
+			Services:  value(c, r.Services, []string{"*"}, servicePatterns),
+			Template:  c.settings(r.Settings, poolDefaults, top),
+		})
+	}
+	c.disjoint(raw, pools)
+	return pools
+}
+
+// disjoint reports pools that overlap.
+func (c *checker) disjoint(raw []rawPool, pools []Pool) {
+	type part struct {
+		Range
+		pool int
+	}
+	var all []part
+	for i, pool := range pools {
+		for _, r := range pool.Addresses {
+			all = append(all, part{r, i})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b part) int { return a.First.Compare(b.First) })
+	for i := 1; i < len(all); i++ {
+		if a, b := all[i-1], all[i]; a.compare(b.First) == 0 {
+			first, second := raw[min(a.pool, b.pool)], raw[max(a.pool, b.pool)]
+			c.report("Overlapping pools", second.Addresses.Expr.Range(),
+				fmt.Sprintf("%s is already in the pool %q at %s.", b.First, first.Name, position(first.NameRange)))
+		}
+	}
+}
+
+// servicePatterns accepts names and prefixes of services, as Consul's ACL rules do.
+func servicePatterns(names []string) ([]string, string) {
+	if len(names) == 0 {
+		return nil, "The list is empty, so no service could ask. Remove the key to allow all."
+	}
+	for _, name := range names {
+		if name != "*" && !isSegment(strings.TrimSuffix(name, "*")) {
+			return nil, fmt.Sprintf("%q is not a service name. Use letters, digits, dots, dashes and underscores, and * only at the end, as in \"web-*\".", name)
+		}
+	}
+	return checkNames(names)
+}
+
+// pools returns the pool block for the variable, if that is set.
+func (e environment) pools() []rawPool {
+	list, ok := e[PoolVariable]
+	if !ok {
+		return nil
+	}
+	var ranges []cty.Value
+	for _, text := range splitList(list) {
+		ranges = append(ranges, cty.StringVal(setting.Trim(text)))
+	}
+	addresses := attribute(PoolVariable, "addresses", list)
+	addresses.Expr = hcl.StaticExpr(cty.ListVal(ranges), addresses.Range)
+	return []rawPool{{Name: "default", NameRange: addresses.Range, Addresses: addresses}}
+}
+
+// hasAddresses reports whether the variables are a configuration by themselves.
+func (e environment) hasAddresses() bool { return e[VIPsVariable] != "" || e[PoolVariable] != "" }

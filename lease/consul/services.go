@@ -1,0 +1,63 @@
+package consul
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// LocalService is an instance of a service that is registered with the local agent.
+type LocalService struct {
+	ID   string
+	Name string `json:"Service"`
+	Kind api.ServiceKind
+	Tags []string
+}
+
+// CriticalCheck is a check of the local agent that is neither passing nor only warning.
+type CriticalCheck struct {
+	ServiceID string // empty for a check of the node, which counts for all its services
+	Type      string // such as "http", "script" or "ttl"
+	Output    string
+}
+
+// LocalServices returns the services of the local agent by their IDs. The agent also answers without a quorum,
+// but has no blocking query for them. It leaves out those that the token may not read: see [Client.Registered].
+func (c *Client) LocalServices(ctx context.Context) (services map[string]LocalService, err error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	if _, err = c.api.Raw().Query("/v1/agent/services", &services, query(ctx)); err != nil {
+		return nil, c.failed("listing the agent's services", err)
+	}
+	return services, nil
+}
+
+// CriticalChecks returns the critical checks of the local agent by their IDs, as far as the token may read them.
+func (c *Client) CriticalChecks(ctx context.Context) (checks map[string]CriticalCheck, err error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	options := query(ctx)
+	options.Filter = "Status != passing and Status != warning"
+	if _, err = c.api.Raw().Query("/v1/agent/checks", &checks, options); err != nil {
+		return nil, c.failed("listing the agent's checks", err)
+	}
+	return checks, nil
+}
+
+// Registered reports whether the local agent has a service with an ID. The agent looks for the service before it
+// looks at the token, so a missing permission is status 403, an error, and never passes for a missing service.
+func (c *Client) Registered(ctx context.Context, id string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	// Below /v1/agent/service/, an ID such as "register" would name another endpoint.
+	_, err := c.api.Raw().Query(healthPath+"service/id/"+id, new(struct{}), query(ctx))
+	switch status := HTTPStatus(err); {
+	case err == nil, status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable: // its health
+		return true, nil
+	case status == http.StatusNotFound, status == http.StatusBadRequest: // 400: no URL can have this ID
+		return false, nil
+	}
+	return false, c.failed(fmt.Sprintf("asking the agent for service %q", id), err)
+}
