@@ -66,6 +66,6 @@ var leaseMutations = []mutation{
 		"the pin of an address does not concern its group",
 		"lease/state/state.go",
 		"	s.findGroupPins()\n", "",
-		"belongs elsewhere", "move|drain|pause",
+		"belongs elsewhere|a group is apart", "move|drain|pause",
 	},
 }
