@@ -65,6 +65,8 @@ func (k *Keeper) refreshCheck(s *session) {
 		if err == nil {
 			passed = k.now()
 			k.answers.look(passed)
+		} else { // the check of an agent that hangs ends the session before any other request has timed out
+			k.outage.note(err, k.now())
 		}
 		last := pause
 		if pause = k.checkPause(err, k.now()-passed); last > awaitRetry || pause > awaitRetry {

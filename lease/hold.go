@@ -53,8 +53,8 @@ type End struct {
 	Reason error
 	// Clean: the function left nothing behind that may still use the lock.
 	Clean bool
-	// Outage, with LockLost or SessionLost: Consul has not answered lately, and has not said that
-	// the lock is another's.
+	// Outage, with LockLost or SessionLost: Consul has not answered lately. While the function
+	// of the hold runs, it also means that Consul has not said that the lock is another's.
 	Outage bool
 	// Handover, with Transferred, is the record that tells the successor, with the nonce
 	// of the handover; nil if it is not known, or if the lock has returned.
@@ -214,7 +214,7 @@ func (c *Contender) hold(ctx context.Context, h *Held, fn func(context.Context, 
 func (h *Held) serve(ctx context.Context, fn func(context.Context, *Held) Left) Left {
 	h.run, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(h.session.ctx, func() {
-		h.finish(End{Kind: SessionLost, Reason: context.Cause(h.session.ctx), Outage: h.Outage()})
+		h.finish(End{Kind: SessionLost, Reason: context.Cause(h.session.ctx), Outage: h.recentOutage()})
 	})
 	defer stop()
 	if h.recorded {
@@ -273,7 +273,7 @@ func (h *Held) afterLoss(ctx context.Context, lost End, left Left) End {
 	defer cancel()
 	_ = h.keeper.renewOnce(once, h.session) // the session's context has the result
 	if h.session.ctx.Err() != nil {
-		return End{Kind: SessionLost, Reason: context.Cause(h.session.ctx), Outage: lost.Outage}
+		return End{Kind: SessionLost, Reason: context.Cause(h.session.ctx), Outage: h.recentOutage()}
 	}
 	h.release(ctx, lost.Reason, left)
 	return lost
@@ -323,7 +323,7 @@ func (h *Held) lost(l state.Lock) End {
 		return lost("its key was overwritten")
 	case l.Session == "":
 		end := lost("its key has no session")
-		end.Outage = h.Outage()
+		end.Outage = h.recentOutage()
 		return end
 	}
 	return lost("session " + l.Session + " holds it")
@@ -343,8 +343,8 @@ func (h *Held) unseen() (wait time.Duration, end End, over bool) {
 		// it is asked again until the end.
 		h.keeper.reread.Set()
 		return min(ttl/8, ttl-age), End{}, false
-	case now-h.session.renewedAt() > renewalsWork:
+	case now-h.session.renewedAt() > renewalsWork, h.Keeps() != "" && h.recentOutage(): // a keeper gives way instead
 		return time.Second, End{}, false
 	}
-	return 0, End{Kind: LockLost, Reason: fmt.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl)}, true
+	return 0, End{Kind: LockLost, Reason: fmt.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: h.recentOutage()}, true
 }

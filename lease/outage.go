@@ -17,12 +17,14 @@ const aftermath = 15 * time.Second
 
 // outage tracks whether Consul has failed to answer lately. It is safe for concurrent use.
 type outage struct {
-	until atomic.Int64 // a time.Duration on the Keeper's clock
+	until   atomic.Int64 // a time.Duration on the Keeper's clock
+	failing atomic.Bool  // the latest request had no answer
 }
 
 // note records the result of a request at the time now.
 func (o *outage) note(err error, now time.Duration) {
-	if unanswered(err) {
+	failed := unanswered(err)
+	if o.failing.Store(failed); failed {
 		o.until.Store(int64(now + aftermath))
 	}
 }
@@ -39,8 +41,11 @@ func unanswered(err error) bool {
 	return status == 0 || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
 }
 
-// Outage reports whether Consul does not answer this process, or has only just returned.
-func (h *Held) Outage() bool { return h.keeper.now() < h.keeper.outage.ends() }
+// Outage reports whether Consul does not answer this process at present.
+func (h *Held) Outage() bool { return h.keeper.outage.failing.Load() }
+
+// recentOutage also holds if Consul has only just returned. What it then says of the session is the outage's doing.
+func (h *Held) recentOutage() bool { return h.keeper.now() < h.keeper.outage.ends() }
 
 // Keeps returns [state.Record].Keep of this hold as Consul has committed it. Unless it is empty, the next owner
 // knows that this process may serve beyond the hold.

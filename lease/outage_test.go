@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -148,5 +149,81 @@ func TestASilentKeeperIsNamedUntilItRejoins(t *testing.T) {
 		assert.Empty(t, b.record().Silent)
 		b.consul.Put(pinKey, state.Nobody, "")
 		<-ended
+	})
+}
+
+// With a short TTL, the key has not been seen for that long before the hold deadline has come.
+func TestAnOutageEndsAHoldWithAShortTTL(t *testing.T) {
+	for _, lock := range []Lock{ours, keptLock()} {
+		for phase := range time.Duration(10) {
+			bubbleWith(t, func(c *Config) { c.SessionTTL = 10 * time.Second }, func(b *instance) {
+				h := b.holdLock(lock)
+				h.acquired()
+				sleep(time.Minute + phase*time.Second/2)
+				b.answerAll(http.StatusInternalServerError)
+				end := receive(t, h.result, "the end of the hold")
+				assert.True(t, end.Outage && h.ended.Outage, "%v", end.Reason)
+				assert.True(t, end.Kind == SessionLost || !lock.Keep, "a keeper holds on until the deadline: %v", end.Reason)
+				b.answerAll(0)
+			})
+		}
+	}
+}
+
+func TestAnOutageIsOverWhenConsulAnswers(t *testing.T) {
+	bubble(t, func(b *instance) {
+		h := b.holdLock(keptLock())
+		held := h.acquired()
+		b.answerAll(http.StatusInternalServerError)
+		sleep(6 * time.Second)
+		require.True(t, held.Outage())
+		b.answerAll(0)
+		sleep(6 * time.Second)
+		require.False(t, held.Outage())
+		h.stops("done")
+	})
+}
+
+// An agent that hangs for check_ttl ends the session, and no other request has timed out by then.
+func TestAnUnansweredCheckIsAnOutage(t *testing.T) {
+	bubble(t, func(b *instance) {
+		h := b.holdLock(keptLock())
+		h.acquired()
+		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
+			hangs := strings.HasPrefix(r.URL.Path, "/v1/agent/check/")
+			if hangs {
+				<-r.Context().Done()
+			}
+			return hangs
+		})
+		sleep(2 * time.Second)
+		b.consul.On(nil)
+		b.consul.Destroy(b.record().Session)
+		assert.True(t, receive(t, h.result, "the end of the hold").Outage)
+	})
+}
+
+// The outage has ended the session, and a member that was back sooner has one of the locks. That must not end a
+// process which keeps other addresses.
+func TestALockIsAnothersAfterAnOutage(t *testing.T) {
+	bubble(t, func(b *instance) {
+		h := b.hold()
+		held := h.acquired()
+		b.answerAll(http.StatusInternalServerError)
+		sleep(6 * time.Second)
+		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool { // the watch is the first to be answered
+			refused := strings.HasPrefix(r.URL.Path, "/v1/session/renew") && held.Ended().Reason == nil
+			if refused {
+				http.Error(w, "by a test", http.StatusInternalServerError)
+			}
+			return refused
+		})
+		b.consul.Destroy(b.record().Session)
+		b.consul.Begin("s2", sessionName)
+		b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2"}`, "s2")
+		end := receive(t, h.result, "the end of the hold")
+		assert.False(t, h.ended.Outage, "this address is not kept")
+		assert.Equal(t, SessionLost, end.Kind)
+		assert.True(t, end.Outage)
 	})
 }
