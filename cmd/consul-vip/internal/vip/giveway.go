@@ -78,7 +78,6 @@ func (a *active) followKeep(handover link.Handover) outcome {
 		a.ready.stop()
 		a.ready = watchReady(handover, keep)
 	}
-	a.setMayKeep(keep != "")
 	if keep == "" || !a.Outage() {
 		return outcome{}
 	}

@@ -62,7 +62,8 @@ func (v *VIP) cannotKeep() error {
 	return v.link.DeadEnd(false)
 }
 
-// setMayKeep counts this address among those for which the process outlives an outage.
+// setMayKeep counts this address among those for which the process outlives an outage. That holds for a standby too: a
+// new process would not know of the outage, and would not leave the locks to their keepers.
 func (v *VIP) setMayKeep(may bool) {
 	switch was := v.published.mayKeep.Swap(may); {
 	case may && !was:
@@ -218,7 +219,6 @@ func (k *keeper) release(o outcome) {
 		k.sendGaveWay(k.nonce)
 	}
 	k.published.keeper.Store(nil)
-	k.setMayKeep(false)
 	k.Update()
 	end := lease.SessionLost
 	if !errors.Is(o.err, errOtherTenure) && o.how == holdEnded {

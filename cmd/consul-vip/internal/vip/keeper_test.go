@@ -116,10 +116,28 @@ func TestAKeeperEnds(t *testing.T) {
 				events := f.hooks.Take()
 				require.Len(t, events, 1)
 				assert.Equal(t, test.hook, events[0].Kind)
-				assert.Error(t, f.vip.exitBecause(outage, outcome{how: holdEnded}), "nothing is kept any more")
 			})
 		})
 	}
+}
+
+// A restarted process would not know of the outage, and would take the locks of keepers when Consul is back.
+func TestAStandbyThatMayKeepOutlivesAnOutage(t *testing.T) {
+	f := newKeepingVIP()
+	other := outcome{how: holdEnded}
+	assert.NoError(t, f.vip.exitBecause(outage, other))
+
+	cfg := *f.vip.Config()
+	cfg.KeepOnOutage = false
+	f.vip.Change(cfg, nil, nil)
+	assert.Error(t, f.vip.exitBecause(outage, other))
+
+	cfg.KeepOnOutage = true
+	f.vip.Change(cfg, nil, nil)
+	assert.NoError(t, f.vip.exitBecause(outage, other))
+
+	f.vip.Close()
+	assert.Error(t, f.vip.exitBecause(outage, other))
 }
 
 func TestOnlyAnOutageLeadsToKeeping(t *testing.T) {

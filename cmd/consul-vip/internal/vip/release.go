@@ -46,7 +46,6 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 	if o.how == gaveWay && failed == nil {
 		a.gaveWay(ctx)
 	}
-	v.setMayKeep(false)
 	v.onLeft(o, end.Kind, reason.Error())
 	v.fitness.served(a.Now() - a.began)
 	if o.how == foreign {

@@ -79,7 +79,7 @@ type Env struct {
 	history    *status.History
 	bindSem    semaphore
 	handovers  *handovers
-	keepers    *atomic.Int64 // addresses that are kept or may be: the process outlives an outage for them
+	keepers    *atomic.Int64 // addresses with on_outage = "keep": the process outlives an outage for them
 }
 
 // NewEnv returns the environment for the VIPs of a process.
@@ -135,6 +135,7 @@ func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
 		v.fitness.unknown = ErrNotChecked
 	}
 	v.settings.Store(&cfg)
+	v.setMayKeep(cfg.KeepOnOutage)
 	v.log = s.log.With("vip", cfg.Addr().String(), "state", &v.state)
 	if bound != nil {
 		v.log.Error("another program of this host has bound the address", "error", bound)
@@ -145,6 +146,7 @@ func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
 
 // Close ends the contention. Call it after Run has returned.
 func (v *VIP) Close() {
+	v.setMayKeep(false)
 	v.fitness.close()
 	v.updating.Lock()
 	defer v.updating.Unlock()
@@ -164,6 +166,7 @@ func (v *VIP) Config() *config.VIP { return v.settings.Load() }
 func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	before := v.Config()
 	v.settings.Store(&cfg)
+	v.setMayKeep(cfg.KeepOnOutage)
 	v.Require(unfit, unknown)
 	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit ||
 		cfg.KeepOnOutage != before.KeepOnOutage || cfg.Takeover != before.Takeover || cfg.Group != before.Group {
@@ -268,7 +271,7 @@ func (v *VIP) exit(end lease.End, own outcome) error {
 }
 
 func (v *VIP) exitBecause(end lease.End, own outcome) error {
-	if end.Outage && (own.how == kept || own.how == gaveWay || own.how == unkept || v.keepers.Load() > 0) {
+	if end.Outage && (own.how == kept || v.keepers.Load() > 0) {
 		return nil
 	}
 	switch end.Kind {
