@@ -15,6 +15,7 @@ import (
 type consulVIP struct {
 	hostCheck string // the content of the block; "": the default
 	ipv6      bool   // the addresses are IPv6 ones
+	keep      bool   // on_outage = "keep"
 	release   bool   // the binary of releaseCommit
 }
 
@@ -26,6 +27,8 @@ func (c consulVIP) name() string {
 		return "consul-vip 5ms"
 	case lastRelease:
 		return "consul-vip " + releaseVersion
+	case keeping:
+		return "consul-vip keep"
 	case overIPv6:
 		return "consul-vip IPv6"
 	}
@@ -43,17 +46,20 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	if c.hostCheck != "" {
 		text = fmt.Appendf(text, "host_check {\n  %s\n}\n", strings.ReplaceAll(c.hostCheck, "  ", "\n  "))
 	}
-	var require string
+	var settings string
 	if e.scenario.service {
 		if err := os.WriteFile(alive(h), nil, 0o644); err != nil {
 			return lab.Command{}, err
 		}
 		text = fmt.Appendf(text, "check \"service\" {\n  command  = [\"test\", \"-e\", %q]\n  interval = \"100ms\"\n  timeout  = \"90ms\"\n  rise     = 1\n  fall     = 1\n}\n", alive(h))
-		require = "\n  require = [\"service\"]\n"
+		settings = "\n  require = [\"service\"]\n"
+	}
+	if c.keep {
+		settings += "\n  on_outage = \"keep\"\n"
 	}
 	var blocks []byte
 	for _, addr := range e.addrs {
-		blocks = fmt.Appendf(blocks, "vip %q {%s}\n", addr, require)
+		blocks = fmt.Appendf(blocks, "vip %q {%s}\n", addr, settings)
 	}
 	if e.scenario.group {
 		blocks = fmt.Appendf(nil, "group \"bench\" {\n%s}\n", blocks)

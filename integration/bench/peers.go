@@ -51,8 +51,11 @@ var lastRelease = consulVIP{release: true}
 // overIPv6 is consul-vip with IPv6 addresses.
 var overIPv6 = consulVIP{ipv6: true}
 
+// keeping is consul-vip with on_outage = "keep". It is measured where Consul does not answer.
+var keeping = consulVIP{keep: true}
+
 // variants are the configurations of consul-vip in the order of the tables.
-var variants = []consulVIP{{}, quickCheck, quickestCheck, overIPv6, lastRelease}
+var variants = []consulVIP{{}, quickCheck, quickestCheck, keeping, overIPv6, lastRelease}
 
 // peers returns all of them in the order of the tables.
 func peers() []peer {
@@ -60,6 +63,7 @@ func peers() []peer {
 		consulVIP{},
 		quickCheck,
 		quickestCheck,
+		keeping,
 		overIPv6,
 		lastRelease,
 		keepalived{advert: time.Second},

@@ -22,7 +22,7 @@ type item struct {
 
 // repetitions returns how often a peer is measured: consul-vip as often as the command
 // line says, the others half as often, and each half as often again with a web server,
-// where the requests of one repetition are thousands.
+// where the requests of one repetition are thousands. An outage of a minute is measured a tenth as often.
 func (o options) repetitions(p peer, sc scenario) int {
 	n := o.n
 	if _, ours := p.(consulVIP); !ours {
@@ -30,6 +30,9 @@ func (o options) repetitions(p peer, sc scenario) int {
 	}
 	if sc.web {
 		n = (n + 1) / 2
+	}
+	if sc.name == consulDown {
+		n = (n + 9) / 10
 	}
 	return n
 }
@@ -81,9 +84,9 @@ func groups(sc scenario) [][]peer {
 	case sc.name == plannedStop || sc.web:
 		return [][]peer{{consulVIP{}}, {overIPv6}, {lastRelease}, {slow}, {medium}, {fast}, {consulLock{}}}
 	case sc.ofHost:
-		return [][]peer{{consulVIP{}}, {quickCheck}, {quickestCheck}, {overIPv6}, {lastRelease}, {slow, medium, consulLock{}}, {fast}}
+		return [][]peer{{consulVIP{}}, {quickCheck}, {quickestCheck}, {keeping}, {overIPv6}, {lastRelease}, {slow, medium, consulLock{}}, {fast}}
 	}
-	return [][]peer{{consulVIP{}}, {overIPv6}, {lastRelease}, {slow, medium}, {fast}, {consulLock{}}}
+	return [][]peer{{consulVIP{}}, {keeping}, {overIPv6}, {lastRelease}, {slow, medium}, {fast}, {consulLock{}}}
 }
 
 // runAll runs the plan. After an interrupt it returns the results so far.

@@ -29,6 +29,8 @@ const (
 // Names of scenarios that are mentioned elsewhere.
 const (
 	plannedStop    = "planned stop"
+	cutOffOwner    = "cut-off from Consul"
+	consulDown     = "Consul is down for a minute"
 	hostDeath      = "host death"
 	leaderDeath    = "host death, Consul's leader"
 	carrierLoss    = "carrier loss"
@@ -87,7 +89,8 @@ func scenarios(w lab.World) []scenario {
 		{name: "SIGSTOP", watch: longWatch, cause: freeze},
 		{name: "session destroyed", watch: shortWatch, ofConsul: true, mayStay: true, cause: destroySession},
 		{name: "key deleted", watch: shortWatch, ofConsul: true, mayStay: true, cause: deleteKey},
-		{name: "cut-off from Consul", watch: longWatch, ofHost: true, ofConsul: true, cause: cutOff},
+		{name: cutOffOwner, watch: longWatch, ofHost: true, ofConsul: true, cause: cutOff},
+		{name: consulDown, watch: shortWatch, mayStay: true, cause: stopConsul},
 		{name: hostDeath, watch: shortWatch, ofHost: true, hostGone: true, role: notLeader, cause: killHost},
 		{name: leaderDeath, watch: shortWatch, ofHost: true, ofConsul: true, hostGone: true, role: leader, cause: killHost},
 		{name: carrierLoss, watch: longWatch, ofHost: true, role: notLeader, cause: unplug},
@@ -108,6 +111,10 @@ func (s scenario) applies(p peer) bool {
 	switch {
 	case s.group:
 		return p == consulVIP{}
+	case s.name == consulDown:
+		return p == consulVIP{} || p == keeping || p == keepalived{time.Second}
+	case p == keeping:
+		return s.name == cutOffOwner
 	case p == quickCheck:
 		return s.ofHost && (s.hostGone || !s.ofConsul)
 	case p == quickestCheck:
@@ -196,6 +203,22 @@ func unplug(_ context.Context, t *trial) (undo, error) {
 
 func cutOff(ctx context.Context, t *trial) (undo, error) {
 	return t.owner.Heal, t.fail(func() error { return t.owner.CutOff(ctx) })
+}
+
+// stopConsul kills all servers for a minute. It returns when keepers have had the time to get their locks again.
+func stopConsul(ctx context.Context, t *trial) (undo, error) {
+	const outage, resumes = time.Minute, 20 * time.Second
+	all := func(do func(*lab.ConsulAgent) error) (err error) {
+		for _, server := range t.Cluster.Servers {
+			err = errors.Join(err, do(server))
+		}
+		return err
+	}
+	killed := t.fail(func() error { return all((*lab.ConsulAgent).Kill) })
+	if err := errors.Join(killed, lab.Sleep(ctx, outage), all((*lab.ConsulAgent).Start)); err != nil {
+		return nil, err
+	}
+	return t.Cluster.WaitReady, lab.Sleep(ctx, resumes)
 }
 
 // destroySession destroys the session that holds the lock, as an operator may do.

@@ -64,7 +64,7 @@ after a second, unless the failure hit it.
 
 - **consul-vip** has one ` + "`vip`" + ` block, a JSON log and otherwise the defaults. "10ms" adds
   ` + "`host_check`" + ` with ` + "`interval = \"10ms\"` and `misses = 5`" + `, and "5ms" with ` + "`\"5ms\"` and `3`" + `.
-  "` + releaseVersion + `" is that release, built from commit ` + releaseCommit + `.
+  "keep" sets ` + "`on_outage = \"keep\"`" + `. "` + releaseVersion + `" is that release, built from commit ` + releaseCommit + `.
 - **keepalived** is Debian's, with adverts every 1 s (VRRP version 2), 100 ms or 10 ms (version 3), and
   priorities 150, 100 and 50. It needs no Consul, so it is measured once.
 - **consul lock** runs a script that binds the address, runs arping every 5 s, and removes the address
@@ -77,6 +77,7 @@ after a second, unless the failure hit it.
 | SIGSTOP | to all its processes |
 | session destroyed, key deleted | through Consul's API |
 | cut-off from Consul | a firewall isolates the host's Consul agent |
+| Consul is down for a minute | all three servers are killed, and started a minute later; measured a tenth as often |
 | host death | all cables are pulled and all processes killed; the host is not Consul's leader unless the row says so |
 | carrier loss | the address's cable is pulled |
 | foreign claim | one announcement from an unknown MAC, which the client believes until it is corrected |
