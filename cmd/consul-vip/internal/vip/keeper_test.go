@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"testing"
@@ -153,7 +154,7 @@ func TestOnlyAnOutageLeadsToKeeping(t *testing.T) {
 			f.keep = test.keep
 			o := f.serve(t, free, func(stop stopper) { stop(test.end) })
 			assert.Equal(t, bindsAndReleases, f.recorded(), name)
-			assert.ErrorIs(t, f.vip.exitBecause(test.end, o), lease.ErrSessionLost, name)
+			assert.Equal(t, !test.end.Outage, errors.Is(f.vip.exitBecause(test.end, o), lease.ErrSessionLost), "%s: the process exits", name)
 		})
 	}
 }
