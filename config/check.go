@@ -110,6 +110,7 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 		Announce:     single(c, "announce", raw.Announce, rawAnnounce.at, c.announce),
 		HostCheck:    single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(top.HostCheck)),
 	}
+	vip.ResetConnections = value(c, raw.Reset, false, unchecked[bool])
 	if !isSet(raw.Require) && def != poolDefaults {
 		c.needless("It has no effect without require.", raw.WhenNoneFit)
 	}
@@ -132,7 +133,7 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 // unbound warns of keys and blocks that have no effect on an address that is not bound.
 func (c *checker) unbound(raw rawVIP) {
 	why := fmt.Sprintf("With bind = false%s nothing is bound or sent on the network.", byVariable(raw.Bind))
-	c.needless(why, raw.Interface, raw.OnConflict, raw.Takeover, raw.DeadMan)
+	c.needless(why, raw.Interface, raw.OnConflict, raw.Takeover, raw.DeadMan, raw.Reset)
 	for _, block := range raw.Announce {
 		c.warn("Needless block", block.Range, why+" Remove the block.")
 	}

@@ -120,6 +120,8 @@ type VIP struct {
 	// KeepOnOutage is on_outage = "keep": the owner serves on if Consul does not answer for longer than
 	// its session lasts, instead of releasing the address.
 	KeepOnOutage bool
+	// ResetConnections makes an owner end its TCP connections to the address once another host has it.
+	ResetConnections bool
 	// PreemptDelay is how long a better placed member must have been there before
 	// the owner transfers the address to it, 1s to 1h; 0: the owner keeps it.
 	PreemptDelay time.Duration

@@ -53,6 +53,7 @@ type (
 		DeadMan      *hcl.Attribute `hcl:"dead_man"`
 		Require      *hcl.Attribute `hcl:"require" env:"-"`
 		WhenNoneFit  *hcl.Attribute `hcl:"when_none_fit"`
+		Reset        *hcl.Attribute `hcl:"reset_connections"`
 		Announce     []rawAnnounce  `hcl:"announce,block"`
 		HostCheck    []rawHostCheck `hcl:"host_check,block" env:"-"` // the top level's applies to all
 		AddressRange hcl.Range      `hcl:"address,label_range"`

@@ -194,6 +194,10 @@ vip "10.77.0.100" {
   # that has the lock asks for the address.
   on_outage = "release"
 
+  # Whether a host resets its TCP connections to the address once another host has it.
+  # If false, a client that only waits for data does not notice the move.
+  reset_connections = false
+
   # What to do before binding an address that the previous owner did not release:
   # "probe" asks on the wire and binds when no station answers; "strict" first
   # waits for the previous owner's session_ttl, for networks that can split in two

@@ -22,8 +22,8 @@ const (
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
 	"cmd/consul-vip": "agent vip status daemon peer announce probe doctor keepalived" + public,
-	"agent":          "vip hostwatch link peer status status/page daemon discovery health hook command" + public,
-	"vip":            "hostwatch link peer status hook" + public,
+	"agent":          "vip reset hostwatch link peer status status/page daemon discovery health hook command" + public,
+	"vip":            "reset hostwatch link peer status hook" + public,
 	"hostwatch":      "link peer status" + public,
 	"link":           "peer announcer netif lease/state",
 	"peer":           "announcer netif lease/state",
@@ -37,6 +37,7 @@ var arrows = map[string]string{
 	"health":         "command config lease/consul",
 	"hook":           "command config",
 	"command":        "",
+	"reset":          "",
 	"keepalived":     "config",
 	"config":         "config/internal/bounded",
 	"announcer":      "",

@@ -29,6 +29,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/reset"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
@@ -94,7 +95,7 @@ func Run(ctx context.Context, o Options) error {
 	host.Loops = liveness.New()
 	return RunOn(ctx, o, Machine{
 		Host: hostKernel{host}, OpenWire: announcer.OpenPinging, Listen: status.Listen,
-		Manager: manager, Loops: host.Loops,
+		Manager: manager, Loops: host.Loops, Connections: reset.New(),
 	})
 }
 
@@ -107,6 +108,8 @@ type Machine struct {
 	Listen  func(ctx context.Context, e config.Endpoint) (net.Listener, error)
 	Manager daemon.ServiceManager
 	Loops   *liveness.Loops // of the process; may be nil
+	// Connections serves reset_connections. If it is nil, the key has no effect.
+	Connections vip.Connections
 	// Program runs a hook's program. Nil: [command.Run].
 	Program hook.Program
 	// Now reads a clock that continues while the machine is suspended. The default is CLOCK_BOOTTIME.
@@ -207,7 +210,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		reading: failurelog.New(a.log, "reading the services"), applying: failurelog.New(a.log, "following the services"),
 	}
 	a.env = vip.NewEnv(m.Host, p.keeper, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
-	a.env.Capped = empty.MaxARPRate > 0
+	a.env.Capped, a.env.Connections = empty.MaxARPRate > 0, m.Connections
 	return a
 }
 

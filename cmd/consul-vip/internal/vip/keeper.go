@@ -214,6 +214,7 @@ func (k *keeper) onClaim(claim announcer.Claim, keys *leasestate.State) outcome 
 // release unbinds the address. The process continues whatever the reason: no other host could take its other addresses.
 func (k *keeper) release(o outcome) {
 	k.until.Store(0)
+	resetter := k.newResetter()
 	failed := k.address.Unbind()
 	if failed == nil && o.how == gaveWay {
 		k.sendGaveWay(k.nonce)
@@ -226,5 +227,6 @@ func (k *keeper) release(o outcome) {
 	}
 	k.onLeft(o, end, o.err.Error())
 	k.enter(stateStandby, o.err.Error())
+	resetter.start(failed != nil)
 	k.logUnbind(failed, o.err, o.conflictFields(time.Now()))
 }

@@ -38,6 +38,7 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 		v.log.Warn("no ready from the successor, releasing anyway")
 		o.successorSilent = v.successorSilent(context.WithoutCancel(ctx), record)
 	}
+	resetter := v.newResetter()
 	failed := a.unbind()
 	fields := o.conflictFields(time.Now())
 	if transferred && failed == nil && !a.omitsStranger(record) {
@@ -52,6 +53,7 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 		v.mode.recheckForeign() // the address that was removed may have been that program's
 	}
 	v.enter(stateReleasing, reason.Error())
+	resetter.start(failed != nil)
 	v.logConflict(o)
 	v.logUnbind(failed, reason, fields)
 	o.unclean = o.unclean || failed != nil

@@ -8,6 +8,8 @@
 // With on_outage = "keep", a tenure that an outage ends passes the bound address to a keeper (keeper.go). That
 // goroutine serves beside the next Hold, and Run joins it before the next tenure or its own end.
 //
+// With reset_connections, each release starts a resetter (reset.go). Run joins it before the next bind or its own end.
+//
 // A tenure starts and joins three kinds of goroutine: one that ends a takeover when the link goes down, one
 // that listens for a late released frame during a proof, and the announcer, which stops before the unbind.
 // The agent's loop calls the other exported methods, which never wait for Run. Hooks are posted without
@@ -66,7 +68,8 @@ func (c *currentState) MarshalText() ([]byte, error) { return []byte(c.String())
 
 // Env is what the VIPs of a process share.
 type Env struct {
-	Capped bool // max_arp_rate is set, so frames may have to wait
+	Capped      bool        // max_arp_rate is set, so frames may have to wait
+	Connections Connections // nil if this host cannot reset any
 
 	kernel     Kernel
 	locks      Locks
@@ -84,7 +87,7 @@ type Env struct {
 
 // NewEnv returns the environment for the VIPs of a process.
 func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, history *status.History) Env {
-	return Env{false, k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}, new(atomic.Int64)}
+	return Env{false, nil, k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}, new(atomic.Int64)}
 }
 
 // VIP is one floating address on this node.
@@ -109,6 +112,8 @@ type VIP struct {
 	// Owned by the goroutine of Run.
 	alive  *liveness.Loop // its watchdog
 	keeper *keeper        // nil unless one was started and not joined yet
+	// resetting is the latest resetter, or nil. A keeper sets it too, before it is joined.
+	resetting *resetter
 
 	// Set by the loop, received by the goroutine of Run.
 	missing latest.Wake // the address may have been removed
@@ -191,6 +196,7 @@ func (v *VIP) enter(s state, reason string, args ...any) {
 func (v *VIP) Run(ctx context.Context) error {
 	v.alive = v.loops.Add("vip " + v.Config().Addr().String())
 	defer v.alive.End()
+	defer v.finishResets(ctx)()
 	return v.mode.run(ctx)
 }
 
@@ -254,6 +260,7 @@ func (v *VIP) obtain(ctx context.Context, t *tenure, handover link.Handover, pha
 			return f, b, o
 		}
 		phases.proved()
+		v.resetting.stop()
 		if b, o = v.bind(ctx, t, handover); o.how != mayBeBack {
 			phases.bound()
 			return f, b, o

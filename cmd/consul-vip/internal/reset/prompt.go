@@ -1,0 +1,95 @@
+package reset
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// sendBuffer has room for the packets that wait for peers which do not answer ARP, so that these block no others.
+const sendBuffer = 16 << 20
+
+// Prompt sends each peer an ACK with random numbers, from an address that this host no longer has. The peer answers
+// with the right numbers (RFC 9293, section 3.10.7.4), and the kernel of the address's owner resets a connection that
+// it does not know. A connection that is alive continues. All conns must have the same local address. It needs
+// CAP_NET_RAW.
+func (k *Kernel) Prompt(ctx context.Context, conns []Conn) error {
+	// If both ends have the address, both are sockets of this host.
+	conns = slices.DeleteFunc(slices.Clone(conns), func(c Conn) bool { return c.Peer.Addr() == c.Local.Addr() })
+	if len(conns) == 0 {
+		return nil
+	}
+	fd, err := openRaw(conns[0].Local.Addr())
+	if err != nil {
+		return fmt.Errorf("opening a raw socket: %w", err)
+	}
+	defer unix.Close(fd)
+	return k.each(ctx, conns, func(c Conn) error {
+		to, from := c.route()
+		return unix.Sendmsg(fd, packet(c.Local, c.Peer, rand.Uint32(), rand.Uint32()), from, to, unix.MSG_DONTWAIT)
+	})
+}
+
+// openRaw opens a socket that sends whole IP packets from any address of a family, and receives nothing.
+func openRaw(like netip.Addr) (fd int, err error) {
+	if fd, err = unix.Socket(familyOf(like), unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW); err != nil {
+		return 0, err
+	}
+	level, transparent := unix.SOL_IPV6, unix.IPV6_TRANSPARENT
+	if like.Is4() {
+		level, transparent = unix.SOL_IP, unix.IP_TRANSPARENT
+	}
+	if err := unix.SetsockoptInt(fd, level, transparent, 1); err != nil {
+		unix.Close(fd)
+		return 0, err
+	}
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, sendBuffer) // refused in a user namespace
+	return fd, nil
+}
+
+// route returns the destination, and a control message with the source and the interface. The kernel does not
+// read the packet's header to route it, and rules may depend on the source.
+func (c Conn) route() (to unix.Sockaddr, from []byte) {
+	local, peer := c.Local.Addr(), c.Peer.Addr()
+	if local.Is4() {
+		return &unix.SockaddrInet4{Addr: peer.As4()}, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: local.As4(), Ifindex: int32(c.id.Interface)})
+	}
+	return &unix.SockaddrInet6{Addr: peer.As16()}, unix.PktInfo6(&unix.Inet6Pktinfo{Addr: local.As16(), Ifindex: c.id.Interface})
+}
+
+// packet returns an IP packet with a bare ACK. The kernel fills in the length and the checksum of an IPv4 header.
+func packet(from, to netip.AddrPort, seq, ack uint32) []byte {
+	const hopLimit, sizeofTCP, flagACK = 64, 20, 0x10
+	addrs := append(from.Addr().AsSlice(), to.Addr().AsSlice()...)
+	tcp := make([]byte, sizeofTCP)
+	binary.BigEndian.PutUint16(tcp[0:], from.Port())
+	binary.BigEndian.PutUint16(tcp[2:], to.Port())
+	binary.BigEndian.PutUint32(tcp[4:], seq)
+	binary.BigEndian.PutUint32(tcp[8:], ack)
+	tcp[12], tcp[13] = sizeofTCP/4<<4, flagACK
+	binary.BigEndian.PutUint16(tcp[14:], 0xffff) // the window; 0 would stall a peer that accepts the segment
+	// The pseudo-headers of both families have the same sum.
+	binary.BigEndian.PutUint16(tcp[16:], checksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, 0, sizeofTCP}, tcp)))
+	header := []byte{6 << 4, 0, 0, 0, 0, sizeofTCP, unix.IPPROTO_TCP, hopLimit}
+	if from.Addr().Is4() {
+		header = []byte{4<<4 | 5, 0, 0, 0, 0, 0, 0, 0, hopLimit, unix.IPPROTO_TCP, 0, 0}
+	}
+	return slices.Concat(header, addrs, tcp)
+}
+
+// checksum is that of RFC 1071, for an even number of bytes.
+func checksum(b []byte) uint16 {
+	var sum uint32
+	for word := range slices.Chunk(b, 2) {
+		sum += uint32(binary.BigEndian.Uint16(word))
+	}
+	for sum > 0xffff {
+		sum = sum>>16 + sum&0xffff
+	}
+	return ^uint16(sum)
+}

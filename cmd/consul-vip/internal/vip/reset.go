@@ -1,0 +1,159 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/reset"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/clock"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+const (
+	// promptAgain is when the peers are prompted again, for those that lost the first ACK or had not learned the new
+	// MAC yet. Linux answers one such ACK in 500 ms (tcp_invalid_ratelimit).
+	promptAgain = 600 * time.Millisecond
+	// successorTimeout is how long after the unbind a VIP that ends still waits for a new owner.
+	successorTimeout = time.Second
+	// resetTimeout is how long after a stop a reset may run. A handover may take as long, so the stop keeps its bound.
+	resetTimeout = 2500 * time.Millisecond
+)
+
+// Connections are the TCP connections of this host: *reset.Kernel.
+type Connections interface {
+	List(ctx context.Context, addr netip.Addr) ([]reset.Conn, error)
+	Prompt(ctx context.Context, conns []reset.Conn) error
+	Destroy(ctx context.Context, conns []reset.Conn) error
+}
+
+// resetter ends the connections that one tenure leaves behind, once another host has the address:
+// reset_connections. Until then they stay, because the address may come back. A nil resetter does nothing.
+type resetter struct {
+	*VIP
+	listener link.Listener
+
+	// Set by start.
+	unbound             time.Time
+	cancel, stopWaiting context.CancelFunc
+	running             sync.WaitGroup
+}
+
+// newResetter returns the resetter for a release, or nil. Call it before the unbind, so that it misses no announcement.
+func (v *VIP) newResetter() *resetter {
+	if !v.Config().ResetConnections || v.Connections == nil {
+		return nil
+	}
+	return &resetter{VIP: v, listener: v.link.Wire.Listen(v.Config().Addr())}
+}
+
+// start starts the goroutine, unless this host may still have the address. Call it after the released frame, which
+// must not wait for the list of connections.
+func (r *resetter) start(stillHere bool) {
+	if r == nil {
+		return
+	}
+	if stillHere {
+		r.listener.Close()
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	waiting, stopWaiting := context.WithCancel(ctx)
+	r.unbound, r.cancel, r.stopWaiting = time.Now(), cancel, stopWaiting
+	r.resetting = r
+	r.running.Go(func() {
+		defer r.listener.Close()
+		r.run(ctx, waiting)
+	})
+}
+
+// stop ends the goroutine at once. Call it before a bind.
+func (r *resetter) stop() {
+	if r != nil {
+		r.cancel()
+		r.running.Wait()
+	}
+}
+
+// finishResets returns the function that lets the last reset finish when Run ends. ctx is that of Run.
+func (v *VIP) finishResets(ctx context.Context) (finish func()) {
+	stopped := make(chan time.Time, 1)
+	running := context.AfterFunc(ctx, func() { stopped <- time.Now() })
+	return func() {
+		deadline := time.Now().Add(resetTimeout)
+		if !running() {
+			deadline = (<-stopped).Add(resetTimeout)
+		}
+		if r := v.resetting; r != nil {
+			deadline = deadline.Add(v.hooks.Timeout(config.HookPreRelease, v.Config().Addr()))
+			defer time.AfterFunc(time.Until(deadline), r.cancel).Stop()
+			defer time.AfterFunc(successorTimeout-time.Since(r.unbound), r.stopWaiting).Stop()
+			r.running.Wait()
+		}
+	}
+}
+
+// run lists the connections at once, because their program may close them without a word to the peer.
+func (r *resetter) run(ctx, waiting context.Context) {
+	conns, err := r.Connections.List(ctx, r.Config().Addr())
+	if r.report(ctx, "listing them", err); len(conns) == 0 || !r.awaitOwner(waiting) || r.back(ctx) {
+		return
+	}
+	r.log.Info("resetting connections", "connections", len(conns))
+	unreachable := r.link.Unusable() != nil
+	r.report(ctx, "prompting the peers", r.Connections.Prompt(ctx, conns))
+	if r.back(ctx) {
+		return
+	}
+	r.report(ctx, "destroying the sockets", r.Connections.Destroy(ctx, conns))
+	if unreachable {
+		select {
+		case <-r.listener.Claims(): // the link works again
+		case <-waiting.Done():
+			return
+		}
+	}
+	if clock.Sleep(ctx, promptAgain) && !r.back(ctx) {
+		r.report(ctx, "prompting the peers", r.Connections.Prompt(ctx, conns))
+	}
+}
+
+// awaitOwner reports whether another host has the address before ctx ends. Consul tells a host that has missed the
+// announcement.
+func (r *resetter) awaitOwner(ctx context.Context) bool {
+	for {
+		keys, changed := r.locks.State()
+		if keys != nil && boundElsewhere(keys.Locks[r.Config().Addr().String()].Record, r.locks.Node()) {
+			return true
+		}
+		select {
+		case <-r.listener.Claims():
+			return true
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// boundElsewhere reports whether a record says that another node has bound the address.
+func boundElsewhere(record leasestate.Record, node string) bool {
+	return record.State == leasestate.RecordHeld && record.Node != node && len(record.Before) == 0
+}
+
+// back reports whether the reset must end, because this process or another program may have bound the address.
+func (r *resetter) back(ctx context.Context) bool {
+	return ctx.Err() != nil || errors.Is(r.kernel.Foreign(r.Config().Addr()), netif.ErrForeign)
+}
+
+// report logs the failure of a step. The other steps still help.
+func (r *resetter) report(ctx context.Context, step string, err error) {
+	if err != nil && ctx.Err() == nil {
+		r.log.Warn("could not reset all connections", "step", step, "error", err)
+	}
+}
