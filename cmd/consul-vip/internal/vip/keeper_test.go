@@ -169,6 +169,23 @@ func TestAFailingCheckBeforeTheDeadline(t *testing.T) {
 	})
 }
 
+// A second of silence in an outage must not cost the address: nothing could bind it again.
+func TestAnOwnerThatMayKeepBearsAShortSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newKeepingVIP()
+		f.heardAt = time.Time{}
+		f.silent.Store(true)
+		f.serve(t, free, func(stop stopper) {
+			time.Sleep(2*refreshInterval + confirmTimeout/2)
+			assert.NotContains(t, f.recorded(), "unbind")
+			f.vip.link.SetDeadEnd(false, true)
+			time.Sleep(refreshInterval + confirmTimeout)
+			assert.Contains(t, f.recorded(), "unbind")
+			stop(stopped)
+		})
+	})
+}
+
 func TestAnOwnerGivesWayBeforeTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newKeepingVIP()

@@ -147,6 +147,9 @@ func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	if a.address == nil || a.doubted != 0 || !a.link.HeardNobody() {
 		return outcome{}
 	}
+	if a.keeps(a) != "" && a.link.DeadEnd(false) == nil { // it would stay down for the whole outage, so wait as a keeper does
+		return outcome{}
+	}
 	keys, _ := a.locks.State()
 	here, _ := a.link.State()
 	source, w := here.Identity.Source(a.Config().Addr()), here.Witnesses(keys, announcer.Of(a.Config().Addr()), "")
