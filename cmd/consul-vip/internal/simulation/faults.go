@@ -247,6 +247,7 @@ func init() {
 	kinds = append(kinds, groupFaults...)
 	kinds = append(kinds, serviceFaults...)
 	kinds = append(kinds, keepingKinds()...)
+	kinds = append(kinds, successorFaults...)
 }
 
 // leaveOut removes the kinds with a matching name. The same seed then draws others.

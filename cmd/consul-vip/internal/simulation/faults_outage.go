@@ -11,7 +11,11 @@ import (
 // keepingKinds returns the faults that concern on_outage = "keep".
 func keepingKinds() []kind {
 	all := []kind{{name: "on_outage reconfigured", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: reconfigureKeeping, followed: true}}
-	return all[:0] // not drawn yet
+	for _, k := range outageKinds {
+		k.outage, k.late, k.exits = true, true, []int{exitLost, exitConflict}
+		all = append(all, k)
+	}
+	return all
 }
 
 // outageKinds are the cases of on_outage = "keep". In a cluster with the theme outageFaults each comes alone and checks
@@ -150,7 +154,7 @@ func outageForOwner(c *cluster, f fault) func() {
 		c.consul.StopServers(keepsAfter)
 		await = func() { time.Sleep(keepsAfter + resumesWithin) }
 	}
-	f.host = slices.Index(c.hosts, t.host)
+	f.host = c.indexOf(t.host)
 	end := pick(f.rand(), agentKilled, agentFrozen, agentCut)(c, f)
 	defer end()
 	await()
@@ -161,17 +165,38 @@ func outageForOwner(c *cluster, f fault) func() {
 	return nil
 }
 
+// eventually reports whether something comes true in time.
+func eventually(limit time.Duration, holds func() bool) bool {
+	for until := time.Now().Add(limit); !holds(); time.Sleep(min(settleStep, time.Until(until))) {
+		if !time.Now().Before(until) {
+			return false
+		}
+	}
+	return true
+}
+
 // awaitMove waits until another host answers for an address, for as long as max_arp_rate may delay that.
 func (c *cluster) awaitMove(t tenure) {
-	for until := time.Now().Add(c.capDelay()); c.theme == outageFaults && time.Now().Before(until); time.Sleep(settleStep) {
+	eventually(c.capDelay(), func() bool {
 		c.net.mu.Lock()
-		moved := slices.ContainsFunc(c.net.client.owners(t.vip.Addr()), func(k *kernel) bool { return k != t.host.kernel })
-		c.net.mu.Unlock()
-		if moved {
-			return
+		defer c.net.mu.Unlock()
+		return c.theme != outageFaults || slices.ContainsFunc(c.net.client.owners(t.vip.Addr()), func(k *kernel) bool { return k != t.host.kernel })
+	})
+}
+
+// cutOff cuts hosts off from Consul's servers.
+func cutOff(hosts ...*host) (heal func()) {
+	for _, h := range hosts {
+		h.consul.Cut(true)
+	}
+	return func() {
+		for _, h := range hosts {
+			h.consul.Heal()
 		}
 	}
 }
+
+func (c *cluster) indexOf(h *host) int { return slices.Index(c.hosts, h) }
 
 // ending is an event after which a keeper's address must go.
 type ending struct {
@@ -206,19 +231,17 @@ func outageAndEvent(c *cluster, f fault) func() {
 		return nil
 	}
 	e := pick(f.rand(), c.endings(t.vip)...)
-	c.consul.StopServers(f.lasts + min(e.within, 20*sec) + sec)
+	defer cutOff(c.hosts...)()
 	time.Sleep(f.lasts)
 	if c.theme != outageFaults {
 		return nil // the other faults are the events
 	}
-	f.host, f.addr = slices.Index(c.hosts, t.host), slices.Index(c.addrs, t.vip.Addr())
+	f.host, f.addr = c.indexOf(t.host), slices.Index(c.addrs, t.vip.Addr())
 	end := e.begin(c, f)
-	time.Sleep(min(e.within, 20*sec))
-	c.expect(!t.lasts(), "%s still keeps %s %s after %s", t.host.name, t.vip.Addr(), e.within, e.name)
+	c.expect(eventually(e.within, func() bool { return !t.lasts() }), "%s still keeps %s %s after %s", t.host.name, t.vip.Addr(), e.within, e.name)
 	if end != nil {
 		end()
 	}
-	time.Sleep(sec)
 	return nil
 }
 
@@ -229,26 +252,26 @@ func outageAndSplit(c *cluster, f fault) func() {
 	if !ok || c.net.gateway == nil {
 		return nil
 	}
-	addr, await := t.vip.Addr(), func() {}
+	addr := t.vip.Addr()
 	heal := c.splitOff(t.host.kernel)
-	t.host.consul.Cut(true)
-	defer t.host.consul.Heal()
+	defer cutOff(t.host)()
 	time.Sleep(f.lasts + 5*sec)
 	c.awaitMove(t)
 	forAll := f.draw%3 != 0
 	if forAll {
-		lasts := f.lasts + sec + min(c.rivalsMeetWithin(), 30*sec) + rivalsMeet
-		c.consul.StopServers(lasts)
-		ends := time.Now().Add(lasts)
-		await = func() { time.Sleep(time.Until(ends)) }
+		defer cutOff(c.hostsWhere(func(h *host) bool { return h != t.host })...)()
 		time.Sleep(f.lasts)
 	}
 	time.Sleep(time.Duration(f.draw) * ms)
 	heal()
-	time.Sleep(min(c.rivalsMeetWithin(), 30*sec))
-	c.expect(c.ownerOf(addr) != nil, "%s has not one owner %s after a split has healed", addr, c.rivalsMeetWithin())
+	if c.theme != outageFaults {
+		return nil
+	}
+	one := func() bool { return c.ownerOf(addr) != nil }
+	c.expect(eventually(c.rivalsMeetWithin(), one), "%s has not one owner %s after a split has healed", addr, c.rivalsMeetWithin())
+	time.Sleep(rivalsMeet)
+	c.expect(one(), "both owners of %s have yielded after a split has healed", addr)
 	c.expect(forAll || !t.lasts(), "%s keeps %s beside the member that has the lock", t.host.name, addr)
-	await()
 	return nil
 }
 

@@ -15,7 +15,7 @@ const rivalsMeet = 3 * time.Second
 // drawKeeping sets on_outage = "keep" for all or some addresses of a fifth of the clusters, and of those with long
 // outages. The seed's last digit decides, so that "-parts 5 -part 3" runs only such clusters.
 func drawKeeping(seed uint64, cfg *config.Config) {
-	if drawTheme(seed) != outageFaults {
+	if seed%5 != 3 && drawTheme(seed) != outageFaults {
 		return
 	}
 	draw := rand.New(rand.NewPCG(seed, 40))

@@ -1,0 +1,63 @@
+package simulation
+
+// keepMutations are mistakes of on_outage = "keep".
+var keepMutations = []mutation{
+	{
+		"a keeper does not obey ready",
+		"cmd/consul-vip/internal/vip/keeper.go",
+		"ready := watchReady(handover, k.nonce)", `ready := watchReady(handover, "")`,
+		"does not give way", "long outage for",
+	},
+	{
+		"a keeper sends released before it unbinds",
+		"cmd/consul-vip/internal/vip/keeper.go",
+		"	failed := k.address.Unbind()\n", "	k.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	failed := k.address.Unbind()\n",
+		"two hosts answer", "long outage for",
+	},
+	{
+		"two keepers never meet",
+		"cmd/consul-vip/internal/vip/keeper.go",
+		"	defer k.startProbing(handover)()\n", "",
+		"has not one owner|although frames have arrived", "long outage and a split",
+	},
+	{
+		"the keeper with the smaller MAC never yields",
+		"cmd/consul-vip/internal/vip/rivals.go",
+		"return r.last.Sub(r.first) < rivalYields", "return true",
+		"beside the member that has the lock|has not one owner|although frames have arrived", "long outage and a split",
+	},
+	{
+		"a keeper serves without a witness",
+		"cmd/consul-vip/internal/vip/keeper.go",
+		"return v.link.DeadEnd(false)", "return nil",
+		"after a stall of the switch", "long outage and an event",
+	},
+	{
+		"a keeper does not extend the lifetime",
+		"cmd/consul-vip/internal/vip/keeper.go",
+		"time.NewTicker(refreshInterval)", "time.NewTicker(time.Hour)",
+		"in an outage", "long outage$",
+	},
+	{
+		"members do not leave a free lock to its keeper",
+		"lease/outage.go",
+		"return w.keeper.outage.ends()", "return 0",
+		"after an outage", "long outage$",
+	},
+	{
+		"a keeper ignores that Consul is back",
+		"lease/outage.go",
+		"return l.Session == \"\" && lock.ineligible() == nil && ", "return false && ",
+		"after an outage", "long outage$",
+	},
+}
+
+// successorMutations are mistakes of a handover to a dead host.
+var successorMutations = []mutation{
+	{
+		"a lock stays with a successor that is dead",
+		"lease/hold.go",
+		"if left.SuccessorSilent && left.clean()", "if false && left.clean()",
+		"was dead when", "successor dead|move|pause",
+	},
+}
