@@ -129,6 +129,7 @@ type Held struct {
 	mu          sync.Mutex           // guards all following fields
 	ended       *End                 // nil while the hold goes on
 	keeps       string               // see Keeps
+	keepsSince  mark                 // the write that committed it
 	silent      state.PreviousOwners // set by Silent
 	silentUntil time.Duration        // when their kernels remove the address, on the Keeper's clock
 }

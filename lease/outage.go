@@ -59,7 +59,17 @@ func (h *Held) Keeps() string {
 func (h *Held) committed() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.keeps = h.record.Keep
+	if h.keeps != h.record.Keep {
+		h.keeps, h.keepsSince = h.record.Keep, h.written
+	}
+}
+
+// ShowsKeeps reports whether s is new enough to show the record of [Held.Keeps]. An outage may begin before the watch
+// has shown it.
+func (h *Held) ShowsKeeps(s *state.State) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return s != nil && h.keepsSince.shownBy(s)
 }
 
 // keepNonce returns the value of Keep in a record that has had the value current.

@@ -97,9 +97,13 @@ func TestKeepsFollowsTheCommittedRecord(t *testing.T) {
 		sleep(3 * time.Second)
 		require.Empty(t, held.Keeps(), "no other host knows of it")
 
+		old, _ := b.keeper.State()
 		b.answerAll(0)
 		sleep(10 * time.Second)
 		require.NotEmpty(t, held.Keeps())
+		current, _ := b.keeper.State()
+		require.True(t, held.ShowsKeeps(current))
+		require.False(t, held.ShowsKeeps(old))
 		require.Equal(t, b.record().Keep, held.Keeps())
 
 		b.contender(ours)

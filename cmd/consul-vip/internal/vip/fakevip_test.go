@@ -182,6 +182,8 @@ func (f *fakeVIP) Ended() lease.End         { return f.end }
 func (f *fakeVIP) Keeps() string { return f.keep }
 func (f *fakeVIP) Outage() bool  { return f.outage.Load() }
 
+func (f *fakeVIP) ShowsKeeps(s *leasestate.State) bool { return s != nil }
+
 func (f *fakeVIP) StillSilent() []leasestate.Before {
 	return slices.DeleteFunc(slices.Clone(f.toldSilent), func(b leasestate.Before) bool { return b.Keep == "" })
 }

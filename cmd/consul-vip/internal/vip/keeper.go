@@ -27,8 +27,8 @@ var (
 type keeper struct {
 	// Set by beginKeeping, never changed.
 	*VIP
-	now     func() time.Duration // the clock of the hold
-	nonce   string               // Keep in the tenure's record
+	ended   hold
+	nonce   string // Keep in the tenure's record
 	address Address
 	rivals  *rivals
 	cancel  context.CancelCauseFunc
@@ -81,7 +81,7 @@ func (v *VIP) beginKeeping(a *active, o outcome, handover link.Handover) bool {
 	}
 	a.announcing.stop()
 	ctx, cancel := context.WithCancelCause(context.Background())
-	k := &keeper{VIP: v, now: a.Now, nonce: nonce, address: a.address, cancel: cancel}
+	k := &keeper{VIP: v, ended: a.hold, nonce: nonce, address: a.address, cancel: cancel}
 	k.rivals = &rivals{silent: a.StillSilent()}
 	k.until.Store(a.until.Load())
 	v.keeper = k
@@ -172,7 +172,7 @@ func (k *keeper) check(keys *leasestate.State) outcome {
 	if err := k.cannotKeep(); err != nil {
 		return outcome{how: unkept, err: err}
 	}
-	if keys == nil {
+	if !k.ended.ShowsKeeps(keys) {
 		return outcome{}
 	}
 	l, listed := keys.Locks[k.Config().Addr().String()]
@@ -185,7 +185,7 @@ func (k *keeper) check(keys *leasestate.State) outcome {
 // extend extends the address's lifetime. After a suspend the kernel may still have an address that others have
 // found free, so the lifetime also counts on the hold's clock.
 func (k *keeper) extend() outcome {
-	now, lifetime := k.now(), k.Config().DeadMan
+	now, lifetime := k.ended.Now(), k.Config().DeadMan
 	if !k.inKernel() {
 		return outcome{how: unkept, err: errLapsed}
 	}
@@ -199,7 +199,7 @@ func (k *keeper) extend() outcome {
 	return outcome{}
 }
 
-func (k *keeper) inKernel() bool { return int64(k.now()) < k.until.Load() }
+func (k *keeper) inKernel() bool { return int64(k.ended.Now()) < k.until.Load() }
 
 // onClaim ends the keeper, unless the claim is that of another keeper which has to yield.
 func (k *keeper) onClaim(claim announcer.Claim, keys *leasestate.State) outcome {

@@ -54,7 +54,7 @@ func (v *VIP) Status() status.Address {
 		s.LifetimeLeft = status.Left(time.Duration(a.until.Load()) - a.Now())
 	}
 	if k := p.keeper.Load(); k != nil && k.inKernel() {
-		s.Keeping, s.LifetimeLeft = true, status.Left(time.Duration(k.until.Load())-k.now())
+		s.Keeping, s.LifetimeLeft = true, status.Left(time.Duration(k.until.Load())-k.ended.Now())
 	}
 	if left := v.fitness.backOffLeft(); left > 0 {
 		s.BackoffLeft = status.Left(left)

@@ -22,6 +22,7 @@ type hold interface {
 	Silent(owners []leasestate.Before, lasts time.Duration)
 	StillSilent() []leasestate.Before
 	Keeps() string
+	ShowsKeeps(s *leasestate.State) bool
 	Outage() bool
 	Tolerated(stranger string)
 	Bound(took time.Duration)
