@@ -36,7 +36,7 @@ RETIRED := $(LINTERS)/retired-words
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check lint test unit integration suite programs soak repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad prometheus clean
+.PHONY: help build check lint test unit integration suite programs soak repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
 help: ## show the targets
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-12s %s\n", $$1, $$2 }'
@@ -102,7 +102,7 @@ suite: # runs tests, goes on after a failure, and sums up
 
 # The binaries of the releases are built here, because an ordinary user's lab has no network.
 # Without their commits, TestRollingUpgrade says what it needs.
-programs: consul nomad prometheus build # all that runs in the lab
+programs: consul nomad traefik prometheus build # all that runs in the lab
 	@for commit in $(RELEASES); do ! git cat-file -e $$commit 2>/dev/null || sh internal/compat/build.sh $$commit || exit 1; done
 
 # What `make test` runs once and briefly, this runs often and for long.
@@ -216,7 +216,7 @@ deps: ## install the Debian packages that the tests need
 lab: # the Debian packages without which there are no hosts
 	@sh integration/deps.sh
 
-consul nomad prometheus: # uses CONSUL_BIN or the like, else the program on PATH (not for prometheus), else builds or installs it
+consul nomad traefik prometheus: # uses CONSUL_BIN or the like, else the program on PATH (not for prometheus), else builds or installs it
 	@go run -trimpath ./integration/provision $@
 
 clean: ## remove the binary and the release; Consul and Nomad stay in the user's cache

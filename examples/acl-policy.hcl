@@ -31,6 +31,12 @@ service "consul-vip" {
 # check, add:
 #
 #   service "traefik" { policy = "read" }
+#
+# A pool sees the tags of only those services that the token may read. Add a rule for each
+# entry of its "services", such as "web-*", or for the default, which is all:
+#
+#   service_prefix "web-" { policy = "read" }
+#   service_prefix "" { policy = "read" }
 
 # The agent reads the node name and the settings of the local Consul agent. It changes
 # none of them, and needs no rule for nodes. With this optional one, a copy of a live

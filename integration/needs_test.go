@@ -14,19 +14,27 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// hasNomad skips the test if there is no Nomad. With CI=true it fails the test instead, so that
-// a machine without Nomad cannot approve a change.
-func hasNomad(t *testing.T) {
+// has returns the path of a program from conda-forge, or skips the test if there is none. With CI=true it fails
+// the test instead, so that a machine without the program cannot approve a change.
+func has(t *testing.T, p lab.Program) string {
 	t.Helper()
-	if _, err := lab.Nomad.Find(); !errors.Is(err, lab.ErrNotFound) {
-		return
+	path, err := p.Find()
+	if !errors.Is(err, lab.ErrNotFound) {
+		require.NoError(t, err)
+		return path
 	}
-	missing := fmt.Sprintf("needs Nomad: set %s, put nomad into PATH, or install micromamba, which gets %s from conda-forge",
-		lab.Nomad.Env(), lab.NomadVersion)
+	missing := fmt.Sprintf("needs %s: set %s, put it into PATH, or install micromamba, which gets it from conda-forge", p, p.Env())
 	if os.Getenv("CI") == "true" {
 		t.Fatal(missing)
 	}
 	t.Skip(missing)
+	return ""
+}
+
+// hasNomad skips the test if there is no Nomad.
+func hasNomad(t *testing.T) {
+	t.Helper()
+	has(t, lab.Nomad)
 }
 
 // needsNomad ends the test where Nomad is not there or cannot run jobs.

@@ -38,6 +38,7 @@ func TestPack(t *testing.T) {
 	}{
 		"defaults":          {set: values{"image": "consul-vip:1"}},
 		"variables of both": {set: values{"image": "consul-vip:2", "vips": []any{"10.77.0.1", "fd77::1/64"}, "prefix": "edge", "log_level": "debug"}},
+		"a pool":            {set: values{"image": "consul-vip:1", "pool": []any{"10.77.0.100-10.77.0.150", "fd77::100/120"}}},
 		"many addresses":    {set: values{"image": "consul-vip:1", "vips": slices.Repeat([]any{"10.77.0.1"}, 100)}},
 		"variables of the pack": {
 			set: values{"image": "consul-vip:1", "interface": "eth1", "job_name": "edge", "datacenters": []any{"dc1", "dc2"}, "node_pool": "metal"},

@@ -26,8 +26,14 @@
 
 variable "vips" {
   type        = list(string)
-  description = "The floating addresses. A prefix length may follow, /32 is the default."
-  default     = ["10.77.0.100"]
+  description = "The floating addresses. A prefix length may follow, /32 is the default. Without any, and without a pool, 10.77.0.100."
+  default     = []
+}
+
+variable "pool" {
+  type        = list(string)
+  description = "The addresses, ranges and CIDR blocks that services may ask for by a tag."
+  default     = []
 }
 
 variable "binary" {
@@ -113,18 +119,24 @@ job "consul-vip" {
             token_file = "{{ env "NOMAD_SECRETS_DIR" }}/consul_token"
           }
 
-          %{for vip in var.vips~}
+          %{for vip in length(var.vips) + length(var.pool) > 0 ? var.vips : ["10.77.0.100"]~}
           vip "${vip}" {
             # To prefer a client, set vip_priority = "10" in its metadata.
             priority = {{ or (env "meta.vip_priority") "100" }}
           }
           %{endfor~}
+          %{if length(var.pool) > 0~}
+          pool "default" {
+            addresses = ${jsonencode(var.pool)}
+            priority  = {{ or (env "meta.vip_priority") "100" }}
+          }
+          %{endif~}
         EOT
       }
 
       resources {
         cpu    = 100
-        memory = 40 + ceil(0.1 * length(var.vips)) # in MB
+        memory = 40 + ceil(0.1 * length(var.vips)) + (length(var.pool) > 0 ? 20 : 0) # in MB, with 200 addresses from the pool
       }
     }
   }

@@ -5,6 +5,8 @@
 #   nomad job run consul-vip-variables.nomad.hcl
 #   nomad var put -force nomad/jobs/consul-vip vips=10.77.0.100 consul_token=...
 #
+# pool=10.77.0.110-10.77.0.150, beside vips or instead, lets services ask for addresses.
+#
 # The tasks wait until the variable exists. All tasks of the job can read it; anybody else
 # needs a permission. The token needs the rules of acl-policy.hcl, which is among
 # consul-vip's examples. If Consul has no ACLs, leave the token out.
@@ -87,10 +89,16 @@ job "consul-vip" {
           }
 
           {{ with nomadVar (printf "nomad/jobs/%s" (env "NOMAD_JOB_NAME")) -}}
-          {{ range .vips.Value | split "," -}}
+          {{ with .vips }}{{ range .Value | split "," -}}
           vip "{{ . }}" {
             # To prefer a client, set vip_priority = "10" in its metadata.
             priority = {{ or (env "meta.vip_priority") "100" }}
+          }
+          {{ end }}{{ end -}}
+          {{ with .pool -}}
+          pool "default" {
+            addresses = [{{ range .Value | split "," }}"{{ . }}", {{ end }}]
+            priority  = {{ or (env "meta.vip_priority") "100" }}
           }
           {{ end -}}
           {{ end -}}

@@ -88,6 +88,27 @@ func TestJobs(t *testing.T) {
 	}
 }
 
+// With a pool, the default address must not become a vip block, which no service could have.
+func TestPool(t *testing.T) {
+	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
+	for file := range drivers {
+		j := load(t, file)
+		if file != "consul-vip-variables.nomad.hcl" { // it reads its addresses only on the client
+			vars := j.eval.Variables["var"].AsValueMap()
+			vars["vips"] = cty.ListValEmpty(cty.String)
+			j.eval.Variables["var"] = cty.ObjectVal(vars)
+			require.Len(t, j.configure(t, nil).VIPs, 1, file)
+			vars["pool"] = cty.ListVal([]cty.Value{cty.StringVal("10.77.0.100-10.77.0.150"), cty.StringVal("fd77::100/120")})
+			j.eval.Variables["var"] = cty.ObjectVal(vars)
+			require.Empty(t, j.configure(t, nil).VIPs, file)
+		}
+		pools := j.configure(t, map[string]string{"meta.vip_priority": "10"}).Pools
+		require.Len(t, pools, 1, file)
+		require.Len(t, pools[0].Addresses, 2, file)
+		require.Equal(t, 10, pools[0].Template.Priority, file)
+	}
+}
+
 // The agent needs 4 s to stop, and 3 s more for each 400 addresses beyond the first 400.
 func TestKillTimeoutFollowsTheAddresses(t *testing.T) {
 	for file := range drivers {
@@ -186,7 +207,7 @@ func load(t *testing.T, path string) *jobFile {
 			"var":            cty.ObjectVal(vars),
 			"NOMAD_TASK_DIR": cty.StringVal("local"),
 		},
-		Functions: map[string]function.Function{"ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "length": stdlib.LengthFunc},
+		Functions: map[string]function.Function{"ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "length": stdlib.LengthFunc, "jsonencode": stdlib.JSONEncodeFunc},
 	}}
 }
 
@@ -235,7 +256,7 @@ func (j *jobFile) configure(t *testing.T, env map[string]string) *config.Config 
 		},
 		"nomadVar": func(path string) map[string]variable {
 			require.Equal(t, "nomad/jobs/consul-vip", path, "the job can read this variable")
-			return map[string]variable{"vips": {"10.77.0.100,10.77.0.101"}}
+			return map[string]variable{"vips": {"10.77.0.100,10.77.0.101"}, "pool": {"10.77.0.100-10.77.0.150,fd77::100/120"}}
 		},
 		"split": func(sep, s string) []string { return strings.Split(s, sep) },
 	}).Parse(get[string](t, j, j.template(t), "data"))

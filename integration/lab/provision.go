@@ -14,7 +14,7 @@ import (
 )
 
 // Program is a program that the lab runs beside consul-vip. If it is not installed, Provide
-// builds it from the Go module integration/tools/NAME, or installs Nomad from conda-forge.
+// builds it from the Go module integration/tools/NAME, or installs Nomad and Traefik from conda-forge.
 type Program string
 
 // The programs, and the versions that Provide gets. Those of Consul and Nomad are under the
@@ -23,9 +23,11 @@ const (
 	Consul     Program = "consul"
 	Nomad      Program = "nomad"
 	Prometheus Program = "prometheus"
+	Traefik    Program = "traefik"
 
 	ConsulVersion     = "1.14.11"
 	NomadVersion      = "1.6.3"
+	TraefikVersion    = "3.7.1"
 	PrometheusVersion = "0.315.1" // of the module; the program's is 3.15.1
 )
 
@@ -42,6 +44,8 @@ func (p Program) source() source {
 	switch p {
 	case Nomad:
 		return source{version: NomadVersion}
+	case Traefik:
+		return source{version: TraefikVersion}
 	case Prometheus:
 		return source{
 			version: PrometheusVersion, module: "github.com/prometheus/prometheus", pkg: "/cmd/prometheus",

@@ -1,7 +1,7 @@
-// Command provision makes sure that the named programs, consul, nomad and prometheus, are
+// Command provision makes sure that the named programs, consul, nomad, traefik and prometheus, are
 // there for the integration tests, and prints their paths. It looks for each in CONSUL_BIN,
-// NOMAD_BIN or PROMETHEUS_BIN, in PATH (not for prometheus) and in its own cache, and builds
-// or installs it if it is in none of them. A Nomad that cannot be had is no error: the tests
+// NOMAD_BIN and the like, in PATH (not for prometheus) and in its own cache, and builds
+// or installs it if it is in none of them. A Nomad or Traefik that cannot be had is no error: the tests
 // that need it say so.
 package main
 
@@ -22,8 +22,8 @@ func main() {
 func provideAll(ctx context.Context, names []string) error {
 	for _, name := range names {
 		p := lab.Program(name)
-		if p != lab.Consul && p != lab.Nomad && p != lab.Prometheus {
-			return fmt.Errorf("%q is not consul, nomad or prometheus", name)
+		if p != lab.Consul && p != lab.Nomad && p != lab.Traefik && p != lab.Prometheus {
+			return fmt.Errorf("%q is not consul, nomad, traefik or prometheus", name)
 		}
 		path, err := p.Provide(ctx, os.Stderr)
 		switch {

@@ -5,8 +5,14 @@ variable "image" {
 
 variable "vips" {
   type        = list(string)
-  description = "The floating addresses. A prefix length may follow, /32 is the default."
-  default     = ["10.77.0.100"]
+  description = "The floating addresses. A prefix length may follow, /32 is the default. Without any, and without a pool, 10.77.0.100."
+  default     = []
+}
+
+variable "pool" {
+  type        = list(string)
+  description = "The addresses, ranges and CIDR blocks that services may ask for by a tag."
+  default     = []
 }
 
 variable "prefix" {

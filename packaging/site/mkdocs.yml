@@ -18,6 +18,7 @@ nav:
       - Your first address: tutorials/first-address.md
       - Under Nomad: tutorials/nomad.md
       - In front of Traefik: tutorials/traefik.md
+      - A job asks for its address: tutorials/pool.md
   - Set up:
       - Requirements: requirements.md
       - Network: network.md
@@ -29,6 +30,7 @@ nav:
   - Operate:
       - Daily work: operating.md
       - Groups: groups.md
+      - Pools: pools.md
       - Checking a host: doctor.md
       - Troubleshooting: troubleshooting.md
       - Monitoring: telemetry.md

@@ -60,7 +60,7 @@ job "[[ var "job_name" . ]]" {
             address = env("NOMAD_ADDR_http")
           }
 
-          %{for vip in [[ var "vips" . | toJson ]]~}
+          %{for vip in [[ if or (var "vips" .) (var "pool" .) ]][[ var "vips" . | toJson ]][[ else ]]["10.77.0.100"][[ end ]]~}
           vip "${vip}" {
             [[- with var "interface" . ]]
             interface = "[[ . ]]"
@@ -69,12 +69,21 @@ job "[[ var "job_name" . ]]" {
             priority = {{ or (env "meta.vip_priority") "100" }}
           }
           %{endfor~}
+          %{if length([[ var "pool" . | toJson ]]) > 0~}
+          pool "default" {
+            addresses = ${jsonencode([[ var "pool" . | toJson ]])}
+            [[- with var "interface" . ]]
+            interface = "[[ . ]]"
+            [[- end ]]
+            priority  = {{ or (env "meta.vip_priority") "100" }}
+          }
+          %{endif~}
         EOT
       }
 
       resources {
         cpu    = 100
-        memory = 40 + ceil(0.1 * [[ len (var "vips" .) ]]) # in MB
+        memory = 40 + ceil(0.1 * [[ len (var "vips" .) ]]) + [[ if var "pool" . ]]20[[ else ]]0[[ end ]] # in MB, with 200 addresses from the pool
       }
     }
   }

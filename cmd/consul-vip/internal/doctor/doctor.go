@@ -47,6 +47,7 @@ var checks = []check{
 	{"groups", ofKeys(groups), ""},
 	{"arp-rate", ofKeys(arpRate), ""},
 	{"outage", ofKeys(outage), ""},
+	{"pools", ofKeys(pools), ""},
 	{"nomad", nomad, ""},
 }
 

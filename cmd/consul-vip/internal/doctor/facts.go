@@ -62,14 +62,15 @@ type Unplaced struct {
 	Err  error
 }
 
-// Gather reads all facts. A cfg without addresses stands for no configuration. Connect is called once; its
+// Gather reads all facts. A cfg without addresses and pools stands for no configuration. Connect is called once; its
 // error becomes a fact, as do those of Consul and Nomad. The error says that the host cannot be read.
 func Gather(ctx context.Context, cfg *config.Config, connect func() (*consul.Client, error)) (*Facts, error) {
-	f := &Facts{Config: cfg, Inferred: len(cfg.VIPs) == 0}
+	f := &Facts{Config: cfg, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0}
 	f.readConsul(ctx, connect)
 	if f.Inferred {
 		f.inferAddresses()
 	}
+	f.samplePools()
 	if err := f.readHost(); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 func groups(f *Facts) (findings []Finding) {
 	var names []string
 	for _, g := range f.Keys.Groups() {
-		if slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return slices.Contains(g.Locks, v.Addr().String()) }) {
+		if slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return v.Pool == "" && slices.Contains(g.Locks, v.Addr().String()) }) {
 			names, findings = append(names, g.Name), append(findings, publishedGroup(f.Keys, g)...)
 		}
 	}

@@ -56,6 +56,13 @@ func configured(m leasestate.Member) []string {
 	return slices.Compact(names)
 }
 
+// blocks is configured without the addresses from pools, which follow their services.
+func blocks(m leasestate.Member) []string {
+	asked := slices.Concat(slices.Collect(maps.Values(m.Services))...)
+	slices.Sort(asked)
+	return without(configured(m), asked)
+}
+
 // without returns the names that are not among others, which are in order.
 func without(names, others []string) []string {
 	return filter(names, func(name string) bool {
@@ -69,12 +76,14 @@ func without(names, others []string) []string {
 func members(f *Facts) (findings []Finding) {
 	var here, peers []string
 	for _, v := range f.Config.VIPs {
-		here = append(here, v.Addr().String())
+		if name := v.Addr().String(); v.Pool == "" && (!f.Inferred || f.Keys.Service(name) == "") {
+			here = append(here, name)
+		}
 	}
 	slices.Sort(here)
 	alone := here
 	for _, node := range slices.Sorted(maps.Keys(f.Keys.Members)) {
-		there := configured(f.Keys.Members[node])
+		there := blocks(f.Keys.Members[node])
 		onlyHere, onlyThere := without(here, there), without(there, here)
 		switch {
 		case node == f.node():
@@ -85,6 +94,8 @@ func members(f *Facts) (findings []Finding) {
 		}
 	}
 	switch {
+	case len(here) == 0 && len(f.Config.VIPs) > 0:
+		return orOK(append(findings, versions(f, without(slices.Sorted(maps.Keys(f.Keys.Members)), []string{f.node()}))...), "all addresses are from pools")
 	case len(here) == 0:
 		return skipped("this host's addresses are unknown")
 	case len(alone) > 0:

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"net/netip"
-	"slices"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
@@ -39,19 +38,7 @@ func (f *Facts) readConsul(ctx context.Context, connect func() (*consul.Client, 
 func needed(cfg *config.Config, node string) []consul.Permission {
 	c := cfg.Consul
 	all := lease.Config{Prefix: c.Prefix, Service: c.Service, CheckTTL: c.CheckTTL}.Permissions(node)
-	for _, check := range required(cfg) {
-		if check.Service != "" {
-			all = append(all, consul.Permission{Resource: "service", Access: "read", Segment: check.Service})
-		}
-	}
-	return all
-}
-
-// required returns the checks that run, because an address requires them.
-func required(cfg *config.Config) []config.Check {
-	return filter(cfg.Checks, func(c config.Check) bool {
-		return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return slices.Contains(v.Require, c.Name) })
-	})
+	return append(all, consul.ReadServices(cfg.ReadServices())...)
 }
 
 // inferAddresses takes the addresses from the agent that runs on this host. Under Nomad, its configuration

@@ -120,7 +120,7 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 		}
 		programs = append(programs, Program{fmt.Sprintf("%s %q", kind, name), text})
 	}
-	for _, c := range required(cfg) {
+	for _, c := range cfg.Required() {
 		add("check", c.Name, c.Command)
 	}
 	for _, h := range cfg.Hooks {

@@ -13,6 +13,7 @@ import (
 // known returns its settings, unless ctx ends first. It sends no request and no frame.
 func Warn(ctx context.Context, cfg *config.Config, known func() (*consul.Agent, <-chan struct{}), log hclog.Logger) {
 	f := &Facts{Config: cfg, Sandbox: ownSandbox()}
+	f.samplePools()
 	if err := f.readHost(); err != nil {
 		log.Debug("could not examine this host", "error", err)
 	}

@@ -39,7 +39,9 @@ The metrics ` + "`go_*` and `process_*`" + ` are those of Prometheus's Go client
 func TestDocumentation(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(intro)
-	families := scrape(t, withVIPs(1))
+	a := withVIPs(1)
+	a.snapshot.Pools, a.snapshot.Addresses[0].Service, a.snapshot.Addresses[0].Pool = []Pool{{}}, "web", "public"
+	families := scrape(t, a)
 	for _, name := range slices.Sorted(maps.Keys(families)) {
 		if f := families[name]; strings.HasPrefix(name, "consul_vip_") {
 			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), labelsOf(f), f.GetHelp())
