@@ -40,6 +40,10 @@ test)
 	need docker-compose command -v docker-compose    # so does this one
 	need gcc command -v gcc                          # the race detector needs it
 	need libc6-dev test -e /usr/include/stdlib.h     # the race detector needs it
+	# A database behind the address. Patroni elects its primary in Consul.
+	need postgresql ls /usr/lib/postgresql/*/bin/postgres
+	need patroni command -v patroni
+	need python3-consul /usr/bin/python3 -c 'import consul'
 	;;
 bench)
 	need nginx-light command -v nginx     # a web server behind the address
@@ -75,6 +79,8 @@ services=""
 if [ -d /run/systemd/system ]; then
 	case "$missing" in *" prometheus"*) services="$services prometheus.service" ;; esac
 	case "$missing" in *" docker.io"*) services="$services docker.service docker.socket containerd.service" ;; esac
+	case "$missing" in *" postgresql"*) services="$services postgresql.service" ;; esac
+	case "$missing" in *" patroni"*) services="$services patroni.service" ;; esac
 fi
 
 echo "installing:$missing" >&2
