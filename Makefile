@@ -106,7 +106,7 @@ programs: consul nomad traefik prometheus build # all that runs in the lab
 	@for commit in $(RELEASES); do ! git cat-file -e $$commit 2>/dev/null || sh internal/compat/build.sh $$commit || exit 1; done
 
 # What `make test` runs once and briefly, this runs often and for long.
-SOAK := INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_ALARM=1m INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5 INTEGRATION_VARIANTS=1
+SOAK := INTEGRATION_PATRONI=1 INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_ALARM=1m INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5 INTEGRATION_VARIANTS=1
 soak: ## run the long simulation, the mutations, chaos, and the tests often and for long; takes hours
 	$(SOAK) $(MAKE) --keep-going simulate mutations chaos integration repeat FAULTS=200000
 	$(MAKE) chaos KEEP=1

@@ -26,6 +26,7 @@ nav:
       - Install and upgrade: install.md
       - systemd: systemd.md
       - Nomad: nomad.md
+      - In front of a database: database.md
       - From keepalived: keepalived.md
   - Operate:
       - Daily work: operating.md
