@@ -27,6 +27,12 @@ var takeoverMutations = []mutation{
 		"ended because of one address", "",
 	},
 	{
+		"each host takes the whole of max_arp_rate",
+		"announcer/share.go",
+		"each := usable / max(hosts.Of, sendersPerPort)", "each := usable",
+		"has sent more than", "^(kill|crash|move|pause)$",
+	},
+	{
 		"one lost answer is taken for a proof",
 		"announcer/losses.go",
 		"return max(minRounds, ", "return min(1, ",
