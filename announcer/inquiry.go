@@ -13,10 +13,11 @@ const greetPause = 500 * time.Millisecond
 
 // inquire sends the frames of the second half of an interval. The error is ErrClosed or the cause of ctx.
 func (h *hostCheck) inquire(ctx context.Context, iv *interval, pinged bool) error {
-	if iv.heard {
+	unread := pinged && !iv.heard && h.silence.intervals == 0 && !h.wire.pings.Idle()
+	if h.hear(iv); iv.heard {
 		return h.keepInTouch(ctx)
 	}
-	if iv.void && pinged {
+	if pinged && (iv.void || unread) {
 		return nil // it cannot be a miss, so it is not worth any ARP
 	}
 	iv.inquiry = h.silence.next(h.standing(pinged), iv.began)

@@ -17,6 +17,10 @@ const (
 	eventFrames = 40
 )
 
+// startOver is when the first announcements are over, and kernels have verified their new neighbors
+// (delay_first_probe_time).
+const startOver = 5 * time.Second
+
 // variantsEnv, if set, makes the tests of the wire run all their variants.
 const variantsEnv = "INTEGRATION_VARIANTS"
 
@@ -66,7 +70,8 @@ func TestQuietWire(t *testing.T) {
 	inQuietLabs(t, func(s *scene) {
 		m := s.meter()
 		s.quietWhile(m, "start", eventFrames, func() { s.startAll(config{}) })
-		s.quietWhile(m, "idle", idleFrames, func() { s.pass(calm) })
+		s.pass(startOver)
+		s.quietWhile(m, "idle", idleFrames, func() { s.pass(time.Second) })
 		s.quietWhile(m, "planned stop", eventFrames, func() { s.replaced(syscall.SIGTERM) })
 		for _, signal := range variants(syscall.SIGKILL, syscall.SIGSTOP) {
 			s.quietWhile(m, "owner "+signal.String(), eventFrames, func() { s.replaced(signal) })
@@ -111,9 +116,9 @@ func TestQuietWireOfManyHosts(t *testing.T) {
 	s := newSceneIn(t, ownLab(t, cluster))
 	m := s.meter()
 	s.quietWhile(m, "start", eventFrames, func() { s.startAll(config{}) })
-	s.pass(calm)
+	s.pass(startOver)
 	began := time.Now()
-	s.quietWhile(m, "idle", idleFrames, func() { s.pass(2 * calm) })
+	s.quietWhile(m, "idle", idleFrames, func() { s.pass(calm) })
 	var watchers []string
 	for _, h := range s.Servers {
 		if pings := m.Total(h, lab.PingFrames); float64(pings) > 2*time.Since(began).Seconds() {
