@@ -41,8 +41,8 @@ var takeoverMutations = []mutation{
 	{
 		"answers for the address break no row of a proof",
 		"announcer/round.go",
-		"s.neighbor.misleads()\n\t}\n\ts.evidence.add(f)", "}\nif f != owned {\ns.evidence.add(f)\n}",
-		"two hosts answer", "^(kill|loss|move|pause)$",
+		"s.neighbor.misleads()\n\t}\n\ts.evidence.add(f)", "}\nif s.lost = 0; f != owned {\ns.evidence.add(f)\n}",
+		"two hosts answer", "^(kill|pings filtered in a proof|move|pause)$",
 	},
 	{
 		"silence is a proof although no witness answers",
