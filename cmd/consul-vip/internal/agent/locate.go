@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
@@ -82,6 +83,20 @@ func (l locator) locateNew(v config.VIP, required bool) (site, error) {
 		return site{}, fmt.Errorf("vip %s: %w", v.Addr(), err)
 	}
 	return s, nil
+}
+
+// findPools returns an error if a pool names an interface that does not exist, unless it did so before.
+func (l locator) findPools(pools []config.Pool) error {
+	for _, p := range pools {
+		name := p.Template.Interface
+		if name == "" || slices.ContainsFunc(l.cfg.Pools, func(o config.Pool) bool { return o.Name == p.Name && o.Template.Interface == name }) {
+			continue
+		}
+		if _, err := l.has.Find(p.Addresses[0].First, name); err != nil {
+			return fmt.Errorf("pool %s: %w", p.Name, err)
+		}
+	}
+	return nil
 }
 
 // locateAsked returns the site of a new address from a pool. If its link cannot be opened, relocate tries again.

@@ -184,6 +184,11 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 		return prepared{}, err
 	}
 	sites, placed, starting := make(map[netip.Addr]site), 0, len(a.cfg.VIPs)+len(a.cfg.Pools) == 0
+	if !starting {
+		if err := l.findPools(p.cfg.Pools); err != nil {
+			return prepared{}, err
+		}
+	}
 	for _, v := range p.added {
 		if v.Service != "" {
 			sites[v.Addr()] = l.locateAsked(v)
