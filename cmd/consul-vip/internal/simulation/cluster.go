@@ -116,6 +116,7 @@ func newCluster(seed uint64) *cluster {
 	base.MaxARPRate = drawCap(seed)
 	drawKeeping(seed, &base)
 	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
+	drawPools(rand.New(rand.NewPCG(seed, 21)), &base)
 	// Large clusters take longer to simulate, and rarely find more.
 	hosts := pick(draw, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 7)
 	return newClusterOf(seed, draw, base, hosts)

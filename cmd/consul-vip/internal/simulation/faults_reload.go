@@ -99,13 +99,13 @@ func refuseConfiguration(c *cluster, f fault) func() {
 	if p == nil {
 		return nil
 	}
-	if f.draw%3 == 0 {
+	if f.draw%3 == 0 || len(bad.VIPs) == 0 {
 		send(p, p.refused, errors.New("simulated: a brace is missing"))
 		return nil
 	}
 	last := len(bad.VIPs) - 1
 	bad.VIPs[0].Priority++
 	bad.VIPs[last].Interface, bad.VIPs[last].Unbound = "eth9", false
-	send(p, p.reload, bad)
+	send(p, p.reload, h.withPools(bad))
 	return nil
 }

@@ -6,6 +6,8 @@ import "time"
 var serviceFaults = []kind{
 	{name: "service dies", weight: 8, shortest: 100 * ms, longest: 10 * sec, begin: serviceDies, followed: true},
 	{name: "service hiccups", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: serviceHiccups, bearable: forEver},
+	{name: "service leaves", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: serviceLeaves, followed: true},
+	{name: "services hidden", weight: 1, shortest: sec, longest: 15 * sec, begin: servicesHidden, bearable: forEver},
 	{name: "services flap", weight: 1, begin: servicesFlap, followed: true},
 }
 

@@ -50,6 +50,8 @@ type host struct {
 	standing  bool              // the whole machine stands still
 	dead      map[string]string // by service: why it is not fit; empty: it is
 	powerless bool
+
+	intruders, hidden int // faults of its services that are under way
 }
 
 // process is one instance.
@@ -111,7 +113,7 @@ func (p *process) reloads() {
 		p.host.cluster.mu.Lock()
 		cfg := p.host.config
 		p.host.cluster.mu.Unlock()
-		send(p, p.reload, cfg)
+		send(p, p.reload, p.host.withPools(cfg))
 	}
 }
 
@@ -120,14 +122,15 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 	log := hclog.New(&hclog.LoggerOptions{Level: cfg.LogLevel, Output: p.host.cluster.log.writer(p.name), DisableTime: true})
 	wrap := p.host.cluster.transport(p)
 	err := agent.RunOn(ctx, agent.Options{
-		Config:   cfg,
-		Client:   consul.New(p.host.consul.Client(wrap), nil),
-		Services: services{p},
-		Version:  "simulated",
-		Logger:   log,
-		Reload:   p.reload,
-		Refused:  p.refused,
-		Priority: p.priority,
+		Config:    p.host.withPools(cfg),
+		Client:    consul.New(p.host.consul.Client(wrap), nil),
+		Services:  services{p},
+		Discovery: services{p},
+		Version:   "simulated",
+		Logger:    log,
+		Reload:    p.reload,
+		Refused:   p.refused,
+		Priority:  p.priority,
 	}, agent.Machine{Host: p.machine, OpenWire: p.machine.openWire, Program: p.diary.run, Now: p.now})
 	p.stop(nil)
 	close(p.done)
