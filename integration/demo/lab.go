@@ -60,7 +60,7 @@ func newDemoLab(ctx context.Context, p lab.Programs, out io.Writer) (*demoLab, e
 
 // start starts consul-vip on a host and waits until it waits for the lock or has it.
 func (d *demoLab) start(ctx context.Context, h *lab.Host) error {
-	p, err := d.StartAgent(h, "consul-vip.hcl", hcl+"\n"+logHCL+"\n"+httpHCL+"\n")
+	p, err := d.StartAgent(h, "consul-vip.hcl", hcl+"\n"+poolHCL+"\n"+logHCL+"\n"+httpHCL+"\n")
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,7 @@
 // Command demo shows consul-vip at work: three hosts in network namespaces, a real
 // Consul cluster, and a client that sends a request to the floating address every
 // millisecond while the address's owner is stopped, then killed, and then meets a
-// forged claim.
+// forged claim. At the end a service asks for an address of its own.
 //
 // With -page it then shows the status page of the hosts, until it is interrupted.
 //

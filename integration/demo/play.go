@@ -41,7 +41,10 @@ func (d *demoLab) play(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", s.title, err)
 		}
 	}
-	return d.verdict()
+	if err := d.verdict(); err != nil {
+		return err
+	}
+	return d.ask(ctx, owner)
 }
 
 // begin starts consul-vip on all hosts and returns the owner.
