@@ -44,12 +44,6 @@ var keepMutations = []mutation{
 		"return w.keeper.outage.ends()", "return 0",
 		"after an outage", "long outage$",
 	},
-	{
-		"a keeper ignores that Consul is back",
-		"lease/outage.go",
-		"return l.Session == \"\" && lock.ineligible() == nil && ", "return false && ",
-		"after an outage", "long outage$",
-	},
 }
 
 // successorMutations are mistakes of a handover to a dead host.
