@@ -39,9 +39,9 @@ func (h *Host) openPacket(ifname string, etherType uint16) (*packetSocket, error
 }
 
 // openPacket opens a packet socket on an interface of the namespace. The filter may be nil.
-func (ns *namespace) openPacket(ifindex int, etherType uint16, filter []bpf.Instruction) (*packetSocket, error) {
+func (n *namespace) openPacket(ifindex int, etherType uint16, filter []bpf.Instruction) (*packetSocket, error) {
 	var fd int
-	err := ns.do(func() (err error) {
+	err := n.do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 		return err
 	})
