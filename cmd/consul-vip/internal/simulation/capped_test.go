@@ -1,0 +1,94 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/time/rate"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// TestCappedCrash starts a cluster with the lowest max_arp_rate, and crashes the host with the most addresses. No port
+// exceeds the rate, and the other hosts have all addresses in time.
+func TestCappedCrash(t *testing.T) {
+	if race {
+		t.Skip("takes minutes with the race detector; other tests run the same code with it")
+	}
+	for name, tt := range map[string]struct {
+		hosts, addrs int
+		dropsPings   bool
+		within       time.Duration
+	}{
+		"a hundred addresses":               {3, 100, false, 6 * time.Minute}, // seconds, unless Consul notices first
+		"a hundred addresses without pings": {3, 100, true, 6 * time.Minute},
+		"twenty hosts without pings":        {20, 1, true, 30 * sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCapped(tt.hosts, tt.addrs, tt.dropsPings)
+				var took time.Duration
+				crashes := kind{name: "crash behind inspection", machine: true, begin: func(c *cluster, f fault) (end func()) {
+					time.Sleep(c.feltFor())
+					spread := c.spread()
+					for i, h := range c.hosts {
+						if spread[h.name] > spread[c.hosts[f.host].name] {
+							f.host = i
+						}
+					}
+					end, began := crash(c, f), time.Now()
+					for ; c.spread()[""] > 0 && took <= tt.within; took = time.Since(began) {
+						time.Sleep(settleStep)
+					}
+					return end
+				}}
+				c.run([][]fault{{{number: 1, kind: &crashes}}})
+				require.Empty(t, c.failures.String())
+				require.Positive(t, took)
+				require.LessOrEqual(t, took, tt.within)
+				t.Log("all addresses were back after", took)
+			})
+		})
+	}
+}
+
+// newCapped is a cluster with a gateway and the lowest max_arp_rate.
+func newCapped(hosts, addrs int, dropsPings bool) *cluster {
+	cfg := config.Config{LogLevel: hclog.Info, MaxARPRate: config.MinARPRate, Consul: config.Consul{
+		Prefix: config.DefaultPrefix, Service: config.DefaultService, SessionTTL: 10 * sec, CheckTTL: 3 * sec,
+	}}
+	interval := config.DefaultHostCheckInterval
+	if dropsPings { // the host check gives no verdict then, and would only cost time
+		interval = sec
+	}
+	for i := range addrs {
+		addr := newOwnAddrs(byte(50 + i)).v4
+		cfg.VIPs = append(cfg.VIPs, config.VIP{
+			Prefix: netip.PrefixFrom(addr, addr.BitLen()), Interface: ifname, Priority: config.DefaultPriority,
+			OnConflict: config.ConflictExit, OnLoss: config.LossExit, Takeover: config.TakeoverProbe,
+			DeadMan: 5 * sec, Announce: config.Announce{Interval: 10 * sec, Jitter: sec},
+			HostCheck: config.HostCheck{Interval: interval, Misses: config.DefaultHostCheckMisses},
+		})
+	}
+	c := newClusterOf(1, rand.New(rand.NewPCG(1, 0)), cfg, hosts)
+	c.theme, c.net.segment.noise = anyFaults, 0
+	if c.net.gateway == nil {
+		c.net.gateway, c.net.router = newGateway(c.net), gatewayAddrs
+	}
+	for _, h := range c.hosts {
+		h.original, h.config = &c.base, &c.base
+	}
+	for _, s := range c.net.segment.stations {
+		var rule *firewall
+		if dropsPings {
+			rule = &firewall{"drops pings", func(netip.Addr) bool { return false }, rate.NewLimiter(0, 0)}
+		}
+		c.net.setFirewall(s.address(), rule)
+	}
+	return c
+}
