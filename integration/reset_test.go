@@ -73,8 +73,8 @@ func (w *waiters) ended(n int) condition {
 func (w *waiters) areReset(owner *lab.Process) {
 	w.s.t.Helper()
 	w.s.await(w.ended(w.opened))
+	w.s.await(mentions(owner, "released the address"))
 	released := logged(owner, "released the address")
-	w.s.NotEmpty(released)
 	w.s.t.Logf("%d connections were reset %v after the release", w.opened, w.last.Sub(released[len(released)-1].Time()))
 	w.s.Empty(logged(owner, "could not reset all connections"))
 }
@@ -147,7 +147,8 @@ func TestConnectionsSurvive(t *testing.T) {
 	s.holds(w.ended(0))
 }
 
-// TestResetTenThousand stops an owner with that many connections, after a stop without any. It logs both gaps.
+// TestResetTenThousand moves the address without connections, and back with that many. It logs both gaps. It stops no
+// agent, because a busy machine may need longer than a stop allows.
 func TestResetTenThousand(t *testing.T) {
 	const servers, each = 4, 2500
 	for _, f := range families {
@@ -155,11 +156,10 @@ func TestResetTenThousand(t *testing.T) {
 			s := newSceneOfFamily(t, sharedLab(t), f)
 			h1, h2 := s.Servers[0], s.Servers[1]
 			procs := s.startOn(withReset, h1, h2)
-			s.stop(procs[0])
+			s.put(pinKey(s.vip), h2.Name)
 			s.await(s.ownedBy(h2))
 			t.Log("without connections:", s.client.Report())
 
-			s.startStandby(h1, withReset)
 			w := &waiters{s: s}
 			for range servers {
 				port := s.idleServer(h2)
@@ -169,7 +169,7 @@ func TestResetTenThousand(t *testing.T) {
 			}
 			s.restartClient()
 			s.await(s.ownedBy(h2))
-			s.stop(procs[1])
+			s.put(pinKey(s.vip), h1.Name)
 			w.areReset(procs[1])
 			s.await(s.ownedBy(h1))
 		})

@@ -6,9 +6,11 @@
 package reset
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"golang.org/x/time/rate"
 )
@@ -40,13 +42,16 @@ func New() *Kernel { return &Kernel{rate.NewLimiter(packetsPerSecond, packetsAtO
 func (k *Kernel) each(ctx context.Context, conns []Conn, do func(Conn) error) error {
 	var first error
 	failed := 0
-	for _, c := range conns {
-		if err := k.pace.Wait(ctx); err != nil {
+	for batch := range slices.Chunk(conns, packetsAtOnce) {
+		if err := k.pace.WaitN(ctx, len(batch)); err != nil {
 			return err
 		}
-		if err := do(c); err != nil {
-			if failed++; first == nil {
-				first = err
+		for _, c := range batch {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			if err := do(c); err != nil {
+				first, failed = cmp.Or(first, err), failed+1
 			}
 		}
 	}
