@@ -71,6 +71,9 @@ func (l *chaosLab) applyToInstance(ctx context.Context, f Fault, n *node) error 
 	case Freeze:
 		return n.instance.freeze(ctx, f.Lasts)
 	case Reload:
+		if asked(f.VIP) {
+			return l.deregister(ctx, f, n)
+		}
 		return n.reload(ctx, f)
 	case Priority:
 		first, second := syscall.SIGUSR1, syscall.SIGUSR2

@@ -98,7 +98,7 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	}
 	for _, a := range l.Cluster.Agents {
 		n, err := l.newNode(machines[a], violated)
-		if err != nil {
+		if err = errors.Join(err, register(ctx, a, askedFirst), register(ctx, a, askedSecond)); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 		l.nodes = append(l.nodes, n)
