@@ -106,6 +106,7 @@ func run(ctx context.Context, o options) (err error) {
 // other is what is measured beside the failures, in the first world only.
 type other struct {
 	telemetry telemetryCosts
+	pools     poolCosts
 	scale     scaleResults
 }
 
@@ -114,6 +115,11 @@ func (b *benchLab) measureOther(ctx context.Context, o options) (found other, er
 	if o.only.MatchString(telemetryKey) {
 		if found.telemetry, err = b.measureTelemetry(ctx); err != nil {
 			return found, err
+		}
+	}
+	if o.only.MatchString(poolsKey) {
+		if found.pools, err = b.measurePools(ctx); err != nil {
+			return found, fmt.Errorf("pools: %w", err)
 		}
 	}
 	sizes := slices.DeleteFunc(slices.Clone(scaleSizes), func(n int) bool {

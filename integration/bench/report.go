@@ -28,6 +28,7 @@ func report(m machine, o options, all []worldResults, others other) string {
 	}
 	b.WriteString(others.scale.section())
 	b.WriteString(others.telemetry.section())
+	b.WriteString(others.pools.section())
 	fmt.Fprintf(&b, "\n## Method\n\n"+method, longWatch/time.Second)
 	return b.String()
 }

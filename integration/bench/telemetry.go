@@ -64,7 +64,7 @@ func (b *benchLab) telemetryRun(ctx context.Context, listens bool, c *telemetryC
 		_ = p.Signal(syscall.SIGTERM)
 		_, _ = p.Wait(ctx)
 	}()
-	if err := lab.Await(ctx, func() error { return allActive(p) }); err != nil {
+	if err := lab.Await(ctx, func() error { return allActive(p, telemetryVIPs) }); err != nil {
 		return err
 	}
 	if err := lab.Sleep(ctx, collectedIn); err != nil {
@@ -118,16 +118,16 @@ func telemetryHCL(listens bool) string {
 	return text
 }
 
-// allActive returns an error until all addresses are active.
-func allActive(p *lab.Process) error {
+// allActive returns an error until n addresses are active.
+func allActive(p *lab.Process, n int) error {
 	active := 0
 	for _, state := range p.States() {
 		if state == "active" {
 			active++
 		}
 	}
-	if active < telemetryVIPs {
-		return fmt.Errorf("%d of %d addresses are active", active, telemetryVIPs)
+	if active < n {
+		return fmt.Errorf("%d of %d addresses are active", active, n)
 	}
 	return nil
 }
