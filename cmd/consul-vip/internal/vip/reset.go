@@ -92,7 +92,7 @@ func (v *VIP) finishResets(ctx context.Context) (finish func()) {
 		if r := v.resetting; r != nil {
 			deadline = deadline.Add(v.hooks.Timeout(config.HookPreRelease, v.Config().Addr()))
 			defer time.AfterFunc(time.Until(deadline), r.cancel).Stop()
-			defer time.AfterFunc(successorTimeout-time.Since(r.unbound), r.stopWaiting).Stop()
+			defer time.AfterFunc(time.Until(r.unbound.Add(successorTimeout)), r.stopWaiting).Stop()
 			r.running.Wait()
 		}
 	}
