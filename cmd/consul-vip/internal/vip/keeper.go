@@ -17,7 +17,7 @@ import (
 // Reasons why a keeper ends.
 var (
 	errNotKept     = errors.New(`on_outage is not "keep" any more`)
-	errLockMoved   = errors.New("Consul answers, and the lock is another's")
+	errLockMoved   = errors.New("the keys in Consul show that the lock has moved on")
 	errLapsed      = errors.New("the address has left the kernel, and only the lock allows binding it")
 	errOtherTenure = errors.New("another host has had the lock meanwhile")
 )
