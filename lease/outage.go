@@ -15,6 +15,9 @@ import (
 // a keeper has at least 10 s after Consul's return to create a session and acquire its lock.
 const aftermath = 15 * time.Second
 
+// resumeTime is how long a keeper has for that if its lock becomes free in the aftermath.
+const resumeTime = 10 * time.Second
+
 // outage tracks whether Consul has failed to answer lately. It is safe for concurrent use.
 type outage struct {
 	until   atomic.Int64 // a time.Duration on the Keeper's clock
@@ -104,5 +107,8 @@ func (w *waiting) leftToKeeper(r state.Record) time.Duration {
 	if r.State != state.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.keeper.Node() {
 		return 0
 	}
-	return w.keeper.outage.ends()
+	if ends := w.keeper.outage.ends(); w.from < ends {
+		return max(ends, w.from+resumeTime)
+	}
+	return 0
 }

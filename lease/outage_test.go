@@ -231,3 +231,20 @@ func TestALockIsAnothersAfterAnOutage(t *testing.T) {
 		assert.True(t, end.Outage)
 	})
 }
+
+// A late report of its check may end the keeper's new session too, when the outage has almost stopped counting.
+func TestALockThatIsFreedLateIsLeftToItsKeeper(t *testing.T) {
+	bubble(t, func(b *instance) {
+		b.consul.Begin("s2", sessionName)
+		b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2","keep":"0102030405ff"}`, "s2")
+		h := b.hold()
+		sleep(time.Minute)
+		b.keeper.outage.note(context.DeadlineExceeded, b.keeper.now())
+		sleep(aftermath - time.Second)
+		b.consul.Destroy("s2")
+		sleep(resumeTime - time.Second)
+		require.Empty(t, b.consul.Get(lockKey).Session)
+		h.acquired()
+		h.stops("done")
+	})
+}

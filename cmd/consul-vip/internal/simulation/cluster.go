@@ -7,8 +7,8 @@
 // faults_*.go has some kinds, occasion.go waits for the moment), invariants.go says what
 // must hold, wanted.go what configurations, services and operators want, take.go and
 // death.go what must hold of a host that does not answer, keepers.go of on_outage = "keep".
-// host.go is a machine with its
-// process and its scheduler, configuration.go what it is configured with, service.go what it serves.
+// host.go is a machine with its process and its scheduler, configuration.go what it is
+// configured with, service.go what it serves.
 // machine.go, socket.go and events.go are what a process sees of its machine, gate.go stops
 // it. kernel.go, gateway.go, segment.go, delivery.go and frame.go are the network, sight.go is
 // what a host hears of another one, client.go asks who answers. log.go keeps what happened,
