@@ -17,7 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// linger is how long the last owner keeps the address of a service that has left.
+// linger is how long an owner keeps the address of a service that has left.
 const linger = 10 * time.Second
 
 func addressTag(addr any) string { return fmt.Sprint("consul-vip.address=", addr) }

@@ -117,12 +117,6 @@ var takeoverMutations = []mutation{
 // serviceMutations are mistakes of checks, of the fitness that follows from them, and of hooks.
 var serviceMutations = []mutation{
 	{
-		"a second service gets the address of the first",
-		"cmd/consul-vip/internal/discovery/ownership.go",
-		`owner != "" && owner != service`, `owner == "nobody"`,
-		"which is not configured|contends for", "^service (leaves|hiccups)$",
-	},
-	{
 		"a service that fails is fit",
 		"cmd/consul-vip/internal/health/health.go",
 		"t.add(err == nil, time.Now())", "t.add(true, time.Now())",

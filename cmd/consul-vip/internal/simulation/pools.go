@@ -41,13 +41,26 @@ func (h *host) withPools(written *config.Config) *config.Config {
 			v = written.VIPs[i]
 		}
 		if v.Service != "" {
-			v.Require = nil // the service has these checks
+			_, v.Require = splitRequired(v)
 			cfg.Pools = append(cfg.Pools, config.Pool{
 				Name: v.Service, Addresses: []config.Range{{First: v.Addr(), Last: v.Addr()}}, Services: []string{"*"}, Template: v,
 			})
 		}
 	}
 	return &cfg
+}
+
+// splitRequired divides the checks of an address between its service and its pool. A check in Consul counts at
+// once, as web does.
+func splitRequired(v config.VIP) (ofService, ofPool []string) {
+	for _, name := range v.Require {
+		if name == web.Name {
+			ofService = append(ofService, name)
+		} else {
+			ofPool = append(ofPool, name)
+		}
+	}
+	return ofService, ofPool
 }
 
 // registered returns the services of the host that have a tag, and their critical checks. Call it with the mutex held.
@@ -57,10 +70,11 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 		all[name] = consul.LocalService{ID: name, Name: name, Tags: append(all[name].Tags, discovery.AddressTag+v.Addr().String())}
 	}
 	for _, v := range h.config.VIPs {
-		if v.Service != "" {
-			add(v.Service, v)
+		if v.Service == "" {
+			continue
 		}
-		if v.Service != "" && !h.isFit(v) {
+		add(v.Service, v)
+		if v.Require, _ = splitRequired(v); !h.isFit(v) {
 			critical[v.Service] = consul.CriticalCheck{ServiceID: v.Service, Type: "http", Output: "dead"}
 		}
 	}
