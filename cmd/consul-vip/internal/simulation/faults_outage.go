@@ -219,7 +219,11 @@ func (c *cluster) endings(v config.VIP) []ending {
 	}
 	if v.WhenNoneFit == config.NoneFitRelease && slices.Contains(v.Require, web.Name) {
 		dies := func(c *cluster, f fault) func() { return c.at(f).killService(web.Service) }
-		all = append(all, ending{"a failing check", dies, web.Interval + atOnce})
+		within := web.Interval + atOnce
+		if v.Service != "" {
+			within += 10 * sec // the address of a pool waits for a replacement of its service
+		}
+		all = append(all, ending{"a failing check", dies, within})
 	}
 	return all
 }

@@ -87,8 +87,13 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 	return all, critical
 }
 
+// agentTimeout ends a request to a frozen agent, as the real client does.
+const agentTimeout = 2 * sec
+
 // list reads the host's services as its agent shows them to the token.
 func (s services) list(ctx context.Context) (map[string]consul.LocalService, map[string]consul.CriticalCheck, error) {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
 	if _, err := s.ServiceHealth(ctx, ""); err != nil {
 		return nil, nil, err
 	}
@@ -116,6 +121,8 @@ func (s services) CriticalChecks(ctx context.Context) (map[string]consul.Critica
 
 // Registered implements discovery.Agent.
 func (s services) Registered(ctx context.Context, id string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
 	if _, err := s.ServiceHealth(ctx, id); err != nil {
 		return false, err
 	}
