@@ -14,8 +14,7 @@ import (
 
 // stoppingFirst stops a hold of h1, whose function leaves the lock so after a second, and returns the hold of h2.
 func stoppingFirst(t *testing.T, left Left, test func(end End, next *Held)) {
-	bubble(t, func(b *instance) {
-		b.keeper.cfg.StopFirst = true
+	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		ctx, stop := context.WithCancelCause(context.Background())
 		c, ended := b.keeper.Contend(ours), make(chan End)
 		defer c.Close()
