@@ -218,6 +218,13 @@ func TestCappedWitnessedDoesNotWait(t *testing.T) {
 	})
 }
 
+func TestCappedWitnessedAwaitsAFirstAnswer(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		time.Sleep(unwitnessedAfter)
+		require.True(t, s.wire.Witnessed(t.Context(), source, Witnesses{Gateway: gatewayHost}))
+	})
+}
+
 func TestCappedWitnessedWithoutPings(t *testing.T) {
 	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
 		ws := Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}}

@@ -156,11 +156,11 @@ func (w *Wire) witnessedByPing(ctx context.Context, ns []*neighbor) bool {
 		for _, n := range ns[:min(len(ns), mostAsked)] {
 			pinged = w.ping(n) && !n.pinged().answered.IsZero() || pinged
 		}
-		if !pinged {
-			return time.Since(w.LastHeard()) < unwitnessedAfter
-		}
 		if sleep(ctx, answerWindow) != nil || w.LastHeard().After(began) {
 			break
+		}
+		if !pinged {
+			return time.Since(w.LastHeard()) < unwitnessedAfter
 		}
 	}
 	return w.LastHeard().After(began)
