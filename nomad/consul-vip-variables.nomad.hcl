@@ -89,15 +89,15 @@ job "consul-vip" {
           }
 
           {{ with nomadVar (printf "nomad/jobs/%s" (env "NOMAD_JOB_NAME")) -}}
-          {{ with .vips }}{{ range .Value | split "," -}}
+          {{ with .vips.Value }}{{ range . | split "," -}}
           vip "{{ . }}" {
             # To prefer a client, set vip_priority = "10" in its metadata.
             priority = {{ or (env "meta.vip_priority") "100" }}
           }
           {{ end }}{{ end -}}
-          {{ with .pool -}}
+          {{ with .pool.Value -}}
           pool "default" {
-            addresses = [{{ range .Value | split "," }}"{{ . }}", {{ end }}]
+            addresses = [{{ range . | split "," }}"{{ . }}", {{ end }}]
             priority  = {{ or (env "meta.vip_priority") "100" }}
           }
           {{ end -}}
