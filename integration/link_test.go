@@ -60,6 +60,7 @@ func TestCarrierLostHandsOver(t *testing.T) {
 	s := newClientsScene(t)
 	procs := s.startAll(config{vip: "host_check { misses = 0 }"})
 	h1 := procs[0].Host
+	s.pass(unknownOwnerGone)
 	s.unplug(h1, "eth0")
 	next := s.takenOver(h1)
 	s.await(logs(procs[0], "lock transferred", 1))

@@ -31,6 +31,9 @@ const (
 	// deadline come first.
 	longDeadMan = 8 * time.Second
 
+	// unknownOwnerGone is how long after a proof a release still names an unknown previous owner.
+	unknownOwnerGone = deadMan + time.Second
+
 	// stopTime is how long a stop takes at most, whatever Consul does.
 	stopTime = 4 * time.Second
 )

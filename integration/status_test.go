@@ -59,7 +59,9 @@ func TestHeldRecord(t *testing.T) {
 func TestReleasedRecord(t *testing.T) {
 	s := newScene(t)
 	h1, h2 := s.Servers[0], s.Servers[1]
-	s.stop(s.startOn(config{}, h1)[0])
+	p := s.startOn(config{}, h1)[0]
+	s.pass(unknownOwnerGone)
+	s.stop(p)
 	r := s.recordPrinted(h2)
 	s.Equal(record{State: "released", Node: h1.Name, Reason: r.Reason}, r)
 	s.shows(h2, "free", "", "released by "+h1.Name+": stopped by signal: terminated; no members")
