@@ -61,9 +61,14 @@ func servicesFlap(c *cluster, _ fault) func() {
 		}
 	}
 	most := (turns/2 + 1) * len(c.hosts)
-	for addr, moved := range c.moves() {
-		if n := moved - before[addr]; n > most && c.theme == followedFaults {
-			c.violate("%s moved %d times because services flap", addr, n)
+	moves := c.moves()
+	for _, v := range c.base.VIPs {
+		limit := most
+		if v.Service != "" { // a pool follows each change of Consul's verdict, by one move
+			limit = (turns + 1) * len(c.hosts)
+		}
+		if n := moves[v.Addr()] - before[v.Addr()]; n > limit && c.theme == followedFaults {
+			c.violate("%s moved %d times because services flap", v.Addr(), n)
 		}
 	}
 	return nil
