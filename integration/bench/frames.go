@@ -68,10 +68,11 @@ type framesRow struct {
 // framesTable returns the table of the frames a second.
 func (w worldResults) framesTable() string {
 	singles := slices.DeleteFunc(scenarios(w.world), func(sc scenario) bool { return !single(sc) })
+	alone := slices.DeleteFunc(slices.Clone(singles), func(sc scenario) bool { return sc.group })
 	rows := []framesRow{
-		{"start", singles, func(r *frameRates) int { return r.start }},
-		{"idle", singles, func(r *frameRates) int { return r.idle }},
-		{"idle, pings", singles, func(r *frameRates) int { return r.idlePings }},
+		{"start", alone, func(r *frameRates) int { return r.start }},
+		{"idle", alone, func(r *frameRates) int { return r.idle }},
+		{"idle, pings", alone, func(r *frameRates) int { return r.idlePings }},
 	}
 	for _, sc := range singles {
 		rows = append(rows, framesRow{sc.name, []scenario{sc}, func(r *frameRates) int { return r.failure }})
