@@ -46,7 +46,7 @@ func reconfigureAddress(c *cluster, f fault) func() {
 		placeGroup(cfg, i)
 	}
 	if draw.IntN(3) == 0 && len(c.addrs) > 1 {
-		apply = func(cfg *config.Config) { removeVIP(cfg, addr) }
+		apply = func(cfg *config.Config) { c.removeVIP(cfg, addr) }
 	}
 	undo := c.reconfigure(h, apply)
 	for range pick(draw, 0, 0, 1, 2) {
@@ -58,9 +58,13 @@ func reconfigureAddress(c *cluster, f fault) func() {
 	return undo
 }
 
-// removeVIP removes an address from a configuration, and from its hooks, which may name no other.
-func removeVIP(cfg *config.Config, addr netip.Addr) {
+// removeVIP removes an address from a configuration, and from its hooks, which may name no other. An address
+// from a pool stays until its service has left, so the hooks still apply to it.
+func (c *cluster) removeVIP(cfg *config.Config, addr netip.Addr) {
 	cfg.VIPs = slices.DeleteFunc(cfg.VIPs, func(v config.VIP) bool { return v.Addr() == addr })
+	if slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool { return v.Service != "" }) {
+		return
+	}
 	for i := range cfg.Hooks {
 		cfg.Hooks[i].VIPs = nil
 		for _, v := range cfg.VIPs {
