@@ -2,6 +2,7 @@ package hook
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -57,9 +58,9 @@ func (r *Runner) setGroups(vips []config.VIP) {
 			g.fitness = ""
 		}
 	}
-	for addr, g := range before {
+	for _, addr := range slices.SortedFunc(maps.Keys(before), netip.Addr.Compare) {
 		if !r.vips[addr] && r.served[addr] {
-			add(g, addr)
+			add(before[addr], addr)
 		}
 	}
 	for _, g := range byName {
