@@ -143,8 +143,9 @@ type ledger struct {
 	changes occasions[simconsul.Change]
 	judge   func(change simconsul.Change, before, after state.Record)
 
-	mu    sync.Mutex // guards all following fields
-	locks map[string]state.Lock
+	mu         sync.Mutex // guards all following fields
+	locks      map[string]state.Lock
+	mostBefore int // previous owners in any record so far
 }
 
 // changed is called for each change of a key. Only the keys of locks have records.
@@ -161,7 +162,7 @@ func (l *ledger) changed(change simconsul.Change) {
 	l.judge(change, l.lock(change.Key).Record, lock.Record)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.locks[change.Key] = lock
+	l.locks[change.Key], l.mostBefore = lock, max(l.mostBefore, len(lock.Record.Before))
 }
 
 func (l *ledger) lock(key string) state.Lock {

@@ -49,11 +49,15 @@ func (n *network) inspect(f *frame) {
 }
 
 // capDelay is how much longer than otherwise all addresses may take to arrive because of max_arp_rate. One host may
-// have to prove them all, twice, without a witness and at one round in each slot of its rotation.
+// have to prove them all, twice, without a witness and at one round in each slot of its rotation. Each previous
+// owner needs rounds of its own, and after a deleted key every member is one.
 func (c *cluster) capDelay() time.Duration {
 	if c.base.MaxARPRate == 0 {
 		return 0
 	}
 	const rounds, slot = 2 * 16, 1400 * time.Millisecond
-	return time.Duration(len(c.base.VIPs)*rounds) * slot
+	c.ledger.mu.Lock()
+	defer c.ledger.mu.Unlock()
+	owners := max(1, c.ledger.mostBefore/2) // one that answers needs half the rounds
+	return time.Duration(len(c.base.VIPs)*rounds*owners) * slot
 }
