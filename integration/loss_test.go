@@ -37,6 +37,7 @@ func TestKilledUnderLoss(t *testing.T) {
 // killed kills the instance of a host and waits until the others have its addresses.
 func (s *scene) killed(h *lab.Host) {
 	s.t.Helper()
+	s.settled() // or its record names the owners before it, and their silence decides the proof
 	s.NoError(s.instanceOn(h).Kill())
 	s.awaitWithin(2*soon, s.allOnOthers(h))
 }
