@@ -42,6 +42,9 @@ func reconfigureAddress(c *cluster, f fault) func() {
 	change, seed := pick(draw, settings...), draw.Uint64()
 	apply := func(cfg *config.Config) {
 		i := slices.IndexFunc(cfg.VIPs, func(v config.VIP) bool { return v.Addr() == addr })
+		if i < 0 {
+			return // its service has left meanwhile
+		}
 		change(&cfg.VIPs[i], rand.New(rand.NewPCG(seed, 0)))
 		placeGroup(cfg, i)
 	}
