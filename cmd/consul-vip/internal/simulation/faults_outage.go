@@ -6,6 +6,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // keepingKinds returns the faults that concern on_outage = "keep".
@@ -274,7 +275,10 @@ func outageAndSplit(c *cluster, f fault) func() {
 	one := func() bool { return c.ownerOf(addr) != nil }
 	c.expect(eventually(c.rivalsMeetWithin(), one), "%s has not one owner %s after a split has healed", addr, c.rivalsMeetWithin())
 	time.Sleep(rivalsMeet)
-	c.expect(one(), "both owners of %s have yielded after a split has healed", addr)
+	// An owner that has Consul may be preempted meanwhile, and under max_arp_rate its successor needs seconds.
+	moved := c.ledger.lock(c.keys.Lock(addr.String())).Record.Moved
+	preempted := !forAll && moved != nil && moved.Reason == state.ErrPreempted.Error()
+	c.expect(one() || preempted, "both owners of %s have yielded after a split has healed", addr)
 	c.expect(forAll || !t.lasts(), "%s keeps %s beside the member that has the lock", t.host.name, addr)
 	return nil
 }
