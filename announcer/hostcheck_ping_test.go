@@ -123,6 +123,21 @@ func TestPingsPauseAndResume(t *testing.T) {
 	})
 }
 
+// The peer's ARP is dropped and its own address is gone, but the floating address answers pings.
+func TestAPingedCanaryShowsLife(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.peer.set(vip, true)
+		told, stop := s.watch(t, func(c *HostCheckConfig) {
+			c.Misses, c.Canary = decidingMisses, func() Canary { return Canary{Addr: vip, Source: source} }
+		})
+		defer stop()
+		s.peer.loseARP(1)
+		s.peer.set(peerAddr, false)
+		time.Sleep(time.Minute)
+		require.Empty(t, told.all())
+	})
+}
+
 // A switch drops this host's ARP and passes its pings, and then the peer begins to drop those.
 func TestPingedWitnessDoesNotVouchForARP(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {

@@ -133,12 +133,14 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 	}
 	h.follow(canary)
 	w := canary.Wire
-	switch {
-	case h.listener == nil:
+	if h.listener == nil {
 		return nil
-	case iv.inquiry != byARP && w.pings != nil && w.family.has(canary.Source):
+	}
+	if w.pings != nil && w.family.has(canary.Source) {
 		w.sendPing(to, canary.Source, canary.Addr) // any answer is a frame of the host
-		return nil
+		if iv.inquiry != byARP {
+			return nil
+		}
 	}
 	iv.usedARP = true
 	err := w.transmit(ctx, 0, func(own net.HardwareAddr) Outbound {
