@@ -2,6 +2,7 @@ package announcer
 
 import (
 	"net"
+	"net/netip"
 	"sync"
 	"testing"
 	"time"
@@ -74,6 +75,19 @@ func TestProveWhereARPIsLostAndPingsPass(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Windows in which a ping was lost as well must not add up to a silence.
+func TestProveWhereARPIsDroppedAndPingsAreLost(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		sent := 0
+		s.pings.filter(s.peer, func(_ netip.Addr, has bool) bool {
+			sent++
+			return has && sent%5 != 0
+		})
+		s.after(time.Millisecond, func() { s.peer.loseARP(1) })
+		s.awaitRelease(t, 5*time.Second)
+	})
 }
 
 // Only previous owners are pinged, and only ARP finds that an address is in use.

@@ -208,7 +208,7 @@ func (p *proving) inTurn(ctx context.Context, s *suspect) (finding, error) {
 	answers := s.pinger.count()
 	f, err := p.round(ctx, s)
 	if s.silent = f != owned && f != letGo; s.silent && p.stillPinged(s, answers) {
-		f = void
+		f, s.evidence = void, evidence{letGo: s.evidence.letGo} // or windows with a lost ping would add up
 	}
 	return f, err
 }
