@@ -88,7 +88,9 @@ func TestKeepThroughOutage(t *testing.T) {
 			revive := s.killConsul(test.away(s)...)
 			s.pass(outageLength(t))
 			revive()
-			s.await(mentions(procs[0], "keeping the address"))
+			if test.ttl == sessionTTL { // a longer session may outlast the outage
+				s.await(mentions(procs[0], "keeping the address"))
+			}
 			tenure.keptThrough()
 			s.running(procs...)
 		})
