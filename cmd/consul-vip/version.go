@@ -30,7 +30,7 @@ func versionLine() string {
 }
 
 // sourceVersion is the content of the file VERSION, which go:embed cannot reach from here.
-const sourceVersion = "0.2.0"
+const sourceVersion = "0.3.0"
 
 // buildVersion is the version that the linker has set, or else what `go install` has recorded.
 func buildVersion() string {
@@ -43,7 +43,7 @@ func buildVersion() string {
 	return sourceVersion + "+dev"
 }
 
-// versionOf names a build from a checkout as `make build` does, such as 0.2.0+1a2b3c4. Go's own
+// versionOf names a build from a checkout as `make build` does, such as 0.3.0+1a2b3c4. Go's own
 // name for a commit without a tag would begin with 0.0.0.
 func versionOf(info *debug.BuildInfo) string {
 	var commit, dirty string
