@@ -22,10 +22,9 @@ const (
 	docs  = "../../../../docs/metrics.md"
 	intro = `# Metrics
 
-The agent answers ` + "`/metrics`" + ` where an [http block](configuration.md#http--) says so. Every series is there
-from the start. This page is made from the program: ` + "`make docs`" + ` writes it, and a test fails when it
-is not current. [telemetry.md](telemetry.md) says how Prometheus finds the instances, and
-[alerts.md](alerts.md) what to watch.
+The agent answers ` + "`/metrics`" + ` if it has an [http block](configuration.md#http--). Counters start at 0.
+[Monitoring](telemetry.md#prometheus) says how Prometheus finds the agents, and [Alerts](alerts.md) what to watch.
+` + "`make docs`" + ` generates this page.
 
 | metric | type | labels | meaning |
 | --- | --- | --- | --- |
@@ -41,9 +40,13 @@ func TestDocumentation(t *testing.T) {
 	b.WriteString(intro)
 	a := withVIPs(1)
 	a.snapshot.Pools, a.snapshot.Addresses[0].Service, a.snapshot.Addresses[0].Pool = []Pool{{}}, "web", "public"
-	families := scrape(t, a)
-	for _, name := range slices.Sorted(maps.Keys(families)) {
-		if f := families[name]; strings.HasPrefix(name, "consul_vip_") {
+	a.snapshot.Counters.FramesSent = map[string]uint64{"ping": 1}
+	scraped := scrape(t, a)
+	for _, f := range families {
+		require.NotNil(t, scraped["consul_vip_"+f.name], "the snapshot has no series of %s, so the page would omit it", f.name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(scraped)) {
+		if f := scraped[name]; strings.HasPrefix(name, "consul_vip_") {
 			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), labelsOf(f), f.GetHelp())
 		}
 	}
