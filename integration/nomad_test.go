@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -53,7 +54,8 @@ func TestNomad(t *testing.T) {
 	s.each("its node is drained", s.nodeDrain)
 }
 
-// prefer gives a client the metadata by which the job prefers it.
+// prefer gives a client the metadata by which the job prefers it. The client reports that to
+// the server 5 to 10 s later, and the server then evaluates every system job.
 func (s *jobScene) prefer(h *lab.Host) {
 	s.t.Helper()
 	node, err := s.nomad.NodeID(h)
@@ -63,6 +65,13 @@ func (s *jobScene) prefer(h *lab.Host) {
 		_, err := s.nomad.Run(context.Background(), "node", "meta", "apply", "-node-id="+node, "-unset=vip_priority")
 		s.NoError(err)
 	})
+	s.await(condition{"Nomad's server to know the metadata of " + h.Name, func() error {
+		var known struct{ Meta map[string]string }
+		if err := s.nomad.Get("/v1/node/"+node, &known); err != nil || known.Meta["vip_priority"] != "10" {
+			return errors.Join(err, fmt.Errorf("%v", known.Meta))
+		}
+		return nil
+	}})
 }
 
 func (s *jobScene) oneOwner(*testing.T) {
@@ -128,10 +137,14 @@ func (s *jobScene) allocStop(*testing.T) {
 	s.NotEqual(before.ID, s.allocation(owner).ID)
 }
 
-// update changes the job. Meanwhile no two hosts may be without an instance.
+// update changes the job. Meanwhile no two hosts may be without an instance, unless a node changes:
+// Nomad before 1.11 applies max_parallel to each evaluation of a system job, so that of a node's
+// change updates one more host (hashicorp/nomad issue 12109).
 func (s *jobScene) update(t *testing.T) {
 	s.ready()
 	version := s.allocation(s.Servers[0]).JobVersion
+	_, earlier, err := s.nomad.NodeUpdates(job)
+	s.NoError(err)
 	ended := make(chan error, 1)
 	go func() {
 		_, err := s.nomad.Run(t.Context(), s.submission("-var=log_level=debug")...)
@@ -142,13 +155,17 @@ func (s *jobScene) update(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		running := 0
+		updates, _, err := s.nomad.NodeUpdates(job) // after the allocations, so that none of their causes is missing
+		if err != nil {
+			return err
+		}
+		running, changes := 0, updates-earlier
 		for _, a := range allocs {
 			if a.Running() == nil {
 				running++
 			}
 		}
-		s.GreaterOrEqual(running, len(s.Servers)-1, "running tasks, as max_parallel is 1")
+		s.GreaterOrEqual(running, len(s.Servers)-1-changes, "running tasks, with max_parallel = 1 and %d changes of nodes", changes)
 		select {
 		case err := <-ended:
 			s.NoError(err)

@@ -182,3 +182,18 @@ func (n *NomadCluster) NodeID(h *Host) (string, error) {
 	}
 	return "", fmt.Errorf("nomad knows no node %s", h.Name)
 }
+
+// NodeUpdates counts the evaluations of a job that changes of nodes have caused, and those of them that are over.
+func (n *NomadCluster) NodeUpdates(job string) (all, over int, err error) {
+	var evaluations []struct{ TriggeredBy, Status string }
+	err = n.Get("/v1/job/"+job+"/evaluations", &evaluations)
+	for _, e := range evaluations {
+		if e.TriggeredBy == "node-update" {
+			all++
+			if e.Status != "pending" {
+				over++
+			}
+		}
+	}
+	return all, over, err
+}
