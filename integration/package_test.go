@@ -1,26 +1,24 @@
 package integration
 
 import (
+	"encoding/json"
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
 // TestPackage installs the package on two hosts, upgrades it and removes it. The address is always
 // handed over.
 func TestPackage(t *testing.T) {
 	t.Parallel()
-	if lab.Nested() {
-		t.Skip("systemd needs the machine's own root: it makes control groups")
-	}
-	if _, err := exec.LookPath("dpkg"); err != nil {
-		t.Skip("this is no Debian: ", err)
-	}
-	deb := releaseFile(t, "*.deb")
+	needsDebian(t)
+	debs := map[string]string{"/consul-vip.deb": releaseFile(t, "*.deb")}
 	s := newScene(t)
-	b1, b2 := s.bootDebian(s.Servers[0], deb), s.bootDebian(s.Servers[1], deb)
+	b1, b2 := s.bootDebian(s.Servers[0], debs), s.bootDebian(s.Servers[1], debs)
 
 	b1.dpkg("--install", "/consul-vip.deb")
 	s.Equal("enabled", strings.TrimSpace(b1.does("systemctl", "is-enabled", unit)))
@@ -50,13 +48,82 @@ func TestPackage(t *testing.T) {
 	s.Empty(b2.does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
 }
 
-// bootDebian boots a host where the package can be installed.
-func (s *scene) bootDebian(h *lab.Host, deb string) *system {
+// TestPackageOverARelease installs the package over that of 0.2.0 on two hosts, each while it serves
+// the address. The operator's files stay, and the address is handed over in both directions.
+func TestPackageOverARelease(t *testing.T) {
+	t.Parallel()
+	needsDebian(t)
+	const old = "0.2.0"
+	debs := map[string]string{"/old.deb": releasedFile(t, releases.Commit(old), "deb"), "/new.deb": releaseFile(t, "*.deb")}
+	s := newScene(t)
+	b1, b2 := s.bootDebian(s.Servers[0], debs), s.bootDebian(s.Servers[1], debs)
+	for _, b := range []*system{b1, b2} {
+		b.dpkg("--install", "/old.deb")
+		b.writeEtc(s.hcl(config{}))
+		b.does("sh", "-c", fmt.Sprintf("echo CONSUL_VIP_VIP_PRIORITY=%d >>/etc/default/consul-vip", editedPriority))
+		b.does("systemctl", "start", unit)
+		b.runs(old)
+		s.await(s.ownedBy(b1.host))
+	}
+	b1.upgrades(b2)
+	b2.upgrades(b1)
+}
+
+// editedPriority is set in the file that the package installs and the operator edits.
+const editedPriority = 7
+
+// upgrades installs /new.deb on the owner, which must hand the address to the standby.
+func (b *system) upgrades(standby *system) {
+	s := b.s
+	s.t.Helper()
+	files := func() string { return b.does("grep", "-r", "", "/etc/consul-vip", "/etc/default/consul-vip") }
+	before := files()
+	s.restartClient()
+	s.await(s.ownedBy(b.host))
+
+	b.dpkg("--install", "/new.deb")
+	b.runs(strings.TrimSpace(readFile(s.t.T, "..", "VERSION")))
+	s.await(s.ownedBy(standby.host))
+	s.await(b.logs("lock transferred"))
+	s.Equal(before, files(), "the configuration")
+	s.holds(b.shows("NeedDaemonReload", "no"))
+	seen := s.client.Report()
+	s.t.Logf("upgrade of %s: %v", b.host.Name, seen)
+	s.Less(seen.Longest().Length(), longestGap, "time without an answer")
+}
+
+// runs requires that the unit is enabled, and that its process has this version and the edited priority.
+func (b *system) runs(version string) {
+	s := b.s
+	s.t.Helper()
+	s.holds(b.shows("UnitFileState", "enabled"))
+	s.holds(b.shows("ActiveState", "active"))
+	s.await(s.memberWith(b.host, s.vip, editedPriority))
+	var local struct{ Version string }
+	s.NoError(json.Unmarshal([]byte(b.does("/usr/bin/consul-vip", "status", "-local", "-json")), &local))
+	s.Equal(version, local.Version, "the version of the agent on "+b.host.Name)
+}
+
+// needsDebian skips the test where no package can be installed.
+func needsDebian(t *testing.T) {
+	t.Helper()
+	if lab.Nested() {
+		t.Skip("systemd needs the machine's own root: it makes control groups")
+	}
+	if _, err := exec.LookPath("dpkg"); err != nil {
+		t.Skip("this is no Debian: ", err)
+	}
+}
+
+// bootDebian boots a host with these files, where packages can be installed.
+func (s *scene) bootDebian(h *lab.Host, files map[string]string) *system {
 	s.t.Helper()
 	b := &system{s: s, host: h}
-	b.boot(map[string]string{"/consul-vip.deb": deb})
+	b.boot(files)
 	// In a container, this file often keeps packages from starting services.
 	b.does("rm", "-f", "/usr/sbin/policy-rc.d")
+	// With this one, each installation indexes all manual pages of the machine.
+	b.does("rm", "-f", "/var/lib/man-db/auto-update")
 	return b
 }
 

@@ -187,13 +187,19 @@ func (u *upgrade) reads(bin string, owner *lab.Host) {
 // releasedBinary returns the binary of a commit from the user's cache, and builds it if necessary.
 func releasedBinary(t *testing.T, commit string) string {
 	t.Helper()
+	return releasedFile(t, commit)
+}
+
+// releasedFile returns the file that internal/compat/build.sh builds from these arguments.
+func releasedFile(t *testing.T, commit string, format ...string) string {
+	t.Helper()
 	root, err := lab.ModuleRoot()
 	require.NoError(t, err)
 	if err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
 		t.Skipf("needs a git clone with the commit %s, or a binary in %s", commit, oldEnv)
 	}
 	var stderr strings.Builder
-	build := exec.Command("sh", filepath.Join(root, "internal", "compat", "build.sh"), commit)
+	build := exec.Command("sh", append([]string{filepath.Join(root, "internal", "compat", "build.sh"), commit}, format...)...)
 	build.Stderr = &stderr
 	path, err := build.Output()
 	require.NoError(t, err, "%s: %s", build, &stderr)

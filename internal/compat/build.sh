@@ -1,21 +1,28 @@
 #!/bin/sh
-# Usage: build.sh COMMIT
+# Usage: build.sh COMMIT [deb]
 #
-# Prints the path of the consul-vip binary of a commit of this repository. The first call builds
-# it, which may download Go modules, and keeps it in the user's cache directory.
+# Prints the path of the consul-vip binary of a commit of this repository, or of its Debian package
+# for this machine. The first call builds it, which may download Go modules, and keeps it in the
+# user's cache directory.
 set -eu
 
 commit=$1
+suffix=${2:+.$2}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/consul-vip
-binary=$cache/consul-vip-$commit
+file=$cache/consul-vip-$commit$suffix
 
-if [ ! -x "$binary" ]; then
+if [ ! -f "$file" ]; then
 	mkdir -p "$cache"
-	work=$(mktemp -d "$binary.XXXXXX")
+	work=$(mktemp -d "$file.XXXXXX")
 	trap 'rm -rf "$work"' EXIT
-	git -C "$(dirname "$0")/../.." archive -o "$work/source.tar" "$commit"
-	tar -x -C "$work" -f "$work/source.tar"
-	CGO_ENABLED=0 go -C "$work" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$commit" -o binary ./cmd/consul-vip
-	mv "$work/binary" "$binary" # atomic, so several callers may build at the same time
+	# A clone, because the release program reads the commit's time.
+	git clone --quiet --shared --no-checkout "$(dirname "$0")/../.." "$work/source"
+	git -C "$work/source" checkout --quiet --detach "$commit"
+	if [ -z "$suffix" ]; then
+		CGO_ENABLED=0 go -C "$work/source" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$commit" -o "$work/dist/" ./cmd/consul-vip
+	else
+		go -C "$work/source/internal/release" run . -only "$(go env GOARCH)" -out "$work/dist"
+	fi
+	mv "$work"/dist/*"$suffix" "$file" # atomic, so several callers may build at the same time
 fi
-echo "$binary"
+echo "$file"
