@@ -121,7 +121,7 @@ func TestUnit(t *testing.T) {
 	unit := readUnit(t, "consul-vip.service")
 	want := map[string]string{
 		"Unit.StartLimitIntervalSec":       "0",
-		"Service.ExecCondition":            `/bin/sh -c 'test -n "$$CONSUL_VIP_VIPS" || ls /etc/consul-vip/*.hcl >/dev/null || systemctl --version | { read -r _ version _; test "$$version" -le 250; }'`,
+		"Service.ExecCondition":            `/bin/sh -c 'test -n "$$CONSUL_VIP_VIPS$$CONSUL_VIP_POOL" || ls /etc/consul-vip | grep -qiE "[.](hcl|json)$$" || systemctl --version | { read -r _ version _; echo "no configuration in /etc/consul-vip"; test "$$version" -le 250; }'`,
 		"Service.ExecStart":                "/usr/local/bin/consul-vip agent -config=/etc/consul-vip",
 		"Service.ExecReload":               "/bin/sh -c \"kill -HUP $MAINPID\"; /usr/local/bin/consul-vip validate /etc/consul-vip",
 		"Service.Type":                     "notify",

@@ -21,7 +21,7 @@ var sandboxChecks = map[string]string{
 	"killall": "killall -0 systemd",
 }
 
-// TestUnit runs the shipped unit without a configuration, with checks, and through a long stop.
+// TestUnit runs the shipped unit without a configuration, with each kind of it, with checks, and through a long stop.
 func TestUnit(t *testing.T) {
 	t.Parallel()
 	if lab.Nested() {
@@ -40,6 +40,7 @@ func TestUnit(t *testing.T) {
 		"/usr/share/doc/consul-vip/examples": examples,
 	})
 	b.staysOff()
+	b.startsWithoutHCL()
 	b.runsChecks()
 	b.stopsSlowly()
 }
@@ -65,6 +66,24 @@ func (b *system) staysOff() {
 	b.s.holds(b.shows("ExecMainStatus", "3"))
 	b.s.pass(calm)
 	b.s.holds(b.shows("NRestarts", "0"))
+	b.dropIn("")
+}
+
+// startsWithoutHCL starts the unit with only a pool in a variable, and then with only a JSON file.
+func (b *system) startsWithoutHCL() {
+	b.s.t.Helper()
+	starts := func(variables string) {
+		b.dropIn(fmt.Sprintf("Environment=CONSUL_VIP_CONSUL_PREFIX=%s CONSUL_VIP_CONSUL_SERVICE=%[1]s %s", b.s.name, variables))
+		b.does("systemctl", "start", unit)
+		b.s.holds(b.shows("ActiveState", "active"))
+		b.does("systemctl", "stop", unit)
+	}
+	starts("CONSUL_VIP_POOL=" + b.s.vip.String())
+
+	file := filepath.Join(b.dir, "pool.json")
+	b.s.NoError(os.WriteFile(file, fmt.Appendf(nil, `{"pool": {"public": {"addresses": [%q]}}}`, b.s.vip), 0o644))
+	starts("")
+	b.s.NoError(os.Remove(file))
 	b.dropIn("")
 }
 
