@@ -5,8 +5,8 @@
 #
 # `make release` builds an image for several processors, and needs no Docker for it.
 #
-# It has no CA certificates, no users and no time zones. For a Consul with TLS name
-# its CA by CONSUL_CACERT; the log is in UTC. It needs the host's network and the
+# It has no CA certificates, no users and no time zones. For a Consul with TLS, set
+# CONSUL_CACERT. The log is in UTC. It needs the host's network and the
 # capabilities NET_ADMIN and NET_RAW, and runs as root, because Docker gives added
 # capabilities to nobody else; examples/compose.yml and nomad/consul-vip.nomad.hcl give
 # it just these.

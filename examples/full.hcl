@@ -1,5 +1,5 @@
-# Every key with its default. Leave out the keys that you do not change:
-# minimal.hcl is this file without the defaults. null means "not set" and is the
+# Every key with its default. Leave out the keys that you do not change, and the
+# blocks that you do not need: minimal.hcl has all that is required. null is the
 # same as leaving out the key.
 #
 # A duration is text with a unit: "30s", "1m30s", "500ms". In any value,
@@ -17,13 +17,12 @@ log_level = "info"
 log_json = false
 
 # This host's name among the members. Unset: the node name of the local Consul
-# agent. Change it only if two instances share one agent.
+# agent. Change it only if two members share one Consul agent.
 node_name = null
 
-# Where this instance tells its status to "consul-vip status -local" on its own host, also
-# while Consul is down: the absolute path of a unix socket, at most 107 bytes, that only
-# the agent's user and root can connect to. "" turns it off. The directory must exist; the
-# default is off without it. With several instances on one host each needs its own.
+# The unix socket for "consul-vip status -local", which also works while Consul is down:
+# an absolute path of at most 107 bytes. Only the agent's user and root can connect.
+# "" turns it off, and so does a missing directory. Each agent on a host needs its own.
 socket = "/run/consul-vip/agent.sock"
 
 # The most ARP frames a second that this host's switch port may send, and as many of
@@ -49,10 +48,10 @@ consul {
   # the ACL policy too.
   prefix = "consul-vip"
 
-  # The service that every instance registers with its Consul agent.
+  # The service that every agent registers with its Consul agent.
   service = "consul-vip"
 
-  # How long an instance keeps its addresses without an answer from Consul, 10s to
+  # How long an agent keeps its addresses without an answer from Consul, 10s to
   # 24h. With 30s, an ordinary crash of Consul's leader moves nothing: with
   # Consul's default raft_multiplier an election takes about 12s. Below 20s, set
   # raft_multiplier = 1 on the servers. A higher value rides out longer outages of
@@ -60,7 +59,7 @@ consul {
   # longer, while no other host can take over.
   session_ttl = "30s"
 
-  # How soon Consul notices a killed or frozen instance, 2s to 1m. The agent
+  # How soon Consul notices a killed or frozen agent, 2s to 1m. The agent
   # refreshes its check twice a second, which costs Consul's servers nothing. The
   # Consul agent of this host may be restarted within check_ttl - 1.5s without any
   # effect on the addresses: with 5s, if it answers again after 3.5s. "0s" turns the
@@ -69,9 +68,9 @@ consul {
   check_ttl = "5s"
 }
 
-# Where this instance shows itself by HTTP: metrics for Prometheus at /metrics, its health at
-# /healthz and /readyz, its status as JSON at /v1/status, and a page for people at /. Without
-# an http block, as by default, it does not. Several blocks are allowed. An address is an IP
+# An HTTP listener, with metrics for Prometheus at /metrics, the agent's health at /healthz
+# and /readyz, its status as JSON at /v1/status, and a status page at /. Without an http
+# block the agent opens no port. Several blocks are allowed. An address is an IP
 # address and a port, ":9555" for all addresses of this host, or a unix socket such as
 # "unix:///run/consul-vip/http.sock". Nobody can change anything there, but anybody who can
 # reach the address can read it.
@@ -79,11 +78,10 @@ http {
   address = "127.0.0.1:9555"
 }
 
-# How a host that is first or second in line for an address watches the owner's host:
-# every interval, 5ms to 1s, it asks on the wire for that host's own address. When
-# so many in a row stay unanswered, 3 to 100, and the gateway or another host
-# answers, the owner's host is dead, and the address moves without waiting for Consul
-# to notice. With these values that takes a quarter of a second. A host that is paused
+# The two hosts next in line for an address ping the owner's host every interval, 5ms
+# to 1s, and confirm a silence by ARP. After misses unanswered requests in a row, 3 to
+# 100, while the gateway or another host answers, the address moves without waiting
+# for Consul. With these values that takes a quarter of a second. A host that is paused
 # for longer, such as a virtual machine during a snapshot, loses its addresses.
 # misses = 0 turns the check off. docs/network.md says what it costs your network.
 host_check {
@@ -91,14 +89,14 @@ host_check {
   misses   = 8
 }
 
-# A check of a service on this host. An address that requires it is served here only
-# while it is fit. One check may be required by several addresses, and runs once.
+# A check of a service on this host. An address that requires it goes to the hosts
+# where it is fit. One check may be required by several addresses, and runs once.
 check "traefik" {
   # What to check, one of:
   #   http     a URL to get; a status of 2xx is fit; redirects are not followed
   #   tcp      a host and a port to connect to
   #   command  a program and its arguments, without a shell; exit code 0 is fit, the
-  #            first line of its output tells people why it is not; it is killed with
+  #            first line of its output is the reason for a failure; it is killed with
   #            its children at the timeout
   #   service  the health of a service that is registered with this host's Consul
   #            agent, as all its checks there say; rise and fall are then 1 by default
@@ -130,12 +128,11 @@ check "traefik" {
 hook "notify" {
   # When to run it:
   #   "acquired"     this host serves the address
-  #   "pre_release"  it is about to leave it to another host on purpose; that waits for
+  #   "pre_release"  it is about to give the address away on purpose; that waits for
   #                  the hook, up to its timeout
-  #   "released"     it has left it on purpose
-  #   "lost"         it has left it because it lost the lock, the session, the link or
-  #                  the address
-  #   "conflict"     it has left it because another station has it
+  #   "released"     it has given the address away on purpose
+  #   "lost"         it has lost the lock, the session, the link or the address
+  #   "conflict"     it has given the address up because another station has it
   #   "unfit"        a service that the address requires is not fit on this host
   #   "fit"          all of them are
   on = ["acquired", "released", "lost", "conflict", "unfit", "fit"]
@@ -159,12 +156,13 @@ hook "notify" {
 vip "10.77.0.100" {
   # With false, this host does nothing for the address but hold its lock and run its
   # hooks, which attach a cloud's own floating address for example: see examples/cloud.
-  # Then interface, on_conflict, takeover, dead_man, announce and host_check have
-  # no effect, and each is a warning.
+  # Then interface, on_conflict, takeover, dead_man, reset_connections, announce and
+  # host_check have no effect, and each is a warning.
   bind = true
 
   # The interface to bind the address to. Unset: the one whose subnet contains the
-  # address. If several do, or none, the agent does not start.
+  # address. If several do, or none, this host cannot take the address, and the agent
+  # does not start unless another address has an interface.
   interface = null
 
   # The preference of this host, 0 to 1000; the lowest number goes first. Hosts of
@@ -199,7 +197,7 @@ vip "10.77.0.100" {
   reset_connections = false
 
   # What to do before binding an address that the previous owner did not release:
-  # "probe" asks on the wire and binds when no station answers; "strict" first
+  # "probe" sends probes and binds when no station answers; "strict" first
   # waits for the previous owner's session_ttl, for networks that can split in two
   # halves. With "strict" there is no host check.
   takeover = "probe"
@@ -219,10 +217,9 @@ vip "10.77.0.100" {
   # Raise it on hosts that may stall for seconds, such as small virtual machines.
   dead_man = "7s"
 
-  # The checks that must be fit for this host to serve the address, such as ["traefik"]. If
-  # one is not, the address moves to a host where all are. If no host is fit: "keep", the
-  # owner serves on, or without an owner one of the others does; "release", nobody has
-  # the address.
+  # The checks that the address requires, such as ["traefik"]. If one fails, the address
+  # moves to a host where all are fit. If no host is fit, "keep" serves the address
+  # anyway, and "release" takes it down.
   require       = []
   when_none_fit = "keep"
 

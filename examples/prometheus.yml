@@ -1,4 +1,4 @@
-# Prometheus for consul-vip. It finds every instance in Consul's catalog: an instance whose
+# Prometheus for consul-vip. It finds every agent in Consul's catalog: an agent whose
 # http block has an address that other hosts can reach, such as ":9555", registers it there
 # with the tag "metrics".
 #
@@ -21,11 +21,11 @@ scrape_configs:
       - server: localhost:8500
         services: [consul-vip]
         tags: [metrics]
-        # An instance that was restarted is found again after this time at the latest.
+        # An agent that was restarted is found again after this time at the latest.
         refresh_interval: 10s
 
     relabel_configs:
-      # Name an instance as "consul-vip status" does.
+      # Name an agent as "consul-vip status" does.
       - source_labels: [__meta_consul_node]
         target_label: instance
       # The hosts with the same prefix in one datacenter are one cluster, for example

@@ -6,8 +6,8 @@
 # Traefik needs --ping=true, and must listen on all addresses of its host: then it also serves
 # one that comes later, without net.ipv4.ip_nonlocal_bind. To stop Traefik without refusing a
 # connection, set requestAcceptGraceTimeout=5s for the entry point of the ping and for that of
-# the service (--entryPoints.NAME.transport.lifeCycle). For so long it serves while
-# its ping fails, and the address moves meanwhile.
+# the service (--entryPoints.NAME.transport.lifeCycle). Traefik then fails its ping but
+# serves for 5s more, and the address moves meanwhile.
 #
 # All hosts use the same file. Their differences are in the environment, for example
 # VIP_A_PRIORITY=10 on the first host and VIP_B_PRIORITY=10 on the second.

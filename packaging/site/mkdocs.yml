@@ -23,6 +23,7 @@ nav:
       - Requirements: requirements.md
       - Network: network.md
       - Consul: consul.md
+      - Checking a host: doctor.md
       - Install and upgrade: install.md
       - systemd: systemd.md
       - Nomad: nomad.md
@@ -32,7 +33,6 @@ nav:
       - Daily work: operating.md
       - Groups: groups.md
       - Pools: pools.md
-      - Checking a host: doctor.md
       - Troubleshooting: troubleshooting.md
       - Monitoring: telemetry.md
       - Alerts: alerts.md
@@ -47,6 +47,7 @@ nav:
       - How an address moves: moving.md
       - Failures and limits: failures.md
       - Design: design.md
+      - Go packages: packages.md
       - Comparison: comparison.md
       - Benchmarks: benchmarks.md
       - Making a release: releasing.md
