@@ -14,12 +14,10 @@ import (
 // consulLock is Consul's own "consul lock", with a script as an operator may write it.
 type consulLock struct{}
 
-func (consulLock) name() string            { return "consul lock" }
-func (consulLock) needsConsul() bool       { return true }
-func (consulLock) killsAll() bool          { return false }
-func (consulLock) oldKeepsAnswering() bool { return true }
-func (consulLock) elects() bool            { return false }
-func (consulLock) lockKey(e *entry) string { return "bench/" + e.id() + "/.lock" }
+func (consulLock) name() string      { return "consul lock" }
+func (consulLock) needsConsul() bool { return true }
+func (consulLock) killsAll() bool    { return false }
+func (consulLock) elects() bool      { return false }
 
 // lockScript binds the address, announces it every five seconds, and removes it when
 // it gets a signal to end. It also ends when the benchmark has ended: if its "consul
@@ -39,7 +37,7 @@ func (consulLock) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	script, err := h.WriteFile(e.id()+".sh", fmt.Appendf(nil, lockScript, e.addr, os.Getpid(), arping))
 	// Every repetition has a key of its own, without a lock-delay of an earlier one.
 	return lab.Command{Args: []string{
-		e.Consul, "lock", "-child-exit-code", "-shell=false", "bench/" + e.id(), "/bin/sh", script,
+		e.Consul, "lock", "-child-exit-code", "-shell=false", keyPrefix + e.id(), "/bin/sh", script,
 	}}, err
 }
 

@@ -3,15 +3,15 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
 // consulVIP is the program of this repository, in its default configuration except for
-// the host check.
+// what the fields say.
 type consulVIP struct {
 	hostCheck string // the content of the block; "": the default
 	ipv6      bool   // the addresses are IPv6 ones
@@ -22,8 +22,6 @@ type consulVIP struct {
 func (c consulVIP) name() string {
 	switch c {
 	case quickCheck:
-		return "consul-vip 10ms"
-	case quickestCheck:
 		return "consul-vip 5ms"
 	case lastRelease:
 		return "consul-vip " + releaseVersion
@@ -34,15 +32,13 @@ func (c consulVIP) name() string {
 	}
 	return "consul-vip"
 }
-func (consulVIP) needsConsul() bool       { return true }
-func (consulVIP) killsAll() bool          { return true }
-func (consulVIP) oldKeepsAnswering() bool { return false }
-func (consulVIP) elects() bool            { return false }
-func (consulVIP) lockKey(e *entry) string { return lab.DefaultKeys.Lock(e.addr) }
+func (consulVIP) needsConsul() bool { return true }
+func (consulVIP) killsAll() bool    { return true }
+func (consulVIP) elects() bool      { return false }
 
 func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	// The benchmark reads the log, so it is JSON.
-	text := []byte("log_json = true\n")
+	text := fmt.Appendf(nil, "log_json = true\nconsul { prefix = %q }\n", e.keys())
 	if c.hostCheck != "" {
 		text = fmt.Appendf(text, "host_check {\n  %s\n}\n", strings.ReplaceAll(c.hostCheck, "  ", "\n  "))
 	}
@@ -65,11 +61,21 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 		blocks = fmt.Appendf(nil, "group \"bench\" {\n%s}\n", blocks)
 	}
 	text = append(text, blocks...)
-	file, err := h.WriteFile("consul-vip.hcl", text)
+	file, err := h.WriteFile(e.id()+".hcl", text)
+	return c.agent(e.bench, file), err
+}
+
+func (c consulVIP) serve(b *bench, h *lab.Host, _ int, addrs []netip.Addr) (lab.Command, error) {
+	file, err := h.WriteFile(scaleFile, []byte(scaleHCL(addrs)))
+	return c.agent(b, file), err
+}
+
+// agent returns how to run the binary with a configuration file.
+func (c consulVIP) agent(b *bench, file string) lab.Command {
 	if c.release {
-		return lab.Programs{ConsulVIP: e.programs.release}.AgentCommand(file), err
+		return lab.Programs{ConsulVIP: b.programs.release}.AgentCommand(file)
 	}
-	return e.AgentCommand(file), err
+	return b.provided.AgentCommand(file)
 }
 
 // ready looks at the logged state, and at the key by which others know the member.
@@ -84,7 +90,7 @@ func (consulVIP) ready(e *entry, p *lab.Process, rank int) error {
 			return fmt.Errorf("consul-vip on %s is in state %q for %s, not %q", p.Host.Name, got, addr, want)
 		}
 	}
-	member, _, err := e.Cluster.Of(p.Host).API.KV().Get(lab.DefaultKeys.Member(p.Host.Name), nil)
+	member, _, err := e.Cluster.Of(p.Host).API.KV().Get(e.keys().Member(p.Host.Name), nil)
 	if err != nil {
 		return err
 	}
@@ -92,34 +98,4 @@ func (consulVIP) ready(e *entry, p *lab.Process, rank int) error {
 		return errors.New("consul-vip on " + p.Host.Name + " is no member yet")
 	}
 	return nil
-}
-
-// handover is when the steps of a planned handover were logged, as times since the
-// signal. The zero value means that there was none.
-type handover struct {
-	transferred time.Duration // the old owner: Consul has committed the transfer of the lock
-	released    time.Duration // the old owner: the address is unbound and released is sent
-	acquired    time.Duration // the successor: it knows that it holds the lock
-	active      time.Duration // the successor: the address is bound
-}
-
-// handoverOf reads the steps from the logs of the old owner and the successor.
-func handoverOf(signal time.Time, old, next *lab.Process) handover {
-	after := func(p *lab.Process, match func(lab.Entry) bool) time.Duration {
-		for _, line := range p.Entries() {
-			if line.Time().After(signal) && match(line) {
-				return line.Time().Sub(signal)
-			}
-		}
-		return 0
-	}
-	state := func(want string) func(lab.Entry) bool {
-		return func(e lab.Entry) bool { return e.Message() == "state changed" && e.Get("state") == want }
-	}
-	return handover{
-		transferred: after(old, func(e lab.Entry) bool { return e.Message() == "lock transferred" }),
-		released:    after(old, state("releasing")),
-		acquired:    after(next, state("acquired")),
-		active:      after(next, state("active")),
-	}
 }

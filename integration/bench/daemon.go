@@ -138,6 +138,19 @@ func (d *daemon) signalAll(sig syscall.Signal) error {
 	return err
 }
 
+// pids returns the IDs of all processes that belong to the daemon.
+func (d *daemon) pids() (pids []int, err error) {
+	processes, err := marked(d.mark)
+	for _, p := range processes {
+		pids = append(pids, p.Pid)
+		err = errors.Join(err, p.Release())
+	}
+	if err == nil && len(pids) == 0 {
+		err = errors.New("the daemon on " + d.host.Name + " has ended")
+	}
+	return pids, err
+}
+
 // end stops the daemon and kills all of its processes that are left.
 func (d *daemon) end() error {
 	d.retire()

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -17,8 +15,12 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// startTimeout is how long an entry's daemons may take to be ready.
-const startTimeout = 30 * time.Second
+const (
+	// startTimeout is how long an entry's daemons may take to be ready.
+	startTimeout = 30 * time.Second
+	// keyPrefix is what the keys of all entries in Consul begin with.
+	keyPrefix = "bench/"
+)
 
 // entry is one peer's part in a trial: its daemons on all hosts, its address, and a
 // client and an observer of that address.
@@ -33,7 +35,6 @@ type entry struct {
 
 	clients *lab.ClientGroup // of all addresses; nil: does not run
 	wire    *lab.Observer    // nil: does not run
-	web     *web             // nil: does not run
 	result  result
 }
 
@@ -102,6 +103,9 @@ func (e *entry) id() string {
 	return strings.NewReplacer(" ", "-", ",", "", "'", "").Replace(id)
 }
 
+// keys are those of consul-vip. Entries that run side by side each have their own.
+func (e *entry) keys() lab.Keys { return lab.Keys(fmt.Sprint(keyPrefix, e.number)) }
+
 // start starts all daemons, the client and the observer. It returns when the first
 // host is the owner and all others are standbys.
 func (e *entry) start(ctx context.Context) (err error) {
@@ -128,11 +132,7 @@ func (e *entry) start(ctx context.Context) (err error) {
 	if e.clients, err = e.Client.NewClients(e.scenario.clientInterval(), e.addrs...); err != nil {
 		return err
 	}
-	if err := lab.Await(ctx, e.answeredByOwner); err != nil || !e.scenario.web {
-		return err
-	}
-	e.web, err = e.startWeb(ctx)
-	return err
+	return lab.Await(ctx, e.answeredByOwner)
 }
 
 // answeredByOwner returns an error unless the owner answers all clients.
@@ -163,17 +163,6 @@ func (e *entry) awaitReady(ctx context.Context, rank int) error {
 	return lab.Await(ctx, func() error { return e.peer.ready(e, e.daemons[rank].current(), rank) })
 }
 
-// daemonOf returns the current process on the host of this name, or else the old
-// owner's.
-func (e *entry) daemonOf(name string) *lab.Process {
-	for i, h := range e.hosts {
-		if h.Name == name {
-			return e.daemons[i].current()
-		}
-	}
-	return e.old
-}
-
 // end stops everything that was started. It goes on after an error.
 func (e *entry) end() error {
 	if e.clients != nil {
@@ -182,16 +171,13 @@ func (e *entry) end() error {
 	if e.wire != nil {
 		e.wire.Stop()
 	}
-	errs := make([]error, len(e.daemons), len(e.daemons)+2)
+	errs := make([]error, len(e.daemons), len(e.daemons)+1)
 	var ended sync.WaitGroup
 	for i, d := range e.daemons {
 		ended.Go(func() { errs[i] = d.end() })
 	}
 	ended.Wait()
-	if e.web != nil {
-		errs = append(errs, e.web.end())
-	}
-	return errors.Join(append(errs, e.keepLogs())...)
+	return errors.Join(append(errs, e.keepLogs(e.id(), e.daemons))...)
 }
 
 // clear removes the addresses from every host that still has them.
@@ -219,27 +205,4 @@ func (e *entry) boundOn(ctx context.Context, h *lab.Host) (bound []netip.Addr, e
 		}
 	}
 	return bound, err
-}
-
-// keepLogs writes the daemons' output to files, if logs are to be kept.
-func (e *entry) keepLogs() error {
-	if !e.keepsLogs {
-		return nil
-	}
-	var errs []error
-	for _, d := range e.daemons {
-		name := filepath.Join(d.host.Dir, e.id()+".log")
-		errs = append(errs, os.WriteFile(name, []byte(d.output()), 0o644))
-	}
-	return errors.Join(errs...)
-}
-
-// dump reports the end of the daemons' output, for an entry that failed.
-func (e *entry) dump() {
-	const tail = 15
-	for _, d := range e.daemons {
-		lines := strings.Split(strings.TrimSpace(d.output()), "\n")
-		lines = lines[max(0, len(lines)-tail):]
-		e.logf("    last output of %s on %s:\n      %s", e.peer.name(), d.host.Name, strings.Join(lines, "\n      "))
-	}
 }

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -65,52 +63,34 @@ type framesRow struct {
 	rate func(*frameRates) int
 }
 
+func (r framesRow) String() string { return r.name }
+
 // framesTable returns the table of the frames a second.
-func (w worldResults) framesTable() string {
-	singles := slices.DeleteFunc(scenarios(w.world), func(sc scenario) bool { return !single(sc) })
-	alone := slices.DeleteFunc(slices.Clone(singles), func(sc scenario) bool { return sc.group })
+func (rs results) framesTable() string {
+	single := slices.DeleteFunc(slices.Clone(scenarios), func(sc scenario) bool { return sc.group || sc.many })
 	rows := []framesRow{
-		{"start", alone, func(r *frameRates) int { return r.start }},
-		{"idle", alone, func(r *frameRates) int { return r.idle }},
-		{"idle, pings", alone, func(r *frameRates) int { return r.idlePings }},
+		{"start", single, func(r *frameRates) int { return r.start }},
+		{"idle", single, func(r *frameRates) int { return r.idle }},
+		{"idle, pings", single, func(r *frameRates) int { return r.idlePings }},
 	}
-	for _, sc := range singles {
+	for _, sc := range scenarios {
 		rows = append(rows, framesRow{sc.name, []scenario{sc}, func(r *frameRates) int { return r.failure }})
 	}
-	columns := slices.DeleteFunc(peers(), func(p peer) bool { return w.framesCell(p, rows[0]) == notApplicable })
-	if len(columns) == 0 {
-		return ""
-	}
-	var b strings.Builder
-	b.WriteString("| |")
-	for _, p := range columns {
-		fmt.Fprintf(&b, " %s |", p.name())
-	}
-	b.WriteString("\n|" + strings.Repeat(" --- |", 1+len(columns)) + "\n")
-	for _, row := range rows {
-		var cells []string
-		for _, p := range columns {
-			cells = append(cells, w.framesCell(p, row))
-		}
-		if slices.ContainsFunc(cells, func(cell string) bool { return cell != notApplicable }) {
-			fmt.Fprintf(&b, "| %s | %s |\n", row.name, strings.Join(cells, " | "))
-		}
-	}
-	return b.String()
+	return grid(rows, peers, rs.framesCell)
 }
 
 // framesCell returns the highest rate of a row in all runs of a peer.
-func (w worldResults) framesCell(p peer, row framesRow) string {
+func (rs results) framesCell(row framesRow, p peer) string {
 	var rates []int
 	for _, sc := range row.of {
-		for _, r := range w.of(p, sc.name) {
+		for _, r := range rs.of(p, sc.name) {
 			if r.frames != nil {
 				rates = append(rates, row.rate(r.frames))
 			}
 		}
 	}
 	if len(rates) == 0 {
-		return notApplicable
+		return notMeasured
 	}
 	return strconv.Itoa(slices.Max(rates))
 }

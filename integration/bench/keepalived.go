@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"time"
@@ -13,31 +14,47 @@ import (
 // for all else.
 type keepalived struct{ advert time.Duration }
 
-func (k keepalived) name() string          { return fmt.Sprintf("keepalived %v", k.advert) }
-func (keepalived) needsConsul() bool       { return false }
-func (keepalived) killsAll() bool          { return true }
-func (keepalived) oldKeepsAnswering() bool { return false }
-func (keepalived) elects() bool            { return true }
-func (keepalived) lockKey(*entry) string   { return "" }
+func (k keepalived) name() string    { return fmt.Sprintf("keepalived %v", k.advert) }
+func (keepalived) needsConsul() bool { return false }
+func (keepalived) killsAll() bool    { return true }
+func (keepalived) elects() bool      { return true }
 
 func (k keepalived) command(e *entry, h *lab.Host, rank int) (lab.Command, error) {
-	file, err := h.WriteFile(filepath.Join(e.id(), "keepalived.conf"), []byte(k.config(e, h, rank)))
+	return k.daemon(e.bench, h, e.id(), k.config(h, rank, e.number, e.addrs))
+}
+
+func (k keepalived) serve(b *bench, h *lab.Host, rank int, addrs []netip.Addr) (lab.Command, error) {
+	return k.daemon(b, h, "scale", k.config(h, rank, 0, addrs))
+}
+
+// daemon writes a configuration to a directory of this name, and returns how to run it.
+func (keepalived) daemon(b *bench, h *lab.Host, name, config string) (lab.Command, error) {
+	file, err := h.WriteFile(filepath.Join(name, "keepalived.conf"), []byte(config))
 	dir := filepath.Dir(file)
 	return lab.Command{Args: []string{
-		e.programs.keepalived, "-n", "-l", "-D", "-f", file,
+		b.programs.keepalived, "-n", "-l", "-D", "-f", file,
 		"-p", filepath.Join(dir, "keepalived.pid"), "-r", filepath.Join(dir, "vrrp.pid"),
 	}}, err
 }
 
 // config returns the configuration, as an administrator writes it. An interval of less
-// than a second needs version 3 of the protocol.
-func (k keepalived) config(e *entry, h *lab.Host, rank int) string {
+// than a second needs version 3 of the protocol. An advert has room for 255 addresses, so
+// it names only the first.
+func (k keepalived) config(h *lab.Host, rank, number int, addrs []netip.Addr) string {
 	state, version := "BACKUP", 2
 	if rank == 0 {
 		state = "MASTER"
 	}
 	if k.advert < time.Second {
 		version = 3
+	}
+	var excluded string
+	if len(addrs) > 1 {
+		excluded = "\tvirtual_ipaddress_excluded {\n"
+		for _, addr := range addrs[1:] {
+			excluded += fmt.Sprintf("\t\t%s/32 dev eth0\n", addr)
+		}
+		excluded += "\t}\n"
 	}
 	return fmt.Sprintf(`global_defs {
 	router_id %s
@@ -52,8 +69,8 @@ vrrp_instance bench {
 	virtual_ipaddress {
 		%s/32 dev eth0
 	}
-}
-`, h.Name, version, state, 51+e.number, []int{150, 100, 50}[rank], k.advert.Seconds(), e.addr)
+%s}
+`, h.Name, version, state, 51+number, []int{150, 100, 50}[rank], k.advert.Seconds(), addrs[0], excluded)
 }
 
 // ready looks for the state in the log.

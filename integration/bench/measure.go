@@ -13,21 +13,18 @@ type result struct {
 	err   error // it could not be measured, and no other field counts
 	owner string
 
-	gaps   []time.Duration // each client's longest since the failure
-	gap    time.Duration   // the longest of all
-	lost   int             // requests in that gap
-	open   bool            // the gap had not ended when the repetition ended
-	double time.Duration   // with two owners
-	left   bool            // the old host still has the address
-	frames *frameRates     // nil if the peer has shared the ports with others
+	clients int           // one for each address
+	gap     time.Duration // the longest of any client since the failure
+	lost    int           // requests in that gap
+	open    bool          // the gap had not ended when the repetition ended
+	double  time.Duration // with two owners
+	left    bool          // the old host still has the address
+	frames  *frameRates   // nil if the peer has shared the ports with others
 
 	next      string        // the host that answered the client then, "" if no other did
 	takenOver time.Duration // from the failure to that answer, for the last address
 
 	reaction time.Duration // consul-vip: from a foreign frame until the address was unbound
-	handover handover      // consul-vip
-	phases   phases        // consul-vip
-	web      webLoad       // of the scenarios with a web server
 }
 
 // String returns the result in one line.
@@ -52,21 +49,7 @@ func (r result) String() string {
 	if r.reaction > 0 {
 		text += fmt.Sprintf("; unbound after %s ms", ms(r.reaction))
 	}
-	if h := r.handover; h.transferred > 0 {
-		text += fmt.Sprintf("; %s", h)
-	}
-	if len(r.phases) > 0 {
-		text += fmt.Sprintf("; %s", r.phases)
-	}
-	if r.web.Requests > 0 {
-		text += fmt.Sprintf("; %s", r.web)
-	}
 	return text
-}
-
-func (h handover) String() string {
-	return fmt.Sprintf("transferred %s, released %s, successor acquired %s, active %s ms",
-		ms(h.transferred), ms(h.released), ms(h.acquired), ms(h.active))
 }
 
 // key is a cell of the tables: a peer and a failure.
@@ -116,29 +99,29 @@ func doublesAfter(doubles []lab.Double, failure time.Time) int {
 	return n
 }
 
-// spread is the median of several durations, the worst that nine of ten keep to, and the
-// greatest.
-type spread struct{ median, worst, max time.Duration }
+// median returns the median of at least one value. That of an even number is the mean of
+// the two in the middle.
+func median[T time.Duration | float64](values []T) T {
+	values = slices.Sorted(slices.Values(values))
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+}
 
-// spreadOf returns the spread of a value of each repetition.
-func spreadOf(cell []result, value func(result) time.Duration) spread {
+// spread returns "median / maximum" of at least one value, or one figure if both read the same.
+func spread[T time.Duration | float64](values []T, format func(T) string) string {
+	middle, most := format(median(values)), format(slices.Max(values))
+	if middle == most {
+		return middle
+	}
+	return middle + " / " + most
+}
+
+// spreadOf returns the spread of a value of each repetition, in milliseconds.
+func spreadOf(cell []result, value func(result) time.Duration) string {
 	var values []time.Duration
 	for _, r := range cell {
 		values = append(values, value(r))
 	}
-	return spreadOfAll(values)
-}
-
-// spreadOfAll returns the spread of at least one value. The median of an even number is
-// the mean of the two in the middle.
-func spreadOfAll(values []time.Duration) spread {
-	values = slices.Sorted(slices.Values(values))
-	n := len(values)
-	return spread{
-		median: (values[(n-1)/2] + values[n/2]) / 2,
-		worst:  values[(9*n+9)/10-1], // with less than ten, the greatest
-		max:    values[n-1],
-	}
+	return spread(values, ms)
 }
 
 func gapOf(r result) time.Duration       { return r.gap }

@@ -20,27 +20,15 @@ func gaps(values ...int) []result {
 }
 
 func TestSpread(t *testing.T) {
-	for name, tt := range map[string]struct {
-		values []int
-		want   spread
-	}{
-		"one":       {[]int{7}, spread{7 * time.Millisecond, 7 * time.Millisecond, 7 * time.Millisecond}},
-		"odd":       {[]int{9, 1, 2}, spread{2 * time.Millisecond, 9 * time.Millisecond, 9 * time.Millisecond}},
-		"even":      {[]int{4, 1, 9, 3}, spread{3500 * time.Microsecond, 9 * time.Millisecond, 9 * time.Millisecond}},
-		"all equal": {[]int{5, 5, 5, 5, 5}, spread{5 * time.Millisecond, 5 * time.Millisecond, 5 * time.Millisecond}},
-		"ten":       {[]int{10, 1, 2, 3, 4, 5, 6, 7, 8, 9}, spread{5500 * time.Microsecond, 9 * time.Millisecond, 10 * time.Millisecond}},
-		"eleven":    {[]int{11, 10, 1, 2, 3, 4, 5, 6, 7, 8, 9}, spread{6 * time.Millisecond, 10 * time.Millisecond, 11 * time.Millisecond}},
+	for want, values := range map[string][]int{
+		"7.0":       {7},
+		"2.0 / 9.0": {9, 1, 2},
+		"3.5 / 9.0": {4, 1, 9, 3},
+		"5.0":       {5, 5, 5},
 	} {
-		t.Run(name, func(t *testing.T) {
-			require.Equal(t, tt.want, spreadOf(gaps(tt.values...), gapOf))
-		})
+		require.Equal(t, want, spreadOf(gaps(values...), gapOf))
 	}
-}
-
-func TestSpreadLeavesTheOrderOfTheResults(t *testing.T) {
-	cell := gaps(3, 1, 2)
-	spreadOf(cell, gapOf)
-	require.Equal(t, gaps(3, 1, 2), cell)
+	require.Equal(t, "20", spread([]time.Duration{20 * time.Millisecond, 20100 * time.Microsecond}, ms), "both read the same")
 }
 
 func TestMilliseconds(t *testing.T) {
@@ -91,18 +79,12 @@ func TestFailed(t *testing.T) {
 func TestResultInOneLine(t *testing.T) {
 	r := result{
 		owner: "h1", next: "h2", takenOver: 7 * time.Millisecond, gap: 680 * time.Microsecond, lost: 1,
-		handover: handover{5 * time.Millisecond, 6 * time.Millisecond, 4 * time.Millisecond, 7 * time.Millisecond},
 	}
-	require.Equal(t, "from h1 to h2 after 7.0 ms; longest gap 0.68 ms (1 lost), two owners 0 ms; "+
-		"transferred 5.0, released 6.0, successor acquired 4.0, active 7.0 ms", r.String())
+	require.Equal(t, "from h1 to h2 after 7.0 ms; longest gap 0.68 ms (1 lost), two owners 0 ms", r.String())
 	r = result{owner: "h1", gap: 40 * time.Second, lost: 40000, open: true, left: true, reaction: 540 * time.Microsecond}
 	require.Equal(t, "stays on h1; longest gap 40000 ms (40000 lost), two owners 0 ms; no answer at the end; "+
 		"the address is still on h1; unbound after 0.54 ms", r.String())
 	require.Equal(t, "FAILED: broken", result{err: errors.New("broken")}.String())
-	r = result{owner: "h1", next: "h3", takenOver: time.Second, gap: time.Second,
-		phases: phases{"prove": 4 * time.Millisecond, "detect": 200 * time.Millisecond}, web: webLoad{Requests: 9, Errors: 1, Slowest: 3500}}
-	require.Equal(t, "from h1 to h3 after 1000 ms; longest gap 1000 ms (0 lost), two owners 0 ms; detect 200, prove 4.0 ms; "+
-		"9 requests, 1 errors, slowest 3.5 ms", r.String())
 }
 
 // TestAddSeveralAddresses has the longest gap and the latest takeover of all addresses
@@ -121,8 +103,8 @@ func TestAddSeveralAddresses(t *testing.T) {
 	r.add(seen("h3", 5, 50), false, owner, failure)
 	r.add(seen("h2", 30, 60), false, owner, failure)
 	require.Equal(t, result{
-		gaps: []time.Duration{29 * time.Millisecond, 45 * time.Millisecond, 30 * time.Millisecond},
-		gap:  45 * time.Millisecond, lost: 45, next: "h2", takenOver: 60 * time.Millisecond,
+		clients: 3,
+		gap:     45 * time.Millisecond, lost: 45, next: "h2", takenOver: 60 * time.Millisecond,
 	}, r)
 	r.add(lab.Report{Gaps: []lab.Gap{{From: at(1), To: at(90), Lost: 89}}}, true, owner, failure)
 	require.Empty(t, r.next, "not all were taken over")

@@ -15,9 +15,6 @@ type peer interface {
 	// killsAll reports whether SIGKILL goes to all its processes on the host, and not
 	// to the daemon alone.
 	killsAll() bool
-	// oldKeepsAnswering reports whether, after SIGKILL or SIGSTOP, it takes most of a
-	// minute until another host takes over.
-	oldKeepsAnswering() bool
 	// elects reports whether the rank decides which host is the owner, so that all
 	// hosts may start at once. Otherwise the host that starts first is the owner.
 	elects() bool
@@ -27,17 +24,7 @@ type peer interface {
 	// ready returns an error unless the process is in the state that it must have
 	// before the failure.
 	ready(e *entry, p *lab.Process, rank int) error
-	// lockKey is the key of the lock in Consul, if it needs Consul.
-	lockKey(e *entry) string
 }
-
-// quickCheck is consul-vip with a host check that finds a dead host sooner. It is
-// measured where a host fails.
-var quickCheck = consulVIP{hostCheck: `interval = "10ms"  misses = 5`}
-
-// quickestCheck is consul-vip with the shortest host check that the configuration allows. It is
-// measured where a host dies.
-var quickestCheck = consulVIP{hostCheck: `interval = "5ms"  misses = 3`}
 
 // The release that this version is compared with.
 const (
@@ -45,30 +32,16 @@ const (
 	releaseCommit  = "6525974"
 )
 
-// lastRelease is that release with its defaults.
-var lastRelease = consulVIP{release: true}
+var (
+	standard    = consulVIP{}
+	quickCheck  = consulVIP{hostCheck: `interval = "5ms"  misses = 3`} // the shortest that the configuration allows
+	keeping     = consulVIP{keep: true}
+	overIPv6    = consulVIP{ipv6: true}
+	lastRelease = consulVIP{release: true}
 
-// overIPv6 is consul-vip with IPv6 addresses.
-var overIPv6 = consulVIP{ipv6: true}
+	defaultVRRP = keepalived{advert: time.Second}
+	fastestVRRP = keepalived{advert: 10 * time.Millisecond}
+)
 
-// keeping is consul-vip with on_outage = "keep". It is measured where Consul does not answer.
-var keeping = consulVIP{keep: true}
-
-// variants are the configurations of consul-vip in the order of the tables.
-var variants = []consulVIP{{}, quickCheck, quickestCheck, keeping, overIPv6, lastRelease}
-
-// peers returns all of them in the order of the tables.
-func peers() []peer {
-	return []peer{
-		consulVIP{},
-		quickCheck,
-		quickestCheck,
-		keeping,
-		overIPv6,
-		lastRelease,
-		keepalived{advert: time.Second},
-		keepalived{advert: 100 * time.Millisecond},
-		keepalived{advert: 10 * time.Millisecond},
-		consulLock{},
-	}
-}
+// peers are all of them, in the order of the tables.
+var peers = []peer{standard, quickCheck, keeping, overIPv6, lastRelease, defaultVRRP, fastestVRRP, consulLock{}}

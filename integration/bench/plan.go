@@ -4,112 +4,134 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
-
-	"github.com/consul-vip/consul-vip/integration/lab"
+	"sync"
 )
 
-// leaderTries is how often a repetition is tried if Consul elects another leader
-// meanwhile.
-const leaderTries = 3
+const (
+	// leaderTries is how often a repetition is tried if Consul elects another leader meanwhile.
+	leaderTries = 3
+	// slowLabs is how many slow items run at a time. They mostly wait, so two cores are enough.
+	slowLabs = 3
+)
 
-// item is a part of the plan: the repetitions of a failure with some peers. Each has the
-// peers that run side by side in it.
+// lineup is the peers that run side by side in a trial, and how often they do.
+type lineup struct {
+	together []peer
+	runs     func(n int) int // n is that of the command line
+	slow     bool            // a trial takes half a minute or more
+}
+
+func often(p ...peer) lineup { return lineup{together: p, runs: func(n int) int { return n }} }
+func some(p ...peer) lineup  { return lineup{together: p, runs: func(n int) int { return (n + 1) / 2 }} }
+func once(p ...peer) lineup  { return lineup{together: p, runs: func(int) int { return 1 }} }
+func slow(p ...peer) lineup  { return lineup{together: p, runs: once().runs, slow: true} }
+
+// item is a part of the plan: trials of a failure that run one after the other in one lab.
+// Each has the peers that run side by side in it.
 type item struct {
 	scenario scenario
 	trials   [][]peer
 }
 
-// repetitions returns how often a peer is measured: consul-vip as often as the command
-// line says, the others half as often, and each half as often again with a web server,
-// where the requests of one repetition are thousands. An outage of a minute is measured a tenth as often.
-func (o options) repetitions(p peer, sc scenario) int {
-	n := o.n
-	if _, ours := p.(consulVIP); !ours {
-		n = (n + 1) / 2
-	}
-	if sc.web {
-		n = (n + 1) / 2
-	}
-	if sc.name == consulDown {
-		n = (n + 9) / 10
-	}
-	return n
+// selects reports whether the command line names a measurement of a peer.
+func (o options) selects(p peer, name string) bool {
+	return o.only.MatchString(key{p.name(), name}.String())
 }
 
-// plan returns what is to be run in a world. Takeovers within milliseconds are measured
-// alone. Takeovers within seconds do not disturb each other and run side by side, which
-// saves time, and so does it to measure peers without Consul in the first world only.
-func plan(o options, w lab.World) []item {
-	var items []item
-	for _, sc := range scenarios(w) {
-		for _, together := range groups(sc) {
-			together = slices.DeleteFunc(together, func(p peer) bool {
-				return !sc.applies(p) || o.adopts(p, w) || !o.only.MatchString(key{p.name(), sc.name}.String())
-			})
-			if trials := o.trials(sc, together); len(trials) > 0 {
-				items = append(items, item{sc, trials})
+// plan returns the items that need the machine to themselves, and the slow ones.
+func (o options) plan() (alone, slow []item) {
+	for _, sc := range scenarios {
+		var quick [][]peer
+		for _, l := range sc.lineups {
+			together := slices.DeleteFunc(slices.Clone(l.together), func(p peer) bool { return !o.selects(p, sc.name) })
+			switch trials := slices.Repeat([][]peer{together}, l.runs(o.n)); {
+			case len(together) == 0:
+			case l.slow:
+				slow = append(slow, item{sc, trials})
+			default:
+				quick = append(quick, trials...)
 			}
 		}
-	}
-	return items
-}
-
-// measures reports whether the command line names any failure of a peer.
-func (o options) measures(p peer) bool {
-	return slices.ContainsFunc(scenarios(lab.ServersOnHosts), func(sc scenario) bool { return o.only.MatchString(key{p.name(), sc.name}.String()) })
-}
-
-// adopts reports whether a world has the results of a peer from the first one.
-func (o options) adopts(p peer, w lab.World) bool { return w != o.worlds[0] && !p.needsConsul() }
-
-// trials returns the peers of each repetition of a group.
-func (o options) trials(sc scenario, together []peer) (trials [][]peer) {
-	if len(together) == 1 && sc.sideBySide(together[0]) {
-		return [][]peer{slices.Repeat(together, o.repetitions(together[0], sc))}
-	}
-	for n := 0; ; n++ {
-		left := slices.DeleteFunc(slices.Clone(together), func(p peer) bool { return n >= o.repetitions(p, sc) })
-		if len(left) == 0 {
-			return trials
+		if len(quick) > 0 {
+			alone = append(alone, item{sc, quick})
 		}
-		trials = append(trials, left)
 	}
+	return alone, slow
 }
 
-// groups returns the peers of a failure in groups that run side by side.
-func groups(sc scenario) [][]peer {
-	slow, medium, fast := keepalived{time.Second}, keepalived{100 * time.Millisecond}, keepalived{10 * time.Millisecond}
-	switch {
-	case sc.name == plannedStop || sc.web:
-		return [][]peer{{consulVIP{}}, {overIPv6}, {lastRelease}, {slow}, {medium}, {fast}, {consulLock{}}}
-	case sc.ofHost:
-		return [][]peer{{consulVIP{}}, {quickCheck}, {quickestCheck}, {keeping}, {overIPv6}, {lastRelease}, {slow, medium, consulLock{}}, {fast}}
-	}
-	return [][]peer{{consulVIP{}}, {keeping}, {overIPv6}, {lastRelease}, {slow, medium}, {fast}, {consulLock{}}}
-}
-
-// runAll runs the plan. After an interrupt it returns the results so far.
-func (b *benchLab) runAll(ctx context.Context, items []item) results {
-	all := make(results)
-	for number, i := range items {
-		for repetition, together := range i.trials {
-			if ctx.Err() != nil {
-				return all
-			}
-			b.logf("%d of %d: %s, %d of %d", number+1, len(items), i.scenario.name, repetition+1, len(i.trials))
-			found := b.runTrial(ctx, i.scenario, together, repetition)
-			if ctx.Err() != nil {
-				return all
-			}
-			for n, r := range found {
-				k := key{together[n].name(), i.scenario.name}
-				b.logf("    %s: %s", k.peer, r)
-				all[k] = append(all[k], r)
-			}
+// measured returns the peers of which the command line names any measurement.
+func (o options) measured() map[peer]bool {
+	found := make(map[peer]bool)
+	alone, slow := o.plan()
+	for _, i := range append(alone, slow...) {
+		for _, p := range slices.Concat(i.trials...) {
+			found[p] = true
 		}
+	}
+	for _, r := range o.scalePlan() {
+		found[r.peer] = true
+	}
+	if o.selects(standard, poolsName) {
+		found[standard] = true
+	}
+	return found
+}
+
+// measureFailures runs the plan. The slow items come first, because each is the only run of its cells.
+func (b *bench) measureFailures(ctx context.Context) results {
+	var (
+		mu      sync.Mutex // guards all
+		all     = make(results)
+		running sync.WaitGroup
+		labs    = make(chan struct{}, slowLabs) // a semaphore
+	)
+	record := func(k key, r result) {
+		b.logf("    %s: %s", k, r)
+		mu.Lock()
+		defer mu.Unlock()
+		all[k] = append(all[k], r)
+	}
+	alone, slow := b.plan()
+	for _, i := range slow {
+		labs <- struct{}{}
+		running.Go(func() {
+			b.runItem(ctx, i, record)
+			<-labs
+		})
+	}
+	running.Wait()
+	for _, i := range alone {
+		b.runItem(ctx, i, record)
 	}
 	return all
+}
+
+// runItem runs the trials of an item and records a result for each peer of each. After a trial
+// that failed, it goes on in a new lab.
+func (b *bench) runItem(ctx context.Context, i item, record func(key, result)) {
+	next := 0
+	finish := func(found []result) {
+		for n, p := range i.trials[next] {
+			record(key{p.name(), i.scenario.name}, found[n])
+		}
+		next++
+	}
+	for next < len(i.trials) {
+		first := next
+		err := b.inLab(ctx, i.scenario.world(), i.scenario.name, func(l *benchLab) error {
+			for sound := true; sound && next < len(i.trials); {
+				found := l.runTrial(ctx, i.scenario, i.trials[next], next)
+				sound = len(measured(found)) == len(found)
+				finish(found)
+			}
+			return nil
+		})
+		if next == first { // the lab has not started
+			finish(slices.Repeat([]result{{err: err}}, len(i.trials[next])))
+		} else if err != nil {
+			b.logf("    closing the lab: %v", err)
+		}
+	}
 }
 
 // runTrial runs one repetition, again if Consul has elected another leader meanwhile.

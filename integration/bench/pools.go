@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -16,20 +15,23 @@ import (
 )
 
 const (
-	// poolsKey is how -only names the measurement.
-	poolsKey = "consul-vip/pools"
+	// poolsName is how -only names the measurement.
+	poolsName = "pools"
 	// poolServices is the number of services on the host, each with a tag and a check.
 	poolServices = 500
 	// poolLatecomers is how many of them become healthy one by one, after the others have their addresses.
-	poolLatecomers = 10
-	// poolRest lets the first announcements end, and poolWatch is how long the CPU is measured then.
-	poolRest, poolWatch = 10 * time.Second, 30 * time.Second
+	poolLatecomers = 5
+	// poolIdle is how long the CPU is measured, after calmTime: one round of announcements.
+	poolIdle = 10 * time.Second
+	// poolTimeout is how long the whole measurement may take.
+	poolTimeout = 3 * time.Minute
 )
 
 // poolCosts are what the same addresses cost in vip blocks and from a pool.
 type poolCosts struct {
 	blocks, pool []float64       // percent of a core: of the instance, and of its Consul agent
 	waits        []time.Duration // from a service's health until its address is bound
+	failed       int             // 1 if it could not be measured
 }
 
 // poolTrial is one host with many services.
@@ -41,13 +43,27 @@ type poolTrial struct {
 }
 
 // measurePools measures one instance that owns all addresses. The services are registered in both cases.
-func (b *benchLab) measurePools(ctx context.Context) (_ poolCosts, err error) {
-	t := &poolTrial{benchLab: b, agent: b.Cluster.Of(b.Servers[0]), addrs: scaleAddrs(poolServices)}
-	defer func() {
-		for _, addr := range t.addrs {
-			err = errors.Join(err, t.agent.API.Agent().ServiceDeregister(addr.String()))
-		}
-	}()
+func (b *bench) measurePools(ctx context.Context) poolCosts {
+	if !b.selects(standard, poolsName) {
+		return poolCosts{}
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, poolTimeout, errNotDone)
+	defer cancel()
+	t := &poolTrial{addrs: scaleAddrs(poolServices)}
+	err := b.inLab(ctx, lab.Clients, poolsName, func(l *benchLab) error {
+		t.benchLab, t.agent = l, l.Cluster.Of(l.Servers[0])
+		return t.measure(ctx)
+	})
+	if err != nil {
+		b.logf("    FAILED: %v", err)
+		return poolCosts{failed: 1}
+	}
+	b.logf("    %+v", t.poolCosts)
+	return t.poolCosts
+}
+
+// measure registers the services, and runs an instance with a pool and then one with blocks.
+func (t *poolTrial) measure(ctx context.Context) (err error) {
 	for i, addr := range t.addrs {
 		check := &api.AgentServiceCheck{CheckID: addr.String(), TTL: "1h", Status: api.HealthPassing}
 		if i < poolLatecomers {
@@ -56,20 +72,19 @@ func (b *benchLab) measurePools(ctx context.Context) (_ poolCosts, err error) {
 		if err := t.agent.API.Agent().ServiceRegister(&api.AgentServiceRegistration{
 			ID: addr.String(), Name: fmt.Sprint("web-", i), Tags: []string{"consul-vip.address=" + addr.String()}, Check: check,
 		}); err != nil {
-			return poolCosts{}, err
+			return err
 		}
 	}
 	pool := fmt.Sprintf("log_json = true\npool \"all\" { addresses = [\"%s-%s\"] }\n", t.addrs[0], t.addrs[poolServices-1])
 	if t.pool, err = t.run(ctx, pool, t.addrs[:poolLatecomers]); err == nil {
 		t.blocks, err = t.run(ctx, scaleHCL(t.addrs), nil)
 	}
-	b.logf("pools: %+v", t.poolCosts)
-	return t.poolCosts, err
+	return err
 }
 
 // run runs an instance, heals the latecomers, and returns the CPU that is used at rest.
 func (t *poolTrial) run(ctx context.Context, hcl string, latecomers []netip.Addr) ([]float64, error) {
-	p, err := t.StartAgent(t.agent.Host, "pools.hcl", "consul { prefix = \"pools\" }\n"+hcl)
+	p, err := t.StartAgent(t.agent.Host, "pools.hcl", hcl)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +92,7 @@ func (t *poolTrial) run(ctx context.Context, hcl string, latecomers []netip.Addr
 		_ = p.Signal(syscall.SIGTERM)
 		_, _ = p.Wait(ctx)
 	}()
-	if err := lab.Await(ctx, func() error { return allActive(p, poolServices-len(latecomers)) }); err != nil {
+	if _, err := awaitBound(ctx, time.Time{}, t.addrs[len(latecomers):], p); err != nil {
 		return nil, err
 	}
 	for i, addr := range latecomers {
@@ -85,10 +100,10 @@ func (t *poolTrial) run(ctx context.Context, hcl string, latecomers []netip.Addr
 			return nil, err
 		}
 	}
-	if err := lab.Sleep(ctx, poolRest); err != nil {
+	if err := lab.Sleep(ctx, calmTime); err != nil {
 		return nil, err
 	}
-	return cpuDuring(func() error { return lab.Sleep(ctx, poolWatch) }, p, t.agent)
+	return cpuDuring(ctx, poolIdle, []int{p.PID()}, []int{t.agent.PID()})
 }
 
 // heal makes a service healthy after a pause, which shifts that against the polls, and waits for its address.
@@ -101,8 +116,8 @@ func (t *poolTrial) heal(ctx context.Context, addr netip.Addr, pause time.Durati
 		return err
 	}
 	err := lab.Await(ctx, func() error {
-		owns, err := t.agent.Host.Owns(ctx, addr)
-		if err == nil && !owns {
+		bound, err := t.agent.Host.Bound()
+		if err == nil && !slices.Contains(bound, addr) {
 			err = fmt.Errorf("%s is not bound", addr)
 		}
 		return err
@@ -113,24 +128,24 @@ func (t *poolTrial) heal(ctx context.Context, addr netip.Addr, pause time.Durati
 
 // section returns the section of the page.
 func (c poolCosts) section() string {
+	if c.failed > 0 {
+		return poolsTitle + "The measurement failed.\n"
+	}
 	if len(c.blocks) == 0 {
 		return ""
 	}
-	waits := slices.Sorted(slices.Values(c.waits))
 	var b strings.Builder
-	fmt.Fprintf(&b, poolsText, poolServices, poolWatch/time.Second)
+	fmt.Fprintf(&b, poolsText, poolServices, poolIdle/time.Second)
 	for i, name := range []string{"consul-vip", "its Consul agent"} {
 		fmt.Fprintf(&b, "| CPU of %s | %.2f %% of a core | %.2f %% |\n", name, c.blocks[i], c.pool[i])
 	}
-	fmt.Fprintf(&b, "| from healthy to bound, %d services | | %.0f ms, at most %.0f ms |\n",
-		len(waits), inMilliseconds(waits[len(waits)/2]), inMilliseconds(waits[len(waits)-1]))
+	fmt.Fprintf(&b, "| from healthy to bound, ms | %s | %s (%d) |\n", notMeasured, spread(c.waits, ms), len(c.waits))
 	return b.String()
 }
 
-const poolsText = `
-## Cost of a pool
+const poolsTitle = "\n## Cost of a pool\n\n"
 
-One host has %d services, each with a tag and a check, and owns their addresses. The CPU is measured for %d s at rest.
+const poolsText = poolsTitle + `One host has %d services, each with a tag and a check, and owns their addresses. The CPU is measured once, for %d s at rest.
 
 | | in vip blocks | from a pool |
 | --- | --- | --- |

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,8 +19,6 @@ import (
 type programs struct {
 	keepalived string
 	arping     string
-	nginx      string
-	wrk        string
 	release    string // of consul-vip, if it is measured
 }
 
@@ -36,8 +33,6 @@ func findPrograms() (programs, error) {
 	}{
 		{&p.keepalived, "keepalived", "keepalived"},
 		{&p.arping, "arping", "iputils-arping"},
-		{&p.nginx, "nginx", "nginx-light"},
-		{&p.wrk, "wrk", "wrk"},
 	} {
 		if *need.path = find(need.name); *need.path == "" {
 			missing = append(missing, need.debs)
@@ -80,7 +75,7 @@ func find(name string) string {
 
 // machine describes the machine and the programs that were measured.
 type machine struct {
-	consulVIP, consul, keepalived, nginx, wrk, goVersion, kernel string
+	consulVIP, consul, keepalived, goVersion, kernel string
 
 	cores    int
 	memoryGB int
@@ -97,12 +92,9 @@ func describe(ctx context.Context, provided lab.Programs, p programs) (machine, 
 		{&m.consulVIP, []string{provided.ConsulVIP, "version"}},
 		{&m.consul, []string{provided.Consul, "version"}},
 		{&m.keepalived, []string{p.keepalived, "--version"}},
-		{&m.nginx, []string{p.nginx, "-v"}},
-		{&m.wrk, []string{p.wrk, "-v"}},
 	} {
 		out, err := exec.CommandContext(ctx, program.args[0], program.args[1:]...).CombinedOutput()
-		var exit *exec.ExitError
-		if err != nil && !errors.As(err, &exit) { // wrk fails when it has printed its version
+		if err != nil {
 			return m, fmt.Errorf("%q: %w", program.args, err)
 		}
 		*program.version, _, _ = strings.Cut(strings.TrimSpace(string(out)), "\n")

@@ -5,8 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -15,107 +14,108 @@ import (
 )
 
 const (
-	// scaleKey is how -only names the measurement; the number of addresses follows.
-	scaleKey = "consul-vip/scale"
-	// scaleRuns is how often each number of addresses is measured.
-	scaleRuns = 3
+	// scaleFile is the name of the configuration of consul-vip.
+	scaleFile = "scale.hcl"
 	// scaleSample is how many of the addresses that move have a client.
 	scaleSample = 100
-	// calmTime is how long the addresses are up before idle processes are measured: the first
-	// announcements are over then.
-	calmTime = 15 * time.Second
-	// scaleIdle is how long the CPU time of idle processes is measured.
+	// announcedTime is how long the addresses are up before a stop: the first announcements are over then.
+	announcedTime = 5 * time.Second
+	// calmTime is the same before idle processes are measured.
+	calmTime = 10 * time.Second
+	// scaleIdle is how long their CPU time is measured: two rounds of announcements.
 	scaleIdle = 20 * time.Second
 	// scaleTimeout is how long any of the steps may take.
-	scaleTimeout = 3 * time.Minute
+	scaleTimeout = 90 * time.Second
 )
 
-// scaleSizes are the numbers of addresses.
-var scaleSizes = []int{1000, 5000}
-
-// scaleResult is what one run with many addresses has shown.
-type scaleResult struct {
-	up         time.Duration // all instances start at once: until the last address is bound
-	stopped    time.Duration // an owner gets SIGTERM: until the last of its addresses is bound elsewhere
-	stoppedGap time.Duration // meanwhile, the longest gap of a client
-	died       time.Duration // an owner's host dies: the same
-	reload     time.Duration // SIGHUP adds an address: until the agent has taken it up
-
-	memory float64 // megabytes, of the instance that needs most
-	cpu    float64 // percent of a core, of the idle instance that needs most
-	leader float64 // percent of a core that Consul's leader needs more than without consul-vip
+// scaleStep is something that is done to a cluster, and the figures that it yields.
+type scaleStep struct {
+	do      func(*scaleTrial, context.Context) error
+	figures []figure
 }
 
-// scaleTrial is a cluster of three instances with many addresses.
+var (
+	startStep  = scaleStep{(*scaleTrial).start, []figure{allUp}}
+	idleStep   = scaleStep{(*scaleTrial).idle, []figure{memory, idleCPU, leaderCPU}}
+	reloadStep = scaleStep{(*scaleTrial).reload, []figure{reloaded}}
+	stopStep   = scaleStep{(*scaleTrial).stop, []figure{share, stopped, stoppedGap}}
+	deathStep  = scaleStep{(*scaleTrial).die, []figure{died}}
+)
+
+// scaleTrial is a cluster of three hosts that are also Consul's servers.
 type scaleTrial struct {
 	*benchLab
-	addrs     []netip.Addr
-	instances []*lab.Process // in the order of the hosts
-	result    scaleResult
+	scaleRun
+	addrs   []netip.Addr
+	daemons []*daemon // the one that is to fail comes first; none starts again
+	figures figures
 }
 
-// measureScale measures clusters with many addresses.
-func (b *benchLab) measureScale(ctx context.Context, sizes []int) (scaleResults, error) {
-	all := scaleResults{}
-	for _, n := range sizes {
-		for run := range scaleRuns {
-			b.logf("%d addresses, %d of %d", n, run+1, scaleRuns)
-			t := &scaleTrial{benchLab: b, addrs: scaleAddrs(n)}
-			if err := t.run(ctx); err != nil {
-				return all, fmt.Errorf("%d addresses: %w", n, err)
-			}
-			b.logf("    %+v", t.result)
-			all[n] = append(all[n], t.result)
+// run does the steps up to the first one that fails.
+func (t *scaleTrial) run(ctx context.Context) (err error) {
+	for _, step := range t.steps() {
+		limited, cancel := context.WithTimeoutCause(ctx, scaleTimeout, errNotDone)
+		err = step.do(t, limited)
+		if cancel(); err != nil {
+			t.dump(t.daemons)
+			break
 		}
 	}
-	return all, nil
+	for _, d := range t.daemons {
+		err = errors.Join(err, d.signalAll(syscall.SIGKILL))
+	}
+	return errors.Join(err, t.keepLogs("scale", t.daemons))
 }
 
-// run measures two clusters: one is idle, is changed and loses an owner on purpose, the other
-// loses a host.
-func (t *scaleTrial) run(ctx context.Context) error {
+// start starts all daemons at once. The first one is not on Consul's leader.
+func (t *scaleTrial) start(ctx context.Context) error {
 	leader, err := t.Cluster.Leader()
 	if err != nil {
 		return err
 	}
-	alone, err := t.idle(ctx, leader)
-	if err != nil {
-		return err
-	}
-	for _, steps := range [][]func(context.Context) error{
-		{t.start, func(ctx context.Context) error { return t.measureIdle(ctx, leader, alone[0]) }, t.measureReload, t.measureStop},
-		{t.start, t.measureDeath},
-	} {
-		for _, step := range steps {
-			limited, cancel := context.WithTimeoutCause(ctx, scaleTimeout, errors.New("not done in time"))
-			err = step(limited)
-			if cancel(); err != nil {
-				break
-			}
-		}
-		if err := errors.Join(err, t.end(ctx)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// start starts all instances at once.
-func (t *scaleTrial) start(ctx context.Context) error {
+	hosts := append(slices.DeleteFunc(slices.Clone(t.Servers), func(h *lab.Host) bool { return h == leader.Host }), leader.Host)
 	began := time.Now()
-	for _, h := range t.Servers {
-		p, err := t.StartAgent(h, "scale.hcl", scaleHCL(t.addrs))
+	for rank, h := range hosts {
+		c, err := t.peer.serve(t.bench, h, rank, t.addrs)
 		if err != nil {
 			return err
 		}
-		t.instances = append(t.instances, p)
+		d, err := startDaemon(h, "scale", c)
+		if err != nil {
+			return err
+		}
+		d.retire()
+		t.daemons = append(t.daemons, d)
 	}
-	last, err := t.awaitBound(ctx, began, len(t.addrs), t.instances...)
-	t.result.up = max(t.result.up, last.Sub(began))
+	if t.peer.elects() {
+		return lab.Await(ctx, t.firstOwnsAll)
+	}
+	return t.timeBinding(ctx, allUp, began, t.addrs, t.daemons)
+}
+
+// firstOwnsAll returns an error unless the first host has all addresses.
+func (t *scaleTrial) firstOwnsAll() error {
+	owned, err := t.owned()
+	if err == nil && len(owned) < t.size {
+		err = fmt.Errorf("%d of %d addresses are bound", len(owned), t.size)
+	}
 	return err
 }
 
-// scaleAddrs returns this many addresses.
+// timeBinding records how long after a moment these daemons had bound the addresses.
+func (t *scaleTrial) timeBinding(ctx context.Context, f figure, since time.Time, addrs []netip.Addr, by []*daemon) error {
+	var instances []*lab.Process
+	for _, d := range by {
+		instances = append(instances, d.current())
+	}
+	last, err := awaitBound(ctx, since, addrs, instances...)
+	if err == nil {
+		t.figures[f] = last.Sub(since).Seconds()
+	}
+	return err
+}
+
+// scaleAddrs returns this many addresses, in ascending order.
 func scaleAddrs(n int) (addrs []netip.Addr) {
 	for i := range n {
 		addrs = append(addrs, addr4(byte(10+i/250), byte(1+i%250)))
@@ -133,194 +133,150 @@ func scaleHCL(addrs []netip.Addr) string {
 	return text.String()
 }
 
-// awaitBound waits until instances have bound n addresses since a moment, and returns when
-// the last one was.
-func (t *scaleTrial) awaitBound(ctx context.Context, since time.Time, n int, by ...*lab.Process) (last time.Time, err error) {
-	before := 0
-	for _, p := range by {
-		before += len(boundBy(p, time.Time{}, since))
+// owned returns which of the addresses the first host has. It is an error if there are none.
+func (t *scaleTrial) owned() ([]netip.Addr, error) {
+	h := t.daemons[0].host
+	bound, err := h.Bound()
+	bound = slices.DeleteFunc(bound, func(addr netip.Addr) bool {
+		_, floats := slices.BinarySearchFunc(t.addrs, addr, netip.Addr.Compare)
+		return !floats
+	})
+	if err == nil && len(bound) == 0 {
+		err = errors.New(h.Name + " has no address")
 	}
-	for {
-		// The logs are megabytes: to read them often would take the CPU from the instances.
-		if err := lab.Sleep(ctx, 500*time.Millisecond); err != nil {
-			return last, err
-		}
-		lines := 0
-		for _, p := range by {
-			lines += strings.Count(p.String(), `"reason":"address bound"`)
-		}
-		if lines >= before+n {
-			break
-		}
-	}
-	for _, p := range by {
-		for _, at := range boundBy(p, since, time.Now()) {
-			if at.After(last) {
-				last = at
-			}
-		}
-	}
-	return last, nil
+	return bound, err
 }
 
-// boundBy returns when an instance has bound addresses, between two moments.
-func boundBy(p *lab.Process, from, to time.Time) (at []time.Time) {
-	for _, e := range p.Logged("state changed") {
-		if e.Get("reason") == "address bound" && e.Time().After(from) && e.Time().Before(to) {
-			at = append(at, e.Time())
-		}
-	}
-	return at
-}
-
-// idle returns how much of a core, in percent, each process uses while nothing happens.
-func (t *scaleTrial) idle(ctx context.Context, processes ...process) ([]float64, error) {
-	return cpuDuring(func() error { return lab.Sleep(ctx, scaleIdle) }, processes...)
-}
-
-// measureIdle measures what a cluster costs in which nothing happens. Consul's leader used
-// alone without it.
-func (t *scaleTrial) measureIdle(ctx context.Context, leader process, alone float64) error {
+// idle measures what a cluster costs in which nothing happens.
+func (t *scaleTrial) idle(ctx context.Context) error {
 	if err := lab.Sleep(ctx, calmTime); err != nil {
 		return err
 	}
-	used, err := t.idle(ctx, t.instances[0], t.instances[1], t.instances[2], leader)
+	leader, err := t.Cluster.Leader()
 	if err != nil {
 		return err
 	}
-	t.result.cpu = max(used[0], used[1], used[2])
-	t.result.leader = used[3] - alone
-	for _, p := range t.instances {
-		mb, err := resident(p)
+	programs := [][]int{{leader.PID()}}
+	for _, d := range t.daemons {
+		pids, err := d.pids()
 		if err != nil {
 			return err
 		}
-		t.result.memory = max(t.result.memory, mb)
+		programs = append(programs, pids)
 	}
+	used, err := cpuDuring(ctx, scaleIdle, programs...)
+	if err != nil {
+		return err
+	}
+	var most float64
+	for _, pids := range programs[1:] {
+		megabytes, err := resident(pids)
+		if err != nil {
+			return err
+		}
+		most = max(most, megabytes)
+	}
+	t.figures[memory], t.figures[idleCPU], t.figures[leaderCPU] = most, slices.Max(used[1:]), used[0]
 	return nil
 }
 
-// measureReload adds an address to one instance.
-func (t *scaleTrial) measureReload(ctx context.Context) error {
-	p := t.instances[0]
-	if _, err := p.Host.WriteFile("scale.hcl", []byte(scaleHCL(append(t.addrs[:len(t.addrs):len(t.addrs)], addr4(1, 1))))); err != nil {
+// reload adds an address to an instance that is not to fail.
+func (t *scaleTrial) reload(ctx context.Context) error {
+	p := t.daemons[1].current()
+	if _, err := t.peer.serve(t.bench, p.Host, 1, append(slices.Clone(t.addrs), addr4(1, 1))); err != nil {
 		return err
 	}
 	at := time.Now()
 	if err := p.Signal(syscall.SIGHUP); err != nil {
 		return err
 	}
-	return lab.Await(ctx, func() error {
-		done := p.Logged("configuration reloaded")
-		if len(done) == 0 {
-			return errors.New("the configuration is not reloaded")
+	for {
+		if err := lab.Sleep(ctx, readInterval); err != nil {
+			return fmt.Errorf("the configuration is not reloaded: %w", err)
 		}
-		t.result.reload = done[0].Time().Sub(at)
-		return nil
-	})
+		if done := p.Logged("configuration reloaded"); len(done) > 0 {
+			t.figures[reloaded] = 1000 * done[0].Time().Sub(at).Seconds()
+			return lab.Sleep(ctx, time.Second) // for the new address to be bound
+		}
+	}
 }
 
-// measureStop stops an owner as a scheduler does.
-func (t *scaleTrial) measureStop(ctx context.Context) error {
-	owned, err := t.owned(t.Servers[0])
+// stop stops an owner as a scheduler does.
+func (t *scaleTrial) stop(ctx context.Context) error {
+	if err := lab.Sleep(ctx, announcedTime); err != nil {
+		return err
+	}
+	owned, err := t.owned()
 	if err != nil {
 		return err
 	}
-	clients, err := t.Client.NewClients(manyClientInterval, owned[:min(scaleSample, len(owned))]...)
+	t.figures[share] = float64(len(owned))
+	queried := sample(owned, scaleSample)
+	clients, err := t.Client.NewClients(manyClientInterval, queried...)
 	if err != nil {
 		return err
 	}
-	err = lab.Sleep(ctx, settleTime)
-	at := time.Now()
-	err = errors.Join(err, t.instances[0].Signal(syscall.SIGTERM))
-	var last time.Time
-	if err == nil {
-		last, err = t.awaitBound(ctx, at, len(owned), t.instances[1:]...)
-	}
+	at, err := t.stopOwner(ctx, owned, clients)
 	clients.Stop()
-	t.result.stopped = last.Sub(at)
-	for _, c := range clients.All {
-		t.result.stoppedGap = max(t.result.stoppedGap, longestAfter(c.Report().Gaps, at).Length())
-	}
-	return err
-}
-
-// owned returns the floating addresses that a host has.
-func (t *scaleTrial) owned(h *lab.Host) (owned []netip.Addr, err error) {
-	bound, err := h.Bound()
-	for _, addr := range bound {
-		if addr.Is4() && addr.As4()[2] >= 10 {
-			owned = append(owned, addr)
-		}
-	}
-	return owned, err
-}
-
-// measureDeath takes the cables out of a host and kills its processes.
-func (t *scaleTrial) measureDeath(ctx context.Context) error {
-	if err := lab.Sleep(ctx, settleTime); err != nil {
-		return err
-	}
-	h := t.Servers[0]
-	owned, err := t.owned(h)
 	if err != nil {
 		return err
 	}
-	at := time.Now()
-	agent := t.Cluster.Of(h)
-	err = errors.Join(cables(h, h.Unplug), t.instances[0].Kill(), agent.Kill())
-	if err == nil {
-		var last time.Time
-		last, err = t.awaitBound(ctx, at, len(owned), t.instances[1:]...)
-		t.result.died = last.Sub(at)
+	var gaps []lab.Gap
+	for _, c := range clients.All {
+		gaps = append(gaps, longestAfter(c.Report().Gaps, at))
 	}
-	return errors.Join(err, cables(h, h.Plug), agent.Start())
+	longest := longestAfter(gaps, at)
+	t.figures[stoppedGap] = 1000 * longest.Length().Seconds()
+	t.logf("    SIGTERM on %s at %s; the longest gap is that of %s, from %s", t.daemons[0].host.Name,
+		at.Format(time.StampMicro), queried[slices.Index(gaps, longest)], longest.From.Format(time.StampMicro))
+	return nil
 }
 
-// keepLogs writes the output of the instances to files, if logs are to be kept.
-func (t *scaleTrial) keepLogs() error {
-	if !t.keepsLogs {
-		return nil
-	}
-	var errs []error
-	for _, p := range t.instances {
-		name := filepath.Join(p.Host.Dir, fmt.Sprintf("scale-%d-%d.log", len(t.addrs), p.PID()))
-		errs = append(errs, os.WriteFile(name, []byte(p.String()), 0o644))
-	}
-	return errors.Join(errs...)
-}
-
-// end stops all instances and removes what they have left.
-func (t *scaleTrial) end(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, scaleTimeout, errors.New("not restored in time"))
-	defer cancel()
-	for _, p := range t.instances {
-		_ = p.Signal(syscall.SIGTERM) // it may have ended
-	}
-	for _, p := range t.instances {
-		if _, err := p.Wait(ctx); err != nil {
-			return err
-		}
-	}
-	if err := t.keepLogs(); err != nil {
-		return err
-	}
-	t.instances = nil
-	for _, h := range t.Servers {
-		err := lab.Await(ctx, func() error { // addresses of a killed instance have a lifetime
-			owned, err := t.owned(h)
-			if len(owned) > 0 {
-				err = fmt.Errorf("%s still has %d addresses", h.Name, len(owned))
+// stopOwner sends SIGTERM when the owner answers all clients, and returns the time of that when
+// other hosts do: a gap may outlast the binding of its address.
+func (t *scaleTrial) stopOwner(ctx context.Context, owned []netip.Addr, clients *lab.ClientGroup) (at time.Time, err error) {
+	owner := t.daemons[0]
+	answered := func(byOwner bool) error {
+		return lab.Await(ctx, func() error {
+			for _, c := range clients.All {
+				if by := c.AnsweredBy(); by == "" || (by == owner.host.Name) != byOwner {
+					return fmt.Errorf("%q answers a client", by)
+				}
 			}
-			return err
+			return nil
 		})
-		if err != nil {
-			return err
-		}
 	}
-	if err := t.Cluster.WaitReady(ctx); err != nil {
+	if err := answered(true); err != nil {
+		return at, err
+	}
+	at = time.Now()
+	if err := owner.current().Signal(syscall.SIGTERM); err != nil {
+		return at, err
+	}
+	if err := t.timeBinding(ctx, stopped, at, owned, t.daemons[1:]); err != nil {
+		return at, err
+	}
+	return at, answered(false)
+}
+
+// sample returns up to n of the addresses, evenly spread.
+func sample(addrs []netip.Addr, n int) (chosen []netip.Addr) {
+	n = min(n, len(addrs))
+	for i := range n {
+		chosen = append(chosen, addrs[i*len(addrs)/n])
+	}
+	return chosen
+}
+
+// die takes the cables out of a host and kills its processes.
+func (t *scaleTrial) die(ctx context.Context) error {
+	owned, err := t.owned()
+	if err != nil {
 		return err
 	}
-	_, err := t.Cluster.Servers[0].API.KV().DeleteTree(lab.DefaultKeys.All(), nil)
-	return err
+	h, at := t.daemons[0].host, time.Now()
+	if err := errors.Join(cables(h, h.Unplug), t.daemons[0].current().Kill(), t.Cluster.Of(h).Kill()); err != nil {
+		return err
+	}
+	return t.timeBinding(ctx, died, at, owned, t.daemons[1:])
 }

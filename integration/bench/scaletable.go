@@ -7,27 +7,98 @@ import (
 	"time"
 )
 
-// scaleResults are the runs by number of addresses.
-type scaleResults map[int][]scaleResult
-
-// scaleRows are the rows of the table.
-var scaleRows = []struct {
-	what   string
-	value  func(scaleResult) float64
-	format string
-}{
-	{"cold start: all addresses are up", inSeconds(func(r scaleResult) time.Duration { return r.up }), "%.1f s"},
-	{"SIGTERM: one host's addresses have moved", inSeconds(func(r scaleResult) time.Duration { return r.stopped }), "%.2f s"},
-	{"SIGTERM: longest gap of a client", inSeconds(func(r scaleResult) time.Duration { return r.stoppedGap * 1000 }), "%.0f ms"},
-	{"host death: one host's addresses have moved", inSeconds(func(r scaleResult) time.Duration { return r.died }), "%.2f s"},
-	{"resident memory", func(r scaleResult) float64 { return r.memory }, "%.0f MB"},
-	{"CPU of an idle agent", func(r scaleResult) float64 { return r.cpu }, "%.1f %%"},
-	{"additional CPU of Consul's leader", func(r scaleResult) float64 { return r.leader }, "%.1f %%"},
-	{"SIGHUP that adds one address", inSeconds(func(r scaleResult) time.Duration { return r.reload * 1000 }), "%.0f ms"},
+// figure is something that is measured of a cluster.
+type figure struct {
+	title    string // with the unit
+	decimals int
 }
 
-func inSeconds(value func(scaleResult) time.Duration) func(scaleResult) float64 {
-	return func(r scaleResult) float64 { return value(r).Seconds() }
+var (
+	memory     = figure{"resident memory, MB", 1}
+	idleCPU    = figure{"CPU, %", 2}
+	leaderCPU  = figure{"CPU of Consul's leader, %", 1}
+	allUp      = figure{"cold start: all addresses are up, s", 1}
+	share      = figure{"SIGTERM: addresses of the host", 0}
+	stopped    = figure{"SIGTERM: all have moved, s", 2}
+	stoppedGap = figure{"SIGTERM: longest gap of a client, ms", 0}
+	died       = figure{"host death: its addresses have moved, s", 2}
+	reloaded   = figure{"SIGHUP that adds one address, ms", 0}
+)
+
+func (f figure) format(value float64) string { return fmt.Sprintf("%.*f", f.decimals, value) }
+
+// A figure is a row of one table and a column of the other, and so is a case.
+
+func (f figure) String() string    { return f.title }
+func (f figure) name() string      { return f.title }
+func (c scaleCase) String() string { return c.name() }
+func (c scaleCase) name() string {
+	if c.size == 1 {
+		return c.peer.name() + ", 1 address"
+	}
+	return fmt.Sprintf("%s, %d,%03d addresses", c.peer.name(), c.size/1000, c.size%1000)
+}
+
+// figures are the values that a run has measured.
+type figures map[figure]float64
+
+// scaleResult is what a run has shown. The figures from before an error count.
+type scaleResult struct {
+	scaleRun
+	figures figures
+	err     error
+}
+
+// planned returns the figures that the run has if nothing fails.
+func (r scaleResult) planned() (all []figure) {
+	for _, step := range r.steps() {
+		all = append(all, step.figures...)
+	}
+	return all
+}
+
+// String returns the result in one line.
+func (r scaleResult) String() string {
+	var parts []string
+	for _, f := range r.planned() {
+		if value, ok := r.figures[f]; ok {
+			parts = append(parts, f.title+" = "+f.format(value))
+		}
+	}
+	if r.err != nil {
+		parts = append(parts, fmt.Sprintf("FAILED: %v", r.err))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// scaleResults are all runs.
+type scaleResults []scaleResult
+
+// failed counts the runs that did not reach their end.
+func (rs scaleResults) failed() (n int) {
+	for _, r := range rs {
+		if r.err != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// cell returns a figure of a case.
+func (rs scaleResults) cell(c scaleCase, f figure) string {
+	var values []float64
+	failed := 0
+	for _, r := range rs {
+		if r.scaleCase != c || !slices.Contains(r.planned(), f) {
+			continue
+		}
+		if value, ok := r.figures[f]; ok {
+			values = append(values, value)
+		} else {
+			failed++
+		}
+	}
+	return counted(len(values), failed, func() string { return spread(values, f.format) })
 }
 
 // section returns the section of the page.
@@ -35,38 +106,28 @@ func (rs scaleResults) section() string {
 	if len(rs) == 0 {
 		return ""
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, scaleText, scaleRuns, scaleSample)
-	for _, row := range scaleRows {
-		fmt.Fprintf(&b, "| %s |", row.what)
-		for _, n := range scaleSizes {
-			cell := "not run"
-			if runs := rs[n]; len(runs) > 0 {
-				cell = fmt.Sprintf(row.format, medianOf(runs, row.value))
-			}
-			fmt.Fprintf(&b, " %s |", cell)
-		}
-		b.WriteString("\n")
-	}
-	return b.String()
-}
-
-// medianOf is the median of a value of several runs.
-func medianOf[T any](runs []T, value func(T) float64) float64 {
-	var values []float64
-	for _, r := range runs {
-		values = append(values, value(r))
-	}
-	slices.Sort(values)
-	return values[len(values)/2]
+	moving := slices.DeleteFunc(slices.Clone(scaleCases), func(c scaleCase) bool { return !c.moves() })
+	times := grid([]figure{allUp, share, stopped, stoppedGap, died, reloaded}, moving,
+		func(f figure, c scaleCase) string { return rs.cell(c, f) })
+	return scaleText +
+		part("Memory and CPU at rest", fmt.Sprintf(idleText, scaleIdle/time.Second, calmTime/time.Second), grid(scaleCases, idleStep.figures, rs.cell)) +
+		part("Start, takeover and reload", fmt.Sprintf(movesText, announcedTime/time.Second, scaleSample), times)
 }
 
 const scaleText = `
 ## Thousands of addresses
 
-Three hosts share the addresses, and share the machine with Consul and the clients. The figures are
-medians of %d runs. Clients query %d of the moved addresses every 10 ms. Percentages are of one core.
+Three hosts are also Consul's servers, and share the machine with the clients. Each run has a new cluster.
+`
 
-| | 1,000 addresses | 5,000 addresses |
-| --- | --- | --- |
+const idleText = `The figures are of the host that needs most, summed over the program's processes. The CPU, in percent of one core, is
+measured for %d s, from %d s after all addresses are up; the memory is measured then. consul-vip spreads the addresses over
+the hosts. keepalived has them all in one VRRP instance on one host, and does not use Consul, so its rows show what
+Consul needs alone.
+
+`
+
+const movesText = `The host that fails is not Consul's leader. SIGTERM comes %d s after all addresses are up, and clients query %d of
+the host's addresses every 10 ms.
+
 `

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"time"
 
@@ -13,138 +12,83 @@ import (
 )
 
 const (
-	// bound is how long to wait for a takeover.
-	bound = 40 * time.Second
-	// longBound is the same if the old host keeps the address, and another host takes
-	// it only after a session's TTL and a lock-delay.
-	longBound = 60 * time.Second
+	// bound is how long to wait for a takeover. After SIGKILL, "consul lock" needs twice its
+	// session's TTL and a lock-delay, which is 45 s.
+	bound = 50 * time.Second
 
 	// shortWatch is how long a repetition lasts after the failure at least.
-	shortWatch = 2 * time.Second
+	shortWatch = time.Second
 	// longWatch is the same if the old host may keep the address: longer than
 	// consul-vip's kernel takes to remove it, which is five and a half seconds.
 	longWatch = 6 * time.Second
 )
 
-// Names of scenarios that are mentioned elsewhere.
-const (
-	plannedStop    = "planned stop"
-	cutOffOwner    = "cut-off from Consul"
-	consulDown     = "Consul is down for a minute"
-	hostDeath      = "host death"
-	leaderDeath    = "host death, Consul's leader"
-	carrierLoss    = "carrier loss"
-	foreignClaim   = "foreign claim"
-	serviceDies    = "service dies"
-	manyKilled     = "100 addresses, SIGKILL"
-	manyDead       = "100 addresses, host death"
-	webPlannedStop = "web, planned stop"
-	webKilled      = "web, SIGKILL"
-)
+// foreignClaim is the name of a scenario that the report mentions.
+const foreignClaim = "foreign claim"
 
 // undo reverses what a failure did to the host. It does not start daemons.
 type undo func(ctx context.Context) error
-
-// role says which host is to own the address, where each host has a Consul server.
-type role int
-
-const (
-	anyHost role = iota
-	notLeader
-	leader
-)
 
 // scenario is a failure of the host that owns the address.
 type scenario struct {
 	name  string
 	watch time.Duration // shortWatch or longWatch
-	role  role
 
-	// ofConsul: only peers that need Consul are affected.
-	ofConsul bool
-	// ofHost: the host fails, and so everything that runs on it.
-	ofHost bool
+	// ofLeader: each host has a Consul server, and the owner's is the leader.
+	ofLeader bool
 	// hostGone: the host has nothing bound any more.
 	hostGone bool
 	// mayStay: the owner may remain the owner, so there may be no takeover.
 	mayStay bool
-	// many: there are a hundred addresses. Only consul-vip is measured.
+	// many: there are a hundred addresses.
 	many bool
-	// group: there is a group of ten addresses. Only consul-vip in its default form is measured.
+	// group: there is a group of ten addresses.
 	group bool
-	// service: an address requires a check of a service. Only consul-vip is measured.
+	// service: an address requires a check of a service.
 	service bool
-	// web: there is a web server behind the address, and a load on it.
-	web bool
 
 	// cause makes the failure happen.
 	cause func(ctx context.Context, t *trial) (undo, error)
+	// lineups say which peers are measured, and how often.
+	lineups []lineup
 }
 
-// scenarios returns those of a world, in the order of the tables.
-func scenarios(w lab.World) []scenario {
-	return slices.DeleteFunc([]scenario{
-		{name: plannedStop, watch: shortWatch, cause: stop},
-		{name: "SIGKILL", watch: longWatch, cause: kill},
-		{name: "SIGSTOP", watch: longWatch, cause: freeze},
-		{name: "session destroyed", watch: shortWatch, ofConsul: true, mayStay: true, cause: destroySession},
-		{name: "key deleted", watch: shortWatch, ofConsul: true, mayStay: true, cause: deleteKey},
-		{name: cutOffOwner, watch: longWatch, ofHost: true, ofConsul: true, cause: cutOff},
-		{name: consulDown, watch: shortWatch, mayStay: true, cause: stopConsul},
-		{name: hostDeath, watch: shortWatch, ofHost: true, hostGone: true, role: notLeader, cause: killHost},
-		{name: leaderDeath, watch: shortWatch, ofHost: true, ofConsul: true, hostGone: true, role: leader, cause: killHost},
-		{name: carrierLoss, watch: longWatch, ofHost: true, role: notLeader, cause: unplug},
-		{name: foreignClaim, watch: shortWatch, mayStay: true, cause: claim},
-		{name: serviceDies, watch: shortWatch, service: true, cause: killService},
-		{name: "group of 10, planned stop", watch: shortWatch, group: true, cause: stop},
-		{name: "group of 10, host death", watch: shortWatch, group: true, ofHost: true, hostGone: true, role: notLeader, cause: killHost},
-		{name: manyKilled, watch: longWatch, many: true, cause: kill},
-		{name: manyDead, watch: shortWatch, many: true, ofHost: true, hostGone: true, role: notLeader, cause: killHost},
-		{name: webPlannedStop, watch: shortWatch, web: true, cause: stop},
-		{name: webKilled, watch: longWatch, web: true, cause: kill},
-	}, func(sc scenario) bool { return sc.role == leader && w != lab.ServersOnHosts })
+// scenarios are in the order of the tables.
+var scenarios = []scenario{
+	{name: "planned stop", watch: shortWatch, cause: stop, lineups: []lineup{
+		often(standard), some(overIPv6), some(lastRelease), some(fastestVRRP), some(defaultVRRP, consulLock{}),
+	}},
+	{name: "SIGKILL", watch: longWatch, cause: kill, lineups: []lineup{
+		often(standard), once(lastRelease), slow(defaultVRRP, fastestVRRP, consulLock{}),
+	}},
+	{name: "host death", watch: shortWatch, hostGone: true, cause: killHost, lineups: []lineup{
+		often(standard), often(quickCheck), some(overIPv6), some(lastRelease), often(fastestVRRP), slow(defaultVRRP, consulLock{}),
+	}},
+	{name: "host death, Consul's leader", watch: shortWatch, hostGone: true, ofLeader: true, cause: killHost, lineups: []lineup{some(standard)}},
+	{name: "carrier loss", watch: longWatch, cause: unplug, lineups: []lineup{
+		some(standard), once(fastestVRRP), slow(defaultVRRP, consulLock{}),
+	}},
+	{name: foreignClaim, watch: shortWatch, mayStay: true, cause: claim, lineups: []lineup{
+		some(standard), once(defaultVRRP, fastestVRRP, consulLock{}),
+	}},
+	{name: "service dies", watch: shortWatch, service: true, cause: killService, lineups: []lineup{some(standard)}},
+	{name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession, lineups: []lineup{some(standard)}},
+	{name: "Consul is down for a minute", watch: shortWatch, mayStay: true, cause: stopConsul, lineups: []lineup{slow(standard, keeping)}},
+	{name: "cut-off from Consul", watch: longWatch, cause: cutOff, lineups: []lineup{slow(standard, keeping, consulLock{})}},
+	{name: "group of 10, planned stop", watch: shortWatch, group: true, cause: stop, lineups: []lineup{some(standard)}},
+	{name: "group of 10, host death", watch: shortWatch, group: true, hostGone: true, cause: killHost, lineups: []lineup{some(standard)}},
+	{name: "100 addresses, SIGKILL", watch: longWatch, many: true, cause: kill, lineups: []lineup{once(standard)}},
+	{name: "100 addresses, host death", watch: shortWatch, many: true, hostGone: true, cause: killHost, lineups: []lineup{some(standard)}},
 }
 
-// applies reports whether the failure is measured with a peer.
-func (s scenario) applies(p peer) bool {
-	_, isOurs := p.(consulVIP)
-	switch {
-	case s.group:
-		return p == consulVIP{}
-	case s.name == consulDown:
-		return p == consulVIP{} || p == keeping || p == keepalived{time.Second}
-	case p == keeping:
-		return s.name == cutOffOwner
-	case p == quickCheck:
-		return s.ofHost && (s.hostGone || !s.ofConsul)
-	case p == quickestCheck:
-		return s.name == hostDeath
-	case p == overIPv6:
-		return !s.web
-	case isOurs:
-		return true
+func (s scenario) String() string { return s.name }
+
+// world returns how Consul runs.
+func (s scenario) world() lab.World {
+	if s.ofLeader {
+		return lab.ServersOnHosts
 	}
-	return !s.many && !s.service && (p.needsConsul() || !s.ofConsul)
-}
-
-// boundOf returns how long to wait for a takeover by a peer.
-func (s scenario) boundOf(p peer) time.Duration {
-	if s.takesLong(p) {
-		return longBound
-	}
-	return bound
-}
-
-// takesLong reports whether the peer takes over only most of a minute later.
-func (s scenario) takesLong(p peer) bool {
-	return !s.ofHost && s.watch == longWatch && p.oldKeepsAnswering()
-}
-
-// sideBySide reports whether all repetitions with a peer run at the same time: the
-// failures hit each of them alone, and the takeovers take seconds.
-func (s scenario) sideBySide(p peer) bool {
-	slow := s.takesLong(p) || s.ofConsul && p.oldKeepsAnswering()
-	return slow && !s.ofHost && !s.web
+	return lab.Clients
 }
 
 func stop(_ context.Context, t *trial) (undo, error) {
@@ -158,10 +102,6 @@ func kill(_ context.Context, t *trial) (undo, error) {
 		}
 		return d.current().Signal(syscall.SIGKILL)
 	})
-}
-
-func freeze(_ context.Context, t *trial) (undo, error) {
-	return nil, t.failDaemons(func(_ *entry, d *daemon) error { return d.signalAll(syscall.SIGSTOP) })
 }
 
 // killHost takes the cables out first: no other host may hear what this one sends while
@@ -226,7 +166,7 @@ func destroySession(_ context.Context, t *trial) (undo, error) {
 	api := t.Cluster.Servers[0].API
 	var sessions []string
 	for _, e := range t.entries {
-		pair, _, err := api.KV().Get(e.peer.lockKey(e), nil)
+		pair, _, err := api.KV().Get(e.keys().Lock(e.addr), nil)
 		if err != nil {
 			return nil, err
 		}
@@ -239,18 +179,6 @@ func destroySession(_ context.Context, t *trial) (undo, error) {
 		var errs []error
 		for _, s := range sessions {
 			_, err := api.Session().Destroy(s, nil)
-			errs = append(errs, err)
-		}
-		return errors.Join(errs...)
-	})
-}
-
-// deleteKey deletes the key of the lock, as an operator may do.
-func deleteKey(_ context.Context, t *trial) (undo, error) {
-	return nil, t.fail(func() error {
-		var errs []error
-		for _, e := range t.entries {
-			_, err := t.Cluster.Servers[0].API.KV().Delete(e.peer.lockKey(e), nil)
 			errs = append(errs, err)
 		}
 		return errors.Join(errs...)

@@ -17,7 +17,7 @@ var errBound = errors.New("not taken over in time")
 // await returns when another host has taken over and the client has seen enough of
 // it, or when the time for a takeover is over.
 func (e *entry) await(ctx context.Context) error {
-	limited, cancel := context.WithTimeoutCause(ctx, e.scenario.boundOf(e.peer), errBound)
+	limited, cancel := context.WithTimeoutCause(ctx, bound, errBound)
 	defer cancel()
 	err := lab.Await(limited, e.takenOver)
 	switch {
@@ -73,11 +73,6 @@ func (e *entry) awaitUnbound(ctx context.Context, deadline time.Time) error {
 // collect returns what the clients and the observer saw.
 func (e *entry) collect(ctx context.Context) (r result, err error) {
 	r.owner = e.owner.Name
-	if e.web != nil {
-		if r.web, err = e.web.stop(ctx); err != nil {
-			return r, err
-		}
-	}
 	unanswered := make([]bool, len(e.clients.All))
 	for i, c := range e.clients.All {
 		unanswered[i] = c.AnsweredBy() == ""
@@ -95,12 +90,7 @@ func (e *entry) collect(ctx context.Context) (r result, err error) {
 		}
 		r.left = len(left) > 0
 	}
-	if _, is := e.peer.(consulVIP); is {
-		next := e.daemonOf(r.next)
-		r.reaction, _ = e.old.Reaction()
-		r.handover = handoverOf(e.at, e.old, next)
-		r.phases = phasesOf(e.at, next, e.addr.String())
-	}
+	r.reaction, _ = e.old.Reaction()
 	return r, nil
 }
 
@@ -108,8 +98,8 @@ func (e *entry) collect(ctx context.Context) (r result, err error) {
 // the latest takeover count.
 func (r *result) add(seen lab.Report, unanswered bool, owner *lab.Host, failure time.Time) {
 	gap := longestAfter(seen.Gaps, failure)
-	first := len(r.gaps) == 0
-	r.gaps = append(r.gaps, gap.Length())
+	first := r.clients == 0
+	r.clients++
 	r.open = r.open || unanswered && gap.Lost > 0 && gap == seen.Gaps[len(seen.Gaps)-1]
 	if first || gap.Length() > r.gap {
 		r.gap, r.lost = gap.Length(), gap.Lost

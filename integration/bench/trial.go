@@ -51,7 +51,7 @@ func (t *trial) run(ctx context.Context) []result {
 	each(all, func(e *entry) error {
 		failed := errors.Join(e.result.err, err)
 		if failed != nil && ctx.Err() == nil {
-			e.dump()
+			t.dump(e.daemons)
 		}
 		return failed
 	})
@@ -107,38 +107,31 @@ func (t *trial) play(ctx context.Context) (undo undo, err error) {
 	return undo, nil
 }
 
-// chooseOwner orders the hosts so that the first one has the role of the scenario. Each
-// repetition has another owner, as far as the role allows it.
+// chooseOwner puts the owner first among the hosts. Each repetition has another one, unless
+// it must be Consul's leader.
 func (t *trial) chooseOwner() error {
 	for i := range t.Servers {
 		t.hosts = append(t.hosts, t.Servers[(t.repetition+i)%len(t.Servers)])
 	}
-	if t.scenario.role != anyHost && t.needsConsul() {
+	if t.scenario.ofLeader {
 		led, err := t.Cluster.Leader()
 		if err != nil {
 			return err
 		}
-		slices.SortStableFunc(t.hosts, func(a, b *lab.Host) int { return t.unfit(a, led.Host) - t.unfit(b, led.Host) })
+		i := slices.Index(t.hosts, led.Host)
+		t.hosts[0], t.hosts[i] = t.hosts[i], t.hosts[0]
 	}
 	t.owner = t.hosts[0]
 	return nil
 }
 
-// unfit is 1 for a host that does not have the role of the scenario, else 0.
-func (t *trial) unfit(h, led *lab.Host) int {
-	if (h == led) == (t.scenario.role == leader) {
-		return 0
-	}
-	return 1
-}
-
-// checkRole returns an error unless the owner still has the role of the scenario.
+// checkRole returns an error if the owner must be Consul's leader and no longer is.
 func (t *trial) checkRole() error {
-	if t.scenario.role == anyHost || !t.needsConsul() {
+	if !t.scenario.ofLeader {
 		return nil
 	}
 	led, err := t.Cluster.Leader()
-	if err == nil && t.unfit(t.owner, led.Host) != 0 {
+	if err == nil && led.Host != t.owner {
 		err = errLeaderMoved
 	}
 	return err
@@ -151,7 +144,7 @@ func (t *trial) resetConsul(ctx context.Context) error {
 	if err := t.Cluster.WaitReady(ctx); err != nil {
 		return err
 	}
-	_, err := t.Cluster.Servers[0].API.KV().DeleteTree(lab.DefaultKeys.All(), nil)
+	_, err := t.Cluster.Servers[0].API.KV().DeleteTree(keyPrefix, nil)
 	return err
 }
 

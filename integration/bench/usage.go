@@ -1,34 +1,33 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// clockTicks is how many of the kernel's units of CPU time a second has (USER_HZ).
-const clockTicks = 100
-
-// process is a process whose use of the machine is measured.
-type process interface{ PID() int }
-
-// cpuDuring returns how much of a core, in percent, each process uses while act runs.
-func cpuDuring(act func() error, processes ...process) (percent []float64, err error) {
-	before := make([]time.Duration, len(processes))
-	for i, p := range processes {
-		if before[i], err = cpuTime(p); err != nil {
+// cpuDuring returns how much of a core, in percent, each program uses for some time from now.
+// A program is the IDs of its processes.
+func cpuDuring(ctx context.Context, d time.Duration, programs ...[]int) (percent []float64, err error) {
+	before := make([]time.Duration, len(programs))
+	for i, pids := range programs {
+		if before[i], err = cpuTime(pids); err != nil {
 			return nil, err
 		}
 	}
 	began := time.Now()
-	if err := act(); err != nil {
+	if err := lab.Sleep(ctx, d); err != nil {
 		return nil, err
 	}
 	took := time.Since(began)
-	for i, p := range processes {
-		after, err := cpuTime(p)
+	for i, pids := range programs {
+		after, err := cpuTime(pids)
 		if err != nil {
 			return nil, err
 		}
@@ -37,32 +36,33 @@ func cpuDuring(act func() error, processes ...process) (percent []float64, err e
 	return percent, nil
 }
 
-// cpuTime is the CPU time that a process has used: utime and stime of proc(5).
-func cpuTime(p process) (time.Duration, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID()))
-	if err != nil {
-		return 0, err
+// cpuTime is the CPU time that processes have used. Their clocks count nanoseconds; the
+// ticks of 10 ms in /proc are too coarse for an idle process.
+func cpuTime(pids []int) (sum time.Duration, err error) {
+	for _, pid := range pids {
+		clock := ^int32(pid)<<3 | 2 // as clock_getcpuclockid(3) computes it
+		var used unix.Timespec
+		if err := unix.ClockGettime(clock, &used); err != nil {
+			return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
+		}
+		sum += time.Duration(used.Nano())
 	}
-	_, rest, _ := strings.Cut(string(stat), ") ") // the name may have spaces
-	fields := strings.Fields(rest)
-	user, err := strconv.Atoi(fields[11])
-	if err != nil {
-		return 0, err
-	}
-	system, err := strconv.Atoi(fields[12])
-	return time.Duration(user+system) * time.Second / clockTicks, err
+	return sum, nil
 }
 
-// resident is the resident memory of a process in megabytes.
-func resident(p process) (float64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
-	if err != nil {
-		return 0, err
+// resident is the sum of the resident memory of processes, in megabytes.
+func resident(pids []int) (sum float64, err error) {
+	for _, pid := range pids {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		if err != nil {
+			return 0, err
+		}
+		_, value, _ := strings.Cut(string(status), "VmRSS:")
+		var kilobytes float64
+		if _, err := fmt.Sscan(value, &kilobytes); err != nil {
+			return 0, fmt.Errorf("VmRSS of process %d: %w", pid, err)
+		}
+		sum += kilobytes / 1024
 	}
-	_, rest, found := strings.Cut(string(status), "VmRSS:")
-	if !found {
-		return 0, fmt.Errorf("process %d has no VmRSS", p.PID())
-	}
-	kb, err := strconv.Atoi(strings.Fields(rest)[0])
-	return float64(kb) / 1024, err
+	return sum, nil
 }

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// everything is the command line without arguments.
+var everything = only("")
+
+func only(expression string) options {
+	return options{n: 5, stops: 3, only: regexp.MustCompile(expression)}
+}
+
+// planned counts the repetitions of each cell.
+func planned(o options) map[key]int {
+	runs := make(map[key]int)
+	alone, slow := o.plan()
+	for _, i := range append(alone, slow...) {
+		for _, p := range slices.Concat(i.trials...) {
+			runs[key{p.name(), i.scenario.name}]++
+		}
+	}
+	return runs
+}
+
+func TestPlan(t *testing.T) {
+	require.Equal(t, map[key]int{
+		{"consul-vip", hostDeath}: 5, {"consul-vip 0.2.0", hostDeath}: 3, {"consul lock", hostDeath}: 1,
+	}, planned(only("^(consul-vip( 0.2.0)?|consul lock)/host death$")))
+	require.Empty(t, only("nothing").measured())
+	require.Equal(t, map[peer]bool{lastRelease: true}, only("0.2.0/scale 1 ").measured())
+	require.Equal(t, map[peer]bool{standard: true}, only("pools").measured())
+	require.Len(t, everything.measured(), len(peers))
+}
+
+func TestScalePlan(t *testing.T) {
+	o := only("consul-vip/scale 5000 stop")
+	o.stops = 20
+	require.Equal(t, slices.Repeat([]scaleRun{{scaleCase{standard, 5000}, true}}, 20), o.scalePlan())
+	require.Equal(t, []scaleRun{{scaleCase{defaultVRRP, 1}, false}, {scaleCase{defaultVRRP, 1000}, false}}, only("keepalived").scalePlan())
+}
+
+func TestEverythingFailsWhenTheTimeIsOver(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	found := (&bench{options: everything}).measure(ctx)
+	want := len(everything.scalePlan()) + 1 // the pool
+	for _, n := range planned(everything) {
+		want += n
+	}
+	require.Equal(t, want, found.failed())
+	page := report(machine{}, everything, found)
+	require.Contains(t, page, "| SIGKILL | 5 failed |")
+	require.Contains(t, page, "| SIGTERM: all have moved, s | 3 failed |")
+	require.Contains(t, page, "The measurement failed.")
+}
