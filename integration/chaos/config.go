@@ -70,9 +70,9 @@ hook "events" {
 			mode = "  on_outage = \"keep\"\n"
 		}
 		switch {
+		case i == without:
 		case asked(i):
 			b.WriteString(pool(i, settings(i), mode))
-		case i == without:
 		case i == pairFirst, i == pairSecond:
 			fmt.Fprintf(&grouped, "  vip %q {\n%s  }\n", vip, mode)
 		default:

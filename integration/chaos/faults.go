@@ -38,6 +38,8 @@ func (l *chaosLab) apply(ctx context.Context, f Fault) error {
 		return l.Observer.Send(serviceInterface, frame)
 	case ForeignHost:
 		return l.foreign.has(vip, func() { f.last(ctx) })
+	case ServiceLeaves:
+		return l.withoutService(ctx, n, f.VIP, func() { f.last(ctx) })
 	case ConsulLock:
 		return l.consulLock(ctx, n, vip, f.Lasts)
 	case Stop, Interrupt, Crash, Freeze, Reload, Priority, LittleCPU, NoDescriptors:
@@ -71,9 +73,6 @@ func (l *chaosLab) applyToInstance(ctx context.Context, f Fault, n *node) error 
 	case Freeze:
 		return n.instance.freeze(ctx, f.Lasts)
 	case Reload:
-		if asked(f.VIP) {
-			return l.deregister(ctx, f, n)
-		}
 		return n.reload(ctx, f)
 	case Priority:
 		first, second := syscall.SIGUSR1, syscall.SIGUSR2

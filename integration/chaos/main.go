@@ -61,7 +61,7 @@ func tryAll(ctx context.Context, o options, bin string) (err error) {
 		return err
 	}
 	began := time.Now()
-	fmt.Fprintf(o.out, "world %s, seed %d, %d faults\n", o.world, o.seed, o.faults)
+	fmt.Fprintf(o.out, "world %s, seed %d, %d faults%s\n", o.world, o.seed, o.faults, o.rateFlag()+o.keepFlag())
 	found, err := chaos(ctx, o)
 	fmt.Fprintf(o.out, "\nworld %s, seed %d, %v: %d violations\n", o.world, o.seed, time.Since(began).Round(time.Second), len(found))
 	if len(found) > 0 {

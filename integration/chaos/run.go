@@ -118,8 +118,11 @@ func (r *run) group(ctx context.Context, g Group) error {
 	r.begin(g.String())
 	began := time.Now()
 	play := r.allFaults
-	if g.outageAlone() {
+	switch {
+	case g.outageAlone():
 		play = r.keepThrough
+	case g.serviceLeavesAlone():
+		play = r.followService
 	}
 	noTarget, err := play(ctx, g)
 	if err != nil {
@@ -203,13 +206,15 @@ func (r *run) excuse(f Fault, limit time.Duration) {
 
 // settle waits until Consul is ready and every address has an owner.
 func (r *run) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, settleLimit+r.slower())
+	limited, cancel := context.WithTimeout(ctx, settleLimit+r.slower())
 	defer cancel()
-	if err := r.lab.Cluster.WaitReady(ctx); err != nil {
+	if err := r.lab.Cluster.WaitReady(limited); err != nil {
 		return fmt.Errorf("consul did not recover: %w", err)
 	}
-	if err := lab.Await(ctx, r.watch.settled); err != nil {
-		r.violated("settles", "%v", err)
+	if err := lab.Await(limited, r.watch.settled); err != nil {
+		if ctx.Err() == nil { // an interrupt is no violation
+			r.violated("settles", "%v", err)
+		}
 		return fmt.Errorf("not settled: %w", err)
 	}
 	r.journal.note("watch", "settled")

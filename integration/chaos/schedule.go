@@ -42,9 +42,10 @@ const (
 	Pin              Kind = "pin"               // set, then removed
 	Drain            Kind = "drain"             // requested by its key, then ended
 	Release          Kind = "release"           // requested by its key
-	Reload           Kind = "reload"            // SIGHUP without the address, then with it again
+	Reload           Kind = "reload"            // SIGHUP without the address or its pool, then with it again
 	Priority         Kind = "priority"          // SIGUSR1 or SIGUSR2, then the other
 	ServiceDown      Kind = "service down"      // the check of the service fails on the host
+	ServiceLeaves    Kind = "service leaves"    // one that asks for an address of a pool is deregistered on the host
 	LittleCPU        Kind = "little CPU"        // the instance gets a tenth of a core
 	NoDescriptors    Kind = "no descriptors"    // the instance can open no more files and sockets
 
@@ -111,6 +112,7 @@ var kinds = map[Kind]traits{
 	Reload:           {target: aHost, shortest: 10 * time.Millisecond, longest: 4 * time.Second},
 	Priority:         {target: aHost, shortest: time.Second, longest: 6 * time.Second},
 	ServiceDown:      {target: aHost, shortest: 200 * time.Millisecond, longest: 10 * time.Second},
+	ServiceLeaves:    {target: aHost, shortest: 0, longest: 12 * time.Second},
 	LittleCPU:        {target: aHost, shortest: time.Second, longest: 15 * time.Second},
 	NoDescriptors:    {target: aHost, shortest: time.Second, longest: 15 * time.Second},
 	ServersDown:      {target: consul, shortest: shortestOutage, longest: longestOutage, consul: true, long: true},
@@ -206,13 +208,16 @@ func Schedule(of []Kind, seed uint64, n int) []Group {
 				if first := g.Faults[0]; kinds[first.Kind].long {
 					second.After = s.between(0, first.Lasts)
 				}
-				if s.r.IntN(2) == 0 && second.Kind != ConsulLock && g.Faults[0].Kind != ConsulLock {
+				if s.r.IntN(2) == 0 && sharesTarget(g.Faults[0], second) {
 					second.VIP, second.Host = g.Faults[0].VIP, g.Faults[0].Host
 				}
 				g.Faults = append(g.Faults, second)
 			} else {
 				s.putBack(second)
 			}
+		}
+		if g.serviceLeavesAlone() { // see followService
+			g.Faults[0].Owner, g.Faults[0].Lasts = true, 0
 		}
 		// Consul has to recover from its own faults before the next fault.
 		g.Settle = s.r.IntN(3) > 0 || slices.ContainsFunc(g.Faults, func(f Fault) bool { return kinds[f.Kind].consul })
@@ -232,6 +237,11 @@ func compatible(a, b Fault) bool {
 		a, b = b, a
 	}
 	return a.Kind != ConsulLock || !kinds[b.Kind].consul && b.Kind != ConsulLock && a.VIP != b.VIP
+}
+
+// sharesTarget reports whether the second of two compatible faults may take the address and the host of the first.
+func sharesTarget(first, second Fault) bool {
+	return first.Kind != ConsulLock && second.Kind != ConsulLock && (second.Kind != ServiceLeaves || asked(first.VIP))
 }
 
 // scheduler draws faults. It draws every kind once before it draws any again.
@@ -254,7 +264,7 @@ func (s *scheduler) fault() Fault {
 	return Fault{
 		Number:  s.number,
 		Kind:    k,
-		VIP:     s.r.IntN(vips),
+		VIP:     s.vip(k),
 		Host:    s.r.IntN(hosts),
 		Owner:   t.target == aHost && s.r.IntN(3) > 0,
 		Lasts:   s.lasts(t),
@@ -267,6 +277,14 @@ func (s *scheduler) fault() Fault {
 func (s *scheduler) putBack(f Fault) {
 	s.bag = append([]Kind{f.Kind}, s.bag...)
 	s.number--
+}
+
+// vip draws the address for a fault of a kind.
+func (s *scheduler) vip(k Kind) int {
+	if k == ServiceLeaves {
+		return askedFirst + s.r.IntN(askedSecond-askedFirst+1)
+	}
+	return s.r.IntN(vips)
 }
 
 // lasts draws how long a fault of a kind lasts.

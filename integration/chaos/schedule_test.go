@@ -45,6 +45,7 @@ func testSchedule(t *testing.T, world lab.World) {
 				require.LessOrEqual(t, f.Lasts, traits.longest)
 				require.Less(t, f.Host, hosts)
 				require.Less(t, f.VIP, vips)
+				require.True(t, f.Kind != ServiceLeaves || asked(f.VIP), "no service asks for the address of %s", f)
 				require.LessOrEqual(t, f.Restart, 2*time.Second)
 				require.True(t, g.Settle || !traits.consul, "Consul has time to recover")
 			}

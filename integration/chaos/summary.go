@@ -51,15 +51,21 @@ func (s *summary) group(g Group, noTarget map[int]bool, gaps []gap) {
 	t.longest = longestOf(append(gaps, t.longest))
 }
 
-// print prints the summary, with the overlapping faults at its end.
+// print prints the summary, with the overlapping faults and the total at its end.
 func (s *summary) print(out io.Writer) {
 	fmt.Fprintf(out, "\n%-18s %6s %10s   %s\n", "fault", "count", "no target", "longest time without owner")
 	kinds := slices.Sorted(maps.Keys(s.kinds))
 	if i := slices.Index(kinds, overlapping); i >= 0 {
 		kinds = append(slices.Delete(kinds, i, i+1), overlapping)
 	}
-	for _, kind := range kinds {
-		t := s.kinds[kind]
+	row := func(kind string, t tally) {
 		fmt.Fprintf(out, "%-18s %6d %10d   %s\n", kind, t.faults, t.noTarget, t.longest)
 	}
+	var all tally
+	for _, kind := range kinds {
+		t := *s.kinds[kind]
+		row(kind, t)
+		all = tally{all.faults + t.faults, all.noTarget + t.noTarget, longestOf([]gap{all.longest, t.longest})}
+	}
+	row("all", all)
 }

@@ -21,4 +21,5 @@ func TestSummary(t *testing.T) {
 	require.Regexp(t, `stop +2 +0 +1.50 s \(fd77::1:2\)`, out.String())
 	require.Regexp(t, `pin +1 +1 +below 50ms`, out.String())
 	require.Regexp(t, `two at once +0 +0 +3.00 s`, out.String())
+	require.Regexp(t, `all +3 +1 +3.00 s`, out.String())
 }
