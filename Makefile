@@ -36,10 +36,10 @@ RETIRED := $(LINTERS)/retired-words
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check lint test unit integration suite programs soak repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
+.PHONY: help build check lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
 help: ## show the targets
-	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-12s %s\n", $$1, $$2 }'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
 
 build: ## build the static binary
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
@@ -105,13 +105,21 @@ suite: # runs tests, goes on after a failure, and sums up
 programs: consul nomad traefik prometheus build # all that runs in the lab
 	@for commit in $(RELEASES); do ! git cat-file -e $$commit 2>/dev/null || sh internal/compat/build.sh $$commit || exit 1; done
 
+soak: ## run soak-simulate, mutations, soak-chaos and soak-lab; takes an hour and a half on two cores
+	$(MAKE) --keep-going soak-simulate mutations soak-chaos soak-lab
+
+soak-simulate: ## inject 200,000 faults in virtual time; SEED=n FAULTS=n
+	$(MAKE) simulate FAULTS=$(or $(FAULTS),200000)
+
+soak-chaos: lab consul build ## inject 1,000 faults in several labs side by side, in all modes of chaos; SEED=n FAULTS=n
+	go build -o bin/chaos ./integration/chaos
+	@sh integration/chaos/soak.sh $(BIN) $(SEED) $(or $(FAULTS),1000)
+
 # What `make test` runs once and briefly, this runs often and for long.
-SOAK := INTEGRATION_PATRONI=1 INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_ALARM=1m INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5 INTEGRATION_VARIANTS=1
-soak: ## run the long simulation, the mutations, chaos, and the tests often and for long; takes hours
-	$(SOAK) $(MAKE) --keep-going simulate mutations chaos integration repeat FAULTS=200000
-	$(MAKE) chaos KEEP=1
-	$(MAKE) chaos MAX_ARP_RATE=15
-	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/$(BIN) INTEGRATION_CAPPED=100 go test -count=1 -timeout 2h ./integration -run TestMaxARPRate
+LONG := INTEGRATION_PATRONI=1 INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_CAPPED=20 INTEGRATION_ALARM=1m \
+  INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5 INTEGRATION_VARIANTS=1
+soak-lab: ## run the tests in the lab with long settings
+	$(LONG) $(MAKE) integration
 
 COUNT ?= 200
 repeat: deps ## run the unit tests COUNT times; not those of the simulation and of compat, which have targets of their own
@@ -130,7 +138,6 @@ WORLD ?=
 IN_WORLD = $(if $(WORLD),-world $(WORLD))
 
 SEED ?= 1
-FAULTS ?= 20000
 SIMULATION := ./cmd/consul-vip/internal/simulation
 simulate: ## inject random faults into clusters in virtual time; SEED=n FAULTS=n, or ONLY=n INJECT=n,n repeats some faults of one cluster
 	go test -c -o bin/simulation $(SIMULATION)
@@ -139,7 +146,7 @@ ifdef ONLY
 else
 	@# A process for each processor: the goroutines of a cluster gain nothing from a second one.
 	seq 0 $$(($$(nproc) - 1)) | GOMAXPROCS=1 xargs -P 0 -I PART bin/simulation -test.run TestSimulate -test.timeout 3h \
-	  -seed $(SEED) -faults $(FAULTS) -part PART -parts $$(nproc)
+	  -seed $(SEED) -faults $(or $(FAULTS),20000) -part PART -parts $$(nproc)
 endif
 
 mutations: ## break the program on purpose in several ways; the simulation must find each
@@ -154,8 +161,8 @@ fuzz: ## run every fuzz target for FUZZTIME, such as 1m or 10000000x
 	  go test -exec 'env GOMAXPROCS=1' -parallel $$(nproc) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x ./$$package </dev/null || exit 1; \
 	done
 
-chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, WORLD=clients (default) or servers, KEEP=1 adds long outages
-	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) $(if $(KEEP),-keep) -faults 200 -seed $(SEED) $(if $(MAX_ARP_RATE),-max-arp-rate $(MAX_ARP_RATE))
+chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, FAULTS=n, WORLD=clients (default) or servers, KEEP=1 adds long outages
+	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) $(if $(KEEP),-keep) -faults $(or $(FAULTS),200) -seed $(SEED) $(if $(MAX_ARP_RATE),-max-arp-rate $(MAX_ARP_RATE))
 
 # Tests that depend on times: of frames, of claims, of lifetimes and of deadlines.
 CLOCKED := TestForeignClaim|TestNoConflict|TestOnConflict.*|TestStranger|TestCrash|TestStop|TestPreempt|TestHundredAddresses|TestKilledUnderLoss

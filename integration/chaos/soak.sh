@@ -1,0 +1,47 @@
+#!/bin/sh
+# Divides faults among labs that run side by side, because chaos mostly waits. Each lab has a seed
+# and a mode of its own, and writes its output to chaos-SEED.log.
+#   sh integration/chaos/soak.sh BINARY SEED FAULTS
+# It needs bin/chaos. It exits with 1 if a lab has found a violation or has not run to its end.
+set -eu
+
+binary=$1 seed=$(($2 * 100)) faults=$3
+
+# Each lab's share of the faults in percent, and its flags. The labs end at about the same time: a
+# fault takes longer with outages, and with the cap.
+labs='21
+21 -world servers
+16 -keep
+16 -keep -world servers
+15 -max-arp-rate 15
+11 -max-arp-rate 15 -keep'
+
+# All namespaces share the kernel's tables of neighbors, and an observer causes 200 entries in each.
+needed=$(($(echo "$labs" | wc -l) * 256))
+for family in ipv4 ipv6; do
+	limit=/proc/sys/net/$family/neigh/default/gc_thresh3
+	if [ -r $limit ] && [ "$(cat $limit)" -lt $needed ]; then
+		echo "the labs need more neighbors: sysctl -w net.$family.neigh.default.gc_thresh3=$needed" >&2
+		exit 1
+	fi
+done
+
+running=
+while read -r share flags; do
+	seed=$((seed + 1))
+	# shellcheck disable=SC2086 # the flags are several words
+	bin/chaos -bin "$binary" -seed $seed -faults $(((faults * share + 99) / 100)) $flags >chaos-$seed.log 2>&1 &
+	running="$running $!:$seed"
+done <<END
+$labs
+END
+echo "to follow the labs: tail -f chaos-$2??.log"
+
+failed=0
+for lab in $running; do
+	wait "${lab%:*}" || failed=1
+	echo "== chaos-${lab#*:}.log"
+	grep -v '^[0-9:]*  \|^$' "chaos-${lab#*:}.log" || true # all but the lines of single faults
+done
+[ $failed = 0 ] || echo 'chaos has failed in a lab' >&2
+exit $failed
