@@ -11,7 +11,7 @@ var takeoverMutations = []mutation{
 	{
 		"released is sent before the address is unbound",
 		"cmd/consul-vip/internal/vip/release.go",
-		"	failed := a.unbind()\n", "	if transferred {\n\t\tv.sendReleased(record)\n\t}\n\tfailed := a.unbind()\n",
+		"	failed := a.unbind()\n", "	if transferred {\n\t\tv.sendReleased(v.successorMAC(record), peer.Nonce(record))\n\t}\n\tfailed := a.unbind()\n",
 		"two hosts answer", "move|drain|pause",
 	},
 	{
