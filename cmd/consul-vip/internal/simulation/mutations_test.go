@@ -27,7 +27,7 @@ type mutation struct {
 // root is the root of the module.
 var root = filepath.Join("..", "..", "..", "..")
 
-var mutations = slices.Concat(takeoverMutations, leaseMutations, serviceMutations, reloadMutations, keepMutations, successorMutations)
+var mutations = slices.Concat(takeoverMutations, leaseMutations, serviceMutations, reloadMutations, keepMutations, successorMutations, poolMutations)
 
 // TestMutationsFit notices a mutation that does not fit the program any more.
 func TestMutationsFit(t *testing.T) {
