@@ -50,6 +50,7 @@ type Budget struct {
 	settled  time.Time // when this host may ask again after a change of the share
 	holding  time.Time // the same for the rotation of the holders alone, which changes more often
 	heads    [lanes]*demand
+	waiting  [lanes]int  // callers, with the head
 	sent     []time.Time // within the last budgetWindow, oldest first
 	reserved int
 }
@@ -97,6 +98,7 @@ func (b *Budget) rotates() bool {
 // reserve waits until the frames of d can be sent at once, or all of the share if that is less. The error is
 // errInterrupted or the cause of ctx.
 func (b *Budget) reserve(ctx context.Context, d demand) (*reservation, error) {
+	defer b.join(d.lane)()
 	select {
 	case b.queues[d.lane] <- struct{}{}:
 		defer func() { <-b.queues[d.lane] }()
@@ -107,7 +109,6 @@ func (b *Budget) reserve(ctx context.Context, d demand) (*reservation, error) {
 	}
 	d.rank = time.Now().Add(laneDelay[d.lane])
 	b.change(func() { b.heads[d.lane] = &d })
-	defer b.change(func() { b.heads[d.lane] = nil })
 	for {
 		_, changed := b.changed.Get()
 		r, wait := b.grant(&d, time.Now())
@@ -122,6 +123,21 @@ func (b *Budget) reserve(ctx context.Context, d demand) (*reservation, error) {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
+	}
+}
+
+// join counts a caller of a lane until leave. A head stays until the next one replaces it, or other lanes would
+// slip in between the two.
+func (b *Budget) join(l lane) (leave func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting[l]++
+	return func() {
+		b.change(func() {
+			if b.waiting[l]--; b.waiting[l] == 0 {
+				b.heads[l] = nil
+			}
+		})
 	}
 }
 
