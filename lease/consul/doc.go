@@ -9,7 +9,7 @@
 // One blocking query follows all keys ([Client.Follow]), and answers at least every three
 // seconds. It is limited to 50 queries a second, and each hundred keys count as another query. A
 // reread interrupts it with consistent reads whose deadlines are 1, 2 and 4 s, and up to 2 s
-// longer while Consul is slow.
+// longer while Consul is slow. An answer that repeats the index is only compared by its checksum.
 //
 // If the index goes back, or a key has another value at the same index, the keys are reread. If
 // the leader confirms the change, the State has a new History.

@@ -36,6 +36,8 @@ const (
 	// keysPerTurn is how many keys cost as much as a query: with thousands of addresses, an
 	// answer has megabytes, and when many move, each of them changes the list.
 	keysPerTurn = 100
+	// burstLists is how many long lists pass without a pause. At a stop, the first shows only that the member has left.
+	burstLists = 3
 )
 
 // ErrFiltered is a list from which Consul left out something, because the ACL token may
@@ -67,7 +69,7 @@ func (c *Client) List(ctx context.Context, keys state.Keys) (*state.State, error
 	if err != nil {
 		return nil, err
 	}
-	return state.Next(nil, keys, list), nil
+	return state.Next(nil, keys, list.List), nil
 }
 
 // list reads the keys in a folder: at once for index 0, else as soon as something
@@ -76,27 +78,25 @@ func (c *Client) List(ctx context.Context, keys state.Keys) (*state.State, error
 // At index 0 it asks a leader that has made sure that it is one. Without that, the
 // answer may be history once Consul has been restarted: a new leader shows the part
 // of its log that it has replayed so far, with locks and sessions of long ago.
-func (c *Client) list(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (state.List, error) {
+func (c *Client) list(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (listing, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	options := &api.QueryOptions{WaitIndex: index, WaitTime: wait, RequireConsistent: index == 0}
-	pairs, meta, err := c.listKeys(ctx, folder, options)
+	l, err := c.listKeys(ctx, folder, &api.QueryOptions{WaitIndex: index, WaitTime: wait, RequireConsistent: index == 0})
 	switch {
 	case err != nil:
-		return state.List{}, c.failed("watching "+folder, err)
-	case meta.LastIndex == 0, slices.Contains(pairs, nil):
+		return listing{}, c.failed("watching "+folder, err)
+	case l.Index == 0, slices.Contains(l.Pairs, nil):
 		// Consul answers 404 with an index for an empty prefix.
-		return state.List{}, fmt.Errorf("watching %s: %w", folder, errNoConsul)
+		return listing{}, fmt.Errorf("watching %s: %w", folder, errNoConsul)
 	}
-	filtered := meta.ResultsFilteredByACLs
-	if filtered {
+	if l.Filtered {
 		c.denied.report(ErrFiltered)
 	}
-	if filtered && len(pairs) == 0 {
+	if l.Filtered && len(l.Pairs) == 0 && !l.repeated {
 		// An owner must not take this for the deletion of its lock.
-		return state.List{}, fmt.Errorf("watching %s: %w", folder, ErrFiltered)
+		return listing{}, fmt.Errorf("watching %s: %w", folder, ErrFiltered)
 	}
-	return state.List{Pairs: pairs, Index: meta.LastIndex, Filtered: filtered}, nil
+	return l, nil
 }
 
 // Follow yields the keys, now and whenever they change, until ctx ends. Where they
@@ -138,7 +138,8 @@ type follower struct {
 	reread latest.Wake
 
 	last      *state.State  // as last yielded
-	sums      checksums     // of last
+	sum       uint64        // of the answer that showed last
+	sums      checksums     // of its keys
 	index     uint64        // to wait for a change since; 0: read at once
 	rereading bool          // somebody waits for a consistent answer
 	failed    int           // tries since then
@@ -154,7 +155,7 @@ func (f *follower) turn(ctx context.Context, pace *rate.Limiter) bool {
 	cost := 1
 	if f.last != nil && !f.rereading {
 		cost = min(1+f.last.Count/keysPerTurn, watchRate) // a list a second at least
-		pace.SetBurst(max(watchBurst, cost))
+		pace.SetBurst(max(watchBurst, burstLists*cost))
 	}
 	turn := pace.ReserveN(time.Now(), cost)
 	delay := turn.Delay()
@@ -220,7 +221,7 @@ func (f *follower) measure(took, wait time.Duration, asked, index uint64) {
 //
 // Before the request was sent, this process had written at the index written. A lower
 // index goes back as well, although no answer has shown the write.
-func (f *follower) take(list state.List, asked, written uint64) *state.State {
+func (f *follower) take(list listing, asked, written uint64) *state.State {
 	f.pause.Reset()
 	f.rereading, f.failed = false, 0
 	f.index = list.Index
@@ -231,8 +232,11 @@ func (f *follower) take(list state.List, asked, written uint64) *state.State {
 		// log: read anew instead of waiting for an index that may be far away.
 		f.index = 0
 		return nil
-	case list.Index == asked && !list.Filtered && !f.last.Filtered && len(list.Pairs) == f.last.Count:
-		return f.last // what the token may read changes without the index
+	case list.repeated && list.sum == f.sum && list.Filtered == f.last.Filtered:
+		return f.last
+	case list.repeated: // a restored snapshot, or the token may read other keys now
+		f.index = 0
+		return nil
 	case f.last != nil:
 		list.History = f.last.History
 	}
@@ -240,7 +244,7 @@ func (f *follower) take(list state.List, asked, written uint64) *state.State {
 		list.History++
 		f.client.writer.written.CompareAndSwap(written, list.Index)
 	}
-	f.last, f.sums = state.Next(f.last, f.keys, list), checksumsOf(list.Pairs)
+	f.last, f.sum, f.sums = state.Next(f.last, f.keys, list.List), list.sum, checksumsOf(list.Pairs)
 	return f.last
 }
 

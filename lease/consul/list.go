@@ -3,6 +3,7 @@ package consul
 import (
 	"context"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"net/http"
 	"strings"
@@ -10,32 +11,54 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/hashicorp/consul/api"
+
+	"github.com/consul-vip/consul-vip/lease/state"
 )
+
+// listing is Consul's answer to a request for a list.
+type listing struct {
+	state.List
+	sum uint64 // of the answer's bytes
+	// repeated: the wait has ended without a change of the index, so Pairs were not decoded.
+	repeated bool
+}
+
+// listingKey is the key of a *listing in the context of a request for a list.
+type listingKey struct{}
 
 // listKeys is api.KV.List, but [Transport] decodes the keys while they arrive. Consul sends the whole list
 // after each change and every few seconds, 0.6 MB for a thousand locks. Its client would copy that into
 // buffers of four times the size, and then read it twice.
-func (c *Client) listKeys(ctx context.Context, folder string, options *api.QueryOptions) (api.KVPairs, *api.QueryMeta, error) {
-	var streamed api.KVPairs
-	rest, meta, err := c.api.KV().List(folder, options.WithContext(context.WithValue(ctx, listKey{}, &streamed)))
-	return append(streamed, rest...), meta, err
+func (c *Client) listKeys(ctx context.Context, folder string, options *api.QueryOptions) (l listing, err error) {
+	rest, meta, err := c.api.KV().List(folder, options.WithContext(context.WithValue(ctx, listingKey{}, &l)))
+	if err != nil {
+		return listing{}, err
+	}
+	l.Pairs, l.Index, l.Filtered = append(l.Pairs, rest...), meta.LastIndex, meta.ResultsFilteredByACLs
+	return l, nil
 }
 
-// listKey is the key of an *api.KVPairs in the context of a request for a list.
-type listKey struct{}
-
-// streamList decodes the answer to a request of listKeys, and leaves an empty list in its place. It leaves
+// streamList reads the answer to a request of listKeys, and leaves an empty list in its place. It leaves
 // other answers as they are. After an error the body is closed.
-func streamList(r *http.Request, resp *http.Response) error {
-	pairs, wanted := r.Context().Value(listKey{}).(*api.KVPairs)
+func streamList(r *http.Request, resp *http.Response) (err error) {
+	l, wanted := r.Context().Value(listingKey{}).(*listing)
 	if !wanted || resp.StatusCode != http.StatusOK {
 		return nil
 	}
 	body := resp.Body
 	defer func() { _ = body.Close() }()
 	resp.Body = io.NopCloser(strings.NewReader("[]"))
-	if err := json.UnmarshalRead(body, pairs, jsontext.AllowInvalidUTF8(true)); err != nil {
+	var sum maphash.Hash
+	sum.SetSeed(checksumSeed)
+	index := r.URL.Query().Get("index")
+	if l.repeated = index != "" && index == resp.Header.Get("X-Consul-Index"); l.repeated {
+		_, err = io.Copy(&sum, body)
+	} else {
+		err = json.UnmarshalRead(io.TeeReader(body, &sum), &l.Pairs, jsontext.AllowInvalidUTF8(true))
+	}
+	if err != nil {
 		return fmt.Errorf("reading the list: %w", err)
 	}
+	l.sum = sum.Sum64()
 	return nil
 }
