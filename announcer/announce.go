@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/stack"
 )
 
 // An Announcement says which address to announce, and how often.
@@ -119,7 +120,8 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 		if err := schedule.check(); err != nil {
 			return fmt.Errorf("announce %s: %w", addr, err)
 		}
-		sent, err := w.announceOnce(ctx, a, step, again)
+		var sent bool
+		stack.Borrow(func() { sent, err = w.announceOnce(ctx, a, step, again) })
 		switch {
 		case ctx.Err() != nil:
 			return nil

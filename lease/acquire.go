@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/stack"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -36,7 +37,9 @@ func (c *Contender) acquire(ctx context.Context) (*Held, bool) {
 	turn := time.NewTimer(0)
 	defer turn.Stop()
 	for ctx.Err() == nil {
-		h, wait := w.look(ctx)
+		var h *Held
+		var wait time.Duration
+		stack.Borrow(func() { h, wait = w.look(ctx) })
 		if h != nil {
 			return h, true
 		}

@@ -141,6 +141,9 @@ func (c *Contender) setHeld(held bool) {
 		c.held, c.following = held, following{}
 		if held {
 			c.heldOff = 0
+			c.keeper.contenders.held++
+		} else {
+			c.keeper.contenders.held--
 		}
 	})
 }
@@ -176,6 +179,7 @@ type contenders struct {
 
 	mu      sync.Mutex // guards all following fields, and some of each Contender
 	byName  map[string]*Contender
+	held    int             // how many of them hold their lock
 	dead    map[string]int  // by session: for how many locks its host is dead
 	orphans map[string]bool // by name: a lock that nobody here wanted is being released
 	written mark            // the last write to a lock that nobody here wanted any more: somebody may want it again
@@ -299,6 +303,12 @@ func (a *contenders) count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.byName)
+}
+
+func (a *contenders) holding() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.held
 }
 
 // Prioritize adds delta to this process's priority for every lock, as long as it

@@ -51,7 +51,7 @@
 // is not sent within a second, nothing has happened: a stop or a release request continues with
 // a release, and any other transfer is retried a second later. A transfer that has waited for
 // its delay or for [Lock].Prepare begins with a consistent read, so that the owner keeps the lock
-// if Consul has lost its leader. At a stop, 400 locks are transferred at a time.
+// if Consul has lost its leader. All locks may be transferred at once, so each 400 that are held add a second.
 //
 // A hold that ends while the process continues transfers its lock after the function has
 // returned. The record then has the time At, and the successor needs no released frame. A lock

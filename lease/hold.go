@@ -184,8 +184,7 @@ func (h *Held) finish(end End) {
 // Hold contends for the lock until ctx ends. Once it has the lock it runs fn. When
 // ctx ends, or another member should have the lock, the lock is transferred to that
 // member while fn still runs; without such a member fn ends first. Either way, and
-// the instant the lock is lost, fn's context ends; [Held.Ended] then says why. If the contexts
-// of many hundred holds end at once, these stop in turns, and go on until then.
+// the instant the lock is lost, fn's context ends; [Held.Ended] then says why.
 //
 // As soon as fn returns, a lock that is still held goes to another member if fn
 // stepped down and left nothing behind, else it is released, with a record that
@@ -221,10 +220,8 @@ func (h *Held) serve(ctx context.Context, fn func(context.Context, *Held) Left) 
 	if h.recorded {
 		h.committed()
 	}
-	stopping, departed := h.keeper.departures.inTurn(ctx)
-	defer departed()
 	var beside sync.WaitGroup
-	beside.Go(func() { h.keep(stopping) })
+	beside.Go(func() { h.keep(ctx) })
 
 	left := fn(h.run, h)
 	reason := left.Reason

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/stack"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -66,7 +67,8 @@ func (h *Held) keep(ctx context.Context) {
 	defer t.close()
 	stopped, bound := ctx.Done(), h.bound
 	var settle <-chan time.Time
-	for h.run.Err() == nil && t.look() {
+	for h.run.Err() == nil {
+		stack.Borrow(t.look)
 		select {
 		case <-t.seen:
 		case <-h.contender.news:
@@ -85,7 +87,9 @@ func (h *Held) keep(ctx context.Context) {
 			stopped = nil
 			t.beginStop()
 		case <-t.giveUp.C:
-			h.finish(t.stopEnd())
+			if h.underWay == nil { // else it ends now too, and tells whether the successor may wait for us
+				h.finish(t.stopEnd())
+			}
 		case <-h.run.Done():
 		}
 	}
@@ -98,9 +102,8 @@ func newTenure(stop context.Context, h *Held) *tenure {
 	}
 }
 
-// look ends the hold or starts the write that is due, as everything is now. It reports whether the
-// hold goes on.
-func (t *tenure) look() bool {
+// look ends the hold or starts the write that is due, as everything is now.
+func (t *tenure) look() {
 	h := t.h
 	v, seen := h.keeper.latest.Get()
 	if v.State != nil && h.written.shownBy(v.State) {
@@ -117,10 +120,9 @@ func (t *tenure) look() bool {
 	}
 	if over && !t.putOff(end, lock) {
 		h.finish(end)
-		return false
+		return
 	}
 	t.write(v, lock)
-	return true
 }
 
 // settlesIn is how long after the address was bound the record says that nobody before
@@ -204,11 +206,11 @@ func (t *tenure) next(v observed, lock *Lock) state.Transfer {
 // stopEnd is the end of a hold that stops without a transfer.
 func (t *tenure) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(t.stop)} }
 
-// beginStop gives up a transfer under way: a stop has a second of its own for one.
+// beginStop gives up a transfer under way: a stop has time of its own for one.
 // Without a successor there is nothing to wait for.
 func (t *tenure) beginStop() {
 	lock, _ := t.h.contender.wanted.Get()
-	timeout, prepares := transferTimeout, t.mustPrepare(lock)
+	timeout, prepares := t.h.keeper.transferTime(), t.mustPrepare(lock)
 	if prepares {
 		timeout += lock.PrepareTimeout
 	}
@@ -273,7 +275,7 @@ func (t *tenure) onAnswer(a answer) {
 	if a.prepared {
 		t.prepared = true
 		if t.stopping() {
-			t.stopWithin(transferTimeout)
+			t.stopWithin(h.keeper.transferTime())
 		}
 	}
 	if a.refused {
@@ -410,7 +412,7 @@ func (h *Held) transfer(ctx context.Context, record state.Record, written mark, 
 	if h.stopsFirst() {
 		return answer{end: new(deferTransfer(record, reason))}
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.keeper.transferTime())
 	defer cancel()
 	began := time.Now()
 	index, err := h.keeper.consul.Commit(ctx, h.transferOps(record, written)...)

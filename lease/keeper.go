@@ -85,7 +85,6 @@ type Keeper struct {
 	answers    gaps // in which the local agent did not answer
 	contact    contact
 	outage     outage
-	departures departures
 	reread     latest.Wake  // has the watch read all keys anew
 	asked      atomic.Int64 // when askLeader last set reread
 	blind      atomic.Int64 // when a query of the watch last failed
@@ -118,8 +117,6 @@ func New(cfg Config) *Keeper {
 		keys:   state.NewKeys(cfg.Prefix),
 		reread: latest.NewWake(),
 		now:    cfg.Now,
-
-		departures: make(departures, departuresAtOnce),
 	}
 	if k.now == nil {
 		k.now = newBootClock().now

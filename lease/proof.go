@@ -111,8 +111,8 @@ func (h *Held) ConfirmIfBlind(ctx context.Context) error {
 // manyKeys is from how many keys on a list takes so long that what it proves is old when it is there.
 const manyKeys = 2000
 
-// confirmAlone reads the key of a lock that has waited for its turn in a handover, if there are many
-// keys. Whatever is in doubt is left to the list: a gap, a failure, and a key that is not ours.
+// confirmAlone checks the key of a lock that has waited for its turn in a handover, if there are many
+// keys. The checks of many locks share a transaction. Whatever is in doubt is left to the list: a gap, a failure, and a key that is not ours.
 func (h *Held) confirmAlone(ctx context.Context, since time.Duration) {
 	k := h.keeper
 	v, _ := k.latest.Get()
@@ -121,8 +121,7 @@ func (h *Held) confirmAlone(ctx context.Context, since time.Duration) {
 		return
 	}
 	sent := k.now()
-	l, err := k.consul.ReadLock(ctx, k.keys.Lock(h.contender.name))
-	if err == nil && l.Session == h.session.id && l.Record.Session == h.session.id {
+	if _, err := k.consul.Commit(ctx, consul.HeldBy(k.keys.Lock(h.contender.name), h.session.id)); err == nil {
 		h.knownAt(sent)
 	}
 }

@@ -13,9 +13,16 @@ import (
 const (
 	// transferTimeout leaves the rest of a stop's four seconds to a release.
 	transferTimeout = time.Second
+	// transfersAtOnce fill ten transactions, which a busy Consul commits well within transferTimeout.
+	transfersAtOnce = 400
 	// retryDelay is the pause after a transfer that did not work.
 	retryDelay = time.Second
 )
+
+// transferTime is how long a transfer may take. All locks may leave at once, and queue for transactions.
+func (k *Keeper) transferTime() time.Duration {
+	return time.Duration(max(k.contenders.holding()-1, 0)/transfersAtOnce+1) * transferTimeout
+}
 
 // pendingTransfer is a transfer that waits for its delay. It belongs to one
 // goroutine.
@@ -80,7 +87,7 @@ func (h *Held) transferEnded(ctx context.Context, reason error) bool {
 // transferEndedTo is transferEnded to a given successor.
 func (h *Held) transferEndedTo(ctx context.Context, to state.Candidate, reason error) bool {
 	record := h.endedRecord(to, reason)
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, h.keeper.transferTime())
 	defer cancel()
 	index, err := h.keeper.consul.Commit(ctx, h.transferOps(record, h.written)...)
 	if err != nil {

@@ -139,6 +139,13 @@ func (r *request) size() (n int) {
 	return n
 }
 
+// writes reports whether any operation is more than a check.
+func (r *request) writes() bool {
+	return slices.ContainsFunc(r.ops, func(op Op) bool {
+		return op.Verb != api.KVCheckIndex && op.Verb != api.KVCheckSession && op.Verb != api.KVCheckNotExists
+	})
+}
+
 func newWriter(client *api.Client, denied denials) *writer {
 	w := &writer{api: client, denied: denied}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -295,7 +302,9 @@ func (w *writer) transact(ctx context.Context, batch []*request) (index uint64, 
 			owner = append(owner, i)
 		}
 	}
-	ok, resp, _, err := w.api.Txn().Txn(txn, query(once))
+	options := query(once)
+	options.RequireConsistent = !slices.ContainsFunc(batch, (*request).writes) // checks alone do not pass Raft
+	ok, resp, _, err := w.api.Txn().Txn(txn, options)
 	switch {
 	case err != nil && errors.Is(context.Cause(ctx), errBrokenOff):
 		return 0, nil, errBrokenOff

@@ -121,6 +121,9 @@ func readingTransaction(c *conversation) {
 	assert.Equal(c, []entry{{Key: c.Prefix + "/a"}}, c.txn(get).results(), "a missing key has no index")
 	c.put("/kv/%s/a?flags=7&acquire="+c.session(aSession), "one").is(200, "true")
 	assert.Equal(c, []entry{c.a()}, c.txn(get).results())
+	check := "'Verb':'check-session','Key':'%s/a','Session':'"
+	assert.Equal(c, c.a().ModifyIndex, c.txn(check + c.a().Session + "'").results()[0].ModifyIndex, "a check alone writes nothing")
+	assert.Len(c, c.txn(check+c.a().Session+"'", check+c.session(aSession)+"'").refused(), 1)
 }
 
 func refusedTransactions(c *conversation) {

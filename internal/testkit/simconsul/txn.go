@@ -47,18 +47,19 @@ func (a *Agent) txn(ctx context.Context, r *run, _ string, q Request) *answer {
 		errs    []txnError
 		unknown error
 	)
-	err := a.write(ctx, r, func(s *store) bool {
-		unknown = a.c.unknown(q.Token)
-		if unknown != nil {
-			return false
+	transact := func(s *store) bool {
+		if unknown = a.c.unknown(q.Token); unknown == nil {
+			results, errs = a.transact(s, q.Token, ops)
 		}
-		results, errs = a.transact(s, q.Token, ops)
-		return len(errs) == 0
-	})
-	if err == nil {
-		err = unknown
+		return unknown == nil && len(errs) == 0
 	}
-	switch {
+	var err error
+	if slices.ContainsFunc(ops, txnOp.writes) {
+		err = a.write(ctx, r, transact)
+	} else { // a query, which does not pass Raft
+		err = a.read(ctx, r, query{q.Query.Has("consistent"), 0, func(s *store, _ bool) bool { transact(s); return true }})
+	}
+	switch err = cmp.Or(err, unknown); {
 	case err != nil:
 		return failure(err)
 	case len(errs) > 0:
@@ -86,6 +87,10 @@ func (a *Agent) getOrEmpty(ctx context.Context, r *run, key string, q Request) *
 
 // txnOp is an operation of a transaction; others than those on keys are not simulated.
 type txnOp struct{ KV *api.KVTxnOp }
+
+func (op txnOp) writes() bool {
+	return op.KV == nil || !slices.Contains([]api.KVOp{api.KVGet, api.KVCheckIndex, api.KVCheckSession, api.KVCheckNotExists}, op.KV.Verb)
+}
 
 // transact runs a transaction, or returns everything for which it is refused. The
 // caller holds mu.

@@ -13,7 +13,7 @@ import (
 const (
 	// handoversAtOnce limits concurrent handovers from one owner, so that the successor binds each address soon
 	// after its release. The owner serves the others meanwhile.
-	handoversAtOnce = 4
+	handoversAtOnce = 32
 	// handoverStall is how long a handover stays queued while no address is released: the owner may have died.
 	handoverStall = 500 * time.Millisecond
 	// readyTimeout is how long the owner waits for ready after it has transferred the

@@ -18,8 +18,9 @@ import (
 func TestHandoversBeginInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, began := new(handovers).from("h2"), 0
-		ends := make(chan func(), 20)
-		for range 20 {
+		const all = handoversAtOnce + 16
+		ends := make(chan func(), all)
+		for range all {
 			go func() { ends <- h.begin(t.Context(), handoverStall) }()
 		}
 		count := func() int {
@@ -37,7 +38,7 @@ func TestHandoversBeginInTurn(t *testing.T) {
 		time.Sleep(handoverStall - time.Nanosecond)
 		assert.Equal(t, handoversAtOnce+8, count())
 		time.Sleep(time.Nanosecond)
-		assert.Equal(t, 20, count())
+		assert.Equal(t, all, count())
 	})
 }
 

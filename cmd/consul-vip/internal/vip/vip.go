@@ -32,6 +32,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/internal/stack"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -203,7 +204,7 @@ func (v *VIP) Run(ctx context.Context) error {
 // contend holds the lock again and again, and calls serve for each tenure.
 func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) outcome) error {
 	defer func() { v.endKeeper(context.Cause(ctx)) }()
-	v.enter(stateStandby, "started")
+	stack.Borrow(func() { v.enter(stateStandby, "started") })
 	for {
 		var own outcome
 		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
@@ -227,24 +228,33 @@ func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) 
 // is transferred first, and the released frame follows the unbind.
 func (v *VIP) serve(ctx context.Context, t *tenure, handover link.Handover) outcome {
 	defer v.published.serve(t)()
+	var a *active
+	var o outcome
+	if stack.Borrow(func() { a, o = v.takeOver(ctx, t, handover) }); o.done() {
+		return o
+	}
+	defer a.listener.Close()
+	o = a.run(ctx, handover)
+	if v.beginKeeping(a, o, handover) {
+		return outcome{how: kept, unclean: true}
+	}
+	return v.release(ctx, handover, a, o)
+}
+
+// takeOver makes the address active, unless the outcome says why not. The caller closes its listener.
+func (v *VIP) takeOver(ctx context.Context, t *tenure, handover link.Handover) (a *active, o outcome) {
 	f, b := v.resume(t)
 	v.enter(stateAcquired, "lock acquired", t.fields()...)
 	phases := newPhases(t)
 	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
 	listener := v.link.Wire.Listen(v.Config().Addr())
-	defer listener.Close()
 	if !t.resumed {
-		var o outcome
 		if f, b, o = v.obtain(ctx, t, handover, phases); o.done() {
-			return o
+			listener.Close()
+			return nil, o
 		}
 	}
-	a := v.activate(ctx, t, b, listener, f, phases)
-	o := a.run(ctx, handover)
-	if v.beginKeeping(a, o, handover) {
-		return outcome{how: kept, unclean: true}
-	}
-	return v.release(ctx, handover, a, o)
+	return v.activate(ctx, t, b, listener, f, phases), o
 }
 
 // obtain binds the address once no other kernel has it. If a dead host answers before the bind, it needs a proof.

@@ -1,0 +1,81 @@
+package lease
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+)
+
+// stopHolding has b hold n locks that a second member contends for, lets Consul be slow, and stops b. It returns
+// how many holds have ended in each way.
+func stopHolding(b *instance, n int, slow func(*http.Request)) map[Kind]int {
+	ends := make(chan Kind, 2*n)
+	holdAll := func(on *instance) (stop func()) {
+		ctx, cancel := context.WithCancel(context.Background())
+		var holding sync.WaitGroup
+		for i := range n {
+			c := on.keeper.Contend(Lock{Name: strconv.Itoa(i)})
+			holding.Go(func() { ends <- c.Hold(ctx, serveUntilTheEnd).Kind })
+		}
+		sleep(5 * time.Second)
+		return func() { on.keeper.Leave(); cancel(); holding.Wait() }
+	}
+	stop := holdAll(b)
+	o := b.second()
+	stopSecond := holdAll(o)
+	b.consul.Delay(slow)
+	stop()
+	count := map[Kind]int{}
+	for range n {
+		count[<-ends]++
+	}
+	b.consul.Delay(nil)
+	sleep(time.Second)
+	stopSecond()
+	assert.NoError(b.t, o.stop())
+	return count
+}
+
+// Consul needs two seconds for all transfers.
+func TestManyLocksAreAllTransferredAtAStop(t *testing.T) {
+	bubble(t, func(b *instance) {
+		const n = 3 * transfersAtOnce
+		assert.Equal(b.t, map[Kind]int{Transferred: n}, stopHolding(b, n, func(r *http.Request) {
+			if r.URL.Path == "/v1/txn" {
+				time.Sleep(130 * time.Millisecond)
+			}
+		}))
+	})
+}
+
+// A transfer that was sent may have been committed. If its hold ended as stopped, the address would be unbound
+// without a released frame, and wait at the successor behind all those that are still served.
+func TestAStopTreatsAnUnansweredTransferAsDone(t *testing.T) {
+	// The write is slow to report its timeout, as on a busy machine.
+	log := hclog.New(&hclog.LoggerOptions{Mutex: hclog.NoopLocker{}, Exclude: func(_ hclog.Level, message string, _ ...any) bool {
+		if strings.HasPrefix(message, "transferring the lock") {
+			time.Sleep(time.Millisecond)
+		}
+		return true
+	}})
+	bubbleLogging(t, log, func(b *instance) {
+		assert.Equal(b.t, map[Kind]int{Transferred: 1}, stopHolding(b, 1, func(r *http.Request) {
+			if r.URL.Path == "/v1/txn" || r.URL.Query().Has("recurse") {
+				time.Sleep(2 * transferTimeout)
+			}
+		}))
+	})
+}
+
+func serveUntilTheEnd(ctx context.Context, held *Held) Left {
+	held.Bound(0)
+	<-ctx.Done()
+	return Left{}
+}
