@@ -99,7 +99,7 @@ func TestHooks(t *testing.T) {
 			s.await(s.ownedBy(h2))
 			s.await(first.wrote("fit", "acquired", "pre_release", "released"))
 			s.await(second.wrote("fit", "acquired h1"))
-			s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+			s.noLongGap()
 			s.succeed(h1, "unpin", s.vip.String())
 
 			// The service of the owner dies.
@@ -167,7 +167,7 @@ hook "fails" {
 	s.signal(procs[0], syscall.SIGTERM)
 	s.await(s.ownedBy(h2))
 	s.GreaterOrEqual(time.Since(began), 2*time.Second, "until the planned release")
-	s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+	s.noLongGap()
 	s.exits(procs[0], 0, 3*time.Second+stopTime+slack)
 
 	s.destroySession()

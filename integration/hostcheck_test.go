@@ -61,6 +61,14 @@ func tells(p *lab.Process, texts ...string) condition {
 	}}
 }
 
+// ownerHeard waits until the host checks have heard the owner often enough to notice its death. No log line says
+// so, and they hear nothing while the machine stalls.
+func (s *scene) ownerHeard() {
+	for began := time.Now(); s.machine.ran(began, time.Now()) < calm; {
+		time.Sleep(machineInterval)
+	}
+}
+
 // dies ends a host as a power failure does, until the end of the test: its cables are out
 // before its processes end.
 func (s *scene) dies(h *lab.Host) {
@@ -145,7 +153,7 @@ func TestHostDeath(t *testing.T) {
 		procs := s.startOn(config{}, s.ranked(false)...)
 		victim, witness := procs[0].Host, procs[1].Host
 		s.useServerBut(victim)
-		s.pass(calm) // the host check has heard the owner often enough
+		s.ownerHeard()
 		stalled := s.machine.stalled()
 		s.dies(victim)
 		next := s.takenOver(victim)
@@ -165,7 +173,7 @@ func TestLeaderDeath(t *testing.T) {
 	procs := s.startOn(config{}, s.ranked(true)...)
 	victim := procs[0].Host
 	s.useServerBut(victim)
-	s.pass(calm)
+	s.ownerHeard()
 	s.dies(victim)
 	next := s.takenOver(victim)
 	s.await(s.noted(procs[1].Host, noteOf(victim), true))
@@ -201,7 +209,7 @@ func TestHostStalled(t *testing.T) {
 		procs := s.startOn(config{deadMan: longDeadMan}, s.ranked(false)...)
 		p := procs[0]
 		s.useServerBut(p.Host)
-		s.pass(calm)
+		s.ownerHeard()
 		before, _ := s.lockOf(s.vip)
 		next, back := s.stalledUntilTaken(p.Host)
 		s.await(tells(p, next.Name, "did not answer"))
@@ -247,7 +255,7 @@ func TestTwoHosts(t *testing.T) {
 		procs := s.startOn(config{}, s.ranked(false)[:2]...)
 		victim, other := procs[0].Host, procs[1].Host
 		s.useServerBut(victim)
-		s.pass(calm)
+		s.ownerHeard()
 		if s.Gateway == nil {
 			s.await(tells(procs[1], "witness"))
 		}

@@ -42,7 +42,7 @@ func TestCarrierLostTaken(t *testing.T) {
 	s := newClientsScene(t)
 	procs := s.startAll(config{})
 	h1 := procs[0].Host
-	s.pass(calm) // the host check has heard the owner often enough
+	s.ownerHeard()
 	s.unplug(h1, "eth0")
 	next := s.takenOver(h1)
 	s.await(s.noted(next, noteOf(h1), true))

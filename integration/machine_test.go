@@ -2,7 +2,10 @@ package integration
 
 import (
 	"sync"
+	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -22,10 +25,13 @@ type machine struct {
 	quit chan struct{}
 	done sync.WaitGroup
 
-	mu    sync.Mutex // guards all following fields
-	total time.Duration
-	began time.Time // of the look that is under way
+	mu     sync.Mutex // guards all following fields
+	stalls []stall    // that are over
+	began  time.Time  // of the look that is under way
 }
+
+// stall is a time in which the machine did not run.
+type stall struct{ from, to time.Time }
 
 // newMachine waits until the machine has not stalled for a moment, and starts to
 // measure, until stop. It needs a host to change something on.
@@ -41,31 +47,45 @@ func newMachine(h *lab.Host) *machine {
 			}
 			_ = h.SetLink("lo", true) // changes nothing, but takes the lock
 			m.mu.Lock()
-			m.total += m.late()
-			m.began = time.Now()
+			m.stalls, m.began = m.soFar(), time.Now()
 			m.mu.Unlock()
 		}
 	})
 	return m
 }
 
-// late is for how long the look that is under way has stalled. m.mu must be held.
-func (m *machine) late() time.Duration {
-	if late := time.Since(m.began) - machineInterval; late > punctual {
-		return late
+// soFar returns the stalls, with that of the look that is under way if it is late. m.mu must be held.
+func (m *machine) soFar() []stall {
+	if due, now := m.began.Add(machineInterval), time.Now(); now.Sub(due) > punctual {
+		return append(m.stalls, stall{due, now})
 	}
-	return 0
+	return m.stalls
 }
 
 // stalled returns for how long the machine has stalled so far. It is safe for
 // concurrent use.
-func (m *machine) stalled() time.Duration {
+func (m *machine) stalled() (total time.Duration) {
 	if m == nil {
 		return 0
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.total + m.late()
+	for _, s := range m.soFar() {
+		total += s.to.Sub(s.from)
+	}
+	return total
+}
+
+// ran returns the time between two moments, less the stalls in it. It is safe for concurrent use.
+func (m *machine) ran(from, to time.Time) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	length := to.Sub(from)
+	ran := length
+	for _, s := range m.soFar() {
+		ran -= max(0, min(s.to.Sub(from), length)-max(s.from.Sub(from), 0))
+	}
+	return ran
 }
 
 // stop ends the measurement.
@@ -87,4 +107,14 @@ func awaitCalm(h *lab.Host) {
 			prompt = 0
 		}
 	}
+}
+
+func TestOnlyStallsWithinATimeShortenIt(t *testing.T) {
+	now := time.Now()
+	at := func(seconds time.Duration) time.Time { return now.Add(seconds * time.Second) }
+	m := &machine{stalls: []stall{{at(1), at(3)}, {at(5), at(6)}}, began: now.Add(time.Hour)}
+	for between, want := range map[[2]time.Duration]time.Duration{{0, 1}: 1, {0, 2}: 1, {1, 2}: 0, {2, 7}: 3, {0, 9}: 6, {7, 9}: 2} {
+		assert.Equal(t, want*time.Second, m.ran(at(between[0]), at(between[1])), "from second %d to %d", between[0], between[1])
+	}
+	assert.Equal(t, 3*time.Second, m.stalled())
 }

@@ -176,7 +176,7 @@ func (s *jobScene) update(t *testing.T) {
 	}})
 	s.await(s.complete())
 	s.owner()
-	s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+	s.noLongGap()
 	for _, h := range s.Servers {
 		s.Greater(s.allocation(h).JobVersion, version, "version of the job on %s", h.Name)
 	}

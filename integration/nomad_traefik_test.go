@@ -105,7 +105,7 @@ func (s traefikScene) moved(old *lab.Host) *lab.Host {
 	s.t.Helper()
 	next := s.takenOver(old)
 	s.await(s.servedAt(80, next))
-	s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+	s.noLongGap()
 	return next
 }
 

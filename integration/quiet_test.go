@@ -101,7 +101,7 @@ func (s *scene) replaced(signal syscall.Signal) (next *lab.Host) {
 func (s *scene) stolenFromDead() {
 	s.t.Helper()
 	victim := s.owner()
-	s.pass(time.Second) // the host check has heard the owner often enough
+	s.ownerHeard()
 	s.dies(victim)
 	s.await(s.noted(s.takenOver(victim), noteOf(victim), true))
 }

@@ -209,7 +209,7 @@ func (s *jobScene) handedOver(old *lab.Host) {
 		}
 		return nil
 	}})
-	s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+	s.noLongGap()
 }
 
 // entries returns the log of the instance on a host, as Nomad stores it.

@@ -25,6 +25,14 @@ type tenure struct {
 // or is handed over. An owner that is killed leaves a longer gap or nearly so.
 const longestGap = 3 * time.Second
 
+// noLongGap requires that the client was never without an answer for longestGap while the machine ran.
+func (s *scene) noLongGap() {
+	s.t.Helper()
+	for _, gap := range s.client.Report().Gaps {
+		s.Less(s.machine.ran(gap.From, gap.To), longestGap, "time without an answer")
+	}
+}
+
 // tenure begins to watch the instance that owns the address.
 func (s *scene) tenure(owner *lab.Process) *tenure {
 	s.t.Helper()
@@ -50,7 +58,7 @@ func (t *tenure) unbroken() {
 	pair, _ := t.lockOf(t.vip)
 	t.Equal(t.lock, pair.LockIndex, "times that the lock was acquired")
 	t.Equal(t.owners, lab.HostsOf(t.observer.Owned(t.vip)), "owners seen by the observer")
-	t.Less(t.scene.client.Report().Longest().Length(), longestGap, "time without an answer")
+	t.noLongGap()
 }
 
 // notRemoved is met while the address has not left the kernel of its owner.

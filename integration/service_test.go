@@ -128,7 +128,7 @@ func TestServiceDies(t *testing.T) {
 			fault.do(s, first)
 			next := s.takenOver(h1)
 			s.await(s.served(next))
-			s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+			s.noLongGap()
 			s.running(s.instances...)
 			s.seen(h1, next)
 
