@@ -85,10 +85,15 @@ func (s inspected) after(what string, without *lab.Host, event func()) {
 		s.pass(time.Duration(len(s.vips)) * 2 * time.Millisecond) // listing many addresses is costly
 		return s.arrived(without)
 	}})
-	arp, _ := s.ports.Busiest(lab.ARPFrames)
-	nd, _ := s.ports.Busiest(lab.NDFrames)
+	var arp, nd int
+	s.await(condition{"the switch to count frames of both families", func() error {
+		arp, _ = s.ports.Busiest(lab.ARPFrames)
+		if nd, _ = s.ports.Busiest(lab.NDFrames); min(arp, nd) == 0 {
+			return fmt.Errorf("%d ARP and %d ND frames", arp, nd)
+		}
+		return nil
+	}})
 	s.t.Logf("%s: all arrived after %v; up to %d ARP and %d ND frames a second so far", what, time.Since(began).Round(time.Millisecond), arp, nd)
-	s.Positive(min(arp, nd), "frames that the switch has counted")
 	s.Empty(s.ports.Shut(), "ports that were shut down after %s", what)
 }
 

@@ -60,14 +60,21 @@ func (s *scene) groupMoves(event string, from *lab.Host, cause func()) *lab.Host
 	cause()
 	to := s.together(from, s.vips...)
 	var arrived []time.Time
-	for _, p := range s.instances {
-		for _, e := range logged(p, "state changed") {
-			if e.Get("state") == "active" && e.Time().After(began) {
-				s.Equal(to.Name, p.Host.Name, "after %s: a host that has served %s", event, e.Get("vip"))
-				arrived = append(arrived, e.Time())
+	s.await(condition{"a log line for each takeover after " + event, func() error {
+		arrived = nil
+		for _, p := range s.instances {
+			for _, e := range logged(p, "state changed") {
+				if e.Get("state") == "active" && e.Time().After(began) {
+					s.Equal(to.Name, p.Host.Name, "after %s: a host that has served %s", event, e.Get("vip"))
+					arrived = append(arrived, e.Time())
+				}
 			}
 		}
-	}
+		if len(arrived) < len(s.vips) {
+			return fmt.Errorf("%d", len(arrived))
+		}
+		return nil
+	}})
 	s.Len(arrived, len(s.vips), "takeovers after %s", event)
 	slices.SortFunc(arrived, time.Time.Compare)
 	s.t.Logf("%s: on %s within %v of each other", event, to.Name, arrived[len(arrived)-1].Sub(arrived[0]))
@@ -114,6 +121,13 @@ func TestGroupMovesAsOne(t *testing.T) {
 		return groupBlock("web", `require = ["up"]`, s.vips...) +
 			fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"!\", \"-e\", %q]\ninterval = \"1s\"\ntimeout = \"950ms\"\nrise = 1\n}\n", down(h))
 	})
+	gathered := func() (lines int) {
+		for _, p := range s.instances {
+			lines += mentioned(p, "its group gathers there")
+		}
+		return lines
+	}
+	atStart := gathered() // hosts that start together may each get some of the locks
 	s.Equal("web", s.status(h).text("group"))
 	s.Equal(2, s.command(h, "move", "wbe").code)
 
@@ -131,17 +145,16 @@ func TestGroupMovesAsOne(t *testing.T) {
 	h = s.groupMoves("a stop", h, func() { s.stop(s.instanceOn(h)) })
 	s.restart(old)
 	s.groupMoves("a crash", h, func() { s.NoError(s.instanceOn(h).Kill()) })
-	for _, p := range s.instances {
-		s.Zero(mentioned(p, "its group gathers there"), "lines of %s about an address that was left behind", p.Host.Name)
-	}
+	s.Equal(atStart, gathered(), "lines about an address that was left behind")
 }
 
 // addInterface gives every host an interface eth1 in 10.98.0.0/24, until the end of the test.
 func (s *scene) addInterface() {
 	s.t.Helper()
 	for i, h := range s.Servers {
-		// Else both interfaces would answer for the addresses of either.
-		s.NoError(h.SetSysctl("net/ipv4/conf/all/arp_ignore", "1"))
+		const ignore = "net/ipv4/conf/all/arp_ignore" // else both interfaces would answer for the addresses of either
+		s.NoError(h.SetSysctl(ignore, "1"))
+		s.t.Cleanup(func() { s.NoError(h.SetSysctl(ignore, "0")) })
 		s.NoError(h.AddInterface("eth1", net.HardwareAddr{2, 0, 0, 0, 98, byte(1 + i)}))
 		s.NoError(h.AddAddress("eth1", netip.PrefixFrom(addr(10, 98, 0, byte(1+i)), 24)))
 		s.t.Cleanup(func() { s.NoError(h.RemoveInterface("eth1")) })
@@ -154,7 +167,7 @@ func TestGroupOnTwoInterfaces(t *testing.T) {
 	s := newSceneWith(t, sharedLabOf(t, lab.Clients), everyAddress, inside, outside)
 	s.addInterface()
 	h := s.startGroup(func(*lab.Host) string { return groupBlock("router", "", s.vips...) })
-	s.pass(calm) // the host checks have heard the owner often enough
+	s.ownerHeard()
 	unplug := func(h *lab.Host) { s.NoError(h.Unplug("eth1")) }
 	old := h
 	h = s.groupMoves("the loss of one carrier", h, func() { unplug(h) })
@@ -177,7 +190,7 @@ func TestGroupOnTwoInterfaces(t *testing.T) {
 		s.NoError(other.Plug("eth1"))
 		s.await(s.allContend(other))
 	}
-	s.pass(calm)
+	s.ownerHeard()
 	s.groupMoves("the owner's death", h, func() {
 		unplug(h)
 		s.dies(h)
@@ -226,6 +239,9 @@ func TestGroupsComeAndGo(t *testing.T) {
 	s.startFrom(h1, s.configure(h1, alone))
 	s.startFrom(h2, s.configure(h2, alone))
 	old := s.startAs(h3, lab.Command{Args: []string{releasedBinary(t, "6525974"), "agent", "-config=" + s.configure(h3, alone)}})
+	for _, h := range s.Servers {
+		s.await(s.memberOn(h))
+	}
 	s.settled()
 	for i, vip := range s.vips { // web has two addresses on h1, and db two on h2
 		s.succeed(h1, "move", vip.String(), "-to="+[]string{"h2", "h1", "h1", "h1", "h2", "h2"}[i])

@@ -3,9 +3,13 @@ package integration
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
+
+// registration bounds the time until the catalog has a new node. Its agent retries a refused one after 15 to 30 s.
+const registration = 30*time.Second + soon
 
 // TestWhoAHostIs gives the Consul agents of hosts other names and node IDs. It leaves the lab unfit for others.
 func TestWhoAHostIs(t *testing.T) {
@@ -77,7 +81,7 @@ func hostRenamed(s *scene) {
 	s.NoError(agent.Rename("h2b"))
 	s.NoError(agent.Start())
 
-	s.await(s.memberOn(&lab.Host{Name: "h2b"}))
+	s.awaitWithin(registration, s.memberOn(&lab.Host{Name: "h2b"}))
 	s.Nil(s.get(drainKey("h2")))
 	s.Contains(s.succeed(h2, "undrain"), "h2b may take addresses again")
 	s.succeed(h1, "release", s.vip.String())
@@ -98,7 +102,7 @@ func hostReinstalled(s *scene) {
 	s.await(s.nodeFailed(p.Host))
 	s.NoError(agent.Start())
 
-	s.await(inState(s.start(p.Host, config{}), "active"))
+	s.awaitWithin(registration, inState(s.start(p.Host, config{}), "active"))
 }
 
 // nodeFailed is met when Consul has noticed that the agent of a host is gone. Until then it refuses another node

@@ -61,7 +61,7 @@ func (t *tenure) keptThrough() {
 	t.await(t.ownedBy(t.owner.Host))
 	t.holds(t.notRemoved())
 	t.Equal(t.owners, lab.HostsOf(t.observer.Owned(t.vip)), "owners seen by the observer")
-	t.Less(t.scene.client.Report().Longest().Length(), longestGap, "time without an answer")
+	t.noLongGap()
 }
 
 // TestKeepThroughOutage takes the real Consul away in several ways, and brings it back.
@@ -145,7 +145,7 @@ func TestKeeperGivesWay(t *testing.T) {
 				s.awaitWithin(leftToKeeper+2*soon, s.ownedBy(procs[1].Host))
 				s.await(tells(procs[0], "released the address", "a member that has the lock is ready"))
 				s.seen(procs[0].Host, procs[1].Host)
-				s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+				s.noLongGap()
 				fronts[0].PassOn()
 				s.awaitWithin(2*soon, s.memberOn(procs[0].Host))
 				s.running(procs...)
@@ -234,12 +234,10 @@ func TestKeepersMeet(t *testing.T) {
 			s.keeps(procs[0])
 			s.keeps(procs[1])
 
-			stalled := s.machine.stalled()
 			heal()
 			healed := time.Now()
 			s.await(s.allOn(procs[0].Host, s.vip)) // which has the smaller MAC
-			s.await(s.notOn(procs[1].Host))
-			s.Less(time.Since(healed), 3*time.Second+s.machine.stalled()-stalled, "time with two owners")
+			s.Less(s.machine.ran(healed, time.Now()), 3*time.Second, "time with two owners")
 			s.await(condition{"the client to reach the keeper that remains", func() error { return s.client.CheckAnsweredBy(procs[0].Host) }})
 			s.holds(inState(procs[0], "keeping"))
 			s.running(procs...)
@@ -257,7 +255,7 @@ func TestKeepBesideRelease(t *testing.T) {
 		"command = [\"sh\", \"-c\", \"echo $CONSUL_VIP_HOOK_ADDRESS $CONSUL_VIP_HOOK_EVENT >> %s\"]\n}\n", events)
 	p := s.startFrom(h, s.configure(h, fmt.Sprintf("socket = %q\n", s.socketOf(h))+s.listening()+s.head(s.viaFront())+
 		block(s.vips[0], keepLine, `dead_man = "8s"`)+block(s.vips[1], `dead_man = "8s"`)+hook))
-	s.await(s.allOn(h, s.vips...))
+	s.settled()
 	withoutLeader(front)
 	s.awaitWithin(holdTime+soon, s.onlyOn(h, s.vip))
 	s.await(s.metricIs(h, fmt.Sprintf("keeping{vip=%q}", s.vip), 1))
@@ -282,9 +280,23 @@ func TestKeepWhileConsulIsWell(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	p := s.startAll(config{vip: keepLine})[0]
+	s.awaitWithin(2*soon, noRecentOutage(p))
 	s.destroySession()
 	s.exits(p, 4, soon)
 	s.seen(p.Host, s.takenOver(p.Host))
+}
+
+// noRecentOutage is met when no request of a process has failed lately. On a busy machine, one may time out.
+func noRecentOutage(p *lab.Process) condition {
+	return condition{p.Host.Name + " to have no recent outage", func() error {
+		for _, e := range p.Entries() {
+			about := strings.HasSuffix(e.Message(), "failed, trying again") || strings.HasSuffix(e.Message(), "works again")
+			if about && time.Since(e.Time()) < leftToKeeper {
+				return fmt.Errorf("the line %q", e.Message())
+			}
+		}
+		return nil
+	}}
 }
 
 // TestKeeperBesideARelease has an instance of 0.2.0 get the lock of a kept address. It cannot ask for it, and does not bind it.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/internal/testkit/releases"
@@ -30,7 +31,7 @@ func TestMoveWithoutPin(t *testing.T) {
 // SIGINT the request is gone. After SIGKILL it takes effect, once, and failover works.
 func TestMoveWithoutPinInterrupted(t *testing.T) {
 	s := newScene(t)
-	procs := s.startAll(config{deadMan: longDeadMan, consul: `  check_ttl = "0s"`})
+	procs := s.startAll(config{sessionTTL: 2 * time.Minute, deadMan: time.Minute, consul: `  check_ttl = "0s"`}) // these outlast the freeze
 	h1, h3 := procs[0].Host, procs[2].Host
 	s.freeze(procs[0])
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {

@@ -104,7 +104,7 @@ func TestPool(t *testing.T) {
 	s.NoError(s.Cluster.Of(h1).API.Agent().ServiceDeregister(web))
 	s.await(s.allOn(h2, s.vips...))
 	s.await(s.ownedBy(h2))
-	s.Less(s.client.Report().Longest().Length(), longestGap, "time without an answer")
+	s.noLongGap()
 
 	began = time.Now()
 	s.NoError(s.Cluster.Of(h2).API.Agent().ServiceDeregister(web))
@@ -112,7 +112,12 @@ func TestPool(t *testing.T) {
 	s.Greater(time.Since(began), linger)
 	s.Equal(greedy, s.status(h1).text("service"))
 	s.await(s.notOn(h2))
-	s.NotContains(s.succeed(h1, "status"), s.vips[1].String())
+	s.await(condition{"status to forget " + s.vips[1].String(), func() error {
+		if r := s.command(h1, "status"); r.code != 0 || strings.Contains(r.stdout, s.vips[1].String()) {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	}})
 	s.Len(logged(p3, "ignoring a tag"), 6)
 	s.running(p1, p2, p3)
 }
@@ -121,7 +126,7 @@ func TestPool(t *testing.T) {
 func TestPoolOutlastsConsul(t *testing.T) {
 	t.Parallel()
 	cluster := lab.Clients.Cluster()
-	cluster.Token = managementToken
+	cluster.Token, cluster.SlowSerf = managementToken, true // the session must outlast a restart of its agent
 	s := newAccessScene(t, ownLab(t, cluster))
 	h, web := s.Servers[0], s.name+"-web"
 	agent := s.Cluster.Of(h)

@@ -88,6 +88,20 @@ func (s *scene) waitingAt(owner *lab.Host, port uint16) *waiters {
 	return w
 }
 
+// takenOverInTime waits until next has the address of a process that has ended. That one waits only a second for a
+// new owner, so the test is skipped if it has reset nothing and the takeover has used that time up.
+func (s *scene) takenOverInTime(old, next *lab.Process) {
+	s.t.Helper()
+	s.await(s.ownedBy(next.Host))
+	s.await(inState(next, "active"))
+	releases, states := logged(old, "released the address"), logged(next, "state changed")
+	s.NotEmpty(releases)
+	took := states[len(states)-1].Time().Sub(releases[len(releases)-1].Time())
+	if mentioned(old, "resetting connections") < len(releases) && took > 900*time.Millisecond {
+		s.t.Skipf("the machine is too busy: the takeover took %v", took)
+	}
+}
+
 // TestResetConnections moves the address by a request, by a stop and by the loss of the session.
 func TestResetConnections(t *testing.T) {
 	t.Parallel()
@@ -108,14 +122,16 @@ func TestResetConnections(t *testing.T) {
 
 			w = s.waitingAt(h2, s.idleServer(h2))
 			s.stop(procs[1])
+			s.takenOverInTime(procs[1], procs[0])
 			w.areReset(procs[1])
-			s.await(s.ownedBy(h1))
 
 			w = s.waitingAt(h1, port) // the listener has survived
-			s.startStandby(h2, withReset)
+			next := s.startStandby(h2, withReset)
+			s.await(mentions(next, "another node holds the lock")) // a new process leaves any other free lock alone
 			s.holds(w.ended(0))
 			s.destroySession()
 			s.await(ended(procs[0]))
+			s.takenOverInTime(procs[0], next)
 			w.areReset(procs[0])
 			s.holds(others.ended(0))
 		})

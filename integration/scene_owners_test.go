@@ -32,13 +32,13 @@ func (s *scene) bound() (map[netip.Addr][]*lab.Host, error) {
 // hosts returns the only host that has each address, once there is one.
 func (s *scene) hosts() map[netip.Addr]*lab.Host {
 	s.t.Helper()
-	s.await(s.allBound())
-	bound, err := s.bound()
-	s.NoError(err)
 	hosts := make(map[netip.Addr]*lab.Host)
-	for vip, on := range bound {
-		hosts[vip] = on[0]
-	}
+	s.await(s.everyBound("every address on one host", func(vip netip.Addr, on []*lab.Host) bool {
+		if len(on) == 1 {
+			hosts[vip] = on[0]
+		}
+		return len(on) == 1
+	}))
 	return hosts
 }
 
@@ -252,14 +252,18 @@ func (s *scene) burstOver(vip netip.Addr) condition {
 // settled waits until every address is bound on one host and its record says so.
 func (s *scene) settled() {
 	s.t.Helper()
-	for vip, h := range s.hosts() {
-		s.await(condition{fmt.Sprintf("the record of %s to name %s", vip, h.Name), func() error {
-			if _, r, err := s.lock(vip); err != nil || !r.settled() || r.Node != h.Name {
-				return errors.Join(err, fmt.Errorf("%+v", r))
+	s.awaitWithin(2*soon, condition{"every address on the one host that its record names", func() error {
+		bound, err := s.bound()
+		if err != nil {
+			return err
+		}
+		for _, vip := range s.vips {
+			if _, r, err := s.lock(vip); err != nil || !r.settled() || !slices.Equal(names(bound[vip]), []string{r.Node}) {
+				return errors.Join(err, fmt.Errorf("%s on %v with the record %+v", vip, names(bound[vip]), r))
 			}
-			return nil
-		}})
-	}
+		}
+		return nil
+	}})
 }
 
 func names(hosts []*lab.Host) []string {

@@ -156,8 +156,7 @@ func isNot(h *lab.Host) func(*lab.Host) bool { return func(o *lab.Host) bool { r
 func (s *databaseScene) serves(primary *lab.Host) (replica *lab.Host) {
 	s.t.Helper()
 	s.awaitWithin(2*soon, s.reports(s.writer, "succeeds", is(primary)))
-	s.awaitWithin(2*soon, s.reports(s.reader, "succeeds", isNot(primary)))
-	_, replica = s.latest(s.reader)
+	s.awaitWithin(2*soon, s.reports(s.reader, "succeeds", func(h *lab.Host) bool { replica = h; return h != primary }))
 	s.await(s.reports(s.listener, "connected", is(replica)))
 	s.await(s.allOn(primary, writeAddr))
 	s.await(s.allOn(replica, readAddr))
@@ -167,8 +166,7 @@ func (s *databaseScene) serves(primary *lab.Host) (replica *lab.Host) {
 // failsOver requires that the writer reaches a new primary, which it returns.
 func (s *databaseScene) failsOver(old *lab.Host) (primary *lab.Host) {
 	s.t.Helper()
-	s.awaitWithin(4*soon, s.reports(s.writer, "succeeds", isNot(old)))
-	_, primary = s.latest(s.writer)
+	s.awaitWithin(4*soon, s.reports(s.writer, "succeeds", func(h *lab.Host) bool { primary = h; return h != old }))
 	s.serves(primary)
 	return primary
 }

@@ -36,6 +36,8 @@ type ClusterConfig struct {
 	// RaftMultiplier is Consul's own setting. Consul's default is 5; 1 makes elections
 	// quick and is what Consul recommends for production. 0 means 1.
 	RaftMultiplier int
+	// SlowSerf makes Serf take a minute, not some seconds, to declare a silent agent failed.
+	SlowSerf bool
 	// Token turns ACLs on, with the default policy "deny". It is the only token, must be
 	// a UUID and may do everything.
 	Token string
@@ -63,6 +65,9 @@ func (c ClusterConfig) agent(h *Host, join []string) map[string]any {
 		"skip_leave_on_interrupt": true,
 		"log_level":               "info",
 		"log_file":                h.ConsulLog(),
+	}
+	if c.SlowSerf {
+		config["gossip_lan"] = map[string]int{"suspicion_mult": 60}
 	}
 	if c.Limits != nil {
 		config["limits"] = c.Limits
