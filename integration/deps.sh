@@ -46,10 +46,8 @@ test)
 	need python3-consul /usr/bin/python3 -c 'import consul'
 	;;
 bench)
-	need nginx-light command -v nginx     # a web server behind the address
 	need keepalived command -v keepalived # its service does not start without a configuration
 	need iputils-arping command -v arping # the script below "consul lock" announces with it
-	need wrk command -v wrk               # its client
 	;;
 kernels)
 	need qemu-system-x86 command -v qemu-system-x86_64 # it runs the kernels of Debian releases

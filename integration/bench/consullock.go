@@ -37,7 +37,7 @@ func (consulLock) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	script, err := h.WriteFile(e.id()+".sh", fmt.Appendf(nil, lockScript, e.addr, os.Getpid(), arping))
 	// Every repetition has a key of its own, without a lock-delay of an earlier one.
 	return lab.Command{Args: []string{
-		e.Consul, "lock", "-child-exit-code", "-shell=false", keyPrefix + e.id(), "/bin/sh", script,
+		e.Consul, "lock", "-child-exit-code", "-shell=false", "bench/" + e.id(), "/bin/sh", script,
 	}}, err
 }
 

@@ -38,7 +38,7 @@ func (consulVIP) elects() bool      { return false }
 
 func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	// The benchmark reads the log, so it is JSON.
-	text := fmt.Appendf(nil, "log_json = true\nconsul { prefix = %q }\n", e.keys())
+	text := []byte("log_json = true\n")
 	if c.hostCheck != "" {
 		text = fmt.Appendf(text, "host_check {\n  %s\n}\n", strings.ReplaceAll(c.hostCheck, "  ", "\n  "))
 	}
@@ -61,7 +61,7 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 		blocks = fmt.Appendf(nil, "group \"bench\" {\n%s}\n", blocks)
 	}
 	text = append(text, blocks...)
-	file, err := h.WriteFile(e.id()+".hcl", text)
+	file, err := h.WriteFile("consul-vip.hcl", text)
 	return c.agent(e.bench, file), err
 }
 
@@ -90,7 +90,7 @@ func (consulVIP) ready(e *entry, p *lab.Process, rank int) error {
 			return fmt.Errorf("consul-vip on %s is in state %q for %s, not %q", p.Host.Name, got, addr, want)
 		}
 	}
-	member, _, err := e.Cluster.Of(p.Host).API.KV().Get(e.keys().Member(p.Host.Name), nil)
+	member, _, err := e.Cluster.Of(p.Host).API.KV().Get(lab.DefaultKeys.Member(p.Host.Name), nil)
 	if err != nil {
 		return err
 	}

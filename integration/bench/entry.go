@@ -15,12 +15,8 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-const (
-	// startTimeout is how long an entry's daemons may take to be ready.
-	startTimeout = 30 * time.Second
-	// keyPrefix is what the keys of all entries in Consul begin with.
-	keyPrefix = "bench/"
-)
+// startTimeout is how long an entry's daemons may take to be ready.
+const startTimeout = 30 * time.Second
 
 // entry is one peer's part in a trial: its daemons on all hosts, its address, and a
 // client and an observer of that address.
@@ -102,9 +98,6 @@ func (e *entry) id() string {
 	id := fmt.Sprintf("%s-%s-%d-%d", e.peer.name(), e.scenario.name, e.repetition, e.number)
 	return strings.NewReplacer(" ", "-", ",", "", "'", "").Replace(id)
 }
-
-// keys are those of consul-vip. Entries that run side by side each have their own.
-func (e *entry) keys() lab.Keys { return lab.Keys(fmt.Sprint(keyPrefix, e.number)) }
 
 // start starts all daemons, the client and the observer. It returns when the first
 // host is the owner and all others are standbys.

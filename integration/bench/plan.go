@@ -11,10 +11,11 @@ const (
 	// leaderTries is how often a repetition is tried if Consul elects another leader meanwhile.
 	leaderTries = 3
 	// slowLabs is how many slow items run at a time. They mostly wait, so two cores are enough.
-	slowLabs = 3
+	slowLabs = 4
 )
 
-// lineup is the peers that run side by side in a trial, and how often they do.
+// lineup is the peers that run side by side in a trial, and how often they do. A host
+// runs only one consul-vip.
 type lineup struct {
 	together []peer
 	runs     func(n int) int // n is that of the command line

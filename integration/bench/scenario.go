@@ -14,7 +14,7 @@ import (
 const (
 	// bound is how long to wait for a takeover. After SIGKILL, "consul lock" needs twice its
 	// session's TTL and a lock-delay, which is 45 s.
-	bound = 50 * time.Second
+	bound = 55 * time.Second
 
 	// shortWatch is how long a repetition lasts after the failure at least.
 	shortWatch = time.Second
@@ -73,8 +73,8 @@ var scenarios = []scenario{
 	}},
 	{name: "service dies", watch: shortWatch, service: true, cause: killService, lineups: []lineup{some(standard)}},
 	{name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession, lineups: []lineup{some(standard)}},
-	{name: "Consul is down for a minute", watch: shortWatch, mayStay: true, cause: stopConsul, lineups: []lineup{slow(standard, keeping)}},
-	{name: "cut-off from Consul", watch: longWatch, cause: cutOff, lineups: []lineup{slow(standard, keeping, consulLock{})}},
+	{name: "Consul is down for a minute", watch: shortWatch, mayStay: true, cause: stopConsul, lineups: []lineup{slow(standard), slow(keeping)}},
+	{name: "cut-off from Consul", watch: longWatch, cause: cutOff, lineups: []lineup{slow(standard), slow(keeping), slow(consulLock{})}},
 	{name: "group of 10, planned stop", watch: shortWatch, group: true, cause: stop, lineups: []lineup{some(standard)}},
 	{name: "group of 10, host death", watch: shortWatch, group: true, hostGone: true, cause: killHost, lineups: []lineup{some(standard)}},
 	{name: "100 addresses, SIGKILL", watch: longWatch, many: true, cause: kill, lineups: []lineup{once(standard)}},
@@ -166,7 +166,7 @@ func destroySession(_ context.Context, t *trial) (undo, error) {
 	api := t.Cluster.Servers[0].API
 	var sessions []string
 	for _, e := range t.entries {
-		pair, _, err := api.KV().Get(e.keys().Lock(e.addr), nil)
+		pair, _, err := api.KV().Get(lab.DefaultKeys.Lock(e.addr), nil)
 		if err != nil {
 			return nil, err
 		}

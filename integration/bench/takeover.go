@@ -107,7 +107,7 @@ func (r *result) add(seen lab.Report, unanswered bool, owner *lab.Host, failure 
 	next, taken := "", time.Duration(0)
 	for _, reign := range seen.Owned {
 		if next == "" && reign.Host != owner.Name && reign.Last.After(failure) {
-			next, taken = reign.Host, reign.First.Sub(failure)
+			next, taken = reign.Host, max(0, reign.First.Sub(failure))
 		}
 	}
 	if first || next == "" || r.next != "" && taken > r.takenOver {

@@ -76,9 +76,9 @@ after a second, unless the failure hit it.
 | foreign claim | one announcement from an unknown MAC, which the client believes until it is corrected |
 | service dies | a required check fails; it runs every 100 ms with ` + "`rise` and `fall`" + ` of 1 |
 
-To save time, some programs share a run, each with its own address: keepalived 1s and ` + "`consul lock`" + `, and with them
-keepalived 10ms for SIGKILL and the foreign claim; and all programs where Consul is down or cut off. Shared runs of half a
-minute or more take place in three labs at a time. All other runs have the machine to themselves.
+To save time, keepalived 1s and ` + "`consul lock`" + ` share their runs, each with its own address, and keepalived 10ms joins
+them for SIGKILL and the foreign claim. The runs in which a program needs half a minute or more, or Consul is cut off, take
+place in four labs at a time. All others have the machine to themselves.
 
 A gap lasts from the first request that is not answered within 100 ms to the next one that is. A run ends at
 least a second after the takeover. If the old host may keep the address, the run lasts at least %[1]d s after

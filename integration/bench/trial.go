@@ -144,7 +144,7 @@ func (t *trial) resetConsul(ctx context.Context) error {
 	if err := t.Cluster.WaitReady(ctx); err != nil {
 		return err
 	}
-	_, err := t.Cluster.Servers[0].API.KV().DeleteTree(keyPrefix, nil)
+	_, err := t.Cluster.Servers[0].API.KV().DeleteTree(lab.DefaultKeys.All(), nil)
 	return err
 }
 
