@@ -131,9 +131,8 @@ demo: lab consul build ## show three hosts, a Consul, and an address that moves;
 recording: lab consul build ## record the demonstration as an animated picture in docs
 	@go run -trimpath ./integration/demo -bin $(BIN) -record docs/demo.svg
 
-# How Consul runs in chaos and bench: "clients" has client agents on the hosts and the
-# servers elsewhere, "servers" has servers on the hosts. Without it, chaos runs in the first
-# world, and bench in both.
+# How Consul runs in chaos: "clients", the default, has client agents on the hosts and the
+# servers elsewhere, "servers" has servers on the hosts.
 WORLD ?=
 IN_WORLD = $(if $(WORLD),-world $(WORLD))
 
@@ -173,9 +172,9 @@ clock: deps consul nomad prometheus ## run some tests with a clock that is set b
 kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about six minutes
 	@sh integration/kernels.sh
 
-bench: consul build ## compare with keepalived and consul lock in both worlds, or in WORLD; writes docs/benchmarks.md
+bench: consul build ## compare with keepalived and consul lock for about 22 minutes, at most LIMIT; writes docs/benchmarks.md
 	@sh integration/deps.sh bench
-	go run ./integration/bench -bin $(BIN) $(IN_WORLD) -out docs/benchmarks.md
+	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),24m) -out docs/benchmarks.md
 
 docs: ## write what is made from the program: docs/metrics.md, the manual and the shell completion
 	go test -count=1 ./cmd/consul-vip/internal/status -run TestDocumentation -update
