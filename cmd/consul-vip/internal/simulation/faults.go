@@ -78,6 +78,9 @@ func drawTheme(seed uint64) theme {
 	if outages && (seed%20 == 4 || !others) {
 		return outageFaults
 	}
+	if !slices.ContainsFunc(kinds, func(k kind) bool { return !k.followed }) {
+		return followedFaults
+	}
 	return pick(rand.New(rand.NewPCG(seed, 6)),
 		anyFaults, anyFaults, manyFaults, manyFaults, manyFaults, manyFaults, oneAddress, bearableFaults, followedFaults)
 }

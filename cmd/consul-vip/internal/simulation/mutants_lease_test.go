@@ -36,7 +36,7 @@ var leaseMutations = []mutation{
 		"an owner that is not fit keeps the address",
 		"lease/state/decide.go",
 		"case s.Members[node].IsUnfit(name) && other && !s.Members[to.Node].IsUnfit(name):", "case false:",
-		"belongs elsewhere", "service|move|pause",
+		"belongs elsewhere", "^service dies$",
 	},
 	{
 		"a host does not say that it is not fit",
@@ -48,13 +48,13 @@ var leaseMutations = []mutation{
 		"an address stays although it is to be released where nobody is fit",
 		"lease/keep.go",
 		"if next.Reason == nil && lock.Unfit != nil && lock.UnfitIneligible && ", "if false && ",
-		"nobody may have", "service|move|pause",
+		"nobody may have|which it must not have", "^service dies$",
 	},
 	{
 		"a host takes an address for which it must not contend while it is not fit",
 		"lease/contender.go",
 		"if l.Ineligible == nil && l.UnfitIneligible {", "if false {",
-		"contends for", "service|move|pause",
+		"contends for", "^service dies$",
 	},
 	{
 		"a group that is apart stays so",

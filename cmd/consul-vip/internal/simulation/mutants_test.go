@@ -6,7 +6,7 @@ var takeoverMutations = []mutation{
 		"an address is bound without a probe",
 		"cmd/consul-vip/internal/vip/takeover.go",
 		"case len(before) == 0 && !contested:", "case !contested:",
-		"two hosts answer", "",
+		"two hosts answer", "^(kill|move|pause)$",
 	},
 	{
 		"released is sent before the address is unbound",
@@ -36,7 +36,7 @@ var takeoverMutations = []mutation{
 		"one lost answer is taken for a proof",
 		"announcer/losses.go",
 		"return max(minRounds, ", "return min(1, ",
-		"two hosts answer", "",
+		"two hosts answer", "^(kill|loss|move|pause)$",
 	},
 	{
 		"answers for the address break no row of a proof",
@@ -48,7 +48,7 @@ var takeoverMutations = []mutation{
 		"silence is a proof although no witness answers",
 		"announcer/round.go",
 		"case s.witnesses.answered(at):", "case true:",
-		"two hosts answer", "",
+		"two hosts answer", "^(stall in a proof|move|pause)$",
 	},
 	{
 		"a host is its own witness",
@@ -220,7 +220,7 @@ var reloadMutations = []mutation{
 		"a changed address keeps its settings",
 		"cmd/consul-vip/internal/vip/vip.go",
 		"	before := v.Config()\n	v.settings.Store(&cfg)\n", "	before := v.Config()\n",
-		"has priority|the hooks of|but the record is of", "reconfigured|refused|move|pause",
+		"has priority|contends for|the hooks of|but the record is of", "reconfigured|refused|move|pause",
 	},
 	{
 		"a change of bind is taken for one of a setting",
@@ -232,13 +232,13 @@ var reloadMutations = []mutation{
 		"new checks do not start",
 		"cmd/consul-vip/internal/agent/reload.go",
 		"	a.services.update(p.cfg)\n", "	if len(a.services.running) == 0 {\n		a.services.update(p.cfg)\n	}\n",
-		"fit|contends for|know of", "",
+		"fit|contends for|know of", "^(checks reconfigured|service dies)$",
 	},
 	{
 		"a changed check goes on as before",
 		"cmd/consul-vip/internal/agent/servicecheck.go",
 		"!ok || !reflect.DeepEqual(cfg, c.cfg)", "!ok || !reflect.DeepEqual(cfg.Name, c.cfg.Name)",
-		"fit|contends for|know of", "reconfigured|service|move|pause",
+		"fit|contends for|know of", "^(checks reconfigured|service dies)$",
 	},
 	{
 		"the hooks stay as they were",

@@ -24,7 +24,7 @@ var (
 	only    = flag.Uint64("only", 0, "run only the cluster with this `seed`, as a violation names it")
 	inject  = flag.String("inject", "", "inject only the faults with these `numbers`, as a violation names them")
 	without = flag.String("without", "", "leave out the kinds of faults that match this `regexp`")
-	within  = flag.String("kinds", "", "inject only the kinds of faults that match this `regexp`; it must match a pause and a move")
+	within  = flag.String("kinds", "", "inject only the kinds of faults that match this `regexp`; it must match a pause and a move,\nor only long outages, or only changes that the cluster follows")
 	shrinks = flag.Duration("shrink", 30*time.Second, "`time` to look for a few of the faults that are enough for a violation")
 	enough  = flag.Int("enough", 3, "start no cluster after this `number` of violations")
 	lasts   = flag.Duration("for", 24*time.Hour, "start no cluster after this `time`")
