@@ -36,7 +36,7 @@ type Address struct {
 	noRoute  bool
 	removals *removals // of its subnet
 
-	refreshing sync.Mutex // held during Refresh, so that a batch has the address once
+	refreshing sync.Mutex // held during Refresh and Extend, so that a batch has the address once
 
 	mu      sync.Mutex // guards all following fields; held while a request for it is under way
 	unbound bool
@@ -178,28 +178,6 @@ func (h *Host) bindings(all []*bind) (map[netip.Addr][]address, error) {
 	return found, err
 }
 
-// Extend is Refresh for an address that must not be added: if it is missing, Extend
-// reports false and changes nothing. The kernel has no request that only extends, so
-// Extend looks first; an address that is removed in the moment between is added.
-func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if err := a.checkBound("extend"); err != nil {
-		return false, err
-	}
-	found, err := a.host.bindingsOf(a.prefix.Addr())
-	if err != nil {
-		return false, err
-	}
-	for _, f := range found {
-		if f.index == a.index && f.prefix == a.prefix {
-			err := a.add(lifetime, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)
-			return err == nil, err
-		}
-	}
-	return false, nil
-}
-
 // checkBound returns ErrUnbound after Unbind. The caller has locked mu.
 func (a *Address) checkBound(activity string) error {
 	if a.unbound {
@@ -224,14 +202,6 @@ func (a *Address) Unbind() error {
 	}
 	a.host.ours.remove(a)
 	return nil
-}
-
-func (a *Address) add(lifetime time.Duration, flags int) error {
-	seconds, err := inSeconds(lifetime)
-	if err != nil {
-		return fmt.Errorf("bind %s: %w", a.prefix, err)
-	}
-	return bindError(a.index, a.prefix, a.host.commands.execute(a.request(seconds, flags))[0])
 }
 
 // request returns the request that adds the address for a number of seconds. The caller has locked mu,

@@ -29,7 +29,7 @@
 //
 // # Concurrency
 //
-// The package starts no goroutine. [Open] takes the network namespace of the calling
+// No goroutine outlives a call. [Open] takes the network namespace of the calling
 // thread; all later calls work in that namespace, on any thread.
 //
 //   - All methods of [Host] and [Address] except [Host.Watch] and [Host.Close] may be

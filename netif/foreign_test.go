@@ -47,7 +47,7 @@ func TestBindRefusesAddressAddedMeanwhile(t *testing.T) {
 	require.NoError(t, err)
 	operatorAdds(t, "eth0", p.String())
 	a := &Address{host: h, index: eth0, prefix: p}
-	require.ErrorIs(t, a.add(time.Minute, flags), unix.EEXIST, "Bind reports this error as foreign")
+	require.ErrorIs(t, h.commands.execute(a.request(60, flags))[0], unix.EEXIST, "Bind reports this error as foreign")
 	require.False(t, tagged(t, p))
 }
 

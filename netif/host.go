@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/internal/stack"
 )
 
 const (
@@ -31,17 +32,18 @@ type Host struct {
 	// Loops gets the turns of Watch. Set it before; nil: nobody wants to know.
 	Loops *liveness.Loops
 
-	tag       Tag
-	log       hclog.Logger
-	requests  map[int]*nl.SocketHandle // for lists; the socket has a lock of its own
-	commands  *commands
-	refreshes batches[*refresh]
-	binds     batches[*bind]
-	census    census
-	events    *socket.Conn // read by Watch only
-	ours      bindings     // has a lock of its own
-	removals  subnetRemovals
-	routers   sync.Map // the names of interfaces that forwarded when asked last
+	tag        Tag
+	log        hclog.Logger
+	requests   map[int]*nl.SocketHandle // for lists; the socket has a lock of its own
+	commands   *commands
+	refreshes  batches[*refresh]
+	extensions batches[*refresh]
+	binds      batches[*bind]
+	census     census
+	events     *socket.Conn // read by Watch only
+	ours       bindings     // has a lock of its own
+	removals   subnetRemovals
+	routers    sync.Map // the names of interfaces that forwarded when asked last
 }
 
 // Open opens the network namespace of the calling thread. The kernel collects
@@ -123,9 +125,10 @@ func (h *Host) Close() error {
 }
 
 // execute sends one request and returns the messages of type reply that answer it.
-func (h *Host) execute(req *nl.NetlinkRequest, reply uint16) ([][]byte, error) {
+func (h *Host) execute(req *nl.NetlinkRequest, reply uint16) (msgs [][]byte, err error) {
 	req.Sockets = h.requests
-	return req.Execute(unix.NETLINK_ROUTE, reply)
+	stack.Borrow(func() { msgs, err = req.Execute(unix.NETLINK_ROUTE, reply) }) // it needs 64 KiB
+	return msgs, err
 }
 
 // dump executes a request that lists a table of the kernel. It starts again if the

@@ -109,7 +109,7 @@ func (a address) own() bool { return !a.floating() && !a.prefix.Addr().IsLinkLoc
 
 // hardwareAddrs returns the MACs of the link l, its own first.
 func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
-	same := stack(links, l)
+	same := sharingFrames(links, l)
 	var rest []net.HardwareAddr
 	for _, o := range links {
 		addressed := slices.ContainsFunc(own, func(a address) bool { return a.index == o.index })
@@ -135,10 +135,10 @@ func isStation(m net.HardwareAddr) bool {
 		!bytes.HasPrefix(m, []byte{0, 0, 0x5e, 0, 1}) && !bytes.HasPrefix(m, []byte{0, 0, 0x5e, 0, 2})
 }
 
-// stack returns the indexes of the links that share l's frames: l itself, the links
+// sharingFrames returns the indexes of the links that share l's frames: l itself, the links
 // below it, and the members of all bonds among these. The ports of a bridge are none:
 // other stations are behind them.
-func stack(links []link, l link) map[int]bool {
+func sharingFrames(links []link, l link) map[int]bool {
 	byIndex := make(map[int]link, len(links))
 	for _, o := range links {
 		byIndex[o.index] = o

@@ -1,8 +1,10 @@
 package netif
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -12,7 +14,7 @@ import (
 // addresses fire at the same moment.
 const gatherTime = time.Millisecond
 
-// refresh is one call of [Address.Refresh].
+// refresh is one call of [Address.Refresh] or [Address.Extend].
 type refresh struct {
 	address *Address
 	seconds uint32
@@ -20,8 +22,8 @@ type refresh struct {
 	removalsEnded uint64 // of the subnet, before the request
 
 	// The results, which belong to the goroutine that writes until the batch is done.
-	restored bool
-	err      error
+	missing bool
+	err     error
 }
 
 // Refresh extends the lifetime to end this long after now, in whole seconds rounded
@@ -36,6 +38,19 @@ type refresh struct {
 // same address without a lifetime, Refresh gives it our tag and a lifetime. Watch
 // reports that program's request as AddressForeign, and the caller must act on it.
 func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
+	return a.renew(lifetime, &a.host.refreshes, write)
+}
+
+// Extend is Refresh for an address that must not be added: if it is missing, Extend
+// reports false and changes nothing. The kernel has no request that only extends, so
+// Extend looks first; an address that is removed in the moment between is added.
+func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
+	missing, err := a.renew(lifetime, &a.host.extensions, extend)
+	return !missing && err == nil, err
+}
+
+// renew has carryOut set the lifetime, together with those of other addresses.
+func (a *Address) renew(lifetime time.Duration, b *batches[*refresh], carryOut func([]*refresh)) (missing bool, err error) {
 	seconds, err := inSeconds(lifetime)
 	if err != nil {
 		return false, fmt.Errorf("refresh %s: %w", a.prefix, err)
@@ -43,8 +58,8 @@ func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
 	r := &refresh{address: a, seconds: seconds}
-	a.host.refreshes.do(r, func() { time.Sleep(gatherTime) }, write)
-	return r.restored, r.err
+	b.do(r, func() { time.Sleep(gatherTime) }, carryOut)
+	return r.missing, r.err
 }
 
 // write refreshes different addresses of one Host with one write. No other request for them
@@ -76,6 +91,35 @@ func write(all []*refresh) {
 			r.err = bindError(a.index, a.prefix, replaced)
 			continue
 		}
-		r.restored, r.err = exclusive == nil, bindError(a.index, a.prefix, exclusive)
+		r.missing, r.err = exclusive == nil, bindError(a.index, a.prefix, exclusive)
+	}
+}
+
+// extend is write for addresses that must not be added. One list serves all of them: the kernel cannot be asked
+// for one address, and a list for each of thousands would take longer than their lifetime.
+func extend(all []*refresh) {
+	for _, r := range all {
+		r.address.mu.Lock()
+		defer r.address.mu.Unlock()
+	}
+	host := all[0].address.host
+	listed, err := host.addresses()
+	var requests []request
+	var written []*refresh
+	for _, r := range all {
+		a := r.address
+		if r.err = cmp.Or(a.checkBound("extend"), err); r.err != nil {
+			continue
+		}
+		r.missing = !slices.ContainsFunc(listed, func(f address) bool { return f.prefix == a.prefix && f.index == a.index })
+		if !r.missing {
+			requests, written = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)), append(written, r)
+		}
+	}
+	if len(written) == 0 {
+		return
+	}
+	for i, err := range host.commands.execute(requests...) {
+		written[i].err = bindError(written[i].address.index, written[i].address.prefix, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 )
 
 // Addresses that are refreshed at the same moment go to the kernel together. Here one of them
@@ -44,5 +45,34 @@ func TestRefreshTogether(t *testing.T) {
 			continue
 		}
 		requireLifetime(t, "eth0", a.prefix, 60, start)
+	}
+}
+
+// The same for addresses that must not be added. They share the kernel's list too.
+func TestExtendTogether(t *testing.T) {
+	newNetns(t)
+	eth0 := newVeth(t, "eth0", "peer0")
+	h := newHost(t)
+	var all []*refresh
+	for i := range batchSize {
+		a, err := h.Bind(eth0, prefix(fmt.Sprintf("10.77.1.%d/32", i+1)), 10*time.Second)
+		require.NoError(t, err)
+		all = append(all, &refresh{address: a, seconds: 60})
+	}
+	missing, unbound := all[3], all[4]
+	operatorRemoves(t, "eth0", missing.address.prefix.String())
+	require.NoError(t, unbound.address.Unbind())
+
+	start, lists := time.Now(), h.requests[unix.NETLINK_ROUTE].Seq
+	extend(all)
+	require.Equal(t, lists+1, h.requests[unix.NETLINK_ROUTE].Seq)
+	for _, r := range all {
+		require.Equal(t, r == missing, r.missing, r.address.prefix)
+		require.Equal(t, r == unbound, errors.Is(r.err, ErrUnbound), r.address.prefix)
+		if r == missing || r == unbound {
+			require.Empty(t, bound(t, "eth0", r.address.prefix))
+			continue
+		}
+		requireLifetime(t, "eth0", r.address.prefix, 60, start)
 	}
 }

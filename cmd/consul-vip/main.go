@@ -9,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -19,17 +18,10 @@ import (
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
-// gcPercent is how much the heap may grow between two collections. An agent is idle nearly all the time and
-// then makes little garbage, so Go's default of 100 would only cost memory.
-const gcPercent = 30
-
 func main() {
-	// The garbage collector must know the limit of the control group, at which the kernel kills the
-	// process. Without one this is an error.
+	// The garbage collector lets a process grow to twice what it needs. It must know the limit of
+	// the control group, at which the kernel kills the process. Without one this is an error.
 	_, _ = memlimit.Set()
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
-	}
 	os.Exit(run(os.Args[1:], os.Stdout, daemon.StandardError()))
 }
 
