@@ -36,8 +36,6 @@ const (
 	// keysPerTurn is how many keys cost as much as a query: with thousands of addresses, an
 	// answer has megabytes, and when many move, each of them changes the list.
 	keysPerTurn = 100
-	// burstLists is how many long lists pass without a pause. At a stop, the first shows only that the member has left.
-	burstLists = 3
 )
 
 // ErrFiltered is a list from which Consul left out something, because the ACL token may
@@ -155,7 +153,7 @@ func (f *follower) turn(ctx context.Context, pace *rate.Limiter) bool {
 	cost := 1
 	if f.last != nil && !f.rereading {
 		cost = min(1+f.last.Count/keysPerTurn, watchRate) // a list a second at least
-		pace.SetBurst(max(watchBurst, burstLists*cost))
+		pace.SetBurst(max(watchBurst, cost))
 	}
 	turn := pace.ReserveN(time.Now(), cost)
 	delay := turn.Delay()

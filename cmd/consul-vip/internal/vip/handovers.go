@@ -13,7 +13,9 @@ import (
 const (
 	// handoversAtOnce limits concurrent handovers from one owner, so that the successor binds each address soon
 	// after its release. The owner serves the others meanwhile.
-	handoversAtOnce = 32
+	handoversAtOnce = 8
+	// handoversAhead is how many of the next ones confirm their locks meanwhile, in shared requests.
+	handoversAhead = 64
 	// handoverStall is how long a handover stays queued while no address is released: the owner may have died.
 	handoverStall = 500 * time.Millisecond
 	// readyTimeout is how long the owner waits for ready after it has transferred the
@@ -42,25 +44,35 @@ type handovers struct {
 // arrivals are the addresses that one owner hands over to this host. Each owner has its own semaphore, because an
 // owner that receives no ready for readyTimeout releases everything.
 type arrivals struct {
-	underWay chan struct{} // the semaphore
-	released progress
+	ahead, underWay semaphore
+	released        progress
 }
 
 func (h *handovers) from(owner string) *arrivals {
-	a, _ := h.owners.LoadOrStore(owner, &arrivals{underWay: make(chan struct{}, handoversAtOnce)})
+	a, _ := h.owners.LoadOrStore(owner, &arrivals{ahead: make(semaphore, handoversAhead), underWay: make(semaphore, handoversAtOnce)})
 	return a.(*arrivals)
 }
 
-// begin acquires the semaphore, in FIFO order. It also returns when ctx ends, or when no address was released for
-// stall. Call end when the address is bound.
-func (h *arrivals) begin(ctx context.Context, stall time.Duration) (end func()) {
+// begin waits for the turn of a handover, in FIFO order, and calls confirm shortly before and at that turn. It also
+// returns when ctx ends, or when no address was released for stall. Call end when the address is bound.
+func (h *arrivals) begin(ctx context.Context, stall time.Duration, confirm func()) (end func()) {
 	ctx, stalled := context.WithCancel(ctx)
 	defer stalled()
 	// A timer in the select would send the caller to the end of the queue each time it fires.
 	h.released.whenNone(ctx, time.Now(), stall, stalled)
+	leave := h.ahead.acquire(ctx)
+	confirm()
+	end = h.underWay.acquire(ctx)
+	leave()
+	confirm()
+	return end
+}
+
+// acquire waits for the semaphore until ctx ends. Call release in both cases.
+func (s semaphore) acquire(ctx context.Context) (release func()) {
 	select {
-	case h.underWay <- struct{}{}:
-		return func() { <-h.underWay }
+	case s <- struct{}{}:
+		return func() { <-s }
 	case <-ctx.Done():
 		return func() {}
 	}

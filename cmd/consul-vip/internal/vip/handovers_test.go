@@ -2,6 +2,7 @@ package vip
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,7 @@ func TestHandoversBeginInTurn(t *testing.T) {
 		const all = handoversAtOnce + 16
 		ends := make(chan func(), all)
 		for range all {
-			go func() { ends <- h.begin(t.Context(), handoverStall) }()
+			go func() { ends <- h.begin(t.Context(), handoverStall, func() {}) }()
 		}
 		count := func() int {
 			synctest.Wait()
@@ -42,16 +43,38 @@ func TestHandoversBeginInTurn(t *testing.T) {
 	})
 }
 
+// The next handovers confirm their locks together, and do not keep their turns waiting for Consul.
+func TestHandoversConfirmAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const all, request = handoversAhead, 100 * time.Millisecond
+		h, began := new(handovers).from("h2"), time.Now()
+		var handingOver sync.WaitGroup
+		for range all {
+			confirmed := false
+			handingOver.Go(func() {
+				h.begin(t.Context(), handoverStall, func() {
+					if !confirmed {
+						time.Sleep(request)
+					}
+					confirmed = true
+				})()
+			})
+		}
+		handingOver.Wait()
+		assert.Equal(t, request, time.Since(began))
+	})
+}
+
 func TestHandoverDoesNotBeginAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := new(handovers).from("h2")
 		for range handoversAtOnce {
-			h.begin(t.Context(), handoverStall)
+			h.begin(t.Context(), handoverStall, func() {})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		began := time.Now()
-		h.begin(ctx, handoverStall)()
+		h.begin(ctx, handoverStall, func() {})()
 		assert.Zero(t, time.Since(began))
 	})
 }
@@ -97,7 +120,7 @@ func TestHandoversBeginInTheirOrder(t *testing.T) {
 		h, began := new(handovers).from("h2"), make(chan int, n)
 		for i := range n {
 			go func() {
-				defer h.begin(t.Context(), handoverStall)()
+				defer h.begin(t.Context(), handoverStall, func() {})()
 				began <- i
 				time.Sleep(handoverStall / 3)
 				h.released.made()

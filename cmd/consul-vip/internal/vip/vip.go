@@ -260,10 +260,10 @@ func (v *VIP) takeOver(ctx context.Context, t *tenure, handover link.Handover) (
 // obtain binds the address once no other kernel has it. If a dead host answers before the bind, it needs a proof.
 func (v *VIP) obtain(ctx context.Context, t *tenure, handover link.Handover, phases *phases) (f freed, b binding, o outcome) {
 	if t.handedOver() {
-		defer v.handovers.from(t.previous.From).begin(ctx, handoverStall+v.listTime())()
 		// The owner serves meanwhile. To bind the address later, the lock must be as certain;
 		// if it is not, ctx has ended.
-		_ = t.Confirm(ctx, t.Now()-longestGap/2)
+		confirm := func() { _ = t.Confirm(ctx, t.Now()-longestGap/2) }
+		defer v.handovers.from(t.previous.From).begin(ctx, handoverStall+v.listTime(), confirm)()
 	}
 	for {
 		if f, o = v.awaitFree(ctx, t, handover); o.done() {
