@@ -119,7 +119,7 @@ job "consul-vip" {
 
       resources {
         cpu    = 100
-        memory = 50 # in MB, for 100 addresses; for more of them 40 and 0.1 for each
+        memory = 50 # in MB, for 100 addresses; for more of them 40 and 0.08 for each
       }
     }
   }

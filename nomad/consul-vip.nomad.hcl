@@ -142,7 +142,7 @@ job "consul-vip" {
 
       resources {
         cpu    = 100
-        memory = 40 + ceil(0.1 * length(var.vips)) + (length(var.pool) > 0 ? 20 : 0) # in MB, with 200 addresses from the pool
+        memory = 40 + ceil(0.08 * length(var.vips)) + (length(var.pool) > 0 ? 20 : 0) # in MB, with 200 addresses from the pool
       }
     }
   }

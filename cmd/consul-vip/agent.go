@@ -104,6 +104,7 @@ func serve(files []string, caught signals, o agent.Options) int {
 	o.Logger.Info("consul-vip started", "version", o.Version, "vips", len(o.Config.VIPs))
 	logWarnings(o.Logger, o.Config.Warnings)
 	go doctor.Warn(ctx, o.Config, o.Client.KnownAgent, o.Logger) // not joined: a script's file system may hang
+	go daemon.ReturnMemory(ctx)
 	load := func() (*config.Config, error) {
 		cfg, err := config.Load(os.Environ(), files...)
 		if err == nil {

@@ -83,7 +83,7 @@ job "[[ var "job_name" . ]]" {
 
       resources {
         cpu    = 100
-        memory = 40 + ceil(0.1 * [[ len (var "vips" .) ]]) + [[ if var "pool" . ]]20[[ else ]]0[[ end ]] # in MB, with 200 addresses from the pool
+        memory = 40 + ceil(0.08 * [[ len (var "vips" .) ]]) + [[ if var "pool" . ]]20[[ else ]]0[[ end ]] # in MB, with 200 addresses from the pool
       }
     }
   }
