@@ -10,7 +10,7 @@ import (
 
 const (
 	// The memory that the job files for Nomad give an instance, in bytes.
-	basicMemory, eachMemory = 40 << 20, 1 << 20 / 10
+	basicMemory, eachMemory = 40 << 20, 8 << 20 / 100
 	thousand                = 1000
 )
 
