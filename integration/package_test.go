@@ -87,9 +87,8 @@ func (b *system) upgrades(standby *system) {
 	s.await(b.logs("lock transferred"))
 	s.Equal(before, files(), "the configuration")
 	s.holds(b.shows("NeedDaemonReload", "no"))
-	seen := s.client.Report()
-	s.t.Logf("upgrade of %s: %v", b.host.Name, seen)
-	s.Less(seen.Longest().Length(), longestGap, "time without an answer")
+	s.t.Logf("upgrade of %s: %v", b.host.Name, s.client.Report())
+	s.noLongGap()
 }
 
 // runs requires that the unit is enabled, and that its process has this version and the edited priority.

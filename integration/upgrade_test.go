@@ -159,7 +159,7 @@ func (u *upgrade) replace(what string, h *lab.Host, bin string) {
 	u.await(u.ownedBy(next))
 	seen := u.client.Report()
 	u.t.Logf("%s: stop of %s (%s), owner %s, then %s (%s): %v", what, h.Name, version, owner.Name, next.Name, u.names[u.binaries[next]], seen)
-	u.Less(seen.Longest().Length(), longestGap, "time without an answer")
+	u.noLongGap()
 }
 
 // reads requires that the status command of a version understands the keys.

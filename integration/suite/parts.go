@@ -72,7 +72,7 @@ func (s *suite) lab(ctx context.Context) {
 }
 
 // containerTests share a release, Docker engines and a Nomad cluster, which take long to set up.
-var containerTests = regexp.MustCompile(`^Test(Nomad|JobFiles|Docker|Package$)`)
+var containerTests = regexp.MustCompile(`^Test(Nomad|JobFiles|Docker|Package)`)
 
 // divide deals tests out to at most n processes. The first one gets the tests with containers,
 // and no others unless it is the only one.
