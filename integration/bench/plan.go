@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// leaderTries is how often a repetition is tried if Consul elects another leader meanwhile.
-	leaderTries = 3
+	// trialTries is how often a repetition is tried if the owner changes before the failure.
+	trialTries = 3
 	// slowLabs is how many slow items run at a time. They mostly wait, so two cores are enough.
 	slowLabs = 4
 )
@@ -135,13 +135,14 @@ func (b *bench) runItem(ctx context.Context, i item, record func(key, result)) {
 	}
 }
 
-// runTrial runs one repetition, again if Consul has elected another leader meanwhile.
+// runTrial runs one repetition, again if the owner has changed before the failure.
 func (b *benchLab) runTrial(ctx context.Context, sc scenario, together []peer, repetition int) (found []result) {
-	for range leaderTries {
+	for range trialTries {
 		found = b.newTrial(sc, together, repetition).run(ctx)
-		if !errors.Is(found[0].err, errLeaderMoved) {
+		if !errors.Is(found[0].err, errMoved) {
 			break
 		}
+		b.logf("    %v", found[0].err)
 	}
 	return found
 }

@@ -18,10 +18,8 @@ const (
 	scaleFile = "scale.hcl"
 	// scaleSample is how many of the addresses that move have a client.
 	scaleSample = 100
-	// announcedTime is how long the addresses are up before a stop: the first announcements are over then.
-	announcedTime = 5 * time.Second
-	// calmTime is the same before idle processes are measured.
-	calmTime = 10 * time.Second
+	// calmTime is how long the addresses are up before a measurement: the first announcements are over then.
+	calmTime = 5 * time.Second
 	// scaleIdle is how long their CPU time is measured: two rounds of announcements.
 	scaleIdle = 20 * time.Second
 	// scaleTimeout is how long any of the steps may take.
@@ -203,7 +201,7 @@ func (t *scaleTrial) reload(ctx context.Context) error {
 
 // stop stops an owner as a scheduler does.
 func (t *scaleTrial) stop(ctx context.Context) error {
-	if err := lab.Sleep(ctx, announcedTime); err != nil {
+	if err := lab.Sleep(ctx, calmTime); err != nil {
 		return err
 	}
 	owned, err := t.owned()

@@ -111,7 +111,7 @@ func (rs scaleResults) section() string {
 		func(f figure, c scaleCase) string { return rs.cell(c, f) })
 	return scaleText +
 		part("Memory and CPU at rest", fmt.Sprintf(idleText, scaleIdle/time.Second, calmTime/time.Second), grid(scaleCases, idleStep.figures, rs.cell)) +
-		part("Start, takeover and reload", fmt.Sprintf(movesText, announcedTime/time.Second, scaleSample), times)
+		part("Start, takeover and reload", fmt.Sprintf(movesText, calmTime/time.Second, scaleSample), times)
 }
 
 const scaleText = `

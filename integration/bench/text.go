@@ -54,7 +54,7 @@ A frame takes microseconds and a write to Consul about a millisecond, so add the
 network. No frames are lost. Consul's ` + "`raft_multiplier`" + ` is 1.
 
 Each run starts all daemons anew, with another owner where possible. A daemon that exits is restarted
-after a second, unless the failure hit it.
+after a second, unless the failure hit it. A run starts again if the address moves before the failure.
 
 - **consul-vip** has one ` + "`vip`" + ` block, a JSON log and otherwise the defaults. "5ms" adds
   ` + "`host_check` with `interval = \"5ms\"` and `misses = 3`" + `.

@@ -31,8 +31,8 @@ type trial struct {
 	at         time.Time // when the failure happened
 }
 
-// errLeaderMoved says that Consul has elected another leader since the owner was chosen.
-var errLeaderMoved = errors.New("consul has elected another leader")
+// errMoved says that the owner has lost its role before the failure, so the trial would measure another case.
+var errMoved = errors.New("the owner has changed before the failure")
 
 // newTrial prepares a repetition.
 func (b *benchLab) newTrial(sc scenario, together []peer, repetition int) *trial {
@@ -125,14 +125,19 @@ func (t *trial) chooseOwner() error {
 	return nil
 }
 
-// checkRole returns an error if the owner must be Consul's leader and no longer is.
+// checkRole returns an error unless the owner still answers, and is Consul's leader if it must be.
 func (t *trial) checkRole() error {
+	for _, e := range t.entries {
+		if err := e.answeredByOwner(); err != nil {
+			return fmt.Errorf("%w: %s: %w", errMoved, e.peer.name(), err)
+		}
+	}
 	if !t.scenario.ofLeader {
 		return nil
 	}
 	led, err := t.Cluster.Leader()
 	if err == nil && led.Host != t.owner {
-		err = errLeaderMoved
+		err = fmt.Errorf("%w: Consul has another leader", errMoved)
 	}
 	return err
 }
