@@ -24,6 +24,7 @@ type group struct {
 	r       *Runner
 	name    string
 	addrs   []netip.Addr
+	serving int           // how many of addrs this host serves
 	hooks   []config.Hook // of the last configuration that had the group
 	prepare time.Duration // how long the pre_release hooks of the group and its addresses may take
 
@@ -70,8 +71,10 @@ func (r *Runner) setGroups(vips []config.VIP) {
 
 // reconfigured follows a change of the group's addresses or hooks.
 func (g *group) reconfigured() {
-	switch served := g.served(); {
-	case len(served) == 0:
+	served := g.served()
+	g.serving = len(served)
+	switch {
+	case g.serving == 0:
 		g.reset()
 	case g.arriving == nil:
 		g.acquired = served
@@ -119,7 +122,7 @@ func (g *group) on(e Event) {
 	case e.sort() == fitness:
 		if g.fitness != e.Kind {
 			g.fitness = e.Kind
-			g.r.enqueue(g.job(e, g.addrs))
+			g.r.enqueue(g.job(e, slices.Clone(g.addrs)))
 		}
 	case e.Still:
 		if g.prepared {
@@ -135,7 +138,7 @@ func (g *group) on(e Event) {
 // onArrived runs the acquired hooks when the last address has arrived, or is overdue.
 func (g *group) onArrived(e Event) {
 	switch {
-	case len(g.served()) == len(g.addrs):
+	case g.serving == len(g.addrs):
 		g.acquire(e)
 	case g.arriving == nil:
 		var timer *time.Timer
@@ -161,12 +164,12 @@ func (g *group) acquire(e Event) {
 func (g *group) onLeft(e Event) {
 	if !g.r.vips[e.Address] {
 		delete(g.r.groups, e.Address)
-		g.addrs = slices.DeleteFunc(slices.Clone(g.addrs), func(addr netip.Addr) bool { return addr == e.Address })
+		g.addrs = slices.DeleteFunc(g.addrs, func(addr netip.Addr) bool { return addr == e.Address })
 	}
 	if e.Kind != config.HookReleased {
 		g.failure, g.failedAt = e, time.Now()
 	}
-	if len(g.served()) > 0 {
+	if g.serving > 0 {
 		g.departIfComplete()
 		return
 	}
@@ -200,8 +203,12 @@ func (g *group) join(j *job) *departure {
 }
 
 func (g *group) departIfComplete() {
-	d, served := g.departure, g.served()
-	if d == nil || len(served) == 0 || slices.ContainsFunc(served, func(addr netip.Addr) bool { return d.waiting[addr] == nil }) {
+	d := g.departure
+	if d == nil || g.serving == 0 || len(d.waiting) < g.serving {
+		return
+	}
+	served := g.served()
+	if slices.ContainsFunc(served, func(addr netip.Addr) bool { return d.waiting[addr] == nil }) {
 		return
 	}
 	if first := d.waiting[served[0]]; g.acquired != nil {

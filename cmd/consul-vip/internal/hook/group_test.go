@@ -3,6 +3,7 @@ package hook
 import (
 	"context"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -141,5 +142,28 @@ func TestGroupAndReloads(t *testing.T) {
 		assert.Empty(t, r.each(config.HookReleased, vip2))
 		assert.Len(t, r.each(config.HookReleased, vip), 1)
 		assert.Equal(t, []string{"acquired web 10.77.0.100"}, r.each(config.HookAcquired, vip), "nothing is missing")
+	})
+}
+
+// A group's events hold the mutex that every address needs, so each must not walk the whole group.
+func TestWorkForAGroupIsLinear(t *testing.T) {
+	const size = 2000
+	var large []config.VIP
+	var addrs []netip.Addr
+	for addr := vip; len(addrs) < size; addr = addr.Next() {
+		large, addrs = append(large, config.VIP{Prefix: netip.PrefixFrom(addr, 32), Group: "web"}), append(addrs, addr)
+	}
+	hooks := []config.Hook{forWeb}
+	grouped(t, hooks, func(r *run) {
+		r.Set(hooks, large)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		assert.Equal(t, []string{"acquired web " + spaced(addrs)}, r.each(config.HookAcquired, addrs...))
+		r.prepare(addrs...)
+		assert.Equal(t, []string{"pre_release web " + spaced(addrs)}, r.log())
+		r.Set(hooks, nil)
+		assert.Equal(t, []string{"released web " + spaced(addrs)}, r.each(config.HookReleased, addrs...))
+		runtime.ReadMemStats(&after)
+		assert.Less(t, (after.TotalAlloc-before.TotalAlloc)/size, uint64(20_000), "allocated bytes for each address")
 	})
 }

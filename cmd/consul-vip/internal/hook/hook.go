@@ -223,12 +223,27 @@ func (r *Runner) note(e Event) bool {
 	switch {
 	case (e.Still || e.sort() == leaving) && !r.served[e.Address]:
 		return false
-	case e.Kind == config.HookAcquired:
-		r.served[e.Address] = true
 	case e.sort() == tenure:
-		delete(r.served, e.Address)
+		r.setServed(e.Address, e.Kind == config.HookAcquired)
 	}
 	return true
+}
+
+// setServed notes whether this host serves an address, and counts it for its group. The caller holds mu.
+func (r *Runner) setServed(addr netip.Addr, served bool) {
+	if r.served[addr] == served {
+		return
+	}
+	change := 1
+	if served {
+		r.served[addr] = true
+	} else {
+		delete(r.served, addr)
+		change = -1
+	}
+	if g := r.groups[addr]; g != nil {
+		g.serving += change
+	}
 }
 
 // enqueue reports whether there is something to run. The caller holds mu.
