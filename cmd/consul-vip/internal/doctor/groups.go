@@ -11,9 +11,15 @@ import (
 // groups finds groups with addresses of this host that the members disagree about, that this configuration
 // defines otherwise than they do, or that are apart.
 func groups(f *Facts) (findings []Finding) {
+	here := map[string]bool{}
+	for _, v := range f.Config.VIPs {
+		if v.Pool == "" {
+			here[v.Addr().String()] = true
+		}
+	}
 	var names []string
 	for _, g := range f.Keys.Groups() {
-		if slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return v.Pool == "" && slices.Contains(g.Locks, v.Addr().String()) }) {
+		if slices.ContainsFunc(g.Locks, func(lock string) bool { return here[lock] }) {
 			names, findings = append(names, g.Name), append(findings, publishedGroup(f.Keys, g)...)
 		}
 	}
