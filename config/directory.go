@@ -30,7 +30,11 @@ func (s *sources) addDir(dir string) {
 	switch {
 	case slices.ContainsFunc(names, isHCL):
 	case s.env.hasAddresses():
-		why = VIPsVariable + " is set, so only files named *.hcl are read from a directory."
+		variable := VIPsVariable
+		if s.env[variable] == "" {
+			variable = PoolVariable
+		}
+		why = variable + " is set, so only files named *.hcl are read from a directory."
 	case slices.ContainsFunc(names, isHCLOrJSON):
 		reads, why = isHCLOrJSON, "Only files named *.hcl or *.json are read from a directory."
 	default:

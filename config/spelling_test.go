@@ -207,3 +207,14 @@ func TestSpecialFilesOfADirectory(t *testing.T) {
 	require.ErrorContains(t, err, "Not a regular file")
 	require.ErrorContains(t, err, "b.hcl")
 }
+
+func TestSkippedFileNamesTheVariableThatIsSet(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.json"), []byte("{}"), 0o600))
+	for _, name := range []string{config.VIPsVariable, config.PoolVariable} {
+		cfg, err := config.Load([]string{name + "=10.77.0.100"}, dir)
+		require.NoError(t, err)
+		require.Len(t, cfg.Warnings, 1)
+		assert.Contains(t, cfg.Warnings[0].Detail, name+" is set")
+	}
+}
