@@ -73,14 +73,14 @@ func (g rawGroup) member(vip rawVIP) rawVIP {
 
 // groupsOf accepts names of groups, each once. If not all was parsed, a block may have been skipped.
 func (c *checker) groupsOf(vips []VIP) func([]string) ([]string, string) {
+	known := Groups(vips)
 	return func(names []string) ([]string, string) {
 		if len(names) == 0 {
 			return nil, "The list is empty. Remove the key to run the hook for each address."
 		}
-		known := slices.Sorted(maps.Keys(Groups(vips)))
 		for _, name := range names {
-			if c.complete && !slices.Contains(known, name) {
-				return nil, fmt.Sprintf("There is no group %q.%s", name, suggestion(name, known))
+			if c.complete && known[name] == nil {
+				return nil, fmt.Sprintf("There is no group %q.%s", name, suggestion(name, slices.Sorted(maps.Keys(known))))
 			}
 		}
 		return checkNames(names)

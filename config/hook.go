@@ -53,17 +53,22 @@ func (h Hook) ConcernsGroup(e HookEvent, group string) bool {
 
 // hooks checks all hook blocks.
 func (c *checker) hooks(raw []rawHook, cfg *Config) {
+	if len(raw) == 0 {
+		return
+	}
 	at := map[string]hcl.Range{}
+	addresses, groups := c.addressesOf(cfg), c.groupsOf(cfg.VIPs)
 	for _, r := range raw {
-		hook := c.hook(r, cfg)
+		hook := c.hook(r)
+		hook.VIPs, hook.Groups = value(c, r.VIPs, nil, addresses), value(c, r.Groups, nil, groups)
 		if !c.again("hook", r.Name, r.NameRange, at) {
 			cfg.Hooks = append(cfg.Hooks, hook)
 		}
 	}
 }
 
-// hook checks a hook block.
-func (c *checker) hook(raw rawHook, cfg *Config) Hook {
+// hook checks the keys of a hook block that refer to no other block.
+func (c *checker) hook(raw rawHook) Hook {
 	c.name(raw.Name, raw.NameRange)
 	for _, key := range []struct {
 		name string
@@ -78,8 +83,6 @@ func (c *checker) hook(raw rawHook, cfg *Config) Hook {
 		On:      value(c, raw.On, nil, hookEvents),
 		Command: value(c, raw.Command, nil, command),
 		Timeout: value(c, raw.Timeout, DefaultHookTimeout, hookTimeout),
-		VIPs:    value(c, raw.VIPs, nil, c.addressesOf(cfg)),
-		Groups:  value(c, raw.Groups, nil, c.groupsOf(cfg.VIPs)),
 	}
 }
 
@@ -107,13 +110,13 @@ func hookEvents(names []string) (events []HookEvent, complaint string) {
 
 // addressesOf accepts addresses that have a vip block, or are in a pool. If not all was parsed, the block may have been skipped.
 func (c *checker) addressesOf(cfg *Config) func([]string) ([]netip.Addr, string) {
+	known := make(map[netip.Addr]bool, len(cfg.VIPs))
+	for i := range cfg.VIPs {
+		known[cfg.VIPs[i].Addr()] = true
+	}
 	return func(texts []string) (addrs []netip.Addr, complaint string) {
 		if len(texts) == 0 {
 			return nil, "The list is empty, so the hook would never run. Remove the key to run it for all addresses."
-		}
-		known := make(map[netip.Addr]bool, len(cfg.VIPs))
-		for i := range cfg.VIPs {
-			known[cfg.VIPs[i].Addr()] = true
 		}
 		for _, text := range texts {
 			prefix, complaint := address(text)

@@ -160,3 +160,25 @@ func TestPositionsInLaterPieces(t *testing.T) {
 	require.ErrorContains(t, err, "test.hcl:5004:12: Error: Invalid priority")
 	require.ErrorContains(t, err, "5004: priority = -1")
 }
+
+// An import writes a hook for each notify script, so there may be as many hooks as addresses.
+func TestWorkForHooksIsLinear(t *testing.T) {
+	const n = 1000
+	src := manyVIPs(n, `
+group "g%[1]s" {
+  vip "%[1]s" {}
+}
+hook "h%[1]s" {
+  on      = ["acquired"]
+  command = ["true"]
+  vips    = ["%[1]s"]
+  groups  = ["g%[1]s"]
+}`)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	cfg, err := config.Parse("test.hcl", []byte(src))
+	runtime.ReadMemStats(&after)
+	require.NoError(t, err)
+	assert.Len(t, cfg.Hooks, n)
+	assert.Less(t, (after.TotalAlloc-before.TotalAlloc)/n, uint64(150_000), "allocated bytes for each hook")
+}
