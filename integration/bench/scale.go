@@ -20,6 +20,8 @@ const (
 	scaleSample = 100
 	// calmTime is how long the addresses are up before a measurement: the first announcements are over then.
 	calmTime = 5 * time.Second
+	// restTime is the same before idle processes are measured: the garbage of the start is collected then.
+	restTime = 10 * time.Second
 	// scaleIdle is how long their CPU time is measured: two rounds of announcements.
 	scaleIdle = 20 * time.Second
 	// scaleTimeout is how long any of the steps may take.
@@ -147,7 +149,7 @@ func (t *scaleTrial) owned() ([]netip.Addr, error) {
 
 // idle measures what a cluster costs in which nothing happens.
 func (t *scaleTrial) idle(ctx context.Context) error {
-	if err := lab.Sleep(ctx, calmTime); err != nil {
+	if err := lab.Sleep(ctx, restTime); err != nil {
 		return err
 	}
 	leader, err := t.Cluster.Leader()

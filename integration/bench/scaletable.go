@@ -110,7 +110,7 @@ func (rs scaleResults) section() string {
 	times := grid([]figure{allUp, share, stopped, stoppedGap, died, reloaded}, moving,
 		func(f figure, c scaleCase) string { return rs.cell(c, f) })
 	return scaleText +
-		part("Memory and CPU at rest", fmt.Sprintf(idleText, scaleIdle/time.Second, calmTime/time.Second), grid(scaleCases, idleStep.figures, rs.cell)) +
+		part("Memory and CPU at rest", fmt.Sprintf(idleText, scaleIdle/time.Second, restTime/time.Second), grid(scaleCases, idleStep.figures, rs.cell)) +
 		part("Start, takeover and reload", fmt.Sprintf(movesText, calmTime/time.Second, scaleSample), times)
 }
 
