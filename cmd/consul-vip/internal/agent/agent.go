@@ -3,12 +3,13 @@
 //
 // The goroutine that calls [Run] is the loop. It owns the slots, the links and the checks, receives all
 // events by channels, and never blocks longer than one netlink request. It starts one goroutine for each
-// VIP, and the background goroutines: the keeper, the kernel watch, hooks, links, checks, discovery and the status.
+// VIP, and the background goroutines: the member, the kernel watch, hooks, links, checks, discovery and the status.
 //
 // A start is a reload from a configuration without addresses: newPlan compares, prepare does all that can
-// fail, and apply changes. So are the addresses that services ask for. A VIP that moves, by a reload or because the host's interfaces have changed, ends
-// before its replacement starts, so the process never holds an address twice. A shutdown first leaves the
-// members, so that nobody transfers a lock here, then ends the VIPs, and the background goroutines last.
+// fail, and apply changes. The addresses that services ask for take the same path. A VIP that moves, by a
+// reload or because the host's interfaces have changed, ends before its replacement starts, so the process
+// never holds an address twice. A shutdown first leaves the members, so that nobody transfers a lock here,
+// then ends the VIPs, and the background goroutines last.
 package agent
 
 import (
@@ -135,7 +136,7 @@ func RunOn(ctx context.Context, o Options, m Machine) error {
 func assemble(m Machine, o Options) *agent {
 	c, metrics, frames := o.Config.Consul, status.NewMetrics(o.Version), new(announcer.Tally)
 	sent, limit := new(announcer.Sent), newARPCap(o.Config.MaxARPRate)
-	keeper := lease.New(lease.Config{
+	locks := lease.New(lease.Config{
 		Client:     o.Client,
 		Prefix:     c.Prefix,
 		Service:    c.Service,
@@ -167,12 +168,12 @@ func assemble(m Machine, o Options) *agent {
 		m.Program = command.Run
 	}
 	hooks := hook.New(o.Logger.Named("hook"), m.Program)
-	return newAgent(m, o, parts{leaseKeeper{keeper}, hooks, open, metrics, frames, sent, o.Client.Failures, limit})
+	return newAgent(m, o, parts{leaseMember{locks}, hooks, open, metrics, frames, sent, o.Client.Failures, limit})
 }
 
 // parts are what an agent is assembled from. Tests replace the first three.
 type parts struct {
-	keeper   keeper
+	member   member
 	hooks    hookRunner
 	open     func(*net.Interface) link.Wire
 	metrics  *status.Metrics
@@ -193,10 +194,10 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	a.locating = failurelog.New(a.log, "finding the interfaces")
 	a.noLink = link.New(&net.Interface{}, nil)
 	a.links = link.NewSet(link.Config{
-		OpenWire: p.open, Identity: m.Host.Identity, Keys: p.keeper.State, Spawn: a.background.spawn, Log: a.log,
+		OpenWire: p.open, Identity: m.Host.Identity, Keys: p.member.State, Spawn: a.background.spawn, Log: a.log,
 		Addresses: func(l *link.Link) int { return len(a.vipsOn(l)) }, MaxARPRate: empty.MaxARPRate,
 	})
-	a.hosts = hostwatch.New(p.keeper, a.watched, a.background.spawn, a.log)
+	a.hosts = hostwatch.New(p.member, a.watched, a.background.spawn, a.log)
 	a.reporter = &reporter{
 		parts: p, loops: m.Loops, version: o.Version, started: time.Now(),
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),
@@ -209,7 +210,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		consul: o.Discovery, polled: latest.NewWake(),
 		reading: failurelog.New(a.log, "reading the services"), applying: failurelog.New(a.log, "following the services"),
 	}
-	a.env = vip.NewEnv(m.Host, p.keeper, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
+	a.env = vip.NewEnv(m.Host, p.member, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
 	a.env.Capped, a.env.Connections = empty.MaxARPRate > 0, m.Connections
 	return a
 }

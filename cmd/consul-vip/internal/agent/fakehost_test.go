@@ -32,7 +32,7 @@ import (
 )
 
 // fakeHost is a machine with an agent on it. It has the interfaces eth0 and eth1;
-// addresses belong on eth0 unless the configuration names eth1. Its keeper never
+// addresses belong on eth0 unless the configuration names eth1. Its member never
 // acquires a lock. It records what the agent does.
 type fakeHost struct {
 	recorder
@@ -265,7 +265,7 @@ type fakeHandover struct{ link.Handover }
 
 func (fakeHandover) Close() {}
 
-// A keeper.
+// A member.
 
 func (h *fakeHost) Run(ctx context.Context) error {
 	<-ctx.Done()

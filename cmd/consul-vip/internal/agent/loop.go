@@ -24,8 +24,8 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// keeper holds locks as a member of the cluster: *lease.Keeper.
-type keeper interface {
+// member is this process in the cluster, which holds its locks: *lease.Keeper.
+type member interface {
 	vip.Locks
 	Run(ctx context.Context) error
 	Prioritize(delta int) (offset int)
@@ -124,7 +124,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	if n := len(found.foreign); n > 0 && n == len(p.added) && len(p.cfg.Pools) == 0 {
 		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
 	}
-	a.background.spawn(a.keeper.Run)
+	a.background.spawn(a.member.Run)
 	a.background.spawn(a.hooks.Run)
 	if o.ServicesACL != nil {
 		a.background.spawn(o.ServicesACL.Run)
@@ -212,7 +212,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case err := <-refused:
 			a.onReloaded(err)
 		case delta := <-priority:
-			a.keeper.Prioritize(delta)
+			a.member.Prioritize(delta)
 		}
 		if err != nil && reason == nil {
 			a.stopping.Set()
@@ -226,9 +226,9 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 
 // followKeys returns the latest keys, and passes them on if they differ from before.
 func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, changed <-chan struct{}) {
-	if keys, changed = a.keeper.State(); keys != before {
+	if keys, changed = a.member.State(); keys != before {
 		a.hosts.Invalidate()
-		a.arpCap.follow(keys, a.keeper.Node(), a.log)
+		a.arpCap.follow(keys, a.member.Node(), a.log)
 	}
 	return keys, changed
 }
@@ -247,7 +247,7 @@ func (a *agent) start(p placement) {
 // endAll ends the VIPs. Leave comes first, so that no other member transfers a
 // lock to this one any more.
 func (a *agent) endAll(reason error) {
-	a.keeper.Leave()
+	a.member.Leave()
 	for addr := range a.slots {
 		a.end(addr, reason)
 	}
@@ -302,10 +302,10 @@ func (a *agent) dispatch(e netif.Event) {
 	}
 }
 
-// leaseKeeper makes a lease.Keeper a keeper: its Contend returns the interface.
-type leaseKeeper struct{ *lease.Keeper }
+// leaseMember adapts a lease.Keeper to member: its Contend returns the interface.
+type leaseMember struct{ *lease.Keeper }
 
-func (k leaseKeeper) Contend(lock lease.Lock) vip.Contender { return k.Keeper.Contend(lock) }
+func (m leaseMember) Contend(lock lease.Lock) vip.Contender { return m.Keeper.Contend(lock) }
 
 // hookRunner runs hooks for all addresses: *hook.Runner.
 type hookRunner interface {

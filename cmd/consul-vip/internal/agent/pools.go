@@ -78,9 +78,9 @@ func (a *agent) decide(cfg *config.Config) (discovery.Decision, error) {
 	}
 	n := a.pools.network
 	poll, _ := a.pools.poll.Get()
-	keys, _ := a.keeper.State()
+	keys, _ := a.member.State()
 	d := a.pools.decision.Next(discovery.Situation{
-		Config: cfg, Instances: poll.Instances, Keys: keys, Node: a.keeper.Node(), Now: time.Now(), Unusable: n.unusable,
+		Config: cfg, Instances: poll.Instances, Keys: keys, Node: a.member.Node(), Now: time.Now(), Unusable: n.unusable,
 		Serving: func(addr netip.Addr) bool { return a.slots[addr] != nil && a.slots[addr].vip.Serving() },
 	})
 	if n.err != nil {

@@ -75,7 +75,7 @@ func (a *agent) startReporting(o Options) {
 	server := status.Server{Listen: m.Listen, Log: a.log}
 	a.background.run(func(ctx context.Context) { server.ServeSocket(ctx, o.Config.Socket, r) })
 	mux := status.Handler(r, o.Holders, a.metrics, m.Loops)
-	page.New(&page.Agent{Source: r, Holders: o.Holders, Keys: a.keeper.State}, a.log.Named("page")).Register(mux)
+	page.New(&page.Agent{Source: r, Holders: o.Holders, Keys: a.member.State}, a.log.Named("page")).Register(mux)
 	for _, e := range o.Config.HTTP {
 		a.background.run(func(ctx context.Context) { server.ServeEndpoint(ctx, e, len(o.Config.HTTP), mux) })
 	}
@@ -107,11 +107,11 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, contact := i.Snapshot, r.keeper.Contact()
+	s, contact := i.Snapshot, r.member.Contact()
 	s.Node, s.Version, s.Started = cmp.Or(contact.Node, s.Node), r.version, r.started
 	s.Consul, s.Hold = status.ConsulOf(contact), contact.Left
 	s.Stuck, s.Transitions = r.stuck(), r.history.List()
-	s.Keys, _ = r.keeper.State()
+	s.Keys, _ = r.member.State()
 	s.Addresses = make([]status.Address, 0, len(i.vips))
 	for _, v := range i.vips {
 		s.Add(v.Status())
@@ -134,10 +134,10 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 
 // Ready implements [status.Source].
 func (r *reporter) Ready() error {
-	if keys, _ := r.keeper.State(); keys == nil {
+	if keys, _ := r.member.State(); keys == nil {
 		return errNoState
 	}
-	if r.keeper.Contact().Session == "" {
+	if r.member.Contact().Session == "" {
 		return errNoSession
 	}
 	return nil
@@ -154,7 +154,7 @@ func (r *reporter) stuck() (names []string) {
 // serviceState returns the status line for the service manager; a Snapshot every second would cost too much.
 // The agent is ready once it has a session, or is known to be waiting for Consul.
 func (r *reporter) serviceState(ctx context.Context) (line string, ready bool) {
-	contact := r.keeper.Contact()
+	contact := r.member.Contact()
 	ready = contact.Session != "" || contact.Err != nil || contact.Refused != nil
 	ctx, cancel := context.WithTimeout(ctx, daemon.NotifyInterval)
 	defer cancel()
