@@ -41,7 +41,7 @@ type handovers struct {
 	ready  progress // of the successors of addresses that move away
 }
 
-// arrivals are the addresses that one owner hands over to this host. Each owner has its own semaphore, because an
+// arrivals are the addresses that one owner hands over to this host. Each owner has its own semaphores, because an
 // owner that receives no ready for readyTimeout releases everything.
 type arrivals struct {
 	ahead, underWay semaphore
@@ -53,8 +53,8 @@ func (h *handovers) from(owner string) *arrivals {
 	return a.(*arrivals)
 }
 
-// begin waits for the turn of a handover, in FIFO order, and calls confirm shortly before and at that turn. It also
-// returns when ctx ends, or when no address was released for stall. Call end when the address is bound.
+// begin acquires the semaphores ahead and underWay, in FIFO order, and calls confirm after each. It stops waiting
+// when ctx ends, or when no address was released for stall. Call end when the address is bound.
 func (h *arrivals) begin(ctx context.Context, stall time.Duration, confirm func()) (end func()) {
 	ctx, stalled := context.WithCancel(ctx)
 	defer stalled()

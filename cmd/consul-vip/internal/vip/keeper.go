@@ -67,9 +67,9 @@ func (v *VIP) cannotKeep() error {
 func (v *VIP) setMayKeep(may bool) {
 	switch was := v.published.mayKeep.Swap(may); {
 	case may && !was:
-		v.keepers.Add(1)
+		v.keepable.Add(1)
 	case was && !may:
-		v.keepers.Add(-1)
+		v.keepable.Add(-1)
 	}
 }
 
@@ -99,7 +99,7 @@ func (v *VIP) beginKeeping(a *active, o outcome, handover link.Handover) bool {
 	return true
 }
 
-// endKeeper ends the keeper, if there is one, for a reason. After errResumed it returns the address if it is still bound.
+// endKeeper ends and joins the keeper, if there is one. After errResumed it returns the address if it is still bound.
 func (v *VIP) endKeeper(reason error) (b binding) {
 	k := v.keeper
 	if k == nil {

@@ -32,8 +32,8 @@ type Connections interface {
 	Destroy(ctx context.Context, conns []reset.Conn) error
 }
 
-// resetter ends the connections that one tenure leaves behind, once another host has the address:
-// reset_connections. Until then they stay, because the address may come back. A nil resetter does nothing.
+// resetter implements reset_connections: it ends the connections that a tenure leaves behind, once another host
+// has the address. Until then they stay, because the address may come back. A nil resetter does nothing.
 type resetter struct {
 	*VIP
 	listener link.Listener
@@ -83,10 +83,10 @@ func (r *resetter) stop() {
 // finishResets returns the function that lets the last reset finish when Run ends. ctx is that of Run.
 func (v *VIP) finishResets(ctx context.Context) (finish func()) {
 	stopped := make(chan time.Time, 1)
-	running := context.AfterFunc(ctx, func() { stopped <- time.Now() })
+	unregister := context.AfterFunc(ctx, func() { stopped <- time.Now() })
 	return func() {
 		deadline := time.Now().Add(resetTimeout)
-		if !running() {
+		if !unregister() {
 			deadline = (<-stopped).Add(resetTimeout)
 		}
 		if r := v.resetting; r != nil {

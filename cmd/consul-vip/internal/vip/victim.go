@@ -16,7 +16,8 @@ import (
 // or a silent witness, also delays a proof.
 const missTimeout = time.Second
 
-// cappedMissTimeout is the same if the miss waits for its frames, behind the announcements of the victim's addresses.
+// cappedMissTimeout replaces missTimeout under max_arp_rate, where the frames of a miss wait behind the announcements
+// of the victim's addresses.
 const cappedMissTimeout = 6 * time.Second
 
 // victim is the owner from which this host has stolen the lock.

@@ -6,12 +6,18 @@
 //	standby -> acquired (takeover.go, prove.go, bind.go) -> active -> releasing -> standby
 //
 // With on_outage = "keep", a tenure that an outage ends passes the bound address to a keeper (keeper.go). That
-// goroutine serves beside the next Hold, and Run joins it before the next tenure or its own end.
+// goroutine serves beside the next Hold, and Run joins it before the next tenure or its own end. It starts and
+// joins two more: one probes for rivals (rivals.go), and one waits for ready (giveway.go).
 //
 // With reset_connections, each release starts a resetter (reset.go). Run joins it before the next bind or its own end.
 //
-// A tenure starts and joins three kinds of goroutine: one that ends a takeover when the link goes down, one
-// that listens for a late released frame during a proof, and the announcer, which stops before the unbind.
+// A tenure runs its takeover on a borrowed stack, and starts and joins these goroutines:
+//
+//   - One ends the takeover when the link goes down.
+//   - During a proof, one listens for a late released frame, and one asks keepers to give way.
+//   - The announcer stops before the unbind.
+//   - With on_outage = "keep", one waits for ready.
+//
 // The agent's loop calls the other exported methods, which never wait for Run. Hooks are posted without
 // blocking, after the kernel and the wire; only pre_release is awaited, by lease before a transfer.
 package vip
@@ -83,12 +89,16 @@ type Env struct {
 	history    *status.History
 	bindSem    semaphore
 	handovers  *handovers
-	keepers    *atomic.Int64 // addresses with on_outage = "keep": the process outlives an outage for them
+	keepable   *atomic.Int64 // addresses with on_outage = "keep": the process outlives an outage for them
 }
 
 // NewEnv returns the environment for the VIPs of a process.
 func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, history *status.History) Env {
-	return Env{false, nil, k, l, h, peer.ProcessOwner(), sessionTTL, log, loops, m, history, make(semaphore, concurrentBinds), &handovers{}, new(atomic.Int64)}
+	return Env{
+		kernel: k, locks: l, hooks: h, owner: peer.ProcessOwner(), sessionTTL: sessionTTL,
+		log: log, loops: loops, metrics: m, history: history,
+		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64),
+	}
 }
 
 // VIP is one floating address on this node.
@@ -260,8 +270,8 @@ func (v *VIP) takeOver(ctx context.Context, t *tenure, handover link.Handover) (
 // obtain binds the address once no other kernel has it. If a dead host answers before the bind, it needs a proof.
 func (v *VIP) obtain(ctx context.Context, t *tenure, handover link.Handover, phases *phases) (f freed, b binding, o outcome) {
 	if t.handedOver() {
-		// The owner serves meanwhile. To bind the address later, the lock must be as certain;
-		// if it is not, ctx has ended.
+		// Confirm the lock while the owner still serves, so that the bind need not wait for Consul.
+		// After an error ctx has ended.
 		confirm := func() { _ = t.Confirm(ctx, t.Now()-longestGap/2) }
 		defer v.handovers.from(t.previous.From).begin(ctx, handoverStall+v.listTime(), confirm)()
 	}
@@ -288,7 +298,7 @@ func (v *VIP) exit(end lease.End, own outcome) error {
 }
 
 func (v *VIP) exitBecause(end lease.End, own outcome) error {
-	if end.Outage && (own.how == kept || v.keepers.Load() > 0) {
+	if end.Outage && (own.how == kept || v.keepable.Load() > 0) {
 		return nil
 	}
 	switch end.Kind {
