@@ -305,6 +305,7 @@ func (a *contenders) count() int {
 	return len(a.byName)
 }
 
+// holding returns the number of locks that are held.
 func (a *contenders) holding() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

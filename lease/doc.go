@@ -51,7 +51,8 @@
 // is not sent within a second, nothing has happened: a stop or a release request continues with
 // a release, and any other transfer is retried a second later. A transfer that has waited for
 // its delay or for [Lock].Prepare begins with a consistent read, so that the owner keeps the lock
-// if Consul has lost its leader. All locks may be transferred at once, so each 400 that are held add a second.
+// if Consul has lost its leader. All locks may be transferred at once, so each further 400 that
+// are held add a second to a transfer's time.
 //
 // A hold that ends while the process continues transfers its lock after the function has
 // returned. The record then has the time At, and the successor needs no released frame. A lock
@@ -82,9 +83,9 @@
 //	releaseOrphans    once a second
 //	removeFormer      once, a minute or two after the session began
 //
-// [Contender.Hold] runs in the caller's goroutine. While the lock is held it has three more,
-// which it joins: one owns the lock's key, one carries out the write in flight, and one waits
-// until the hold may stop.
+// [Contender.Hold] runs in the caller's goroutine. While the lock is held it has two more,
+// which it joins: one owns the lock's key, and one carries out the write in flight. Hold and the
+// owner of the key make each decision on a borrowed stack, so that their own stay small.
 //
 // They share state through [latest.Latest] values. A State wakes only the contenders whose locks
 // have changed. Callbacks of context.AfterFunc end a session, a hold or a wait with its parent;

@@ -14,9 +14,9 @@ import (
 
 // following is what a held lock shares with the other locks of its group.
 type following struct {
-	served   bool           // follow was called
+	served   bool           // the address is bound, so follow was called
 	accepted *acceptance    // nil: no release request is accepted
-	ripe     state.Transfer // whose delay is over for another lock
+	ripe     state.Transfer // the transfer whose delay has ended for a lock of the group
 }
 
 // acceptance is the deletion of a release request, which one lock does for its whole group.
@@ -37,7 +37,8 @@ func (c *Contender) eachOfGroup(s *state.State, f func(*following)) {
 	}
 }
 
-// follow returns the transfer of a served lock that is due if the keys in s ask for next.
+// follow returns the transfer that is due for a served lock: a request that its group has accepted, or else next,
+// which the keys ask for. It drops the delay of next if another lock of the group has waited for it.
 func (c *Contender) follow(s *state.State, next state.Transfer) state.Transfer {
 	c.keeper.contenders.mu.Lock()
 	defer c.keeper.contenders.mu.Unlock()
@@ -77,7 +78,7 @@ func (c *Contender) lead(s *state.State, ripe state.Transfer) bool {
 	return true
 }
 
-// stay forgets an accepted request whose transfer has failed: it counts once.
+// stay forgets an accepted request whose transfer has failed, because a request takes effect at most once.
 func (c *Contender) stay() {
 	c.keeper.contenders.mu.Lock()
 	defer c.keeper.contenders.mu.Unlock()

@@ -87,7 +87,8 @@ func (h *Held) keep(ctx context.Context) {
 			stopped = nil
 			t.beginStop()
 		case <-t.giveUp.C:
-			if h.underWay == nil { // else it ends now too, and tells whether the successor may wait for us
+			// A transfer under way has the same deadline, and only its answer tells whether it was sent.
+			if h.underWay == nil {
 				h.finish(t.stopEnd())
 			}
 		case <-h.run.Done():

@@ -81,7 +81,7 @@ func (h *Held) CertainChanged() <-chan struct{} {
 // since, or later. If it must ask Consul, as a rule one answer serves all locks.
 // The error is the cause of ctx, or of the hold's end.
 func (h *Held) Confirm(ctx context.Context, since time.Duration) error {
-	h.confirmAlone(ctx, since)
+	h.confirmByKey(ctx, since)
 	for {
 		known, changed := h.known.Get()
 		_, gap := h.keeper.look()
@@ -108,12 +108,12 @@ func (h *Held) ConfirmIfBlind(ctx context.Context) error {
 	return h.Confirm(ctx, time.Duration(h.keeper.blind.Load()))
 }
 
-// manyKeys is from how many keys on a list takes so long that what it proves is old when it is there.
+// With manyKeys or more, a list takes so long that its proof is stale when it arrives.
 const manyKeys = 2000
 
-// confirmAlone checks the key of a lock that has waited for its turn in a handover, if there are many
-// keys. The checks of many locks share a transaction. Whatever is in doubt is left to the list: a gap, a failure, and a key that is not ours.
-func (h *Held) confirmAlone(ctx context.Context, since time.Duration) {
+// confirmByKey confirms a lock that is queued in a handover without a list, if there are many keys. The checks
+// of many locks share a transaction. Every doubt is left to the list: a gap, a failure, or another session.
+func (h *Held) confirmByKey(ctx context.Context, since time.Duration) {
 	k := h.keeper
 	v, _ := k.latest.Get()
 	arriving := h.Previous.State == state.RecordHandover && !h.isBound()

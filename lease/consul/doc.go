@@ -17,8 +17,9 @@
 // # Writes
 //
 // Writes that arrive while two transactions are in flight share the next one ([Client.Commit]).
-// If Consul refuses some of them, the rest is sent again. A steal ([Client.Take]) never waits for
-// a transaction that hangs. A refused request is reported to the [ACLChecker].
+// If Consul refuses some of them, the rest is sent again. A transaction that only checks is a
+// consistent read. A steal ([Client.Take]) never waits for a transaction that hangs. A refused
+// request is reported to the [ACLChecker].
 //
 // # Goroutines
 //

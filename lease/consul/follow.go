@@ -136,8 +136,8 @@ type follower struct {
 	reread latest.Wake
 
 	last      *state.State  // as last yielded
-	sum       uint64        // of the answer that showed last
-	sums      checksums     // of its keys
+	sum       uint64        // checksum of the answer that last was read from
+	sums      checksums     // of each of its keys
 	index     uint64        // to wait for a change since; 0: read at once
 	rereading bool          // somebody waits for a consistent answer
 	failed    int           // tries since then

@@ -30,7 +30,7 @@ func (s *State) Since(before *State) News {
 			names, added[g] = append(names, g.Locks...), true
 		}
 	}
-	eachDifference(s.Locks, before.Locks, func(a, b Lock) bool { return a.Index == b.Index && a.Session == b.Session }, add)
+	eachDifference(s.Locks, before.Locks, Lock.sameWrite, add)
 	eachDifference(s.Pins, before.Pins, func(a, b Pin) bool { return a == b }, add)
 	eachDifference(s.Requests, before.Requests, func(a, b ReleaseRequest) bool { return a == b }, add)
 	return News{Locks: names}

@@ -71,6 +71,9 @@ type Lock struct {
 	Record  Record
 }
 
+// sameWrite reports whether a key is unchanged between two States of one History.
+func (l Lock) sameWrite(o Lock) bool { return l.Index == o.Index && l.Session == o.Session }
+
 // Pin allows a lock to one node only.
 type Pin struct {
 	Node  string // or Nobody; empty means that the pin says nothing
@@ -166,7 +169,7 @@ func (s *State) sameMembers(last *State) bool {
 // same picture.
 func (s *State) equal(last *State) bool {
 	return s.Index == last.Index && s.Filtered == last.Filtered && s.Count == last.Count &&
-		maps.EqualFunc(s.Locks, last.Locks, func(a, b Lock) bool { return a.Index == b.Index && a.Session == b.Session }) &&
+		maps.EqualFunc(s.Locks, last.Locks, Lock.sameWrite) &&
 		s.sameMembers(last) && maps.Equal(s.Drains, last.Drains) &&
 		maps.Equal(s.Pins, last.Pins) && maps.Equal(s.Requests, last.Requests)
 }
