@@ -19,7 +19,8 @@
 // Binds and refreshes that arrive together go to the kernel in one write of up to 64
 // requests, and an Unbind waits for one such write at most. Before a batch is bound, one
 // dump checks that no other program has the addresses. A host with a hundred addresses or
-// more repeats that dump only after the kernel has reported a change.
+// more repeats that dump only after the kernel has reported a change. [Address.Extend] needs
+// a dump before each of its writes, and an Unbind waits for that too.
 //
 // # Events
 //
@@ -36,7 +37,7 @@
 //     called by several goroutines at the same time. A Host sends one netlink request
 //     at a time, and the other callers wait for its answer. No method takes a context:
 //     none blocks longer than a few netlink requests, which the kernel answers at once.
-//   - An [Address] orders its own calls: Unbind waits for a Refresh that is running,
-//     and no later Refresh binds the address again.
+//   - An [Address] orders its own calls: Unbind waits for a Refresh or Extend that is running,
+//     and no later one binds the address again.
 //   - [Host.Watch] runs in the goroutine of its caller, and never closes the caller's channel.
 package netif

@@ -38,18 +38,19 @@ type refresh struct {
 // same address without a lifetime, Refresh gives it our tag and a lifetime. Watch
 // reports that program's request as AddressForeign, and the caller must act on it.
 func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
-	return a.renew(lifetime, &a.host.refreshes, write)
+	return a.renew(lifetime, &a.host.refreshes, refreshAll)
 }
 
 // Extend is Refresh for an address that must not be added: if it is missing, Extend
 // reports false and changes nothing. The kernel has no request that only extends, so
 // Extend looks first; an address that is removed in the moment between is added.
 func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
-	missing, err := a.renew(lifetime, &a.host.extensions, extend)
+	missing, err := a.renew(lifetime, &a.host.extensions, extendAll)
 	return !missing && err == nil, err
 }
 
-// renew has carryOut set the lifetime, together with those of other addresses.
+// renew sets the lifetime in a batch of b. A batch locks mu of all its addresses. That cannot deadlock, because
+// refreshing keeps an address in one batch at a time, and every other caller locks only one mu.
 func (a *Address) renew(lifetime time.Duration, b *batches[*refresh], carryOut func([]*refresh)) (missing bool, err error) {
 	seconds, err := inSeconds(lifetime)
 	if err != nil {
@@ -62,9 +63,9 @@ func (a *Address) renew(lifetime time.Duration, b *batches[*refresh], carryOut f
 	return r.missing, r.err
 }
 
-// write refreshes different addresses of one Host with one write. No other request for them
+// refreshAll refreshes different addresses of one Host with one write. No other request for them
 // is under way meanwhile.
-func write(all []*refresh) {
+func refreshAll(all []*refresh) {
 	requests, written := make([]request, 0, 2*len(all)), make([]*refresh, 0, len(all))
 	for _, r := range all {
 		a := r.address
@@ -95,9 +96,9 @@ func write(all []*refresh) {
 	}
 }
 
-// extend is write for addresses that must not be added. One list serves all of them: the kernel cannot be asked
-// for one address, and a list for each of thousands would take longer than their lifetime.
-func extend(all []*refresh) {
+// extendAll is refreshAll for addresses that must not be added. They share one dump: the kernel cannot be asked
+// for one address, and a dump for each of thousands would take longer than their lifetime.
+func extendAll(all []*refresh) {
 	for _, r := range all {
 		r.address.mu.Lock()
 		defer r.address.mu.Unlock()

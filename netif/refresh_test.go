@@ -64,7 +64,7 @@ func TestExtendTogether(t *testing.T) {
 	require.NoError(t, unbound.address.Unbind())
 
 	start, lists := time.Now(), h.requests[unix.NETLINK_ROUTE].Seq
-	extend(all)
+	extendAll(all)
 	require.Equal(t, lists+1, h.requests[unix.NETLINK_ROUTE].Seq)
 	for _, r := range all {
 		require.Equal(t, r == missing, r.missing, r.address.prefix)
