@@ -126,8 +126,8 @@ func (b *Budget) reserve(ctx context.Context, d demand) (*reservation, error) {
 	}
 }
 
-// join counts a caller of a lane until leave. A head stays until the next one replaces it, or other lanes would
-// slip in between the two.
+// join counts a caller of a lane until it calls leave. While callers wait, a served head stays until the next one
+// replaces it. Otherwise other lanes would slip in between the two.
 func (b *Budget) join(l lane) (leave func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

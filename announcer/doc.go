@@ -99,5 +99,5 @@
 //
 // All methods may be called from any goroutine, and run in the caller's. Those that wait for a
 // frame say so. [Wire.Prove] starts one goroutine for each station that may have the address, and
-// joins them.
+// joins them. [Wire.Announce] sends each announcement on a borrowed stack, so that its caller's stays small.
 package announcer

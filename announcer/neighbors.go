@@ -1,7 +1,6 @@
 package announcer
 
 import (
-	"bytes"
 	"net"
 	"net/netip"
 	"slices"
@@ -42,15 +41,7 @@ func (ns *neighbors) of(h Host, source netip.Addr) *neighbor {
 }
 
 func sameMACs(a, b []net.HardwareAddr) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if !bytes.Equal(a[i], b[i]) {
-			return false
-		}
-	}
-	return true
+	return slices.EqualFunc(a, b, slices.Equal)
 }
 
 // lastMAC returns the MAC that answered last for addr, or nil if none ever has.
