@@ -2,10 +2,13 @@ package main
 
 import (
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/doctor"
 )
@@ -31,4 +34,12 @@ problem  consul-leave     it leaves
 func TestDoctorRefusesBadInput(t *testing.T) {
 	assert.Equal(t, exitUsage, run([]string{"doctor", "vip.hcl"}, io.Discard, io.Discard))
 	assert.Equal(t, exitConfig, run([]string{"doctor", "-config=" + t.TempDir()}, io.Discard, io.Discard))
+}
+
+func TestDoctorFindsWhatTheAgentReads(t *testing.T) {
+	for name, want := range map[string]bool{"a.hcl": true, "a.json": true, "A.HCL": true, ".a.hcl": false, "a.hcl.bak": false} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o644))
+		assert.Equal(t, want, hasConfiguration(dir), name)
+	}
 }
