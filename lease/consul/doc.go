@@ -11,7 +11,7 @@
 // reread interrupts it with consistent reads whose deadlines are 1, 2 and 4 s, and up to 2 s
 // longer while Consul is slow. An answer that repeats the index is only compared by its checksum.
 //
-// If the index goes back, or a key has another value at the same index, the keys are reread. If
+// If the index goes back, or a key differs that was not written since, the keys are reread. If
 // the leader confirms the change, the State has a new History.
 //
 // # Writes

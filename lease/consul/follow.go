@@ -223,7 +223,7 @@ func (f *follower) take(list listing, asked, written uint64) *state.State {
 	f.pause.Reset()
 	f.rereading, f.failed = false, 0
 	f.index = list.Index
-	rewritten := f.sums.contradict(list.Pairs)
+	rewritten := f.sums.contradict(list.List)
 	switch {
 	case list.Index < asked, asked != 0 && (list.Index < written || rewritten):
 		// A restored snapshot, new servers, or a new leader that has not replayed its
@@ -242,7 +242,7 @@ func (f *follower) take(list listing, asked, written uint64) *state.State {
 		list.History++
 		f.client.writer.written.CompareAndSwap(written, list.Index)
 	}
-	f.last, f.sum, f.sums = state.Next(f.last, f.keys, list.List), list.sum, checksumsOf(list.Pairs)
+	f.last, f.sum, f.sums = state.Next(f.last, f.keys, list.List), list.sum, checksumsOf(list.List)
 	return f.last
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -349,6 +350,27 @@ func TestAnIndexBelowAWriteOfOursIsAnotherHistory(t *testing.T) {
 	assert.EqualValues(t, 1, second.History)
 	third := f.take(list, 165, f.client.writer.written.Load())
 	assert.Same(t, second, third, "once")
+}
+
+// After a restore, a write to another key may get the index of a lost one. Whoever waits for a
+// later index, because its write must have one, would wait for ever.
+func TestAnotherKeyAtTheSameIndexIsAnotherHistory(t *testing.T) {
+	list := func(a, b uint64) listing {
+		return listing{List: state.List{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}}
+	}
+	for name, tt := range map[string]struct {
+		next    listing
+		history uint64
+	}{
+		"unchanged":           {list(5, 7), 0},
+		"a later write":       {list(8, 7), 0},
+		"the index is reused": {list(7, 3), 1},
+		"a write is lost":     {list(8, 3), 1},
+	} {
+		f := follower{client: &Client{writer: &writer{}}, keys: state.NewKeys("p")}
+		f.take(list(5, 7), 0, 0)
+		assert.Equal(t, tt.history, f.take(tt.next, 0, 0).History, name)
+	}
 }
 
 // A reread is tried for as long as there is no leader. That does not delay the queries afterwards,
