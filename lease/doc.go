@@ -51,7 +51,7 @@
 // is not sent within a second, nothing has happened: a stop or a release request continues with
 // a release, and any other transfer is retried a second later. A transfer that has waited for
 // its delay or for [Lock].Prepare begins with a consistent read, so that the owner keeps the lock
-// if Consul has lost its leader. All locks may be transferred at once, so each further 400 that
+// if Consul has lost its leader. All locks may be transferred at once, so each further 100 that
 // are held add a second to a transfer's time.
 //
 // A hold that ends while the process continues transfers its lock after the function has

@@ -13,8 +13,8 @@ import (
 const (
 	// transferTimeout leaves the rest of a stop's four seconds to a release.
 	transferTimeout = time.Second
-	// transfersAtOnce fill ten transactions, which a busy Consul commits well within transferTimeout.
-	transfersAtOnce = 400
+	// transfersAtOnce fill three transactions, which even an overloaded Consul commits within transferTimeout.
+	transfersAtOnce = 100
 	// retryDelay is the pause after a transfer that did not work.
 	retryDelay = time.Second
 )
