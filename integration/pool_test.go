@@ -144,6 +144,7 @@ func TestPoolOutlastsConsul(t *testing.T) {
 	use(reader)
 	s.await(s.ownedBy(h))
 	events := s.monitor(h)
+	unfit := len(logged(p, "a service is not fit")) // until the first run of its check
 
 	s.NoError(agent.Stop(t.Context()))
 	s.await(mentions(p, "reading the services failed"))
@@ -158,11 +159,13 @@ func TestPoolOutlastsConsul(t *testing.T) {
 	})
 	s.pass(calm) // for a poll
 
+	const failed = "reading the services failed, trying again"
+	failures := len(logged(p, failed))
 	use(blind)
-	s.awaitWithin(2*soon, logs(p, "reading the services failed, trying again", 2))
-	s.Contains(logged(p, "reading the services failed, trying again")[1].Get("error"), fmt.Sprint(http.StatusForbidden))
+	s.awaitWithin(2*soon, logs(p, failed, failures+1))
+	s.Contains(logged(p, failed)[failures].Get("error"), fmt.Sprint(http.StatusForbidden))
 	use(reader)
-	s.await(logs(p, "reading the services works again", 2))
+	s.await(logs(p, "reading the services works again", failures+1))
 
 	for _, server := range s.Cluster.Servers {
 		s.NoError(server.Freeze(t.Context()))
@@ -173,11 +176,11 @@ func TestPoolOutlastsConsul(t *testing.T) {
 	}
 	s.consulReady()
 	s.holds(removed(events, s.vip, false))
-	s.Empty(logged(p, "a service is not fit"))
+	s.Len(logged(p, "a service is not fit"), unfit)
 
 	use(blind)
 	s.NoError(agent.API.Agent().ServiceDeregister(web))
-	s.awaitWithin(2*soon, logs(p, "a service is not fit", 1)) // 404, although the token may not read it
+	s.awaitWithin(2*soon, logs(p, "a service is not fit", unfit+1)) // 404, although the token may not read it
 }
 
 // defineService adds a service that asks for the address to the file of a Consul agent, and reloads that.
