@@ -130,7 +130,7 @@ func TestPoolOutlastsConsul(t *testing.T) {
 	s := newAccessScene(t, ownLab(t, cluster))
 	h, web := s.Servers[0], s.name+"-web"
 	agent := s.Cluster.Of(h)
-	s.defineService(agent, web, netip.AddrPortFrom(h.Loopback, lab.ConsulPort))
+	s.defineService(agent, web, netip.AddrPortFrom(h.Loopback, s.idleServer(h))) // not Consul's port, which opens after its checks start
 	_, blind := s.grant(example(t, "acl-policy.hcl"))
 	_, reader := s.grant(example(t, "acl-policy.hcl") + fmt.Sprintf(`service_prefix "%s-" { policy = "read" }`, s.name))
 	c, tokenFile := s.withTokenFile(blind.SecretID)
