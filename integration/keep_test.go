@@ -225,7 +225,8 @@ func TestKeepersMeet(t *testing.T) {
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) {
 			s := newSceneOfFamily(t, sharedLabOf(t, lab.Clients), f)
-			procs, fronts := s.startKeeping(config{}, s.Servers[:2]...)
+			procs, fronts := s.startKeeping(config{env: []string{"CONSUL_VIP_HTTP_ADDRESS=" + s.httpAddress()}}, s.Servers[:2]...)
+			s.await(s.metricIs(procs[0].Host, "members", 2)) // a keeper yields to a rival that it does not know
 			s.excused = func(lab.Double) bool { return true }
 			withoutLeader(fronts[0])
 			heal := s.separate(procs[0].Host, procs[1].Host)
