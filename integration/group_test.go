@@ -140,12 +140,20 @@ func TestGroupMovesAsOne(t *testing.T) {
 	old := h
 	h = s.groupMoves("drain", h, func() { s.succeed(h, "drain", "-node="+h.Name) })
 	s.succeed(h, "undrain", "-node="+old.Name)
+	unfit := h
 	h = s.groupMoves("a failing check", h, func() { s.NoError(os.WriteFile(down(h), nil, 0o644)) })
 	old = h
 	h = s.groupMoves("a stop", h, func() { s.stop(s.instanceOn(h)) })
 	s.restart(old)
+
+	// A member leaves a free lock to a better one for only 100 ms. So one step is certain only without a rival.
+	s.succeed(h, "drain", "-node="+unfit.Name)
 	s.groupMoves("a crash", h, func() { s.NoError(s.instanceOn(h).Kill()) })
 	s.Equal(atStart, gathered(), "lines about an address that was left behind")
+	s.succeed(h, "undrain", "-node="+unfit.Name)
+	s.restart(h)
+	s.NoError(s.instanceOn(old).Kill())
+	s.await(s.allOn(h, s.vips...))
 }
 
 // addInterface gives every host an interface eth1 in 10.98.0.0/24, until the end of the test.
