@@ -79,6 +79,7 @@ func (v *VIP) beginKeeping(a *active, o outcome, handover link.Handover) bool {
 	if o.how != holdEnded || !a.Ended().Outage || nonce == "" || a.address == nil || !a.inKernel() {
 		return false
 	}
+	listener := v.link.Wire.Listen(v.Config().Addr())
 	a.announcing.stop()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	k := &keeper{VIP: v, ended: a.hold, nonce: nonce, address: a.address, cancel: cancel}
@@ -89,7 +90,6 @@ func (v *VIP) beginKeeping(a *active, o outcome, handover link.Handover) bool {
 	v.Update()
 	v.enter(stateKeeping, a.Ended().Reason.Error())
 	v.log.Warn("keeping the address without its lock, because Consul does not answer")
-	listener := v.link.Wire.Listen(v.Config().Addr())
 	k.running.Go(func() {
 		defer listener.Close()
 		if o := k.run(ctx, listener, handover); !errors.Is(o.err, errResumed) {
