@@ -24,6 +24,7 @@ func nameConfigured(s *scene) {
 	h1, h2 := s.Servers[0], s.Servers[1]
 	p := s.startFrom(h1, s.configure(h1, "node_name = \"web\"\n"+s.hcl(config{})))
 	s.await(inState(p, "active"))
+	s.await(s.memberOn(&lab.Host{Name: "web"})) // drain finds the name in the member key
 	s.startStandby(h2, config{})
 	s.Contains(s.succeed(h1, "drain"), "web takes no address")
 	s.await(s.ownedBy(h2))
@@ -68,6 +69,11 @@ func (s *scene) bootAsCopy(twin, original *lab.Host) {
 	s.NoError(agent.Rename(original.Name))
 	s.NoError(agent.Start())
 	s.t.Cleanup(func() { s.NoError(agent.Kill()) })
+	// An agent listens before it has joined. Until then it cannot resolve a token, and denies it everything.
+	s.retry("asking the servers through the copy", func() error {
+		_, err := agent.API.Status().Leader()
+		return err
+	})
 }
 
 // The Consul agent of h2, a drained standby, restarts as h2b.

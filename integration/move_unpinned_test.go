@@ -22,6 +22,7 @@ func TestMoveWithoutPin(t *testing.T) {
 		s.Regexp(fmt.Sprintf(`^%s: %s -> %s in %s, not pinned\n$`, s.vip, h1.Name, h3.Name, took), out)
 		s.await(s.ownedBy(h3))
 		s.Empty(s.status(h2).text("note"), "no pin and no request is left")
+		s.seen(h1, h3) // before h3 gives it away
 		s.stop(last)
 		s.seen(h1, h3, s.takenOver(h3))
 	})
@@ -54,6 +55,7 @@ func TestMoveWithoutPinInterrupted(t *testing.T) {
 	s.signal(procs[0], syscall.SIGCONT)
 	s.awaitWithin(2*soon, s.ownedBy(h3))
 	s.Nil(s.get(releaseKey(s.vip)))
+	s.seen(h1, h3) // before h3 gives it away
 	s.stop(procs[2])
 	s.seen(h1, h3, s.takenOver(h3))
 }
@@ -71,9 +73,11 @@ func TestMoveWithoutPinFromARelease(t *testing.T) {
 
 	s.Contains(s.fail(h2, move(h3)...).stderr, h1.Name+" runs an older version")
 	s.Empty(s.status(h2).text("note"), "nothing is written")
+	owners := []*lab.Host{h1}
 	for _, to := range []*lab.Host{h2, h1} { // the best placed node, and back
 		s.succeed(h2, move(to)...)
 		s.await(s.ownedBy(to))
+		owners = append(owners, to)
+		s.seen(owners...)
 	}
-	s.seen(h1, h2, h1)
 }

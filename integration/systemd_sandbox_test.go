@@ -92,7 +92,7 @@ func (b *system) runsChecks() {
 	b.s.t.Helper()
 	checks, names := "", []string{}
 	for name, command := range sandboxChecks {
-		checks += fmt.Sprintf("check %q {\ncommand = [\"sh\", \"-c\", %q]\ninterval = \"2s\"\nrise = 1\nfall = 1\n}\n", name, command)
+		checks += fmt.Sprintf("check %q {\ncommand = [\"sh\", \"-c\", %q]\ninterval = \"2s\"\ntimeout = \"1900ms\"\nrise = 1\nfall = 1\n}\n", name, command)
 		names = append(names, fmt.Sprintf("%q", name))
 	}
 	b.configure(b.s.hcl(config{vip: "require = [" + strings.Join(names, ", ") + "]"}) + checks)
@@ -124,10 +124,15 @@ func (b *system) doctor() (all []finding) {
 // with thousands of addresses.
 func (b *system) stopsSlowly() {
 	b.s.t.Helper()
-	b.configure(b.s.hcl(config{}) + "hook \"slow\" {\non = [\"pre_release\"]\ncommand = [\"sleep\", \"8\"]\ntimeout = \"20s\"\n}\n")
+	const (
+		serving = "hook \"serving\" {\non = [\"acquired\"]\ncommand = [\"true\"]\n}\n"
+		slow    = "hook \"slow\" {\non = [\"pre_release\"]\ncommand = [\"sleep\", \"8\"]\ntimeout = \"20s\"\n}\n"
+	)
+	b.configure(b.s.hcl(config{}) + serving + slow)
 	b.dropIn("TimeoutStopSec=3")
 	b.does("systemctl", "restart", unit)
 	b.s.await(b.s.ownedBy(b.host))
+	b.s.await(b.logs("hook=serving")) // the kernel has the address sooner, and until acquired a stop runs no pre_release
 	began := time.Now()
 	b.does("systemctl", "stop", unit)
 	b.s.Greater(time.Since(began), 8*time.Second, "the stop")
