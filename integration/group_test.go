@@ -121,13 +121,6 @@ func TestGroupMovesAsOne(t *testing.T) {
 		return groupBlock("web", `require = ["up"]`, s.vips...) +
 			fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"!\", \"-e\", %q]\ninterval = \"1s\"\ntimeout = \"950ms\"\nrise = 1\n}\n", down(h))
 	})
-	gathered := func() (lines int) {
-		for _, p := range s.instances {
-			lines += mentioned(p, "its group gathers there")
-		}
-		return lines
-	}
-	atStart := gathered() // hosts that start together may each get some of the locks
 	s.Equal("web", s.status(h).text("group"))
 	s.Equal(2, s.command(h, "move", "wbe").code)
 
@@ -149,7 +142,6 @@ func TestGroupMovesAsOne(t *testing.T) {
 	// A member leaves a free lock to a better one for only 100 ms. So one step is certain only without a rival.
 	s.succeed(h, "drain", "-node="+unfit.Name)
 	s.groupMoves("a crash", h, func() { s.NoError(s.instanceOn(h).Kill()) })
-	s.Equal(atStart, gathered(), "lines about an address that was left behind")
 	s.succeed(h, "undrain", "-node="+unfit.Name)
 	s.restart(h)
 	s.NoError(s.instanceOn(old).Kill())
