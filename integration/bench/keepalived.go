@@ -27,12 +27,13 @@ func (k keepalived) serve(b *bench, h *lab.Host, rank int, addrs []netip.Addr) (
 	return k.daemon(b, h, "scale", k.config(h, rank, 0, addrs))
 }
 
-// daemon writes a configuration to a directory of this name, and returns how to run it.
+// daemon writes a configuration to a directory of this name, and returns how to run it. Without -G and without
+// a syslog daemon, each log line would also go to the machine's console, which takes milliseconds.
 func (keepalived) daemon(b *bench, h *lab.Host, name, config string) (lab.Command, error) {
 	file, err := h.WriteFile(filepath.Join(name, "keepalived.conf"), []byte(config))
 	dir := filepath.Dir(file)
 	return lab.Command{Args: []string{
-		b.programs.keepalived, "-n", "-l", "-D", "-f", file,
+		b.programs.keepalived, "-n", "-l", "-G", "-D", "-f", file,
 		"-p", filepath.Join(dir, "keepalived.pid"), "-r", filepath.Join(dir, "vrrp.pid"),
 	}}, err
 }
