@@ -2,6 +2,9 @@ package lease
 
 import (
 	"context"
+	"maps"
+	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -198,19 +201,31 @@ func (a *contenders) change(f func(*contenders)) {
 	a.changes.Set(struct{}{})
 }
 
-// tell wakes the contenders that news concern.
+// wokenAtOnce is how many contenders a State wakes before others may run.
+const wokenAtOnce = 32
+
+// tell wakes the contenders that news concern. If hundreds became runnable at once, an address that has just been
+// released to this host would wait for all of them.
 func (a *contenders) tell(news state.News) {
+	for i, c := range a.concerned(news) {
+		if c.news.Set(); (i+1)%wokenAtOnce == 0 {
+			runtime.Gosched()
+		}
+	}
+}
+
+func (a *contenders) concerned(news state.News) (concerned []*Contender) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if news.All {
-		a.wakeAll()
-		return
+		return slices.Collect(maps.Values(a.byName))
 	}
 	for _, name := range news.Locks {
 		if c := a.byName[name]; c != nil {
-			c.news.Set()
+			concerned = append(concerned, c)
 		}
 	}
+	return concerned
 }
 
 // wakeAll has every contender look at the latest State again. The caller holds mu.
