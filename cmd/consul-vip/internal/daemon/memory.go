@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// calmAfter is how long a process has not collected garbage if it is idle.
+	// calmAfter is the time over which a process must have been idle.
 	calmAfter = 5 * time.Second
 	// leastReturned is the number of bytes that are worth a collection.
 	leastReturned = 2 << 20
@@ -28,21 +28,23 @@ func ReturnMemory(ctx context.Context) {
 
 // heap is the state of Go's heap.
 type heap struct {
-	collections uint64
-	live        uint64 // bytes, at the last collection
-	resident    uint64 // bytes: live, garbage, and free pages that the process still has
+	allocated uint64 // bytes, since the start
+	live      uint64 // bytes, at the last collection
+	resident  uint64 // bytes: live, garbage, and free pages that the process still has
 }
 
 func readHeap() heap {
 	s := []metrics.Sample{
-		{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
 	}
 	metrics.Read(s)
 	return heap{s[0].Value.Uint64(), s[1].Value.Uint64(), s[2].Value.Uint64() + s[3].Value.Uint64()}
 }
 
-// worthReturning reports whether the process was idle since before, and has a third more than it uses.
+// worthReturning reports whether the process has a third more than it uses, and was idle since before: it has
+// allocated little. A collection in the middle of a move would stall it.
 func (h heap) worthReturning(before heap) bool {
-	return h.collections == before.collections && h.resident > h.live+max(h.live/3, leastReturned)
+	idle := h.allocated-before.allocated < max(h.live/5, leastReturned)
+	return idle && h.resident > h.live+max(h.live/3, leastReturned)
 }

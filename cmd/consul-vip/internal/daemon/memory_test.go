@@ -16,12 +16,12 @@ func TestWorthReturning(t *testing.T) {
 		now  heap
 		want bool
 	}{
-		"much garbage":   {heap{7, 60 * mb, 81 * mb}, true},
-		"little garbage": {heap{7, 60 * mb, 80 * mb}, false},
-		"busy":           {heap{8, 60 * mb, 120 * mb}, false},
-		"a small heap":   {heap{7, 1 * mb, 3 * mb}, false},
+		"much garbage":   {heap{7 * mb, 60 * mb, 81 * mb}, true},
+		"little garbage": {heap{7 * mb, 60 * mb, 80 * mb}, false},
+		"busy":           {heap{12 * mb, 60 * mb, 120 * mb}, false},
+		"a small heap":   {heap{0, 1 * mb, 3 * mb}, false},
 	} {
-		assert.Equal(t, tt.want, tt.now.worthReturning(heap{collections: 7}), name)
+		assert.Equal(t, tt.want, tt.now.worthReturning(heap{}), name)
 	}
 }
 
