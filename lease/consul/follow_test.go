@@ -352,7 +352,7 @@ func TestAnIndexBelowAWriteOfOursIsAnotherHistory(t *testing.T) {
 	assert.Same(t, second, third, "once")
 }
 
-// After a restore, a write to another key may get the index of a lost one. Whoever waits for a
+// After a restore, a write to another key may get the index of a lost one. A member that waits for a
 // later index, because its write must have one, would wait for ever.
 func TestAnotherKeyAtTheSameIndexIsAnotherHistory(t *testing.T) {
 	list := func(a, b uint64) listing {
