@@ -28,13 +28,13 @@ func (s *scene) startNomad(h *lab.Host, client string) devNomad {
 	s.others = append(s.others, p)
 	s.logOf("nomad", p)
 	n := devNomad{p, s}
-	s.retry("waiting for Nomad's client", func() error {
+	s.awaitWithin(2*soon, condition{"Nomad's client to be ready", func() error {
 		var nodes []struct{ Status string }
 		if err := n.request(http.MethodGet, "/v1/nodes", "", &nodes); err != nil || len(nodes) == 1 && nodes[0].Status == "ready" {
 			return err
 		}
 		return fmt.Errorf("%v", nodes)
-	})
+	}})
 	return n
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -119,7 +120,7 @@ func TestGroupMovesAsOne(t *testing.T) {
 	down := func(h *lab.Host) string { return filepath.Join(h.Dir, s.name+".down") }
 	h := s.startGroup(func(h *lab.Host) string {
 		return groupBlock("web", `require = ["up"]`, s.vips...) +
-			fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"!\", \"-e\", %q]\ninterval = \"1s\"\ntimeout = \"950ms\"\nrise = 1\n}\n", down(h))
+			fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"!\", \"-e\", %q]\ninterval = \"2s\"\ntimeout = \"1900ms\"\nrise = 1\n}\n", down(h))
 	})
 	s.Equal("web", s.status(h).text("group"))
 	s.Equal(2, s.command(h, "move", "wbe").code)
@@ -341,9 +342,17 @@ func TestRouteOfAGroup(t *testing.T) {
 	s.await(wrote(h1, "acquired", "pre_release", "released"))
 	s.await(wrote(h2, "acquired"))
 
+	s.NoError(os.Remove(diary(h1)))
 	s.NoError(s.instanceOn(h2).Kill())
 	s.Equal(h1, s.together(h2, s.vips...))
 	s.holds(routed(h2, false))
 	s.await(routed(h1, true))
-	s.await(wrote(h1, "acquired", "pre_release", "released", "acquired"))
+	// The kernel of h2 drops the addresses one by one. If the second is 2 s late, the hook also runs for the first alone.
+	acquired := regexp.MustCompile(`^(acquired web \S+\n)?` + regexp.QuoteMeta(fmt.Sprintf("acquired web %s %s", s.vips[0], s.vips[1])) + `\n$`)
+	s.await(condition{"the whole group to be acquired once on h1", func() error {
+		if text, _ := os.ReadFile(diary(h1)); !acquired.Match(text) {
+			return fmt.Errorf("%q", text)
+		}
+		return nil
+	}})
 }
