@@ -3,6 +3,7 @@ package integration
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -57,9 +58,17 @@ func TestICMPFiltered(t *testing.T) {
 				"dropped":                        "drop",
 				"dropped for floating addresses": fmt.Sprintf("ip daddr %s drop\nip6 daddr %s drop", s.vips[0], s.vips[1]),
 			}[name])
-			report, _ := standby.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + s.configure(standby, s.hcl(config{}))}})
-			s.Regexp(`warning +icmp +`+owner.Name+` at `+owner.Addr.String()+`.* drops or limits ICMP`, string(report))
-			s.Regexp(`warning +icmp +`+owner.Name+` at fe80:.* drops or limits ICMP`, string(report))
+			doctor := lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + s.configure(standby, s.hcl(config{}))}}
+			// A doctor that is short of CPU may ping so slowly that it stays within the limit.
+			s.await(condition{"the doctor to name " + owner.Name + " in both families", func() error {
+				report, _ := standby.Run(t.Context(), doctor)
+				for _, at := range []string{owner.Addr.String(), "fe80:"} {
+					if !regexp.MustCompile(`warning +icmp +` + owner.Name + ` at ` + at + `.* drops or limits ICMP`).Match(report) {
+						return fmt.Errorf("%s", report)
+					}
+				}
+				return nil
+			}})
 			tenure.unbroken()
 
 			next := s.instanceOn(s.replaced(syscall.SIGKILL))

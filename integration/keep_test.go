@@ -174,7 +174,7 @@ func TestKeeperEnds(t *testing.T) {
 			s.NoError(os.WriteFile(fit, nil, 0o644))
 			front, c := s.front(h), s.viaFront()
 			c.deadMan, c.vip = longDeadMan, keepLine+"\nrequire = [\"fit\"]\nwhen_none_fit = \"release\""
-			check := fmt.Sprintf("check \"fit\" {\ncommand = [\"test\", \"-e\", %q]\ninterval = \"2s\"\nrise = 1\nfall = 2\n}\n", fit)
+			check := fmt.Sprintf("check \"fit\" {\ncommand = [\"test\", \"-e\", %q]\ninterval = \"2s\"\ntimeout = \"1900ms\"\nrise = 1\nfall = 2\n}\n", fit)
 			p := s.startFrom(h, s.configure(h, s.hcl(c)+check))
 			s.await(s.ownedBy(h))
 			withoutLeader(front)
@@ -229,8 +229,10 @@ func TestKeepersMeet(t *testing.T) {
 			s.await(s.metricIs(procs[0].Host, "members", 2)) // a keeper yields to a rival that it does not know
 			s.excused = func(lab.Double) bool { return true }
 			withoutLeader(fronts[0])
+			s.freeze(procs[1]) // or it may get the lock while frames still pass
 			heal := s.separate(procs[0].Host, procs[1].Host)
-			s.await(inState(procs[1], "active"))
+			s.signal(procs[1], syscall.SIGCONT)
+			s.awaitWithin(leftToKeeper+soon, inState(procs[1], "active"))
 			withoutLeader(fronts[1])
 			s.keeps(procs[0])
 			s.keeps(procs[1])
@@ -238,7 +240,8 @@ func TestKeepersMeet(t *testing.T) {
 			heal()
 			healed := time.Now()
 			s.await(s.allOn(procs[0].Host, s.vip)) // which has the smaller MAC
-			s.Less(s.machine.ran(healed, time.Now()), 3*time.Second, "time with two owners")
+			s.await(logs(procs[1], "released the address", 1))
+			s.Less(s.machine.ran(healed, logged(procs[1], "released the address")[0].Time()), 3*time.Second, "time with two owners")
 			s.await(condition{"the client to reach the keeper that remains", func() error { return s.client.CheckAnsweredBy(procs[0].Host) }})
 			s.holds(inState(procs[0], "keeping"))
 			s.running(procs...)

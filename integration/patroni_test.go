@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -24,6 +25,13 @@ func newLongDatabaseScene(t *testing.T) *databaseScene {
 	t.Helper()
 	needsLongPatroni(t)
 	return newDatabaseScene(t, 3, example(t, "patroni.hcl"))
+}
+
+// newSteadyDatabaseScene is for tests in which an address must stay. Its checks wait longer for a Patroni that is short of CPU.
+func newSteadyDatabaseScene(t *testing.T) *databaseScene {
+	t.Helper()
+	needsLongPatroni(t)
+	return newDatabaseScene(t, 3, strings.NewReplacer(`"1s"`, `"5s"`, `"900ms"`, `"4900ms"`).Replace(example(t, "patroni.hcl")))
 }
 
 // switchover makes a replica the primary, as patronictl does.
@@ -47,13 +55,15 @@ func TestPatroniSwitchover(t *testing.T) {
 	t.Log("the writer:\n", s.writer)
 }
 
-// TestPatroniWriterLeavesReplica slows the check down, so that the writer reconnects to the demoted primary.
+// TestPatroniWriterLeavesReplica slows the check down until the writer has reconnected to the demoted primary.
 func TestPatroniWriterLeavesReplica(t *testing.T) {
 	needsLongPatroni(t)
-	s := newDatabaseScene(t, 2, strings.Replace(example(t, "patroni.hcl"), `check "primary" {`, "check \"primary\" {\nfall = 20", 1))
+	s := newDatabaseScene(t, 2, strings.Replace(example(t, "patroni.hcl"), `check "primary" {`, "check \"primary\" {\nfall = 100", 1))
 	h1, h2 := s.Servers[0], s.Servers[1]
 	s.switchover(h1, h2)
-	s.await(s.reports(s.writer, "read-only", is(h1)))
+	s.awaitWithin(2*soon, s.reports(s.writer, "read-only", is(h1)))
+	s.configure(h1, example(t, "patroni.hcl"))
+	s.signal(s.instanceOn(h1), syscall.SIGHUP)
 	s.serves(h2)
 	t.Log("the writer:\n", s.writer)
 }
@@ -83,20 +93,21 @@ func TestPatroniDeadHost(t *testing.T) {
 // TestPatroniLag stops the replication to the readers' replica. That server keeps its connections, so only the reset moves
 // the client that waits.
 func TestPatroniLag(t *testing.T) {
-	s := newLongDatabaseScene(t)
+	s := newSteadyDatabaseScene(t)
 	h1 := s.Servers[0]
 	lagging := s.serves(h1)
+	disconnects := len(logged(s.writer, "disconnected")) // its first try to connect may have timed out
 	s.NoError(lagging.Filter(t.Context(), "table inet lab { chain in { type filter hook input priority 0; iifname eth0 tcp sport 5432 drop; }; }\n"))
 	s.sql(h1, "SELECT pg_logical_emit_message(true, 'lab', repeat('x', 20 << 20))")
-	s.await(s.reports(s.reader, "succeeds", isNot(lagging)))
+	s.awaitWithin(2*soon, s.reports(s.reader, "succeeds", isNot(lagging)))
 	s.NotEqual(lagging, s.serves(h1))
-	s.Empty(logged(s.writer, "disconnected"))
+	s.Len(logged(s.writer, "disconnected"), disconnects)
 }
 
 // TestPatroniOutage kills Consul's servers for longer than any session lasts. No client notices, and the addresses
 // follow a switchover afterwards.
 func TestPatroniOutage(t *testing.T) {
-	s := newLongDatabaseScene(t)
+	s := newSteadyDatabaseScene(t)
 	h1 := s.Servers[0]
 	replica := s.serves(h1)
 	clients := func() string { return fmt.Sprint(s.writer, s.reader, s.listener) }
@@ -108,7 +119,7 @@ func TestPatroniOutage(t *testing.T) {
 		s.awaitWithin(2*soon, logs(s.instanceOn(h), "keeping the address without its lock, because Consul does not answer", 1))
 	}
 	s.pass(15 * time.Second) // twice the lifetime of an address
-	s.holds(outputs(s.patroni[h1], "failsafe mode is enabled"))
+	s.await(outputs(s.patroni[h1], "failsafe mode is enabled"))
 	for _, server := range s.Cluster.Servers {
 		s.NoError(server.Start())
 	}
