@@ -130,12 +130,6 @@ func (p *proving) awaitPingsEnd(ctx context.Context, s *suspect) error {
 	return nil
 }
 
-// stillPinged reports whether a host that is silent by ARP has answered a ping for the address since it had answered
-// that many. Then something drops ARP, and the silence proves nothing until the address must have expired.
-func (p *proving) stillPinged(s *suspect, answers int64) bool {
-	return s.neighbor != nil && s.pinger.count() > answers && time.Now().Before(p.end)
-}
-
 // count returns the number of answers. g may be nil.
 func (g *pinger) count() int64 {
 	if g == nil {

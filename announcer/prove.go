@@ -23,7 +23,7 @@ const (
 	// before it is asked for its own address.
 	ownedDelay = minRound / 2
 
-	// witnessDelay is how long a host may keep its answer before a witness is asked.
+	// witnessDelay is how long a host that was not silent before may keep its answer before a witness is asked.
 	witnessDelay = 2 * time.Millisecond
 
 	// maxLate is how late a timer may be. Frames to a host that was paused may be lost.

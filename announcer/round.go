@@ -207,10 +207,20 @@ func (p *proving) inTurn(ctx context.Context, s *suspect) (finding, error) {
 	defer end()
 	answers := s.pinger.count()
 	f, err := p.round(ctx, s)
-	if s.silent = f != owned && f != letGo; s.silent && p.stillPinged(s, answers) {
+	if s.silent = f != owned && f != letGo; s.silent && p.livesOn(s, answers) {
 		f, s.evidence = void, evidence{letGo: s.evidence.letGo} // or windows with a lost ping would add up
 	}
 	return f, err
+}
+
+// livesOn reports whether a host that was silent in its round has answered something else meanwhile: a ping for the
+// address, of which it had answered that many, or another caller. Then something drops ARP, and the silence proves
+// nothing until the address must have expired.
+func (p *proving) livesOn(s *suspect, answers int64) bool {
+	if s.neighbor == nil || !time.Now().Before(p.end) {
+		return false
+	}
+	return s.pinger.count() > answers || s.neighbor.lastSeen().After(s.round)
 }
 
 // round probes s once.
@@ -333,8 +343,12 @@ func (p *proving) send(ctx context.Context, s *suspect, to net.HardwareAddr) (se
 // e is nil if s was not asked for its own address.
 func (p *proving) window(ctx context.Context, s *suspect, e *echo, at time.Time) (finding, error) {
 	end := at.Add(answerWindow)
-	if f, err := p.watch(ctx, s, e, at.Add(witnessDelay)); f != pending || err != nil {
-		return f, err
+	// A switch that limits the rate of ARP could drop each request to a silent host, and pass a later one to the
+	// witness. So the witness is asked right behind such a host.
+	if !s.silent {
+		if f, err := p.watch(ctx, s, e, at.Add(witnessDelay)); f != pending || err != nil {
+			return f, err
+		}
 	}
 	kind := p.kindOf(s)
 	if kind != stranger {

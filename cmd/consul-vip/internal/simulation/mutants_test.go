@@ -83,7 +83,7 @@ var takeoverMutations = []mutation{
 	{
 		"silence is a proof although the address answers pings",
 		"announcer/round.go",
-		"s.silent && p.stillPinged(s, answers)", "false && p.stillPinged(s, answers)",
+		"s.silent && p.livesOn(s, answers)", "false && p.livesOn(s, answers)",
 		"two hosts answer", "^(ARP dropped in a proof|move|pause)$",
 	},
 	{
