@@ -44,9 +44,6 @@ func TestMoveWithoutPinInterrupted(t *testing.T) {
 			}
 			return err
 		})
-		if signal == syscall.SIGINT {
-			s.pass(calm) // until the command has the answer to its write
-		}
 		s.signal(move, signal)
 		s.await(ended(move))
 		s.Empty(s.pin())

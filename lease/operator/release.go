@@ -62,7 +62,9 @@ func whyNotReleased(s *state.State, c command) error {
 // request that the owner has not accepted by then, or when ctx ends.
 func (o *Operator) request(ctx context.Context, c command, value string, done func(*state.State) bool) (Outcome, error) {
 	key := o.keys.Release(c.vip)
-	index, err := o.put(ctx, value, key)
+	writing, cancel := beyond(ctx) // a request can only be withdrawn by its index
+	defer cancel()
+	index, err := o.put(writing, value, key)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -82,12 +84,17 @@ func (o *Operator) request(ctx context.Context, c command, value string, done fu
 // withdraw deletes a release request, even if ctx has ended. It is no error if the
 // request was accepted in the meantime.
 func (o *Operator) withdraw(ctx context.Context, key string, index uint64) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
+	ctx, cancel := beyond(ctx)
 	defer cancel()
 	if err := o.remove(ctx, key, index); !errors.Is(err, consul.ErrConflict) {
 		return err
 	}
 	return nil
+}
+
+// beyond returns the context of a write that must not end with the command's own.
+func beyond(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 }
 
 // Withhold pins the address vip to nobody and waits until no instance holds it.

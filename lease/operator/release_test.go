@@ -3,12 +3,15 @@ package operator
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -35,6 +38,34 @@ func TestReleaseIsWithdrawn(t *testing.T) {
 		_, err := o.Release(ctx, vip)
 		require.ErrorIs(t, err, ErrPending)
 		require.ErrorContains(t, err, "h1 holds it (release requested from h1)")
+		assert.Nil(t, f.Get("p/"+vip+"/release"))
+	})
+}
+
+// interrupting is a transport that calls interrupt when Consul has carried out a transaction, before its answer.
+type interrupting struct {
+	http.RoundTripper
+	interrupt func()
+}
+
+func (i interrupting) RoundTrip(r *http.Request) (*http.Response, error) {
+	answer, err := i.RoundTripper.RoundTrip(r)
+	if r.URL.Path == "/v1/txn" {
+		i.interrupt()
+		synctest.Wait()
+	}
+	return answer, err
+}
+
+func TestReleaseInterruptedDuringItsWrite(t *testing.T) {
+	operated(t, func(ctx context.Context, _ *Operator, f cluster) {
+		f.join("h1")
+		f.hold("h1")
+		ctx, interrupt := context.WithCancel(ctx)
+		defer interrupt()
+		client, _ := f.NewClient(func(base http.RoundTripper) http.RoundTripper { return interrupting{base, interrupt} })
+		_, err := New(consul.New(client, nil), "/p/").Release(ctx, vip)
+		require.Error(t, err)
 		assert.Nil(t, f.Get("p/"+vip+"/release"))
 	})
 }
