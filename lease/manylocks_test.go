@@ -46,7 +46,7 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[Kind]int {
 // Consul needs two seconds for all transfers.
 func TestManyLocksAreAllTransferredAtAStop(t *testing.T) {
 	bubble(t, func(b *instance) {
-		const n = 4 * transfersAtOnce
+		const n = 4 * transfersPerTimeout
 		assert.Equal(b.t, map[Kind]int{Transferred: n}, stopHolding(b, n, func(r *http.Request) {
 			if r.URL.Path == "/v1/txn" {
 				time.Sleep(400 * time.Millisecond)

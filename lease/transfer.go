@@ -13,15 +13,15 @@ import (
 const (
 	// transferTimeout leaves the rest of a stop's four seconds to a release.
 	transferTimeout = time.Second
-	// transfersAtOnce fill three transactions, which even an overloaded Consul commits within transferTimeout.
-	transfersAtOnce = 100
+	// transfersPerTimeout fill three transactions, which even an overloaded Consul commits within transferTimeout.
+	transfersPerTimeout = 100
 	// retryDelay is the pause after a transfer that did not work.
 	retryDelay = time.Second
 )
 
 // transferTime is how long a transfer may take. All locks may leave at once, and queue for transactions.
 func (k *Keeper) transferTime() time.Duration {
-	return time.Duration(max(k.contenders.holding()-1, 0)/transfersAtOnce+1) * transferTimeout
+	return time.Duration(max(k.contenders.holding()-1, 0)/transfersPerTimeout+1) * transferTimeout
 }
 
 // pendingTransfer is a transfer that waits for its delay. It belongs to one

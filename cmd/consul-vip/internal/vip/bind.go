@@ -45,18 +45,23 @@ type binding struct {
 // semaphore has an element for each goroutine that holds it.
 type semaphore chan struct{}
 
+// acquire waits for the semaphore until ctx ends. Call release in both cases.
+func (s semaphore) acquire(ctx context.Context) (release func()) {
+	select {
+	case s <- struct{}{}:
+		return func() { <-s }
+	case <-ctx.Done():
+		return func() {}
+	}
+}
+
 // concurrentBinds limits concurrent binds, so that each takes less than longestGap even in a slow kernel.
 const concurrentBinds = 32
 
 // bind binds the address while the lock is certain. It confirms the lock after the wait for the semaphore. If the
 // kernel is too slow, it unbinds and retries with twice the limit.
 func (v *VIP) bind(ctx context.Context, t *tenure, handover link.Handover) (b binding, o outcome) {
-	select {
-	case v.bindSem <- struct{}{}:
-		defer func() { <-v.bindSem }()
-	case <-ctx.Done():
-		return binding{}, outcome{how: holdEnded}
-	}
+	defer v.bindSem.acquire(ctx)()
 	for limit := longestGap; b.address == nil && !o.done(); limit *= 2 {
 		if left := kernelLifetime(v.Config(), t); left < time.Second {
 			clock.Sleep(ctx, max(t.Remaining(), refreshInterval)) // the deadline moves, or ends the hold

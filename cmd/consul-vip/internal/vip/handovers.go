@@ -68,16 +68,6 @@ func (h *arrivals) begin(ctx context.Context, stall time.Duration, confirm func(
 	return end
 }
 
-// acquire waits for the semaphore until ctx ends. Call release in both cases.
-func (s semaphore) acquire(ctx context.Context) (release func()) {
-	select {
-	case s <- struct{}{}:
-		return func() { <-s }
-	case <-ctx.Done():
-		return func() {}
-	}
-}
-
 // awaitReady waits for the successor's ready. It returns false if none arrives, for any address, for timeout.
 func (h *handovers) awaitReady(ctx context.Context, of link.Handover, n announcer.Nonce, timeout time.Duration) bool {
 	for since, running := time.Now(), true; running; since, running = h.ready.after(since) {
