@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,7 +38,10 @@ func hetznerCloud(vip string) cloud {
 			return nil
 		},
 		env: func(url, machine string) []string {
-			return []string{"HCLOUD_ENDPOINT=" + url + "/v1", "HCLOUD_TOKEN=" + token, "HCLOUD_SERVER_ID=" + machine, "HCLOUD_CONFIRM_DELAY=3"}
+			return []string{
+				"HCLOUD_ENDPOINT=" + url + "/v1", "HCLOUD_TOKEN=" + token, "HCLOUD_SERVER_ID=" + machine,
+				"HCLOUD_UNASSIGN_DELAY=0", "HCLOUD_CONFIRM_DELAY=0", "HCLOUD_TIMEOUT=100",
+			}
 		},
 	}
 }
@@ -54,11 +58,14 @@ func exoscaleCloud(vip string) cloud {
 		env: func(url, machine string) []string {
 			return []string{
 				"EXOSCALE_API_ENDPOINT=" + url + "/v2", "EXOSCALE_API_KEY=" + key, "EXOSCALE_API_SECRET=" + secret,
-				"EXOSCALE_INSTANCE_ID=" + machine, "EXOSCALE_ZONE=ch-gva-2",
+				"EXOSCALE_INSTANCE_ID=" + machine, "EXOSCALE_ZONE=ch-gva-2", "EXOSCALE_CONFIRM_DELAY=0", "EXOSCALE_TIMEOUT=100",
 			}
 		},
 	}
 }
+
+// hookGate is a file for whose removal the hooks of a host wait.
+func (s *scene) hookGate(h *lab.Host) string { return filepath.Join(h.Dir, s.name+".gate") }
 
 // hookOf is a configuration whose hook attaches the address to a host's machine.
 func (s *scene) hookOf(c cloud, url string, h *lab.Host) string {
@@ -66,12 +73,13 @@ func (s *scene) hookOf(c cloud, url string, h *lab.Host) string {
 	root, err := lab.ModuleRoot()
 	s.NoError(err)
 	command := append([]string{"/usr/bin/env"}, c.env(url, c.machines[h.Name])...)
-	command = append(command, filepath.Join(root, "examples", "cloud", c.script))
+	command = append(command, "/bin/sh", "-c", "while [ -e $0 ]; do sleep 0.2; done; exec $1",
+		s.hookGate(h), filepath.Join(root, "examples", "cloud", c.script))
 	return s.head(config{}) + block(s.vip, "bind = false") + fmt.Sprintf(`
 hook "cloud" {
   on      = ["acquired", "released", "lost", "conflict"]
   command = ["%s"]
-  timeout = "30s"
+  timeout = "2m"
 }
 `, strings.Join(command, `", "`))
 }
@@ -125,9 +133,12 @@ func TestCloudAddress(t *testing.T) {
 
 			p2 := s.startFrom(h2, s.configure(h2, s.hookOf(c, url, h2)))
 			s.await(s.memberOn(h2))
+			// The scripts order two hosts by a pause, which a busy machine outlasts. Their own tests cover that race.
+			s.NoError(os.WriteFile(s.hookGate(h1), nil, 0o600))
 			s.succeed(h1, "move", s.vip.String(), "-to=h2")
 			s.await(c.attachedTo(h2))
 			s.holds(s.unbound())
+			s.NoError(os.Remove(s.hookGate(h1)))
 			s.await(condition{"the end of the hook of h1", func() error {
 				if n := len(logged(p1, "a hook has run")); n != 2 { // acquired, at last, and released
 					return fmt.Errorf("%d runs", n)

@@ -42,7 +42,7 @@ func replaced(f *lab.Front, times int) condition {
 }
 
 // expires requires that an owner without Consul ends at its hold deadline, because
-// its session is lost. If it got no CPU for a quarter of a second in the first moment,
+// its session is lost. If it got no CPU for more than a second in the first moment,
 // it loses the address before, and the claim of its successor ends it: that is a
 // conflict.
 func (s *scene) expires(p *lab.Process) {

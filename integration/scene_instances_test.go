@@ -26,9 +26,8 @@ const (
 	checkTTL = "3s"
 	deadMan  = 5 * time.Second // the least for this check
 	// longDeadMan is the longest dead_man that sessionTTL allows. An owner that gets no
-	// CPU for a quarter of a second extends the address only after Consul has confirmed
-	// the lock. If a test keeps Consul from doing so, the long lifetime makes the hold
-	// deadline come first.
+	// CPU for seconds may lose its address. If a test keeps Consul from confirming the lock,
+	// the long lifetime makes the hold deadline come first.
 	longDeadMan = 8 * time.Second
 
 	// unknownOwnerGone is how long after a proof a release still names an unknown previous owner.
