@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -88,17 +89,28 @@ func (s *scene) waitingAt(owner *lab.Host, port uint16) *waiters {
 	return w
 }
 
-// takenOverInTime waits until next has the address of a process that has ended. That one waits only a second for a
-// new owner, so the test is skipped if it has reset nothing and the takeover has used that time up.
+// takenOverInTime waits until next has the address of a process that has ended. The test is skipped if that one has
+// reset nothing because the takeover was late.
 func (s *scene) takenOverInTime(old, next *lab.Process) {
 	s.t.Helper()
 	s.await(s.ownedBy(next.Host))
 	s.await(inState(next, "active"))
-	releases, states := logged(old, "released the address"), logged(next, "state changed")
+	releases := logged(old, "released the address")
 	s.NotEmpty(releases)
-	took := states[len(states)-1].Time().Sub(releases[len(releases)-1].Time())
-	if mentioned(old, "resetting connections") < len(releases) && took > 900*time.Millisecond {
-		s.t.Skipf("the machine is too busy: the takeover took %v", took)
+	if mentioned(old, "resetting connections") < len(releases) {
+		s.skipIfLate(releases[len(releases)-1].Time(), next)
+	}
+}
+
+// skipIfLate skips the test if the takeover by next, which is active, and the stalls of the machine have used up the
+// second for which a process that ends waits for a new owner.
+func (s *scene) skipIfLate(released time.Time, next *lab.Process) {
+	s.t.Helper()
+	states := logged(next, "state changed")
+	took := states[len(states)-1].Time().Sub(released)
+	stalled := time.Second - s.machine.ran(released, released.Add(time.Second))
+	if took+stalled > 900*time.Millisecond {
+		s.t.Skipf("the machine is too busy: the takeover took %v, and the machine stalled for %v", took, stalled)
 	}
 }
 
@@ -206,13 +218,19 @@ func TestResetUnderSystemd(t *testing.T) {
 	s.NoError(err)
 	b.boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.dir, "/etc/systemd/system/" + unit: file}, unit)
 	s.await(s.allOn(h1, s.vips...))
-	s.startStandby(h2, withReset)
+	next := s.startStandby(h2, withReset)
 	w, port := &waiters{s: s}, s.idleServer(h1)
 	for _, vip := range s.vips {
 		w.open(s.Client, vip, port)
 		w.open(h1, vip, port)
 	}
+	began := time.Now()
 	b.does("systemctl", "stop", unit)
+	s.await(inState(next, "active"))
+	if log := b.journal("debug"); strings.Count(log, "resetting connections") < len(s.vips) {
+		s.NotContains(log, "could not reset")
+		s.skipIfLate(began, next)
+	}
 	s.await(w.ended(w.opened))
 	s.NotContains(b.journal("warning"), "could not reset")
 }

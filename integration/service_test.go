@@ -132,7 +132,8 @@ func TestServiceDies(t *testing.T) {
 			s.running(s.instances...)
 			s.seen(h1, next)
 
-			s.Contains(s.status(h1).text("note"), "h1 is not fit: check web: "+fault.reason)
+			// The check may have failed for another reason at first, and reports a new one only every ten seconds.
+			s.await(s.noteSays(h1, "h1 is not fit: check web: "+fault.reason))
 			refused := s.fail(next, "move", s.vip.String(), "-to="+h1.Name)
 			s.Contains(refused.stderr, "h1 is not fit for "+s.vip.String()+": check web: "+fault.reason)
 		})

@@ -20,7 +20,8 @@ func TestSuccessorHasJustDied(t *testing.T) {
 			s := newClientsScene(t)
 			owner := s.startOn(config{}, s.Servers[0])[0]
 			for i, h := range s.Servers[1:] {
-				s.startStandby(h, config{vip: fmt.Sprintf("priority = %d", 110+i)})
+				p := s.startStandby(h, config{vip: fmt.Sprintf("priority = %d", 110+i)})
+				s.await(mentions(p, "another node holds the lock")) // a new process leaves any other free lock alone
 			}
 			stalled := s.machine.stalled()
 			s.dies(s.Servers[1])

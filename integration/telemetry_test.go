@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
@@ -93,6 +94,7 @@ func TestMetrics(t *testing.T) {
 	s.await(inState(standby, "standby"))
 	s.await(s.memberOn(h2))
 	s.await(s.ownedBy(h1))
+	s.await(s.metricIs(h1, "members", 2)) // an owner transfers the lock only to a member that it knows
 	s.await(s.metricIs(h2, "members", 2))
 	s.Equal([]float64{1, 0}, []float64{s.metric(h1, "owner"+vip), s.metric(h2, "owner"+vip)})
 	s.Equal([]float64{1, 1}, []float64{s.metric(h1, "candidate"+vip), s.metric(h2, "candidate"+vip)})
@@ -105,8 +107,8 @@ func TestMetrics(t *testing.T) {
 	s.stop(owner)
 	s.await(s.ownedBy(h2))
 	s.Equal(1.0, s.metric(h2, "owner"+vip))
-	s.Equal(1.0, s.metric(h2, transitions("transferred")))
-	s.Equal(1.0, s.metric(h2, `takeover_seconds_count{phase="prove"}`))
+	s.await(s.metricIs(h2, transitions("transferred"), 1))
+	s.await(s.metricIs(h2, `takeover_seconds_count{phase="prove"}`, 1))
 	s.await(condition{"a renewal", func() error {
 		if s.metric(h2, "renewal_seconds_count") == 0 {
 			return fmt.Errorf("none was answered")
@@ -147,14 +149,24 @@ func TestHealthAndStatus(t *testing.T) {
 	code, _ = s.ask(h1, "/readyz")
 	s.Equal(http.StatusOK, code)
 
-	code, body = s.ask(h1, "/v1/status")
-	s.Equal(http.StatusOK, code)
 	var shown struct {
 		Cluster json.RawMessage
 		Local   localStatus
 	}
-	s.NoError(json.Unmarshal([]byte(body), &shown))
-	s.JSONEq(s.succeed(h1, "status", "-json"), string(shown.Cluster))
+	// The command reads Consul, but the instance shows what its watch has seen so far.
+	s.await(condition{"the instance to show what status prints", func() error {
+		code, body := s.ask(h1, "/v1/status")
+		s.Equal(http.StatusOK, code)
+		s.NoError(json.Unmarshal([]byte(body), &shown))
+		printed := s.succeed(h1, "status", "-json")
+		var want, got any
+		s.NoError(json.Unmarshal([]byte(printed), &want))
+		s.NoError(json.Unmarshal(shown.Cluster, &got))
+		if !reflect.DeepEqual(want, got) {
+			return fmt.Errorf("%s instead of %s", shown.Cluster, printed)
+		}
+		return nil
+	}})
 	s.Equal(s.local(h1).Addresses[0].State, shown.Local.Addresses[0].State)
 	s.Equal(h1.Name, shown.Local.Node)
 }

@@ -69,9 +69,10 @@ func rollingUpgrade(t *testing.T, old string, c config) {
 	u.replaceAll("way back", old)
 
 	for _, p := range s.instances {
-		unclean := mentioned(p, "no release from the previous owner") + mentioned(p, "did not say that it let go")
-		s.Zero(unclean, "unclean takeovers of %s", p.Host.Name)
 		for _, e := range p.Entries() {
+			if m := e.Message(); strings.Contains(m, "no release from the previous owner") || strings.Contains(m, "did not say that it let go") {
+				s.True(u.releasedLate(e), "an unclean takeover of %s: %v", p.Host.Name, e)
+			}
 			s.NotEqual("error", e.Get("@level"), "%v", e)
 		}
 	}
@@ -86,6 +87,24 @@ type upgrade struct {
 
 	pinned, parked    netip.Addr // to pinnedTo, and to nobody
 	pinnedTo, drained *lab.Host
+}
+
+// releasedLate reports whether the owner that a successor warns of has understood ready, but has released the address
+// only after the warning. A successor waits 150 ms, and a busy machine may not run the owner for longer.
+func (u *upgrade) releasedLate(warning lab.Entry) (late bool) {
+	nearest := soon
+	for _, p := range u.instances {
+		if p.Host.Name != warning.Get("from") {
+			continue
+		}
+		ready := mentioned(p, "no ready from the successor")+mentioned(p, "did not call for the address") == 0
+		for _, e := range logged(p, "released the address") {
+			if after := e.Time().Sub(warning.Time()); e.Get("vip") == warning.Get("vip") && after.Abs() < nearest {
+				nearest, late = after.Abs(), ready && after >= 0
+			}
+		}
+	}
+	return late
 }
 
 // start starts an instance of a version.
