@@ -20,6 +20,10 @@ const missTimeout = time.Second
 // of the victim's addresses.
 const cappedMissTimeout = 6 * time.Second
 
+// proofCost is added for each takeover that waits already. Hundreds of proofs at once would make all timers late, so
+// that no miss could follow.
+const proofCost = 4 * time.Millisecond
+
 // victim is the owner from which this host has stolen the lock.
 type victim struct {
 	node string
@@ -76,7 +80,9 @@ func (v *VIP) awaitMiss(ctx context.Context, n *victim) bool {
 	if v.Capped {
 		timeout = cappedMissTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ahead := v.awaitingMiss.Add(1) - 1
+	defer v.awaitingMiss.Add(-1)
+	ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(ahead)*proofCost)
 	defer cancel()
 	for ctx.Err() == nil && v.unheard(n) {
 		_, missed := n.dead.Silent.Get()

@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,6 +117,30 @@ func TestPausedDuringATake(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The steals of hundreds of locks make timers late, and so delay the next miss.
+func TestManyTakeoversOutwaitALateMiss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		victim := takenFromH2(f).victim
+		time.Sleep(2 * missLasts)
+		const takeovers = 800
+		var gaveUp atomic.Int64
+		var ended sync.WaitGroup
+		for range takeovers {
+			ended.Go(func() {
+				if !f.vip.awaitMiss(t.Context(), victim) {
+					gaveUp.Add(1)
+				}
+			})
+		}
+		time.Sleep(missTimeout + 200*time.Millisecond)
+		missesNow(victim)
+		ended.Wait()
+		assert.Positive(t, gaveUp.Load(), "no miss may ever come")
+		assert.Less(t, gaveUp.Load(), int64(takeovers/10))
+	})
 }
 
 func TestWhomALockWasTakenFrom(t *testing.T) {

@@ -90,6 +90,8 @@ type Env struct {
 	bindSem    semaphore
 	handovers  *handovers
 	keepable   *atomic.Int64 // addresses with on_outage = "keep": the process outlives an outage for them
+
+	awaitingMiss *atomic.Int64 // takeovers from dead hosts
 }
 
 // NewEnv returns the environment for the VIPs of a process.
@@ -97,7 +99,7 @@ func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logg
 	return Env{
 		kernel: k, locks: l, hooks: h, owner: peer.ProcessOwner(), sessionTTL: sessionTTL,
 		log: log, loops: loops, metrics: m, history: history,
-		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64),
+		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64), awaitingMiss: new(atomic.Int64),
 	}
 }
 
