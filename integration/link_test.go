@@ -41,17 +41,26 @@ func TestCarrierLost(t *testing.T) {
 func TestCarrierLostTaken(t *testing.T) {
 	s := newClientsScene(t)
 	procs := s.startAll(config{})
-	h1 := procs[0].Host
-	s.ownerHeard()
-	s.unplug(h1, "eth0")
-	next := s.takenOver(h1)
-	s.await(s.noted(next, noteOf(h1), true))
+	owners := []*lab.Host{procs[0].Host}
+	// On a busy machine the host check may need longer than the half second after which the owner hands over.
+	for stolen := false; !stolen; {
+		s.LessOrEqual(len(owners), 5, "tries")
+		owner := owners[len(owners)-1]
+		s.ownerHeard()
+		s.unplug(owner, "eth0")
+		next := s.takenOver(owner)
+		s.await(inState(s.instanceOn(next), "active"))
+		if stolen = mentioned(s.instanceOn(next), "lock taken from a host that does not answer") > 0; stolen {
+			s.await(s.noted(next, noteOf(owner), true))
+		}
 
-	s.NoError(h1.Plug("eth0"))
-	s.await(s.memberOn(h1))
-	s.pass(calm)
-	s.await(s.ownedBy(next))
-	s.seen(h1, next)
+		s.NoError(owner.Plug("eth0"))
+		s.await(s.memberOn(owner))
+		s.pass(calm)
+		s.await(s.ownedBy(next))
+		owners = append(owners, next)
+		s.seen(owners...)
+	}
 	s.running(procs...)
 }
 
