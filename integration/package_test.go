@@ -48,12 +48,12 @@ func TestPackage(t *testing.T) {
 	s.Empty(b2.does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
 }
 
-// TestPackageOverARelease installs the package over that of 0.2.0 on two hosts, each while it serves
-// the address. The operator's files stay, and the address is handed over in both directions.
+// TestPackageOverARelease installs the package over that of the last release on two hosts, each while it
+// serves the address. The operator's files stay, and the address is handed over in both directions.
 func TestPackageOverARelease(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
-	const old = "0.2.0"
+	old := releases.Last().Version
 	debs := map[string]string{"/old.deb": releasedFile(t, releases.Commit(old), "deb"), "/new.deb": releaseFile(t, "*.deb")}
 	s := newScene(t)
 	b1, b2 := s.bootDebian(s.Servers[0], debs), s.bootDebian(s.Servers[1], debs)

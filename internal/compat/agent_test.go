@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -103,6 +104,12 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
+// needCluster are the metrics that need other members, a group or a pool.
+var needCluster = []string{
+	"consul_vip_host_check_misses_total", "consul_vip_service_address", "consul_vip_ignored_tags",
+	"consul_vip_group_address", "consul_vip_group_disputed", "consul_vip_group_owners",
+}
+
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	scraped, err := io.ReadAll(startAgent(t, "", "").get("http", "/metrics").Body)
@@ -115,8 +122,8 @@ func TestMetrics(t *testing.T) {
 		words := strings.Fields(line)
 		name, kind, labels := words[0], words[1], words[2:]
 		series := regexp.MustCompile(`(?m)^` + name + `(_count)?[{ ].*`).Find(scraped)
-		if series == nil && name == "consul_vip_host_check_misses_total" {
-			assert.Contains(t, string(page), fmt.Sprintf("| `%s` | %s | `%s` |", name, kind, strings.Join(labels, "` `")))
+		if series == nil && slices.Contains(needCluster, name) {
+			assert.Contains(t, string(page), strings.ReplaceAll(fmt.Sprintf("| `%s` | %s | `%s` |", name, kind, strings.Join(labels, "` `")), "``", ""))
 			continue
 		}
 		assert.True(t, strings.Contains(string(scraped), "# TYPE "+name+" "+kind+"\n"), "there is no %s %s", kind, name)

@@ -20,15 +20,16 @@ var commands = map[string]string{
 	"announce": "-arp-reply -arp-request -count=1 -delay=1s -delay=1 -die-if-ip-exists -interface=x -interval=1s -interval=1 " +
 		"-ip=x -jitter=1s -jitter=1 -log-json -log-level=info -mac=x -once -remove-pre-existing-ip -target=x -unmanaged-ip " +
 		"-wait=1s -wait=1 -watch=no -watch-delay=1s -watch-delay=1 -watch-immediately",
+	"doctor":   consulFlags + " -config=x -json",
 	"drain":    operatorFlags + " -node=x",
-	"import":   "-config-id=x",
-	"move":     operatorFlags + " -to=x",
+	"import":   "-config-id=x -strict",
+	"move":     operatorFlags + " -to=x -pin=false",
 	"probe":    operatorFlags + " -config=x -interface=x -json -tries=1 -window=1s",
 	"release":  operatorFlags + " -hold",
 	"status":   operatorFlags + " -json -local -socket=x -watch",
 	"undrain":  operatorFlags + " -node=x",
 	"unpin":    operatorFlags,
-	"validate": "",
+	"validate": "-config=x",
 	"version":  "",
 }
 

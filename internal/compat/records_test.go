@@ -28,7 +28,8 @@ func TestLockRecord(t *testing.T) {
 	record := state.Record{
 		State: state.RecordHandover, From: "h1", Node: "h2", Owner: owner, Since: &since, Session: "s", TTL: "30s",
 		Version: "0.2.0", At: &at, Reason: "stopped", Hops: 2, Nonce: "n", TookFrom: "h4", Unbound: true, Moved: moved,
-		Before:    []state.Before{{Node: "h5", Owner: owner, TTL: "10s"}},
+		Keep: "k", Service: "web",
+		Before:    []state.Before{{Node: "h5", Owner: owner, TTL: "10s", Keep: "k5"}},
 		Silent:    []state.Before{{Node: "h6", Owner: owner, TTL: "20s"}},
 		Contested: &state.Contested{MAC: "02:00:00:00:00:01", By: "h7", Tries: 3, Since: since, At: at},
 		Unheard:   &state.Unheard{Node: "h8", Member: 9},
@@ -43,6 +44,11 @@ func TestMemberKey(t *testing.T) {
 		Ineligible: map[string][]string{"no carrier": {"10.77.0.101"}},
 		Unfit:      map[string][]string{"web": {"10.77.0.102"}},
 		Failing:    map[string][]string{"attach": {"10.77.0.103"}},
+		Groups:     map[string][]string{"router": {"10.77.0.100"}},
+		Services:   map[string][]string{"web": {"10.77.0.102"}},
+		Strict:     []string{"10.77.0.100"},
+		Moves:      true,
+		Agent:      state.ConsulAgent{Node: "h1", ID: "i", Address: "10.77.0.11:8301"},
 	}
 	var got state.Member
 	require.NoError(t, json.Unmarshal(requireEncoding(t, "member.json", member), &got))
@@ -54,7 +60,7 @@ func TestStatus(t *testing.T) {
 	requireEncoding(t, "status.json", operator.Status{
 		VIP: "10.77.0.100", State: state.StatusHeld, Node: "h1", Owner: owner, Since: &since, Moved: moved, Session: "s",
 		Members: []operator.MemberStatus{{Node: "h2", Priority: 10, Drained: true, Session: "t", RanksLast: true, Unfit: "web"}},
-		Pin:     "h1", Note: "pinned to h1",
+		Group:   "router", Service: "web", Pin: "h1", Note: "pinned to h1",
 	})
 }
 

@@ -1,0 +1,28 @@
+log_level = "info"
+log_json  = true
+
+consul {
+  prefix = "consul-vip"
+}
+
+# As this host's Consul agent says, on which Nomad registers Traefik.
+check "traefik" {
+  service = "traefik"
+}
+
+          vip "10.77.0.100" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority      = 10
+  require       = ["traefik"]
+  when_none_fit = "keep"
+}
+          vip "10.77.0.101" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority      = 10
+  require       = ["traefik"]
+  when_none_fit = "keep"
+}
+                    pool "default" {
+  addresses = ["10.77.0.110-10.77.0.150","fd77::100/120"]
+  priority  = 10
+}

@@ -1,0 +1,20 @@
+log_level = "info"
+log_json  = true
+
+consul {
+  prefix     = "consul-vip"
+  token_file = "/consul_token"
+}
+
+vip "10.77.0.100" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority = 10
+}
+vip "10.77.0.101" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority = 10
+}
+pool "default" {
+  addresses = ["10.77.0.110-10.77.0.150", "fd77::100/120", ]
+  priority  = 10
+}

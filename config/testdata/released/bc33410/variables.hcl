@@ -1,0 +1,1 @@
+# Every setting comes from a variable.
