@@ -50,8 +50,8 @@ check: deps lint ## lint, and run the tests that need no lab; required for every
 	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(RACE)
 	@echo '== the code compiles for make fuzz'
 	go list -export -gcflags=-d=libfuzzer $(UNIT) >/dev/null
-	@echo '== 4,000 faults in virtual time'
-	go test -count=1 -run TestSimulate $(SIMULATION) -args -faults 4000
+	@echo '== the mutants compile; 4,000 faults in virtual time'
+	go test -count=1 -run 'TestMutationsFit|TestSimulate' $(SIMULATION) -args -faults 4000
 	@echo '== tests of the lab, bench and chaos code; tests that need a lab are skipped'
 	INTEGRATION= go test -count=1 ./integration/...
 

@@ -29,12 +29,25 @@ var root = filepath.Join("..", "..", "..", "..")
 
 var mutations = slices.Concat(takeoverMutations, leaseMutations, serviceMutations, reloadMutations, keepMutations, successorMutations, poolMutations)
 
-// TestMutationsFit notices a mutation that does not fit the program any more.
+// apply returns the absolute path of the mutation's file, and its changed text.
+func (m mutation) apply(t *testing.T) (file, text string) {
+	t.Helper()
+	file, err := filepath.Abs(filepath.Join(root, m.file))
+	require.NoError(t, err)
+	source, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.True(t, strings.Contains(string(source), m.from), "%s has no %q", m.file, m.from)
+	return file, strings.ReplaceAll(string(source), m.from, m.to)
+}
+
+// TestMutationsFit notices a mutation that does not fit the program any more, or does not compile.
 func TestMutationsFit(t *testing.T) {
+	if race {
+		t.Skip("has one goroutine, and is ten times slower with the race detector")
+	}
+	program := loadProgram(t)
 	for _, m := range mutations {
-		source, err := os.ReadFile(filepath.Join(root, m.file))
-		require.NoError(t, err)
-		require.True(t, strings.Contains(string(source), m.from), m.name)
+		t.Run(m.name, func(t *testing.T) { require.NoError(t, program.check(m.apply(t))) })
 	}
 }
 
@@ -71,13 +84,10 @@ func TestFewFaults(t *testing.T) {
 // simulateMutant runs the simulation of a changed program, which is not written to the
 // source tree.
 func simulateMutant(t *testing.T, m mutation, faults, shrink string) (output string, err error) {
-	file, err := filepath.Abs(filepath.Join(root, m.file))
-	require.NoError(t, err)
-	source, err := os.ReadFile(file)
-	require.NoError(t, err)
+	file, text := m.apply(t)
 	dir := t.TempDir()
 	mutant, overlay := filepath.Join(dir, "mutant.go"), filepath.Join(dir, "overlay.json")
-	require.NoError(t, os.WriteFile(mutant, []byte(strings.ReplaceAll(string(source), m.from, m.to)), 0o600))
+	require.NoError(t, os.WriteFile(mutant, []byte(text), 0o600))
 	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{file: mutant}})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, replace, 0o600))
