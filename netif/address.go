@@ -14,29 +14,29 @@ import (
 // address is one address of the host, as the kernel lists it.
 type address struct {
 	index     int          // of the interface
-	prefix    netip.Prefix // the host's own address, not masked
-	subnet    netip.Prefix // the subnet reached through it, masked; the peer's if there is a peer
+	prefix    netip.Prefix // the local address, not masked
+	subnet    netip.Prefix // masked; of a point-to-point address, the peer's subnet
 	tag       Tag          // 0: none
 	permanent bool         // it has no lifetime, so this package did not bind it
 	secondary bool         // IPv4: another address of its subnet is the primary one; IPv6: temporary (RFC 8981)
 	tentative bool         // IPv6: duplicate address detection has not ended, or has failed
 }
 
-// floating reports whether a Host has bound the address.
+// floating reports whether the address has one of this package's tags.
 func (a address) floating() bool { return a.tag == AgentTag || a.tag == AnnounceTag }
 
 // addresses lists the host's addresses.
-func (h *Host) addresses() ([]address, error) { return h.addressesWith(unix.AF_UNSPEC, nil) }
+func (h *Host) addresses() ([]address, error) { return h.dumpAddresses(unix.AF_UNSPEC, nil) }
 
-// bindingsOf lists where this host has addr.
+// bindingsOf returns the entries for addr, one for each interface and prefix length.
 func (h *Host) bindingsOf(addr netip.Addr) ([]address, error) {
-	found, err := h.addressesWith(family(addr), addr.AsSlice())
+	found, err := h.dumpAddresses(family(addr), addr.AsSlice())
 	return slices.DeleteFunc(found, func(a address) bool { return a.prefix.Addr() != addr }), err
 }
 
-// addressesWith lists the host's addresses in whose messages these bytes occur: of thousands
-// of addresses, most need not be parsed.
-func (h *Host) addressesWith(family int, part []byte) ([]address, error) {
+// dumpAddresses lists the host's addresses. It parses only the messages that contain part,
+// which saves most of the work on a host with thousands of addresses.
+func (h *Host) dumpAddresses(family int, part []byte) ([]address, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
 	req.AddData(nl.NewIfAddrmsg(family))
 	msgs, err := h.dump(req, unix.RTM_NEWADDR)
@@ -61,8 +61,8 @@ func (h *Host) addressesWith(family int, part []byte) ([]address, error) {
 	return found, nil
 }
 
-// withTag returns an address with the tag that this Host has bound it with. A kernel before
-// Linux 5.18 drops it.
+// withTag restores the tag of an address that this Host has bound. Linux before 5.18 does
+// not store tags.
 func (h *Host) withTag(a address) address {
 	if a.tag == 0 && !a.permanent && h.ours.has(a.index, a.prefix) {
 		a.tag = h.tag

@@ -29,8 +29,8 @@ func align(n int) int {
 	return (n + unix.NLMSG_ALIGNTO - 1) &^ (unix.NLMSG_ALIGNTO - 1)
 }
 
-// number returns the value of an attribute of 32 bits, or 0 if it has another size.
-func number(value []byte) uint32 {
+// attrUint32 decodes a 32-bit attribute. It returns 0 if the value has another size.
+func attrUint32(value []byte) uint32 {
 	if len(value) != 4 {
 		return 0
 	}

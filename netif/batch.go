@@ -5,52 +5,52 @@ import (
 	"sync"
 )
 
-// batchSize is how many addresses are refreshed or bound with one write. An address that is
-// unbound waits for the end of one, and the answers have to fit into the socket.
+// batchSize limits the addresses in one netlink write. An Unbind may have to wait for a
+// whole write, and the replies must fit into the socket's buffer.
 const batchSize = 64
 
-// batches let calls that come at the same moment go to the kernel together: for a thousand
-// addresses, that takes a fraction of the time. The zero batches are ready to use.
-type batches[T any] struct {
-	turn sync.Mutex // held while the calls of a batch are carried out
+// batcher combines concurrent calls into one netlink write, which is several times faster for
+// a thousand addresses. The zero value is ready to use.
+type batcher[T any] struct {
+	running sync.Mutex // held while a batch runs
 
 	mu   sync.Mutex // guards next
-	next *batch[T]  // nil: the next call begins one
+	next *batch[T]  // the batch that new calls join, or nil
 }
 
-// batch is calls that are carried out together, in the goroutine of the first one.
+// batch is a set of calls that run together, in the goroutine of the first caller.
 type batch[T any] struct {
 	calls []T
-	done  chan struct{} // closed when all are carried out
+	done  chan struct{} // closed when all calls have run
 }
 
-// do returns when call has been carried out, alone or together with others that came before a
-// batch could begin, batchSize at a time. The first of them calls gather, if it is not nil, to wait
-// for more.
-func (b *batches[T]) do(call T, gather func(), carryOut func([]T)) {
+// do adds call to the next batch, and returns when that batch has run. The first caller calls
+// gather, unless it is nil, to wait for more calls. It then passes them to run in chunks of
+// batchSize.
+func (b *batcher[T]) do(call T, gather func(), run func([]T)) {
 	b.mu.Lock()
-	own := b.next
-	first := own == nil
+	current := b.next
+	first := current == nil
 	if first {
-		own = &batch[T]{done: make(chan struct{})}
-		b.next = own
+		current = &batch[T]{done: make(chan struct{})}
+		b.next = current
 	}
-	own.calls = append(own.calls, call)
+	current.calls = append(current.calls, call)
 	b.mu.Unlock()
 	if !first {
-		<-own.done
+		<-current.done
 		return
 	}
-	defer close(own.done)
+	defer close(current.done)
 	if gather != nil {
 		gather()
 	}
-	b.turn.Lock()
-	defer b.turn.Unlock()
+	b.running.Lock()
+	defer b.running.Unlock()
 	b.mu.Lock()
 	b.next = nil
 	b.mu.Unlock()
-	for some := range slices.Chunk(own.calls, batchSize) {
-		carryOut(some)
+	for chunk := range slices.Chunk(current.calls, batchSize) {
+		run(chunk)
 	}
 }

@@ -31,18 +31,18 @@ type Address struct {
 	host   *Host
 	index  int // of the interface
 	prefix netip.Prefix
-	// noRoute: the kernel must not touch the route of the subnet, which an address of the host's own has
-	// brought.
+	// noRoute sets IFA_F_NOPREFIXROUTE, because the subnet's route belongs to one of the host's own
+	// addresses.
 	noRoute  bool
 	removals *removals // of its subnet
 
-	refreshing sync.Mutex // held during Refresh and Extend, so that a batch has the address once
+	refreshing sync.Mutex // held during Refresh and Extend, so that the address is in one batch at a time
 
-	mu      sync.Mutex // guards all following fields; held while a request for it is under way
+	mu      sync.Mutex // guards all following fields; held during each netlink request
 	unbound bool
-	adding  request // the last one
-	seconds uint32  // the lifetime in it; 0: there is none yet
-	// removalsEnded is removals.ended before the last request that added the address, if it was missing.
+	adding  request // the last RTM_NEWADDR, cached
+	seconds uint32  // the lifetime in adding; 0 before the first request
+	// removalsEnded is the value of removals.ended before the last Bind or Refresh.
 	removalsEnded uint64
 	removedByUs   bool
 }
@@ -60,14 +60,13 @@ type Address struct {
 // on any interface; ErrNoInterface if there is no interface ifindex; ErrIPv6Disabled if
 // that takes no IPv6 address; ErrLifetime if the lifetime is out of range.
 //
-// With the default prefix length, /32 or /128, p is only an address: binding and
-// unbinding it affects no other address. A shorter prefix also brings the connected
-// route, if the interface has no address of its own in that subnet. But of several
-// IPv4 addresses of one subnet on one interface the kernel treats the first as
-// primary and the others as secondary. When the first is removed the kernel removes
-// the others too, whichever program bound them, unless the sysctl
-// net.ipv4.conf.*.promote_secondaries is set (systemd sets it). This package changes
-// no sysctl. Watch reports such removals like any other, and Refresh binds our own
+// With the default prefix length, /32 or /128, binding and unbinding p affects no other
+// address. A shorter prefix also adds the connected route, unless the interface has an
+// address of its own in that subnet. The kernel treats the first IPv4 address of a subnet
+// on an interface as primary, and the others as secondary. Removing the primary address
+// removes the secondary ones too, whichever program bound them, unless the sysctl
+// net.ipv4.conf.*.promote_secondaries is set. systemd sets it; this package changes no
+// sysctl. Watch reports such removals like any other, and Refresh binds our own
 // addresses again: see [Address.RemovedByUs]. Give a host its own address before a
 // floating one of the same subnet.
 func (h *Host) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (*Address, error) {
@@ -93,10 +92,10 @@ type bind struct {
 	address *Address
 	seconds uint32 // its lifetime
 
-	err error // the result, which belongs to the goroutine that binds until the batch is done
+	err error // the result; read it only after the batch has run
 }
 
-// bindAll binds different addresses. The kernel lists all that it has once for all of them, at most.
+// bindAll binds distinct addresses, with at most one dump for all of them.
 func (h *Host) bindAll(all []*bind) {
 	found, err := h.bindings(all)
 	var prepared []*bind
@@ -111,26 +110,26 @@ func (h *Host) bindAll(all []*bind) {
 			prepared = append(prepared, b)
 			requests = append(requests, a.request(b.seconds, flags))
 			h.ours.add(a)
-			h.census.add(a.prefix.Addr())
+			h.cache.add(a.prefix.Addr())
 		}
 	}
 	if len(prepared) == 0 {
 		return
 	}
 	for i, err := range h.commands.execute(requests...) {
-		prepared[i].conclude(err)
+		prepared[i].finish(err)
 	}
 }
 
-// conclude takes the kernel's answer.
-func (b *bind) conclude(err error) {
+// finish records the kernel's reply, and cleans up after a failure.
+func (b *bind) finish(err error) {
 	a := b.address
 	if err == nil {
 		return
 	}
 	a.host.ours.remove(a)
 	b.err = bindError(a.index, a.prefix, err)
-	if errors.Is(err, errUnanswered) { // the next owner would take the address for free
+	if errors.Is(err, errNoReply) { // it may be bound, and the next owner assumes that it is not
 		b.err = errors.Join(b.err, a.host.remove(a.index, a.prefix))
 	}
 	if errors.Is(err, unix.EEXIST) { // another program added it after prepareBind
@@ -138,15 +137,15 @@ func (b *bind) conclude(err error) {
 	}
 }
 
-// bringsRoute reports whether the kernel adds a route of the subnet that ends with the address. That of an
-// IPv4 address stays as long as another one needs it.
-func (a *Address) bringsRoute() bool { return a.prefix.Addr().Is6() && !a.prefix.IsSingleIP() }
+// addsRoute reports whether the kernel adds a subnet route that expires with the address. That
+// applies to IPv6 only: an IPv4 route stays as long as any address needs it.
+func (a *Address) addsRoute() bool { return a.prefix.Addr().Is6() && !a.prefix.IsSingleIP() }
 
 // sharesRoute reports whether the interface has an address of the same subnet that this package did not
 // bind. The two would share the route of the subnet, and its lifetime: if the host's own address has one
 // too, as with SLAAC, the kernel would remove the route when ours ends.
 func (a *Address) sharesRoute(found map[netip.Addr][]address) bool {
-	if !a.bringsRoute() {
+	if !a.addsRoute() {
 		return false
 	}
 	for _, same := range found {
@@ -159,17 +158,17 @@ func (a *Address) sharesRoute(found map[netip.Addr][]address) bool {
 	return false
 }
 
-// bindings lists where this host has the addresses that are to be bound, and perhaps others.
+// bindings returns the host's entries for the addresses to bind, by address. It may return others too.
 func (h *Host) bindings(all []*bind) (map[netip.Addr][]address, error) {
 	found, routes := map[netip.Addr][]address{}, false
 	for _, b := range all {
 		found[b.address.prefix.Addr()] = nil
-		routes = routes || b.address.bringsRoute()
+		routes = routes || b.address.addsRoute()
 	}
-	if !routes && h.census.lacks(all) {
+	if !routes && h.cache.hasNone(all) {
 		return found, nil
 	}
-	listed, err := h.census.take(h.addresses)
+	listed, err := h.cache.reload(h.addresses)
 	for _, a := range listed {
 		if same, wanted := found[a.prefix.Addr()]; wanted || !a.floating() {
 			found[a.prefix.Addr()] = append(same, a)
@@ -204,8 +203,8 @@ func (a *Address) Unbind() error {
 	return nil
 }
 
-// request returns the request that adds the address for a number of seconds. The caller has locked mu,
-// or alone knows the Address.
+// request returns the request that adds the address for a number of seconds. The caller holds mu,
+// or has not shared the Address yet.
 func (a *Address) request(seconds uint32, flags int) request {
 	if seconds != a.seconds {
 		a.seconds, a.adding = seconds, newAddr(a.index, a.prefix, a.host.tag, seconds, flags)
@@ -228,12 +227,12 @@ func inSeconds(lifetime time.Duration) (uint32, error) {
 	return uint32(seconds), nil
 }
 
-// bindError explains what the kernel answered to a request to add p to an interface.
+// bindError translates the kernel's reply to RTM_NEWADDR.
 func bindError(index int, p netip.Prefix, err error) error {
 	switch {
 	case errors.Is(err, unix.ENODEV):
 		return fmt.Errorf("bind %s: %w: index %d", p, ErrNoInterface, index)
-	// A missing right would be EPERM. EINVAL: the MTU is too small.
+	// A missing capability would be EPERM. EINVAL means that the MTU is too small.
 	case (errors.Is(err, unix.EACCES) || errors.Is(err, unix.EINVAL)) && p.Addr().Is6():
 		return fmt.Errorf("bind %s: %w", p, ErrIPv6Disabled)
 	case err != nil:
@@ -248,7 +247,7 @@ func (h *Host) remove(index int, p netip.Prefix) error {
 	err := h.commands.execute(delAddr(index, p))[0]
 	removals.ended.Add(1)
 	if errors.Is(err, unix.EADDRNOTAVAIL) && p.Addr().Is6() {
-		// It may have another prefix length, which the kernel ignores when it replaces an IPv6 address.
+		// Replacing an IPv6 address keeps its old prefix length, so it may be bound with another one.
 		return h.Remove(index, p.Addr())
 	}
 	// The address itself, its interface, or IPv6 on the interface is gone.

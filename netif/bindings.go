@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// bindings are the addresses that one Host has bound and not unbound. A kernel before
-// Linux 5.18 drops the tag that tells them from the host's own ones.
+// bindings are the addresses that one Host has bound and not unbound. Linux before 5.18 stores
+// no tag, so only this set tells them from the host's own addresses.
 type bindings struct {
 	mu    sync.Mutex // guards bound
 	bound map[binding]*Address

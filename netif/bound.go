@@ -4,12 +4,12 @@ import (
 	"net/netip"
 )
 
-// A Binding is an address as this host has it.
+// A Binding is an address on one interface of this host.
 type Binding struct {
 	Index     int    // of the interface
 	Interface string // its name
 	Prefix    netip.Prefix
-	Tag       Tag // 0 or another one: a program has bound it that is not ours
+	Tag       Tag // 0 or an unknown tag if another program has bound it
 }
 
 // Bound returns where this host has addr: nowhere, on one interface or on several.

@@ -9,33 +9,33 @@ const (
 	// anyLink is the index of an IdentityChanged that may concern several links.
 	anyLink = 0
 
-	// maxEvents limits how many events an IdentityChanged may wait for, where they
-	// arrive faster than they are read.
-	maxEvents = 100
+	// maxCoalesced limits how many events one IdentityChanged covers, so that a steady
+	// stream of events cannot delay it for ever.
+	maxCoalesced = 100
 )
 
-// changes are the changes of identities that no event has reported yet.
+// changes collects the identity changes that are not reported yet.
 type changes struct {
-	some  bool
-	index int // of the only interface concerned, or anyLink
-	wait  int // how many datagrams were received since the first
+	pending bool
+	index   int // of the only interface concerned, or anyLink
+	events  int // datagrams received since the first change
 }
 
 func (c *changes) add(index int) {
-	if c.some && c.index != index {
+	if c.pending && c.index != index {
 		index = anyLink
 	}
-	c.some, c.index = true, index
+	c.pending, c.index = true, index
 }
 
 // reportIdentity sends one event for all noted changes, unless more events are queued:
 // a change often comes as a burst, and each event makes the receiver list links,
 // addresses and routes anew.
 func (w *watcher) reportIdentity(ctx context.Context) error {
-	if !w.identity.some {
+	if !w.identity.pending {
 		return nil
 	}
-	if w.identity.wait++; w.identity.wait < maxEvents && w.queued() {
+	if w.identity.events++; w.identity.events < maxCoalesced && w.queued() {
 		return nil
 	}
 	e := IdentityChanged{Index: w.identity.index}
@@ -45,11 +45,11 @@ func (w *watcher) reportIdentity(ctx context.Context) error {
 
 // queued reports whether receive would return at once.
 func (w *watcher) queued() bool {
-	some, _ := queued(w.host.events) // after an error, such as EINTR, no event is worth waiting for
+	some, _ := queued(w.host.events) // after an error, such as EINTR, report at once
 	return some
 }
 
-// noteAddress notes a change of an address of the host's own.
+// noteAddress records a change of one of the host's own addresses.
 func (w *watcher) noteAddress(a address) {
 	switch {
 	case a.own():
@@ -60,7 +60,7 @@ func (w *watcher) noteAddress(a address) {
 	}
 }
 
-// noteRoute notes a change of a default route.
+// noteRoute records a change of a default route.
 func (w *watcher) noteRoute(r route) {
 	switch {
 	case r.bits != 0:
@@ -71,7 +71,7 @@ func (w *watcher) noteRoute(r route) {
 	}
 }
 
-// noteLink notes a change of a link that may show in an identity. The kernel removes the
+// noteLink records a change of a link that may affect an identity. The kernel removes the
 // routes of a link that goes down without reporting them.
 func (w *watcher) noteLink(last, l link, removed bool) {
 	if removed || last.index != l.index || last.up() != l.up() ||

@@ -82,7 +82,7 @@ func newQuietNetns(t testing.TB) {
 // The channel of its later events never blocks it.
 func newWatcher(t testing.TB, h *Host) (*watcher, chan Event) {
 	t.Helper()
-	events := make(chan Event, 10*maxEvents)
+	events := make(chan Event, 10*maxCoalesced)
 	w := &watcher{host: h, events: events, known: make(map[int]link)}
 	require.NoError(t, w.reportLinks(t.Context()))
 	for _, name := range []string{"eth0", "peer0"} {
@@ -219,7 +219,7 @@ func TestWatchIdentityWhileEventsGoOn(t *testing.T) {
 	defer func() { require.NoError(t, other.Close()) }()
 	floating, err := other.Bind(eth0, prefix("10.77.0.100/32"), time.Minute)
 	require.NoError(t, err)
-	for range maxEvents {
+	for range maxCoalesced {
 		_, err := floating.Refresh(time.Minute)
 		require.NoError(t, err)
 	}

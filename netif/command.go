@@ -16,21 +16,21 @@ import (
 // lacks.
 const nlmsgerrAttrMsg = 1
 
-// errNoAcknowledgement says that the kernel answered, but not with an acknowledgement.
+// errNoAcknowledgement means that the kernel's reply is of another type.
 var errNoAcknowledgement = errors.New("not an acknowledgement of netlink")
 
-// errUnanswered says that the kernel may have carried out a request.
-var errUnanswered = errors.New("no answer of the kernel")
+// errNoReply means that the outcome of a request is unknown.
+var errNoReply = errors.New("no answer of the kernel")
 
-// commands sends requests that the kernel only acknowledges. The netlink library would do
-// it as well, but it receives into 64 KiB on the caller's stack. Each of a thousand
-// addresses has a goroutine that refreshes it, and would need such a stack.
+// commands sends requests whose only reply is an acknowledgement. It avoids the netlink
+// library, which receives into 64 KiB on the caller's stack: each of a thousand addresses
+// has a goroutine that refreshes it, and would need such a stack.
 type commands struct {
 	conn *socket.Conn
 
 	mu     sync.Mutex // guards the following; held from a request to its acknowledgement
 	seq    uint32     // of the last request
-	out    []byte     // the last requests; its room serves again
+	out    []byte     // the send buffer, reused
 	buffer [4096]byte // an acknowledgement repeats the request, which has some hundred bytes
 }
 
@@ -51,8 +51,8 @@ func openCommands(log hclog.Logger) (*commands, error) {
 	return &commands{conn: conn}, nil
 }
 
-// execute sends requests at once and returns the error of each. The kernel carries them out
-// in this order, also after one that failed.
+// execute sends requests in one write and returns the error of each. The kernel runs them
+// in order, and continues after a failure.
 func (c *commands) execute(requests ...request) []error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,18 +67,18 @@ func (c *commands) execute(requests ...request) []error {
 	}
 	errs := make([]error, len(requests))
 	if _, err := c.conn.Write(c.out); err != nil {
-		return fill(errs, err)
+		return failAll(errs, err)
 	}
 	for {
 		n, err := c.conn.Read(c.buffer[:])
 		if err != nil {
-			return fill(errs, errors.Join(err, drain(c.conn, c.buffer[:])))
+			return failAll(errs, errors.Join(err, drain(c.conn, c.buffer[:])))
 		}
 		seq, result, err := parseAck(c.buffer[:n])
 		if err != nil {
-			return fill(errs, err)
+			return failAll(errs, err)
 		}
-		// An acknowledgement of a request before may be left when receiving it failed.
+		// Skip a stale acknowledgement, which a failed read may have left in the socket.
 		if i := seq - first; i < uint32(len(requests)) {
 			errs[i] = result
 		}
@@ -120,16 +120,16 @@ func drain(s syscall.Conn, buf []byte) error {
 	})
 }
 
-// fill says of all requests that they are unanswered.
-func fill(errs []error, err error) []error {
+// failAll sets the error of every request to errNoReply.
+func failAll(errs []error, err error) []error {
 	for i := range errs {
-		errs[i] = fmt.Errorf("%w: %w", errUnanswered, err)
+		errs[i] = fmt.Errorf("%w: %w", errNoReply, err)
 	}
 	return errs
 }
 
 // parseAck reads an acknowledgement (struct nlmsgerr of linux/netlink.h): the request's
-// sequence number and what became of the request. The result is a unix.Errno, wrapped if
+// sequence number and its result. The result is a unix.Errno, wrapped if
 // the kernel explains it.
 func parseAck(b []byte) (seq uint32, result, err error) {
 	const errnoAt, requestAt = unix.SizeofNlMsghdr, unix.SizeofNlMsghdr + 4
@@ -150,7 +150,7 @@ func parseAck(b []byte) (seq uint32, result, err error) {
 	}
 	err = eachAttr(b[requestAt+align(request):], func(typ uint16, value []byte) {
 		if typ == nlmsgerrAttrMsg {
-			result = fmt.Errorf("%w: %s", result, text(value))
+			result = fmt.Errorf("%w: %s", result, attrString(value))
 		}
 	})
 	return seq, result, err

@@ -24,7 +24,7 @@ type AddressForeign struct {
 	Addr  netip.Addr
 }
 
-// LinkChanged reports the state of a link after at least one of these has changed.
+// LinkChanged reports the state of a link after at least one of these fields has changed.
 type LinkChanged struct {
 	Index        int
 	Name         string

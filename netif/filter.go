@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ignoreMost makes the kernel drop the events that nobody needs before they reach the
-// socket: those of all routes except default routes, as a routing daemon may change
-// thousands at once, and each refresh of an address with our tag.
-func ignoreMost(c *socket.Conn, t Tag) error {
+// attachFilter attaches a socket filter that drops two kinds of events: the refreshes of
+// addresses with our tag, and changes of routes other than default routes, of which a
+// routing daemon may cause thousands at once.
+func attachFilter(c *socket.Conn, t Tag) error {
 	const (
 		typeAt  = 4                                          // nlmsg_type in struct nlmsghdr
 		bitsAt  = unix.SizeofNlMsghdr + 1                    // rtm_dst_len in struct rtmsg
@@ -21,9 +21,9 @@ func ignoreMost(c *socket.Conn, t Tag) error {
 	)
 	program, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: typeAt, Size: 2},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: loaded(unix.RTM_NEWADDR), SkipTrue: 5},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: loaded(unix.RTM_NEWROUTE), SkipTrue: 1},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: loaded(unix.RTM_DELROUTE), SkipTrue: 12},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: filterOrder(unix.RTM_NEWADDR), SkipTrue: 5},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: filterOrder(unix.RTM_NEWROUTE), SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: filterOrder(unix.RTM_DELROUTE), SkipTrue: 12},
 		bpf.LoadAbsolute{Off: bitsAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 10},
 		bpf.RetConstant{Val: 0},
@@ -48,8 +48,8 @@ func ignoreMost(c *socket.Conn, t Tag) error {
 	return c.SetBPF(program)
 }
 
-// loaded returns a message type as the filter loads it: filters read numbers in network
-// byte order, and netlink writes them in the host's.
-func loaded(typ uint16) uint32 {
+// filterOrder converts a message type to the value that BPF loads: BPF reads numbers in
+// network byte order, and netlink writes them in the host's.
+func filterOrder(typ uint16) uint32 {
 	return uint32(binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, typ)))
 }

@@ -20,16 +20,16 @@ var (
 	ErrAmbiguous = errors.New("more than one interface fits")
 )
 
-// containerHint ends the errors of a process that may see other interfaces than its host has.
+// containerHint is appended to errors that a container's own network would explain.
 const containerHint = "; a container needs the network of its host"
 
-// Interfaces is a picture of the interfaces and subnets of a [Host].
+// Interfaces is a snapshot of the interfaces and subnets of a [Host].
 type Interfaces struct {
 	links   []link
 	subnets []subnet // in the order of the links
 }
 
-// subnet is one in which an address could belong, with its link.
+// subnet is a connected subnet and its link.
 type subnet struct {
 	netip.Prefix
 	link *link
@@ -84,10 +84,10 @@ func (i *Interfaces) Find(addr netip.Addr, name string) (*net.Interface, error) 
 	if name != "" {
 		return i.findByName(name)
 	}
-	fits := i.longestSubnets(addr)
-	switch len(fits) {
+	found := i.longestSubnets(addr)
+	switch len(found) {
 	case 1:
-		return fits[0].link.netInterface(), nil
+		return found[0].link.netInterface(), nil
 	case 0:
 		var existing []string
 		for _, s := range i.subnets {
@@ -97,7 +97,7 @@ func (i *Interfaces) Find(addr netip.Addr, name string) (*net.Interface, error) 
 		}
 		return nil, fmt.Errorf("%w: no subnet contains %s; existing subnets: %s%s", ErrNoInterface, addr, listOrNone(existing), containerHint)
 	}
-	return nil, ambiguous(addr.String(), fits)
+	return nil, ambiguous(addr.String(), found)
 }
 
 func (i *Interfaces) findByName(name string) (*net.Interface, error) {
@@ -128,9 +128,9 @@ func nameOf(links []link, index int) string {
 	return fmt.Sprint("number ", index)
 }
 
-func ambiguous(what string, fits []subnet) error {
+func ambiguous(what string, found []subnet) error {
 	var names []string
-	for _, s := range fits {
+	for _, s := range found {
 		names = append(names, s.link.name)
 	}
 	slices.Sort(names)
@@ -138,17 +138,17 @@ func ambiguous(what string, fits []subnet) error {
 }
 
 // longestSubnets returns the longest subnets that contain addr, one for each link.
-func (i *Interfaces) longestSubnets(addr netip.Addr) (fits []subnet) {
+func (i *Interfaces) longestSubnets(addr netip.Addr) (found []subnet) {
 	for _, s := range i.subnets {
 		switch {
 		case !s.Contains(addr):
-		case len(fits) == 0 || s.Bits() > fits[0].Bits():
-			fits = []subnet{s}
-		case s.Bits() == fits[0].Bits() && s.link != fits[len(fits)-1].link:
-			fits = append(fits, s)
+		case len(found) == 0 || s.Bits() > found[0].Bits():
+			found = []subnet{s}
+		case s.Bits() == found[0].Bits() && s.link != found[len(found)-1].link:
+			found = append(found, s)
 		}
 	}
-	return fits
+	return found
 }
 
 func listOrNone(s []string) string {

@@ -27,8 +27,8 @@ func (e *ForeignError) Error() string {
 func (e *ForeignError) Unwrap() error { return ErrForeign }
 
 // Taken checks whether another program of this host has bound the address. It
-// returns a *ForeignError if so, nil if not, and another error if the kernel gives
-// no list. An address of ours always has a lifetime, so a permanent one is foreign.
+// returns a *ForeignError if so, nil if not, and another error if the dump
+// fails. An address of ours always has a lifetime, so a permanent one is foreign.
 func (a *Address) Taken() error {
 	found, err := a.host.bindingsOf(a.prefix.Addr())
 	if err != nil {
@@ -43,8 +43,8 @@ func (a *Address) Taken() error {
 }
 
 // Foreign checks whether this host has addr without our tag, on any interface. It
-// returns a *ForeignError if so, nil if not, and another error if the kernel gives no
-// list. Call it only for an address that this process has not bound: a kernel before
+// returns a *ForeignError if so, nil if not, and another error if the dump
+// fails. Call it only for an address that this process has not bound: a kernel before
 // Linux 5.18 does not keep the tag.
 func (h *Host) Foreign(addr netip.Addr) error {
 	found, err := h.bindingsOf(addr)
@@ -59,8 +59,7 @@ func (h *Host) Foreign(addr netip.Addr) error {
 	return nil
 }
 
-// foreign returns the error about an address that is not ours, with the name of
-// its interface.
+// foreign returns the *ForeignError for an address.
 func (h *Host) foreign(a address) error {
 	return &ForeignError{Addr: a.prefix.Addr(), Interface: h.nameOf(a.index)}
 }

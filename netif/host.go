@@ -20,35 +20,35 @@ const (
 	// is busy.
 	eventBuffer = 4 << 20
 
-	// dumpTries limits how often a dump starts again because the kernel's table
+	// dumpAttempts limits how often a dump starts again because the kernel's table
 	// changed while it was being read. While another program changes thousands of
-	// addresses, ten tries fail once in some hundred times. A hundred take half a second.
-	dumpTries = 100
+	// addresses, ten attempts all fail in one of some hundred dumps. A hundred take half a second.
+	dumpAttempts = 100
 )
 
 // Host gives access to the interfaces and addresses of one network namespace.
 // Create it with [Open]. Its fields do not change after that.
 type Host struct {
-	// Loops gets the turns of Watch. Set it before; nil: nobody wants to know.
+	// Loops, unless it is nil, monitors the progress of Watch. Set it before calling Watch.
 	Loops *liveness.Loops
 
 	tag        Tag
 	log        hclog.Logger
-	requests   map[int]*nl.SocketHandle // for lists; the socket has a lock of its own
+	requests   map[int]*nl.SocketHandle // for dumps; the socket has a lock of its own
 	commands   *commands
-	refreshes  batches[*refresh]
-	extensions batches[*refresh]
-	binds      batches[*bind]
-	census     census
+	refreshes  batcher[*refresh]
+	extensions batcher[*refresh]
+	binds      batcher[*bind]
+	cache      addressCache
 	events     *socket.Conn // read by Watch only
 	ours       bindings     // has a lock of its own
 	removals   subnetRemovals
-	routers    sync.Map // the names of interfaces that forwarded when asked last
+	routers    sync.Map // names of the interfaces for which Router last returned true
 }
 
 // Open opens the network namespace of the calling thread. The kernel collects
-// events from here on, and Watch reports them. The logger receives what no caller
-// gets as an error; it must not be nil. The caller must Close the Host.
+// events from here on, and Watch reports them. The logger receives the failures that
+// no method returns; it must not be nil. The caller must Close the Host.
 //
 // The addresses that it binds carry the tag. One with another tag counts as bound by
 // another program.
@@ -84,7 +84,7 @@ func open(t Tag, log hclog.Logger, buffer int) (*Host, error) {
 		log:      log,
 		requests: map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: requests}},
 		commands: commands,
-		census:   census{events: changes},
+		cache:    addressCache{events: changes},
 		events:   events,
 	}, nil
 }
@@ -102,7 +102,7 @@ func subscribe(t Tag, buffer int) (*socket.Conn, error) {
 	if err := c.SetReadBuffer(buffer); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	if err := ignoreMost(c, t); err != nil {
+	if err := attachFilter(c, t); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	groups := []int{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE}
@@ -121,7 +121,7 @@ func subscribe(t Tag, buffer int) (*socket.Conn, error) {
 // return errors.
 func (h *Host) Close() error {
 	h.requests[unix.NETLINK_ROUTE].Close()
-	return errors.Join(h.commands.conn.Close(), h.census.events.Close(), h.events.Close())
+	return errors.Join(h.commands.conn.Close(), h.cache.events.Close(), h.events.Close())
 }
 
 // execute sends one request and returns the messages of type reply that answer it.
@@ -134,11 +134,11 @@ func (h *Host) execute(req *nl.NetlinkRequest, reply uint16) (msgs [][]byte, err
 // dump executes a request that lists a table of the kernel. It starts again if the
 // table changed meanwhile, because the list may then lack entries.
 func (h *Host) dump(req *nl.NetlinkRequest, reply uint16) ([][]byte, error) {
-	return whole(func() ([][]byte, error) { return h.execute(req, reply) })
+	return retryInterrupted(func() ([][]byte, error) { return h.execute(req, reply) })
 }
 
-func whole(list func() ([][]byte, error)) (msgs [][]byte, err error) {
-	for range dumpTries {
+func retryInterrupted(list func() ([][]byte, error)) (msgs [][]byte, err error) {
+	for range dumpAttempts {
 		if msgs, err = list(); !errors.Is(err, nl.ErrDumpInterrupted) {
 			return msgs, err
 		}

@@ -11,7 +11,7 @@ import (
 // it the process would end.
 func TestListOfATableThatChanges(t *testing.T) {
 	tries := 0
-	msgs, err := whole(func() ([][]byte, error) {
+	msgs, err := retryInterrupted(func() ([][]byte, error) {
 		if tries++; tries <= 50 {
 			return nil, nl.ErrDumpInterrupted
 		}
@@ -20,6 +20,6 @@ func TestListOfATableThatChanges(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, msgs, 1)
 
-	_, err = whole(func() ([][]byte, error) { return nil, nl.ErrDumpInterrupted })
+	_, err = retryInterrupted(func() ([][]byte, error) { return nil, nl.ErrDumpInterrupted })
 	require.ErrorIs(t, err, nl.ErrDumpInterrupted, "not for ever")
 }

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Identity is what other hosts can see of this host on one link. Equal facts make equal
-// values, in the same order.
+// Identity holds this host's MACs, addresses and gateways on one link. Its lists are sorted,
+// so the same state gives equal values.
 type Identity struct {
 	// MACs are the hardware addresses from which this host may send or answer there:
 	// the link's own first, then those of its lower links and of the members of a bond,
@@ -34,8 +34,8 @@ type Identity struct {
 	Gateway, Gateway6 netip.Addr
 }
 
-// Identity reads the identity of the link ifindex. The kernel gives no consistent
-// picture of all tables; an IdentityChanged follows each change. The error wraps
+// Identity reads the identity of the link ifindex. It reads several tables, and not
+// atomically; an IdentityChanged follows each change. The error wraps
 // ErrNoInterface if there is no such link.
 //
 // A kernel before Linux 5.18 does not keep the tag. There Identity knows only the
@@ -72,9 +72,9 @@ func (h *Host) Identity(ifindex int) (Identity, error) {
 	}, nil
 }
 
-// Source returns the own address from which to ask addr: the IPv4 one with the longest
-// subnet that contains addr, else the first, or the IPv6 link-local one. It is the zero
-// Addr if there is none.
+// Source returns the source address for a probe of addr. For IPv4 it is the host's address with
+// the longest subnet that contains addr, or else the first one. For IPv6 it is the link-local
+// address. It is the zero Addr if there is none.
 func (i Identity) Source(addr netip.Addr) netip.Addr {
 	if addr.Is6() {
 		return i.LinkLocal
@@ -109,7 +109,7 @@ func (a address) own() bool { return !a.floating() && !a.prefix.Addr().IsLinkLoc
 
 // hardwareAddrs returns the MACs of the link l, its own first.
 func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
-	same := sharingFrames(links, l)
+	same := stackOf(links, l)
 	var rest []net.HardwareAddr
 	for _, o := range links {
 		addressed := slices.ContainsFunc(own, func(a address) bool { return a.index == o.index })
@@ -117,28 +117,27 @@ func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
 			rest = append(rest, o.mac, o.permanent)
 		}
 	}
-	rest = slices.DeleteFunc(rest, func(m net.HardwareAddr) bool { return !isStation(m) || bytes.Equal(m, l.mac) })
+	rest = slices.DeleteFunc(rest, func(m net.HardwareAddr) bool { return !isHostMAC(m) || bytes.Equal(m, l.mac) })
 	slices.SortFunc(rest, func(a, b net.HardwareAddr) int { return bytes.Compare(a, b) })
 	rest = slices.CompactFunc(rest, func(a, b net.HardwareAddr) bool { return bytes.Equal(a, b) })
-	if !isStation(l.mac) {
+	if !isHostMAC(l.mac) {
 		return rest
 	}
 	return slices.Insert(rest, 0, l.mac)
 }
 
-// isStation reports whether m names one Ethernet station: six bytes, and neither zero
-// nor a group address, nor a virtual router's address, which moves from host to host
-// (RFC 9568, section 7.3).
-func isStation(m net.HardwareAddr) bool {
+// isHostMAC reports whether m identifies one host. It must have six bytes, and be neither
+// zero, nor multicast, nor a VRRP MAC, which moves from host to host (RFC 9568, section 7.3).
+func isHostMAC(m net.HardwareAddr) bool {
 	const group = 1
 	return len(m) == 6 && !slices.Equal(m, make(net.HardwareAddr, 6)) && m[0]&group == 0 &&
 		!bytes.HasPrefix(m, []byte{0, 0, 0x5e, 0, 1}) && !bytes.HasPrefix(m, []byte{0, 0, 0x5e, 0, 2})
 }
 
-// sharingFrames returns the indexes of the links that share l's frames: l itself, the links
-// below it, and the members of all bonds among these. The ports of a bridge are none:
-// other stations are behind them.
-func sharingFrames(links []link, l link) map[int]bool {
+// stackOf returns the indexes of the links that carry l's frames: l itself, the links below
+// it, and the members of all bonds among these. It omits the ports of a bridge, which lead
+// to other stations.
+func stackOf(links []link, l link) map[int]bool {
 	byIndex := make(map[int]link, len(links))
 	for _, o := range links {
 		byIndex[o.index] = o
@@ -146,7 +145,7 @@ func sharingFrames(links []link, l link) map[int]bool {
 	in := make(map[int]bool)
 	for !in[l.index] {
 		in[l.index] = true
-		l = byIndex[l.lower] // a zero link if there is none, which ends this
+		l = byIndex[l.lower] // the zero link ends the loop
 	}
 	delete(in, 0)
 	for _, o := range links {
@@ -157,7 +156,7 @@ func sharingFrames(links []link, l link) map[int]bool {
 	return in
 }
 
-// linkLocal returns the IPv6 link-local address of a link that can be used.
+// linkLocal returns the lowest usable IPv6 link-local address of a link.
 func linkLocal(addresses []address, ifindex int) (lowest netip.Addr) {
 	for _, a := range addresses {
 		addr := a.prefix.Addr()

@@ -36,9 +36,9 @@ func (h *Host) Clear(addrs []netip.Addr) ([]netip.Prefix, error) {
 	return cleared, nil
 }
 
-// prepareBind removes the leftovers of p's address, which was found on this host, and returns the
-// flags to add it with. A leftover with the same interface and prefix stays, to be replaced; without
-// one the flags make the kernel refuse an address that is already there.
+// prepareBind removes the leftovers among found, the host's entries for p's address, and returns
+// the flags for adding p. It keeps a leftover with the same interface and prefix, which the request
+// then replaces. Otherwise the flags make the kernel refuse an existing address.
 func (h *Host) prepareBind(ifindex int, p netip.Prefix, found []address) (flags int, err error) {
 	for _, f := range found {
 		if f.tag != h.tag {

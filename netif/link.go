@@ -26,8 +26,8 @@ type link struct {
 	lower     int              // index of the link below a VLAN, a macvlan or the like; 0: none
 	master    int              // index of the bond, bridge or VRF that the link belongs to; 0: none
 	bonded    bool             // the master is a bond or a team
-	port      bool             // the master is a bridge, which takes every frame that arrives
-	partial   bool             // the message is not about the link's state
+	port      bool             // the master is a bridge, which receives all frames of the link
+	partial   bool             // the message does not describe the whole link
 }
 
 // up reports whether the link can carry frames. The kernel sets IFF_RUNNING if the
@@ -67,7 +67,7 @@ func (l link) netInterface() *net.Interface {
 // address of loopback belongs to no host. Own lists the links without their
 // counters, about 5 µs per link.
 func (h *Host) Own(mac net.HardwareAddr) (bool, error) {
-	if !isStation(mac) {
+	if !isHostMAC(mac) {
 		return false, nil
 	}
 	links, err := h.links()
@@ -110,27 +110,27 @@ func parseLink(m []byte) (link, error) {
 		// when a port leaves the bridge, although the link still exists.
 		partial: m[0] != unix.AF_UNSPEC,
 	}
-	var below linkBelow
+	var below lowerLink
 	err := eachAttr(m[unix.SizeofIfInfomsg:], func(typ uint16, value []byte) {
 		l.parseAttr(typ, value)
 		below.parseAttr(typ, value)
 	})
-	l.lower = below.inStack()
+	l.lower = below.sameWire()
 	return l, err
 }
 
 func (l *link) parseAttr(typ uint16, value []byte) {
 	switch typ {
 	case unix.IFLA_IFNAME:
-		l.name = text(value)
+		l.name = attrString(value)
 	case unix.IFLA_MTU:
-		l.mtu = int(number(value))
+		l.mtu = int(attrUint32(value))
 	case unix.IFLA_ADDRESS:
 		l.mac = value
 	case unix.IFLA_PERM_ADDRESS:
 		l.permanent = value
 	case unix.IFLA_MASTER:
-		l.master = int(number(value))
+		l.master = int(attrUint32(value))
 	case unix.IFLA_LINKINFO:
 		_, master := parseLinkInfo(value)
 		l.bonded = master == "bond" || master == "team"
@@ -141,17 +141,17 @@ func (l *link) parseAttr(typ uint16, value []byte) {
 	}
 }
 
-// linkBelow is the link that the kernel names as the one below another (IFLA_LINK).
-type linkBelow struct {
+// lowerLink holds the attributes that describe the parent of a link (IFLA_LINK).
+type lowerLink struct {
 	index     int
-	elsewhere bool   // it is in another namespace, and so is its index
+	elsewhere bool   // the index refers to another namespace
 	kind      string // of the link above
 }
 
-func (b *linkBelow) parseAttr(typ uint16, value []byte) {
+func (b *lowerLink) parseAttr(typ uint16, value []byte) {
 	switch typ {
 	case unix.IFLA_LINK:
-		b.index = int(number(value))
+		b.index = int(attrUint32(value))
 	case unix.IFLA_LINK_NETNSID:
 		b.elsewhere = true
 	case unix.IFLA_LINKINFO:
@@ -159,9 +159,9 @@ func (b *linkBelow) parseAttr(typ uint16, value []byte) {
 	}
 }
 
-// inStack returns the index if the two links share a wire, else 0. The other end of a
-// veth has the same attribute, and belongs to another station.
-func (b linkBelow) inStack() int {
+// sameWire returns the parent's index if both links are on one wire, and else 0. A veth
+// names its peer in the same attribute, but the peer is another station.
+func (b lowerLink) sameWire() int {
 	kinds := []string{"vlan", "macvlan", "macvtap", "ipvlan", "ipvtap", "macsec"}
 	if b.elsewhere || !slices.Contains(kinds, b.kind) {
 		return 0
@@ -169,20 +169,20 @@ func (b linkBelow) inStack() int {
 	return b.index
 }
 
-// parseLinkInfo returns the kind of a link, such as "vlan", and that of its master, such as "bond". A
-// part that it cannot read is empty: drivers fill in the rest.
+// parseLinkInfo returns the kind of a link, such as "vlan", and the kind of its master, such as "bond".
+// A kind that is missing or unreadable is empty.
 func parseLinkInfo(b []byte) (kind, master string) {
 	// A damaged attribute only hides the ones after it.
 	_ = eachAttr(b, func(typ uint16, value []byte) {
 		switch typ {
 		case unix.IFLA_INFO_KIND:
-			kind = text(value)
+			kind = attrString(value)
 		case unix.IFLA_INFO_SLAVE_KIND:
-			master = text(value)
+			master = attrString(value)
 		}
 	})
 	return kind, master
 }
 
-// text returns the value of an attribute with a C string.
-func text(value []byte) string { return string(bytes.TrimRight(value, "\x00")) }
+// attrString decodes an attribute that holds a C string.
+func attrString(value []byte) string { return string(bytes.TrimRight(value, "\x00")) }

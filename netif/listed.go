@@ -9,11 +9,11 @@ import (
 // Listed is an address of the host.
 type Listed struct {
 	Addr netip.Addr
-	// Floating: a Host has bound it. A kernel before Linux 5.18 does not say so.
+	// Floating is set if a Host has bound the address. Linux before 5.18 does not record that.
 	Floating bool
-	// Permanent: it has no lifetime, so no Host has bound it.
+	// Permanent is set if the address has no lifetime, so no Host has bound it.
 	Permanent bool
-	// Active: its interface is set up, and is not the loopback interface.
+	// Active is set if the interface is up, and is not the loopback interface.
 	Active bool
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Place is where an address belongs. The zero Place is none.
+// Place is the interface of an address. The zero value means that it has none.
 type Place struct {
 	Interface *net.Interface
 	Subnet    netip.Prefix // by which the interface was found; zero if it was named
@@ -16,9 +16,9 @@ type Place struct {
 // Locate is [Interfaces.Find] for a program that follows an address's interface while the host changes. last is
 // the latest result without an error, or the zero Place.
 //
-// A name means the interface that has it now. Without one, the address follows its subnet to another interface,
-// such as a new bridge. It stays where it was while no single interface has the subnet, as during a reconfiguration,
-// and never falls back to another interface's wider subnet, which may be another segment.
+// With a name, the result is the interface that has the name now. Without one, the address follows its subnet to
+// another interface, such as a new bridge. While no single interface has the subnet, as during a reconfiguration, the
+// address stays where it was. It never falls back to another interface's wider subnet, which may be another segment.
 //
 // The error wraps ErrNoInterface or ErrAmbiguous. Its text names only the cause, so it is the same for all
 // addresses of an interface, whatever else changes on the host.
@@ -27,15 +27,15 @@ func (i *Interfaces) Locate(addr netip.Addr, name string, last Place) (Place, er
 	if name != "" {
 		return i.locateByName(name, was)
 	}
-	fits := i.longestSubnets(addr)
-	wider := len(fits) > 0 && fits[0].Bits() < last.Subnet.Bits()
+	found := i.longestSubnets(addr)
+	wider := len(found) > 0 && found[0].Bits() < last.Subnet.Bits()
 	switch {
-	case len(fits) == 1 && (!wider || fits[0].link == was):
-		return Place{fits[0].link.netInterface(), fits[0].Prefix}, nil
+	case len(found) == 1 && (!wider || found[0].link == was):
+		return Place{found[0].link.netInterface(), found[0].Prefix}, nil
 	case was != nil && !was.port:
 		return Place{was.netInterface(), last.Subnet}, nil
-	case len(fits) > 1 && !wider:
-		return Place{}, ambiguous("the address", fits)
+	case len(found) > 1 && !wider:
+		return Place{}, ambiguous("the address", found)
 	case was != nil:
 		return Place{}, i.portError(*was, "give the bridge its address")
 	case last.Subnet.IsValid():
@@ -44,7 +44,7 @@ func (i *Interfaces) Locate(addr netip.Addr, name string, last Place) (Place, er
 	return Place{}, fmt.Errorf("%w: none has a subnet that contains the address", ErrNoInterface)
 }
 
-// locateByName returns the interface with a name. was is the one that had it, or nil.
+// locateByName returns the interface with a name. was is the link that had the name before, or nil.
 func (i *Interfaces) locateByName(name string, was *link) (Place, error) {
 	switch l := i.link(func(l link) bool { return l.name == name }); {
 	case l != nil && l.port:

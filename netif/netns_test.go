@@ -132,7 +132,7 @@ func addrList(t testing.TB, name string) []netlink.Addr {
 	t.Helper()
 	for tries := 1; ; tries++ {
 		addrs, err := netlink.AddrList(linkNamed(t, name), unix.AF_UNSPEC)
-		if errors.Is(err, netlink.ErrDumpInterrupted) && tries < dumpTries {
+		if errors.Is(err, netlink.ErrDumpInterrupted) && tries < dumpAttempts {
 			continue
 		}
 		require.NoError(t, err)

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// gatherTime is how long the first refresh waits for others. The timers of many
-// addresses fire at the same moment.
-const gatherTime = time.Millisecond
+// batchWindow is how long the first refresh of a batch waits for others. The timers of
+// many addresses fire at the same moment.
+const batchWindow = time.Millisecond
 
 // refresh is one call of [Address.Refresh] or [Address.Extend].
 type refresh struct {
@@ -21,7 +21,7 @@ type refresh struct {
 
 	removalsEnded uint64 // of the subnet, before the request
 
-	// The results, which belong to the goroutine that writes until the batch is done.
+	// The results. Read them only after the batch has run.
 	missing bool
 	err     error
 }
@@ -32,7 +32,7 @@ type refresh struct {
 // of range, and nothing has changed; ErrUnbound after Unbind; ErrNoInterface if the
 // interface is gone.
 //
-// Refresh waits a millisecond for others to go with it.
+// Refresh waits a millisecond so that concurrent calls share one write.
 //
 // Refresh does not check whose address it extends. If another program has bound the
 // same address without a lifetime, Refresh gives it our tag and a lifetime. Watch
@@ -43,7 +43,7 @@ func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
 
 // Extend is Refresh for an address that must not be added: if it is missing, Extend
 // reports false and changes nothing. The kernel has no request that only extends, so
-// Extend looks first; an address that is removed in the moment between is added.
+// Extend dumps first. It does add an address that is removed between the dump and the write.
 func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
 	missing, err := a.renew(lifetime, &a.host.extensions, extendAll)
 	return !missing && err == nil, err
@@ -51,7 +51,7 @@ func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
 
 // renew sets the lifetime in a batch of b. A batch locks mu of all its addresses. That cannot deadlock, because
 // refreshing keeps an address in one batch at a time, and every other caller locks only one mu.
-func (a *Address) renew(lifetime time.Duration, b *batches[*refresh], carryOut func([]*refresh)) (missing bool, err error) {
+func (a *Address) renew(lifetime time.Duration, b *batcher[*refresh], run func([]*refresh)) (missing bool, err error) {
 	seconds, err := inSeconds(lifetime)
 	if err != nil {
 		return false, fmt.Errorf("refresh %s: %w", a.prefix, err)
@@ -59,12 +59,12 @@ func (a *Address) renew(lifetime time.Duration, b *batches[*refresh], carryOut f
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
 	r := &refresh{address: a, seconds: seconds}
-	b.do(r, func() { time.Sleep(gatherTime) }, carryOut)
+	b.do(r, func() { time.Sleep(batchWindow) }, run)
 	return r.missing, r.err
 }
 
-// refreshAll refreshes different addresses of one Host with one write. No other request for them
-// is under way meanwhile.
+// refreshAll refreshes distinct addresses of one Host with one write. It locks them, so no other
+// request for them runs meanwhile.
 func refreshAll(all []*refresh) {
 	requests, written := make([]request, 0, 2*len(all)), make([]*refresh, 0, len(all))
 	for _, r := range all {
@@ -96,8 +96,8 @@ func refreshAll(all []*refresh) {
 	}
 }
 
-// extendAll is refreshAll for addresses that must not be added. They share one dump: the kernel cannot be asked
-// for one address, and a dump for each of thousands would take longer than their lifetime.
+// extendAll is refreshAll for addresses that must not be added. They share one dump: the kernel cannot look up
+// a single address, and a dump for each of thousands would take longer than their lifetime.
 func extendAll(all []*refresh) {
 	for _, r := range all {
 		r.address.mu.Lock()

@@ -13,7 +13,7 @@ type removals struct{ begun, ended atomic.Uint64 }
 // subnetRemovals are the removals of each subnet and interface. It is safe for concurrent use.
 type subnetRemovals struct{ all sync.Map }
 
-// of returns the removals that may take an address with them.
+// of returns the counters of the removals that may remove p as a side effect.
 func (s *subnetRemovals) of(index int, p netip.Prefix) *removals {
 	if !p.Addr().Is4() || p.IsSingleIP() {
 		return new(removals)
@@ -22,8 +22,8 @@ func (s *subnetRemovals) of(index int, p netip.Prefix) *removals {
 	return r.(*removals)
 }
 
-// RemovedByUs reports whether the address may have been missing at the last Refresh because this Host had removed
-// another address of its subnet, and not because of another program.
+// RemovedByUs reports whether this Host may itself have caused the address to be missing at the last Refresh,
+// by removing another address of the same subnet.
 func (a *Address) RemovedByUs() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 // (linux/if_addr.h, IFAPROT_*), keepalived 18.
 type Tag uint8
 
-// The tags tell whose address it is: each program takes only its own for leftovers.
+// A tag names the program that bound an address. Each program treats only its own as leftovers.
 const (
 	AgentTag    Tag = 118 // 'v'
 	AnnounceTag Tag = 119
@@ -23,8 +23,8 @@ const (
 	ifaProto = 11
 )
 
-// request is a netlink message that changes an address. Its body is never changed, so that the
-// refreshes of every second can use the same one.
+// request is a netlink message that changes an address. Its body is never changed, so each
+// refresh can reuse it.
 type request struct {
 	kind  uint16 // RTM_NEWADDR or RTM_DELADDR
 	flags int    // NLM_F_CREATE and the like

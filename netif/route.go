@@ -81,11 +81,11 @@ func parseRoute(m []byte) (route, error) {
 	err := eachAttr(m[unix.SizeofRtMsg:], func(typ uint16, value []byte) {
 		switch typ {
 		case unix.RTA_TABLE:
-			r.table = number(value)
+			r.table = attrUint32(value)
 		case unix.RTA_PRIORITY:
-			r.metric = number(value)
+			r.metric = attrUint32(value)
 		case unix.RTA_OIF:
-			single.index = int(number(value))
+			single.index = int(attrUint32(value))
 		case unix.RTA_GATEWAY:
 			single.gateway, _ = netip.AddrFromSlice(value)
 		case unix.RTA_MULTIPATH:
@@ -112,7 +112,7 @@ func parseHops(b []byte) ([]hop, error) {
 		if size < unix.SizeofRtNexthop || size > len(b) {
 			return nil, fmt.Errorf("a next hop of %d bytes does not fit in the remaining %d", size, len(b))
 		}
-		one := hop{index: int(number(b[4:8]))}
+		one := hop{index: int(attrUint32(b[4:8]))}
 		err := eachAttr(b[unix.SizeofRtNexthop:size], func(typ uint16, value []byte) {
 			if typ == unix.RTA_GATEWAY {
 				one.gateway, _ = netip.AddrFromSlice(value)

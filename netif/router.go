@@ -7,8 +7,8 @@ import (
 )
 
 // Router reports whether this host forwards IPv6 packets that it receives on the interface
-// name, in the network namespace of the calling thread (ip-sysctl, forwarding). If that
-// cannot be read, such as for want of a descriptor, the last answer counts; at first it does not.
+// name, in the network namespace of the calling thread (ip-sysctl, forwarding). If the sysctl
+// cannot be read, such as for lack of descriptors, it repeats its last result, or returns false.
 func (h *Host) Router(name string) bool {
 	value, err := os.ReadFile(filepath.Join("/proc/sys/net/ipv6/conf", name, "forwarding"))
 	if err != nil {

@@ -18,7 +18,7 @@ func TestTheWatchIsStuck(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- h.Watch(ctx, events) }()
-	require.Eventually(t, func() bool { return len(h.Loops.Stuck()) == 1 }, watchTurn+eventTimeout, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return len(h.Loops.Stuck()) == 1 }, watchdogPeriod+eventTimeout, 100*time.Millisecond)
 	go func() {
 		for range events {
 		}

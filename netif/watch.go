@@ -16,9 +16,9 @@ import (
 // readBuffer, in bytes, is larger than any message the kernel sends to subscribers.
 const readBuffer = 64 << 10
 
-// watchTurn is how long it may take to report what has happened. The receiver of the events
-// is the only one that could block for longer than some milliseconds.
-const watchTurn = 10 * time.Second
+// watchdogPeriod limits the time for handling one datagram. Only a blocked receiver of the
+// events can make that take more than some milliseconds.
+const watchdogPeriod = 10 * time.Second
 
 // errLost means that events were lost or could not be read.
 var errLost = errors.New("events were lost")
@@ -53,7 +53,7 @@ type watcher struct {
 }
 
 func (w *watcher) run(ctx context.Context) error {
-	w.loop.Turn(watchTurn)
+	w.loop.Turn(watchdogPeriod)
 	if err := w.reportLinks(ctx); err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (w *watcher) receive(ctx context.Context, buf []byte) error {
 	w.loop.Wait()
 	// With MSG_TRUNC n is the full length, even of a datagram larger than buf.
 	n, from, err := w.host.events.Recvfrom(ctx, buf, unix.MSG_TRUNC)
-	w.loop.Turn(watchTurn)
+	w.loop.Turn(watchdogPeriod)
 	switch {
 	case errors.Is(err, unix.ENOBUFS):
 		return fmt.Errorf("%w: %w", errLost, err)
@@ -204,7 +204,7 @@ func (w *watcher) send(ctx context.Context, e Event) error {
 	}
 }
 
-// resync reports the present state after events were lost.
+// resync reports the current state after events were lost.
 func (w *watcher) resync(ctx context.Context, buf []byte) error {
 	// Queued events are older than the links that are about to be read, and would undo their changes.
 	if err := drain(w.host.events, buf); err != nil {

@@ -22,34 +22,34 @@ import (
 type State struct {
 	Fit bool
 
-	// Known: the check has run as often as it takes to become fit. Until then it is not fit,
-	// and that says nothing of the service.
+	// Known is set once the check has run rise times. Until then Fit is false, whatever the
+	// state of the service.
 	Known bool
 
-	// Flapping: it has changed too often, and is not fit until it has been calm.
+	// Flapping is set if the result has changed too often. Fit is false until it settles.
 	Flapping bool
 
-	// Reason is why it is not fit, in one line; empty if it is.
+	// Reason says in one line why the service is not fit. It is empty if the service is fit.
 	Reason string
 }
 
-// Same reports whether two states differ in their reasons at most.
+// Same reports whether two states are equal, apart from their reasons.
 func (s State) Same(o State) bool {
 	s.Reason, o.Reason = "", ""
 	return s == o
 }
 
-// reasonPause is how often another reason is reported while nothing else changes: each
-// report becomes a write to Consul, and a program may print the time.
-const reasonPause = 10 * time.Second
+// reasonInterval is the minimum time between reports that change only the reason. Each
+// report causes a write to Consul, and a program's output may differ in every run.
+const reasonInterval = 10 * time.Second
 
 // errTimeout means that a run took too long.
 var errTimeout = errors.New("timed out")
 
-// Check runs a check once per interval until ctx ends. It calls report at once, with a check
-// that is not fit, and after every change. report must not block.
+// Check runs a check once per interval until ctx ends. It calls report with an unfit state at
+// the start, and then after every change. report must not block.
 func Check(ctx context.Context, c config.Check, s Services, report func(State)) {
-	run, t := tryOf(c, s), &tally{rise: c.Rise, fall: c.Fall}
+	run, t := newChecker(c, s), &tally{rise: c.Rise, fall: c.Fall}
 	last, reported := State{Reason: "it has not run yet"}, time.Now()
 	report(last)
 	reason := last.Reason // the latest, which may not be reported yet
@@ -65,14 +65,14 @@ func Check(ctx context.Context, c config.Check, s Services, report func(State)) 
 		err := runOnce(ctx, c, run)
 		switch {
 		case ctx.Err() != nil:
-			return // it was broken off
+			return // the run was canceled
 		case errors.Is(err, errNoResult):
 			continue
 		}
 		t.add(err == nil, time.Now())
 		now := stateOf(t, err, reason)
 		reason = now.Reason
-		if now == last || now.Same(last) && time.Since(reported) < reasonPause {
+		if now == last || now.Same(last) && time.Since(reported) < reasonInterval {
 			continue
 		}
 		last, reported = now, time.Now()
@@ -81,7 +81,7 @@ func Check(ctx context.Context, c config.Check, s Services, report func(State)) 
 }
 
 // runOnce runs a check with its timeout.
-func runOnce(ctx context.Context, c config.Check, run try) error {
+func runOnce(ctx context.Context, c config.Check, run checker) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("%w after %s", errTimeout, c.Timeout))
 	defer cancel()
 	err := run(ctx)
@@ -95,26 +95,26 @@ func runOnce(ctx context.Context, c config.Check, run try) error {
 	return err
 }
 
-// stateOf is the state after a run. A check that is not fit keeps its reason while runs
-// succeed.
+// stateOf returns the state after a run. An unfit check keeps its previous reason until enough
+// runs have succeeded.
 func stateOf(t *tally, err error, reason string) State {
 	s := State{Fit: t.fit && !t.flapping, Known: t.known(), Flapping: t.flapping, Reason: reason}
 	switch {
 	case s.Fit:
 		s.Reason = ""
 	case t.flapping:
-		s.Reason = fmt.Sprintf("it has changed more than %d times within %s", mostChanges, calmTime)
+		s.Reason = fmt.Sprintf("it has changed more than %d times within %s", flapThreshold, flapWindow)
 	case err != nil:
 		s.Reason = reasonOf(err)
 	}
 	return s
 }
 
-// longestReason is how much of a reason is told, in bytes. A service may answer with megabytes, and Consul
-// takes no member key that is so long.
-const longestReason = 300
+// maxReason limits the bytes of a reason. A service may answer with megabytes, which would
+// exceed Consul's limit for the member key.
+const maxReason = 300
 
 func reasonOf(err error) string {
 	text := err.Error()
-	return strings.TrimSpace(printable.Line(text[:min(len(text), longestReason)]))
+	return strings.TrimSpace(printable.Line(text[:min(len(text), maxReason)]))
 }

@@ -152,7 +152,7 @@ func TestCheckWithoutAnAgent(t *testing.T) {
 		require.Empty(t, states())
 		f.leave(false)
 		f.set(errors.New("no disk"), false)
-		time.Sleep(recheckTime)
+		time.Sleep(restartGrace)
 		require.Empty(t, states(), "the agent may not have checked it yet")
 		time.Sleep(3 * time.Second)
 		require.Equal(t, []State{{Known: true, Reason: "no disk"}}, states())
@@ -176,7 +176,7 @@ func TestCheckReasonsAreShort(t *testing.T) {
 		f.set(errors.New("no\ndisk "+strings.Repeat("x", 1<<20)), false)
 		time.Sleep(3 * time.Second)
 		all := states()
-		require.Equal(t, State{Known: true, Reason: "no disk " + strings.Repeat("x", longestReason-8)}, all[len(all)-1])
+		require.Equal(t, State{Known: true, Reason: "no disk " + strings.Repeat("x", maxReason-8)}, all[len(all)-1])
 	})
 }
 

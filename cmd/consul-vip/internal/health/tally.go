@@ -3,21 +3,21 @@ package health
 import "time"
 
 const (
-	// mostChanges within calmTime are what a check may change. One that changes more often
-	// flaps: it is not fit until it has not changed for calmTime.
-	mostChanges = 6
-	calmTime    = time.Minute
+	// A check that changes more than flapThreshold times within flapWindow is flapping. It is
+	// unfit until it has not changed for flapWindow.
+	flapThreshold = 6
+	flapWindow    = time.Minute
 )
 
-// tally makes fitness of the results of runs. The zero value with rise and fall is ready to
-// use, and not fit.
+// tally applies the thresholds and flap detection to the results of runs. Set rise and fall
+// before use. It begins unfit.
 type tally struct {
-	rise, fall int // runs in a row that make it fit, and not fit
+	rise, fall int // consecutive successes to become fit, and failures to become unfit
 
 	fit      bool
-	row      int         // of runs whose result differs from fit
-	runs     int         // since the beginning; counted no further than rise
-	changes  []time.Time // of fit, within the last calmTime
+	streak   int         // consecutive runs whose result differs from fit
+	runs     int         // in total, capped at rise
+	changes  []time.Time // of fit, within the last flapWindow
 	flapping bool
 }
 
@@ -25,28 +25,28 @@ type tally struct {
 func (t *tally) add(ok bool, now time.Time) {
 	t.runs = min(t.runs+1, t.rise)
 	if ok == t.fit {
-		t.row = 0
+		t.streak = 0
 	} else {
-		t.row++
+		t.streak++
 	}
 	threshold := t.rise
 	if t.fit {
 		threshold = t.fall
 	}
-	for len(t.changes) > 0 && now.Sub(t.changes[0]) >= calmTime {
+	for len(t.changes) > 0 && now.Sub(t.changes[0]) >= flapWindow {
 		t.changes = t.changes[1:]
 	}
-	if t.row >= threshold {
-		t.fit, t.row = ok, 0
+	if t.streak >= threshold {
+		t.fit, t.streak = ok, 0
 		t.changes = append(t.changes, now)
 	}
 	switch {
-	case len(t.changes) > mostChanges:
+	case len(t.changes) > flapThreshold:
 		t.flapping = true
 	case len(t.changes) == 0:
 		t.flapping = false
 	}
 }
 
-// known reports whether it has run as often as it takes to become fit.
+// known reports whether the check has run often enough to become fit.
 func (t *tally) known() bool { return t.runs >= t.rise }

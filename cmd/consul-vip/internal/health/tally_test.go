@@ -35,7 +35,7 @@ func TestFlapping(t *testing.T) {
 		now = now.Add(after)
 		tally.add(ok, now)
 	}
-	for i := range mostChanges {
+	for i := range flapThreshold {
 		run(i%2 == 0, time.Second)
 		require.False(t, tally.flapping)
 	}

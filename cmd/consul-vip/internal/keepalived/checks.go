@@ -19,7 +19,7 @@ type check struct {
 	comment
 }
 
-// check returns the check for a track. All tracks of one thing share it.
+// check returns the check for a track. Tracks of the same script, process or interface share one.
 func (c *converter) check(t track) (*check, error) {
 	if k := c.checks[t.blockID]; k != nil {
 		return k, nil
@@ -68,14 +68,14 @@ func (k *check) read(block *directive) error {
 	return nil
 }
 
-// margin separates a timeout from an equal interval, which consul-vip does not accept.
-const margin = 10 * time.Millisecond
+// timeoutMargin keeps a timeout below the interval, as consul-vip requires.
+const timeoutMargin = 10 * time.Millisecond
 
 // schedule returns the interval and the timeout of a check. It keeps a timeout that is set, since
 // a shorter one would fail a slow script for ever. In keepalived the default is the interval.
 func schedule(interval, timeout time.Duration) (_, _ time.Duration) {
-	timeout = min(cmp.Or(timeout, interval-margin), longest-margin)
-	return max(interval, timeout+margin), timeout
+	timeout = min(cmp.Or(timeout, interval-timeoutMargin), maxDuration-timeoutMargin)
+	return max(interval, timeout+timeoutMargin), timeout
 }
 
 // setting reads a directive of a vrrp_script or a vrrp_track_process.
@@ -120,8 +120,8 @@ func (k *check) runs(d *directive) (int, error) {
 	return min(max(n, 1), most), err
 }
 
-// connects matches a script that only opens a TCP connection to this host, by a feature of bash.
-var connects = regexp.MustCompile(`^<\s*/dev/tcp/(localhost|127\.0\.0\.1)/([1-9][0-9]{0,4})$`)
+// devTCP matches a script that only opens a TCP connection to this host through bash's /dev/tcp.
+var devTCP = regexp.MustCompile(`^<\s*/dev/tcp/(localhost|127\.0\.0\.1)/([1-9][0-9]{0,4})$`)
 
 // script reads the program of a vrrp_script. Of several, the last one counts.
 func (k *check) script(d *directive) error {
@@ -133,7 +133,7 @@ func (k *check) script(d *directive) error {
 		k.warn(d, "keepalived ignores arguments outside the script's quotes, so they are left out")
 	}
 	k.Command, k.TCP = nil, ""
-	if match := connects.FindStringSubmatch(s.text); match != nil {
+	if match := devTCP.FindStringSubmatch(s.text); match != nil {
 		if _, err := strconv.ParseUint(match[2], 10, 16); err == nil {
 			k.TCP = net.JoinHostPort(match[1], match[2])
 			return nil
@@ -165,8 +165,8 @@ const commLength = 15
 // pgrep returns a command that succeeds while a process with this name or command line runs.
 func pgrep(args []string) []string {
 	if len(args) > 1 {
-		return exactly([]string{"pgrep", "-fx", regexp.QuoteMeta(strings.Join(args, " "))})
+		return verbatim([]string{"pgrep", "-fx", regexp.QuoteMeta(strings.Join(args, " "))})
 	}
 	name := path.Base(args[0])
-	return exactly([]string{"pgrep", "-x", regexp.QuoteMeta(name[:min(len(name), commLength)])})
+	return verbatim([]string{"pgrep", "-x", regexp.QuoteMeta(name[:min(len(name), commLength)])})
 }

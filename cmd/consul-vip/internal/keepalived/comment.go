@@ -28,19 +28,19 @@ type comment struct {
 	notes []note
 }
 
-// note explains what has become of a line.
+// note explains how a line was converted.
 type note struct {
 	at      position
 	text    string
 	warning bool
 }
 
-// remark notes a line that needs no action.
+// remark adds a note that needs no action.
 func (c *comment) remark(d *directive, format string, args ...any) {
 	c.notes = append(c.notes, note{at: d.at, text: d.label() + ": " + fmt.Sprintf(format, args...) + "."})
 }
 
-// warn notes a line that has another effect than under keepalived.
+// warn adds a warning for a line whose effect differs from that under keepalived.
 func (c *comment) warn(d *directive, format string, args ...any) {
 	c.remark(d, format, args...)
 	c.notes[len(c.notes)-1].warning = true

@@ -112,7 +112,7 @@ func (c *converter) noAddress() error {
 	if len(c.instances) > 0 {
 		first := c.instances[0]
 		if len(first.addresses) == 0 {
-			return errors.New(text + "; " + withoutAddress)
+			return errors.New(text + "; " + scriptsOnlyAdvice)
 		}
 		notes = first.notes[len(first.notes)-1:] // why its last address is left out
 	}

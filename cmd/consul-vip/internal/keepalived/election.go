@@ -17,7 +17,7 @@ type election struct {
 }
 
 // effective returns the settings as keepalived applies them. It derives the state and the priority
-// from each other, and clears what contradicts them.
+// from each other, and clears the settings that contradict them.
 func (e election) effective() election {
 	switch {
 	case e.priority != 0:

@@ -96,7 +96,7 @@ func (c *converter) unit(u *unit) (err error) {
 	at := slices.IndexFunc(u.members, func(i *instance) bool { return len(i.vips) > 0 })
 	if at < 0 {
 		for _, i := range u.members {
-			c.out.top.warn(i.directive, "it is left out, because it has no address that consul-vip can serve; %s", withoutAddress)
+			c.out.top.warn(i.directive, "it is left out, because it has no address that consul-vip can serve; %s", scriptsOnlyAdvice)
 			c.out.top.notes = append(c.out.top.notes, i.notes...)
 		}
 		return nil

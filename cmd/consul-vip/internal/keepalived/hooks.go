@@ -19,7 +19,7 @@ type hook struct {
 	unit    *unit // whose events count
 }
 
-// hookTimeout is the longest that a hook can have. keepalived sets its scripts no limit.
+// hookTimeout is the maximum timeout of a hook. keepalived's scripts have none.
 const hookTimeout = 5 * time.Minute
 
 // notifyKeywords name the scripts that keepalived runs when a state changes.
@@ -45,8 +45,8 @@ var (
 	onFailure = []config.HookEvent{config.HookLost, config.HookConflict}
 )
 
-// events returns the events for the script of each state. If a file has no script for either a
-// release or a failure, the script for the other handles both.
+// events maps each notify keyword to its hook events. If the script for a release or the script for
+// a failure is missing, the other one handles both.
 func (n notifiers) events() map[string][]config.HookEvent {
 	first := func(keywords ...string) string {
 		at := slices.IndexFunc(keywords, func(k string) bool { return n[k] != nil })
@@ -94,7 +94,7 @@ func (c *converter) hooks(u *unit) error {
 	return nil
 }
 
-// hooks converts one notify directive. The names of the hooks lack that of the subject.
+// hooks converts one notify directive. The caller prefixes the hooks' names with the subject's.
 func (s subject) hooks(d *directive) ([]hook, error) {
 	program, err := parseScript(d)
 	if err != nil {
@@ -103,7 +103,7 @@ func (s subject) hooks(d *directive) ([]hook, error) {
 	notes := comment{title: fmt.Sprintf("%s of %s, %s", d.keyword(), s.name, d.at)}
 	program.review(&notes, d)
 	if program.trailing {
-		notes.warn(d, "the word after the script names a user, but %s", agentsUser)
+		notes.warn(d, "the word after the script names a user, but %s", runsAsAgent)
 	}
 	if d.keyword() != "notify_master" {
 		notes.warn(d, "a hook runs only where the addresses arrive or leave, never on a standby. A stop or a failed check counts as released, that is BACKUP")

@@ -75,7 +75,7 @@ func (e *expander) load(f *file, p string) (string, error) {
 }
 
 // match returns the absolute paths that a pattern names, as glob(3) with GLOB_BRACE does. It also
-// reports whether everything exists that the pattern names without a wildcard.
+// reports whether all elements before the first wildcard exist.
 func (e *expander) match(dir, pattern string) (paths []string, complete bool, err error) {
 	if err := e.names.spend(1); err != nil {
 		return nil, false, err
@@ -147,7 +147,7 @@ func (e *expander) children(dir, element string) (paths []string, err error) {
 
 func hasWildcard(element string) bool { return strings.ContainsAny(element, `*?[\`) }
 
-// denied returns an error if a path may hide files that keepalived, which runs as root, reads.
+// denied returns an error if permission was denied: keepalived runs as root, and would read the path.
 func denied(p string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("include %s: %w", p, fs.ErrPermission)

@@ -21,8 +21,8 @@ type instance struct {
 	sync      *syncGroup // or nil
 }
 
-// withoutAddress is the advice for an instance that only runs scripts.
-const withoutAddress = "to run scripts on one host at a time, write a vip block with bind = false, and hooks (docs/hooks.md)"
+// scriptsOnlyAdvice is the advice for an instance that only runs scripts.
+const scriptsOnlyAdvice = "to run scripts on one host at a time, write a vip block with bind = false, and hooks (docs/hooks.md)"
 
 // instance reads a vrrp_instance.
 func (c *converter) instance(block *directive) error {
@@ -92,7 +92,7 @@ func (i *instance) resolve(strict bool) {
 	i.explainPreemption("preempt_delay", written.delay > 0, i.delay > 0)
 }
 
-// explainPreemption notes what becomes of nopreempt or preempt_delay.
+// explainPreemption notes the conversion of nopreempt or preempt_delay.
 func (i *instance) explainPreemption(keyword string, written, applies bool) {
 	switch d := i.settings[keyword]; {
 	case !written:

@@ -80,7 +80,7 @@ func (e *expander) define(value *strings.Builder, line string) {
 	}
 }
 
-// line processes a line without a comment, which results from depth expansions.
+// line processes a line whose comment is removed. depth counts the expansions that produced it.
 func (e *expander) line(f *file, at position, text string, depth int) error {
 	switch {
 	case len(text) > maxLine:
@@ -195,7 +195,7 @@ func (e *expander) value(f *file, name string) (string, bool) {
 }
 
 // withoutComment removes the comment, which begins with # or ! outside double quotes, and the
-// blanks around the rest. A backslash escapes both characters. One that ends the comment is kept.
+// blanks around the rest. A backslash escapes both characters. A backslash at the comment's end is kept.
 func withoutComment(text string) string {
 	var line strings.Builder
 	quoted := false

@@ -71,7 +71,7 @@ func (w *writer) check(k *check) {
 	w.close()
 }
 
-// hook writes a hook block. That of a single address names it only if there are others.
+// hook writes a hook block. The hook of a single address gets a vips key only if there are other units.
 func (w *writer) hook(h hook, others bool) {
 	if w.full() {
 		return

@@ -25,11 +25,11 @@ func (d *directive) argument() string {
 	return d.words[1]
 }
 
-// labelled matches the part of a first word that a message may show.
-var labelled = regexp.MustCompile(`^[^=]{0,64}`)
+// labelPattern matches the part of a first word that a message may show.
+var labelPattern = regexp.MustCompile(`^[^=]{0,64}`)
 
 // label names the directive in a message. It omits all values, because one may be a password.
-func (d *directive) label() string { return labelled.FindString(d.keyword()) }
+func (d *directive) label() string { return labelPattern.FindString(d.keyword()) }
 
 // parser builds the tree of directives.
 type parser struct {

@@ -8,7 +8,7 @@ import (
 // Reasons that apply in several places.
 const (
 	onlyFirst       = "keepalived uses only the first one, so this one is left out"
-	agentsUser      = "programs run as the agent's user"
+	runsAsAgent     = "programs run as the agent's user"
 	hiddenProcesses = "the packaged systemd unit hides other users' processes. Use an http or tcp check, or copy " +
 		"/usr/share/doc/consul-vip/examples/see-processes.conf to /etc/systemd/system/consul-vip.service.d/"
 )
@@ -19,7 +19,7 @@ var restrictions = []struct {
 	reason   string
 }{
 	{programs("killall|pidof|pgrep|pkill|ps"), hiddenProcesses},
-	{programs("sudo|su|systemctl (?:start|stop|restart|reload)"), "it needs root, but " + agentsUser + " (docs/systemd.md)"},
+	{programs("sudo|su|systemctl (?:start|stop|restart|reload)"), "it needs root, but " + runsAsAgent + " (docs/systemd.md)"},
 }
 
 // programs matches a script that calls one of the programs, which are separated by |.
@@ -33,7 +33,7 @@ type omission struct {
 	reason   string
 }
 
-// differences lists the keywords whose effect the result lacks.
+// differences lists the keywords whose effect is lost in the conversion.
 var differences = newReasons([]omission{
 	{"use_vmac use_vmac_addr vmac_xmit_base use_ipvlan", "an address uses the host's interface and its MAC"},
 	{"dont_track_primary", "the agent always watches the link of an address"},
@@ -50,7 +50,7 @@ var differences = newReasons([]omission{
 	{"virtual_routes virtual_rules", "only addresses move. Configure this on all hosts, or let hooks add and remove it"},
 	{"static_ipaddress static_routes static_rules track_group promote_secondaries", "move it to the host's network configuration"},
 	{"virtual_server virtual_server_group lvs_sync_daemon*", "consul-vip does not balance load. keepalived can go on doing that without the vrrp blocks"},
-	{"user script_user", agentsUser},
+	{"user script_user", runsAsAgent},
 	{"startup_script shutdown_script", "the agent's supervisor must run it"},
 	{"vrrp_startup_delay vrrp_delay_after_boot", "the agent starts without a delay"},
 	{"net_namespace vrf", "the agent's supervisor must select the network namespace or the VRF"},

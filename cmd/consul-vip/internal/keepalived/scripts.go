@@ -38,22 +38,22 @@ var (
 	shellOperator = regexp.MustCompile(`^(?:\|\|?|&&?|;|[12&]?[<>].*)$`)
 )
 
-// needsShell reports whether the text is no program with arguments. keepalived gives a shell to
-// one that begins with "</", and up to version 1.2 gave one to all.
+// needsShell reports whether the text is shell syntax instead of a program with arguments. keepalived
+// uses a shell for a script that begins with "</"; up to version 1.2 it used one for all.
 func (s script) needsShell() bool { return shellCommand.MatchString(s.args[0]) }
 
 // command returns the command line with the arguments that keepalived adds.
 func (s script) command(more ...string) []string {
 	switch {
 	case s.needsShell() && len(more) > 0:
-		return exactly(append([]string{"bash", "-c", s.text + ` "$@"`, "bash"}, more...))
+		return verbatim(append([]string{"bash", "-c", s.text + ` "$@"`, "bash"}, more...))
 	case s.needsShell():
-		return exactly([]string{"bash", "-c", s.text})
+		return verbatim([]string{"bash", "-c", s.text})
 	}
-	return exactly(slices.Concat(s.args, more))
+	return verbatim(slices.Concat(s.args, more))
 }
 
-// review warns of what may keep a script from running as it does under keepalived.
+// review warns of anything that may keep a script from running as it does under keepalived.
 func (s script) review(notes *comment, d *directive) {
 	switch program := s.args[0]; {
 	case s.needsShell():
@@ -63,7 +63,7 @@ func (s script) review(notes *comment, d *directive) {
 	case strings.Contains(program, "/") && !path.IsAbs(program):
 		notes.warn(d, "the path is relative to the agent's working directory, so make it absolute")
 	}
-	if slices.ContainsFunc(s.args, changesInHCL) {
+	if slices.ContainsFunc(s.args, alteredByHCL) {
 		notes.warn(d, "sh starts the program, because an HCL string cannot hold the exact bytes of an argument")
 	}
 	for _, r := range restrictions {
@@ -73,15 +73,15 @@ func (s script) review(notes *comment, d *directive) {
 	}
 }
 
-// changesInHCL reports whether HCL, whose strings are UTF-8 in normal form C, would alter a text.
-func changesInHCL(text string) bool {
+// alteredByHCL reports whether HCL, whose strings are UTF-8 in normal form C, would alter a text.
+func alteredByHCL(text string) bool {
 	return !utf8.ValidString(text) || cty.NormalizeString(text) != text
 }
 
-// exactly returns a command that a configuration can hold, and that runs args byte for byte.
-func exactly(args []string) []string {
+// verbatim returns a command that a configuration can hold, and that runs args byte for byte.
+func verbatim(args []string) []string {
 	mistaken := len(args) == 1 && strings.Contains(args[0], " ") // config takes it for a command line
-	if !mistaken && !slices.ContainsFunc(args, changesInHCL) {
+	if !mistaken && !slices.ContainsFunc(args, alteredByHCL) {
 		return args
 	}
 	line := "exec"

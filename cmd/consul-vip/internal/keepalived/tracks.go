@@ -7,7 +7,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// The kinds of what an instance can track.
+// The kinds of tracks.
 const (
 	kindScript    = "vrrp_script"
 	kindProcess   = "vrrp_track_process"
@@ -17,8 +17,8 @@ const (
 // tracked maps the keyword of a list to the kind of its entries.
 var tracked = map[string]string{"track_script": kindScript, "track_process": kindProcess, "track_interface": kindInterface}
 
-// track is a dependency of an instance. In keepalived, one without a weight takes the addresses
-// down where it fails, on all hosts if need be. One with a weight only changes the priority.
+// track is a dependency of an instance. In keepalived, a failing track without a weight takes the
+// addresses down, even on the last host. A failing track with a weight only changes the priority.
 type track struct {
 	blockID
 	entry *directive
@@ -80,7 +80,7 @@ func (u *unit) effectiveTracks() (tracks []track) {
 		hasOwner = hasOwner || owner
 		for _, t := range i.tracks {
 			switch {
-			case t.kind == kindInterface && t.name == i.iface: // links has it
+			case t.kind == kindInterface && t.name == i.iface: // links adds it below
 			case t.weighted && fixed && t.kind == kindInterface:
 				t.weighted = false
 				tracks = append(tracks, t)

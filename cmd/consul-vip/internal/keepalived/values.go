@@ -16,7 +16,7 @@ func interfaceName(name string) (string, error) {
 	odd := strings.ContainsFunc(name, func(r rune) bool {
 		return strings.ContainsRune(`/:$<>"'`, r) || unicode.IsSpace(r) || !unicode.IsPrint(r)
 	})
-	if name == "" || len(name) > 15 || name == "." || name == ".." || odd || changesInHCL(name) {
+	if name == "" || len(name) > 15 || name == "." || name == ".." || odd || alteredByHCL(name) {
 		return "", fmt.Errorf("%q is not the name of an interface", name)
 	}
 	return name, nil
@@ -31,8 +31,8 @@ func number(d *directive, least, most int) (int, error) {
 	return n, nil
 }
 
-// longest is the maximum of all durations that an import sets.
-const longest = time.Hour
+// maxDuration is the maximum of all durations that an import sets.
+const maxDuration = time.Hour
 
 // seconds reads the argument of a directive as a duration.
 func seconds(notes *comment, d *directive) (time.Duration, error) {
@@ -40,9 +40,9 @@ func seconds(notes *comment, d *directive) (time.Duration, error) {
 	if err != nil || s < 0 || math.IsNaN(s) {
 		return 0, fmt.Errorf("%s: %q is not a number of seconds", d.keyword(), d.argument())
 	}
-	if s > longest.Seconds() {
+	if s > maxDuration.Seconds() {
 		notes.warn(d, "it becomes one hour, the maximum")
-		return longest, nil
+		return maxDuration, nil
 	}
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond), nil
 }

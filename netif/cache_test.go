@@ -19,10 +19,10 @@ func TestBindAmongMany(t *testing.T) {
 	next := netip.MustParseAddr("10.78.0.1")
 	untilRemembered := func() {
 		t.Helper()
-		for range 10 * manyAddresses {
+		for range 10 * cacheThreshold {
 			_, err := h.Bind(eth0, netip.PrefixFrom(next, 32), time.Minute)
 			require.NoError(t, err)
-			if next = next.Next(); h.census.lacks(nil) {
+			if next = next.Next(); h.cache.hasNone(nil) {
 				return
 			}
 		}

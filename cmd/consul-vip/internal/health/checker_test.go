@@ -21,7 +21,7 @@ func run(t *testing.T, c config.Check) error {
 	if c.Timeout == 0 {
 		c.Timeout = 10 * time.Second
 	}
-	return runOnce(t.Context(), c, tryOf(c, nil))
+	return runOnce(t.Context(), c, newChecker(c, nil))
 }
 
 func TestHTTP(t *testing.T) {
