@@ -89,9 +89,10 @@ func (s *scene) startFrom(h *lab.Host, file string, env ...string) *lab.Process 
 	return s.startAs(h, lab.Command{Args: []string{s.ConsulVIP, "agent", "-config=" + file}, Env: env})
 }
 
-// startAs starts an instance on a host by a command.
+// startAs starts an instance on a host by a command, with the watchdog of the shipped unit.
 func (s *scene) startAs(h *lab.Host, c lab.Command) *lab.Process {
 	s.t.Helper()
+	c.Watchdog = lab.WatchdogPeriod
 	p, err := h.Start(c)
 	s.NoError(err)
 	s.instances = append(s.instances, p)

@@ -27,7 +27,7 @@ const everyAddress = 10 * time.Millisecond
 // instances of its own, a client of the first address and an observer of all.
 //
 // At the end of every test, no question on the wire may have been answered by two
-// hosts, and no host may have kept an address.
+// hosts, no host may have kept an address, and no watchdog may have aborted an instance.
 type scene struct {
 	*lab.Lab
 	*checks
@@ -139,6 +139,7 @@ func (s *scene) endInstances() {
 		if !s.comes(soon, ended(p)) {
 			_ = p.Kill()
 		}
+		assert.NoError(s.t, p.Stuck())
 	}
 }
 

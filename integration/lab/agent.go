@@ -3,9 +3,9 @@ package lab
 import "time"
 
 // AgentCommand returns how to run consul-vip with a configuration file or a
-// directory of them.
+// directory of them, and with the watchdog of the shipped unit.
 func (p Programs) AgentCommand(config string) Command {
-	return Command{Args: []string{p.ConsulVIP, "agent", "-config=" + config}}
+	return Command{Args: []string{p.ConsulVIP, "agent", "-config=" + config}, Watchdog: WatchdogPeriod}
 }
 
 // StartAgent starts consul-vip on a host with a configuration, which it writes to a

@@ -22,6 +22,10 @@ type Command struct {
 	Args  []string  // the program and its arguments
 	Env   []string  // "KEY=value", in addition to the environment of the lab's process
 	Stdin io.Reader // nil: empty
+
+	// Watchdog is the period of a watchdog like systemd's, which [Host.Start] runs; 0: none.
+	// [Process.Stuck] says whether it has aborted the process.
+	Watchdog time.Duration
 }
 
 // Process is a program that was started on a host. The lab sends signals to nothing
@@ -31,22 +35,45 @@ type Process struct {
 
 	Host *Host
 
-	cmd   *exec.Cmd
-	ended chan struct{}
-	err   error // of cmd.Wait, once ended is closed
+	cmd      *exec.Cmd
+	watchdog *watchdog // nil: none
+	ended    chan struct{}
+	err      error // of cmd.Wait, once ended is closed
 }
 
 // Start starts a program on the host, in a process group of its own. Closing the lab
 // kills it, and so does the kernel when the lab's process ends. A goroutine waits for
 // its end; Kill, and so closing the lab, returns after that.
 func (h *Host) Start(c Command) (*Process, error) {
+	if c.Watchdog == 0 {
+		return h.start(c, nil)
+	}
+	w, err := h.newWatchdog(c.Watchdog)
+	if err != nil {
+		return nil, fmt.Errorf("watchdog on %s: %w", h.Name, err)
+	}
+	c.Env = append(w.env(), c.Env...)
+	p, err := h.start(c, w)
+	if err != nil {
+		return nil, errors.Join(err, w.conn.Close())
+	}
+	// Both goroutines end with the process.
+	go w.watch(p.cmd.Process)
+	go func() {
+		<-p.ended
+		_ = w.conn.Close()
+	}()
+	return p, nil
+}
+
+func (h *Host) start(c Command, w *watchdog) (*Process, error) {
 	cmd := exec.Command(c.Args[0], c.Args[1:]...)
 	cmd.Env = append(os.Environ(), append(h.env(), c.Env...)...)
 	cmd.Stdin = c.Stdin
 	cmd.Dir = h.Dir
 	cmd.WaitDelay = drainTime
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	p := &Process{Output: new(Output), Host: h, cmd: cmd, ended: make(chan struct{})}
+	p := &Process{Output: new(Output), Host: h, cmd: cmd, watchdog: w, ended: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = p.Output, p.Output
 	if err := h.ns.do(cmd.Start); err != nil {
 		return nil, fmt.Errorf("%s on %s: %w", c.Args[0], h.Name, err)
@@ -101,7 +128,12 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 // Signal sends a signal to the process. The error is [os.ErrProcessDone] if the
 // process has ended.
-func (p *Process) Signal(sig os.Signal) error { return p.cmd.Process.Signal(sig) }
+func (p *Process) Signal(sig os.Signal) error {
+	if p.watchdog != nil {
+		p.watchdog.signalled(sig)
+	}
+	return p.cmd.Process.Signal(sig)
+}
 
 // Freeze stops the process as SIGSTOP does, and returns when all its threads have
 // stopped: the kernel delivers the signal only when a thread runs, so on a busy machine
