@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -38,20 +40,18 @@ func (l lane) asks() bool { return l != firstLane && l != repeatLane }
 // A Budget keeps the ARP or neighbor discovery frames of one host within its [Share]. All wires of a family
 // use the same one, because their interfaces may be VLANs of one port. Pings are free.
 //
-// A round reserves its frames before its timers start, so the wait for the budget shortens no timeout. Proofs
-// run one at a time. A Budget is safe for concurrent use.
+// A round reserves its frames before its timers start, so the wait for the budget shortens no timeout. A Budget is
+// safe for concurrent use.
 type Budget struct {
-	proving chan struct{}           // the semaphore of proofs
-	queues  [lanes]chan struct{}    // a semaphore for the head of each lane
-	changed latest.Latest[struct{}] // set when a head may have to wait less
+	tickets atomic.Uint64 // the last one
 
 	mu       sync.Mutex // guards all following fields
 	share    Share
-	settled  time.Time // when this host may ask again after a change of the share
-	holding  time.Time // the same for the rotation of the holders alone, which changes more often
-	heads    [lanes]*demand
-	waiting  [lanes]int  // callers, with the head
-	sent     []time.Time // within the last budgetWindow, oldest first
+	settled  time.Time        // when this host may ask again after a change of the share
+	holding  time.Time        // the same for the rotation of the holders alone, which changes more often
+	queues   [lanes][]*demand // ordered by ticket
+	ranks    [lanes]time.Time // of the head of each queue; the earliest is served first
+	sent     []time.Time      // within the last budgetWindow, oldest first
 	reserved int
 }
 
@@ -59,18 +59,13 @@ type Budget struct {
 type demand struct {
 	lane      lane
 	frames    int
+	ticket    uint64          // its place in the lane; 0: a new one, at the end
 	interrupt <-chan struct{} // a receive ends the wait; may be nil
-	rank      time.Time       // the earliest is served first
+	wake      latest.Wake     // set when it heads its lane, and may have to wait less
 }
 
 // NewBudget returns a Budget that allows no frame until [Budget.SetShare].
-func NewBudget() *Budget {
-	b := &Budget{proving: make(chan struct{}, 1)}
-	for l := range b.queues {
-		b.queues[l] = make(chan struct{}, 1)
-	}
-	return b
-}
+func NewBudget() *Budget { return &Budget{} }
 
 // SetShare sets this host's share. After a change the host asks nobody for a slot: the frames that were sent
 // under the previous shares are still in the switch's window.
@@ -85,7 +80,7 @@ func (b *Budget) SetShare(s Share) {
 		b.settled = b.holding
 	}
 	b.share = s
-	b.changed.Set(struct{}{})
+	b.wakeHeads()
 }
 
 // rotates reports whether the hosts ask in rotation.
@@ -98,26 +93,29 @@ func (b *Budget) rotates() bool {
 // reserve waits until the frames of d can be sent at once, or all of the share if that is less. The error is
 // errInterrupted or the cause of ctx.
 func (b *Budget) reserve(ctx context.Context, d demand) (*reservation, error) {
-	defer b.join(d.lane)()
-	select {
-	case b.queues[d.lane] <- struct{}{}:
-		defer func() { <-b.queues[d.lane] }()
-	case <-d.interrupt:
-		return nil, errInterrupted
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if d.wake = latest.NewWake(); d.ticket == 0 {
+		d.ticket = b.tickets.Add(1)
 	}
-	d.rank = time.Now().Add(laneDelay[d.lane])
-	b.change(func() { b.heads[d.lane] = &d })
+	b.change(func() {
+		q := b.queues[d.lane]
+		at := sort.Search(len(q), func(i int) bool { return q[i].ticket > d.ticket })
+		b.queues[d.lane] = slices.Insert(q, at, &d)
+		b.rank(d.lane, at)
+	})
+	defer b.change(func() {
+		at := slices.Index(b.queues[d.lane], &d)
+		b.queues[d.lane] = slices.Delete(b.queues[d.lane], at, at+1)
+		b.rank(d.lane, at)
+	})
 	for {
-		_, changed := b.changed.Get()
+		d.wake.Clear()
 		r, wait := b.grant(&d, time.Now())
 		if r != nil {
 			return r, nil
 		}
 		select {
 		case <-time.After(wait):
-		case <-changed:
+		case <-d.wake:
 		case <-d.interrupt:
 			return nil, errInterrupted
 		case <-ctx.Done():
@@ -126,18 +124,10 @@ func (b *Budget) reserve(ctx context.Context, d demand) (*reservation, error) {
 	}
 }
 
-// join counts a caller of a lane until it calls leave. While callers wait, a served head stays until the next one
-// replaces it. Otherwise other lanes would slip in between the two.
-func (b *Budget) join(l lane) (leave func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.waiting[l]++
-	return func() {
-		b.change(func() {
-			if b.waiting[l]--; b.waiting[l] == 0 {
-				b.heads[l] = nil
-			}
-		})
+// rank ranks a lane anew if the position that has changed is its head. b.mu is locked.
+func (b *Budget) rank(l lane, changed int) {
+	if changed == 0 {
+		b.ranks[l] = time.Now().Add(laneDelay[l])
 	}
 }
 
@@ -146,19 +136,31 @@ func (b *Budget) change(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f()
-	b.changed.Set(struct{}{})
+	b.wakeHeads()
+}
+
+// wakeHeads makes the head of each lane try again. b.mu is locked.
+func (b *Budget) wakeHeads() {
+	for _, q := range b.queues {
+		if len(q) > 0 {
+			q[0].wake.Set()
+		}
+	}
 }
 
 // grant reserves the frames of a lane's head, or returns when to try again.
 func (b *Budget) grant(d *demand, now time.Time) (*reservation, time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.queues[d.lane][0] != d {
+		return nil, never
+	}
 	if wait := b.opensIn(d.lane, now); wait > 0 {
 		return nil, wait
 	}
-	for _, other := range b.heads {
+	for other := range lanes {
 		// A frame that is sent now would still count when the other's slot opens.
-		if other != nil && other.rank.Before(d.rank) && b.opensIn(other.lane, now) < budgetWindow {
+		if len(b.queues[other]) > 0 && b.ranks[other].Before(b.ranks[d.lane]) && b.opensIn(other, now) < budgetWindow {
 			return nil, budgetWindow
 		}
 	}

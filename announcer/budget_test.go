@@ -3,6 +3,7 @@ package announcer
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -237,5 +238,54 @@ func TestCappedWitnessedWithoutPings(t *testing.T) {
 		require.True(t, s.wire.Witnessed(t.Context(), source, ws), "nobody was asked")
 		time.Sleep(unwitnessedAfter)
 		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
+	})
+}
+
+// Each of these proofs lasts until its timeout.
+func TestAnEndlessProofStarvesNoOther(t *testing.T) {
+	for name, endless := range map[string]func(s pingScene) []Host{
+		"a stranger has the address": func(s pingScene) []Host { s.third.set(otherVIP, true); return nil },
+		"its owner has the address":  func(s pingScene) []Host { s.third.set(otherVIP, true); return []Host{thirdHost} },
+		"no witness answers":         func(s pingScene) []Host { s.third.die(true); s.gateway.die(true); return []Host{thirdHost} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+				time.Sleep(slotTime)
+				alone, err := s.proveOf(t.Context(), vip, peerHost)
+				require.NoError(t, err)
+
+				ctx, cancel := context.WithCancel(t.Context())
+				var other sync.WaitGroup
+				defer other.Wait()
+				defer cancel()
+				owners := endless(s)
+				other.Go(func() { _, _ = s.proveOf(ctx, otherVIP, owners...) })
+				time.Sleep(20 * time.Second)
+				beside, err := s.proveOf(t.Context(), vip, peerHost)
+				require.NoError(t, err)
+				require.Less(t, beside.Took, 2*alone.Took)
+			})
+		})
+	}
+}
+
+// Proofs that shared the frames evenly would all end with the last.
+func TestCappedProofsEndOneAfterTheOther(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		s.peer.die(true)
+		took := make([]time.Duration, 4)
+		var all sync.WaitGroup
+		for i := range took {
+			all.Go(func() {
+				proof, err := s.proveOf(t.Context(), nthVIP(i), peerHost)
+				assert.NoError(t, err)
+				took[i] = proof.Took
+			})
+		}
+		all.Wait()
+		slices.Sort(took)
+		for i := range took {
+			require.InEpsilon(t, threeHosts.ProofTime(i+1), took[i], 0.15, "proof %d", i)
+		}
 	})
 }

@@ -39,21 +39,6 @@ func (w *Wire) spend(ctx context.Context, send func() error) error {
 	return ctx.Value(w.budget).(*reservation).spend(send)
 }
 
-// beginProof waits until no other proof uses the budget. The error is ErrClosed or the cause of ctx.
-func (w *Wire) beginProof(ctx context.Context) (end func(), err error) {
-	if w.budget == nil {
-		return func() {}, nil
-	}
-	ctx, stop := w.whileOpen(ctx)
-	defer stop()
-	select {
-	case w.budget.proving <- struct{}{}:
-		return func() { <-w.budget.proving }, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
-
 // whileOpen returns a context that also ends, with ErrClosed, when the Wire is closed.
 func (w *Wire) whileOpen(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -70,6 +55,9 @@ func (p *proving) reserveRound(ctx context.Context, s *suspect) (_ context.Conte
 	if p.wire.budget == nil {
 		return ctx, func() {}, nil
 	}
+	if s.ticket == 0 {
+		s.ticket = p.wire.budget.tickets.Add(1)
+	}
 	frames := 1
 	if s.neighbor != nil {
 		frames++
@@ -80,7 +68,7 @@ func (p *proving) reserveRound(ctx context.Context, s *suspect) (_ context.Conte
 	if s.silent || s.rounds == 0 {
 		frames += s.witnesses.frames()
 	}
-	return p.wire.reserve(ctx, demand{lane: proofLane, frames: frames})
+	return p.wire.reserve(ctx, demand{lane: proofLane, frames: frames, ticket: s.ticket})
 }
 
 // frames returns how many echoes ask sends at most.

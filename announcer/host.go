@@ -225,7 +225,7 @@ func (n *neighbor) lastSeen() time.Time {
 	return n.answered
 }
 
-// awayBefore is how long a member must have been asked in vain to be away.
+// awayBefore is how long a witness must have been asked in vain to be away.
 const awayBefore = 10 * time.Second
 
 // awayAt reports whether the host had been asked in vain for awayBefore at a time, and has not answered since.
@@ -233,6 +233,16 @@ func (n *neighbor) awayAt(t time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !n.unheard.IsZero() && t.Sub(n.unheard) > awayBefore && n.askedAround(t)
+}
+
+// lastAsked returns when the last echo was sent.
+func (n *neighbor) lastAsked() (at time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.last != nil {
+		at = n.last.at
+	}
+	return at
 }
 
 // askedAround reports whether an echo was sent shortly before t, or later. n.mu is locked.

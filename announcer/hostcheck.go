@@ -370,9 +370,8 @@ const splitTime = 3 * greetPause
 // the misses.
 func (h *hostCheck) cutOff() bool {
 	if h.wire.budget != nil { // a member that drops pings was not greeted before, and may have been there
-		return len(h.witnesses.countingOthers()) > 0 && !slices.ContainsFunc(h.witnesses.countingOthers(), func(n *neighbor) bool {
-			return n.lastSeen().After(h.halfway)
-		})
+		others := h.witnesses.presentOthers()
+		return len(others) > 0 && !slices.ContainsFunc(others, func(n *neighbor) bool { return n.lastSeen().After(h.halfway) })
 	}
 	together := max(splitTime, (rarer+1)*h.config.Interval) + 2*h.config.Interval // answers may have got lost before
 	return h.witnesses.cutOff(h.state.Since.Add(-together), h.halfway)

@@ -96,7 +96,7 @@ func (h *hostCheck) keepInTouch(ctx context.Context) error {
 	h.greeted = now
 	h.findWitnesses()
 	ws, since := h.witnesses, now.Add(-greetPause/2) // another check may have greeted them
-	if ws.gatewayCounts() && !ws.gateway.lastSeen().After(since) {
+	if ws.gatewayMet() && !ws.gateway.lastSeen().After(since) {
 		if _, err := h.wire.greet(ctx, ws.gateway); err != nil {
 			return err
 		}

@@ -44,6 +44,21 @@ func (b ProofBy) String() string {
 	return fmt.Sprintf("proof %d", int(b))
 }
 
+// A ProofWait is what keeps a proof from ending.
+type ProofWait int
+
+// The waits, from the shortest to the longest.
+const (
+	// WaitsForRounds: nothing but the rounds that every proof needs.
+	WaitsForRounds ProofWait = iota
+	// WaitsForBudget: the same, but each round waits for frames of the [Budget].
+	WaitsForBudget
+	// WaitsForWitness: a previous owner is silent, and so are the witnesses.
+	WaitsForWitness
+	// WaitsForRelease: a station still answers for the address.
+	WaitsForRelease
+)
+
 // InUseError says that a station kept answering for an address.
 type InUseError struct {
 	Addr netip.Addr

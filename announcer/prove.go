@@ -81,6 +81,10 @@ type ProofConfig struct {
 
 	// Timeout is how long answers may keep coming. With 0 the first one ends Prove.
 	Timeout time.Duration
+
+	// Waiting is called at the start and after each round with what the proof waits for. Any goroutine may call it,
+	// one at a time. It must not block. May be nil.
+	Waiting func(ProofWait)
 }
 
 // Prove returns once it is proved that no station has c.Addr. In rounds at least 1 ms
@@ -96,7 +100,7 @@ type ProofConfig struct {
 // late counts half with a witness, and not at all without. A witness that
 // should answer but does not makes all silence void until c.Timeout; after that the
 // owner's kernel should have removed the address, and silence counts as without witness.
-// One that had long been silent when the owner still answered need not answer.
+// One that had long been silent when the owner was still heard need not answer, not even the gateway.
 //
 // Any claim of the address is an answer. One round in four is also broadcast. A MAC of
 // no owner that answers is probed directly, and has the address only if it answers
@@ -110,8 +114,8 @@ type ProofConfig struct {
 // use is then unknown. Else it wraps ErrUnsupportedFamily, or is ErrClosed or the cause
 // of ctx.
 //
-// All calls of a Wire share its rate limit, and their requests to the same host. With [Options.Budget] they run one
-// at a time.
+// All calls of a Wire share its rate limit, and their requests to the same host. With [Options.Budget] a call keeps
+// its place in the queue only while its rounds add evidence, so one that waits for an owner delays no other.
 func (w *Wire) Prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	addr, err := w.supported(c.Addr)
 	if err != nil {
@@ -122,11 +126,7 @@ func (w *Wire) Prove(ctx context.Context, c ProofConfig) (Proof, error) {
 		wire: w, config: c, addr: addr, end: began.Add(c.Timeout),
 		suspects: w.suspectsOf(c), added: latest.NewWake(), done: make(chan struct{}),
 	}
-	end, err := w.beginProof(ctx) // the owners' lifetimes, which Timeout stands for, run meanwhile
-	if err != nil {
-		return Proof{}, err
-	}
-	defer end()
+	p.reportWait()
 	l := w.listenAll(addr, p.record)
 	defer l.Close()
 	if err := p.run(ctx); err != nil {
@@ -173,6 +173,21 @@ func (p *proving) run(ctx context.Context) error {
 			return g.Wait()
 		}
 	}
+}
+
+// reportWait reports the gravest wait of all suspects. p.mu is locked, or nothing else has p yet.
+func (p *proving) reportWait() {
+	if p.config.Waiting == nil {
+		return
+	}
+	wait := WaitsForRounds
+	if p.wire.budget != nil {
+		wait = WaitsForBudget
+	}
+	for _, s := range p.suspects {
+		wait = max(wait, s.wait)
+	}
+	p.config.Waiting(wait)
 }
 
 // suspected reports whether a MAC belongs to a suspect. One that has answered that it has

@@ -3,6 +3,7 @@ package announcer
 import (
 	"context"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -230,5 +231,22 @@ func TestMeet(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorIs(t, w.Meet(ctx, source, otherVIP), context.Canceled)
+	})
+}
+
+func TestProveSaysWhatItWaitsFor(t *testing.T) {
+	inEachScene(t, func(t *testing.T, s pingScene) {
+		var waits []ProofWait
+		c := peerConfig()
+		c.Timeout, c.Waiting = time.Hour, func(w ProofWait) { waits = append(waits, w) }
+		s.peer.set(vip, true)
+		s.after(3*time.Second, func() { s.peer.die(true); s.gateway.die(true) })
+		s.after(10*time.Second, func() { s.gateway.die(false) })
+		s.prove(t, c)
+		rounds := WaitsForRounds
+		if s.wire.budget != nil {
+			rounds = WaitsForBudget
+		}
+		require.Equal(t, []ProofWait{rounds, WaitsForRelease, WaitsForWitness, rounds}, slices.Compact(waits))
 	})
 }

@@ -13,7 +13,6 @@ import (
 func (p *proving) prove(ctx context.Context, s *suspect) error {
 	defer p.setHas(s, false)
 	s.witnesses = p.wire.newWitnesses(p.config.Witnesses, p.config.Source, s.host, p.suspected)
-	s.witnesses.watched = s.neighbor
 	if s.pinger != nil {
 		p.wire.pingers.add(p.addr, s.pinger, func() {})
 		defer p.wire.pingers.remove(p.addr, s.pinger)
@@ -53,8 +52,18 @@ func (p *proving) count(s *suspect, f finding) error {
 	if f != void {
 		p.setHas(s, f == owned)
 	}
+	unwitnessed := f == void && s.witnesses.exist() && !s.witnesses.answered(s.round)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	switch {
+	case f == owned:
+		s.wait = WaitsForRelease
+	case unwitnessed:
+		s.wait = WaitsForWitness
+	case f != void:
+		s.wait = WaitsForRounds
+	}
+	p.reportWait()
 	if f == owned && (s.kind == stranger || !time.Now().Before(p.end)) {
 		return &InUseError{Addr: p.addr, MAC: s.mac}
 	}
@@ -209,6 +218,9 @@ func (p *proving) inTurn(ctx context.Context, s *suspect) (finding, error) {
 	f, err := p.round(ctx, s)
 	if s.silent = f != owned && f != letGo; s.silent && p.livesOn(s, answers) {
 		f, s.evidence = void, evidence{letGo: s.evidence.letGo} // or windows with a lost ping would add up
+	}
+	if f == owned || f == void {
+		s.ticket = 0
 	}
 	return f, err
 }

@@ -28,6 +28,7 @@ type suspect struct {
 	// Guarded by proving.mu.
 	answers   int              // claims of the address
 	mac       net.HardwareAddr // of the last one
+	wait      ProofWait        // after its last round
 	doubted   bool             // a lead that has answered a broadcast since it was cleared
 	cleared   bool             // proved not to have the address, in this way
 	clearedBy ProofBy
@@ -44,6 +45,7 @@ type suspect struct {
 	rounds         int
 	lost           int       // rounds in which a frame turned out to be lost
 	round          time.Time // when the last one began
+	ticket         uint64    // its place in the queue of the budget, kept while its rounds add evidence; 0: none
 	sinceBroadcast int       // rounds; 0: none since it last had the address
 	unanswered     int       // rounds in a row since the last rest
 	restUntil      time.Time // a second after the first of these

@@ -11,8 +11,8 @@ import (
 // Witnesses are hosts whose answers prove that other stations hear this one. Then the
 // silence of another host means that it is dead, or that it is cut off.
 type Witnesses struct {
-	Gateway Host   // zero: none. Once it has answered on a Wire, it alone counts there
-	Others  []Host // they count as long as the gateway has never answered
+	Gateway Host   // zero: none. Once it has answered on a Wire, it alone counts there, unless it fell silent long before the host
+	Others  []Host // they count while the gateway does not
 }
 
 // None reports whether there is nobody to ask.
@@ -26,14 +26,14 @@ type witnesses struct {
 	next    int       // of the others that count, to be asked
 	asked   time.Time // the last of the others
 	exclude func(net.HardwareAddr) bool
-	watched *neighbor // the host whose silence is to be judged; nil: it cannot be asked
+	watched Host // whose silence is to be judged
 }
 
 // newWitnesses returns the witnesses of a watched host: never the host itself, and
 // nobody as long as exclude is true of its MAC. They are asked from source; without one
 // there are none.
 func (w *Wire) newWitnesses(ws Witnesses, source netip.Addr, watched Host, exclude func(net.HardwareAddr) bool) *witnesses {
-	r := &witnesses{wire: w, exclude: exclude}
+	r := &witnesses{wire: w, exclude: exclude, watched: watched}
 	usable := func(h Host) bool {
 		addr := h.Addr.Unmap()
 		return w.family.has(addr) && addr != watched.Addr.Unmap()
@@ -57,9 +57,11 @@ func (w *Wire) newWitnesses(ws Witnesses, source netip.Addr, watched Host, exclu
 	return r
 }
 
-// gatewayCounts reports whether the gateway is the only witness, because it has
-// answered, and not as one of the excluded MACs.
-func (r *witnesses) gatewayCounts() bool {
+// gatewayCounts reports whether the gateway is the only witness.
+func (r *witnesses) gatewayCounts() bool { return r.gatewayMet() && !r.wasAway(r.gateway) }
+
+// gatewayMet reports whether the gateway has ever answered, and not as one of the excluded MACs.
+func (r *witnesses) gatewayMet() bool {
 	if r.gateway == nil {
 		return false
 	}
@@ -78,15 +80,30 @@ func (r *witnesses) countingOthers() (counting []*neighbor) {
 	return counting
 }
 
-// exist reports whether there is a witness that has to answer.
-func (r *witnesses) exist() bool {
-	return r.gatewayCounts() || slices.ContainsFunc(r.countingOthers(), func(n *neighbor) bool { return !r.wasAway(n) })
+// presentOthers returns countingOthers without those that were away.
+func (r *witnesses) presentOthers() []*neighbor {
+	return slices.DeleteFunc(r.countingOthers(), r.wasAway)
 }
 
-// wasAway reports whether one of the others had long been asked in vain when the watched host was heard last: its
-// port may be in another VLAN. That it does not answer tells nothing about this host.
+// exist reports whether there is a witness that has to answer.
+func (r *witnesses) exist() bool { return r.gatewayCounts() || len(r.presentOthers()) > 0 }
+
+// wasAway reports whether a witness had long been silent when the watched host was last heard. It is dead, or in
+// another VLAN, so its silence does not suggest that this host is cut off from the watched one.
 func (r *witnesses) wasAway(n *neighbor) bool {
-	return r.watched != nil && n.awayAt(r.watched.lastSeen())
+	if len(r.watched.MACs) > 0 {
+		return n.awayAt(r.wire.heardFrom(r.watched.MACs))
+	}
+	// An unknown host may be any member. So n must have been away for each member that was heard as long as n was.
+	away, since := false, n.lastSeen().Add(-awayBefore)
+	for _, o := range r.others {
+		if heard := r.wire.heardFrom(o.host.MACs); o != n && !heard.IsZero() && heard.After(since) {
+			if away = n.awayAt(heard); !away {
+				break
+			}
+		}
+	}
+	return away
 }
 
 // counting returns the witnesses that count now.
@@ -94,7 +111,10 @@ func (r *witnesses) counting() []*neighbor {
 	if r.gatewayCounts() {
 		return []*neighbor{r.gateway}
 	}
-	return r.countingOthers()
+	if present := r.presentOthers(); len(present) > 0 {
+		return present
+	}
+	return r.countingOthers() // one may have returned
 }
 
 // ping pings some of the witnesses, and reports whether an answer may be expected.
@@ -158,7 +178,7 @@ func (r *witnesses) ask(ctx context.Context, since time.Time) error {
 	if r.gateway != nil {
 		ask = append(ask, r.gateway)
 	}
-	if others := r.countingOthers(); len(others) > 0 && !r.gatewayCounts() {
+	if others := r.counting(); len(others) > 0 && !r.gatewayCounts() {
 		ask = append(ask, r.nextOther(others))
 	}
 	return r.wire.echoAll(ctx, ask, urgentOrdinal)
@@ -237,8 +257,8 @@ func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) b
 	return heard
 }
 
-// Hears reports whether a witness answers this host, or has within the last second. Then it asks
-// nobody; else it asks as Witnessed does. Other stations do not count: those behind the ports of a
+// Hears reports whether a witness answers this host, or has within the last second. Then it only
+// greets the gateway every few seconds; else it asks as Witnessed does. Other stations do not count: those behind the ports of a
 // bridge of this host are heard without any network. If no frame can be sent, the silence proves
 // nothing, and the answer is true.
 func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool {
@@ -246,11 +266,28 @@ func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool 
 	answered := func(since time.Time) bool {
 		return slices.ContainsFunc(ns, func(n *neighbor) bool { return n.lastSeen().After(since) })
 	}
-	if answered(time.Now().Add(-time.Second)) {
-		return true
+	if !answered(time.Now().Add(-time.Second)) {
+		if heard, sent := w.asks(ctx, ns, answered); !heard {
+			return !sent
+		}
 	}
-	heard, sent := w.asks(ctx, ns, answered)
-	return heard || !sent
+	if w.Met(ws.Gateway.Addr) && len(ns) > 0 {
+		w.followGateway(ctx, ns[0], len(ns)-1)
+	}
+	return true
+}
+
+// gatewayPause is how often Hears greets the gateway, if nothing else asks it.
+const gatewayPause = 3 * time.Second
+
+// followGateway greets the gateway if that is due, so that a proof knows whether it fell silent before the owner did.
+// All hosts share the gateway, so in a large cluster this is left to the host checks.
+func (w *Wire) followGateway(ctx context.Context, gateway *neighbor, members int) {
+	const mostMembers = 8
+	if members > mostMembers || w.budget != nil && w.budget.rotates() || time.Since(gateway.lastSeen()) < gatewayPause || time.Since(gateway.lastAsked()) < gatewayPause {
+		return
+	}
+	_, _ = w.greet(ctx, gateway) // the caller notices the end of ctx or of the Wire
 }
 
 // neighborsAmong returns all witnesses that can be asked from source, the gateway first.
