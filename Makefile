@@ -176,9 +176,10 @@ bench: consul build ## compare with keepalived and consul lock for about 22 minu
 	@sh integration/deps.sh bench
 	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),24m) -out docs/benchmarks.md
 
-docs: ## write what is made from the program: docs/metrics.md, the manual and the shell completion
+docs: ## write what is made from the program: docs/metrics.md, the table of bounds, the manual and the shell completion
 	go test -count=1 ./cmd/consul-vip/internal/status -run TestDocumentation -update
 	go test -count=1 ./cmd/consul-vip -run TestPackaging -update
+	go test -count=1 ./internal/testkit/availability -run TestDocumentation -update
 
 screenshot: deps consul build ## write the picture of the status page in docs
 	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/$(BIN) go test -count=1 ./integration -run 'TestStatusPage$$' -args -screenshot $(CURDIR)/docs/status-page.png

@@ -1,0 +1,160 @@
+// Package availability says for how long an address may be down, and judges what a client saw by that. The
+// simulation and chaos share it, and docs/failures.md shows its table. It does no I/O and reads no clock.
+package availability
+
+import "time"
+
+// A Cause is a reason for an address to be down or to move.
+type Cause int
+
+// The causes. The zero Cause has the longest bound.
+const (
+	Several     Cause = iota // faults overlap, or one fits no other cause
+	Harmless                 // nothing may move
+	Handover                 // a stop, a drain, a request of an operator, a reload or a preemption
+	TakeBack                 // a handover to a host that has just died
+	FailedCheck              // the owner's service fails
+	LockLost                 // the lock or the session is removed, or a stranger claims the address once
+	DeadProcess              // the owner's process is killed or frozen
+	DeadHost                 // the owner's host dies
+	DeadLink                 // the owner's link leads nowhere, but it reaches Consul
+	NoConsul                 // the owner does not reach Consul
+	Return                   // the address can be served again, after a time in which it could not
+)
+
+// Times that no setting changes.
+const (
+	ranking     = 100 * time.Millisecond  // the wait for each better placed member
+	proof       = 500 * time.Millisecond  // a commit, and a proof of release with some void rounds
+	ready       = 650 * time.Millisecond  // the waits for the two frames of a handover
+	kernel      = 1100 * time.Millisecond // how late a kernel removes an address whose lifetime has ended
+	serf        = 10 * time.Second        // until Consul notices a dead host
+	deadEnd     = 15 * time.Second        // until an owner gives up a link that leads nowhere
+	retry       = 5 * time.Second         // the longest pause between two requests to Consul
+	start       = 2 * time.Second         // a new process creates a session and waits for other members
+	unknownTTL  = 30 * time.Second        // what strict assumes of an unknown owner
+	cappedCheck = 4 * time.Second         // the last misses of a host check under the cap
+	cappedRound = 1050 * time.Millisecond // the time in which a host may send its share
+	slot        = 1400 * time.Millisecond // of each host in a rotation
+)
+
+// Settings are the options and circumstances on which the bounds of an address depend.
+type Settings struct {
+	SessionTTL, CheckTTL, DeadMan time.Duration
+	// HostCheck is interval x misses. It is 0 if the check is off or gives no verdict, as without a witness.
+	HostCheck time.Duration
+	// Check is how long the required checks take to notice a failure, and Hook how long pre_release may take.
+	Check, Hook time.Duration
+	Strict      bool
+	Members     int
+
+	// MaxARPRate is the cap, or 0. Under it Proofs proofs may have to wait for each other: one for each address and
+	// previous owner. They take longer if there is no witness.
+	MaxARPRate, Proofs int
+	NoWitness          bool
+
+	// Lossy means that frames get lost all the time.
+	Lossy bool
+	// Consul is how late Consul's answers may be, also by a request that must be repeated.
+	Consul time.Duration
+}
+
+// Bound returns the longest time from a cause until a client gets answers again.
+func (s Settings) Bound(c Cause) time.Duration { return table[c].bound(s) }
+
+func (c Cause) String() string { return table[c].cause }
+
+// table has the bounds. There is no term for on_outage = "keep": it must never make an address wait longer.
+var table = [...]struct {
+	cause, formula string
+	bound          func(Settings) time.Duration
+}{
+	Harmless: {"no cause", "0", func(Settings) time.Duration { return 0 }},
+	Handover: {"a stop, drain, move or reload", "the `pre_release` hooks + 1.15 s", Settings.handover},
+	TakeBack: {"a handover to a host that has just died", "a handover + a takeover",
+		func(s Settings) time.Duration { return s.handover() + s.takeover() }},
+	FailedCheck: {"a failed check", "`fall` x `interval` + `timeout` + a handover",
+		func(s Settings) time.Duration { return s.Check + s.handover() }},
+	LockLost: {"a removed lock or session, or one foreign claim", "a takeover", Settings.takeover},
+	DeadProcess: {"a killed or frozen process", "the longer of `check_ttl` and `dead_man` + 1.1 s, + a takeover",
+		func(s Settings) time.Duration { return max(s.sessionEnd(), s.DeadMan+kernel) + s.takeover() }},
+	DeadHost: {"a dead host", "`interval` x `misses` + 1 s; without a host check 10 s + a takeover",
+		func(s Settings) time.Duration { return s.hostCheckOr(serf) }},
+	DeadLink: {"a link that leads nowhere", "as a dead host; without a host check 15 s + a takeover",
+		func(s Settings) time.Duration { return s.hostCheckOr(deadEnd) }},
+	NoConsul: {"an owner without Consul", "2 x `session_ttl` + a takeover",
+		func(s Settings) time.Duration { return 2*s.SessionTTL + s.takeover() }},
+	Return: {"the return of Consul, or of the only host that may serve", "7 s + a takeover",
+		func(s Settings) time.Duration { return retry + start + s.takeover() }},
+	Several: {"the latest of several faults", "2 x `session_ttl` + 7 s + two takeovers",
+		func(s Settings) time.Duration { return 2*s.SessionTTL + retry + start + 2*s.takeover() }},
+}
+
+// handover is the bound of a planned move. If a frame of it is lost, a takeover follows.
+func (s Settings) handover() time.Duration {
+	d := s.Hook + ready + proof + 2*s.Consul
+	if s.Lossy {
+		d += s.takeover()
+	}
+	return d
+}
+
+// takeover is the time from a free lock to a bound address.
+func (s Settings) takeover() time.Duration {
+	d := time.Duration(s.Members)*ranking + proof + 2*s.Consul + s.cappedProofs()
+	if s.Strict {
+		d += max(s.SessionTTL, unknownTTL)
+	}
+	return d
+}
+
+// cappedProofs is what max_arp_rate adds to a takeover.
+func (s Settings) cappedProofs() time.Duration {
+	if s.MaxARPRate == 0 {
+		return 0
+	}
+	rounds, round := 11, cappedRound
+	if s.NoWitness {
+		rounds = 18
+	}
+	if s.Lossy {
+		rounds *= 3
+	}
+	if s.rotates() {
+		round = time.Duration(s.Members) * slot
+	}
+	return time.Duration(s.Proofs*rounds) * round
+}
+
+// rotates reports whether the cap leaves a member fewer than five frames a second.
+func (s Settings) rotates() bool { return s.MaxARPRate > 0 && 5*s.Members > s.MaxARPRate }
+
+// sessionEnd is the time until Consul ends the session of a dead process.
+func (s Settings) sessionEnd() time.Duration {
+	if s.CheckTTL == 0 {
+		return 2 * s.SessionTTL
+	}
+	return s.CheckTTL
+}
+
+// hostCheckOr is the time until the host check has moved an address, or else a takeover that begins after other.
+func (s Settings) hostCheckOr(other time.Duration) time.Duration {
+	other += s.takeover()
+	if s.HostCheck == 0 || s.Strict || s.rotates() {
+		return other
+	}
+	d := s.HostCheck + 2*proof + 2*s.Consul
+	if s.Lossy { // an interval in which the witness is not heard is void
+		d += s.HostCheck
+	}
+	if s.MaxARPRate > 0 {
+		d += cappedCheck
+	}
+	return min(d, other)
+}
+
+// WithoutConsul returns for how long an owner serves at least after Consul has stopped answering: the last renewal
+// may be an interval old, the hold deadline has a margin, and a lifetime is whole seconds.
+func (s Settings) WithoutConsul() time.Duration {
+	return s.SessionTTL - min(s.SessionTTL/6, 5*time.Second) - 2*time.Second - s.Consul
+}

@@ -1,0 +1,63 @@
+package availability
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+var update = flag.Bool("update", false, "write the table of bounds to docs/failures.md")
+
+// defaults are the settings of three hosts with one address and one check.
+var defaults = func() Settings {
+	cfg, err := config.Parse("", []byte(`
+		check "web" { tcp = "127.0.0.1:80" }
+		vip "10.77.0.100" { require = ["web"] }`))
+	if err != nil {
+		panic(err)
+	}
+	v, check := cfg.VIPs[0], cfg.Checks[0]
+	return Settings{
+		SessionTTL: cfg.Consul.SessionTTL, CheckTTL: cfg.Consul.CheckTTL, DeadMan: v.DeadMan, Members: 3, Proofs: 1,
+		HostCheck: time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval,
+		Check:     time.Duration(check.Fall)*check.Interval + check.Timeout,
+	}
+}()
+
+// TestDocumentation checks that the manual shows the bounds by which the tests judge.
+func TestDocumentation(t *testing.T) {
+	const file, head = "../../../docs/failures.md", "| cause | bound | by default | with `max_arp_rate = 15` |\n"
+	capped := defaults
+	capped.MaxARPRate = config.MinARPRate
+	var b strings.Builder
+	b.WriteString(head + "| --- | --- | --- | --- |\n")
+	row := func(c Cause) {
+		fmt.Fprintf(&b, "| %s | %s | %.1f s | %.1f s |\n", c, table[c].formula, roundUp(defaults.Bound(c)), roundUp(capped.Bound(c)))
+	}
+	for c := Handover; int(c) < len(table); c++ {
+		row(c)
+	}
+	row(Several)
+
+	page, err := os.ReadFile(file)
+	require.NoError(t, err)
+	shown := regexp.MustCompile(regexp.QuoteMeta(head) + `(\|.*\n)*`)
+	if *update {
+		page = shown.ReplaceAllLiteral(page, []byte(b.String()))
+		require.NoError(t, os.WriteFile(file, page, 0o644))
+	}
+	require.Equal(t, b.String(), string(shown.Find(page)), "run make docs")
+}
+
+func roundUp(d time.Duration) float64 {
+	const step = 100 * time.Millisecond
+	return (d + step - 1).Truncate(step).Seconds()
+}

@@ -1,0 +1,63 @@
+package availability
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+const sec = time.Second
+
+var (
+	up      = Sight{Served: true, Servable: true}
+	down    = Sight{Servable: true}
+	blocked = Sight{}
+)
+
+func TestJudge(t *testing.T) {
+	type step struct {
+		at time.Duration
+		do any // a Cause, a Sight, or "move"
+	}
+	for name, tt := range map[string]struct {
+		steps []step
+		want  string // the error of the last step
+	}{
+		"up":                        {[]step{{99 * sec, up}}, ""},
+		"down without a cause":      {[]step{{sec, down}}, "is down without a cause"},
+		"a harmless cause":          {[]step{{sec, Harmless}, {sec, down}}, "is down without a cause"},
+		"within the bound":          {[]step{{sec, Handover}, {2 * sec, down}}, ""},
+		"beyond the bound":          {[]step{{sec, Handover}, {3 * sec, down}}, "is down 2s after a stop, drain, move or reload, whose bound is 1.15s"},
+		"a later, shorter cause":    {[]step{{sec, DeadProcess}, {2 * sec, Handover}, {9 * sec, down}}, ""},
+		"nobody can serve":          {[]step{{99 * sec, blocked}}, ""},
+		"just after a return":       {[]step{{0, Handover}, {sec, blocked}, {99 * sec, down}, {105 * sec, down}}, ""},
+		"long after a return":       {[]step{{0, Handover}, {sec, blocked}, {99 * sec, down}, {109 * sec, down}}, "is down 10s after the return"},
+		"a cause outlasts a return": {[]step{{0, NoConsul}, {sec, blocked}, {99 * sec, down}, {150 * sec, down}}, ""},
+		"an owner that may keep it": {[]step{{0, NoConsul}, {sec, Sight{Owed: true}}}, "is down, although its owner may keep it"},
+		"a move with a cause":       {[]step{{sec, Handover}, {4 * sec, "move"}}, ""},
+		"a move at a return":        {[]step{{sec, blocked}, {99 * sec, "move"}}, ""},
+		"a move without a cause":    {[]step{{sec, Handover}, {9 * sec, "move"}}, "has moved 8s after a stop"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var j Judge
+			var err error
+			for _, s := range tt.steps {
+				assert.NoError(t, err)
+				switch do := s.do.(type) {
+				case Cause:
+					j.Disturb(s.at, do, defaults)
+				case Sight:
+					err = j.Look(s.at, do, defaults)
+				default:
+					err = j.Moved(s.at)
+				}
+			}
+			if tt.want == "" {
+				assert.NoError(t, err)
+			} else {
+				assert.ErrorContains(t, err, tt.want)
+			}
+		})
+	}
+}
