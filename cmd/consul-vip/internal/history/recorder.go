@@ -1,0 +1,210 @@
+package history
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/internal/clock"
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// longestBatch is how long a write waits at most while addresses keep moving. They need Consul more.
+	longestBatch = 5 * time.Second
+	// lastWrite limits the write at the end of the process. The session's end runs beside it, and may take longer.
+	lastWrite = time.Second
+
+	// shortestOutage is the shortest that can end a session, less the timeout of the first request.
+	shortestOutage = 5 * time.Second
+
+	// A member marks its journal as seen and deletes expired ones firstUpkeep after its start, and then daily.
+	firstUpkeep    = 10 * time.Minute
+	upkeepInterval = 24 * time.Hour
+	// retention is how long the journal of a member that has gone stays.
+	retention = 30 * 24 * time.Hour
+)
+
+// Member is this process in the cluster.
+type Member struct {
+	// Node returns its name, which is known before State returns keys.
+	Node func() string
+	// State returns the latest keys, or nil before the first, and a channel that closes at the next change.
+	State func() (*state.State, <-chan struct{})
+	// LastOutage returns the latest period in which Consul did not answer, or zero times.
+	LastOutage func() (from, until time.Time)
+}
+
+// Recorder writes the journal of a member. Acquired and Left are safe for concurrent use, never wait for
+// Consul, and do nothing on a nil Recorder.
+type Recorder struct {
+	store   Store
+	prefix  string
+	member  Member
+	log     hclog.Logger
+	started time.Time
+	added   latest.Wake
+
+	mu    sync.Mutex // guards the following field
+	batch batch
+
+	// Owned by the goroutine of Run.
+	unsaved  []entry
+	outage   time.Time // the end of the last one that was noted
+	denied   bool      // the token lacks the permission, and that was logged
+	failures *failurelog.Log
+}
+
+// NewRecorder returns a Recorder that writes nothing before Run.
+func NewRecorder(s Store, prefix string, m Member, log hclog.Logger) *Recorder {
+	return &Recorder{
+		store: s, prefix: prefix, member: m, log: log, started: time.Now(), added: latest.NewWake(),
+		failures: failurelog.New(log, "writing the history"),
+	}
+}
+
+// Acquired records that this member has bound and announced an address.
+func (r *Recorder) Acquired(a Acquisition) {
+	if r != nil {
+		from, cause, detail := a.cause()
+		r.add(func(b *batch, node string, now time.Time) {
+			b.add(likeness{acquired, from, node, cause, detail}, a.Addr, a.down(now), now)
+		})
+	}
+}
+
+// Left records that this member has unbound an address.
+func (r *Recorder) Left(d Departure) {
+	if r != nil {
+		cause, detail := d.cause()
+		r.add(func(b *batch, node string, now time.Time) {
+			b.add(likeness{left, node, d.To, cause, detail}, d.Addr, nil, now)
+		})
+	}
+}
+
+func (r *Recorder) add(add func(b *batch, node string, now time.Time)) {
+	node := r.member.Node()
+	r.mu.Lock()
+	add(&r.batch, node, time.Now())
+	r.mu.Unlock()
+	r.added.Set()
+}
+
+// Run writes what is recorded until ctx ends, and the rest within another second.
+func (r *Recorder) Run(ctx context.Context) {
+	upkeep := time.NewTimer(firstUpkeep)
+	defer upkeep.Stop()
+	for keys, changed := r.member.State(); keys == nil && ctx.Err() == nil; keys, changed = r.member.State() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	for ctx.Err() == nil {
+		for pause := (consul.Backoff{}); !r.save(ctx) && pause.Wait(ctx); {
+			r.awaitQuiet(ctx)
+		}
+		select {
+		case <-r.added:
+			r.awaitQuiet(ctx)
+		case <-upkeep.C:
+			upkeep.Reset(upkeepInterval)
+			r.upkeep(ctx)
+		case <-ctx.Done():
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
+	defer cancel()
+	if err := r.write(ctx); err != nil && !r.denied {
+		r.log.Warn("the last moves are missing from the history", "error", err)
+	}
+}
+
+// awaitQuiet returns when the addresses that move together are complete.
+func (r *Recorder) awaitQuiet(ctx context.Context) {
+	for began := time.Now(); time.Since(began) < longestBatch; {
+		r.mu.Lock()
+		wait := together - time.Since(r.batch.last)
+		r.mu.Unlock()
+		if wait <= 0 || !clock.Sleep(ctx, wait) {
+			return
+		}
+	}
+}
+
+// save writes the journal, and reports whether another try is needless. Without the permission, the next move
+// tries again.
+func (r *Recorder) save(ctx context.Context) (done bool) {
+	err := r.write(ctx)
+	switch {
+	case ctx.Err() != nil:
+	case consul.HTTPStatus(err) != http.StatusForbidden, strings.Contains(err.Error(), "ACL not found"):
+		r.failures.Record(err)
+		return err == nil
+	case !r.denied:
+		r.denied = true
+		r.log.Warn(Rule(r.prefix, "write") + " is missing from the ACL token, so this node keeps no history")
+	}
+	return true
+}
+
+// Rule returns the ACL rule to "read" or to "write" the journals, as a policy has it.
+func Rule(prefix, access string) string {
+	return strings.TrimPrefix(consul.Rules([]consul.Permission{Permission(prefix, access)})[0], "missing ACL permission: ")
+}
+
+// write appends all unsaved entries to the journal.
+func (r *Recorder) write(ctx context.Context) error {
+	r.mu.Lock()
+	b := r.batch
+	r.batch = batch{}
+	r.mu.Unlock()
+	r.noteOutage()
+	if r.unsaved = trim(append(r.unsaved, b.finish()...)); len(r.unsaved) == 0 {
+		return nil
+	}
+	err := appendTo(ctx, r.store, r.key(), r.unsaved)
+	if err == nil {
+		r.unsaved, r.denied = nil, false
+	}
+	return err
+}
+
+func (r *Recorder) key() string { return Folder(r.prefix) + r.member.Node() }
+
+// noteOutage adds an entry for the last outage. An owner that exits during one cannot write why, so its
+// next process and its successor tell.
+func (r *Recorder) noteOutage() {
+	from, until := r.member.LastOutage()
+	atStart := from.Sub(r.started) < shortestOutage
+	if !until.After(r.outage) || r.member.Node() == "" || (!atStart && until.Sub(from) < shortestOutage) {
+		return
+	}
+	if r.outage = until; atStart {
+		from = r.started
+	}
+	r.unsaved = append(r.unsaved, entry{Kind: outage, Time: stamp(from), Until: stamp(until), From: r.member.Node(), AtStart: atStart})
+}
+
+// upkeep marks this member's journal as seen, and deletes those of members that have gone. What fails can wait a day.
+func (r *Recorder) upkeep(ctx context.Context) {
+	if appendTo(ctx, r.store, r.key(), nil) != nil {
+		return
+	}
+	keys, _ := r.member.State()
+	values, _ := r.store.ListValues(ctx, Folder(r.prefix))
+	for _, v := range values {
+		node, seen := strings.TrimPrefix(v.Key, Folder(r.prefix)), decode(v).Seen
+		if _, member := keys.Members[node]; !member && node != commandsJournal && !seen.IsZero() && time.Since(seen) > retention+upkeepInterval {
+			_ = r.store.DeleteUnchanged(ctx, v.Key, v.Index)
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package consul
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// Value is a key that is neither a lock nor a member's.
+//
+// Use a Client of its own for keys beside the prefix. One that follows the prefix would take the index of such a
+// write, which its list never shows, for the sign of a restored snapshot.
+type Value struct {
+	Key   string
+	Data  []byte
+	Index uint64 // the key's ModifyIndex; 0: it does not exist
+}
+
+// ReadValue reads a key.
+func (c *Client) ReadValue(ctx context.Context, key string) (Value, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	pair, _, err := c.api.KV().Get(key, query(ctx))
+	switch {
+	case err != nil:
+		return Value{}, c.failed("reading "+key, err)
+	case pair == nil:
+		return Value{Key: key}, nil
+	}
+	return Value{key, pair.Value, pair.ModifyIndex}, nil
+}
+
+// WriteValue writes a key if it is still as it was at v.Index. The error is ErrConflict if it is not.
+func (c *Client) WriteValue(ctx context.Context, v Value) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	written, _, err := c.api.KV().CAS(&api.KVPair{Key: v.Key, Value: v.Data, ModifyIndex: v.Index}, write(ctx))
+	switch {
+	case err != nil:
+		return c.failed("writing "+v.Key, err)
+	case !written:
+		return fmt.Errorf("writing %s: %w: it has changed", v.Key, ErrConflict)
+	}
+	return nil
+}
+
+// ListValues reads the keys in a folder. The error is ErrFiltered if the ACL token may read none of them.
+func (c *Client) ListValues(ctx context.Context, folder string) ([]Value, error) {
+	l, err := c.list(ctx, folder, 0, 0, readTimeout)
+	if err != nil {
+		return nil, err
+	}
+	values := make([]Value, len(l.Pairs))
+	for i, p := range l.Pairs {
+		values[i] = Value{p.Key, p.Value, p.ModifyIndex}
+	}
+	return values, nil
+}
