@@ -153,7 +153,7 @@ func (e *entry) startDaemon(rank int) error {
 }
 
 func (e *entry) awaitReady(ctx context.Context, rank int) error {
-	return lab.Await(ctx, func() error { return e.peer.ready(e, e.daemons[rank].current(), rank) })
+	return lab.Await(ctx, func() error { return e.peer.ready(e, e.daemons[rank].Newest(), rank) })
 }
 
 // end stops everything that was started. It goes on after an error.

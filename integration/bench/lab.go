@@ -63,7 +63,7 @@ func (b *bench) keepLogs(name string, daemons []*daemon) error {
 	}
 	var errs []error
 	for _, d := range daemons {
-		errs = append(errs, os.WriteFile(filepath.Join(d.host.Dir, name+".log"), []byte(d.output()), 0o644))
+		errs = append(errs, os.WriteFile(filepath.Join(d.Host.Dir, name+".log"), []byte(d.output()), 0o644))
 	}
 	return errors.Join(errs...)
 }
@@ -74,6 +74,6 @@ func (b *bench) dump(daemons []*daemon) {
 	for _, d := range daemons {
 		lines := strings.Split(strings.TrimSpace(d.output()), "\n")
 		lines = lines[max(0, len(lines)-tail):]
-		b.logf("    last output of %s on %s:\n      %s", filepath.Base(d.command.Args[0]), d.host.Name, strings.Join(lines, "\n      "))
+		b.logf("    last output of %s on %s:\n      %s", filepath.Base(d.Command.Args[0]), d.Host.Name, strings.Join(lines, "\n      "))
 	}
 }

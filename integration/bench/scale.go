@@ -84,8 +84,10 @@ func (t *scaleTrial) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		d.retire()
 		t.daemons = append(t.daemons, d)
+		if err := d.Retire(); err != nil {
+			return err
+		}
 	}
 	if t.peer.elects() {
 		return lab.Await(ctx, t.firstOwnsAll)
@@ -106,7 +108,7 @@ func (t *scaleTrial) firstOwnsAll() error {
 func (t *scaleTrial) timeBinding(ctx context.Context, f figure, since time.Time, addrs []netip.Addr, by []*daemon) error {
 	var instances []*lab.Process
 	for _, d := range by {
-		instances = append(instances, d.current())
+		instances = append(instances, d.Newest())
 	}
 	last, err := awaitBound(ctx, since, addrs, instances...)
 	if err == nil {
@@ -135,7 +137,7 @@ func scaleHCL(addrs []netip.Addr) string {
 
 // owned returns which of the addresses the first host has. It is an error if there are none.
 func (t *scaleTrial) owned() ([]netip.Addr, error) {
-	h := t.daemons[0].host
+	h := t.daemons[0].Host
 	bound, err := h.Bound()
 	bound = slices.DeleteFunc(bound, func(addr netip.Addr) bool {
 		_, floats := slices.BinarySearchFunc(t.addrs, addr, netip.Addr.Compare)
@@ -182,7 +184,7 @@ func (t *scaleTrial) idle(ctx context.Context) error {
 
 // reload adds an address to an instance that is not to fail.
 func (t *scaleTrial) reload(ctx context.Context) error {
-	p := t.daemons[1].current()
+	p := t.daemons[1].Newest()
 	if _, err := t.peer.serve(t.bench, p.Host, 1, append(slices.Clone(t.addrs), addr4(1, 1))); err != nil {
 		return err
 	}
@@ -227,7 +229,7 @@ func (t *scaleTrial) stop(ctx context.Context) error {
 	}
 	longest := longestAfter(gaps, at)
 	t.figures[stoppedGap] = 1000 * longest.Length().Seconds()
-	t.logf("    SIGTERM on %s at %s; the longest gap is that of %s, from %s", t.daemons[0].host.Name,
+	t.logf("    SIGTERM on %s at %s; the longest gap is that of %s, from %s", t.daemons[0].Host.Name,
 		at.Format(time.StampMicro), queried[slices.Index(gaps, longest)], longest.From.Format(time.StampMicro))
 	return nil
 }
@@ -239,7 +241,7 @@ func (t *scaleTrial) stopOwner(ctx context.Context, owned []netip.Addr, clients 
 	answered := func(byOwner bool) error {
 		return lab.Await(ctx, func() error {
 			for _, c := range clients.All {
-				if by := c.AnsweredBy(); by == "" || (by == owner.host.Name) != byOwner {
+				if by := c.AnsweredBy(); by == "" || (by == owner.Host.Name) != byOwner {
 					return fmt.Errorf("%q answers a client", by)
 				}
 			}
@@ -250,7 +252,7 @@ func (t *scaleTrial) stopOwner(ctx context.Context, owned []netip.Addr, clients 
 		return at, err
 	}
 	at = time.Now()
-	if err := owner.current().Signal(syscall.SIGTERM); err != nil {
+	if err := owner.Newest().Signal(syscall.SIGTERM); err != nil {
 		return at, err
 	}
 	if err := t.timeBinding(ctx, stopped, at, owned, t.daemons[1:]); err != nil {
@@ -274,8 +276,8 @@ func (t *scaleTrial) die(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	h, at := t.daemons[0].host, time.Now()
-	if err := errors.Join(cables(h, h.Unplug), t.daemons[0].current().Kill(), t.Cluster.Of(h).Kill()); err != nil {
+	h, at := t.daemons[0].Host, time.Now()
+	if err := errors.Join(cables(h, h.Unplug), t.daemons[0].Newest().Kill(), t.Cluster.Of(h).Kill()); err != nil {
 		return err
 	}
 	return t.timeBinding(ctx, died, at, owned, t.daemons[1:])

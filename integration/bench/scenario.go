@@ -92,7 +92,7 @@ func (s scenario) world() lab.World {
 }
 
 func stop(_ context.Context, t *trial) (undo, error) {
-	return nil, t.failDaemons(func(_ *entry, d *daemon) error { return d.current().Signal(syscall.SIGTERM) })
+	return nil, t.failDaemons(func(_ *entry, d *daemon) error { return d.Newest().Signal(syscall.SIGTERM) })
 }
 
 func kill(_ context.Context, t *trial) (undo, error) {
@@ -100,7 +100,7 @@ func kill(_ context.Context, t *trial) (undo, error) {
 		if e.peer.killsAll() {
 			return d.signalAll(syscall.SIGKILL)
 		}
-		return d.current().Signal(syscall.SIGKILL)
+		return d.Newest().Signal(syscall.SIGKILL)
 	})
 }
 
@@ -113,8 +113,7 @@ func killHost(_ context.Context, t *trial) (undo, error) {
 	}
 	var errs []error
 	for _, e := range t.entries {
-		e.daemons[0].retire()
-		errs = append(errs, e.daemons[0].signalAll(syscall.SIGKILL))
+		errs = append(errs, e.daemons[0].Retire(), e.daemons[0].signalAll(syscall.SIGKILL))
 	}
 	if !t.needsConsul() {
 		return plug, errors.Join(errs...)

@@ -170,7 +170,7 @@ func (t *trial) needsConsul() bool {
 // hits.
 func (t *trial) fail(act func() error) error {
 	for _, e := range t.entries {
-		e.old = e.daemons[0].current()
+		e.old = e.daemons[0].Newest()
 	}
 	t.at = time.Now()
 	return act()
@@ -180,7 +180,9 @@ func (t *trial) fail(act func() error) error {
 // daemons do not start again.
 func (t *trial) failDaemons(act func(*entry, *daemon) error) error {
 	for _, e := range t.entries {
-		e.daemons[0].retire()
+		if err := e.daemons[0].Retire(); err != nil {
+			return err
+		}
 	}
 	return t.fail(func() error {
 		var errs []error

@@ -21,9 +21,8 @@ const (
 	exitKilled   = -1 // no code of its own
 )
 
-// checkExit returns what is wrong with the end of a process at this time, after these
-// actions, with this exit code and output.
-func checkExit(code int, done actions, at time.Time, output string) []string {
+// checkExit returns what is wrong with the end of a process that had this output.
+func checkExit(e lab.Exit, output string) []string {
 	var problems []string
 	wrong := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	for _, sign := range []string{"WARNING: DATA RACE", "panic:", "fatal error:"} {
@@ -31,26 +30,26 @@ func checkExit(code int, done actions, at time.Time, output string) []string {
 			wrong("its output has %q", sign)
 		}
 	}
-	told := !done.signalled.IsZero()
-	switch code {
+	told := !e.Signalled.IsZero()
+	switch e.Code {
 	case exitOK:
 		if !told {
 			wrong("no signal told it to stop")
 		}
 	case exitLost, exitConflict:
 	case exitKilled:
-		if !done.killed {
+		if !e.Killed {
 			wrong("a signal killed it that chaos did not send")
 		}
 	default:
 		wrong("it is not an expected exit code")
 	}
-	if told && !done.killed {
-		since := done.signalled
-		if done.thawed.After(since) {
-			since = done.thawed
+	if told && !e.Killed {
+		since := e.Signalled
+		if e.Thawed.After(since) {
+			since = e.Thawed
 		}
-		if took := at.Sub(since); took > stopLimit {
+		if took := e.At.Sub(since); took > stopLimit {
 			wrong("it took %v to stop", took.Round(time.Millisecond))
 		}
 	}

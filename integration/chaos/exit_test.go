@@ -5,34 +5,36 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
 func TestCheckExit(t *testing.T) {
-	stopped := actions{signalled: noon}
+	stopped := lab.Actions{Signalled: noon}
 	for name, test := range map[string]struct {
 		code   int
-		done   actions
+		done   lab.Actions
 		took   time.Duration
 		output string
 		want   string // "": nothing is wrong
 	}{
 		"stopped":               {exitOK, stopped, time.Second, "", ""},
 		"stopped late":          {exitOK, stopped, stopLimit + time.Second, "", "it took 8s to stop"},
-		"stopped while frozen":  {exitOK, actions{signalled: noon, thawed: at(9 * time.Second)}, 10 * time.Second, "", ""},
-		"killed while stopping": {exitKilled, actions{signalled: noon, killed: true}, time.Minute, "", ""},
-		"stopped by itself":     {exitOK, actions{}, 0, "", "no signal told it to stop"},
-		"lost":                  {exitLost, actions{}, 0, "", ""},
+		"stopped while frozen":  {exitOK, lab.Actions{Signalled: noon, Thawed: at(9 * time.Second)}, 10 * time.Second, "", ""},
+		"killed while stopping": {exitKilled, lab.Actions{Signalled: noon, Killed: true}, time.Minute, "", ""},
+		"stopped by itself":     {exitOK, lab.Actions{}, 0, "", "no signal told it to stop"},
+		"lost":                  {exitLost, lab.Actions{}, 0, "", ""},
 		"lost, then stopped":    {exitLost, stopped, time.Second, "", ""},
-		"conflict":              {exitConflict, actions{}, 0, "", ""},
-		"killed":                {exitKilled, actions{killed: true}, 0, "", ""},
-		"killed by another":     {exitKilled, actions{}, 0, "", "chaos did not send"},
-		"failure":               {exitFailure, actions{}, 0, "", "not an expected exit code"},
+		"conflict":              {exitConflict, lab.Actions{}, 0, "", ""},
+		"killed":                {exitKilled, lab.Actions{Killed: true}, 0, "", ""},
+		"killed by another":     {exitKilled, lab.Actions{}, 0, "", "chaos did not send"},
+		"failure":               {exitFailure, lab.Actions{}, 0, "", "not an expected exit code"},
 		"undocumented":          {66, stopped, 0, "", "not an expected exit code"},
 		"panic":                 {exitOK, stopped, 0, "panic: oh", `its output has "panic:"`},
-		"race":                  {exitLost, actions{}, 0, "WARNING: DATA RACE", "DATA RACE"},
+		"race":                  {exitLost, lab.Actions{}, 0, "WARNING: DATA RACE", "DATA RACE"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			problems := checkExit(test.code, test.done, at(test.took), test.output)
+			problems := checkExit(lab.Exit{Actions: test.done, Code: test.code, At: at(test.took)}, test.output)
 			if test.want == "" {
 				require.Empty(t, problems)
 				return

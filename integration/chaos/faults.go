@@ -65,13 +65,13 @@ func (l *chaosLab) apply(ctx context.Context, f Fault) error {
 func (l *chaosLab) applyToInstance(ctx context.Context, f Fault, n *node) error {
 	switch f.Kind {
 	case Stop:
-		return n.instance.stop(ctx, syscall.SIGTERM, f.Restart)
+		return n.instance.restart(ctx, syscall.SIGTERM, f.Restart)
 	case Interrupt:
-		return n.instance.stop(ctx, syscall.SIGINT, f.Restart)
+		return n.instance.restart(ctx, syscall.SIGINT, f.Restart)
 	case Crash:
-		return n.instance.stop(ctx, syscall.SIGKILL, f.Restart)
+		return n.instance.restart(ctx, syscall.SIGKILL, f.Restart)
 	case Freeze:
-		return n.instance.freeze(ctx, f.Lasts)
+		return n.instance.Freeze(ctx, f.Lasts)
 	case Reload:
 		return n.reload(ctx, f)
 	case Priority:

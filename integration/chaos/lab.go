@@ -66,7 +66,8 @@ type machine struct {
 // that.
 type node struct {
 	*machine
-	instance *supervisor
+	command  lab.Command
+	instance instance
 
 	keep       bool
 	maxARPRate int
@@ -76,7 +77,7 @@ type node struct {
 	starved          *refcount // nil where the machine has no control groups
 }
 
-// newChaosLab starts the lab. The instances do not run yet.
+// newChaosLab starts the lab and the instances.
 func newChaosLab(ctx context.Context, o options, j *journal, violated reportViolation) (*chaosLab, error) {
 	started, err := lab.Start(ctx, lab.Config{Programs: o.programs, Cluster: o.world.Cluster(), Observe: allVIPs()})
 	if err != nil {
@@ -87,7 +88,7 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 		return nil, errors.Join(err, started.Close())
 	}
 	l.foreign.host = l.Client
-	l.excuses.unaware = func(host string, since time.Time) bool { return l.nodeOf(host).instance.unaware(since) }
+	l.excuses.unaware = func(host string, since time.Time) bool { return l.nodeOf(host).instance.InertSince(since) }
 	l.harmSwitch()
 	machines := make(map[*lab.ConsulAgent]*machine)
 	for _, a := range l.Cluster.All() {
@@ -97,19 +98,29 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 		l.servers = append(l.servers, machines[a])
 	}
 	for _, a := range l.Cluster.Agents {
-		n, err := l.newNode(machines[a], violated)
+		n, err := l.newNode(machines[a])
 		if err = errors.Join(err, register(ctx, a, askedFirst), register(ctx, a, askedSecond)); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 		l.nodes = append(l.nodes, n)
 	}
+	for _, n := range l.nodes {
+		if err := l.supervise(n, violated); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
 	return l, nil
 }
 
 // Close ends everything.
-func (l *chaosLab) Close() error {
+func (l *chaosLab) Close() (err error) {
 	l.meter.Stop()
-	err := l.Lab.Close() // ends the processes of the groups
+	for _, n := range l.nodes {
+		if n.instance.Supervisor != nil {
+			err = errors.Join(err, n.instance.Retire())
+		}
+	}
+	err = errors.Join(err, l.Lab.Close()) // ends the processes of the groups
 	for _, g := range l.groups {
 		err = errors.Join(err, g.Close())
 	}
@@ -155,7 +166,7 @@ func cable(h *lab.Host, ifname string) *refcount {
 	}
 }
 
-func (l *chaosLab) newNode(m *machine, violated reportViolation) (*node, error) {
+func (l *chaosLab) newNode(m *machine) (*node, error) {
 	n := &node{machine: m, linkDown: m.unplugged, keep: l.keep, maxARPRate: l.maxARPRate}
 	if m.ConsulInterface != serviceInterface {
 		n.linkDown = cable(m.Host, serviceInterface)
@@ -180,8 +191,11 @@ func (l *chaosLab) newNode(m *machine, violated reportViolation) (*node, error) 
 		do:   func() error { _, err := n.WriteFile(serviceDown, nil); return err },
 		undo: func() error { return os.Remove(filepath.Join(n.Dir, serviceDown)) },
 	}
-	n.instance = newSupervisor(m.Host, command, l.journal, violated, &l.foreign)
-	n.halted = &refcount{do: n.instance.halt, undo: n.instance.resume}
+	n.halted = &refcount{
+		do:   func() error { return n.instance.Halt() },
+		undo: func() error { n.instance.Resume(); return nil },
+	}
+	n.command = command
 	return n, nil
 }
 

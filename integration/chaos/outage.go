@@ -68,14 +68,14 @@ func (r *run) keepThrough(ctx context.Context, g Group) (noTarget map[int]bool, 
 	owners := make(map[*node]*lab.Process)
 	for _, host := range r.watch.pin(r.keeping()) {
 		n := r.lab.nodeOf(host)
-		owners[n] = n.instance.current()
+		owners[n] = n.instance.Running()
 	}
 	defer r.watch.pin(nil)
 	faults.Wait()
 	r.watch.unpin(preempting())
 	err = errors.Join(err, r.settle(ctx))
 	for n, p := range owners {
-		if n.instance.current() != p {
+		if n.instance.Running() != p {
 			r.violated("kept", "the process on %s has ended in an outage", n.Name)
 		}
 	}

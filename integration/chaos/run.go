@@ -66,9 +66,6 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	background, stop := context.WithCancel(ctx)
 	g.Go(func() error { return r.watch.run(background) })
-	for _, n := range r.lab.nodes {
-		g.Go(func() error { return n.instance.run(background) })
-	}
 	g.Go(func() error {
 		defer stop()
 		if err := r.play(ctx); err != nil {
@@ -158,7 +155,7 @@ func (r *run) allFaults(ctx context.Context, g Group) (noTarget map[int]bool, er
 		all.Go(func() error {
 			_ = lab.Sleep(ctx, f.After)
 			err := r.fault(ctx, f)
-			if errors.Is(err, errNoTarget) {
+			if errors.Is(err, errNoTarget) || errors.Is(err, lab.ErrNoProcess) {
 				mu.Lock()
 				defer mu.Unlock()
 				noTarget[f.Number] = true
@@ -233,7 +230,7 @@ func (r *run) finish(ctx context.Context) error {
 	defer cancel()
 	var all errgroup.Group
 	for _, n := range r.lab.nodes {
-		all.Go(func() error { return n.instance.retire(ctx) })
+		all.Go(func() error { return n.instance.stop(ctx) })
 	}
 	if err := all.Wait(); err != nil {
 		return err

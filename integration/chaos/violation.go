@@ -33,7 +33,7 @@ type violation struct {
 func (l *chaosLab) merge(from, to time.Time) []line {
 	lines := l.journal.between(from, to)
 	for _, n := range l.nodes {
-		for _, p := range n.instance.processes() {
+		for _, p := range n.instance.Processes() {
 			source := fmt.Sprintf("%s [%d]", n.Name, p.PID())
 			lines = append(lines, logLines(strings.NewReader(p.String()), source, from, to)...)
 		}

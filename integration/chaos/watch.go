@@ -165,7 +165,7 @@ func (w *watch) settled() error {
 		return errors.New("consul has no quorum")
 	}
 	for _, n := range w.lab.nodes {
-		if n.instance.current() == nil {
+		if n.instance.Running() == nil {
 			return fmt.Errorf("no instance runs on %s", n.Name)
 		}
 		if !w.consul.members[n.Name] {
@@ -209,7 +209,7 @@ func (w *watch) checkUsage() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, n := range w.lab.nodes {
-		p := n.instance.current()
+		p := n.instance.Running()
 		if p == nil || len(p.Logged("session created")) == 0 {
 			continue // it does not yet use all that it needs
 		}
