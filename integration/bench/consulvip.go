@@ -13,18 +13,18 @@ import (
 // consulVIP is the program of this repository, in its default configuration except for
 // what the fields say.
 type consulVIP struct {
-	hostCheck string // the content of the block; "": the default
-	ipv6      bool   // the addresses are IPv6 ones
-	keep      bool   // on_outage = "keep"
-	release   bool   // the binary of releaseCommit
+	hostCheck string  // the content of the block; "": the default
+	ipv6      bool    // the addresses are IPv6 ones
+	keep      bool    // on_outage = "keep"
+	release   release // zero: the binary of the command line
 }
 
 func (c consulVIP) name() string {
 	switch c {
 	case quickCheck:
 		return "consul-vip 5ms"
-	case lastRelease:
-		return "consul-vip " + releaseVersion
+	case lastRelease, olderRelease:
+		return "consul-vip " + c.release.version
 	case keeping:
 		return "consul-vip keep"
 	case overIPv6:
@@ -35,6 +35,9 @@ func (c consulVIP) name() string {
 func (consulVIP) needsConsul() bool { return true }
 func (consulVIP) killsAll() bool    { return true }
 func (consulVIP) elects() bool      { return false }
+
+// released reports whether it is an earlier version.
+func (c consulVIP) released() bool { return c.release != release{} }
 
 func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	// The benchmark reads the log, so it is JSON.
@@ -72,8 +75,8 @@ func (c consulVIP) serve(b *bench, h *lab.Host, _ int, addrs []netip.Addr) (lab.
 
 // agent returns how to run the binary with a configuration file.
 func (c consulVIP) agent(b *bench, file string) lab.Command {
-	if c.release {
-		return lab.Programs{ConsulVIP: b.programs.release}.AgentCommand(file)
+	if c.released() {
+		return lab.Programs{ConsulVIP: b.programs.releases[c.release]}.AgentCommand(file)
 	}
 	return b.provided.AgentCommand(file)
 }

@@ -1,7 +1,7 @@
 // Command bench runs consul-vip, keepalived and "consul lock" with a script through
 // the same failures, on three hosts in network namespaces with a real Consul, and prints
-// what a client and an observer on the segment saw of each. It also measures what many
-// addresses cost.
+// what a client and an observer on the segment saw of each. It also measures what the agent
+// costs on a host, and what many addresses cost.
 //
 // Progress goes to standard error, the report in Markdown to standard output and to
 // the file that -out names. It exits with 0 if every repetition could be measured,
@@ -23,13 +23,14 @@ import (
 
 // options are the command line.
 type options struct {
-	bin   string
-	n     int
-	stops int
-	limit time.Duration
-	only  *regexp.Regexp
-	out   string
-	logs  string
+	bin      string
+	n        int
+	stops    int
+	limit    time.Duration
+	only     *regexp.Regexp
+	sections sectionList // none: all
+	out      string
+	logs     string
 }
 
 func main() {
@@ -47,8 +48,9 @@ func parse() (o options, err error) {
 	flag.IntVar(&o.n, "n", 5, "repetitions of the main failures; the others have half as many, or one")
 	flag.IntVar(&o.stops, "stops", 3, "repetitions of the planned stop with thousands of addresses")
 	flag.DurationVar(&o.limit, "limit", 0, "count what is not measured after this `time` as failed, and write the report (default: no limit)")
-	only := flag.String("only", "", "run only what this regular `expression` matches, in \"PROGRAM/FAILURE\" such as \"consul-vip/planned stop\",\n\"consul-vip/pools\", \"consul-vip/scale 1000 idle\" or \"consul-vip 0.2.0/scale 5000 stop\"")
-	flag.StringVar(&o.out, "out", "", "write the report to this `file` too")
+	only := flag.String("only", "", "run only what this regular `expression` matches, in \"PROGRAM/FAILURE\" such as \"consul-vip/planned stop\",\n\"consul-vip/at rest\", \"consul-vip/packets\", \"consul-vip/pools\", \"consul-vip/scale 1000 idle\" or\n\"consul-vip 0.3.0/scale 5000 stop\"")
+	flag.Var(&o.sections, "sections", "run only these sections of the page, a `list` out of "+sectionList(sections).String())
+	flag.StringVar(&o.out, "out", "", "write the report to this `file` too; with -sections, rewrite only those in the file")
 	flag.StringVar(&o.logs, "logs", "", "keep all logs and configurations in this new `directory`")
 	flag.Parse()
 	switch o.only, err = regexp.Compile(*only); {
@@ -58,13 +60,21 @@ func parse() (o options, err error) {
 		return o, errors.New("-n and -stops must be positive")
 	case o.limit < 0:
 		return o, errors.New("-limit must not be negative")
+	case o.rewrites() && *only != "":
+		return o, errors.New("-sections with -out rewrites whole sections, so it excludes -only")
 	case len(o.measured()) == 0:
 		return o, fmt.Errorf("-only: %q matches nothing", *only)
 	case flag.NArg() > 0:
 		return o, fmt.Errorf("unexpected arguments: %q", flag.Args())
 	}
-	return o, nil
+	if o.rewrites() {
+		_, err = os.Stat(o.out) // before the run, not after it
+	}
+	return o, err
 }
+
+// rewrites reports whether the run changes a page that exists.
+func (o options) rewrites() bool { return o.out != "" && len(o.sections) > 0 }
 
 // run measures all that is planned and publishes the report.
 func run(ctx context.Context, o options) (err error) {
@@ -76,9 +86,11 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
-	if o.measured()[lastRelease] {
-		if p.release, err = buildRelease(ctx); err != nil {
-			return err
+	for measured := range o.measured() {
+		if c, ours := measured.(consulVIP); ours && c.released() {
+			if p.releases[c.release], err = c.release.build(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	if err := o.makeLogs(); err != nil {
@@ -99,12 +111,16 @@ func run(ctx context.Context, o options) (err error) {
 // findings are all that a run has measured.
 type findings struct {
 	failures results
+	rest     scaleResults
+	packets  packetCosts
 	scale    scaleResults
 	pools    poolCosts
 }
 
 // failed counts the repetitions that could not be measured.
-func (f findings) failed() int { return f.failures.failed() + f.scale.failed() + f.pools.failed }
+func (f findings) failed() int {
+	return f.failures.failed() + f.rest.failed() + f.packets.failed + f.scale.failed() + f.pools.failed
+}
 
 // measure measures all that the command line names. It goes on after an error.
 func (b *bench) measure(ctx context.Context) findings {
@@ -113,7 +129,10 @@ func (b *bench) measure(ctx context.Context) findings {
 		ctx, cancel = context.WithTimeoutCause(ctx, b.limit, errors.New("the time of -limit is over"))
 		defer cancel()
 	}
-	return findings{scale: b.measureScale(ctx), failures: b.measureFailures(ctx), pools: b.measurePools(ctx)}
+	return findings{
+		rest: b.measureRest(ctx), packets: b.measurePackets(ctx), scale: b.measureScale(ctx),
+		failures: b.measureFailures(ctx), pools: b.measurePools(ctx),
+	}
 }
 
 // makeLogs makes the directory for the logs, if they are to be kept. The directory
@@ -132,6 +151,13 @@ func (o *options) makeLogs() (err error) {
 func publish(m machine, o options, found findings) error {
 	text := report(m, o, found)
 	fmt.Print(text)
+	if o.rewrites() {
+		old, err := os.ReadFile(o.out)
+		if err != nil {
+			return err
+		}
+		text = rewrite(string(old), m, o, found)
+	}
 	if o.out != "" {
 		if err := os.WriteFile(o.out, []byte(text), 0o644); err != nil {
 			return err

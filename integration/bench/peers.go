@@ -26,22 +26,23 @@ type peer interface {
 	ready(e *entry, p *lab.Process, rank int) error
 }
 
-// The release that this version is compared with.
-const (
-	releaseVersion = "0.2.0"
-	releaseCommit  = "6525974"
-)
+// release is an earlier version of consul-vip.
+type release struct{ version, commit string }
 
 var (
-	standard    = consulVIP{}
-	quickCheck  = consulVIP{hostCheck: `interval = "5ms"  misses = 3`} // the shortest that the configuration allows
-	keeping     = consulVIP{keep: true}
-	overIPv6    = consulVIP{ipv6: true}
-	lastRelease = consulVIP{release: true}
+	standard   = consulVIP{}
+	quickCheck = consulVIP{hostCheck: `interval = "5ms"  misses = 3`} // the shortest that the configuration allows
+	keeping    = consulVIP{keep: true}
+	overIPv6   = consulVIP{ipv6: true}
+
+	lastRelease = consulVIP{release: release{"0.3.0", "bc33410"}}
+	// olderRelease is the reference where lastRelease was worse.
+	olderRelease = consulVIP{release: release{"0.2.0", "6525974"}}
 
 	defaultVRRP = keepalived{advert: time.Second}
+	matchedVRRP = keepalived{advert: 60 * time.Millisecond} // notices a dead host as soon as standard does
 	fastestVRRP = keepalived{advert: 10 * time.Millisecond}
 )
 
 // peers are all of them, in the order of the tables.
-var peers = []peer{standard, quickCheck, keeping, overIPv6, lastRelease, defaultVRRP, fastestVRRP, consulLock{}}
+var peers = []peer{standard, quickCheck, keeping, overIPv6, lastRelease, olderRelease, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}

@@ -41,6 +41,9 @@ func (o options) selects(p peer, name string) bool {
 
 // plan returns the items that need the machine to themselves, and the slow ones.
 func (o options) plan() (alone, slow []item) {
+	if !o.wants(failuresSection) {
+		return nil, nil
+	}
 	for _, sc := range scenarios {
 		var quick [][]peer
 		for _, l := range sc.lineups {
@@ -69,10 +72,15 @@ func (o options) measured() map[peer]bool {
 			found[p] = true
 		}
 	}
-	for _, r := range o.scalePlan() {
+	for _, r := range append(o.restPlan(), o.scalePlan()...) {
 		found[r.peer] = true
 	}
-	if o.selects(standard, poolsName) {
+	for _, c := range o.packetPlan() {
+		if c.peer != nil {
+			found[c.peer] = true
+		}
+	}
+	if o.measuresPools() {
 		found[standard] = true
 	}
 	return found

@@ -30,10 +30,10 @@ func planned(o options) map[key]int {
 
 func TestPlan(t *testing.T) {
 	require.Equal(t, map[key]int{
-		{"consul-vip", hostDeath}: 5, {"consul-vip 0.2.0", hostDeath}: 3, {"consul lock", hostDeath}: 1,
-	}, planned(only("^(consul-vip( 0.2.0)?|consul lock)/host death$")))
+		{"consul-vip", hostDeath}: 5, {"consul-vip 0.3.0", hostDeath}: 3, {"consul lock", hostDeath}: 1,
+	}, planned(only("^(consul-vip( 0.3.0)?|consul lock)/host death$")))
 	require.Empty(t, only("nothing").measured())
-	require.Equal(t, map[peer]bool{lastRelease: true}, only("0.2.0/scale 1 ").measured())
+	require.Equal(t, map[peer]bool{lastRelease: true}, only("0.3.0/at rest").measured())
 	require.Equal(t, map[peer]bool{standard: true}, only("pools").measured())
 	require.Len(t, everything.measured(), len(peers))
 }
@@ -42,14 +42,15 @@ func TestScalePlan(t *testing.T) {
 	o := only("consul-vip/scale 5000 stop")
 	o.stops = 20
 	require.Equal(t, slices.Repeat([]scaleRun{{scaleCase{standard, 5000}, true}}, 20), o.scalePlan())
-	require.Equal(t, []scaleRun{{scaleCase{defaultVRRP, 1}, false}, {scaleCase{defaultVRRP, 1000}, false}}, only("keepalived").scalePlan())
+	require.Equal(t, []scaleRun{{scaleCase{defaultVRRP, 1000}, false}}, only("keepalived").scalePlan())
+	require.Equal(t, []scaleRun{{scaleCase{defaultVRRP, 1}, false}, {scaleCase{matchedVRRP, 1}, false}}, only("keepalived").restPlan())
 }
 
 func TestEverythingFailsWhenTheTimeIsOver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	found := (&bench{options: everything}).measure(ctx)
-	want := len(everything.scalePlan()) + 1 // the pool
+	want := len(everything.scalePlan()) + 3*len(everything.restPlan()) + 2 // the packets and the pool
 	for _, n := range planned(everything) {
 		want += n
 	}

@@ -42,9 +42,12 @@ type poolTrial struct {
 	addrs []netip.Addr
 }
 
+// measuresPools reports whether the command line names the measurement.
+func (o options) measuresPools() bool { return o.wants(poolSection) && o.selects(standard, poolsName) }
+
 // measurePools measures one instance that owns all addresses. The services are registered in both cases.
 func (b *bench) measurePools(ctx context.Context) poolCosts {
-	if !b.selects(standard, poolsName) {
+	if !b.measuresPools() {
 		return poolCosts{}
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, poolTimeout, errNotDone)
@@ -103,7 +106,11 @@ func (t *poolTrial) run(ctx context.Context, hcl string, latecomers []netip.Addr
 	if err := lab.Sleep(ctx, calmTime); err != nil {
 		return nil, err
 	}
-	return cpuDuring(ctx, poolIdle, []int{p.PID()}, []int{t.agent.PID()})
+	used, err := usageDuring(ctx, poolIdle, []int{p.PID()}, []int{t.agent.PID()})
+	if err != nil {
+		return nil, err
+	}
+	return []float64{used[0].cpu, used[1].cpu}, nil
 }
 
 // heal makes a service healthy after a pause, which shifts that against the polls, and waits for its address.
@@ -129,13 +136,13 @@ func (t *poolTrial) heal(ctx context.Context, addr netip.Addr, pause time.Durati
 // section returns the section of the page.
 func (c poolCosts) section() string {
 	if c.failed > 0 {
-		return poolsTitle + "The measurement failed.\n"
+		return poolSection.heading() + "\nThe measurement failed.\n"
 	}
 	if len(c.blocks) == 0 {
 		return ""
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, poolsText, poolServices, poolIdle/time.Second)
+	fmt.Fprintf(&b, poolSection.heading()+poolsText, poolServices, poolIdle/time.Second)
 	for i, name := range []string{"consul-vip", "its Consul agent"} {
 		fmt.Fprintf(&b, "| CPU of %s | %.2f %% of a core | %.2f %% |\n", name, c.blocks[i], c.pool[i])
 	}
@@ -143,9 +150,8 @@ func (c poolCosts) section() string {
 	return b.String()
 }
 
-const poolsTitle = "\n## Cost of a pool\n\n"
-
-const poolsText = poolsTitle + `One host has %d services, each with a tag and a check, and owns their addresses. The CPU is measured once, for %d s at rest.
+const poolsText = `
+One host has %d services, each with a tag and a check, and owns their addresses. The CPU is measured once, for %d s at rest.
 
 | | in vip blocks | from a pool |
 | --- | --- | --- |

@@ -19,13 +19,13 @@ import (
 type programs struct {
 	keepalived string
 	arping     string
-	release    string // of consul-vip, if it is measured
+	releases   map[release]string // those that are measured
 }
 
 // findPrograms looks for the programs. The error says how to install those that are
 // missing.
 func findPrograms() (programs, error) {
-	var p programs
+	p := programs{releases: make(map[release]string)}
 	var missing []string
 	for _, need := range []struct {
 		path       *string
@@ -44,17 +44,17 @@ func findPrograms() (programs, error) {
 	return p, nil
 }
 
-// buildRelease returns the path of the binary of releaseCommit.
-func buildRelease(ctx context.Context) (string, error) {
+// build returns the path of the release's binary.
+func (r release) build(ctx context.Context) (string, error) {
 	root, err := lab.ModuleRoot()
 	if err != nil {
 		return "", err
 	}
-	build := exec.CommandContext(ctx, "sh", filepath.Join(root, "internal", "compat", "build.sh"), releaseCommit)
+	build := exec.CommandContext(ctx, "sh", filepath.Join(root, "internal", "compat", "build.sh"), r.commit)
 	build.Stderr = os.Stderr
 	path, err := build.Output()
 	if err != nil {
-		return "", fmt.Errorf("building consul-vip %s, which needs a clone with commit %s: %w", releaseVersion, releaseCommit, err)
+		return "", fmt.Errorf("building consul-vip %s, which needs a clone with commit %s: %w", r.version, r.commit, err)
 	}
 	return strings.TrimSpace(string(path)), nil
 }

@@ -9,8 +9,23 @@ import (
 
 // report returns the complete page in Markdown.
 func report(m machine, o options, found findings) string {
-	return intro + conditions(m, o) + found.failures.section() + found.scale.section() + found.pools.section() +
-		fmt.Sprintf(method, longWatch/time.Second)
+	return intro + conditions(m, o) + found.failures.section() + found.hostSection() + found.scale.section() +
+		found.pools.section() + methodSection()
+}
+
+// hostSection returns the section on what an agent costs its host.
+func (f findings) hostSection() string {
+	parts := f.rest.restPart() + f.packets.part()
+	if parts == "" {
+		return ""
+	}
+	return hostSection.heading() + parts
+}
+
+// methodSection returns the last section.
+func methodSection() string {
+	last, older := lastRelease.release, olderRelease.release
+	return fmt.Sprintf(method, longWatch/time.Second, last.version, older.version, last.commit, older.commit)
 }
 
 // section returns the section of the failures.
@@ -18,8 +33,8 @@ func (rs results) section() string {
 	if len(rs) == 0 {
 		return ""
 	}
-	lingering := slices.DeleteFunc(slices.Clone(scenarios), func(sc scenario) bool { return sc.watch != longWatch })
-	return failuresText +
+	lingering := slices.DeleteFunc(slices.Clone(scenarios), func(sc scenario) bool { return sc.watch != longWatch && sc.name != plannedStop })
+	return failuresSection.heading() + failuresText +
 		part("Longest time without an answer", fmt.Sprintf(gapText, bound/time.Second), rs.table(scenarios, gapCell)) + rs.reaction() +
 		part("Time with two owners", "", rs.doubles()) +
 		part("Time until another host answers", takenText, rs.table(lingering, takenCell)) +
@@ -48,7 +63,7 @@ func (rs results) reaction() string {
 func (rs results) doubles() string {
 	double, runs := 0, 0
 	for _, p := range peers {
-		if c, ours := p.(consulVIP); !ours || c.release {
+		if c, ours := p.(consulVIP); !ours || c.released() {
 			continue
 		}
 		for _, sc := range scenarios {
@@ -98,6 +113,9 @@ func conditions(m machine, o options) string {
 // command is the command line that measures the same again.
 func (o options) command() string {
 	text := fmt.Sprintf("go run ./integration/bench -bin bin/consul-vip -n %d -stops %d", o.n, o.stops)
+	if len(o.sections) > 0 {
+		text += fmt.Sprint(" -sections ", o.sections)
+	}
 	if o.only.String() != "" {
 		text += fmt.Sprintf(" -only '%s'", o.only)
 	}

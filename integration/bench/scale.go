@@ -36,7 +36,7 @@ type scaleStep struct {
 
 var (
 	startStep  = scaleStep{(*scaleTrial).start, []figure{allUp}}
-	idleStep   = scaleStep{(*scaleTrial).idle, []figure{memory, idleCPU, leaderCPU}}
+	idleStep   = scaleStep{(*scaleTrial).idle, []figure{memory, idleCPU, idleWakeUps, leaderCPU}}
 	reloadStep = scaleStep{(*scaleTrial).reload, []figure{reloaded}}
 	stopStep   = scaleStep{(*scaleTrial).stop, []figure{share, stopped, stoppedGap}}
 	deathStep  = scaleStep{(*scaleTrial).die, []figure{died}}
@@ -80,7 +80,7 @@ func (t *scaleTrial) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		d, err := startDaemon(h, "scale", c)
+		d, err := startDaemon(h, t.peer.name(), c)
 		if err != nil {
 			return err
 		}
@@ -166,19 +166,16 @@ func (t *scaleTrial) idle(ctx context.Context) error {
 		}
 		programs = append(programs, pids)
 	}
-	used, err := cpuDuring(ctx, scaleIdle, programs...)
+	used, err := usageDuring(ctx, scaleIdle, programs...)
 	if err != nil {
 		return err
 	}
-	var most float64
-	for _, pids := range programs[1:] {
-		megabytes, err := resident(pids)
-		if err != nil {
-			return err
+	t.figures[leaderCPU] = used[0].cpu
+	for _, u := range used[1:] {
+		for f, value := range (figures{memory: u.megabytes, idleCPU: u.cpu, idleWakeUps: u.wakeUps}) {
+			t.figures[f] = max(t.figures[f], value)
 		}
-		most = max(most, megabytes)
 	}
-	t.figures[memory], t.figures[idleCPU], t.figures[leaderCPU] = most, slices.Max(used[1:]), used[0]
 	return nil
 }
 

@@ -15,20 +15,20 @@ import (
 func TestScaleSection(t *testing.T) {
 	idle, stop := scaleRun{scaleCase{standard, 1000}, false}, scaleRun{scaleCase{standard, 1000}, true}
 	rs := scaleResults{
-		{scaleRun{scaleCase{defaultVRRP, 1}, false}, figures{memory: 13, idleCPU: 0.014, leaderCPU: 1}, nil},
-		{idle, figures{allUp: 3, memory: 39.6, idleCPU: 2, leaderCPU: 1.5, reloaded: 20}, errors.New("no takeover")},
+		{scaleRun{scaleCase{defaultVRRP, 1}, false}, figures{memory: 13, idleCPU: 0.014, idleWakeUps: 1, leaderCPU: 1}, nil},
+		{idle, figures{allUp: 3, memory: 39.6, idleCPU: 2, idleWakeUps: 700, leaderCPU: 1.5, reloaded: 20}, errors.New("no takeover")},
 		{stop, figures{allUp: 1, share: 333, stopped: 0.5, stoppedGap: 40}, nil},
 		{stop, figures{allUp: 1.5}, errors.New("has ended")},
 	}
 	for _, row := range []string{
-		"| keepalived 1s, 1 address | 13.0 (1) | 0.01 (1) | 1.0 (1) |\n",
-		"| consul-vip, 1,000 addresses | 39.6 (1) | 2.00 (1) | 1.5 (1) |\n",
+		"| consul-vip, 1,000 addresses | 39.6 (1) | 2.00 (1) | 700 (1) | 1.5 (1) |\n",
 		"| cold start: all addresses are up, s | 1.5 / 3.0 (3) |\n",
 		"| SIGTERM: all have moved, s | 0.50 (1, and 1 failed) |\n",
 		"| host death: its addresses have moved, s | 1 failed |\n",
 	} {
 		require.Contains(t, rs.section(), row)
 	}
+	require.Contains(t, rs.restPart(), "| keepalived 1s | 13.0 (1) | 0.01 (1) | 1 (1) | 1.0 (1) |\n")
 	require.Equal(t, 2, rs.failed())
 	require.Empty(t, scaleResults{}.section())
 }

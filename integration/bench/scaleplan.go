@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"sync"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -21,9 +22,11 @@ type scaleCase struct {
 	size int
 }
 
-// scaleCases are in the order of the runs and of the tables.
+// restCases are those with one address, in the order of the table.
+var restCases = []scaleCase{{standard, 1}, {lastRelease, 1}, {defaultVRRP, 1}, {matchedVRRP, 1}}
+
+// scaleCases are the others, in the order of the runs and of the tables.
 var scaleCases = []scaleCase{
-	{standard, 1}, {lastRelease, 1}, {defaultVRRP, 1},
 	{standard, 1000}, {lastRelease, 1000}, {defaultVRRP, 1000},
 	{standard, 5000}, {lastRelease, 5000},
 }
@@ -41,6 +44,9 @@ type scaleRun struct {
 
 // title is how -only names the run, after the peer.
 func (r scaleRun) title() string {
+	if r.size == 1 {
+		return "at rest"
+	}
 	if r.stops {
 		return fmt.Sprintf("scale %d stop", r.size)
 	}
@@ -61,7 +67,7 @@ func (r scaleRun) steps() []scaleStep {
 // scalePlan returns the runs that the command line names.
 func (o options) scalePlan() (runs []scaleRun) {
 	add := func(r scaleRun) {
-		if o.selects(r.peer, r.title()) {
+		if o.wants(scaleSection) && o.selects(r.peer, r.title()) {
 			runs = append(runs, r)
 		}
 	}
@@ -74,18 +80,49 @@ func (o options) scalePlan() (runs []scaleRun) {
 	return runs
 }
 
-// measureScale measures each run in a lab of its own.
-func (b *bench) measureScale(ctx context.Context) scaleResults {
-	var all scaleResults
-	for _, r := range b.scalePlan() {
-		t := &scaleTrial{scaleRun: r, addrs: scaleAddrs(r.size), figures: make(figures)}
-		err := b.inLab(ctx, lab.ServersOnHosts, key{r.peer.name(), r.title()}.String(), func(l *benchLab) error {
-			t.benchLab = l
-			return t.run(ctx)
-		})
-		found := scaleResult{r, t.figures, err}
-		b.logf("    %s", found)
-		all = append(all, found)
+// restPlan returns the runs with one address that the command line names.
+func (o options) restPlan() (runs []scaleRun) {
+	for _, c := range restCases {
+		if r := (scaleRun{scaleCase: c}); o.wants(hostSection) && o.selects(r.peer, r.title()) {
+			runs = append(runs, r)
+		}
+	}
+	return runs
+}
+
+// measureRest measures the peers at the same time: what a wake-up costs depends on what else
+// the machine does.
+func (b *bench) measureRest(ctx context.Context) (all scaleResults) {
+	plan := b.restPlan()
+	for range some().runs(b.n) {
+		found := make(scaleResults, len(plan))
+		var running sync.WaitGroup
+		for i, r := range plan {
+			running.Go(func() { found[i] = b.measureRun(ctx, r) })
+		}
+		running.Wait()
+		all = append(all, found...)
 	}
 	return all
+}
+
+// measureScale measures one run after the other.
+func (b *bench) measureScale(ctx context.Context) (all scaleResults) {
+	for _, r := range b.scalePlan() {
+		all = append(all, b.measureRun(ctx, r))
+	}
+	return all
+}
+
+// measureRun measures a run in a lab of its own.
+func (b *bench) measureRun(ctx context.Context, r scaleRun) scaleResult {
+	t := &scaleTrial{scaleRun: r, addrs: scaleAddrs(r.size), figures: make(figures)}
+	name := key{r.peer.name(), r.title()}.String()
+	err := b.inLab(ctx, lab.ServersOnHosts, name, func(l *benchLab) error {
+		t.benchLab = l
+		return t.run(ctx)
+	})
+	found := scaleResult{r, t.figures, err}
+	b.logf("    %s: %s", name, found)
+	return found
 }

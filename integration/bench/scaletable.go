@@ -14,15 +14,16 @@ type figure struct {
 }
 
 var (
-	memory     = figure{"resident memory, MB", 1}
-	idleCPU    = figure{"CPU, %", 2}
-	leaderCPU  = figure{"CPU of Consul's leader, %", 1}
-	allUp      = figure{"cold start: all addresses are up, s", 1}
-	share      = figure{"SIGTERM: addresses of the host", 0}
-	stopped    = figure{"SIGTERM: all have moved, s", 2}
-	stoppedGap = figure{"SIGTERM: longest gap of a client, ms", 0}
-	died       = figure{"host death: its addresses have moved, s", 2}
-	reloaded   = figure{"SIGHUP that adds one address, ms", 0}
+	memory      = figure{"resident memory, MB", 1}
+	idleCPU     = figure{"CPU, %", 2}
+	idleWakeUps = figure{"wake-ups a second", 0}
+	leaderCPU   = figure{"CPU of Consul's leader, %", 1}
+	allUp       = figure{"cold start: all addresses are up, s", 1}
+	share       = figure{"SIGTERM: addresses of the host", 0}
+	stopped     = figure{"SIGTERM: all have moved, s", 2}
+	stoppedGap  = figure{"SIGTERM: longest gap of a client, ms", 0}
+	died        = figure{"host death: its addresses have moved, s", 2}
+	reloaded    = figure{"SIGHUP that adds one address, ms", 0}
 )
 
 func (f figure) format(value float64) string { return fmt.Sprintf("%.*f", f.decimals, value) }
@@ -34,7 +35,7 @@ func (f figure) name() string      { return f.title }
 func (c scaleCase) String() string { return c.name() }
 func (c scaleCase) name() string {
 	if c.size == 1 {
-		return c.peer.name() + ", 1 address"
+		return c.peer.name()
 	}
 	return fmt.Sprintf("%s, %d,%03d addresses", c.peer.name(), c.size/1000, c.size%1000)
 }
@@ -109,21 +110,31 @@ func (rs scaleResults) section() string {
 	moving := slices.DeleteFunc(slices.Clone(scaleCases), func(c scaleCase) bool { return !c.moves() })
 	times := grid([]figure{allUp, share, stopped, stoppedGap, died, reloaded}, moving,
 		func(f figure, c scaleCase) string { return rs.cell(c, f) })
-	return scaleText +
-		part("Memory and CPU at rest", fmt.Sprintf(idleText, scaleIdle/time.Second, restTime/time.Second), grid(scaleCases, idleStep.figures, rs.cell)) +
+	return scaleSection.heading() + scaleText +
+		part("Memory and CPU at rest", idleText, grid(scaleCases, idleStep.figures, rs.cell)) +
 		part("Start, takeover and reload", fmt.Sprintf(movesText, calmTime/time.Second, scaleSample), times)
 }
 
-const scaleText = `
-## Thousands of addresses
+// restPart returns the part of the page with one address.
+func (rs scaleResults) restPart() string {
+	text := fmt.Sprintf(restText, scaleIdle/time.Second, restTime/time.Second)
+	return part("One address at rest", text, grid(restCases, idleStep.figures, rs.cell))
+}
 
+const restText = `Three hosts are also Consul's servers. The figures are of the host that needs most, summed over the program's processes.
+The CPU, in percent of one core, and the wake-ups (voluntary context switches) are measured for %d s, from %d s after the
+address is up; the memory is measured then. All programs run at the same time, each in its own cluster. keepalived does
+not use Consul, so its rows show what Consul needs alone. With adverts every 60 ms it notices a dead host as soon as
+consul-vip does.
+
+`
+
+const scaleText = `
 Three hosts are also Consul's servers, and share the machine with the clients. Each run has a new cluster.
 `
 
-const idleText = `The figures are of the host that needs most, summed over the program's processes. The CPU, in percent of one core, is
-measured for %d s, from %d s after all addresses are up; the memory is measured then. consul-vip spreads the addresses over
-the hosts. keepalived has them all in one VRRP instance on one host, and does not use Consul, so its rows show what
-Consul needs alone.
+const idleText = `The method is that for [one address](#one-address-at-rest), but the programs run one after the other. consul-vip spreads
+the addresses over the hosts. keepalived has them all in one VRRP instance on one host.
 
 `
 

@@ -23,8 +23,8 @@ const (
 	longWatch = 6 * time.Second
 )
 
-// foreignClaim is the name of a scenario that the report mentions.
-const foreignClaim = "foreign claim"
+// The names of the scenarios that the report mentions.
+const plannedStop, foreignClaim = "planned stop", "foreign claim"
 
 // undo reverses what a failure did to the host. It does not start daemons.
 type undo func(ctx context.Context) error
@@ -55,8 +55,8 @@ type scenario struct {
 
 // scenarios are in the order of the tables.
 var scenarios = []scenario{
-	{name: "planned stop", watch: shortWatch, cause: stop, lineups: []lineup{
-		often(standard), some(overIPv6), some(lastRelease), some(fastestVRRP), some(defaultVRRP, consulLock{}),
+	{name: plannedStop, watch: shortWatch, cause: stop, lineups: []lineup{
+		often(standard), some(overIPv6), often(lastRelease), some(fastestVRRP), some(defaultVRRP, consulLock{}),
 	}},
 	{name: "SIGKILL", watch: longWatch, cause: kill, lineups: []lineup{
 		often(standard), once(lastRelease), slow(defaultVRRP, fastestVRRP, consulLock{}),
@@ -69,7 +69,7 @@ var scenarios = []scenario{
 		some(standard), once(fastestVRRP), slow(defaultVRRP, consulLock{}),
 	}},
 	{name: foreignClaim, watch: shortWatch, mayStay: true, cause: claim, lineups: []lineup{
-		some(standard), once(defaultVRRP, fastestVRRP, consulLock{}),
+		some(standard), some(lastRelease), some(olderRelease), once(defaultVRRP, fastestVRRP, consulLock{}),
 	}},
 	{name: "service dies", watch: shortWatch, service: true, cause: killService, lineups: []lineup{some(standard)}},
 	{name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession, lineups: []lineup{some(standard)}},

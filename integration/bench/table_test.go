@@ -11,7 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-const plannedStop, hostDeath, carrierLoss = "planned stop", "host death", "carrier loss"
+const hostDeath, carrierLoss = "host death", "carrier loss"
 
 var (
 	ordinary = scenario{name: "SIGKILL"}
@@ -89,13 +89,15 @@ func TestWholePage(t *testing.T) {
 			found.failures[k] = append(found.failures[k], r)
 		}
 	}
-	for i, r := range everything.scalePlan() {
+	for i, r := range append(everything.restPlan(), everything.scalePlan()...) {
 		one := scaleResult{scaleRun: r, figures: figures{}}
 		for _, f := range one.planned() {
 			one.figures[f] = float64(i)
 		}
-		found.scale = append(found.scale, one)
+		found.rest, found.scale = append(found.rest, one), append(found.scale, one)
 	}
+	runs := packetRuns{ipv4: {{ratios: []float64{1}}}, ipv6: {{ratios: []float64{1}}}}
+	found.packets = packetCosts{cases: everything.packetPlan(), baseline: runs, runs: map[packetCase]packetRuns{{standard}: runs}}
 	page := report(machine{consulVIP: "consul-vip 1.2.3"}, everything, found)
 	require.Zero(t, found.failed())
 	require.Contains(t, page, "| consul-vip | consul-vip 1.2.3 |")
@@ -104,5 +106,5 @@ func TestWholePage(t *testing.T) {
 	require.Contains(t, page, "\n## Thousands of addresses\n", "other pages link to it")
 	require.NotContains(t, page, "failed")
 	require.NotContains(t, page, "%!", "a format without its argument")
-	require.Less(t, len(strings.Fields(page)), 2500)
+	require.Less(t, len(strings.Fields(page)), 3000)
 }

@@ -5,14 +5,17 @@ package main
 const intro = `# Benchmarks
 
 ` + "`make bench`" + ` writes this page in one run. It shows what a client sees when the owner of an address fails, and
-what many addresses cost. A cell reads "median / maximum (number of runs)"; equal figures appear once.
+what the agent costs. A cell reads "median / maximum (number of runs)"; equal figures appear once.
 "–" means that the case does not apply or is not measured.
 
 `
 
-const failuresText = `
-## Failures
+const laterText = `
+This section is from a later run than the table at the top: %s, %s, Linux %s, %d cores,
+` + "`%s`" + `.
+`
 
+const failuresText = `
 Times are in milliseconds. Each host runs a Consul client agent. The three servers are separate machines, Consul has its
 own network, and the segment of the addresses has a gateway. Only in the row of Consul's leader each host runs a server,
 which uses the same cable as the address, and there is no gateway.
@@ -58,8 +61,8 @@ after a second, unless the failure hit it. A run starts again if the address mov
 
 - **consul-vip** has one ` + "`vip`" + ` block, a JSON log and otherwise the defaults. "5ms" adds
   ` + "`host_check` with `interval = \"5ms\"` and `misses = 3`" + `.
-  "keep" sets ` + "`on_outage = \"keep\"`" + `. "` + releaseVersion + `" is that release, built from commit ` + releaseCommit + `.
-- **keepalived** is Debian's, with adverts every 1 s (VRRP version 2) or 10 ms (version 3), and
+  "keep" sets ` + "`on_outage = \"keep\"`" + `. "%[2]s" and "%[3]s" are those releases, built from commits %[4]s and %[5]s.
+- **keepalived** is Debian's, with adverts every 1 s (VRRP version 2), or every 60 or 10 ms (version 3), and
   priorities 150, 100 and 50.
 - **consul lock** runs a script that binds the address, runs arping every 5 s, and removes the address
   when it is told to stop.

@@ -1,0 +1,254 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+const (
+	// packetsName is how -only names the measurement.
+	packetsName = "packets"
+	// packetBurst is how many packets go to one host at a time. They take less than half a
+	// millisecond, so most bursts meet no interrupt.
+	packetBurst = 50
+	// packetRounds is how many bursts each host gets in one run, for each family.
+	packetRounds = 600
+	// packetsTimeout is how long the whole measurement may take.
+	packetsTimeout = 5 * time.Minute
+)
+
+// family is a column of the table.
+type family string
+
+const ipv4, ipv6 family = "IPv4", "IPv6"
+
+var families = []family{ipv4, ipv6}
+
+func (f family) name() string { return string(f) }
+
+// addrOf returns a host's own address.
+func (f family) addrOf(h *lab.Host) netip.Addr {
+	if f == ipv6 {
+		return h.Addr6
+	}
+	return h.Addr
+}
+
+// packetCase is a row of the table: what runs on the three hosts.
+type packetCase struct{ peer scalePeer } // nil: nothing
+
+func (c packetCase) String() string {
+	if c.peer == nil {
+		return "no agent"
+	}
+	return c.peer.name()
+}
+
+// packetPlan returns the cases that the command line names.
+func (o options) packetPlan() (cases []packetCase) {
+	for _, p := range []scalePeer{standard, lastRelease, olderRelease} {
+		if o.wants(hostSection) && o.selects(p, packetsName) {
+			cases = append(cases, packetCase{p})
+		}
+	}
+	if cases == nil {
+		return nil
+	}
+	return append(cases, packetCase{})
+}
+
+// packetRun is one run for one family.
+type packetRun struct {
+	reference time.Duration // of a packet to the host without an agent
+	ratios    []float64     // of each other host's time to that
+}
+
+// newPacketRun takes the durations of the bursts, by round and by host. The reference is the first
+// host. Bursts of one round meet the same state of the machine, and the median leaves out those
+// that were interrupted.
+func newPacketRun(rounds [][]time.Duration) packetRun {
+	var reference []time.Duration
+	ratios := make([][]float64, len(rounds[0])-1)
+	for _, round := range rounds {
+		reference = append(reference, round[0]/packetBurst)
+		for i, took := range round[1:] {
+			ratios[i] = append(ratios[i], float64(took)/float64(round[0]))
+		}
+	}
+	run := packetRun{reference: median(reference)}
+	for _, host := range ratios {
+		run.ratios = append(run.ratios, median(host))
+	}
+	return run
+}
+
+// packetRuns are the runs of a case.
+type packetRuns map[family][]packetRun
+
+// packetCosts are all runs. The hosts differ a little by themselves, which the baseline shows.
+type packetCosts struct {
+	cases    []packetCase
+	baseline packetRuns // before any agent has run
+	runs     map[packetCase]packetRuns
+	failed   int // 1 if it could not be measured
+}
+
+// percent returns how much longer than in the baseline a packet took, on the host that pays most.
+func (c packetCosts) percent(f family, run packetRun) float64 {
+	var costs []float64
+	for host, ratio := range run.ratios {
+		var usual []float64
+		for _, b := range c.baseline[f] {
+			usual = append(usual, b.ratios[host])
+		}
+		costs = append(costs, 100*(ratio/median(usual)-1))
+	}
+	return slices.Max(costs)
+}
+
+func (c packetCosts) cell(pc packetCase, f family) string {
+	var values []float64
+	for _, run := range c.runs[pc][f] {
+		values = append(values, c.percent(f, run))
+	}
+	return counted(len(values), 0, func() string { return spread(values, figure{decimals: 1}.format) })
+}
+
+// microseconds returns the time of a packet to a host without an agent.
+func (c packetCosts) microseconds(f family) float64 {
+	var times []time.Duration
+	for _, run := range c.baseline[f] {
+		times = append(times, run.reference)
+	}
+	return float64(median(times)) / float64(time.Microsecond)
+}
+
+// part returns the part of the page.
+func (c packetCosts) part() string {
+	const title = "Cost for each received packet"
+	switch {
+	case c.failed > 0:
+		return part(title, "", "The measurement failed.\n")
+	case len(c.cases) == 0:
+		return ""
+	}
+	text := fmt.Sprintf(packetsText, c.microseconds(ipv4), c.microseconds(ipv6), packetBurst, packetRounds)
+	return part(title, text, grid(c.cases, families, c.cell))
+}
+
+const packetsText = `The table shows how much longer, in percent, a small UDP packet takes to a host with an agent than to a host without one.
+The time runs from the sender's system call to the receiving socket; without an agent it is %.1f µs for IPv4 and %.1f µs
+for IPv6. The agents have one address of each family, the segment has a gateway, and the figures are of the host that pays most.
+
+A client sends %d packets to each of four hosts in random order, %d times in a run. A run's figure is the median ratio
+of the times, divided by the same ratio before any agent ran. The last row shows the error of the method. It cannot see what
+all hosts of the machine pay alike: while any socket asks for time stamps, the kernel reads the clock for every packet.
+
+`
+
+// measurePackets measures all cases in one lab.
+func (b *bench) measurePackets(ctx context.Context) packetCosts {
+	c := packetCosts{cases: b.packetPlan(), runs: make(map[packetCase]packetRuns)}
+	if len(c.cases) == 0 {
+		return c
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, packetsTimeout, errNotDone)
+	defer cancel()
+	err := b.inLab(ctx, lab.Clients, packetsName, func(l *benchLab) (err error) {
+		if c.baseline, err = l.timePackets(ctx); err != nil {
+			return err
+		}
+		for _, pc := range c.cases {
+			if c.runs[pc], err = l.timePacketsBeside(ctx, pc); err != nil {
+				return err
+			}
+			b.logf("    %s: IPv4 %s %%, IPv6 %s %%", pc, c.cell(pc, ipv4), c.cell(pc, ipv6))
+		}
+		return nil
+	})
+	if err != nil {
+		b.logf("    FAILED: %v", err)
+		return packetCosts{failed: 1}
+	}
+	return c
+}
+
+// timePacketsBeside is timePackets while the agents of a case are at rest.
+func (l *benchLab) timePacketsBeside(ctx context.Context, pc packetCase) (_ packetRuns, err error) {
+	if pc.peer == nil {
+		return l.timePackets(ctx)
+	}
+	addrs, began := []netip.Addr{addr4(0, 100), addr6(0, 100)}, time.Now()
+	var processes []*lab.Process
+	for rank, h := range l.Servers {
+		c, failed := pc.peer.serve(l.bench, h, rank, addrs)
+		if failed != nil {
+			return nil, failed
+		}
+		d, failed := startDaemon(h, packetsName, c)
+		if failed != nil {
+			return nil, failed
+		}
+		defer func() { err = errors.Join(err, d.end()) }()
+		processes = append(processes, d.Newest())
+	}
+	if _, err := awaitBound(ctx, began, addrs, processes...); err != nil {
+		return nil, err
+	}
+	if err := lab.Sleep(ctx, calmTime); err != nil {
+		return nil, err
+	}
+	runs, err := l.timePackets(ctx)
+	if slices.ContainsFunc(processes, func(p *lab.Process) bool { return !p.Running() }) {
+		err = errors.Join(err, errors.New("an agent has ended during the measurement"))
+	}
+	return runs, err
+}
+
+// timePackets does the runs of both families.
+func (l *benchLab) timePackets(ctx context.Context) (packetRuns, error) {
+	runs := make(packetRuns)
+	for range l.n {
+		for _, f := range families {
+			rounds, err := l.timeBursts(f)
+			if err = errors.Join(err, context.Cause(ctx)); err != nil {
+				return nil, err
+			}
+			runs[f] = append(runs[f], newPacketRun(rounds))
+		}
+	}
+	return runs, nil
+}
+
+// timeBursts returns the durations of bursts by round and by host. The first host never has an agent.
+func (l *benchLab) timeBursts(f family) (rounds [][]time.Duration, err error) {
+	var paths []*lab.Datagrams
+	for _, h := range append([]*lab.Host{l.Observer}, l.Servers...) {
+		d, failed := l.Client.NewDatagrams(h, f.addrOf(h))
+		if failed != nil {
+			return nil, failed
+		}
+		defer func() { err = errors.Join(err, d.Close()) }()
+		if _, err := d.Burst(1); err != nil { // resolves the neighbor
+			return nil, err
+		}
+		paths = append(paths, d)
+	}
+	for range packetRounds {
+		round := make([]time.Duration, len(paths))
+		for _, i := range rand.Perm(len(paths)) {
+			if round[i], err = paths[i].Burst(packetBurst); err != nil {
+				return nil, err
+			}
+		}
+		rounds = append(rounds, round)
+	}
+	return rounds, nil
+}

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// section is a section of the page. All figures of one section are from one run, so that they
+// can be compared.
+type section struct {
+	name  string // for -sections
+	title string
+}
+
+var (
+	failuresSection = section{"failures", "Failures"}
+	hostSection     = section{"host", "Cost on a host"}
+	scaleSection    = section{"scale", "Thousands of addresses"}
+	poolSection     = section{"pool", "Cost of a pool"}
+
+	// sections are in the order of the page.
+	sections = []section{failuresSection, hostSection, scaleSection, poolSection}
+)
+
+// headingMark begins every section of the page.
+const headingMark = "\n## "
+
+func (s section) heading() string { return headingMark + s.title + "\n" }
+
+// in returns the section as a page has it, or "".
+func (s section) in(page string) string {
+	_, text, found := strings.Cut(page, s.heading())
+	if !found {
+		return ""
+	}
+	text, _, _ = strings.Cut(text, headingMark)
+	return s.heading() + text
+}
+
+// sectionList is the value of -sections.
+type sectionList []section
+
+// String and Set implement [flag.Value].
+func (l sectionList) String() string {
+	var names []string
+	for _, s := range l {
+		names = append(names, s.name)
+	}
+	return strings.Join(names, ",")
+}
+
+// Set takes names that are separated by commas.
+func (l *sectionList) Set(names string) error {
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(sections, func(s section) bool { return s.name == name })
+		if i < 0 {
+			return fmt.Errorf("%q is none of %s", name, sectionList(sections))
+		}
+		*l = append(*l, sections[i])
+	}
+	return nil
+}
+
+// wants reports whether the command line names a section, or none.
+func (o options) wants(s section) bool { return len(o.sections) == 0 || slices.Contains(o.sections, s) }
+
+// rewrite returns an old page with the sections that a run has measured. Each of these says
+// which run that was.
+func rewrite(old string, m machine, o options, found findings) string {
+	fresh := report(m, o, found)
+	page, _, _ := strings.Cut(old, headingMark)
+	for _, s := range sections {
+		if o.wants(s) {
+			page += s.in(fresh) + fmt.Sprintf(laterText, m.date, m.consulVIP, m.kernel, m.cores, o.command())
+		} else {
+			page += s.in(old)
+		}
+	}
+	return page + methodSection()
+}

@@ -1,0 +1,39 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSectionsLimitThePlan(t *testing.T) {
+	o := everything
+	require.ErrorContains(t, o.sections.Set("hosts"), `"hosts" is none of failures,host,scale,pool`)
+	require.NoError(t, o.sections.Set("host"))
+	require.Empty(t, planned(o))
+	require.Empty(t, o.scalePlan())
+	require.False(t, o.measuresPools())
+	require.Equal(t, everything.restPlan(), o.restPlan())
+	require.Equal(t, everything.packetPlan(), o.packetPlan())
+}
+
+func TestRewriteKeepsOtherSections(t *testing.T) {
+	atRest := func(cpu float64) scaleResults {
+		return scaleResults{{scaleRun{scaleCase{standard, 1}, false}, figures{idleCPU: cpu}, nil}}
+	}
+	pools := poolCosts{blocks: []float64{1, 2}, pool: []float64{3, 4}, waits: []time.Duration{time.Second}}
+	old := report(machine{consulVIP: "first"}, everything, findings{pools: pools})
+	o := everything
+	o.sections = sectionList{hostSection}
+
+	page := rewrite(old, machine{consulVIP: "second"}, o, findings{rest: atRest(1.11)})
+	require.Contains(t, hostSection.in(page), "1.11 (1)")
+	page = rewrite(page, machine{consulVIP: "third"}, o, findings{rest: atRest(2.22)})
+	require.Contains(t, hostSection.in(page), "2.22 (1)")
+	require.Contains(t, hostSection.in(page), "third")
+	require.Contains(t, hostSection.in(page), "-sections host`")
+	require.Equal(t, old, strings.Replace(page, hostSection.in(page), "", 1))
+	require.NotContains(t, page, "second")
+}
