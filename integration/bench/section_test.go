@@ -24,16 +24,16 @@ func TestRewriteKeepsOtherSections(t *testing.T) {
 		return scaleResults{{scaleRun{scaleCase{standard, 1}, false}, figures{idleCPU: cpu}, nil}}
 	}
 	pools := poolCosts{blocks: []float64{1, 2}, pool: []float64{3, 4}, waits: []time.Duration{time.Second}}
-	old := report(machine{consulVIP: "first"}, everything, findings{pools: pools})
+	old := report(machine{consulVIP: "run 1"}, everything, findings{pools: pools})
 	o := everything
 	o.sections = sectionList{hostSection}
 
-	page := rewrite(old, machine{consulVIP: "second"}, o, findings{rest: atRest(1.11)})
+	page := rewrite(old, machine{consulVIP: "run 2"}, o, findings{rest: atRest(1.11)})
 	require.Contains(t, hostSection.in(page), "1.11 (1)")
-	page = rewrite(page, machine{consulVIP: "third"}, o, findings{rest: atRest(2.22)})
+	page = rewrite(page, machine{consulVIP: "run 3"}, o, findings{rest: atRest(2.22)})
 	require.Contains(t, hostSection.in(page), "2.22 (1)")
-	require.Contains(t, hostSection.in(page), "third")
+	require.Contains(t, hostSection.in(page), "run 3")
 	require.Contains(t, hostSection.in(page), "-sections host`")
 	require.Equal(t, old, strings.Replace(page, hostSection.in(page), "", 1))
-	require.NotContains(t, page, "second")
+	require.NotContains(t, page, "run 2")
 }

@@ -23,6 +23,9 @@ const (
 
 // checkExit returns what is wrong with the end of a process that had this output.
 func checkExit(e lab.Exit, output string) []string {
+	if e.Stuck != nil {
+		return []string{e.Stuck.Error()}
+	}
 	var problems []string
 	wrong := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	for _, sign := range []string{"WARNING: DATA RACE", "panic:", "fatal error:"} {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -8,6 +9,11 @@ import (
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
+
+func TestWatchdogIsAViolation(t *testing.T) {
+	stuck := lab.Exit{Actions: lab.Actions{Killed: true}, Code: exitKilled, Stuck: errors.New("stuck")}
+	require.Equal(t, []string{"stuck"}, checkExit(stuck, ""))
+}
 
 func TestCheckExit(t *testing.T) {
 	stopped := lab.Actions{Signalled: noon}

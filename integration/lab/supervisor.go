@@ -25,8 +25,8 @@ const (
 // ErrNoProcess says that a supervisor had no running process to act on.
 var ErrNoProcess = errors.New("no process runs")
 
-// Supervisor keeps a program running on a host, as systemd does with the shipped unit. All
-// methods are safe for concurrent use.
+// Supervisor keeps a program running on a host, as systemd does with the shipped unit. The
+// watchdog is that of the [Command]. All methods are safe for concurrent use.
 type Supervisor struct {
 	Host    *Host
 	Command Command
@@ -70,7 +70,8 @@ type Exit struct {
 	Actions
 	Process *Process
 	At      time.Time
-	Code    int // -1 if a signal killed it
+	Code    int   // -1 if a signal killed it
+	Stuck   error // the watchdog has aborted it
 }
 
 // Supervise starts a program, and a goroutine that starts it again whenever it ends. Retire or
@@ -133,7 +134,7 @@ func (s *Supervisor) start() (p *Process, err error) {
 
 // ended reports the end of a process, and returns how long to wait before the next start.
 func (s *Supervisor) ended(p *Process) (code int, delay time.Duration) {
-	exit := Exit{Process: p, At: time.Now()}
+	exit := Exit{Process: p, At: time.Now(), Stuck: p.Stuck()}
 	exit.Code, _ = p.Wait(context.Background()) // it has ended
 	s.mu.Lock()
 	exit.Actions, delay, s.inertEnd = s.actions, s.delay, exit.At
@@ -262,12 +263,16 @@ func (s *Supervisor) Halt() error {
 // Resume undoes Halt.
 func (s *Supervisor) Resume() { s.update(func(now *supervised) { now.halted = false }) }
 
-// Retire ends the supervision and leaves the process running. The error says why a process
-// could not be started.
+// Retire ends the supervision and leaves the process running. The error says that a process
+// could not be started, or that the watchdog has aborted one. It may be called again.
 func (s *Supervisor) Retire() error {
 	s.cancel()
 	s.supervising.Wait()
-	return s.err
+	errs := []error{s.err}
+	for _, p := range s.Processes() {
+		errs = append(errs, p.Stuck())
+	}
+	return errors.Join(errs...)
 }
 
 // Stop stops the process as "systemctl stop" does, and retires. It is an error if the process

@@ -87,6 +87,17 @@ func TestSupervisorGivesUpOnAnInvalidConfiguration(t *testing.T) {
 	require.Len(t, s.Processes(), 1)
 }
 
+func TestSupervisorReportsTheWatchdog(t *testing.T) {
+	exits := make(chan Exit, 100)
+	h := newHosts(t).Servers[0]
+	s, err := h.Supervise(Command{Args: []string{"sleep", "1000"}, Watchdog: time.Millisecond}, SupervisorEvents{Ended: func(e Exit) { exits <- e }})
+	require.NoError(t, err)
+	w := s.Newest().watchdog
+	w.update(func() { w.ready = true })
+	require.ErrorContains(t, (<-exits).Stuck, "the watchdog aborted")
+	require.ErrorContains(t, s.Stop(), "the watchdog aborted")
+}
+
 func TestSupervisorReportsItsActions(t *testing.T) {
 	s, exits := supervise(t, "exec sleep 1000")
 	began := time.Now()
