@@ -56,7 +56,7 @@ func localTables(s *status.Snapshot, now time.Time) []byte {
 	for _, a := range s.Addresses {
 		rows = append(rows, []string{
 			a.VIP, a.State, timeText(a.Since), a.Interface, ownerText(a), leftText(a.HoldLeft), leftText(a.LifetimeLeft),
-			fitText(a.Fitness), noteText(a),
+			fitText(a.Fitness), noteText(a, now),
 		})
 	}
 	writeRows(&b, "VIP\tSTATE\tSINCE\tINTERFACE\tOWNER\tHOLD\tKERNEL\tFIT\tNOTE", rows)
@@ -175,9 +175,12 @@ func fitText(fitness string) string {
 	return fitness
 }
 
-// noteText lists the failures of an address, why this host cannot serve it, and its note.
-func noteText(a status.Address) string {
+// noteText lists what an address waits for, its failures, why this host cannot serve it, and its note.
+func noteText(a status.Address, now time.Time) string {
 	var texts []string
+	if a.WaitingSince != nil {
+		texts = append(texts, fmt.Sprintf("waiting for %s: %s", tenths(now.Sub(*a.WaitingSince)), a.Waiting))
+	}
 	if a.State == "keeping" {
 		texts = append(texts, "served without the lock until Consul answers")
 	}

@@ -156,3 +156,9 @@ func TestStatusLocalFails(t *testing.T) {
 		})
 	}
 }
+
+func TestLocalNoteOfAWait(t *testing.T) {
+	now := time.Now()
+	a := status.Address{Waiting: "no witness answers", WaitingSince: new(now.Add(-3210 * time.Millisecond)), Note: "takeover in progress"}
+	require.Equal(t, "waiting for 3.2s: no witness answers; takeover in progress", noteText(a, now))
+}

@@ -250,18 +250,44 @@ func (s *State) history(name string) string {
 	case status == StatusHeld && r.State == RecordHandover:
 		return fmt.Sprintf("transfer from %s in progress", r.From)
 	case status == StatusHeld && len(r.Before) > 0:
-		return "takeover in progress"
+		return "takeover in progress" + awaited(r.Before)
 	case status != StatusFree || r.State == RecordUnknown:
 		return ""
 	case r.State == RecordContested:
-		return fmt.Sprintf("contested by %s since %s", r.Contested.MAC, r.Contested.Since.UTC().Format(time.RFC3339))
+		return contestedText(r.Contested)
 	case r.State == RecordReleased:
 		return fmt.Sprintf("released by %s: %s", r.Node, r.Reason)
 	}
-	if r = r.Orphaned(); r.crashed() {
-		return r.Node + " " + reasonCrashed
+	switch r = r.Orphaned(); {
+	case !r.crashed():
+		return fmt.Sprintf("given up by %s: %s", r.Node, r.Reason)
+	case r.Keep != "":
+		return r.Node + " " + reasonCrashed + ", or keeps it without the lock"
 	}
-	return fmt.Sprintf("given up by %s: %s", r.Node, r.Reason)
+	return r.Node + " " + reasonCrashed
+}
+
+// awaited tells whom a takeover waits for, as the end of a sentence. It leaves out unknown hosts.
+func awaited(before []Before) (text string) {
+	for _, b := range before {
+		switch {
+		case b.Node == "":
+		case b.Keep != "":
+			text += fmt.Sprintf(", %s may still keep it", b.Node)
+		default:
+			text += fmt.Sprintf(", %s may still have it", b.Node)
+		}
+	}
+	return text
+}
+
+// contestedText tells of a stranger, and of the back-off in which no member takes the lock.
+func contestedText(c *Contested) string {
+	text := fmt.Sprintf("contested by %s since %s", c.MAC, c.Since.UTC().Format(time.RFC3339))
+	if backoff := c.Backoff(); backoff > 0 {
+		text += ", the members back off for " + backoff.String()
+	}
+	return text
 }
 
 // taken tells from which node the owner of a lock has taken it.

@@ -62,11 +62,19 @@ func TestExplain(t *testing.T) {
 		},
 		"taken over": {
 			served.with(keys{"a/.lock": `{"state":"held","node":"h1","session":"s1","before":[{"node":"h9"}]}@s1`}),
-			StatusHeld, "h1", "", "h1 holds it (takeover in progress)",
+			StatusHeld, "h1", "", "h1 holds it (takeover in progress, h9 may still have it)",
+		},
+		"taken over from a keeper": {
+			served.with(keys{"a/.lock": `{"state":"held","node":"h1","session":"s1","before":[{"node":"h9","keep":"01"},{}]}@s1`}),
+			StatusHeld, "h1", "", "h1 holds it (takeover in progress, h9 may still keep it)",
+		},
+		"free, and perhaps kept": {
+			served.with(keys{"a/.lock": `{"state":"held","node":"h1","session":"s1","keep":"01"}`}),
+			StatusFree, "", "", "no node holds it (h1 stopped without releasing it, or keeps it without the lock)",
 		},
 		"taken, not bound yet": {
 			served.with(keys{"a/.lock": `{"state":"held","node":"h1","session":"s1","reason":"host-dead","before":[{"node":"h9"}],"took_from":"h9"}@s1`}),
-			StatusHeld, "h1", "", "h1 holds it (takeover in progress; taken over from h9: host did not answer)",
+			StatusHeld, "h1", "", "h1 holds it (takeover in progress, h9 may still have it; taken over from h9: host did not answer)",
 		},
 		"taken": {
 			served.with(keys{"a/.lock": `{"state":"held","node":"h1","session":"s1","reason":"host-dead","took_from":"h9"}@s1`}),
@@ -78,7 +86,7 @@ func TestExplain(t *testing.T) {
 		},
 		"contested": {
 			free.with(keys{"a/.lock": `{"state":"contested","node":"h1","contested":{"mac":"02:00:00:00:00:66","by":"h1","tries":3,"since":"2026-11-22T05:11:37Z","at":"2026-11-22T05:12:37Z"}}`}),
-			StatusFree, "", "", "no node holds it (contested by 02:00:00:00:00:66 since 2026-11-22T05:11:37Z)",
+			StatusFree, "", "", "no node holds it (contested by 02:00:00:00:00:66 since 2026-11-22T05:11:37Z, the members back off for 4s)",
 		},
 		"pinned to its owner":  {served.with(keys{"a/pin": "h1"}), StatusHeld, "h1", "h1", "h1 holds it (pinned to h1)"},
 		"pinned to a standby":  {served.with(keys{"a/pin": "h2"}), StatusHeld, "h1", "h1", "h1 holds it (pinned to h2)"},

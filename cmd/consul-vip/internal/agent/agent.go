@@ -135,7 +135,7 @@ func RunOn(ctx context.Context, o Options, m Machine) error {
 // assemble creates an agent and what it depends on. It starts nothing.
 func assemble(m Machine, o Options) *agent {
 	c, metrics, frames := o.Config.Consul, status.NewMetrics(o.Version), new(announcer.Tally)
-	sent, limit := new(announcer.Sent), newARPCap(o.Config.MaxARPRate)
+	sent, limit := new(announcer.Sent), newARPCap(o.Config)
 	locks := lease.New(lease.Config{
 		Client:     o.Client,
 		Prefix:     c.Prefix,
@@ -211,7 +211,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		reading: failurelog.New(a.log, "reading the services"), applying: failurelog.New(a.log, "following the services"),
 	}
 	a.env = vip.NewEnv(m.Host, p.member, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
-	a.env.Capped, a.env.Connections = empty.MaxARPRate > 0, m.Connections
+	a.env.MaxARPRate, a.env.Connections = empty.MaxARPRate, m.Connections
 	return a
 }
 

@@ -16,17 +16,24 @@ import (
 type arpCap struct {
 	rate    int
 	budgets map[announcer.Family]*announcer.Budget
+	// lingers is how long a host counts after it has left the keys. Its session may have ended without its knowledge,
+	// but after session_ttl it has no lock, and so proves nothing.
+	lingers time.Duration
 
-	rotates bool // as it was logged last; owned by the loop
+	// Owned by the loop.
+	counted map[string]time.Time // by node: until when it counts, or zero while it is in the keys
+	due     <-chan time.Time     // fires when follow has to be called, because a host counts no more
+	rotates bool                 // as it was logged last
 }
 
-func newARPCap(rate int) *arpCap {
-	if rate == 0 {
+func newARPCap(cfg *config.Config) *arpCap {
+	if cfg.MaxARPRate == 0 {
 		return &arpCap{}
 	}
-	return &arpCap{rate: rate, budgets: map[announcer.Family]*announcer.Budget{
-		announcer.IPv4: announcer.NewBudget(), announcer.IPv6: announcer.NewBudget(),
-	}}
+	return &arpCap{
+		rate: cfg.MaxARPRate, lingers: cfg.Consul.SessionTTL, counted: map[string]time.Time{},
+		budgets: map[announcer.Family]*announcer.Budget{announcer.IPv4: announcer.NewBudget(), announcer.IPv6: announcer.NewBudget()},
+	}
 }
 
 // follow derives the share of a node from the keys, which may be nil.
@@ -35,6 +42,7 @@ func (c *arpCap) follow(keys *leasestate.State, node string, log hclog.Logger) {
 		return
 	}
 	hosts, holders := senders(keys)
+	hosts = c.count(hosts, time.Now())
 	share := announcer.ShareOf(c.rate, placeOf(node, hosts), placeOf(node, holders))
 	for _, b := range c.budgets {
 		b.SetShare(share)
@@ -45,8 +53,33 @@ func (c *arpCap) follow(keys *leasestate.State, node string, log hclog.Logger) {
 	c.rotates = share.Rotates()
 }
 
-// senders returns the nodes that may send frames, and those of them that hold locks. A former member counts, because
-// it may still run and not know. So does an owner that has left the members and is giving its locks away.
+// count returns the present hosts and those that have left lately, in order. All members see a host leave at the same
+// commit, so they stop counting it together.
+func (c *arpCap) count(present []string, now time.Time) []string {
+	for node, until := range c.counted {
+		if until.IsZero() {
+			c.counted[node] = now.Add(c.lingers)
+		}
+	}
+	for _, node := range present {
+		c.counted[node] = time.Time{}
+	}
+	var next time.Time
+	c.due = nil
+	for node, until := range c.counted {
+		switch {
+		case until.IsZero():
+		case !until.After(now):
+			delete(c.counted, node)
+		case next.IsZero() || until.Before(next):
+			next, c.due = until, time.After(until.Sub(now))
+		}
+	}
+	return slices.Sorted(maps.Keys(c.counted))
+}
+
+// senders returns the nodes that may send frames, and those of them that hold locks. An owner that has left the
+// members counts, because it is giving its locks away.
 func senders(keys *leasestate.State) (hosts, holders []string) {
 	holding := map[string]bool{}
 	for _, l := range keys.Locks {
@@ -55,7 +88,7 @@ func senders(keys *leasestate.State) (hosts, holders []string) {
 		}
 	}
 	holders = slices.Sorted(maps.Keys(holding))
-	hosts = slices.Concat(holders, slices.Collect(maps.Keys(keys.Members)), slices.Collect(maps.Keys(keys.Former)))
+	hosts = slices.Concat(holders, slices.Collect(maps.Keys(keys.Members)))
 	slices.Sort(hosts)
 	return slices.Compact(hosts), holders
 }

@@ -88,7 +88,7 @@ func (h *fakeHost) assemble(cfg *config.Config) Options {
 	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
 	o := Options{Config: cfg, Services: h.services, Version: "1.2.3", Logger: h.logger, Reload: h.reload, Refused: h.refused, Priority: h.priority}
 	m := Machine{Host: h, Manager: h.manager, Loops: liveness.New()}
-	h.agent = newAgent(m, o, parts{h, &h.hooks, h.open, status.NewMetrics(o.Version), new(announcer.Tally), new(announcer.Sent), new(consul.Failures), newARPCap(o.Config.MaxARPRate)})
+	h.agent = newAgent(m, o, parts{h, &h.hooks, h.open, status.NewMetrics(o.Version), new(announcer.Tally), new(announcer.Sent), new(consul.Failures), newARPCap(o.Config)})
 	return o
 }
 

@@ -201,6 +201,10 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-a.links.DeadEndsDue():
 			a.links.DeadEnds()
 			a.updateLocks()
+		case <-a.env.Waits.Due():
+			a.checkWaits()
+		case <-a.arpCap.due:
+			a.arpCap.follow(keys, a.member.Node(), a.log)
 		case <-a.services.changed:
 			a.onServiceStates()
 		case <-polled:
@@ -228,9 +232,22 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, changed <-chan struct{}) {
 	if keys, changed = a.member.State(); keys != before {
 		a.hosts.Invalidate()
+		a.env.Waits.Invalidate()
 		a.arpCap.follow(keys, a.member.Node(), a.log)
 	}
 	return keys, changed
+}
+
+// checkWaits reports the addresses that wait for long.
+func (a *agent) checkWaits() {
+	contact := a.member.Contact()
+	a.env.Waits.Check(func(yield func(*vip.VIP) bool) {
+		for _, s := range a.slots {
+			if !yield(s.vip) {
+				return
+			}
+		}
+	}, contact.Session != "" && contact.Err == nil)
 }
 
 // start runs a VIP whose address has no slot. Its goroutine ends by reporting to

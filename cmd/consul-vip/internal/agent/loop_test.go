@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -118,5 +119,18 @@ func TestNewMACReachesTheLock(t *testing.T) {
 		assert.Contains(t, calls, "update 10.0.0.1: 100, 0s")
 		assert.Equal(t, "02:00:00:00:00:4d", peer.DecodeOwner(h.lock("10.0.0.1").Owner).MAC)
 		assert.NotContains(t, h.since(func() { h.events <- up }), "update 10.0.0.1: 100, 0s", "the MAC is the same")
+	})
+}
+
+// The loop checks the waits of its addresses after a change of the keys.
+func TestALongWaitIsLogged(t *testing.T) {
+	connected := func(h *fakeHost) { h.contact.Session = "s1" }
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), connected, func(h *fakeHost) {
+		h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1"))
+		time.Sleep(time.Minute)
+		h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "", 6, "10.0.0.1"))
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		assert.Equal(t, []any{"1s"}, h.logged("the address is waiting", "waited"))
 	})
 }

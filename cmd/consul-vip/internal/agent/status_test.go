@@ -54,6 +54,7 @@ func TestLocalStatusOfAStandby(t *testing.T) {
 		standby := func(vip string) status.Address {
 			return status.Address{
 				VIP: vip, State: "standby", Since: &began, Reason: "started", Interface: "eth0", Lock: "unknown", Eligible: true,
+				Waiting: "Consul does not answer, or has created no session", WaitingSince: &began,
 			}
 		}
 		one, two := standby("10.0.0.1"), standby("10.0.0.2")

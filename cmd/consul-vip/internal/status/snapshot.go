@@ -124,6 +124,10 @@ type Address struct {
 	HoldLeft     *Milliseconds `json:"hold_left_ms,omitempty"`
 	LifetimeLeft *Milliseconds `json:"lifetime_left_ms,omitempty"`
 
+	// Waiting is why the address has had no owner that serves it for over a second, as far as this host knows.
+	Waiting      string     `json:"waiting,omitempty"`
+	WaitingSince *time.Time `json:"waiting_since,omitempty"`
+
 	// Failing is the error of a hook that attaches the address, while this host holds the lock.
 	Failing string `json:"failing,omitempty"`
 

@@ -21,7 +21,7 @@ const (
 	rebindLimit  = 5
 	rebindWindow = time.Minute
 	// activeWatchdog is the watchdog period of an active address and of its release. An event comes every
-	// refreshInterval, but Consul may take confirmTimeout, and a busy successor some seconds.
+	// refreshInterval, but Consul may take confirmTimeout, and max_arp_rate some seconds.
 	activeWatchdog = 15 * time.Second
 )
 
@@ -73,6 +73,9 @@ func (v *VIP) activate(ctx context.Context, t *tenure, b binding, l link.Listene
 		t.Silent(f.unanswered, v.returnsWithin())
 	}
 	t.Bound(p.untilBound())
+	if v.waiting.begin(""); v.MaxARPRate > 0 && !t.resumed {
+		v.waiting.begin(waitAnnouncement)
+	}
 	a.announcing = a.announce(ctx)
 	v.enter(stateActive, "address bound", "interface", v.link.Name)
 	if !t.resumed {
@@ -92,9 +95,7 @@ func (a *active) run(ctx context.Context, handover link.Handover) (o outcome) {
 	for !o.done() && ctx.Err() == nil {
 		certainChanged := a.CertainChanged()
 		a.alive.Turn(activeWatchdog)
-		if o = a.followKeep(handover); o.done() {
-			break
-		}
+		a.followKeep(handover)
 		select {
 		case <-ctx.Done():
 		case claim := <-a.claims:
@@ -168,6 +169,7 @@ func (a *active) mayAnnounce() bool {
 	may := a.Certain() && a.Remaining() > 0 && a.inKernel()
 	if may {
 		a.phases.announced(a.log, a.metrics)
+		a.waiting.end(waitAnnouncement)
 	}
 	return may
 }

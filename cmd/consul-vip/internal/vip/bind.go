@@ -61,8 +61,10 @@ const concurrentBinds = 32
 // bind binds the address while the lock is certain. It confirms the lock after the wait for the semaphore. If the
 // kernel is too slow, it unbinds and retries with twice the limit.
 func (v *VIP) bind(ctx context.Context, t *tenure, handover link.Handover) (b binding, o outcome) {
+	v.waiting.begin(waitKernel)
 	defer v.bindSem.acquire(ctx)()
 	for limit := longestGap; b.address == nil && !o.done(); limit *= 2 {
+		v.waiting.begin(waitConfirmation)
 		if left := kernelLifetime(v.Config(), t); left < time.Second {
 			clock.Sleep(ctx, max(t.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
 		}
@@ -105,6 +107,7 @@ func (v *VIP) bindOnce(ctx context.Context, t *tenure, limit time.Duration) (bin
 		return binding{}, outcome{how: mayBeBack}
 	}
 	v.drainEvents()
+	v.waiting.begin(waitKernel)
 	v.alive.Turn(activeWatchdog)
 	defer v.alive.Wait()
 	address, err := v.kernel.Bind(v.link.Index, v.Config().Prefix, lifetime)

@@ -105,6 +105,7 @@ func (f *fakeVIP) Handover(netip.Addr) link.Handover { return f }
 
 func (f *fakeVIP) AwaitReady(_ context.Context, n announcer.Nonce, _ time.Duration) bool {
 	f.record(nonced("await ready", n))
+	time.Sleep(f.readyAfter)
 	return !f.notReady
 }
 

@@ -65,9 +65,10 @@ type fakeVIP struct {
 	mayAnnounce   func() bool
 	schedule      func() announcer.Schedule
 	claims        chan announcer.Claim
-	releasedAt    time.Time // when the previous owner sends released; zero: never
-	notReady      bool      // the successor has not sent ready
-	probedAt      time.Time // when another host last probed the address
+	releasedAt    time.Time     // when the previous owner sends released; zero: never
+	readyAfter    time.Duration // how long the successor takes for ready
+	notReady      bool          // the successor has not sent ready
+	probedAt      time.Time     // when another host last probed the address
 	successorDead bool
 
 	// An outage.

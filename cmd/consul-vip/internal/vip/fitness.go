@@ -24,6 +24,15 @@ func (v *VIP) Ineligible() error {
 	return v.fitness.reason()
 }
 
+// whyIneligible is [VIP.Ineligible] with the failing checks that rule this host out.
+func (v *VIP) whyIneligible() error {
+	why := v.Ineligible()
+	if ineligible, unfit := v.unfit(); why == nil && ineligible {
+		return unfit
+	}
+	return why
+}
+
 // unfit returns why other hosts should serve the address rather than this one, or nil, and whether that
 // makes this host ineligible.
 func (v *VIP) unfit() (ineligible bool, reason error) {

@@ -70,21 +70,13 @@ func (w readyWatch) stop() {
 	}
 }
 
-// followKeep applies on_outage = "keep" while the lock is held: it listens for ready, and during an outage it ends the
-// tenure for the same reasons as a keeper, because no transfer is possible.
-func (a *active) followKeep(handover link.Handover) outcome {
-	keep := a.keeps(a)
-	if keep != a.ready.keep {
+// followKeep listens for ready while the record says that the address may be kept. Until the hold ends, that is all
+// that on_outage = "keep" changes: the owner stops only where it would without.
+func (a *active) followKeep(handover link.Handover) {
+	if keep := a.keeps(a); keep != a.ready.keep {
 		a.ready.stop()
 		a.ready = watchReady(handover, keep)
 	}
-	if keep == "" || !a.Outage() {
-		return outcome{}
-	}
-	if err := a.cannotKeep(); err != nil {
-		return outcome{how: unkept, err: err}
-	}
-	return outcome{}
 }
 
 // gaveWay sends released. If Consul answers, the hold then ends for Consul's reason, which decides about an exit.
@@ -135,24 +127,34 @@ func (v *VIP) proveBesideKeepers(ctx context.Context, t *tenure, before []leases
 	}
 }
 
-// askToGiveWay sends ready to previous owners while the lock is certain. It returns the first that answers with
-// released, or the zero value when ctx ends.
+// askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only if the address has
+// answered the proof meanwhile, whose frames it would otherwise use up under max_arp_rate. It returns the first owner
+// that answers with released, or the zero value when ctx ends.
 func (v *VIP) askToGiveWay(ctx context.Context, t *tenure, keepers []leasestate.Before) leasestate.Before {
 	addr := v.Config().Addr()
-	frames := v.link.Wire.Handover(addr) // the proof waits on the VIP's own
+	frames, answers := v.link.Wire.Handover(addr), v.link.Wire.Listen(addr) // the proof waits on the VIP's own
 	defer frames.Close()
-	for ctx.Err() == nil {
+	defer answers.Close()
+	for ask := true; ctx.Err() == nil; {
 		for _, b := range keepers {
-			// The owner must not unbind an address that this host could not bind.
-			if t.Confirm(ctx, t.Now()-longestGap/2) != nil {
-				return leasestate.Before{}
-			}
 			mac := peer.DecodeOwner(b.Owner).InterfaceMAC()
 			ready, released := keepNonces(b.Keep)
-			v.sendReady(ctx, mac, ready)
+			if ask {
+				// The owner must not unbind an address that this host could not bind.
+				if t.Confirm(ctx, t.Now()-longestGap/2) != nil {
+					return leasestate.Before{}
+				}
+				v.sendReady(ctx, mac, ready)
+			}
 			if frames.AwaitReleased(ctx, mac, released, readyInterval/time.Duration(len(keepers))) {
 				return b
 			}
+		}
+		select {
+		case <-answers.Claims():
+			ask = true
+		default:
+			ask = false
 		}
 	}
 	return leasestate.Before{}

@@ -159,13 +159,20 @@ func TestOnlyAnOutageLeadsToKeeping(t *testing.T) {
 	}
 }
 
-// Before the deadline, an owner that Consul does not answer stops for the same reasons as a keeper.
+// Before the deadline, a check that fails for a moment must not cost the address for the rest of the outage.
 func TestAFailingCheckBeforeTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newKeepingVIP()
 		f.outage.Store(true)
-		o := f.serve(t, free, func(stopper) { f.vip.fitness.require(errTest, nil) })
-		assert.Equal(t, outcome{how: unkept, err: errTest}, o)
+		o := f.serve(t, free, func(stop stopper) {
+			f.vip.fitness.require(errTest, nil)
+			time.Sleep(5 * time.Second)
+			f.vip.fitness.require(nil, nil)
+			stop(outage)
+		})
+		defer f.vip.endKeeper(errTest)
+		assert.Equal(t, kept, o.how)
+		assert.NotContains(t, f.recorded(), "unbind")
 	})
 }
 

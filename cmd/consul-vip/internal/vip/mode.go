@@ -53,12 +53,23 @@ func (hookMode) recheckForeign()                 {}
 // post has the acquired hooks retried until they succeed, and publishes their failure in the member key.
 func (m hookMode) post(e hook.Event) {
 	if e.Kind == config.HookAcquired {
-		e.Insist, e.Report = true, m.setFailing
+		if !e.Still && m.hooks.Timeout(e.Kind, e.Address) > 0 {
+			m.waiting.begin(waitHooks)
+		}
+		e.Insist, e.Report = true, m.onAttached
 	} else {
+		m.waiting.end(waitHooks)
 		m.setFailing(nil)
 		e.Report = func(error) { m.setFailing(nil) } // a failing hook has ended only now
 	}
 	m.hooks.Post(e)
+}
+
+// onAttached takes the result of the acquired hooks.
+func (m hookMode) onAttached(err error) {
+	if m.setFailing(err); err == nil {
+		m.waiting.end(waitHooks)
+	}
 }
 
 // Serving reports whether this host serves the address at this moment.

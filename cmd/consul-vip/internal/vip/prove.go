@@ -42,6 +42,7 @@ func (v *VIP) prove(ctx context.Context, t *tenure, before []leasestate.Before, 
 	v.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", provedFor)
 	f.since = proof.Since
 	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
+	v.waiting.begin(waitConfirmation)
 	if t.ConfirmIfBlind(ctx) != nil {
 		return f, outcome{how: holdEnded}
 	}
@@ -89,6 +90,7 @@ func (v *VIP) proveOnce(ctx context.Context, t *tenure, before []leasestate.Befo
 		Owners:    v.ownersBefore(before),
 		Witnesses: state.Witnesses(keys, announcer.Of(addr), ""),
 		Timeout:   v.ttlOf(before),
+		Waiting:   func(w announcer.ProofWait) { v.waiting.begin(proofWait(w, before)) },
 	}
 	if suspect := t.suspect(before); suspect != nil {
 		c.Strangers = []net.HardwareAddr{suspect}

@@ -90,6 +90,7 @@ func (a *active) bindAgain(ctx context.Context, now, lifetime time.Duration) out
 		return a.refused(err)
 	}
 	a.address = address
+	a.waiting.end(waitConfirmation)
 	o := a.verify(ctx, now+lifetime, true)
 	if a.address != nil {
 		a.log.Info("bound the address again")
@@ -119,6 +120,7 @@ func (a *active) drop(reason string) outcome {
 		return outcome{how: failed, err: err, unclean: true}
 	}
 	a.address = nil
+	a.waiting.begin(waitConfirmation)
 	a.log.Warn("unbound the address until Consul confirms the lock", "reason", reason)
 	return outcome{}
 }

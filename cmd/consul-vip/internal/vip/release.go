@@ -31,10 +31,11 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 		}
 		transferred = transferred && record.At == nil // otherwise the record follows the unbind, and replaces the frames
 	}
-	v.alive.Turn(activeWatchdog)
-	defer v.alive.Wait()
 	a.announcing.stop()
-	if transferred && a.address != nil && !v.handovers.awaitReady(context.WithoutCancel(ctx), handover, v.readyNonce(record), readyTimeout+v.listTime()) {
+	v.alive.Wait() // a successor that makes progress with other addresses may take any time
+	ready := !transferred || a.address == nil || v.handovers.awaitReady(context.WithoutCancel(ctx), handover, v.readyNonce(record), readyTimeout+v.listTime())
+	v.alive.Turn(activeWatchdog)
+	if !ready {
 		v.log.Warn("no ready from the successor, releasing anyway")
 		o.successorSilent = v.successorSilent(context.WithoutCancel(ctx), record)
 	}
@@ -99,7 +100,7 @@ func (a *active) unbind() error {
 // sendReleased sends the released frame, by unicast and by broadcast, so that the successor binds the address.
 func (v *VIP) sendReleased(successor net.HardwareAddr, n announcer.Nonce) {
 	timeout := releasedTimeout + v.listTime()
-	if v.Capped {
+	if v.MaxARPRate > 0 {
 		timeout += cappedReleased
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,9 @@ const (
 	successorTimeout = time.Second
 	// resetTimeout is how long after a stop a reset may run. A handover may take as long, so the stop keeps its bound.
 	resetTimeout = 2500 * time.Millisecond
+	// ratePerNeighbor is the max_arp_rate that allows the reset of one neighbor a second. The kernels of both owners
+	// ask for its MAC, up to three times, and only a fifth of the rate is left to them.
+	ratePerNeighbor = 3 * 5
 )
 
 // Connections are the TCP connections of this host: *reset.Kernel.
@@ -105,6 +109,41 @@ func (r *resetter) run(ctx, waiting context.Context) {
 		return
 	}
 	r.log.Info("resetting connections", "connections", len(conns))
+	if r.MaxARPRate == 0 {
+		r.reset(ctx, waiting, conns)
+		return
+	}
+	here, _ := r.link.State()
+	subnets := append([]netip.Prefix{r.Config().Prefix}, here.Identity.Addrs...)
+	for _, batch := range byNeighbors(conns, subnets, max(r.MaxARPRate/ratePerNeighbor, 1)) {
+		if r.resetPace.Wait(ctx) != nil || r.back(ctx) {
+			return
+		}
+		r.reset(ctx, waiting, batch)
+	}
+}
+
+// byNeighbors divides connections into batches with at most so many peers in the subnets. The first batch also has
+// the peers behind a router, which share its MAC.
+func byNeighbors(conns []reset.Conn, subnets []netip.Prefix, neighbors int) [][]reset.Conn {
+	batches, batchOf := [][]reset.Conn{nil}, map[netip.Addr]int{}
+	for _, c := range conns {
+		peer := c.Peer.Addr()
+		i, known := batchOf[peer]
+		if !known && (peer.IsLinkLocalUnicast() || slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(peer) })) {
+			i = len(batchOf) / neighbors
+			batchOf[peer] = i
+		}
+		if i == len(batches) {
+			batches = append(batches, nil)
+		}
+		batches[i] = append(batches[i], c)
+	}
+	return batches
+}
+
+// reset ends connections at both ends.
+func (r *resetter) reset(ctx, waiting context.Context, conns []reset.Conn) {
 	unreachable := r.link.Unusable() != nil
 	r.report(ctx, "prompting the peers", r.Connections.Prompt(ctx, conns))
 	if r.back(ctx) {

@@ -2,7 +2,10 @@ package vip
 
 import (
 	"context"
+	"maps"
 	"net/netip"
+	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,7 +25,8 @@ type fakeConnections struct {
 	recorder
 	conns      []reset.Conn
 	destroyErr error
-	takes      time.Duration // each prompt
+	takes      time.Duration            // each prompt
+	prompted   map[netip.Addr]time.Time // when each peer was prompted first, if the map is not nil
 }
 
 var wholeReset = []string{"list", "prompt", "destroy", "prompt"}
@@ -32,8 +36,13 @@ func (c *fakeConnections) List(context.Context, netip.Addr) ([]reset.Conn, error
 	return c.conns, nil
 }
 
-func (c *fakeConnections) Prompt(ctx context.Context, _ []reset.Conn) error {
+func (c *fakeConnections) Prompt(ctx context.Context, conns []reset.Conn) error {
 	c.record("prompt")
+	for _, conn := range conns {
+		if peer := conn.Peer.Addr(); c.prompted != nil && c.prompted[peer].IsZero() {
+			c.prompted[peer] = time.Now()
+		}
+	}
 	select {
 	case <-time.After(c.takes):
 	case <-ctx.Done():
@@ -96,6 +105,35 @@ func TestReset(t *testing.T) {
 		assert.Equal(t, wholeReset, c.recorded())
 		assert.Contains(t, f.log.String(), "could not reset all connections")
 	})
+}
+
+// The kernel asks for the MAC of each idle neighbor that is prompted.
+func TestResetWithinMaxARPRate(t *testing.T) {
+	for rate, perSecond := range map[int]int{0: 40, 15: 1, 100: 6} {
+		resetting(t, strconv.Itoa(rate), func(t *testing.T, f *fakeVIP, c *fakeConnections) {
+			onMembersSegment(f)
+			f.vip.MaxARPRate, c.conns, c.prompted = rate, nil, map[netip.Addr]time.Time{}
+			for i := range byte(80) { // two connections of each peer
+				for _, peer := range [][4]byte{{10, 0, 0, 100 + i%40}, {192, 0, 2, i % 40}} {
+					c.conns = append(c.conns, reset.Conn{Peer: netip.AddrPortFrom(netip.AddrFrom4(peer), uint16(i))})
+				}
+			}
+			f.serve(t, free, stopAtOnce)
+			began := time.Now()
+			f.announcedElsewhere()
+			f.vip.resetting.stop()
+			neighbors := map[time.Duration]int{}
+			for peer, at := range c.prompted {
+				if peer.IsPrivate() {
+					neighbors[at.Sub(began).Truncate(time.Second)]++
+				} else {
+					assert.Equal(t, began, at, "a peer behind the gateway need not wait")
+				}
+			}
+			assert.Len(t, c.prompted, 80)
+			assert.Equal(t, perSecond, slices.Max(slices.Collect(maps.Values(neighbors))))
+		})
+	}
 }
 
 func TestNoReset(t *testing.T) {

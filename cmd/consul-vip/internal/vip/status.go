@@ -59,6 +59,9 @@ func (v *VIP) Status() status.Address {
 	if left := v.fitness.backOffLeft(); left > 0 {
 		s.BackoffLeft = status.Left(left)
 	}
+	if w := v.waiting.shown.Load(); w != nil {
+		s.Waiting, s.WaitingSince = string(w.reason), &w.since
+	}
 	v.addFitness(&s)
 	return s
 }
@@ -66,11 +69,8 @@ func (v *VIP) Status() status.Address {
 // addFitness adds whether this host can serve the address. It has the same sources as [VIP.lock], so that the
 // status agrees with the member key.
 func (v *VIP) addFitness(s *status.Address) {
-	why := v.Ineligible()
-	ineligible, unfit := v.unfit()
-	if why == nil && ineligible {
-		why = unfit
-	}
+	why := v.whyIneligible()
+	_, unfit := v.unfit()
 	s.Eligible, s.Ineligible = why == nil, printable.Error(why)
 	switch _, unknown := v.fitness.required(); {
 	case unfit != nil:

@@ -129,6 +129,7 @@ func (v *VIP) awaitLink(ctx context.Context) outcome {
 		case state.Up:
 			return outcome{}
 		}
+		v.waiting.begin(waitLink)
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -165,6 +166,7 @@ func (t *tenure) releasedBeforeReady(ctx context.Context, handover link.Handover
 // exchangeReady sends ready and reports whether the owner has answered with released.
 func (v *VIP) exchangeReady(ctx context.Context, t *tenure, handover link.Handover) bool {
 	owner, nonce := t.owner.InterfaceMAC(), peer.Nonce(t.previous)
+	v.waiting.begin(waitReleased)
 	for range readyTries {
 		v.sendReady(ctx, owner, nonce)
 		if handover.AwaitReleased(ctx, owner, nonce, releasedTimeout) {
@@ -190,6 +192,7 @@ func (v *VIP) sendReady(ctx context.Context, owner net.HardwareAddr, n announcer
 func (v *VIP) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Before, began time.Time, handover link.Handover) []leasestate.Before {
 	left := func() time.Duration { return v.ttlOf(before) - time.Since(began) }
 	if left() > 0 {
+		v.waiting.begin(waitTTL)
 		v.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
 	}
 	if t.awaitsReleased(before) && handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), left()) {

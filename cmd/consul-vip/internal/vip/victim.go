@@ -37,6 +37,7 @@ func (v *VIP) SetDead(d *hostwatch.Dead) {
 	before := v.dead.Swap(d)
 	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.Overtaken != d.Overtaken)) {
 		v.Update()
+		v.Waits.Invalidate()
 	}
 }
 
@@ -76,8 +77,9 @@ func (v *VIP) unheard(n *victim) bool {
 // awaitMiss is stillDead, but waits for the next miss if the latest one is old: Consul or this process was
 // slow. One miss serves all addresses of the host, and a proof only one.
 func (v *VIP) awaitMiss(ctx context.Context, n *victim) bool {
+	v.waiting.begin(waitMiss)
 	timeout := missTimeout
-	if v.Capped {
+	if v.MaxARPRate > 0 {
 		timeout = cappedMissTimeout
 	}
 	ahead := v.awaitingMiss.Add(1) - 1

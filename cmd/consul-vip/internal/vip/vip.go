@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/time/rate"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
@@ -75,7 +76,8 @@ func (c *currentState) MarshalText() ([]byte, error) { return []byte(c.String())
 
 // Env is what the VIPs of a process share.
 type Env struct {
-	Capped      bool        // max_arp_rate is set, so frames may have to wait
+	MaxARPRate  int // 0 if frames need not wait
+	Waits       *Waits
 	Connections Connections // nil if this host cannot reset any
 
 	kernel     Kernel
@@ -89,6 +91,7 @@ type Env struct {
 	history    *status.History
 	bindSem    semaphore
 	handovers  *handovers
+	resetPace  *rate.Limiter // of the batches of resets under max_arp_rate
 	keepable   *atomic.Int64 // addresses with on_outage = "keep": the process outlives an outage for them
 
 	awaitingMiss *atomic.Int64 // takeovers from dead hosts
@@ -99,6 +102,7 @@ func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logg
 	return Env{
 		kernel: k, locks: l, hooks: h, owner: peer.ProcessOwner(), sessionTTL: sessionTTL,
 		log: log, loops: loops, metrics: m, history: history,
+		Waits: newWaits(), resetPace: rate.NewLimiter(1, 1),
 		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64), awaitingMiss: new(atomic.Int64),
 	}
 }
@@ -119,6 +123,7 @@ type VIP struct {
 	// Written by the goroutine of Run, read wherever a line is logged: atomic.
 	state     currentState
 	published published
+	waiting   waiting
 
 	lastFitnessHook config.HookEvent // the last event of its fitness; owned by the loop
 
@@ -144,7 +149,7 @@ type VIP struct {
 // address, which makes this host ineligible.
 func New(cfg config.VIP, l *link.Link, bound error, s Env) *VIP {
 	v := &VIP{Env: s, link: l, missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake(), changed: latest.NewWake()}
-	v.mode = kernelMode{v}
+	v.mode, v.waiting.all = kernelMode{v}, s.Waits
 	if cfg.Unbound {
 		v.mode = hookMode{v}
 	}
@@ -202,6 +207,7 @@ func (v *VIP) enter(s state, reason string, args ...any) {
 	t := status.Transition{Time: now, VIP: v.Config().Addr().String(), From: string(from), To: string(s), Reason: reason}
 	v.published.last.Store(&t)
 	v.history.Add(t)
+	v.Waits.Invalidate()
 	v.log.Info("state changed", append(fields, args...)...)
 }
 
@@ -218,13 +224,18 @@ func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) 
 	defer func() { v.endKeeper(context.Cause(ctx)) }()
 	stack.Borrow(func() { v.enter(stateStandby, "started") })
 	for {
+		var t *tenure
 		var own outcome
 		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
-			own = serve(ctx, v.newTenure(held))
+			t = v.newTenure(held)
+			own = serve(ctx, t)
 			return own.left()
 		})
-		if end.Kind == lease.Stopped {
+		switch end.Kind {
+		case lease.Stopped:
 			return nil
+		case lease.SteppedDown: // Hold has tried to release the lock until it succeeded or the session ended
+			end.Outage = t.Outage() || t.Remaining() <= 0
 		}
 		if err := v.exit(end, own); err != nil {
 			return err
@@ -240,12 +251,14 @@ func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) 
 // is transferred first, and the released frame follows the unbind.
 func (v *VIP) serve(ctx context.Context, t *tenure, handover link.Handover) outcome {
 	defer v.published.serve(t)()
+	defer v.waiting.begin("")
 	var a *active
 	var o outcome
 	if stack.Borrow(func() { a, o = v.takeOver(ctx, t, handover) }); o.done() {
 		return o
 	}
 	defer a.listener.Close()
+	defer v.alive.Wait()
 	o = a.run(ctx, handover)
 	if v.beginKeeping(a, o, handover) {
 		return outcome{how: kept, unclean: true}
@@ -301,7 +314,7 @@ func (v *VIP) exit(end lease.End, own outcome) error {
 
 func (v *VIP) exitBecause(end lease.End, own outcome) error {
 	if end.Outage && (own.how == kept || v.keepable.Load() > 0) {
-		return nil
+		return nil // an exit would take the kept addresses along, and no other host could serve them
 	}
 	switch end.Kind {
 	case lease.SessionLost:
