@@ -22,8 +22,9 @@ const (
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
 	"cmd/consul-vip": "agent vip status daemon peer announce probe doctor keepalived" + public,
-	"agent":          "vip reset hostwatch link peer status status/page daemon discovery health hook command" + public,
-	"vip":            "reset hostwatch link peer status hook" + public,
+	"agent":          "vip reset history hostwatch link peer status status/page daemon discovery health hook command" + public,
+	"vip":            "reset history hostwatch link peer status hook" + public,
+	"history":        "lease/state lease/consul",
 	"hostwatch":      "link peer status" + public,
 	"link":           "peer announcer netif lease/state",
 	"peer":           "announcer netif lease/state",

@@ -27,6 +27,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
@@ -52,6 +53,8 @@ type Options struct {
 	Discovery discovery.Agent
 	// Holders names the holders of foreign locks. It may be nil.
 	Holders status.Holders
+	// History keeps the history of moves. It may be nil.
+	History history.Store
 	// ServicesACL logs which permissions the token of Services lacks. May be nil.
 	ServicesACL *consul.ACLChecker
 	Version     string

@@ -78,6 +78,7 @@ func (v *VIP) activate(ctx context.Context, t *tenure, b binding, l link.Listene
 	}
 	a.announcing = a.announce(ctx)
 	v.enter(stateActive, "address bound", "interface", v.link.Name)
+	v.recordAcquired(t, f)
 	if !t.resumed {
 		v.onAcquired(t, "address bound")
 	}

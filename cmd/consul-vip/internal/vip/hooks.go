@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
@@ -51,6 +52,28 @@ func (v *VIP) onLeft(o outcome, end lease.Kind, reason string) {
 	}
 	v.published.transitions[counted].Add(1)
 	v.mode.post(v.event(kind, reason))
+}
+
+// recordAcquired adds the beginning of a tenure to the history.
+func (v *VIP) recordAcquired(t *tenure, f freed) {
+	a := history.Acquisition{Addr: v.Config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.since}
+	switch a.Silent = t.victim != nil || len(f.silent) > len(t.previous.Silent); {
+	case t.victim != nil:
+		a.DownSince = t.victim.dead.Since
+	case a.Silent:
+		a.DownSince = time.Time{}
+	}
+	v.Recorder.Acquired(a)
+}
+
+// recordLeft adds an unbind to the history.
+func (v *VIP) recordLeft(end lease.End, paused bool) {
+	here, _ := v.link.State()
+	d := history.Departure{Addr: v.Config().Addr(), Reason: end.Reason.Error(), LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
+	if _, d.Unfit = v.unfit(); end.Handover != nil {
+		d.To = end.Handover.Node
+	}
+	v.Recorder.Left(d)
 }
 
 // prepare runs the pre_release hooks while the address is still served.

@@ -225,6 +225,7 @@ func (k *keeper) release(o outcome) {
 	if !errors.Is(o.err, errOtherTenure) && o.how == holdEnded {
 		end = lease.Stopped
 	}
+	k.recordLeft(lease.End{Reason: o.err, Outage: true}, false)
 	k.onLeft(o, end, o.err.Error())
 	k.enter(stateStandby, o.err.Error())
 	resetter.start(failed != nil)

@@ -82,10 +82,12 @@ func (v *VIP) serveUnbound(ctx context.Context, t *tenure) outcome {
 	v.enter(stateAcquired, "lock acquired", t.fields()...)
 	t.Bound(t.commit)
 	v.enter(stateActive, "lock held")
+	v.recordAcquired(t, freed{})
 	v.onAcquired(t, "lock acquired")
 	<-ctx.Done()
 	end, o := t.Ended(), outcome{how: holdEnded}
 	v.enter(stateReleasing, end.Reason.Error())
+	v.recordLeft(end, !t.Certain())
 	v.onLeft(o, end.Kind, end.Reason.Error())
 	return o
 }

@@ -48,6 +48,7 @@ func (v *VIP) release(ctx context.Context, handover link.Handover, a *active, o 
 	if o.how == gaveWay && failed == nil {
 		a.gaveWay(ctx)
 	}
+	v.recordLeft(lease.End{Reason: reason, Handover: end.Handover, Outage: end.Outage}, !a.Certain())
 	v.onLeft(o, end.Kind, reason.Error())
 	v.fitness.served(a.Now() - a.began)
 	if o.how == foreign {

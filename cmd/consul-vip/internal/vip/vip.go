@@ -31,6 +31,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
@@ -78,7 +79,8 @@ func (c *currentState) MarshalText() ([]byte, error) { return []byte(c.String())
 type Env struct {
 	MaxARPRate  int // 0 if frames need not wait
 	Waits       *Waits
-	Connections Connections // nil if this host cannot reset any
+	Recorder    *history.Recorder // may be nil
+	Connections Connections       // nil if this host cannot reset any
 
 	kernel     Kernel
 	locks      Locks
@@ -98,10 +100,10 @@ type Env struct {
 }
 
 // NewEnv returns the environment for the VIPs of a process.
-func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, history *status.History) Env {
+func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, transitions *status.History) Env {
 	return Env{
 		kernel: k, locks: l, hooks: h, owner: peer.ProcessOwner(), sessionTTL: sessionTTL,
-		log: log, loops: loops, metrics: m, history: history,
+		log: log, loops: loops, metrics: m, history: transitions,
 		Waits: newWaits(), resetPace: rate.NewLimiter(1, 1),
 		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64), awaitingMiss: new(atomic.Int64),
 	}
