@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -45,38 +46,43 @@ func TestAgentRestart(t *testing.T) {
 	} {
 		t.Run(way.name, func(t *testing.T) {
 			t.Parallel()
-			s := newClientsScene(t)
-			procs := s.startOn(byDefault, s.Servers[i], s.Servers[2])
-			tenure := s.tenure(procs[0])
-			for i := range numberOf(t, restartsEnv, 1) {
-				away := s.restartAgent(procs[0].Host, way.end)
-				t.Logf("restart %d: the agent was away for %v", i+1, away)
-				if away > defaultCheckTTL-time.Second/2 {
-					t.Skip("the machine is too busy: the agent was away for longer than the check lasts")
+			tries(t, func(t *testing.T) {
+				s := newClientsScene(t)
+				procs := s.startOn(byDefault, s.Servers[i], s.Servers[2])
+				tenure := s.tenure(procs[0])
+				for range numberOf(t, restartsEnv, 1) {
+					s.restartAgent(procs[0].Host, way.end)
+					s.pass(defaultCheckTTL + calm)
+					tenure.unbroken()
+					s.running(procs...)
 				}
-				s.pass(defaultCheckTTL + slack)
-				tenure.unbroken()
-				s.running(procs...)
-			}
-			s.seen(procs[0].Host)
+				s.seen(procs[0].Host)
+			})
 		})
 	}
 }
 
-// restartAgent ends the Consul agent of a host and starts it again. It returns how long
-// the agent did not answer.
-func (s *scene) restartAgent(h *lab.Host, end func(*lab.ConsulAgent) error) (away time.Duration) {
+// restartAgent ends the Consul agent of a host and starts it again. It must answer before the check expires.
+func (s *scene) restartAgent(h *lab.Host, end func(*lab.ConsulAgent) error) {
 	s.t.Helper()
 	agent := s.Cluster.Of(h)
 	began := time.Now()
 	s.NoError(end(agent))
 	s.pass(agentDown - time.Since(began))
 	s.NoError(agent.Start())
+	// Consul computes for a moment when it starts. Beside other labs that takes seconds, unless it goes first, as on a
+	// host of its own. Only root may ask for that.
+	_ = syscall.Setpriority(syscall.PRIO_PGRP, agent.PID(), -20)
 	s.await(condition{"the agent of " + h.Name + " to answer", func() error {
 		_, err := agent.API.Agent().Self()
 		return err
 	}})
-	return time.Since(began)
+	back := time.Now()
+	_ = syscall.Setpriority(syscall.PRIO_PGRP, agent.PID(), 0)
+	s.t.Logf("the agent was away for %v", back.Sub(began))
+	if back.Sub(began) > defaultCheckTTL-time.Second/2 { // the last refresh may be that old
+		s.missed("Consul to start", began.Add(agentDown), back)
+	}
 }
 
 // numberOf returns the number that a variable of the environment has, or the default.

@@ -19,9 +19,6 @@ const (
 	inspectionLimit = 15
 	// cappedProof is how long the proof of one address may take with that cap, if no witness answers.
 	cappedProof = 20 * time.Second
-	// stopTries is how often an owner is stopped until its successor needs no proof. That one waits only 150 ms for
-	// the release, and on a busy machine the owner may not run for so long.
-	stopTries = 5
 )
 
 var capped = config{env: []string{fmt.Sprint("CONSUL_VIP_MAX_ARP_RATE=", inspectionLimit)}}
@@ -47,17 +44,10 @@ func TestMaxARPRate(t *testing.T) {
 			})
 			s.await(logs(s.instanceOn(s.owner()), "max_arp_rate makes takeovers slower", 1))
 
-			for try := 1; ; try++ {
-				stopped, proofs := s.owner(), c.settledProofs()
-				c.after("a planned stop", stopped, func() { s.stop(s.instanceOn(stopped)) })
-				needed := c.proofs() - proofs
-				s.startStandby(stopped, capped)
-				if needed == 0 {
-					break
-				}
-				t.Logf("planned stop %d needed %d proofs", try, needed)
-				s.Less(try, stopTries, "planned stops in a row that needed a proof")
-			}
+			stopped, proofs := s.owner(), c.settledProofs()
+			c.after("a planned stop", stopped, func() { s.stop(s.instanceOn(stopped)) })
+			s.Equal(proofs, c.proofs(), "proofs, before and after a planned stop")
+			s.startStandby(stopped, capped)
 
 			killed := s.owner()
 			c.after("a kill", killed, func() { s.signal(s.instanceOn(killed), syscall.SIGKILL) })

@@ -35,9 +35,8 @@ const (
 //	FAILED TestCrash/killed (crash_test.go:31): expected h1 without 10.77.16.4 within 8s, saw it on eth0
 type checks struct {
 	*require.Assertions
-	t       *recorder
-	machine *machine // nil: its stalls do not matter
-	logs    []func() string
+	t    *recorder
+	logs []func() string
 }
 
 func newChecks(t *testing.T) *checks {
@@ -93,10 +92,10 @@ func (c *checks) comes(d time.Duration, cond condition) bool {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	began, stalled := time.Now(), c.machine.stalled()
+	began := time.Now()
 	var seen error
 	err := lab.Await(ctx, func() error {
-		if seen = cond.seen(); seen != nil && time.Since(began) > d+c.machine.stalled()-stalled {
+		if seen = cond.seen(); seen != nil && ran(began, time.Now()) > d {
 			cancel()
 		}
 		return seen

@@ -85,7 +85,7 @@ func inFamilies(t *testing.T, test func(t *testing.T, s *scene, f family)) {
 func inWorldsAndFamilies(t *testing.T, test func(t *testing.T, s *scene)) {
 	t.Helper()
 	inWorlds(t, test)
-	t.Run(string(lab.Clients)+", "+ipv6.name, func(t *testing.T) {
+	runTries(t, string(lab.Clients)+", "+ipv6.name, func(t *testing.T) {
 		test(t, newSceneOfFamily(t, sharedLabOf(t, lab.Clients), ipv6))
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -303,6 +302,13 @@ func TestGroupsSpread(t *testing.T) {
 // TestRouteOfAGroup has the hooks of examples/router.hcl add a route, and a hook keep a diary of the group.
 func TestRouteOfAGroup(t *testing.T) {
 	t.Parallel()
+	tries(t, routeOfAGroup)
+}
+
+// arrivalWait is how long the hook of a group waits for its other addresses.
+const arrivalWait = 2 * time.Second
+
+func routeOfAGroup(t *testing.T) {
 	s := newGroupScene(t, 2)
 	h1, h2 := s.Servers[0], s.Servers[1]
 	example := example(t, "router.hcl")
@@ -343,16 +349,21 @@ func TestRouteOfAGroup(t *testing.T) {
 	s.await(wrote(h2, "acquired"))
 
 	s.NoError(os.Remove(diary(h1)))
+	killed := time.Now()
 	s.NoError(s.instanceOn(h2).Kill())
 	s.Equal(h1, s.together(h2, s.vips...))
 	s.holds(routed(h2, false))
 	s.await(routed(h1, true))
-	// The kernel of h2 drops the addresses one by one. If the second is 2 s late, the hook also runs for the first alone.
-	acquired := regexp.MustCompile(`^(acquired web \S+\n)?` + regexp.QuoteMeta(fmt.Sprintf("acquired web %s %s", s.vips[0], s.vips[1])) + `\n$`)
-	s.await(condition{"the whole group to be acquired once on h1", func() error {
-		if text, _ := os.ReadFile(diary(h1)); !acquired.Match(text) {
-			return fmt.Errorf("%q", text)
+	s.await(condition{"a hook on h1", func() error {
+		if text, err := os.ReadFile(diary(h1)); !strings.HasSuffix(string(text), "\n") {
+			return fmt.Errorf("%q, %v", text, err)
 		}
 		return nil
 	}})
+	if seen := wrote(h1, "acquired").seen(); seen != nil { // the kernel of h2 drops the addresses one by one
+		arrived := slices.DeleteFunc(logged(s.instanceOn(h1), "state changed"), func(e lab.Entry) bool {
+			return e.Get("state") != "active" || e.Time().Before(killed)
+		})[0].Time()
+		s.missed(fmt.Sprintf("one hook for the whole group, not %v,", seen), arrived, arrived.Add(arrivalWait))
+	}
 }

@@ -22,10 +22,6 @@ const (
 	// hearLimit is how long an owner that comes back may take until it has heard that
 	// another host took its address.
 	hearLimit = time.Second
-	// stallTries is how often a host is stopped until another one takes its address: the
-	// other one must find out and have it committed before the host is back, for which a
-	// busy machine may take too long.
-	stallTries = 5
 )
 
 // noteOf is what the status says of an address that was taken from a host.
@@ -64,8 +60,8 @@ func tells(p *lab.Process, texts ...string) condition {
 // ownerHeard waits until the host checks have heard the owner often enough to notice its death. No log line says
 // so, and they hear nothing while the machine stalls.
 func (s *scene) ownerHeard() {
-	for began := time.Now(); s.machine.ran(began, time.Now()) < calm; {
-		time.Sleep(machineInterval)
+	for began := time.Now(); ran(began, time.Now()) < calm; {
+		time.Sleep(calm / 40)
 	}
 }
 
@@ -142,7 +138,7 @@ func (s *scene) useServerBut(h *lab.Host) {
 func inWorlds(t *testing.T, test func(t *testing.T, s *scene)) {
 	t.Helper()
 	for _, w := range lab.Worlds {
-		t.Run(string(w), func(t *testing.T) { test(t, newSceneIn(t, sharedLabOf(t, w))) })
+		runTries(t, string(w), func(t *testing.T) { test(t, newSceneIn(t, sharedLabOf(t, w))) })
 	}
 }
 
@@ -154,13 +150,11 @@ func TestHostDeath(t *testing.T) {
 		victim, witness := procs[0].Host, procs[1].Host
 		s.useServerBut(victim)
 		s.ownerHeard()
-		stalled := s.machine.stalled()
 		s.dies(victim)
 		next := s.takenOver(victim)
 		s.await(s.noted(witness, noteOf(victim), true))
-		gap := s.client.Report().Longest().Length()
-		s.t.Logf("%v without an answer, then by %s", gap, next.Name)
-		s.Less(gap, quickEnough+s.machine.stalled()-stalled, "time without an answer")
+		s.t.Logf("%v without an answer, then by %s", s.client.Report().Longest().Length(), next.Name)
+		s.gapsBelow(quickEnough)
 		s.seen(victim, next)
 		s.running(procs[1:]...)
 	})
@@ -211,7 +205,7 @@ func TestHostStalled(t *testing.T) {
 		s.useServerBut(p.Host)
 		s.ownerHeard()
 		before, _ := s.lockOf(s.vip)
-		next, back := s.stalledUntilTaken(p.Host)
+		next, back := s.stalledAndTaken(p.Host)
 		s.await(tells(p, next.Name, "did not answer"))
 		s.await(s.noted(p.Host, noteOf(p.Host), true))
 		s.await(inState(p, "standby"))
@@ -227,24 +221,22 @@ func TestHostStalled(t *testing.T) {
 	})
 }
 
-// stalledUntilTaken stops a host for 400 ms until another one has its address. It returns
+// stalledAndTaken stops a host for 400 ms, in which another one must take its address. It returns
 // that one, and when the host was back. From then on, and until it has had time to hear,
 // two hosts may answer.
-func (s *scene) stalledUntilTaken(h *lab.Host) (next *lab.Host, back time.Time) {
+func (s *scene) stalledAndTaken(h *lab.Host) (next *lab.Host, back time.Time) {
 	s.t.Helper()
-	s.excused = func(d lab.Double) bool { return d.At.After(back) && d.At.Before(back.Add(hearLimit)) }
-	for range stallTries {
-		s.NoError(h.Stall())
-		s.pass(400 * time.Millisecond)
-		back = time.Now()
-		s.NoError(h.Resume())
-		s.pass(calm)
-		if next = s.owner(); next != h {
-			return next, back
-		}
+	s.excused = func(d lab.Double) bool { return d.At.After(back) && ran(back, d.At) < hearLimit }
+	began := time.Now()
+	s.NoError(h.Stall())
+	s.pass(400 * time.Millisecond)
+	back = time.Now()
+	s.NoError(h.Resume())
+	s.pass(calm)
+	if next = s.owner(); next == h {
+		s.missed("another host than "+h.Name+" to take the address", began, back)
 	}
-	s.FailNow("expected another host than " + h.Name + " to own the address")
-	return nil, back
+	return next, back
 }
 
 // TestTwoHosts ends one of two hosts. With a gateway, the other one is sure that itself is

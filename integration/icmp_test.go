@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -48,7 +49,7 @@ func newDualScene(t *testing.T, l *lab.Lab) *scene {
 // TestICMPFiltered expects that firewalls cause no takeover and delay none. The agents and the doctor name them.
 func TestICMPFiltered(t *testing.T) {
 	for _, name := range variants("limited", "dropped", "dropped for floating addresses") {
-		t.Run(name, func(t *testing.T) {
+		runTries(t, name, func(t *testing.T) {
 			s := newDualScene(t, sharedLabOf(t, lab.Clients))
 			procs := s.startAll(config{})
 			owner, standby := procs[0].Host, procs[1].Host
@@ -58,17 +59,7 @@ func TestICMPFiltered(t *testing.T) {
 				"dropped":                        "drop",
 				"dropped for floating addresses": fmt.Sprintf("ip daddr %s drop\nip6 daddr %s drop", s.vips[0], s.vips[1]),
 			}[name])
-			doctor := lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + s.configure(standby, s.hcl(config{}))}}
-			// A doctor that is short of CPU may ping so slowly that it stays within the limit.
-			s.await(condition{"the doctor to name " + owner.Name + " in both families", func() error {
-				report, _ := standby.Run(t.Context(), doctor)
-				for _, at := range []string{owner.Addr.String(), "fe80:"} {
-					if !regexp.MustCompile(`warning +icmp +` + owner.Name + ` at ` + at + `.* drops or limits ICMP`).Match(report) {
-						return fmt.Errorf("%s", report)
-					}
-				}
-				return nil
-			}})
+			s.doctorFindsFilter(standby, owner)
 			tenure.unbroken()
 
 			next := s.instanceOn(s.replaced(syscall.SIGKILL))
@@ -80,6 +71,20 @@ func TestICMPFiltered(t *testing.T) {
 			s.await(s.allBound())
 			s.stolenFromDead()
 		})
+	}
+}
+
+// doctorFindsFilter requires that the doctor on a host warns of the owner's firewall in both families. If it pings too
+// slowly, it stays within a limit.
+func (s *scene) doctorFindsFilter(on, owner *lab.Host) {
+	s.t.Helper()
+	began := time.Now()
+	report, _ := on.Run(s.t.Context(), lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + s.configure(on, s.hcl(config{}))}})
+	for _, at := range []string{owner.Addr.String(), "fe80:"} {
+		if !regexp.MustCompile(`warning +icmp +` + owner.Name + ` at ` + at + `.* drops or limits ICMP`).Match(report) {
+			s.t.Logf("%s", report)
+			s.missed("the doctor to exceed the limit of "+owner.Name+" at "+at, began, time.Now())
+		}
 	}
 }
 

@@ -37,41 +37,34 @@ func TestIPv6Only(t *testing.T) {
 // asked for them (RFC 4541). A standby must hear what is said about an address that it
 // does not have.
 func TestMulticastSnooping(t *testing.T) {
-	s := newSceneOfFamily(t, sharedLabOf(t, lab.Clients), ipv6)
-	s.NoError(s.Snoop(t.Context(), true))
-	t.Cleanup(func() { s.NoError(s.Snoop(context.Background(), false)) })
-	procs := s.startAll(config{vip: `on_conflict = "contend"`})
-	s.pass(2 * time.Second) // the switch knows the groups of all hosts
-	h1, h2 := procs[0].Host, procs[1].Host
+	tries(t, func(t *testing.T) {
+		s := newSceneOfFamily(t, sharedLabOf(t, lab.Clients), ipv6)
+		s.NoError(s.Snoop(t.Context(), true))
+		t.Cleanup(func() { s.NoError(s.Snoop(context.Background(), false)) })
+		procs := s.startAll(config{vip: `on_conflict = "contend"`})
+		s.pass(2 * time.Second) // the switch knows the groups of all hosts
 
-	s.handsOver(h1, h2)
-	s.NoError(s.Observer.Send("eth0", lab.Advertisement(strangerMAC, s.vip).Frame()))
-	s.await(tells(procs[1], "address conflict", strangerMAC.String()))
-	next := s.takenOver(nil)
+		s.handsOver(procs[1].Host)
+		s.NoError(s.Observer.Send("eth0", lab.Advertisement(strangerMAC, s.vip).Frame()))
+		s.await(tells(procs[1], "address conflict", strangerMAC.String()))
+		next := s.takenOver(nil)
 
-	s.pass(calm)
-	s.dies(next)
-	last := s.takenOver(next)
-	s.await(s.noted(last, noteOf(next), true))
+		s.pass(calm)
+		s.dies(next)
+		last := s.takenOver(next)
+		s.await(s.noted(last, noteOf(next), true))
+	})
 }
 
-// handsOver moves the address to and fro until the successor has heard by a frame that it
-// may bind it. That frame comes too late only on a machine that is too busy.
-func (s *scene) handsOver(owner, successor *lab.Host) {
+// handsOver moves the address, and requires that the successor hears by a frame that it may bind it.
+func (s *scene) handsOver(successor *lab.Host) {
 	s.t.Helper()
-	for range 5 {
-		before := len(logged(s.instanceOn(successor), "no station has the address"))
-		s.put(pinKey(s.vip), successor.Name)
-		s.await(s.ownedBy(successor))
-		heard := len(logged(s.instanceOn(successor), "no station has the address")) == before
-		if heard {
-			s.remove(pinKey(s.vip))
-			return
-		}
-		s.put(pinKey(s.vip), owner.Name)
-		s.await(s.ownedBy(owner))
-	}
-	s.FailNow(fmt.Sprintf("expected %s to hear that the address was released", successor.Name))
+	s.put(pinKey(s.vip), successor.Name)
+	s.await(s.ownedBy(successor))
+	s.await(inState(s.instanceOn(successor), "active"))
+	s.handoversInTime()
+	s.holds(logs(s.instanceOn(successor), "no station has the address", 0))
+	s.remove(pinKey(s.vip))
 }
 
 // TestIPv6Disabled has the best placed host take no IPv6 address on the interface, and then

@@ -3,7 +3,6 @@ package integration
 // on_outage = "keep".
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -21,16 +20,12 @@ const (
 	keepLine = `on_outage = "keep"`
 	// leftToKeeper is how long after an outage the other members leave a lock to its keeper.
 	leftToKeeper = 15 * time.Second
-)
 
-// outageLength is how long Consul is away: beyond the hold deadline, or INTEGRATION_OUTAGE.
-func outageLength(t *testing.T) time.Duration {
-	d, err := time.ParseDuration(cmp.Or(os.Getenv("INTEGRATION_OUTAGE"), "15s"))
-	if err != nil {
-		t.Fatal("INTEGRATION_OUTAGE:", err)
-	}
-	return d
-}
+	// outageEnv is how long Consul is away in TestKeepThroughOutage, instead of shortOutage.
+	outageEnv = "INTEGRATION_OUTAGE"
+	// shortOutage outlasts the hold deadline, and the last lifetime that ends before it.
+	shortOutage = holdTime + 3*time.Second
+)
 
 // startKeeping starts instances that ask Consul through fronts. The first one is the owner.
 func (s *scene) startKeeping(c config, hosts ...*lab.Host) (procs []*lab.Process, fronts []*lab.Front) {
@@ -85,12 +80,16 @@ func TestKeepThroughOutage(t *testing.T) {
 			s := newSceneIn(t, sharedLabOf(t, test.world))
 			procs := s.startAll(config{vip: keepLine, sessionTTL: test.ttl, deadMan: longDeadMan})
 			tenure := s.tenure(procs[0])
+			session, ends := s.session(), time.Now().Add(durationOf(t, outageEnv, shortOutage))
 			revive := s.killConsul(test.away(s)...)
-			s.pass(outageLength(t))
-			revive()
-			if test.ttl == sessionTTL { // a longer session may outlast the outage
-				s.await(mentions(procs[0], "keeping the address"))
+			if test.ttl == sessionTTL {
+				s.keeps(procs[0])
+			} else { // the servers end the session, and the owner learns of that only after the outage
+				s.awaitWithin(2*soon, s.sessionGone(session))
 			}
+			s.pass(time.Until(ends))
+			revive()
+			s.await(mentions(procs[0], "keeping the address"))
 			tenure.keptThrough()
 			s.running(procs...)
 		})
@@ -241,7 +240,7 @@ func TestKeepersMeet(t *testing.T) {
 			healed := time.Now()
 			s.await(s.allOn(procs[0].Host, s.vip)) // which has the smaller MAC
 			s.await(logs(procs[1], "released the address", 1))
-			s.Less(s.machine.ran(healed, logged(procs[1], "released the address")[0].Time()), 3*time.Second, "time with two owners")
+			s.Less(ran(healed, logged(procs[1], "released the address")[0].Time()), 3*time.Second, "time with two owners")
 			s.await(condition{"the client to reach the keeper that remains", func() error { return s.client.CheckAnsweredBy(procs[0].Host) }})
 			s.holds(inState(procs[0], "keeping"))
 			s.running(procs...)

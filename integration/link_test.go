@@ -2,6 +2,7 @@ package integration
 
 import (
 	"testing"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -39,29 +40,28 @@ func TestCarrierLost(t *testing.T) {
 // one. Another host finds out, and has the address before the owner hands it over. The
 // address does not return with the cable.
 func TestCarrierLostTaken(t *testing.T) {
-	s := newClientsScene(t)
-	procs := s.startAll(config{})
-	owners := []*lab.Host{procs[0].Host}
-	// On a busy machine the host check may need longer than the half second after which the owner hands over.
-	for stolen := false; !stolen; {
-		s.LessOrEqual(len(owners), 5, "tries")
-		owner := owners[len(owners)-1]
+	const handsOverAfter = 500 * time.Millisecond
+	tries(t, func(t *testing.T) {
+		s := newClientsScene(t)
+		procs := s.startAll(config{})
+		h1 := procs[0].Host
 		s.ownerHeard()
-		s.unplug(owner, "eth0")
-		next := s.takenOver(owner)
+		unplugged := time.Now()
+		s.unplug(h1, "eth0")
+		next := s.takenOver(h1)
 		s.await(inState(s.instanceOn(next), "active"))
-		if stolen = mentioned(s.instanceOn(next), "lock taken from a host that does not answer") > 0; stolen {
-			s.await(s.noted(next, noteOf(owner), true))
+		if mentioned(s.instanceOn(next), "lock taken from a host that does not answer") == 0 {
+			s.missed(next.Name+" to steal the lock", unplugged, unplugged.Add(handsOverAfter))
 		}
+		s.await(s.noted(next, noteOf(h1), true))
 
-		s.NoError(owner.Plug("eth0"))
-		s.await(s.memberOn(owner))
+		s.NoError(h1.Plug("eth0"))
+		s.await(s.memberOn(h1))
 		s.pass(calm)
 		s.await(s.ownedBy(next))
-		owners = append(owners, next)
-		s.seen(owners...)
-	}
-	s.running(procs...)
+		s.seen(h1, next)
+		s.running(procs...)
+	})
 }
 
 // TestCarrierLostHandsOver is the same without a host check: the owner hands over.

@@ -1,6 +1,10 @@
 package integration
 
+// What a test may blame on the machine.
+
 import (
+	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -11,110 +15,103 @@ import (
 )
 
 const (
-	// machineInterval is how often a machine looks at its clock.
-	machineInterval = 50 * time.Millisecond
-	// punctual is how late it may be without a stall.
-	punctual = 30 * time.Millisecond
+	// excusingPart is which part of a time limit the machine must have stalled to excuse a miss: a fifth. The meter
+	// takes samples, so it sees only some of the delays that the programs suffer.
+	excusingPart = 5
+	// mostTries is how often a test runs while the machine makes it miss.
+	mostTries = 5
 )
 
-// machine measures for how long the machine of the tests stalls: either a process
-// gets no CPU, or the kernel does not change addresses. It has one lock for the
-// networks of all namespaces, so the removal of some other lab can block every
-// "ip address" for seconds, and the removal of expired addresses with it.
-type machine struct {
-	quit chan struct{}
-	done sync.WaitGroup
+// stalls measures the machine for all tests of this process.
+var stalls *lab.StallMeter
 
-	mu     sync.Mutex // guards all following fields
-	stalls []stall    // that are over
-	began  time.Time  // of the look that is under way
+// excusedTests has each *testing.T that the machine has made miss.
+var excusedTests sync.Map
+
+// ran returns the time between two moments, less the stalls of the machine in it.
+func ran(from, to time.Time) time.Duration { return to.Sub(from) - stalls.Stalled(from, to) }
+
+// missed ends a test in which something has not happened in the time that the program allows for it. If the machine
+// was late in that time, the test is skipped, and [tries] repeats it. Otherwise the program was late, and the test fails.
+//
+// No test may repeat, skip or accept less because of lateness in any other way.
+func (c *checks) missed(expected string, from, to time.Time) {
+	c.t.Helper()
+	allowed, stalled := to.Sub(from), stalls.Stalled(from, to)
+	report := fmt.Sprintf("expected %s within %v, of which the machine stalled for %v", expected, allowed.Round(time.Millisecond), stalled.Round(time.Millisecond))
+	if !excuses(stalled, allowed) {
+		c.FailNow(report + ": the program was late")
+	}
+	excusedTests.Store(c.t.T, true)
+	c.t.Skip(report)
 }
 
-// stall is a time in which the machine did not run.
-type stall struct{ from, to time.Time }
+// excuses reports whether the machine has stalled for enough of a time to be the cause of a miss.
+func excuses(stalled, allowed time.Duration) bool {
+	return allowed > 0 && stalled >= allowed/excusingPart
+}
 
-// newMachine waits until the machine has not stalled for a moment, and starts to
-// measure, until stop. It needs a host to change something on.
-func newMachine(h *lab.Host) *machine {
-	awaitCalm(h)
-	m := &machine{quit: make(chan struct{}), began: time.Now()}
-	m.done.Go(func() {
-		for {
-			select {
-			case <-time.After(machineInterval):
-			case <-m.quit:
-				return
+// tries runs a test again, from its start, after the machine has made it miss; see [checks.missed]. One that misses
+// every time fails: a machine that is always busy must not hide a program that is always late. The test must not call
+// t.Parallel.
+func tries(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	for i := range mostTries {
+		var try *testing.T
+		passed := t.Run(fmt.Sprint("try ", i+1), func(t *testing.T) {
+			try = t
+			test(t)
+		})
+		if _, excused := excusedTests.LoadAndDelete(try); !passed || !excused {
+			return
+		}
+	}
+	t.Errorf("expected one of %d tries to be in time, saw none", mostTries)
+}
+
+// runTries is [tries] in a subtest.
+func runTries(t *testing.T, name string, test func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { tries(t, test) })
+}
+
+// handoverWaits are the warnings of each side of a handover, in all releases, and how long it has waited before.
+var handoverWaits = map[string]time.Duration{
+	"no ready from the successor":        500 * time.Millisecond,
+	"did not call for the address":       500 * time.Millisecond,
+	"no release from the previous owner": 150 * time.Millisecond,
+	"did not say that it let go":         150 * time.Millisecond,
+}
+
+// handoversInTime requires that both frames of every handover so far have arrived in time.
+func (s *scene) handoversInTime() {
+	s.t.Helper()
+	for _, p := range s.instances {
+		for _, e := range p.Entries() {
+			for warning, waited := range handoverWaits {
+				if strings.Contains(e.Message(), warning) {
+					s.missed(fmt.Sprintf("the frame that %s lacks (%q)", p.Host.Name, e.Message()), e.Time().Add(-waited), e.Time())
+				}
 			}
-			_ = h.SetLink("lo", true) // changes nothing, but takes the lock
-			m.mu.Lock()
-			m.stalls, m.began = m.soFar(), time.Now()
-			m.mu.Unlock()
-		}
-	})
-	return m
-}
-
-// soFar returns the stalls, with that of the look that is under way if it is late. m.mu must be held.
-func (m *machine) soFar() []stall {
-	if due, now := m.began.Add(machineInterval), time.Now(); now.Sub(due) > punctual {
-		return append(m.stalls, stall{due, now})
-	}
-	return m.stalls
-}
-
-// stalled returns for how long the machine has stalled so far. It is safe for
-// concurrent use.
-func (m *machine) stalled() (total time.Duration) {
-	if m == nil {
-		return 0
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, s := range m.soFar() {
-		total += s.to.Sub(s.from)
-	}
-	return total
-}
-
-// ran returns the time between two moments, less the stalls in it. It is safe for concurrent use.
-func (m *machine) ran(from, to time.Time) time.Duration {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	length := to.Sub(from)
-	ran := length
-	for _, s := range m.soFar() {
-		ran -= max(0, min(s.to.Sub(from), length)-max(s.from.Sub(from), 0))
-	}
-	return ran
-}
-
-// stop ends the measurement.
-func (m *machine) stop() {
-	close(m.quit)
-	m.done.Wait()
-}
-
-// awaitCalm waits until the kernel changes addresses without delay: a lab that has
-// just been closed may still delay that. It gives up soon, for the tests may pass
-// all the same.
-func awaitCalm(h *lab.Host) {
-	for began, prompt := time.Now(), 0; prompt < 10 && time.Since(began) < soon; {
-		time.Sleep(machineInterval / 5)
-		before := time.Now()
-		_ = h.SetLink("lo", true)
-		prompt++
-		if time.Since(before) > punctual {
-			prompt = 0
 		}
 	}
 }
 
-func TestOnlyStallsWithinATimeShortenIt(t *testing.T) {
-	now := time.Now()
-	at := func(seconds time.Duration) time.Time { return now.Add(seconds * time.Second) }
-	m := &machine{stalls: []stall{{at(1), at(3)}, {at(5), at(6)}}, began: now.Add(time.Hour)}
-	for between, want := range map[[2]time.Duration]time.Duration{{0, 1}: 1, {0, 2}: 1, {1, 2}: 0, {2, 7}: 3, {0, 9}: 6, {7, 9}: 2} {
-		assert.Equal(t, want*time.Second, m.ran(at(between[0]), at(between[1])), "from second %d to %d", between[0], between[1])
+// awaitCalm waits until the machine has not stalled for a moment: a lab that has just been closed may still keep the
+// kernel from changing addresses. It gives up soon, for the tests may pass all the same.
+func awaitCalm() {
+	const moment = 100 * time.Millisecond
+	for began := time.Now(); time.Since(began) < slack; time.Sleep(moment / 10) {
+		if now := time.Now(); stalls.Stalled(now.Add(-moment), now) < moment/2 {
+			return
+		}
 	}
-	assert.Equal(t, 3*time.Second, m.stalled())
+}
+
+func TestOnlyAStallExcuses(t *testing.T) {
+	const limit = 150 * time.Millisecond
+	assert.False(t, excuses(0, limit))
+	assert.False(t, excuses(limit/10, limit))
+	assert.False(t, excuses(0, 0), "no time at all")
+	assert.True(t, excuses(limit/2, limit))
 }

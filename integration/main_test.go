@@ -39,8 +39,11 @@ func run(m *testing.M) (code int, err error) {
 	if programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr, lab.Nomad, lab.Traefik, lab.Prometheus); err != nil {
 		return 1, err
 	}
+	if stalls, err = lab.NewStallMeter(); err != nil {
+		return 1, err
+	}
 	code = m.Run()
-	return code, errors.Join(release.close(), closeShared())
+	return code, errors.Join(release.close(), closeShared(), stalls.Close())
 }
 
 // startLab starts a lab with this cluster. It must be closed.

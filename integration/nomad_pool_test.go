@@ -113,7 +113,7 @@ func (s *tutorial) visit() (v *visits, stop func()) {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			v.refused++
 		case err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK:
-			v.answers, v.gap, v.last = v.answers+1, max(v.gap, s.machine.ran(v.last, time.Now())), time.Now()
+			v.answers, v.gap, v.last = v.answers+1, max(v.gap, ran(v.last, time.Now())), time.Now()
 		}
 	}
 	ctx, cancel := context.WithCancel(s.t.Context())
@@ -124,7 +124,7 @@ func (s *tutorial) visit() (v *visits, stop func()) {
 		}
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.gap = max(v.gap, s.machine.ran(v.last, time.Now()))
+		v.gap = max(v.gap, ran(v.last, time.Now()))
 	})
 	return v, func() { cancel(); all.Wait() }
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"testing"
 	"time"
 
@@ -42,20 +41,16 @@ func replaced(f *lab.Front, times int) condition {
 }
 
 // expires requires that an owner without Consul ends at its hold deadline, because
-// its session is lost. If it got no CPU for more than a second in the first moment,
-// it loses the address before, and the claim of its successor ends it: that is a
-// conflict.
+// its session is lost. If it does not run for more than a second in the first moment,
+// it loses the address before, and the claim of its successor ends it.
 func (s *scene) expires(p *lab.Process) {
 	s.t.Helper()
+	const longestPause = 1250 * time.Millisecond
 	s.awaitWithin(holdTime+slack, ended(p))
-	code := 4
-	if mentioned(p, "the process was paused") > 0 && mentioned(p, "address conflict") > 0 {
-		mac := logged(p, "address conflict")[0].Get("mac")
-		s.True(slices.ContainsFunc(s.Servers, func(h *lab.Host) bool { return h.MAC.String() == mac }), "%s is not the successor", mac)
-		s.t.Log("the owner was paused and heard its successor")
-		code = 5
+	if pauses := logged(p, "the process was paused, verifying the lock"); len(pauses) > 0 && mentioned(p, "address conflict") > 0 {
+		s.missed("the owner to run", pauses[0].Time().Add(-longestPause), pauses[0].Time())
 	}
-	s.exits(p, code, 0)
+	s.exits(p, 4, 0)
 }
 
 // TestStandbySurvivesBadAnswers has a standby's Consul agent answer everything that

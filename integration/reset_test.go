@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -89,28 +88,18 @@ func (s *scene) waitingAt(owner *lab.Host, port uint16) *waiters {
 	return w
 }
 
-// takenOverInTime waits until next has the address of a process that has ended. The test is skipped if that one has
-// reset nothing because the takeover was late.
+// successorWait is how long after its release a process that ends waits for a new owner, to reset the connections.
+const successorWait = time.Second
+
+// takenOverInTime waits until next has the address of a process that has ended, which must have waited for that.
 func (s *scene) takenOverInTime(old, next *lab.Process) {
 	s.t.Helper()
 	s.await(s.ownedBy(next.Host))
-	s.await(inState(next, "active"))
 	releases := logged(old, "released the address")
 	s.NotEmpty(releases)
 	if mentioned(old, "resetting connections") < len(releases) {
-		s.skipIfLate(releases[len(releases)-1].Time(), next)
-	}
-}
-
-// skipIfLate skips the test if the takeover by next, which is active, and the stalls of the machine have used up the
-// second for which a process that ends waits for a new owner.
-func (s *scene) skipIfLate(released time.Time, next *lab.Process) {
-	s.t.Helper()
-	states := logged(next, "state changed")
-	took := states[len(states)-1].Time().Sub(released)
-	stalled := time.Second - s.machine.ran(released, released.Add(time.Second))
-	if took+stalled > 900*time.Millisecond {
-		s.t.Skipf("the machine is too busy: the takeover took %v, and the machine stalled for %v", took, stalled)
+		released := releases[len(releases)-1].Time()
+		s.missed(old.Host.Name+" to hear of the new owner", released, released.Add(successorWait))
 	}
 }
 
@@ -120,34 +109,37 @@ func TestResetConnections(t *testing.T) {
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			s := newSceneOfFamily(t, sharedLab(t), f)
-			h1, h2 := s.Servers[0], s.Servers[1]
-			procs := s.startOn(withReset, h1, h2)
-			port, others := s.idleServer(h1), &waiters{s: s}
-			others.open(s.Client, h1.Addr, port)
-			others.open(s.Client, h1.Addr6, port)
-
-			w := s.waitingAt(h1, port)
-			s.succeed(h1, "release", s.vip.String())
-			w.areReset(procs[0])
-			s.await(s.ownedBy(h2))
-
-			w = s.waitingAt(h2, s.idleServer(h2))
-			s.stop(procs[1])
-			s.takenOverInTime(procs[1], procs[0])
-			w.areReset(procs[1])
-
-			w = s.waitingAt(h1, port) // the listener has survived
-			next := s.startStandby(h2, withReset)
-			s.await(mentions(next, "another node holds the lock")) // a new process leaves any other free lock alone
-			s.holds(w.ended(0))
-			s.destroySession()
-			s.await(ended(procs[0]))
-			s.takenOverInTime(procs[0], next)
-			w.areReset(procs[0])
-			s.holds(others.ended(0))
+			tries(t, func(t *testing.T) { resetInThreeWays(newSceneOfFamily(t, sharedLab(t), f)) })
 		})
 	}
+}
+
+func resetInThreeWays(s *scene) {
+	h1, h2 := s.Servers[0], s.Servers[1]
+	procs := s.startOn(withReset, h1, h2)
+	port, others := s.idleServer(h1), &waiters{s: s}
+	others.open(s.Client, h1.Addr, port)
+	others.open(s.Client, h1.Addr6, port)
+
+	w := s.waitingAt(h1, port)
+	s.succeed(h1, "release", s.vip.String())
+	w.areReset(procs[0])
+	s.await(s.ownedBy(h2))
+
+	w = s.waitingAt(h2, s.idleServer(h2))
+	s.stop(procs[1])
+	s.takenOverInTime(procs[1], procs[0])
+	w.areReset(procs[1])
+
+	w = s.waitingAt(h1, port) // the listener has survived
+	next := s.startStandby(h2, withReset)
+	s.await(mentions(next, "another node holds the lock")) // a new process leaves any other free lock alone
+	s.holds(w.ended(0))
+	s.destroySession()
+	s.await(ended(procs[0]))
+	s.takenOverInTime(procs[0], next)
+	w.areReset(procs[0])
+	s.holds(others.ended(0))
 }
 
 // TestConnectionsSurvive has the address return before another host had it, and then move without reset_connections.
@@ -210,13 +202,13 @@ func TestResetUnderSystemd(t *testing.T) {
 	if lab.Nested() {
 		t.Skip("systemd needs the machine's own root: it makes control groups")
 	}
-	s := newSceneWith(t, ownLab(t, lab.ClusterConfig{}), everyAddress, ipv4.addr(int(addresses.Add(1))), ipv6.addr(int(addresses.Add(1))))
+	l := ownLab(t, lab.ClusterConfig{})
+	tries(t, func(t *testing.T) { resetUnderSystemd(newDualScene(t, l)) })
+}
+
+func resetUnderSystemd(s *scene) {
 	h1, h2 := s.Servers[0], s.Servers[1]
-	b := &system{s: s, host: h1, dir: filepath.Join(h1.Dir, s.name)}
-	b.configure(s.hcl(withReset))
-	file, err := filepath.Abs(unitFile)
-	s.NoError(err)
-	b.boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.dir, "/etc/systemd/system/" + unit: file}, unit)
+	b := s.bootShipped(h1, s.hcl(withReset))
 	s.await(s.allOn(h1, s.vips...))
 	next := s.startStandby(h2, withReset)
 	w, port := &waiters{s: s}, s.idleServer(h1)
@@ -226,10 +218,11 @@ func TestResetUnderSystemd(t *testing.T) {
 	}
 	began := time.Now()
 	b.does("systemctl", "stop", unit)
+	stopped := time.Now()
 	s.await(inState(next, "active"))
 	if log := b.journal("debug"); strings.Count(log, "resetting connections") < len(s.vips) {
 		s.NotContains(log, "could not reset")
-		s.skipIfLate(began, next)
+		s.missed(h1.Name+" to hear of the new owner", began, stopped)
 	}
 	s.await(w.ended(w.opened))
 	s.NotContains(b.journal("warning"), "could not reset")

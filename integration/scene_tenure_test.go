@@ -28,8 +28,14 @@ const longestGap = 3 * time.Second
 // noLongGap requires that the client was never without an answer for longestGap while the machine ran.
 func (s *scene) noLongGap() {
 	s.t.Helper()
+	s.gapsBelow(longestGap)
+}
+
+// gapsBelow requires that the client was never without an answer for so long while the machine ran.
+func (s *scene) gapsBelow(limit time.Duration) {
+	s.t.Helper()
 	for _, gap := range s.client.Report().Gaps {
-		s.Less(s.machine.ran(gap.From, gap.To), longestGap, "time without an answer")
+		s.Less(ran(gap.From, gap.To), limit, "time without an answer, of %v in all", gap.Length())
 	}
 }
 

@@ -41,6 +41,7 @@ type scene struct {
 	instances []*lab.Process   // of consul-vip; the end stops them
 	others    []*lab.Process   // of other programs; the end kills them
 	server    *lab.ConsulAgent // the Consul server that the test itself asks
+	began     time.Time
 
 	// excused says which questions two hosts may answer: none, unless a test expects it.
 	excused func(lab.Double) bool
@@ -86,7 +87,8 @@ func newSceneWith(t *testing.T, w *lab.Lab, every time.Duration, vips ...netip.A
 	var err error
 	s.observer, err = w.Observer.NewObserver(every, vips...)
 	s.NoError(err)
-	s.machine = newMachine(w.Observer)
+	awaitCalm()
+	s.began = time.Now()
 	t.Cleanup(s.end)
 	s.restartClient()
 	t.Cleanup(func() { t.Log("client:", s.client.Stop()) })
@@ -114,9 +116,8 @@ func (s *scene) end() {
 	}
 	s.comes(soon, s.unbound())
 	s.observer.Stop()
-	s.machine.stop()
-	if stalled := s.machine.stalled(); stalled > time.Second {
-		s.t.Log("the machine stalled for", stalled)
+	if stalled := stalls.Stalled(s.began, time.Now()); stalled > time.Second {
+		s.t.Logf("the machine stalled for %v of %v", stalled.Round(time.Millisecond), time.Since(s.began).Round(time.Millisecond))
 	}
 	doubles := s.observer.Doubles()
 	if s.excused != nil {

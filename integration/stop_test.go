@@ -3,7 +3,6 @@ package integration
 import (
 	"fmt"
 	"os"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -75,34 +74,41 @@ func TestStopOneByOne(t *testing.T) {
 // address and no lock stays behind, and no question gets two answers.
 func TestStopAtOnce(t *testing.T) {
 	t.Parallel()
-	inFamilies(t, func(_ *testing.T, s *scene, _ family) {
-		for range 3 { // the order in which they stop differs, and each time they start anew
-			procs := s.startAll(config{})
-			for _, p := range procs {
-				s.signal(p, syscall.SIGTERM)
+	for _, f := range families {
+		runTries(t, f.name, func(t *testing.T) {
+			s := newSceneOfFamily(t, sharedLab(t), f)
+			for range 3 { // the order in which they stop differs, and each time they start anew
+				s.stopAtOnce(s.startAll(config{}))
 			}
-			for _, p := range procs {
-				s.exits(p, 0, stopTime+slack)
-			}
-			s.holds(s.unbound())
-			s.await(condition{"no session on the lock", func() error {
-				pair, _, err := s.lock(s.vip)
-				if err == nil && pair.Session != "" {
-					err = fmt.Errorf("session %s", pair.Session)
-				}
-				return err
-			}})
-			// On a busy machine Consul may not take a release in time.
-			if !slices.ContainsFunc(procs, func(p *lab.Process) bool { return mentioned(p, "releasing the lock") > 0 }) {
-				s.Regexp("^(released|given up) by ", s.status(procs[0].Host).text("note"), "none has crashed")
-			}
-			for _, p := range procs {
-				if mentioned(p, "could not clean up in Consul") == 0 { // it has a second for that
-					s.forgotten(p.Host)
-				}
-			}
+		})
+	}
+}
+
+func (s *scene) stopAtOnce(procs []*lab.Process) {
+	s.t.Helper()
+	began := time.Now()
+	for _, p := range procs {
+		s.signal(p, syscall.SIGTERM)
+	}
+	for _, p := range procs {
+		s.exits(p, 0, stopTime+slack)
+	}
+	stopped := time.Now()
+	s.holds(s.unbound())
+	s.await(condition{"no session on the lock", func() error {
+		pair, _, err := s.lock(s.vip)
+		if err == nil && pair.Session != "" {
+			err = fmt.Errorf("session %s", pair.Session)
 		}
-	})
+		return err
+	}})
+	for _, p := range procs {
+		if mentioned(p, "releasing the lock")+mentioned(p, "could not clean up in Consul") > 0 {
+			s.missed("Consul to take the last requests of "+p.Host.Name, began, stopped)
+		}
+		s.forgotten(p.Host)
+	}
+	s.Regexp("^(released|given up) by ", s.status(procs[0].Host).text("note"), "none has crashed")
 }
 
 // TestStopWhileConsulIsFrozen stops an owner whose Consul agent does not answer.

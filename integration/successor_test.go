@@ -23,13 +23,11 @@ func TestSuccessorHasJustDied(t *testing.T) {
 				p := s.startStandby(h, config{vip: fmt.Sprintf("priority = %d", 110+i)})
 				s.await(mentions(p, "another node holds the lock")) // a new process leaves any other free lock alone
 			}
-			stalled := s.machine.stalled()
 			s.dies(s.Servers[1])
 			leave(s, owner)
 			s.await(s.ownedBy(s.Servers[2]))
-			gap := s.client.Report().Longest().Length()
-			t.Logf("%v without an answer", gap)
-			s.Less(gap, quickEnough+s.machine.stalled()-stalled, "time without an answer")
+			t.Logf("%v without an answer", s.client.Report().Longest().Length())
+			s.gapsBelow(quickEnough)
 		})
 	}
 }

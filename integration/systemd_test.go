@@ -56,6 +56,17 @@ func (s *scene) boot(h *lab.Host, secrets string) *system {
 	return b
 }
 
+// bootShipped boots a host that runs the unit exactly as it is shipped, with a configuration.
+func (s *scene) bootShipped(h *lab.Host, hcl string) *system {
+	s.t.Helper()
+	b := &system{s: s, host: h, dir: filepath.Join(h.Dir, s.name)}
+	b.configure(hcl)
+	file, err := filepath.Abs(unitFile)
+	s.NoError(err)
+	b.boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.dir, "/etc/systemd/system/" + unit: file}, unit)
+	return b
+}
+
 // optional finds the settings for access to Consul that the unit has as comments.
 var optional = regexp.MustCompile(`(?m)^#((?:LoadCredential|Environment)=.*\n)`)
 

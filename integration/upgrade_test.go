@@ -34,11 +34,14 @@ func TestRollingUpgrade(t *testing.T) {
 	if bin := os.Getenv(oldEnv); bin != "" {
 		abs, err := filepath.Abs(bin)
 		require.NoError(t, err)
-		rollingUpgrade(t, abs, config{})
+		tries(t, func(t *testing.T) { rollingUpgrade(t, abs, config{}) })
 		return
 	}
 	for _, r := range releases.All() {
-		t.Run(r.Commit, func(t *testing.T) { rollingUpgrade(t, releasedBinary(t, r.Commit), upgradeConfigs[r.Version]) })
+		t.Run(r.Commit, func(t *testing.T) {
+			old := releasedBinary(t, r.Commit)
+			tries(t, func(t *testing.T) { rollingUpgrade(t, old, upgradeConfigs[r.Version]) })
+		})
 	}
 }
 
@@ -70,9 +73,6 @@ func rollingUpgrade(t *testing.T, old string, c config) {
 
 	for _, p := range s.instances {
 		for _, e := range p.Entries() {
-			if m := e.Message(); strings.Contains(m, "no release from the previous owner") || strings.Contains(m, "did not say that it let go") {
-				s.True(u.releasedLate(e), "an unclean takeover of %s: %v", p.Host.Name, e)
-			}
 			s.NotEqual("error", e.Get("@level"), "%v", e)
 		}
 	}
@@ -87,24 +87,6 @@ type upgrade struct {
 
 	pinned, parked    netip.Addr // to pinnedTo, and to nobody
 	pinnedTo, drained *lab.Host
-}
-
-// releasedLate reports whether the owner that a successor warns of has understood ready, but has released the address
-// only after the warning. A successor waits 150 ms, and a busy machine may not run the owner for longer.
-func (u *upgrade) releasedLate(warning lab.Entry) (late bool) {
-	nearest := soon
-	for _, p := range u.instances {
-		if p.Host.Name != warning.Get("from") {
-			continue
-		}
-		ready := mentioned(p, "no ready from the successor")+mentioned(p, "did not call for the address") == 0
-		for _, e := range logged(p, "released the address") {
-			if after := e.Time().Sub(warning.Time()); e.Get("vip") == warning.Get("vip") && after.Abs() < nearest {
-				nearest, late = after.Abs(), ready && after >= 0
-			}
-		}
-	}
-	return late
 }
 
 // start starts an instance of a version.
@@ -176,6 +158,7 @@ func (u *upgrade) replace(what string, h *lab.Host, bin string) {
 		u.reads(reader, next)
 	}
 	u.await(u.ownedBy(next))
+	u.handoversInTime()
 	seen := u.client.Report()
 	u.t.Logf("%s: stop of %s (%s), owner %s, then %s (%s): %v", what, h.Name, version, owner.Name, next.Name, u.names[u.binaries[next]], seen)
 	u.noLongGap()
