@@ -236,6 +236,8 @@ func (w *fakeWire) Met(host netip.Addr) bool { return host.IsValid() }
 
 func (w *fakeWire) Probe(context.Context, netip.Addr) error { return nil }
 
+func (w *fakeWire) Answers(context.Context, netip.Addr, announcer.Host) bool { return true }
+
 func (w *fakeWire) Unanswered(context.Context, netip.Addr, announcer.Host) bool { return false }
 
 func (w *fakeWire) Hears(context.Context, netip.Addr, announcer.Witnesses) bool {

@@ -175,6 +175,10 @@ func (w *wires) Hears(ctx context.Context, source netip.Addr, ws announcer.Witne
 	return w.wire(source).Hears(ctx, source, ws)
 }
 
+func (w *wires) Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool {
+	return w.wire(source).Answers(ctx, source, h)
+}
+
 func (w *wires) Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool {
 	return w.wire(source).Unanswered(ctx, source, h)
 }
@@ -220,6 +224,7 @@ type Wire interface {
 	Met(host netip.Addr) bool
 	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
 	Hears(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
+	Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool
 	Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool
 	HeardSince(mac net.HardwareAddr, t time.Time) bool
 	LastHeard() time.Time

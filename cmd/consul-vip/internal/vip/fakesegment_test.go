@@ -50,6 +50,8 @@ func (f *fakeVIP) LastHeard() time.Time {
 
 func (f *fakeVIP) Hears(context.Context, netip.Addr, announcer.Witnesses) bool { return true }
 
+func (f *fakeVIP) Answers(context.Context, netip.Addr, announcer.Host) bool { return true }
+
 func (f *fakeVIP) Unanswered(_ context.Context, _ netip.Addr, h announcer.Host) bool {
 	f.record("ask " + h.Addr.String())
 	return f.successorDead
