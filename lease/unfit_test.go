@@ -101,3 +101,16 @@ func TestUnprintableReason(t *testing.T) {
 		})
 	}
 }
+
+func TestADrainedOwnerWaitsForAFitMember(t *testing.T) {
+	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+		o.contenders[vip].Set(unfit(false))
+		settle()
+		b.drain("h1")
+		settle()
+		require.Empty(t, h.lost)
+		o.contenders[vip].Set(ours)
+		next.acquired()
+		assert.ErrorIs(t, h.ends(Transferred), state.ErrDrained)
+	})
+}

@@ -19,7 +19,7 @@ type Drained struct {
 	// others took them.
 	Moved []Outcome
 	// Kept are the addresses that it still holds, because no other member can take
-	// them.
+	// them, or only one that is less fit.
 	Kept []Kept
 	// Others are the other members.
 	Others []string
@@ -74,8 +74,7 @@ func (d *drain) done(s *state.State) bool {
 	for _, vip := range s.Names() {
 		if _, owner := s.Owner(vip); owner == d.node {
 			d.held[vip] = true
-			_, successor := s.Successor(vip, d.node)
-			done = done && s.Pin(vip) != state.Nobody && !successor && !s.Filtered
+			done = done && s.Pin(vip) != state.Nobody && s.Transfer(vip, d.node, 0).Reason == nil && !s.Filtered
 			continue
 		}
 		switch {
@@ -124,11 +123,14 @@ func (d *drain) unfinished(s *state.State, failed, cause error) (Drained, error)
 
 // whyKept is why no other node can take an address.
 func whyKept(s *state.State, vip, node string) string {
+	to, successor := s.Successor(vip, node)
 	switch others := s.Contenders(vip); {
 	case s.Pin(vip) != "":
 		return s.PinText(vip)
 	case s.Filtered:
 		return state.ErrIncomplete.Error()
+	case successor && s.Members[to.Node].IsUnfit(vip):
+		return fmt.Sprintf("no other member is fit; %s: %s", to.Node, s.WhyUnfit(vip, to.Node))
 	case !slices.ContainsFunc(others, func(other string) bool { return other != node }):
 		return "no other member contends for it"
 	case slices.ContainsFunc(others, func(other string) bool { return other != node && !s.Drained(other) }):

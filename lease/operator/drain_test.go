@@ -96,3 +96,15 @@ func TestOnlyADeadHostIsLeft(t *testing.T) {
 		assert.Equal(t, []Kept{{vip, "no other member can take it"}}, d.Kept)
 	})
 }
+
+func TestDrainLeavesAnAddressOnTheOnlyFitNode(t *testing.T) {
+	operated(t, func(ctx context.Context, o *Operator, f cluster) {
+		f.join("h1")
+		f.join("h2")
+		f.hold("h1")
+		f.Put("p/.members/h2", fmt.Sprintf(`{"vips":{%q:2102},"unfit":{"web: status 500":[%[1]q]}}`, vip), "of-h2")
+		d, err := o.Drain(ctx, "h1")
+		require.NoError(t, err)
+		assert.Equal(t, []Kept{{vip, "no other member is fit; h2: web: status 500"}}, d.Kept)
+	})
+}

@@ -56,7 +56,7 @@ func (t Transfer) Equal(o Transfer) bool {
 
 // Transfer decides where the lock that node holds should go. An operator's release
 // request, pin or drain comes before the ranking, and so does fitness: an owner that is
-// not fit gives the lock to a member that is. With a preemptDelay of 0 a better placed
+// not fit gives the lock to a member that is, and only a pin moves it the other way. With a preemptDelay of 0 a better placed
 // member is no other reason to move the lock. The locks of a group also follow each other.
 func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer {
 	to, other := s.Successor(name, node)
@@ -66,13 +66,13 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 		return s.Requested(name, node, s.Requests[requests[0]])
 	case pin != "" && pin != node && other:
 		return Transfer{To: to, Reason: ErrPinned}
-	case s.Drained(node) && other:
+	case s.Drained(node) && other && !s.lessFit(name, to.Node, node):
 		return Transfer{To: to, Reason: ErrDrained}
 	case pin != "" || s.Drained(node):
 		return Transfer{}
 	case s.groups.together(name) != nil:
 		return s.groupTransfer(name, node, preemptDelay)
-	case s.Members[node].IsUnfit(name) && other && !s.Members[to.Node].IsUnfit(name):
+	case other && s.lessFit(name, node, to.Node):
 		return Transfer{To: to, Reason: ErrUnfit}
 	case preemptDelay == 0, s.Members[node].VIPs[name] > MaxPriority:
 		// It is behind others because it is not fit, which they are not either, or because locks of
@@ -83,6 +83,11 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 		return Transfer{To: to, Reason: ErrPreempted, Delay: preemptDelay}
 	}
 	return Transfer{}
+}
+
+// lessFit reports whether one member is not fit for a lock while the other is.
+func (s *State) lessFit(name, one, other string) bool {
+	return s.Members[one].IsUnfit(name) && !s.Members[other].IsUnfit(name)
 }
 
 // preferred is the member that would get a lock if all locks were free, unless that is node. While members
@@ -115,15 +120,16 @@ func (s *State) RequestsOf(name, node string) (locks []string) {
 	return locks
 }
 
-// Requested is the transfer of a lock that a release request asks of node. A request for a certain
-// successor waits while that member cannot take the lock.
+// Requested is the transfer of a lock that a release request asks of node. A request waits while the
+// successor is less fit than node, and one for a certain successor also while that member cannot take the lock.
 func (s *State) Requested(name, node string, request ReleaseRequest) Transfer {
 	if request.Node == node {
-		to, _ := s.Successor(name, node)
-		return Transfer{To: to, Reason: ErrRequested, Request: request.Index}
+		if to, _ := s.Successor(name, node); !s.lessFit(name, to.Node, node) {
+			return Transfer{To: to, Reason: ErrRequested, Request: request.Index}
+		}
 	}
 	for to := range s.line(name, node) {
-		if request.Node == RequestTo(node, to.Node) {
+		if request.Node == RequestTo(node, to.Node) && !s.lessFit(name, to.Node, node) {
 			return Transfer{To: to, Reason: ErrMoved, Request: request.Index}
 		}
 	}

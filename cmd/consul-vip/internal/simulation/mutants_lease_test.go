@@ -35,7 +35,7 @@ var leaseMutations = []mutation{
 	{
 		"an owner that is not fit keeps the address",
 		"lease/state/decide.go",
-		"case s.Members[node].IsUnfit(name) && other && !s.Members[to.Node].IsUnfit(name):", "case false:",
+		"case other && s.lessFit(name, node, to.Node):", "case false:",
 		"belongs elsewhere", "^service dies$",
 	},
 	{
