@@ -121,6 +121,7 @@ func (r *ranking) narrow(line []Candidate, n int, name string) []Candidate {
 func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Transfer {
 	r := s.rankings.free()
 	line, holders := r.of(name), r.holders[r.contest.numbers[name]]
+	line = slices.DeleteFunc(line, func(c Candidate) bool { return s.unproven(name, c.Node, node) })
 	position := positionIn(line, node)
 	if position < 0 {
 		return Transfer{}
@@ -136,10 +137,11 @@ func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Tra
 		return gatherDelay
 	}
 	preferred, preempted := s.preferred(name, node)
-	preempted = preempted && preemptDelay > 0 && own.reach.fit > 0 && !own.setBack() && s.covers(preferred.Node, node, name)
+	preempted = preempted && preemptDelay > 0 && own.reach.fit > 0 && !own.setBack() && s.covers(preferred.Node, node, name) &&
+		!s.unproven(name, preferred.Node, node)
 	home := slices.IndexFunc(line[:position], holds)
 	switch {
-	case s.Members[node].IsUnfit(name) && !s.Members[best.Node].IsUnfit(name):
+	case s.lessFit(name, node, best.Node):
 		return Transfer{To: best, Reason: ErrUnfit}
 	case best.reach.fit > own.reach.fit:
 		return Transfer{To: best, Reason: ErrPartial, Delay: delay(best)}
@@ -155,12 +157,30 @@ func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Tra
 
 // covers reports whether one node can serve every lock of a lock's group as well as another node.
 func (s *State) covers(one, other, lock string) bool {
-	a, b := s.Members[one], s.Members[other]
-	return !slices.ContainsFunc(s.Together(lock), func(name string) bool {
-		_, can := a.VIPs[name]
-		_, listed := b.VIPs[name]
-		return listed && (!can || (a.IsUnfit(name) && !b.IsUnfit(name)))
-	})
+	return !slices.ContainsFunc(s.Together(lock), func(name string) bool { return s.lacks(name, one, other) })
+}
+
+// lacks reports whether one node cannot serve a lock as well as the other, by their member keys.
+func (s *State) lacks(name, one, other string) bool {
+	_, can := s.Members[one].VIPs[name]
+	_, listed := s.Members[other].VIPs[name]
+	return listed && (!can || s.lessFit(name, one, other))
+}
+
+// unproven reports whether a member is ahead of a lock's owner by a part of the group that nobody serves, and serves
+// no other part. It may fail at that part as the owner has, so it must serve it before the rest follows. An owner that
+// is not fit for its own lock does not wait for that.
+func (s *State) unproven(lock, member, owner string) (unproven bool) {
+	for _, name := range s.Together(lock) {
+		status, _ := s.Owner(name)
+		switch by := s.ServedBy(name); {
+		case by == member:
+			return false
+		case by == "" && status != StatusForeign && s.Pin(name) != Nobody && s.lacks(name, owner, member):
+			unproven = true
+		}
+	}
+	return unproven && !s.lessFit(lock, owner, member)
 }
 
 func btoi(b bool) int {

@@ -152,6 +152,8 @@ func TestLineForALockOfAGroup(t *testing.T) {
 func TestTransferOfALockOfAGroup(t *testing.T) {
 	const preempt = 10 * time.Second
 	lacksC := member("h2", map[string]int{"a": 2, "b": 2})
+	tries := keys{"c/.lock": `{"state":"held","node":"h1","session":"s-h1","before":[{}],"moved":{"from":"h2"}}@s-h1`}
+	onlyC := merged(member("h3", map[string]int{"c": 3}), holding("h3", "", "c"))
 	for name, test := range map[string]struct {
 		keys    keys // in addition to b on h2
 		preempt time.Duration
@@ -159,26 +161,30 @@ func TestTransferOfALockOfAGroup(t *testing.T) {
 		reason  error
 		delay   time.Duration
 	}{
-		"together":                    {keys: holding("h2", "", "a", "c")},
-		"one is held by consul lock":  {keys: merged(holding("h2", "", "c"), keys{"a/.lock": "@other"})},
-		"one is pinned to nobody":     {keys: keys{"a/pin": "-"}},
-		"the smaller part waits":      {holding("h3", "h2", "a", "c"), 0, "h3", ErrApart, gatherDelay},
-		"the larger part stays":       {keys: merged(holding("h3", "", "a"), holding("h2", "", "c"))},
-		"one has lost its link":       {merged(lacksC, holding("h3", "h2", "c")), 0, "h3", ErrPartial, 0},
-		"one was never here":          {merged(lacksC, holding("h3", "h1", "c")), 0, "h3", ErrPartial, gatherDelay},
-		"another could serve all":     {lacksC, 0, "h1", ErrPartial, gatherDelay},
-		"one was stolen":              {merged(member("h2", abc(2+lastRank)), holding("h2", "", "a"), holding("h3", "h2", "c")), 0, "h3", ErrApart, 0},
-		"set back, but together":      {keys: member("h2", abc(2+lastRank)), preempt: preempt},
-		"not fit":                     {member("h2", abc(2+unfitRank)), 0, "h1", ErrUnfit, 0},
-		"another lock is pinned":      {keys{"c/pin": "h3"}, 0, "h3", ErrPinned, 0},
-		"another lock is to go":       {merged(holding("h2", "", "a"), keys{"a/release": "h2"}), 0, "h1", ErrRequested, 0},
-		"another lock is to move":     {merged(holding("h2", "", "a"), keys{"a/release": "h2 to h3"}), 0, "h3", ErrMoved, 0},
-		"a request for a free lock":   {keys: keys{"a/release": "h2"}},
-		"preempted":                   {nil, preempt, "h1", ErrPreempted, preempt},
-		"a part is preempted already": {merged(holding("h1", "h2", "a"), holding("h2", "", "c")), preempt, "h1", ErrPreempted, gatherDelay / 2},
-		"gathers before preemption":   {holding("h3", "", "a"), preempt, "h3", ErrApart, gatherDelay},
-		"members disagree":            {keys: merged(holding("h3", "", "a", "c"), defining("h1", abc(1), nil))},
-		"disagree, better priority":   {defining("h1", abc(1), noGroups), preempt, "h1", ErrPreempted, preempt},
+		"together":                     {keys: holding("h2", "", "a", "c")},
+		"one is held by consul lock":   {keys: merged(holding("h2", "", "c"), keys{"a/.lock": "@other"})},
+		"one is pinned to nobody":      {keys: keys{"a/pin": "-"}},
+		"the smaller part waits":       {holding("h3", "h2", "a", "c"), 0, "h3", ErrApart, gatherDelay},
+		"the larger part stays":        {keys: merged(holding("h3", "", "a"), holding("h2", "", "c"))},
+		"one has lost its link":        {merged(lacksC, holding("h3", "h2", "c")), 0, "h3", ErrPartial, 0},
+		"one was never here":           {merged(lacksC, holding("h3", "h1", "c")), 0, "h3", ErrPartial, gatherDelay},
+		"another could serve all":      {merged(lacksC, onlyC), 0, "h1", ErrPartial, gatherDelay},
+		"nobody serves the other":      {keys: lacksC, preempt: preempt},
+		"another only tries it":        {keys: merged(lacksC, tries), preempt: preempt},
+		"another serves a part":        {merged(lacksC, holding("h1", "", "a")), 0, "h1", ErrPartial, gatherDelay},
+		"nobody is to serve the other": {merged(lacksC, keys{"c/pin": "-"}), 0, "h1", ErrPartial, gatherDelay},
+		"one was stolen":               {merged(member("h2", abc(2+lastRank)), holding("h2", "", "a"), holding("h3", "h2", "c")), 0, "h3", ErrApart, 0},
+		"set back, but together":       {keys: member("h2", abc(2+lastRank)), preempt: preempt},
+		"not fit":                      {member("h2", abc(2+unfitRank)), 0, "h1", ErrUnfit, 0},
+		"another lock is pinned":       {keys{"c/pin": "h3"}, 0, "h3", ErrPinned, 0},
+		"another lock is to go":        {merged(holding("h2", "", "a"), keys{"a/release": "h2"}), 0, "h1", ErrRequested, 0},
+		"another lock is to move":      {merged(holding("h2", "", "a"), keys{"a/release": "h2 to h3"}), 0, "h3", ErrMoved, 0},
+		"a request for a free lock":    {keys: keys{"a/release": "h2"}},
+		"preempted":                    {nil, preempt, "h1", ErrPreempted, preempt},
+		"a part is preempted already":  {merged(holding("h1", "h2", "a"), holding("h2", "", "c")), preempt, "h1", ErrPreempted, gatherDelay / 2},
+		"gathers before preemption":    {holding("h3", "", "a"), preempt, "h3", ErrApart, gatherDelay},
+		"members disagree":             {keys: merged(holding("h3", "", "a", "c"), defining("h1", abc(1), nil))},
+		"disagree, better priority":    {defining("h1", abc(1), noGroups), preempt, "h1", ErrPreempted, preempt},
 	} {
 		got := merged(trio, holding("h2", "", "b"), test.keys).state().Transfer("b", "h2", test.preempt)
 		assert.Equal(t, fmt.Sprint(test.to, test.reason, test.delay), fmt.Sprint(got.To.Node, got.Reason, got.Delay), name)
