@@ -3,6 +3,7 @@ package lease
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -34,6 +35,7 @@ const looksPerDelay = 12
 // ended.
 func (c *Contender) acquire(ctx context.Context) (*Held, bool) {
 	w := &waiting{Contender: c, failures: failurelog.New(c.log, "acquiring the lock")}
+	defer c.waitReason.Store("")
 	turn := time.NewTimer(0)
 	defer turn.Stop()
 	for ctx.Err() == nil {
@@ -75,6 +77,9 @@ type waiting struct {
 	free       bool          // whether the key is free
 	index      uint64        // of the free key
 	from       time.Duration // when it was first seen free, or when to try again
+
+	keeperAsked time.Duration // when the keeper of the free key last answered for the address; 0: never
+	keeperGone  time.Duration // when it did not; 0: never
 
 	attempt attempt // to take the lock from a dead host
 
@@ -129,6 +134,7 @@ func (w *waiting) consider(ctx context.Context, v observed, s *session, lock *Lo
 	w.remember(l)
 	if l.Session != "" || ineligible != nil || heldOff > 0 {
 		w.free, w.known = false, true
+		w.waitReason.Store("")
 	}
 	switch {
 	case l.Session == s.id:
@@ -143,9 +149,14 @@ func (w *waiting) consider(ctx context.Context, v observed, s *session, lock *Lo
 	case l.Session != "":
 		return w.fromOther(ctx, v, s, l, lock)
 	}
+	w.noteFree(v.State, l)
+	if wait := w.awaitKeeper(ctx, v.State, s, l.Record, lock); wait > 0 {
+		return nil, wait
+	}
 	if wait := w.turn(v.State, s, l); wait > 0 {
 		return nil, wait
 	}
+	w.waitReason.Store("")
 	return w.take(ctx, s, l, w.held(v, s, w.orphaned(v.State, l), lock))
 }
 
@@ -157,19 +168,26 @@ func (w *waiting) ineligibleFor(s *state.State, lock *Lock) error {
 	return s.Ineligible(w.name, w.keeper.Node())
 }
 
+// noteFree starts the wait for the free lock l, unless it has begun.
+func (w *waiting) noteFree(v *state.State, l state.Lock) {
+	if w.free && w.index == l.Index {
+		return
+	}
+	w.free, w.index, w.from, w.keeperAsked, w.keeperGone = true, l.Index, w.keeper.now(), 0, 0
+	w.waitReason.Store("")
+	if backoff := w.backoff(v, l); backoff > 0 {
+		w.log.Warn("leaving a contested address alone", "mac", l.Record.Contested.MAC, "tries", l.Record.Contested.Tries, "for", backoff.String())
+		w.waitReason.Store(fmt.Sprintf("%s has claimed the address, so it is left alone for %s", l.Record.Contested.MAC, backoff))
+	}
+}
+
 // turn is how long to wait before taking the free lock l: better placed members go
 // first, and a contested address is left alone for a while. The wait counts from when
 // the lock was first seen free, however often the State changes meanwhile; but the
 // position may change with it.
 func (w *waiting) turn(v *state.State, s *session, l state.Lock) time.Duration {
 	now := w.keeper.now()
-	if !w.free || w.index != l.Index {
-		w.free, w.index, w.from = true, l.Index, now
-		if backoff := w.backoff(v, l); backoff > 0 {
-			w.log.Warn("leaving a contested address alone", "mac", l.Record.Contested.MAC, "tries", l.Record.Contested.Tries, "for", backoff.String())
-		}
-	}
-	from, delay := max(w.from+w.backoff(v, l), w.leftToKeeper(l.Record)), positionDelay
+	from, delay := max(w.from+w.backoff(v, l), w.leftToKeeper(s, l.Record)), positionDelay
 	if !w.known {
 		from, delay = max(from, s.settled()), freshDelay
 	}
@@ -359,8 +377,12 @@ func (w *waiting) held(v observed, s *session, previous state.Record, lock *Lock
 	}, previous.PreviousOwners())
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
 	record.Service = lock.Service
+	vacant := longVacant(previous)
+	if vacant && len(record.Before) == 0 {
+		record.Before = []state.Before{{}} // the takeover has to probe, so the address does not count as served yet
+	}
 	return &Held{
-		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: longVacant(previous),
+		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
 		contender: w.Contender, keeper: k, session: s, log: w.log, record: record,
 		bound: make(chan struct{}), written: mark{history: v.History}, seen: v.sent, began: v.Index,
 	}

@@ -14,10 +14,14 @@ type Contact struct {
 	Answered     time.Time // when Consul answered last; zero: never
 	FailingSince time.Time // of the first failure since; zero: the latest query for the keys was answered
 	Err          error     // the latest failure; nil if there is none
+	LastOutage   Period    // the latest series of unanswered queries that has ended; zero: none
 	// Refused is why there is no session although Consul may answer; nil: there is one, or the first
 	// tries are under way.
 	Refused error
 }
+
+// Period is a span of time.
+type Period struct{ From, Until time.Time }
 
 // Contact returns what the Keeper knows now. It asks nobody.
 func (k *Keeper) Contact() Contact {
@@ -36,8 +40,9 @@ func (k *Keeper) Contact() Contact {
 
 // contact collects what becomes a Contact. It is safe for concurrent use.
 type contact struct {
-	mu    sync.Mutex // guards the following field
-	known Contact
+	mu          sync.Mutex // guards the following fields
+	known       Contact
+	silentSince time.Time // of the first query without an answer; zero: the latest had one
 }
 
 func (c *contact) get() Contact {
@@ -64,6 +69,12 @@ func (c *contact) refused(err error) {
 func (c *contact) record(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	switch silent := !c.silentSince.IsZero(); {
+	case unanswered(err) && !silent:
+		c.silentSince = time.Now()
+	case !unanswered(err) && silent:
+		c.known.LastOutage, c.silentSince = Period{c.silentSince, time.Now()}, time.Time{}
+	}
 	switch c.known.Err = err; {
 	case err == nil:
 		c.known.Answered, c.known.FailingSince = time.Now(), time.Time{}

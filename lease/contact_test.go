@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
@@ -66,4 +67,19 @@ func TestContact(t *testing.T) {
 		require.Zero(t, out.FailingSince)
 		require.NoError(t, out.Err)
 	})
+}
+
+func TestContactRemembersTheLastOutage(t *testing.T) {
+	for status, outage := range map[int]bool{http.StatusInternalServerError: true, http.StatusForbidden: false} {
+		bubble(t, func(b *instance) {
+			sleep(time.Minute)
+			b.answerAll(status)
+			sleep(20 * time.Second)
+			assert.Zero(t, b.keeper.Contact().LastOutage, "it has not ended")
+			b.answerAll(0)
+			sleep(time.Minute)
+			last := b.keeper.Contact().LastOutage
+			assert.Equal(t, outage, last.Until.Sub(last.From) > 10*time.Second, "%v", last)
+		})
+	}
 }

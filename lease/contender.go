@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -45,6 +46,12 @@ type Lock struct {
 	// and [Held.Keeps]. Keeping is the result of Keeps while that is the case, and otherwise empty.
 	Keep    bool
 	Keeping string
+	// OwnerServes, if not nil, reports whether the owner in the record of a free lock still serves the address. After
+	// an outage, the lock is left to an owner with Keep only while it does.
+	OwnerServes func(ctx context.Context, r state.Record) bool
+	// MemberAnswers, if not nil, reports whether a member's host is alive; it is false if ctx ends first. With
+	// [Config].StopFirst, a successor is asked before the function of the hold ends.
+	MemberAnswers func(ctx context.Context, node string) bool
 	// Strict says that this process relies on other owners stopping at their deadline, for people who
 	// read the members.
 	Strict bool
@@ -92,6 +99,8 @@ type Contender struct {
 	wanted latest.Latest[*Lock] // set by Set, followed by Hold; a part of the member key
 	news   latest.Wake          // the Keeper's latest State has news for the lock; received by Hold
 
+	waitReason atomic.Value // a string, see Waiting; set by Hold
+
 	// Guarded by the mutex of contenders: the rest of the member key.
 	held    bool
 	heldOff time.Duration // until when the lock is left to others; 0: it is not
@@ -125,6 +134,13 @@ func (k *Keeper) Contend(lock Lock) *Contender {
 // never blocks and ends no hold.
 func (c *Contender) Set(lock Lock) {
 	c.change(func() { c.keeper.contenders.want(c, &lock) })
+}
+
+// Waiting tells people why this process leaves the free lock alone although it is eligible. It is empty unless that
+// may take seconds.
+func (c *Contender) Waiting() string {
+	reason, _ := c.waitReason.Load().(string)
+	return reason
 }
 
 // Close ends the contention. Call it after the last Hold has returned.

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,17 +29,18 @@ const (
 // no write keeps the tenure from noticing that the lock is lost, and each write can
 // be conditional on the one before.
 type tenure struct {
-	h         *Held
-	stop      context.Context // ends when the process wants to stop holding the lock
-	due       *pendingTransfer
-	answer    chan answer             // of the write under way
-	writing   bool                    // a write is under way
-	settled   bool                    // the address has been bound for a while
-	abort     context.CancelCauseFunc // gives up the transfer under way; nil: there is none
-	deadline  time.Time               // of a stop's transfer; zero: the process does not stop
-	giveUp    *time.Timer             // fires at the deadline
-	prepared  bool                    // Prepare of the lock was called and has returned
-	recording *failurelog.Log
+	h          *Held
+	stop       context.Context // ends when the process wants to stop holding the lock
+	due        *pendingTransfer
+	answer     chan answer             // of the write under way
+	writing    bool                    // a write is under way
+	settled    bool                    // the address has been bound for a while
+	abort      context.CancelCauseFunc // gives up the transfer under way; nil: there is none
+	deadline   time.Time               // of a stop's transfer; zero: the process does not stop
+	giveUp     *time.Timer             // fires at the deadline
+	prepared   bool                    // Prepare of the lock was called and has returned
+	recording  *failurelog.Log
+	passedOver string // the session of the last successor that did not answer
 
 	unseen *time.Timer // fires when it is time to look when a State last showed the lock
 	blind  bool        // it has fired
@@ -57,6 +59,8 @@ type answer struct {
 	refused bool
 	// prepared: Prepare has returned.
 	prepared bool
+	// passedOver is the session of a successor that did not answer.
+	passedOver string
 }
 
 // keep keeps the lock until the hold ends. It is the only goroutine that writes to
@@ -183,7 +187,7 @@ func (t *tenure) write(v observed, lock *Lock) {
 	case t.stopping():
 		t.transferAtStop(v)
 	case served && t.due.ripe:
-		t.carryOut()
+		t.carryOut(v, lock)
 	case !h.recorded || (t.settled && h.namesTooMany()) || lock.Owner != h.record.Owner || lock.Keep != (h.record.Keep != ""):
 		t.rewrite(lock)
 	}
@@ -279,6 +283,7 @@ func (t *tenure) onAnswer(a answer) {
 			t.stopWithin(h.keeper.transferTime())
 		}
 	}
+	t.passedOver = cmp.Or(a.passedOver, t.passedOver)
 	if a.refused {
 		h.contender.stay()
 		t.due.timer.Reset(max(retryDelay, t.due.left()))
@@ -372,6 +377,9 @@ func (t *tenure) transferAtStop(v observed) {
 	t.startTransfer(record, reason, func(ctx context.Context) answer {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
+		if h.successorSilent(ctx, to) {
+			return answer{end: &stopEnd} // a release needs no proof either
+		}
 		a := h.transfer(ctx, record, written, reason)
 		if a.refused {
 			return answer{end: &stopEnd}
@@ -382,12 +390,20 @@ func (t *tenure) transferAtStop(v observed) {
 
 // carryOut carries out the transfer that is due. If some time has passed since a State has asked for
 // it, Consul may have no leader by now: the address would go, and nobody could take it.
-func (t *tenure) carryOut() {
+func (t *tenure) carryOut(v observed, lock *Lock) {
 	h, due, written := t.h, t.due.Transfer, t.h.written
 	waited := due.Delay > 0 || t.prepared
 	record := h.handoverRecord(due.To, due.Reason)
 	t.due.ripe = false
+	// A member that a record names as unheard is a successor again only after it has written its key, so it is alive.
+	ask, unheard := due.To.Session != t.passedOver, h.currentRecord(lock.Owner)
+	unheard.Unheard = v.Unheard(due.To.Node)
 	t.startTransfer(record, due.Reason, func(ctx context.Context) answer {
+		if ask && h.successorSilent(ctx, due.To) && ctx.Err() == nil {
+			a := h.rewrite(h.run, unheard, written, t.recording)
+			a.refused, a.passedOver = true, due.To.Session
+			return a
+		}
 		if due.Request != 0 && !h.accept(ctx, due.Request) {
 			return answer{refused: true}
 		}
@@ -417,16 +433,17 @@ func (h *Held) transfer(ctx context.Context, record state.Record, written mark, 
 	defer cancel()
 	began := time.Now()
 	index, err := h.keeper.consul.Commit(ctx, h.transferOps(record, written)...)
+	end := transferredBy(record, reason)
 	switch {
 	case errors.Is(err, consul.ErrConflict), errors.Is(err, consul.ErrUnsent):
 		h.log.Warn("could not transfer the lock", "to", record.Node, "error", err)
 		return answer{refused: true}
 	case err != nil && h.Ended().Kind != Transferred: // else a State has shown it before the answer came
 		h.log.Warn("transferring the lock, but Consul did not confirm it", "to", record.Node, "error", err)
+		end.Reason = fmt.Errorf("transfer to %s not confirmed by Consul: %w", record.Node, reason)
 	default:
 		h.log.Info("lock transferred", "to", record.Node, "commit", time.Since(began).Round(10*time.Microsecond).String(), "reason", reason)
 	}
-	end := transferredBy(record, reason)
 	return answer{index: index, end: &end}
 }
 

@@ -102,13 +102,37 @@ func (w *waiting) resume(ctx context.Context, v observed, s *session, l state.Lo
 }
 
 // leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through
-// an outage that this process has seen too.
-func (w *waiting) leftToKeeper(r state.Record) time.Duration {
-	if r.State != state.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.keeper.Node() {
+// an outage that this process has seen too. Requests that fail later prolong that only by ending the session s.
+func (w *waiting) leftToKeeper(s *session, r state.Record) time.Duration {
+	ends := w.keeper.outage.ends()
+	switch {
+	case r.State != state.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.keeper.Node() || ends <= w.from:
+		return 0
+	case w.keeperGone != 0:
+		return w.keeperGone
+	}
+	return min(max(ends, w.from+resumeTime), max(w.from, s.created)+aftermath)
+}
+
+// awaitKeeper asks whether the owner to which a free lock is left still serves the address. It returns when to ask
+// again, or 0 if the wait is over. Members that are further back in line ask less often.
+func (w *waiting) awaitKeeper(ctx context.Context, v *state.State, s *session, r state.Record, lock *Lock) time.Duration {
+	now, until := w.keeper.now(), w.leftToKeeper(s, r)
+	if now >= until {
 		return 0
 	}
-	if ends := w.keeper.outage.ends(); w.from < ends {
-		return max(ends, w.from+resumeTime)
+	interval := time.Duration(v.Position(w.name, w.keeper.Node())+1) * w.perPosition(positionDelay)
+	if w.keeperAsked == 0 || now >= w.keeperAsked+interval {
+		ctx, cancel := context.WithTimeout(ctx, until-now)
+		defer cancel()
+		if hostDead := lock.Dead != "" && lock.Dead == r.Session; hostDead || (lock.OwnerServes != nil && !lock.OwnerServes(ctx, r)) {
+			w.keeperGone = w.keeper.now()
+			return 0
+		}
+		if w.keeperAsked == 0 {
+			w.waitReason.Store(r.Node + " has kept the address through an outage of Consul, and may acquire the lock again")
+		}
+		w.keeperAsked = w.keeper.now()
 	}
-	return 0
+	return max(min(w.keeperAsked+interval, until)-w.keeper.now(), 0)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -145,7 +146,7 @@ func TestASilentKeeperIsNamedUntilItRejoins(t *testing.T) {
 		}, Left{})
 		<-served
 		sleep(10 * time.Minute)
-		assert.Equal(t, []state.Before{{Node: "h2", Keep: "0102030405ff"}}, b.record().Silent)
+		assert.Equal(t, []state.Before{{Node: "h2", Keep: "0102030405ff", Lapsed: true}}, b.record().Silent)
 
 		b.consul.Begin("s2", sessionName)
 		b.consul.Put("p/.members/h2", string(state.Member{Node: "h2", Session: "s2"}.Encode()), "s2")
@@ -247,4 +248,64 @@ func TestALockThatIsFreedLateIsLeftToItsKeeper(t *testing.T) {
 		h.acquired()
 		h.stops("done")
 	})
+}
+
+// withKeeper runs test when the lock of h2, an owner with keep, has just become free. Consul refuses a request every 9 s.
+func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *hold)) {
+	bubble(t, func(b *instance) {
+		b.consul.Begin("s2", sessionName)
+		b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2","keep":"0102030405ff"}`, "s2")
+		lock := ours
+		lock.OwnerServes = func(_ context.Context, r state.Record) bool { return r.Node == "h2" && serves() }
+		h := b.holdLock(lock)
+		refusing, stop := context.WithCancel(b.t.Context())
+		defer stop()
+		go func() {
+			for consul.Sleep(refusing, 9*time.Second) {
+				b.keeper.outage.note(api.StatusError{Code: http.StatusTooManyRequests}, b.keeper.now())
+			}
+		}()
+		sleep(time.Minute)
+		b.consul.Destroy("s2")
+		test(b, h)
+		h.stops("done")
+	})
+}
+
+func TestALockIsLeftToItsKeeperOnlyWhileTheAddressAnswers(t *testing.T) {
+	for _, lasts := range []time.Duration{0, 3 * time.Second} {
+		var gone atomic.Bool
+		gone.Store(lasts == 0)
+		withKeeper(t, func() bool { return !gone.Load() }, func(b *instance, h *hold) {
+			if sleep(lasts); lasts > 0 {
+				require.Empty(t, h.held)
+				assert.Contains(t, b.contenders[vip].Waiting(), "h2")
+			}
+			gone.Store(true)
+			began := time.Now()
+			h.acquired()
+			assert.Less(t, time.Since(began), 2*positionDelay)
+			assert.Empty(t, b.contenders[vip].Waiting())
+		})
+	}
+}
+
+// The keeper may be cut off from Consul for good, and its service may be dead.
+func TestRefusedRequestsDoNotProlongTheWaitForAKeeper(t *testing.T) {
+	withKeeper(t, func() bool { return true }, func(_ *instance, h *hold) {
+		began := time.Now()
+		h.acquired()
+		assert.InDelta(t, aftermath.Seconds(), time.Since(began).Seconds(), 0.5)
+	})
+}
+
+func TestAHandoverSaysThatASilentKeeperHasLapsed(t *testing.T) {
+	for lasts, lapsed := range map[time.Duration]bool{time.Minute: false, time.Millisecond: true} {
+		pair(t, ours, func(_, _ *instance, h, next *hold, held *Held) {
+			held.Silent([]state.Before{{Node: "h3", Keep: "0102030405ff"}}, lasts)
+			sleep(time.Second)
+			h.stops("stopped by a test")
+			assert.Equal(t, []state.Before{{Node: "h3", Keep: "0102030405ff", Lapsed: lapsed}}, next.acquired().Previous.Silent)
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -56,4 +57,22 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The owner must probe before it binds, and that may fail.
+func TestAVacantLockIsNotServedBeforeItIsBound(t *testing.T) {
+	bubble(t, func(b *instance) {
+		b.consul.Put(lockKey, `{"state":"released","node":"h2","at":"1999-01-01T00:00:00Z"}`, "")
+		served := func() string {
+			sleep(time.Second)
+			s, _ := b.keeper.State()
+			return s.ServedBy(vip)
+		}
+		b.run(ours, func(_ context.Context, h *Held) Left {
+			assert.Empty(t, served())
+			h.Bound(0)
+			assert.Equal(t, "h1", served())
+			return Left{}
+		})
+	})
 }

@@ -31,6 +31,7 @@ func (h *Held) stillSilent() (state.PreviousOwners, time.Duration) {
 	var keepers []state.Before
 	for _, b := range h.silent.Silent {
 		if b.Keep != "" && len(keepers) < maxKeepers && !h.rejoined(v.State, b.Node) {
+			b.Lapsed = true
 			keepers = append(keepers, b)
 		}
 	}

@@ -56,3 +56,43 @@ func TestStopFirstDoesNotVouchForAFailedUnbind(t *testing.T) {
 		assert.Equal(t, "h1", next.Before[0].Node)
 	})
 }
+
+// besideSilentHost holds the lock with StopFirst. The best placed other member, h9, does not answer on the wire.
+func besideSilentHost(t *testing.T, test func(b *instance, h *hold, join func(node string, priority int))) {
+	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
+		lock := ours
+		lock.MemberAnswers = func(_ context.Context, node string) bool { return node != "h9" }
+		h := b.holdLock(lock)
+		h.acquired()
+		join := func(node string, priority int) {
+			b.consul.Begin("of-"+node, sessionName)
+			b.consul.Put("p/.members/"+node, string(state.Member{Node: node, VIPs: map[string]int{vip: priority}}.Encode()), "of-"+node)
+			sleep(time.Second)
+		}
+		join("h9", 1)
+		test(b, h, join)
+	})
+}
+
+func TestStopFirstReleasesInsteadOfTransferringToASilentHost(t *testing.T) {
+	besideSilentHost(t, func(b *instance, h *hold, _ func(string, int)) {
+		h.stops("stopped by a test")
+		assert.Empty(t, b.consul.Get(lockKey).Session)
+		assert.Empty(t, b.record().MayAnswer(), "the next owner needs no proof")
+	})
+}
+
+func TestStopFirstPassesOverASilentHost(t *testing.T) {
+	for node, priority := range map[string]int{
+		"h3": 200,
+		"h9": 2, // a member that writes its key is alive, whatever the wire says
+	} {
+		besideSilentHost(t, func(b *instance, h *hold, join func(string, int)) {
+			b.drain("h1")
+			sleep(3 * time.Second)
+			require.Empty(t, h.lost, "nobody else can take it")
+			join(node, priority)
+			require.ErrorContains(t, h.ends(Transferred), "transferred to "+node)
+		})
+	}
+}

@@ -18,7 +18,10 @@ const takeBackTimeout = 750 * time.Millisecond
 func (h *Held) takeBack(ctx context.Context, handover state.Record) {
 	v, _ := h.keeper.latest.Get()
 	l := v.Locks[h.contender.name]
-	if l.Session != handover.Session || !l.Record.Same(handover) {
+	switch {
+	case !h.written.shownBy(v.State): // the watch is late; the write fails if the successor has written
+		l = state.Lock{Session: handover.Session, Index: h.written.index}
+	case l.Session != handover.Session || !l.Record.Same(handover):
 		return
 	}
 	record := h.takenBack(v.State, handover, ctx.Err() != nil)

@@ -2,7 +2,9 @@ package lease
 
 import (
 	"context"
+	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -70,5 +72,24 @@ func TestALockThatWasTakenBackIsNotLost(t *testing.T) {
 		b.consul.Begin("s3", sessionName)
 		b.consul.Put(lockKey, `{"state":"held","node":"h3","session":"s3","unheard":{"node":"h1","member":1}}`, "s3")
 		require.ErrorContains(t, h.ends(Taken), "did not answer")
+	})
+}
+
+func TestALockIsTakenBackBeforeTheWatchShowsItsTransfer(t *testing.T) {
+	bubble(t, func(b *instance) {
+		withDeadSuccessor(b, func(stop func()) {
+			b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.Method == http.MethodGet {
+					time.Sleep(600 * time.Millisecond)
+				}
+				return false
+			})
+			b.consul.Put("p/other", "ends the query that is under way", "")
+			synctest.Wait()
+			stop()
+		}, func() {})
+		assert.Empty(t, b.consul.Get(lockKey).Session)
+		b.consul.On(nil)
+		sleep(time.Second)
 	})
 }

@@ -9,17 +9,20 @@ type Before struct {
 	Owner Owner  `json:"-"`
 	TTL   string `json:"ttl,omitempty"`  // of its session
 	Keep  string `json:"keep,omitempty"` // see [Record].Keep
+	// Lapsed says that the address's lifetime has ended since the owner fell silent. Only a running keeper can
+	// still have the address, and that one unbinds it when it hears another owner.
+	Lapsed bool `json:"lapsed,omitempty"`
 }
 
 // plainBefore is a Before without its JSON methods, and so without its owner's fields.
 type plainBefore Before
 
 // beforeFields are the names of a Before's own fields.
-var beforeFields = []string{"node", "ttl", "keep"}
+var beforeFields = []string{"node", "ttl", "keep", "lapsed"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (b Before) MarshalJSON() ([]byte, error) {
-	return b.Owner.Inline(plainBefore{Node: b.Node}, plainBefore{TTL: b.TTL, Keep: b.Keep})
+	return b.Owner.Inline(plainBefore{Node: b.Node}, plainBefore{TTL: b.TTL, Keep: b.Keep, Lapsed: b.Lapsed})
 }
 
 // UnmarshalJSON implements [encoding/json.Unmarshaler].

@@ -41,9 +41,9 @@ func (r Record) MayAnswer() []Before {
 	var own []Before
 	switch {
 	case r.State == RecordHeld:
-		own = []Before{{r.Node, r.Owner, r.TTL, r.Keep}}
+		own = []Before{{Node: r.Node, Owner: r.Owner, TTL: r.TTL, Keep: r.Keep}}
 	case r.State == RecordHandover && r.At == nil:
-		own = []Before{{r.From, r.Owner, r.TTL, r.Keep}}
+		own = []Before{{Node: r.From, Owner: r.Owner, TTL: r.TTL, Keep: r.Keep}}
 	}
 	if r.State == RecordUnknown || r.Unbound {
 		own = append(own, Before{})

@@ -41,7 +41,7 @@ var keepMutations = []mutation{
 	{
 		"members do not leave a free lock to its keeper",
 		"lease/outage.go",
-		"return max(ends, w.from+resumeTime)", "return 0",
+		"return min(max(ends, w.from+resumeTime), max(w.from, s.created)+aftermath)", "return 0",
 		"after an outage", "long outage$",
 	},
 }

@@ -43,6 +43,7 @@ func (v *VIP) lock() lease.Lock {
 		Strict:       cfg.Takeover == config.TakeoverStrict,
 		Kept:         v.onKept, // a reload may have removed the hooks that have prepared it
 	}
+	l.OwnerServes, l.MemberAnswers = v.ownerServes, v.memberAnswers
 	if k := v.published.keeper.Load(); k != nil {
 		l.Keeping = k.nonce
 	}

@@ -83,8 +83,11 @@ func (v *VIP) successorSilent(ctx context.Context, record leasestate.Record) boo
 	keys, _ := v.locks.State()
 	here, _ := v.link.State()
 	source := here.Identity.Source(addr)
-	if keys == nil || !source.IsValid() || !keys.Locks[addr.String()].Record.TransferredTo(record.Node) {
+	if keys == nil || !source.IsValid() {
 		return false
+	}
+	if r := keys.Locks[addr.String()].Record; r.State == leasestate.RecordHeld && r.Node == record.Node {
+		return false // a late watch may not even show the transfer
 	}
 	return v.link.Wire.Unanswered(ctx, source, v.memberHost(record.Node))
 }

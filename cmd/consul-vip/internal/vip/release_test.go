@@ -85,8 +85,9 @@ func TestHandoverAfterAToleratedClaim(t *testing.T) {
 }
 
 func TestASuccessorWithoutASignOfLife(t *testing.T) {
-	for name, test := range map[string]struct{ ready, wrote, answers, silent bool }{
+	for name, test := range map[string]struct{ ready, wrote, late, answers, silent bool }{
 		"none":                {silent: true},
+		"the watch is late":   {late: true, silent: true},
 		"it sent ready":       {ready: true},
 		"it wrote the record": {wrote: true},
 		"its kernel answers":  {answers: true},
@@ -100,6 +101,9 @@ func TestASuccessorWithoutASignOfLife(t *testing.T) {
 				current := handover
 				if test.wrote {
 					current.State = leasestate.RecordHeld
+				}
+				if test.late {
+					current = leasestate.Record{State: leasestate.RecordHeld, Node: "h1"}
 				}
 				f.keys.Locks = map[string]leasestate.Lock{"10.77.0.100": {Record: current}}
 				o := f.serve(t, free, func(stop stopper) {

@@ -88,7 +88,15 @@ const (
 func (t *tenure) remaining(r releaseKind) (before, silent []leasestate.Before) {
 	switch r {
 	case releasedEarly: // a silent owner may be back, and be the only one
-		return append(t.others(), t.previous.Silent...), nil
+		before = t.others()
+		for _, b := range t.previous.Silent {
+			if b.Lapsed {
+				silent = append(silent, b)
+			} else {
+				before = append(before, b)
+			}
+		}
+		return before, silent
 	case releasedOnReady:
 		return t.others(), t.previous.Silent
 	}

@@ -43,3 +43,12 @@ func TestDecide(t *testing.T) {
 		assert.Equal(t, test.needed, needed, name)
 	}
 }
+
+// Under max_arp_rate every handover is released early, and a proof takes seconds.
+func TestALapsedKeeperNeedsNoProofInAHandover(t *testing.T) {
+	recent, lapsed := leasestate.Before{Node: "h3", Keep: "03"}, leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
+	facts := tenure{previous: leasestate.Record{From: "h2", Silent: []leasestate.Before{recent, lapsed}}}
+	before, silent := facts.remaining(releasedEarly)
+	assert.Equal(t, []leasestate.Before{recent}, before)
+	assert.Equal(t, []leasestate.Before{lapsed}, silent, "later records still name it")
+}
