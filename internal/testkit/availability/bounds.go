@@ -31,6 +31,7 @@ const (
 	serf        = 10 * time.Second        // until Consul notices a dead host
 	deadEnd     = 15 * time.Second        // until an owner gives up a link that leads nowhere
 	retry       = 5 * time.Second         // the longest pause between two requests to Consul
+	query       = 4400 * time.Millisecond // the longest blocking query
 	start       = 2 * time.Second         // a new process creates a session and waits for other members
 	unknownTTL  = 30 * time.Second        // what strict assumes of an unknown owner
 	cappedCheck = 4 * time.Second         // the last misses of a host check under the cap
@@ -154,7 +155,8 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 }
 
 // WithoutConsul returns for how long an owner serves at least after Consul has stopped answering: the last renewal
-// may be an interval old, the hold deadline has a margin, and a lifetime is whole seconds.
+// may be an interval old, the hold deadline has a margin, and a lifetime is whole seconds. The last answer of the watch
+// may be as old as a blocking query lasts.
 func (s Settings) WithoutConsul() time.Duration {
-	return s.SessionTTL - min(s.SessionTTL/6, 5*time.Second) - 2*time.Second - s.Consul
+	return s.SessionTTL - max(min(s.SessionTTL/6, retry)+2*time.Second, query) - 2*s.Consul
 }

@@ -35,6 +35,9 @@ func (j *Judge) Disturb(now time.Duration, c Cause, s Settings) {
 	j.excuse(now, c, s)
 }
 
+// Forget ends all excuses. Call it when the cluster has been quiet, so that a long bound does not cover the next cause.
+func (j *Judge) Forget() { j.cause, j.from, j.deadline, j.latest = Harmless, 0, 0, Harmless }
+
 func (j *Judge) excuse(now time.Duration, c Cause, s Settings) {
 	if until := now + s.Bound(c); c != Harmless && until > j.deadline {
 		j.cause, j.from, j.deadline = c, now, until

@@ -3,16 +3,16 @@
 // inside one synctest bubble. Faults are drawn from a seed, and invariants are checked
 // at every step.
 //
-// cluster.go assembles a cluster and runs it, faults.go draws what breaks it (each
-// faults_*.go has some kinds, occasion.go waits for the moment), invariants.go says what
-// must hold, wanted.go what configurations, services and operators want, take.go and
-// death.go what must hold of a host that does not answer, keepers.go of on_outage = "keep".
-// host.go is a machine with its process and its scheduler, configuration.go what it is
-// configured with, service.go what it serves.
-// machine.go, socket.go and events.go are what a process sees of its machine, gate.go stops
-// it. kernel.go, gateway.go, segment.go, delivery.go and frame.go are the network, sight.go is
-// what a host hears of another one, client.go asks who answers. log.go keeps what happened,
-// stats.go counts, shrink.go leaves out faults that a violation does not need.
+//   - cluster.go assembles a cluster, and rounds.go runs it. configuration.go, options.go and nuisances.go draw what it
+//     is like, and faults.go what breaks it. Each faults_*.go has some kinds.
+//   - The judge of safety is in invariants.go, client.go, take.go and keepers.go. wanted.go says where configurations,
+//     services and operators want each address in the end.
+//   - The judge of availability is in judge*.go.
+//   - host.go is a machine with its process and its scheduler. machine.go, socket.go, events.go and service.go are what
+//     a process sees of it, and gate.go stops the process.
+//   - kernel.go, gateway.go, segment.go, delivery.go and frame.go are the network, and sight.go is what a host hears of
+//     another one.
+//   - log.go keeps what happened, stats.go counts, and shrink.go leaves out faults that a violation does not need.
 package simulation
 
 import (
@@ -21,7 +21,6 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,8 +45,11 @@ type cluster struct {
 	processes sync.WaitGroup
 	base      config.Config // of every host, but for the priorities
 	theme     theme
+	nuisances nuisances
+	gone      *host // a member that dies or leaves for good, and is not among hosts; nil: none
 
 	ledger *ledger
+	judge  *judge
 
 	// Owned by the goroutine of run.
 	rounds     [][]fault    // that were injected
@@ -60,6 +62,7 @@ type cluster struct {
 	takes takes // guarded by the network's mutex
 
 	alone     atomic.Bool  // the fault that is under way, and no other one is felt
+	blocked   atomic.Int32 // how many faults are under way during which nothing need be served
 	lateNow   atomic.Int32 // how many faults are under way that make requests to Consul late
 	lateUntil atomic.Int64 // until then requests may be late that were made during one
 
@@ -118,8 +121,21 @@ func newCluster(seed uint64) *cluster {
 	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
 	drawPools(rand.New(rand.NewPCG(seed, 21)), &base)
 	// Large clusters take longer to simulate, and rarely find more.
-	hosts := pick(draw, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 7)
-	return newClusterOf(seed, draw, base, hosts)
+	hosts := pick(draw, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 7)
+	c := newClusterOf(seed, draw, base, hosts)
+	if c.nuisances = drawNuisances(seed, c.theme); c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
+		c.gone = c.newHost(hosts, draw)
+	}
+	return c
+}
+
+// newHost returns the host at a position.
+func (c *cluster) newHost(i int, draw *rand.Rand) *host {
+	name := fmt.Sprintf("h%d", i+1)
+	h := &host{cluster: c, name: name, consul: c.consul.Agent(name), original: drawPriorities(draw, c.base), dead: map[string]string{}}
+	h.config = h.original
+	h.kernel = newKernel(c.net, name, mac{2, 0, 0, 0, 0, byte(i + 1)}, newOwnAddrs(byte(11+i)))
+	return h
 }
 
 // newClusterOf is a cluster with a configuration and a number of hosts. Everything else is drawn.
@@ -136,7 +152,8 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 	for _, v := range c.base.VIPs {
 		c.addrs = append(c.addrs, v.Addr())
 	}
-	c.ledger = &ledger{log: log, judge: c.changed, locks: map[string]state.Lock{}}
+	c.ledger = &ledger{log: log, judge: c.changed, locks: map[string]state.Lock{}, preemptions: map[string]uint64{}}
+	c.judge = newJudge(c)
 	c.consul = simconsul.NewCluster(simconsul.Config{
 		Rand:    rand.New(rand.NewPCG(seed, 3)),
 		Changed: c.ledger.changed,
@@ -146,11 +163,7 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 	})
 	c.consul.SetToken(token, simconsul.FullToken())
 	for i := range hosts {
-		name := fmt.Sprintf("h%d", i+1)
-		h := &host{cluster: c, name: name, consul: c.consul.Agent(name), original: drawPriorities(draw, c.base), dead: map[string]string{}}
-		h.config = h.original
-		h.kernel = newKernel(c.net, name, mac{2, 0, 0, 0, 0, byte(i + 1)}, newOwnAddrs(byte(11+i)))
-		c.hosts = append(c.hosts, h)
+		c.hosts = append(c.hosts, c.newHost(i, draw))
 	}
 	c.net.drawSegment(rand.New(rand.NewPCG(seed, 7)))
 	return c
@@ -193,172 +206,5 @@ func (c *cluster) locked(f func()) {
 func (c *cluster) transport(p *process) func(http.RoundTripper) http.RoundTripper {
 	return func(base http.RoundTripper) http.RoundTripper {
 		return consul.Transport(gatedTransport{p, base})
-	}
-}
-
-// recovers is longer than the longest back-off of anything that failed.
-const recovers = 6 * time.Second
-
-// run starts the cluster, injects the faults in rounds, and stops it.
-func (c *cluster) run(rounds [][]fault) {
-	stopped := make(chan struct{})
-	defer close(stopped)
-	go c.net.segment.deliver(stopped)
-	for _, h := range c.hosts {
-		c.mu.Lock()
-		h.ensure()
-		c.mu.Unlock()
-	}
-	c.settle(nil, nil)
-	for _, round := range rounds {
-		if c.failures.any() {
-			break
-		}
-		c.rounds = append(c.rounds, round)
-		if c.theme == bearableFaults || c.theme == outageFaults {
-			time.Sleep(recovers) // two that are short need not be, one after the other
-		}
-		if len(round) == 1 && round[0].kind.name == "crash" {
-			time.Sleep(c.feltFor())
-			c.alone.Store(true)
-		}
-		before := c.moves()
-		if c.theme == followedFaults {
-			c.follow(round)
-		} else {
-			c.inject(round)
-		}
-		c.alone.Store(false)
-		c.settle(round, before)
-	}
-	c.stop()
-}
-
-// inject begins and ends the faults of a round.
-func (c *cluster) inject(round []fault) {
-	c.setCalm(false)
-	c.roundBegan = c.log.elapsed()
-	began := time.Now()
-	var all sync.WaitGroup
-	for _, f := range round {
-		all.Go(func() {
-			time.Sleep(f.at - time.Since(began))
-			c.log.add("fault", "%s begins", f)
-			if f.kind.late {
-				defer c.makesLate()()
-			}
-			end := f.kind.begin(c, f)
-			if end == nil {
-				return
-			}
-			time.Sleep(f.lasts)
-			end()
-			c.log.add("fault", "%s ends", f)
-		})
-	}
-	stop := make(chan struct{})
-	var checks sync.WaitGroup
-	checks.Go(func() { c.checkAlways(stop) })
-	all.Wait()
-	close(stop)
-	checks.Wait()
-}
-
-// follow begins the faults of a round, and ends them when the cluster is as they want it.
-func (c *cluster) follow(round []fault) {
-	c.roundBegan = c.log.elapsed()
-	var end []func()
-	for _, f := range round {
-		c.log.add("fault", "%s begins", f)
-		if undo := f.kind.begin(c, f); undo != nil {
-			end = append(end, undo)
-		}
-	}
-	c.await(nil, nil)
-	for _, undo := range end {
-		undo()
-	}
-	c.log.add("fault", "the round ends")
-}
-
-// makesLate begins a time in which requests to Consul are late, and returns what ends it.
-func (c *cluster) makesLate() (end func()) {
-	c.lateNow.Add(1)
-	return func() {
-		c.lateUntil.Store(int64(c.log.elapsed() + c.feltFor()))
-		c.lateNow.Add(-1)
-	}
-}
-
-// late reports whether a request may be carried out that was made long ago.
-func (c *cluster) late() bool {
-	return c.lateNow.Load() > 0 || int64(c.log.elapsed()) < c.lateUntil.Load()
-}
-
-// checkAlways checks what must hold at any time until stop closes.
-func (c *cluster) checkAlways(stop <-chan struct{}) {
-	tick := time.NewTicker(settleStep)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			c.check()
-		case <-stop:
-			return
-		}
-	}
-}
-
-func (c *cluster) setCalm(calm bool) {
-	if calm {
-		c.withdraw()
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.calm = calm
-	for _, h := range c.hosts {
-		if calm {
-			h.ensure()
-		}
-	}
-}
-
-// withdraw deletes the keys of operators: a restored snapshot may have brought some back.
-func (c *cluster) withdraw() {
-	for _, pair := range c.consul.List(c.keys.Folder()) {
-		own := strings.HasSuffix(pair.Key, "/.lock") || strings.HasPrefix(pair.Key, c.keys.Member(""))
-		for !own && c.consul.Delete(pair.Key) != nil {
-			time.Sleep(settleStep)
-		}
-	}
-}
-
-// stop stops every instance, and everything that runs.
-func (c *cluster) stop() {
-	c.mu.Lock()
-	for _, h := range c.hosts {
-		h.wanted = false
-		if h.starting != nil {
-			h.starting.Stop()
-		}
-		h.terminate()
-	}
-	c.mu.Unlock()
-	c.processes.Wait()
-	if !c.failures.any() {
-		c.checkStopped()
-	}
-	c.consul.Close()
-	c.net.mu.Lock()
-	defer c.net.mu.Unlock()
-	for _, k := range c.net.kernels {
-		for _, a := range k.addresses {
-			if a.expires != nil {
-				a.expires.Stop()
-			}
-		}
-	}
-	for addr := range c.net.strangers {
-		delete(c.net.strangers, addr)
 	}
 }

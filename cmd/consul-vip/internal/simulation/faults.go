@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // fault is one fault of a round. Everything about it was drawn from the seed.
@@ -31,6 +32,11 @@ type kind struct {
 	lengths           []time.Duration
 	// begin makes the fault, and returns what ends it; nil: it ends by itself.
 	begin func(c *cluster, f fault) (end func())
+	// cause decides the bound if the fault comes alone. With sparesOwners, an owner that it does not end must go on
+	// while no other host can serve. While a fault blocks, nothing need be served.
+	cause        availability.Cause
+	sparesOwners bool
+	blocks       bool
 	// exits are the exit codes that it explains.
 	exits []int
 	// machine: it concerns a whole machine, which has one of these at a time.
@@ -68,6 +74,7 @@ const (
 	bearableFaults       // they come one at a time, and are too short to move an address
 	followedFaults       // they change what should be, and the cluster follows before they end
 	outageFaults         // they are long outages of Consul, and come one at a time
+	singleFaults         // they come one at a time into a quiet cluster, and last until every address is served again
 )
 
 // drawTheme draws the theme of a cluster. Many faults at once take less time to simulate than the
@@ -75,14 +82,15 @@ const (
 func drawTheme(seed uint64) theme {
 	outages := slices.ContainsFunc(kinds, func(k kind) bool { return k.outage })
 	others := slices.ContainsFunc(kinds, func(k kind) bool { return !k.outage })
-	if outages && (seed%20 == 4 || !others) {
+	draw := rand.New(rand.NewPCG(seed, 6))
+	if outages && (draw.IntN(25) == 0 || !others) {
 		return outageFaults
 	}
 	if !slices.ContainsFunc(kinds, func(k kind) bool { return !k.followed }) {
 		return followedFaults
 	}
-	return pick(rand.New(rand.NewPCG(seed, 6)),
-		anyFaults, anyFaults, manyFaults, manyFaults, manyFaults, manyFaults, oneAddress, bearableFaults, followedFaults)
+	return pick(draw,
+		anyFaults, anyFaults, manyFaults, manyFaults, manyFaults, manyFaults, oneAddress, bearableFaults, followedFaults, singleFaults, singleFaults)
 }
 
 // drawRounds draws rounds with as many faults in all.
@@ -92,7 +100,7 @@ func (c *cluster) drawRounds(seed uint64, n int) (rounds [][]fault) {
 		var round []fault
 		size := pick(draw, 1, 1, 2, 3, 4)
 		switch c.theme {
-		case bearableFaults, outageFaults:
+		case bearableFaults, outageFaults, singleFaults:
 			size = 1
 		case manyFaults:
 			size = pick(draw, 8, 13, 20)
@@ -251,6 +259,7 @@ func init() {
 	kinds = append(kinds, serviceFaults...)
 	kinds = append(kinds, keepingKinds()...)
 	kinds = append(kinds, successorFaults...)
+	kinds = append(kinds, serverFaults...)
 }
 
 // leaveOut removes the kinds with a matching name. The same seed then draws others.

@@ -6,26 +6,27 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // consulFaults are the faults of Consul's servers, of its agents, and of other clients.
 var consulFaults = []kind{
-	{name: "leader killed", weight: 6, shortest: 100 * ms, longest: 14 * sec, begin: leaderKilled, bearable: shorterThanSession, exits: []int{exitLost}},
-	{name: "leader frozen", weight: 3, shortest: 100 * ms, longest: 14 * sec, begin: leaderFrozen, bearable: shorterThanSession, exits: []int{exitLost}},
-	{name: "servers stopped", weight: 2, shortest: 500 * ms, longest: 30 * sec, begin: serversStopped, bearable: shorterThanSession, exits: []int{exitLost}},
-	{name: "agent killed", weight: 6, shortest: 100 * ms, longest: 20 * sec, begin: agentKilled, bearable: shorterThanRestart, exits: []int{exitLost}},
-	{name: "agent left", weight: 2, shortest: 100 * ms, longest: 10 * sec, begin: agentLeft, exits: []int{exitLost}},
-	{name: "agent frozen", weight: 4, shortest: 100 * ms, longest: 20 * sec, begin: agentFrozen, bearable: shorterThanCheck, exits: []int{exitLost}},
-	{name: "agent cut off", weight: 5, shortest: 100 * ms, longest: 40 * sec, begin: agentCut, bearable: shorterThanSession, exits: []int{exitLost}},
-	{name: "requests lost or late", weight: 8, shortest: 500 * ms, longest: 20 * sec, begin: requestsLost, exits: []int{exitLost}},
-	{name: "session destroyed", weight: 4, begin: sessionDestroyed, exits: []int{exitLost}},
-	{name: "key deleted", weight: 4, begin: keyDeleted, exits: []int{exitLost}, address: true, ends: 1},
-	{name: "key overwritten", weight: 4, begin: keyOverwritten, exits: []int{exitLost}, address: true, ends: 1},
-	{name: "lock unlocked", weight: 2, begin: keyUnlocked, exits: []int{exitLost}, address: true, ends: 1},
+	{name: "leader killed", weight: 6, shortest: 100 * ms, longest: 14 * sec, begin: leaderKilled, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanSession, exits: []int{exitLost}},
+	{name: "leader frozen", weight: 3, shortest: 100 * ms, longest: 14 * sec, begin: leaderFrozen, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanSession, exits: []int{exitLost}},
+	{name: "servers stopped", weight: 2, shortest: 500 * ms, longest: 30 * sec, begin: serversStopped, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanSession, exits: []int{exitLost}},
+	{name: "agent killed", weight: 6, shortest: 100 * ms, longest: 20 * sec, begin: agentKilled, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanRestart, exits: []int{exitLost}},
+	{name: "agent left", weight: 2, shortest: 100 * ms, longest: 10 * sec, begin: agentLeft, cause: availability.NoConsul, exits: []int{exitLost}},
+	{name: "agent frozen", weight: 4, shortest: 100 * ms, longest: 20 * sec, begin: agentFrozen, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanCheck, exits: []int{exitLost}},
+	{name: "agent cut off", weight: 5, shortest: 100 * ms, longest: 40 * sec, begin: agentCut, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanSession, exits: []int{exitLost}},
+	{name: "requests lost or late", weight: 8, shortest: 500 * ms, longest: 20 * sec, begin: requestsLost, blocks: true, exits: []int{exitLost}},
+	{name: "session destroyed", weight: 4, begin: sessionDestroyed, cause: availability.LockLost, exits: []int{exitLost}},
+	{name: "key deleted", weight: 4, begin: keyDeleted, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
+	{name: "key overwritten", weight: 4, begin: keyOverwritten, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
+	{name: "lock unlocked", weight: 2, begin: keyUnlocked, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
 	{name: "snapshot restored", weight: 2, shortest: 5100 * ms, longest: 12 * sec, begin: snapshotRestored, exits: []int{exitLost}},
-	{name: "consul lock", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: consulLock, bearable: forEver, address: true},
-	{name: "list filtered", weight: 4, shortest: 100 * ms, longest: 20 * sec, begin: listFiltered, bearable: shorterThanSession, exits: []int{exitLost}},
+	{name: "consul lock", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: consulLock, blocks: true, bearable: forEver, address: true},
+	{name: "list filtered", weight: 4, shortest: 100 * ms, longest: 20 * sec, begin: listFiltered, blocks: true, bearable: shorterThanSession, exits: []int{exitLost}},
 }
 
 func leaderKilled(c *cluster, f fault) func() {
@@ -89,11 +90,11 @@ func requestsLost(c *cluster, f fault) func() {
 		hosts = []*host{c.at(f)}
 	}
 	for _, h := range hosts {
-		h.consul.SetFate(fate)
+		h.setFate(fate)
 	}
 	return func() {
 		for _, h := range hosts {
-			h.consul.SetFate(nil)
+			h.setFate(nil)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package simulation
 
-import "time"
+import (
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
 
 // kernelFaults are the faults of a kernel, and of other programs on a host.
 var kernelFaults = []kind{
@@ -9,7 +13,7 @@ var kernelFaults = []kind{
 	{name: "address removed", weight: 4, begin: addressRemoved, exits: []int{exitLost}, address: true, ends: 2},
 	{name: "foreign address", weight: 3, shortest: 100 * ms, longest: 20 * sec, begin: foreignAddress, exits: []int{exitFailure, exitConflict}, address: true, ends: 10},
 	{name: "interface deleted", weight: 4, shortest: 1 * ms, longest: 20 * sec, begin: interfaceDeleted},
-	{name: "events lost", weight: 3, begin: eventsLost, bearable: forEver},
+	{name: "events lost", weight: 3, begin: eventsLost, cause: availability.Harmless, bearable: forEver},
 }
 
 func (c *cluster) hinder(f fault) {

@@ -1,10 +1,14 @@
 package simulation
 
-import "time"
+import (
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
 
 // networkFaults are the faults of the segment and of what is on it.
 var networkFaults = []kind{
-	{name: "link down", weight: 6, shortest: 50 * ms, longest: 20 * sec, begin: linkDown, bearable: shorterThanDebounce, exits: []int{exitConflict}},
+	{name: "link down", weight: 6, shortest: 50 * ms, longest: 20 * sec, begin: linkDown, cause: availability.DeadLink, bearable: shorterThanDebounce, exits: []int{exitConflict}},
 	{name: "link flaps", weight: 3, shortest: 500 * ms, longest: 8 * sec, begin: linkFlaps, exits: []int{exitConflict}},
 	{name: "loss", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: loss, bearable: shorterThanDead, exits: []int{exitConflict}},
 	{name: "disorder", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: disorder, bearable: shorterThanDead, exits: []int{exitConflict}},
@@ -12,10 +16,10 @@ var networkFaults = []kind{
 	{name: "split", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: split, bearable: shorterThanDead, exits: []int{exitConflict}},
 	{name: "stranger", weight: 4, shortest: 500 * ms, longest: 40 * sec, begin: strangerArrives, exits: []int{exitConflict}, address: true, ends: 1},
 	{name: "mute stranger", weight: 2, shortest: 500 * ms, longest: 40 * sec, begin: muteStranger, exits: []int{exitConflict}, address: true, ends: 1},
-	{name: "forged claim", weight: 4, begin: forgedClaim, exits: []int{exitConflict}, address: true, ends: 1},
-	{name: "stray probes", weight: 3, shortest: 100 * ms, longest: 2 * sec, begin: strayProbes, address: true},
+	{name: "forged claim", weight: 4, begin: forgedClaim, cause: availability.LockLost, exits: []int{exitConflict}, address: true, ends: 1},
+	{name: "stray probes", weight: 3, shortest: 100 * ms, longest: 2 * sec, begin: strayProbes, cause: availability.Handover, address: true},
 	{name: "frames refused", weight: 4, shortest: 100 * ms, longest: 15 * sec, begin: framesRefused, bearable: shorterThanDead},
-	{name: "frames filtered", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: framesFiltered, bearable: shorterThanDead, exits: []int{exitConflict}},
+	{name: "frames filtered", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: framesFiltered, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitConflict}},
 }
 
 // unheard is how long two hosts may answer if they cannot hear each other: until the
@@ -159,7 +163,15 @@ func strayProbes(c *cluster, f fault) func() {
 	return unpin
 }
 
-func framesRefused(c *cluster, f fault) func() { return setEgress(c, f, egressRefuse, "") }
+func framesRefused(c *cluster, f fault) func() {
+	end := setEgress(c, f, egressRefuse, "")
+	return func() {
+		end()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.at(f).refused = c.log.elapsed()
+	}
+}
 
 func framesFiltered(c *cluster, f fault) func() {
 	return setEgress(c, f, egressDrop, "answers filtered")

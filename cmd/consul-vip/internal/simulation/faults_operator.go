@@ -3,18 +3,19 @@ package simulation
 import (
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // operatorFaults are what operators and their services do.
 var operatorFaults = []kind{
-	{name: "move", weight: 6, shortest: 100 * ms, longest: 10 * sec, begin: move, address: true, followed: true},
-	{name: "move without a pin", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: moveWithoutPin, address: true},
-	{name: "release and hold", weight: 3, shortest: 100 * ms, longest: 10 * sec, begin: releaseAndHold, address: true, followed: true},
-	{name: "release", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: release, address: true},
-	{name: "drain", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: drain, followed: true},
-	{name: "drain all", weight: 1, shortest: 100 * ms, longest: 8 * sec, begin: drainAll, followed: true},
-	{name: "priority step", weight: 3, shortest: 500 * ms, longest: 10 * sec, begin: priorityStep, followed: true},
+	{name: "move", weight: 6, shortest: 100 * ms, longest: 10 * sec, begin: move, cause: availability.Handover, address: true, followed: true},
+	{name: "move without a pin", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: moveWithoutPin, cause: availability.Handover, address: true},
+	{name: "release and hold", weight: 3, shortest: 100 * ms, longest: 10 * sec, begin: releaseAndHold, cause: availability.Handover, address: true, followed: true},
+	{name: "release", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: release, cause: availability.Handover, address: true},
+	{name: "drain", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: drain, cause: availability.Handover, sparesOwners: true, followed: true},
+	{name: "drain all", weight: 1, shortest: 100 * ms, longest: 8 * sec, begin: drainAll, cause: availability.Handover, sparesOwners: true, followed: true},
+	{name: "priority step", weight: 3, shortest: 500 * ms, longest: 10 * sec, begin: priorityStep, cause: availability.Handover, followed: true},
 }
 
 // written writes a key of an operator and returns what deletes it.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -22,9 +23,10 @@ func keepingKinds() []kind {
 // outageKinds are the cases of on_outage = "keep". In a cluster with the theme outageFaults each comes alone and checks
 // what the mode promises. In other clusters they are faults like any other.
 var outageKinds = []kind{
-	{name: "long outage", weight: 3, lengths: []time.Duration{sec, 3 * sec, 5 * sec, 8 * sec, 12 * sec, 25 * sec, 40 * sec}, begin: outageAlone},
+	{name: "long outage", weight: 3, lengths: []time.Duration{sec, 3 * sec, 5 * sec, 8 * sec, 12 * sec, 25 * sec, 40 * sec}, begin: outageAlone, cause: availability.NoConsul, sparesOwners: true},
 	{name: "long outage for the owner", weight: 1, lengths: []time.Duration{25 * sec}, begin: outageForOwner},
 	{name: "long outage and an event", weight: 2, lengths: []time.Duration{keepsAfter}, begin: outageAndEvent},
+	{name: "long outage and a fault of an address", weight: 1, lengths: []time.Duration{15 * sec}, begin: outageAndAddress, sparesOwners: true},
 	{name: "long outage and a split", weight: 1, lengths: []time.Duration{keepsAfter}, begin: outageAndSplit},
 }
 
@@ -160,6 +162,9 @@ func outageForOwner(c *cluster, f fault) func() {
 	defer end()
 	await()
 	time.Sleep(f.lasts)
+	if c.nuisances.has(refusals) { // to the others that is an outage, after which they leave the lock to a keeper that answers
+		time.Sleep(resumesWithin)
+	}
 	c.awaitMove(t)
 	c.expect(!t.lasts(), "%s does not give way to the member that has the lock of %s", t.host.name, addr)
 	c.expect(gap() <= givesWayWithin+c.capDelay(), "%s had no owner for %s when %s gave way", addr, gap(), t.host.name)
@@ -250,11 +255,21 @@ func outageAndEvent(c *cluster, f fault) func() {
 	return nil
 }
 
+// outageAndAddress lets something happen to one address at any moment of an outage. The others are still owed.
+func outageAndAddress(c *cluster, f fault) func() {
+	await, draw := c.outage(f, f.lasts), f.rand()
+	time.Sleep(time.Duration(draw.Int64N(int64(keepsAfter))))
+	c.judge.revoke(c.groupOf(c.addrs[f.addr])...)
+	end := pick(draw, forgedClaim, strangerArrives)(c, f)
+	await()
+	return end
+}
+
 // outageAndSplit separates an owner and the gateway from Consul and the other hosts, of which one takes the address. One
 // owner must remain when the segment heals: during an outage for all, or else the one that has the lock.
 func outageAndSplit(c *cluster, f fault) func() {
 	t, ok := c.keptTenure(f)
-	if !ok || c.net.gateway == nil {
+	if !ok || c.net.gateway == nil || c.nuisances.has(deadGateway) {
 		return nil
 	}
 	addr := t.vip.Addr()

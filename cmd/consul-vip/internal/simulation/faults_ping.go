@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // pingFaults treat pings and ARP differently.
 var pingFaults = []kind{
-	{name: "pings filtered", weight: 5, shortest: 500 * ms, longest: 40 * sec, begin: pingsFiltered, bearable: forEver},
-	{name: "pings filtered in a proof", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: pingsFilteredInProof},
+	{name: "pings filtered", weight: 5, shortest: 500 * ms, longest: 40 * sec, begin: pingsFiltered, cause: availability.Harmless, bearable: forEver},
+	{name: "pings filtered in a proof", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: pingsFilteredInProof, cause: availability.DeadProcess},
 	{name: "ARP policed", weight: 4, shortest: 500 * ms, longest: 10 * sec, begin: arpPoliced, exits: []int{exitConflict}},
 	{name: "ARP dropped in a proof", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: arpDroppedInProof, exits: []int{exitConflict}},
 }
@@ -66,7 +68,7 @@ func arpPoliced(c *cluster, f fault) func() {
 	limit := pick(f.rand(), 0, 0, 15, 50)
 	end, unfilter := func() {}, func() {}
 	c.locked(func() {
-		if c.net.gateway == nil {
+		if !c.net.hasGateway() {
 			end = c.excuseHost("switch stalled", "")
 		}
 		c.net.segment.policer = rate.NewLimiter(rate.Limit(limit), limit)

@@ -5,18 +5,21 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
 // processFaults are the faults of processes and of whole machines.
 var processFaults = []kind{
-	{name: "terminate", weight: 8, begin: terminate},
-	{name: "kill", weight: 6, begin: kill},
-	{name: "pause", weight: 8, shortest: 100 * ms, longest: 15 * sec, begin: pause, bearable: shorterThanCheck, exits: []int{exitLost}, late: true},
-	{name: "suspend", weight: 3, shortest: 100 * ms, longest: 40 * sec, begin: suspend, exits: []int{exitLost, exitConflict}, machine: true, late: true},
-	{name: "virtual machine paused", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: hypervisor, exits: []int{exitLost, exitConflict}, machine: true, late: true},
-	{name: "stall", weight: 2, shortest: 20 * ms, longest: 10 * sec, begin: stall, exits: []int{exitLost, exitConflict}, machine: true, late: true},
-	{name: "crash", weight: 10, shortest: 2 * sec, longest: 40 * sec, begin: crash, machine: true},
+	{name: "terminate", weight: 8, begin: terminate, cause: availability.Handover, sparesOwners: true},
+	{name: "kill", weight: 6, begin: kill, cause: availability.DeadProcess, sparesOwners: true},
+	{name: "terminate for long", weight: 2, shortest: 5 * sec, longest: 30 * sec, begin: forLong(terminate), cause: availability.Handover, sparesOwners: true},
+	{name: "kill for long", weight: 4, shortest: 5 * sec, longest: 30 * sec, begin: forLong(kill), cause: availability.DeadProcess, sparesOwners: true},
+	{name: "pause", weight: 8, shortest: 100 * ms, longest: 15 * sec, begin: pause, cause: availability.DeadProcess, bearable: shorterThanCheck, exits: []int{exitLost}, late: true},
+	{name: "suspend", weight: 3, shortest: 100 * ms, longest: 40 * sec, begin: suspend, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
+	{name: "virtual machine paused", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: hypervisor, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
+	{name: "stall", weight: 2, shortest: 20 * ms, longest: 10 * sec, begin: stall, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
+	{name: "crash", weight: 10, shortest: 2 * sec, longest: 40 * sec, begin: crash, cause: availability.DeadHost, sparesOwners: true, machine: true},
 }
 
 // at returns the fault's host.
@@ -34,6 +37,22 @@ func kill(c *cluster, f fault) func() {
 	defer c.mu.Unlock()
 	c.at(f).kill()
 	return nil
+}
+
+// forLong ends a process, in half of all cases an owner's, which the scheduler does not start again until the fault ends.
+func forLong(end func(*cluster, fault) func()) func(*cluster, fault) func() {
+	return func(c *cluster, f fault) func() {
+		f.host = c.indexOf(c.hostOrOwner(f))
+		c.mu.Lock()
+		c.at(f).wanted = false
+		c.mu.Unlock()
+		end(c, f)
+		return func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.at(f).ensure()
+		}
+	}
 }
 
 func pause(c *cluster, f fault) func() {
@@ -108,12 +127,14 @@ func hypervisor(c *cluster, f fault) func() {
 
 func stall(c *cluster, f fault) func() { return standStill(c, f, "machine stalled", false, true) }
 
-// crash takes the power from a host, in half of all cases one that has an address.
-func crash(c *cluster, f fault) func() {
+func crash(c *cluster, f fault) func() { return c.powerOff(c.hostOrOwner(f)) }
+
+// hostOrOwner returns the fault's host, or in half of all cases the owner of its address.
+func (c *cluster) hostOrOwner(f fault) *host {
 	if owner := c.ownerOf(c.addrs[f.addr]); owner != nil && f.draw%2 == 0 {
-		return c.powerOff(owner)
+		return owner
 	}
-	return c.powerOff(c.at(f))
+	return c.at(f)
 }
 
 // powerOff takes the power from a host that runs, and returns what gives it back.
@@ -126,19 +147,10 @@ func (c *cluster) powerOff(h *host) (boot func()) {
 	h.powerless = true
 	h.kill()
 	c.mu.Unlock()
-	setBack := c.setBack()
-	c.net.mu.Lock()
-	if c.alone.Load() {
-		c.dies(h, setBack)
-	}
-	h.kernel.crash()
-	c.net.mu.Unlock()
+	c.locked(h.kernel.crash)
 	h.consul.Crash()
 	return func() {
-		c.net.mu.Lock()
-		c.net.death = nil
-		h.kernel.boot()
-		c.net.mu.Unlock()
+		c.locked(h.kernel.boot)
 		h.consul.Start()
 		c.mu.Lock()
 		defer c.mu.Unlock()

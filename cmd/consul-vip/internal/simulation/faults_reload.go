@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // reloadFaults are changes of the configuration of a running process.
 var reloadFaults = []kind{
 	{name: "address reconfigured", weight: 8, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureAddress, address: true, followed: true},
 	{name: "checks reconfigured", weight: 2, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureChecks, followed: true},
-	{name: "hooks reconfigured", weight: 1, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureHooks, address: true, bearable: forEver, followed: true},
-	{name: "configuration refused", weight: 3, begin: refuseConfiguration, address: true, bearable: forEver, followed: true},
+	{name: "hooks reconfigured", weight: 1, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureHooks, cause: availability.Harmless, address: true, bearable: forEver, followed: true},
+	{name: "configuration refused", weight: 3, begin: refuseConfiguration, cause: availability.Harmless, address: true, bearable: forEver, followed: true},
 }
 
 // settings are changes of an address.

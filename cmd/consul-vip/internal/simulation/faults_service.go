@@ -1,13 +1,18 @@
 package simulation
 
-import "time"
+import (
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
 
 // serviceFaults are what becomes of the services behind the addresses.
 var serviceFaults = []kind{
-	{name: "service dies", weight: 8, shortest: 100 * ms, longest: 10 * sec, begin: serviceDies, followed: true},
-	{name: "service hiccups", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: serviceHiccups, bearable: forEver},
-	{name: "service leaves", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: serviceLeaves, followed: true},
-	{name: "services hidden", weight: 1, shortest: sec, longest: 15 * sec, begin: servicesHidden, bearable: forEver},
+	{name: "service dies", weight: 8, shortest: 100 * ms, longest: 10 * sec, begin: serviceDies, cause: availability.FailedCheck, followed: true},
+	{name: "service hiccups", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: serviceHiccups, cause: availability.Harmless, bearable: forEver},
+	{name: "service leaves", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: serviceLeaves, cause: availability.FailedCheck, followed: true},
+	{name: "services hidden", weight: 1, shortest: sec, longest: 15 * sec, begin: servicesHidden, cause: availability.Harmless, bearable: forEver},
+	{name: "consul reload", weight: 3, shortest: 5 * ms, longest: 200 * ms, begin: consulReload, cause: availability.Harmless, bearable: forEver},
 	{name: "services flap", weight: 1, begin: servicesFlap, followed: true},
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -11,11 +12,11 @@ import (
 // silenceFaults are the faults of which other stations only see that a machine does not
 // answer, or answers no more.
 var silenceFaults = []kind{
-	{name: "stall of a host", weight: 8, lengths: stalls, begin: hostStalls, bearable: shorterThanDead, exits: []int{exitLost, exitConflict}},
-	{name: "stall of the switch", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: switchStalls, bearable: forEver, exits: []int{exitConflict}},
-	{name: "router down", weight: 4, shortest: 100 * ms, longest: 40 * sec, begin: routerDown, bearable: forEver},
-	{name: "own address unanswered", weight: 4, shortest: 100 * ms, longest: 40 * sec, begin: ownUnanswered, bearable: forEver},
-	{name: "own address changed", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: ownChanged, bearable: forEver},
+	{name: "stall of a host", weight: 8, lengths: stalls, begin: hostStalls, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitLost, exitConflict}},
+	{name: "stall of the switch", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: switchStalls, cause: availability.Harmless, bearable: forEver, exits: []int{exitConflict}},
+	{name: "router down", weight: 4, shortest: 100 * ms, longest: 40 * sec, begin: routerDown, cause: availability.Harmless, bearable: forEver},
+	{name: "own address unanswered", weight: 4, shortest: 100 * ms, longest: 40 * sec, begin: ownUnanswered, cause: availability.Harmless, bearable: forEver},
+	{name: "own address changed", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: ownChanged, cause: availability.Harmless, bearable: forEver},
 	{name: "back at the take", weight: 6, shortest: 2 * sec, longest: 5 * sec, begin: backAtTake, exits: []int{exitLost, exitConflict}},
 	{name: "stall in turn", weight: 6, shortest: 2 * sec, longest: 5 * sec, begin: stallInTurn, exits: []int{exitLost, exitConflict}},
 	{name: "crash in a transfer", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: crashInTransfer},
@@ -55,7 +56,7 @@ func hostStalls(c *cluster, f fault) func() {
 func switchStalls(c *cluster, _ fault) func() {
 	end := func() {}
 	c.locked(func() {
-		if c.net.gateway == nil {
+		if !c.net.hasGateway() {
 			end = c.excuseHost("switch stalled", "")
 		}
 		c.net.segment.stalled = true
@@ -128,7 +129,7 @@ func stallInTurn(c *cluster, f fault) func() {
 func (c *cluster) delayAnswers(by time.Duration) (undo func()) {
 	set := func(fate func(simconsul.Request) simconsul.Fate) {
 		for _, h := range c.hosts {
-			h.consul.SetFate(fate)
+			h.setFate(fate)
 		}
 	}
 	set(func(r simconsul.Request) (fate simconsul.Fate) {
@@ -144,7 +145,7 @@ func routerDown(c *cluster, _ fault) func() {
 	set := func(on bool) {
 		if g := c.net.gateway; g != nil {
 			c.locked(func() {
-				g.on = on
+				g.on = on && !g.dead
 				c.net.look()
 			})
 		}
@@ -258,6 +259,9 @@ func (c *cluster) named(name string) *host {
 			return h
 		}
 	}
+	if c.gone != nil && c.gone.name == name {
+		return c.gone
+	}
 	return nil
 }
 
@@ -265,7 +269,7 @@ func (c *cluster) named(name string) *host {
 func (c *cluster) ownerOf(addr netip.Addr) *host {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if owners := c.net.client.owners(addr); len(owners) == 1 {
+	if owners := c.net.client.owners(addr); len(owners) == 1 && c.named(owners[0].name) != c.gone {
 		return c.named(owners[0].name)
 	}
 	return nil

@@ -12,9 +12,10 @@ var gatewayAddrs = ownAddrs{
 // gateway is the segment's router. It answers for its own addresses. The network's mutex
 // guards it.
 type gateway struct {
-	net *network
-	mac mac
-	on  bool
+	net  *network
+	mac  mac
+	on   bool
+	dead bool // for good
 }
 
 func newGateway(n *network) *gateway {
@@ -32,3 +33,6 @@ func (g *gateway) receive(f *frame) {
 		g.net.segment.transmit(f.answerBy(g.mac))
 	}
 }
+
+// hasGateway reports whether there is a gateway that has not died for good. Call it with the mutex held.
+func (n *network) hasGateway() bool { return n.gateway != nil && !n.gateway.dead }

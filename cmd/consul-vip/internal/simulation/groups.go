@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // groupFaults are reloads that make, change and dissolve groups.
 var groupFaults = []kind{
-	{name: "group changed on one host", weight: 2, shortest: 500 * ms, longest: 10 * sec, begin: regroupOne, followed: true},
-	{name: "group changed on all hosts", weight: 3, shortest: 2 * sec, longest: 10 * sec, begin: regroupAll, followed: true},
+	{name: "group changed on one host", weight: 2, shortest: 500 * ms, longest: 10 * sec, begin: regroupOne, cause: availability.Handover, followed: true},
+	{name: "group changed on all hosts", weight: 3, shortest: 2 * sec, longest: 10 * sec, begin: regroupAll, cause: availability.Handover, followed: true},
 }
 
 // drawGroups puts the addresses of some configurations into groups.

@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -49,9 +50,12 @@ type host struct {
 	behind    time.Duration     // the boot-time clock: pauses that no clock of the guest counted
 	standing  bool              // the whole machine stands still
 	dead      map[string]string // by service: why it is not fit; empty: it is
+	broken    string            // a service that never works; empty: none
 	powerless bool
+	refused   time.Duration // when its frames were refused last; 0: never
+	left      time.Duration // when it has gone for good; 0: it has not
 
-	intruders, hidden int // faults of its services that are under way
+	intruders, hidden, reloading int // faults of its services that are under way
 }
 
 // process is one instance.
@@ -61,6 +65,8 @@ type process struct {
 	gate     *gate
 	machine  *machine
 	diary    *diary
+	loops    *liveness.Loops
+	heldUp   time.Duration // when it or its kernel was found held up last
 	stop     context.CancelCauseFunc
 	reload   chan *config.Config
 	refused  chan error
@@ -69,7 +75,8 @@ type process struct {
 	offset   int // of all priorities
 	began    time.Duration
 	stopped  time.Duration // when it was told to stop; 0: it was not
-	hindered bool          // it was paused, or its kernel was slow
+	killed   bool
+	hindered bool // it was paused, or its kernel was slow
 	done     chan struct{}
 }
 
@@ -86,7 +93,7 @@ func (h *host) start() {
 	p := &process{
 		host: h, name: fmt.Sprintf("%s/%d", h.name, h.started), gate: newGate(),
 		reload: make(chan *config.Config), refused: make(chan error), hangup: latest.NewWake(), priority: make(chan int), done: make(chan struct{}),
-		began: h.cluster.log.elapsed(),
+		began: h.cluster.log.elapsed(), loops: liveness.New(),
 	}
 	p.machine = newMachine(h.kernel, p.gate)
 	p.diary = newDiary(p, uint64(h.started))
@@ -131,7 +138,7 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 		Reload:    p.reload,
 		Refused:   p.refused,
 		Priority:  p.priority,
-	}, agent.Machine{Host: p.machine, OpenWire: p.machine.openWire, Program: p.diary.run, Now: p.now})
+	}, agent.Machine{Host: p.machine, OpenWire: p.machine.openWire, Program: p.diary.run, Now: p.now, Loops: p.loops})
 	p.stop(nil)
 	close(p.done)
 	p.machine.close()
@@ -219,11 +226,28 @@ func (h *host) terminate() {
 	}
 }
 
+// stopForGood stops the instance, and the scheduler starts no other.
+func (h *host) stopForGood() {
+	h.wanted = false
+	if h.starting != nil {
+		h.starting.Stop()
+	}
+	h.terminate()
+}
+
+// endedByFault reports whether the process was stopped or killed, and has not merely exited.
+func (p *process) endedByFault() bool {
+	p.host.cluster.mu.Lock()
+	defer p.host.cluster.mu.Unlock()
+	return p.stopped != 0 || p.killed
+}
+
 // kill sends SIGKILL to the instance. The scheduler learns of its end at once; its
 // goroutines end soon, without any effect.
 func (h *host) kill() {
 	if p := h.process; p != nil {
 		h.cluster.log.add(p.name, "SIGKILL")
+		p.killed = true
 		p.stop(errKilled)
 		p.gate.kill()
 	}

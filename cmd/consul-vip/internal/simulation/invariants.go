@@ -122,7 +122,6 @@ func (c *cluster) await(round []fault, before map[netip.Addr]int) {
 		case since.IsZero():
 			since = time.Now()
 		case time.Since(since) >= settledFor:
-			stats.settled(since.Sub(began), c.settleLimit())
 			unasked := c.checkExits(round)
 			c.checkOthers(round, before, unasked)
 			c.checkBearable(round, before, unasked)
@@ -143,9 +142,10 @@ type ledger struct {
 	changes occasions[simconsul.Change]
 	judge   func(change simconsul.Change, before, after state.Record)
 
-	mu         sync.Mutex // guards all following fields
-	locks      map[string]state.Lock
-	mostBefore int // previous owners in any record so far
+	mu          sync.Mutex // guards all following fields
+	locks       map[string]state.Lock
+	preemptions map[string]uint64 // the index of the latest one, by key
+	mostBefore  int               // previous owners in any record so far
 }
 
 // changed is called for each change of a key. Only the keys of locks have records.
@@ -163,6 +163,16 @@ func (l *ledger) changed(change simconsul.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.locks[change.Key], l.mostBefore = lock, max(l.mostBefore, len(lock.Record.Before))
+	if isPreemption(lock.Record) {
+		l.preemptions[change.Key] = change.Index
+	}
+}
+
+// preempted returns the index of the latest preemption of a lock, or 0.
+func (l *ledger) preempted(key string) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.preemptions[key]
 }
 
 func (l *ledger) lock(key string) state.Lock {
@@ -176,7 +186,29 @@ func (c *cluster) check() {
 	c.checkKeepers()
 	c.checkUnlocked()
 	c.checkTakes()
-	c.checkDeath()
+	c.checkLoops()
+}
+
+// catchesUp is how long a process that was held up may take to finish the work that it had begun.
+const catchesUp = 10 * time.Second
+
+// checkLoops checks that no loop counts as stuck, for which systemd would kill the process.
+func (c *cluster) checkLoops() {
+	for _, h := range c.hosts {
+		c.mu.Lock()
+		p, runs := h.process, h.runs()
+		c.mu.Unlock()
+		c.locked(func() { runs = runs && h.kernel.held == nil && h.kernel.slow == 0 })
+		switch now := c.log.elapsed(); {
+		case p == nil:
+		case !runs:
+			p.heldUp = now
+		case now-p.heldUp > catchesUp:
+			for _, loop := range p.loops.Stuck() {
+				c.violate("the loop %q of %s counts as stuck", loop.Name, p.name)
+			}
+		}
+	}
 }
 
 // checkUnlocked checks that no address is bound for long without its lock.
@@ -321,4 +353,13 @@ func (c *cluster) heldKeys() (keys []string) {
 		}
 	}
 	return keys
+}
+
+// spread counts the addresses of each host.
+func (c *cluster) spread() map[string]int {
+	count := map[string]int{}
+	for _, addr := range c.addrs {
+		c.locked(func() { count[names(c.net.client.owners(addr))]++ })
+	}
+	return count
 }

@@ -12,13 +12,13 @@ import (
 // rivalsMeet is how long two owners may last once frames arrive, if one of them keeps the address.
 const rivalsMeet = 3 * time.Second
 
-// drawKeeping sets on_outage = "keep" for all or some addresses of a fifth of the clusters, and of those with long
-// outages. The seed's last digit decides, so that "-parts 5 -part 3" runs only such clusters.
+// drawKeeping sets on_outage = "keep" for all or some addresses of a quarter of the clusters, and of those with long
+// outages.
 func drawKeeping(seed uint64, cfg *config.Config) {
-	if seed%5 != 3 && drawTheme(seed) != outageFaults {
+	draw := rand.New(rand.NewPCG(seed, 40))
+	if draw.IntN(4) > 0 && drawTheme(seed) != outageFaults {
 		return
 	}
-	draw := rand.New(rand.NewPCG(seed, 40))
 	all := draw.IntN(2) == 0
 	for i := range cfg.VIPs {
 		if v := &cfg.VIPs[i]; all || i == 0 || draw.IntN(2) == 0 {

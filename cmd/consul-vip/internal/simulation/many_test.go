@@ -46,15 +46,6 @@ func TestManyHosts(t *testing.T) {
 	})
 }
 
-// spread counts the addresses of each host.
-func (c *cluster) spread() map[string]int {
-	count := map[string]int{}
-	for _, addr := range c.addrs {
-		c.locked(func() { count[names(c.net.client.owners(addr))]++ })
-	}
-	return count
-}
-
 // newManyHosts is a cluster without anything that is drawn.
 func newManyHosts() *cluster {
 	cfg := config.Config{LogLevel: hclog.Info, Consul: config.Consul{

@@ -54,7 +54,7 @@ var takeoverMutations = []mutation{
 		"a host is its own witness",
 		"announcer/witness.go",
 		"	r := &witnesses{", "	exclude, watched = func(net.HardwareAddr) bool { return false }, Host{}\n	r := &witnesses{",
-		"nobody has taken", "^(crash|move|pause)$",
+		"is down .* after a dead host", "^(crash|move|pause)$",
 	},
 	{
 		"a host is dead although no witness answers",

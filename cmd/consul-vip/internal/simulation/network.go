@@ -15,19 +15,19 @@ type network struct {
 	// longestLifetime is how long a kernel may have an address that no process refreshes.
 	longestLifetime time.Duration
 
-	mu        sync.Mutex // guards all following fields and everything in them
-	rand      *rand.Rand
-	segment   *segment
-	kernels   []*kernel
-	gateway   *gateway // nil: there is none, or it is one of the hosts
-	router    ownAddrs // the next hop of every host's default routes; zero: none
-	strangers map[netip.Addr]*stranger
-	firewalls map[mac]*firewall
-	client    *client
-	ports     ports
-	sights    map[[2]*kernel]sight // by observer and host
-	death     *death               // the latest one while everything else is well; nil: none
-	excuses   []*excuse
+	mu         sync.Mutex // guards all following fields and everything in them
+	rand       *rand.Rand
+	segment    *segment
+	kernels    []*kernel
+	gateway    *gateway // nil: there is none, or it is one of the hosts
+	router     ownAddrs // the next hop of every host's default routes; zero: none
+	strangers  map[netip.Addr]*stranger
+	firewalls  map[mac]*firewall
+	firewalled bool // all stations have one for as long as the cluster exists
+	client     *client
+	ports      ports
+	sights     map[[2]*kernel]sight // by observer and host
+	excuses    []*excuse
 }
 
 func newNetwork(log *journal, seed uint64) *network {
@@ -46,7 +46,7 @@ func (n *network) drawSegment(draw *rand.Rand) {
 	default:
 		n.gateway, n.router = newGateway(n), gatewayAddrs
 	}
-	if draw.IntN(5) == 0 {
+	if n.firewalled = draw.IntN(5) == 0; n.firewalled {
 		for _, s := range n.segment.stations {
 			n.setFirewall(s.address(), n.drawFirewall(draw))
 		}

@@ -78,6 +78,11 @@ func (n *network) setFirewall(station mac, w *firewall) {
 	}
 }
 
+// filtersPings reports whether any station has a firewall.
+func (n *network) filtersPings() bool {
+	return slices.ContainsFunc(n.segment.stations, func(s station) bool { return n.firewalls[s.address()] != nil })
+}
+
 // asks reports whether a frame asks a station for its target, and gets past the station's firewall.
 func (n *network) asks(station mac, f *frame) bool {
 	w := n.firewalls[station]

@@ -20,6 +20,9 @@ import (
 // intruder is a service that asks for the addresses of others.
 const intruder = "intruder"
 
+// serviceCheckInterval is that of the checks in Consul.
+const serviceCheckInterval = sec
+
 // drawPools has services ask for some of the addresses, in one cluster of four.
 func drawPools(draw *rand.Rand, cfg *config.Config) {
 	if draw.IntN(4) > 0 {
@@ -42,12 +45,22 @@ func (h *host) withPools(written *config.Config) *config.Config {
 		}
 		if v.Service != "" {
 			_, v.Require = splitRequired(v)
-			cfg.Pools = append(cfg.Pools, config.Pool{
-				Name: v.Service, Addresses: []config.Range{{First: v.Addr(), Last: v.Addr()}}, Services: []string{"*"}, Template: v,
-			})
+			cfg.Pools = append(cfg.Pools, poolOf(v))
+		}
+	}
+	for _, v := range h.cluster.nuisances.addresses(written) {
+		if v.Service == "" {
+			cfg.VIPs = append(cfg.VIPs, v)
+		} else {
+			cfg.Pools = append(cfg.Pools, poolOf(v))
 		}
 	}
 	return &cfg
+}
+
+// poolOf returns a pool with one address.
+func poolOf(v config.VIP) config.Pool {
+	return config.Pool{Name: v.Service, Addresses: []config.Range{{First: v.Addr(), Last: v.Addr()}}, Services: []string{"*"}, Template: v}
 }
 
 // splitRequired divides the checks of an address between its service and its pool. A check in Consul counts at
@@ -69,13 +82,17 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 	add := func(name string, v config.VIP) {
 		all[name] = consul.LocalService{ID: name, Name: name, Tags: append(all[name].Tags, discovery.AddressTag+v.Addr().String())}
 	}
-	for _, v := range h.config.VIPs {
+	output := "dead"
+	if h.cluster.nuisances.has(noCheckOutput) {
+		output = ""
+	}
+	for _, v := range slices.Concat(h.config.VIPs, h.cluster.nuisances.addresses(h.config)) {
 		if v.Service == "" {
 			continue
 		}
 		add(v.Service, v)
 		if v.Require, _ = splitRequired(v); !h.isFit(v) {
-			critical[v.Service] = consul.CriticalCheck{ServiceID: v.Service, Type: "http", Output: "dead"}
+			critical[v.Service] = consul.CriticalCheck{ServiceID: v.Service, Type: "http", Output: output}
 		}
 	}
 	for _, v := range h.original.VIPs {
@@ -100,7 +117,7 @@ func (s services) list(ctx context.Context) (map[string]consul.LocalService, map
 	h := s.p.host
 	h.cluster.mu.Lock()
 	defer h.cluster.mu.Unlock()
-	if h.hidden > 0 {
+	if h.hidden > 0 || h.reloading > 0 {
 		return nil, nil, nil
 	}
 	all, critical := h.registered()
@@ -131,6 +148,7 @@ func (s services) Registered(ctx context.Context, id string) (bool, error) {
 	defer h.cluster.mu.Unlock()
 	all, _ := h.registered()
 	_, found := all[id]
+	found = found && h.reloading == 0
 	if found && h.hidden > 0 {
 		return false, api.StatusError{Code: http.StatusForbidden}
 	}
@@ -160,6 +178,9 @@ func serviceLeaves(c *cluster, f fault) func() {
 
 // servicesHidden withdraws the permission to read the services of a host.
 func servicesHidden(c *cluster, f fault) func() { return c.count(&c.at(f).hidden) }
+
+// consulReload has the Consul agent of a host forget its services and register them again.
+func consulReload(c *cluster, f fault) func() { return c.count(&c.hostOrOwner(f).reloading) }
 
 // count counts a fault of a host until the function that it returns is called.
 func (c *cluster) count(faults *int) (end func()) {

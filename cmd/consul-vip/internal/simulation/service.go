@@ -36,13 +36,24 @@ func (s services) ServiceHealth(ctx context.Context, service string) (reason str
 	}
 	h.cluster.mu.Lock()
 	defer h.cluster.mu.Unlock()
-	return h.dead[service], nil
+	if h.reloading > 0 {
+		return "not registered", nil
+	}
+	return h.failure(service), nil
+}
+
+// failure returns why a service of the host is not fit, or nothing. Call it with the mutex held.
+func (h *host) failure(service string) string {
+	if service == h.broken && service != "" {
+		return "the service is broken"
+	}
+	return h.dead[service]
 }
 
 // isFit reports whether all services are fit that the host requires for an address. Call
 // it with the mutex held.
 func (h *host) isFit(v config.VIP) bool {
 	return !slices.ContainsFunc(h.config.Checks, func(c config.Check) bool {
-		return slices.Contains(v.Require, c.Name) && h.dead[c.Service] != ""
+		return slices.Contains(v.Require, c.Name) && h.failure(c.Service) != ""
 	})
 }

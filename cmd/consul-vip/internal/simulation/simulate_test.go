@@ -185,7 +185,7 @@ func (c *cluster) write(t *testing.T, seed uint64, name string) string {
 			fmt.Fprintf(&b, "round %d: %s\n", i, f)
 		}
 	}
-	fmt.Fprintf(&b, "\n%+v\n\n%s", c.base, c.log)
+	fmt.Fprintf(&b, "\ntheme %d, %d hosts, nuisances %q\n%+v\n\n%s", c.theme, len(c.hosts), c.nuisances, c.base, c.log)
 	name = filepath.Join(*out, name+".log")
 	if err := os.MkdirAll(*out, 0o755); err != nil {
 		t.Log(err)

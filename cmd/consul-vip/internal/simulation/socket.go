@@ -121,6 +121,9 @@ func (s *socket) Send(o announcer.Outbound) error {
 		decode = m.net.segment.decodePing
 	}
 	f := decode(m.mac, mac(o.To), o.Payload)
+	if f.target == unservableAddr {
+		return syscall.ENOBUFS
+	}
 	m.net.checkSender(m.kernel, f)
 	if m.egress == egressSent && !m.stalled {
 		m.net.segment.transmit(f)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // statistics are counted over all clusters of a run. They are safe for concurrent use.
@@ -15,22 +17,22 @@ type statistics struct {
 	faults   map[string]int
 	overlaps map[string]int
 	longest  map[string]time.Duration
-	slowest  map[time.Duration]time.Duration // until a cluster was settled, by the limit for it
 	virtual  time.Duration
 	moves    int
 
-	taken           int                             // locks of hosts that did not answer
-	takeovers       int                             // after the death of a host while everything else was well
-	slowestTakeover map[time.Duration]time.Duration // of them, by the limit for it
+	taken    int // locks of hosts that did not answer
+	gaps     map[availability.Cause]closest
+	meetings meetings
 }
 
-var stats = &statistics{faults: map[string]int{}, overlaps: map[string]int{}, longest: map[string]time.Duration{}, slowest: map[time.Duration]time.Duration{}, slowestTakeover: map[time.Duration]time.Duration{}}
-
-func (s *statistics) settled(after, limit time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.slowest[limit] = max(s.slowest[limit], after)
+// closest counts the times in which an address was down, and has the one that came closest to its bound.
+type closest struct {
+	count        int
+	after, bound time.Duration
 }
+
+var stats = &statistics{faults: map[string]int{}, overlaps: map[string]int{}, longest: map[string]time.Duration{},
+	gaps: map[availability.Cause]closest{}, meetings: meetings{}}
 
 // took counts a lock that was taken from a host that did not answer.
 func (s *statistics) took() {
@@ -39,12 +41,15 @@ func (s *statistics) took() {
 	s.taken++
 }
 
-// tookOver counts a takeover after a host's death.
-func (s *statistics) tookOver(after, limit time.Duration) {
+// served counts an address that is served again some time after a cause.
+func (s *statistics) served(cause availability.Cause, after, bound time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.takeovers++
-	s.slowestTakeover[limit] = max(s.slowestTakeover[limit], after)
+	g := s.gaps[cause]
+	if g.count++; g.bound == 0 || after.Seconds()/bound.Seconds() > g.after.Seconds()/g.bound.Seconds() {
+		g.after, g.bound = after, bound
+	}
+	s.gaps[cause] = g
 }
 
 // add adds what a cluster has counted.
@@ -52,6 +57,7 @@ func (s *statistics) add(c *cluster) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.virtual += c.log.elapsed()
+	s.meetings.add(c)
 	for _, round := range c.rounds {
 		for _, f := range round {
 			s.faults[f.kind.name]++
@@ -82,17 +88,14 @@ func (s *statistics) String() string {
 	}
 	fmt.Fprintf(&b, "%d faults in %s of virtual time; addresses moved %d times\n", total, s.virtual.Round(time.Second), s.moves)
 	fmt.Fprintf(&b, "%d locks taken from hosts that did not answer\n", s.taken)
-	fmt.Fprintf(&b, "%d takeovers after the death of a host alone, by the limit for it:\n", s.takeovers)
-	for _, limit := range slices.Sorted(maps.Keys(s.slowestTakeover)) {
-		fmt.Fprintf(&b, "  %6s within %s\n", limit, s.slowestTakeover[limit].Round(time.Millisecond))
-	}
-	b.WriteString("everything as it should be after the last fault, by the limit for it:\n")
-	for _, limit := range slices.Sorted(maps.Keys(s.slowest)) {
-		fmt.Fprintf(&b, "  %6s within %s\n", limit, s.slowest[limit].Round(time.Millisecond))
+	b.WriteString("addresses that were down although they could be served, and the time closest to its bound:\n")
+	for _, cause := range slices.Sorted(maps.Keys(s.gaps)) {
+		g := s.gaps[cause]
+		fmt.Fprintf(&b, "  %6d after %s: %s of %s\n", g.count, cause, g.after.Round(time.Millisecond), g.bound)
 	}
 	b.WriteString("two answers to one question, by the limit that allows them:\n")
 	for _, name := range slices.Sorted(maps.Keys(s.overlaps)) {
 		fmt.Fprintf(&b, "  %6d %s, the longest %s\n", s.overlaps[name], name, s.longest[name].Round(time.Microsecond))
 	}
-	return b.String()
+	return b.String() + s.meetings.String()
 }

@@ -80,7 +80,7 @@ func (c *cluster) wrongMember(h *host, m state.Member) string {
 		}
 	}
 	for name := range m.VIPs {
-		if _, configured := h.vip(netip.MustParseAddr(name)); !configured {
+		if _, configured := h.vip(netip.MustParseAddr(name)); !configured && !isNuisance(netip.MustParseAddr(name)) {
 			return fmt.Sprintf("%s contends for %s, which is not configured", h.name, name)
 		}
 	}
@@ -106,7 +106,7 @@ func (c *cluster) wrongOwner(addr netip.Addr, members map[string]state.Member) s
 		return fmt.Sprintf("no member holds the lock of %s", addr)
 	case !serving || w.answers(owner) != owners:
 		return fmt.Sprintf("%q answers for %s, but the record is of %s: %q", owners, addr, record.Node, record.State)
-	case len(w.willing) > 0 && !slices.Contains(w.willing, owner):
+	case len(w.willing) > 0 && !slices.Contains(w.willing, owner) && !slices.Contains(w.staying, owner):
 		return fmt.Sprintf("%s has %s, which belongs elsewhere", owner.name, addr)
 	case len(w.willing) == 0 && !slices.Contains(w.able, owner):
 		return fmt.Sprintf("%s has %s, which it must not have", owner.name, addr)
@@ -118,6 +118,7 @@ func (c *cluster) wrongOwner(addr netip.Addr, members map[string]state.Member) s
 type wanted struct {
 	able    []*host // they may keep it
 	willing []*host // they should take it, and those that are fit if there are any
+	staying []*host // they are drained, but keep it, because they are fit and no willing host is
 	unbound []*host // they only hold its lock
 }
 
@@ -150,7 +151,13 @@ func (c *cluster) wanted(addr netip.Addr) (w wanted) {
 			continue
 		}
 		w.able = append(w.able, h)
-		if (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
+		if pin != "" && pin != h.name {
+			continue
+		}
+		if c.consul.Get(c.keys.Drain(h.name)) != nil {
+			if isFit {
+				w.staying = append(w.staying, h)
+			}
 			continue
 		}
 		w.willing = append(w.willing, h)
@@ -159,7 +166,7 @@ func (c *cluster) wanted(addr netip.Addr) (w wanted) {
 		}
 	}
 	if len(fit) > 0 {
-		w.willing = fit
+		w.willing, w.staying = fit, nil
 	}
 	return w
 }

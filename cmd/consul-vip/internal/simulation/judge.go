@@ -1,0 +1,191 @@
+package simulation
+
+import (
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// judge checks that every address is served when it can be, and moves only for a cause. Faults report their causes to
+// it, and one goroutine looks at the cluster ten times a second.
+type judge struct {
+	c      *cluster
+	scenes atomic.Int32 // faults that are a sequence of several, and have not finished it
+
+	mu      sync.Mutex // guards all following fields; taken before the cluster's
+	cases   map[netip.Addr]*judged
+	pending bool // an address that can be served was down at the last look
+}
+
+// judged is what the judge remembers of an address.
+type judged struct {
+	availability.Judge
+	settings availability.Settings // as of the latest cause
+	moves    int
+	down     bool
+	preempts int    // since the latest cause
+	record   uint64 // the index of the last preemption
+	right    *right // nil: no owner is owed the address
+}
+
+func newJudge(c *cluster) *judge {
+	j := &judge{c: c, cases: map[netip.Addr]*judged{}}
+	for _, addr := range c.addrs {
+		j.cases[addr] = &judged{}
+	}
+	return j
+}
+
+// disturb notes a cause for all addresses: a process that exits because of one hands over the others. Unless a fault
+// comes alone, its cause counts as one of several.
+func (j *judge) disturb(cause availability.Cause) {
+	if !j.c.alone.Load() {
+		cause = availability.Several
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for addr, a := range j.cases {
+		a.settings, a.preempts = j.c.settings(addr, cause), 0
+		a.Disturb(j.c.log.elapsed(), cause, a.settings)
+	}
+}
+
+// begin begins a fault. One that comes alone gives the owners the right to their addresses, unless it is about them.
+// One without a cause of its own may be a sequence of faults, and counts until the last.
+func (j *judge) begin(f fault) (end func()) {
+	j.disturb(f.kind.cause)
+	j.grantRights(f)
+	if f.kind.cause == availability.Several {
+		defer j.disturb(availability.Several)
+		j.scenes.Add(1)
+		defer j.scenes.Add(-1)
+	}
+	return f.kind.begin(j.c, f)
+}
+
+func (j *judge) grantRights(f fault) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for addr, a := range j.cases {
+		if a.right = nil; j.c.alone.Load() && (f.kind.sparesOwners || f.kind.cause == availability.Harmless) {
+			a.right = j.c.rightTo(addr)
+		}
+	}
+}
+
+// ends notes the end of a fault. What returns may be in any state, so only planned changes keep their cause.
+func (j *judge) ends(f fault) {
+	switch cause := f.kind.cause; cause {
+	case availability.Harmless, availability.Handover, availability.FailedCheck:
+		j.disturb(cause)
+	default:
+		j.disturb(availability.Several)
+	}
+}
+
+// forget ends the excuses of earlier causes, so that they do not cover the next one.
+func (j *judge) forget() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, a := range j.cases {
+		a.Forget()
+	}
+}
+
+// revoke ends the right of the owners of some addresses.
+func (j *judge) revoke(addrs ...netip.Addr) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, addr := range addrs {
+		j.cases[addr].right = nil
+	}
+}
+
+// run looks at the cluster until stop closes.
+func (j *judge) run(stop <-chan struct{}) {
+	every(settleStep, stop, func() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.pending = false
+		moves, recovering := j.c.moves(), j.c.recovering()
+		for _, addr := range j.c.addrs {
+			if err := j.look(addr, j.cases[addr], moves[addr], recovering); err != nil && !j.c.failures.any() {
+				j.c.violate("%s %v", addr, err)
+			}
+		}
+	})
+}
+
+func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) error {
+	now := j.c.log.elapsed()
+	j.notePreemption(addr, a)
+	if j.scenes.Load() > 0 {
+		a.Disturb(now, availability.Several, a.settings)
+	}
+	if recovering { // a back-off may end at any moment
+		a.Disturb(now, availability.Handover, a.settings)
+	}
+	if moves != a.moves {
+		a.moves = moves
+		if err := a.Moved(now); err != nil {
+			return err
+		}
+	}
+	if a.right != nil && !a.right.holds(j.c, a.settings) {
+		a.right = nil
+	}
+	sight := j.c.sightOf(addr, a.right)
+	down := !sight.Served && sight.Servable
+	if cause, at, bound := a.Excused(); a.down && sight.Served {
+		stats.served(cause, now-at, bound)
+	}
+	a.down, j.pending = down, j.pending || down
+	return a.Look(now, sight, a.settings)
+}
+
+// notePreemption counts a preemption as a cause. The ranking may change long after a fault, but each change moves an
+// address to a better host, so there are fewer than hosts.
+func (j *judge) notePreemption(addr netip.Addr, a *judged) {
+	index := j.c.ledger.preempted(j.c.keys.Lock(addr.String()))
+	if index == a.record {
+		return
+	}
+	if a.record, a.preempts = index, a.preempts+1; a.preempts <= len(j.c.hosts) {
+		for _, other := range j.c.groupOf(addr) {
+			j.cases[other].Disturb(j.c.log.elapsed(), availability.TakeBack, j.c.settings(other, availability.TakeBack))
+		}
+	}
+}
+
+// awaitServed waits until every address is served that can be. A fault that lasts so long cannot hide a late takeover.
+func (j *judge) awaitServed() {
+	for pending := true; pending && !j.c.failures.any(); {
+		time.Sleep(2 * settleStep)
+		j.mu.Lock()
+		pending = j.pending
+		j.mu.Unlock()
+	}
+}
+
+// isPreemption reports whether an owner has begun to hand an address to a better placed host.
+func isPreemption(r state.Record) bool {
+	return r.State == state.RecordHandover && r.Reason == state.ErrPreempted.Error()
+}
+
+// every calls do at an interval until stop closes.
+func every(interval time.Duration, stop <-chan struct{}, do func()) {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			do()
+		case <-stop:
+			return
+		}
+	}
+}

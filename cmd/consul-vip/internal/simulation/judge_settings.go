@@ -1,0 +1,90 @@
+package simulation
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
+
+const (
+	// mostDoubled is by how much a host may miss more that was found dead wrongly.
+	mostDoubled = 4
+	// poolPoll is how long the agent takes to notice that a service has failed or left: two polls.
+	poolPoll = time.Second
+)
+
+// settings returns what the bounds of an address depend on now.
+func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availability.Settings {
+	v := c.base.VIPs[slices.Index(c.addrs, addr)]
+	s := availability.Settings{
+		SessionTTL: c.base.Consul.SessionTTL, CheckTTL: c.base.Consul.CheckTTL, DeadMan: v.DeadMan,
+		HostCheck: c.hostCheck(addr), Check: c.checkTime(v), Strict: v.Takeover == config.TakeoverStrict, Members: c.members(),
+		MaxARPRate: c.base.MaxARPRate, Proofs: len(c.addrs) + len(c.nuisances.addresses(&c.base)),
+		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(),
+	}
+	if len(c.base.Hooks) > 0 {
+		s.Hook = hookTimeout
+	}
+	if cause != availability.DeadHost && cause != availability.DeadProcess { // any member may be a previous owner
+		s.Proofs *= s.Members
+	}
+	c.locked(func() { s.NoWitness = !c.net.hasGateway() && len(c.hosts) < 3 })
+	return s
+}
+
+// members counts the hosts, and one that has gone for as long as it may still count.
+func (c *cluster) members() int {
+	if c.gone != nil && c.log.elapsed() < c.goneAt()+formerMemberCounts {
+		return len(c.hosts) + 1
+	}
+	return len(c.hosts)
+}
+
+// checkTime is how long the slowest check of an address takes to notice a failure.
+func (c *cluster) checkTime(v config.VIP) (d time.Duration) {
+	for _, check := range c.base.Checks {
+		if slices.Contains(v.Require, check.Name) {
+			d = max(d, time.Duration(check.Fall)*check.Interval+check.Timeout)
+		}
+	}
+	if v.Service != "" {
+		d = max(d, poolPoll)
+	}
+	if v.Service != "" && c.nuisances.has(noCheckOutput) { // the check may not have run yet
+		d += serviceCheckInterval + 2*sec
+	}
+	return d
+}
+
+// hostCheck returns how long the host check of an address takes, or 0 if it may give no verdict: without a witness,
+// for a contested address, after a lock was taken from the member that would check, or under the cap without fast pings.
+func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
+	check := c.base.VIPs[slices.Index(c.addrs, addr)].HostCheck
+	record := c.ledger.lock(c.keys.Lock(addr.String())).Record
+	if record.Contested != nil || c.setBack() {
+		return 0
+	}
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	slowPings := check.Interval > config.DefaultHostCheckInterval || c.net.filtersPings()
+	if (!c.net.hasGateway() && len(c.hosts) < 3) || (c.base.MaxARPRate > 0 && slowPings) {
+		return 0
+	}
+	if owner := c.named(record.Node); owner != nil && c.net.everMissed(owner.kernel) {
+		check.Misses *= mostDoubled
+	}
+	return time.Duration(check.Misses) * check.Interval
+}
+
+// setBack reports whether a lock was ever taken from a process that runs.
+func (c *cluster) setBack() bool {
+	return slices.ContainsFunc(c.hosts, func(h *host) (was bool) {
+		if pair := c.consul.Get(c.keys.Member(h.name)); pair != nil {
+			c.locked(func() { _, was = c.takes.victims[pair.Session] })
+		}
+		return was
+	})
+}

@@ -1,0 +1,143 @@
+package simulation
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// sightOf says whether an address is served and can be. It asks the simulated world, and not the agents.
+func (c *cluster) sightOf(addr netip.Addr, r *right) availability.Sight {
+	var owners []*kernel
+	c.locked(func() { owners = c.net.client.owners(addr) })
+	if slices.ContainsFunc(owners, func(k *kernel) bool { return c.named(k.name).fitFor(addr) }) {
+		return availability.Sight{Served: true}
+	}
+	servable := !c.withheld(addr) && slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
+	owed := r != nil && !servable
+	return availability.Sight{Served: len(owners) > 0 && !servable && !owed, Servable: servable, Owed: owed}
+}
+
+// fitFor reports whether the host is configured with an address, and its services work.
+func (h *host) fitFor(addr netip.Addr) bool {
+	h.cluster.mu.Lock()
+	defer h.cluster.mu.Unlock()
+	v, configured := h.vip(addr)
+	return configured && h.isFit(v)
+}
+
+// withheld reports whether something other than the members keeps them from serving an address.
+func (c *cluster) withheld(addr netip.Addr) bool {
+	key := c.keys.Lock(addr.String())
+	if lock := c.ledger.lock(key); lock.Session == "" && lock.Record.State == state.RecordContested {
+		if time.Since(*lock.Record.At) < lock.Record.Contested.Backoff() {
+			return true
+		}
+	}
+	onlyLocks := c.hostsWhere(func(h *host) bool { v, _ := h.vip(addr); return v.Unbound })
+	if len(onlyLocks) > 0 || c.blocked.Load() > 0 || c.cannotFindDeadLink(c.ledger.lock(key), addr) {
+		return true
+	}
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	foreign := slices.ContainsFunc(c.net.kernels, func(k *kernel) bool { a := k.addresses[addr]; return a != nil && !a.ours })
+	return foreign || c.net.strangers[addr] != nil || !c.net.segment.whole() || len(c.net.segment.arpless) > 0
+}
+
+// cannotFindDeadLink reports a limit: without a gateway and a host check, an owner whose link leads nowhere cannot tell
+// that from the death of all other hosts.
+func (c *cluster) cannotFindDeadLink(lock state.Lock, addr netip.Addr) bool {
+	owner := c.named(lock.Record.Node)
+	if owner == nil || lock.Session == "" || !c.reachesConsul(owner) || c.hostCheck(addr) > 0 {
+		return false
+	}
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	return !c.net.hasGateway() && (owner.kernel.stalled || owner.kernel.egress == egressDrop)
+}
+
+// canServe reports whether a host is fit and eligible for an address, and reaches the segment and a Consul that commits.
+func (c *cluster) canServe(h *host, addr netip.Addr) bool {
+	if pin := c.pinOf(addr); (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
+		return false
+	}
+	return h.fitFor(addr) && c.works(h) && c.reachesConsul(h) && !c.backsOff(h)
+}
+
+// works reports whether a host's process runs, is not stopping, and has a kernel and a link that work.
+func (c *cluster) works(h *host) bool {
+	c.mu.Lock()
+	runs := h.runs() && h.process.stopped == 0 && h.process.gate.ctx.Err() == nil
+	c.mu.Unlock()
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	k := h.kernel
+	return runs && k.listening() && k.egress == egressSent && k.held == nil && k.slow == 0
+}
+
+func (c *cluster) reachesConsul(h *host) bool { return c.consul.Leader() && h.consul.Connected() }
+
+// longestBackOff is how long a host stays ineligible after it could not send, or unfit after its check has flapped.
+const longestBackOff = time.Minute
+
+// backsOff reports whether a host waits before it serves again, as the manual says.
+func (c *cluster) backsOff(h *host) bool {
+	c.mu.Lock()
+	refused := h.refused != 0 && c.log.elapsed() < h.refused+longestBackOff
+	c.mu.Unlock()
+	pair := c.consul.Get(c.keys.Member(h.name))
+	return refused || (pair != nil && strings.Contains(string(pair.Value), "it has changed more than"))
+}
+
+// recovering reports whether any host backs off.
+func (c *cluster) recovering() bool { return slices.ContainsFunc(c.hosts, c.backsOff) }
+
+// A right is the claim of an owner to which nothing has happened: while no other host can serve the address, it must
+// go on, also if it is drained, and without Consul for as long as its settings allow.
+type right struct {
+	tenure
+	reached time.Duration // when it reached Consul last
+	away    bool          // it did not since
+}
+
+// rightTo returns the right of an address's owner, or nil if it has no fit one.
+func (c *cluster) rightTo(addr netip.Addr) *right {
+	t, ok := c.tenureOf(c.base.VIPs[slices.Index(c.addrs, addr)])
+	if !ok || t.process == nil || !t.host.fitFor(addr) || c.backsOff(t.host) {
+		return nil
+	}
+	return &right{tenure: t, reached: c.log.elapsed()}
+}
+
+// holds updates a right, and reports whether it still holds.
+func (r *right) holds(c *cluster, s availability.Settings) bool {
+	now, addr := c.log.elapsed(), r.vip.Addr()
+	if c.reachesConsul(r.host) {
+		r.reached = now
+	} else {
+		r.away = true
+	}
+	var whole bool
+	c.locked(func() { whole = c.net.segment.whole() })
+	switch {
+	case !whole || r.process.endedByFault() || len(c.hostsWhere(func(h *host) bool { return h == r.host && h.standing })) > 0:
+		return false
+	case !r.away: // it may have handed the address to a host that can serve
+		owner := c.ownerOf(addr)
+		return owner == nil || owner == r.host || !owner.fitFor(addr)
+	case slices.ContainsFunc(c.hosts, c.reachesConsul): // Consul decides again
+		return false
+	}
+	return now-r.reached < s.WithoutConsul() || (r.vip.KeepOnOutage && c.hasWitness(r.host))
+}
+
+// hasWitness reports whether a gateway or the host of another member answers a host.
+func (c *cluster) hasWitness(h *host) bool {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	return c.net.hasGateway() || slices.ContainsFunc(c.hosts, func(o *host) bool { return o != h && c.net.hears(h.kernel, o.kernel) })
+}
