@@ -4,33 +4,61 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 )
 
-// ServiceHealth returns why a service that is registered with the local agent is not fit,
-// in one line; empty: all its checks are passing or only warning. An error says nothing of
-// the service: the agent did not answer. The agent has no blocking query for that
-// (Consul's API documentation, "Get local service health").
-func (c *Client) ServiceHealth(ctx context.Context, service string) (reason string, err error) {
-	status, found, err := c.api.Agent().AgentHealthServiceByNameOpts(service, query(ctx))
-	switch {
-	case err != nil:
-		return "", c.failed(fmt.Sprintf("asking the agent for the health of service %q", service), err)
-	case status == api.HealthPassing, status == api.HealthWarning:
-		return "", nil
-	case len(found) == 0:
-		return "it is not registered with this host's Consul agent", nil
+// ServiceInstance is the health of an instance of a service that is registered with the local agent.
+type ServiceInstance struct {
+	ID     string
+	Checks int    // how many it has, those of the node included
+	Reason string // why it is not fit, in one line; empty if all its checks are passing or only warning
+}
+
+// NotRegistered is why a service without an instance is not fit.
+const NotRegistered = "it is not registered with this host's Consul agent"
+
+// ServiceInstances returns the instances of a service on the local agent, ordered by ID. An error says nothing of the
+// service. The agent has no blocking query for this (Consul's API documentation, "Get local service health").
+func (c *Client) ServiceInstances(ctx context.Context, service string) ([]ServiceInstance, error) {
+	_, found, err := c.api.Agent().AgentHealthServiceByNameOpts(service, query(ctx))
+	if err != nil {
+		return nil, c.failed(fmt.Sprintf("asking the agent for the health of service %q", service), err)
 	}
-	for _, s := range found {
-		for _, check := range s.Checks {
-			if check != nil && check.Status != api.HealthPassing && check.Status != api.HealthWarning {
-				output, _, _ := strings.Cut(strings.TrimSpace(check.Output), "\n")
-				output = strings.TrimSpace(output)
-				return strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", cmp.Or(check.Name, check.CheckID), check.Status, output), ": "), nil
-			}
+	instances := make([]ServiceInstance, len(found))
+	for i, s := range found {
+		instances[i] = ServiceInstance{Checks: len(s.Checks), Reason: reasonOf(s.Checks)}
+		if s.Service != nil {
+			instances[i].ID = s.Service.ID
 		}
 	}
-	return "it is " + status, nil
+	slices.SortFunc(instances, func(a, b ServiceInstance) int { return cmp.Compare(a.ID, b.ID) })
+	return instances, nil
+}
+
+// ServiceHealth returns why a service on the local agent is not fit, in one line, or "" if it has instances and all
+// are fit. An error says nothing of the service.
+func (c *Client) ServiceHealth(ctx context.Context, service string) (reason string, err error) {
+	instances, err := c.ServiceInstances(ctx, service)
+	if err == nil && len(instances) == 0 {
+		return NotRegistered, nil
+	}
+	for _, i := range instances {
+		reason = cmp.Or(reason, i.Reason)
+	}
+	return reason, err
+}
+
+// reasonOf describes the first check that is neither passing nor only warning, or returns "".
+func reasonOf(checks api.HealthChecks) string {
+	for _, check := range checks {
+		if check != nil && check.Status != api.HealthPassing && check.Status != api.HealthWarning {
+			output, _, _ := strings.Cut(strings.TrimSpace(check.Output), "\n")
+			reason := fmt.Sprintf("%s is %s: %s", cmp.Or(check.Name, check.CheckID), check.Status, strings.TrimSpace(output))
+			return strings.TrimSuffix(reason, ": ")
+		}
+	}
+	return ""
 }

@@ -20,7 +20,9 @@ type LocalService struct {
 type CriticalCheck struct {
 	ServiceID string // empty for a check of the node, which counts for all its services
 	Type      string // such as "http", "script" or "ttl"
-	Output    string
+	Output    string // empty before the first run, and always with discard_check_output
+	Name      string
+	Interval  string // between its runs, such as "10s"; empty for a TTL check, and before Consul 1.10
 }
 
 // LocalServices returns the services of the local agent by their IDs. The agent also answers without a quorum,

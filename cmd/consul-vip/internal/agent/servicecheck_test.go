@@ -15,6 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
 // fakeServices is a Consul agent with services, of which some are not fit, by the reason.
@@ -24,11 +25,11 @@ type fakeServices struct {
 	asked map[string]int
 }
 
-func (f *fakeServices) ServiceHealth(_ context.Context, service string) (reason string, err error) {
+func (f *fakeServices) ServiceInstances(_ context.Context, service string) ([]consul.ServiceInstance, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked[service]++
-	return f.unfit[service], nil
+	return []consul.ServiceInstance{{ID: service, Reason: f.unfit[service]}}, nil
 }
 
 func (f *fakeServices) set(service, reason string) {

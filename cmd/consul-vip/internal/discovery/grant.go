@@ -3,6 +3,7 @@ package discovery
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -37,8 +38,9 @@ type Grant struct {
 	Pool, Service string
 	Group         string
 	Health        Health    // of the best instance that asks for it
+	Detail        string    // of that instance
 	Left          bool      // no instance asks for it any more
-	Lingers       bool      // it stays on this host although that is not fit, unless a fit member takes it
+	Lingers       bool      // this host may serve it although it is not fit, unless a fit member takes it
 	lost          time.Time // when it ceased to be healthy, or zero if it is, or never was
 }
 
@@ -57,10 +59,12 @@ func (g Grant) Unfit() error {
 	switch {
 	case g.Left:
 		return leasestate.ErrServiceLeft
-	case g.Health == Unhealthy:
+	case g.Health >= Unknown:
+		return nil
+	case g.Detail == "":
 		return ErrUnhealthy
 	}
-	return nil
+	return fmt.Errorf("%w: %s", ErrUnhealthy, g.Detail)
 }
 
 // Decision is which tags count on this host. It is immutable. The zero Decision is the one before the first.
@@ -121,7 +125,12 @@ func (o *ownership) asked(ignored *Ignored) map[netip.Addr]Grant {
 		group := groupOf(requests)
 		for _, r := range requests {
 			g := grants[r.addr]
-			grants[r.addr] = Grant{Addr: r.addr, Pool: r.pool.Name, Service: r.Service, Group: cmp.Or(g.Group, group), Health: max(g.Health, r.Health)}
+			g.Addr, g.Pool, g.Service, g.Group = r.addr, r.pool.Name, r.Service, cmp.Or(g.Group, group)
+			if r.Health >= g.Health {
+				g.Health, g.Detail = r.Health, r.Detail
+				g.Lingers = r.Health == Unchecked && o.servedLast(r.addr, r.Service)
+			}
+			grants[r.addr] = g
 		}
 	}
 	return grants
@@ -147,7 +156,7 @@ func (o *ownership) follow(before, g Grant) (Grant, error) {
 	if g.lost = before.lost; before.Health == Healthy || (g.Left && !before.Lingers) {
 		g.lost = o.Now
 	}
-	g.Lingers = o.Now.Sub(g.lost) < linger && o.Serving(g.Addr)
+	g.Lingers = g.Lingers || (o.Now.Sub(g.lost) < linger && o.Serving(g.Addr))
 	if g.Left && !g.Lingers {
 		return Grant{}, leasestate.ErrServiceLeft
 	}

@@ -110,7 +110,7 @@ func TestBadTagsBlockNoOther(t *testing.T) {
 	} {
 		h := newHost(t)
 		h.Keys = keys(member("h2", `"vips":{"10.0.0.51":100},"links":[{"addrs":["10.0.0.12/24"]}]`), member("h3", `"pools":{"reserved":["10.0.0.13"]}`))
-		assert.Equal(t, a+" web", h.after(0, Instance{"web", "web", []string{bad, AddressTag + " " + a}, Healthy}))
+		assert.Equal(t, a+" web", h.after(0, Instance{ID: "web", Service: "web", Tags: []string{bad, AddressTag + " " + a}, Health: Healthy}))
 		if assert.Len(t, h.Ignored, 1, reason) {
 			assert.Contains(t, h.Ignored[0].Reason, reason)
 			assert.Less(t, len(h.Ignored[0].Tag), 2*maxShown)
@@ -208,6 +208,34 @@ func TestLingering(t *testing.T) {
 	assert.Equal(t, a+" web (release: its service is not healthy)", h.after(linger, web))
 }
 
+// The session may end while the Consul agent restarts, and the process with it.
+func TestThePreviousOwnerServesBeforeTheFirstCheck(t *testing.T) {
+	const serves, waits = a + " web (keep: its service is not healthy)", a + " web (release: its service is not healthy)"
+	for name, c := range map[string]struct {
+		record leasestate.Record
+		want   string
+	}{
+		"its session ended":    {leasestate.Record{State: leasestate.RecordHeld, Node: "h1"}, serves},
+		"it released the lock": {leasestate.Record{State: leasestate.RecordReleased, Node: "h1", Reason: "session lost"}, serves},
+		"another host had it":  {leasestate.Record{State: leasestate.RecordHeld, Node: "h2"}, waits},
+		"its service had died": {leasestate.Record{State: leasestate.RecordReleased, Node: "h1", Reason: leasestate.ErrUnfit.Error()}, waits},
+		"its service had left": {leasestate.Record{State: leasestate.RecordReleased, Node: "h1", Reason: leasestate.ErrServiceLeft.Error()}, waits},
+	} {
+		h := newHost(t)
+		c.record.Service = "web"
+		h.Keys = keys(lock("", c.record))
+		assert.Equal(t, c.want, h.after(0, instance("web", Unchecked, a)), name)
+		assert.Equal(t, c.want, h.after(2*linger, instance("web", Unchecked, a)), name)
+		assert.Equal(t, waits, h.after(0, instance("web", Unhealthy, a)), name)
+	}
+}
+
+func TestTheReasonIsThatOfTheBestInstance(t *testing.T) {
+	dead, starting := instance("web", Unhealthy, a), instance("web", Unchecked, a)
+	dead.Detail, starting.Detail = "dead", "starting"
+	assert.Equal(t, a+" web (release: its service is not healthy: starting)", newHost(t).after(0, starting, dead))
+}
+
 func FuzzTags(f *testing.F) {
 	for _, seed := range []string{AddressTag + a, AddressTag + "fd77::1%\x1b", "CONSUL_VIP.address=" + a, AddressTag + "10.0.0.50", "consul-vip\xff"} {
 		f.Add("web", seed)
@@ -218,7 +246,7 @@ func FuzzTags(f *testing.F) {
 			return
 		}
 		h := *start
-		h.after(0, instance("first", Healthy, b), Instance{"id", service, []string{tag}, Healthy})
+		h.after(0, instance("first", Healthy, b), Instance{ID: "id", Service: service, Tags: []string{tag}, Health: Healthy})
 		first, _ := h.Grant(netip.MustParseAddr(b))
 		require.Equal(t, "first", first.Service)
 		for _, g := range h.Grants {

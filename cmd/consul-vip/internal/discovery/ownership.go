@@ -89,6 +89,13 @@ func (o *ownership) notFloating(addr netip.Addr) error {
 	return nil
 }
 
+// servedLast reports whether this host was the last to serve an address for a service, and did not stop because of
+// that service. The record is all that a new process knows of the service's health until its checks have run.
+func (o *ownership) servedLast(addr netip.Addr, service string) bool {
+	r := o.Keys.Locks[addr.String()].Record
+	return r.Node == o.Node && r.LastService() == service && r.Reason != leasestate.ErrUnfit.Error()
+}
+
 // owner returns the service that an address belongs to, or "" if any may have it. The keys decide, so that all
 // members agree. This host's own grant covers the time until its member key shows that.
 func (o *ownership) owner(addr netip.Addr) string {

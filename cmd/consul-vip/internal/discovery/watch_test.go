@@ -108,11 +108,11 @@ func TestHealthAndLeaving(t *testing.T) {
 			assert.Equal(t, healthy, a.after(time.Second, func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "db"} }))
 		}
 		assert.Equal(t, none, a.after(time.Second, func() { a.register("web", "") }), "without the tag")
-		assert.Equal(t, unhealthy, a.after(time.Second, func() {
+		assert.Equal(t, map[string]Health{"web": Unchecked}, a.after(time.Second, func() {
 			a.register("web", "", tag)
 			a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "http"}
 		}), "before the first result")
-		assert.Equal(t, none, a.after(time.Second, func() { delete(a.services, "web") }))
+		assert.Equal(t, none, a.after(time.Second+reloadGrace, func() { delete(a.services, "web") }))
 	})
 }
 
@@ -135,7 +135,7 @@ func TestRestartOfTheAgentRemovesNothing(t *testing.T) {
 		a.after(time.Second, func() { a.register("web", "", tag) })
 		restart()
 		assert.Equal(t, healthy, a.after(time.Second, nothing))
-		assert.Equal(t, none, a.after(time.Second, func() { clear(a.services) }), "the agent has listed it since")
+		assert.Equal(t, none, a.after(time.Second+reloadGrace, func() { clear(a.services) }), "the agent has listed it since")
 	})
 }
 
@@ -147,4 +147,66 @@ func TestWithdrawnPermissionRemovesNothing(t *testing.T) {
 		assert.Equal(t, none, a.after(deniedPause+time.Second, func() { delete(a.services, "web") }))
 		assert.NoError(t, a.last.Err)
 	})
+}
+
+// With discard_check_output, a check that fails looks like one that has not run yet.
+func TestACheckWithoutOutputCountsWhenItsRunIsDue(t *testing.T) {
+	for interval, due := range map[string]time.Duration{"10s": 12 * time.Second, "5m0s": 302 * time.Second, "": 30 * time.Second} {
+		watching(t, func(t *testing.T, a *fakeAgent) {
+			assert.Equal(t, healthy, a.after(due, func() {
+				a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "http", Name: "up", Interval: interval}
+			}))
+			assert.Equal(t, unhealthy, a.after(1100*time.Millisecond, nothing), interval)
+			assert.Equal(t, `check "up" is critical`, a.last.Instances[0].Detail)
+		})
+	}
+}
+
+func TestANewInstanceIsUncheckedUntilItsRunIsDue(t *testing.T) {
+	for _, kind := range []string{"tcp", "script"} {
+		watching(t, func(t *testing.T, a *fakeAgent) {
+			assert.Equal(t, Unchecked, a.after(11*time.Second, func() {
+				a.register("new", "", tag)
+				a.critical["c"] = consul.CriticalCheck{ServiceID: "new", Type: kind, Interval: "10s"}
+			})["new"], kind)
+			assert.Equal(t, Unhealthy, a.after(3*time.Second, nothing)["new"], kind)
+		})
+	}
+}
+
+// A poll falls into the reload, which ends before the next one.
+func TestReloadOfTheAgentChangesNothing(t *testing.T) {
+	poll := pollInterval + 3*pollPerService
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		services := maps.Clone(a.services)
+		assert.Equal(t, healthy, a.after(poll, func() { clear(a.services) }))
+		assert.Equal(t, healthy, a.after(poll, func() { a.services = services }))
+	})
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		fail := func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "http", Output: "500"} }
+		assert.Equal(t, unhealthy, a.after(poll, fail))
+		assert.Equal(t, unhealthy, a.after(poll, func() { clear(a.critical) }), "its checks are loaded last")
+		assert.Equal(t, unhealthy, a.after(poll, fail))
+	})
+}
+
+func TestAnAgentThatFailsNowAndThenIsBelieved(t *testing.T) {
+	for name, c := range map[string]struct {
+		err    error
+		change func(*fakeAgent)
+		rounds int // of 9 s
+		want   map[string]Health
+	}{
+		"a script fails":       {errDown, func(a *fakeAgent) { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "script"} }, 4, unhealthy},
+		"it leaves":            {errDown, func(a *fakeAgent) { clear(a.services) }, 4, none},
+		"a refusal is no stop": {api.StatusError{Code: http.StatusTooManyRequests}, func(a *fakeAgent) { clear(a.services) }, 1, none},
+	} {
+		watching(t, func(t *testing.T, a *fakeAgent) {
+			for range c.rounds {
+				a.after(time.Second, func() { a.down = c.err; c.change(a) })
+				a.after(8*time.Second, func() { a.down = nil })
+			}
+			assert.Equal(t, c.want, a.after(0, nothing), name)
+		})
+	}
 }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/command"
 	"github.com/consul-vip/consul-vip/config"
@@ -22,12 +21,6 @@ const maxBody = 64 << 10
 // checker runs a check once, and returns when ctx ends at the latest. It returns nil if the service
 // is fit, and else an error whose text is the reason.
 type checker func(ctx context.Context) error
-
-// Services reads the health of a service from the local Consul agent; *consul.Client implements it.
-// The reason is empty if the service is fit. An error means that its health is unknown.
-type Services interface {
-	ServiceHealth(ctx context.Context, service string) (reason string, err error)
-}
 
 // errNoResult means that a run counts neither as a success nor as a failure.
 var errNoResult = errors.New("no result")
@@ -42,39 +35,7 @@ func newChecker(c config.Check, s Services) checker {
 	case len(c.Command) > 0:
 		return commandChecker(c.Command)
 	}
-	return serviceChecker(s, c.Service)
-}
-
-// restartGrace is how long a restarted Consul agent may take to run a service's own check, whose
-// interval is usually 10 s. Until then the agent reports the service as critical.
-const restartGrace = 15 * time.Second
-
-// serviceChecker queries the local Consul agent. A failed query gives no result. After one, a service
-// that was fit may be critical for restartGrace, because the agent may have restarted. Further failed
-// queries do not extend that time, or an agent that refuses a request now and then would never be believed.
-func serviceChecker(s Services, service string) checker {
-	fit, unreachable := false, false // the last result; whether a query has failed since
-	var since time.Time              // the start of the grace period
-	return func(ctx context.Context) error {
-		reason, err := s.ServiceHealth(ctx, service)
-		switch {
-		case err != nil:
-			unreachable = true
-			return fmt.Errorf("%w: %w", errNoResult, err)
-		case reason == "":
-			fit, unreachable, since = true, false, time.Time{}
-			return nil
-		case fit && unreachable:
-			if since.IsZero() {
-				since = time.Now()
-			}
-			if time.Since(since) < restartGrace {
-				return errNoResult
-			}
-		}
-		fit, unreachable = false, false
-		return errors.New(reason)
-	}
+	return (&consulService{agent: s, name: c.Service}).check
 }
 
 // httpChecker gets a URL. Each run opens a new connection, so a service that accepts no

@@ -66,6 +66,9 @@ func Check(ctx context.Context, c config.Check, s Services, report func(State)) 
 		switch {
 		case ctx.Err() != nil:
 			return // the run was canceled
+		case errors.Is(err, errIncomplete):
+			next.Reset(min(c.Interval, settleTime))
+			continue
 		case errors.Is(err, errNoResult):
 			continue
 		}

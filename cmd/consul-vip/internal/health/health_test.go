@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
 // fakeServices is a Consul agent with one service.
@@ -23,7 +24,7 @@ type fakeServices struct {
 	runs int
 }
 
-func (f *fakeServices) ServiceHealth(ctx context.Context, _ string) (reason string, err error) {
+func (f *fakeServices) ServiceInstances(ctx context.Context, _ string) ([]consul.ServiceInstance, error) {
 	f.mu.Lock()
 	f.runs++
 	unfit, hang, away := f.err, f.hang, f.away
@@ -31,13 +32,13 @@ func (f *fakeServices) ServiceHealth(ctx context.Context, _ string) (reason stri
 	switch {
 	case hang:
 		<-ctx.Done()
-		return "timed out after 500ms", nil
+		return []consul.ServiceInstance{{Reason: "timed out after 500ms"}}, nil
 	case away:
-		return "", errors.New("connection refused")
+		return nil, errors.New("connection refused")
 	case unfit != nil:
-		return unfit.Error(), nil
+		return []consul.ServiceInstance{{Reason: unfit.Error()}}, nil
 	}
-	return "", nil
+	return []consul.ServiceInstance{{}}, nil
 }
 
 // leave makes the agent not answer, or answer again.

@@ -124,7 +124,7 @@ var serviceMutations = []mutation{
 	},
 	{
 		"a service is dead while the Consul agent does not answer",
-		"cmd/consul-vip/internal/health/checker.go",
+		"cmd/consul-vip/internal/health/service.go",
 		"return fmt.Errorf(\"%w: %w\", errNoResult, err)", "return err",
 		"moved because of a short fault|contends for|says that it is fit", "agent|move|pause",
 	},

@@ -1,0 +1,124 @@
+package discovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+const (
+	// reloadGrace is how long an instance must be missing before it has left. During "consul reload" the agent
+	// removes all services and checks and adds them again, and it answers requests meanwhile.
+	reloadGrace = pollInterval
+	// restartGrace is how long a Consul agent that has restarted may lack a service, or the result of a check without
+	// an interval. Nomad registers its services again every 30 s.
+	restartGrace = 30 * time.Second
+	// runTime is how long a successful run of a check may take. The first run begins within the check's interval.
+	runTime = 2 * time.Second
+	// deniedPause is the time between two requests for a service that the token may not read.
+	deniedPause = 5 * time.Second
+)
+
+// Health is that of an instance. A greater one is better.
+type Health int
+
+// The healths. An instance is healthy if none of its checks, and none of its node's, is critical.
+const (
+	Unhealthy Health = iota
+	Unchecked        // it is new to this process, and its critical checks may not have run yet
+	Unknown          // it was seen only once
+	Healthy
+)
+
+// Instance is an instance of a service on this host that has tags for this program.
+type Instance struct {
+	ID, Service string
+	Tags        []string // only those; callers must not change them
+	Health      Health
+	Detail      string // why it is Unhealthy or Unchecked; it does not change with a check's output
+}
+
+// tracked is an instance that the agent has listed. Each doubt about the agent's answers has a start, which no later
+// failure moves, so that an agent that fails now and then is still believed.
+type tracked struct {
+	Instance
+	confirming     bool      // the latest poll found it new, or without a critical check for the first time
+	restarted      bool      // the agent did not answer, and has not listed and checked the instance since
+	missingSince   time.Time // zero while it is listed
+	uncheckedSince time.Time // zero unless all its critical checks may be waiting for their first run
+	denied         error     // the token may not read it any more
+	askAt          time.Time // after a denial
+}
+
+// update notes that the agent has listed the instance, with these critical checks.
+func (t *tracked) update(tags []string, critical []consul.CriticalCheck) {
+	t.Tags, t.denied, t.missingSince = tags, nil, time.Time{}
+	if len(critical) == 0 {
+		t.passing()
+		return
+	}
+	t.confirming = false
+	if t.uncheckedSince.IsZero() {
+		t.uncheckedSince = time.Now()
+	}
+	slices.SortFunc(critical, func(a, b consul.CriticalCheck) int { return cmp.Compare(a.Name, b.Name) })
+	if i := slices.IndexFunc(critical, t.hasRun); i >= 0 {
+		t.Health, t.Detail, t.restarted = Unhealthy, fmt.Sprintf("check %q is critical", shown(critical[i].Name)), false
+	} else if t.Health == Unknown {
+		t.Health, t.Detail = Unchecked, fmt.Sprintf("check %q has not run yet", shown(critical[0].Name))
+	}
+}
+
+// passing notes a poll without a critical check. That takes a second poll to count, because a service may be listed
+// without its checks: Nomad registers it first, and so does a reload.
+func (t *tracked) passing() {
+	if t.confirming = t.Health != Healthy && !t.confirming; !t.confirming {
+		t.Health, t.Detail, t.restarted, t.uncheckedSince = Healthy, "", false, time.Time{}
+	}
+}
+
+// hasRun reports whether a critical check has a result. A check is critical without output until its first run, also
+// after a restart of the agent. With discard_check_output every failure looks the same, so that doubt ends when the
+// run is due.
+func (t *tracked) hasRun(c consul.CriticalCheck) bool {
+	wait := restartGrace
+	if interval, err := time.ParseDuration(c.Interval); err == nil {
+		wait = interval + runTime
+	}
+	if c.Output != "" || time.Since(t.uncheckedSince) >= wait {
+		return true
+	}
+	switch c.Type {
+	case "http", "tcp", "udp", "grpc", "h2ping": // a failure has output
+		return false
+	case "script", "docker":
+		return t.Health == Healthy && !t.restarted
+	}
+	return !t.restarted
+}
+
+// gone reports whether an instance that the agent has not listed has left. The list also lacks what the token
+// may not read.
+func (t *tracked) gone(ctx context.Context, agent Agent) (bool, error) {
+	now, grace := time.Now(), reloadGrace
+	if t.confirming = false; t.missingSince.IsZero() {
+		t.missingSince = now
+	}
+	if t.restarted {
+		grace = restartGrace
+	}
+	if now.Sub(t.missingSince) < grace || (t.denied != nil && now.Before(t.askAt)) {
+		return false, nil
+	}
+	registered, err := agent.Registered(ctx, t.ID)
+	if consul.HTTPStatus(err) == http.StatusForbidden {
+		t.denied, t.askAt = err, time.Now().Add(deniedPause)
+		return false, nil
+	}
+	return err == nil && !registered, err
+}

@@ -1,0 +1,68 @@
+package health
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+// instances is what a Consul agent answers.
+type instances []consul.ServiceInstance
+
+// scriptedAgent answers with the instances that a test has stored.
+type scriptedAgent struct{ atomic.Value }
+
+func (a *scriptedAgent) ServiceInstances(context.Context, string) ([]consul.ServiceInstance, error) {
+	return a.Load().(instances), nil
+}
+
+func TestInstancesOfAService(t *testing.T) {
+	type step struct {
+		answer instances
+		lasts  time.Duration
+	}
+	var (
+		old, oldDead   = consul.ServiceInstance{ID: "old", Checks: 1}, consul.ServiceInstance{ID: "old", Checks: 1, Reason: "old is dead"}
+		canary, broken = consul.ServiceInstance{ID: "new", Checks: 1}, consul.ServiceInstance{ID: "new", Checks: 1, Reason: "new is dead"}
+		bareOld, bare  = consul.ServiceInstance{ID: "old"}, consul.ServiceInstance{ID: "new"}
+	)
+	const moment, long = 300 * time.Millisecond, 5 * time.Second
+	for name, c := range map[string]struct {
+		steps []step
+		want  []string // the reasons reported after the first; empty for fit
+	}{
+		"a reload":                       {[]step{{instances{old}, long}, {nil, moment}, {instances{old}, long}, {nil, moment}, {instances{old}, long}}, []string{""}},
+		"a reload with a dead instance":  {[]step{{instances{oldDead}, long}, {instances{bareOld}, moment}, {instances{oldDead}, long}}, []string{"old is dead"}},
+		"a reload beside a canary":       {[]step{{instances{old, broken}, long}, {instances{broken}, moment}, {instances{old, broken}, long}}, []string{""}},
+		"it is deregistered":             {[]step{{instances{old}, long}, {nil, time.Second + 2*moment}}, []string{"", consul.NotRegistered}},
+		"its failing check is removed":   {[]step{{instances{oldDead}, long}, {instances{bareOld}, time.Second + 2*moment}}, []string{"old is dead", ""}},
+		"a canary starts":                {[]step{{instances{old}, long}, {instances{old, bare}, moment}, {instances{old, broken}, time.Hour}}, []string{""}},
+		"a canary was healthy":           {[]step{{instances{old, canary}, long}, {instances{old, broken}, long}}, []string{"", "new is dead"}},
+		"only a canary that never works": {[]step{{instances{old, broken}, long}, {instances{broken}, long}}, []string{"", "new is dead"}},
+		"the old one dies beside it":     {[]step{{instances{old, canary}, long}, {instances{oldDead, canary}, long}}, []string{"", "old is dead"}},
+	} {
+		for _, interval := range []time.Duration{100 * time.Millisecond, time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				var agent scriptedAgent
+				var reasons []string
+				agent.Store(c.steps[0].answer)
+				go Check(t.Context(), config.Check{Service: "web", Interval: interval, Timeout: interval / 2, Rise: 1, Fall: 1}, &agent,
+					func(s State) { reasons = append(reasons, s.Reason) })
+				time.Sleep(950 * time.Millisecond) // so that a run falls into the first moment
+				for _, s := range c.steps {
+					agent.Store(s.answer)
+					time.Sleep(s.lasts)
+				}
+				synctest.Wait()
+				assert.Equal(t, c.want, reasons[1:], "%s, every %s", name, interval)
+			})
+		}
+	}
+}
