@@ -92,7 +92,7 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 		}
 		add(v.Service, v)
 		if v.Require, _ = splitRequired(v); !h.isFit(v) {
-			critical[v.Service] = consul.CriticalCheck{ServiceID: v.Service, Type: "http", Output: output}
+			critical[v.Service] = consul.CriticalCheck{ServiceID: v.Service, Type: "http", Output: output, Interval: serviceCheckInterval.String()}
 		}
 	}
 	for _, v := range h.original.VIPs {
@@ -111,7 +111,7 @@ const agentTimeout = 2 * sec
 func (s services) list(ctx context.Context) (map[string]consul.LocalService, map[string]consul.CriticalCheck, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
-	if _, err := s.ServiceHealth(ctx, ""); err != nil {
+	if _, err := s.ServiceInstances(ctx, ""); err != nil {
 		return nil, nil, err
 	}
 	h := s.p.host
@@ -140,7 +140,7 @@ func (s services) CriticalChecks(ctx context.Context) (map[string]consul.Critica
 func (s services) Registered(ctx context.Context, id string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
-	if _, err := s.ServiceHealth(ctx, id); err != nil {
+	if _, err := s.ServiceInstances(ctx, id); err != nil {
 		return false, err
 	}
 	h := s.p.host

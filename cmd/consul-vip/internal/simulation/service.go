@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
 // web and store are the services behind the addresses, and the checks that ask for them.
@@ -20,26 +21,26 @@ type services struct{ p *process }
 
 var errAgentAway = errors.New("the agent does not run")
 
-// ServiceHealth implements health.Services. The agent of a host answers without its
-// servers.
-func (s services) ServiceHealth(ctx context.Context, service string) (reason string, err error) {
+// ServiceInstances implements health.Services. The agent of a host answers without its
+// servers, and has one instance of each service.
+func (s services) ServiceInstances(ctx context.Context, service string) ([]consul.ServiceInstance, error) {
 	if err := s.p.gate.pass(); err != nil {
-		return "", err
+		return nil, err
 	}
 	h := s.p.host
 	switch runs, frozen := h.consul.Runs(); {
 	case frozen:
 		<-ctx.Done()
-		return "", context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	case !runs:
-		return "", errAgentAway
+		return nil, errAgentAway
 	}
 	h.cluster.mu.Lock()
 	defer h.cluster.mu.Unlock()
 	if h.reloading > 0 {
-		return "not registered", nil
+		return nil, nil
 	}
-	return h.failure(service), nil
+	return []consul.ServiceInstance{{ID: service, Checks: 1, Reason: h.failure(service)}}, nil
 }
 
 // failure returns why a service of the host is not fit, or nothing. Call it with the mutex held.
