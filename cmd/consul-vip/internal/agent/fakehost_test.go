@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -47,7 +48,7 @@ type fakeHost struct {
 	priority chan int
 	events   chan netif.Event
 	stop     context.CancelCauseFunc
-	deadEnd  bool // nobody answers; guarded by mu
+	deadEnd  atomic.Bool // nobody answers
 	result   chan error
 
 	home       string                    // the interface whose subnet has all addresses
@@ -64,7 +65,7 @@ type fakeHost struct {
 	described leasestate.Owner
 	keys      latest.Latest[*leasestate.State]
 	inLine    map[string]int // by address: this host's place among the successors
-	checks    []*hostCheckCall
+	checks    fixture.HostChecks
 	services  *fakeServices // may be nil
 	hooks     fixture.Hooks
 	contact   lease.Contact
@@ -72,13 +73,6 @@ type fakeHost struct {
 
 	onPrioritize func()           // runs in the loop
 	onSet        func(lease.Lock) // runs whenever a lock is to be contended for in another way; may be nil
-}
-
-// hostCheckCall is a check of a host that runs, or has run.
-type hostCheckCall struct {
-	announcer.HostCheckConfig
-	changed func(announcer.HostState)
-	ended   bool
 }
 
 var errNoLink = errors.New("no such interface")
@@ -202,70 +196,20 @@ func (h *fakeHost) Identity(ifindex int) (netif.Identity, error) {
 
 func (h *fakeHost) open(ifi *net.Interface) link.Wire {
 	h.record("open " + ifi.Name)
-	return &fakeWire{host: h, name: ifi.Name}
+	return &fixture.Wire{Checks: &h.checks, DeadEnd: &h.deadEnd, OnRun: func(ctx context.Context) error {
+		var gone chan struct{}
+		if ifi.Name == "eth1" {
+			gone = h.gone
+		}
+		select {
+		case <-gone:
+			return announcer.ErrInterfaceGone
+		case <-ctx.Done():
+		}
+		h.record("close " + ifi.Name)
+		return nil
+	}}
 }
-
-// fakeWire is the wire of one of the interfaces.
-type fakeWire struct {
-	link.Wire // nil: no frames are sent or received for an unbound address
-	host      *fakeHost
-	name      string
-}
-
-func (w *fakeWire) Run(ctx context.Context) error {
-	var gone chan struct{}
-	if w.name == "eth1" {
-		gone = w.host.gone
-	}
-	select {
-	case <-gone:
-		return announcer.ErrInterfaceGone
-	case <-ctx.Done():
-	}
-	w.host.record("close " + w.name)
-	return nil
-}
-
-func (w *fakeWire) Use(netip.Addr) error { return nil }
-
-func (w *fakeWire) SetHardwareAddr(net.HardwareAddr) {}
-
-func (w *fakeWire) Uses(f announcer.Family) bool { return f == announcer.IPv4 }
-
-func (w *fakeWire) Met(host netip.Addr) bool { return host.IsValid() }
-
-func (w *fakeWire) Probe(context.Context, netip.Addr) error { return nil }
-
-func (w *fakeWire) Answers(context.Context, netip.Addr, announcer.Host) bool { return true }
-
-func (w *fakeWire) Unanswered(context.Context, netip.Addr, announcer.Host) bool { return false }
-
-func (w *fakeWire) Hears(context.Context, netip.Addr, announcer.Witnesses) bool {
-	w.host.mu.Lock()
-	defer w.host.mu.Unlock()
-	return !w.host.deadEnd
-}
-
-func (w *fakeWire) Meet(context.Context, netip.Addr, netip.Addr) error { return nil }
-
-func (w *fakeWire) Handover(netip.Addr) link.Handover { return fakeHandover{} }
-
-func (w *fakeWire) CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error {
-	call := &hostCheckCall{HostCheckConfig: c, changed: changed}
-	w.host.mu.Lock()
-	w.host.checks = append(w.host.checks, call)
-	w.host.mu.Unlock()
-	<-ctx.Done()
-	w.host.mu.Lock()
-	defer w.host.mu.Unlock()
-	call.ended = true
-	return nil
-}
-
-// fakeHandover can only be closed.
-type fakeHandover struct{ link.Handover }
-
-func (fakeHandover) Close() {}
 
 // A member.
 

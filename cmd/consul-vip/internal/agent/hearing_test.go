@@ -22,11 +22,7 @@ func TestHearing(t *testing.T) {
 			defer h.mu.Unlock()
 			return h.contenders["10.0.0.1"].lock.Unfit
 		}
-		hear := func(others bool) {
-			h.mu.Lock()
-			h.deadEnd = !others
-			h.mu.Unlock()
-		}
+		hear := func(others bool) { h.deadEnd.Store(!others) }
 		l := h.agent.links.All()[0]
 		time.Sleep(time.Minute + hearingInterval/2) // between two looks
 		require.NoError(t, unfit())
@@ -59,7 +55,7 @@ func TestHearing(t *testing.T) {
 func TestHearingWithoutAGateway(t *testing.T) {
 	alone := func(h *fakeHost) {
 		h.identity = map[int]netif.Identity{7: {Addrs: fixture.Prefixes("10.0.0.11/24")}}
-		h.deadEnd = true
+		h.deadEnd.Store(true)
 	}
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), alone, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5), nil)
@@ -72,9 +68,7 @@ func TestHearingWithoutAGateway(t *testing.T) {
 // Where nobody could answer, silence says nothing.
 func TestHearingWithoutWitnesses(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
-		h.mu.Lock()
-		h.deadEnd = true
-		h.mu.Unlock()
+		h.deadEnd.Store(true)
 		time.Sleep(time.Minute)
 		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
 	})

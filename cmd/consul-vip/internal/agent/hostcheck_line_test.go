@@ -21,9 +21,9 @@ func TestHostCheckMovesUpInLine(t *testing.T) {
 	vips := []string{"10.0.0.1", "10.0.0.2"}
 	runFakeHost(t, fixture.Config(t, "", vips...), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vips...), map[string]int{vips[0]: 0, vips[1]: 2})
-		check := h.runningChecks()[0]
-		check.isHeard()
-		check.diesNow()
+		check := h.checks.Running()[0]
+		check.IsHeard()
+		check.DiesNow()
 		require.Equal(t, "s2", h.dead(vips[0]))
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vips...), map[string]int{vips[0]: 0, vips[1]: 0})
 		assert.Equal(t, "s2", h.dead(vips[1]), "it has owned this one as long, and was heard since")
@@ -46,11 +46,11 @@ func TestOvertakenInLine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 				h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: test.first})
-				check := h.runningChecks()[0]
-				check.isHeard()
+				check := h.checks.Running()[0]
+				check.IsHeard()
 				h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vip), map[string]int{vip: 1})
 				time.Sleep(test.thenHeard)
-				check.diesNow()
+				check.DiesNow()
 				require.Equal(t, "s2", h.dead(vip))
 				assert.Equal(t, test.overtaken, h.lockOf(vip).Overtaken)
 			})
@@ -58,9 +58,9 @@ func TestOvertakenInLine(t *testing.T) {
 	}
 	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: 0})
-		check := h.runningChecks()[0]
-		check.isHeard()
-		check.diesNow()
+		check := h.checks.Running()[0]
+		check.IsHeard()
+		check.DiesNow()
 		require.False(t, h.lockOf(vip).Overtaken)
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vip), map[string]int{vip: 1})
 		assert.True(t, h.lockOf(vip).Overtaken, "after the death")
@@ -88,7 +88,7 @@ func TestHostCheckByARPForIPv6Addresses(t *testing.T) {
 			pairs = append(pairs, &api.KVPair{Key: keys.Member(node), Value: m.Encode(), Session: m.Session, ModifyIndex: 1})
 		}
 		h.setKeys(leasestate.New(keys, pairs, 5), map[string]int{vip: 0})
-		checks := h.runningChecks()
+		checks := h.checks.Running()
 		require.Len(t, checks, 1)
 		require.Equal(t, "10.0.0.22", checks[0].Host.Addr.String())
 		others := checks[0].Witnesses().Others

@@ -36,18 +36,6 @@ func (h *fakeHost) setKeys(keys *leasestate.State, inLine map[string]int) {
 	synctest.Wait()
 }
 
-// running returns the checks that run.
-func (h *fakeHost) runningChecks() (running []*hostCheckCall) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, c := range h.checks {
-		if !c.ended {
-			running = append(running, c)
-		}
-	}
-	return running
-}
-
 // lockOf returns how the host contends for an address.
 func (h *fakeHost) lockOf(vip string) lease.Lock {
 	h.mu.Lock()
@@ -56,11 +44,6 @@ func (h *fakeHost) lockOf(vip string) lease.Lock {
 }
 
 func (h *fakeHost) dead(vip string) string { return h.lockOf(vip).Dead }
-
-func (c *hostCheckCall) report(s announcer.HostState) {
-	c.changed(s)
-	synctest.Wait()
-}
 
 func TestTheFirstTwoInLineCheckAHost(t *testing.T) {
 	const vip = "10.0.0.1"
@@ -84,7 +67,7 @@ func TestTheFirstTwoInLineCheckAHost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runFakeHost(t, fixture.Config(t, "", vip+" "+test.lines), onSegment, func(h *fakeHost) {
 				h.setKeys(fixture.OwnedBy(test.owner, "s2", 5, vip), test.inLine)
-				assert.Len(t, h.runningChecks(), test.checks)
+				assert.Len(t, h.checks.Running(), test.checks)
 			})
 		})
 	}
@@ -99,8 +82,8 @@ func TestMissesOfFormerHosts(t *testing.T) {
 			record := leasestate.Record{State: leasestate.RecordHeld, Node: fmt.Sprint("spot-", i), Session: "s", Owner: fixture.OwnerHost.Encode()}
 			pairs := api.KVPairs{{Key: keys.Lock(vip), Value: record.Encode(), Session: "s", ModifyIndex: uint64(i + 1)}}
 			h.setKeys(leasestate.New(keys, pairs, uint64(i+1)), map[string]int{vip: 0})
-			require.Len(t, h.runningChecks(), 1)
-			h.runningChecks()[0].AllMissed.Add(1)
+			require.Len(t, h.checks.Running(), 1)
+			h.checks.Running()[0].AllMissed.Add(1)
 		}
 		found, err := h.agent.reporter.request(context.Background())
 		require.NoError(t, err)
@@ -113,7 +96,7 @@ func TestOneCheckForAllAddressesOfAHost(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2", "10.0.0.3 host_check { misses = 5 }"), onSegment, func(h *fakeHost) {
 		all := map[string]int{"10.0.0.1": 0, "10.0.0.2": 1, "10.0.0.3": 0}
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1", "10.0.0.2", "10.0.0.3"), all)
-		checks := h.runningChecks()
+		checks := h.checks.Running()
 		require.Len(t, checks, 2, "one for each setting")
 		for _, c := range checks {
 			assert.Equal(t, fixture.OwnerHost.Station(), c.Host)
@@ -128,9 +111,9 @@ func TestOneCheckForAllAddressesOfAHost(t *testing.T) {
 		h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, "10.0.0.2"))
 		assert.Contains(t, []string{"10.0.0.2", "invalid IP"}, canary().Addr.String(), "the others were handed over")
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 7, "10.0.0.1"), all)
-		assert.Len(t, h.runningChecks(), 1)
+		assert.Len(t, h.checks.Running(), 1)
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 8), all)
-		assert.Empty(t, h.runningChecks())
+		assert.Empty(t, h.checks.Running())
 	})
 }
 
@@ -138,7 +121,7 @@ func TestOneCheckForAllAddressesOfAHost(t *testing.T) {
 func TestEachMissHasAnotherCanary(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1", "10.0.0.2"), map[string]int{"10.0.0.1": 0, "10.0.0.2": 0})
-		check := h.runningChecks()[0]
+		check := h.checks.Running()[0]
 		for _, want := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.1"} {
 			check.Missed.Add(1)
 			assert.Equal(t, want, check.Canary().Addr.String())
@@ -151,29 +134,16 @@ func TestHostCheckOnAnInterfaceOpenedAnew(t *testing.T) {
 	const other = `10.0.0.2 interface = "eth1"`
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", other), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1"), map[string]int{"10.0.0.1": 0})
-		before := h.runningChecks()
+		before := h.checks.Running()
 		require.Len(t, before, 1)
 		h.since(func() { h.reload <- fixture.Config(t, "", other) })
 		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", other) })
 		time.Sleep(lineDebounce)
 		synctest.Wait()
-		after := h.runningChecks()
+		after := h.checks.Running()
 		require.Len(t, after, 1)
 		assert.NotSame(t, before[0], after[0])
 	})
-}
-
-// diesNow reports that the host has not answered any more from now on.
-func (c *hostCheckCall) diesNow() {
-	since := time.Now()
-	time.Sleep(c.Interval * time.Duration(c.Misses))
-	c.report(announcer.HostState{Heard: 100, Dead: true, Since: since})
-}
-
-// isHeard reports that the host answers, which it has done for a while.
-func (c *hostCheckCall) isHeard() {
-	time.Sleep(c.Interval * time.Duration(c.Misses))
-	c.report(announcer.HostState{Heard: 100, Since: time.Now()})
 }
 
 func TestADeadHostLosesItsAddresses(t *testing.T) {
@@ -181,10 +151,10 @@ func TestADeadHostLosesItsAddresses(t *testing.T) {
 	inLine := map[string]int{vips[0]: 0, vips[1]: 0}
 	runFakeHost(t, fixture.Config(t, "", vips...), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vips[0]), inLine)
-		check := h.runningChecks()[0]
-		check.isHeard()
+		check := h.checks.Running()[0]
+		check.IsHeard()
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6, vips...), inLine)
-		check.diesNow()
+		check.DiesNow()
 		assert.Equal(t, "s2", h.dead(vips[0]))
 		assert.Empty(t, h.dead(vips[1]), "not heard since it became the owner")
 
@@ -200,28 +170,28 @@ func TestAHostThatWasNotDead(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), inLine)
 		for _, misses := range []int{8, 16, 32, 32} {
-			checks := h.runningChecks()
+			checks := h.checks.Running()
 			require.Len(t, checks, 1)
 			assert.Equal(t, misses, checks[0].Misses)
-			checks[0].isHeard()
-			checks[0].diesNow()
+			checks[0].IsHeard()
+			checks[0].DiesNow()
 			require.Equal(t, "s2", h.dead(vip))
-			checks[0].isHeard()
+			checks[0].IsHeard()
 			require.Empty(t, h.dead(vip))
 			time.Sleep(lineDebounce)
 			synctest.Wait()
 		}
-		check := h.runningChecks()[0]
-		check.isHeard()
-		check.diesNow()
+		check := h.checks.Running()[0]
+		check.IsHeard()
+		check.DiesNow()
 		time.Sleep(wronglyDead)
-		check.isHeard()
+		check.IsHeard()
 		time.Sleep(lineDebounce)
 		synctest.Wait()
 		assert.Len(t, h.logged("the host was not dead: it may miss more from now on", "node"), 4)
 		time.Sleep(doubledFor)
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 8, vip), inLine)
-		assert.Equal(t, 8, h.runningChecks()[0].Misses, "after a day")
+		assert.Equal(t, 8, h.checks.Running()[0].Misses, "after a day")
 	})
 }
 
@@ -230,14 +200,14 @@ func TestADeadHostIsHeardAgain(t *testing.T) {
 	const vip = "10.0.0.1"
 	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: 0})
-		check := h.runningChecks()[0]
-		check.isHeard()
-		check.diesNow()
+		check := h.checks.Running()[0]
+		check.IsHeard()
+		check.DiesNow()
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6), nil)
-		require.Len(t, h.runningChecks(), 1)
+		require.Len(t, h.checks.Running(), 1)
 		time.Sleep(wronglyDead)
 		synctest.Wait()
-		assert.Empty(t, h.runningChecks())
+		assert.Empty(t, h.checks.Running())
 	})
 }
 
@@ -266,7 +236,7 @@ func TestKeysThatChangeMeanwhile(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(lineDebounce)
 		synctest.Wait()
-		assert.Len(t, h.runningChecks(), 1)
+		assert.Len(t, h.checks.Running(), 1)
 	})
 }
 

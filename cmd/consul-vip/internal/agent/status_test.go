@@ -131,7 +131,7 @@ func TestLocalStatusOfAHostCheck(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", vips...), onSegment, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vips...), map[string]int{vips[0]: 0, vips[1]: 1})
 		began := time.Now()
-		check := h.runningChecks()[0]
+		check := h.checks.Running()[0]
 		want := status.HostCheck{
 			Node: "h2", Host: "10.0.0.22", Interface: "eth0", Addresses: vips, State: "unknown", Since: began, Misses: 8,
 		}
@@ -142,15 +142,15 @@ func TestLocalStatusOfAHostCheck(t *testing.T) {
 		}
 		require.Equal(t, want, first())
 
-		check.isHeard()
+		check.IsHeard()
 		check.Missed.Store(3)
 		want.State, want.Missed = "alive", 3
 		require.Equal(t, want, first())
 		lastHeard := time.Now()
-		check.diesNow()
+		check.DiesNow()
 		want.State, want.Since = "dead", lastHeard
 		require.Equal(t, want, first())
-		check.isHeard()
+		check.IsHeard()
 		want.State, want.Since = "alive", time.Now()
 		require.Equal(t, want, first())
 	})
@@ -219,7 +219,8 @@ func TestViewsAgree(t *testing.T) {
 		prepare := func(h *fakeHost) {
 			onSegment(h)
 			h.services = &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
-			h.deadEnd, h.contact = test.deadEnd, lease.Contact{Node: "h1", Session: "s1", Left: time.Minute}
+			h.deadEnd.Store(test.deadEnd)
+			h.contact = lease.Contact{Node: "h1", Session: "s1", Left: time.Minute}
 			h.keys.Set(fixture.KeysWith(map[string][2]string{"p/.members/h1": {`{"node":"h1","vips":{"10.0.0.1":100}}`, "s1"}}))
 		}
 		runFakeHost(t, fixture.Config(t, twoChecks, addr+" "+test.lines), prepare, func(h *fakeHost) {
@@ -267,7 +268,7 @@ func TestCounters(t *testing.T) {
 		h.contact = lease.Contact{Session: "s1", Left: 17 * time.Second}
 		h.mu.Unlock()
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1", "10.0.0.2"), map[string]int{"10.0.0.1": 0, "10.0.0.2": 0})
-		h.runningChecks()[0].AllMissed.Add(3)
+		h.checks.Running()[0].AllMissed.Add(3)
 		facts = h.status(t)
 		assert.Equal(t, 17*time.Second, facts.Hold)
 		assert.Len(t, facts.Keys.Members, 2)

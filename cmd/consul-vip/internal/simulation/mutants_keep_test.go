@@ -5,19 +5,19 @@ var keepMutations = []mutation{
 	{
 		"a keeper does not obey ready",
 		"cmd/consul-vip/internal/vip/keeper.go",
-		"ready := watchReady(handover, k.nonce)", `ready := watchReady(handover, "")`,
+		"ready := watchReady(k.handover, k.nonce)", `ready := watchReady(k.handover, "")`,
 		"does not give way", "long outage for",
 	},
 	{
 		"a keeper sends released before it unbinds",
 		"cmd/consul-vip/internal/vip/keeper.go",
-		"	failed := k.address.Unbind()\n", "	k.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	failed := k.address.Unbind()\n",
+		"	failed := k.unbind()\n", "	k.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	failed := k.unbind()\n",
 		"two hosts answer", "long outage for",
 	},
 	{
 		"two keepers never meet",
 		"cmd/consul-vip/internal/vip/keeper.go",
-		"	defer k.startProbing(handover)()\n", "",
+		"	defer k.startProbing()()\n", "",
 		"has not one owner|although frames have arrived", "long outage and a split",
 	},
 	{
@@ -28,8 +28,8 @@ var keepMutations = []mutation{
 	},
 	{
 		"a keeper serves without a witness",
-		"cmd/consul-vip/internal/vip/keeper.go",
-		"return v.link.DeadEnd(false)", "return nil",
+		"cmd/consul-vip/internal/vip/fitness.go",
+		"return f.link.DeadEnd(false)", "return nil",
 		"after a stall of the switch", "long outage and an event",
 	},
 	{

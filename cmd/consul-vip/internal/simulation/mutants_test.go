@@ -10,19 +10,19 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"released is sent before the address is unbound",
-		"cmd/consul-vip/internal/vip/release.go",
-		"	failed := a.unbind()\n", "	if transferred {\n\t\tv.sendReleased(v.successorMAC(record), peer.Nonce(record))\n\t}\n\tfailed := a.unbind()\n",
+		"cmd/consul-vip/internal/vip/active_release.go",
+		"	failed := a.unbind()\n", "	if transferred {\n\t\ta.segment.sendReleased(a.segment.successorMAC(record), peer.Nonce(record))\n\t}\n\tfailed := a.unbind()\n",
 		"two hosts answer", "move|drain|pause",
 	},
 	{
 		"a lifetime in the kernel is not limited",
-		"cmd/consul-vip/internal/vip/bind.go",
+		"cmd/consul-vip/internal/vip/binding.go",
 		"return min(cfg.DeadMan, held.Remaining()).Truncate(time.Second)", "return held.Remaining().Truncate(time.Second) + time.Hour",
 		"beyond every hold deadline", "",
 	},
 	{
 		"every conflict ends the process",
-		"cmd/consul-vip/internal/vip/conflict.go",
+		"cmd/consul-vip/internal/vip/tenure.go",
 		"how:       contested,", "how:       conflict,",
 		"ended because of one address", "",
 	},
@@ -88,13 +88,13 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a victim's claim is a stranger's",
-		"cmd/consul-vip/internal/vip/conflict.go",
+		"cmd/consul-vip/internal/vip/active_claim.go",
 		"return slices.ContainsFunc(a.freed.silent, ", "return false && slices.ContainsFunc(a.freed.silent, ",
 		"counts as a stranger", "^(stall of a host|suspend|move|pause)$",
 	},
 	{
 		"the claim of a member is a stranger's",
-		"cmd/consul-vip/internal/vip/conflict.go",
+		"cmd/consul-vip/internal/vip/active_claim.go",
 		`if certain && node == "" {`, "if certain {",
 		"which had taken", "^(stall of a host|agent cut off|agent frozen|move|pause)$",
 	},
@@ -106,9 +106,9 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"an address that was taken is bound unasked",
-		"cmd/consul-vip/internal/vip/victim.go",
-		"func (v *VIP) unheard(n *victim) bool {\n\tif n == nil || !n.sure {\n\t\treturn false",
-		"func renew[T any](p **T) { *p = new(T) }\nfunc (v *VIP) unheard(n *victim) bool {\n" +
+		"cmd/consul-vip/internal/vip/tenure.go",
+		"func (n *victim) unheard(wire link.Wire) bool {\n\tif n == nil || !n.sure {\n\t\treturn false",
+		"func renew[T any](p **T) { *p = new(T) }\nfunc (n *victim) unheard(wire link.Wire) bool {\n" +
 			"if n != nil {\nrenew(&n.dead.Silent)\nn.dead.Silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
 		"from which it was taken", "",
 	},
@@ -160,8 +160,8 @@ var serviceMutations = []mutation{
 	},
 	{
 		"the hooks are told only once whether a service is fit",
-		"cmd/consul-vip/internal/vip/hooks.go",
-		"case unknown == nil && kind != v.lastFitnessHook:", "case unknown == nil && v.lastFitnessHook == \"\":",
+		"cmd/consul-vip/internal/vip/events.go",
+		"case unknown == nil && kind != e.lastChecked:", "case unknown == nil && e.lastChecked == \"\":",
 		"the hooks of .* know of", "service|move|pause",
 	},
 	{
@@ -178,8 +178,8 @@ var serviceMutations = []mutation{
 	},
 	{
 		"the hooks are not told that an address is released",
-		"cmd/consul-vip/internal/vip/release.go",
-		"	v.onLeft(o, end.Kind, reason.Error())\n", "",
+		"cmd/consul-vip/internal/vip/active_release.go",
+		"	a.events.left(o, end, !a.Certain())\n", "",
 		"the hooks of .* know that it has|acquired .* twice", "move|drain|pause",
 	},
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -25,26 +24,19 @@ const (
 	activeWatchdog = 15 * time.Second
 )
 
-// ErrAddressLost says that another program of this host keeps removing a VIP.
-var ErrAddressLost = errors.New("address lost")
-
 // active is a VIP while its address is bound and announced.
 type active struct {
 	// Set by activate, never changed.
 	*VIP
 	*tenure
+	*binding   // unbound while the lock is not certain
 	listener   link.Listener
 	freed      freed
 	began      time.Duration
 	phases     *phases
 	announcing *announcing
 
-	// until is when the kernel removes the address, on the hold's clock, or 0 if it is not bound. The goroutine of
-	// Run writes it, and the announcer's goroutine reads it.
-	until atomic.Int64
-
 	// Owned by the goroutine of Run. Times are on the clock of the hold.
-	address Address // nil while it is unbound because the lock is not certain
 	// doubted is when another host may have got the address, or 0: this host heard neither others nor Consul, or
 	// the lifetime had ended. Consul must confirm the lock before the next bind.
 	doubted     time.Duration
@@ -60,33 +52,29 @@ type active struct {
 }
 
 // activate starts to announce a bound address. l has been listening since before the address was free.
-func (v *VIP) activate(ctx context.Context, t *tenure, b binding, l link.Listener, f freed, p *phases) *active {
-	a := &active{VIP: v, tenure: t, listener: l, freed: f, began: t.Now(), phases: p, address: b.address, claims: l.Claims()}
-	here, _ := v.link.State()
+func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f freed, p *phases) *active {
+	a := &active{VIP: t.VIP, tenure: t.tenure, binding: b, listener: l, freed: f, began: t.Now(), phases: p, claims: l.Claims()}
+	here, _ := a.link.State()
 	a.renewed = here.Renewed
-	a.until.Store(int64(b.until))
-	v.published.active.Store(a)
-	if v.published.keeper.Swap(nil) != nil {
-		v.Update()
+	a.bound.Store(b)
+	if a.kept.Swap(nil) != nil {
+		a.Update()
 	}
-	if v.Config().Takeover != config.TakeoverStrict { // which has waited for their TTL
-		t.Silent(f.unanswered, v.returnsWithin())
+	if a.Config().Takeover != config.TakeoverStrict { // which has waited for their TTL
+		t.Silent(f.unanswered, a.returnsWithin())
 	}
 	t.Bound(p.untilBound())
-	if v.waiting.begin(""); v.MaxARPRate > 0 && !t.resumed {
-		v.waiting.begin(waitAnnouncement)
+	if a.waiting.begin(""); a.MaxARPRate > 0 && !t.resumed {
+		a.waiting.begin(waitAnnouncement)
 	}
 	a.announcing = a.announce(ctx)
-	v.enter(stateActive, "address bound", "interface", v.link.Name)
-	v.recordAcquired(t, f)
-	if !t.resumed {
-		v.onAcquired(t, "address bound")
-	}
+	a.enter(stateActive, "address bound", "interface", a.link.Name)
+	a.events.acquired(t.tenure, f, "address bound")
 	return a
 }
 
 // run refreshes the address's lifetime and handles claims, link events and kernel events.
-func (a *active) run(ctx context.Context, handover link.Handover) (o outcome) {
+func (a *active) run(ctx context.Context) (o outcome) {
 	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
 	defer tick.Stop()
 	defer func() { a.ready.stop() }()
@@ -96,7 +84,7 @@ func (a *active) run(ctx context.Context, handover link.Handover) (o outcome) {
 	for !o.done() && ctx.Err() == nil {
 		certainChanged := a.CertainChanged()
 		a.alive.Turn(activeWatchdog)
-		a.followKeep(handover)
+		a.followKeep()
 		select {
 		case <-ctx.Done():
 		case claim := <-a.claims:
@@ -175,9 +163,6 @@ func (a *active) mayAnnounce() bool {
 	return may
 }
 
-// inKernel reports whether the kernel has the address.
-func (a *active) inKernel() bool { return int64(a.Now()) < a.until.Load() }
-
 // checkForeign reads from the kernel whether another program has bound the address. The event that said so may be
 // older than the bind.
 func (a *active) checkForeign() outcome {
@@ -192,9 +177,26 @@ func (a *active) checkForeign() outcome {
 		// Our unbind may remove that program's address too, and the program then adds it again. So back off before
 		// acquiring the lock again.
 		a.fitness.fail(err)
-		return a.boundByOther(err)
+		return a.fitness.boundByOther(err)
 	}
 	return outcome{how: failed, err: err}
+}
+
+// keeps returns the nonce of a tenure that may outlast its hold, or an empty string.
+func (a *active) keeps() string {
+	if !a.Config().KeepOnOutage {
+		return ""
+	}
+	return a.Keeps()
+}
+
+// followKeep listens for ready while the record says that the address may be kept. Until the hold ends, that is all
+// that on_outage = "keep" changes: the owner stops only where it would without.
+func (a *active) followKeep() {
+	if keep := a.keeps(); keep != a.ready.keep {
+		a.ready.stop()
+		a.ready = watchReady(a.handover, keep)
+	}
 }
 
 // announcing is the goroutine that announces an address.
@@ -209,12 +211,7 @@ func (a *active) announce(ctx context.Context) *announcing {
 	ctx, cancel := context.WithCancel(ctx)
 	n := &announcing{cancel: cancel, restart: latest.NewWake()}
 	n.done.Go(func() {
-		err := a.link.Wire.Announce(ctx, announcer.Announcement{
-			Addr:        a.Config().Addr(),
-			Schedule:    func() announcer.Schedule { return announcer.Schedule(a.Config().Announce) },
-			MayAnnounce: a.mayAnnounce,
-			Sent:        &a.published.announcements,
-		}, n.restart)
+		err := a.segment.announce(ctx, a.mayAnnounce, n.restart)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, announcer.ErrClosed) { // the link reports that
 			a.log.Error("announcing failed", "error", err)
 		}

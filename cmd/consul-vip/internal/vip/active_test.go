@@ -43,19 +43,19 @@ func TestAnnounceOnlyWhileCertain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.serve(t, free, func(stop stopper) {
-			assert.True(t, f.mayAnnounce())
+			assert.True(t, f.Announcement().MayAnnounce())
 			f.pause(2 * time.Second)
-			assert.False(t, f.mayAnnounce(), "before the next refresh")
+			assert.False(t, f.Announcement().MayAnnounce(), "before the next refresh")
 			time.Sleep(time.Second)
-			assert.False(t, f.mayAnnounce(), "while Consul has not confirmed the lock")
+			assert.False(t, f.Announcement().MayAnnounce(), "while Consul has not confirmed the lock")
 			f.confirm()
 			synctest.Wait()
-			assert.True(t, f.mayAnnounce())
+			assert.True(t, f.Announcement().MayAnnounce())
 			f.deadline.Store(int64(f.Now()))
-			assert.False(t, f.mayAnnounce(), "at the hold deadline")
+			assert.False(t, f.Announcement().MayAnnounce(), "at the hold deadline")
 			stop(stopped)
 			synctest.Wait()
-			assert.False(t, f.mayAnnounce())
+			assert.False(t, f.Announcement().MayAnnounce())
 		})
 	})
 }
@@ -109,7 +109,7 @@ func TestChangesWhileActive(t *testing.T) {
 		"announce": func(t *testing.T, f *fakeVIP) {
 			f.reconfigure(func(c *config.VIP) { c.Announce = config.Announce{Interval: 7 * time.Second, Jitter: 1} })
 			synctest.Wait()
-			assert.Equal(t, announcer.Schedule{Interval: 7 * time.Second, Jitter: 1}, f.schedule())
+			assert.Equal(t, announcer.Schedule{Interval: 7 * time.Second, Jitter: 1}, f.Announcement().Schedule())
 		},
 		"on_conflict": func(t *testing.T, f *fakeVIP) {
 			f.reconfigure(func(c *config.VIP) { c.OnConflict = config.ConflictLog })

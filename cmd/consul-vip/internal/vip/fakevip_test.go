@@ -38,6 +38,7 @@ var (
 // does.
 type fakeVIP struct {
 	recorder
+	fixture.Wire
 	vip       *VIP
 	log       bytes.Buffer // JSON
 	born      time.Time
@@ -56,26 +57,11 @@ type fakeVIP struct {
 	end       lease.End // valid once ctx has ended
 	finish    func(lease.End)
 
-	// The wire.
-	prove         func(announcer.ProofConfig) error // nil: no station answers
-	proof         announcer.Proof
-	heardAt       time.Time // when any other station was heard last; zero: never
-	witnessed     bool
-	keys          *leasestate.State
-	mayAnnounce   func() bool
-	schedule      func() announcer.Schedule
-	claims        chan announcer.Claim
-	releasedAt    time.Time     // when the previous owner sends released; zero: never
-	readyAfter    time.Duration // how long the successor takes for ready
-	notReady      bool          // the successor has not sent ready
-	probedAt      time.Time     // when another host last probed the address
-	successorDead bool
+	keys *leasestate.State
 
 	// An outage.
-	keep    string // of the committed record
-	outage  atomic.Bool
-	probes  atomic.Int64
-	readies chan announcer.Nonce
+	keep   string // of the committed record
+	outage atomic.Bool
 
 	// The kernel.
 	takenErr   error
@@ -97,7 +83,8 @@ type fakeVIP struct {
 }
 
 func newFakeVIP(change func(*config.VIP)) *fakeVIP {
-	f := &fakeVIP{born: time.Now(), contender: &fakeContender{}, claims: make(chan announcer.Claim, 1), readies: make(chan announcer.Nonce)}
+	f := &fakeVIP{born: time.Now(), contender: &fakeContender{}}
+	f.Record, f.Claimed, f.Readies = f.record, make(chan announcer.Claim, 1), make(chan announcer.Nonce)
 	f.deadline.Store(int64(time.Hour))
 	cfg := config.VIP{
 		Prefix: netip.MustParsePrefix("10.77.0.100/32"), DeadMan: 5 * time.Second,
@@ -106,10 +93,11 @@ func newFakeVIP(change func(*config.VIP)) *fakeVIP {
 	if change != nil {
 		change(&cfg)
 	}
-	l := link.New(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, f)
+	l := link.New(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, &f.Wire)
 	l.Update(netif.LinkChanged{Up: true, HardwareAddr: ownMAC})
 	log := hclog.New(&hclog.LoggerOptions{Output: &f.log, JSONFormat: true})
 	f.vip = New(cfg, l, nil, NewEnv(f, f, &f.hooks, 40*time.Second, log, liveness.New(), status.NewMetrics(""), new(status.History)))
+	f.vip.handover = &f.Wire
 	return f
 }
 
@@ -246,9 +234,6 @@ func (f *fakeVIP) ConfirmIfBlind(ctx context.Context) error {
 	return f.Confirm(ctx, f.Now())
 }
 
-// Close ends nothing.
-func (f *fakeVIP) Close() {}
-
 // A kernel.
 
 func (f *fakeVIP) Bind(_ int, _ netip.Prefix, lifetime time.Duration) (Address, error) {
@@ -380,7 +365,7 @@ func (f *fakeVIP) startServing(facts tenure) <-chan outcome {
 	}
 	facts.hold, facts.owner = f, peer.DecodeOwner(facts.previous.Owner)
 	ended := make(chan outcome, 1)
-	go func() { ended <- f.vip.serve(ctx, &facts, f) }()
+	go func() { ended <- f.vip.serve(ctx, &facts) }()
 	return ended
 }
 

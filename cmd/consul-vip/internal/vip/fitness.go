@@ -1,12 +1,15 @@
 package vip
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 // After a failure, this host is ineligible for shortestBackOff. Each further failure doubles that, up to
@@ -16,42 +19,16 @@ const (
 	longestBackOff  = time.Minute
 )
 
-// Ineligible returns why this host could not serve the address now, or nil.
-func (v *VIP) Ineligible() error {
-	if err := v.link.Unusable(); err != nil {
-		return err
-	}
-	return v.fitness.reason()
-}
+// ErrNotChecked means that a required check has no result yet.
+var ErrNotChecked = errors.New("the check has not run yet")
 
-// whyIneligible is [VIP.Ineligible] with the failing checks that rule this host out.
-func (v *VIP) whyIneligible() error {
-	why := v.Ineligible()
-	if ineligible, unfit := v.unfit(); why == nil && ineligible {
-		return unfit
-	}
-	return why
-}
-
-// unfit returns why other hosts should serve the address rather than this one, or nil, and whether that
-// makes this host ineligible.
-func (v *VIP) unfit() (ineligible bool, reason error) {
-	reason, _ = v.fitness.required()
-	if reason == nil {
-		if deadEnd := v.link.DeadEnd(v.published.tenure.Load() != nil); deadEnd != nil {
-			return false, deadEnd
-		}
-	}
-	return v.Config().WhenNoneFit == config.NoneFitRelease, reason
-}
-
-// fitness holds why this host cannot serve an address, apart from its link. It is safe for concurrent use.
+// fitness knows why this host cannot serve an address, or should not. It is safe for concurrent use.
 type fitness struct {
-	changed func() // called after each change
+	*core
 
 	mu      sync.Mutex // guards all following fields
 	foreign error      // another program of this host has bound the address
-	unfit   error      // a service that the address requires is not fit
+	failing error      // a service that the address requires is not fit
 	unknown error      // a required check has no result yet
 	failure error      // until retry fires
 	backOff time.Duration
@@ -59,44 +36,60 @@ type fitness struct {
 	retryAt time.Time
 }
 
-// reason returns why the host cannot serve the address, or nil.
-func (f *fitness) reason() error {
+// unable returns why the host could not serve the address now, or nil.
+func (f *fitness) unable() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch {
-	case f.foreign != nil:
-		return f.foreign
-	case f.failure != nil:
-		return f.failure
+	return cmp.Or(f.link.Unusable(), f.foreign, f.failure, f.unknown)
+}
+
+// ineligible is unable, with the failing checks that rule this host out.
+func (f *fitness) ineligible() error {
+	why := f.unable()
+	if ineligible, unfit := f.unfit(); why == nil && ineligible {
+		return unfit
 	}
-	return f.unknown
+	return why
+}
+
+// unfit returns why other hosts should serve the address rather than this one, or nil, and whether that
+// makes this host ineligible.
+func (f *fitness) unfit() (ineligible bool, reason error) {
+	reason, _ = f.required()
+	if reason == nil {
+		if deadEnd := f.link.DeadEnd(f.held.Load() != nil); deadEnd != nil {
+			return false, deadEnd
+		}
+	}
+	return f.Config().WhenNoneFit == config.NoneFitRelease, reason
+}
+
+// cannotKeep returns why this host must not serve the address without Consul, or nil.
+func (f *fitness) cannotKeep() error {
+	if err := f.link.Unusable(); err != nil {
+		return err
+	}
+	if ineligible, unfit := f.unfit(); ineligible && unfit != nil {
+		return unfit
+	}
+	return f.link.DeadEnd(false)
 }
 
 // required returns why a required check fails, and why one has no result yet. Each may be nil.
 func (f *fitness) required() (unfit, unknown error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.unfit, f.unknown
-}
-
-// backOffLeft returns the remaining back-off after a failure.
-func (f *fitness) backOffLeft() time.Duration {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.failure == nil {
-		return 0
-	}
-	return max(time.Until(f.retryAt), 0)
+	return f.failing, f.unknown
 }
 
 // require sets the results of required.
 func (f *fitness) require(unfit, unknown error) {
 	f.mu.Lock()
-	same := printable.Error(f.unfit) == printable.Error(unfit) && printable.Error(f.unknown) == printable.Error(unknown)
-	f.unfit, f.unknown = unfit, unknown
+	same := printable.Error(f.failing) == printable.Error(unfit) && printable.Error(f.unknown) == printable.Error(unknown)
+	f.failing, f.unknown = unfit, unknown
 	f.mu.Unlock()
 	if !same {
-		f.changed()
+		f.update()
 	}
 }
 
@@ -107,16 +100,76 @@ func (f *fitness) isForeign() bool {
 	return f.foreign != nil
 }
 
-// setForeign sets or, with nil, clears that another program has bound the address.
-func (f *fitness) setForeign(err error) (differs bool) {
+// setForeign notes that another program has bound the address, or with nil that none has.
+func (f *fitness) setForeign(err error) {
 	f.mu.Lock()
-	differs = (f.foreign == nil) != (err == nil)
+	same := (f.foreign == nil) == (err == nil)
 	f.foreign = err
 	f.mu.Unlock()
-	if differs {
-		f.changed()
+	if same {
+		return
 	}
-	return differs
+	if f.update(); err != nil {
+		f.log.Error("another program of this host has bound the address", "error", err)
+	} else {
+		f.log.Info("eligible again")
+	}
+}
+
+// recheckForeign reads from the kernel whether another program has bound the address. With bind = false it may.
+func (f *fitness) recheckForeign() {
+	if f.Config().Unbound {
+		return
+	}
+	if err := f.kernel.Foreign(f.Config().Addr()); err == nil || errors.Is(err, netif.ErrForeign) {
+		f.setForeign(err)
+	}
+}
+
+// boundByOther is the outcome when another program has bound the address. This host still answers for it, and is
+// not eligible until that program removes it.
+func (f *fitness) boundByOther(err error) outcome {
+	f.setForeign(err)
+	return outcome{how: foreign, err: err, unclean: true}
+}
+
+// refused is the outcome of a failed bind or refresh.
+func (f *fitness) refused(err error) outcome {
+	switch {
+	case errors.Is(err, netif.ErrForeign):
+		return f.boundByOther(err)
+	case errors.Is(err, netif.ErrIPv6Disabled):
+		return f.leaveToOthers("the interface takes no IPv6 address", err)
+	case errors.Is(err, netif.ErrNoInterface):
+		return f.interfaceGone()
+	}
+	return outcome{how: failed, err: err}
+}
+
+// unproved is the outcome of a failed proof. If no frame can be sent although the link is up, this host backs off:
+// it may rank first, and would acquire the lock again and again.
+func (f *fitness) unproved(err error) outcome {
+	switch {
+	case errors.Is(err, announcer.ErrNotSent):
+		return f.leaveToOthers("no frame can be sent", err)
+	case errors.Is(err, announcer.ErrClosed): // any other failure of the wire ends the process
+		return f.interfaceGone()
+	}
+	return outcome{how: failed, err: err}
+}
+
+// interfaceGone is the outcome if the kernel or the wire reports a deleted interface before the link does. The
+// back-off lasts until the agent has replaced this VIP.
+func (f *fitness) interfaceGone() outcome {
+	f.fail(announcer.ErrInterfaceGone)
+	return outcome{how: linkDown, err: announcer.ErrInterfaceGone}
+}
+
+// leaveToOthers starts a back-off after a failure that affects only this address.
+func (f *fitness) leaveToOthers(reason string, err error) outcome {
+	backOff := f.fail(err)
+	f.log.Warn(reason+", leaving the address to others", "for", backOff.String(), "error", err)
+	return outcome{how: unable, err: err}
 }
 
 // fail makes this host ineligible for a back-off, and returns its length.
@@ -130,7 +183,7 @@ func (f *fitness) fail(reason error) time.Duration {
 	}
 	f.retry, f.retryAt = time.AfterFunc(backOff, f.retryNow), time.Now().Add(backOff)
 	f.mu.Unlock()
-	f.changed()
+	f.update()
 	return backOff
 }
 
@@ -138,7 +191,17 @@ func (f *fitness) retryNow() {
 	f.mu.Lock()
 	f.failure = nil
 	f.mu.Unlock()
-	f.changed()
+	f.update()
+}
+
+// backOffLeft returns the remaining back-off after a failure.
+func (f *fitness) backOffLeft() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failure == nil {
+		return 0
+	}
+	return max(time.Until(f.retryAt), 0)
 }
 
 // served resets the back-off if the address was served for long enough.
@@ -150,7 +213,7 @@ func (f *fitness) served(d time.Duration) {
 	}
 }
 
-// close stops the timer. A retry that has fired may still call changed.
+// close stops the timer. A retry that has fired may still call update.
 func (f *fitness) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -158,6 +221,3 @@ func (f *fitness) close() {
 		f.retry.Stop()
 	}
 }
-
-// ErrNotChecked means that a required check has no result yet.
-var ErrNotChecked = errors.New("the check has not run yet")

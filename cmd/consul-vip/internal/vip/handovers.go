@@ -23,15 +23,17 @@ const (
 	readyTimeout = 500 * time.Millisecond
 )
 
-// listTime extends the timeouts of a handover where there are thousands of keys: a successor reads them
-// all to learn of a transfer, and again to confirm a lock that has waited.
-func (v *VIP) listTime() time.Duration {
-	const perThousand, longest = 300 * time.Millisecond, 1500 * time.Millisecond
-	keys, _ := v.locks.State()
-	if keys == nil {
-		return 0
+// semaphore has an element for each goroutine that holds it.
+type semaphore chan struct{}
+
+// acquire waits for the semaphore until ctx ends. Call release in both cases.
+func (s semaphore) acquire(ctx context.Context) (release func()) {
+	select {
+	case s <- struct{}{}:
+		return func() { <-s }
+	case <-ctx.Done():
+		return func() {}
 	}
-	return min(time.Duration(keys.Count/1000)*perThousand, longest)
 }
 
 // handovers paces the handovers of a process, which keeps each gap short when hundreds of addresses move at once.

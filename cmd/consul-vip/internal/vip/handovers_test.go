@@ -136,9 +136,9 @@ func TestHandoversBeginInTheirOrder(t *testing.T) {
 
 func TestListTime(t *testing.T) {
 	f := newFakeVIP(nil)
-	assert.Zero(t, f.vip.listTime(), "before Consul has answered")
+	assert.Zero(t, f.vip.segment.listTime(), "before Consul has answered")
 	for keys, want := range map[int]time.Duration{999: 0, 2000: 600 * time.Millisecond, 100_000: 1500 * time.Millisecond} {
 		f.keys = &leasestate.State{Count: keys}
-		assert.Equal(t, want, f.vip.listTime(), "%d keys", keys)
+		assert.Equal(t, want, f.vip.segment.listTime(), "%d keys", keys)
 	}
 }

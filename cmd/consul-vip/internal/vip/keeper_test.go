@@ -36,7 +36,7 @@ func newKeepingVIP() *fakeVIP {
 	f := newFakeVIP(func(c *config.VIP) { c.KeepOnOutage, c.WhenNoneFit = true, config.NoneFitRelease })
 	f.keep = keepNonce
 	onMembersSegment(f)
-	f.heardAt = time.Now().Add(time.Hour) // others are heard throughout
+	f.HeardAt = time.Now().Add(time.Hour) // others are heard throughout
 	f.keys.Locks = map[string]leasestate.Lock{"10.77.0.100": {Record: keptRecord}}
 	return f
 }
@@ -68,7 +68,7 @@ func TestAKeeperServesAndProbes(t *testing.T) {
 		assert.True(t, s.Serving && s.Keeping)
 		assert.Equal(t, "keeping", s.State)
 		assert.Zero(t, f.lapses)
-		assert.EqualValues(t, 61, f.probes.Load())
+		assert.EqualValues(t, 61, f.Probes.Load())
 		assert.Equal(t, "stop announcing", f.recorded()[len(f.recorded())-1])
 		assert.Equal(t, keepNonce, f.contender.last().Keeping)
 		assert.NoError(t, f.vip.exitBecause(outage, outcome{how: holdEnded}), "nor does another address end the process")
@@ -82,8 +82,8 @@ func TestAKeeperEnds(t *testing.T) {
 		hook    config.HookEvent
 		gaveWay bool
 	}{
-		"a stranger's claim": {func(f *fakeVIP) { f.claims <- announcer.Claim{MAC: strangerMAC, Received: time.Now()} }, config.HookConflict, false},
-		"ready":              {func(f *fakeVIP) { f.readies <- ready }, config.HookLost, true},
+		"a stranger's claim": {func(f *fakeVIP) { f.Claimed <- announcer.Claim{MAC: strangerMAC, Received: time.Now()} }, config.HookConflict, false},
+		"ready":              {func(f *fakeVIP) { f.Readies <- ready }, config.HookLost, true},
 		"a failing check":    {func(f *fakeVIP) { f.vip.fitness.require(errTest, nil) }, config.HookLost, false},
 		"removed":            {(*fakeVIP).remove, config.HookLost, false},
 		"stop":               {func(f *fakeVIP) { f.vip.endKeeper(errTest) }, config.HookReleased, false},
@@ -180,7 +180,7 @@ func TestAFailingCheckBeforeTheDeadline(t *testing.T) {
 func TestAnOwnerThatMayKeepBearsAShortSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newKeepingVIP()
-		f.heardAt = time.Time{}
+		f.HeardAt = time.Time{}
 		f.silent.Store(true)
 		f.serve(t, free, func(stop stopper) {
 			time.Sleep(2*refreshInterval + confirmTimeout/2)
@@ -199,8 +199,8 @@ func TestAnOwnerGivesWayBeforeTheDeadline(t *testing.T) {
 		f.outage.Store(true)
 		ready, released := keepNonces(keepNonce)
 		o := f.serve(t, free, func(stopper) {
-			f.readies <- released // of no effect
-			f.readies <- ready
+			f.Readies <- released // of no effect
+			f.Readies <- ready
 		})
 		assert.Equal(t, gaveWay, o.how)
 		assert.Equal(t, with(bindsAndReleases, gaveWayCall), f.recorded())
@@ -259,7 +259,7 @@ func TestOfTwoKeepersTheSmallerMACWaits(t *testing.T) {
 func TestAKeeperAnnouncesOnceAfterARivalHasYielded(t *testing.T) {
 	whileKeeping(t, func(f *fakeVIP) {
 		before := len(f.recorded())
-		f.claims <- announcer.Claim{MAC: f.vip.memberHost("h3").MACs[0], Received: time.Now()}
+		f.Claimed <- announcer.Claim{MAC: f.vip.segment.memberHost("h3").MACs[0], Received: time.Now()}
 		time.Sleep(time.Minute)
 		assert.Equal(t, []string{"announce", "stop announcing"}, f.recorded()[before:])
 	})
@@ -273,8 +273,8 @@ func TestTakeoverFromAKeeper(t *testing.T) {
 	mac := peer.DecodeOwner(h2.Owner).InterfaceMAC()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.releasedAt = time.Now().Add(100*time.Second + time.Millisecond)
-		f.prove = func(announcer.ProofConfig) error {
+		f.ReleasedAt = time.Now().Add(100*time.Second + time.Millisecond)
+		f.OnProve = func(announcer.ProofConfig) error {
 			time.Sleep(15 * time.Second)
 			return &announcer.InUseError{MAC: mac}
 		}
@@ -295,12 +295,12 @@ func TestTheClaimOfASilentKeeperCausesAnAnnouncement(t *testing.T) {
 	keeper.Keep = keepNonce
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.proof.By = announcer.ProvedByWitness
+		f.Proof.By = announcer.ProvedByWitness
 		facts := tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}
 		o := f.serve(t, facts, func(stop stopper) {
 			for range 3 {
 				time.Sleep(time.Minute)
-				f.claims <- announcer.Claim{MAC: peer.DecodeOwner(h2.Owner).InterfaceMAC(), Received: time.Now()}
+				f.Claimed <- announcer.Claim{MAC: peer.DecodeOwner(h2.Owner).InterfaceMAC(), Received: time.Now()}
 			}
 			synctest.Wait()
 			stop(stopped)

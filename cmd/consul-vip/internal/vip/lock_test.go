@@ -18,7 +18,7 @@ import (
 
 func TestLockNamesTheOwner(t *testing.T) {
 	f := newFakeVIP(func(c *config.VIP) { c.Priority = 7 })
-	f.vip.owner = peer.Owner{AllocID: "c0ffee", Job: "consul-vip"}
+	f.vip.process = peer.Owner{AllocID: "c0ffee", Job: "consul-vip"}
 	lock := f.vip.lock()
 	assert.Equal(t, "10.77.0.100", lock.Name)
 	assert.Equal(t, 7, lock.Priority)
@@ -78,7 +78,7 @@ func TestNoChangeAfterClose(t *testing.T) {
 
 func TestTenureOfAHold(t *testing.T) {
 	held := &lease.Held{Previous: crashed.previous, Before: crashed.before}
-	got := newFakeVIP(nil).vip.newTenure(held)
+	got := newTenure(held, nil)
 	assert.Equal(t, crashed.before, got.before)
 	assert.Equal(t, []any{"previous_owner", "h2", "record", "held"}, got.fields())
 	assert.Equal(t, []any{"transferred_by", "h2", "record", "handover"}, transferred.fields())
@@ -94,11 +94,11 @@ func TestDeadEndAfterATenure(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = f.vip.Run(ctx) }()
-		end := f.vip.published.serve(&tenure{hold: f}) // as serve begins
+		f.vip.held.Store(&tenure{hold: f}) // as serve begins
 		f.vip.link.SetDeadEnd(false, true)
 		f.vip.Update() // as onHearing does
 		require.NoError(t, f.contender.last().Unfit, "an owner stays")
-		end() // as serve ends
+		f.vip.held.Store(nil) // as serve ends
 		f.contender.ends <- lease.End{Kind: lease.Transferred, Reason: errTest}
 		synctest.Wait()
 		assert.ErrorIs(t, f.contender.last().Unfit, link.ErrDeadEnd)

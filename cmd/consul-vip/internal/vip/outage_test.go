@@ -85,10 +85,10 @@ func TestAKeeperIsNotStuck(t *testing.T) {
 func TestALongHandoverIsNotStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.vip.alive, f.readyAfter = f.vip.loops.Add("vip"), time.Minute
+		f.vip.alive, f.ReadyAfter = f.vip.loops.Add("vip"), time.Minute
 		f.serve(t, free, func(stop stopper) {
 			stop(lease.End{Kind: lease.Transferred, Reason: errTest})
-			time.Sleep(f.readyAfter - time.Second)
+			time.Sleep(f.ReadyAfter - time.Second)
 			assert.Empty(t, f.vip.loops.Stuck())
 			time.Sleep(2 * time.Second)
 		})
@@ -159,7 +159,7 @@ func TestReadyIsRepeatedOnlyWhileTheAddressAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
 		readies := func() int { return strings.Count(strings.Join(f.recorded(), "\n"), "send ready") }
-		f.prove = func(announcer.ProofConfig) error {
+		f.OnProve = func(announcer.ProofConfig) error {
 			time.Sleep(20 * time.Second)
 			return nil
 		}

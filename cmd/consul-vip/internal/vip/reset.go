@@ -36,24 +36,56 @@ type Connections interface {
 	Destroy(ctx context.Context, conns []reset.Conn) error
 }
 
-// resetter implements reset_connections: it ends the connections that a tenure leaves behind, once another host
+// resets implements reset_connections for one address. It belongs to the goroutine that serves the address.
+type resets struct {
+	*core
+	latest *resetter // may be nil
+}
+
+// prepare returns the resetter for a release, or nil. Call it before the unbind, so that it misses no announcement.
+func (r *resets) prepare() *resetter {
+	if !r.Config().ResetConnections || r.Connections == nil {
+		return nil
+	}
+	return &resetter{resets: r, listener: r.link.Wire.Listen(r.Config().Addr())}
+}
+
+// stop ends the latest resetter at once. Call it before a bind.
+func (r *resets) stop() {
+	if r.latest != nil {
+		r.latest.cancel()
+		r.latest.running.Wait()
+	}
+}
+
+// finishing returns the function that lets the last reset finish when Run ends. ctx is that of Run.
+func (r *resets) finishing(ctx context.Context) (finish func()) {
+	stopped := make(chan time.Time, 1)
+	unregister := context.AfterFunc(ctx, func() { stopped <- time.Now() })
+	return func() {
+		deadline := time.Now().Add(resetTimeout)
+		if !unregister() {
+			deadline = (<-stopped).Add(resetTimeout)
+		}
+		if last := r.latest; last != nil {
+			deadline = deadline.Add(r.hooks.Timeout(config.HookPreRelease, r.Config().Addr()))
+			defer time.AfterFunc(time.Until(deadline), last.cancel).Stop()
+			defer time.AfterFunc(time.Until(last.unbound.Add(successorTimeout)), last.stopWaiting).Stop()
+			last.running.Wait()
+		}
+	}
+}
+
+// resetter ends the connections that a tenure leaves behind, once another host
 // has the address. Until then they stay, because the address may come back. A nil resetter does nothing.
 type resetter struct {
-	*VIP
+	*resets
 	listener link.Listener
 
 	// Set by start.
 	unbound             time.Time
 	cancel, stopWaiting context.CancelFunc
 	running             sync.WaitGroup
-}
-
-// newResetter returns the resetter for a release, or nil. Call it before the unbind, so that it misses no announcement.
-func (v *VIP) newResetter() *resetter {
-	if !v.Config().ResetConnections || v.Connections == nil {
-		return nil
-	}
-	return &resetter{VIP: v, listener: v.link.Wire.Listen(v.Config().Addr())}
 }
 
 // start starts the goroutine, unless this host may still have the address. Call it after the released frame, which
@@ -69,37 +101,11 @@ func (r *resetter) start(stillHere bool) {
 	ctx, cancel := context.WithCancel(context.Background())
 	waiting, stopWaiting := context.WithCancel(ctx)
 	r.unbound, r.cancel, r.stopWaiting = time.Now(), cancel, stopWaiting
-	r.resetting = r
+	r.latest = r
 	r.running.Go(func() {
 		defer r.listener.Close()
 		r.run(ctx, waiting)
 	})
-}
-
-// stop ends the goroutine at once. Call it before a bind.
-func (r *resetter) stop() {
-	if r != nil {
-		r.cancel()
-		r.running.Wait()
-	}
-}
-
-// finishResets returns the function that lets the last reset finish when Run ends. ctx is that of Run.
-func (v *VIP) finishResets(ctx context.Context) (finish func()) {
-	stopped := make(chan time.Time, 1)
-	unregister := context.AfterFunc(ctx, func() { stopped <- time.Now() })
-	return func() {
-		deadline := time.Now().Add(resetTimeout)
-		if !unregister() {
-			deadline = (<-stopped).Add(resetTimeout)
-		}
-		if r := v.resetting; r != nil {
-			deadline = deadline.Add(v.hooks.Timeout(config.HookPreRelease, v.Config().Addr()))
-			defer time.AfterFunc(time.Until(deadline), r.cancel).Stop()
-			defer time.AfterFunc(time.Until(r.unbound.Add(successorTimeout)), r.stopWaiting).Stop()
-			r.running.Wait()
-		}
-	}
 }
 
 // run lists the connections at once, because their program may close them without a word to the peer.

@@ -61,7 +61,7 @@ func resetting(t *testing.T, name string, test func(*testing.T, *fakeVIP, *fakeC
 		synctest.Test(t, func(t *testing.T) {
 			f, c := newFakeVIP(func(c *config.VIP) { c.ResetConnections = true }), &fakeConnections{conns: make([]reset.Conn, 1)}
 			f.vip.Connections = c
-			defer func() { f.vip.resetting.stop() }()
+			defer func() { f.vip.resets.stop() }()
 			test(t, f, c)
 		})
 	})
@@ -69,7 +69,7 @@ func resetting(t *testing.T, name string, test func(*testing.T, *fakeVIP, *fakeC
 
 // announcedElsewhere lets another host announce the address, and a minute pass.
 func (f *fakeVIP) announcedElsewhere() {
-	f.claims <- announcer.Claim{MAC: strangerMAC, Received: time.Now()}
+	f.Claimed <- announcer.Claim{MAC: strangerMAC, Received: time.Now()}
 	time.Sleep(time.Minute)
 }
 
@@ -101,7 +101,7 @@ func TestReset(t *testing.T) {
 		c.destroyErr = errTest
 		f.serve(t, free, stopAtOnce)
 		f.announcedElsewhere()
-		f.vip.resetting.stop()
+		f.vip.resets.stop()
 		assert.Equal(t, wholeReset, c.recorded())
 		assert.Contains(t, f.log.String(), "could not reset all connections")
 	})
@@ -121,7 +121,7 @@ func TestResetWithinMaxARPRate(t *testing.T) {
 			f.serve(t, free, stopAtOnce)
 			began := time.Now()
 			f.announcedElsewhere()
-			f.vip.resetting.stop()
+			f.vip.resets.stop()
 			neighbors := map[time.Duration]int{}
 			for peer, at := range c.prompted {
 				if peer.IsPrivate() {
@@ -184,12 +184,12 @@ func TestResetDelaysAStop(t *testing.T) {
 		resetting(t, name, func(t *testing.T, f *fakeVIP, c *fakeConnections) {
 			c.conns, c.takes = c.conns[:test.conns], test.prompt
 			ctx, stop := context.WithCancel(t.Context())
-			finish, began := f.vip.finishResets(ctx), time.Now()
+			finish, began := f.vip.resets.finishing(ctx), time.Now()
 			stop()
 			time.Sleep(test.handover)
 			f.serve(t, free, stopAtOnce)
 			if test.successor {
-				f.claims <- announcer.Claim{}
+				f.Claimed <- announcer.Claim{}
 			}
 			finish()
 			assert.Equal(t, test.total, time.Since(began))

@@ -2,15 +2,12 @@ package vip
 
 import (
 	"bytes"
-	"context"
 	"net"
 	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
-	"github.com/consul-vip/consul-vip/internal/clock"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -54,37 +51,4 @@ func (r *rivals) lastHeard(probed time.Time) time.Time {
 		return probed
 	}
 	return r.last
-}
-
-// startProbing probes the kept address until stop is called. A keeper announces only once after a rival has fallen
-// silent, for the clients on the rival's side.
-func (k *keeper) startProbing(handover link.Handover) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var probing sync.WaitGroup
-	probing.Go(func() {
-		for announced := time.Now(); ctx.Err() == nil; {
-			round, over := context.WithTimeout(ctx, rivalInterval)
-			if heard := k.rivals.lastHeard(handover.LastProbed()); heard.After(announced) && time.Since(heard) > rivalYields {
-				announced = time.Now()
-				k.announce(round)
-			}
-			_ = k.link.Wire.Probe(ctx, k.Config().Addr()) // the wire logs a frame that it cannot send
-			clock.Sleep(round, rivalInterval)
-			over()
-		}
-	})
-	return func() {
-		cancel()
-		probing.Wait()
-	}
-}
-
-// announce announces the address until ctx ends.
-func (k *keeper) announce(ctx context.Context) {
-	_ = k.link.Wire.Announce(ctx, announcer.Announcement{ // its error is ctx's, or the link reports it
-		Addr:        k.Config().Addr(),
-		Schedule:    func() announcer.Schedule { return announcer.Schedule(k.Config().Announce) },
-		MayAnnounce: k.inKernel,
-		Sent:        &k.published.announcements,
-	}, nil)
 }

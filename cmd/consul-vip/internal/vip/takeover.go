@@ -2,7 +2,6 @@ package vip
 
 import (
 	"context"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -25,6 +24,18 @@ const (
 	unknownTTL = 30 * time.Second
 )
 
+// missTimeout is how long a takeover waits for the host check's next miss. What delays a miss, such as late timers
+// or a silent witness, also delays a proof.
+const missTimeout = time.Second
+
+// cappedMissTimeout replaces missTimeout under max_arp_rate, where the frames of a miss wait behind the announcements
+// of the victim's addresses.
+const cappedMissTimeout = 6 * time.Second
+
+// proofCost is added for each takeover that waits already. Hundreds of proofs at once would make all timers late, so
+// that no miss could follow.
+const proofCost = 4 * time.Millisecond
+
 // freed says since when no other kernel is known to have the address. Older claims are a previous owner's.
 type freed struct {
 	since time.Time
@@ -34,38 +45,92 @@ type freed struct {
 	unanswered []leasestate.Before
 }
 
+// takeover is a tenure until its address is bound. It belongs to the goroutine of Run.
+type takeover struct {
+	*VIP
+	*tenure
+}
+
+// run makes the address active, unless the outcome says why not. The caller closes its listener.
+func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
+	f, b := t.resume()
+	t.enter(stateAcquired, "lock acquired", t.fields()...)
+	phases := newPhases(t.tenure)
+	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
+	listener := t.link.Wire.Listen(t.Config().Addr())
+	if !t.resumed {
+		if f, b, o = t.obtain(ctx, phases); o.done() {
+			listener.Close()
+			return nil, o
+		}
+	}
+	return activate(ctx, t, b, listener, f, phases), o
+}
+
+// resume ends the keeper at the start of a tenure. It returns the kept address if the lock has had no other holder.
+func (t *takeover) resume() (f freed, b *binding) {
+	if k := t.keeper; k == nil || t.previous.State != leasestate.RecordHeld || t.previous.Keep != k.nonce {
+		return f, t.endKeeper(errOtherTenure)
+	}
+	f.since, f.unanswered = time.Now(), t.previous.PreviousOwners().Without(t.locks.Node()).All()
+	b = t.endKeeper(errResumed)
+	t.resumed = b != nil
+	return f, b
+}
+
+// obtain binds the address once no other kernel has it. If a dead host answers before the bind, it needs a proof.
+func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
+	if t.handedOver() {
+		// Confirm the lock while the owner still serves, so that the bind need not wait for Consul.
+		// After an error ctx has ended.
+		confirm := func() { _ = t.Confirm(ctx, t.Now()-longestGap/2) }
+		defer t.handovers.from(t.previous.From).begin(ctx, handoverStall+t.segment.listTime(), confirm)()
+	}
+	for {
+		if f, o = t.awaitFree(ctx); o.done() {
+			return f, b, o
+		}
+		phases.proved()
+		t.resets.stop()
+		if b, o = t.bind(ctx); o.how != mayBeBack {
+			phases.bound()
+			return f, b, o
+		}
+	}
+}
+
 // awaitFree returns when no previous owner's kernel has the address any more. It does the waiting;
 // [tenure.remaining] and [decide] make the decisions.
-func (v *VIP) awaitFree(ctx context.Context, t *tenure, handover link.Handover) (f freed, o outcome) {
+func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	began := time.Now()
 	f.since = began
-	if o := v.awaitLink(ctx); o.done() {
+	if o := t.awaitLink(ctx); o.done() {
 		return f, o
 	}
-	usable, stop := v.whileUsable(ctx)
+	usable, stop := t.whileUsable(ctx)
 	defer stop()
 	release := notReleased
 	switch {
-	case len(t.previous.Silent) > 0 && t.releasedBeforeReady(usable, handover):
+	case len(t.previous.Silent) > 0 && t.releasedBeforeReady(usable):
 		release = releasedEarly
-	case t.handedOver() && v.exchangeReady(usable, t, handover):
+	case t.handedOver() && t.exchangeReady(usable):
 		f.since, release = time.Now(), releasedOnReady
 	}
 	before, silent := t.remaining(release)
-	if v.Config().Takeover == config.TakeoverStrict && len(before) > 0 {
-		before = v.awaitTTL(usable, t, before, t.ttlBegan(began), handover)
+	if t.Config().Takeover == config.TakeoverStrict && len(before) > 0 {
+		before = t.awaitTTL(usable, before, t.ttlBegan(began))
 		f.since = time.Now()
 	}
 	switch before, needed := decide(before, t.vacant, t.stranger != nil, t.victim != nil); {
 	case needed == needNothing:
 		t.victim.distrust() // or bind would ask for a miss, again and again
-	case needed == needMiss && v.awaitMiss(usable, t.victim):
+	case needed == needMiss && t.awaitMiss(usable):
 		f.silent, f.unanswered = []announcer.Host{t.victim.host}, before
 	default:
 		t.victim.distrust()
-		f, o = v.prove(usable, t, before, handover)
+		f, o = t.prove(usable, before)
 	}
-	f.silent, f.unanswered = append(f.silent, v.ownersBefore(silent)...), slices.Concat(f.unanswered, silent)
+	f.silent, f.unanswered = append(f.silent, t.segment.hostsOf(silent)...), slices.Concat(f.unanswered, silent)
 	switch {
 	case ctx.Err() != nil:
 		o = outcome{how: holdEnded}
@@ -73,34 +138,6 @@ func (v *VIP) awaitFree(ctx context.Context, t *tenure, handover link.Handover) 
 		o = outcome{how: linkDown, err: link.ErrDown}
 	}
 	return f, o
-}
-
-// releaseKind is how the owner that transferred the lock has released the address.
-type releaseKind int
-
-const (
-	notReleased     releaseKind = iota // or there is no such owner
-	releasedOnReady                    // in answer to ready
-	releasedEarly                      // before ready, so nobody has announced the address since
-)
-
-// remaining returns the previous owners that must be ruled out before the bind, and the silent ones, which need not.
-func (t *tenure) remaining(r releaseKind) (before, silent []leasestate.Before) {
-	switch r {
-	case releasedEarly: // a silent owner may be back, and be the only one
-		before = t.others()
-		for _, b := range t.previous.Silent {
-			if b.Lapsed {
-				silent = append(silent, b)
-			} else {
-				before = append(before, b)
-			}
-		}
-		return before, silent
-	case releasedOnReady:
-		return t.others(), t.previous.Silent
-	}
-	return t.before, t.previous.Silent
 }
 
 // evidence is what a takeover needs before it binds the address.
@@ -128,16 +165,16 @@ func decide(before []leasestate.Before, vacant, contested, stolen bool) ([]lease
 }
 
 // awaitLink waits until the link is up, for [link.CarrierDebounce] at most.
-func (v *VIP) awaitLink(ctx context.Context) outcome {
+func (t *takeover) awaitLink(ctx context.Context) outcome {
 	for {
-		state, changed := v.link.State()
+		state, changed := t.link.State()
 		switch {
 		case !state.Usable:
 			return outcome{how: linkDown, err: link.ErrDown}
 		case state.Up:
 			return outcome{}
 		}
-		v.waiting.begin(waitLink)
+		t.waiting.begin(waitLink)
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -147,12 +184,12 @@ func (v *VIP) awaitLink(ctx context.Context) outcome {
 }
 
 // whileUsable returns a context that also ends when the link becomes unusable. Call stop to join its goroutine.
-func (v *VIP) whileUsable(ctx context.Context) (usable context.Context, stop func()) {
+func (t *takeover) whileUsable(ctx context.Context) (usable context.Context, stop func()) {
 	usable, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		state, changed := v.link.State()
-		for ; state.Usable && usable.Err() == nil; state, changed = v.link.State() {
+		state, changed := t.link.State()
+		for ; state.Usable && usable.Err() == nil; state, changed = t.link.State() {
 			select {
 			case <-changed:
 			case <-usable.Done():
@@ -167,44 +204,38 @@ func (v *VIP) whileUsable(ctx context.Context) (usable context.Context, stop fun
 }
 
 // releasedBeforeReady reports whether the previous owner has unbound the address without waiting for ready.
-func (t *tenure) releasedBeforeReady(ctx context.Context, handover link.Handover) bool {
-	return t.previous.Stopped() || t.handedOver() && handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), 0)
+func (t *takeover) releasedBeforeReady(ctx context.Context) bool {
+	return t.previous.Stopped() || t.handedOver() && t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), 0)
 }
 
 // exchangeReady sends ready and reports whether the owner has answered with released.
-func (v *VIP) exchangeReady(ctx context.Context, t *tenure, handover link.Handover) bool {
+func (t *takeover) exchangeReady(ctx context.Context) bool {
 	owner, nonce := t.owner.InterfaceMAC(), peer.Nonce(t.previous)
-	v.waiting.begin(waitReleased)
+	t.waiting.begin(waitReleased)
 	for range readyTries {
-		v.sendReady(ctx, owner, nonce)
-		if handover.AwaitReleased(ctx, owner, nonce, releasedTimeout) {
-			v.handovers.from(t.previous.From).released.made()
+		t.segment.sendReady(ctx, owner, nonce)
+		if t.handover.AwaitReleased(ctx, owner, nonce, releasedTimeout) {
+			t.handovers.from(t.previous.From).released.made()
 			return true
 		}
 		if ctx.Err() != nil {
 			return false
 		}
 	}
-	v.log.Warn("no release from the previous owner, probing", "from", t.previous.From)
+	t.log.Warn("no release from the previous owner, probing", "from", t.previous.From)
 	return false
-}
-
-func (v *VIP) sendReady(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce) {
-	if err := v.link.Wire.SendReady(ctx, v.Config().Addr(), owner, n); err != nil && ctx.Err() == nil {
-		v.log.Warn("could not send ready", "error", err)
-	}
 }
 
 // awaitTTL waits for the previous owners' TTLs, because probes do not cross a network partition. A released frame
 // ends the wait for its sender. It returns the owners whose kernels may still have the address.
-func (v *VIP) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Before, began time.Time, handover link.Handover) []leasestate.Before {
-	left := func() time.Duration { return v.ttlOf(before) - time.Since(began) }
+func (t *takeover) awaitTTL(ctx context.Context, before []leasestate.Before, began time.Time) []leasestate.Before {
+	left := func() time.Duration { return t.ttlOf(before) - time.Since(began) }
 	if left() > 0 {
-		v.waiting.begin(waitTTL)
-		v.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
+		t.waiting.begin(waitTTL)
+		t.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
 	}
-	if t.awaitsReleased(before) && handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), left()) {
-		v.log.Info("the previous owner has released the address", "from", t.previous.From)
+	if t.awaitsReleased(before) && t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), left()) {
+		t.log.Info("the previous owner has released the address", "from", t.previous.From)
 		before = t.others()
 	}
 	if len(before) > 0 {
@@ -214,9 +245,35 @@ func (v *VIP) awaitTTL(ctx context.Context, t *tenure, before []leasestate.Befor
 }
 
 // ttlOf returns how long any of the previous owners may keep answering.
-func (v *VIP) ttlOf(before []leasestate.Before) (longest time.Duration) {
+func (t *takeover) ttlOf(before []leasestate.Before) (longest time.Duration) {
 	for _, b := range before {
-		longest = max(longest, b.OwnerTTL(max(unknownTTL, v.sessionTTL)))
+		longest = max(longest, b.OwnerTTL(max(unknownTTL, t.sessionTTL)))
 	}
 	return longest
+}
+
+// awaitMiss is [victim.stillDead], but waits for the next miss if the latest one is old: Consul or this process was
+// slow. One miss serves all addresses of the host, and a proof only one.
+func (t *takeover) awaitMiss(ctx context.Context) bool {
+	t.waiting.begin(waitMiss)
+	n, timeout := t.victim, missTimeout
+	if t.MaxARPRate > 0 {
+		timeout = cappedMissTimeout
+	}
+	ahead := t.awaitingMiss.Add(1) - 1
+	defer t.awaitingMiss.Add(-1)
+	ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(ahead)*proofCost)
+	defer cancel()
+	for ctx.Err() == nil && n.unheard(t.link.Wire) {
+		_, missed := n.dead.Silent.Get()
+		if n.stillDead(t.link.Wire) {
+			return true
+		}
+		n.dead.RequestMiss()
+		select {
+		case <-missed:
+		case <-ctx.Done():
+		}
+	}
+	return false
 }

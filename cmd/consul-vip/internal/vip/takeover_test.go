@@ -78,7 +78,7 @@ func TestTakeoverAfterATransfer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
 				if test.released {
-					f.releasedAt = time.Now()
+					f.ReleasedAt = time.Now()
 				}
 				o := f.serve(t, test.facts, func(stop stopper) {
 					time.Sleep(time.Second - time.Millisecond)
@@ -105,8 +105,8 @@ func TestReleasedDuringTheProof(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
-				f.releasedAt = time.Now().Add(readyTries*releasedTimeout + proofTime)
-				f.prove = func(announcer.ProofConfig) error {
+				f.ReleasedAt = time.Now().Add(readyTries*releasedTimeout + proofTime)
+				f.OnProve = func(announcer.ProofConfig) error {
 					time.Sleep(2 * proofTime)
 					return nil
 				}
@@ -176,7 +176,7 @@ func TestStrictTakeoverHearsReleased(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(func(c *config.VIP) { c.Takeover = config.TakeoverStrict })
-				f.releasedAt = time.Now().Add(5 * time.Second)
+				f.ReleasedAt = time.Now().Add(5 * time.Second)
 				f.serve(t, test.facts, func(stop stopper) {
 					time.Sleep(test.bound - time.Millisecond)
 					synctest.Wait()
@@ -228,7 +228,7 @@ func TestTakeoverFindsAStranger(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
-				f.prove = test.answer
+				f.OnProve = test.answer
 				o := f.serve(t, test.facts, func(stop stopper) {
 					time.Sleep(test.after)
 					synctest.Wait()
@@ -256,7 +256,7 @@ func TestTakeoverFindsAStranger(t *testing.T) {
 func TestFramesThatCannotBeSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.prove = func(announcer.ProofConfig) error { return fmt.Errorf("%w: filtered", announcer.ErrNotSent) }
+		f.OnProve = func(announcer.ProofConfig) error { return fmt.Errorf("%w: filtered", announcer.ErrNotSent) }
 		for _, backOff := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
 			o := f.serve(t, crashed, endsByItself)
 			assert.Equal(t, unable, o.how)
@@ -268,12 +268,12 @@ func TestFramesThatCannotBeSent(t *testing.T) {
 			synctest.Wait()
 			require.NoError(t, f.contender.last().Ineligible, backOff)
 		}
-		f.prove = nil
+		f.OnProve = nil
 		f.serve(t, crashed, func(stop stopper) {
 			time.Sleep(time.Minute)
 			stop(stopped)
 		})
-		f.prove = func(announcer.ProofConfig) error { return announcer.ErrNotSent }
+		f.OnProve = func(announcer.ProofConfig) error { return announcer.ErrNotSent }
 		f.serve(t, crashed, endsByItself)
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -328,7 +328,7 @@ func TestTakeoverEndsWithTheLink(t *testing.T) {
 func TestALockThatIsLostUnseenDuringTheProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.prove = func(announcer.ProofConfig) error {
+		f.OnProve = func(announcer.ProofConfig) error {
 			f.blind.Store(true)
 			f.lost.Store(true)
 			return nil
@@ -351,9 +351,9 @@ func TestAProbeOfAnotherHostDelaysTheBindUntilConsulAnswers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
-				f.prove = func(announcer.ProofConfig) error {
+				f.OnProve = func(announcer.ProofConfig) error {
 					if test.probed {
-						f.probedAt = time.Now()
+						f.ProbedAt = time.Now()
 					}
 					f.lost.Store(test.lost)
 					return nil
@@ -368,10 +368,10 @@ func TestAProbeOfAnotherHostDelaysTheBindUntilConsulAnswers(t *testing.T) {
 func TestEndlessProbesDoNotPreventTheBind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.probedAt = time.Now()
+		f.ProbedAt = time.Now()
 		f.onConfirm = func() {
 			time.Sleep(time.Millisecond)
-			f.probedAt = time.Now()
+			f.ProbedAt = time.Now()
 		}
 		f.serve(t, free, func(stop stopper) {
 			time.Sleep(time.Second)
@@ -394,7 +394,7 @@ func TestTakeoverTellsOfASilentPreviousOwner(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(func(v *config.VIP) { v.Takeover = test.takeover })
-				f.proof = announcer.Proof{By: test.by}
+				f.Proof = announcer.Proof{By: test.by}
 				f.serve(t, crashed, func(stop stopper) {
 					time.Sleep(16 * time.Second)
 					stop(stopped)
@@ -415,11 +415,11 @@ func TestHandoverAfterASilentOwner(t *testing.T) {
 	t.Run("in time: nobody is asked, and its claim is no conflict", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			f.releasedAt = time.Now().Add(time.Millisecond)
+			f.ReleasedAt = time.Now().Add(time.Millisecond)
 			o := f.serve(t, facts, func(stop stopper) {
 				time.Sleep(100 * time.Millisecond)
 				assert.Equal(t, with(looks, exchange, "bind", "bound", "announce"), f.recorded())
-				f.claims <- announcer.Claim{MAC: peer.DecodeOwner(h3.Owner).InterfaceMAC(), Received: time.Now()}
+				f.Claimed <- announcer.Claim{MAC: peer.DecodeOwner(h3.Owner).InterfaceMAC(), Received: time.Now()}
 				synctest.Wait()
 				stop(stopped)
 			})
@@ -433,7 +433,7 @@ func TestHandoverAfterASilentOwner(t *testing.T) {
 	t.Run("released before ready", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			f.releasedAt = time.Now().Add(-time.Second)
+			f.ReleasedAt = time.Now().Add(-time.Second)
 			f.serve(t, facts, stopAtOnce)
 			assert.Equal(t, with(looks, asksH3, bindsAndReleases), f.recorded())
 		})

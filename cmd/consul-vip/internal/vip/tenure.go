@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -42,10 +45,11 @@ type tenure struct {
 	resumed  bool                  // the address was kept, and is still bound
 }
 
-func (v *VIP) newTenure(held *lease.Held) *tenure {
+// newTenure returns the tenure of a hold. dead is the latest verdict on the previous owner's host, or nil.
+func newTenure(held *lease.Held, dead *hostwatch.Dead) *tenure {
 	t := &tenure{hold: held, previous: held.Previous, owner: peer.DecodeOwner(held.Previous.Owner), before: held.Before, vacant: held.Vacant, stranger: held.Contested, commit: held.Committed}
 	if held.TookFrom != "" {
-		t.victim = v.victimOf(held, t.owner)
+		t.victim = victimOf(held, t.owner, dead)
 	}
 	return t
 }
@@ -114,4 +118,86 @@ func (t *tenure) previousNode() string {
 		return t.victim.node
 	}
 	return t.previous.Node
+}
+
+// releaseKind is how the owner that transferred the lock has released the address.
+type releaseKind int
+
+const (
+	notReleased     releaseKind = iota // or there is no such owner
+	releasedOnReady                    // in answer to ready
+	releasedEarly                      // before ready, so nobody has announced the address since
+)
+
+// remaining returns the previous owners that must be ruled out before the bind, and the silent ones, which need not.
+func (t *tenure) remaining(r releaseKind) (before, silent []leasestate.Before) {
+	switch r {
+	case releasedEarly: // a silent owner may be back, and be the only one
+		before = t.others()
+		for _, b := range t.previous.Silent {
+			if b.Lapsed {
+				silent = append(silent, b)
+			} else {
+				before = append(before, b)
+			}
+		}
+		return before, silent
+	case releasedOnReady:
+		return t.others(), t.previous.Silent
+	}
+	return t.before, t.previous.Silent
+}
+
+// stillContested is the outcome when a known stranger claims the address again, or keeps answering probes.
+func (t *tenure) stillContested(claim announcer.Claim) outcome {
+	tries := 1
+	if t.stranger != nil {
+		tries = t.stranger.Tries + 1
+	}
+	return outcome{
+		how:       contested,
+		err:       &ConflictError{Addr: claim.Addr, MAC: claim.MAC, Received: claim.Received},
+		contested: &leasestate.Contested{MAC: claim.MAC.String(), Tries: tries},
+	}
+}
+
+// victim is the owner from which this host has stolen the lock.
+type victim struct {
+	node string
+	host announcer.Host
+	dead hostwatch.Dead
+	sure bool // the steal was answered, and there is no other previous owner
+}
+
+// victimOf returns the victim of a stolen lock.
+func victimOf(held *lease.Held, owner peer.Owner, d *hostwatch.Dead) *victim {
+	n := &victim{node: held.TookFrom, host: owner.Station()}
+	if d != nil && d.Session == held.Previous.Session {
+		n.dead, n.sure = *d, held.Answered && len(held.Before) == 1
+	}
+	return n
+}
+
+// distrust records that only a proof counts from now on. n may be nil.
+func (n *victim) distrust() {
+	if n != nil {
+		n.sure = false
+	}
+}
+
+// stillDead reports whether the victim is unheard and its latest miss is recent. Then no proof is needed.
+func (n *victim) stillDead(wire link.Wire) bool {
+	if !n.unheard(wire) {
+		return false
+	}
+	until, _ := n.dead.Silent.Get()
+	return !time.Now().After(until)
+}
+
+// unheard reports whether the victim was the only previous owner and has sent no frame since it counted as dead.
+func (n *victim) unheard(wire link.Wire) bool {
+	if n == nil || !n.sure {
+		return false
+	}
+	return !slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, n.dead.Since) })
 }

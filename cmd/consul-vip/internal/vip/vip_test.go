@@ -32,7 +32,7 @@ func TestLoggerShowsTheCurrentState(t *testing.T) {
 			var out bytes.Buffer
 			f := newFakeVIP(nil)
 			log := hclog.New(&hclog.LoggerOptions{Output: &out, JSONFormat: format == "JSON", DisableTime: true})
-			v := New(*f.vip.Config(), f.vip.link, nil, Env{Waits: newWaits(), locks: f, hooks: &f.hooks, log: log, history: new(status.History)})
+			v := New(*f.vip.Config(), f.vip.link, nil, Env{Waits: newWaits(), locks: f, hooks: &f.hooks, log: log, transitions: new(status.History)})
 			early := v.log
 			v.enter(stateStandby, "started")
 			early.Info("early")

@@ -86,22 +86,6 @@ func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 	}
 }
 
-// waitsFor returns what the address waits for at this moment.
-func (v *VIP) waitsFor(connected bool) wait {
-	if v.published.tenure.Load() != nil {
-		return v.waiting.holder()
-	}
-	if v.Keeping() {
-		return ""
-	}
-	s := standby{node: v.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.whyIneligible() != nil}
-	if d := v.dead.Load(); d != nil {
-		s.dead = d.Session
-	}
-	keys, _ := v.locks.State()
-	return s.waitsFor(keys, v.Config().Addr().String())
-}
-
 // proofWait converts the wait of a proof against these previous owners.
 func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
 	switch {

@@ -44,7 +44,7 @@ func TestALongWaitOfTheHolderIsLoggedOnceAndShown(t *testing.T) {
 	const lasts = 10 * time.Second
 	slowProof := func(w announcer.ProofWait) func(*fakeVIP) {
 		return func(f *fakeVIP) {
-			f.prove = func(c announcer.ProofConfig) error {
+			f.OnProve = func(c announcer.ProofConfig) error {
 				c.Waiting(w)
 				time.Sleep(lasts)
 				return nil
@@ -72,7 +72,7 @@ func TestALongWaitOfTheHolderIsLoggedOnceAndShown(t *testing.T) {
 		"keeper": {tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}, slowProof(announcer.WaitsForRelease), waitKeeper},
 		"cap": {free, func(f *fakeVIP) {
 			f.vip.MaxARPRate = 15
-			time.AfterFunc(lasts, func() { f.vip.published.active.Load().mayAnnounce() })
+			time.AfterFunc(lasts, func() { f.Announcement().MayAnnounce() })
 		}, waitAnnouncement},
 	} {
 		t.Run(name, func(t *testing.T) {

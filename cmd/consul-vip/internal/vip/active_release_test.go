@@ -27,7 +27,7 @@ func TestReleaseAfterATransfer(t *testing.T) {
 	for _, notReady := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			f.notReady = notReady
+			f.NotReady = notReady
 			assert.Equal(t, lease.Left{}, f.serve(t, free, handedOver).left())
 			assert.Equal(t, []string{"bind", "bound", "announce", "stop announcing", "await ready", "unbind", "send released"}, f.recorded())
 		})
@@ -73,7 +73,7 @@ func TestHandoverAfterAToleratedClaim(t *testing.T) {
 				f := newFakeVIP(func(c *config.VIP) { c.OnConflict = policy })
 				f.serve(t, free, func(stop stopper) {
 					time.Sleep(time.Second)
-					f.claims <- announcer.Claim{MAC: strangerMAC, Received: time.Now()}
+					f.Claimed <- announcer.Claim{MAC: strangerMAC, Received: time.Now()}
 					synctest.Wait()
 					stop(lease.End{Kind: lease.Transferred, Reason: errTest, Handover: &leasestate.Record{Contested: named}})
 				})
@@ -96,7 +96,7 @@ func TestASuccessorWithoutASignOfLife(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
 				onMembersSegment(f)
-				f.notReady, f.successorDead = !test.ready, !test.answers
+				f.NotReady, f.SuccessorDead = !test.ready, !test.answers
 				handover := leasestate.Record{State: leasestate.RecordHandover, From: "h1", Node: "h3"}
 				current := handover
 				if test.wrote {

@@ -41,7 +41,7 @@ func TestLocalStatusOfAnOwner(t *testing.T) {
 		assert.Nil(t, s.HoldLeft)
 		assert.Nil(t, s.LifetimeLeft)
 		var states []state
-		for _, tr := range f.vip.history.List() {
+		for _, tr := range f.vip.transitions.List() {
 			states = append(states, state(tr.From), state(tr.To))
 		}
 		assert.Equal(t, []state{"", stateAcquired, stateAcquired, stateActive, stateActive, stateReleasing}, states)

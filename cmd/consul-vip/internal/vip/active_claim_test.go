@@ -22,7 +22,7 @@ const proofTime = 50 * time.Millisecond
 
 // claim receives a claim now.
 func (f *fakeVIP) claim(mac net.HardwareAddr) {
-	f.claims <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: mac, Received: time.Now()}
+	f.Claimed <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: mac, Received: time.Now()}
 	synctest.Wait()
 }
 
@@ -97,7 +97,7 @@ func TestDefendIsPaced(t *testing.T) {
 		f.serve(t, free, func(stop stopper) {
 			for range 90 {
 				select {
-				case f.claims <- announcer.Claim{MAC: strangerMAC, Received: time.Now()}:
+				case f.Claimed <- announcer.Claim{MAC: strangerMAC, Received: time.Now()}:
 				default: // the listener keeps one claim
 				}
 				time.Sleep(50 * time.Millisecond)
@@ -179,8 +179,8 @@ func TestClaimAtTheHoldDeadline(t *testing.T) {
 func TestClaimsAroundTheProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.prove = func(announcer.ProofConfig) error {
-			f.claims <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: strangerMAC, Received: time.Now()}
+		f.OnProve = func(announcer.ProofConfig) error {
+			f.Claimed <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: strangerMAC, Received: time.Now()}
 			time.Sleep(proofTime)
 			return nil
 		}
@@ -193,9 +193,9 @@ func TestClaimsAroundTheProof(t *testing.T) {
 	})
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.releasedAt = time.Now().Add(20 * time.Millisecond)
+		f.ReleasedAt = time.Now().Add(20 * time.Millisecond)
 		f.serve(t, transferred, func(stop stopper) {
-			f.claims <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: strangerMAC, Received: time.Now()} // of the owner
+			f.Claimed <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: strangerMAC, Received: time.Now()} // of the owner
 			time.Sleep(20 * time.Millisecond)
 			synctest.Wait()
 			assert.Contains(t, f.recorded(), "announce")
@@ -205,7 +205,7 @@ func TestClaimsAroundTheProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.onBind = func() {
-			f.claims <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: strangerMAC, Received: time.Now()}
+			f.Claimed <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: strangerMAC, Received: time.Now()}
 		}
 		assert.Equal(t, conflict, f.serve(t, crashed, endsByItself).how)
 	})

@@ -56,9 +56,9 @@ func TestTakenFromADeadHost(t *testing.T) {
 	}{
 		"certainly dead":     {func(*fakeVIP, *victim) {}, nil},
 		"not sure":           {func(_ *fakeVIP, v *victim) { v.sure = false }, []string{proof}},
-		"heard meanwhile":    {func(f *fakeVIP, _ *victim) { f.heardAt = time.Now() }, []string{proof}},
-		"heard, then bound":  {func(f *fakeVIP, _ *victim) { f.onConfirm = func() { f.heardAt = time.Now() } }, []string{"confirm", proof}},
-		"heard before death": {func(f *fakeVIP, v *victim) { f.heardAt = v.dead.Since }, nil},
+		"heard meanwhile":    {func(f *fakeVIP, _ *victim) { f.HeardAt = time.Now() }, []string{proof}},
+		"heard, then bound":  {func(f *fakeVIP, _ *victim) { f.onConfirm = func() { f.HeardAt = time.Now() } }, []string{"confirm", proof}},
+		"heard before death": {func(f *fakeVIP, v *victim) { f.HeardAt = v.dead.Since }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestPausedDuringATake(t *testing.T) {
 		calls []string
 	}{
 		"missed again": {func(_ *fakeVIP, v *victim) { missesNow(v) }, nil},
-		"back":         {func(f *fakeVIP, v *victim) { f.heardAt = time.Now(); v.dead.Silent.Set(time.Time{}) }, []string{proof}},
+		"back":         {func(f *fakeVIP, v *victim) { f.HeardAt = time.Now(); v.dead.Silent.Set(time.Time{}) }, []string{proof}},
 		"no miss":      {func(*fakeVIP, *victim) { time.Sleep(missTimeout) }, []string{proof}},
 	} {
 		for moment, paused := range map[string]func(*fakeVIP) (calls []string){
@@ -130,7 +130,7 @@ func TestManyTakeoversOutwaitALateMiss(t *testing.T) {
 		var ended sync.WaitGroup
 		for range takeovers {
 			ended.Go(func() {
-				if !f.vip.awaitMiss(t.Context(), victim) {
+				if !(&takeover{f.vip, &tenure{victim: victim}}).awaitMiss(t.Context()) {
 					gaveUp.Add(1)
 				}
 			})
@@ -149,14 +149,14 @@ func TestWhomALockWasTakenFrom(t *testing.T) {
 		f.vip.SetDead(&hostwatch.Dead{Session: "s2"})
 		assert.Equal(t, "s2", f.contender.last().Dead)
 		held := &lease.Held{Previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2", Session: "s2"}, TookFrom: "h2", Answered: true, Before: crashed.before}
-		victimOf := func() *victim { return f.vip.victimOf(held, peer.Owner{}) }
-		assert.True(t, victimOf().sure)
+		stolen := func() *victim { return victimOf(held, peer.Owner{}, f.vip.dead.Load()) }
+		assert.True(t, stolen().sure)
 		held.Before = []leasestate.Before{h2, h3}
-		assert.False(t, victimOf().sure, "somebody else was before")
+		assert.False(t, stolen().sure, "somebody else was before")
 		held.Before, held.Answered = crashed.before, false
-		assert.False(t, victimOf().sure, "another try may have been answered")
+		assert.False(t, stolen().sure, "another try may have been answered")
 		held.Answered, held.Previous.Session = true, "s3"
-		assert.False(t, victimOf().sure, "the host of another session is dead")
+		assert.False(t, stolen().sure, "the host of another session is dead")
 		f.vip.SetDead(nil)
 		assert.Empty(t, f.contender.last().Dead)
 	})
@@ -167,7 +167,7 @@ func TestWhomALockWasTakenFrom(t *testing.T) {
 func TestAPreviousOwnerIsBack(t *testing.T) {
 	for name, facts := range map[string]func(*fakeVIP) tenure{
 		"taken from it":     takenFromH2,
-		"silence was proof": func(f *fakeVIP) tenure { f.proof.By = announcer.ProvedByWitness; return crashed },
+		"silence was proof": func(f *fakeVIP) tenure { f.Proof.By = announcer.ProvedByWitness; return crashed },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -277,7 +277,7 @@ func TestAnswerAfterReleased(t *testing.T) {
 	for late, want := range map[time.Duration]how{lateAnswer - 1: holdEnded, lateAnswer: conflict} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			f.releasedAt = time.Now()
+			f.ReleasedAt = time.Now()
 			o := f.serve(t, transferred, func(stop stopper) {
 				time.Sleep(late)
 				f.claim(victimMAC)
@@ -314,7 +314,7 @@ func TestIsolation(t *testing.T) {
 		})
 	}
 	run(func(f *fakeVIP) { f.silent.Store(true) }, []string{"ask the witnesses", "confirm", "unbind"})
-	run(func(f *fakeVIP) { f.silent.Store(true); f.witnessed = true }, []string{"ask the witnesses"})
+	run(func(f *fakeVIP) { f.silent.Store(true); f.WitnessAnswers = true }, []string{"ask the witnesses"})
 	run(func(*fakeVIP) {}, []string{"ask the witnesses", "confirm"})
-	run(func(f *fakeVIP) { f.silent.Store(true); f.heardAt = time.Now().Add(time.Hour) }, []string{})
+	run(func(f *fakeVIP) { f.silent.Store(true); f.HeardAt = time.Now().Add(time.Hour) }, []string{})
 }

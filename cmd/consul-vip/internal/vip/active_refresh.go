@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/consul-vip/consul-vip/announcer"
 )
 
 // renew extends the address's lifetime, or queues a missing address for the bind semaphore.
@@ -29,7 +27,7 @@ func (a *active) refresh(ctx context.Context) outcome {
 	}
 	now, lifetime := a.Now(), kernelLifetime(a.Config(), a)
 	lasts, expiring := a.inKernel(), lifetime < time.Second
-	if a.keeps(a) != "" { // the lifetime may outlast the hold, but only a hold adds the address
+	if a.keeps() != "" { // the lifetime may outlast the hold, but only a hold adds the address
 		lifetime = a.Config().DeadMan
 	}
 	switch {
@@ -42,15 +40,15 @@ func (a *active) refresh(ctx context.Context) outcome {
 	case a.address == nil:
 		return a.bindAgain(ctx, now, lifetime)
 	case expiring || !a.Certain():
-		return a.extend(ctx, now, lifetime)
+		return a.extendOnly(ctx, now, lifetime)
 	}
 	restored, err := a.address.Refresh(lifetime)
 	if (errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM)) && a.inKernel() {
 		a.log.Warn("could not extend the lifetime, trying again", "error", err)
-		return a.verify(ctx, time.Duration(a.until.Load()), true) // it may have been extended
+		return a.verify(ctx, a.expiry(), true) // it may have been extended
 	}
 	if err != nil {
-		return a.refused(err)
+		return a.fitness.refused(err)
 	}
 	lasts = lasts && a.inKernel() // else the kernel may have added the address
 	if o := a.verify(ctx, now+lifetime, restored || !lasts); o.done() || a.address == nil || !restored {
@@ -62,7 +60,7 @@ func (a *active) refresh(ctx context.Context) outcome {
 // checkLapse confirms the lock if the lifetime has ended although this process was running, as after a slow kernel
 // request. If both Consul and this kernel were silent, another host may have the lock and the address.
 func (a *active) checkLapse(ctx context.Context) outcome {
-	ended := time.Duration(a.until.Load())
+	ended := a.expiry()
 	if a.address == nil || a.inKernel() || !a.Certain() || a.Remaining() < time.Second || a.confirm(ctx, a.Now()-ended) == nil {
 		return outcome{}
 	}
@@ -70,13 +68,13 @@ func (a *active) checkLapse(ctx context.Context) outcome {
 	return a.drop("its lifetime has ended, and Consul does not answer")
 }
 
-// extend extends the lifetime of an address without adding it. If another program has
+// extendOnly extends the lifetime of an address without adding it. If another program has
 // removed it meanwhile, it stays away until the lock is certain.
-func (a *active) extend(ctx context.Context, now, lifetime time.Duration) outcome {
-	extended, err := a.address.Extend(lifetime)
+func (a *active) extendOnly(ctx context.Context, now, lifetime time.Duration) outcome {
+	extended, err := a.extend(lifetime)
 	switch {
 	case err != nil:
-		return a.refused(err)
+		return a.fitness.refused(err)
 	case !extended:
 		return a.drop("it is missing while the lock is not certain")
 	}
@@ -87,7 +85,7 @@ func (a *active) extend(ctx context.Context, now, lifetime time.Duration) outcom
 func (a *active) bindAgain(ctx context.Context, now, lifetime time.Duration) outcome {
 	address, err := a.kernel.Bind(a.link.Index, a.Config().Prefix, lifetime)
 	if err != nil {
-		return a.refused(err)
+		return a.fitness.refused(err)
 	}
 	a.address = address
 	a.waiting.end(waitConfirmation)
@@ -102,24 +100,22 @@ func (a *active) bindAgain(ctx context.Context, now, lifetime time.Duration) out
 // verify checks the clock and the lock after the kernel has set a new lifetime. It removes an address that
 // may have been added while the lock was not certain, or after the hold had ended.
 func (a *active) verify(ctx context.Context, until time.Duration, added bool) outcome {
-	if (added && (!a.Certain() || ctx.Err() != nil)) || (a.Remaining() <= 0 && (added || a.keeps(a) == "")) {
+	if (added && (!a.Certain() || ctx.Err() != nil)) || (a.Remaining() <= 0 && (added || a.keeps() == "")) {
 		return a.drop("the lock was not certain when the kernel had it")
 	}
-	a.until.Store(int64(until))
+	a.setExpiry(until)
 	return outcome{}
 }
 
 // drop unbinds the address until the lock is certain. The kernel may still have an address whose lifetime has
 // ended, because lifetimes pause while the machine is suspended.
 func (a *active) drop(reason string) outcome {
-	a.until.Store(0)
 	if a.address == nil {
 		return outcome{}
 	}
-	if err := a.address.Unbind(); err != nil {
+	if err := a.unbind(); err != nil {
 		return outcome{how: failed, err: err, unclean: true}
 	}
-	a.address = nil
 	a.waiting.begin(waitConfirmation)
 	a.log.Warn("unbound the address until Consul confirms the lock", "reason", reason)
 	return outcome{}
@@ -133,7 +129,7 @@ func (a *active) onRestored(now time.Duration, byOther bool) outcome {
 		return outcome{}
 	}
 	a.rebound = append(a.rebound, now)
-	a.published.rebinds.Add(1)
+	a.counts.rebinds.Add(1)
 	if n := len(a.rebound); n >= rebindLimit && now-a.rebound[n-rebindLimit] < rebindWindow {
 		return outcome{how: addressLost,
 			err: fmt.Errorf("%w: it was removed %d times within %s", ErrAddressLost, rebindLimit, rebindWindow)}
@@ -149,12 +145,10 @@ func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	if a.address == nil || a.doubted != 0 || !a.link.HeardNobody() {
 		return outcome{}
 	}
-	if a.keeps(a) != "" && a.link.DeadEnd(false) == nil { // it would stay down for the whole outage, so wait as a keeper does
+	if a.keeps() != "" && a.link.DeadEnd(false) == nil { // it would stay down for the whole outage, so wait as a keeper does
 		return outcome{}
 	}
-	keys, _ := a.locks.State()
-	here, _ := a.link.State()
-	source, w := here.Identity.Source(a.Config().Addr()), here.Witnesses(keys, announcer.Of(a.Config().Addr()), "")
+	source, w := a.segment.source(), a.segment.witnesses()
 	if !source.IsValid() || w.None() {
 		return outcome{}
 	}

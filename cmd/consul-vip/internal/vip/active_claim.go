@@ -2,10 +2,7 @@ package vip
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -30,26 +27,6 @@ const (
 	lateAnswer = 25 * time.Millisecond
 )
 
-// ErrConflict says that another station claims a VIP.
-var ErrConflict = errors.New("address conflict")
-
-// ConflictError is an ErrConflict with its details.
-type ConflictError struct {
-	Addr netip.Addr
-	MAC  net.HardwareAddr // of the other station
-	// Received is when the kernel received the claim, or zero if the station answered a probe.
-	Received time.Time
-	// Quit says that the process is configured to end as if it were stopped.
-	Quit bool
-}
-
-func (e *ConflictError) Error() string {
-	return fmt.Sprintf("%v: %s claims %s", ErrConflict, e.MAC, e.Addr)
-}
-
-// Unwrap returns ErrConflict.
-func (e *ConflictError) Unwrap() error { return ErrConflict }
-
 // handleClaim applies on_conflict to another station's claim. A claim may instead come from a previous owner, if
 // it predates the proof or a dead host is back, or from the next owner, if a member sent it or the lock is not
 // certain.
@@ -66,7 +43,7 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 	if a.returnsLate(claim.MAC) {
 		return a.onReturned(ctx, claim)
 	}
-	a.published.conflicts.Add(1)
+	a.counts.conflicts.Add(1)
 	policy := a.Config().OnConflict
 	switch policy {
 	case config.ConflictLog:
@@ -76,11 +53,11 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 		case ctx.Err() != nil:
 			return outcome{how: holdEnded}
 		case err != nil:
-			return a.onClaim(a.tenure, claim)
+			return a.onClaim(claim)
 		}
 		a.announcing.restart.Set()
 	default:
-		return a.onClaim(a.tenure, claim)
+		return a.onClaim(claim)
 	}
 	a.Tolerated(claim.MAC.String())
 	a.tolerated = a.Now()
@@ -92,11 +69,11 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 // mayBeLate reports whether a claim may be a previous owner's answer that its released frame has overtaken.
 func (a *active) mayBeLate(claim announcer.Claim) bool {
 	return claim.Received.Sub(a.freed.since) < lateAnswer &&
-		((a.handedOver() && a.tenure.owner.Station().Has(claim.MAC)) || mayKeep(a.before, claim.MAC))
+		((a.handedOver() && a.owner.Station().Has(claim.MAC)) || mayKeep(a.before, claim.MAC))
 }
 
 // returnsWithin is how long the kernel of a silent owner may keep the address.
-func (v *VIP) returnsWithin() time.Duration { return v.Config().DeadMan + time.Second }
+func (a *active) returnsWithin() time.Duration { return a.Config().DeadMan + time.Second }
 
 // awaitsReturn reports whether a silent previous owner may still return with the address.
 func (a *active) awaitsReturn() bool {
@@ -182,11 +159,11 @@ func (a *active) confirm(ctx context.Context, within time.Duration) error {
 
 // onClaim is the outcome of a claim that ends the tenure. A stranger's first claim ends the process, unless
 // on_conflict is "contend". Another within ten minutes affects only this address: it must not move the others.
-func (v *VIP) onClaim(t *tenure, claim announcer.Claim) outcome {
-	if t.stranger != nil && t.stranger.MAC == claim.MAC.String() {
-		return v.stillContested(t, claim)
+func (a *active) onClaim(claim announcer.Claim) outcome {
+	if a.stranger != nil && a.stranger.MAC == claim.MAC.String() {
+		return a.stillContested(claim)
 	}
-	policy := v.Config().OnConflict
+	policy := a.Config().OnConflict
 	o := outcome{
 		how:       conflict,
 		err:       &ConflictError{Addr: claim.Addr, MAC: claim.MAC, Received: claim.Received, Quit: policy == config.ConflictQuit},
@@ -196,36 +173,4 @@ func (v *VIP) onClaim(t *tenure, claim announcer.Claim) outcome {
 		o.how = contested
 	}
 	return o
-}
-
-// stillContested is the outcome when a known stranger claims the address again, or keeps answering probes.
-func (v *VIP) stillContested(t *tenure, claim announcer.Claim) outcome {
-	tries := 1
-	if t.stranger != nil {
-		tries = t.stranger.Tries + 1
-	}
-	return outcome{
-		how:       contested,
-		err:       &ConflictError{Addr: v.Config().Addr(), MAC: claim.MAC, Received: claim.Received},
-		contested: &leasestate.Contested{MAC: claim.MAC.String(), Tries: tries},
-	}
-}
-
-// logConflict logs the stranger in o, if there is one.
-func (v *VIP) logConflict(o outcome, fields ...any) {
-	switch o.how {
-	case conflict:
-		v.log.Error("address conflict", append(fields, "mac", o.contested.MAC, "on_conflict", string(v.Config().OnConflict))...)
-	case contested:
-		v.log.Error("address contested", append(fields, "mac", o.contested.MAC, "tries", o.contested.Tries)...)
-	}
-}
-
-// conflictFields returns the time from the claim to the unbind as a log field.
-func (o outcome) conflictFields(unbound time.Time) []any {
-	var e *ConflictError
-	if !errors.As(o.err, &e) || e.Received.IsZero() {
-		return nil
-	}
-	return []any{"reaction", unbound.Sub(e.Received).String()}
 }

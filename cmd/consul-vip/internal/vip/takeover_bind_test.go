@@ -57,7 +57,7 @@ func TestPausedBeforeBinding(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
 				f.lost.Store(test.lost)
-				f.prove = func(announcer.ProofConfig) error {
+				f.OnProve = func(announcer.ProofConfig) error {
 					f.pause(2 * time.Second)
 					return nil
 				}

@@ -1,0 +1,7 @@
+package link
+
+// The tests are in a package of their own, because the fake wire imports this one.
+
+const IsolatedAfter = isolatedAfter
+
+var MeetGateways = (*Link).meetGateways

@@ -1,0 +1,138 @@
+package vip
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Hooks runs the programs of the operator: *hook.Runner.
+type Hooks interface {
+	Post(e hook.Event)
+	Await(ctx context.Context, e hook.Event)
+	Timeout(kind config.HookEvent, addr netip.Addr) time.Duration
+}
+
+// events reports what happens to an address: to the hooks, the metrics and the history. It is safe for concurrent use.
+type events struct {
+	*core
+	fitness *fitness
+
+	failing     atomic.Pointer[error] // of the hooks that attach the address, with bind = false
+	lastChecked config.HookEvent      // fit or unfit; owned by the loop
+}
+
+// event returns a hook event for this address.
+func (e *events) event(kind config.HookEvent, reason string) hook.Event {
+	return hook.Event{Kind: kind, Address: e.Config().Addr(), Node: e.locks.Node(), Reason: reason, Interface: e.link.Name}
+}
+
+// acquired reports the beginning of a tenure. A resumed one is no news to the hooks.
+func (e *events) acquired(t *tenure, f freed, reason string) {
+	a := history.Acquisition{Addr: e.Config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.since}
+	if a.Silent = len(f.silent) > len(t.previous.Silent); a.Silent {
+		a.DownSince = time.Time{}
+	}
+	counted := status.Acquired
+	switch {
+	case t.victim != nil:
+		counted, a.Silent, a.DownSince = status.TookFromDead, true, t.victim.dead.Since
+	case t.previous.State == leasestate.RecordHandover:
+		counted = status.Transferred
+	}
+	if e.Recorder.Acquired(a); t.resumed {
+		return
+	}
+	e.counts.transitions[counted].Add(1)
+	event := e.event(config.HookAcquired, reason)
+	event.PreviousNode = t.previousNode()
+	e.post(event)
+}
+
+// left reports that the address has gone. paused says that the process has not run for a while since it saw its lock.
+func (e *events) left(o outcome, end lease.End, paused bool) {
+	here, _ := e.link.State()
+	d := history.Departure{Addr: e.Config().Addr(), Reason: end.Reason.Error(), LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
+	if _, d.Unfit = e.fitness.unfit(); end.Handover != nil {
+		d.To = end.Handover.Node
+	}
+	e.Recorder.Left(d)
+	kind, counted := config.HookLost, status.Lost
+	switch {
+	case o.how == conflict, o.how == contested:
+		kind, counted = config.HookConflict, status.Conflict
+	case o.how == holdEnded && end.Kind != lease.LockLost && end.Kind != lease.SessionLost && end.Kind != lease.Taken:
+		kind, counted = config.HookReleased, status.Released
+	}
+	e.counts.transitions[counted].Add(1)
+	e.post(e.event(kind, d.Reason))
+}
+
+// prepare runs the pre_release hooks while the address is still served.
+func (e *events) prepare(ctx context.Context, reason error) {
+	e.hooks.Await(ctx, e.event(config.HookPreRelease, reason.Error()))
+}
+
+// stayed runs the acquired hooks again after a transfer was prepared but did not happen. The goroutine of Run may
+// release the address concurrently.
+func (e *events) stayed() {
+	event := e.event(config.HookAcquired, "it was not given away after all")
+	event.Still = true
+	e.post(event)
+}
+
+// checked runs the fit or unfit hooks if the results of the required checks differ from the last ones.
+func (e *events) checked(unfit, unknown error) {
+	kind, reason := config.HookFit, "all checks succeed"
+	if unfit != nil {
+		kind, reason = config.HookUnfit, unfit.Error()
+	}
+	switch {
+	case !e.Config().Checked():
+		e.lastChecked = ""
+	case unknown == nil && kind != e.lastChecked:
+		e.lastChecked = kind
+		e.hooks.Post(e.event(kind, reason))
+	}
+}
+
+// post runs the hooks for an address that has come or gone. With bind = false, the address is served only once the
+// acquired hooks succeed. So they are retried until then, and the member key shows their failure.
+func (e *events) post(event hook.Event) {
+	switch {
+	case !e.Config().Unbound:
+	case event.Kind == config.HookAcquired:
+		if !event.Still && e.hooks.Timeout(event.Kind, event.Address) > 0 {
+			e.waiting.begin(waitHooks)
+		}
+		event.Insist, event.Report = true, func(err error) {
+			if e.setFailure(err); err == nil {
+				e.waiting.end(waitHooks)
+			}
+		}
+	default:
+		e.waiting.end(waitHooks)
+		e.setFailure(nil)
+		event.Report = func(error) { e.setFailure(nil) } // a failing hook has ended only now
+	}
+	e.hooks.Post(event)
+}
+
+// failure returns why the acquired hooks of an address with bind = false fail, or nil.
+func (e *events) failure() error { return *cmp.Or(e.failing.Load(), new(error)) }
+
+func (e *events) setFailure(err error) {
+	if before := cmp.Or(e.failing.Swap(&err), new(error)); printable.Error(*before) != printable.Error(err) {
+		e.update()
+	}
+}

@@ -1,0 +1,148 @@
+package vip
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// cappedReleased is how long the released frame of an owner that gives way may wait for max_arp_rate.
+const cappedReleased = 2 * time.Second
+
+// segment is the other hosts on the link, as far as they concern one address: who they are, and the frames for them.
+type segment struct{ *core }
+
+// source returns this host's own address from which others are asked. It is invalid if there is none.
+func (s *segment) source() netip.Addr {
+	here, _ := s.link.State()
+	return here.Identity.Source(s.Config().Addr())
+}
+
+// witnesses returns the stations whose answers prove that this host is heard.
+func (s *segment) witnesses() announcer.Witnesses {
+	keys, _ := s.locks.State()
+	here, _ := s.link.State()
+	return here.Witnesses(keys, announcer.Of(s.Config().Addr()), "")
+}
+
+// memberHost returns a member's host on the VIP's segment, or the zero Host if it has published none.
+func (s *segment) memberHost(node string) announcer.Host {
+	keys, _ := s.locks.State()
+	here, _ := s.link.State()
+	return here.Member(keys, node, announcer.Of(s.Config().Addr()))
+}
+
+// hostsOf returns the hosts whose kernels may have the address. An owner without a description is looked up
+// in its member key. This host becomes an unknown host: the bind checks this kernel, but the record may come from
+// a restored snapshot, and another node may have held the lock since.
+func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
+	for _, b := range before {
+		h := peer.DecodeOwner(b.Owner).Station()
+		if b.Owner == "" {
+			h = s.memberHost(b.Node)
+		}
+		if len(h.MACs) > 0 {
+			if own, err := s.kernel.Own(h.MACs[0]); own && err == nil {
+				h = announcer.Host{}
+			}
+		}
+		hosts = append(hosts, h)
+	}
+	return hosts
+}
+
+// ownerServes reports whether the owner in a record answers for the address.
+func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
+	return s.answers(ctx, announcer.Host{Addr: s.Config().Addr(), MACs: peer.DecodeOwner(r.Owner).Station().MACs})
+}
+
+// memberAnswers reports whether a member's host answers for its own address.
+func (s *segment) memberAnswers(ctx context.Context, node string) bool {
+	return s.answers(ctx, s.memberHost(node))
+}
+
+// answers is true for a host that cannot be asked.
+func (s *segment) answers(ctx context.Context, h announcer.Host) bool {
+	source := s.source()
+	return s.Config().Unbound || !source.IsValid() || s.link.Wire.Answers(ctx, source, h)
+}
+
+// successorSilent reports whether the successor has neither written the lock's record nor answers on the wire.
+func (s *segment) successorSilent(ctx context.Context, record leasestate.Record) bool {
+	keys, _ := s.locks.State()
+	source := s.source()
+	if keys == nil || !source.IsValid() {
+		return false
+	}
+	if r := keys.Locks[s.Config().Addr().String()].Record; r.State == leasestate.RecordHeld && r.Node == record.Node {
+		return false // a late watch may not even show the transfer
+	}
+	return s.link.Wire.Unanswered(ctx, source, s.memberHost(record.Node))
+}
+
+// successorMAC returns the successor's MAC on this segment, or nil if it has published none.
+func (s *segment) successorMAC(record leasestate.Record) net.HardwareAddr {
+	if h := s.memberHost(record.Node); len(h.MACs) > 0 {
+		return h.MACs[0]
+	}
+	return nil
+}
+
+// readyNonce is the nonce that ready carries. An older successor, which publishes no description, sends none.
+func (s *segment) readyNonce(record leasestate.Record) announcer.Nonce {
+	if keys, _ := s.locks.State(); keys != nil && keys.Members[record.Node].Owner == "" {
+		return announcer.Nonce{}
+	}
+	return peer.Nonce(record)
+}
+
+// listTime extends the timeouts of a handover where there are thousands of keys: a successor reads them
+// all to learn of a transfer, and again to confirm a lock that has waited.
+func (s *segment) listTime() time.Duration {
+	const perThousand, longest = 300 * time.Millisecond, 1500 * time.Millisecond
+	keys, _ := s.locks.State()
+	if keys == nil {
+		return 0
+	}
+	return min(time.Duration(keys.Count/1000)*perThousand, longest)
+}
+
+func (s *segment) sendReady(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce) {
+	if err := s.link.Wire.SendReady(ctx, s.Config().Addr(), owner, n); err != nil && ctx.Err() == nil {
+		s.log.Warn("could not send ready", "error", err)
+	}
+}
+
+// sendReleased sends the released frame, by unicast and by broadcast, so that the successor binds the address.
+func (s *segment) sendReleased(successor net.HardwareAddr, n announcer.Nonce) {
+	timeout := releasedTimeout + s.listTime()
+	if s.MaxARPRate > 0 {
+		timeout += cappedReleased
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	if err := s.link.Wire.SendReleased(ctx, s.Config().Addr(), successor, n); err != nil {
+		s.log.Warn("could not send released, the successor will probe", "error", err)
+	}
+}
+
+// sendGaveWay sends released after an unbind, in answer to the ready of the lock's holder.
+func (s *segment) sendGaveWay(keep string) {
+	_, released := keepNonces(keep)
+	s.sendReleased(nil, released)
+}
+
+// announce announces the address until ctx ends, as far as may allows. A receive from restart begins the schedule anew.
+func (s *segment) announce(ctx context.Context, may func() bool, restart <-chan struct{}) error {
+	return s.link.Wire.Announce(ctx, announcer.Announcement{
+		Addr:        s.Config().Addr(),
+		Schedule:    func() announcer.Schedule { return announcer.Schedule(s.Config().Announce) },
+		MayAnnounce: may,
+		Sent:        &s.counts.announcements,
+	}, restart)
+}

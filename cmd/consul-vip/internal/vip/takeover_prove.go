@@ -1,0 +1,138 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// whileProving is a timeout that does not end before the proof.
+const whileProving time.Duration = math.MaxInt64
+
+// prove returns when all previous owners have released the address, by a proof on the wire or by their released frames.
+// A station that answers beyond their TTLs is a stranger, unless it may keep the address; so is a known stranger, at its
+// first answer.
+func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f freed, o outcome) {
+	began := time.Now()
+	took := func() string { return time.Since(began).Round(10 * time.Microsecond).String() }
+	var proof announcer.Proof
+	for left, proved := before, false; !proved; {
+		var released []leasestate.Before
+		var inUse *announcer.InUseError
+		var err error
+		switch proof, released, err = t.probe(ctx, left); {
+		case ctx.Err() != nil:
+			return f, outcome{how: holdEnded}
+		case err == nil:
+			proved = true
+		case len(released) > 0:
+			t.log.Info("the previous owner has released the address", "from", released[0].Node)
+			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
+			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.stranger == nil
+		case !errors.As(err, &inUse):
+			return f, t.fitness.unproved(err)
+		case mayKeep(t.keepers(left), inUse.MAC):
+			t.log.Warn("the previous owner keeps the address and does not give way", "mac", inUse.MAC.String())
+		default:
+			o = t.stillContested(announcer.Claim{Addr: t.Config().Addr(), MAC: inUse.MAC})
+			o.logConflict(t.core, "probed_for", took())
+			return f, o
+		}
+	}
+	if f.since = proof.Since; proof.By != announcer.ProvedByAnswer {
+		f.silent, f.unanswered = t.segment.hostsOf(before), before
+	}
+	// A held record leaves out an unknown host that was silent for its owner, so there may always be one.
+	f.unanswered = leasestate.PreviousOwners{Unproved: f.unanswered, Silent: []leasestate.Before{{}}}.All()
+	t.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
+	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
+	t.waiting.begin(waitConfirmation)
+	if t.ConfirmIfBlind(ctx) != nil {
+		return f, outcome{how: holdEnded}
+	}
+	return f, outcome{}
+}
+
+// probe runs one proof on the wire. A released frame interrupts it: the late one of a handover, or that of a keeper
+// which gives way. released are the owners that have sent one.
+func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof announcer.Proof, released []leasestate.Before, err error) {
+	ctx, interrupt := context.WithCancel(ctx)
+	var listening sync.WaitGroup
+	var handedOver bool
+	var gaveWay string
+	if t.awaitsReleased(before) {
+		listening.Go(func() {
+			if handedOver = t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), whileProving); handedOver {
+				interrupt()
+			}
+		})
+	}
+	if keepers := t.keepers(before); len(keepers) > 0 {
+		listening.Go(func() {
+			gaveWay = t.askToGiveWay(ctx, keepers)
+			interrupt()
+		})
+	}
+	c := announcer.ProofConfig{
+		Addr: t.Config().Addr(), Source: t.segment.source(), Owners: t.segment.hostsOf(before), Witnesses: t.segment.witnesses(),
+		Timeout: t.ttlOf(before), Waiting: func(w announcer.ProofWait) { t.waiting.begin(proofWait(w, before)) },
+	}
+	if suspect := t.suspect(before); suspect != nil {
+		c.Strangers = []net.HardwareAddr{suspect}
+	}
+	proof, err = t.link.Wire.Prove(ctx, c)
+	interrupt()
+	listening.Wait()
+	for _, b := range before {
+		if (handedOver && b.Node == t.previous.From) || (gaveWay != "" && b.Keep == gaveWay) {
+			released = append(released, b)
+		}
+	}
+	return proof, released, err
+}
+
+// keepers returns those of the previous owners, other than this host, that may keep the address.
+func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {
+	return slices.DeleteFunc(slices.Clone(before), func(b leasestate.Before) bool { return b.Keep == "" || b.Node == t.locks.Node() })
+}
+
+// askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only if the address has
+// answered the proof meanwhile, whose frames it would otherwise use up under max_arp_rate. It returns Keep of the
+// first owner that answers with released, or an empty string when ctx ends.
+func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before) string {
+	addr := t.Config().Addr()
+	frames, answers := t.link.Wire.Handover(addr), t.link.Wire.Listen(addr) // the proof waits on the VIP's own
+	defer frames.Close()
+	defer answers.Close()
+	for ask := true; ctx.Err() == nil; {
+		for _, b := range keepers {
+			mac := peer.DecodeOwner(b.Owner).InterfaceMAC()
+			ready, released := keepNonces(b.Keep)
+			if ask {
+				// The owner must not unbind an address that this host could not bind.
+				if t.Confirm(ctx, t.Now()-longestGap/2) != nil {
+					return ""
+				}
+				t.segment.sendReady(ctx, mac, ready)
+			}
+			if frames.AwaitReleased(ctx, mac, released, readyInterval/time.Duration(len(keepers))) {
+				return b.Keep
+			}
+		}
+		select {
+		case <-answers.Claims():
+			ask = true
+		default:
+			ask = false
+		}
+	}
+	return ""
+}

@@ -1,0 +1,141 @@
+package vip
+
+import (
+	"context"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/stack"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+// Run runs the address until ctx ends, and then returns nil. An error ends the process.
+func (v *VIP) Run(ctx context.Context) error {
+	v.alive = v.loops.Add("vip " + v.Config().Addr().String())
+	defer v.alive.End()
+	defer v.resets.finishing(ctx)()
+	switch missing := v.link.Missing; {
+	case v.Config().Unbound:
+		return v.contend(ctx, v.serveUnbound)
+	case missing != nil: // an ineligible contender still forwards a transferred lock
+		return v.contend(ctx, func(context.Context, *tenure) outcome { return outcome{how: linkDown, err: missing} })
+	}
+	v.handover = v.link.Wire.Handover(v.Config().Addr())
+	defer v.handover.Close()
+	return v.contend(ctx, v.serve)
+}
+
+// contend holds the lock again and again, and calls serve for each tenure.
+func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) outcome) error {
+	defer func() { v.endKeeper(context.Cause(ctx)) }()
+	stack.Borrow(func() { v.enter(stateStandby, "started") })
+	for {
+		var t *tenure
+		var own outcome
+		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
+			t = newTenure(held, v.dead.Load())
+			own = serve(ctx, t)
+			return own.left()
+		})
+		switch end.Kind {
+		case lease.Stopped:
+			return nil
+		case lease.SteppedDown: // Hold has tried to release the lock until it succeeded or the session ended
+			end.Outage = t.Outage() || t.Remaining() <= 0
+		}
+		if err := v.exit(end, own); err != nil {
+			return err
+		}
+		v.Update() // a silent link becomes a dead end sooner for a standby than for an owner
+		if own.how != kept {
+			v.enter(stateStandby, end.Reason.Error())
+		}
+	}
+}
+
+// serve runs one tenure. It returns after the unbind, and only then is the lock released. In a handover the lock
+// is transferred first, and the released frame follows the unbind.
+func (v *VIP) serve(ctx context.Context, t *tenure) outcome {
+	v.held.Store(t)
+	defer v.held.Store(nil)
+	defer v.waiting.begin("")
+	var a *active
+	var o outcome
+	if stack.Borrow(func() { a, o = (&takeover{VIP: v, tenure: t}).run(ctx) }); o.done() {
+		return o
+	}
+	defer a.listener.Close()
+	defer v.alive.Wait()
+	o = a.run(ctx)
+	if a.beginKeeping(o) {
+		return outcome{how: kept, unclean: true}
+	}
+	return a.release(ctx, o)
+}
+
+// serveUnbound is serve for bind = false: hooks attach the address, for example through a cloud API. No kernel
+// should have it, so there is no proof. The record says so, for a later owner that binds it.
+func (v *VIP) serveUnbound(ctx context.Context, t *tenure) outcome {
+	v.held.Store(t)
+	defer v.held.Store(nil)
+	v.enter(stateAcquired, "lock acquired", t.fields()...)
+	t.Bound(t.commit)
+	v.enter(stateActive, "lock held")
+	v.events.acquired(t, freed{}, "lock acquired")
+	<-ctx.Done()
+	end, o := t.Ended(), outcome{how: holdEnded}
+	v.enter(stateReleasing, end.Reason.Error())
+	v.events.left(o, end, !t.Certain())
+	return o
+}
+
+// endKeeper ends and joins the keeper, if there is one. After errResumed it returns the binding if that has lasted.
+func (v *VIP) endKeeper(reason error) *binding {
+	k := v.keeper
+	if k == nil {
+		return nil
+	}
+	k.cancel(reason)
+	k.running.Wait()
+	v.keeper = nil
+	if k.expiry() == 0 {
+		return nil
+	}
+	return k.binding
+}
+
+// exit returns the error that ends the process after a hold, or nil to return to standby. own is serve's outcome.
+func (v *VIP) exit(end lease.End, own outcome) error {
+	err := v.exitBecause(end, own)
+	if err != nil {
+		v.log.Error("exiting because of this address", "reason", err)
+	}
+	return err
+}
+
+func (v *VIP) exitBecause(end lease.End, own outcome) error {
+	if end.Outage && (own.how == kept || v.keepable.Load() > 0) {
+		return nil // an exit would take the kept addresses along, and no other host could serve them
+	}
+	switch end.Kind {
+	case lease.SessionLost:
+		return end.Reason
+	case lease.LockLost:
+		return v.exitOnLoss(end.Reason)
+	case lease.SteppedDown:
+		switch own.how {
+		case addressLost:
+			return v.exitOnLoss(own.err)
+		case conflict, failed:
+			return own.err
+		}
+	}
+	return nil
+}
+
+// exitOnLoss returns reason unless on_loss keeps the process.
+func (v *VIP) exitOnLoss(reason error) error {
+	if v.Config().OnLoss == config.LossContend {
+		return nil
+	}
+	return reason
+}

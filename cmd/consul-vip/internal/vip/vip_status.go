@@ -1,0 +1,84 @@
+package vip
+
+import (
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/internal/printable"
+)
+
+// Serving reports whether this host serves the address at this moment.
+func (v *VIP) Serving() bool {
+	if v.Config().Unbound {
+		return v.state.get() == stateActive
+	}
+	b := v.bound.Load()
+	return b != nil && b.inKernel()
+}
+
+// Keeping reports whether this host serves the address without its lock.
+func (v *VIP) Keeping() bool { return v.kept.Load() != nil }
+
+// Ineligible returns why this host could not serve the address now, or nil.
+func (v *VIP) Ineligible() error { return v.fitness.unable() }
+
+// Status describes the address on this host. Any goroutine may call it.
+func (v *VIP) Status() status.Address {
+	cfg, n := v.Config(), &v.counts
+	s := status.Address{
+		VIP: cfg.Addr().String(), Group: cfg.Group, Service: cfg.Service, Pool: cfg.Pool,
+		Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.events.failure()), Serving: v.Serving(),
+		Announcements: n.announcements.Load(), Conflicts: n.conflicts.Load(), Rebinds: n.rebinds.Load(),
+	}
+	for reason := range s.Transitions {
+		s.Transitions[reason] = n.transitions[reason].Load()
+	}
+	if last := v.last.Load(); last != nil {
+		s.State, s.Since, s.Reason = last.To, &last.Time, last.Reason
+	}
+	if t := v.held.Load(); t != nil {
+		s.HoldLeft = status.Left(t.Remaining())
+	}
+	if b := v.bound.Load(); b != nil && b.inKernel() {
+		s.Keeping, s.LifetimeLeft = v.Keeping(), status.Left(b.expiry()-b.now())
+	}
+	if left := v.fitness.backOffLeft(); left > 0 {
+		s.BackoffLeft = status.Left(left)
+	}
+	if w := v.waiting.shown.Load(); w != nil {
+		s.Waiting, s.WaitingSince = string(w.reason), &w.since
+	}
+	v.addFitness(&s)
+	return s
+}
+
+// addFitness adds whether this host can serve the address. It has the same sources as [VIP.lock], so that the
+// status agrees with the member key.
+func (v *VIP) addFitness(s *status.Address) {
+	why := v.fitness.ineligible()
+	_, unfit := v.fitness.unfit()
+	s.Eligible, s.Ineligible = why == nil, printable.Error(why)
+	switch _, unknown := v.fitness.required(); {
+	case unfit != nil:
+		s.Fitness, s.Unfit = status.NotFit, unfit.Error()
+	case !v.Config().Checked():
+	case unknown != nil:
+		s.Fitness = status.FitnessUnknown
+	default:
+		s.Fitness = status.Fit
+	}
+}
+
+// waitsFor returns what the address waits for at this moment.
+func (v *VIP) waitsFor(connected bool) wait {
+	if v.held.Load() != nil {
+		return v.waiting.holder()
+	}
+	if v.Keeping() {
+		return ""
+	}
+	s := standby{node: v.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.fitness.ineligible() != nil}
+	if d := v.dead.Load(); d != nil {
+		s.dead = d.Session
+	}
+	keys, _ := v.locks.State()
+	return s.waitsFor(keys, v.Config().Addr().String())
+}
