@@ -9,7 +9,7 @@ import (
 // serviceFaults are what becomes of the services behind the addresses.
 var serviceFaults = []kind{
 	{name: "service dies", weight: 8, shortest: 100 * ms, longest: 10 * sec, begin: serviceDies, cause: availability.FailedCheck, followed: true},
-	{name: "service hiccups", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: serviceHiccups, cause: availability.Harmless, bearable: forEver},
+	{name: "service hiccups", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: serviceHiccups, cause: availability.FailedCheck, bearable: forEver},
 	{name: "service leaves", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: serviceLeaves, cause: availability.FailedCheck, followed: true},
 	{name: "services hidden", weight: 1, shortest: sec, longest: 15 * sec, begin: servicesHidden, cause: availability.Harmless, bearable: forEver},
 	{name: "consul reload", weight: 3, shortest: 5 * ms, longest: 200 * ms, begin: consulReload, cause: availability.Harmless, bearable: forEver},

@@ -20,8 +20,8 @@ func successorDead(c *cluster, f fault) func() {
 	if owner == nil {
 		return nil
 	}
-	if c.spread()[standby.name] > 0 {
-		c.judge.disturb(availability.DeadHost)
+	if c.spread()[standby.name] > 0 { // then it is a dead owner too
+		c.judge.disturb(availability.Several)
 	}
 	boot := c.powerOff(standby)
 	time.Sleep(pick(draw, 0, 10*ms, 100*ms))

@@ -1,9 +1,9 @@
 package simulation
 
 import (
+	"bytes"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
@@ -81,16 +81,18 @@ func (c *cluster) works(h *host) bool {
 
 func (c *cluster) reachesConsul(h *host) bool { return c.consul.Leader() && h.consul.Connected() }
 
-// longestBackOff is how long a host stays ineligible after it could not send, or unfit after its check has flapped.
+// longestBackOff is how long a host stays ineligible after it could not send.
 const longestBackOff = time.Minute
 
-// backsOff reports whether a host waits before it serves again, as the manual says.
+// backsOff reports whether a host waits before it serves again: it could not send, its check has flapped, or an
+// operator has had it release an address.
 func (c *cluster) backsOff(h *host) bool {
 	c.mu.Lock()
 	refused := h.refused != 0 && c.log.elapsed() < h.refused+longestBackOff
 	c.mu.Unlock()
 	pair := c.consul.Get(c.keys.Member(h.name))
-	return refused || (pair != nil && strings.Contains(string(pair.Value), "it has changed more than"))
+	says := func(reason string) bool { return pair != nil && bytes.Contains(pair.Value, []byte(reason)) }
+	return refused || says("it has changed more than") || says(state.ErrRequested.Error())
 }
 
 // recovering reports whether any host backs off.
