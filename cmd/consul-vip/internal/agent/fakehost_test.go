@@ -264,6 +264,8 @@ func (c *hostContender) Set(l lease.Lock) {
 	c.lock = l
 }
 
+func (c *hostContender) Waiting() string { return "" }
+
 func (c *hostContender) Close() {
 	c.host.mu.Lock()
 	defer c.host.mu.Unlock()

@@ -148,7 +148,7 @@ func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	if a.keeps() != "" && a.link.DeadEnd(false) == nil { // it would stay down for the whole outage, so wait as a keeper does
 		return outcome{}
 	}
-	source, w := a.segment.source(), a.segment.witnesses()
+	source, w := a.segment.source(), a.segment.witnesses("")
 	if !source.IsValid() || w.None() {
 		return outcome{}
 	}

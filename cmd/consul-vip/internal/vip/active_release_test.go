@@ -2,6 +2,7 @@ package vip
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,9 +10,11 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 func TestReleaseOrder(t *testing.T) {
@@ -81,6 +84,26 @@ func TestHandoverAfterAToleratedClaim(t *testing.T) {
 				assert.Equal(t, named != nil, slices.Contains(f.recorded(), "send released"))
 			})
 		}
+	}
+}
+
+// A host that nobody hears must not take a healthy successor for dead.
+func TestASilentSuccessorNeedsAWitness(t *testing.T) {
+	for name, test := range map[string]struct{ deadEnd, gateway, unheard, silent bool }{
+		"the gateway answers": {gateway: true, silent: true},
+		"it does not":         {gateway: true, unheard: true},
+		"there is no witness": {unheard: true, silent: true},
+		"a dead end":          {deadEnd: true, unheard: true},
+	} {
+		f := newFakeVIP(nil)
+		if onMembersSegment(f); !test.gateway {
+			f.vip.link.SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24")})
+		}
+		f.SuccessorDead, f.DeadEnd = true, new(atomic.Bool)
+		f.DeadEnd.Store(test.unheard)
+		f.vip.link.SetDeadEnd(false, test.deadEnd)
+		assert.Equal(t, test.silent, f.vip.segment.successorSilent(t.Context(), leasestate.Record{Node: "h3"}), name)
+		assert.Equal(t, test.silent, !f.contender.last().MemberAnswers(t.Context(), "h3"), "%s, under max_arp_rate", name)
 	}
 }
 

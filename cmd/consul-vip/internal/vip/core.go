@@ -34,6 +34,7 @@ type Locks interface {
 type Contender interface {
 	Set(lock lease.Lock)
 	Hold(ctx context.Context, fn func(context.Context, *lease.Held) lease.Left) lease.End
+	Waiting() string
 	Close()
 }
 

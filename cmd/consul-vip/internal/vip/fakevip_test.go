@@ -140,6 +140,8 @@ func (c *fakeContender) Hold(ctx context.Context, _ func(context.Context, *lease
 	}
 }
 
+func (c *fakeContender) Waiting() string { return "" }
+
 func (c *fakeContender) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

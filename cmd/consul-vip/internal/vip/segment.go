@@ -17,17 +17,28 @@ const cappedReleased = 2 * time.Second
 // segment is the other hosts on the link, as far as they concern one address: who they are, and the frames for them.
 type segment struct{ *core }
 
-// source returns this host's own address from which others are asked. It is invalid if there is none.
+// source returns this host's own address from which others are asked. It is invalid if there is none, as on the link
+// of an address with bind = false.
 func (s *segment) source() netip.Addr {
 	here, _ := s.link.State()
 	return here.Identity.Source(s.Config().Addr())
 }
 
-// witnesses returns the stations whose answers prove that this host is heard.
-func (s *segment) witnesses() announcer.Witnesses {
+// witnesses returns the stations whose answers prove that this host is heard, except for a node.
+func (s *segment) witnesses(without string) announcer.Witnesses {
 	keys, _ := s.locks.State()
 	here, _ := s.link.State()
-	return here.Witnesses(keys, announcer.Of(s.Config().Addr()), "")
+	return here.Witnesses(keys, announcer.Of(s.Config().Addr()), without)
+}
+
+// canJudge reports whether the silence of a member says anything about it: this host's link is no dead end, and another
+// witness answers, if there is one.
+func (s *segment) canJudge(ctx context.Context, node string) bool {
+	source, w := s.source(), s.witnesses(node)
+	if !source.IsValid() || s.link.DeadEnd(false) != nil {
+		return false
+	}
+	return (len(w.Others) == 0 && !s.link.Wire.Met(w.Gateway.Addr)) || s.link.Wire.Hears(ctx, source, w)
 }
 
 // memberHost returns a member's host on the VIP's segment, or the zero Host if it has published none.
@@ -56,33 +67,27 @@ func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
 	return hosts
 }
 
-// ownerServes reports whether the owner in a record answers for the address.
+// ownerServes reports whether the owner in a record answers for the address, or cannot be asked.
 func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
-	return s.answers(ctx, announcer.Host{Addr: s.Config().Addr(), MACs: peer.DecodeOwner(r.Owner).Station().MACs})
+	source, owner := s.source(), announcer.Host{Addr: s.Config().Addr(), MACs: peer.DecodeOwner(r.Owner).Station().MACs}
+	return !source.IsValid() || s.link.Wire.Answers(ctx, source, owner)
 }
 
-// memberAnswers reports whether a member's host answers for its own address.
+// memberAnswers reports whether a member's host answers for its own address, or cannot be judged.
 func (s *segment) memberAnswers(ctx context.Context, node string) bool {
-	return s.answers(ctx, s.memberHost(node))
-}
-
-// answers is true for a host that cannot be asked.
-func (s *segment) answers(ctx context.Context, h announcer.Host) bool {
-	source := s.source()
-	return s.Config().Unbound || !source.IsValid() || s.link.Wire.Answers(ctx, source, h)
+	return !s.canJudge(ctx, node) || s.link.Wire.Answers(ctx, s.source(), s.memberHost(node))
 }
 
 // successorSilent reports whether the successor has neither written the lock's record nor answers on the wire.
 func (s *segment) successorSilent(ctx context.Context, record leasestate.Record) bool {
 	keys, _ := s.locks.State()
-	source := s.source()
-	if keys == nil || !source.IsValid() {
+	if keys == nil {
 		return false
 	}
 	if r := keys.Locks[s.Config().Addr().String()].Record; r.State == leasestate.RecordHeld && r.Node == record.Node {
 		return false // a late watch may not even show the transfer
 	}
-	return s.link.Wire.Unanswered(ctx, source, s.memberHost(record.Node))
+	return s.canJudge(ctx, record.Node) && s.link.Wire.Unanswered(ctx, s.source(), s.memberHost(record.Node))
 }
 
 // successorMAC returns the successor's MAC on this segment, or nil if it has published none.

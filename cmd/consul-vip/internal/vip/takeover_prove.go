@@ -82,7 +82,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		})
 	}
 	c := announcer.ProofConfig{
-		Addr: t.Config().Addr(), Source: t.segment.source(), Owners: t.segment.hostsOf(before), Witnesses: t.segment.witnesses(),
+		Addr: t.Config().Addr(), Source: t.segment.source(), Owners: t.segment.hostsOf(before), Witnesses: t.segment.witnesses(""),
 		Timeout: t.ttlOf(before), Waiting: func(w announcer.ProofWait) { t.waiting.begin(proofWait(w, before)) },
 	}
 	if suspect := t.suspect(before); suspect != nil {

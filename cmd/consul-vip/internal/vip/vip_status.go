@@ -76,6 +76,7 @@ func (v *VIP) waitsFor(connected bool) wait {
 		return ""
 	}
 	s := standby{node: v.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.fitness.ineligible() != nil}
+	s.leftAlone = v.contender.Waiting()
 	if d := v.dead.Load(); d != nil {
 		s.dead = d.Session
 	}

@@ -36,7 +36,6 @@ const (
 	waitConsul     wait = "Consul does not answer, or has created no session"
 	waitDeadOwner  wait = "the owner's host does not answer, but still has the lock"
 	waitSuccessor  wait = "the successor has not taken over"
-	waitContested  wait = "the members back off, because a stranger has the address"
 	waitBackOff    wait = "the lock is free, and this host backs off after a failure"
 	waitIneligible wait = "the lock is free, and this host is not eligible"
 	waitFreeLock   wait = "the lock is free, and no member has acquired it yet"
@@ -105,6 +104,7 @@ func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
 type standby struct {
 	node                            string
 	dead                            string // the session of an owner whose host does not answer
+	leftAlone                       string // why this host leaves the free lock alone: to its keeper, or after a conflict
 	connected, backsOff, ineligible bool
 }
 
@@ -126,8 +126,8 @@ func (s standby) waitsFor(keys *leasestate.State, name string) wait {
 		return ""
 	case !s.connected:
 		return waitConsul
-	case l.Record.State == leasestate.RecordContested:
-		return waitContested
+	case s.leftAlone != "":
+		return wait(s.leftAlone)
 	case s.backsOff:
 		return waitBackOff
 	case s.ineligible || keys.Ineligible(name, s.node) != nil:

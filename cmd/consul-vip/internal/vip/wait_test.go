@@ -140,7 +140,7 @@ func TestWaitsOfAStandby(t *testing.T) {
 		"a handover from this host":     {well, handover("h1"), waitSuccessor},
 		"a dead owner":                  {standby{node: "h1", dead: "s2"}, keys{lock: held}, waitDeadOwner},
 		"its own lock in an outage":     {standby{node: "h2"}, keys{lock: held}, waitConsul},
-		"a stranger":                    {well, keys{lock: {`{"state":"contested","contested":{"mac":"02:00:00:00:00:09","tries":3}}`}}, waitContested},
+		"a stranger":                    {standby{node: "h1", connected: true, leftAlone: "contested"}, keys{}, "contested"},
 		"a back-off":                    {standby{node: "h1", connected: true, backsOff: true, ineligible: true}, keys{}, waitBackOff},
 		"ineligible":                    {standby{node: "h1", connected: true, ineligible: true}, keys{}, waitIneligible},
 		"drained":                       {well, keys{"p/.drain/h1": {}}, waitIneligible},
