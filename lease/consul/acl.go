@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -13,7 +14,11 @@ var (
 	ErrUnknownToken = errors.New("the ACL token is not known to Consul")
 	// errUnanswered is an older Consul, or a proxy that lets only some requests pass.
 	errUnanswered = errors.New("this Consul does not report the ACL token's permissions")
+	errNoServer   = errors.New("no server confirms that the ACL token lacks permissions")
 )
+
+// maxQuestions is the most permissions that Consul answers for in one request.
+const maxQuestions = 64
 
 // Permission is something that the ACL token has to allow, in the words of
 // Consul's authorization endpoint. A service that ends with * stands for all with that prefix:
@@ -39,6 +44,34 @@ type question struct {
 // caches for up to 30 s. The error is ErrUnknownToken for a token that does not
 // exist.
 func (c *Client) Lacking(ctx context.Context, permissions []Permission) ([]Permission, error) {
+	lacking, err := c.denies(ctx, permissions)
+	if len(lacking) == 0 {
+		return nil, err
+	}
+	// An agent that reaches no server denies everything (acl.down_policy), so a denial counts only after a
+	// server has answered.
+	once, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	if _, _, err := c.api.ACL().TokenReadSelf(query(once)); err != nil && HTTPStatus(err)/100 != 4 {
+		return nil, fmt.Errorf("%w: %w", errNoServer, err)
+	}
+	return c.denies(ctx, lacking)
+}
+
+// denies returns those of permissions that the local agent denies.
+func (c *Client) denies(ctx context.Context, permissions []Permission) (denied []Permission, err error) {
+	for some := range slices.Chunk(permissions, maxQuestions) {
+		more, err := c.authorize(ctx, some)
+		if err != nil {
+			return nil, err
+		}
+		denied = append(denied, more...)
+	}
+	return denied, nil
+}
+
+// authorize is denies for one request.
+func (c *Client) authorize(ctx context.Context, permissions []Permission) ([]Permission, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	ctx, free, err := c.writer.slot(ctx)

@@ -3,6 +3,7 @@ package consul
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"sync"
@@ -180,4 +181,30 @@ func TestRefusalsThatConsulDoesNotExplain(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnAgentWithoutServersDeniesNothing(t *testing.T) {
+	checked(t, func(f *simconsul.Consul, j *journal, a *ACLChecker) {
+		denying := simconsul.Denying("key", "session", "agent", "service")
+		alone := simconsul.Only("/v1/acl/", simconsul.Answer(500, "text/plain", "No known Consul servers"))
+		f.On(func(w http.ResponseWriter, r *http.Request) bool { return alone(w, r) || denying(w, r) })
+		a.Check(needed)
+		assert.Empty(t, j.news())
+
+		f.On(denying)
+		time.Sleep(checkPause)
+		assert.Len(t, j.news(), 4, "the check is repeated until a server has answered")
+	})
+}
+
+func TestManyPermissions(t *testing.T) {
+	checked(t, func(f *simconsul.Consul, j *journal, a *ACLChecker) {
+		f.SetToken("", simconsul.Token{})
+		var names []string
+		for i := range 2*maxQuestions + 1 {
+			names = append(names, fmt.Sprint("web", i))
+		}
+		a.Check(ReadServices(names))
+		assert.Len(t, j.news(), len(names))
+	})
 }

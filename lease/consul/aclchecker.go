@@ -42,6 +42,7 @@ type ACLChecker struct {
 	// Owned by the goroutine of Run.
 	logged     []string // the lines of the last check
 	unanswered int      // refusals that Consul did not explain
+	again      bool     // the last check met denials, but no server
 }
 
 // NewACLChecker returns a checker of client's token. Needed are the permissions
@@ -64,7 +65,7 @@ func (a *ACLChecker) Check(needed []Permission) {
 func (a *ACLChecker) Run(ctx context.Context) error {
 	for {
 		var refused error
-		if len(a.logged) == 0 {
+		if len(a.logged) == 0 && !a.again {
 			select {
 			case refused = <-a.client.denied:
 			case <-ctx.Done():
@@ -82,6 +83,7 @@ func (a *ACLChecker) Run(ctx context.Context) error {
 func (a *ACLChecker) check(ctx context.Context, refused error) {
 	needed, _ := a.needed.Get()
 	lacking, err := a.client.Lacking(ctx, needed)
+	a.again = errors.Is(err, errNoServer)
 	switch {
 	case err == nil:
 		a.log(Rules(lacking))
