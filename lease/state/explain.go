@@ -240,6 +240,10 @@ func (s *State) Remarks(name string) []string {
 	if s.Filtered {
 		remarks = append(remarks, ErrIncomplete.Error())
 	}
+	// Why the previous owner left may be why nobody takes the lock now.
+	if who, why, _ := strings.Cut(remarks[1], ": "); why != "" && strings.Contains(strings.Join(remarks[2:], "; "), why) {
+		remarks[1] = who
+	}
 	return slices.DeleteFunc(remarks, func(r string) bool { return r == "" })
 }
 
@@ -256,7 +260,7 @@ func (s *State) history(name string) string {
 	case r.State == RecordContested:
 		return contestedText(r.Contested)
 	case r.State == RecordReleased:
-		return fmt.Sprintf("released by %s: %s", r.Node, r.Reason)
+		return fmt.Sprintf("released by %s: %s", r.Node, strings.TrimPrefix(r.Reason, "released: "))
 	}
 	switch r = r.Orphaned(); {
 	case !r.crashed():
