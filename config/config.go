@@ -50,8 +50,7 @@ type Config struct {
 	// the local Consul agent.
 	NodeName string
 	// Socket is the absolute path of the socket at which the instance tells its status.
-	// Empty: there is none. With DefaultSocket there is none either if the directory does
-	// not exist.
+	// Empty: there is none.
 	Socket string
 	// MaxARPRate is the most ARP frames, and the most frames of neighbor discovery, that a host's
 	// port may send in a second: [MinARPRate] to 10,000, or 0 for no limit.

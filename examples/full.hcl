@@ -22,7 +22,7 @@ node_name = null
 
 # The unix socket for "consul-vip status -local", which also works while Consul is down:
 # an absolute path of at most 107 bytes. Only the agent's user and root can connect.
-# "" turns it off, and so does a missing directory. Each agent on a host needs its own.
+# The agent creates its directory. "" turns it off. Each agent on a host needs its own.
 socket = "/run/consul-vip/agent.sock"
 
 # The most ARP frames a second that this host's switch port may send, and as many of

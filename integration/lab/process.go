@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -68,7 +70,9 @@ func (h *Host) Start(c Command) (*Process, error) {
 
 func (h *Host) start(c Command, w *watchdog) (*Process, error) {
 	cmd := exec.Command(c.Args[0], c.Args[1:]...)
-	cmd.Env = append(os.Environ(), append(h.env(), c.Env...)...)
+	// The hosts share the machine's /run, where an agent would create its socket.
+	socket := fmt.Sprintf("CONSUL_VIP_SOCKET=%s/%x.sock", h.Dir, rand.Uint32())
+	cmd.Env = slices.Concat(os.Environ(), h.env(), []string{socket}, c.Env)
 	cmd.Stdin = c.Stdin
 	cmd.Dir = h.Dir
 	cmd.WaitDelay = drainTime

@@ -73,8 +73,8 @@ func (s Server) ServeSocket(ctx context.Context, path string, source Source) {
 	case err == nil:
 		log.Info("answering status -local")
 		err = serve(ctx, l, LocalHandler(source), socketLimits, s.Log.Named("localstatus"))
-	case path == config.DefaultSocket && errors.Is(err, fs.ErrNotExist):
-		log.Info("not answering status -local, the socket's directory does not exist")
+	case path == config.DefaultSocket && (errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS)): // as in a container
+		log.Info("not answering status -local, this user may not write to the socket's directory")
 		return
 	}
 	if err != nil {

@@ -100,8 +100,8 @@ func TestLocalSocketFails(t *testing.T) {
 		level string // of the line in the log; empty: there is none
 	}{
 		"turned off":                      {"", nil, ""},
-		"the default without a directory": {config.DefaultSocket, fs.ErrNotExist, "info"},
-		"another without a directory":     {"/run/vips/h1.sock", fs.ErrNotExist, "warn"},
+		"the default without a directory": {config.DefaultSocket, fs.ErrPermission, "info"},
+		"another without a directory":     {"/run/vips/h1.sock", fs.ErrPermission, "warn"},
 		"in use":                          {config.DefaultSocket, ErrInUse, "warn"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,9 +23,12 @@ const ownerOnly fs.FileMode = 0o600
 // dialTimeout limits the check for a listener, which the kernel answers at once.
 const dialTimeout = time.Second
 
-// ListenSocket listens at a socket that only this user and root can connect to, and replaces a stale one. The
-// directory must exist. Close removes the socket. The error wraps [ErrInUse] if another process listens there.
+// ListenSocket listens at a socket that only this user and root can connect to, and replaces a stale one. It
+// creates a missing directory. Close removes the socket. The error wraps [ErrInUse] if another process listens there.
 func ListenSocket(ctx context.Context, path string) (net.Listener, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
 	// Of two processes that find the same old socket, one must not remove the other's new one.
 	unlock, err := lockDir(ctx, filepath.Dir(path))
 	if err != nil {

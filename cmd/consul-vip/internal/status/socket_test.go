@@ -182,8 +182,18 @@ func TestListenRefuses(t *testing.T) {
 	require.ErrorContains(t, err, "is no socket")
 	require.FileExists(t, file)
 
-	_, err = ListenSocket(t.Context(), filepath.Join(dir, "missing", "a.sock"))
-	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = ListenSocket(t.Context(), filepath.Join(file, "a.sock"))
+	require.ErrorContains(t, err, "not a directory")
+}
+
+func TestListenCreatesTheDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "missing")
+	l, err := ListenSocket(t.Context(), filepath.Join(dir, "a.sock"))
+	require.NoError(t, err)
+	require.NoError(t, l.Close())
+	info, err := os.Stat(dir)
+	require.NoError(t, err)
+	require.Equal(t, fs.ModeDir|0o700, info.Mode())
 }
 
 // Of many that start at once in place of one that has ended, one gets the socket.
