@@ -13,6 +13,12 @@ key_prefix "consul-vip/" {
   policy = "write"
 }
 
+# The history of moves, for "consul-vip history" and the status page. Without this rule
+# the agent serves its addresses all the same, and keeps no history.
+key_prefix "consul-vip.history/" {
+  policy = "write"
+}
+
 # A session holds a lock, and a session belongs to a node. The agent creates, renews and
 # destroys the session of its own node. It reads the sessions of other nodes to find
 # out which node holds an address. To restrict a token to one host, write

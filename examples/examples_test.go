@@ -94,13 +94,13 @@ func TestPolicies(t *testing.T) {
 	consul := load(t, "minimal.hcl").Consul
 	tests := map[string]policy{
 		"acl-policy.hcl": {
-			Keys:     []rule{{consul.Prefix + "/", "write"}},
+			Keys:     []rule{{consul.Prefix + "/", "write"}, {consul.Prefix + ".history/", "write"}},
 			Sessions: []rule{{"", "write"}},
 			Services: []rule{{consul.Service, "write"}},
 			Agents:   []rule{{"", "read"}},
 		},
 		"status-policy.hcl": {
-			Keys:     []rule{{consul.Prefix + "/", "list"}},
+			Keys:     []rule{{consul.Prefix + "/", "list"}, {consul.Prefix + ".history/", "list"}},
 			Sessions: []rule{{"", "read"}},
 		},
 	}

@@ -1,10 +1,15 @@
-# The permissions of "consul-vip status", which only reads:
+# The permissions of "consul-vip status", "history", "members" and "pools", which only read:
 #
 #   consul acl policy create -name consul-vip-status -rules @status-policy.hcl
 
 # The owners' records. "list" allows to read all keys of a prefix at once; servers with
 # acl.enable_key_list_policy require it.
 key_prefix "consul-vip/" {
+  policy = "list"
+}
+
+# The history of moves.
+key_prefix "consul-vip.history/" {
   policy = "list"
 }
 
@@ -22,3 +27,6 @@ session_prefix "" {
 #   agent_prefix ""                      { policy = "read" }   # drain and undrain without -node
 #
 # or, for all commands, key_prefix "consul-vip/" { policy = "write" }.
+# With this rule, the history also names the user and the host that gave a command:
+#
+#   key "consul-vip.history/.commands" { policy = "write" }

@@ -32,6 +32,7 @@ func TestAccess(t *testing.T) {
 		t.Run(name, func(t *testing.T) { test(t, newAccessScene(t, w)) })
 	}
 	run("shipped policies", testShippedPolicies)
+	t.Run("without history", func(t *testing.T) { testWithoutHistory(t, w) })
 	t.Run("missing rules", func(t *testing.T) { testMissingRules(t, w) })
 	run("rule withdrawn", testRuleWithdrawn)
 	run("rule for a check", testRuleForACheck)
@@ -242,6 +243,9 @@ func testMissingRules(t *testing.T, w *lab.Lab) {
 		s := &accessScene{newSceneIn(t, w)}
 		whole := strings.ReplaceAll(shipped, "consul-vip", s.name)
 		r := rule.FindAllStringSubmatch(whole, -1)[i]
+		if strings.Contains(r[2], ".history/") { // see testWithoutHistory
+			continue
+		}
 		policy, token := s.grant(strings.Replace(whole, r[0], "", 1))
 		missing := fmt.Sprintf("%s %s { policy = %s }", r[1], r[2], r[3])
 		all = append(all, deprived{s, policy, missing, s.start(s.Servers[0], withToken(token.SecretID))})
@@ -261,6 +265,24 @@ func testMissingRules(t *testing.T, w *lab.Lab) {
 		d.await(d.ownedBy(d.Servers[0]))
 		d.await(mentions(d.process, "all required permissions"))
 	}
+}
+
+// testWithoutHistory gives an instance the policy of a release that had no history. It serves, and it, doctor and
+// the command name the rule.
+func testWithoutHistory(t *testing.T, w *lab.Lab) {
+	s := &accessScene{newSceneIn(t, w)}
+	h1, missing := s.Servers[0], fmt.Sprintf(`key_prefix "%s.history/" { policy = "write" }`, s.name)
+	whole := strings.ReplaceAll(example(t, "acl-policy.hcl"), "consul-vip", s.name)
+	_, token := s.grant(strings.Replace(whole, s.name+".history/", "other/", 1))
+	file := s.configure(h1, s.hcl(config{}))
+	p := s.startFrom(h1, file, "CONSUL_HTTP_TOKEN="+token.SecretID)
+	s.await(s.ownedBy(h1))
+	s.await(mentions(p, "keeps no history"))
+	s.Contains(s.fail(h1, "history", "-token="+token.SecretID).stderr, strings.Replace(missing, "write", "read", 1))
+	out, _ := h1.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + file, "-token=" + token.SecretID}})
+	s.Regexp(`warning +acl .*\n.*\n +fix: `+regexp.QuoteMeta(missing), string(out))
+	s.stop(p)
+	s.Equal([]string{missing + ", so this node keeps no history"}, rules(p))
 }
 
 // testRuleWithdrawn takes an owner the rule for its keys and gives it back. The

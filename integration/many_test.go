@@ -8,8 +8,9 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// maxConnections is how many connections an instance may have to its Consul agent.
-const maxConnections = 5
+// maxConnections is how many connections an instance may have to its Consul agent: five for the locks, and one
+// for the history.
+const maxConnections = 6
 
 // TestHundredAddresses moves a hundred addresses of each family from one host to the next.
 func TestHundredAddresses(t *testing.T) {

@@ -79,11 +79,17 @@ func (c *agentCommand) Run(args []string) int {
 		return report(stderr, err)
 	}
 	defer services.Close()
+	journal, err := flags.ConnectBeside(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger()) // nothing waits behind it
+	if err != nil {
+		return report(stderr, err)
+	}
+	defer journal.Close()
 	return serve(*files, caught, agent.Options{
 		Config:      cfg,
 		Client:      client,
 		Services:    services,
 		Discovery:   services,
+		History:     journal,
 		Holders:     operator.New(services, cfg.Consul.Prefix),
 		ServicesACL: consul.NewACLChecker(services, log.Named("health"), nil),
 		Version:     buildVersion(),

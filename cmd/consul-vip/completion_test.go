@@ -28,6 +28,8 @@ var shells = map[string]struct {
 // names in Consul only one node's is harmless.
 var typed = map[string]string{
 	"sta\t":                   "status",
+	"help mo\t":               "help move",
+	"hist\t10.0.0.1\t":        "history 10.0.0.17",
 	"status -loc\t":           "status -local",
 	"agent -conf\tvi\t":       "agent -config=vip.hcl",
 	"validate vi\t":           "validate vip.hcl",

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/lease/operator"
@@ -40,31 +42,52 @@ func (c *drainCommand) Help() string {
 func (c *drainCommand) Run(args []string) int {
 	f := newNodeFlags("drain", c.stderr)
 	return f.onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
-		return c.drain(ctx, o, node, f.hint("undrain", "-node="+node))
+		return c.drain(ctx, f, o, node)
 	})
 }
 
-// drain drains a node and prints the addresses that have moved. undo is the
-// command line that ends the drain. The error is not nil if the node still holds
+// drainResult is what drain and undrain print with -json.
+type drainResult struct {
+	Node    string     `json:"node"`
+	Drained bool       `json:"drained"`
+	Moved   []result   `json:"moved"`
+	Kept    []obstacle `json:"kept"`
+}
+
+// drain drains a node and prints the addresses that have moved. The error is not nil if the node still holds
 // an address.
-func (c *drainCommand) drain(ctx context.Context, o *operator.Operator, node, undo string) error {
+func (c *drainCommand) drain(ctx context.Context, f nodeFlags, o *operator.Operator, node string) error {
 	drained, err := o.Drain(ctx, node)
 	if err != nil && !errors.Is(err, operator.ErrPending) {
 		return err
 	}
+	defer f.sign(ctx, drained.Moved...)
+	var text strings.Builder
+	r, undo := drainResult{node, true, []result{}, []obstacle{}}, f.hint("undrain", "-node="+node)
 	for _, out := range drained.Moved {
-		fmt.Fprintln(c.stdout, transition(out))
+		r.Moved = append(r.Moved, resultOf(out, ""))
+		fmt.Fprintln(&text, transition(out))
+	}
+	for _, k := range drained.Kept {
+		r.Kept = append(r.Kept, obstacle{k.Why, []string{k.VIP}})
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w; it stays drained until %s", err, undo)
+		err = fmt.Errorf("%w; it stays drained until %s", err, undo)
 	case len(drained.Kept) > 0:
-		return fmt.Errorf("%s keeps %s; it transfers each as soon as another node is eligible, until %s", node, kept(drained.Kept), undo)
+		err = fmt.Errorf("%s keeps %s; it transfers each as soon as another node can serve it, until %s", node, kept(drained.Kept), undo)
 	case !drained.Member && !drained.Filtered:
-		fmt.Fprintf(c.stdout, "There is no instance %s now; there are: %s\n", node, cmp.Or(strings.Join(drained.Others, ", "), "none"))
+		notice := io.Writer(&text)
+		if f.json {
+			notice = c.stderr
+		}
+		fmt.Fprintf(notice, "There is no instance %s now; there are: %s%s\n", node, cmp.Or(strings.Join(drained.Others, ", "), "none"),
+			operator.DidYouMean(node, drained.Others))
+		fallthrough
+	default:
+		fmt.Fprintf(&text, "%s takes no address until %s\n", node, undo)
 	}
-	_, err = fmt.Fprintf(c.stdout, "%s takes no address until %s\n", node, undo)
-	return err
+	return cmp.Or(f.print(c.stdout, r, text.String()), err)
 }
 
 // kept lists the addresses that a node keeps, each with the reason.
@@ -95,17 +118,20 @@ func (c *undrainCommand) Help() string {
 }
 
 func (c *undrainCommand) Run(args []string) int {
-	return newNodeFlags("undrain", c.stderr).onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
+	f := newNodeFlags("undrain", c.stderr)
+	return f.onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
 		was, err := o.Undrain(ctx, node)
 		if err != nil {
 			return err
 		}
-		text := "%s may take addresses again\n"
+		text := node + " may take addresses again"
 		if !was {
-			text = "%s was not drained\n"
+			text = node + " was not drained"
+			if keys, err := o.State(ctx); err == nil {
+				text += operator.DidYouMean(node, slices.AppendSeq(slices.Collect(maps.Keys(keys.Members)), maps.Keys(keys.Drains)))
+			}
 		}
-		_, err = fmt.Fprintf(c.stdout, text, node)
-		return err
+		return f.print(c.stdout, drainResult{node, false, []result{}, []obstacle{}}, text+"\n")
 	})
 }
 
@@ -116,7 +142,7 @@ type nodeFlags struct {
 }
 
 func newNodeFlags(name string, out io.Writer) nodeFlags {
-	f := newOperatorFlags(name, out)
+	f := newOperatorFlags(name, out).withJSON()
 	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the instance that uses the local Consul agent")}
 }
 
@@ -126,7 +152,7 @@ func (f nodeFlags) onNode(args []string, do func(ctx context.Context, o *operato
 		return exitCode(err)
 	}
 	if err := noArguments(f.FlagSet, f.args); err != nil {
-		return report(f.Output(), err)
+		return report(f.Output(), fmt.Errorf("%w%s", err, missingFlag("node", f.args[0])))
 	}
 	return report(f.Output(), f.operate(func(ctx context.Context, o *operator.Operator) error {
 		switch node := *f.node; {

@@ -40,10 +40,13 @@ func hostileKeys(t *testing.T) []pair {
 		{"web/.members/" + hostile, value(map[string]any{"vips": map[string]int{"10.0.0.1": 1}}), "s9"},
 		{"web/.members/h1", value(map[string]any{
 			"node": hostile, "version": hostile, "vips": map[string]int{"10.0.0.1": 100, "10.0.0.2": 100, hostile: 100},
-			"unfit": reasons, "failing": reasons,
+			"pools": map[string]any{"defined": []map[string]any{{"name": hostile, "addresses": []string{hostile}}}}, "unfit": reasons, "failing": reasons,
 		}), "s1"},
 		{"web/.members/h2", value(map[string]any{"vips": map[string]int{}, "ineligible": reasons}), "s3"},
 		{"web/.drain/" + hostile, nil, ""},
+		{"web.history/" + hostile, value(map[string]any{"entries": []map[string]any{
+			{"kind": "acquired", "from": hostile, "to": hostile, "cause": hostile, "detail": hostile, "addresses": []string{"10.0.0.1", hostile}},
+		}}), ""},
 	}
 }
 
@@ -70,6 +73,7 @@ func TestHostileCluster(t *testing.T) {
 	s := hostileConsul(t)
 	for _, command := range []string{
 		"status", "status -json", "probe", "probe -json", "probe 10.0.0.9",
+		"status 10.0.0.1", "status 10.0.0.2", "history", "history -json", "members", "members -json", "pools", "pools -json",
 		"move 10.0.0.1", "move 10.0.0.1 -to=h1", "move 10.0.0.1 -to=h2", "move 10.0.0.9", "unpin 10.0.0.1", "unpin 10.0.0.2",
 		"release 10.0.0.1", "release 10.0.0.2", "release -hold 10.0.0.1", "drain", "drain -node=h1", "undrain", "undrain -node=h1",
 	} {

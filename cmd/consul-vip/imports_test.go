@@ -21,19 +21,19 @@ const (
 
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
-	"cmd/consul-vip": "agent vip status daemon peer announce probe doctor keepalived" + public,
+	"cmd/consul-vip": "agent vip history status daemon peer announce probe doctor keepalived" + public,
 	"agent":          "vip reset history hostwatch link peer status status/page daemon discovery health hook command" + public,
 	"vip":            "reset history hostwatch link peer status hook" + public,
-	"history":        "lease/state lease/consul",
+	"history":        "lease lease/state lease/consul",
 	"hostwatch":      "link peer status" + public,
 	"link":           "peer announcer netif lease/state",
 	"peer":           "announcer netif lease/state",
 	"status":         "peer" + public,
-	"status/page":    "status peer" + public,
+	"status/page":    "history status peer" + public,
 	"daemon":         "lease/consul",
 	"announce":       "daemon config announcer netif",
 	"probe":          "peer" + public,
-	"doctor":         "peer daemon command" + public,
+	"doctor":         "history peer daemon command" + public,
 	"discovery":      "peer config lease/state lease/consul",
 	"health":         "command config lease/consul",
 	"hook":           "command config",

@@ -73,6 +73,9 @@ func commands(screen, stdout, stderr io.Writer) map[string]command {
 		"validate": &validateCommand{stdout: stdout, stderr: stderr},
 		"doctor":   &doctorCommand{stdout: stdout, stderr: stderr},
 		"status":   &statusCommand{screen: screen, stdout: stdout, stderr: stderr},
+		"history":  &historyCommand{screen: screen, stdout: stdout, stderr: stderr},
+		"members":  &membersCommand{screen: screen, stdout: stdout, stderr: stderr},
+		"pools":    &poolsCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"move":     &moveCommand{stdout: stdout, stderr: stderr},
 		"unpin":    &unpinCommand{stdout: stdout, stderr: stderr},
 		"release":  &releaseCommand{stdout: stdout, stderr: stderr},
@@ -89,7 +92,7 @@ func commands(screen, stdout, stderr io.Writer) map[string]command {
 type commandLine struct {
 	name      string   // of the command; empty if there is none
 	args      []string // after the name
-	help      bool     // requested anywhere before "--"
+	help      bool     // requested anywhere before "--", or by the word "help" before the name
 	version   bool     // requested before the name
 	misplaced bool     // another flag precedes the name
 }
@@ -102,6 +105,8 @@ func parseCommandLine(args []string) (line commandLine) {
 		case arg == "-h" || arg == "-help" || arg == "--help":
 			line.help = true
 		case line.name != "": // the command parses it
+		case arg == "help":
+			line.help = true
 		case arg == "-v" || arg == "-version" || arg == "--version":
 			line.version = true
 		case strings.HasPrefix(arg, "-"):

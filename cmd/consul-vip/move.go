@@ -49,7 +49,7 @@ type moveFlags struct {
 }
 
 func (c *moveCommand) flags(out io.Writer) *moveFlags {
-	f := &moveFlags{operatorFlags: newOperatorFlags("move", out)}
+	f := &moveFlags{operatorFlags: newOperatorFlags("move", out).withJSON()}
 	f.StringVar(&f.to, "to", "", "`node` to move the address to")
 	f.BoolVar(&f.pin, "pin", true, "pin the address to the node; -pin=false leaves failover on")
 	return f
@@ -59,29 +59,28 @@ func (c *moveCommand) Run(args []string) int {
 	f := c.flags(c.stderr)
 	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
 		if f.pin {
-			return c.pin(ctx, o, vip, f.to, f.hint("unpin", vip))
+			return c.pin(ctx, f, o, vip)
 		}
 		out, err := o.HandOver(ctx, vip, f.to)
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.stdout, "%s, not pinned\n", transition(out))
-		return err
+		return f.done(ctx, c.stdout, out, "", transition(out)+", not pinned")
 	})
 }
 
-// pin is "move" with a pin. undo is the command line that removes the pin.
-func (c *moveCommand) pin(ctx context.Context, o *operator.Operator, vip, to, undo string) error {
-	out, err := o.Move(ctx, vip, to)
+// pin is "move" with a pin.
+func (c *moveCommand) pin(ctx context.Context, f *moveFlags, o *operator.Operator, vip string) error {
+	undo := f.hint("unpin", vip)
+	out, err := o.Move(ctx, vip, f.to)
 	switch {
 	case errors.Is(err, operator.ErrPending):
 		return fmt.Errorf("%w; it stays pinned to %s, without failover, until %s", err, out.Node, undo)
 	case err != nil:
 		return err
 	}
-	_, err = fmt.Fprintf(c.stdout, "%s, pinned there until %s\n"+
-		"Failover is off: if %s stops or fails, the address stays down. Use -pin=false to move without a pin.\n", transition(out), undo, out.Node)
-	return err
+	return f.done(ctx, c.stdout, out, out.Node, fmt.Sprintf("%s, pinned there until %s\n"+
+		"Failover is off: if %s stops or fails, the address stays down. Use -pin=false to move without a pin.", transition(out), undo, out.Node))
 }
 
 type unpinCommand struct{ stdout, stderr io.Writer }
@@ -102,11 +101,12 @@ func (c *unpinCommand) Help() string {
   It needs write access to these keys, and read access to the other keys.
 
   Exit codes: 0 no longer pinned, 1 failure, or no node acquired the address in
-  time, 2 usage.`, newOperatorFlags("unpin", nil).FlagSet)
+  time, 2 usage.`, newOperatorFlags("unpin", nil).withJSON().FlagSet)
 }
 
 func (c *unpinCommand) Run(args []string) int {
-	return newOperatorFlags("unpin", c.stderr).onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
+	f := newOperatorFlags("unpin", c.stderr).withJSON()
+	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
 		pin, out, err := o.Unpin(ctx, vip)
 		switch {
 		case err != nil && pin != "":
@@ -114,10 +114,8 @@ func (c *unpinCommand) Run(args []string) int {
 		case err != nil:
 			return err
 		case pin == "":
-			_, err = fmt.Fprintf(c.stdout, "%s was not pinned; %s\n", vip, ownership(out))
-		default:
-			_, err = fmt.Fprintf(c.stdout, "%s, no longer pinned\n", transition(out))
+			return f.print(c.stdout, resultOf(out, ""), fmt.Sprintf("%s was not pinned; %s\n", vip, ownership(out)))
 		}
-		return err
+		return f.done(ctx, c.stdout, out, "", transition(out)+", no longer pinned")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"slices"
 	"strings"
@@ -27,11 +28,14 @@ type operatorFlags struct {
 	prefix  string
 	timeout time.Duration
 	consul  consul.Flags
+	json    bool // see withJSON
 
 	settings    config.Consul // of the environment, or of probe's -config
 	settingsErr error
 
 	args []string // the arguments that are not flags
+
+	client *consul.Client // set by operator
 }
 
 func newOperatorFlags(name string, out io.Writer) *operatorFlags {
@@ -41,6 +45,21 @@ func newOperatorFlags(name string, out io.Writer) *operatorFlags {
 	f.Var((*seconds)(&f.timeout), "timeout", "maximum time to wait, a `duration` such as 30s")
 	f.consul.Register(f.FlagSet)
 	return f
+}
+
+// withJSON adds the flag -json.
+func (f *operatorFlags) withJSON() *operatorFlags {
+	f.BoolVar(&f.json, "json", false, "print JSON")
+	return f
+}
+
+// print prints a result as JSON, or else its text.
+func (f *operatorFlags) print(out io.Writer, result any, text string) error {
+	if f.json {
+		return printJSON(out, result)
+	}
+	_, err := io.WriteString(out, text)
+	return err
 }
 
 // parse parses args. No address begins with a dash, so flags may also follow "-- ADDRESS".
@@ -60,21 +79,40 @@ func (f *operatorFlags) onAddress(args []string, do func(ctx context.Context, o 
 		return exitCode(err)
 	}
 	if len(f.args) != 1 {
-		return report(f.Output(), usageError(fmt.Sprintf("%s needs one address or group, got %q", commandName(f.FlagSet), strings.Join(f.args, " "))))
-	}
-	name := f.args[0]
-	if !config.IsGroupName(name) {
-		addr, err := parseAddress(name)
-		if err != nil {
-			return report(f.Output(), err)
+		text := fmt.Sprintf("%s needs one address or group, got %q", commandName(f.FlagSet), strings.Join(f.args, " "))
+		if len(f.args) > 1 && f.Lookup("to") != nil {
+			text += missingFlag("to", f.args[len(f.args)-1])
 		}
-		name = addr.String()
+		return report(f.Output(), usageError(text))
 	}
-	err := f.operate(func(ctx context.Context, o *operator.Operator) error { return do(ctx, o, name) })
-	if errors.Is(err, operator.ErrUnknownName) {
-		err = usageError(err.Error())
+	name, err := f.optionalAddress()
+	if err == nil {
+		err = f.operate(func(ctx context.Context, o *operator.Operator) error { return do(ctx, o, name) })
 	}
 	return report(f.Output(), err)
+}
+
+// optionalAddress returns the only argument, an address in the form that the keys use or the name of a group. It is
+// empty if there is none.
+func (f *operatorFlags) optionalAddress() (string, error) {
+	switch {
+	case len(f.args) == 0:
+		return "", nil
+	case len(f.args) > 1:
+		return "", usageError(fmt.Sprintf("%s takes one address or group, got %q", commandName(f.FlagSet), strings.Join(f.args, " ")))
+	case config.IsGroupName(f.args[0]):
+		return f.args[0], nil
+	}
+	addr, err := parseAddress(f.args[0])
+	return addr.String(), err
+}
+
+// missingFlag ends an error with the flag that names a node, unless the stray argument is an address.
+func missingFlag(name, argument string) string {
+	if _, err := parseAddress(argument); err == nil {
+		return ""
+	}
+	return fmt.Sprintf("; to name a node, write -%s=%s", name, argument)
 }
 
 // hint is a command line that the user can enter next, for the same prefix.
@@ -94,6 +132,7 @@ func (f *operatorFlags) operator() (*operator.Operator, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.client = client
 	return operator.New(client, f.prefix), nil
 }
 
@@ -108,7 +147,31 @@ func (f *operatorFlags) operate(do func(context.Context, *operator.Operator) err
 	defer stop()
 	ctx, cancel := withTimeout(ctx, f.timeout)
 	defer cancel()
-	return do(ctx, o)
+	if err = do(ctx, o); errors.Is(err, operator.ErrUnknownName) {
+		return usageError(err.Error())
+	}
+	return err
+}
+
+// each shows every value of a sequence. It continues while Consul does not answer, and reports only the first failure
+// of a series.
+func each[T any](values iter.Seq2[T, error], stderr io.Writer, show func(T) error) error {
+	failing := false
+	for value, err := range values {
+		switch {
+		case err == nil:
+			if failing {
+				fmt.Fprintln(stderr, "consul-vip: Consul is responding again")
+			}
+			if err := show(value); err != nil {
+				return err
+			}
+		case !failing:
+			fmt.Fprintf(stderr, "consul-vip: %v; trying again\n", err)
+		}
+		failing = err != nil
+	}
+	return nil
 }
 
 func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {

@@ -2,9 +2,15 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"io"
+	"os"
+	"os/user"
+	"strconv"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -14,6 +20,46 @@ const (
 	nobody         = "nobody"
 	anotherProgram = "another program"
 )
+
+// signTimeout limits what a command adds to the history. Its work is done by then.
+const signTimeout = time.Second
+
+// result is the owner of an address before and after a command, for -json.
+type result struct {
+	VIP   string `json:"vip"` // or the group, if the command has named that
+	Group string `json:"group,omitempty"`
+	From  string `json:"from"` // empty if no node held it
+	To    string `json:"to"`
+	State string `json:"state"`
+	Took  int64  `json:"took_ms"`
+	Pin   string `json:"pin,omitempty"` // that the command has written
+}
+
+func resultOf(o operator.Outcome, pin string) result {
+	return result{o.VIP, o.Group, o.From, o.Node, o.State, o.Took.Milliseconds(), pin}
+}
+
+// done prints the outcome of a command, which has written a pin unless that is empty, and signs its move.
+func (f *operatorFlags) done(ctx context.Context, out io.Writer, o operator.Outcome, pin, text string) error {
+	defer f.sign(ctx, o)
+	return f.print(out, resultOf(o, pin), text+"\n")
+}
+
+// sign tells the history who has given the command. If the token may not write there, the events lack only the name.
+func (f *operatorFlags) sign(ctx context.Context, outcomes ...operator.Outcome) {
+	var moves []history.Move
+	for _, o := range outcomes {
+		moves = append(moves, history.Move{From: o.From, To: o.Node})
+	}
+	name := strconv.Itoa(os.Getuid())
+	if u, err := user.Current(); err == nil {
+		name = u.Username
+	}
+	host, _ := os.Hostname() // fails only without /proc
+	ctx, cancel := context.WithTimeout(ctx, signTimeout)
+	defer cancel()
+	_ = history.Sign(ctx, f.client, f.prefix, cmp.Or(os.Getenv("SUDO_USER"), name)+"@"+host, moves)
+}
 
 // transition is a sentence about the owner of an address before and after a
 // command, and the time between.

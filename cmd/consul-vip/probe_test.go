@@ -61,7 +61,7 @@ func TestProbeTable(t *testing.T) {
 	var b bytes.Buffer
 	require.NoError(t, showProbe(&b, false, false, results()))
 	require.Equal(t, `ADDRESS    INTERFACE  MAC                DELAY    NOTE
-10.77.0.1  eth0       02:00:00:00:00:01  0.25 ms  
+10.77.0.1  eth0       02:00:00:00:00:01  0.25 ms
                       02:00:00:00:00:02  3.00 ms  silent when asked directly: another device may have answered for it
 fd77::1    -          -                  -        nobody answers
 `, b.String())

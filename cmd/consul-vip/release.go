@@ -50,7 +50,7 @@ func (c *releaseCommand) Help() string {
 }
 
 func (c *releaseCommand) flags(out io.Writer) (*operatorFlags, *bool) {
-	f := newOperatorFlags("release", out)
+	f := newOperatorFlags("release", out).withJSON()
 	return f, f.Bool("hold", false, "keep the address without an owner until \"consul-vip unpin\"")
 }
 
@@ -58,7 +58,7 @@ func (c *releaseCommand) Run(args []string) int {
 	f, hold := c.flags(c.stderr)
 	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
 		if *hold {
-			return c.withhold(ctx, o, vip, f.hint("unpin", vip))
+			return c.withhold(ctx, f, o, vip)
 		}
 		out, err := o.Release(ctx, vip)
 		if err != nil {
@@ -68,13 +68,13 @@ func (c *releaseCommand) Run(args []string) int {
 		if out.State == state.StatusFree {
 			text += fmt.Sprintf("; no other node can take it, so %s takes it again after 10 s", out.From)
 		}
-		_, err = fmt.Fprintln(c.stdout, text)
-		return err
+		return f.done(ctx, c.stdout, out, "", text)
 	})
 }
 
-// withhold is "release -hold". undo is the command line that removes the pin.
-func (c *releaseCommand) withhold(ctx context.Context, o *operator.Operator, vip, undo string) error {
+// withhold is "release -hold".
+func (c *releaseCommand) withhold(ctx context.Context, f *operatorFlags, o *operator.Operator, vip string) error {
+	undo := f.hint("unpin", vip)
 	out, err := o.Withhold(ctx, vip)
 	switch {
 	case errors.Is(err, operator.ErrPending):
@@ -82,6 +82,5 @@ func (c *releaseCommand) withhold(ctx context.Context, o *operator.Operator, vip
 	case err != nil:
 		return err
 	}
-	_, err = fmt.Fprintf(c.stdout, "%s, and no node takes it until %s\n", transition(out), undo)
-	return err
+	return f.done(ctx, c.stdout, out, state.Nobody, fmt.Sprintf("%s, and no node takes it until %s", transition(out), undo))
 }

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -18,7 +21,7 @@ type statusCommand struct{ screen, stdout, stderr io.Writer }
 func (*statusCommand) Synopsis() string { return "Show which node holds each address" }
 
 func (c *statusCommand) Help() string {
-	return help("status [-json] [-watch | -local] [options]", `
+	return help("status [ADDRESS|GROUP] [-json] [-watch | -local] [options]", `
   Shows for every address below the prefix:
 
     - its owner: a node (with interface, MAC and start time), another program
@@ -27,13 +30,20 @@ func (c *statusCommand) Help() string {
     - the reason if no node acquires it
     - the service that has asked for it, if it is from a pool
 
-  A second table lists the tags that nodes ignore, except with -json or -watch.
+  On a terminal the table leaves out columns until it fits. Further tables list
+  the addresses that services have given back in the last day, and the tags that
+  nodes ignore. With -json they go to standard error.
+
+  With an address or a group it tells all about that, in words: the owner, since
+  when and why, who is next, who cannot take it and why, and the last events of
+  "consul-vip history". With -json or -watch it shows only these addresses.
 
   The command only talks to Consul, so it runs on any host. It needs read access
   to the keys, and to sessions for the names of other programs' locks.
 
   With -watch it shows every change as it happens, until SIGINT or SIGTERM stops
-  it. With -watch and -json each change is one line.
+  it. It redraws a table that fits the terminal, and otherwise prints the rows
+  that have changed. With -watch and -json each change is one line.
 
   With -local it queries this host's agent instead, over the Unix socket that the
   agent's configuration names. That also works while Consul is down. It shows the
@@ -48,13 +58,12 @@ func (c *statusCommand) Help() string {
 
 type statusFlags struct {
 	*operatorFlags
-	json, watch, local bool
-	socket             string
+	watch, local bool
+	socket       string
 }
 
 func (c *statusCommand) flags(out io.Writer) *statusFlags {
-	f := &statusFlags{operatorFlags: newOperatorFlags("status", out)}
-	f.BoolVar(&f.json, "json", false, "print JSON")
+	f := &statusFlags{operatorFlags: newOperatorFlags("status", out).withJSON()}
 	f.BoolVar(&f.watch, "watch", false, "keep running and show every change")
 	f.BoolVar(&f.local, "local", false, "query this host's agent instead of Consul")
 	f.StringVar(&f.socket, "socket", cmp.Or(config.Getenv(config.SocketVariable), config.DefaultSocket), "with -local: the `path` of the agent's socket")
@@ -66,59 +75,76 @@ func (c *statusCommand) Run(args []string) int {
 	if err := f.parse(args); err != nil {
 		return exitCode(err)
 	}
-	switch err := noArguments(f.FlagSet, f.args); {
+	name, err := f.optionalAddress()
+	switch {
 	case err != nil:
-		return report(c.stderr, err)
 	case f.local && f.watch:
-		return report(c.stderr, usageError("-local cannot be combined with -watch; try watch -n1 consul-vip status -local"))
+		err = usageError("-local cannot be combined with -watch; try watch -n1 consul-vip status -local")
+	case f.local && name != "":
+		err = usageError(fmt.Sprintf("-local shows all addresses of this host and takes no arguments, got %q", name))
 	case !f.local && given(f.FlagSet, "socket"):
-		return report(c.stderr, usageError("-socket needs -local"))
+		err = usageError("-socket needs -local")
 	case f.local:
-		return report(c.stderr, c.local(f))
+		err = c.local(f)
+	case f.watch:
+		err = c.watch(f, name)
+	case name != "":
+		err = f.operate(func(ctx context.Context, o *operator.Operator) error { return c.describe(ctx, f, o, name) })
+	default:
+		err = f.operate(func(ctx context.Context, o *operator.Operator) error { return c.list(ctx, f, o) })
 	}
-	d := newDisplay(c.screen, f)
-	if f.watch {
-		return report(c.stderr, c.watch(f, d))
-	}
-	return report(c.stderr, f.operate(func(ctx context.Context, o *operator.Operator) error {
-		keys, err := o.State(ctx)
-		if err != nil {
-			return err
-		}
-		rows := operator.Statuses(keys)
-		o.NameHolders(ctx, rows)
-		if err := cmp.Or(d.show(rows), d.showIgnored(keys)); err != nil {
-			return err
-		}
-		return ownerless(rows)
-	}))
+	return report(c.stderr, err)
 }
 
-// watch shows every change until SIGTERM or SIGINT arrives. It continues while
-// Consul does not answer, and reports only the first failure of a series.
-func (c *statusCommand) watch(f *statusFlags, d *display) error {
+// list shows all addresses.
+func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Operator) error {
+	keys, err := o.State(ctx)
+	if err != nil {
+		return err
+	}
+	rows, d := operator.Statuses(keys), newDisplay(c.screen, f)
+	o.NameHolders(ctx, rows)
+	d.members = slices.Sorted(maps.Keys(keys.Members))
+	if err := d.show(rows); err != nil {
+		return err
+	}
+	// The JSON is a list of addresses, and has no place for the further tables.
+	s, out := newSheet(c.screen), c.stdout
+	if writeUnserved(s, keys); f.json {
+		out = c.stderr
+	}
+	if s.Len() > 0 {
+		_, err = fmt.Fprintf(out, "\n%s", s)
+	}
+	return cmp.Or(err, ownerless(rows))
+}
+
+// watch shows every change of all addresses, or of those with a name, until SIGTERM or SIGINT arrives.
+func (c *statusCommand) watch(f *statusFlags, name string) error {
 	o, err := f.operator()
 	if err != nil {
 		return err
 	}
 	ctx, stop := untilStopSignal()
 	defer stop()
-	failing := false
-	for rows, err := range o.Follow(ctx) {
-		switch {
-		case err == nil:
-			if failing {
-				fmt.Fprintln(c.stderr, "consul-vip: Consul is responding again")
+	d := newDisplay(c.screen, f)
+	return each(o.Follow(ctx), c.stderr, func(rows []operator.Status) error {
+		if name != "" {
+			rows = slices.DeleteFunc(slices.Clone(rows), func(r operator.Status) bool { return r.VIP != name && r.Group != name })
+			if d.shown && reflect.DeepEqual(rows, d.rows) {
+				return nil
 			}
-			if err := d.show(rows); err != nil {
-				return err
-			}
-		case !failing:
-			fmt.Fprintf(c.stderr, "consul-vip: %v; trying again\n", err)
 		}
-		failing = err != nil
-	}
-	return nil
+		if len(rows) == 0 {
+			if keys, err := o.State(ctx); err == nil {
+				d.members = slices.Sorted(maps.Keys(keys.Members))
+				if _, unknown := operator.Addresses(keys, name); name != "" && unknown != nil && !d.shown {
+					return unknown
+				}
+			}
+		}
+		return d.show(rows)
+	})
 }
 
 // ownerless returns an error that names the addresses without an owner, and those whose

@@ -2,20 +2,20 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mattn/go-isatty"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -31,16 +31,25 @@ const (
 	plain       = "\x1b[0m"
 )
 
+// stateGone is the state of an address that -watch has shown, and that is not listed any more.
+const stateGone = "gone"
+
+// optionalColumns make way on a narrow terminal, in this order.
+var optionalColumns = []string{"SESSION", "MAC", "INTERFACE", "SINCE", "MEMBERS", "GROUP", "SERVICE"}
+
 // display prints one status after another. It is not safe for concurrent use.
 type display struct {
-	out    io.Writer
-	prefix string
-	json   bool
-	watch  bool // expect more than one call of show
+	out     io.Writer
+	prefix  string
+	json    bool
+	watch   bool     // expect more than one call of show
+	members []string // for a status without addresses
 
 	terminal bool // out understands control sequences
 	colour   bool // use those for colours
-	shown    bool // show has been called
+
+	shown bool              // show has been called
+	rows  []operator.Status // of that call
 }
 
 func newDisplay(out io.Writer, f *statusFlags) *display {
@@ -51,31 +60,65 @@ func newDisplay(out io.Writer, f *statusFlags) *display {
 	return d
 }
 
-// show prints rows in a single Write, so that a terminal never shows half of them.
+// show prints rows in a single Write, so that a terminal never shows half of them. After the first call it redraws a
+// table that fits the terminal, and otherwise prints only the rows that have changed.
 func (d *display) show(rows []operator.Status) error {
-	var b bytes.Buffer
+	shown, before := d.shown, d.rows
+	d.shown, d.rows = true, rows
 	switch {
 	case d.json && d.watch:
 		return json.NewEncoder(printable.Writer(d.out)).Encode(rows)
 	case d.json:
 		return printJSON(printable.Writer(d.out), rows)
-	case d.watch && d.terminal:
-		b.WriteString(clearScreen)
-	case d.shown:
-		b.WriteString("\n")
 	}
+	var b bytes.Buffer
 	d.writeTable(&b, rows)
-	d.shown = true
-	_, err := d.out.Write(b.Bytes())
+	text := b.String()
+	switch _, height := terminalSize(d.out); {
+	case d.watch && d.terminal && (height == 0 || strings.Count(text, "\n") < height):
+		text = clearScreen + text
+	case shown && len(rows) == 0:
+		text = "\n" + text
+	case shown:
+		changed := changedRows(before, rows)
+		if len(changed) == 0 {
+			return nil
+		}
+		text = "\n" + d.tableOf(rows, changed)
+	}
+	_, err := io.WriteString(d.out, text)
 	return err
 }
 
-// showIgnored prints the tags that the members ignore. The JSON is a list of addresses, and has no place for them.
-func (d *display) showIgnored(keys *state.State) error {
-	if d.json {
-		return nil
+// changedRows returns the rows that differ from before, and one for each address that has gone.
+func changedRows(before, now []operator.Status) (changed []operator.Status) {
+	known := make(map[string]operator.Status, len(before))
+	for _, r := range before {
+		known[r.VIP] = r
 	}
+	for _, r := range now {
+		if !reflect.DeepEqual(known[r.VIP], r) {
+			changed = append(changed, r)
+		}
+		delete(known, r.VIP)
+	}
+	for _, r := range before {
+		if _, gone := known[r.VIP]; gone {
+			changed = append(changed, operator.Status{VIP: r.VIP, State: stateGone, Service: r.Service, Note: "no member asks for it any more"})
+		}
+	}
+	return changed
+}
+
+// writeUnserved writes what the table of addresses lacks: those that services have given back, and the tags that
+// the members ignore.
+func writeUnserved(s *sheet, keys *state.State) {
 	var rows [][]string
+	for _, g := range operator.GivenBackSince(keys, time.Now().Add(-status.GivenBackFor)) {
+		rows = append(rows, []string{g.VIP, g.Service, timeText(&g.At), fmt.Sprintf("released by %s: %s", g.Node, g.Reason)})
+	}
+	s.table("DOWN\tSERVICE\tSINCE\tREASON", rows)
+	rows = nil
 	for _, node := range slices.Sorted(maps.Keys(keys.Members)) {
 		pools := peer.PoolsOf(keys, node)
 		for _, i := range pools.Ignored {
@@ -85,10 +128,7 @@ func (d *display) showIgnored(keys *state.State) error {
 			rows = append(rows, []string{fmt.Sprintf("(%d more)", pools.MoreIgnored), "", node, "status -local on that node lists all"})
 		}
 	}
-	var b bytes.Buffer
-	writeRows(&b, "IGNORED TAG\tSERVICE\tNODE\tREASON", rows)
-	_, err := b.WriteTo(d.out)
-	return err
+	s.table("IGNORED TAG\tSERVICE\tNODE\tREASON", rows)
 }
 
 // printJSON prints v, indented, in a single Write.
@@ -99,22 +139,31 @@ func printJSON(out io.Writer, v any) error {
 }
 
 func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {
-	if len(rows) == 0 {
-		fmt.Fprintf(b, "No addresses below %s/ in Consul's KV store.\n", d.prefix)
-		return
+	s := newSheet(d.out)
+	switch {
+	case len(rows) > 0:
+		s.WriteString(d.tableOf(rows, rows))
+	case len(d.members) > 0:
+		s.say("Nothing is served: agents run on %s, but no service there asks for an address.", strings.Join(d.members, ", "))
+	default:
+		s.say("No addresses below %s/ in Consul's KV store.", d.prefix)
 	}
+	b.Write(s.Bytes())
+}
+
+// tableOf formats some rows in the columns of all.
+func (d *display) tableOf(all, some []operator.Status) string {
 	// The columns of groups and services are there only if there is one, and move no other but the note.
 	head := "VIP\tSTATE\tNODE\tINTERFACE\tMAC\tSINCE\tSESSION\tMEMBERS"
-	grouped := slices.ContainsFunc(rows, func(r operator.Status) bool { return r.Group != "" })
-	asked := slices.ContainsFunc(rows, func(r operator.Status) bool { return r.Service != "" })
+	grouped := slices.ContainsFunc(all, func(r operator.Status) bool { return r.Group != "" })
+	asked := slices.ContainsFunc(all, func(r operator.Status) bool { return r.Service != "" })
 	if grouped {
 		head += "\tGROUP"
 	}
 	if asked {
 		head += "\tSERVICE"
 	}
-	var all [][]string
-	for _, r := range rows {
+	cellsOf := func(r operator.Status) []string {
 		owner := peer.DecodeOwner(r.Owner)
 		cells := []string{r.VIP, r.State, r.Node, owner.Interface, owner.MAC, timeText(r.Since), r.Session, members(r.Members)}
 		if grouped {
@@ -123,26 +172,29 @@ func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {
 		if asked {
 			cells = append(cells, r.Service)
 		}
-		all = append(all, append(cells, r.Note))
+		return append(cells, r.Note)
 	}
-	d.writeLines(b, tableText(head+"\tNOTE", all), rows)
+	var rows [][]string
+	for _, r := range slices.Concat(some, all) {
+		rows = append(rows, cellsOf(r))
+	}
+	width, _ := terminalSize(d.out)
+	t := newTable(head+"\tNOTE", rows, width, optionalColumns...)
+	var b strings.Builder
+	b.WriteString(t.line(t.head))
+	for i, r := range some {
+		b.WriteString(d.coloured(t.line(rows[i]), t.offset(1), r.State))
+	}
+	return b.String()
 }
 
-// tableText aligns rows below a head, whose cells are separated by tabs. The last cell of a row
-// is a note, which may be empty.
-func tableText(head string, rows [][]string) string {
-	var text bytes.Buffer
-	t := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, head)
-	for _, row := range rows {
-		last := len(row) - 1
-		for _, cell := range row[:last] {
-			fmt.Fprint(t, cmp.Or(printable.Line(cell), "-"), "\t")
-		}
-		fmt.Fprintln(t, printable.Line(row[last]))
+// coloured colours the state that begins at a column of a line.
+func (d *display) coloured(line string, column int, status string) string {
+	before := string([]rune(line)[:column])
+	if after, whole := strings.CutPrefix(line[len(before):], status); d.colour && whole {
+		return before + colourOf(status) + status + plain + after
 	}
-	_ = t.Flush() // cannot fail: text is a buffer
-	return text.String()
+	return line
 }
 
 func timeText(t *time.Time) string {
@@ -150,23 +202,6 @@ func timeText(t *time.Time) string {
 		return ""
 	}
 	return t.Format(time.RFC3339)
-}
-
-// writeLines copies the table and colours the states. Colours come after the
-// layout of the columns, because a tabwriter counts control sequences as text.
-func (d *display) writeLines(b *bytes.Buffer, table string, rows []operator.Status) {
-	lines := strings.SplitAfter(table, "\n")
-	column := strings.Index(lines[0], "STATE")
-	b.WriteString(lines[0])
-	for i, r := range rows {
-		line := strings.TrimRight(lines[i+1], " \n") + "\n"
-		if d.colour {
-			begin := len(string([]rune(line)[:column])) // a tabwriter counts characters
-			end := begin + len(r.State)
-			line = line[:begin] + colourOf(r.State) + line[begin:end] + plain + line[end:]
-		}
-		b.WriteString(line)
-	}
 }
 
 func colourOf(status string) string {

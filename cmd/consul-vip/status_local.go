@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
-	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -23,7 +21,7 @@ func (c *statusCommand) local(f *statusFlags) error {
 	s, err := status.Get(ctx, f.socket)
 	switch {
 	case errors.Is(err, status.ErrNoAgent):
-		return fmt.Errorf("%w: start the agent, with socket = %q in its configuration and that directory in place, or give the path of its socket with -socket", err, f.socket)
+		return fmt.Errorf("%w: start the agent, with socket = %q in its configuration, or give the path of its socket with -socket", err, f.socket)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: run this as root or as the agent's user", err)
 	case err != nil:
@@ -32,24 +30,25 @@ func (c *statusCommand) local(f *statusFlags) error {
 	if f.json {
 		return printJSON(c.stdout, s)
 	}
-	_, err = c.stdout.Write(localTables(s, time.Now()))
+	width, _ := terminalSize(c.screen)
+	_, err = c.stdout.Write(localTables(s, time.Now(), width))
 	return err
 }
 
 // shownTransitions is how many of the last transitions people see. The JSON has all.
 const shownTransitions = 10
 
-// localTables formats the status of an agent as tables.
-func localTables(s *status.Snapshot, now time.Time) []byte {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s, consul-vip %s, prefix %s, running since %s\n", printable.Line(cmp.Or(s.Node, "no node name yet")),
-		printable.Line(s.Version), printable.Line(s.Prefix), s.Started.Format(time.RFC3339))
-	fmt.Fprintf(&b, "Consul: %s\n", printable.Line(consulText(s.Consul, now)))
+// localTables formats the status of an agent as tables, for a screen of this width.
+func localTables(s *status.Snapshot, now time.Time, width int) []byte {
+	b := sheet{width: width}
+	b.say("%s, consul-vip %s, prefix %s, running since %s", cmp.Or(s.Node, "no node name yet"),
+		s.Version, s.Prefix, s.Started.Format(time.RFC3339))
+	b.say("Consul: %s", consulText(s.Consul, s.Kept(), now))
 	if s.ReloadFailed != "" {
-		fmt.Fprintf(&b, "Configuration: the latest change was refused: %s\n", printable.Line(s.ReloadFailed))
+		b.say("Configuration: the latest change was refused: %s", s.ReloadFailed)
 	}
 	if len(s.Stuck) > 0 {
-		fmt.Fprintf(&b, "Stuck: %s\n", printable.Line(strings.Join(s.Stuck, ", ")))
+		b.say("Stuck: %s", strings.Join(s.Stuck, ", "))
 	}
 
 	var rows [][]string
@@ -59,38 +58,38 @@ func localTables(s *status.Snapshot, now time.Time) []byte {
 			fitText(a.Fitness), noteText(a, now),
 		})
 	}
-	writeRows(&b, "VIP\tSTATE\tSINCE\tINTERFACE\tOWNER\tHOLD\tKERNEL\tFIT\tNOTE", rows)
+	b.table("VIP\tSTATE\tSINCE\tINTERFACE\tOWNER\tHOLD\tKERNEL\tFIT\tNOTE", rows, "SINCE", "INTERFACE")
 
 	rows = nil
 	for _, g := range s.Groups {
 		rows = append(rows, []string{g.Name, strings.Join(g.Owners, " "), strings.Join(g.Addresses, " ")})
 	}
-	writeRows(&b, "GROUP\tOWNERS\tADDRESSES", rows)
+	b.table("GROUP\tOWNERS\tADDRESSES", rows)
 	writePools(&b, s)
 
 	rows = nil
 	for _, c := range s.Checks {
 		rows = append(rows, []string{c.Name, c.State(), timeText(&c.Since), c.Reason})
 	}
-	writeRows(&b, "CHECK\tSTATE\tSINCE\tREASON", rows)
+	b.table("CHECK\tSTATE\tSINCE\tREASON", rows)
 
 	rows = nil
 	for _, h := range s.HostChecks {
 		missed := fmt.Sprintf("%d of %d", h.Missed, h.Misses)
 		rows = append(rows, []string{h.Node, h.Host, h.Interface, h.State, missed, timeText(&h.Since), strings.Join(h.Addresses, " ")})
 	}
-	writeRows(&b, "HOST CHECK\tADDRESS\tINTERFACE\tSTATE\tMISSED\tSINCE\tOWNS", rows)
+	b.table("HOST CHECK\tADDRESS\tINTERFACE\tSTATE\tMISSED\tSINCE\tOWNS", rows, "SINCE", "INTERFACE")
 
 	rows = nil
 	for _, t := range s.Transitions[max(len(s.Transitions)-shownTransitions, 0):] {
 		rows = append(rows, []string{t.Time.Format("2006-01-02T15:04:05.000Z07:00"), t.VIP, t.From, t.To, t.Reason})
 	}
-	writeRows(&b, "TRANSITION\tVIP\tFROM\tTO\tREASON", rows)
+	b.table("TRANSITION\tVIP\tFROM\tTO\tREASON", rows)
 	return b.Bytes()
 }
 
 // writePools writes the pools, the addresses that services have from them, and the ignored tags.
-func writePools(b *bytes.Buffer, s *status.Snapshot) {
+func writePools(b *sheet, s *status.Snapshot) {
 	var pools, asked, ignored [][]string
 	for _, p := range s.Pools {
 		pools = append(pools, []string{p.Name, strings.Join(p.Services, " "), strings.Join(p.Addresses, " ")})
@@ -103,24 +102,13 @@ func writePools(b *bytes.Buffer, s *status.Snapshot) {
 	for _, i := range s.IgnoredTags {
 		ignored = append(ignored, []string{i.Tag, i.Service, i.Reason})
 	}
-	writeRows(b, "POOL\tSERVICES\tADDRESSES", pools)
-	writeRows(b, "SERVICE\tPOOL\tVIP", asked)
-	writeRows(b, "IGNORED TAG\tSERVICE\tREASON", ignored)
+	b.table("POOL\tSERVICES\tADDRESSES", pools)
+	b.table("SERVICE\tPOOL\tVIP", asked)
+	b.table("IGNORED TAG\tSERVICE\tREASON", ignored)
 }
 
-// writeRows writes a section: an empty line and a table. Without rows it writes nothing.
-func writeRows(b *bytes.Buffer, head string, rows [][]string) {
-	if len(rows) == 0 {
-		return
-	}
-	b.WriteString("\n")
-	for line := range strings.Lines(tableText(head, rows)) {
-		b.WriteString(strings.TrimRight(line, " \n") + "\n")
-	}
-}
-
-// consulText is what the agent knows of Consul, in one line.
-func consulText(c status.Consul, now time.Time) string {
+// consulText is what the agent knows of Consul, in one line. It serves kept addresses without their locks.
+func consulText(c status.Consul, kept int, now time.Time) string {
 	var texts []string
 	switch {
 	case c.Answers:
@@ -134,6 +122,8 @@ func consulText(c status.Consul, now time.Time) string {
 		texts = append(texts, fmt.Sprintf("last contact %s ago", tenths(now.Sub(*c.LastContact))))
 	}
 	switch {
+	case c.Session == "" && kept > 0:
+		texts = append(texts, fmt.Sprintf("no session, so this host takes no address, and keeps %d without a lock", kept))
 	case c.Session == "" && c.Answers && c.Error != "":
 		texts = append(texts, "no session, so no address may be held: "+c.Error)
 	case c.Session == "":
@@ -178,22 +168,27 @@ func fitText(fitness string) string {
 // noteText lists what an address waits for, its failures, why this host cannot serve it, and its note.
 func noteText(a status.Address, now time.Time) string {
 	var texts []string
-	if a.WaitingSince != nil {
+	switch {
+	case a.WaitingSince == nil:
+	case strings.Contains(a.Note, a.Waiting):
+		texts = append(texts, "waiting for "+tenths(now.Sub(*a.WaitingSince)))
+	default:
 		texts = append(texts, fmt.Sprintf("waiting for %s: %s", tenths(now.Sub(*a.WaitingSince)), a.Waiting))
 	}
 	if a.State == "keeping" {
 		texts = append(texts, "served without the lock until Consul answers")
 	}
-	if a.Failing != "" {
+	untold := func(reason string) bool { return !strings.Contains(a.Note, reason) } // false for none
+	if untold(a.Failing) {
 		texts = append(texts, "failing: "+a.Failing)
 	}
-	if a.Ineligible != "" {
+	if untold(a.Ineligible) {
 		texts = append(texts, "not eligible: "+a.Ineligible)
 	}
 	if a.BackoffLeft != nil {
 		texts = append(texts, "next try in "+leftText(a.BackoffLeft))
 	}
-	if a.Unfit != "" && a.Unfit != a.Ineligible {
+	if untold(a.Unfit) && a.Unfit != a.Ineligible {
 		texts = append(texts, "not fit: "+a.Unfit)
 	}
 	if a.Note != "" {

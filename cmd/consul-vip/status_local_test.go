@@ -99,7 +99,7 @@ h2          10.77.0.12  eth0       dead   9 of 8  2026-11-22T05:11:37Z  10.77.0.
 
 TRANSITION                VIP          FROM      TO      REASON
 2026-11-22T05:11:38.234Z  10.77.0.100  acquired  active  address bound
-`, string(localTables(outage(), *after(time.Minute))))
+`, string(localTables(outage(), *after(time.Minute), 0)))
 }
 
 func TestLocalTablesOfConsul(t *testing.T) {
@@ -111,7 +111,7 @@ func TestLocalTablesOfConsul(t *testing.T) {
 		"no answer for 10s: refused; session s1, without another answer addresses may be held for 0s":      {FailingSince: after(50 * time.Second), Error: "refused", Session: "s1", HoldLeft: status.Left(0)},
 		"no answer for 10s: refused; last contact 11s ago; no session, so no address may be held":          {FailingSince: after(50 * time.Second), Error: "refused", LastContact: after(49 * time.Second)},
 	} {
-		assert.Equal(t, want, consulText(c, *after(time.Minute)))
+		assert.Equal(t, want, consulText(c, 0, *after(time.Minute)))
 	}
 }
 

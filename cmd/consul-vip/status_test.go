@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,7 +47,11 @@ func serveKV(t *testing.T, pairs ...pair) *httptest.Server {
 		w.Header().Set("X-Consul-LastContact", "0")
 		_ = json.NewEncoder(w).Encode(body)
 	}
-	mux.HandleFunc("/v1/kv/web/", func(w http.ResponseWriter, _ *http.Request) { answer(w, pairs) })
+	for _, folder := range []string{"web/", "web.history/"} {
+		mux.HandleFunc("/v1/kv/"+folder, func(w http.ResponseWriter, _ *http.Request) {
+			answer(w, slices.DeleteFunc(slices.Clone(pairs), func(p pair) bool { return !strings.HasPrefix(p.Key, folder) }))
+		})
+	}
 	mux.HandleFunc("/v1/session/info/s2", func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, []map[string]string{{"ID": "s2", "Name": "Consul lock for 'sleep\x1b[2J'", "Node": "h2"}})
 	})

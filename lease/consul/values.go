@@ -3,6 +3,7 @@ package consul
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 )
@@ -56,4 +57,11 @@ func (c *Client) ListValues(ctx context.Context, folder string) ([]Value, error)
 		values[i] = Value{p.Key, p.Value, p.ModifyIndex}
 	}
 	return values, nil
+}
+
+// AwaitValues returns the index of a folder as soon as it is another than index, or after a minute.
+func (c *Client) AwaitValues(ctx context.Context, folder string, index uint64) (uint64, error) {
+	const wait = time.Minute
+	l, err := c.list(ctx, folder, index, wait, wait+wait/16+readTimeout)
+	return l.Index, err
 }

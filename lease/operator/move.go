@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -51,7 +52,7 @@ func destination(s *state.State, vip, to string) (string, error) {
 	case s.WhyIneligible(vip, to) != "":
 		return "", fmt.Errorf("%s does not contend for %s: %s; %s", to, vip, s.WhyIneligible(vip, to), s.ContendersText(vip))
 	case !slices.Contains(s.Contenders(vip), to):
-		return "", fmt.Errorf("%s does not contend for %s; %s", to, vip, s.ContendersText(vip))
+		return "", fmt.Errorf("%s does not contend for %s; %s%s", to, vip, s.ContendersText(vip), DidYouMean(to, slices.Collect(maps.Keys(s.Members))))
 	case s.Drained(to):
 		return "", fmt.Errorf("%s is drained and cannot take %s; %s", to, vip, s.ContendersText(vip))
 	case s.MayBeDead(to) && to != owner:

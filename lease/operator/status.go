@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -116,6 +117,38 @@ func Statuses(s *state.State) []Status {
 	}
 	noteStrays(statuses, s.Strays())
 	return statuses
+}
+
+// StatusesOf is Statuses for some locks, in their order. They may include those that a service has given back.
+func StatusesOf(s *state.State, names []string) []Status {
+	statuses := make([]Status, len(names))
+	for i, name := range names {
+		statuses[i] = status(s, name)
+	}
+	noteStrays(statuses, slices.DeleteFunc(s.Strays(), func(stray state.Stray) bool { return stray.Name == "" }))
+	return statuses
+}
+
+// GivenBack is an address that is down because no service asks for it any more. [Statuses] leaves it out.
+type GivenBack struct {
+	VIP, Service string
+	Node, Reason string // of the release
+	At           time.Time
+}
+
+// GivenBackSince returns the addresses that services have given back since a time, the latest first.
+func GivenBackSince(s *state.State, since time.Time) (list []GivenBack) {
+	listed := map[string]bool{}
+	for _, name := range s.Names() {
+		listed[name] = true
+	}
+	for name, l := range s.Locks {
+		if r := l.Record; !listed[name] && r.At != nil && r.At.After(since) {
+			list = append(list, GivenBack{name, r.Service, r.Node, r.Reason, *r.At})
+		}
+	}
+	slices.SortFunc(list, func(a, b GivenBack) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.VIP, b.VIP)) })
+	return list
 }
 
 // NameHolders adds the nodes and the names of the sessions that hold foreign locks, as far as

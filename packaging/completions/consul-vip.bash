@@ -88,6 +88,7 @@ _consul_vip_command() {
             '-client-key=file'
             '-datacenter=name'
             '-http-addr=address'
+            '-json'
             '-namespace=name'
             '-node=node'
             '-partition=name'
@@ -99,6 +100,29 @@ _consul_vip_command() {
             '-help'
         )
         ;;
+    history)
+        flags=(
+            '-ca-file=file'
+            '-ca-path=directory'
+            '-client-cert=file'
+            '-client-key=file'
+            '-datacenter=name'
+            '-follow'
+            '-http-addr=address'
+            '-json'
+            '-namespace=name'
+            '-node=node'
+            '-partition=name'
+            '-prefix=prefix'
+            '-since=time'
+            '-timeout=duration'
+            '-tls-server-name=name'
+            '-token=token'
+            '-token-file=file'
+            '-help'
+        )
+        kind='ADDRESS'
+        ;;
     import)
         flags=(
             '-config-id=id'
@@ -106,6 +130,25 @@ _consul_vip_command() {
             '-help'
         )
         kind='FILE'
+        ;;
+    members)
+        flags=(
+            '-ca-file=file'
+            '-ca-path=directory'
+            '-client-cert=file'
+            '-client-key=file'
+            '-datacenter=name'
+            '-http-addr=address'
+            '-json'
+            '-namespace=name'
+            '-partition=name'
+            '-prefix=prefix'
+            '-timeout=duration'
+            '-tls-server-name=name'
+            '-token=token'
+            '-token-file=file'
+            '-help'
+        )
         ;;
     move)
         flags=(
@@ -115,6 +158,7 @@ _consul_vip_command() {
             '-client-key=file'
             '-datacenter=name'
             '-http-addr=address'
+            '-json'
             '-namespace=name'
             '-partition=name'
             '-pin'
@@ -127,6 +171,25 @@ _consul_vip_command() {
             '-help'
         )
         kind='ADDRESS'
+        ;;
+    pools)
+        flags=(
+            '-ca-file=file'
+            '-ca-path=directory'
+            '-client-cert=file'
+            '-client-key=file'
+            '-datacenter=name'
+            '-http-addr=address'
+            '-json'
+            '-namespace=name'
+            '-partition=name'
+            '-prefix=prefix'
+            '-timeout=duration'
+            '-tls-server-name=name'
+            '-token=token'
+            '-token-file=file'
+            '-help'
+        )
         ;;
     probe)
         flags=(
@@ -161,6 +224,7 @@ _consul_vip_command() {
             '-datacenter=name'
             '-hold'
             '-http-addr=address'
+            '-json'
             '-namespace=name'
             '-partition=name'
             '-prefix=prefix'
@@ -193,6 +257,7 @@ _consul_vip_command() {
             '-watch'
             '-help'
         )
+        kind='ADDRESS'
         ;;
     undrain)
         flags=(
@@ -202,6 +267,7 @@ _consul_vip_command() {
             '-client-key=file'
             '-datacenter=name'
             '-http-addr=address'
+            '-json'
             '-namespace=name'
             '-node=node'
             '-partition=name'
@@ -221,6 +287,7 @@ _consul_vip_command() {
             '-client-key=file'
             '-datacenter=name'
             '-http-addr=address'
+            '-json'
             '-namespace=name'
             '-partition=name'
             '-prefix=prefix'
@@ -262,8 +329,8 @@ _consul_vip() {
     # COMP_WORDS is broken at = and :, which flags and IPv6 addresses contain.
     typed=${line##*[[:blank:]]}
     read -ra words <<<"${line%"$typed"}"
-    if ((COMP_CWORD == 1)); then
-        _consul_vip_offer agent announce doctor drain import move probe release status undrain unpin validate version
+    if ((COMP_CWORD == 1)) || [[ ${COMP_WORDS[1]} == help ]]; then
+        _consul_vip_offer help agent announce doctor drain history import members move pools probe release status undrain unpin validate version
         return
     fi
     _consul_vip_command "${COMP_WORDS[1]}"

@@ -31,6 +31,7 @@ nav:
       - From keepalived: keepalived.md
   - Operate:
       - Daily work: operating.md
+      - History: history.md
       - Groups: groups.md
       - Pools: pools.md
       - Troubleshooting: troubleshooting.md

@@ -8,6 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -107,6 +108,7 @@ func (a *agent) setDecision(d discovery.Decision) {
 	a.pools.decision = d
 	shown := min(len(d.Ignored), maxIgnored)
 	now, before := peer.Pools{Ignored: d.Ignored[:shown], MoreIgnored: len(d.Ignored) - shown}, a.pools.published
+	now.Defined = status.Published(a.cfg)
 	if n := a.pools.network; n != nil {
 		now.Reserved = n.reservedIn(a.cfg)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status/page"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
@@ -60,9 +61,14 @@ func (a *agent) inspect() inspection {
 	return i
 }
 
-// startReporting starts the goroutines that serve the socket, the HTTP endpoints and the service manager.
+// startReporting starts the goroutines that write the history, and serve the socket, the HTTP endpoints and the
+// service manager. Call it before the first VIP starts.
 func (a *agent) startReporting(o Options) {
 	r, m := a.reporter, a.machine
+	if o.History != nil {
+		a.env.Recorder = history.NewRecorder(o.History, o.Config.Consul.Prefix, a.member, a.log.Named("history"))
+		a.background.run(a.env.Recorder.Run)
+	}
 	a.background.run(func(ctx context.Context) {
 		m.Manager.Report(ctx, daemon.Service{
 			State: r.serviceState, Loops: m.Loops, Reloaded: a.reloaded, Stopping: a.stopping,
@@ -75,7 +81,7 @@ func (a *agent) startReporting(o Options) {
 	server := status.Server{Listen: m.Listen, Log: a.log}
 	a.background.run(func(ctx context.Context) { server.ServeSocket(ctx, o.Config.Socket, r) })
 	mux := status.Handler(r, o.Holders, a.metrics, m.Loops)
-	page.New(&page.Agent{Source: r, Holders: o.Holders, Keys: a.member.State}, a.log.Named("page")).Register(mux)
+	page.New(&page.Agent{Source: r, Holders: o.Holders, History: o.History, Keys: a.member.State}, a.log.Named("page")).Register(mux)
 	for _, e := range o.Config.HTTP {
 		a.background.run(func(ctx context.Context) { server.ServeEndpoint(ctx, e, len(o.Config.HTTP), mux) })
 	}

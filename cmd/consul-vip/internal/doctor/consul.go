@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -199,6 +200,12 @@ func permissions(f *Facts) (findings []Finding) {
 		_, rule, _ := strings.Cut(line, ": ")
 		findings = append(findings, Finding{
 			Status: Problem, Found: "the token lacks a permission", Cost: cost, Fix: rule, Where: "the token's policy",
+		})
+	}
+	if f.NoHistory {
+		findings = append(findings, Finding{
+			Status: Warning, Found: "the token may not write the history", Cost: "consul-vip history lacks the moves of this host",
+			Fix: fmt.Sprintf(`key_prefix %q { policy = "write" }`, history.Folder(f.Config.Consul.Prefix)), Where: "the token's policy",
 		})
 	}
 	return orOK(findings, "the token has all permissions, or ACLs are off")

@@ -34,6 +34,7 @@ type Facts struct {
 	Advertises bool
 	Namesake   netip.Addr // of another machine that is in the catalog under the agent's node name
 	Lacking    []consul.Permission
+	NoHistory  bool              // the token may not write the history
 	ACLErr     error             // why Lacking is unknown
 	Keys       *leasestate.State // nil if unknown
 	KeysErr    error

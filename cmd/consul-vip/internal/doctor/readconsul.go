@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -31,6 +32,8 @@ func (f *Facts) readConsul(ctx context.Context, connect func() (*consul.Client, 
 		return
 	}
 	f.Lacking, f.ACLErr = client.Lacking(ctx, needed(f.Config, agent.NodeName))
+	lacking, _ := client.Lacking(ctx, []consul.Permission{history.Permission(f.Config.Consul.Prefix, "write")}) // it fails as above
+	f.NoHistory = len(lacking) > 0
 	f.Keys, f.KeysErr = operator.New(client, f.Config.Consul.Prefix).State(ctx)
 }
 

@@ -22,6 +22,8 @@ type Event struct {
 	Detail    string    `json:"detail"` // for people; untrusted text
 	// Down is how long nobody served the addresses before Time, at least. It is nil if no member knows.
 	Down *Milliseconds `json:"down_ms"`
+
+	departure bool // only the previous owner has told of it
 }
 
 // Milliseconds is a duration in JSON.
@@ -37,6 +39,22 @@ func (m *Milliseconds) Duration() time.Duration {
 		return 0
 	}
 	return time.Duration(float64(*m) * float64(time.Millisecond))
+}
+
+// DownText formats a time without an owner as one word, with the precision that members have. It is empty for nil.
+func DownText(m *Milliseconds) string {
+	switch d := m.Duration(); {
+	case m == nil:
+		return ""
+	case d > 0 && d < time.Millisecond:
+		return "<1ms"
+	case d < time.Second:
+		return d.Round(time.Millisecond).String()
+	case d < time.Minute:
+		return d.Round(100 * time.Millisecond).String()
+	default:
+		return d.Round(time.Second).String()
+	}
 }
 
 // longer returns the longer of two durations, each of which may be unknown.

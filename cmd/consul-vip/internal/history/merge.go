@@ -142,7 +142,7 @@ func (m *merger) eventsOf(entries []*entry) (events []Event) {
 }
 
 func (e *entry) event() Event {
-	return Event{Time: e.Time, From: e.From, To: e.To, Cause: e.Cause, Detail: e.Detail, Down: e.Down}
+	return Event{Time: e.Time, From: e.From, To: e.To, Cause: e.Cause, Detail: e.Detail, Down: e.Down, departure: e.Kind == left}
 }
 
 // departureFor returns the previous owner's entry for the acquisition entries[i], or nil. It may be the later one:

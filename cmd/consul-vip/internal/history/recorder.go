@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -32,14 +33,11 @@ const (
 	retention = 30 * 24 * time.Hour
 )
 
-// Member is this process in the cluster.
-type Member struct {
-	// Node returns its name, which is known before State returns keys.
-	Node func() string
-	// State returns the latest keys, or nil before the first, and a channel that closes at the next change.
-	State func() (*state.State, <-chan struct{})
-	// LastOutage returns the latest period in which Consul did not answer, or zero times.
-	LastOutage func() (from, until time.Time)
+// Member is this process in the cluster: *lease.Keeper.
+type Member interface {
+	Node() string
+	State() (*state.State, <-chan struct{})
+	Contact() lease.Contact
 }
 
 // Recorder writes the journal of a member. Acquired and Left are safe for concurrent use, never wait for
@@ -108,13 +106,14 @@ func (r *Recorder) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-	for ctx.Err() == nil {
-		for pause := (consul.Backoff{}); !r.save(ctx) && pause.Wait(ctx); {
-			r.awaitQuiet(ctx)
+	for pause := (consul.Backoff{}); ctx.Err() == nil; {
+		if r.awaitQuiet(ctx); !r.save(ctx) {
+			pause.Wait(ctx)
+			continue
 		}
+		pause.Reset()
 		select {
 		case <-r.added:
-			r.awaitQuiet(ctx)
 		case <-upkeep.C:
 			upkeep.Reset(upkeepInterval)
 			r.upkeep(ctx)
@@ -151,18 +150,14 @@ func (r *Recorder) save(ctx context.Context) (done bool) {
 		return err == nil
 	case !r.denied:
 		r.denied = true
-		r.log.Warn(Rule(r.prefix, "write") + " is missing from the ACL token, so this node keeps no history")
+		r.log.Warn(consul.Rules([]consul.Permission{Permission(r.prefix, "write")})[0] + ", so this node keeps no history")
 	}
 	return true
 }
 
-// Rule returns the ACL rule to "read" or to "write" the journals, as a policy has it.
-func Rule(prefix, access string) string {
-	return strings.TrimPrefix(consul.Rules([]consul.Permission{Permission(prefix, access)})[0], "missing ACL permission: ")
-}
-
 // write appends all unsaved entries to the journal.
 func (r *Recorder) write(ctx context.Context) error {
+	r.added.Clear()
 	r.mu.Lock()
 	b := r.batch
 	r.batch = batch{}
@@ -183,7 +178,8 @@ func (r *Recorder) key() string { return Folder(r.prefix) + r.member.Node() }
 // noteOutage adds an entry for the last outage. An owner that exits during one cannot write why, so its
 // next process and its successor tell.
 func (r *Recorder) noteOutage() {
-	from, until := r.member.LastOutage()
+	last := r.member.Contact().LastOutage
+	from, until := last.From, last.Until
 	atStart := from.Sub(r.started) < shortestOutage
 	if !until.After(r.outage) || r.member.Node() == "" || (!atStart && until.Sub(from) < shortestOutage) {
 		return

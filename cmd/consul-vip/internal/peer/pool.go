@@ -10,6 +10,7 @@ import (
 
 // Pools is what a member with pools publishes about them.
 type Pools struct {
+	Defined []Pool `json:"defined,omitempty"`
 	// Reserved are the host's own addresses and its gateways, as far as they are in its pools. It has no link to
 	// describe as long as no service asks for an address.
 	Reserved []netip.Addr `json:"reserved,omitempty"`
@@ -20,7 +21,7 @@ type Pools struct {
 
 // Equal reports whether both say the same.
 func (p Pools) Equal(o Pools) bool {
-	return slices.Equal(p.Reserved, o.Reserved) && slices.Equal(p.Ignored, o.Ignored) && p.MoreIgnored == o.MoreIgnored
+	return slices.EqualFunc(p.Defined, o.Defined, Pool.Equal) && slices.Equal(p.Reserved, o.Reserved) && slices.Equal(p.Ignored, o.Ignored) && p.MoreIgnored == o.MoreIgnored
 }
 
 // IsZero reports whether there is nothing to publish.

@@ -131,6 +131,7 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 	err := agent.RunOn(ctx, agent.Options{
 		Config:    p.host.withPools(cfg),
 		Client:    consul.New(p.host.consul.Client(wrap), nil),
+		History:   consul.New(p.host.consul.Client(wrap), nil),
 		Services:  services{p},
 		Discovery: services{p},
 		Version:   "simulated",

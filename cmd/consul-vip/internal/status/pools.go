@@ -1,6 +1,15 @@
 package status
 
-import "github.com/consul-vip/consul-vip/config"
+import (
+	"time"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// GivenBackFor is how long people still see an address that a service has given back. Its job may have been
+// stopped, or have crashed.
+const GivenBackFor = 24 * time.Hour
 
 // Pool is a pool of this host's configuration.
 type Pool struct {
@@ -17,6 +26,19 @@ func PoolsOf(cfg *config.Config) (pools []Pool) {
 			p.Addresses = append(p.Addresses, r.String())
 		}
 		pools = append(pools, p)
+	}
+	return pools
+}
+
+// maxRanges limits the ranges of a pool that the member key lists, because a key that is too long loses its member.
+const maxRanges = 256
+
+// Published returns the pools of a configuration for the member key, without those that have too many ranges.
+func Published(cfg *config.Config) (pools []peer.Pool) {
+	for _, p := range PoolsOf(cfg) {
+		if len(p.Addresses) <= maxRanges {
+			pools = append(pools, peer.Pool{Name: p.Name, Addresses: p.Addresses})
+		}
 	}
 	return pools
 }

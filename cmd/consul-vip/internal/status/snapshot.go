@@ -74,6 +74,16 @@ func (s *Snapshot) Add(a Address) {
 	s.Addresses = append(s.Addresses, a)
 }
 
+// Kept returns how many addresses this host serves without their locks.
+func (s *Snapshot) Kept() (n int) {
+	for i := range s.Addresses {
+		if s.Addresses[i].State == "keeping" {
+			n++
+		}
+	}
+	return n
+}
+
 // Consul is what the agent knows of Consul.
 type Consul struct {
 	// Answers: the latest query for the keys was answered.

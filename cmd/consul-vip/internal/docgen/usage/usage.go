@@ -50,7 +50,7 @@ var option = regexp.MustCompile(`(?m)^  -([\w-]+)(?: (.+))?\n    \t(.+)$`)
 // Argument is what the command takes besides flags, such as "ADDRESS" or "FILE|DIR"; empty:
 // nothing.
 func (c Command) Argument() string {
-	return argument.FindString(flagInUsage.ReplaceAllString(c.Usage, ""))
+	return strings.TrimSuffix(argument.FindString(flagInUsage.ReplaceAllString(c.Usage, "")), "|GROUP") // no shell completes groups
 }
 
 var (

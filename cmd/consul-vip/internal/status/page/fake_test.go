@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
@@ -59,8 +60,8 @@ func (s *fakeSource) move(i int, to string) {
 	v := *old
 	v.Addresses = append([]Address(nil), old.Addresses...)
 	a := &v.Addresses[i]
-	move := Move{Time: noon, VIP: a.VIP, From: a.Node, To: to, Reason: "stopped", Took: 12 * time.Millisecond}
-	v.Moves = append([]Move{move}, old.Moves...)
+	move := history.Event{Time: noon, Addresses: []string{a.VIP}, From: a.Node, To: to, Cause: history.Stop, Down: new(history.Milliseconds(12))}
+	v.Events = append([]history.Event{move}, old.Events...)
 	a.Node = to
 	s.view.Set(&v)
 }
@@ -87,7 +88,7 @@ func healthy(addresses int) *View {
 		if owner == 1 {
 			state = "active"
 		}
-		v.Local.Addresses = append(v.Local.Addresses, status.Address{VIP: vip, State: state, Lock: "held", Owner: fmt.Sprintf("h%d", owner)})
+		v.Local.Addresses = append(v.Local.Addresses, status.Address{VIP: vip, State: state, Serving: owner == 1, Lock: "held", Owner: fmt.Sprintf("h%d", owner)})
 	}
 	return v
 }
@@ -119,9 +120,9 @@ func troubled() *View {
 		{Time: noon.Add(-time.Minute), VIP: "10.77.0.1", From: "acquired", To: "active", Reason: "bound"},
 	}
 	troubleAddresses(v.Addresses)
-	v.Moves = []Move{
-		{Time: noon.Add(-time.Minute), VIP: "10.77.0.1", From: "h3", To: "h1", Reason: "its host did not answer", Took: 412 * time.Millisecond},
-		{Time: noon.Add(-time.Hour), VIP: "10.77.0.9", To: "h3"},
+	v.Events = []history.Event{
+		{Time: noon.Add(-time.Minute), Addresses: []string{"10.77.0.1"}, From: "h3", To: "h1", Cause: history.DeadHost, Detail: "its host did not answer", Down: new(history.Milliseconds(412))},
+		{Time: noon.Add(-time.Hour), Addresses: []string{"10.77.0.9"}, To: "h3", Cause: history.Vacant},
 	}
 	return v
 }
@@ -152,6 +153,7 @@ func hostile() *View {
 	l.Addresses[0] = status.Address{VIP: evil, State: evil, Failing: evil}
 	v.Addresses[0] = Address{VIP: evil, State: evil, Node: evil, Interface: evil, MAC: evil, Pin: evil, Note: evil,
 		Members: []Member{{Node: evil, Unfit: evil + ".", Ineligible: evil + "."}}}
-	v.Moves = []Move{{VIP: evil, From: evil, To: evil, Reason: evil}}
+	v.Events = []history.Event{{Time: noon, Addresses: []string{evil, evil + "."}, From: evil, To: evil, Cause: history.Cause(evil), Detail: evil}}
+	v.Unread = evil
 	return v
 }

@@ -5,7 +5,7 @@
 const byID = id => document.getElementById(id)
 const rows = byID('rows')
 const filter = byID('filter')
-const sections = ['agent', 'now', 'warnings', 'summary', 'moves', 'transitions', 'checks', 'hosts']
+const sections = ['agent', 'now', 'warnings', 'summary', 'timeline', 'moves', 'transitions', 'checks', 'hosts']
 const again = 5000 // ms until the next try, where the browser does not try by itself
 const silence = 10000 // ms without an event, of which there is one every second, until the connection is lost
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 )
 
 //go:embed *.html
@@ -16,6 +18,7 @@ var files embed.FS
 
 var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	"text": textOf, "name": nameOf, "stamp": stamp, "iso": iso, "seconds": seconds, "count": count, "join": strings.Join,
+	"orNobody": orNobody, "down": history.DownText,
 }).ParseFS(files, "*.html"))
 
 // next returns the edition after e, which may be nil, for a view. It renders only the parts that have changed.

@@ -66,9 +66,9 @@ func TestProblems(t *testing.T) {
 		"connection refused. The addresses are shown as they were then.",
 		"The latest change of the configuration was not taken up : /etc/consul-vip.hcl:12,3-9",
 		"Parts of the agent are stuck : renewal of the session, watch of the keys",
-		"5 with a problem , 8 held, 2 free, 1 foreign, 1 unknown",
+		"5 with a problem , not current , 8 held, 2 free, 1 foreign, 1 unknown",
 		"ingress not fit", "api flapping", "new unknown", "dns fit", "h3 dead", "3 of 3",
-		"h3 → h1 412ms its host did not answer", "acquired → active bound",
+		"h3 → h1 dead-host 412ms its host did not answer", "acquired → active bound",
 		"problem failing on this host: hook attach: exit status 1",
 	} {
 		assert.Contains(t, text, want)
@@ -104,7 +104,7 @@ func TestPresent(t *testing.T) {
 		"no session": {status.Consul{Answers: true}, "Consul answers Addresses may be held no, there is no session"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assert.Contains(t, textIn(piece{html: lineBreak.Replace(string(execute("now", presentOf(tt.consul, noon))))}), tt.want)
+			assert.Contains(t, textIn(piece{html: lineBreak.Replace(string(execute("now", presentOf(&status.Snapshot{Consul: tt.consul}, noon))))}), tt.want)
 		})
 	}
 }
@@ -171,7 +171,7 @@ func TestRendersOnlyChanges(t *testing.T) {
 	require.Empty(t, changed(e))
 	source.move(7, "h9")
 	e = next(e)
-	require.Equal(t, []string{"moves", "v4-0a4d0008"}, changed(e))
+	require.Equal(t, []string{"timeline", "moves", "v4-0a4d0008"}, changed(e))
 	require.Zero(t, e.removed)
 
 	v, _ := source.view.Get()

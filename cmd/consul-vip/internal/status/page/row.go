@@ -6,8 +6,10 @@ import (
 	"html"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // shownMembers limits an address's listed members. Few segments have more, and a thousand rows must stay readable.
@@ -19,6 +21,7 @@ type row struct {
 	Address
 	More    int    // members that are not listed
 	Here    string // its state on this host, or empty if it is not configured here
+	Waiting string // why nobody serves it, as far as this host knows
 	Failing string // what does not work although this host holds its lock
 }
 
@@ -56,7 +59,7 @@ func rowsOf(v *View) []row {
 	}
 	rows := make([]row, 0, max(len(v.Addresses), len(here)))
 	for _, a := range v.Addresses {
-		rows = append(rows, newRow(a, here[a.VIP]))
+		rows = append(rows, newRow(withLocal(a, here[a.VIP], v.Local), here[a.VIP]))
 		delete(here, a.VIP)
 	}
 	for _, a := range here {
@@ -65,12 +68,25 @@ func rowsOf(v *View) []row {
 	return rows
 }
 
+// withLocal corrects what the keys say of an address where this host knows better. here may be nil.
+func withLocal(a Address, here *status.Address, l *status.Snapshot) Address {
+	switch {
+	case here == nil:
+	case here.Keeping:
+		a.State, a.Node, a.Note, a.Problem = "kept", l.Node, "this host serves it without the lock until Consul answers", true
+	case a.Node == l.Node && !here.Serving && (outdated(l) || l.Consul.Session == ""):
+		a.State, a.Node, a.Interface, a.MAC, a.Since = leasestate.StatusUnknown, "", "", "", time.Time{}
+		a.Note, a.Problem = "this host has unbound it, and cannot see whether another one serves it", true
+	}
+	return a
+}
+
 // newRow joins what the cluster and this host know of an address; here may be nil.
 func newRow(a Address, here *status.Address) row {
 	r := row{ID: idOf(a.VIP), Address: a}
 	if here != nil {
-		r.Here, r.Failing = here.State, here.Failing
-		r.Problem = r.Problem || r.Failing != ""
+		r.Here, r.Waiting, r.Failing = here.State, here.Waiting, here.Failing
+		r.Problem = r.Problem || r.Waiting != "" || r.Failing != ""
 	}
 	if r.More = max(len(a.Members)-shownMembers, 0); r.More > 0 {
 		r.Members = a.Members[:shownMembers]

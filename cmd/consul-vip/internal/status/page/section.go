@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 )
 
 const (
-	// shownEvents limits the listed moves and transitions. Older ones are in the log.
+	// shownEvents limits the listed events and transitions.
 	shownEvents = 20
 	// shownChecks is how many checks are listed, those that fail first.
 	shownChecks = 100
@@ -28,19 +29,26 @@ type section struct {
 // sectionsOf lists the sections, always in the same order.
 func sectionsOf(v *View, rows []row, now time.Time) []section {
 	l := v.Local
-	moves := firstOf(v.Moves, shownEvents)
+	events := firstOf(v.Events, shownEvents)
 	transitions := slices.Clone(l.Transitions[max(len(l.Transitions)-shownEvents, 0):])
 	slices.Reverse(transitions)
 	return []section{
 		{"agent", agent{l.Node, l.Version, l.Prefix, l.Started}},
-		{"now", presentOf(l.Consul, now)},
+		{"now", presentOf(l, now)},
 		{"warnings", warningsOf(l)},
-		{"summary", summaryOf(rows)},
-		{"moves", moves},
+		{"summary", summaryOf(rows, outdated(l))},
+		{"timeline", timelineOf(events.Shown, now)},
+		{"moves", moves{events, v.Unread}},
 		{"transitions", transitions},
 		{"checks", failingFirst(l.Checks, func(c status.Check) bool { return c.Fit })},
 		{"hosts", failingFirst(l.HostChecks, func(h status.HostCheck) bool { return h.State != status.HostDead })},
 	}
+}
+
+// moves are the last events.
+type moves struct {
+	list[history.Event]
+	Unread string
 }
 
 // agent is what does not change while an agent runs.
@@ -56,10 +64,12 @@ type present struct {
 	Answers bool
 	Session bool
 	Hold    *time.Duration // for how long addresses may be held without another answer
+	Kept    int            // addresses that this host serves without their locks
 }
 
-func presentOf(c status.Consul, now time.Time) present {
-	p := present{Time: now.Truncate(time.Second), Answers: c.Answers, Session: c.Session != ""}
+func presentOf(l *status.Snapshot, now time.Time) present {
+	c := l.Consul
+	p := present{Time: now.Truncate(time.Second), Answers: c.Answers, Session: c.Session != "", Kept: l.Kept()}
 	switch {
 	case c.Answers:
 		p.Consul = "answers"
@@ -106,9 +116,13 @@ func warningsOf(l *status.Snapshot) (list []warning) {
 	return list
 }
 
+// outdated reports whether the keys may have changed unseen.
+func outdated(l *status.Snapshot) bool { return l.Consul.FailingSince != nil }
+
 // summary counts the addresses.
 type summary struct {
 	Addresses, Problems int
+	Outdated            bool         // the states are those of Consul's last answer
 	States              []stateCount // the most frequent first
 }
 
@@ -117,8 +131,8 @@ type stateCount struct {
 	Count int
 }
 
-func summaryOf(rows []row) summary {
-	s := summary{Addresses: len(rows)}
+func summaryOf(rows []row, outdated bool) summary {
+	s := summary{Addresses: len(rows), Outdated: outdated}
 	counts := map[string]int{}
 	for _, r := range rows {
 		counts[r.State]++

@@ -101,7 +101,7 @@ func TestStream(t *testing.T) {
 		events := s.open("")
 		first := events.next()
 		require.Len(t, first["rows"], 100)
-		require.Len(t, first["sections"], 8)
+		require.Len(t, first["sections"], 9)
 		require.Len(t, strings.Fields(first["present"][0]), 100)
 
 		began := time.Now()

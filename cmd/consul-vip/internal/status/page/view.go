@@ -5,11 +5,13 @@ package page
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/lease/operator"
@@ -32,8 +34,9 @@ type View struct {
 	Local *status.Snapshot
 	// Addresses are the cluster's, in order, as of Consul's last answer; see Local.Consul.
 	Addresses []Address
-	// Moves are the cluster's last moves, the newest first, and at most one for each address.
-	Moves []Move
+	// Events are the cluster's history, the newest first. Unread says why it has only the last move of each address.
+	Events []history.Event
+	Unread string
 }
 
 // Address is a floating address of the cluster.
@@ -64,27 +67,18 @@ type Member struct {
 	Ineligible string // why it cannot acquire the address now, or empty
 }
 
-// Move is the last time that an address got another owner.
-type Move struct {
-	Time   time.Time
-	VIP    string
-	From   string // empty if there was no previous owner, or it is unknown
-	To     string
-	Reason string        // why the previous owner lost it; may be empty
-	Took   time.Duration // until the address was bound, or 0 if unknown
-}
-
 // Agent is the [Source] of a running agent. It caches the rows for the latest keys, which take some work
 // with thousands of addresses.
 type Agent struct {
 	Source  status.Source
 	Holders status.Holders // may be nil
+	History history.Store  // may be nil
 	Keys    func() (*leasestate.State, <-chan struct{})
 
 	mu        sync.Mutex // guards all following fields
 	keys      *leasestate.State
 	addresses []Address
-	moves     []Move
+	past      past
 }
 
 // View implements [Source].
@@ -96,9 +90,10 @@ func (a *Agent) View(ctx context.Context) (*View, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if s.Keys != nil && s.Keys != a.keys {
-		a.keys, a.addresses, a.moves = s.Keys, addressesOf(s.Keys, s.Cluster(ctx, a.Holders)), movesOf(s.Keys)
+		a.keys, a.addresses = s.Keys, addressesOf(s.Keys, s.Cluster(ctx, a.Holders))
 	}
-	return &View{Local: s, Addresses: a.addresses, Moves: a.moves}, nil
+	a.past.update(ctx, a.History, s)
+	return &View{Local: s, Addresses: a.addresses, Events: a.past.events, Unread: a.past.unread}, nil
 }
 
 // Changed implements [Source].
@@ -117,6 +112,10 @@ func addressesOf(keys *leasestate.State, locks []operator.Status) (addresses []A
 		a := addressOf(keys, lock)
 		a.Problem = a.Problem || troubled[a.Group]
 		addresses = append(addresses, a)
+	}
+	for _, g := range operator.GivenBackSince(keys, time.Now().Add(-status.GivenBackFor)) {
+		note := fmt.Sprintf("released by %s: %s", g.Node, g.Reason)
+		addresses = append(addresses, Address{VIP: g.VIP, Service: g.Service, State: leasestate.StatusFree, Since: g.At, Note: note, Problem: true})
 	}
 	return addresses
 }
@@ -154,18 +153,4 @@ func needsAttention(keys *leasestate.State, s operator.Status) bool {
 		return keys.WhyFailing(s.VIP) != "" || keys.WhyUnfit(s.VIP, s.Node) != "" || (!other && s.Pin == "")
 	}
 	return true
-}
-
-// movesOf returns the last moves, the newest first. Each owner's record holds one.
-func movesOf(keys *leasestate.State) (moves []Move) {
-	for name, l := range keys.Locks {
-		r := l.Record
-		if state, _ := keys.Owner(name); state != leasestate.StatusHeld || r.State != leasestate.RecordHeld || r.Moved == nil || r.Since == nil {
-			continue
-		}
-		took := time.Duration(r.Moved.Took * float64(time.Millisecond))
-		moves = append(moves, Move{Time: *r.Since, VIP: name, From: r.Moved.From, To: r.Node, Reason: r.Moved.Reason, Took: took})
-	}
-	slices.SortFunc(moves, func(a, b Move) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.VIP, b.VIP)) })
-	return moves[:min(len(moves), shownEvents)]
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -31,7 +32,7 @@ func TestClusterView(t *testing.T) {
 	since := time.Date(2026, 11, 22, 5, 11, 37, 0, time.UTC)
 	held := leasestate.Record{
 		State: leasestate.RecordHeld, Node: "h1", Session: "s1", Since: &since, Owner: fixture.OwnerHost.Encode(),
-		Moved: &leasestate.Moved{From: "h2", Reason: "drained", Took: 1.5},
+		Moved: &leasestate.Moved{From: "h2", Reason: "this node is drained", Took: 1.5},
 	}
 	keys := fixture.KeysWith(map[string][2]string{
 		"p/.members/h1":    {`{"node":"h1","vips":{"10.0.0.1":100,"10.0.0.2":100,"10.0.0.4":5}}`, "s1"},
@@ -44,7 +45,7 @@ func TestClusterView(t *testing.T) {
 	c := &Agent{Source: fixed{status.Snapshot{Keys: keys, Consul: status.Consul{Answers: true}}}, Holders: n}
 	v, err := c.View(t.Context())
 	require.NoError(t, err)
-	addresses, moves := v.Addresses, v.Moves
+	addresses, moves := v.Addresses, v.Events
 	h1, h2 := Member{Node: "h1", Priority: 100}, Member{Node: "h2", Priority: 100}
 	want := Address{VIP: "10.0.0.1", State: "held", Node: "h1", Interface: "eth0", MAC: fixture.OwnerHost.MAC, Since: since, Members: []Member{h1, h2}}
 	require.Len(t, addresses, 4)
@@ -54,9 +55,8 @@ func TestClusterView(t *testing.T) {
 	assert.Equal(t, want, addresses[1], "nobody else could take it")
 	assert.Equal(t, []any{"foreign", "h9", false}, []any{addresses[2].State, addresses[2].Node, addresses[2].Problem})
 	assert.Equal(t, []any{"free", "", true}, []any{addresses[3].State, addresses[3].Node, addresses[3].Problem})
-	assert.Equal(t, []Move{
-		{Time: since, VIP: "10.0.0.1", From: "h2", To: "h1", Reason: "drained", Took: 1500 * time.Microsecond},
-		{Time: since, VIP: "10.0.0.2", From: "h2", To: "h1", Reason: "drained", Took: 1500 * time.Microsecond},
+	assert.Equal(t, []history.Event{
+		{Time: since, Addresses: []string{"10.0.0.1", "10.0.0.2"}, From: "h2", To: "h1", Cause: history.Drain, Detail: "the node is drained"},
 	}, moves)
 
 	_, err = c.View(t.Context())
@@ -67,7 +67,7 @@ func TestClusterView(t *testing.T) {
 	v, err = (&Agent{Source: fixed{}}).View(t.Context())
 	require.NoError(t, err)
 	assert.Empty(t, v.Addresses)
-	assert.Empty(t, v.Moves)
+	assert.Empty(t, v.Events)
 	assert.NotNil(t, v.Local.Cluster(t.Context(), nil), "an empty list in JSON")
 }
 
