@@ -65,10 +65,10 @@ func (c *chain) write(step string, r state.Record) {
 }
 
 // contender returns a process on node that has seen the last record.
-func (c *chain) contender(node string) *waiting {
+func (c *chain) contender(node string) *waiter {
 	k := New(Config{SessionTTL: ttl, Logger: hclog.NewNullLogger(), Now: func() time.Duration { return c.now }})
-	k.contact.named(node)
-	w := &waiting{Contender: k.Contend(Lock{Name: vip, Owner: state.Owner(fmt.Sprintf(`{"mac":%q}`, node))})}
+	k.contact.setNode(node)
+	w := &waiter{Contender: k.Contend(Lock{Name: vip, Owner: state.Owner(fmt.Sprintf(`{"mac":%q}`, node))})}
 	w.remember(state.Lock{Record: c.record, Index: c.index})
 	return w
 }
@@ -85,7 +85,7 @@ func (c *chain) members() *state.State {
 }
 
 // acquire returns the next hold: that of the successor, or of any node if the lock is free.
-func (c *chain) acquire() *Held {
+func (c *chain) acquire() *tenure {
 	v := c.members()
 	if c.locked && c.oneIn(3) {
 		forwarded, _ := c.contender(c.record.Node).forwardTo(v, c.record, assert.AnError)
@@ -103,29 +103,30 @@ func (c *chain) acquire() *Held {
 	}
 	c.locked = false
 	lock, _ := w.wanted.Get()
-	return w.held(observed{State: v}, newSession(w.keeper.Node(), ttl, c.now), previous, lock)
+	return w.newTenure(observed{State: v}, newSession(w.process.Node(), ttl, c.now), previous, lock)
 }
 
 // tenure runs one hold, which may end at any of its steps.
 func (c *chain) tenure() {
-	h := c.acquire()
+	t := c.acquire()
+	h, r := t.h, &t.records
 	c.check(h)
 	if h.Previous.State != state.RecordHandover || !c.oneIn(3) { // a successor writes its record later
-		c.write("acquired", h.record)
+		c.write("acquired", r.current)
 	}
 	if !c.oneIn(3) {
-		c.bind(h)
+		c.bind(h, r)
 	}
-	node, left := h.keeper.Node(), Left{Unclean: c.oneIn(4)}
+	node, left := h.process.Node(), Left{Unclean: c.oneIn(4)}
 	switch end := c.random.IntN(6); {
 	case end == 0: // the process or its host dies
 		return
 	case end <= 2 && h.isBound():
-		c.write("handed over", h.handoverRecord(c.other(node), assert.AnError))
+		c.write("handed over", r.handover(c.other(node), assert.AnError))
 		return
 	case end == 3 && h.isBound():
 		delete(c.kernels, node)
-		c.write("transferred", h.endedRecord(c.other(node), assert.AnError))
+		c.write("transferred", r.afterUnbind(c.other(node), assert.AnError))
 		return
 	case end == 4:
 		left.Contested = &state.Contested{MAC: stranger}
@@ -133,11 +134,11 @@ func (c *chain) tenure() {
 	if h.isBound() && !left.Unclean {
 		delete(c.kernels, node)
 	}
-	c.write("released", h.finalRecord(assert.AnError, left))
+	c.write("released", r.final(assert.AnError, left))
 }
 
 // bind does what the agent does. Each owner that is probed either proves its release or is silent.
-func (c *chain) bind(h *Held) {
+func (c *chain) bind(h *Held, r *records) {
 	silent := slices.Clone(h.Previous.Silent)
 	for _, b := range h.Before {
 		if b.Node == "" || c.oneIn(2) {
@@ -150,10 +151,10 @@ func (c *chain) bind(h *Held) {
 	h.Bound(0)
 	for range c.random.IntN(3) {
 		c.now += time.Duration(c.random.Int64N(int64(lifetime / 2)))
-		h.record = h.currentRecord(h.record.Owner)
-		c.write("rewritten", h.record)
+		r.current = r.updated(r.current.Owner)
+		c.write("rewritten", r.current)
 	}
-	c.kernels[h.keeper.Node()] = c.now + lifetime
+	c.kernels[h.process.Node()] = c.now + lifetime
 }
 
 // check requires that a new owner knows of every other host that may have the address. It must
@@ -163,11 +164,11 @@ func (c *chain) check(h *Held) {
 	if h.Previous.State == state.RecordHandover || h.Previous.State == state.RecordHeld {
 		known = slices.Concat(known, h.Previous.Silent)
 	}
-	delete(c.kernels, h.keeper.Node()) // an owner removes its own leftover
+	delete(c.kernels, h.process.Node()) // an owner removes its own leftover
 	for node, until := range c.kernels {
 		if c.now < until && !slices.ContainsFunc(known, func(b state.Before) bool { return b.Node == node }) {
 			require.FailNow(c.t, "a previous owner is forgotten", "seed %d: %s does not know of %s after\n%s",
-				c.seed, h.keeper.Node(), node, strings.Join(c.steps, "\n"))
+				c.seed, h.process.Node(), node, strings.Join(c.steps, "\n"))
 		}
 	}
 }

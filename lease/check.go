@@ -2,109 +2,142 @@ package lease
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// The check lives in the local agent, and must survive a restart of it. Consul 1.22.3
-// (agent.go: persistCheckState, loadChecks, loadCheckState) writes each refresh to the
-// agent's data_dir, with the time at which it runs out in whole seconds, rounded down.
-// An agent that starts finds the check passing until then, else critical, and its first
-// synchronization with the servers, at once or up to 3 s later, ends the session of a
-// critical check. So whatever happens, an agent may be away for CheckTTL less a second
-// less the age of the last refresh: with the defaults, 3.5 s.
+// The check lives in the local agent, and must survive the agent's restart. Consul 1.22.3 (agent.go:
+// persistCheckState, loadChecks, loadCheckState) writes each refresh to the agent's data_dir, with its expiry rounded
+// down to a second. A starting agent finds the check passing until that time, and critical afterwards. Its first sync
+// with the servers, at most 3 s later, ends the session of a critical check. So an agent may always be away for CheckTTL
+// less a second less the age of the last refresh: 3.5 s with the defaults.
 //
-// If it is away for longer, the first refresh must reach it before the servers hear of
-// the check: an agent that knows its servers of before tells them some 30 ms after it
-// begins to listen. Nobody but the agent itself lets a check run out, so until then the
-// session lives, for as long as Serf does not declare the host failed, which takes
-// five seconds and more.
+// After a longer absence, the first refresh must reach the agent before that sync, which can come 30 ms after it begins
+// to listen. Only the agent expires a check, so until then the session lives, unless Serf declares the host failed,
+// which takes 5 s or more.
 const (
-	// longestCheckInterval is how often the check is refreshed at least. Each refresh is
-	// a request to the local agent, which writes a small file without syncing it, and
-	// tells the servers nothing.
+	// longestCheckInterval is the longest time between two refreshes. A refresh is cheap: the agent writes a small file
+	// without syncing it, and tells the servers nothing.
 	longestCheckInterval = 500 * time.Millisecond
-	// longestCheckTry is the deadline of one try: an agent that hangs must not delay
-	// the next one.
-	longestCheckTry = time.Second
-	// checkRetry is the longest pause after a failed try; the shortest is half of it.
+	// longestCheckTimeout limits one refresh, so that an agent that hangs does not delay the next one.
+	longestCheckTimeout = time.Second
+	// firstCheckTimeout limits the refresh that precedes a session. No other one waits for it, so the agent may be slow.
+	firstCheckTimeout = 5 * time.Second
+	// checkRetry is the longest pause after a failed refresh; the shortest is half of it.
 	checkRetry = 100 * time.Millisecond
-	// awaitRetry is the same while nobody listens at the agent's address, which a try
-	// finds out within microseconds.
-	awaitRetry = 10 * time.Millisecond
+	// connectRetry replaces checkRetry while the connection is refused, which takes only microseconds to find out.
+	connectRetry = 10 * time.Millisecond
 )
 
-// checkInterval is how often the TTL check is refreshed.
-func (k *Keeper) checkInterval() time.Duration { return min(k.cfg.CheckTTL/3, longestCheckInterval) }
-
-// checkTry is the deadline of one refresh.
-func (k *Keeper) checkTry() time.Duration { return min(k.cfg.CheckTTL/3, longestCheckTry) }
-
-func (k *Keeper) service() consul.Service {
-	return consul.Service{
-		ID: k.checkID, Name: k.cfg.Service, Version: k.cfg.Version, Prefix: k.cfg.Prefix, TTL: k.cfg.CheckTTL, Endpoint: k.cfg.Endpoint,
-	}
+// ttlCheck is this process's service at the local agent, with its TTL check. The check, not the session's TTL, detects
+// a dead or frozen process: it has no minimum of 10 s, and the session ends within milliseconds of its expiry.
+// runSessions owns it, and changes it only between two sessions.
+type ttlCheck struct {
+	process    *Keeper
+	id         string // of the service and its check; empty if no check is wanted
+	registered bool   // the agent may know the service
 }
 
-// refreshCheck tells the local agent that this process is alive, until the
-// session ends. This check, not the session's TTL, detects a dead or frozen
-// process: an agent's TTL check has no minimum of 10 s, and once it runs out the
-// session ends within milliseconds.
-func (k *Keeper) refreshCheck(s *session) {
+func (c *ttlCheck) interval() time.Duration {
+	return min(c.process.cfg.CheckTTL/3, longestCheckInterval)
+}
+
+func (c *ttlCheck) timeout() time.Duration { return min(c.process.cfg.CheckTTL/3, longestCheckTimeout) }
+
+func (c *ttlCheck) service() consul.Service {
+	cfg := &c.process.cfg
+	return consul.Service{ID: c.id, Name: cfg.Service, Version: cfg.Version, Prefix: cfg.Prefix, TTL: cfg.CheckTTL, Endpoint: cfg.Endpoint}
+}
+
+// register registers the service, and makes its check pass.
+func (c *ttlCheck) register(ctx context.Context) error {
+	client, again := c.process.consul, c.registered
+	c.registered = true
+	if err := client.Register(ctx, c.service()); err != nil {
+		return err
+	}
+	if again {
+		// A new registration marks the check as synced, even if the agent never reached the servers. Only a change of
+		// its status makes the agent report it again.
+		_ = client.WarnCheck(ctx, c.id, c.timeout())
+	}
+	return client.PassCheck(ctx, c.id, firstCheckTimeout)
+}
+
+func (c *ttlCheck) deregister(ctx context.Context) error {
+	if !c.registered {
+		return nil
+	}
+	return c.process.consul.Deregister(ctx, c.id)
+}
+
+// passMeanwhile refreshes the check until stop is called. Creating a session may take longer than the check lasts.
+func (c *ttlCheck) passMeanwhile(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var beside sync.WaitGroup
+	beside.Go(func() {
+		for consul.Sleep(ctx, c.interval()) {
+			_ = c.process.consul.PassCheck(ctx, c.id, c.timeout()) // refresh logs a failure that lasts
+		}
+	})
+	return func() { cancel(); beside.Wait() }
+}
+
+// refresh tells the local agent that this process is alive, until the session ends.
+func (c *ttlCheck) refresh(s *session) {
+	k := c.process
 	failures := failurelog.New(k.log, "refreshing the check")
 	stale := false // the service must be registered again
 	passed := k.now()
-	for pause := k.checkInterval(); consul.Sleep(s.ctx, pause); {
+	for pause := c.interval(); consul.Sleep(s.ctx, pause); {
 		stale = stale || k.consul.TokenChanged()
-		err := k.passCheck(s.ctx, &stale)
+		err := c.pass(s.ctx, &stale)
 		if s.ctx.Err() != nil {
 			return
 		}
 		if err == nil {
 			passed = k.now()
-			k.answers.look(passed)
+			k.contact.agent.observe(passed)
 		} else { // the check of an agent that hangs ends the session before any other request has timed out
-			k.outage.note(err, k.now())
+			k.contact.noteRequest(err, k.now())
 		}
 		last := pause
-		if pause = k.checkPause(err, k.now()-passed); last > awaitRetry || pause > awaitRetry {
-			failures.Record(err) // not every one of a hundred in a second
+		if pause = c.pause(err, k.now()-passed); last > connectRetry || pause > connectRetry {
+			failures.Record(err) // but not a hundred times a second
 		}
 	}
 }
 
-// passCheck refreshes the check. It registers the service again first if it is stale:
-// the agent reports the check under the token of the registration, and once that token
-// is deleted, Consul would not hear that the check has run out. It does so too if the
-// agent has lost its state: if it learns of the service again before it reconciles with
-// the catalog, the session survives.
-func (k *Keeper) passCheck(ctx context.Context, stale *bool) error {
-	err := k.consul.PassCheck(ctx, k.checkID, k.checkTry())
+// pass refreshes the check, and registers the service again if it is stale. That is so after a change of the token:
+// the agent reports the check with the token of its registration, so Consul would miss the expiry once that token is
+// deleted. It is also so if the agent has lost its state: the session survives if we are faster than its next sync.
+func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
+	err := c.process.consul.PassCheck(ctx, c.id, c.timeout())
 	if !*stale && !consul.UnknownCheck(err) {
 		return err
 	}
 	*stale = true
-	once, cancel := context.WithTimeout(ctx, k.checkTry())
+	once, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
-	if err := k.consul.Register(once, k.service()); err != nil {
+	if err := c.process.consul.Register(once, c.service()); err != nil {
 		return err
 	}
 	*stale = false
-	return k.consul.PassCheck(ctx, k.checkID, k.checkTry())
+	return c.process.consul.PassCheck(ctx, c.id, c.timeout())
 }
 
-// checkPause is the pause after a try. An agent that does not answer may be starting at
-// this moment. One that goes on refusing, for example because of the token, is not
-// asked faster than usual.
-func (k *Keeper) checkPause(err error, failing time.Duration) time.Duration {
-	late := failing > 2*k.cfg.CheckTTL
+// pause is the time until the next refresh, if refreshes have been failing for so long. An agent that does not answer
+// may be starting right now. One that keeps refusing, for example because of the token, is asked at the usual interval.
+func (c *ttlCheck) pause(err error, failing time.Duration) time.Duration {
+	late := failing > 2*c.process.cfg.CheckTTL
 	switch {
 	case err == nil, consul.HTTPStatus(err) != 0 && late:
-		return k.checkInterval()
+		return c.interval()
 	case consul.NobodyListens(err) && !late:
-		return consul.Jitter(awaitRetry)
+		return consul.Jitter(connectRetry)
 	}
 	return consul.Jitter(checkRetry)
 }

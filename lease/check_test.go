@@ -93,12 +93,12 @@ func TestAnAgentThatRefusesIsNotAskedFasterForLong(t *testing.T) {
 // An agent that starts tells the servers of an expired check some 30 ms after it begins
 // to listen.
 func TestAnAgentThatDoesNotListenIsTriedAtOnce(t *testing.T) {
-	k := &Keeper{cfg: Config{CheckTTL: 3 * time.Second}}
+	c := ttlCheck{process: &Keeper{cfg: Config{CheckTTL: 3 * time.Second}}}
 	refused := fmt.Errorf("refreshing: %w", &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", unix.ECONNREFUSED)})
 	for range 100 {
-		assert.LessOrEqual(t, k.checkPause(refused, time.Second), awaitRetry)
-		assert.Greater(t, k.checkPause(refused, time.Minute), awaitRetry, "it is away for good")
-		assert.Greater(t, k.checkPause(context.DeadlineExceeded, time.Second), awaitRetry, "a try that takes a while")
+		assert.LessOrEqual(t, c.pause(refused, time.Second), connectRetry)
+		assert.Greater(t, c.pause(refused, time.Minute), connectRetry, "it is away for good")
+		assert.Greater(t, c.pause(context.DeadlineExceeded, time.Second), connectRetry, "a try that takes a while")
 	}
 }
 

@@ -34,7 +34,7 @@ func TestBootClockAfterSuspension(t *testing.T) {
 	c := newBootClock()
 	const slept = time.Hour
 	c.difference.Add(-int64(slept)) // as it was before
-	require.Eventually(t, func() bool { return c.now() > clock.Boot()-time.Minute }, time.Second, differenceFor)
+	require.Eventually(t, func() bool { return c.now() > clock.Boot()-time.Minute }, time.Second, differenceValid)
 }
 
 func BenchmarkBootClock(b *testing.B) {

@@ -1,13 +1,23 @@
 package lease
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
 	"sync"
 	"time"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
 )
+
+// aftermath is how long an outage counts after the last request without an answer. Retries pause for up to 5 s, so
+// a keeper has at least 10 s after Consul's return to create a session and acquire its lock.
+const aftermath = 15 * time.Second
 
 // Contact is what a Keeper knows of Consul and of its own session, at one moment.
 type Contact struct {
-	Node    string        // this instance's name; empty before the local agent has told
+	Node    string        // this instance's name; empty until the local agent has answered
 	Session string        // empty: there is none
 	Left    time.Duration // until the session's hold deadline; 0: it has passed, or there is no session
 
@@ -23,26 +33,21 @@ type Contact struct {
 // Period is a span of time.
 type Period struct{ From, Until time.Time }
 
-// Contact returns what the Keeper knows now. It asks nobody.
-func (k *Keeper) Contact() Contact {
-	c := k.contact.get()
-	s, _ := k.session.Get()
-	if s == nil {
-		return c
-	}
-	now := k.now()
-	c.Session, c.Left = s.id, max(s.deadline()-now, 0)
-	if renewed := time.Now().Add(s.renewedAt() - now); renewed.After(c.Answered) {
-		c.Answered = renewed
-	}
-	return c
+// contact tracks whether Consul answers. Its durations are times on the Keeper's clock. It is safe for concurrent use.
+type contact struct {
+	agent gaps // between the answers of the local agent
+
+	mu          sync.Mutex // guards all following fields
+	known       Contact    // without the session
+	silentSince time.Time  // of the first in the current series of unanswered queries; zero: there is none
+	outage      outage
 }
 
-// contact collects what becomes a Contact. It is safe for concurrent use.
-type contact struct {
-	mu          sync.Mutex // guards the following fields
-	known       Contact
-	silentSince time.Time // of the first query without an answer; zero: the latest had one
+// outage is what the latest requests say about an outage of Consul.
+type outage struct {
+	failing     bool          // the latest request had no answer
+	ends        time.Duration // when the aftermath ends; 0: there was no outage
+	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
 
 func (c *contact) get() Contact {
@@ -51,22 +56,38 @@ func (c *contact) get() Contact {
 	return c.known
 }
 
-// named notes this instance's name.
-func (c *contact) named(node string) {
+func (c *contact) getOutage() outage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.outage
+}
+
+// setNode sets this instance's name.
+func (c *contact) setNode(node string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.known.Node = node
 }
 
-// refused notes why Consul creates no session.
-func (c *contact) refused(err error) {
+// setRefused sets why Consul creates no session.
+func (c *contact) setRefused(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.known.Refused = err
 }
 
-// record notes the result of a query for the keys.
-func (c *contact) record(err error) {
+// noteRequest records the result of a request at the time now.
+func (c *contact) noteRequest(err error, now time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.outage.failing = unanswered(err); c.outage.failing {
+		c.outage.ends = now + aftermath
+	}
+}
+
+// noteQuery is noteRequest for a query of the watch.
+func (c *contact) noteQuery(err error, now time.Duration) {
+	c.noteRequest(err, now)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch silent := !c.silentSince.IsZero(); {
@@ -75,10 +96,18 @@ func (c *contact) record(err error) {
 	case !unanswered(err) && silent:
 		c.known.LastOutage, c.silentSince = Period{c.silentSince, time.Now()}, time.Time{}
 	}
-	switch c.known.Err = err; {
-	case err == nil:
+	if c.known.Err = err; err == nil {
 		c.known.Answered, c.known.FailingSince = time.Now(), time.Time{}
-	case c.known.FailingSince.IsZero():
-		c.known.FailingSince = time.Now()
+		return
 	}
+	c.known.FailingSince, c.outage.watchFailed = cmp.Or(c.known.FailingSince, time.Now()), now
+}
+
+// unanswered reports whether err leaves open what Consul would have said. A denied permission is an answer.
+func unanswered(err error) bool {
+	if err == nil || errors.Is(err, consul.ErrNoSession) || errors.Is(err, context.Canceled) {
+		return false
+	}
+	status := consul.HTTPStatus(err)
+	return status == 0 || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
 }

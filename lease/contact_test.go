@@ -16,13 +16,13 @@ func TestContactWithoutASession(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.On(simconsul.Only("/v1/session/create", simconsul.Answer(http.StatusForbidden, "text/plain", "Permission denied")))
 		sleep(10 * time.Second)
-		c := b.keeper.Contact()
+		c := b.process.Contact()
 		require.Empty(t, c.Session)
 		require.NoError(t, c.Err)
 		require.ErrorContains(t, c.Refused, "Permission denied")
 		b.consul.On(nil)
 		sleep(20 * time.Second)
-		require.NoError(t, b.keeper.Contact().Refused)
+		require.NoError(t, b.process.Contact().Refused)
 	})
 }
 
@@ -30,9 +30,9 @@ func TestContactWithoutASession(t *testing.T) {
 // its session, and after it.
 func TestContact(t *testing.T) {
 	bubble(t, func(b *instance) {
-		require.Equal(t, Contact{}, b.keeper.Contact(), "nothing has run yet")
+		require.Equal(t, Contact{}, b.process.Contact(), "nothing has run yet")
 		sleep(20 * time.Second)
-		c := b.keeper.Contact()
+		c := b.process.Contact()
 		require.NotEmpty(t, c.Node)
 		require.Equal(t, b.consul.Sessions()[0], c.Session)
 		require.LessOrEqual(t, c.Left, ttl-Margin)
@@ -44,7 +44,7 @@ func TestContact(t *testing.T) {
 		down := time.Now()
 		b.consul.On(simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader"))
 		sleep(15 * time.Second)
-		out := b.keeper.Contact()
+		out := b.process.Contact()
 		require.Equal(t, c.Session, out.Session)
 		require.Less(t, out.Left, c.Left-9*time.Second, "the deadline stays where it is")
 		require.False(t, out.Answered.After(down.Add(6*time.Second)), "the query under way is still answered")
@@ -53,7 +53,7 @@ func TestContact(t *testing.T) {
 		since := out.FailingSince
 
 		sleep(ttl)
-		out = b.keeper.Contact()
+		out = b.process.Contact()
 		require.Empty(t, out.Session)
 		require.Zero(t, out.Left)
 		require.Equal(t, c.Node, out.Node)
@@ -61,7 +61,7 @@ func TestContact(t *testing.T) {
 
 		b.consul.On(nil)
 		sleep(20 * time.Second)
-		out = b.keeper.Contact()
+		out = b.process.Contact()
 		require.NotEmpty(t, out.Session)
 		require.NotEqual(t, c.Session, out.Session)
 		require.Zero(t, out.FailingSince)
@@ -75,10 +75,10 @@ func TestContactRemembersTheLastOutage(t *testing.T) {
 			sleep(time.Minute)
 			b.answerAll(status)
 			sleep(20 * time.Second)
-			assert.Zero(t, b.keeper.Contact().LastOutage, "it has not ended")
+			assert.Zero(t, b.process.Contact().LastOutage, "it has not ended")
 			b.answerAll(0)
 			sleep(time.Minute)
-			last := b.keeper.Contact().LastOutage
+			last := b.process.Contact().LastOutage
 			assert.Equal(t, outage, last.Until.Sub(last.From) > 10*time.Second, "%v", last)
 		})
 	}

@@ -16,7 +16,7 @@ import (
 
 // priority is the priority for the lock in the member key of node.
 func (b *instance) priority(node string) int {
-	v := state.New(b.keeper.keys, api.KVPairs{b.consul.Get("p/.members/" + node)}, 1)
+	v := state.New(b.process.keys, api.KVPairs{b.consul.Get("p/.members/" + node)}, 1)
 	return v.Members[node].VIPs[vip]
 }
 
@@ -31,7 +31,7 @@ func TestPrioritizeChangesThePosition(t *testing.T) {
 		next := o.holdLock(second)
 		sleep(time.Minute)
 		require.Empty(t, next.held)
-		assert.Equal(t, 2, b.keeper.Prioritize(2))
+		assert.Equal(t, 2, b.process.Prioritize(2))
 		synctest.Wait()
 		assert.Equal(t, 102, b.priority("h1"))
 		assert.Equal(t, 101, b.priority("h2"))
@@ -41,7 +41,7 @@ func TestPrioritizeChangesThePosition(t *testing.T) {
 		h.ends(Transferred)
 
 		again := b.holdLock(eager)
-		assert.Equal(t, 0, b.keeper.Prioritize(-2))
+		assert.Equal(t, 0, b.process.Prioritize(-2))
 		began = time.Now()
 		again.acquired()
 		assert.Equal(t, eager.PreemptDelay, time.Since(began))
@@ -59,7 +59,7 @@ func TestPrioritiesStayInRange(t *testing.T) {
 			{-99, -99, 1}, {-1, -100, 0}, {-1, -101, 0}, {2, -99, 1},
 			{math.MaxInt, 1000, 1000}, {-100, 900, 1000}, {-1, 899, 999}, {math.MinInt, -1000, 0},
 		} {
-			assert.Equal(t, step.offset, b.keeper.Prioritize(step.delta))
+			assert.Equal(t, step.offset, b.process.Prioritize(step.delta))
 			synctest.Wait()
 			assert.Equal(t, step.effective, b.priority("h1"))
 		}
@@ -73,17 +73,17 @@ func TestDescribe(t *testing.T) {
 		h := b.hold()
 		h.acquired()
 		o := b.second()
-		_, changed := o.keeper.State()
+		_, changed := o.process.State()
 		<-changed
 		for _, owner := range []state.Owner{`{"links":[{"interface":"eth0"}]}`, `{"links":[]}`, ""} {
-			b.keeper.Describe(owner)
+			b.process.Describe(owner)
 			synctest.Wait()
-			s, _ := o.keeper.State()
+			s, _ := o.process.State()
 			assert.Equal(t, owner, s.Members["h1"].Owner)
 			assert.Equal(t, map[string]int{vip: 100}, s.Members["h1"].VIPs)
 		}
 		before := b.consul.Get("p/.members/h1").ModifyIndex
-		b.keeper.Describe("")
+		b.process.Describe("")
 		synctest.Wait()
 		assert.Equal(t, before, b.consul.Get("p/.members/h1").ModifyIndex, "nothing has changed")
 		h.stops("done")

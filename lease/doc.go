@@ -1,10 +1,14 @@
 // Package lease holds locks in Consul, all under one session, and reports within
 // milliseconds when a lock is lost.
 //
-// A [Keeper] keeps the session, the watch and the member key. A [Contender] owns the facts
-// of one lock that outlive a hold. [Contender.Hold] waits for the lock, runs a function while
-// it is held, and then transfers or releases it. The package knows no address and no network
-// interface. docs/design.md describes the protocol.
+// A [Keeper] is one process: its session, its watch and its member key (process*.go). A [Contender]
+// owns the facts of one lock that outlive a hold. [Contender.Hold] waits for the lock (waiter*.go),
+// runs a function while it is held, and then transfers or releases it (tenure*.go). The function
+// sees the lock as a [Held]. The package knows no address and no network interface.
+// docs/design.md describes the protocol.
+//
+// Apart from the type Keeper, "keep" and "keeper" refer to serving an address through an outage of
+// Consul: see [Lock].Keep.
 //
 // Consul's own api.Lock may notice a lost session minutes late, and retries blindly every
 // 5 s. This package uses the same keys and flag, so `consul lock` contends for the same locks.
@@ -50,7 +54,7 @@
 // A transfer has three operations, so 42 fit into one transaction. If Consul refuses it, or it
 // is not sent within a second, nothing has happened: a stop or a release request continues with
 // a release, and any other transfer is retried a second later. A transfer that has waited for
-// its delay or for [Lock].Prepare begins with a consistent read, so that the owner keeps the lock
+// its delay or for [Lock].Prepare begins with a consistent read, so that the lock stays
 // if Consul has lost its leader. All locks may be transferred at once, so each further 100 that
 // are held add a second to a transfer's time.
 //
@@ -71,21 +75,21 @@
 //
 //	watch           the only writer of the latest State; one blocking query, 4.2 s at most
 //	ACL checker     finds the missing permission after a refusal
-//	keepSessions    the only writer of the session; cleans up in 1.2 s at most
+//	runSessions     the only writer of the session; cleans up in 1.2 s at most
 //
-// While keepSessions creates a session, passMeanwhile refreshes the check. These belong to a
+// While runSessions creates a session, passMeanwhile refreshes the check. These belong to a
 // session and end with it:
 //
 //	expireAtDeadline  reads the clock every 250 ms, and ends the session at the hold deadline
 //	renew             moves the deadline; one request, 3 s at most
-//	refreshCheck      unless CheckTTL is 0
-//	keepMember        the only writer of the member key
+//	ttlCheck.refresh  unless CheckTTL is 0
+//	publishMember     the only writer of the member key
 //	releaseOrphans    once a second
 //	removeFormer      once, a minute or two after the session began
 //
 // [Contender.Hold] runs in the caller's goroutine. While the lock is held it has two more,
-// which it joins: one owns the lock's key, and one carries out the write in flight. Hold and the
-// owner of the key make each decision on a borrowed stack, so that their own stay small.
+// which it joins: tenure.run, and one that carries out the write in flight. Hold and tenure.run
+// make each decision on a borrowed stack, so that their own stay small.
 //
 // They share state through [latest.Latest] values. A State wakes only the contenders whose locks
 // have changed. Callbacks of context.AfterFunc end a session, a hold or a wait with its parent;

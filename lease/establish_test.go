@@ -43,7 +43,7 @@ func on(t *testing.T, a *simconsul.Agent, checkTTL time.Duration) *instance {
 	t.Helper()
 	b := &instance{t: t, start: time.Now().Add(1), contenders: map[string]*Contender{}}
 	client := a.Client(func(base http.RoundTripper) http.RoundTripper { return consul.Transport(withToken{base, a.Node}) })
-	b.keeper = New(Config{
+	b.process = New(Config{
 		Client: consul.New(client, nil), Prefix: "p", Service: "s", SessionTTL: ttl, CheckTTL: checkTTL, Version: "v",
 		Logger: hclog.NewNullLogger(), Now: func() time.Duration { return time.Since(b.start) },
 	})

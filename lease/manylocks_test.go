@@ -21,11 +21,11 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[Kind]int {
 		ctx, cancel := context.WithCancel(context.Background())
 		var holding sync.WaitGroup
 		for i := range n {
-			c := on.keeper.Contend(Lock{Name: strconv.Itoa(i)})
+			c := on.process.Contend(Lock{Name: strconv.Itoa(i)})
 			holding.Go(func() { ends <- c.Hold(ctx, serveUntilTheEnd).Kind })
 		}
 		sleep(5 * time.Second)
-		return func() { on.keeper.Leave(); cancel(); holding.Wait() }
+		return func() { on.process.Leave(); cancel(); holding.Wait() }
 	}
 	stop := holdAll(b)
 	o := b.second()

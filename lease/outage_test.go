@@ -98,11 +98,11 @@ func TestKeepsFollowsTheCommittedRecord(t *testing.T) {
 		sleep(3 * time.Second)
 		require.Empty(t, held.Keeps(), "no other host knows of it")
 
-		old, _ := b.keeper.State()
+		old, _ := b.process.State()
 		b.answerAll(0)
 		sleep(10 * time.Second)
 		require.NotEmpty(t, held.Keeps())
-		current, _ := b.keeper.State()
+		current, _ := b.process.State()
 		require.True(t, held.ShowsKeeps(current))
 		require.False(t, held.ShowsKeeps(old))
 		require.Equal(t, b.record().Keep, held.Keeps())
@@ -240,7 +240,7 @@ func TestALockThatIsFreedLateIsLeftToItsKeeper(t *testing.T) {
 		b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2","keep":"0102030405ff"}`, "s2")
 		h := b.hold()
 		sleep(time.Minute)
-		b.keeper.outage.note(context.DeadlineExceeded, b.keeper.now())
+		b.process.contact.noteRequest(context.DeadlineExceeded, b.process.now())
 		sleep(aftermath - time.Second)
 		b.consul.Destroy("s2")
 		sleep(resumeTime - time.Second)
@@ -262,7 +262,7 @@ func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *hold
 		defer stop()
 		go func() {
 			for consul.Sleep(refusing, 9*time.Second) {
-				b.keeper.outage.note(api.StatusError{Code: http.StatusTooManyRequests}, b.keeper.now())
+				b.process.contact.noteRequest(api.StatusError{Code: http.StatusTooManyRequests}, b.process.now())
 			}
 		}()
 		sleep(time.Minute)

@@ -31,7 +31,7 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
-				b.keeper.Contend(ours) // else a lock under the session would be an orphan
+				b.process.Contend(ours) // else a lock under the session would be an orphan
 				sleep(2 * time.Second)
 				r := state.Record{State: test.state, Node: "h2"}
 				if test.state == state.RecordHandover {
@@ -65,7 +65,7 @@ func TestAVacantLockIsNotServedBeforeItIsBound(t *testing.T) {
 		b.consul.Put(lockKey, `{"state":"released","node":"h2","at":"1999-01-01T00:00:00Z"}`, "")
 		served := func() string {
 			sleep(time.Second)
-			s, _ := b.keeper.State()
+			s, _ := b.process.State()
 			return s.ServedBy(vip)
 		}
 		b.run(ours, func(_ context.Context, h *Held) Left {

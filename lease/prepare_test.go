@@ -157,13 +157,13 @@ func TestFailing(t *testing.T) {
 	lock := ours
 	lock.Failing = assert.AnError
 	pair(t, lock, func(b, o *instance, h, next *hold, _ *Held) {
-		v, _ := o.keeper.latest.Get()
+		v, _ := o.process.latest.Get()
 		assert.Equal(t, map[string][]string{assert.AnError.Error(): {vip}}, v.Members["h1"].Failing)
 		assert.Empty(t, v.Members["h2"].Failing, "it holds nothing")
 		assert.Contains(t, v.Remarks(vip), "failing on h1: "+assert.AnError.Error())
 		b.contenders[vip].Set(ours)
 		sleep(time.Second)
-		v, _ = o.keeper.latest.Get()
+		v, _ = o.process.latest.Get()
 		assert.Empty(t, v.Members["h1"].Failing)
 		h.stops("done")
 		next.acquired()

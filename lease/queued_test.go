@@ -36,7 +36,7 @@ func (b *instance) occupy() (writes *atomic.Int64) {
 		return false
 	})
 	for range 2 {
-		go func() { _, _ = b.keeper.consul.Commit(context.Background(), consul.Set("slow", nil)) }()
+		go func() { _, _ = b.process.consul.Commit(context.Background(), consul.Set("slow", nil)) }()
 		synctest.Wait()
 	}
 	return writes

@@ -290,7 +290,7 @@ func TestUncleanReleaseOnRequest(t *testing.T) {
 
 func TestIneligibilityIsLoggedOnce(t *testing.T) {
 	var out bytes.Buffer
-	c := waiting{Contender: &Contender{log: hclog.New(&hclog.LoggerOptions{Output: &out})}}
+	c := waiter{Contender: &Contender{log: hclog.New(&hclog.LoggerOptions{Output: &out})}}
 	for range 3 {
 		c.logIneligible(state.ErrDrained, 0)
 	}

@@ -212,7 +212,7 @@ func TestNodeNameInUseElsewhere(t *testing.T) {
 		require.ErrorIs(t, k.Run(t.Context()), ErrNodeTaken)
 		assert.Contains(t, f.Sessions(), "live")
 
-		k.own = "live"
+		k.lastSession = "live"
 		require.NoError(t, k.evictPrevious(t.Context()), "Consul's node has another name since this process began it")
 		assert.NotContains(t, f.Sessions(), "live")
 	})

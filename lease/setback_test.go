@@ -12,7 +12,7 @@ import (
 
 func TestSetback(t *testing.T) {
 	var s setback
-	left, ended := s.look(0)
+	left, ended := s.left(0)
 	assert.Zero(t, left)
 	assert.False(t, ended)
 	now := time.Hour
@@ -20,16 +20,16 @@ func TestSetback(t *testing.T) {
 		assert.True(t, s.begin(now))
 		now += want / 2
 		assert.False(t, s.begin(now), "another lock of the same loss")
-		left, ended = s.look(now)
+		left, ended = s.left(now)
 		assert.Equal(t, want, left)
 		assert.False(t, ended)
 		now += want
-		left, ended = s.look(now)
+		left, ended = s.left(now)
 		assert.Zero(t, left)
 		assert.True(t, ended)
-		_, ended = s.look(now)
+		_, ended = s.left(now)
 		assert.False(t, ended, "once")
-		now += calmTime - time.Second
+		now += setbackReset - time.Second
 	}
 	now += time.Second
 	assert.True(t, s.begin(now))

@@ -16,7 +16,7 @@ import (
 func stoppingFirst(t *testing.T, left Left, test func(end End, next *Held)) {
 	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		ctx, stop := context.WithCancelCause(context.Background())
-		c, ended := b.keeper.Contend(ours), make(chan End)
+		c, ended := b.process.Contend(ours), make(chan End)
 		defer c.Close()
 		go func() {
 			ended <- c.Hold(ctx, func(ctx context.Context, h *Held) Left {
@@ -31,7 +31,7 @@ func stoppingFirst(t *testing.T, left Left, test func(end End, next *Held)) {
 		o := b.second()
 		next := o.holdLock(ours)
 		sleep(5 * time.Second)
-		b.keeper.Leave()
+		b.process.Leave()
 		stop(errors.New("stopped by a test"))
 		end := <-ended
 		test(end, next.acquired())

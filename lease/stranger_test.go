@@ -8,7 +8,7 @@ import (
 )
 
 func TestAHandoverNamesAToleratedStranger(t *testing.T) {
-	for after, named := range map[time.Duration]bool{time.Second: true, contestedFor: false} {
+	for after, named := range map[time.Duration]bool{time.Second: true, strangerMemory: false} {
 		pair(t, ours, func(_, _ *instance, h, next *hold, held *Held) {
 			held.Tolerated(stranger)
 			sleep(after)

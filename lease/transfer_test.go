@@ -26,11 +26,11 @@ func (b *instance) second() *instance { return b.node("h2") }
 func (b *instance) node(name string) *instance {
 	client, closeIdle := b.consul.NewClient(consul.Transport)
 	o := &instance{t: b.t, consul: b.consul, start: b.start, contenders: map[string]*Contender{}}
-	o.keeper = New(Config{
+	o.process = New(Config{
 		Client: consul.New(client, nil), Prefix: "p", Service: "s", Node: name,
 		SessionTTL: ttl, CheckTTL: 3 * time.Second, Version: "v", Logger: hclog.NewNullLogger(),
 	})
-	o.keeper.now = b.keeper.now
+	o.process.now = b.process.now
 	o.runKeeper()
 	stop := o.stop
 	o.stop = func() error {
@@ -281,7 +281,7 @@ func TestSuccessorDiesBeforeItBinds(t *testing.T) {
 
 func TestLeavingMemberIsNoSuccessor(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
-		o.keeper.Leave()
+		o.process.Leave()
 		sleep(time.Second)
 		require.Nil(t, b.consul.Get("p/.members/h2"))
 		h.stops("stopped")

@@ -28,7 +28,7 @@ func TestATakenLockIsSafe(t *testing.T) {
 		c.owner.ends(Taken)
 		c.h3.finds(lesser, "h2")
 		got := c.last.acquired()
-		assert.Equal(t, takenFor+2*gather, time.Since(began), "from when h3 saw the record")
+		assert.Equal(t, stealHoldOff+2*gather, time.Since(began), "from when h3 saw the record")
 		assert.Equal(t, "h2", got.TookFrom)
 		c.second.ends(Taken)
 		c.second = c.h2.holdLock(ours)
@@ -115,16 +115,16 @@ func TestTakenSighting(t *testing.T) {
 	taken := func(session string, since *time.Time) state.Record {
 		return state.Record{State: state.RecordHeld, Session: session, Since: since, TookFrom: "h1"}
 	}
-	var s takenSighting
+	var s stealSighting
 	assert.Zero(t, s.see(state.Record{State: state.RecordHeld, Session: "s2"}, time.Hour))
-	assert.Equal(t, takenFor, s.see(taken("s2", &first), time.Hour))
+	assert.Equal(t, stealHoldOff, s.see(taken("s2", &first), time.Hour))
 	bound := taken("s2", &first)
 	bound.Version = "written again"
-	assert.Equal(t, takenFor-time.Second, s.see(bound, time.Hour+time.Second))
+	assert.Equal(t, stealHoldOff-time.Second, s.see(bound, time.Hour+time.Second))
 	assert.Negative(t, s.see(bound, 2*time.Hour))
-	assert.Equal(t, takenFor, s.see(taken("s2", &second), 2*time.Hour), "once more")
-	assert.Equal(t, takenFor, s.see(taken("s3", &second), 2*time.Hour))
-	assert.Equal(t, takenFor, s.see(taken("s4", nil), 2*time.Hour))
+	assert.Equal(t, stealHoldOff, s.see(taken("s2", &second), 2*time.Hour), "once more")
+	assert.Equal(t, stealHoldOff, s.see(taken("s3", &second), 2*time.Hour))
+	assert.Equal(t, stealHoldOff, s.see(taken("s4", nil), 2*time.Hour))
 }
 
 var writtenValue = regexp.MustCompile(`"Value":"([^"]*)"`)
@@ -157,7 +157,7 @@ func TestAVictimThatHadGivenUp(t *testing.T) {
 		<-result
 		h := b.hold()
 		sleep(time.Minute)
-		s, _ := b.keeper.State()
+		s, _ := b.process.State()
 		_, ok := s.Successor(vip, "h2")
 		assert.True(t, ok)
 		next.stops("done")

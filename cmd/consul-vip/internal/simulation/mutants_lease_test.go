@@ -4,19 +4,19 @@ package simulation
 var leaseMutations = []mutation{
 	{
 		"a process does not notice that it was paused",
-		"lease/proof.go",
+		"lease/clock.go",
 		"gap > LongestGap", "gap > 1000*LongestGap",
 		"two hosts answer|ended with 5, which no recent fault explains", "pause|suspend|move",
 	},
 	{
 		"a lock that is lost is not noticed",
-		"lease/hold.go",
-		"case l.Session != h.session.id || l.Record.Session != h.session.id:", "case false:",
+		"lease/heldkey.go",
+		"case l.Session != k.session.id || l.Record.Session != k.session.id:", "case false:",
 		"and its lock belongs to", "",
 	},
 	{
 		"the previous owner is forgotten when the lock is acquired",
-		"lease/acquire.go",
+		"lease/waiter_acquire.go",
 		"Previous: previous, Before: previous.MayAnswer(), Contested: w.contested,", "Previous: previous, Contested: w.contested,",
 		"two hosts answer", "",
 	},
@@ -28,7 +28,7 @@ var leaseMutations = []mutation{
 	},
 	{
 		"a contested address is taken at once",
-		"lease/acquire.go",
+		"lease/waiter.go",
 		"return l.Record.Contested.Backoff()", "return 0",
 		"after a stranger had it", "stranger|move|pause",
 	},
@@ -40,19 +40,19 @@ var leaseMutations = []mutation{
 	},
 	{
 		"a host does not say that it is not fit",
-		"lease/listing.go",
+		"lease/contenders.go",
 		`if l.unfit != "" {`, "if false {",
 		"says that it is fit", "service|move|pause",
 	},
 	{
 		"an address stays although it is to be released where nobody is fit",
-		"lease/keep.go",
+		"lease/tenure_transfer.go",
 		"if next.Reason == nil && lock.Unfit != nil && lock.UnfitIneligible && ", "if false && ",
 		"nobody may have|which it must not have", "^service dies$",
 	},
 	{
 		"a host takes an address for which it must not contend while it is not fit",
-		"lease/contender.go",
+		"lease/lock.go",
 		"if l.Ineligible == nil && l.UnfitIneligible {", "if false {",
 		"contends for", "^service dies$",
 	},

@@ -125,7 +125,7 @@ func TestNotTaken(t *testing.T) {
 		"pinned to nobody's node": func(c *cluster) Lock { c.h1.consul.Put(pinKey, "h9", ""); return ours },
 		"drained":                 func(c *cluster) Lock { c.h1.drain("h2"); return ours },
 		"ineligible":              func(*cluster) Lock { return down },
-		"not a member any more":   func(c *cluster) Lock { c.h2.keeper.Leave(); return ours },
+		"not a member any more":   func(c *cluster) Lock { c.h2.process.Leave(); return ours },
 		"another program's": func(c *cluster) Lock {
 			c.h1.foreign()
 			return Lock{Name: vip, Priority: 100, Dead: "foreign"}
@@ -164,7 +164,7 @@ func TestTakenByASurvivor(t *testing.T) {
 		c.last.acquired()
 		c.owner.ends(Taken)
 		c.h3.contenders[other.Name].Set(other)
-		assert.False(t, c.h3.keeper.contenders.isDead(c.h1.session("h2")))
+		assert.False(t, c.h3.process.contenders.isDead(c.h1.session("h2")))
 		held.stops("done")
 		c.h3.close(other.Name)
 	})
@@ -184,7 +184,7 @@ func TestTakenByAnOvertakenMember(t *testing.T) {
 		c.owner.ends(Taken)
 	})
 	trio(t, func(c *cluster) {
-		c.h3.keeper.Leave()
+		c.h3.process.Leave()
 		synctest.Wait()
 		c.h3.finds(overtaken, "h1")
 		sleep(time.Minute)

@@ -30,13 +30,13 @@ var ours = Lock{Name: vip, Priority: 100, Owner: `{"interface":"eth0","mac":"02:
 
 // instance is a Keeper at work on a fake Consul, in a synctest bubble.
 type instance struct {
-	t      *testing.T
-	consul *simconsul.Consul
-	keeper *Keeper
-	start  time.Time
-	asleep atomic.Int64 // time that the machine was suspended, unseen by Go's clock
-	stop   func() error // ends Run and returns its error
-	token  latest.Wake  // says that the ACL token has changed
+	t       *testing.T
+	consul  *simconsul.Consul
+	process *Keeper
+	start   time.Time
+	asleep  atomic.Int64 // time that the machine was suspended, unseen by Go's clock
+	stop    func() error // ends Run and returns its error
+	token   latest.Wake  // says that the ACL token has changed
 
 	contenders map[string]*Contender
 }
@@ -127,8 +127,8 @@ func bubbleWith(t *testing.T, change func(*Config), test func(b *instance)) {
 			SessionTTL: ttl, CheckTTL: 3 * time.Second, Version: "v", Logger: hclog.NewNullLogger(),
 		}
 		change(&cfg)
-		b.keeper = New(cfg)
-		b.keeper.now = func() time.Duration { return time.Since(b.start) + time.Duration(b.asleep.Load()) }
+		b.process = New(cfg)
+		b.process.now = func() time.Duration { return time.Since(b.start) + time.Duration(b.asleep.Load()) }
 		defer b.runKeeper()()
 		test(b)
 		require.NoError(t, b.stop())
@@ -141,7 +141,7 @@ func (b *instance) runKeeper() (cancel func()) {
 	ended := make(chan error, 1)
 	go func() {
 		time.Sleep(time.Nanosecond) // until the test waits for something: first it prepares Consul
-		ended <- b.keeper.Run(ctx)
+		ended <- b.process.Run(ctx)
 	}()
 	b.stop = sync.OnceValue(func() error { cancel(); return <-ended })
 	return cancel
@@ -186,7 +186,7 @@ func (b *instance) holdLock(lock Lock) *hold {
 func (b *instance) contender(lock Lock) *Contender {
 	c, ok := b.contenders[lock.Name]
 	if !ok {
-		c = b.keeper.Contend(lock)
+		c = b.process.Contend(lock)
 		b.contenders[lock.Name] = c
 	}
 	c.Set(lock)

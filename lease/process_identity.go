@@ -15,7 +15,7 @@ import (
 // machine of which this one is a copy, or this one before it was reinstalled. Only the former renews the session.
 var errOtherMachine = errors.New("another machine has the name")
 
-// longestUnrenewed is how long Consul keeps a session without a renewal: twice its TTL, and a margin.
+// longestUnrenewed is how long a session lives without a renewal: Consul waits twice its TTL, and we add a margin.
 func (k *Keeper) longestUnrenewed() time.Duration { return 2*k.cfg.SessionTTL + 5*time.Second }
 
 // identify reads who this host is from the local agent. It runs before each session, because the agent may have been
@@ -35,9 +35,9 @@ func (k *Keeper) identify(ctx context.Context) error {
 		}
 	}
 	k.agent, k.evicted = agent, false
-	k.contact.named(node)
+	k.contact.setNode(node)
 	if k.cfg.CheckTTL > 0 {
-		k.checkID = k.cfg.Service + "-" + node
+		k.check.id = k.cfg.Service + "-" + node
 	}
 	k.acl.Check(k.cfg.Permissions(agent.NodeName))
 	return nil
@@ -46,19 +46,17 @@ func (k *Keeper) identify(ctx context.Context) error {
 // rename removes what this process has under its old name. A drain is meant for the host, so it moves to the new
 // name, unless this process never was the member with the old one.
 func (k *Keeper) rename(ctx context.Context, from, to string) error {
-	if k.own != "" {
+	if k.lastSession != "" {
 		if err := k.moveDrain(ctx, from, to); err != nil {
 			return err
 		}
-		_ = k.consul.DestroySession(ctx, k.own) // the token may be for the new name only; it ends with the old node
+		_ = k.consul.DestroySession(ctx, k.lastSession) // the token may be for the new name only; it ends with the old node
 	}
-	if k.registered {
-		ctx, cancel := context.WithTimeout(ctx, firstCheckTry)
-		defer cancel()
-		_ = k.consul.Deregister(ctx, k.checkID) // else the agent removes it a minute after its check has expired
-	}
-	k.own, k.registered = "", false
-	k.log.Warn("the Consul agent has another node name, following it", "from", from, "node", to)
+	ctx, cancel := context.WithTimeout(ctx, firstCheckTimeout)
+	defer cancel()
+	_ = k.check.deregister(ctx) // else the agent removes it a minute after its check has expired
+	k.lastSession, k.check.registered = "", false
+	k.log.Warn("the Consul agent has another node name, groupState it", "from", from, "node", to)
 	return nil
 }
 
@@ -71,8 +69,8 @@ func (k *Keeper) moveDrain(ctx context.Context, from, to string) error {
 	return err
 }
 
-// evictPrevious ends the sessions that a dead process of this machine left behind, so that its locks are free at
-// once. It does so until it has succeeded once, before this process has a session of its own.
+// evictPrevious destroys the sessions that this machine has left behind, so that their locks are free at once. It
+// succeeds once before each new session.
 func (k *Keeper) evictPrevious(ctx context.Context) error {
 	if k.evicted {
 		return nil
@@ -102,7 +100,7 @@ func (k *Keeper) evict(ctx context.Context, id string, m state.Member) error {
 	switch {
 	case err != nil || previous.Name != sessionName:
 		return err
-	case id == k.own: // the agent may have another name or ID by now
+	case id == k.lastSession: // the agent may have another name or ID by now
 	case previous.Node != k.agent.NodeName:
 		return fmt.Errorf("%w: %q is in use by an instance on Consul's node %q", ErrNodeTaken, k.Node(), previous.Node)
 	case id == m.Session && m.Agent.Differs(k.agent.Identity()):
@@ -121,7 +119,7 @@ func (w *nameWait) outcome(k *Keeper, err error) error {
 	case !errors.Is(err, errOtherMachine):
 	case w.since.IsZero():
 		w.since = time.Now()
-		k.log.Error("another machine has this node name, waiting for its session to end", "error", err, "for", k.longestUnrenewed().String())
+		k.log.Error("another machine has this node name, waiter for its session to end", "error", err, "for", k.longestUnrenewed().String())
 	case time.Since(w.since) > k.longestUnrenewed():
 		return fmt.Errorf("%w: %w", ErrNodeTaken, err)
 	}

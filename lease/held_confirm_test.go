@@ -19,16 +19,16 @@ import (
 
 func TestGaps(t *testing.T) {
 	var g gaps
-	end, found := g.look(5 * time.Second)
+	end, found := g.observe(5 * time.Second)
 	assert.Equal(t, 5*time.Second, end, "nobody looked before")
 	assert.Positive(t, found)
-	end, found = g.look(6250 * time.Millisecond)
+	end, found = g.observe(6250 * time.Millisecond)
 	assert.Equal(t, 5*time.Second, end)
 	assert.Zero(t, found)
-	end, found = g.look(8 * time.Second)
+	end, found = g.observe(8 * time.Second)
 	assert.Equal(t, 8*time.Second, end)
 	assert.Equal(t, 1750*time.Millisecond, found)
-	end, found = g.look(7 * time.Second)
+	end, found = g.observe(7 * time.Second)
 	assert.Equal(t, 8*time.Second, end, "a goroutine that read the clock before the others")
 	assert.Zero(t, found)
 }

@@ -19,7 +19,7 @@ import (
 
 // A take is carried out although its connection breaks before the answer, or long after.
 func TestATakeWhoseAnswerIsLost(t *testing.T) {
-	for name, late := range map[string]time.Duration{"at once": 0, "late": takePause / 2} {
+	for name, late := range map[string]time.Duration{"at once": 0, "late": stealRetry / 2} {
 		t.Run(name, func(t *testing.T) {
 			trio(t, func(c *cluster) {
 				arrive := c.h1.detain()
@@ -148,7 +148,7 @@ func TestATakeDuringAnElection(t *testing.T) {
 				began := time.Now()
 				fails(c.h1.consul)
 				for i := range 2 {
-					go func() { _, _ = c.h2.keeper.consul.Commit(context.Background(), consul.Set(fmt.Sprint("x/", i), nil)) }()
+					go func() { _, _ = c.h2.process.consul.Commit(context.Background(), consul.Set(fmt.Sprint("x/", i), nil)) }()
 					synctest.Wait()
 				}
 				sleep(200 * time.Millisecond)
@@ -156,7 +156,7 @@ func TestATakeDuringAnElection(t *testing.T) {
 				c.second.acquired()
 				took := time.Since(began)
 				assert.Greater(t, took, election)
-				assert.Less(t, took, election+consul.TakeTry+takePause)
+				assert.Less(t, took, election+consul.TakeTry+stealRetry)
 				c.owner.ends(Taken)
 			})
 		})

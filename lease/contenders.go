@@ -1,0 +1,238 @@
+package lease
+
+import (
+	"cmp"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// contenders are the locks that this process holds or contends for. It is safe for concurrent use.
+type contenders struct {
+	changes latest.Latest[struct{}] // set after every change that may concern the member key
+
+	mu             sync.Mutex // guards all following fields, and some of each Contender
+	byName         map[string]*Contender
+	held           int             // how many of them hold their lock
+	dead           map[string]int  // by session: how many locks have it as their Dead
+	orphans        map[string]bool // by name: the lock is being released as an orphan
+	written        mark            // the last write to a lock without a Contender; a new one must wait to see it
+	releaseGivenUp time.Duration   // when a release was last left unanswered; only a later consistent read shows its result
+	setback        setback
+	owner          state.Owner // see Describe
+	offset         int         // of all priorities
+	leaving        bool        // see Leave
+}
+
+// change calls f under the mutex, and wakes publishMember.
+func (a *contenders) change(f func(*contenders)) {
+	a.mu.Lock()
+	f(a)
+	a.mu.Unlock()
+	a.changes.Set(struct{}{})
+}
+
+// wakeBatch is how many contenders notify wakes before it yields the processor.
+const wakeBatch = 32
+
+// notify wakes the contenders that news concerns. If hundreds became runnable at once, an address that has just been
+// released to this host would wait behind all of them.
+func (a *contenders) notify(news state.News) {
+	for i, c := range a.concerned(news) {
+		if c.news.Set(); (i+1)%wakeBatch == 0 {
+			runtime.Gosched()
+		}
+	}
+}
+
+func (a *contenders) concerned(news state.News) (concerned []*Contender) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if news.All {
+		return slices.Collect(maps.Values(a.byName))
+	}
+	for _, name := range news.Locks {
+		if c := a.byName[name]; c != nil {
+			concerned = append(concerned, c)
+		}
+	}
+	return concerned
+}
+
+// wakeAll makes every contender read the latest State again. The caller holds mu.
+func (a *contenders) wakeAll() {
+	for _, c := range a.byName {
+		c.news.Set()
+	}
+}
+
+// want replaces how to contend for a lock. The caller holds mu.
+func (a *contenders) want(c *Contender, lock *Lock) {
+	a.markDead(c, lock.Dead)
+	c.wanted.Set(lock)
+}
+
+// markDead sets the Dead session of a lock. A session that becomes dead or alive changes the best placed candidate of
+// other locks too, so that wakes all. The caller holds mu.
+func (a *contenders) markDead(c *Contender, session string) {
+	before := c.dead
+	if before == session {
+		return
+	}
+	c.dead = session
+	if session != "" {
+		a.dead[session]++
+	}
+	if before != "" {
+		a.dead[before]--
+	}
+	if a.dead[session] == 1 || (before != "" && a.dead[before] == 0) {
+		a.wakeAll()
+	}
+	if a.dead[before] == 0 {
+		delete(a.dead, before)
+	}
+}
+
+// wrote records a write to a lock that has no Contender any more. The caller holds mu.
+func (a *contenders) wrote(last mark) {
+	if last.after(a.written) {
+		a.written = last
+	}
+}
+
+// giveUpRelease records that a release was left without an answer at the time now.
+func (a *contenders) giveUpRelease(now time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.releaseGivenUp = max(a.releaseGivenUp, now)
+}
+
+// beginOrphan reports whether a lock may be released as an orphan. A State from before the last write would show
+// locks as ours that we have given up.
+func (a *contenders) beginOrphan(s *state.State, name string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.byName[name] != nil || !a.written.shownBy(s) {
+		return false
+	}
+	a.orphans[name] = true
+	return true
+}
+
+// endOrphan records the end of that release. The lock may have a Contender by now.
+func (a *contenders) endOrphan(name string, last mark) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.orphans, name)
+	a.wrote(last)
+	if c := a.byName[name]; c != nil {
+		c.news.Set()
+	}
+}
+
+// caughtUp reports whether v shows the results of all writes to a lock that preceded its Contender. mustReread says
+// that only a consistent read can tell.
+func (a *contenders) caughtUp(v observed, name string) (caughtUp, mustReread bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return !a.orphans[name] && a.written.shownBy(v.State), v.proved < a.releaseGivenUp
+}
+
+// isDead reports whether a session is the Dead of any lock.
+func (a *contenders) isDead(session string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.dead[session] > 0
+}
+
+func (a *contenders) count() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.byName)
+}
+
+// transferTime is how long a transfer may take. All held locks may leave at once, and queue for transactions.
+func (a *contenders) transferTime() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return time.Duration(max(a.held-1, 0)/transfersPerTimeout+1) * transferTimeout
+}
+
+// listing is what the member key says about one lock. The zero listing does not name the lock.
+type listing struct {
+	contends   bool   // this process holds the lock, or can take it
+	priority   int    // if it contends; without the offset of the process
+	unfit      string // if it contends: why others should go first
+	ineligible string // if it does not contend: why not
+	failing    string // if it holds the lock: what does not work
+	group      string
+	service    string
+	strict     bool
+}
+
+// reasonOf returns the text of err exactly as it will be read back from Consul; otherwise the member would rewrite its
+// key for ever. It is empty only for nil.
+func reasonOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return cmp.Or(printable.Line(err.Error()), "unknown")
+}
+
+// member returns the lists of this process's member key, whether Leave was called, and a channel that closes when
+// either changes.
+func (a *contenders) member() (m state.Member, leaving bool, changed <-chan struct{}) {
+	_, changed = a.changes.Get()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.leaving {
+		return state.Member{}, true, changed // the key is deleted, so do not walk through all locks as each one leaves
+	}
+	m = state.Member{
+		VIPs: make(map[string]int, len(a.byName)), Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
+		Groups: map[string][]string{}, Services: map[string][]string{}, Owner: a.owner, Taken: a.setback.taken,
+	}
+	for name, c := range a.byName {
+		l := c.listing()
+		if l.contends {
+			m.VIPs[name] = clamp(l.priority+a.offset, 0, state.MaxPriority)
+		}
+		if l.unfit != "" {
+			m.MarkUnfit(name, l.unfit)
+		}
+		if l.ineligible != "" {
+			m.Ineligible[l.ineligible] = append(m.Ineligible[l.ineligible], name)
+		}
+		if l.failing != "" {
+			m.Failing[l.failing] = append(m.Failing[l.failing], name)
+		}
+		if l.strict {
+			m.Strict = append(m.Strict, name)
+		}
+		if l.group != "" {
+			group := printable.Line(l.group)
+			m.Groups[group] = append(m.Groups[group], name)
+		}
+		if l.service != "" {
+			service := printable.Line(l.service)
+			m.Services[service] = append(m.Services[service], name)
+		}
+	}
+	for _, lists := range []map[string][]string{m.Ineligible, m.Unfit, m.Failing, m.Groups, m.Services} {
+		for _, names := range lists {
+			slices.Sort(names)
+		}
+	}
+	slices.Sort(m.Strict)
+	if a.setback.active {
+		m.RankLast()
+	}
+	return m, false, changed
+}

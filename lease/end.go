@@ -1,0 +1,73 @@
+package lease
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// The Reason of an [End] of the kinds LockLost and SessionLost wraps one of these errors.
+var (
+	// ErrLockLost means that the session lives but no longer has the lock: another
+	// client deleted, overwrote or unlocked the key, or the key could not be seen any
+	// more.
+	ErrLockLost = errors.New("lock lost")
+	// ErrSessionLost means that the session was destroyed or expired, or that its
+	// hold deadline passed without a renewal. Every lock is lost with it.
+	ErrSessionLost = errors.New("session lost")
+)
+
+// Kind says what ended a hold.
+type Kind int
+
+// The kinds of ends.
+const (
+	Stopped     Kind = iota // the context of Hold ended
+	Transferred             // the lock is a successor's, as intended
+	Released                // an operator requested it, or pinned the lock to nobody
+	SteppedDown             // the function ended by itself
+	LockLost                // the lock is lost, the session is not
+	SessionLost             // the session is lost, and all locks with it
+	Taken                   // another member stole the lock, because this host did not answer on the wire
+)
+
+// End is how a hold ended.
+type End struct {
+	Kind Kind
+	// Reason tells people why. With LockLost it wraps ErrLockLost, with SessionLost
+	// ErrSessionLost, with SteppedDown it is the function's own, with Stopped the
+	// cause of the context.
+	Reason error
+	// Clean: the function left nothing behind that may still use the lock.
+	Clean bool
+	// Outage, with LockLost or SessionLost: Consul has not answered lately. As the function of
+	// the hold sees it, it also means that Consul has not shown another holder.
+	Outage bool
+	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
+	// it has At, the lock is transferred only after the function has returned.
+	Handover *state.Record
+
+	deferred error // the reason of a transfer that is still to be committed: see [Config].StopFirst
+}
+
+// transferredBy is the end of a hold whose lock was transferred with this record.
+func transferredBy(record state.Record, reason error) End {
+	return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s: %w", record.Node, reason), Handover: &record}
+}
+
+// Left is how the function of a hold left the lock. The zero Left is that of a
+// function whose context ended and that undid everything.
+type Left struct {
+	// Reason is why the function ended by itself; nil: its context ended.
+	Reason error
+	// Unclean: this host may still use the address. The next owner needs a proof of release.
+	Unclean bool
+	// Contested: a stranger has the address, with MAC and Tries.
+	Contested *state.Contested
+	// SuccessorSilent: the host to which the lock was transferred does not answer. If its process has
+	// not written the record either, the lock is taken back.
+	SuccessorSilent bool
+}
+
+func (l Left) clean() bool { return !l.Unclean && l.Contested == nil }

@@ -1,0 +1,127 @@
+package lease
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Held is a lock while it is held. Its methods are safe for concurrent use.
+type Held struct {
+	// Previous is the record that was found when the lock was acquired. In a RecordHandover, the owner From has
+	// transferred the lock and may serve for some milliseconds more.
+	Previous state.Record
+	// Before are the hosts whose kernels may still have the address. An entry without a node is an unknown host.
+	Before []state.Before
+	// Vacant says that no member has had the address for some seconds, by the clocks of two hosts. A machine that
+	// knows nothing of the lock may have got it meanwhile.
+	Vacant bool
+	// Contested describes a stranger that had the address in the last ten minutes; nil: there was none.
+	Contested *state.Contested
+	// TookFrom is the node from which the lock was stolen; empty: it was not stolen. Answered says that Consul has
+	// answered the very request that stole it.
+	TookFrom string
+	Answered bool
+	// Committed is how long the write that acquired the lock took; 0: the lock was transferred to this process.
+	Committed time.Duration
+
+	// Set before the function of the hold runs, never changed afterwards.
+	contender *Contender
+	process   *Keeper
+	session   *session
+	run       context.Context // of the function
+	cancel    context.CancelFunc
+
+	known  watermark // when the lock was last known to be ours
+	silent silentOwners
+	keeps  latest.Latest[committedKeep] // set by the tenure
+	ended  atomic.Pointer[End]          // nil while the hold goes on
+
+	bound chan struct{} // closed by Bound
+	moved *state.Moved  // set by Bound before it closes bound
+	once  sync.Once     // guards the closing
+}
+
+// committedKeep is a value of [state.Record].Keep, and the write that has committed it.
+type committedKeep struct {
+	nonce string
+	write mark
+}
+
+// Bound reports that the address is bound here and nowhere else, so the lock can be transferred from now on. The record
+// publishes took as the duration of the takeover. Later calls do nothing.
+func (h *Held) Bound(took time.Duration) {
+	h.once.Do(func() {
+		h.moved = h.Previous.MovedFrom(h.TookFrom, took)
+		close(h.bound)
+	})
+}
+
+func (h *Held) isBound() bool {
+	select {
+	case <-h.bound:
+		return true
+	default:
+		return false
+	}
+}
+
+// Ended returns what ended the hold. Call it after the function's context has ended.
+func (h *Held) Ended() End {
+	if end := h.ended.Load(); end != nil {
+		return *end
+	}
+	return End{}
+}
+
+// finish ends the hold, unless it has ended already.
+func (h *Held) finish(end End) {
+	h.ended.CompareAndSwap(nil, &end)
+	h.cancel()
+}
+
+// Silent reports previous owners that did not answer, so that their kernels may have the address for the time given.
+// Until then the lock's records name them. Call it before [Held.Bound].
+func (h *Held) Silent(owners []state.Before, lasts time.Duration) { h.silent.set(owners, lasts) }
+
+// StillSilent returns those of the owners given to [Held.Silent] that may still have the address.
+func (h *Held) StillSilent() []state.Before {
+	silent, _ := h.silent.get()
+	return silent.Silent
+}
+
+// Tolerated reports that a stranger with this MAC has claimed the address, and that the hold continues. For ten
+// minutes the record that ends the hold names the stranger, so that the next owner probes it.
+func (h *Held) Tolerated(mac string) {
+	h.contender.stranger.see(h.encounter(state.Contested{MAC: mac}, *wallClock()), h.process.now())
+}
+
+// encounter completes the report of a stranger that this process has met at the time now.
+func (h *Held) encounter(c state.Contested, now time.Time) *state.Contested {
+	c.By, c.Since, c.At = h.process.Node(), now, now
+	if h.Contested != nil && h.Contested.MAC == c.MAC {
+		c.Since = h.Contested.Since
+	}
+	return &c
+}
+
+// Outage reports whether Consul does not answer this process at present.
+func (h *Held) Outage() bool { return h.process.contact.getOutage().failing }
+
+// Keeps returns [state.Record].Keep of this hold as Consul has committed it. Unless it is empty, the next owner
+// knows that this process may serve beyond the hold.
+func (h *Held) Keeps() string {
+	keep, _ := h.keeps.Get()
+	return keep.nonce
+}
+
+// ShowsKeeps reports whether s is new enough to show the record of [Held.Keeps]. An outage may begin before the watch
+// has shown it.
+func (h *Held) ShowsKeeps(s *state.State) bool {
+	keep, _ := h.keeps.Get()
+	return s != nil && keep.write.shownBy(s)
+}

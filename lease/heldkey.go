@@ -1,0 +1,91 @@
+package lease
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// heldKey is the key of a held lock, as this process has last written or seen it. It belongs to the tenure.
+type heldKey struct {
+	process *Keeper
+	session *session
+	name    string
+	log     hclog.Logger
+	known   *watermark // of the Held
+
+	written  mark          // the write on which the next one is conditional
+	seen     time.Duration // when the query was sent that last showed the lock as ours
+	underWay *End          // the end of the hold if the transfer under way succeeds, which a State may show first
+}
+
+// verify compares the key with the latest State. It returns true if the hold has to end at once.
+func (k *heldKey) verify(v observed) (End, bool) {
+	// A State from before our last write says nothing about this hold.
+	if v.State == nil || !k.written.shownBy(v.State) {
+		return End{}, false
+	}
+	l, exists := v.Locks[k.name]
+	switch {
+	case !exists && v.Filtered:
+		return End{}, false // ACLs may hide the key
+	case l.Session != k.session.id || l.Record.Session != k.session.id:
+		return k.lost(l), true
+	case l.Record.State == state.RecordHandover && v.History == k.written.history && l.Index > k.written.index:
+		return End{Kind: Transferred, Reason: fmt.Errorf("transferred, and returned: %s", l.Record.Reason)}, true
+	case v.Pin(k.name) == state.Nobody:
+		return End{Kind: Released, Reason: fmt.Errorf("released: %w", state.ErrNobody)}, true
+	}
+	k.seen = max(k.seen, v.sent)
+	k.known.advance(v.proved)
+	// Somebody may have written our record again, or restored it: later writes are conditional on this.
+	k.written = mark{v.History, l.Index}
+	return End{}, false
+}
+
+// lost is the end of a hold whose key was seen as l, which is not as we wrote it.
+func (k *heldKey) lost(l state.Lock) End {
+	node := k.process.Node()
+	stolen := l.Record.TookFrom == node || (l.Record.Unheard != nil && l.Record.Unheard.Node == node) // or taken back
+	lost := func(how string) End { return End{Kind: LockLost, Reason: fmt.Errorf("%w: %s", ErrLockLost, how)} }
+	switch {
+	case stolen && l.Record.Session != k.session.id:
+		return End{Kind: Taken, Reason: fmt.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)}
+	case k.underWay != nil && l.Session == k.underWay.Handover.Session:
+		return *k.underWay
+	case l.Record.State == state.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
+		return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
+	case l.Index == 0:
+		return lost("its key was deleted")
+	case l.Session == k.session.id:
+		// A plain write leaves the session on the key, but the record, and the flag
+		// that `consul lock` looks for, are gone.
+		return lost("its key was overwritten")
+	case l.Session == "":
+		end := lost("its key has no session")
+		end.Outage = k.process.recentOutage()
+		return end
+	}
+	return lost("session " + l.Session + " holds it")
+}
+
+// checkSeen ends the hold if no State has shown the lock for the session's TTL, and otherwise returns when to check
+// again. Renewals prove the session, not the lock, so an owner must not serve for ever while only its watch fails. If
+// renewals fail too, the hold deadline ends the hold. mayKeep says that the address may be kept through an outage.
+func (k *heldKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over bool) {
+	ttl, now := k.session.ttl, k.process.now()
+	switch age := now - k.seen; {
+	case age < ttl/2:
+		return ttl/2 - age, End{}, false
+	case age < ttl:
+		// The watch may be pausing after an error. An answer may also lack the key, so ask repeatedly.
+		k.process.reread.Set()
+		return min(ttl/8, ttl-age), End{}, false
+	case now-k.session.renewedAt() > recentRenewal, mayKeep && k.process.recentOutage(): // a keeper gives way instead
+		return time.Second, End{}, false
+	}
+	return 0, End{Kind: LockLost, Reason: fmt.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: k.process.recentOutage()}, true
+}

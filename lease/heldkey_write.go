@@ -1,0 +1,152 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// releaseTimeout limits one attempt to release a lock; the end of the session does the rest.
+	releaseTimeout = 1500 * time.Millisecond
+	// refusedLimit is how long Consul may refuse the release of a lock that counts as lost.
+	refusedLimit = 10 * time.Second
+	// transferTimeout leaves the rest of a stop's four seconds to a release.
+	transferTimeout = time.Second
+	// transfersPerTimeout fill three transactions, which even an overloaded Consul commits within transferTimeout.
+	transfersPerTimeout = 100
+	// takeBackTimeout is what remains of a stop's four seconds after a transfer, the wait for ready and the cleanup.
+	takeBackTimeout = 750 * time.Millisecond
+)
+
+// rewrite writes record until Consul has confirmed it, the lock is lost or ctx ends. The write is conditional on the
+// one before, so a late request of an earlier hold can neither pass for it nor change it.
+func (k *heldKey) rewrite(ctx context.Context, record state.Record, written mark, failures *failurelog.Log) writeResult {
+	var pause consul.Backoff
+	for ctx.Err() == nil {
+		sent := k.process.now()
+		index, err := k.process.consul.Commit(ctx, k.process.moveLock(k.name, written.index, "", k.session.id, record)...)
+		if err == nil {
+			failures.Record(nil)
+			return writeResult{sent: sent, index: index, record: &record}
+		}
+		if ctx.Err() != nil {
+			break
+		}
+		if !errors.Is(err, consul.ErrUnsent) {
+			// The write may be committed, or refused for another reason than a changed key.
+			if result, known := k.readBack(ctx, record, written); known {
+				failures.Record(nil)
+				return result
+			}
+		}
+		failures.Record(err)
+		pause.WaitInStep(ctx)
+	}
+	return writeResult{}
+}
+
+// readBack finds out by a consistent read what became of a write of record. It returns false if the key is unchanged or
+// Consul does not answer.
+func (k *heldKey) readBack(ctx context.Context, record state.Record, written mark) (writeResult, bool) {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	l, sent, err := k.process.readLock(ctx, k.name)
+	switch {
+	case err != nil:
+		return writeResult{}, false
+	case l.Session == k.session.id && l.Index == written.index:
+		return writeResult{}, false
+	case l.Session == k.session.id && l.Record.Same(record):
+		return writeResult{sent: sent, index: l.Index, record: &record}, true
+	}
+	end := k.lost(l)
+	return writeResult{end: &end}, true
+}
+
+// transfer moves the lock to the session in record, in one Raft commit, and returns the key's new index.
+func (k *heldKey) transfer(ctx context.Context, record state.Record, written mark) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, k.process.contenders.transferTime())
+	defer cancel()
+	return k.process.consul.Commit(ctx, k.process.moveLock(k.name, written.index, k.session.id, record.Session, record)...)
+}
+
+// takeBack takes the lock from a successor that has shown no sign of life since the handover began. Consul would need
+// seconds to notice its death, and no member checks a host that has never owned the address. The lock goes to the
+// session in record, if there is one. If the write fails, Consul frees the lock later.
+func (k *heldKey) takeBack(ctx context.Context, v *state.State, handover, record state.Record) {
+	l := v.Locks[k.name]
+	switch {
+	case !k.written.shownBy(v): // the watch is late; the write fails if the successor has written
+		l.Index = k.written.index
+	case l.Session != handover.Session || !l.Record.Same(handover):
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), takeBackTimeout)
+	defer cancel()
+	index, err := k.process.consul.Commit(ctx, k.process.moveLock(k.name, l.Index, handover.Session, record.Session, record)...)
+	if err != nil {
+		k.log.Warn("could not take the lock back", "from", handover.Node, "error", err)
+		return
+	}
+	k.written = mark{v.History, index}
+	k.log.Warn("lock taken back from a successor that does not answer", "node", handover.Node)
+}
+
+// release releases the lock with record. It retries until the session is lost or ctx has ended, because a lock without a
+// serving owner helps nobody. If Consul keeps refusing to release a lost lock, for example for a missing permission,
+// our renewals would block all other members for ever. So it then gives up the session too.
+func (k *heldKey) release(ctx context.Context, record state.Record, reason error) {
+	var pause consul.Backoff
+	failures := failurelog.New(k.log, "releasing the lock")
+	for began := k.process.now(); ; {
+		err := k.releaseOnce(ctx, record)
+		if err == nil {
+			return
+		}
+		failures.Record(err)
+		refused := errors.Is(err, consul.ErrConflict) || consul.HTTPStatus(err) == http.StatusForbidden
+		if refused && errors.Is(reason, ErrLockLost) && k.process.now()-began > refusedLimit {
+			k.session.lose(fmt.Errorf("%w: a lost lock could not be released: %w", ErrSessionLost, err))
+		}
+		if k.session.ctx.Err() != nil || !pause.WaitInStep(ctx) {
+			k.process.contenders.giveUpRelease(k.process.now())
+			return
+		}
+	}
+}
+
+// releaseOnce is conditional on the key's index, because an abandoned request may arrive after the lock has become ours
+// again.
+func (k *heldKey) releaseOnce(ctx context.Context, record state.Record) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	defer cancel()
+	for {
+		index, err := k.process.consul.Commit(ctx, k.process.moveLock(k.name, k.written.index, k.session.id, "", record)...)
+		if err == nil {
+			k.written.index = index
+			return nil
+		}
+		if !errors.Is(err, consul.ErrConflict) {
+			return err
+		}
+		l, readErr := k.process.consul.ReadLock(ctx, k.process.keys.Lock(k.name))
+		switch {
+		case readErr != nil:
+			return readErr
+		case l.Session != k.session.id:
+			return nil // not ours any more
+		case l.Index != k.written.index && l.Record.TransferredTo(k.process.Node()):
+			return nil // transferred to us again meanwhile: its sender may still serve
+		case l.Index == k.written.index:
+			return err // refused for another reason, such as a missing permission
+		}
+		k.written.index = l.Index
+	}
+}

@@ -1,0 +1,94 @@
+package lease
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Lock is what to contend for, and how.
+type Lock struct {
+	Name     string
+	Priority int // lower goes first
+	// Group names the locks that should be on one node with this one; empty: there are none. They should have the same
+	// Priority and PreemptDelay.
+	Group string
+	// Service is the service for which the lock is wanted; empty: none. Records and the member key name it. It must not
+	// change during a hold.
+	Service string
+	// PreemptDelay is how long a better placed member must be there before the lock is transferred to it. Zero means
+	// never: a running owner stays.
+	PreemptDelay time.Duration
+	// Owner is what readers of the lock should know about the holder.
+	Owner state.Owner
+	// Ineligible is why this process must not take the lock now; nil: it may. It ends no hold. Outside a hold it is
+	// published at once, so that no member transfers the lock to this process.
+	Ineligible error
+	// Unfit is why the service behind the lock is not fit here; nil: it is. Fit members then go first, whatever their
+	// priority, and a held lock is transferred to one of them. With UnfitIneligible this process does not take the lock.
+	Unfit           error
+	UnfitIneligible bool
+	// Unbound says that this process does not bind the address while it holds the lock. The record says so, because
+	// the next owner then cannot know whose kernel has the address.
+	Unbound bool
+	// Keep says that the address may be served after an outage has ended its hold: see [End].Outage and [Held.Keeps].
+	// Keeping is the result of Keeps while it is served in that way, and otherwise empty.
+	Keep    bool
+	Keeping string
+	// OwnerServes, if not nil, reports whether the owner in the record of a free lock still serves the address. After
+	// an outage, the lock is left to an owner with Keep only while it does.
+	OwnerServes func(ctx context.Context, r state.Record) bool
+	// MemberAnswers, if not nil, reports whether a member's host is alive; it is false if ctx ends first. With
+	// [Config].StopFirst, a successor is asked before the function of the hold ends.
+	MemberAnswers func(ctx context.Context, node string) bool
+	// Strict says that this process relies on other owners stopping at their deadline. It is only published.
+	Strict bool
+	// Failing is what does not work here although the lock is held; nil: everything works. It is only published.
+	Failing error
+	// Prepare, if not nil, is called before this process gives up a served lock on purpose: in a transfer, on an
+	// operator's request, or because the context of Hold ends. Its context ends after PrepareTimeout or when the lock is
+	// lost, and it must then return at once. Kept is called if the lock stays after all, as after a failed transfer.
+	Prepare        func(ctx context.Context, reason error)
+	PrepareTimeout time.Duration
+	Kept           func()
+	// Dead is the session of a holder whose host does not answer on the wire; empty: there is none. This process steals
+	// the lock from that session if it is the best placed of the members whose hosts answer.
+	Dead string
+	// Overtaken says, with Dead, that this process was first in line when that host fell silent, or just before. The
+	// member that is first now may never have heard the host, and then cannot find it dead. So this process steals the
+	// lock unless that member does so soon.
+	Overtaken bool
+	// Logger receives what is logged about the lock; nil: the Keeper's own.
+	Logger hclog.Logger
+}
+
+// ineligible is why this process must not take the lock now; nil: it may.
+func (l *Lock) ineligible() error {
+	if l.Ineligible == nil && l.UnfitIneligible {
+		return l.Unfit
+	}
+	return l.Ineligible
+}
+
+// keepValue returns the value for [state.Record].Keep, given its current one. A hold uses one nonce while Keep is set.
+func (l *Lock) keepValue(current string) string {
+	switch {
+	case !l.Keep:
+		return ""
+	case current == "":
+		return newNonce()
+	}
+	return current
+}
+
+// newNonce draws a value for [state.Record].Nonce or Keep.
+func newNonce() string {
+	var b [6]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	return hex.EncodeToString(b[:])
+}

@@ -1,0 +1,44 @@
+package lease
+
+import (
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// pendingTransfer is a transfer that waits for its delay. It belongs to one goroutine.
+type pendingTransfer struct {
+	state.Transfer
+	since time.Time
+	timer *time.Timer // runs while there is a transfer that is not due
+	due   bool        // the delay is over
+}
+
+func stoppedTimer() *time.Timer {
+	t := time.NewTimer(time.Hour)
+	t.Stop()
+	return t
+}
+
+// update starts, restarts or stops the wait, according to the transfer that the keys ask for now.
+func (p *pendingTransfer) update(t state.Transfer) {
+	switch {
+	case t.Reason == nil:
+		p.timer.Stop()
+		p.due = false
+	case !t.Equal(p.Transfer):
+		p.since = time.Now()
+		if p.due = p.due && t.Delay == 0; !p.due { // otherwise only the successor has changed
+			p.timer.Reset(t.Delay)
+		}
+	case t.Delay != p.Delay:
+		left := t.Delay - time.Since(p.since)
+		if p.due = p.due && left <= 0; !p.due {
+			p.timer.Reset(left)
+		}
+	}
+	p.Transfer = t
+}
+
+// left is how much of the delay is left.
+func (p *pendingTransfer) left() time.Duration { return p.Delay - time.Since(p.since) }

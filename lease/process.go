@@ -1,0 +1,219 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// ErrNodeTaken means that a live instance on another machine has the same name, or that
+// Consul knows another live machine by the local agent's node name. Waiting does not help.
+var ErrNodeTaken = errors.New("node name is taken")
+
+const sessionName = "consul-vip"
+
+// endTimeout limits the cleanup in Consul after a Keeper was told to stop.
+const endTimeout = 1200 * time.Millisecond
+
+// Config says how to hold locks.
+type Config struct {
+	// Client reaches the local Consul agent. Run closes it.
+	Client *consul.Client
+	// Prefix is the KV folder of all keys, without slashes at its ends.
+	Prefix string
+	// Service is the name under which this process registers with the agent.
+	Service string
+	// Endpoint is where the service can be reached, as the catalog tells others.
+	Endpoint consul.Endpoint
+	// Node names this instance; empty means the local agent's node name.
+	Node string
+	// SessionTTL is the session's TTL in Consul, 10 s to 24 h. Without an answered
+	// renewal for SessionTTL less [Margin], everything counts as lost.
+	SessionTTL time.Duration
+	// CheckTTL is how long this process may fail to refresh its check before
+	// its session ends. Zero leaves that to the session's TTL.
+	CheckTTL time.Duration
+	// StopFirst ends the function of a hold before its lock is transferred, unless the lock is Unbound. The record
+	// then says that the address is free, so a handover needs no frames, but the address is down during that write.
+	StopFirst bool
+	// Version is shown to readers of the records.
+	Version string
+	Logger  hclog.Logger
+	// Loops is the watchdog for the watch of the keys and the renewal of the session. May be nil.
+	Loops *liveness.Loops
+	// Renewed is told how long each answered renewal of the session took. It must not
+	// block. May be nil.
+	Renewed func(took time.Duration)
+	// Now is the clock of all deadlines; nil: CLOCK_BOOTTIME. It never goes back.
+	Now func() time.Duration
+}
+
+// Permissions returns those of examples/acl-policy.hcl that this configuration needs on a Consul node.
+// node is empty while its name is unknown.
+func (c Config) Permissions(node string) []consul.Permission {
+	permissions := []consul.Permission{
+		{Resource: "key", Access: "write", Segment: state.NewKeys(c.Prefix).Folder()},
+		{Resource: "session", Access: "read", Segment: ""},
+		{Resource: "session", Access: "write", Segment: node},
+		{Resource: "agent", Access: "read", Segment: node},
+	}
+	if c.CheckTTL > 0 {
+		permissions = append(permissions, consul.Permission{Resource: "service", Access: "write", Segment: c.Service})
+	}
+	return permissions
+}
+
+// Keeper is this process's presence in Consul: one session, one watch and one member key, which all its locks share.
+// Create it with New; Run does the work. Its methods are safe for concurrent use.
+type Keeper struct {
+	cfg    Config
+	log    hclog.Logger
+	consul *consul.Client
+	keys   state.Keys
+	acl    *consul.ACLChecker
+	now    func() time.Duration // CLOCK_BOOTTIME
+
+	latest     latest.Latest[observed] // set by watch
+	session    latest.Latest[*session] // set by runSessions; nil while there is none
+	contenders contenders
+	pauses     gaps // in which this process did not run
+	contact    contact
+	reread     latest.Wake  // makes the watch read all keys consistently
+	asked      atomic.Int64 // when askLeader last set reread
+
+	// Owned by runSessions, which changes them only between two sessions.
+	check       ttlCheck
+	agent       consul.Agent // the local one
+	evicted     bool         // no earlier session of this machine is left
+	lastSession string       // of this process
+}
+
+// New returns a Keeper that does nothing before Run.
+func New(cfg Config) *Keeper {
+	k := &Keeper{
+		cfg:    cfg,
+		log:    cfg.Logger,
+		consul: cfg.Client,
+		keys:   state.NewKeys(cfg.Prefix),
+		reread: latest.NewWake(),
+		now:    cfg.Now,
+	}
+	if k.now == nil {
+		k.now = newBootClock().now
+	}
+	k.contenders.byName, k.contenders.dead, k.contenders.orphans = map[string]*Contender{}, map[string]int{}, map[string]bool{}
+	k.check.process = k
+	k.acl = consul.NewACLChecker(cfg.Client, cfg.Logger, cfg.Permissions(""))
+	return k
+}
+
+// State returns the latest State, nil before the first, and a channel that closes at
+// Consul's next answer, which may show the same State.
+func (k *Keeper) State() (s *state.State, changed <-chan struct{}) {
+	v, changed := k.latest.Get()
+	return v.State, changed
+}
+
+// Node is this instance's name, by default the local agent's node name. It is then empty until the agent has answered,
+// and follows a renamed agent between two sessions.
+func (k *Keeper) Node() string {
+	if k.cfg.Node != "" {
+		return k.cfg.Node
+	}
+	return k.contact.get().Node
+}
+
+// Contact returns what the Keeper knows now. It sends no request.
+func (k *Keeper) Contact() Contact {
+	c := k.contact.get()
+	s, _ := k.session.Get()
+	if s == nil {
+		return c
+	}
+	now := k.now()
+	c.Session, c.Left = s.id, max(s.deadline()-now, 0)
+	if renewed := time.Now().Add(s.renewedAt() - now); renewed.After(c.Answered) {
+		c.Answered = renewed
+	}
+	return c
+}
+
+// Run maintains a session until ctx ends, and creates a new one whenever one is lost; Hold reports the loss. A Consul
+// that does not answer never ends it. When ctx ends it destroys the session and returns nil, within 1.2 s; cancel ctx
+// only after every Hold has returned. The error is ErrNodeTaken or consul.ErrDatacenter.
+func (k *Keeper) Run(ctx context.Context) error {
+	defer k.consul.Close()
+	var g errgroup.Group
+	watching, stop := context.WithCancel(ctx)
+	g.Go(func() error { k.watch(watching); return nil })
+	g.Go(func() error { return k.acl.Run(watching) })
+	g.Go(func() error {
+		defer stop()
+		return k.runSessions(ctx)
+	})
+	return g.Wait()
+}
+
+// Contend makes this process a member that can take the lock, until Close. It acquires the lock only in Hold.
+func (k *Keeper) Contend(lock Lock) *Contender {
+	c := &Contender{process: k, name: lock.Name, log: lock.Logger, news: latest.NewWake()}
+	if c.log == nil {
+		c.log = k.log.With("vip", lock.Name)
+	}
+	k.contenders.change(func(all *contenders) {
+		all.want(c, &lock)
+		all.byName[lock.Name] = c
+	})
+	return c
+}
+
+// InLine returns how many other members would steal a lock from its holder before this process, as s shows it. It
+// returns false if this process is not a candidate.
+func (k *Keeper) InLine(s *state.State, name string) (position int, ok bool) {
+	own, _ := k.session.Get()
+	if own == nil {
+		return 0, false
+	}
+	return s.InLine(name, s.Locks[name].Record.Node, own.id)
+}
+
+// moveLock returns the transaction that writes a lock's record and moves the lock between two sessions, unless the key
+// has changed since index. With an empty from it only acquires, and with an empty to it only releases. Consul lets any
+// client lock or unlock a key for any session, and applies no lock-delay to that.
+func (k *Keeper) moveLock(name string, index uint64, from, to string, record state.Record) []consul.Op {
+	key, value := k.keys.Lock(name), record.Encode()
+	ops := []consul.Op{consul.Unchanged(key, index)}
+	if from != "" {
+		ops = append(ops, consul.Release(key, value, from))
+	}
+	if to != "" {
+		ops = append(ops, consul.Acquire(key, value, to))
+	}
+	return ops
+}
+
+// readClock returns the time, and the end of this process's latest pause. After a pause it has all keys read again.
+func (k *Keeper) readClock() (now, gap time.Duration) {
+	now = k.now() // outside the mutex: a paused process must not hold it
+	gap, found := k.pauses.observe(now)
+	if found > 0 {
+		if s, _ := k.session.Get(); s != nil {
+			k.log.Warn("the process was paused, verifying the locks", "for", found.Round(time.Millisecond).String())
+		}
+		k.reread.Set()
+	}
+	return now, gap
+}
+
+// recentOutage reports whether Consul does not answer, or has only just returned. A session or a lock that is found
+// lost in that time was lost to the outage.
+func (k *Keeper) recentOutage() bool { return k.now() < k.contact.getOutage().ends }

@@ -1,0 +1,174 @@
+package lease
+
+import (
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Prioritize adds delta to this process's priority for every lock, for as long as it runs, and returns the sum so far,
+// between -1000 and 1000. The resulting priorities stay between 0, the best, and 1000.
+func (k *Keeper) Prioritize(delta int) (offset int) {
+	k.contenders.change(func(a *contenders) {
+		a.offset = clamp(a.offset+clamp(delta, -2*state.MaxPriority, 2*state.MaxPriority), -state.MaxPriority, state.MaxPriority)
+		offset = a.offset
+	})
+	k.log.Info("priorities changed", "offset", offset)
+	return offset
+}
+
+func clamp(n, low, high int) int { return min(max(n, low), high) }
+
+// Describe publishes the fields of owner in this process's member key. See [state.Member.Owner].
+func (k *Keeper) Describe(owner state.Owner) {
+	k.contenders.change(func(a *contenders) { a.owner = owner })
+}
+
+// Leave deletes the member key, so that no lock is transferred to this process any more. Its holds continue. Call it
+// as soon as the process is to end, before the contexts of the holds end.
+func (k *Keeper) Leave() {
+	k.contenders.change(func(a *contenders) { a.leaving = true })
+}
+
+// publishMember writes the member key under s whenever it differs from what it should say, until s ends. After Leave
+// it deletes the key instead.
+func (k *Keeper) publishMember(s *session) {
+	var (
+		written  mark // our last write
+		pause    consul.Backoff
+		failures = failurelog.New(k.log, "registering as a member")
+	)
+	for s.ctx.Err() == nil {
+		v, seen := k.latest.Get()
+		setback := k.setbackLeft()
+		entry, leaving, wantedChanged := k.entry(s)
+		if v.State != nil && written.shownBy(v.State) && !leaving && v.MayBeDead(k.Node()) {
+			// No hold may have noticed the steal, for example because it had just ended.
+			k.setBack(errors.New("others take this host for dead"))
+			entry, leaving, wantedChanged = k.entry(s)
+		}
+		if v.State == nil || !written.shownBy(v.State) || upToDate(v.Members[k.Node()], entry, leaving) {
+			k.awaitChange(s, seen, wantedChanged, setback)
+			continue
+		}
+		ops := []consul.Op{consul.Enroll(k.keys.Member(k.Node()), entry.Encode(), s.id)}
+		if leaving {
+			ops = k.deleteMember(s)
+		}
+		index, err := k.consul.Commit(s.ctx, ops...)
+		switch {
+		case s.ctx.Err() != nil:
+		case errors.Is(err, consul.ErrConflict) && !leaving:
+			// Our session has ended, which the next renewal would show only seconds later. Or another session has
+			// the key, because two instances with the same name have started together.
+			if _ = k.renewOnce(s.ctx, s); s.ctx.Err() == nil {
+				failures.Record(err)
+			}
+			pause.Wait(s.ctx)
+		case err != nil && !errors.Is(err, consul.ErrConflict):
+			failures.Record(err)
+			pause.Wait(s.ctx)
+		default:
+			failures.Record(nil)
+			pause.Reset()
+			written = mark{v.History, max(index, v.Index+1)}
+		}
+	}
+}
+
+// awaitChange returns when the member key or what it should say may have changed.
+func (k *Keeper) awaitChange(s *session, seen, wantedChanged <-chan struct{}, setback time.Duration) {
+	var over <-chan time.Time
+	if setback > 0 {
+		over = time.After(setback)
+	}
+	select {
+	case <-seen:
+	case <-wantedChanged:
+	case <-over:
+	case <-s.ctx.Done():
+	}
+}
+
+// entry returns the value of the member key under s, whether Leave was called, and a channel that closes when either
+// changes.
+func (k *Keeper) entry(s *session) (m state.Member, leaving bool, wantedChanged <-chan struct{}) {
+	m, leaving, wantedChanged = k.contenders.member()
+	m.Node, m.Session, m.Version = k.Node(), s.id, k.cfg.Version
+	m.Agent, m.Moves = k.agent.Identity(), true
+	return m, leaving, wantedChanged
+}
+
+// upToDate reports whether the member key m says what it should.
+func upToDate(m, entry state.Member, leaving bool) bool {
+	if leaving {
+		return m.Session != entry.Session
+	}
+	return m.Same(entry)
+}
+
+// deleteMember returns the transaction that deletes the member key if s holds it.
+func (k *Keeper) deleteMember(s *session) []consul.Op {
+	key := k.keys.Member(k.Node())
+	return []consul.Op{consul.HeldBy(key, s.id), consul.Delete(key)}
+}
+
+// formerAfter is the earliest time in a session at which the keys of former members are deleted. A restarted member has
+// its key again by then. A random delay of the same length is added, so that members that start together do not all try.
+const formerAfter = time.Minute
+
+// removeFormer deletes the member keys that have no session. They would pile up where dead hosts are replaced under new
+// names, and every member reads all of them at each change of a lock.
+func (k *Keeper) removeFormer(s *session) {
+	if !consul.Sleep(s.ctx, formerAfter+rand.N(formerAfter)) {
+		return
+	}
+	v, _ := k.latest.Get()
+	if v.State == nil {
+		return
+	}
+	var g errgroup.Group
+	for node, f := range v.Former {
+		if f.Index == 0 {
+			continue
+		}
+		g.Go(func() error { return k.consul.DeleteUnchanged(s.ctx, k.keys.Member(node), f.Index) })
+	}
+	if err := g.Wait(); err != nil { // another member was faster, or it is back
+		k.log.Debug("could not delete the key of every former member", "error", err)
+	}
+}
+
+// setBack begins a setback, for this reason.
+func (k *Keeper) setBack(reason error) {
+	k.setbackLeft() // the one before may be over
+	now := k.now()  // outside the mutex: a paused process must not hold it
+	var begun bool
+	var length time.Duration
+	k.contenders.change(func(a *contenders) {
+		begun = a.setback.begin(now)
+		length = a.setback.length
+	})
+	if begun {
+		k.log.Warn("ranking last, and taking no locks from other hosts", "for", length.String(), "reason", reason)
+	}
+}
+
+// setbackLeft is how much longer the setback lasts; 0: there is none.
+func (k *Keeper) setbackLeft() time.Duration {
+	a, now := &k.contenders, k.now()
+	a.mu.Lock()
+	left, ended := a.setback.left(now)
+	a.mu.Unlock()
+	if ended {
+		k.log.Info("ranking by priority again")
+		a.changes.Set(struct{}{})
+	}
+	return left
+}

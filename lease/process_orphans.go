@@ -1,0 +1,53 @@
+package lease
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// orphanInterval is how often a process looks for orphans.
+const orphanInterval = time.Second
+
+// releaseOrphans releases the locks of session s for which this process does not contend. Such a lock was transferred
+// to it just after it had stopped contending, or Consul did not confirm its acquisition.
+func (k *Keeper) releaseOrphans(s *session) {
+	for consul.Sleep(s.ctx, orphanInterval) {
+		v, _ := k.latest.Get()
+		if v.State == nil {
+			continue
+		}
+		// Collect all of them first: once one is released, v is too old for beginOrphan.
+		var names []string
+		for name, l := range v.Locks {
+			if l.Session == s.id && k.contenders.beginOrphan(v.State, name) {
+				names = append(names, name)
+			}
+		}
+		if len(names) == 0 {
+			continue
+		}
+		k.log.Warn("releasing orphaned locks", "locks", len(names), "first", slices.Min(names))
+		var g errgroup.Group
+		for _, name := range names {
+			g.Go(func() error { return k.releaseOrphan(s, v.History, name, v.Locks[name]) })
+		}
+		if err := g.Wait(); err != nil {
+			k.log.Debug("could not release every orphaned lock", "error", err)
+		}
+	}
+}
+
+func (k *Keeper) releaseOrphan(s *session, history uint64, name string, l state.Lock) error {
+	index, err := k.consul.Commit(s.ctx, k.moveLock(name, l.Index, s.id, "", l.Record.Unserved())...)
+	if err != nil && !errors.Is(err, consul.ErrConflict) && !errors.Is(err, consul.ErrUnsent) {
+		k.contenders.giveUpRelease(k.now())
+	}
+	k.contenders.endOrphan(name, mark{history, index})
+	return err
+}

@@ -1,0 +1,219 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+const (
+	// The time between two renewals is within these limits.
+	longestRenewInterval  = 5 * time.Second
+	shortestRenewInterval = 500 * time.Millisecond
+	// recentRenewal is the age up to which an answered renewal shows that renewals work.
+	recentRenewal = 2 * longestRenewInterval
+	// deadlineAfterCheck is how far the hold deadline must always lie beyond the check's expiry. The address of a
+	// killed owner expires before the deadline, and must stay until its lock is free.
+	deadlineAfterCheck = 2500 * time.Millisecond
+	// deadlinePoll limits how late a deadline is noticed after a suspend, during which Go's timers stand still.
+	deadlinePoll = 250 * time.Millisecond
+
+	// A session is requested createTries times, createPause apart, before all steps of establish are repeated.
+	createTries = 5
+	createPause = 100 * time.Millisecond
+
+	// The watchdog periods of one attempt to establish a session, and of a renewal with its pause, which take 8 s.
+	establishWatchdog = time.Minute
+	renewWatchdog     = 20 * time.Second
+)
+
+// runSessions creates one session after the other until ctx ends, and then cleans up.
+func (k *Keeper) runSessions(ctx context.Context) error {
+	var last *session
+	defer func() { k.cleanUp(last) }()
+	for ctx.Err() == nil {
+		s, err := k.establish(ctx)
+		if s != nil {
+			last = s
+		}
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		}
+		k.session.Set(s)
+		k.lastSession = s.id
+		err = k.maintain(ctx, s)
+		k.evicted = false // the session may live on in Consul
+		k.session.Set(nil)
+		if ctx.Err() == nil {
+			k.log.Warn("session ended", "session", s.id, "reason", err)
+		}
+	}
+	return nil
+}
+
+// establish creates a session, however long Consul takes. The error is ctx's cause, ErrNodeTaken or
+// consul.ErrDatacenter. A session that was created although ctx has ended comes with the error, to be destroyed.
+func (k *Keeper) establish(ctx context.Context) (*session, error) {
+	pause, name := consul.Backoff{}, nameWait{}
+	failures := failurelog.New(k.log, "creating a session")
+	loop := k.cfg.Loops.Add("session")
+	defer loop.End()
+	for {
+		loop.Turn(establishWatchdog)
+		s, err := k.tryEstablish(ctx)
+		switch err = name.outcome(k, err); {
+		case ctx.Err() != nil:
+			return s, context.Cause(ctx)
+		case errors.Is(err, ErrNodeTaken), errors.Is(err, consul.ErrDatacenter):
+			return nil, err
+		case err == nil:
+			failures.Record(nil)
+			k.contact.setRefused(nil)
+			k.log.Info("session created", "session", s.id, "node", k.Node())
+			return s, nil
+		}
+		// The check usually reaches the catalog between the first try and the second.
+		if pause.Retrying() {
+			failures.Record(err)
+			k.contact.setRefused(err)
+		}
+		if !pause.Wait(ctx) {
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func (k *Keeper) tryEstablish(ctx context.Context) (*session, error) {
+	if err := k.identify(ctx); err != nil {
+		return nil, err
+	}
+	if err := k.evictPrevious(ctx); err != nil {
+		return nil, err
+	}
+	if k.check.id != "" {
+		if err := k.check.register(ctx); err != nil {
+			return nil, err
+		}
+		defer k.check.passMeanwhile(ctx)()
+	}
+	return k.createSession(ctx)
+}
+
+// createSession retries quickly. The servers refuse a session until they know that its check passes, which they learn
+// some milliseconds after the agent. With a longer pause, the check could expire before each attempt.
+func (k *Keeper) createSession(ctx context.Context) (*session, error) {
+	for try := 1; ; try++ {
+		sent, _ := k.readClock() // the time before a session is no pause
+		id, err := k.consul.CreateSession(ctx, sessionName, k.check.id, k.cfg.SessionTTL)
+		switch {
+		case err == nil:
+			return newSession(id, k.cfg.SessionTTL, sent), nil
+		case k.check.id == "" || try == createTries || !consul.Sleep(ctx, createPause):
+			return nil, err
+		}
+	}
+}
+
+// maintain runs the goroutines of s until it is lost or ctx ends, and returns the reason.
+func (k *Keeper) maintain(ctx context.Context, s *session) error {
+	stop := context.AfterFunc(ctx, func() { s.lose(context.Cause(ctx)) })
+	defer stop()
+	var all sync.WaitGroup // each ends with s.ctx
+	for _, run := range []func(*session){k.expireAtDeadline, k.renew, k.publishMember, k.releaseOrphans, k.removeFormer} {
+		all.Go(func() { run(s) })
+	}
+	if k.check.id != "" {
+		all.Go(func() { k.check.refresh(s) })
+	}
+	all.Wait()
+	return context.Cause(s.ctx)
+}
+
+// expireAtDeadline loses the session at the hold deadline. Its regular clock readings also detect pauses.
+func (k *Keeper) expireAtDeadline(s *session) {
+	for {
+		now, _ := k.readClock()
+		left := s.deadline() - now
+		if left <= 0 {
+			s.lose(fmt.Errorf("%w: no renewal was answered for %s", ErrSessionLost, s.ttl-Margin))
+			return
+		}
+		if !consul.Sleep(s.ctx, min(left, deadlinePoll)) {
+			return
+		}
+	}
+}
+
+// renewInterval is how often the session is renewed: more often if its TTL is hardly longer than the check's.
+func (k *Keeper) renewInterval() time.Duration {
+	ttl := k.cfg.SessionTTL
+	return max(min(ttl/6, longestRenewInterval, ttl-Margin-k.cfg.CheckTTL-deadlineAfterCheck), shortestRenewInterval)
+}
+
+// renew renews the session every few seconds.
+func (k *Keeper) renew(s *session) {
+	interval := k.renewInterval()
+	loop := k.cfg.Loops.Add("session")
+	defer loop.End()
+	loop.Turn(renewWatchdog)
+	failures := failurelog.New(k.log, "renewing the session")
+	pause := interval
+	for consul.Sleep(s.ctx, pause) {
+		loop.Turn(renewWatchdog)
+		err := k.renewOnce(s.ctx, s)
+		if s.ctx.Err() != nil {
+			return
+		}
+		failures.Record(err)
+		if pause = interval; err != nil {
+			pause = consul.Jitter(time.Second)
+		}
+	}
+}
+
+// renewOnce renews s, and loses it if Consul says that it is gone.
+func (k *Keeper) renewOnce(ctx context.Context, s *session) error {
+	sent := k.now()
+	err := k.consul.RenewSession(ctx, s.id)
+	k.contact.noteRequest(err, k.now())
+	switch {
+	case errors.Is(err, consul.ErrNoSession):
+		s.lose(fmt.Errorf("%w: %w", ErrSessionLost, err))
+	case err == nil:
+		now := k.now()
+		s.renewed(sent, now)
+		if k.cfg.Renewed != nil {
+			k.cfg.Renewed(now - sent)
+		}
+	}
+	return err
+}
+
+// cleanUp deletes the member key, destroys the session s, which may be nil, and deregisters the service. The key goes
+// first, because Consul would leave it behind without a session.
+func (k *Keeper) cleanUp(s *session) {
+	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
+	defer cancel()
+	var errs error
+	if s != nil {
+		// Writes that hang must not delay the end of the session.
+		first, cancel := context.WithTimeout(ctx, endTimeout/3)
+		_, err := k.consul.Commit(first, k.deleteMember(s)...)
+		cancel()
+		if errors.Is(err, consul.ErrConflict) {
+			err = nil // it had left before
+		}
+		errs = errors.Join(err, k.consul.DestroySession(ctx, s.id))
+	}
+	if errs = errors.Join(errs, k.check.deregister(ctx)); errs != nil {
+		k.log.Warn("could not clean up in Consul, the session will expire by itself", "error", errs)
+	}
+}

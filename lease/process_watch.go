@@ -1,0 +1,114 @@
+package lease
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// watchWatchdog is the watchdog period of the watch. A query and the pause after its failure take 10 s at most.
+const watchWatchdog = 20 * time.Second
+
+// observed is a State and what it proves. Times are on the Keeper's clock. The State is nil before the first answer.
+type observed struct {
+	*state.State
+	sent   time.Duration // when the query was sent
+	known  time.Duration // when the State was current, provided that it shows a change
+	proved time.Duration // when the last consistent read was sent: this query or an earlier one
+}
+
+// mark identifies a write to a key. Indexes compare only within one [state.State].History.
+type mark struct {
+	history uint64 // of the State
+	index   uint64 // the key's ModifyIndex
+}
+
+// shownBy reports whether s is new enough to show the write at m.
+func (m mark) shownBy(s *state.State) bool {
+	return s.History > m.history || (s.History == m.history && s.Index >= m.index)
+}
+
+// after reports whether m is a later write than o.
+func (m mark) after(o mark) bool {
+	return m.history > o.history || (m.history == o.history && m.index > o.index)
+}
+
+// watch keeps the latest State up to date with a single blocking query for all
+// locks, until ctx ends.
+func (k *Keeper) watch(ctx context.Context) {
+	failures := failurelog.New(k.log, "watching the locks")
+	loop := k.cfg.Loops.Add("watch")
+	defer loop.End()
+	loop.Turn(watchWatchdog)
+	for a, err := range k.consul.Follow(ctx, k.keys, k.now, k.reread) {
+		loop.Turn(watchWatchdog)
+		failures.Record(err)
+		if k.contact.noteQuery(err, k.now()); err != nil {
+			continue
+		}
+		before, _ := k.latest.Get()
+		now, gap := k.readClock()
+		if own, _ := k.session.Get(); own != nil {
+			own.settle(before.State, a.State, now)
+		}
+		// A blocking query is answered at the change, but its answer may have waited out a pause of this process or
+		// of the local agent.
+		if k.cfg.CheckTTL > 0 { // otherwise the agent gets too few requests to tell
+			agentGap, _ := k.contact.agent.observe(now)
+			gap = max(gap, agentGap)
+		}
+		known := now
+		if gap > a.Sent {
+			known = a.Sent
+		}
+		proved := before.proved
+		if a.Consistent {
+			proved = a.Sent
+		}
+		k.latest.Set(observed{a.State, a.Sent, known, proved})
+		news := a.State.Since(before.State)
+		news.All = news.All || a.Consistent // somebody may wait for a consistent read
+		k.contenders.notify(news)
+	}
+}
+
+// askLeader requests a consistent read of all keys, unless one was requested after since. Otherwise, with thousands of
+// locks to confirm, one list of megabytes would follow the other.
+func (k *Keeper) askLeader(since time.Duration) {
+	if time.Duration(k.asked.Load()) <= max(since, 0) {
+		k.asked.Store(int64(k.now()))
+		k.reread.Set()
+	}
+}
+
+// readLock returns a lock from a consistent read that was sent after this call began. The watch's read serves all
+// callers, so a failed transaction of many locks costs one request. If the watch has no answer for the session's TTL,
+// the key is read alone. The error is the cause of ctx, or says why the key could not be read.
+func (k *Keeper) readLock(ctx context.Context, name string) (l state.Lock, sent time.Duration, err error) {
+	since, timeout := k.now(), time.NewTimer(k.cfg.SessionTTL)
+	defer timeout.Stop()
+	for {
+		v, changed := k.latest.Get()
+		if v.State != nil && v.proved >= since {
+			l, exists := v.Locks[name]
+			if !exists && v.Filtered {
+				return state.Lock{}, 0, fmt.Errorf("reading %s: %w", k.keys.Lock(name), consul.ErrFiltered)
+			}
+			return l, v.proved, nil
+		}
+		k.reread.Set()
+		select {
+		case <-changed:
+		case <-timeout.C:
+			sent = k.now()
+			l, err = k.consul.ReadLock(ctx, k.keys.Lock(name))
+			return l, sent, err
+		case <-ctx.Done():
+			return state.Lock{}, 0, context.Cause(ctx)
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package lease
+
+import (
+	"fmt"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// records makes the records that one hold writes. It belongs to the tenure.
+type records struct {
+	h         *Held
+	current   state.Record // as it is in the key, or is about to be
+	committed bool         // current is in the key
+}
+
+// stolenFrom names the victim of a steal, which learns from the record that no unknown client has taken its lock.
+func (r *records) stolenFrom(node string) {
+	r.h.TookFrom, r.current.TookFrom, r.current.Reason = node, node, state.ReasonHostDead
+	r.current.Moved = r.h.Previous.MovedFrom(node, 0)
+}
+
+// previousOwners returns the other hosts that may have the address now.
+func (r *records) previousOwners() state.PreviousOwners {
+	if !r.h.isBound() {
+		return r.h.Previous.PreviousOwners()
+	}
+	silent, _ := r.h.silent.get()
+	return silent
+}
+
+// knownSilent returns the silent owners that a held record names. It leaves out the unknown host, which precedes every
+// first owner and would cost each address a write. An owner that finds a held record probes all hosts anyway.
+func (r *records) knownSilent() []state.Before { return r.previousOwners().Without("").Silent }
+
+// namesTooMany reports whether the record of a bound address names a host that cannot have it any more.
+func (r *records) namesTooMany() bool {
+	return len(r.current.Before) > 0 || len(r.current.Silent) > len(r.knownSilent())
+}
+
+// updated is the current record, brought up to date. Once the address is bound, only silent owners may have it too.
+func (r *records) updated(owner state.Owner) state.Record {
+	record := r.current
+	record.Owner = owner
+	if r.h.isBound() {
+		record.Before, record.Silent, record.Moved = nil, r.knownSilent(), r.h.moved
+	}
+	return record
+}
+
+// handover is the record of a transfer while this process serves. It names the unknown silent host too, because that
+// delays no successor that is ready in time.
+func (r *records) handover(to state.Candidate, reason error) state.Record {
+	h := r.h
+	lock, _ := h.contender.wanted.Get()
+	silent, _ := h.silent.get()
+	record := r.current.Next(state.Record{
+		State: state.RecordHandover, From: h.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
+		TTL: h.process.cfg.SessionTTL.String(), Version: h.process.cfg.Version, Nonce: newNonce(), Reason: reason.Error(),
+	}, silent)
+	record.Contested, record.Keep = h.contender.stranger.recall(h.process.now()), r.current.Keep
+	return record
+}
+
+// afterUnbind is the record of a transfer after this process has unbound the address.
+func (r *records) afterUnbind(to state.Candidate, reason error) state.Record {
+	record := r.handover(to, reason)
+	record.At = wallClock()
+	return record.Next(record, r.previousOwners())
+}
+
+// takenBack is the record of a lock that is taken back from a successor. That host may have received released and bound
+// the address after all, so the next owner needs a proof of its release.
+func (r *records) takenBack(v *state.State, handover state.Record, stopping bool) state.Record {
+	h := r.h
+	record := state.Record{
+		State: state.RecordReleased, Node: h.process.Node(), At: wallClock(),
+		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node),
+	}
+	if !stopping { // as if the successor had returned it, so that a drained owner takes it too
+		record.State, record.From, record.Hops = state.RecordHandover, h.process.Node(), 1
+		record.Session, record.TTL, record.Version = h.session.id, handover.TTL, handover.Version
+	}
+	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(h.process.Node()))
+	record.Unheard = v.Unheard(handover.Node)
+	return record
+}
+
+// final is the record with which the lock is released.
+func (r *records) final(reason error, left Left) state.Record {
+	h := r.h
+	if left.clean() && !h.isBound() && h.Previous.State != state.RecordUnknown {
+		return h.Previous.Unserved()
+	}
+	previous := r.previousOwners()
+	own := r.current.Next(r.current, previous)
+	own.At, own.Reason = wallClock(), reason.Error()
+	if left.Unclean {
+		previous = own.PreviousOwners()
+	}
+	final := own.Next(state.Record{Node: own.Node, At: own.At, Reason: own.Reason}, previous)
+	switch {
+	case left.Contested != nil:
+		final.State, final.Contested = state.RecordContested, h.encounter(*left.Contested, *own.At)
+	case !h.isBound() || left.Unclean:
+		return own
+	default:
+		final.State, final.Contested = state.RecordReleased, h.contender.stranger.recall(h.process.now())
+	}
+	return final
+}

@@ -1,0 +1,247 @@
+package lease
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// A member waits positionDelay for each better placed member before it acquires a free lock. That is several times the
+// duration of a commit on a busy cluster, and costs time only if the better placed members are dead. At a fresh start
+// all locks are free at once, an even spread matters more than speed, and the wait is freshDelay.
+//
+// Each lock that this process contends for adds lockDelay to both: all may be free at once, and a thousand take a second
+// where three hosts and Consul share two cores.
+const (
+	positionDelay = 100 * time.Millisecond
+	freshDelay    = 300 * time.Millisecond
+	lockDelay     = time.Millisecond
+)
+
+// checksPerDelay limits how often during one such delay a member recomputes its position.
+const checksPerDelay = 12
+
+// The two special times that a waiter may ask to wait.
+const (
+	retryNow    = time.Duration(0)
+	idleRecheck = time.Minute // only a change can make a difference
+)
+
+// vacantAfter is how long after a release another machine may have been given the address. A wrong clock costs the next
+// owner a probe, or omits one.
+const vacantAfter = 5 * time.Second
+
+// waiter is one wait for one lock. It belongs to the goroutine of Hold. Its methods that return a tenure and a duration
+// return either the lock, or how long to wait if nothing changes.
+type waiter struct {
+	*Contender
+	failures *failurelog.Log
+	pause    consul.Backoff // between attempts to acquire the lock
+
+	// These close when step has to run again. stateChanged is nil if the contender's news suffices.
+	stateChanged, sessionChanged, wantedChanged <-chan struct{}
+
+	holder     string           // the session last logged as the holder
+	ineligible string           // the reason last logged for not contending
+	running    bool             // this is no fresh start: the lock was seen held, or could not be taken
+	contested  *state.Contested // the stranger in the latest State, unless it has expired
+	free       freeLock
+	attempt    stealAttempt
+}
+
+// freeLock is the wait for a key without a session. Times are on the Keeper's clock.
+type freeLock struct {
+	seen        bool          // the key is free
+	index       uint64        // of the key
+	from        time.Duration // when it was first seen free, or when to try again
+	keeperAsked time.Duration // when its keeper last answered for the address; 0: never
+	keeperGone  time.Duration // when its keeper did not; 0: never
+}
+
+// step considers the lock once the latest State shows all our writes to it.
+func (w *waiter) step(ctx context.Context) (*tenure, time.Duration) {
+	v, stateChanged := w.process.latest.Get()
+	s, sessionChanged := w.process.session.Get()
+	lock, wantedChanged := w.wanted.Get()
+	w.stateChanged, w.sessionChanged, w.wantedChanged = stateChanged, sessionChanged, wantedChanged
+	if v.State == nil || s == nil || s.ctx.Err() != nil || !w.written.shownBy(v.State) {
+		return nil, idleRecheck
+	}
+	caughtUp, mustReread := w.process.contenders.caughtUp(v, w.name)
+	if mustReread {
+		w.process.reread.Set()
+	}
+	if mustReread || !caughtUp {
+		return nil, idleRecheck
+	}
+	w.stateChanged = nil
+	t, wait := w.consider(ctx, v, s, lock)
+	if t != nil && s.ctx.Err() != nil {
+		return nil, retryNow // the session has ended before the hold began, so nothing is lost
+	}
+	return t, wait
+}
+
+// consider acquires the lock if v shows that this process should have it.
+func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Lock) (*tenure, time.Duration) {
+	l := v.Locks[w.name] // in a filtered list it may be missing; then the write is refused
+	ineligible := w.ineligibleFor(v.State, lock)
+	if l.Session != "" && l.Session != s.id {
+		w.pause.Reset()
+		if l.Record.Session == l.Session && w.heldOffUntil() != 0 {
+			w.holdOff(0) // another member has the lock now, and we may be its successor
+		}
+	}
+	heldOff := w.holdOffLeft()
+	w.logHolder(l)
+	if lock.ineligible() == nil { // otherwise the caller has logged it, perhaps once for many locks
+		w.logIneligible(ineligible, heldOff)
+	}
+	w.contested = w.stranger.see(l.Record.Contested, w.process.now())
+	w.remember(l)
+	if l.Session != "" || ineligible != nil || heldOff > 0 {
+		w.free.seen, w.running = false, true
+		w.waitReason.Store("")
+	}
+	switch {
+	case l.Session == s.id:
+		l.Record = unlessRestored(v.State, w.last, l.Index)
+		return w.underOurSession(ctx, v, s, l, lock, ineligible)
+	case w.resumes(l, lock):
+		return w.resume(ctx, v, s, l, lock)
+	case heldOff > 0: // even if ineligible, because its end changes the member key
+		return nil, heldOff
+	case ineligible != nil:
+		return nil, idleRecheck
+	case l.Session != "":
+		return w.considerSteal(ctx, v, s, l, lock)
+	}
+	w.noteFree(v.State, l)
+	if wait := w.awaitKeeper(ctx, v.State, s, l.Record, lock); wait > 0 {
+		return nil, wait
+	}
+	if wait := w.rankingDelay(v.State, s, l); wait > 0 {
+		return nil, wait
+	}
+	w.waitReason.Store("")
+	return w.tryAcquire(ctx, s, l, w.newTenure(v, s, w.orphaned(v.State, l), lock))
+}
+
+// ineligibleFor is why this process must not take the lock now, or nil if it may.
+func (w *waiter) ineligibleFor(s *state.State, lock *Lock) error {
+	if err := lock.ineligible(); err != nil {
+		return err
+	}
+	return s.Ineligible(w.name, w.process.Node())
+}
+
+// noteFree starts the wait for the free lock l, unless it has begun.
+func (w *waiter) noteFree(v *state.State, l state.Lock) {
+	if w.free.seen && w.free.index == l.Index {
+		return
+	}
+	w.free = freeLock{seen: true, index: l.Index, from: w.process.now()}
+	w.waitReason.Store("")
+	if backoff := w.backoff(v, l); backoff > 0 {
+		w.log.Warn("leaving a contested address alone", "mac", l.Record.Contested.MAC, "tries", l.Record.Contested.Tries, "for", backoff.String())
+		w.waitReason.Store(fmt.Sprintf("%s has claimed the address, so it is left alone for %s", l.Record.Contested.MAC, backoff))
+	}
+}
+
+// rankingDelay is how much longer to leave the free lock l to better placed members, after any back-off. The wait counts
+// from when the lock was first seen free, but with the position in the latest State.
+func (w *waiter) rankingDelay(v *state.State, s *session, l state.Lock) time.Duration {
+	now := w.process.now()
+	from, delay := max(w.free.from+w.backoff(v, l), w.leftToKeeper(s, l.Record)), positionDelay
+	if !w.running {
+		from, delay = max(from, s.settled()), freshDelay
+	}
+	delay = w.perPosition(delay)
+	wait := from + time.Duration(v.Position(w.name, w.process.Node()))*delay - now
+	// The position changes with other locks, which wakes nobody, so poll. Thousands of locks poll less often.
+	return min(wait, max(from-now, 0)+max(positionDelay, delay/checksPerDelay))
+}
+
+// perPosition is how long to wait for each better placed member, if one lock takes delay.
+func (w *waiter) perPosition(delay time.Duration) time.Duration {
+	return delay + time.Duration(w.process.contenders.count())*lockDelay
+}
+
+// remember saves the record of l, in case its key is deleted or overwritten.
+func (w *waiter) remember(l state.Lock) {
+	switch {
+	case l.Record.State != state.RecordUnknown:
+		w.last = l.Record
+	case l.Index != 0:
+		w.last = w.last.Outdated()
+	}
+}
+
+// orphaned returns the record that the next owner of the free lock l has to assume. If the key was deleted, every other
+// member may have had the lock since the last record that this process has seen.
+func (w *waiter) orphaned(v *state.State, l state.Lock) state.Record {
+	if l.Index != 0 || w.last.State == state.RecordUnknown {
+		return unlessRestored(v, w.last.Orphaned(), l.Index)
+	}
+	return w.last.Deleted(slices.DeleteFunc(slices.Sorted(maps.Keys(v.Members)), func(node string) bool { return node == w.process.Node() }))
+}
+
+// unlessRestored returns the record r, which was written at index. If it would spare the next owner a proof, but a
+// restored snapshot has brought it back, the result demands one: others may have had the lock since.
+func unlessRestored(v *state.State, r state.Record, index uint64) state.Record {
+	spares := r.State == state.RecordReleased || r.State == state.RecordHandover
+	if spares && index <= v.Restored {
+		r.Unbound = true // so that it does not say who has the address
+	}
+	return r
+}
+
+// backoff is how long to leave a contested address alone. A later pin to this node is an operator's decision to try now.
+func (w *waiter) backoff(v *state.State, l state.Lock) time.Duration {
+	pin := v.Pins[w.name]
+	if l.Record.State != state.RecordContested || (pin.Node == w.process.Node() && pin.Index > l.Index) {
+		return 0
+	}
+	return l.Record.Contested.Backoff()
+}
+
+// logIneligible logs a reason for not contending once.
+func (w *waiter) logIneligible(reason error, heldOff time.Duration) {
+	text := ""
+	switch {
+	case reason != nil:
+		text = reason.Error()
+	case heldOff > 0:
+		text = state.ErrRequested.Error()
+	}
+	switch {
+	case text == w.ineligible:
+		return
+	case text == "":
+		w.log.Info("eligible again")
+	default:
+		w.log.Warn("not eligible", "reason", text)
+	}
+	w.ineligible = text
+}
+
+// logHolder logs each holder of the lock once.
+func (w *waiter) logHolder(l state.Lock) {
+	if l.Session == w.holder {
+		return
+	}
+	w.holder = l.Session
+	switch {
+	case l.Session == "":
+	case l.Record.Session == l.Session:
+		w.log.Info("another node holds the lock", "node", l.Record.Node)
+	default:
+		w.log.Info("another program holds the lock", "session", l.Session)
+	}
+}

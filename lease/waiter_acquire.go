@@ -1,0 +1,159 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// newTenure prepares the hold of a lock whose previous record is previous.
+func (w *waiter) newTenure(v observed, s *session, previous state.Record, lock *Lock) *tenure {
+	k := w.process
+	record := previous.Next(state.Record{
+		State: state.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
+		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Keep: lock.keepValue(""), Moved: previous.MovedFrom("", 0),
+	}, previous.PreviousOwners())
+	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
+	record.Service = lock.Service
+	vacant := previous.Stopped() && previous.At != nil && time.Since(*previous.At) > vacantAfter
+	if vacant && len(record.Before) == 0 {
+		record.Before = []state.Before{{}} // the takeover has to probe, so the address does not count as served yet
+	}
+	h := &Held{
+		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
+		contender: w.Contender, process: k, session: s, bound: make(chan struct{}), silent: silentOwners{process: k, began: v.Index},
+	}
+	key := heldKey{process: k, session: s, name: w.name, log: w.log, known: &h.known, written: mark{history: v.History}, seen: v.sent}
+	return &tenure{h: h, key: key, records: records{h: h, current: record}}
+}
+
+// tryAcquire acquires the lock for t by a write, provided that the key is still l. An unconditional write could miss
+// the whole hold of another member, and its record.
+//
+// With thousands of locks, the write may be queued for seconds. It is dropped if the key changes meanwhile, because a
+// refused write costs Consul as much as a committed one.
+func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, t *tenure) (*tenure, time.Duration) {
+	k := w.process
+	began, queued := k.now(), time.Now() // unchanged runs under a mutex, where only Go's clock may be read
+	sent, changed := began, false
+	unchanged := func() bool {
+		v, _ := k.latest.Get()
+		sent, changed = began+time.Since(queued), v.Locks[w.name].Index != l.Index
+		return !changed
+	}
+	index, err := k.consul.CommitIf(ctx, unchanged, k.moveLock(w.name, l.Index, "", s.id, t.records.current)...)
+	switch {
+	case err == nil:
+		w.failures.Record(nil)
+		return t.acquired(index, sent, k.now()-began), retryNow
+	case changed:
+		return nil, retryNow
+	case ctx.Err() != nil:
+		// If it was acquired all the same, the end of the session releases it.
+		return nil, idleRecheck
+	case errors.Is(err, consul.ErrConflict):
+		// Another member was faster, which the watch is about to show. Or the key is under the lock-delay of a
+		// foreign session, whose end no query reports.
+		w.log.Debug("lock not acquired", "error", err)
+		again := consul.Jitter(2 * time.Second)
+		w.free.from = k.now() + again
+		return nil, again
+	}
+	w.failures.Record(err)
+	if !errors.Is(err, consul.ErrUnsent) {
+		if t := w.readBack(ctx, s, t, began); t != nil {
+			return t, retryNow
+		}
+	}
+	w.pause.WaitInStep(ctx)
+	return nil, retryNow
+}
+
+// readBack returns t if a consistent read shows that the write which was sent at the time wrote has acquired the lock.
+func (w *waiter) readBack(ctx context.Context, s *session, t *tenure, wrote time.Duration) *tenure {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.ctx, cancel)()
+	for {
+		l, sent, err := w.process.readLock(ctx, w.name)
+		switch {
+		case err == nil && l.Session == s.id && l.Record.Same(t.records.current):
+			return t.acquired(l.Index, sent, w.process.now()-wrote)
+		case err == nil || !w.pause.WaitInStep(ctx):
+			return nil
+		}
+	}
+}
+
+// underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and
+// its record is written while the previous owner is awaited. Any other comes from a write whose answer was lost, or from
+// another program, and is acquired again by a write of our own.
+func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock, ineligible error) (*tenure, time.Duration) {
+	returned := l.Record.Hops > 0 && l.Record.At != nil // by a member that could not take it
+	switch {
+	case ineligible == nil && w.stoleUnanswered(v, s, l):
+		return w.adoptStolen(v, s, l, lock), retryNow
+	case !l.Record.TransferredTo(w.process.Node()) && ineligible == nil:
+		// Our own record proves nothing: it may come from a restored snapshot, and others may have had the lock since.
+		previous := l.Record
+		if previous.Session == s.id {
+			previous = previous.Outdated()
+		}
+		t := w.newTenure(v, s, previous, lock)
+		if l.Record.Session == s.id && l.Record.TookFrom != "" {
+			t.records.stolenFrom(l.Record.TookFrom)
+		}
+		t.records.current.Nonce = newNonce() // an equal record would not move the key's index
+		return w.tryAcquire(ctx, s, l, t)
+	case ineligible == nil || (returned && lock.ineligible() == nil):
+		t := w.newTenure(v, s, l.Record, lock)
+		t.key.written.index = l.Index
+		t.h.known.Set(v.known)
+		return t, retryNow
+	}
+	w.forward(ctx, v, s, l, ineligible)
+	return nil, retryNow
+}
+
+// forward passes on a lock that was transferred to this process although it is ineligible: back to its owner, which
+// still serves, or to another member, or to nobody. A lock is forwarded only once.
+func (w *waiter) forward(ctx context.Context, v observed, s *session, l state.Lock, why error) {
+	k := w.process
+	record, to := w.forwardTo(v.State, l.Record, why)
+	w.log.Warn("cannot take the lock, forwarding it", "to", record.Node, "reason", why)
+	index, err := k.consul.Commit(ctx, k.moveLock(w.name, l.Index, s.id, to, record)...)
+	switch {
+	case err == nil:
+		w.failures.Record(nil)
+		w.written = mark{v.History, index}
+	case ctx.Err() == nil:
+		w.failures.Record(err)
+		w.pause.WaitInStep(ctx)
+	}
+}
+
+// forwardTo returns the record with which to forward a lock, and the session that gets it; empty: none. The owner still
+// waits for a ready frame with its nonce, so another member gets the same nonce. A lock that goes back needs no frames.
+func (w *waiter) forwardTo(v *state.State, r state.Record, why error) (record state.Record, session string) {
+	sender, alive := v.Members[r.From]
+	_, contends := sender.VIPs[w.name]
+	switch {
+	case !r.TransferredTo(w.process.Node()) || r.Hops > 0:
+		return r.Unserved(), ""
+	case r.At == nil && alive && contends:
+		return r.Next(state.Record{
+			State: state.RecordHandover, From: w.process.Node(), Node: r.From, Session: sender.Session, TTL: r.TTL, Version: w.process.cfg.Version,
+			Hops: r.Hops + 1, At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.process.Node(), why),
+		}, r.PreviousOwners().Without(r.From)), sender.Session
+	}
+	to, ok := v.Successor(w.name, w.process.Node())
+	if !ok {
+		return r.Unserved(), ""
+	}
+	r.Node, r.Session, r.Hops = to.Node, to.Session, r.Hops+1
+	return r, to.Session
+}

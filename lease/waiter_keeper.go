@@ -1,0 +1,62 @@
+package lease
+
+import (
+	"context"
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// resumeTime is the least time that a keeper has to acquire a lock that became free in the aftermath of an outage.
+const resumeTime = 10 * time.Second
+
+// resumes reports whether the free lock l is one whose address this process has kept. It then comes before the
+// ranking and the operators' keys: it is the only host that needs no gap, and can hand the address over afterwards.
+func (w *waiter) resumes(l state.Lock, lock *Lock) bool {
+	return l.Session == "" && lock.ineligible() == nil && l.AllowsKeeping(w.process.Node(), lock.Keeping)
+}
+
+// resume acquires the lock of a kept address.
+func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*tenure, time.Duration) {
+	previous := w.orphaned(v.State, l)
+	if previous.Keep == lock.Keeping {
+		previous.At, previous.Reason = wallClock(), "kept through an outage of Consul"
+	}
+	return w.tryAcquire(ctx, s, l, w.newTenure(v, s, previous, lock))
+}
+
+// leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through
+// an outage that this process has seen too. Requests that fail later prolong that only by ending the session s.
+func (w *waiter) leftToKeeper(s *session, r state.Record) time.Duration {
+	ends := w.process.contact.getOutage().ends
+	switch {
+	case r.State != state.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.process.Node() || ends <= w.free.from:
+		return 0
+	case w.free.keeperGone != 0:
+		return w.free.keeperGone
+	}
+	return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+aftermath)
+}
+
+// awaitKeeper asks whether the owner to which a free lock is left still serves the address. It returns when to ask
+// again, or 0 if the wait is over. Members that are further back in line ask less often.
+func (w *waiter) awaitKeeper(ctx context.Context, v *state.State, s *session, r state.Record, lock *Lock) time.Duration {
+	now, until := w.process.now(), w.leftToKeeper(s, r)
+	if now >= until {
+		return 0
+	}
+	interval := time.Duration(v.Position(w.name, w.process.Node())+1) * w.perPosition(positionDelay)
+	if w.free.keeperAsked == 0 || now >= w.free.keeperAsked+interval {
+		ctx, cancel := context.WithTimeout(ctx, until-now)
+		defer cancel()
+		if hostDead := lock.Dead != "" && lock.Dead == r.Session; hostDead || (lock.OwnerServes != nil && !lock.OwnerServes(ctx, r)) {
+			w.free.keeperGone = w.process.now()
+			return 0
+		}
+		if w.free.keeperAsked == 0 {
+			w.waitReason.Store(r.Node + " has kept the address through an outage of Consul, and may acquire the lock again")
+		}
+		w.free.keeperAsked = w.process.now()
+	}
+	return max(min(w.free.keeperAsked+interval, until)-w.process.now(), 0)
+}
