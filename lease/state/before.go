@@ -37,8 +37,7 @@ func (b *Before) UnmarshalJSON(object []byte) (err error) {
 // longestTTL is the longest TTL that Consul takes for a session.
 const longestTTL = 24 * time.Hour
 
-// OwnerTTL is how long after its last renewal the owner may answer, or fallback
-// where that is not known.
+// OwnerTTL is how long after its last renewal the owner may answer, or fallback if that is unknown.
 func (b Before) OwnerTTL(fallback time.Duration) time.Duration {
 	if d, err := time.ParseDuration(b.TTL); err == nil && d > 0 && d <= longestTTL {
 		return d

@@ -2,16 +2,15 @@ package state
 
 import "time"
 
-// contestedBackoffLimit is the longest time for which a contested lock is left
-// alone.
+// contestedBackoffLimit is the longest time for which a contested lock is left alone.
 const contestedBackoffLimit = time.Minute
 
-// Contested tells of a stranger that had a lock's address: a station that is no
-// instance. It stays in the records of the lock for some minutes.
+// Contested describes a stranger: a station that had a lock's address, and is not one of the
+// instances. It stays in the records of the lock for some minutes.
 type Contested struct {
 	MAC string `json:"mac"` // of the stranger
 	By  string `json:"by"`  // the node that met it last
-	// Tries is how often an owner has met the stranger since the one that met it first.
+	// Tries counts the encounters after the first.
 	Tries int       `json:"tries"`
 	Since time.Time `json:"since"` // when it was met first
 	At    time.Time `json:"at"`    // when it was met last

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Reasons why a member may not have a lock, or should not keep it.
+// Reasons why a member may not have a lock, or should give it up.
 var (
 	// ErrPreempted: a better placed member is available.
 	ErrPreempted = errors.New("a better placed member is available")
@@ -26,8 +26,8 @@ var (
 )
 
 // Ineligible is why node must not contend for a lock, or nil if s shows no reason. A
-// [State.Filtered] list may lack the key that is one; then a token of least privilege
-// would take no lock at all if that counted.
+// [State.Filtered] list may hide a pin or a drain. That is no reason, or an instance with a
+// token of least privilege would take no lock at all.
 func (s *State) Ineligible(name, node string) error {
 	switch pin := s.Pin(name); {
 	case s.Drained(node):
@@ -56,8 +56,8 @@ func (t Transfer) Equal(o Transfer) bool {
 
 // Transfer decides where the lock that node holds should go. An operator's release
 // request, pin or drain comes before the ranking, and so does fitness: an owner that is
-// not fit gives the lock to a member that is, and only a pin moves it the other way. With a preemptDelay of 0 a better placed
-// member is no other reason to move the lock. The locks of a group also follow each other.
+// not fit gives the lock to a member that is, and only a pin moves it the other way. With a preemptDelay of 0 the ranking
+// alone moves nothing. The locks of a group also follow each other.
 func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer {
 	to, other := s.Successor(name, node)
 	pin := s.Pin(name)
@@ -75,8 +75,8 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 	case other && s.lessFit(name, node, to.Node):
 		return Transfer{To: to, Reason: ErrUnfit}
 	case preemptDelay == 0, s.Members[node].VIPs[name] > MaxPriority:
-		// It is behind others because it is not fit, which they are not either, or because locks of
-		// another link were taken from it. Neither is a reason to move what it serves.
+		// The owner ranks last because it is unfit like everybody else, or because locks on another link
+		// were stolen from it. Neither is a reason to move what it serves.
 		return Transfer{}
 	}
 	if to, ok := s.preferred(name, node); ok {
@@ -93,7 +93,7 @@ func (s *State) lessFit(name, one, other string) bool {
 // preferred is the member that would get a lock if all locks were free, unless that is node. While members
 // disagree about a group, only a better priority counts: the shares change again as soon as they agree.
 func (s *State) preferred(name, node string) (to Candidate, ok bool) {
-	line := s.rankingsOf(name).ideal().ofWhole(name)
+	line := s.rankingsOf(name).ideal().ofGroup(name)
 	position := positionIn(line, node)
 	if position <= 0 || (s.groups.disputed && line[0].priority >= line[position].priority) {
 		return Candidate{}, false

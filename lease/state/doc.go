@@ -6,7 +6,7 @@
 // no goroutine. docs/design.md describes the keys and their JSON.
 //
 //   - [Keys] names the keys. [Record] and [Member] are the values of two of them.
-//   - [State] is an immutable picture of all keys at one index. It reuses the unchanged records
+//   - [State] is an immutable snapshot of all keys at one index. It reuses the unchanged records
 //     of the one before; with 5,000 locks, parsing all of them costs fifty times as much.
 //   - The ranking says which member should have a lock ([State.Position], [State.Successor]).
 //   - The decisions say which member may have it now ([State.Ineligible], [State.Transfer]).

@@ -19,14 +19,14 @@ var (
 	ErrPartial = errors.New("that node can serve more of its group")
 )
 
-// reach is how much of a group a member can serve. It is zero for a lock without a group.
-type reach struct {
+// coverage is how much of a group a member can serve. It is zero for a lock without a group.
+type coverage struct {
 	fit    int // locks for which it is fit
 	listed int // locks that it holds or contends for, fit or not
 }
 
-// compare puts the greater reach first.
-func (a reach) compare(b reach) int {
+// compare puts the greater coverage first.
+func (a coverage) compare(b coverage) int {
 	return cmp.Or(cmp.Compare(b.fit, a.fit), cmp.Compare(b.listed, a.listed))
 }
 
@@ -36,31 +36,31 @@ func groupCandidate(g *Group, m Member) (c Candidate, ok bool) {
 	for _, lock := range g.Locks {
 		if priority, listed := m.VIPs[lock]; listed {
 			c.priority = min(c.priority, priority%unfitRank)
-			c.reach.listed++
-			c.reach.fit += btoi(!m.IsUnfit(lock))
+			c.coverage.listed++
+			c.coverage.fit += btoi(!m.IsUnfit(lock))
 		}
 	}
-	return c, c.reach.listed > 0
+	return c, c.coverage.listed > 0
 }
 
 // holder is a candidate that holds locks of its group.
 type holder struct {
 	Candidate
 	held, served int
-	from         string // the previous owner of the lowest of them
+	from         string // the previous owner of its lowest address
 }
 
-// compareStanding puts first the member that is better for a group, wherever its locks are.
-func compareStanding(a, b Candidate) int {
-	return cmp.Or(a.reach.compare(b.reach), cmp.Compare(btoi(a.setBack()), btoi(b.setBack())))
+// compareForGroup puts first the member that suits a group better, regardless of who holds its locks.
+func compareForGroup(a, b Candidate) int {
+	return cmp.Or(a.coverage.compare(b.coverage), cmp.Compare(btoi(a.setBack()), btoi(b.setBack())))
 }
 
 // setBack reports whether a group's candidate ranks last because locks were stolen from it.
 func (c Candidate) setBack() bool { return c.priority > MaxPriority }
 
-// holdersOf returns the candidates that take part and hold locks of a group. The first is where the group
-// gathers. Among equals that is the one with the most locks, so each move confirms the choice, and then
-// the one with the lowest.
+// holdersOf returns the candidates that are in the ranking and hold locks of a group. The group gathers at the
+// first. Among equals that is the one with the most locks, so each move confirms the choice, and then the one
+// with the lowest address.
 func holdersOf(g *Group, candidates []Candidate, in []bool, locks map[string]Lock) (holders []holder) {
 	for _, name := range g.Locks {
 		l := locks[name]
@@ -77,7 +77,7 @@ func holdersOf(g *Group, candidates []Candidate, in []bool, locks map[string]Loc
 		holders[i].served += btoi(l.Record.served())
 	}
 	slices.SortStableFunc(holders, func(a, b holder) int {
-		return cmp.Or(compareStanding(a.Candidate, b.Candidate), cmp.Compare(b.served, a.served), cmp.Compare(b.held, a.held))
+		return cmp.Or(compareForGroup(a.Candidate, b.Candidate), cmp.Compare(b.served, a.served), cmp.Compare(b.held, a.held))
 	})
 	return holders
 }
@@ -98,11 +98,11 @@ func placeOf(holders []holder, node string) int {
 	return len(holders)
 }
 
-// narrow turns the line for group number n into that for one of its locks: the members that contend for
+// lineOfLock turns the line for group number n into that for one of its locks: the members that contend for
 // it, with the holders ahead of their equals. Fitness for the lock itself comes first, because an
 // address that works is better than one that is with its group.
-func (r *ranking) narrow(line []Candidate, n int, name string) []Candidate {
-	members, holders := r.contest.members, r.holders[n]
+func (r *ranking) lineOfLock(line []Candidate, n int, name string) []Candidate {
+	members, holders := r.roster.members, r.holders[n]
 	line = slices.DeleteFunc(line, func(c Candidate) bool {
 		_, listed := members[c.Node].VIPs[name]
 		return !listed
@@ -110,17 +110,17 @@ func (r *ranking) narrow(line []Candidate, n int, name string) []Candidate {
 	slices.SortStableFunc(line, func(a, b Candidate) int {
 		return cmp.Or(
 			cmp.Compare(btoi(members[a.Node].IsUnfit(name)), btoi(members[b.Node].IsUnfit(name))),
-			a.reach.compare(b.reach),
+			a.coverage.compare(b.coverage),
 			cmp.Compare(placeOf(holders, a.Node), placeOf(holders, b.Node)),
 		)
 	})
 	return line
 }
 
-// groupTransfer is the part of [State.Transfer] for a lock of a group that operators have left alone.
+// groupTransfer is the part of [State.Transfer] for a lock of a group without a pin, drain or request.
 func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Transfer {
 	r := s.rankings.free()
-	line, holders := r.of(name), r.holders[r.contest.numbers[name]]
+	line, holders := r.of(name), r.holders[r.roster.numbers[name]]
 	line = slices.DeleteFunc(line, func(c Candidate) bool { return s.unproven(name, c.Node, node) })
 	position := positionIn(line, node)
 	if position < 0 {
@@ -128,24 +128,24 @@ func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Tra
 	}
 	own, best := line[position], line[0]
 	holds := func(c Candidate) bool { return placeOf(holders, c.Node) < len(holders) }
-	// A group follows at once a lock that has left this node for a better one. Anything else may be a
-	// change that not all keys show yet.
+	// A group follows at once a lock that has left this node for a better one. Any other move waits,
+	// because the keys may show only a part of a change.
 	delay := func(to Candidate) time.Duration {
-		if holds(to) && holders[placeOf(holders, to.Node)].from == node && compareStanding(to, own) < 0 {
+		if holds(to) && holders[placeOf(holders, to.Node)].from == node && compareForGroup(to, own) < 0 {
 			return 0
 		}
 		return gatherDelay
 	}
 	preferred, preempted := s.preferred(name, node)
-	preempted = preempted && preemptDelay > 0 && own.reach.fit > 0 && !own.setBack() && s.covers(preferred.Node, node, name) &&
+	preempted = preempted && preemptDelay > 0 && own.coverage.fit > 0 && !own.setBack() && s.covers(preferred.Node, node, name) &&
 		!s.unproven(name, preferred.Node, node)
 	home := slices.IndexFunc(line[:position], holds)
 	switch {
 	case s.lessFit(name, node, best.Node):
 		return Transfer{To: best, Reason: ErrUnfit}
-	case best.reach.fit > own.reach.fit:
+	case best.coverage.fit > own.coverage.fit:
 		return Transfer{To: best, Reason: ErrPartial, Delay: delay(best)}
-	case preempted && holds(preferred): // sooner than that node sends its part here
+	case preempted && holds(preferred): // before that node gathers its part here
 		return Transfer{To: preferred, Reason: ErrPreempted, Delay: gatherDelay / 2}
 	case home >= 0:
 		return Transfer{To: line[home], Reason: ErrApart, Delay: delay(line[home])}
@@ -155,7 +155,7 @@ func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Tra
 	return Transfer{}
 }
 
-// covers reports whether one node can serve every lock of a lock's group as well as another node.
+// covers reports whether one node can serve the whole group of a lock as well as the other.
 func (s *State) covers(one, other, lock string) bool {
 	return !slices.ContainsFunc(s.Together(lock), func(name string) bool { return s.lacks(name, one, other) })
 }

@@ -23,7 +23,7 @@ type groups struct {
 	byName   map[string]*Group
 	of       map[string]*Group // by lock; of several, the agreed one or else the first by name
 	disputed bool              // the members disagree about at least one
-	older    bool              // a member is of a version without groups
+	older    bool              // a member runs a version without groups
 }
 
 func newGroups(members map[string]Member) groups {
@@ -48,7 +48,7 @@ func newGroups(members map[string]Member) groups {
 		}
 	}
 	for _, node := range nodes {
-		g.findDissent(node, members[node])
+		g.findDisputes(node, members[node])
 	}
 	for lock, all := range wantedBy {
 		g.of[lock] = all[max(slices.IndexFunc(all, (*Group).agreed), 0)]
@@ -58,7 +58,7 @@ func newGroups(members map[string]Member) groups {
 
 func (g *Group) agreed() bool { return g.Disagreement == "" }
 
-// define adds a node's definition of a group, which the node first has defined before.
+// define adds a node's definition of a group. first is the node whose definition came first.
 func (g *groups) define(name string, locks []string, first, node string) {
 	set := func(locks []string) []string { return slices.Compact(slices.Sorted(slices.Values(locks))) }
 	locks = set(locks)
@@ -71,8 +71,8 @@ func (g *groups) define(name string, locks []string, first, node string) {
 	}
 }
 
-// findDissent disputes the groups of which a member has a lock alone or in another group.
-func (g *groups) findDissent(node string, m Member) {
+// findDisputes marks a group as disputed if a member has one of its locks in no group, or in another.
+func (g *groups) findDisputes(node string, m Member) {
 	if len(g.byName) == 0 {
 		return
 	}

@@ -8,12 +8,12 @@ import (
 // MaxPriority is the last of the priorities that a member may be given; 0 is the first.
 const MaxPriority = 1000
 
-// lastRank is what a member adds to its priorities while it ranks last: older
-// instances, which know nothing of that, sort it last as well.
+// lastRank is added to a member's priorities after a lock was stolen from it. Older instances then
+// sort it last too, without knowing why.
 const lastRank = MaxPriority + 1
 
-// unfitRank is what a member adds to its priority for a lock while its host is not fit for
-// it: it comes behind all that are, also by an older instance's ranking.
+// unfitRank is added to a member's priority for a lock while its host is unfit, so that it ranks
+// behind all fit members, also for older instances.
 const unfitRank = 2 * lastRank
 
 // Member is the value of a member key: an instance that can take locks over.
@@ -23,24 +23,22 @@ type Member struct {
 	// VIPs are the locks that the instance holds or contends for, with its
 	// priority for each; lower goes first. See [Member.Priority].
 	VIPs map[string]int `json:"vips"`
-	// Ineligible are other locks that it is configured for, by the reason for which it
-	// cannot take them now.
+	// Ineligible are the other locks in its configuration, by the reason why it cannot take them now.
 	Ineligible map[string][]string `json:"ineligible,omitempty"`
-	// Unfit are locks among VIPs that it takes only if no fit member is there, by the reason
-	// why it is not fit for them.
+	// Unfit are those of VIPs that it takes only if no member is fit, by the reason why it is not.
 	Unfit map[string][]string `json:"unfit,omitempty"`
-	// Failing are locks that it holds, by what does not work there nevertheless.
+	// Failing are locks that it holds, by what does not work there.
 	Failing map[string][]string `json:"failing,omitempty"`
 	// Groups are the locks that it wants on one node, by the name of their group, whether it can take
 	// them now or not. It is nil, not empty, for a version without groups.
 	Groups map[string][]string `json:"groups,omitzero"`
-	// Services are the locks that it wants for a service, by the name of that, whether it can take them now or not.
+	// Services are the locks that it wants for a service, by service name, whether it can take them now or not.
 	Services map[string][]string `json:"services,omitempty"`
 	Version  string              `json:"version,omitempty"`
 	// Strict are the locks for which it relies on other owners stopping at their deadline, in order.
 	Strict []string `json:"strict,omitempty"`
-	// Taken is how many locks were taken from it because its host did not answer. It makes the
-	// member write its key after each, which shows that it lives: see [Unheard].
+	// Taken counts the locks that were stolen from it. So the member rewrites its key after each
+	// steal, which shows that it lives: see [Unheard].
 	Taken int `json:"taken,omitempty"`
 	// Moves says that it understands [RequestTo]. Version 0.2.0 does not.
 	Moves bool `json:"moves,omitempty"`
@@ -66,8 +64,8 @@ func Described[T any](s *State, node string) T {
 	return d
 }
 
-// Former is a member that has ended, or is about to begin a new session. It may do so, and take a lock, before
-// a process whose Consul agent is away hears of it.
+// Former is a member whose session has ended. It may have a new session, and a lock, before a process whose
+// Consul agent is away learns of that.
 type Former struct {
 	Member Member
 	Index  uint64 // the key's ModifyIndex; 0: it was deleted
@@ -120,8 +118,8 @@ func (m Member) MarkUnfit(name, reason string) {
 	m.Unfit[reason] = append(m.Unfit[reason], name)
 }
 
-// Priority is the member's priority for a lock, and whether it ranks behind all others
-// that are as fit, whatever that is, because locks were taken from it.
+// Priority is the member's priority for a lock, and whether it ranks behind all equally fit members
+// anyway, because locks were stolen from it.
 func (m Member) Priority(name string) (priority int, last bool) {
 	if priority = m.VIPs[name] % unfitRank; priority >= lastRank {
 		return priority - lastRank, true

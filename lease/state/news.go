@@ -4,14 +4,14 @@ import "maps"
 
 // News says what is different in a [State].
 type News struct {
-	// All: the members, the drains, or what the State proves are others. That concerns every lock.
+	// All says that every lock is concerned: the members, the drains, the History or the ACL filter have changed.
 	All bool
-	// Locks have another lock, pin or release request, or are in a group with such a lock. They are not told with All.
+	// Locks are those whose key, pin or release request has changed, and the rest of their groups. It is empty with All.
 	Locks []string
 }
 
-// Since returns what is different in s compared with before, which may be nil. The share of locks
-// that each member holds follows from all of them, and is no news for a single one.
+// Since returns what is different in s compared with before, which may be nil. A change of one lock
+// also shifts the members' shares, and so the ranking of others; that is not reported.
 func (s *State) Since(before *State) News {
 	switch {
 	case s == before:
@@ -36,7 +36,7 @@ func (s *State) Since(before *State) News {
 	return News{Locks: names}
 }
 
-// eachDifference calls f for each key with which one map has another value than the other, or none.
+// eachDifference calls f for each key that is in only one of the maps, or has different values.
 func eachDifference[V any](now, before map[string]V, same func(a, b V) bool, f func(key string)) {
 	for key, v := range now {
 		if was, known := before[key]; !known || !same(v, was) {

@@ -104,6 +104,6 @@ func ownerOf(object []byte, known []string) (Owner, error) {
 		return "", nil
 	}
 	fields[0] = '{'
-	// As the owner writes them, so that equal owners are equal texts.
+	// Encode them as NewOwner does, so that equal owners are equal strings.
 	return NewOwner(json.RawMessage(append(fields, '}')))
 }

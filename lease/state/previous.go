@@ -63,8 +63,8 @@ func (r Record) Next(next Record, p PreviousOwners) Record {
 	return next
 }
 
-// Orphaned is the meaning of r where no session is on the key: the successor of a
-// handover may have served, and have died before it could write that.
+// Orphaned is what a new owner must assume if it finds r without a session: the successor of a
+// handover may have served, and died before it could write that.
 func (r Record) Orphaned() Record {
 	if r.State != RecordHandover {
 		return r
@@ -75,11 +75,11 @@ func (r Record) Orphaned() Record {
 	}, r.PreviousOwners())
 }
 
-// Outdated is the meaning of r where an unknown host may have had the lock since, for example
+// Outdated is what it must assume if an unknown host may have had the lock since, for example
 // because another program has overwritten r.
 func (r Record) Outdated() Record { return r.Next(Record{}, r.Orphaned().PreviousOwners()) }
 
-// Deleted is the meaning of r after its key was deleted: each of these members may have had
+// Deleted is what it must assume after the key of r was deleted: each of these members may have had
 // the lock since. Their member keys say how to probe them.
 func (r Record) Deleted(members []string) Record {
 	all := r.Orphaned().PreviousOwners().All()
@@ -91,7 +91,7 @@ func (r Record) Deleted(members []string) Record {
 	return r.Next(Record{State: RecordReleased, Node: r.Node, Reason: "its key was deleted"}, PreviousOwners{Unproved: all})
 }
 
-// Unserved is the record to leave behind by an owner that found r and never bound the
+// Unserved is the record that an owner leaves behind if it found r and never bound the
 // address. It names the same previous owners, and does not report a steal a second time.
 func (r Record) Unserved() Record {
 	switch {

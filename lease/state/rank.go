@@ -16,49 +16,49 @@ type Candidate struct {
 	Node     string
 	Session  string
 	priority int
-	reach    reach
-	member   int // its number in contest.nodes
+	coverage coverage
+	member   int // its number in roster.nodes
 }
 
 // compare puts first the candidate that can serve more of a group, and then that with the better priority.
 func (c Candidate) compare(o Candidate) int {
-	return cmp.Or(c.reach.compare(o.reach), cmp.Compare(c.priority, o.priority))
+	return cmp.Or(c.coverage.compare(o.coverage), cmp.Compare(c.priority, o.priority))
 }
 
-// contest is who contends for which lock. It follows from the members alone. States with the same
-// members share one, because hashing and sorting thousands of names at each change of a lock costs
-// more than all else that a change causes. A group counts as one lock.
-type contest struct {
+// roster is who contends for which lock. It depends only on the members, so States with the same
+// members share one: hashing and sorting thousands of names would dominate the cost of each change
+// of a lock. A group counts as one lock.
+type roster struct {
 	members    map[string]Member
 	nodes      []string       // of the members
 	names      []string       // of the locks, in order
 	numbers    map[string]int // of the names; the locks of a group have its number
 	groups     map[int]*Group // by number
-	candidates [][]Candidate  // for each name; by reach, by priority, and then as rendezvous hashing decides
+	candidates [][]Candidate  // for each name; by coverage, by priority, and then as rendezvous hashing decides
 }
 
-// ranking orders the candidates of every lock. It only knows how the locks are shared, and sorts the
-// candidates of a lock when it is asked for them: there is a ranking for each owner, and with a hundred of
-// them, to sort all candidates in each takes seconds and half a gigabyte.
+// ranking orders the candidates of every lock. It stores only the members' loads, and sorts a lock's
+// candidates on demand. There is a ranking for each owner, and sorting everything in a hundred of them would
+// take seconds and half a gigabyte.
 type ranking struct {
-	contest *contest
-	in      []bool // which members take part, by their numbers
-	share   int    // of the locks, for each member
-	given   []int  // the numbers of the locks that count as free, each given to its best candidate, in order
-	loads   []int  // rows of how many locks each member has: before each of given, and after the last
+	roster *roster
+	in     []bool // which members take part, by their numbers
+	share  int    // of the locks, for each member
+	given  []int  // the numbers of the locks that count as free, each given to its best candidate, in order
+	loads  []int  // rows of how many locks each member has: before each of given, and after the last
 
 	holders map[int][]holder // of each group, by its number
 }
 
-// rankings are the rankings of one State. Each is worked out when it is first
-// asked for, and every instance works out the same.
+// rankings are the rankings of one State. Each is computed on first use, and is the same on
+// every instance.
 type rankings struct {
 	free       func() *ranking               // which member should take a lock that is free
 	ideal      func() *ranking               // which member should have it if all locks were free
-	successors func(without string) *ranking // which member should get what one member transfers
+	successors func(without string) *ranking // which member should get a lock that leaves a node
 }
 
-func newRankings(s *State, c func() *contest) rankings {
+func newRankings(s *State, c func() *roster) rankings {
 	var mu sync.Mutex
 	successors := map[string]*ranking{}
 	return rankings{
@@ -88,7 +88,7 @@ func (s *State) rankingsOf(name string) rankings {
 const groupPrefix = "\x00"
 
 // candidatesOf returns the candidates for each group and for each other lock, by name.
-func (c *contest) candidatesOf(all groups) map[string][]Candidate {
+func (c *roster) candidatesOf(all groups) map[string][]Candidate {
 	of := map[string][]Candidate{}
 	for i, node := range c.nodes {
 		m := c.members[node]
@@ -109,8 +109,8 @@ func (c *contest) candidatesOf(all groups) map[string][]Candidate {
 	return of
 }
 
-func newContest(members map[string]Member, all groups) *contest {
-	c := &contest{members: members, nodes: slices.Sorted(maps.Keys(members)), groups: map[int]*Group{}}
+func newRoster(members map[string]Member, all groups) *roster {
+	c := &roster{members: members, nodes: slices.Sorted(maps.Keys(members)), groups: map[int]*Group{}}
 	of := c.candidatesOf(all)
 	c.names = slices.Sorted(maps.Keys(of))
 	c.numbers, c.candidates = make(map[string]int, len(of)), make([][]Candidate, len(of))
@@ -139,14 +139,14 @@ func newContest(members map[string]Member, all groups) *contest {
 // does only roughly. It counts the locks that a member holds and those that the
 // ranking has assigned to it so far. A drained member has no position and no share,
 // and its locks count as free. So does one whose host may be dead.
-func rank(s *State, c *contest, locks map[string]Lock, without string) *ranking {
+func rank(s *State, c *roster, locks map[string]Lock, without string) *ranking {
 	in, numbers := make([]bool, len(c.nodes)), map[string]int{} // by session
 	for i, node := range c.nodes {
 		if in[i] = node != without && !s.Drained(node) && !s.MayBeDead(node); in[i] {
 			numbers[s.Members[node].Session] = i
 		}
 	}
-	r := &ranking{contest: c, in: in, holders: map[int][]holder{}}
+	r := &ranking{roster: c, in: in, holders: map[int][]holder{}}
 	load, held := r.count(locks, numbers)
 	takesPart := func(one Candidate) bool { return in[one.member] }
 	wanted := 0
@@ -171,10 +171,10 @@ func rank(s *State, c *contest, locks map[string]Lock, without string) *ranking 
 	return r
 }
 
-// count returns how many locks each member holds, and which locks are held, both by number. It notes the
-// holders of the groups, each of which counts where it gathers. members are the members' numbers by session.
+// count returns how many locks each member holds, and which locks are held, both by number. It also fills
+// r.holders; a group counts for the member at which it gathers. members maps sessions to member numbers.
 func (r *ranking) count(locks map[string]Lock, members map[string]int) (load []int, held []bool) {
-	c := r.contest
+	c := r.roster
 	load, held = make([]int, len(c.nodes)), make([]bool, len(c.names))
 	for name, l := range locks {
 		i, member := members[l.Session]
@@ -198,27 +198,27 @@ func (r *ranking) count(locks map[string]Lock, members map[string]int) (load []i
 
 // of returns the candidates for a lock, the best first.
 func (r *ranking) of(name string) []Candidate {
-	line := r.ofWhole(name)
-	if n, known := r.contest.numbers[name]; known && r.contest.groups[n] != nil {
-		return r.narrow(line, n, name)
+	line := r.ofGroup(name)
+	if n, known := r.roster.numbers[name]; known && r.roster.groups[n] != nil {
+		return r.lineOfLock(line, n, name)
 	}
 	return line
 }
 
-// ofWhole is of, except that for a lock of a group it returns the candidates for the whole group.
-func (r *ranking) ofWhole(name string) []Candidate {
-	n, known := r.contest.numbers[name]
+// ofGroup is of, except that for a lock of a group it returns the candidates for the whole group.
+func (r *ranking) ofGroup(name string) []Candidate {
+	n, known := r.roster.numbers[name]
 	if !known {
 		return nil
 	}
-	turn, _ := slices.BinarySearch(r.given, n)
-	return r.order(make([]Candidate, 0, len(r.contest.candidates[n])), n, r.loads[turn*len(r.in):])
+	row, _ := slices.BinarySearch(r.given, n)
+	return r.order(make([]Candidate, 0, len(r.roster.candidates[n])), n, r.loads[row*len(r.in):])
 }
 
 // order fills an empty line with the candidates for lock number n, the best first, if the members have
 // this many locks.
 func (r *ranking) order(line []Candidate, n int, load []int) []Candidate {
-	for _, one := range r.contest.candidates[n] {
+	for _, one := range r.roster.candidates[n] {
 		if r.in[one.member] {
 			line = append(line, one)
 		}
@@ -243,7 +243,7 @@ func positionIn(line []Candidate, node string) int {
 	return slices.IndexFunc(line, func(c Candidate) bool { return c.Node == node })
 }
 
-// Position is the number of members that should rather take the free lock than
+// Position is the number of members that are better placed for the free lock than
 // node. In a [State.Filtered] list there may be more of them.
 func (s *State) Position(name, node string) int {
 	if s.Pin(name) == node {
@@ -258,8 +258,7 @@ func (s *State) Successor(name, without string) (to Candidate, ok bool) {
 	return s.Survivor(name, without, func(string) bool { return false })
 }
 
-// Survivor is [State.Successor], or the next best candidate where the better ones are
-// of dead sessions.
+// Survivor is [State.Successor], except that it skips candidates whose sessions are dead.
 func (s *State) Survivor(name, without string, dead func(session string) bool) (to Candidate, ok bool) {
 	for c := range s.line(name, without) {
 		if !dead(c.Session) {
@@ -295,7 +294,7 @@ func (s *State) line(name, without string) iter.Seq[Candidate] {
 }
 
 // BestPlaced is the best placed candidate for a lock other than the node without,
-// wherever the lock is pinned.
+// regardless of any pin.
 func (s *State) BestPlaced(name, without string) (to Candidate, ok bool) {
 	if c := s.rankingsOf(name).successors(without).of(name); len(c) > 0 {
 		return c[0], true

@@ -34,7 +34,7 @@ func contended(n int, nodes []string, held map[string]string, drained ...string)
 // sorted returns the candidates of every lock that has one.
 func sorted(r *ranking) map[string][]Candidate {
 	all := map[string][]Candidate{}
-	for _, name := range r.contest.names {
+	for _, name := range r.roster.names {
 		if candidates := r.of(name); len(candidates) > 0 {
 			all[name] = candidates
 		}

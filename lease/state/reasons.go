@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// reasons are what the members say of locks, by node and by lock. They list the locks by
-// reason, and to look through such a list for each lock would take minutes if somebody has
-// written one that is as long as Consul allows.
+// reasons indexes the members' reasons by node and by lock. The member keys list locks by reason,
+// and searching a list of the maximum size for each lock would take minutes.
 type reasons struct{ ineligible, unfit, failing map[string]map[string]string }
 
 func newReasons(members map[string]Member) reasons {
@@ -18,7 +17,7 @@ func newReasons(members map[string]Member) reasons {
 	return r
 }
 
-// byLock is the reason for each lock. Of several for one lock, everybody shows the same.
+// byLock inverts a map from reasons to locks. Of several reasons for a lock, the last in order wins.
 func byLock(locks map[string][]string) map[string]string {
 	all := map[string]string{}
 	for _, reason := range slices.Sorted(maps.Keys(locks)) {

@@ -21,8 +21,8 @@ const (
 	// that the owner ended without a release.
 	RecordHeld RecordState = "held"
 	// RecordHandover is written by an owner for its successor, whose session is on
-	// the key. The owner, From, still serves and says on the wire when it has
-	// stopped. Where At is set it had stopped before.
+	// the key. The owner, From, serves until it sends the released frame. If At is
+	// set, it had stopped before the transfer.
 	RecordHandover RecordState = "handover"
 	// RecordReleased is written after the address has left the owner's kernel.
 	RecordReleased RecordState = "released"
@@ -35,7 +35,7 @@ const (
 // `consul kv get` for the owner of an address.
 type Record struct {
 	State RecordState `json:"state,omitempty"`
-	From  string      `json:"from,omitempty"` // RecordHandover: the owner that transfers; Owner below is its
+	From  string      `json:"from,omitempty"` // RecordHandover: the node that transfers, which Owner describes
 	Node  string      `json:"node,omitempty"`
 	Owner Owner       `json:"-"`
 	Since *time.Time  `json:"since,omitempty"`
@@ -56,29 +56,28 @@ type Record struct {
 	// Silent, in a RecordHandover or a RecordHeld, are previous owners that never answered and whose
 	// lifetime of the address may not have ended. Unlike Before, they delay no successor.
 	Silent []Before `json:"silent,omitempty"`
-	// Contested tells of a stranger that had the address in the last minutes.
+	// Contested describes a stranger that had the address in the last minutes.
 	Contested *Contested `json:"contested,omitempty"`
 	// Hops counts how often a RecordHandover was forwarded since the owner From wrote
 	// it, by members that could not take the lock.
 	Hops int `json:"hops,omitempty"`
-	// Nonce is in every RecordHandover whose owner From still serves: the words of the
-	// handover on the wire repeat it, so that no other frame passes for one. 12
-	// hexadecimal digits; empty in the record of an older instance. In a RecordHeld it
-	// only makes the record of a new tenure differ from the one before under the same
-	// session: Consul counts a write of the same value as none.
+	// Nonce is in every RecordHandover whose owner From still serves. The ready and released
+	// frames repeat it, so that no other frame passes for them. It has 12 hexadecimal digits;
+	// older instances write none. In a RecordHeld it only makes the record of a new hold differ
+	// from the last under the same session, because Consul ignores a write of the same value.
 	Nonce string `json:"nonce,omitempty"`
 	// Keep, in a RecordHeld or a RecordHandover, says that the owner may serve beyond its session if
-	// Consul does not answer. It identifies the tenure, like a Nonce: the owner gives way to a ready
+	// Consul does not answer. It identifies the hold, like a Nonce: the owner gives way to a ready
 	// frame that carries it.
 	Keep string `json:"keep,omitempty"`
-	// TookFrom is in a RecordHeld whose owner has taken the lock from this node, because
-	// the node's host did not answer on the wire. Reason is ReasonHostDead then.
+	// TookFrom is the node from which the owner of a RecordHeld has stolen the lock, because
+	// its host did not answer on the wire. Reason is ReasonHostDead then.
 	TookFrom string `json:"took_from,omitempty"`
 	// Unheard is a member that may be dead. The records of all later owners carry it;
 	// nil: there is none.
 	Unheard *Unheard `json:"unheard,omitempty"`
-	// Unbound says that the owner did not bind the address, so that it cannot tell whether any
-	// kernel still has it: it may have been bound until the configuration was changed.
+	// Unbound says that the owner did not bind the address, so it cannot tell whether a kernel
+	// still has it, for example from before a change of the configuration.
 	Unbound bool `json:"unbound,omitempty"`
 	// Service is the service for which the lock is held, or was held last; empty: none.
 	Service string `json:"service,omitempty"`
@@ -94,24 +93,24 @@ type Moved struct {
 	Reason string `json:"reason,omitempty"`
 	// Took is how long the takeover took in milliseconds: from when the owner acquired the
 	// lock, or last heard the dead host from which it took it, until the address was bound.
-	// 0: the record does not tell, because it was not written again after that.
+	// 0: unknown, because the record was not rewritten after the bind.
 	Took float64 `json:"took_ms,omitempty"`
 }
 
-// Why a node has a lock no more, if its record does not tell.
+// Why a node has lost a lock, if its record gives no reason.
 const (
 	reasonCrashed = "stopped without releasing it"
 	reasonSilent  = "its host did not answer"
 )
 
 // crashed reports whether the record of a free lock gives no reason why its owner has left.
-// The reason beside TookFrom is why that owner came.
+// With TookFrom, Reason is why that owner got the lock.
 func (r Record) crashed() bool {
 	return r.State == RecordHeld && (r.Reason == "" || (r.At == nil && r.TookFrom != ""))
 }
 
-// MovedFrom returns how a lock came to an owner that found this record, and took it from a
-// dead host if tookFrom names one. Nil: there is nothing to tell.
+// MovedFrom returns how a lock came to an owner that found this record, or nil if nothing is
+// known. tookFrom is the victim of a steal, or empty.
 func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
 	m := &Moved{From: r.Node, Reason: r.Reason, Took: float64(took.Microseconds()) / 1000}
 	switch {
@@ -127,9 +126,8 @@ func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
 	return m
 }
 
-// Unheard is a member from which a lock was taken, because its host did not answer on the
-// wire. A member that lives writes its key as soon as it hears of that: as long as the key
-// is as it was, nothing shows that it does.
+// Unheard is a member whose host did not answer on the wire. A live member rewrites its key
+// as soon as it sees such a record, so it may be dead for as long as its key is unchanged.
 type Unheard struct {
 	Node   string `json:"node"`
 	Member uint64 `json:"member"` // the ModifyIndex of its member key then
@@ -186,9 +184,8 @@ func ParseRecord(value []byte) Record {
 // transaction of more than 512 KiB (limits.txn_max_req_len), which may write many locks.
 const maxRecord = 32 << 10
 
-// Encode returns the value to write to the lock. The parts that an owner repeats of the
-// records before may be too long, because anybody may have written them. Then the value only says that
-// somebody may still have the address.
+// Encode returns the value to write to the lock. The parts that are carried on from earlier records may be
+// too long, because anybody may have written them. They are then replaced by one unknown previous owner.
 func (r Record) Encode() []byte {
 	b, _ := r.MarshalJSON() // a Record is strings, times and an encoded object
 	if len(b) <= maxRecord {

@@ -9,10 +9,10 @@ import (
 // ErrServiceLeft is the reason for a release after which any service may have the lock.
 var ErrServiceLeft = errors.New("its service has left this node")
 
-// Interest is a member's wish for a lock, whether it can take the lock now or not.
+// Interest says that a member wants a lock, whether it can take the lock now or not.
 type Interest struct {
 	Node    string
-	Service string // for which it wants the lock; empty: for none, by its configuration
+	Service string // for which it wants the lock; empty: its configuration names the lock
 }
 
 // Interests returns the members that want a lock, ordered by node. Callers must not change the slice.
@@ -60,8 +60,8 @@ func (r Record) LastService() string {
 	return r.Service
 }
 
-// unwanted reports whether a lock is only the trace of a service: it was released, and no member wants it any more.
-// Without any member that says nothing of the service.
+// unwanted reports whether a lock is left over from a service: it was released, and no member wants it any more.
+// If there are no members at all, that proves nothing.
 func (s *State) unwanted(name string) bool {
 	l := s.Locks[name]
 	return l.Record.Service != "" && l.Session == "" && l.Record.State == RecordReleased &&

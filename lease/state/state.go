@@ -22,23 +22,21 @@ var ErrIncomplete = errors.New("the list is incomplete: the ACL token may not re
 // State is everything below the prefix at one index of Consul's. It is immutable
 // and safe for concurrent use.
 type State struct {
-	// Index is Consul's index of the picture. A State is older than a write of the
-	// same History that has a higher one.
+	// Index is Consul's index of the list. A State does not show a write of the same
+	// History that has a higher index.
 	Index uint64
-	// History counts how often the Index went back: a leader that had made sure that
-	// it is one showed a lower Index than this process had seen before. A snapshot was
-	// restored, or the servers are others; or, in ordinary life, a key was deleted last,
-	// and 15 minutes later Consul has forgotten the index of that. The picture itself is
-	// true, but the indexes of pictures with another History do not compare with its
-	// own. Each process counts for itself.
+	// History counts how often the Index of a consistent read went back. That happens when
+	// a snapshot is restored or the servers are replaced, but also when the latest change was
+	// a deletion, whose tombstone Consul removes after 15 minutes. Indexes compare only within
+	// one History. Each process counts for itself.
 	History uint64
 	// Restored is the first Index that this process has seen of this History; 0 in the first one. A key
 	// that was not written after it may have had later values, which Consul has forgotten.
 	Restored uint64
 	// Filtered: Consul left out keys that the ACL token may not read, so nothing follows
 	// from a key that is missing: a lock may exist and be held ([State.LockKnown]), a
-	// node may be a member, drained or have a pin. Consul does not tell the anonymous
-	// token that it left out something.
+	// node may be a member, drained or have a pin. Consul does not set this for the
+	// anonymous token.
 	Filtered bool
 	Count    int                       // of the keys, also of those with unknown names
 	Locks    map[string]Lock           // by name
@@ -49,19 +47,19 @@ type State struct {
 	Requests map[string]ReleaseRequest // by name
 
 	keys      Keys
-	ignored   []string        // the keys with unknown names, for Strays
-	contest   func() *contest // worked out when it is first asked for
-	ungrouped func() *contest // the same as a version without groups sees it
-	rankings  rankings        // of contest
-	older     rankings        // of ungrouped
+	ignored   []string       // the keys with unknown names, for Strays
+	roster    func() *roster // computed on first use
+	ungrouped func() *roster // the roster as a version without groups sees it
+	rankings  rankings       // of roster
+	older     rankings       // of ungrouped
 	groups    groups
-	interests func() map[string][]Interest // worked out when it is first asked for
+	interests func() map[string][]Interest // computed on first use
 	groupPins map[*Group]string
-	remarks   func() map[*Group][]string // worked out when it is first asked for
+	remarks   func() map[*Group][]string // computed on first use
 	described *sync.Map                  // by node, see Described
-	reasons   func() reasons             // worked out when it is first asked for
+	reasons   func() reasons             // computed on first use
 	members   map[string]uint64          // the ModifyIndex of each key in Members
-	unheard   map[string]bool            // the members of which nothing shows that they live
+	unheard   map[string]bool            // see MayBeDead
 }
 
 // Lock is a lock's key. The zero Lock is a key that does not exist.
@@ -110,9 +108,8 @@ func New(keys Keys, pairs api.KVPairs, index uint64) *State {
 }
 
 // Next reads a list that came after last, which may be nil. It returns last itself
-// where nothing has changed. Records that have not changed are taken from there,
-// because parsing thousands of them at each change of one costs more than all else
-// that a change causes.
+// where nothing has changed. It reuses unchanged records, because parsing thousands
+// of them would dominate the cost of each change.
 func Next(last *State, keys Keys, list List) *State {
 	s := &State{
 		Index: list.Index, History: list.History, Filtered: list.Filtered, Count: len(list.Pairs), keys: keys,
@@ -135,19 +132,19 @@ func Next(last *State, keys Keys, list List) *State {
 	for _, p := range list.Pairs {
 		s.add(p, last)
 	}
-	s.remember(last)
+	s.addDeleted(last)
 	if follows && s.equal(last) {
 		return last
 	}
 	s.findUnheard()
 	if follows && s.sameMembers(last) {
-		s.groups, s.contest, s.ungrouped, s.described = last.groups, last.contest, last.ungrouped, last.described
+		s.groups, s.roster, s.ungrouped, s.described = last.groups, last.roster, last.ungrouped, last.described
 		s.interests = last.interests
 	} else {
 		s.readMembers()
 	}
 	s.findGroupPins()
-	s.rankings, s.older = newRankings(s, s.contest), newRankings(s, s.ungrouped)
+	s.rankings, s.older = newRankings(s, s.roster), newRankings(s, s.ungrouped)
 	return s
 }
 
@@ -156,17 +153,16 @@ func (s *State) readMembers() {
 	members, all := s.Members, newGroups(s.Members)
 	s.groups, s.described = all, new(sync.Map)
 	s.interests = sync.OnceValue(func() map[string][]Interest { return newInterests(members) })
-	s.contest = sync.OnceValue(func() *contest { return newContest(members, all) })
-	s.ungrouped = sync.OnceValue(func() *contest { return newContest(members, groups{}) })
+	s.roster = sync.OnceValue(func() *roster { return newRoster(members, all) })
+	s.ungrouped = sync.OnceValue(func() *roster { return newRoster(members, groups{}) })
 }
 
-// sameMembers reports whether s and last have the same members, which say the same.
+// sameMembers reports whether s and last have the same members, with the same values.
 func (s *State) sameMembers(last *State) bool {
 	return maps.Equal(s.members, last.members) && maps.EqualFunc(s.Members, last.Members, func(a, b Member) bool { return a.Session == b.Session })
 }
 
-// equal reports whether s and last, from which s took what has not changed, are the
-// same picture.
+// equal reports whether s and last, from which s took what has not changed, are equal.
 func (s *State) equal(last *State) bool {
 	return s.Index == last.Index && s.Filtered == last.Filtered && s.Count == last.Count &&
 		maps.EqualFunc(s.Locks, last.Locks, Lock.sameWrite) &&
@@ -199,7 +195,7 @@ func (s *State) addMember(node string, p *api.KVPair, last *State) {
 		f, known := last.Former[node]
 		if !known || f.Index != p.ModifyIndex {
 			f = Former{Index: p.ModifyIndex}
-			_ = f.Member.UnmarshalJSON(printable.JSON(p.Value)) // what cannot be read tells nothing
+			_ = f.Member.UnmarshalJSON(printable.JSON(p.Value)) // an invalid value leaves it empty
 		}
 		s.Former[node] = f
 		return
@@ -215,12 +211,12 @@ func (s *State) addMember(node string, p *api.KVPair, last *State) {
 	s.Members[node], s.members[node] = m, p.ModifyIndex
 }
 
-// mostRemembered is how many members are remembered after their keys were deleted: hosts may be
+// maxDeleted is how many members are remembered after their keys were deleted: hosts may be
 // replaced under new names.
-const mostRemembered = 100
+const maxDeleted = 100
 
-// remember keeps the members whose keys were deleted since last, or before.
-func (s *State) remember(last *State) {
+// addDeleted adds to Former the members whose keys were deleted since last, or before.
+func (s *State) addDeleted(last *State) {
 	known := func(node string) bool {
 		_, member := s.Members[node]
 		_, former := s.Former[node]
@@ -232,7 +228,7 @@ func (s *State) remember(last *State) {
 		}
 	}
 	for node, f := range last.Former {
-		if len(s.Former) < mostRemembered && f.Index == 0 && !known(node) {
+		if len(s.Former) < maxDeleted && f.Index == 0 && !known(node) {
 			s.Former[node] = f
 		}
 	}
@@ -251,7 +247,7 @@ func NewLock(p *api.KVPair) Lock {
 	return Lock{Session: p.Session, Index: p.ModifyIndex, Record: ParseRecord(p.Value)}
 }
 
-// text is a value as a person writes it, perhaps with a newline at its end.
+// text cleans a value that a person has typed, perhaps with a newline at its end.
 func text(p *api.KVPair) string { return strings.TrimSpace(printable.Line(string(p.Value))) }
 
 // Pin is the only node that may hold a lock, [Nobody], or empty where every node
@@ -266,8 +262,7 @@ func (s *State) Drained(node string) bool {
 	return drained
 }
 
-// Unheard says of a member, whose host does not answer, that it may be dead. Nil: it is no
-// member.
+// Unheard returns the mark for a member whose host does not answer, or nil if node is no member.
 func (s *State) Unheard(node string) *Unheard {
 	if _, member := s.Members[node]; !member {
 		return nil
@@ -283,8 +278,8 @@ func (s *State) StillUnheard(u *Unheard) *Unheard {
 	return u
 }
 
-// MayBeDead reports whether a lock was taken from a member and nothing shows since that it lives. Then it
-// is nobody's successor.
+// MayBeDead reports whether a record names a member as [Unheard], and the member has not written its key
+// since. It is then nobody's successor.
 func (s *State) MayBeDead(node string) bool { return s.unheard[node] }
 
 // findUnheard notes the members that may be dead, after all keys were added.

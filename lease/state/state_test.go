@@ -172,9 +172,9 @@ func TestFormerMembers(t *testing.T) {
 	assert.Equal(t, "of h2", s.Former["h2"].Member.Version)
 	s = Next(s, keys, list(4, "h1", "h2"))
 	assert.Empty(t, s.Former)
-	for i := range uint64(3 * mostRemembered) {
+	for i := range uint64(3 * maxDeleted) {
 		s = Next(s, keys, list(5+i, "h1", fmt.Sprint("spot-", i)))
 	}
-	assert.LessOrEqual(t, len(s.Former), mostRemembered)
-	assert.Contains(t, s.Former, fmt.Sprint("spot-", 3*mostRemembered-2), "the latest")
+	assert.LessOrEqual(t, len(s.Former), maxDeleted)
+	assert.Contains(t, s.Former, fmt.Sprint("spot-", 3*maxDeleted-2), "the latest")
 }
