@@ -40,8 +40,8 @@ var keepMutations = []mutation{
 	},
 	{
 		"members do not leave a free lock to its keeper",
-		"lease/outage.go",
-		"return min(max(ends, w.from+resumeTime), max(w.from, s.created)+aftermath)", "return 0",
+		"lease/waiter_keeper.go",
+		"return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+aftermath)", "return 0",
 		"after an outage", "long outage$",
 	},
 }
@@ -50,7 +50,7 @@ var keepMutations = []mutation{
 var successorMutations = []mutation{
 	{
 		"a lock stays with a successor that is dead",
-		"lease/hold.go",
+		"lease/tenure_serve.go",
 		"if left.SuccessorSilent && left.clean()", "if false && left.clean()",
 		"was dead when", "successor dead|move|pause",
 	},
