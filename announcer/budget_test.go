@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
 
 // threeHosts is the share of one of three hosts at the lowest rate.
@@ -20,12 +22,12 @@ var threeHosts = ShareOf(MinRate, Place{Of: 3}, Place{Of: 3})
 func inCappedScene(t *testing.T, share Share, f func(t *testing.T, s pingScene)) {
 	t.Helper()
 	inPingScene(t, func(t *testing.T, s pingScene) {
-		s.wire.budget = NewBudget()
-		s.wire.budget.SetShare(share)
+		s.wire.sender.budget = &pace.Budget{}
+		(*Budget)(s.wire.sender.budget).SetShare(share)
 		f(t, s)
 		frames := s.sock.frames()
 		for i := share.Frames; i < len(frames); i++ {
-			require.GreaterOrEqual(t, frames[i].at.Sub(frames[i-share.Frames].at), budgetWindow, "frame %d", i)
+			require.GreaterOrEqual(t, frames[i].at.Sub(frames[i-share.Frames].at), pace.Window, "frame %d", i)
 		}
 	})
 }
@@ -125,7 +127,7 @@ func TestAProofEndsWhileTheHoldersKeepChanging(t *testing.T) {
 		defer cancel()
 		changing.Go(func() {
 			for i := 0; sleep(ctx, time.Second) == nil; i++ {
-				s.wire.budget.SetShare(ShareOf(MinRate, Place{Of: 5}, Place{Of: 2 + i%2}))
+				(*Budget)(s.wire.sender.budget).SetShare(ShareOf(MinRate, Place{Of: 5}, Place{Of: 2 + i%2}))
 			}
 		})
 		_, err := s.proveOf(ctx, vip, peerHost)
@@ -214,7 +216,7 @@ func TestCappedWitnessedDoesNotWait(t *testing.T) {
 		time.Sleep(time.Second)
 		began := time.Now()
 		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
-		require.LessOrEqual(t, time.Since(began), askedTimes*answerWindow)
+		require.LessOrEqual(t, time.Since(began), askWindows*answerWindow)
 		require.Empty(t, s.sock.frames())
 	})
 }
@@ -250,7 +252,7 @@ func TestAnEndlessProofStarvesNoOther(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
-				time.Sleep(slotTime)
+				time.Sleep(pace.SlotTime)
 				alone, err := s.proveOf(t.Context(), vip, peerHost)
 				require.NoError(t, err)
 

@@ -4,8 +4,9 @@
 // a handover, and checks whether other hosts are alive.
 //
 // One [Wire] serves all addresses of a [Family] on an interface through one packet socket, and one more for pings.
-// A family differs from the other by its protocol: how to encode and to decode, in arp.go
-// and ndp.go.
+// "ARP" stands for neighbor discovery too. The Wire only connects its parts, each of which uses those to its right:
+//
+//	prover, hostCheck -> witnesses -> neighbors -> sender, receiver -> internal/pace, internal/socket -> internal/frame
 //
 // # Terms
 //
@@ -19,7 +20,7 @@
 //   - Ready and released are the two frames of a handover. Both are probes, and carry
 //     the [Nonce] of the handover. The successor sends ready when it waits for the
 //     address; the owner sends released after it has removed the address.
-//   - An echo is a request for a host's own address, sent from an address of this
+//   - A request asks for a host's own address, from an address of this
 //     host. Its answer shows that the host is alive.
 //   - A ping is an ICMP echo request, sent to a known MAC with a hop limit of 1.
 //   - A witness is a host whose answers show that other stations hear this one.
@@ -28,8 +29,8 @@
 //
 //	                     IPv4 (RFC 826, RFC 5227)    IPv6 (RFC 4861, RFC 4862)
 //	announcement         gratuitous request, reply   unsolicited advertisement to all nodes
-//	echo                 from our own address        for its link-local address, from ours
-//	probe of one host    from 0.0.0.0                as an echo; only we get the answer
+//	request              from our own address        for its link-local address, from ours
+//	probe of one host    from 0.0.0.0                as a request; only we get the answer
 //	broadcast probe,     from 0.0.0.0                from ::; the owner answers to all
 //	ready, released                                  nodes, so these are rare
 //	nonce                the target MAC              the Nonce option (RFC 3971)
@@ -44,7 +45,7 @@
 // # Proof
 //
 // [Wire.Prove] is called before an address is bound. It sends each previous owner a
-// probe for the address and right after it an echo:
+// probe for the address and right after it a request:
 //
 //	address answered   host answered   meaning
 //	yes                any             it has the address: probe again
@@ -62,7 +63,7 @@
 //
 // # Host check
 //
-// [Wire.CheckHost] sends an echo once per interval, and tells after several missed
+// [Wire.CheckHost] sends a request once per interval, and tells after several missed
 // intervals in a row that the host is dead. An interval counts as missed only if a
 // witness has answered in it and this process was on time.
 //
@@ -75,8 +76,7 @@
 //
 // # Budget
 //
-// With [Options.Budget], a frame other than a ping waits until it fits into this host's [Share] of a rate. budgeted.go
-// has what each method then reserves, and how it differs.
+// With [Options.Budget], a frame other than a ping waits until it fits into this host's [Share] of a rate.
 //
 // # Loss
 //
@@ -93,7 +93,7 @@
 //     subscribers. It never waits for a subscriber; of the caller's code it calls
 //     only [Options.Own].
 //   - The ping reader does the same for pings, if there is a socket for them.
-//   - The pacer sends the frames that wait for their turn.
+//   - The pacer sends the frames that had to wait.
 //   - The closer closes the Wire when the context ends, because nothing else
 //     interrupts a read.
 //

@@ -12,14 +12,20 @@ import (
 
 	"github.com/mdlayher/arp"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
 var (
-	ourMAC    = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x01}
-	secondMAC = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x02} // another interface of this host
-	peerMAC   = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x99} // another station
-	vip       = netip.MustParseAddr("10.77.0.100")
-	otherVIP  = netip.MustParseAddr("10.77.0.101")
+	ourMAC     = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x01}
+	secondMAC  = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x02} // another interface of this host
+	peerMAC    = net.HardwareAddr{0x02, 0, 0, 0, 0, 0x99} // another station
+	vip        = netip.MustParseAddr("10.77.0.100")
+	otherVIP   = netip.MustParseAddr("10.77.0.101")
+	vip6       = netip.MustParseAddr("fd77::100")
+	peer6      = netip.MustParseAddr("fe80::12")
+	broadcast  = frame.Broadcast
+	unknownMAC = make(net.HardwareAddr, frame.MACLen)
 )
 
 // fixed returns a schedule that never changes.
@@ -134,17 +140,17 @@ func (f *fakeSocket) offsets(op arp.Operation, start time.Time) []time.Duration 
 
 // announce lets the socket receive a gratuitous request from mac now.
 func (f *fakeSocket) announce(addr netip.Addr, mac net.HardwareAddr) {
-	f.in <- received{frame: Inbound{Received: time.Now(), Payload: arpAnnouncements(mac, addr, RequestAndReply, false)[0].Payload}}
+	f.in <- received{frame: Inbound{Received: time.Now(), Payload: frame.ARP.Announcements(mac, addr, false)[0].Payload}}
 }
 
 // probe lets the socket receive a probe from mac now.
 func (f *fakeSocket) probe(addr netip.Addr, mac net.HardwareAddr) {
-	f.in <- received{frame: Inbound{Received: time.Now(), Payload: arpProbe(broadcast, mac, netip.Addr{}, addr, netip.Addr{}).Payload}}
+	f.in <- received{frame: Inbound{Received: time.Now(), Payload: frame.ARP.Probe(broadcast, mac, netip.Addr{}, addr, netip.Addr{}).Payload}}
 }
 
-// word lets the socket receive a probe from mac that carries n now.
-func (f *fakeSocket) word(addr netip.Addr, mac net.HardwareAddr, n Nonce) {
-	f.in <- received{frame: Inbound{Received: time.Now(), Payload: arpWord(broadcast, mac, addr, n).Payload}}
+// nonceProbe lets the socket receive a probe from mac that carries n now.
+func (f *fakeSocket) nonceProbe(addr netip.Addr, mac net.HardwareAddr, n Nonce) {
+	f.in <- received{frame: Inbound{Received: time.Now(), Payload: frame.ARP.NonceProbe(broadcast, mac, addr, n).Payload}}
 }
 
 // inBubble calls f with a Wire over a fake socket in a synctest bubble. The Wire runs

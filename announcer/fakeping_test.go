@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
 // A pingSocket is a ping socket whose stations answer at once, for the addresses that they have. A station's loss
@@ -54,20 +56,20 @@ func (p *pingSocket) Close() error {
 }
 
 func (p *pingSocket) Send(o Outbound) error {
-	m, _ := decodePing(o.Payload)
+	m, _ := frame.DecodePing(o.Payload)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pinged[m.destination]++
+	p.pinged[m.Destination]++
 	for _, s := range p.stations {
 		s.mu.Lock()
-		reached, has := bytes.Equal(o.To, s.mac) && !s.dead, s.addrs[m.destination]
+		reached, has := bytes.Equal(o.To, s.mac) && !s.dead, s.addrs[m.Destination]
 		s.mu.Unlock()
 		if rule := p.filters[s]; reached && rule != nil {
-			has = rule(m.destination, has)
+			has = rule(m.Destination, has)
 		}
 		if reached && has {
 			time.AfterFunc(20*time.Microsecond, func() {
-				p.in <- Inbound{From: s.mac, Payload: pingMessage{m.destination, m.source, true}.encode(0), Received: time.Now()}
+				p.in <- Inbound{From: s.mac, Payload: frame.Ping{Source: m.Destination, Destination: m.Source, Reply: true}.Encode(0), Received: time.Now()}
 			})
 		}
 	}
@@ -113,7 +115,7 @@ func inPingScene(t *testing.T, f func(t *testing.T, s pingScene)) {
 	}
 	inBubbleWith(t, options, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		pings.stations = []*station{s.peer, s.third, s.gateway}
 		if err := w.Meet(t.Context(), source, gatewayAddr); err != nil {
 			t.Fatal(err)

@@ -18,12 +18,12 @@ func TestSendReleased(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		require.NoError(t, w.SendReleased(t.Context(), vip, nil, Nonce{}))
 		require.Len(t, sock.frames(), 1)
-		frame := sock.frames()[0]
-		require.Equal(t, broadcast, frame.to)
-		require.Equal(t, arp.OperationRequest, frame.Operation)
-		require.True(t, frame.SenderIP.IsUnspecified(), "no cache may learn from it")
-		require.Equal(t, vip, frame.TargetIP)
-		require.Equal(t, ourMAC, frame.SenderHardwareAddr)
+		sent := sock.frames()[0]
+		require.Equal(t, broadcast, sent.to)
+		require.Equal(t, arp.OperationRequest, sent.Operation)
+		require.True(t, sent.SenderIP.IsUnspecified(), "no cache may learn from it")
+		require.Equal(t, vip, sent.TargetIP)
+		require.Equal(t, ourMAC, sent.SenderHardwareAddr)
 		require.ErrorIs(t, w.SendReleased(t.Context(), netip.MustParseAddr("fd00::64"), nil, Nonce{}), ErrUnsupportedFamily)
 	})
 }
@@ -34,11 +34,11 @@ func TestSendReady(t *testing.T) {
 		require.NoError(t, w.SendReady(t.Context(), vip, nil, Nonce{}))
 		require.Len(t, sock.frames(), 2)
 		for i, to := range []net.HardwareAddr{peerMAC, broadcast} {
-			frame := sock.frames()[i]
-			require.Equal(t, to, frame.to)
-			require.Equal(t, arp.OperationRequest, frame.Operation)
-			require.True(t, frame.SenderIP.IsUnspecified(), "no cache may learn from it")
-			require.Equal(t, vip, frame.TargetIP)
+			sent := sock.frames()[i]
+			require.Equal(t, to, sent.to)
+			require.Equal(t, arp.OperationRequest, sent.Operation)
+			require.True(t, sent.SenderIP.IsUnspecified(), "no cache may learn from it")
+			require.Equal(t, vip, sent.TargetIP)
 		}
 		require.ErrorIs(t, w.SendReady(t.Context(), netip.MustParseAddr("fd00::64"), peerMAC, Nonce{}), ErrUnsupportedFamily)
 	})
@@ -113,12 +113,12 @@ func TestSendWordsWithNonce(t *testing.T) {
 		require.NoError(t, w.SendReleased(t.Context(), vip, peerMAC, nonce))
 		require.NoError(t, w.SendReleased(t.Context(), vip, ourMAC, nonce))
 		var to []net.HardwareAddr
-		for _, frame := range sock.frames() {
-			to = append(to, frame.to)
-			require.Equal(t, arp.OperationRequest, frame.Operation)
-			require.True(t, frame.SenderIP.IsUnspecified())
-			require.Equal(t, net.HardwareAddr(nonce[:]), frame.TargetHardwareAddr)
-			require.Equal(t, vip, frame.TargetIP)
+		for _, sent := range sock.frames() {
+			to = append(to, sent.to)
+			require.Equal(t, arp.OperationRequest, sent.Operation)
+			require.True(t, sent.SenderIP.IsUnspecified())
+			require.Equal(t, net.HardwareAddr(nonce[:]), sent.TargetHardwareAddr)
+			require.Equal(t, vip, sent.TargetIP)
 		}
 		require.Equal(t, []net.HardwareAddr{peerMAC, peerMAC, broadcast, broadcast}, to)
 
@@ -138,23 +138,23 @@ func TestAwaitWordsWithNonce(t *testing.T) {
 	}{
 		"no frame":             {func(*fakeSocket) {}, false, false},
 		"plain probe":          {func(s *fakeSocket) { s.probe(vip, peerMAC) }, false, false},
-		"word":                 {func(s *fakeSocket) { s.word(vip, peerMAC, nonce) }, true, true},
-		"another handover":     {func(s *fakeSocket) { s.word(vip, peerMAC, otherNonce) }, false, false},
-		"another address":      {func(s *fakeSocket) { s.word(otherVIP, peerMAC, nonce) }, false, false},
-		"another MAC":          {func(s *fakeSocket) { s.word(vip, third, nonce) }, true, true},
-		"our own, returned":    {func(s *fakeSocket) { s.word(vip, ourMAC, nonce) }, false, false},
-		"own, of another link": {func(s *fakeSocket) { s.word(vip, secondMAC, nonce) }, false, false},
-		"word, then probe":     {func(s *fakeSocket) { s.word(vip, peerMAC, nonce); s.probe(vip, peerMAC) }, true, true},
-		"word, then another":   {func(s *fakeSocket) { s.word(vip, peerMAC, nonce); s.word(vip, peerMAC, otherNonce) }, true, true},
-		"word, then claim":     {func(s *fakeSocket) { s.word(vip, peerMAC, nonce); s.announce(vip, peerMAC) }, false, false},
-		"old":                  {func(s *fakeSocket) { s.word(vip, peerMAC, nonce); time.Sleep(time.Minute) }, true, true},
+		"word":                 {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce) }, true, true},
+		"another handover":     {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, otherNonce) }, false, false},
+		"another address":      {func(s *fakeSocket) { s.nonceProbe(otherVIP, peerMAC, nonce) }, false, false},
+		"another MAC":          {func(s *fakeSocket) { s.nonceProbe(vip, third, nonce) }, true, true},
+		"our own, returned":    {func(s *fakeSocket) { s.nonceProbe(vip, ourMAC, nonce) }, false, false},
+		"own, of another link": {func(s *fakeSocket) { s.nonceProbe(vip, secondMAC, nonce) }, false, false},
+		"word, then probe":     {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.probe(vip, peerMAC) }, true, true},
+		"word, then another":   {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.nonceProbe(vip, peerMAC, otherNonce) }, true, true},
+		"word, then claim":     {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.announce(vip, peerMAC) }, false, false},
+		"old":                  {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); time.Sleep(time.Minute) }, true, true},
 		"old, then probe": {func(s *fakeSocket) {
-			s.word(vip, peerMAC, nonce)
+			s.nonceProbe(vip, peerMAC, nonce)
 			time.Sleep(time.Minute)
 			s.probe(vip, peerMAC)
 		}, true, true},
 		"meanwhile": {func(s *fakeSocket) {
-			time.AfterFunc(timeout/2, func() { s.word(vip, peerMAC, nonce) })
+			time.AfterFunc(timeout/2, func() { s.nonceProbe(vip, peerMAC, nonce) })
 		}, true, true},
 	}
 	own := func(mac net.HardwareAddr) (bool, error) { return mac.String() == secondMAC.String(), nil }
@@ -182,7 +182,7 @@ func TestAwaitWithoutNonce(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		h := w.Handover(vip)
 		defer h.Close()
-		sock.word(vip, peerMAC, nonce)
+		sock.nonceProbe(vip, peerMAC, nonce)
 		synctest.Wait()
 		require.False(t, h.AwaitReleased(t.Context(), peerMAC, Nonce{}, time.Millisecond))
 		require.True(t, h.AwaitReady(t.Context(), Nonce{}, 0))
@@ -197,7 +197,7 @@ func TestAwaitUntilTheEnd(t *testing.T) {
 		began := time.Now()
 		require.False(t, h.AwaitReady(t.Context(), nonce, -time.Second))
 		require.Zero(t, time.Since(began))
-		time.AfterFunc(time.Hour, func() { sock.word(vip, peerMAC, nonce) })
+		time.AfterFunc(time.Hour, func() { sock.nonceProbe(vip, peerMAC, nonce) })
 		require.True(t, h.AwaitReleased(t.Context(), peerMAC, nonce, math.MaxInt64))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

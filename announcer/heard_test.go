@@ -42,15 +42,15 @@ func TestHeard(t *testing.T) {
 
 // After a flood of forged MACs nobody counts as silent.
 func TestHeardForgets(t *testing.T) {
-	var w Wire
+	w := New(nil, ourMAC, IPv4, Options{})
 	start := time.Now()
 	mac := func(i int) net.HardwareAddr {
 		return binary.BigEndian.AppendUint32(net.HardwareAddr{0x02, 0}, uint32(i))
 	}
 	for i := range 2 * maxHeard {
-		w.heard.add(mac(i), start.Add(time.Duration(i)))
+		w.receiver.heard.add(mac(i), start.Add(time.Duration(i)))
 	}
-	require.LessOrEqual(t, len(w.heard.last), maxHeard)
+	require.LessOrEqual(t, len(w.receiver.heard.last), maxHeard)
 	require.True(t, w.HeardSince(peerMAC, start))
 	require.False(t, w.HeardSince(peerMAC, start.Add(maxHeard)))
 	require.True(t, w.HeardSince(mac(2*maxHeard-1), start.Add(maxHeard)))

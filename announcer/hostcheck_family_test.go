@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,9 @@ import (
 
 	"github.com/mdlayher/ndp"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
 // A neighborSocket is a socket on a segment where a station answers solicitations for one
@@ -40,15 +44,19 @@ func (n *neighborSocket) Receive([]byte) (Inbound, error) {
 func (n *neighborSocket) Idle() bool { return true }
 
 func (n *neighborSocket) Send(o Outbound) error {
-	m, verdict := ndpMessage(o.Payload, ourMAC)
-	if verdict != VerdictClaim || m.reply || m.target != n.addr {
+	m, kind := frame.NDP.Decode(o.Payload, ourMAC)
+	if kind != frame.Claim || m.Reply || m.Target != n.addr {
 		return nil
 	}
-	answer := ndpFrame(ourMAC, n.addr, m.sender, &ndp.NeighborAdvertisement{
+	answer, err := ndp.MarshalMessageChecksum(&ndp.NeighborAdvertisement{
 		Solicited: true, Override: true, TargetAddress: n.addr,
 		Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: n.mac}},
-	})
-	n.in <- Inbound{From: n.mac, Payload: answer.Payload, Received: time.Now()}
+	}, n.addr, m.Sender)
+	if err != nil {
+		return err
+	}
+	header := []byte{6 << 4, 0, 0, 0, 0, byte(len(answer)), unix.IPPROTO_ICMPV6, 255}
+	n.in <- Inbound{From: n.mac, Payload: slices.Concat(header, n.addr.AsSlice(), m.Sender.AsSlice(), answer), Received: time.Now()}
 	return nil
 }
 

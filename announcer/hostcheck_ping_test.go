@@ -156,7 +156,7 @@ func TestPingedWitnessDoesNotVouchForARP(t *testing.T) {
 
 // The other member falls silent together with the host, at any moment between two greetings.
 func TestPingsNoticeASplit(t *testing.T) {
-	for at := time.Duration(0); at < greetPause; at += 70 * time.Millisecond {
+	for at := time.Duration(0); at < refreshPause; at += 70 * time.Millisecond {
 		inPingScene(t, func(t *testing.T, s pingScene) {
 			told, stop := s.watch(t, nil)
 			defer stop()
@@ -208,29 +208,29 @@ func TestEachHostPingsAnotherMember(t *testing.T) {
 	})
 }
 
-func TestNextInquiry(t *testing.T) {
+func TestNextFollowUp(t *testing.T) {
 	now := time.Now()
 	lately, before := now.Add(-checkInterval), now.Add(-retryPause)
-	known := standing{misses: checkMisses, established: true}
+	known := hostFacts{misses: checkMisses, established: true}
 	for name, tc := range map[string]struct {
 		silence silence
-		host    standing
-		want    inquiry
+		host    hostFacts
+		want    followUp
 	}{
 		"first interval":      {silence{}, known, hostByARP},
 		"second interval":     {silence{intervals: 1, missed: 1, asked: lately}, known, byPing},
 		"third last miss":     {silence{intervals: 5, missed: 5, asked: lately}, known, byARP},
-		"three misses in all": {silence{}, standing{misses: 3, established: true}, byARP},
+		"three misses in all": {silence{}, hostFacts{misses: 3, established: true}, byARP},
 		"void for long":       {silence{intervals: 9, asked: before}, known, byARP},
-		"in vain":             {silence{intervals: 9, missed: 5, fruitless: maxFruitless, asked: lately}, known, noInquiry},
-		"in vain, rested":     {silence{intervals: 9, missed: 5, fruitless: maxFruitless, asked: before}, known, byARP},
-		"drops pings":         {silence{intervals: 1, missed: 1, asked: lately}, standing{misses: checkMisses, drops: true}, byARP},
-		"doubted":             {silence{intervals: 1, missed: 1, asked: lately}, standing{misses: checkMisses, established: true, doubted: true}, byARP},
-		"never heard":         {silence{intervals: 6, missed: 5, asked: lately}, standing{misses: checkMisses}, noInquiry},
-		"never heard, rested": {silence{intervals: 6, missed: 5, asked: before}, standing{misses: checkMisses}, hostByARP},
-		"dead":                {silence{intervals: 9, missed: 8, asked: before, dead: before}, known, noInquiry},
+		"in vain":             {silence{intervals: 9, missed: 5, wasted: maxWasted, asked: lately}, known, noFollowUp},
+		"in vain, rested":     {silence{intervals: 9, missed: 5, wasted: maxWasted, asked: before}, known, byARP},
+		"drops pings":         {silence{intervals: 1, missed: 1, asked: lately}, hostFacts{misses: checkMisses, drops: true}, byARP},
+		"doubted":             {silence{intervals: 1, missed: 1, asked: lately}, hostFacts{misses: checkMisses, established: true, doubted: true}, byARP},
+		"never heard":         {silence{intervals: 6, missed: 5, asked: lately}, hostFacts{misses: checkMisses}, noFollowUp},
+		"never heard, rested": {silence{intervals: 6, missed: 5, asked: before}, hostFacts{misses: checkMisses}, hostByARP},
+		"dead":                {silence{intervals: 9, missed: 8, asked: before, dead: before}, known, noFollowUp},
 		"dead for long":       {silence{intervals: 48, missed: 8, asked: now.Add(-deadPause), dead: before}, known, byARP},
-		"dead, needed":        {silence{intervals: 8, missed: 8, asked: lately, dead: now}, standing{misses: checkMisses, established: true, needed: true}, byARP},
+		"dead, needed":        {silence{intervals: 8, missed: 8, asked: lately, dead: now}, hostFacts{misses: checkMisses, established: true, needed: true}, byARP},
 	} {
 		require.Equal(t, tc.want, tc.silence.next(tc.host, now), name)
 	}

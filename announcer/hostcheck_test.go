@@ -325,7 +325,7 @@ func TestCheckHostLateTimer(t *testing.T) {
 		h := &hostCheck{}
 		for late, void := range map[time.Duration]bool{0: false, checkInterval/4 - 1: false, checkInterval / 4: true, time.Hour: true} {
 			iv := &interval{began: time.Now().Add(-checkInterval - late), length: checkInterval}
-			require.NoError(t, h.await(t.Context(), iv, checkInterval, false))
+			require.NoError(t, h.awaitEnd(t.Context(), iv, checkInterval))
 			require.Equal(t, void, iv.void, late)
 		}
 	})
@@ -353,13 +353,13 @@ func TestCheckHostEnds(t *testing.T) {
 		_, stop := s.check(t, checkConfig())
 		intervals(20)
 		stop()
-		require.Zero(t, w.checks.Load())
-		require.Empty(t, w.listeners.byAddr)
+		require.Zero(t, w.checkLoad.Load())
+		require.Empty(t, w.receiver.listeners.byAddr)
 		sent := len(sock.frames())
 		intervals(20)
 		require.Len(t, sock.frames(), sent, "no frame is sent later")
 
-		time.AfterFunc(time.Second, func() { w.pacer.close() })
+		time.AfterFunc(time.Second, func() { w.sender.pacer.Close(ErrClosed) })
 		require.ErrorIs(t, w.CheckHost(t.Context(), checkConfig(), none), ErrClosed)
 	})
 }

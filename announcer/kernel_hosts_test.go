@@ -95,14 +95,14 @@ func proveLetGo(t testing.TB, w *Wire, all []netip.Addr, letGo func()) time.Dura
 	var last atomic.Pointer[time.Time]
 	ended := make(chan error, len(all))
 	for _, addr := range all {
-		l := w.listenAll(addr, func(c Claim) { last.Store(&c.Received) })
+		l := w.receiver.onClaim(addr, func(c Claim) { last.Store(&c.Received) })
 		defer l.Close()
 		go func() {
 			_, err := w.Prove(t.Context(), kernelConfig(addr))
 			ended <- err
 		}()
 	}
-	require.Eventually(t, func() bool { return int(w.owned.Load()) == len(all) }, kernelTimeout, time.Millisecond)
+	require.Eventually(t, func() bool { return int(w.prover.owned.Load()) == len(all) }, kernelTimeout, time.Millisecond)
 	letGo()
 	for range all {
 		require.NoError(t, <-ended)

@@ -83,7 +83,7 @@ func TestKernelNDPProve(t *testing.T) {
 		_, err := w.Prove(t.Context(), c)
 		ended <- err
 	}()
-	require.Eventually(t, func() bool { return w.owned.Load() == 1 }, kernelTimeout, time.Millisecond)
+	require.Eventually(t, func() bool { return w.prover.owned.Load() == 1 }, kernelTimeout, time.Millisecond)
 	require.NoError(t, peer.nl.AddrDel(peer.link(t), addrOf6(vip6)))
 	require.NoError(t, <-ended)
 }

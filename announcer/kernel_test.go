@@ -15,7 +15,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
-	"golang.org/x/time/rate"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
 
 const kernelTimeout = 10 * time.Second // generous, for a busy machine
@@ -248,25 +250,25 @@ func TestKernelStale(t *testing.T) {
 func TestKernelIdle(t *testing.T) {
 	ours, peer := newSegment(t)
 	w, tap := ours.open(t, IPv4), peer.tap(t)
-	require.True(t, w.sock.Idle())
+	require.True(t, w.sender.sock.Idle())
 	received, next := make(chan error), make(chan struct{})
 	tap.send(t, unhex(t, toAll+peerRequest))
-	require.Eventually(t, func() bool { return !w.sock.Idle() }, kernelTimeout, time.Millisecond, "the frame waits in the socket")
+	require.Eventually(t, func() bool { return !w.sender.sock.Idle() }, kernelTimeout, time.Millisecond, "the frame waits in the socket")
 	go func() {
-		buf := make([]byte, maxPayload)
+		buf := make([]byte, frame.MaxPayload)
 		for range 2 {
-			_, err := w.sock.Receive(buf)
+			_, err := w.sender.sock.Receive(buf)
 			received <- err
 			<-next
 		}
 	}()
 	require.NoError(t, <-received)
-	require.False(t, w.sock.Idle(), "the receiver processes the frame")
+	require.False(t, w.sender.sock.Idle(), "the receiver processes the frame")
 	next <- struct{}{}
-	require.Eventually(t, w.sock.Idle, kernelTimeout, time.Millisecond, "the receiver is back")
+	require.Eventually(t, w.sender.sock.Idle, kernelTimeout, time.Millisecond, "the receiver is back")
 	tap.send(t, unhex(t, toAll+peerRequest))
 	require.NoError(t, <-received)
-	require.False(t, w.sock.Idle())
+	require.False(t, w.sender.sock.Idle())
 	next <- struct{}{}
 }
 
@@ -348,7 +350,7 @@ func TestKernelClose(t *testing.T) {
 	require.NoError(t, w.Close())
 	require.ErrorIs(t, <-ended, ErrClosed)
 	require.NoError(t, w.Close())
-	require.ErrorIs(t, w.sock.Send(Outbound{To: broadcast}), ErrClosed)
+	require.ErrorIs(t, w.sender.sock.Send(Outbound{To: broadcast}), ErrClosed)
 	_, err = w.Prove(t.Context(), ProofConfig{Addr: vip})
 	require.ErrorIs(t, err, ErrClosed)
 }
@@ -384,7 +386,6 @@ func BenchmarkFrameToClaim(b *testing.B) {
 func BenchmarkAnnounceToFrame(b *testing.B) {
 	ours, peer := newSegment(b)
 	w, tap := ours.run(b), peer.tap(b)
-	w.pacer.limit.SetLimit(rate.Inf)
 	for b.Loop() {
 		ctx, cancel := context.WithCancel(b.Context())
 		ended := make(chan error, 1)
@@ -394,6 +395,7 @@ func BenchmarkAnnounceToFrame(b *testing.B) {
 		tap.next(b)
 		cancel()
 		require.NoError(b, <-ended)
+		time.Sleep(2 * time.Second / time.Duration(pace.FrameRate)) // so that the pacer delays no frame
 		b.StartTimer()
 	}
 }

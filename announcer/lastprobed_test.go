@@ -12,7 +12,7 @@ func TestLastProbed(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		h := w.Handover(vip)
 		defer h.Close()
-		sock.word(vip, peerMAC, Nonce{1})
+		sock.nonceProbe(vip, peerMAC, Nonce{1})
 		sock.probe(vip, ourMAC)
 		sock.probe(peerAddr, peerMAC)
 		synctest.Wait()

@@ -30,8 +30,8 @@ const (
 	// cleanLoss is the least loss that pings can vouch for, because they are not ARP: four rounds.
 	cleanLoss = 0.005
 
-	// contradictedLoss is assumed while the address still answers pings: 30 rounds. A missing answer and an answer
-	// behind it are most likely at this loss.
+	// contradictedLoss is assumed while the address still answers pings: 30 rounds. At this loss, it is most
+	// likely that one answer is lost and the next arrives.
 	contradictedLoss = 0.5
 )
 
@@ -42,9 +42,6 @@ type losses struct {
 	began time.Time  // of the first sample
 	byMAC map[mac48]*lossHistory
 }
-
-// mac48 is a MAC as the key of a map.
-type mac48 [macLen]byte
 
 // lossHistory holds the samples of one second in each element.
 type lossHistory [lossMemory]struct {
@@ -69,7 +66,7 @@ func (l *losses) add(mac net.HardwareAddr, missed bool, now time.Time) {
 	if l.byMAC == nil {
 		l.began, l.byMAC = now, map[mac48]*lossHistory{}
 	}
-	second := max(int64(now.Sub(l.began)/time.Second), 0) // a frame before the first that was counted
+	second := max(int64(now.Sub(l.began)/time.Second), 0) // now may be before the first sample
 	h := l.byMAC[mac48(mac)]
 	if h == nil {
 		// Hosts come and go, and each new one has another MAC.
@@ -137,4 +134,24 @@ func arpLoss(path float64, h hint, lost, rounds int) float64 {
 		loss = max(loss, unknownLoss, float64(lost+1)/float64(rounds+1))
 	}
 	return loss
+}
+
+// A lossSampler counts which requests to a host had no answer. The goroutine that sends them owns it.
+type lossSampler struct {
+	neighbors *neighbors
+	neighbor  *neighbor // has a MAC
+	missed    int       // in a row
+}
+
+// count counts a request whose answer should have come by now. sent is false if it could not be sent.
+func (s *lossSampler) count(asked time.Time, sent bool) {
+	switch mac := s.neighbor.host.MACs[0]; {
+	case !s.neighbor.lastSeen().Before(asked):
+		s.missed = 0
+		s.neighbors.losses.add(mac, false, asked)
+	case !sent, !s.neighbors.receiver.idle(): // an answer may wait unread
+	case s.missed < maxMissed:
+		s.missed++
+		s.neighbors.losses.add(mac, true, asked)
+	}
 }

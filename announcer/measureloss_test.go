@@ -26,9 +26,9 @@ func (s *scene) measure(t *testing.T, h Host) (stop func()) {
 func TestMeasureLoss(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		defer s.measure(t, peerHost)()
-		rounds := func() int { return proofRounds(w.losses.loss(peerMAC, time.Now())) }
+		rounds := func() int { return proofRounds(w.neighbors.losses.loss(peerMAC, time.Now())) }
 		askedIn := func(d time.Duration) int {
 			sock.forget()
 			time.Sleep(d)
@@ -48,24 +48,24 @@ func TestMeasureLoss(t *testing.T) {
 		require.LessOrEqual(t, askedIn(time.Minute), 80, "a host that is away is asked rarely")
 		s.peer.die(false)
 		time.Sleep(20 * time.Second)
-		samples, misses := w.losses.count(peerMAC, time.Now())
+		samples, misses := w.neighbors.losses.count(peerMAC, time.Now())
 		require.Zero(t, misses, "those of its death are more than a minute old")
 		require.Greater(t, samples, enoughSamples)
 		s.peer.die(true)
 		time.Sleep(10 * time.Second)
-		_, misses = w.losses.count(peerMAC, time.Now())
-		require.Equal(t, mostMissed, misses, "its silence is no loss")
+		_, misses = w.neighbors.losses.count(peerMAC, time.Now())
+		require.Equal(t, maxMissed, misses, "its silence is no loss")
 	})
 }
 
 func TestMeasureLossyLink(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		s.peer.loss = 0.02
 		defer s.measure(t, peerHost)()
 		time.Sleep(2 * time.Minute)
-		require.InDelta(t, 0.04, w.losses.loss(peerMAC, time.Now()), 0.025)
+		require.InDelta(t, 0.04, w.neighbors.losses.loss(peerMAC, time.Now()), 0.025)
 	})
 }
 
@@ -73,7 +73,7 @@ func TestMeasureLossyLink(t *testing.T) {
 func TestMeasureLossOfACheckedHost(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		defer s.measure(t, peerHost)()
 		_, stop := s.check(t, checkConfig())
 		time.Sleep(5 * time.Second)
@@ -81,7 +81,7 @@ func TestMeasureLossOfACheckedHost(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		const perSecond = int(time.Second / checkInterval)
 		require.InDelta(t, 10*perSecond, len(sock.sentTo(peerMAC, peerAddr)), 2)
-		samples, misses := w.losses.count(peerMAC, time.Now())
+		samples, misses := w.neighbors.losses.count(peerMAC, time.Now())
 		require.InDelta(t, 15*perSecond, samples, float64(2*perSecond))
 		require.Zero(t, misses)
 
@@ -95,12 +95,12 @@ func TestMeasureLossOfACheckedHost(t *testing.T) {
 func TestMeasureLossOfACheckedHostOnALossyLink(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		s.peer.loss = 0.05
 		_, stop := s.check(t, checkConfig())
 		defer stop()
 		time.Sleep(time.Minute)
-		require.InDelta(t, 0.1, w.losses.loss(peerMAC, time.Now()), 0.05, "of requests and answers")
+		require.InDelta(t, 0.1, w.neighbors.losses.loss(peerMAC, time.Now()), 0.05, "of requests and answers")
 	})
 }
 
@@ -108,7 +108,7 @@ func TestMeasureLossOfACheckedHostOnALossyLink(t *testing.T) {
 func TestMeasureLossWithoutKnowing(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		sock.failWith(net.ErrClosed)
 		defer s.measure(t, peerHost)()
 		time.Sleep(time.Second)
@@ -116,7 +116,7 @@ func TestMeasureLossWithoutKnowing(t *testing.T) {
 		s.peer.die(true)
 		sock.setBacklogged(true)
 		time.Sleep(time.Second)
-		samples, _ := w.losses.count(peerMAC, time.Now())
+		samples, _ := w.neighbors.losses.count(peerMAC, time.Now())
 		require.Zero(t, samples)
 	})
 }
@@ -144,8 +144,8 @@ func TestMeasureLossEnds(t *testing.T) {
 		require.Error(t, w.MeasureLoss(t.Context(), source, Host{Addr: peerAddr}, lossInterval))
 		require.Error(t, w.MeasureLoss(t.Context(), source, peerHost, 0))
 		s.measure(t, peerHost)()
-		require.Zero(t, w.measured.Load())
-		time.AfterFunc(time.Second, func() { w.pacer.close() })
+		require.Zero(t, w.neighbors.measured.Load())
+		time.AfterFunc(time.Second, func() { w.sender.pacer.Close(ErrClosed) })
 		require.ErrorIs(t, w.MeasureLoss(t.Context(), source, peerHost, lossInterval), ErrClosed)
 	})
 }

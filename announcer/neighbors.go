@@ -1,47 +1,69 @@
 package announcer
 
 import (
+	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
 
-// neighbors are the hosts that this Wire has asked. A host whose MACs change is another one, and
-// replaces those with the same address that nobody asks any more: the interfaces of a host may come and
-// go with its containers. The zero value is ready to use. It is safe for concurrent use.
-type neighbors struct {
-	mu     sync.RWMutex // guards all following fields
-	byAddr map[neighborAddr][]*neighbor
-	macs   map[netip.Addr]net.HardwareAddr // by which each address was answered last
+// errAbandoned means that the caller that was to send a shared request ended first.
+var errAbandoned = errors.New("the request was not sent")
+
+// transient reports whether an error says that a frame was not sent, but the next one may be.
+func transient(err error) bool {
+	return errors.Is(err, ErrNotSent) || errors.Is(err, errAbandoned) || errors.Is(err, pace.ErrOverBudget)
 }
 
-// neighborAddr holds the addresses of an answer.
-type neighborAddr struct{ sender, target netip.Addr }
+// neighbors asks other hosts for signs of life, by ARP request or by ping, and matches the answers. It is safe for
+// concurrent use. A method that returns an error without saying which returns ErrClosed or the cause of ctx.
+type neighbors struct {
+	family   Family
+	sender   *sender
+	receiver *receiver
+	log      hclog.Logger
 
-// of returns the neighbor for a host, asked from source.
+	losses   losses
+	measured atomic.Int64         // hosts whose loss MeasureLoss measures
+	pingers  subscribers[*pinger] // count the answers to pings for floating addresses
+	dropping sync.Map             // the addresses of the hosts that were logged for dropping pings
+
+	mu     sync.RWMutex // guards all following fields
+	byAddr map[neighborAddr][]*neighbor
+	macs   map[netip.Addr]net.HardwareAddr // that answered last for each address
+}
+
+// neighborAddr is the address of a neighbor, and the one of this host from which it is asked.
+type neighborAddr struct{ host, source netip.Addr }
+
+// of returns the neighbor for a host. A host whose MACs change is a new neighbor, and replaces the unused ones of its
+// address: the interfaces of a host may come and go with its containers.
 func (ns *neighbors) of(h Host, source netip.Addr) *neighbor {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	key := neighborAddr{h.Addr.Unmap(), source.Unmap()}
 	for _, n := range ns.byAddr[key] {
-		if sameMACs(n.host.MACs, h.MACs) {
+		if slices.EqualFunc(n.host.MACs, h.MACs, slices.Equal) {
 			return n
 		}
 	}
 	now := time.Now()
-	n := &neighbor{host: Host{Addr: key.sender, MACs: h.MACs}, source: key.target, since: now}
+	n := &neighbor{host: Host{Addr: key.host, MACs: h.MACs}, source: key.source, created: now}
 	if ns.byAddr == nil {
 		ns.byAddr = map[neighborAddr][]*neighbor{}
 		ns.macs = map[netip.Addr]net.HardwareAddr{}
 	}
 	ns.byAddr[key] = append(slices.DeleteFunc(ns.byAddr[key], func(o *neighbor) bool { return o.unused(now) }), n)
 	return n
-}
-
-func sameMACs(a, b []net.HardwareAddr) bool {
-	return slices.EqualFunc(a, b, slices.Equal)
 }
 
 // lastMAC returns the MAC that answered last for addr, or nil if none ever has.
@@ -51,32 +73,112 @@ func (ns *neighbors) lastMAC(addr netip.Addr) net.HardwareAddr {
 	return ns.macs[addr.Unmap()]
 }
 
-// at returns the neighbors that an answer with these addresses may come from.
-func (ns *neighbors) at(a neighborAddr) []*neighbor {
-	ns.mu.RLock()
-	defer ns.mu.RUnlock()
-	return slices.Clone(ns.byAddr[a])
-}
-
-// answer delivers a reply.
-func (ns *neighbors) answer(a neighborAddr, mac net.HardwareAddr, at time.Time) {
+// deliver records a message if it answers a request. Only a reply to an address of this host does, because only that
+// proves that the other host hears this one.
+func (ns *neighbors) deliver(m message) {
+	if !m.IsAnswer() || m.verdict != VerdictClaim && m.verdict != VerdictOtherAddress && m.verdict != VerdictStale {
+		return
+	}
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	for _, n := range ns.byAddr[a] {
-		if n.accepts(mac) {
-			ns.macs[a.sender] = mac
+	for _, n := range ns.byAddr[neighborAddr{m.Sender, m.Target}] {
+		if n.accepts(m.MAC) {
+			ns.macs[m.Sender] = m.MAC
+			n.answer(m.MAC, m.received)
 		}
-		n.answer(mac, at)
 	}
 }
 
-// deliverToNeighbors delivers a message that answers an echo. Only a reply to an address
-// of this host does: it proves that the host has heard it.
-func (w *Wire) deliverToNeighbors(m message) {
-	switch m.verdict {
-	case VerdictClaim, VerdictOtherAddress, VerdictStale:
-		if a, ok := m.answer(); ok {
-			w.neighbors.answer(a, m.mac, m.received)
+// deliverPing records the answer to a ping.
+func (ns *neighbors) deliverPing(p frame.Ping, in Inbound) {
+	ns.mu.RLock()
+	defer ns.mu.RUnlock()
+	for _, n := range ns.byAddr[neighborAddr{p.Source, p.Destination}] {
+		n.answerPing(in.From, in.Received)
+	}
+	for _, g := range ns.pingers.of(p.Source) {
+		g.answer(in.From)
+	}
+}
+
+// request returns a request to n that was sent after the call began. Its answer may have been received already. The
+// rank is that of the first caller that shares it. The error may also be transient.
+func (ns *neighbors) request(ctx context.Context, res pace.Reservation, n *neighbor, rank int) (*request, error) {
+	r, before, first := n.join()
+	if first {
+		if before != nil && !before.answered() {
+			_ = sleepUntil(ctx, before.at.Add(requestSpacing), before.heard) // send notices the end of ctx
 		}
+		err := ns.sender.send(ctx, res, rank, func(own net.HardwareAddr) frame.Frame {
+			return ns.sender.protocol.Request(n.begin(), own, n.source, n.host.Addr)
+		})
+		if err != nil && ctx.Err() != nil && !errors.Is(err, ErrNotSent) {
+			err = errAbandoned
+		}
+		if err != nil {
+			n.abandon(r, err)
+		}
+		close(r.sent)
+	}
+	select {
+	case <-r.sent:
+		return r, r.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// requestOne is request with a reservation of its own.
+func (ns *neighbors) requestOne(ctx context.Context, n *neighbor, rank int) (*request, error) {
+	res, err := ns.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: 1})
+	if err != nil {
+		return nil, err
+	}
+	defer res.Release()
+	return ns.request(ctx, res, n, rank)
+}
+
+// requestAll sends a request to each host for whose answer no other caller waits.
+func (ns *neighbors) requestAll(ctx context.Context, res pace.Reservation, rank int, hosts ...*neighbor) error {
+	for _, n := range hosts {
+		if n.waiting() {
+			continue
+		}
+		if _, err := ns.request(ctx, res, n, rank); err != nil && !transient(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// ping pings a host for its own address. It reports whether that can replace a request: the Wire pings, the host's MAC
+// is known, and the host is not known to drop pings.
+func (ns *neighbors) ping(n *neighbor) (enough bool) {
+	if !ns.sender.canPing() {
+		return false
+	}
+	before := n.pinged()
+	to, underWay := n.beginPing(before.unanswered() && !ns.receiver.pingsIdle())
+	if to != nil {
+		ns.sender.ping(to, n.source, n.host.Addr)
+	}
+	drops := n.pinged().drops
+	if drops && !before.drops {
+		ns.logDropped(n.host.Addr, n.host.Addr)
+	}
+	return (to != nil || underWay) && !drops
+}
+
+// pingAgain is ping, but one is not enough either if the previous ping had no answer.
+func (ns *neighbors) pingAgain(n *neighbor) (enough bool) {
+	last := n.pinged()
+	missing := last.unanswered() && time.Since(last.sent) >= requestSpacing
+	return ns.ping(n) && !missing
+}
+
+// logDropped logs, once for each host, that pings for one of its addresses have no answers.
+func (ns *neighbors) logDropped(host, addr netip.Addr) {
+	if _, logged := ns.dropping.LoadOrStore(host, true); !logged {
+		ns.log.Warn("a host drops or limits ICMP pings, probing it by ARP or neighbor discovery", "host", host.String(), "address", addr.String())
 	}
 }

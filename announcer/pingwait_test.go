@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
 
 // awaitRelease proves the release of an address that the peer has for so long, and returns how late that is.
@@ -151,7 +153,7 @@ func TestPingsOfManyWaitsAreLimited(t *testing.T) {
 		for _, addr := range addrs {
 			pings += s.pings.count(addr)
 		}
-		require.Less(t, float64(pings)/time.Since(began).Seconds(), 2*float64(frameRate), "those of the rounds included")
+		require.Less(t, float64(pings)/time.Since(began).Seconds(), 2*float64(pace.FrameRate), "those of the rounds included")
 	})
 }
 

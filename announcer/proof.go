@@ -1,149 +1,187 @@
 package announcer
 
 import (
-	"fmt"
+	"context"
 	"net"
-	"net/netip"
+	"slices"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
-
-// A Proof says how it was proved that no station has an address.
-type Proof struct {
-	By     ProofBy // the weakest way that was needed
-	Rounds int     // of the host that took the most
-	Took   time.Duration
-
-	// Since is when the last round began. No station has answered for the address
-	// since then. Prove has seen all claims that were received before.
-	Since time.Time
-}
-
-// ProofBy is the way in which it was proved that a host has let an address go.
-type ProofBy int
-
-// The ways of a proof, the strongest first.
-const (
-	// ProvedByAnswer: the host answered for its own address, and not for this one.
-	ProvedByAnswer ProofBy = iota
-	// ProvedByWitness: the host was silent while a witness answered.
-	ProvedByWitness
-	// ProvedBySilence: the host was silent, and there was no witness.
-	ProvedBySilence
-)
-
-// String returns the way in words, such as "silence with a witness".
-func (b ProofBy) String() string {
-	switch b {
-	case ProvedByAnswer:
-		return "answer"
-	case ProvedByWitness:
-		return "silence with a witness"
-	case ProvedBySilence:
-		return "silence"
-	}
-	return fmt.Sprintf("proof %d", int(b))
-}
-
-// A ProofWait is what keeps a proof from ending.
-type ProofWait int
-
-// The waits, from the shortest to the longest.
-const (
-	// WaitsForRounds: nothing but the rounds that every proof needs.
-	WaitsForRounds ProofWait = iota
-	// WaitsForBudget: the same, but each round waits for frames of the [Budget].
-	WaitsForBudget
-	// WaitsForWitness: a previous owner is silent, and so are the witnesses.
-	WaitsForWitness
-	// WaitsForRelease: a station still answers for the address.
-	WaitsForRelease
-)
-
-// InUseError says that a station kept answering for an address.
-type InUseError struct {
-	Addr netip.Addr
-	MAC  net.HardwareAddr // of the station that answered last
-}
-
-// Error names the address and the MAC that has it.
-func (e *InUseError) Error() string {
-	return fmt.Sprintf("%s is in use by %s", e.Addr, e.MAC)
-}
 
 const (
-	witnessedWindows = 8
-	loneWindows      = 16
-	strangerWindows  = 2
+	// maxSuspects bounds what forged answers cost. While more stations answer, nothing is proved.
+	maxSuspects = 64
 
-	// lateWindows with a witness count as one that was on time. On a host that is short of CPU, nearly all
-	// timers are late, and a proof has to end there too. A pause swallows the answers of one window.
-	lateWindows = 2
-
-	// WitnessedSilence is how long a host must be silent while a witness answers.
-	WitnessedSilence = witnessedWindows * answerWindow
-
-	// LoneSilence is how long a host must be silent if there is no witness.
-	LoneSilence = loneWindows * answerWindow
+	// maxSilence is how long the silence of one suspect counts while others still have the address.
+	maxSilence = time.Second
 )
 
-// A finding is what one round shows about one station.
-type finding int
+// A proof is one call of Prove. It probes each suspect in rounds, until all of them are cleared.
+type proof struct {
+	*prover
+	config   ProofConfig
+	deadline time.Time     // from then on an answer is an InUseError
+	added    latest.Wake   // set by the reader after it has added a suspect
+	done     chan struct{} // closed when all are cleared
 
-const (
-	void          finding = iota // nothing: a frame was not sent, a frame may wait unread, no witness answered, or there is none and a timer was late
-	owned                        // it has the address
-	letGo                        // it answered for its own address, but not for this one
-	witnessed                    // it was silent while a witness answered
-	witnessedLate                // the same, but a timer was late: if the machine was paused, its answer may have got lost
-	alone                        // it was silent, and there is no witness
-
-	pending // not known yet
-)
-
-// evidence counts the findings of the rounds since the station last had the address.
-type evidence struct {
-	letGo, witnessed, late, silent int
+	mu          sync.Mutex // guards all following fields
+	suspects    []*suspect
+	broadcastAt time.Time // the last one
+	answeredAt  time.Time // the last answer of a suspect
+	result      Proof
+	proved      bool
 }
 
-// add counts one finding. Silence between two answers of the host breaks no row: if
-// the host still had the address, both answers of that round would have got lost.
-func (e *evidence) add(f finding) {
-	switch f {
-	case owned:
-		*e = evidence{}
-	case letGo:
-		*e = evidence{letGo: e.letGo + 1}
-	case witnessed:
-		e.witnessed++
-		e.silent++
-	case witnessedLate:
-		e.late++
-	case alone:
-		e.silent++
+// run starts one goroutine for each suspect and joins them.
+func (p *proof) run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for started := 0; ; {
+		p.mu.Lock()
+		fresh := slices.Clone(p.suspects[started:])
+		p.mu.Unlock()
+		started += len(fresh)
+		for _, s := range fresh {
+			g.Go(func() error { return p.follow(ctx, s) })
+		}
+		select {
+		case <-p.added:
+		case <-p.done:
+			return g.Wait()
+		case <-ctx.Done():
+			return g.Wait()
+		}
 	}
 }
 
-// refutedBy returns how many of the rounds so far a finding shows to have lost a frame.
-func (e evidence) refutedBy(f finding) int {
-	switch f {
-	case owned:
-		return e.letGo + e.silent + e.late
-	case letGo:
-		return e.silent + e.late
+// reportWait reports the longest wait of all suspects. p.mu is locked, or nothing else has p yet.
+func (p *proof) reportWait() {
+	if p.config.Waiting == nil {
+		return
 	}
-	return 0
+	wait := WaitsForRounds
+	if p.sender.budget.Limited() {
+		wait = WaitsForBudget
+	}
+	for _, s := range p.suspects {
+		wait = max(wait, s.wait)
+	}
+	p.config.Waiting(wait)
 }
 
-// proves reports whether the evidence is a proof, and of which kind. rounds is how
-// many answers of the host are needed.
-func (e evidence) proves(rounds int) (ProofBy, bool) {
+// suspected reports whether a MAC belongs to a suspect. One that was cleared by its answers is
+// no longer a suspect, and may be a witness for the others.
+func (p *proof) suspected(mac net.HardwareAddr) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.suspects, func(s *suspect) bool {
+		return s.host.Has(mac) && !(s.cleared && s.clearedBy == ProvedByAnswer)
+	})
+}
+
+// recordClaim records a claim of the address. The reader calls it.
+func (p *proof) recordClaim(c Claim) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.proved {
+		return
+	}
+	known := false
+	for _, s := range p.suspects {
+		if s.host.Has(c.MAC) {
+			known = true
+			if s.kind == unconfirmed && p.broadcasting(c.Received) {
+				s.doubted = s.cleared
+				continue
+			}
+			p.answered(s, c.MAC)
+		}
+	}
 	switch {
-	case e.letGo >= rounds:
-		return ProvedByAnswer, true
-	case e.witnessed+e.late/lateWindows >= witnessedWindows:
-		return ProvedByWitness, true
-	case e.silent >= loneWindows:
-		return ProvedBySilence, true
+	case known:
+	case len(p.suspects) >= maxSuspects:
+		p.answered(p.suspects[0], c.MAC)
+	default:
+		p.suspects = append(p.suspects, newSuspect(unconfirmed, Host{MACs: []net.HardwareAddr{c.MAC}}))
+		p.added.Set()
 	}
-	return 0, false
+}
+
+// answered counts an answer of s. p.mu is locked.
+func (p *proof) answered(s *suspect, mac net.HardwareAddr) {
+	s.answers++
+	p.answeredAt = time.Now()
+	s.mac, s.cleared = mac, false
+	if s.kind == unconfirmed {
+		s.kind = owner
+	}
+	s.news.Set()
+}
+
+// broadcasting reports whether a frame received at this time may answer a broadcast.
+// p.mu is locked.
+func (p *proof) broadcasting(at time.Time) bool {
+	return !p.broadcastAt.IsZero() && at.Sub(p.broadcastAt) < answerWindow
+}
+
+// clear records that s does not have the address, unless it has answered meanwhile.
+// The last suspect that is cleared ends Prove.
+func (p *proof) clear(s *suspect, by ProofBy) (ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s.answers != s.seen {
+		return false
+	}
+	s.cleared, s.clearedBy, s.clearedIn, s.clearedAt = true, by, s.rounds, s.round
+	if slices.ContainsFunc(p.suspects, func(s *suspect) bool { return !s.cleared }) || p.reopen() {
+		return true
+	}
+	p.result, p.proved = proofOf(p.suspects), true
+	close(p.done)
+	return true
+}
+
+// reopen resumes the probes of those cleared suspects whose silence no longer counts, because they have answered a
+// broadcast since, or because it is too old. No further broadcast follows, so this ends. It reports whether there are
+// any. p.mu is locked.
+func (p *proof) reopen() (reopened bool) {
+	now := time.Now()
+	if p.sender.budget.Limited() { // rounds are so slow that two silent suspects would outdate each other for ever
+		now = p.answeredAt
+	}
+	for _, s := range p.suspects {
+		if s.doubted || (s.clearedBy != ProvedByAnswer && now.Sub(s.clearedAt) > maxSilence) {
+			s.doubted, s.cleared, reopened = false, false, true
+			s.news.Set()
+		}
+	}
+	return reopened
+}
+
+// proofOf returns the proof that suspects give together. Only the owners among them
+// decide its kind.
+func proofOf(suspects []*suspect) Proof {
+	result := Proof{By: ProvedBySilence}
+	weakest, owners := ProvedByAnswer, false
+	for _, s := range suspects {
+		result.Rounds = max(result.Rounds, s.clearedIn)
+		if s.clearedAt.After(result.Since) {
+			result.Since = s.clearedAt
+		}
+		if s.kind == owner {
+			weakest, owners = max(weakest, s.clearedBy), true
+		}
+	}
+	if owners {
+		result.By = weakest
+	}
+	return result
+}
+
+// anyUnconfirmed reports whether an unconfirmed suspect is still being probed. p.mu is locked.
+func (p *proof) anyUnconfirmed() bool {
+	return slices.ContainsFunc(p.suspects, func(s *suspect) bool { return s.kind == unconfirmed && !s.cleared })
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
@@ -27,12 +28,12 @@ func TestProveWhileTheReaderIsBacklogged(t *testing.T) {
 // A timer is late if its process was paused, or its machine. Frames may have got lost.
 func TestProveLateTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &proving{addr: vip, end: time.Now().Add(time.Hour), wire: New(newFakeSocket(), ourMAC, IPv4, Options{})}
+		p := &proof{deadline: time.Now().Add(time.Hour), prover: New(newFakeSocket(), ourMAC, IPv4, Options{}).prover}
 		s := &suspect{kind: owner, witnesses: &witnesses{}, news: latest.NewWake()}
 		for since, want := range map[time.Duration]finding{
 			0: alone, answerWindow + maxLate: alone, answerWindow + maxLate + 1: void, time.Minute: void,
 		} {
-			f, err := p.window(t.Context(), s, nil, time.Now().Add(-since))
+			f, err := p.window(t.Context(), pace.Reservation{}, s, nil, time.Now().Add(-since))
 			require.NoError(t, err)
 			require.Equal(t, want, f, since)
 		}
@@ -64,11 +65,11 @@ func TestProveNeverFalse(t *testing.T) {
 		s := arrange(t, w, sock)
 		s.peer.set(vip, true)
 		s.peer.loss = 0.05
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		for range 6000 { // what a host check has measured
-			w.losses.add(peerMAC, s.peer.loses(), time.Now())
+			w.neighbors.losses.add(peerMAC, s.peer.loses(), time.Now())
 		}
-		require.GreaterOrEqual(t, proofRounds(w.losses.loss(peerMAC, time.Now())), 9)
+		require.GreaterOrEqual(t, proofRounds(w.neighbors.losses.loss(peerMAC, time.Now())), 9)
 		c := peerConfig()
 		c.Timeout = 10 * time.Millisecond
 		for i := range 10_000 {
@@ -84,7 +85,7 @@ func TestProveOnLossyLink(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
 		s.peer.loss = 0.05
-		w.losses = losses{}
+		w.neighbors.losses = losses{}
 		for range 100 {
 			require.Equal(t, ProvedByAnswer, s.prove(t, peerConfig()).By)
 		}

@@ -63,7 +63,7 @@ func TestProveNothing(t *testing.T) {
 			s.third.set(vip, true)
 			s.third.delay = time.Millisecond
 			all := []*station{s.gateway, s.third}
-			for i := range maxLeads {
+			for i := range maxSuspects {
 				proxy := newStation(broadcast, vip)
 				proxy.from = net.HardwareAddr{2, 1, 0, 0, 0, byte(i)}
 				all = append(all, proxy)

@@ -53,7 +53,7 @@ func TestHostThatAnswersAnotherCallerIsNotSilent(t *testing.T) {
 		defer cancel()
 		go func() {
 			for sleep(ctx, 5*answerWindow/2) == nil {
-				s.wire.ping(s.wire.neighbors.of(peerHost, source))
+				s.wire.neighbors.ping(s.wire.neighbors.of(peerHost, source))
 			}
 		}()
 		s.peer.set(vip, true)

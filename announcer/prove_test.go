@@ -12,12 +12,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
 // knowNoLoss makes the Wire know that the link to mac loses nothing: four rounds prove.
 func (w *Wire) knowNoLoss(mac net.HardwareAddr) {
 	for range 2400 {
-		w.losses.add(mac, false, time.Now())
+		w.neighbors.losses.add(mac, false, time.Now())
 	}
 }
 
@@ -63,7 +65,7 @@ func TestProve(t *testing.T) {
 		"let go": {config: base, by: ProvedByAnswer, took: 3 * ms},
 		"let go, unknown loss": {
 			config: base,
-			begin:  func(s *scene) { s.wire.losses = losses{} },
+			begin:  func(s *scene) { s.wire.neighbors.losses = losses{} },
 			by:     ProvedByAnswer, took: 8 * ms,
 		},
 		"owned, then let go": {
@@ -222,8 +224,8 @@ func TestProve(t *testing.T) {
 					assert.Less(t, time.Since(proof.Since), 12*ms)
 				}
 				assert.InDelta(t, tc.took, took, float64(minRound), "what falls into one moment has no order")
-				require.Empty(t, w.listeners.byAddr, "the subscription ends with the call")
-				require.Zero(t, w.owned.Load())
+				require.Empty(t, w.receiver.listeners.byAddr, "the subscription ends with the call")
+				require.Zero(t, w.prover.owned.Load())
 			})
 		})
 	}
@@ -256,7 +258,7 @@ func peerConfig() ProofConfig {
 func TestProveFrames(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s, start := arrange(t, w, sock), time.Now()
-		w.losses = losses{} // nine rounds
+		w.neighbors.losses = losses{} // nine rounds
 		s.prove(t, peerConfig())
 		require.Len(t, sock.sentTo(broadcast, vip), 3, "the first round and every fourth")
 		for i, f := range sock.sentTo(broadcast, vip) {
@@ -272,7 +274,7 @@ func TestProveFrames(t *testing.T) {
 			require.Equal(t, source, f.SenderIP, "the host could take a probe for a duplicate of its address")
 		}
 		frames := sock.frames()
-		require.Equal(t, vip, frames[1].TargetIP, "the probe goes before the echo")
+		require.Equal(t, vip, frames[1].TargetIP, "the probe goes before the request")
 		require.Equal(t, peerAddr, frames[2].TargetIP)
 		require.Zero(t, s.gateway.count(gatewayAddr), "no witness is needed")
 	})
@@ -349,7 +351,7 @@ func TestProveIgnoresOtherFrames(t *testing.T) {
 			sock.announce(otherVIP, peerMAC)
 			sock.announce(vip, ourMAC)
 			sock.probe(vip, peerMAC)
-			sock.in <- received{frame: Inbound{Received: start.Add(-1), Payload: arpAnnouncements(peerMAC, vip, RequestAndReply, false)[1].Payload}}
+			sock.in <- received{frame: Inbound{Received: start.Add(-1), Payload: frame.ARP.Announcements(peerMAC, vip, false)[1].Payload}}
 		})
 		require.Equal(t, ProvedByAnswer, s.prove(t, peerConfig()).By)
 		require.Less(t, time.Since(start), 5*time.Millisecond)
@@ -368,9 +370,9 @@ func TestProveNeedsReplies(t *testing.T) {
 		others.Go(func() {
 			for ctx.Err() == nil {
 				sock.announce(peerAddr, peerMAC) // gratuitous request
-				request := arpRequest(ourMAC, peerMAC, peerAddr, source)
+				request := frame.ARP.Request(ourMAC, peerMAC, peerAddr, source)
 				sock.in <- received{frame: Inbound{Received: time.Now(), Payload: request.Payload}}
-				sock.in <- received{frame: Inbound{Received: time.Now(), Payload: arpAnnouncements(peerMAC, peerAddr, RequestAndReply, false)[1].Payload}}
+				sock.in <- received{frame: Inbound{Received: time.Now(), Payload: frame.ARP.Announcements(peerMAC, peerAddr, false)[1].Payload}}
 				time.Sleep(time.Millisecond)
 			}
 		})
@@ -400,7 +402,7 @@ func TestProveEnds(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.Len(t, sock.frames(), sent, "no frame is sent later")
 		}
-		s.after(25*time.Millisecond, func() { w.pacer.close() })
+		s.after(25*time.Millisecond, func() { w.sender.pacer.Close(ErrClosed) })
 		_, err = w.Prove(t.Context(), peerConfig())
 		require.ErrorIs(t, err, ErrClosed)
 	})

@@ -59,7 +59,7 @@ func TestProveMisledWhileLate(t *testing.T) {
 		}
 		s.alwaysLate()
 		c.Timeout = time.Minute
-		require.GreaterOrEqual(t, s.prove(t, c).Took, misledFor)
+		require.GreaterOrEqual(t, s.prove(t, c).Took, distrustFor)
 	})
 }
 
@@ -244,7 +244,7 @@ func TestProveSaysWhatItWaitsFor(t *testing.T) {
 		s.after(10*time.Second, func() { s.gateway.die(false) })
 		s.prove(t, c)
 		rounds := WaitsForRounds
-		if s.wire.budget != nil {
+		if s.wire.sender.budget.Limited() {
 			rounds = WaitsForBudget
 		}
 		require.Equal(t, []ProofWait{rounds, WaitsForRelease, WaitsForWitness, rounds}, slices.Compact(waits))

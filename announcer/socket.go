@@ -1,13 +1,13 @@
 package announcer
 
 import (
+	"fmt"
 	"net"
 	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/socket"
 )
-
-const macLen = 6
-
-var broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // A Socket sends and receives frames without their Ethernet header. One goroutine at
 // a time may call Receive, any goroutine the other methods. [Open] uses a packet
@@ -40,4 +40,26 @@ type Inbound struct {
 type Outbound struct {
 	To      net.HardwareAddr
 	Payload []byte
+}
+
+// packetSocket is the [Socket] of the kernel.
+type packetSocket struct{ *socket.Packet }
+
+func (s packetSocket) Send(f Outbound) error { return s.Packet.Send(frame.Frame(f)) }
+
+func (s packetSocket) Receive(b []byte) (Inbound, error) {
+	in, err := s.Packet.Receive(b)
+	return Inbound(in), err
+}
+
+func openSocket(ifi *net.Interface, t frame.Traffic) (Socket, error) {
+	// The MAC of loopback has six bytes, all zero. So has that of a bridge without ports, which may get some.
+	if len(ifi.HardwareAddr) != frame.MACLen || ifi.Flags&net.FlagLoopback != 0 {
+		return nil, fmt.Errorf("%s: %w", ifi.Name, ErrUnsupportedInterface)
+	}
+	sock, err := socket.Open(ifi, t)
+	if err != nil {
+		return nil, fmt.Errorf("open a packet socket on %s: %w", ifi.Name, err)
+	}
+	return packetSocket{sock}, nil
 }

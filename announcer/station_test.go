@@ -88,7 +88,12 @@ func (s *station) reply(f sentFrame) []byte {
 	if s.from != nil {
 		mac = s.from
 	}
-	return arpFrame(ourMAC, arp.OperationReply, mac, f.TargetIP, f.SenderHardwareAddr, f.SenderIP).Payload
+	p, err := arp.NewPacket(arp.OperationReply, mac, f.TargetIP, f.SenderHardwareAddr, f.SenderIP)
+	if err != nil {
+		panic(err)
+	}
+	payload, _ := p.MarshalBinary() // never fails
+	return payload
 }
 
 // connect lets stations answer what the socket sends until it is closed. An answer

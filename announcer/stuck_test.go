@@ -29,7 +29,7 @@ func TestTheReaderIsStuck(t *testing.T) {
 
 		sock.announce(vip, peerMAC)
 		time.Sleep(time.Minute)
-		require.Equal(t, []liveness.Stuck{{Name: "wire", Late: time.Minute - readTurn}}, loops.Stuck())
+		require.Equal(t, []liveness.Stuck{{Name: "wire", Late: time.Minute - dispatchLimit}}, loops.Stuck())
 		close(release)
 		synctest.Wait()
 		require.Empty(t, loops.Stuck())

@@ -1,11 +1,13 @@
 package announcer
 
 import (
-	"bytes"
 	"fmt"
 	"net"
 	"net/netip"
 	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
 // A Verdict says how a received frame was classified. Every frame gets exactly one.
@@ -57,16 +59,25 @@ func (v Verdict) String() string {
 	return verdictNames[v]
 }
 
-// classify returns what a frame says, with its verdict, and the listeners to deliver a claim
-// to. It depends on its arguments alone: decode reads the frame, listenersOf returns the
-// listeners of an address, isOwn reports whether a MAC belongs to this host.
-func classify(in Inbound, decode func(Inbound) (message, Verdict), listenersOf func(netip.Addr) []*Listener, isOwn func(net.HardwareAddr) bool) (m message, listeners []*Listener) {
+// A message is a received frame with its verdict.
+type message struct {
+	frame.Message
+	received time.Time
+	verdict  Verdict
+}
+
+// verdictOf holds the verdict of each kind of frame. That of a claim is preliminary.
+var verdictOf = [...]Verdict{frame.Malformed: VerdictMalformed, frame.Foreign: VerdictForeign, frame.Probe: VerdictProbe, frame.Claim: VerdictClaim}
+
+// classify decodes a frame, and returns it with the listeners to deliver a claim to. listenersOf returns the listeners
+// of an address, and isOwn reports whether a MAC belongs to this host.
+func classify(in Inbound, p *frame.Protocol, listenersOf func(netip.Addr) []*Listener, isOwn func(net.HardwareAddr) bool) (m message, listeners []*Listener) {
 	if in.Elsewhere {
 		return message{verdict: VerdictElsewhere}, nil
 	}
-	m, m.verdict = decode(in)
-	m.received = in.Received
-	if m.verdict == VerdictClaim {
+	decoded, kind := p.Decode(in.Payload, in.From)
+	m = message{decoded, in.Received, verdictOf[kind]}
+	if kind == frame.Claim {
 		m.verdict, listeners = m.judge(listenersOf, isOwn)
 	}
 	return m, listeners
@@ -74,11 +85,11 @@ func classify(in Inbound, decode func(Inbound) (message, Verdict), listenersOf f
 
 // judge returns the verdict on a message whose sender has an address.
 func (m message) judge(listenersOf func(netip.Addr) []*Listener, isOwn func(net.HardwareAddr) bool) (Verdict, []*Listener) {
-	all := listenersOf(m.sender)
+	all := listenersOf(m.Sender)
 	if len(all) == 0 {
 		return VerdictOtherAddress, nil
 	}
-	if !IsStation(m.mac) {
+	if !IsStation(m.MAC) {
 		return VerdictBadMAC, nil
 	}
 	var listeners []*Listener
@@ -90,18 +101,10 @@ func (m message) judge(listenersOf func(netip.Addr) []*Listener, isOwn func(net.
 	if len(listeners) == 0 {
 		return VerdictStale, nil
 	}
-	if isOwn(m.mac) {
+	if isOwn(m.MAC) {
 		return VerdictOwn, nil
 	}
 	return VerdictClaim, listeners
-}
-
-// IsStation reports whether mac can belong to a single station: it is neither zero
-// nor a group address. A frame that claims an address for another MAC comes from a
-// misconfigured or broken station and must not be believed (RFC 1812, section
-// 3.3.2). To move the address would not help.
-func IsStation(mac net.HardwareAddr) bool {
-	return len(mac) == macLen && mac[0]&1 == 0 && !bytes.Equal(mac, unknownMAC)
 }
 
 // Tally counts received frames by verdict. The zero Tally is ready to use, also by several

@@ -2,12 +2,16 @@ package announcer
 
 import (
 	"bytes"
+	"encoding/hex"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
 // Frames of another station that claim vip.
@@ -15,6 +19,20 @@ const (
 	peerRequest = "0001 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064"
 	peerReply   = "0001 0800 0604 0002 020000000099 0a4d0064 020000000001 0a4d0001"
 )
+
+// Frames of this host.
+const (
+	announceRequest = "0001 0800 0604 0001 020000000001 0a4d0064 000000000000 0a4d0064"
+	announceReply   = "0001 0800 0604 0002 020000000001 0a4d0064 020000000001 0a4d0064"
+	probe           = "0001 0800 0604 0001 020000000001 00000000 000000000000 0a4d0064"
+)
+
+func unhex(t testing.TB, s string) []byte {
+	t.Helper()
+	b, err := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
+	require.NoError(t, err)
+	return b
+}
 
 var since = time.Unix(1000, 0)
 
@@ -31,7 +49,7 @@ func classifyPayload(payload []byte, received time.Time) (message, []*Listener) 
 	own := func(mac net.HardwareAddr) bool {
 		return bytes.Equal(mac, ourMAC) || bytes.Equal(mac, secondMAC)
 	}
-	return classify(Inbound{Payload: payload, Received: received}, protocols[IPv4].decode, of, own)
+	return classify(Inbound{Payload: payload, Received: received}, &frame.ARP, of, own)
 }
 
 func TestClassify(t *testing.T) {
@@ -77,8 +95,8 @@ func TestClassify(t *testing.T) {
 				require.Empty(t, listeners)
 				return
 			}
-			require.Equal(t, vip, m.sender)
-			require.Equal(t, peerMAC, m.mac)
+			require.Equal(t, vip, m.Sender)
+			require.Equal(t, peerMAC, m.MAC)
 			require.Equal(t, since, m.received)
 			require.Len(t, listeners, 1)
 		})
@@ -109,16 +127,16 @@ func TestClassifyStale(t *testing.T) {
 		return Inbound{Payload: unhex(t, peerRequest), Received: since.Add(d)}
 	}
 
-	m, listeners := classify(at(-1), protocols[IPv4].decode, of, own)
+	m, listeners := classify(at(-1), &frame.ARP, of, own)
 	require.Equal(t, VerdictStale, m.verdict)
 	require.Empty(t, listeners)
 	require.Zero(t, lookups, "isOwn is called only for a frame that would be a claim")
 
-	m, listeners = classify(at(0), protocols[IPv4].decode, of, own)
+	m, listeners = classify(at(0), &frame.ARP, of, own)
 	require.Equal(t, VerdictClaim, m.verdict)
 	require.Equal(t, []*Listener{early}, listeners)
 
-	m, listeners = classify(at(time.Second), protocols[IPv4].decode, of, own)
+	m, listeners = classify(at(time.Second), &frame.ARP, of, own)
 	require.Equal(t, VerdictClaim, m.verdict)
 	require.Equal(t, []*Listener{early, late}, listeners)
 }
@@ -168,9 +186,9 @@ func FuzzClassify(f *testing.F) {
 		require.Equal(t, want, m.verdict == VerdictClaim, "%s: % x", m.verdict, b)
 		require.Equal(t, want, len(listeners) == 1)
 		if want {
-			require.Equal(t, b[8:14], []byte(m.mac))
+			require.Equal(t, b[8:14], []byte(m.MAC))
 			clear(b)
-			require.NotEqual(t, []byte(unknownMAC), []byte(m.mac), "the message does not share the buffer")
+			require.NotEqual(t, []byte(unknownMAC), []byte(m.MAC), "the message does not share the buffer")
 		}
 	})
 }
@@ -183,12 +201,12 @@ func BenchmarkClassify(b *testing.B) {
 	l := &Listener{addr: vip, since: time.Now()}
 	ls.add(vip, l, func() {})
 	own := func(net.HardwareAddr) bool { return false }
-	for name, frame := range map[string]string{"claim": peerRequest, "probe": probe} {
-		in := Inbound{Payload: unhex(b, frame), Received: l.since.Add(time.Second)}
+	for name, payload := range map[string]string{"claim": peerRequest, "probe": probe} {
+		in := Inbound{Payload: unhex(b, payload), Received: l.since.Add(time.Second)}
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				classify(in, protocols[IPv4].decode, ls.of, own)
+				classify(in, &frame.ARP, ls.of, own)
 			}
 		})
 	}

@@ -9,12 +9,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/socket"
 )
 
 // The kernel gives loopback a MAC of zeros, which package net leaves out. An address that is announced
 // there reaches nobody.
 func TestOpenWithoutEthernetAddress(t *testing.T) {
-	for _, mac := range []net.HardwareAddr{nil, make(net.HardwareAddr, macLen)} {
+	for _, mac := range []net.HardwareAddr{nil, make(net.HardwareAddr, frame.MACLen)} {
 		_, err := Open(&net.Interface{Index: 1, Name: "lo", Flags: net.FlagLoopback, HardwareAddr: mac}, IPv4, Options{})
 		require.ErrorIs(t, err, ErrUnsupportedInterface)
 	}
@@ -48,7 +51,7 @@ func TestRunEndsWithReadErrors(t *testing.T) {
 		err   error
 		after time.Duration
 	}{
-		"keeps failing":     {unix.ENOMEM, maxFailing},
+		"keeps failing":     {unix.ENOMEM, socket.MaxFailing},
 		"interface deleted": {ErrInterfaceGone, 0},
 		"no such device":    {unix.ENODEV, 0},
 		"bad descriptor":    {unix.EBADF, 0},

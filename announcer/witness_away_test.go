@@ -18,8 +18,8 @@ func (s pingScene) keepHearing(t *testing.T, ws Witnesses) (stop func()) {
 		defer close(done)
 		for sleep(ctx, time.Second) == nil {
 			s.wire.Hears(ctx, source, ws)
-			s.wire.ping(s.wire.neighbors.of(peerHost, source))
-			s.wire.ping(s.wire.neighbors.of(thirdHost, source))
+			s.wire.neighbors.ping(s.wire.neighbors.of(peerHost, source))
+			s.wire.neighbors.ping(s.wire.neighbors.of(thirdHost, source))
 		}
 	}()
 	return func() { cancel(); <-done }

@@ -18,10 +18,10 @@ func TestWitnessed(t *testing.T) {
 		want   bool
 		took   time.Duration
 	}{
-		"nobody":              {0, 0, false, askedTimes * answerWindow},
+		"nobody":              {0, 0, false, askWindows * answerWindow},
 		"an answer":           {0, 3, true, 3 * answerWindow},
-		"after pauses":        {askedTimes, askedTimes + 1, true, askedTimes*(time.Second+answerWindow) + answerWindow},
-		"always late, nobody": {1000, 0, false, mostWindows * (time.Second + answerWindow)},
+		"after pauses":        {askWindows, askWindows + 1, true, askWindows*(time.Second+answerWindow) + answerWindow},
+		"always late, nobody": {1000, 0, false, maxAskWindows * (time.Second + answerWindow)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {

@@ -41,14 +41,17 @@ var arrows = map[string]string{
 	"reset":          "",
 	"keepalived":     "config",
 	"config":         "config/internal/bounded",
-	"announcer":      "",
+	"announcer":      "announcer/internal/frame announcer/internal/pace announcer/internal/socket",
 	"netif":          "",
 	"lease":          "lease/state lease/consul",
 	"lease/operator": "lease/state lease/consul",
 	"lease/consul":   "lease/state",
 	"lease/state":    "",
 
-	"config/internal/bounded": "",
+	"config/internal/bounded":   "",
+	"announcer/internal/frame":  "",
+	"announcer/internal/pace":   "",
+	"announcer/internal/socket": "announcer/internal/frame",
 }
 
 // TestImports holds what the binary really imports against arrows: it has nothing that is meant for tests

@@ -28,7 +28,7 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"each host takes the whole of max_arp_rate",
-		"announcer/share.go",
+		"announcer/internal/pace/share.go",
 		"each := usable / max(hosts.Of, sendersPerPort)", "each := usable",
 		"has sent more than", "^(kill|crash|move|pause)$",
 	},
@@ -40,20 +40,20 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"answers for the address break no row of a proof",
-		"announcer/round.go",
-		"s.neighbor.misleads()\n\t}\n\ts.evidence.add(f)", "}\nif s.lost = 0; f != owned {\ns.evidence.add(f)\n}",
+		"announcer/proof_follow.go",
+		"s.lost += refuted\n\ts.evidence.add(f)", "if refuted = 0; f != owned {\ns.evidence.add(f)\n}",
 		"two hosts answer", "^(kill|pings filtered in a proof|move|pause)$",
 	},
 	{
 		"silence is a proof although no witness answers",
-		"announcer/round.go",
+		"announcer/proof_round.go",
 		"case s.witnesses.answered(at):", "case true:",
 		"two hosts answer", "^(stall in a proof|move|pause)$",
 	},
 	{
 		"a host is its own witness",
-		"announcer/witness.go",
-		"	r := &witnesses{", "	exclude, watched = func(net.HardwareAddr) bool { return false }, Host{}\n	r := &witnesses{",
+		"announcer/witnesses.go",
+		"	ws := &witnesses{", "	exclude, watched = func(net.HardwareAddr) bool { return false }, Host{}\n	ws := &witnesses{",
 		"is down .* after a dead host", "^(crash|move|pause)$",
 	},
 	{
@@ -64,14 +64,14 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a missing ping is a release",
-		"announcer/round.go",
+		"announcer/proof_follow.go",
 		"err = p.awaitPingsEnd(ctx, s)\n", "err = p.awaitPingsEnd(ctx, s)\nif s.pinger.alarm {\np.clear(s, ProvedByAnswer)\nreturn nil\n}\n",
 		"two hosts answer", "^(pings filtered.*|move|pause)$",
 	},
 	{
 		"a missing ping is a miss that decides",
 		"announcer/hostcheck.go",
-		"if err := h.inquire(ctx, iv, pinged); ", "h.findWitnesses()\niv.inquiry, iv.again = byARP, time.Now()\nif err := h.askWitness(ctx, iv); ",
+		"if err := h.askAgain(ctx, iv, pinged); ", "h.findWitnesses()\niv.followUp, iv.again = byARP, time.Now()\nif err := h.askWitness(ctx, iv); ",
 		"which it could hear|moved because of a short fault", "^(pings filtered|move|pause)$",
 	},
 	{
@@ -82,8 +82,8 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"silence is a proof although the address answers pings",
-		"announcer/round.go",
-		"s.silent && p.livesOn(s, answers)", "false && p.livesOn(s, answers)",
+		"announcer/proof_round.go",
+		"s.silent && p.livesOn(s, pingAnswers)", "false && p.livesOn(s, pingAnswers)",
 		"two hosts answer", "^(ARP dropped in a proof|move|pause)$",
 	},
 	{
@@ -101,7 +101,7 @@ var takeoverMutations = []mutation{
 	{
 		"any probe is a release",
 		"announcer/handover.go",
-		"return w.nonce == n && (n != Nonce{} || w.mac == string(owner))", "return true",
+		"return p.nonce == n && (n != Nonce{} || p.mac == string(owner))", "return true",
 		"two hosts answer", "",
 	},
 	{

@@ -1,0 +1,85 @@
+package announcer
+
+import "time"
+
+const (
+	// decidingMisses is how many misses before a verdict must be ARP's.
+	decidingMisses = 3
+
+	// After maxWasted intervals whose ARP brought no verdict closer, ARP is used once in retryPause. It is also
+	// used at least that often, because the host may have begun to drop pings.
+	maxWasted  = 4
+	retryPause = 200 * time.Millisecond
+
+	// deadPause is how often a dead host is asked by ARP while nobody needs its misses.
+	deadPause = time.Second
+)
+
+// A followUp is what a host check does halfway through an interval without an answer.
+type followUp int
+
+const (
+	noFollowUp followUp = iota
+	byPing              // ping the host and the canary, and hear a witness in any way
+	hostByARP           // the same, with a request behind the ping, which tells a filter from a silent host
+	byARP               // ask the host, a witness and the canary by ARP; only this can end in a verdict
+)
+
+// silence is what a host check has tried since it heard its host last.
+type silence struct {
+	intervals int       // that have ended
+	missed    int       // of these
+	wasted    int       // of these, those that used ARP and were no useful miss
+	asked     time.Time // when the last one that used ARP began
+	dead      time.Time // when the host counted as dead, or zero
+}
+
+// hostFacts is what decides about a follow-up besides the silence.
+type hostFacts struct {
+	misses      int  // after which the host is dead
+	established bool // it has been heard often enough to die
+	drops       bool // it is not watched by ping
+	doubted     bool // its last sign of life was no answer to a ping
+	needed      bool // it is dead, and the caller needs another miss
+}
+
+// next returns the follow-up of the interval that began at now.
+func (s silence) next(host hostFacts, now time.Time) followUp {
+	rested := now.Sub(s.asked) >= retryPause
+	switch {
+	case host.drops:
+		return byARP
+	case !s.dead.IsZero() && !host.needed && now.Sub(s.asked) < deadPause:
+		return noFollowUp
+	case s.wasted >= maxWasted && !rested:
+		return noFollowUp
+	case !host.established && (s.intervals == 0 || rested):
+		return hostByARP
+	case !host.established:
+		return noFollowUp
+	case s.deciding(host.misses):
+		return byARP
+	case s.intervals == 0:
+		return hostByARP
+	case host.doubted, rested:
+		return byARP
+	}
+	return byPing
+}
+
+// deciding reports whether only ARP can count the next miss.
+func (s silence) deciding(misses int) bool { return s.missed >= misses-decidingMisses }
+
+// add counts an interval that began at a time. A useful one is a miss that leads to a verdict, or renews one.
+func (s *silence) add(began time.Time, usedARP, useful bool) {
+	s.intervals++
+	if usedARP {
+		s.asked = began
+	}
+	switch {
+	case useful && !s.dead.IsZero():
+		s.wasted = 0
+	case !useful && usedARP:
+		s.wasted++
+	}
+}

@@ -1,0 +1,103 @@
+// Package frame encodes and decodes ARP, neighbor discovery and ICMP echo messages, without their Ethernet header.
+// It does no I/O.
+package frame
+
+import (
+	"bytes"
+	"net"
+	"net/netip"
+
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// MACLen is the length of an Ethernet address.
+	MACLen = 6
+
+	// MaxPayload is how much of a frame is read. ARP takes 28 bytes, padded to 46, and the messages of neighbor
+	// discovery 64 and their options.
+	MaxPayload = 512
+)
+
+// Broadcast is the MAC of all stations. The encoders of IPv6 replace it by that of a multicast group.
+var Broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+
+var zeroMAC = make(net.HardwareAddr, MACLen)
+
+// IsStation reports whether mac is an Ethernet address that is neither zero nor a group address.
+func IsStation(mac net.HardwareAddr) bool {
+	return len(mac) == MACLen && mac[0]&1 == 0 && !bytes.Equal(mac, zeroMAC)
+}
+
+// A Frame is a payload and the MAC to send it to.
+type Frame struct {
+	To      net.HardwareAddr
+	Payload []byte
+}
+
+// A Nonce marks a probe as a frame of a handover. The zero Nonce is none.
+type Nonce = [MACLen]byte
+
+// A Message is a decoded ARP or neighbor discovery frame. It shares no memory with the payload.
+type Message struct {
+	MAC    net.HardwareAddr // of the sender
+	Sender netip.Addr       // the address that the sender says it has; unspecified in a probe
+	Target netip.Addr       // the address that is asked for; in a reply, that of the station that asked
+	Reply  bool
+	Nonce  Nonce // of a probe
+}
+
+// IsAnswer reports whether m is a reply, and not a gratuitous one.
+func (m Message) IsAnswer() bool { return m.Reply && m.Sender != m.Target }
+
+// A Kind is the result of decoding a frame.
+type Kind int
+
+// The kinds. Only a probe and a claim have a [Message].
+const (
+	Malformed Kind = iota
+	Foreign        // of another protocol or operation
+	Probe          // its sender has no address
+	Claim          // its sender has one
+)
+
+// Traffic selects the frames of a packet socket.
+type Traffic struct {
+	EtherType uint16
+	Filter    []bpf.RawInstruction // begins behind the Ethernet header; nil: all frames of the type
+}
+
+// A Protocol resolves the addresses of one family. In each encoder, own is the sender's MAC.
+type Protocol struct {
+	Frames, Pings Traffic
+
+	// Announcements encodes the frames that tell all stations which MAC has addr. router says that this host forwards
+	// packets.
+	Announcements func(own net.HardwareAddr, addr netip.Addr, router bool) []Frame
+
+	// Request asks for target from source, an address of this host.
+	Request func(to, own net.HardwareAddr, source, target netip.Addr) Frame
+
+	// Probe asks for addr without claiming it. source is an address of this host, and host is one of the receiver;
+	// each may be zero. A Request for host that is sent afterwards, from source, arrives afterwards.
+	Probe func(to, own net.HardwareAddr, source, addr, host netip.Addr) Frame
+
+	// NonceProbe encodes a probe from the unspecified address that carries n.
+	NonceProbe func(to, own net.HardwareAddr, addr netip.Addr, n Nonce) Frame
+
+	// Decode decodes a payload that came from a MAC.
+	Decode func(payload []byte, from net.HardwareAddr) (Message, Kind)
+}
+
+// The protocols of IPv4 and IPv6.
+var (
+	ARP = Protocol{
+		Frames: Traffic{unix.ETH_P_ARP, nil}, Pings: Traffic{unix.ETH_P_IP, icmpFilter},
+		Announcements: arpAnnouncements, Request: arpRequest, Probe: arpProbe, NonceProbe: arpNonceProbe, Decode: decodeARP,
+	}
+	NDP = Protocol{
+		Frames: Traffic{unix.ETH_P_IPV6, ndpFilter}, Pings: Traffic{unix.ETH_P_IPV6, icmpv6Filter},
+		Announcements: ndpAnnouncements, Request: ndpRequest, Probe: ndpProbe, NonceProbe: ndpNonceProbe, Decode: decodeNDP,
+	}
+)

@@ -1,0 +1,260 @@
+package pace
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
+)
+
+var (
+	// ErrOverBudget means that a frame was not reserved, and the budget has none left.
+	ErrOverBudget = errors.New("the budget has no frame left")
+	// ErrInterrupted means that the caller has stopped waiting for frames.
+	ErrInterrupted = errors.New("interrupted")
+)
+
+// A Lane is a queue of callers that wait for frames of a [Budget].
+type Lane int
+
+// The lanes.
+const (
+	FirstLane  Lane = iota // first announcements and released, for which clients wait
+	ProofLane              // rounds of proofs
+	ProbeLane              // single probes, of which there may be one a second for each address
+	CheckLane              // all other requests
+	RepeatLane             // later announcements
+	lanes
+)
+
+// laneDelay ranks the lanes: the head of each is served as if it had come that much later. So no lane starves.
+var laneDelay = [lanes]time.Duration{ProofLane: time.Second, ProbeLane: 2 * time.Second, CheckLane: time.Second, RepeatLane: 4 * time.Second}
+
+// asks reports whether other hosts answer the frames of the lane.
+func (l Lane) asks() bool { return l != FirstLane && l != RepeatLane }
+
+// A Budget keeps the frames of one host within its [Share]. The zero Budget allows no frame, and a nil one allows
+// all. It is safe for concurrent use.
+type Budget struct {
+	tickets atomic.Uint64 // the last one
+
+	mu            sync.Mutex // guards all following fields
+	share         Share
+	hostsSettle   time.Time        // when this host may send requests again after a change of the share
+	holdersSettle time.Time        // the same for the rotation of the holders, which changes more often
+	queues        [lanes][]*Demand // ordered by ticket
+	ranks         [lanes]time.Time // of the head of each queue; the earliest is served first
+	sent          []time.Time      // within the last Window, oldest first
+	reserved      int
+}
+
+// A Demand is a request for frames.
+type Demand struct {
+	Lane      Lane
+	Frames    int
+	Ticket    uint64          // its place in the lane; 0: at the end
+	Interrupt <-chan struct{} // a receive ends the wait; may be nil
+
+	wake latest.Wake // set when it heads its lane, and may have to wait less
+}
+
+// Limited reports whether frames may have to wait.
+func (b *Budget) Limited() bool { return b != nil }
+
+// Ticket returns a place at the end of any lane. A caller that demands frames again with it keeps that place.
+func (b *Budget) Ticket() uint64 { return b.tickets.Add(1) }
+
+// NoFrames returns a reservation that allows no frame, unless the budget is unlimited.
+func (b *Budget) NoFrames() Reservation { return Reservation{budget: b} }
+
+// SetShare sets this host's share. After a change the host sends no request for one SlotTime: the frames that were sent
+// under the previous shares are still in the switch's window.
+func (b *Budget) SetShare(s Share) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s == b.share {
+		return
+	}
+	b.holdersSettle = time.Now().Add(SlotTime)
+	if s.Frames != b.share.Frames || s.hosts != b.share.hosts {
+		b.hostsSettle = b.holdersSettle
+	}
+	b.share = s
+	b.wakeHeads()
+}
+
+// Rotates reports whether the hosts send their requests in rotation.
+func (b *Budget) Rotates() bool {
+	if !b.Limited() {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.share.Rotates()
+}
+
+// Reserve waits until the frames of d can be sent at once, or all of the share if that is less. The error is
+// ErrInterrupted or the cause of ctx. The budget must be limited.
+func (b *Budget) Reserve(ctx context.Context, d Demand) (Reservation, error) {
+	if d.wake = latest.NewWake(); d.Ticket == 0 {
+		d.Ticket = b.Ticket()
+	}
+	b.change(func() {
+		q := b.queues[d.Lane]
+		at := sort.Search(len(q), func(i int) bool { return q[i].Ticket > d.Ticket })
+		b.queues[d.Lane] = slices.Insert(q, at, &d)
+		b.rank(d.Lane, at)
+	})
+	defer b.change(func() {
+		at := slices.Index(b.queues[d.Lane], &d)
+		b.queues[d.Lane] = slices.Delete(b.queues[d.Lane], at, at+1)
+		b.rank(d.Lane, at)
+	})
+	for {
+		d.wake.Clear()
+		r, wait := b.grant(&d, time.Now())
+		if wait == 0 {
+			return r, nil
+		}
+		select {
+		case <-time.After(wait):
+		case <-d.wake:
+		case <-d.Interrupt:
+			return Reservation{}, ErrInterrupted
+		case <-ctx.Done():
+			return Reservation{}, context.Cause(ctx)
+		}
+	}
+}
+
+// rank ranks a lane anew if the position that has changed is its head. b.mu is locked.
+func (b *Budget) rank(l Lane, changed int) {
+	if changed == 0 {
+		b.ranks[l] = time.Now().Add(laneDelay[l])
+	}
+}
+
+// change changes the fields and wakes the heads of the lanes.
+func (b *Budget) change(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f()
+	b.wakeHeads()
+}
+
+// wakeHeads makes the head of each lane try again. b.mu is locked.
+func (b *Budget) wakeHeads() {
+	for _, q := range b.queues {
+		if len(q) > 0 {
+			q[0].wake.Set()
+		}
+	}
+}
+
+// grant reserves the frames of a lane's head, or returns how long to wait.
+func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.queues[d.Lane][0] != d {
+		return Reservation{}, never
+	}
+	if wait := b.opensIn(d.Lane, now); wait > 0 {
+		return Reservation{}, wait
+	}
+	for other := range lanes {
+		// A frame that is sent now would still count when the other's slot opens.
+		if len(b.queues[other]) > 0 && b.ranks[other].Before(b.ranks[d.Lane]) && b.opensIn(other, now) < Window {
+			return Reservation{}, Window
+		}
+	}
+	frames := min(d.Frames, b.share.Frames)
+	room := frames
+	if d.Lane == RepeatLane {
+		room = min(frames+1, b.share.Frames) // one stays free for a first announcement
+	}
+	if wait := b.roomIn(room, now); wait > 0 {
+		return Reservation{}, wait
+	}
+	b.reserved += frames
+	return Reservation{budget: b, left: &frames}, 0
+}
+
+// opensIn returns how long after now a lane may send. b.mu is locked.
+func (b *Budget) opensIn(l Lane, now time.Time) time.Duration {
+	switch {
+	case b.share.Frames == 0:
+		return never
+	case !l.asks():
+		return 0
+	case now.Before(b.hostsSettle):
+		return b.hostsSettle.Sub(now)
+	case now.Before(b.holdersSettle):
+		return min(b.holdersSettle.Sub(now), b.share.hosts.opensIn(now))
+	}
+	return b.share.opensIn(now)
+}
+
+// roomIn returns how long after now the window has room for some frames. b.mu is locked.
+func (b *Budget) roomIn(frames int, now time.Time) time.Duration {
+	b.sent = slices.DeleteFunc(b.sent, func(at time.Time) bool { return now.Sub(at) >= Window })
+	switch excess := len(b.sent) + b.reserved + frames - b.share.Frames; {
+	case excess <= 0:
+		return 0
+	case excess > len(b.sent):
+		return never // until a reservation ends
+	default:
+		return b.sent[excess-1].Add(Window).Sub(now)
+	}
+}
+
+// A Reservation is frames of a Budget that one caller may send at once. The zero Reservation allows all frames.
+type Reservation struct {
+	budget *Budget
+	left   *int // guarded by the budget's mu; nil: it allows no frame
+}
+
+// Spend calls send if the reservation, or else its budget, has a frame left. Otherwise it returns ErrOverBudget.
+func (r Reservation) Spend(send func() error) error {
+	b := r.budget
+	if !b.Limited() {
+		return send()
+	}
+	if r.left == nil || !r.take() {
+		return ErrOverBudget
+	}
+	err := send()
+	b.change(func() {
+		if b.reserved--; err == nil {
+			b.sent = append(b.sent, time.Now())
+		}
+	})
+	return err
+}
+
+// take takes one frame, which stays reserved in the budget until it is sent.
+func (r Reservation) take() bool {
+	b := r.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case *r.left > 0:
+		*r.left--
+	case b.roomIn(1, time.Now()) == 0:
+		b.reserved++
+	default:
+		return false
+	}
+	return true
+}
+
+// Release returns the frames that were not sent.
+func (r Reservation) Release() {
+	if r.left != nil {
+		r.budget.change(func() { r.budget.reserved, *r.left = r.budget.reserved-*r.left, 0 })
+	}
+}

@@ -1,0 +1,249 @@
+package announcer
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/internal/latest"
+)
+
+const (
+	// requestSpacing is how long an unanswered request delays the next one to its host.
+	requestSpacing = 2 * time.Millisecond
+
+	// awayBefore is how long a witness must have left regular requests unanswered to count as away.
+	awayBefore = 10 * time.Second
+
+	// distrustFor is how long a host proves nothing after it has answered for an address that it seemed to have
+	// released. Something on the way, such as a switch that limits the rate of ARP, drops some frames and not the next.
+	distrustFor = time.Second
+)
+
+// A request asks for a host's own address, from an address of this host. It must not be a probe from 0.0.0.0 or ::,
+// because a host that probes for its own address at that moment would see a duplicate and give the address up
+// (RFC 5227, section 2.1.1; RFC 4862, section 5.4.3).
+type request struct {
+	sent  chan struct{} // closed when it has been sent, or will not be
+	heard chan struct{} // closed by the reader at the first answer
+
+	// Set before sent is closed, then constant.
+	at  time.Time
+	err error // why it was not sent
+}
+
+// over reports whether the request was answered or its window has ended.
+func (r *request) over(now time.Time) bool { return r.answered() || now.Sub(r.at) >= answerWindow }
+
+func (r *request) answered() bool {
+	select {
+	case <-r.heard:
+		return true
+	default:
+		return false
+	}
+}
+
+// A neighbor is what this host knows about another one that it asks from one source address.
+//
+// Callers share requests as transactions share a group commit: all that come while one request is under way share the
+// next. So a request is sent after everything that its callers have sent before, and its answer proves that the host
+// has processed all of that.
+//
+// An answer belongs to the oldest request that has none. If a frame got lost, it really answers a later request, which
+// proves no less. If it comes after its window, it may be taken for the answer to the next request; the host still sent
+// it after its answers to all frames before the earlier one.
+type neighbor struct {
+	host    Host
+	source  netip.Addr
+	created time.Time
+
+	// released is set whenever the host turns out to have released an address. Others may have expired with that one.
+	released latest.Latest[struct{}]
+
+	mu          sync.Mutex // guards all following fields
+	underWay    []*request // have no answer, oldest first
+	last        *request   // that was sent
+	next        *request   // not sent yet
+	answered    time.Time  // when the last answer to a request was received
+	answeredBy  net.HardwareAddr
+	silentSince time.Time // the first of the regular requests without an answer; zero: the host has answered
+	pings       pingHistory
+	distrusted  time.Time            // when distrust was last called
+	watchers    map[latest.Wake]bool // woken after every answer
+}
+
+// accepts reports whether an answer from mac is one of the host.
+func (n *neighbor) accepts(mac net.HardwareAddr) bool {
+	return IsStation(mac) && (len(n.host.MACs) == 0 || n.host.Has(mac))
+}
+
+// join returns the request that is sent next, and the one before. The first caller has to send it.
+func (n *neighbor) join() (next, before *request, first bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if first = n.next == nil; first {
+		n.next = &request{sent: make(chan struct{}), heard: make(chan struct{})}
+	}
+	return n.next, n.last, first
+}
+
+// begin records that the next request is being sent, and returns the MAC to send it to. A host without a known MAC is
+// asked at the one that answered last, and by broadcast once that one is silent.
+func (n *neighbor) begin() (to net.HardwareAddr) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	switch {
+	case len(n.host.MACs) > 0:
+		to = n.host.MACs[0]
+	case n.answeredBy != nil && (n.last == nil || n.last.answered() || !n.last.over(now)):
+		to = n.answeredBy
+	default:
+		to = frame.Broadcast
+	}
+	if n.silentSince.IsZero() || !n.askedAround(now) {
+		n.silentSince = now
+	}
+	n.last, n.next = n.next, nil
+	n.last.at = now
+	n.expire() // a host that never answers may be asked for weeks
+	n.underWay = append(n.underWay, n.last)
+	return to
+}
+
+// abandon ends a request that could not be sent.
+func (n *neighbor) abandon(r *request, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	r.err = err
+	if n.next == r {
+		n.next = nil
+	}
+	if n.last == r {
+		n.last = nil
+	}
+	n.underWay = slices.DeleteFunc(n.underWay, func(u *request) bool { return u == r })
+}
+
+// answer records the answer to a request. The reader calls it.
+func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.answered, n.answeredBy = at, mac
+	n.expire()
+	if len(n.underWay) > 0 {
+		close(n.underWay[0].heard)
+		n.underWay = slices.Delete(n.underWay, 0, 1)
+	}
+	n.pings.arpAnswered = n.pings.arpAnswered || !at.Before(n.pings.sent) && at.Sub(n.pings.sent) < answerWindow
+	n.endSilence()
+}
+
+// endSilence records an answer to a request or a ping. n.mu is locked.
+func (n *neighbor) endSilence() {
+	n.silentSince = time.Time{}
+	for w := range n.watchers {
+		w.Set()
+	}
+}
+
+// expire removes the requests whose window has ended. n.mu is locked.
+func (n *neighbor) expire() {
+	now := time.Now()
+	n.underWay = slices.DeleteFunc(n.underWay, func(r *request) bool { return r.over(now) })
+}
+
+// lastAnswer returns when the last answer to a request was received, and its MAC.
+func (n *neighbor) lastAnswer() (time.Time, net.HardwareAddr) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.answered, n.answeredBy
+}
+
+// lastSeen returns when the last answer to a request or a ping was received.
+func (n *neighbor) lastSeen() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return later(n.answered, n.pings.answered)
+}
+
+// lastAsked returns when the last request was sent, or the zero Time.
+func (n *neighbor) lastAsked() (at time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.last != nil {
+		at = n.last.at
+	}
+	return at
+}
+
+// awayAt reports whether the host had left requests unanswered for awayBefore at t, and has not answered since.
+func (n *neighbor) awayAt(t time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.silentSince.IsZero() && t.Sub(n.silentSince) > awayBefore && n.askedAround(t)
+}
+
+// askedAround reports whether a request was sent shortly before t, or later. n.mu is locked.
+func (n *neighbor) askedAround(t time.Time) bool {
+	return n.last != nil && t.Sub(n.last.at) < awayBefore/2
+}
+
+// distrust records that the host still has an address, although it answered only for its own, or was silent.
+func (n *neighbor) distrust() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.distrusted = time.Now()
+}
+
+// trusted reports whether that was at least distrustFor ago.
+func (n *neighbor) trusted() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Since(n.distrusted) >= distrustFor
+}
+
+// waiting reports whether an answer may still come, or a request is about to be sent.
+func (n *neighbor) waiting() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.expire()
+	return n.next != nil || len(n.underWay) > 0
+}
+
+// checked reports whether a host check watches the host.
+func (n *neighbor) checked() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.watchers) > 0
+}
+
+// unused reports whether nobody has asked the host for ten minutes, so that no caller can still have n.
+func (n *neighbor) unused(now time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	asked := n.created
+	if n.last != nil {
+		asked = n.last.at
+	}
+	return len(n.watchers) == 0 && n.next == nil && min(now.Sub(asked), now.Sub(n.pings.sent)) > 10*time.Minute
+}
+
+// watch wakes w after every answer until stop is called.
+func (n *neighbor) watch(w latest.Wake) (stop func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.watchers == nil {
+		n.watchers = map[latest.Wake]bool{}
+	}
+	n.watchers[w] = true
+	return func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		delete(n.watchers, w)
+	}
+}

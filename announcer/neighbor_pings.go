@@ -1,0 +1,90 @@
+package announcer
+
+import (
+	"math/bits"
+	"net"
+	"time"
+)
+
+const (
+	// A host drops pings if ARP has overtaken dropsAfter of the last 16. On a link that loses 5 % of all frames
+	// that happens a few times an hour.
+	dropsAfter = 4
+
+	// pingPause is how long such a host gets no pings. They would use up its limit, or fill its firewall's log.
+	pingPause = time.Minute
+
+	// trustedAfter answers in a row show that it no longer drops them. That is more than the usual burst of a limit.
+	trustedAfter = 32
+)
+
+// pingHistory tells whether a host drops pings for its own address. A ping is overtaken if it has no answer, but an
+// ARP request right behind it has one. The mutex of the neighbor guards it.
+type pingHistory struct {
+	sent        time.Time // the last ping
+	answered    time.Time // when the last answer was received
+	arpAnswered bool      // right after the last ping
+
+	overtaken uint16    // one bit for each of the last 16 pings that were answered or overtaken
+	streak    int       // answered pings since the last one that was overtaken
+	drops     bool      // the host is asked by ARP
+	paused    time.Time // no ping is sent until then
+}
+
+// unanswered reports whether the last ping has no answer.
+func (p *pingHistory) unanswered() bool { return p.answered.Before(p.sent) }
+
+// settle counts the last ping, before the next one is sent.
+func (p *pingHistory) settle(now time.Time) {
+	switch {
+	case p.sent.IsZero():
+	case !p.unanswered():
+		p.overtaken, p.streak = p.overtaken<<1, min(p.streak+1, trustedAfter)
+		p.drops = p.drops && p.streak < trustedAfter
+	case p.arpAnswered:
+		p.overtaken, p.streak = p.overtaken<<1|1, 0
+		if p.drops = p.drops || bits.OnesCount16(p.overtaken) >= dropsAfter; p.drops {
+			p.paused = now.Add(pingPause)
+		}
+	}
+	p.sent, p.arpAnswered = time.Time{}, false
+}
+
+// beginPing returns the MAC to send a ping to, or nil if none should be sent. Callers share a ping that is under
+// way. unread says that the answer to the last ping may wait in the socket.
+func (n *neighbor) beginPing(unread bool) (to net.HardwareAddr, underWay bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now, p := time.Now(), &n.pings
+	if p.unanswered() && now.Sub(p.sent) < requestSpacing {
+		return nil, true
+	}
+	p.arpAnswered = p.arpAnswered && !unread
+	if p.settle(now); now.Before(p.paused) {
+		return nil, false
+	}
+	if to = n.answeredBy; len(n.host.MACs) > 0 {
+		to = n.host.MACs[0]
+	}
+	if to != nil {
+		p.sent = now
+	}
+	return to, false
+}
+
+// answerPing records the answer to a ping.
+func (n *neighbor) answerPing(mac net.HardwareAddr, at time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.accepts(mac) {
+		n.pings.answered = at
+		n.endSilence()
+	}
+}
+
+// pinged returns how the host answers pings.
+func (n *neighbor) pinged() pingHistory {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.pings
+}

@@ -1,0 +1,90 @@
+package announcer
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+)
+
+const (
+	// ask sends requests to up to maxAsked hosts in each of askWindows windows. A window in which this process was late
+	// does not count, but there are at most maxAskWindows.
+	maxAsked      = 4
+	askWindows    = 5
+	maxAskWindows = 4 * askWindows
+
+	// gatewayPause is how often Hears pings the gateway, if nothing else asks it. All hosts share the gateway, so with
+	// more than maxGatewayPeers other members that is left to the host checks.
+	gatewayPause    = 3 * time.Second
+	maxGatewayPeers = 8
+)
+
+// ask asks hosts until answered is true of the time when it began, or they had time enough: two of them by ping, and
+// then several by ARP. It also reports whether any request was sent. With a budget it waits for the frames only if
+// mayWait is set, and otherwise only pings.
+func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, answered func(since time.Time) bool) (heard, sent bool) {
+	began := time.Now()
+	for _, n := range slices.Backward(hosts[:min(len(hosts), 2)]) { // the gateway last, because all hosts share it
+		if ns.ping(n) && sleep(ctx, answerWindow) == nil && answered(began) {
+			return true, true
+		}
+	}
+	for window, silent := 0, 0; silent < askWindows && window < maxAskWindows; window++ {
+		some := hosts[:min(len(hosts), maxAsked)]
+		if ns.sender.budget.Limited() && len(hosts) > 0 { // one after the other
+			some = hosts[window%len(hosts):][:1]
+		}
+		asked, anySent, err := ns.askOnce(ctx, some, mayWait)
+		if sent = sent || anySent; err != nil || sleep(ctx, answerWindow) != nil {
+			return false, sent
+		}
+		if answered(began) {
+			return true, sent
+		}
+		if time.Since(asked) <= answerWindow+maxLate {
+			silent++ // else an answer may wait unread
+		}
+	}
+	return false, sent
+}
+
+// askOnce sends a request to each host. It returns when it began to send, and whether any request was sent.
+func (ns *neighbors) askOnce(ctx context.Context, hosts []*neighbor, mayWait bool) (asked time.Time, sent bool, err error) {
+	res := ns.sender.budget.NoFrames()
+	if mayWait {
+		if res, err = ns.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: len(hosts)}); err != nil {
+			return asked, false, err
+		}
+		defer res.Release()
+	}
+	asked = time.Now()
+	for _, n := range hosts {
+		ns.ping(n) // to learn whether it drops them
+		_, err := ns.request(ctx, res, n, urgentRank)
+		if err != nil && !transient(err) {
+			return asked, sent, err
+		}
+		sent = sent || err == nil
+	}
+	return asked, sent, nil
+}
+
+// followGateway asks the gateway if that is due, so that a proof knows whether it fell silent before the owner did.
+func (ns *neighbors) followGateway(ctx context.Context, gateway *neighbor, peers int) {
+	due := time.Since(later(gateway.lastSeen(), gateway.lastAsked())) >= gatewayPause
+	if due && peers <= maxGatewayPeers && !ns.sender.budget.Rotates() && !ns.pingAgain(gateway) {
+		_, _ = ns.requestOne(ctx, gateway, normalRank) // the caller notices the end of ctx or of the Wire
+	}
+}
+
+// among returns all witnesses that can be asked from source, the gateway first.
+func (ns *neighbors) among(all Witnesses, source netip.Addr) []*neighbor {
+	ws := newWitnesses(ns, all, source, Host{}, nil)
+	if ws.gateway == nil {
+		return ws.others
+	}
+	return append([]*neighbor{ws.gateway}, ws.others...)
+}

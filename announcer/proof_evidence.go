@@ -1,0 +1,80 @@
+package announcer
+
+// The numbers of silent windows that are a proof.
+const (
+	witnessedWindows = 8
+	loneWindows      = 16
+	strangerWindows  = 2
+
+	// lateWindows with a witness count as one that was on time. On a host that is short of CPU, nearly all
+	// timers are late, and a proof has to end there too. A pause swallows the answers of one window.
+	lateWindows = 2
+
+	// WitnessedSilence is how long a host must be silent while a witness answers.
+	WitnessedSilence = witnessedWindows * answerWindow
+
+	// LoneSilence is how long a host must be silent if there is no witness.
+	LoneSilence = loneWindows * answerWindow
+)
+
+// A finding is what one round shows about one station.
+type finding int
+
+const (
+	void          finding = iota // nothing: a frame was not sent or not read, no witness answered, or a timer was late
+	owned                        // it has the address
+	released                     // it answered for its own address, but not for this one
+	witnessed                    // it was silent while a witness answered
+	witnessedLate                // the same, but a timer was late: a paused machine may have lost the answer
+	alone                        // it was silent, and there is no witness
+
+	pending // not known yet
+)
+
+// evidence counts the findings of the rounds since the station last had the address.
+type evidence struct {
+	released, witnessed, late, silent int
+}
+
+// add counts one finding. Silence between two answers of the host does not break their series: if
+// the host still had the address, both answers of that round would have been lost.
+func (e *evidence) add(f finding) {
+	switch f {
+	case owned:
+		*e = evidence{}
+	case released:
+		*e = evidence{released: e.released + 1}
+	case witnessed:
+		e.witnessed++
+		e.silent++
+	case witnessedLate:
+		e.late++
+	case alone:
+		e.silent++
+	}
+}
+
+// refutedBy returns how many of the rounds so far a finding shows to have lost a frame.
+func (e evidence) refutedBy(f finding) int {
+	switch f {
+	case owned:
+		return e.released + e.silent + e.late
+	case released:
+		return e.silent + e.late
+	}
+	return 0
+}
+
+// proves reports whether the evidence is a proof, and of which kind. rounds is how
+// many answers of the host are needed.
+func (e evidence) proves(rounds int) (ProofBy, bool) {
+	switch {
+	case e.released >= rounds:
+		return ProvedByAnswer, true
+	case e.witnessed+e.late/lateWindows >= witnessedWindows:
+		return ProvedByWitness, true
+	case e.silent >= loneWindows:
+		return ProvedBySilence, true
+	}
+	return 0, false
+}

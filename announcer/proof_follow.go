@@ -1,0 +1,169 @@
+package announcer
+
+import (
+	"context"
+	"time"
+)
+
+// maxUnansweredRounds is how many rounds a second a silent host gets from a Wire that pings. Eight are a proof, unless
+// timers are late or the witness is silent too.
+const maxUnansweredRounds = 10
+
+// follow probes s until all suspects are proved not to have the address, or an error
+// ends Prove. It is the goroutine of s.
+func (p *proof) follow(ctx context.Context, s *suspect) error {
+	defer p.setHas(s, false)
+	s.witnesses = newWitnesses(p.neighbors, p.config.Witnesses, p.config.Source, s.host, p.suspected)
+	if s.pinger != nil {
+		p.neighbors.pingers.add(p.config.Addr, s.pinger, nil)
+		defer p.neighbors.pingers.remove(p.config.Addr, s.pinger)
+	}
+	for {
+		f, err := p.limitedRound(ctx, s)
+		if err != nil {
+			return err
+		}
+		if err := p.count(s, f); err != nil {
+			return err
+		}
+		if by, ok := p.proves(s); ok && p.clear(s, by) {
+			if finished, err := p.awaitOthers(ctx, s); finished || err != nil {
+				return err
+			}
+		}
+		if f == owned && !s.pinger.dropped() {
+			err = p.awaitPingsEnd(ctx, s)
+		} else {
+			err = p.pause(ctx, s)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// count counts the finding of a round. It returns an InUseError if s has had the
+// address for too long.
+func (p *proof) count(s *suspect, f finding) error {
+	refuted := s.evidence.refutedBy(f)
+	s.lost += refuted
+	s.evidence.add(f)
+	if f != void {
+		p.setHas(s, f == owned)
+	}
+	unwitnessed := f == void && s.witnesses.exist() && !s.witnesses.answered(s.round)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if f == owned && s.neighbor != nil && refuted > 1 && !p.broadcasting(time.Now()) {
+		s.neighbor.distrust()
+	}
+	switch {
+	case f == owned:
+		s.wait = WaitsForRelease
+	case unwitnessed:
+		s.wait = WaitsForWitness
+	case f != void:
+		s.wait = WaitsForRounds
+	}
+	p.reportWait()
+	if f == owned && (s.kind == stranger || !time.Now().Before(p.deadline)) {
+		return &InUseError{Addr: p.config.Addr, MAC: s.mac}
+	}
+	return nil
+}
+
+// setHas records whether s has the address.
+func (p *proof) setHas(s *suspect, has bool) {
+	switch {
+	case has && !s.has:
+		p.owned.Add(1)
+	case !has && s.has:
+		p.owned.Add(-1)
+		if s.neighbor != nil {
+			s.neighbor.released.Set(struct{}{})
+		}
+	}
+	if s.has = has; has {
+		s.sinceBroadcast = 0
+	}
+}
+
+// proves reports whether the rounds so far prove that s does not have the address.
+func (p *proof) proves(s *suspect) (ProofBy, bool) {
+	switch p.kindOf(s) {
+	case stranger:
+		return ProvedBySilence, s.evidence.silent >= strangerWindows
+	case unconfirmed:
+		return ProvedBySilence, s.evidence.silent >= witnessedWindows
+	}
+	if s.neighbor != nil && !s.neighbor.trusted() {
+		return 0, false
+	}
+	loss := p.neighbors.losses.loss(s.target(), time.Now())
+	if p.sender.canPing() {
+		loss = arpLoss(loss, s.pinger.hint(), s.lost, s.rounds)
+	}
+	return s.evidence.proves(proofRounds(loss))
+}
+
+func (p *proof) kindOf(s *suspect) suspectKind {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return s.kind
+}
+
+// awaitOthers waits until all suspects are cleared, or s has answered again.
+func (p *proof) awaitOthers(ctx context.Context, s *suspect) (finished bool, err error) {
+	for {
+		p.mu.Lock()
+		cleared := s.cleared
+		p.mu.Unlock()
+		if !cleared {
+			s.evidence = evidence{}
+			return false, nil
+		}
+		select {
+		case <-s.news:
+		case <-p.done:
+			return true, nil
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		}
+	}
+}
+
+// pause waits until the next round may begin. While s has the address, its rounds are
+// further apart if there are many such addresses, but the next one begins at once when
+// the host releases any address: a kernel removes all that expire at one moment.
+func (p *proof) pause(ctx context.Context, s *suspect) error {
+	if err := p.throttle(ctx, s); err != nil {
+		return err
+	}
+	var released <-chan struct{}
+	if s.has && s.neighbor != nil {
+		_, released = s.neighbor.released.Get()
+	}
+	if err := sleepUntil(ctx, s.round.Add(minRound), nil); err != nil || !s.has {
+		return err
+	}
+	return sleepUntil(ctx, s.round.Add(p.ownedSpacing()), released)
+}
+
+// throttle limits the ARP for a silent host that is the only suspect; the silence of several must be simultaneous.
+func (p *proof) throttle(ctx context.Context, s *suspect) error {
+	p.mu.Lock()
+	only := len(p.suspects) == 1
+	p.mu.Unlock()
+	if !s.silent || !only || s.pinger == nil || s.neighbor == nil || !s.witnesses.exist() {
+		s.unanswered = 0
+		return nil
+	}
+	if s.unanswered++; s.unanswered == 1 {
+		s.throttledUntil = s.round.Add(time.Second)
+	}
+	if s.unanswered < maxUnansweredRounds {
+		return nil
+	}
+	s.unanswered = 0
+	return sleepUntil(ctx, s.throttledUntil, s.news)
+}

@@ -1,0 +1,272 @@
+package announcer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+)
+
+const (
+	// minRound is the time between the rounds of one host, so that one disturbance of the link does not swallow the
+	// answers of several.
+	minRound = time.Millisecond
+
+	// ownedDelay is how long a round waits for an owner that still had the address, before it asks for its own address.
+	ownedDelay = minRound / 2
+
+	// witnessDelay is how long a round waits for a host that was not silent before, until it asks a witness.
+	witnessDelay = 2 * time.Millisecond
+
+	// One in broadcastRounds rounds is also broadcast.
+	broadcastRounds = 4
+
+	// maxUnsent is how long Prove keeps trying when it can send no probe.
+	maxUnsent = time.Second
+)
+
+// limitedRound runs one round within the budget. A silent suspect first acquires the silentRounds semaphore.
+func (p *proof) limitedRound(ctx context.Context, s *suspect) (finding, error) {
+	if s.silent {
+		select {
+		case p.silentRounds <- struct{}{}:
+			defer func() { <-p.silentRounds }()
+		case <-ctx.Done():
+			return void, context.Cause(ctx)
+		}
+	}
+	if s.ticket == 0 && p.sender.budget.Limited() {
+		s.ticket = p.sender.budget.Ticket()
+	}
+	res, err := p.sender.reserve(ctx, pace.Demand{Lane: pace.ProofLane, Frames: s.nextFrames(), Ticket: s.ticket})
+	if err != nil {
+		return void, err
+	}
+	defer res.Release()
+	pingAnswers := s.pinger.count()
+	f, err := p.round(ctx, res, s)
+	if s.silent = f != owned && f != released; s.silent && p.livesOn(s, pingAnswers) {
+		f, s.evidence = void, evidence{released: s.evidence.released} // or windows with a lost ping would add up
+	}
+	if f == owned || f == void {
+		s.ticket = 0
+	}
+	return f, err
+}
+
+// livesOn reports whether a host that was silent in its round has answered a ping or another caller meanwhile. Then
+// something drops ARP, and the silence proves nothing until the address must have expired. answers is the count of its
+// pinger before the round.
+func (p *proof) livesOn(s *suspect, answers int64) bool {
+	if s.neighbor == nil || !time.Now().Before(p.deadline) {
+		return false
+	}
+	return s.pinger.count() > answers || s.neighbor.lastSeen().After(s.round)
+}
+
+// round probes s once.
+func (p *proof) round(ctx context.Context, res pace.Reservation, s *suspect) (finding, error) {
+	s.round = time.Now()
+	if d := p.blocked(s); d > 0 {
+		return void, sleep(ctx, d)
+	}
+	p.pingAddress(s)
+	switch sent, err := p.probe(ctx, res, s); {
+	case err != nil:
+		return void, err
+	case !sent:
+		return void, sleep(ctx, answerWindow)
+	}
+	s.rounds++
+	if s.has && !s.pinger.alarmed() {
+		// An owner that still answers is not asked for its own address as well.
+		if f, err := p.awaitAnswer(ctx, s, nil, time.Now().Add(ownedDelay)); f != pending || err != nil {
+			return f, err
+		}
+	}
+	if s.neighbor == nil {
+		return p.window(ctx, res, s, nil, time.Now())
+	}
+	r, err := p.neighbors.request(ctx, res, s.neighbor, normalRank)
+	switch {
+	case err == nil:
+		return p.window(ctx, res, s, r, r.at)
+	case transient(err):
+		return void, nil
+	}
+	return void, err
+}
+
+// blocked returns how long s must not be probed. An answer of an unconfirmed suspect means nothing while it may be one
+// to a broadcast. So such a suspect waits for the last broadcast's window to end, and further broadcasts wait for it.
+func (p *proof) blocked(s *suspect) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch now := time.Now(); {
+	case s.kind == unconfirmed && p.broadcasting(now):
+		return p.broadcastAt.Add(answerWindow).Sub(now)
+	case s.unknown() && p.anyUnconfirmed():
+		return answerWindow
+	}
+	return 0
+}
+
+// probe sends the probes of one round and reports whether all were sent.
+func (p *proof) probe(ctx context.Context, res pace.Reservation, s *suspect) (sent bool, err error) {
+	if p.broadcasts(s) {
+		sent, err = p.send(ctx, res, s, frame.Broadcast)
+		p.mu.Lock()
+		p.broadcastAt = time.Now() // the frame may have waited for the pacer
+		p.mu.Unlock()
+		if !sent {
+			s.sinceBroadcast = 0
+		}
+		if s.unknown() || !sent || err != nil {
+			return sent, err
+		}
+	}
+	return p.send(ctx, res, s, s.target())
+}
+
+// broadcasts reports whether this round of s is also broadcast: the first one since it
+// last had the address, and every fourth after that. Broadcasts end once s has answered, because
+// some switches go on answering them in its name after it has released the address (RFC 9161).
+func (p *proof) broadcasts(s *suspect) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	switch {
+	case s.unknown():
+	case s.has, s.kind == unconfirmed, p.anyUnconfirmed():
+		return false
+	case s.answers > 0 && (p.neighbors.family == IPv4 || s.evidence.released > 0):
+		return false // with IPv6, a host without its own address answers broadcasts only
+	case s.sinceBroadcast > 0 && s.sinceBroadcast < broadcastRounds:
+		s.sinceBroadcast++
+		return false
+	}
+	s.sinceBroadcast = 1
+	if !s.unknown() && !p.broadcastAt.IsZero() && now.Sub(p.broadcastAt) < minRound {
+		return false // another suspect has just sent one
+	}
+	p.broadcastAt = now
+	return true
+}
+
+// send sends one probe and reports whether it was sent. An error ends Prove.
+func (p *proof) send(ctx context.Context, res pace.Reservation, s *suspect, to net.HardwareAddr) (sent bool, err error) {
+	rank := normalRank
+	if s.has {
+		rank = ownedRank
+	}
+	err = p.sender.send(ctx, res, rank, func(own net.HardwareAddr) frame.Frame {
+		return p.sender.protocol.Probe(to, own, p.config.Source, p.config.Addr, s.host.Addr)
+	})
+	now := time.Now()
+	switch {
+	case err == nil:
+		s.unsentSince = time.Time{}
+		return true, nil
+	case errors.Is(err, pace.ErrOverBudget):
+		return false, nil
+	case !errors.Is(err, ErrNotSent):
+		return false, err
+	case s.unsentSince.IsZero():
+		s.unsentSince = now
+	case now.Sub(s.unsentSince) >= maxUnsent:
+		return false, fmt.Errorf("probe for %s: %w", p.config.Addr, err)
+	}
+	return false, nil
+}
+
+// window waits for the answers to a round whose last frame was sent at the given time.
+// r is nil if s was not asked for its own address.
+func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r *request, at time.Time) (finding, error) {
+	end := at.Add(answerWindow)
+	// A switch that limits the rate of ARP could drop each request to a silent host, and pass a later one to the
+	// witness. So the witness is asked right behind such a host.
+	if !s.silent {
+		if f, err := p.awaitAnswer(ctx, s, r, at.Add(witnessDelay)); f != pending || err != nil {
+			return f, err
+		}
+	}
+	kind := p.kindOf(s)
+	if kind != stranger {
+		if err := s.witnesses.ask(ctx, res, at); err != nil {
+			return void, err
+		}
+	}
+	if f, err := p.awaitAnswer(ctx, s, r, end); f != pending || err != nil {
+		return f, err
+	}
+	late := time.Since(end) > maxLate
+	read, err := p.receiver.awaitRead(ctx, end)
+	if err != nil {
+		return void, err
+	}
+	switch {
+	// After a pause of the process, an answer that came in time and the end of the
+	// window are seen at once.
+	case p.hasAnswered(s):
+		return owned, nil
+	case !read:
+		return void, nil
+	case late && kind != stranger && s.witnesses.answered(at):
+		return witnessedLate, nil
+	case late:
+		return void, nil
+	case kind == stranger:
+		return alone, nil
+	case s.witnesses.answered(at):
+		return witnessed, nil
+	case !s.witnesses.exist(), !time.Now().Before(p.deadline):
+		return alone, nil
+	}
+	return void, nil
+}
+
+// awaitAnswer waits for an answer of s, and returns pending if none has come until a time.
+func (p *proof) awaitAnswer(ctx context.Context, s *suspect, r *request, until time.Time) (finding, error) {
+	t := time.NewTimer(time.Until(until))
+	defer t.Stop()
+	var heard <-chan struct{}
+	if r != nil {
+		heard = r.heard
+	}
+	for {
+		select {
+		case <-heard:
+		case <-s.news:
+		case <-t.C:
+			until = time.Time{}
+		case <-ctx.Done():
+			return void, context.Cause(ctx)
+		}
+		// The reader delivers frames in their order: an answer for the address that
+		// came before the one of the host is known here. No timer matters, and no backlog.
+		answered := r != nil && r.answered()
+		switch {
+		case p.hasAnswered(s):
+			return owned, nil
+		case answered:
+			return released, nil
+		case until.IsZero():
+			return pending, nil
+		}
+	}
+}
+
+// hasAnswered reports whether s has answered for the address since the last call.
+func (p *proof) hasAnswered(s *suspect) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	answered := s.answers > s.seen
+	if s.seen = s.answers; answered && s.host.Has(s.mac) {
+		s.answeredBy = s.mac
+	}
+	return answered
+}

@@ -1,0 +1,148 @@
+package announcer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/socket"
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/liveness"
+)
+
+const (
+	// dispatchLimit is how long the reader may take for one frame before it counts as stuck. Only Options.Own could
+	// block it for longer than some microseconds.
+	dispatchLimit = 10 * time.Second
+
+	// maxBacklog is how long a round waits until its answers are read, if many frames arrive.
+	maxBacklog = 2 * answerWindow
+)
+
+// A receiver reads and classifies the frames of a Wire, and remembers who sent them. It is safe for concurrent use.
+type receiver struct {
+	protocol *frame.Protocol
+	own      *ownMACs
+	sock     Socket
+	pings    Socket         // nil: the Wire does not ping
+	loop     *liveness.Loop // of the reader of sock; may be nil
+	tally    *Tally
+	failures *failurelog.Log
+
+	listeners subscribers[*Listener]
+	heard     heard
+	began     time.Time
+	readUntil atomic.Int64 // when the last dispatched frame of sock was received, as time since began
+}
+
+// readFrames passes the messages of ARP or neighbor discovery to their listeners and to deliver, until ctx ends or an
+// error is final.
+func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error {
+	return r.read(ctx, r.sock, r.loop, func(in Inbound) {
+		m, listeners := classify(in, r.protocol, r.listeners.of, r.own.isOwn)
+		r.tally.add(m.verdict)
+		r.hear(m.MAC, m.received)
+		for _, l := range listeners {
+			l.deliver(Claim{Addr: m.Sender, MAC: m.MAC, Received: m.received})
+		}
+		deliver(m)
+		r.readUntil.Store(int64(in.Received.Sub(r.began)))
+	})
+}
+
+// readPings passes the answers to pings to deliver, until ctx ends or an error is final. Another host's ping only
+// shows that its sender lives.
+func (r *receiver) readPings(ctx context.Context, deliver func(frame.Ping, Inbound)) error {
+	return r.read(ctx, r.pings, nil, func(in Inbound) {
+		if p, ok := frame.DecodePing(in.Payload); ok && !in.Elsewhere && r.hear(in.From, in.Received) && p.Reply {
+			deliver(p, in)
+		}
+	})
+}
+
+// hear records the sender of a frame, and reports whether that is another station.
+func (r *receiver) hear(mac net.HardwareAddr, at time.Time) bool {
+	other := IsStation(mac) && !bytes.Equal(mac, r.own.mac())
+	if other {
+		r.heard.add(mac, at)
+	}
+	return other
+}
+
+func (r *receiver) read(ctx context.Context, sock Socket, loop *liveness.Loop, dispatch func(Inbound)) error {
+	defer loop.End()
+	buf := make([]byte, frame.MaxPayload)
+	var backoff socket.Backoff
+	for {
+		loop.Wait()
+		in, err := sock.Receive(buf)
+		loop.Turn(dispatchLimit)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if errors.Is(err, ErrClosed) {
+			return err
+		}
+		r.failures.Record(err)
+		if err == nil {
+			dispatch(in)
+			continue
+		}
+		pause, err := backoff.After(err, time.Now())
+		if err != nil {
+			return fmt.Errorf("receive: %w", err)
+		}
+		_ = sleep(ctx, pause) // the next read notices the end of ctx
+	}
+}
+
+// idle reports whether all frames that the kernel has received are dispatched, pings included.
+func (r *receiver) idle() bool { return r.sock.Idle() && r.pingsIdle() }
+
+// pingsIdle is idle for the pings alone.
+func (r *receiver) pingsIdle() bool { return r.pings == nil || r.pings.Idle() }
+
+// awaitRead waits up to maxBacklog until all frames but pings are dispatched that were received before t, and reports
+// whether they are. The error is the cause of ctx.
+func (r *receiver) awaitRead(ctx context.Context, t time.Time) (read bool, err error) {
+	for giveUp := time.Now().Add(maxBacklog); ; {
+		switch {
+		case r.sock.Idle(), r.readUntil.Load() >= int64(t.Sub(r.began)):
+			return true, nil
+		case time.Now().After(giveUp):
+			return false, nil
+		}
+		if err := sleep(ctx, time.Millisecond); err != nil {
+			return false, err
+		}
+	}
+}
+
+// lastHeard returns when the last frame from another host was received, or the zero Time.
+func (r *receiver) lastHeard() time.Time {
+	for own := map[mac48]bool{}; ; {
+		mac, at := r.heard.latest(own)
+		if mac == (mac48{}) || !r.own.isOwn(mac[:]) {
+			return at
+		}
+		own[mac] = true // of another interface of this host
+	}
+}
+
+// listen subscribes l to the claims of its address.
+func (r *receiver) listen(l *Listener) *Listener {
+	l.all = &r.listeners
+	r.listeners.add(l.addr, l, func() { l.since = time.Now() })
+	return l
+}
+
+// onClaim calls f for every claim of addr until the Listener is closed. The reader calls f, which must not block.
+func (r *receiver) onClaim(addr netip.Addr, f func(Claim)) *Listener {
+	return r.listen(&Listener{addr: addr.Unmap(), callback: f})
+}

@@ -1,0 +1,163 @@
+package announcer
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+	"github.com/consul-vip/consul-vip/internal/failurelog"
+)
+
+// The ranks of frames that wait for the pacer; the lowest goes first. Announcements count upwards from normalRank, so
+// the first frame of every address goes before the second of any.
+const (
+	urgentRank = -1 // requests, which are few, and whose window counts only if the answer comes in it
+	normalRank = 0
+	ownedRank  = 1 << 10 // probes of an owner that still answers
+)
+
+// An encoder returns a frame that carries the interface's MAC. It is called right before the frame is sent.
+type encoder func(own net.HardwareAddr) frame.Frame
+
+// A sender sends all frames of a Wire. It is safe for concurrent use.
+type sender struct {
+	protocol *frame.Protocol
+	own      *ownMACs
+	sock     Socket
+	pings    Socket // nil: the Wire does not ping
+	pacer    *pace.Pacer
+	budget   *pace.Budget
+	sent     *Sent
+	failures *failurelog.Log
+	open     context.Context // ends when the Wire is closed
+	shut     context.CancelFunc
+
+	sequence atomic.Uint32             // of the last ping
+	refused  atomic.Pointer[time.Time] // when the kernel last refused a frame
+}
+
+// close makes all waiting and all later calls fail with ErrClosed.
+func (s *sender) close() {
+	s.shut()
+	s.pacer.Close(ErrClosed)
+}
+
+// reserve waits for frames of the budget. Release them after the last. The error is pace.ErrInterrupted, ErrClosed or
+// the cause of ctx.
+func (s *sender) reserve(ctx context.Context, d pace.Demand) (pace.Reservation, error) {
+	if !s.budget.Limited() {
+		return pace.Reservation{}, nil
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(s.open, func() { cancel(ErrClosed) })()
+	return s.budget.Reserve(ctx, d)
+}
+
+// sendOne reserves one frame in a lane, and sends it.
+func (s *sender) sendOne(ctx context.Context, lane pace.Lane, encode encoder) error {
+	res, err := s.reserve(ctx, pace.Demand{Lane: lane, Frames: 1})
+	if err != nil {
+		return err
+	}
+	defer res.Release()
+	return s.send(ctx, res, normalRank, encode)
+}
+
+// send waits for the pacer and sends a frame of res. The error wraps ErrNotSent if the kernel refused the frame. It is
+// pace.ErrOverBudget, ErrClosed or the cause of ctx if the frame was not tried.
+func (s *sender) send(ctx context.Context, res pace.Reservation, rank int, encode encoder) error {
+	return s.sendIf(ctx, res, rank, nil, encode)
+}
+
+// sendIf is send, but drops the frame without an error if allowed returns false at the last moment. allowed may be nil.
+func (s *sender) sendIf(ctx context.Context, res pace.Reservation, rank int, allowed func() bool, encode encoder) error {
+	tried := false
+	err := s.pacer.Do(ctx, rank, func() error {
+		if allowed != nil && !allowed() {
+			return nil
+		}
+		return res.Spend(func() error {
+			tried = true
+			own := s.own.mac()
+			f := encode(own)
+			if err := s.sock.Send(Outbound(f)); err != nil {
+				return err
+			}
+			s.sent.add(kindOf(s.protocol, f, own))
+			return nil
+		})
+	})
+	if !tried {
+		return err
+	}
+	s.failures.Record(err)
+	if err != nil {
+		s.refused.Store(new(time.Now()))
+		return fmt.Errorf("%w: %w", ErrNotSent, err)
+	}
+	return nil
+}
+
+// refusedSince reports whether the kernel has refused a frame after t.
+func (s *sender) refusedSince(t time.Time) bool {
+	at := s.refused.Load()
+	return at != nil && at.After(t)
+}
+
+// canPing reports whether the Wire has a socket for pings.
+func (s *sender) canPing() bool { return s.pings != nil }
+
+// ping sends one ping. It skips the pacer and the budget, because switches limit ARP and not pings; its callers keep
+// their own rates. A ping that cannot be sent is like one that got lost: the caller turns to ARP.
+func (s *sender) ping(to net.HardwareAddr, source, addr netip.Addr) {
+	payload := frame.Ping{Source: source, Destination: addr}.Encode(uint16(s.sequence.Add(1)))
+	if s.pings.Send(Outbound{To: to, Payload: payload}) == nil {
+		s.sent.add(pingFrame)
+	}
+}
+
+// frameKind says what a frame is sent for.
+type frameKind int
+
+const (
+	announcementFrame frameKind = iota
+	probeFrame                  // any other request
+	handoverFrame               // ready or released
+	pingFrame
+	frameKinds
+)
+
+var frameKindNames = [frameKinds]string{"announcement", "probe", "handover", "ping"}
+
+// Sent counts the frames that wires have sent, by kind. The zero value is ready to use, also by several wires.
+// It is safe for concurrent use.
+type Sent struct{ frames [frameKinds]atomic.Uint64 }
+
+// Counts returns the number of frames of each kind: "announcement", "probe" for any other ARP request or neighbor
+// solicitation, "handover" for ready and released, and "ping".
+func (s *Sent) Counts() map[string]uint64 {
+	counts := make(map[string]uint64, frameKinds)
+	for kind, name := range frameKindNames {
+		counts[name] = s.frames[kind].Load()
+	}
+	return counts
+}
+
+func (s *Sent) add(kind frameKind) { s.frames[kind].Add(1) }
+
+// kindOf returns the kind of an ARP or neighbor discovery frame that this host sends.
+func kindOf(p *frame.Protocol, f frame.Frame, own net.HardwareAddr) frameKind {
+	switch m, _ := p.Decode(f.Payload, own); {
+	case m.Nonce != frame.Nonce{}:
+		return handoverFrame
+	case m.Reply, m.Sender == m.Target:
+		return announcementFrame
+	}
+	return probeFrame
+}

@@ -1,0 +1,47 @@
+package announcer
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// answerWindow is how long an answer may take. A kernel answers within a millisecond. RFC 5227, section 1.1,
+	// waits 1 to 2 s, too long for a failover.
+	answerWindow = 10 * time.Millisecond
+
+	// maxLate is how late the timer of a window may be. A later one suggests a paused machine, which may lose frames.
+	maxLate = answerWindow / 2
+)
+
+// later returns the later of two times.
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// sleep waits for d. It returns the cause of ctx if that ends first.
+func sleep(ctx context.Context, d time.Duration) error {
+	return sleepUntil(ctx, time.Now().Add(d), nil)
+}
+
+// sleepUntil waits until a time, or until woken. It returns the cause of ctx if that ends
+// first.
+func sleepUntil(ctx context.Context, end time.Time, woken <-chan struct{}) error {
+	d := time.Until(end)
+	if d <= 0 {
+		return nil
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-woken:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

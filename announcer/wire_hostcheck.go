@@ -1,0 +1,106 @@
+package announcer
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
+)
+
+// HostCheckConfig says which host to check, and how.
+type HostCheckConfig struct {
+	Host   Host       // with Addr and at least one MAC
+	Source netip.Addr // an address of this host on the segment, from which it is asked
+
+	Interval time.Duration // between two requests, more than 0
+	Misses   int           // intervals in a row without an answer after which the host is dead, more than 0
+
+	// Canary returns one of the floating addresses of the host, or the zero Canary. From
+	// the first miss on the host is also probed for it: a host that no longer has its
+	// own address may still serve. It must not block. Nil: there is none.
+	Canary func() Canary
+
+	// Others returns the Wires of other families on the segment. A frame of the host on one
+	// of them shows as well that it lives. It must not block. Nil: there are none.
+	Others func() []*Wire
+
+	// Witnesses returns the witnesses. An interval counts as missed only if one of them
+	// has answered in it. Hosts with a MAC of Host do not count. It must not block.
+	Witnesses func() Witnesses
+
+	// Missed is set to the number of intervals in a row that were missed, and AllMissed counts
+	// all of them. Nil: nobody wants to know.
+	Missed    *atomic.Int64
+	AllMissed *atomic.Uint64
+
+	// Silent is called after each missed interval of a host that is dead, and before the call that reports
+	// the death, with the time until which that miss shows that the host is silent. A host that comes back
+	// sends nothing by itself, so silence counts only while it is asked. It must not block. Nil: nobody wants
+	// to know.
+	Silent func(until time.Time)
+
+	// Needed reports whether the caller needs another call of Silent, for a host that has counted as dead for so long.
+	// Otherwise a Wire that pings asks the host by ARP only once a second. It must not block. Nil: always.
+	Needed func(deadFor time.Duration) bool
+}
+
+// A Canary is a floating address of a host that is checked.
+type Canary struct {
+	Addr   netip.Addr // the zero Addr: there is none
+	Source netip.Addr // an address of this host from which to ask for it; may be the zero Addr
+	Wire   *Wire      // of its family, on the same interface; nil: the one that checks
+}
+
+func (c HostCheckConfig) check(f Family) error {
+	switch {
+	case !f.has(c.Host.Addr), !f.has(c.Source):
+		return fmt.Errorf("check of %s from %s: %w", c.Host.Addr, c.Source, ErrUnsupportedFamily)
+	case len(c.Host.MACs) == 0, c.Interval <= 0, c.Misses <= 0, c.Witnesses == nil:
+		return fmt.Errorf("check of %s: no MAC, interval, misses or witnesses", c.Host.Addr)
+	}
+	for _, mac := range c.Host.MACs {
+		if !IsStation(mac) {
+			return fmt.Errorf("check of %s: %s is not the MAC of one station", c.Host.Addr, mac)
+		}
+	}
+	return nil
+}
+
+// HostState is what a host check knows of its host.
+type HostState struct {
+	Heard int       // intervals with an answer since the check began; never decreases
+	Dead  bool      // the last intervals were missed, as many as HostCheckConfig.Misses
+	Since time.Time // when the host was heard last, or the check began
+}
+
+// CheckHost asks a host once per interval for its own address, until ctx ends (nil) or
+// the Wire is closed (ErrClosed). It calls changed when the host is dead, when it is
+// heard again, and when it has been heard c.Misses times, before which it cannot be
+// dead. changed is called in the goroutine of the caller and must not block.
+//
+// An interval is missed if nothing was received from the host in it but a witness has
+// answered. It is void if no witness has answered either, if a timer of this process was late by a
+// quarter of the interval, if a frame was not sent, or if frames wait unread. Void
+// intervals neither count nor break a series.
+//
+// A Wire with [Options.Pings] pings instead, as long as the host answers pings. Only ARP can count the last three
+// misses, and those of a dead host.
+//
+// All checks of a Wire share 1,000 frames per second.
+func (w *Wire) CheckHost(ctx context.Context, c HostCheckConfig, changed func(HostState)) error {
+	if err := c.check(w.family); err != nil {
+		return err
+	}
+	n := w.neighbors.of(c.Host, c.Source)
+	h := &hostCheck{
+		wire: w, config: c, changed: changed, neighbor: n, witnesses: &witnesses{}, answers: latest.NewWake(),
+		state: HostState{Since: time.Now()}, sampler: lossSampler{neighbors: w.neighbors, neighbor: n}, canary: Canary{Wire: w},
+	}
+	if err := h.run(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package announcer
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+)
+
+// A Query asks which stations have an address.
+type Query struct {
+	Addr   netip.Addr
+	Source netip.Addr // an address of this host on the segment; may be the zero Addr
+
+	Tries  int           // how often everybody is asked, more than 0
+	Window time.Duration // how long an answer to each probe may take, more than 0
+}
+
+// An Answer is what a station said to a Query.
+type Answer struct {
+	MAC net.HardwareAddr
+
+	// Delay is the shortest time from a probe to an answer.
+	Delay time.Duration
+
+	// Direct: the station has also answered when it alone was asked. A switch that
+	// suppresses ARP, and a proxy, answer broadcasts for others.
+	Direct bool
+}
+
+// WhoHas probes for an address and returns the other stations that have it, ordered by
+// their first answers. It asks everybody q.Tries times, and then each station that has
+// answered by itself, which takes one more window. This host does not answer.
+//
+// The error wraps ErrNotSent if no frame could be sent: whether anybody has the address is
+// then unknown. Else it wraps ErrUnsupportedFamily, or is ErrClosed or the cause of ctx.
+func (w *Wire) WhoHas(ctx context.Context, q Query) ([]Answer, error) {
+	addr, err := w.family.unmap(q.Addr)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("who has the address: %w", err)
+	case q.Tries <= 0, q.Window <= 0:
+		return nil, fmt.Errorf("who has %s: %d tries with a window of %s", addr, q.Tries, q.Window)
+	}
+	c := &whoHas{sender: w.sender, addr: addr, source: q.Source, asked: map[mac48]time.Time{}}
+	l := w.receiver.onClaim(addr, c.record)
+	defer l.Close()
+	for range q.Tries {
+		if err := c.ask(ctx, frame.Broadcast); err != nil {
+			return nil, err
+		}
+		if err := sleep(ctx, q.Window); err != nil {
+			return nil, err
+		}
+	}
+	found := c.found()
+	for _, f := range found {
+		if err := c.ask(ctx, f.MAC); err != nil {
+			return nil, err
+		}
+	}
+	if len(found) > 0 {
+		if err := sleep(ctx, q.Window); err != nil {
+			return nil, err
+		}
+	}
+	return c.found(), nil
+}
+
+// whoHas is one call of WhoHas.
+type whoHas struct {
+	sender *sender
+	addr   netip.Addr
+	source netip.Addr
+
+	mu      sync.Mutex          // guards all following fields
+	asked   map[mac48]time.Time // when each station was last probed, and the broadcast address
+	answers []Answer
+}
+
+// ask sends a probe to a MAC.
+func (c *whoHas) ask(ctx context.Context, to net.HardwareAddr) error {
+	return c.sender.sendOne(ctx, pace.CheckLane, func(own net.HardwareAddr) frame.Frame {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.asked[mac48(to)] = time.Now()
+		return c.sender.protocol.Probe(to, own, c.source, c.addr, netip.Addr{})
+	})
+}
+
+// record is called by the reader goroutine.
+func (c *whoHas) record(claim Claim) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at, direct := c.asked[mac48(claim.MAC)]
+	if !direct {
+		at = c.asked[mac48(frame.Broadcast)]
+	}
+	if claim.Received.Before(at) {
+		return // it answers an earlier probe
+	}
+	delay := claim.Received.Sub(at)
+	for i, known := range c.answers {
+		if bytes.Equal(known.MAC, claim.MAC) {
+			c.answers[i].Delay = min(known.Delay, delay)
+			c.answers[i].Direct = known.Direct || direct
+			return
+		}
+	}
+	c.answers = append(c.answers, Answer{MAC: claim.MAC, Delay: delay, Direct: direct})
+}
+
+// found returns the answers until now.
+func (c *whoHas) found() []Answer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.answers)
+}
