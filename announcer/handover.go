@@ -9,9 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/announcer/internal/frame"
-	"github.com/consul-vip/consul-vip/announcer/internal/socket"
-	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
@@ -28,7 +25,7 @@ const maxProbes = 64
 // begins, because the first frame may arrive early, and close it after use. One
 // goroutine at a time may wait for a frame.
 type Handover struct {
-	all    *handovers
+	all    *probeListeners
 	addr   netip.Addr
 	probed latest.Wake // set by the reader goroutine after each probe
 	closed sync.Once
@@ -61,10 +58,10 @@ func (h *Handover) AwaitReleased(ctx context.Context, owner net.HardwareAddr, n 
 // accepts a frame of the last second, else it waits for one until the timeout is over
 // or ctx ends.
 //
-// With the zero Nonce any probe counts. A probe of a third station looks the same, so
+// With the zero Nonce any probe but a signal counts. A probe of a third station looks the same, so
 // the result may only decide when to release the address.
 func (h *Handover) AwaitReady(ctx context.Context, n Nonce, timeout time.Duration) bool {
-	return h.await(ctx, timeout, func(p probeKey, _ time.Time) bool { return n == Nonce{} || p.nonce == n })
+	return h.await(ctx, timeout, func(p probeKey, _ time.Time) bool { return p.nonce == n || n == Nonce{} && p.nonce[0] != SignalMark })
 }
 
 // AwaitRecentReady waits for a ready frame with the nonce n until ctx ends. Unlike [Handover.AwaitReady] it ignores
@@ -119,16 +116,17 @@ func (h *Handover) take(matches func(probeKey, time.Time) bool) (recent bool) {
 }
 
 // Close ends the subscription. It may be called more than once.
-func (h *Handover) Close() { h.closed.Do(func() { h.all.unsubscribe(h) }) }
+func (h *Handover) Close() { h.closed.Do(func() { h.all.unsubscribe(h.addr, h) }) }
 
-// recordProbe records a probe for the address, received at the given time.
-func (h *Handover) recordProbe(p probeKey, at time.Time) {
+// recordProbe records a probe for the address. A signal is kept for a while, because the nonce of an older agent may
+// look like one.
+func (h *Handover) recordProbe(m message) {
 	h.mu.Lock()
 	many := len(h.probes) >= maxProbes
 	maps.DeleteFunc(h.probes, func(p probeKey, at time.Time) bool {
-		return (many || p.nonce == Nonce{}) && time.Since(at) > maxFrameAge
+		return (many || p.nonce == Nonce{} || p.nonce[0] == SignalMark) && time.Since(at) > maxFrameAge
 	})
-	h.probes[p] = at
+	h.probes[probeKey{string(m.MAC), m.Nonce}] = m.received
 	h.mu.Unlock()
 	h.probed.Set()
 }
@@ -138,46 +136,4 @@ func (h *Handover) recordClaim(mac net.HardwareAddr) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.probes, func(p probeKey, _ time.Time) bool { return p.mac == string(mac) })
-}
-
-// handovers are the open Handovers of a Wire. It is safe for concurrent use.
-type handovers struct {
-	own      *ownMACs
-	groups   *socket.Groups // to which IPv6 sends the frames; nil: there are none to join
-	failures *failurelog.Log
-	byAddr   subscribers[*Handover]
-}
-
-func (hs *handovers) subscribe(addr netip.Addr) *Handover {
-	h := &Handover{all: hs, addr: addr, probed: latest.NewWake(), probes: map[probeKey]time.Time{}}
-	hs.byAddr.add(addr, h, nil)
-	if hs.groups != nil {
-		hs.failures.Record(hs.groups.Join(frame.SolicitedNode(addr)))
-	}
-	return h
-}
-
-func (hs *handovers) unsubscribe(h *Handover) {
-	hs.byAddr.remove(h.addr, h)
-	if hs.groups != nil {
-		hs.failures.Record(hs.groups.Leave(frame.SolicitedNode(h.addr)))
-	}
-}
-
-// deliver passes a message to the Handovers of its address.
-func (hs *handovers) deliver(m message) {
-	switch m.verdict {
-	case VerdictProbe:
-		all := hs.byAddr.of(m.Target)
-		if len(all) == 0 || m.Nonce != (Nonce{}) && hs.own.mayBeOwn(m.MAC) {
-			return // ready and released carry the same nonce, and a switch may return a frame
-		}
-		for _, h := range all {
-			h.recordProbe(probeKey{string(m.MAC), m.Nonce}, m.received)
-		}
-	case VerdictClaim, VerdictOtherAddress:
-		for _, h := range hs.byAddr.of(m.Sender) {
-			h.recordClaim(m.MAC)
-		}
-	}
 }

@@ -6,6 +6,10 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/socket"
+	"github.com/consul-vip/consul-vip/internal/failurelog"
 )
 
 // A Claim is a frame in which another station says that an address is its own.
@@ -34,18 +38,69 @@ func (l *Listener) Claims() <-chan Claim { return l.claims }
 // may be called more than once.
 func (l *Listener) Close() { l.all.remove(l.addr, l) }
 
-// deliver puts c into the channel and drops an older claim. It never blocks,
-// because the reader goroutine alone sends.
 func (l *Listener) deliver(c Claim) {
 	if l.callback != nil {
 		l.callback(c)
-		return
+	} else {
+		sendLatest(l.claims, c)
 	}
-	select {
-	case <-l.claims:
-	default:
+}
+
+// sendLatest puts v into c, and drops the oldest value if c is full. It never blocks, if no other goroutine sends.
+func sendLatest[T any](c chan T, v T) {
+	if len(c) == cap(c) {
+		select {
+		case <-c:
+		default:
+		}
 	}
-	l.claims <- c
+	c <- v
+}
+
+// A probeListener is a Handover or a SignalListener. The reader calls its methods.
+type probeListener interface {
+	recordProbe(message)
+	recordClaim(from net.HardwareAddr)
+}
+
+// probeListeners delivers the probes for each address. It is safe for concurrent use.
+type probeListeners struct {
+	own      *ownMACs
+	groups   *socket.Groups // to which IPv6 sends the probes; nil: there are none to join
+	failures *failurelog.Log
+	byAddr   subscribers[probeListener]
+}
+
+func (ls *probeListeners) subscribe(addr netip.Addr, l probeListener) {
+	ls.byAddr.add(addr, l, nil)
+	if ls.groups != nil {
+		ls.failures.Record(ls.groups.Join(frame.SolicitedNode(addr)))
+	}
+}
+
+func (ls *probeListeners) unsubscribe(addr netip.Addr, l probeListener) {
+	ls.byAddr.remove(addr, l)
+	if ls.groups != nil {
+		ls.failures.Record(ls.groups.Leave(frame.SolicitedNode(addr)))
+	}
+}
+
+// deliver passes a message to the listeners of its address.
+func (ls *probeListeners) deliver(m message) {
+	switch m.verdict {
+	case VerdictProbe:
+		all := ls.byAddr.of(m.Target)
+		if len(all) == 0 || m.Nonce != (Nonce{}) && ls.own.mayBeOwn(m.MAC) {
+			return // ready and released carry the same nonce, and a switch may return a frame
+		}
+		for _, l := range all {
+			l.recordProbe(m)
+		}
+	case VerdictClaim, VerdictOtherAddress:
+		for _, l := range ls.byAddr.of(m.Sender) {
+			l.recordClaim(m.MAC)
+		}
+	}
 }
 
 // subscribers holds the subscribers of each address. The zero value is ready to use.

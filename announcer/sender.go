@@ -154,7 +154,7 @@ func (s *Sent) add(kind frameKind) { s.frames[kind].Add(1) }
 // kindOf returns the kind of an ARP or neighbor discovery frame that this host sends.
 func kindOf(p *frame.Protocol, f frame.Frame, own net.HardwareAddr) frameKind {
 	switch m, _ := p.Decode(f.Payload, own); {
-	case m.Nonce != frame.Nonce{}:
+	case m.Nonce != frame.Nonce{} && m.Nonce[0] != SignalMark:
 		return handoverFrame
 	case m.Reply, m.Sender == m.Target:
 		return announcementFrame

@@ -85,7 +85,7 @@ type Wire struct {
 	receiver  *receiver
 	neighbors *neighbors
 	prover    *prover
-	handovers *handovers
+	probes    *probeListeners
 	checkLoad atomic.Int64 // frames per interval of all host checks
 	router    func() bool
 	log       hclog.Logger
@@ -102,7 +102,7 @@ func Open(ifi *net.Interface, f Family, o Options) (*Wire, error) {
 	}
 	w := New(sock, ifi.HardwareAddr, f, o)
 	if f == IPv6 {
-		if w.handovers.groups, err = socket.OpenGroups(ifi.Index); err != nil {
+		if w.probes.groups, err = socket.OpenGroups(ifi.Index); err != nil {
 			return nil, errors.Join(err, w.Close())
 		}
 	}
@@ -144,7 +144,7 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 	ns := &neighbors{family: f, sender: s, receiver: r, log: o.Logger}
 	w := &Wire{
 		family: f, own: own, sender: s, receiver: r, neighbors: ns, prover: newProver(ns), router: o.Router, log: o.Logger,
-		handovers: &handovers{own: own, failures: failurelog.New(o.Logger, "joining the group of an address")},
+		probes: &probeListeners{own: own, failures: failurelog.New(o.Logger, "joining the group of an address")},
 	}
 	w.SetHardwareAddr(mac)
 	return w
@@ -165,7 +165,7 @@ func (w *Wire) Run(ctx context.Context) error {
 	})
 	g.Go(func() error {
 		return w.receiver.readFrames(ctx, func(m message) {
-			w.handovers.deliver(m)
+			w.probes.deliver(m)
 			w.neighbors.deliver(m)
 		})
 	})
@@ -183,7 +183,7 @@ func (w *Wire) Close() error {
 	if w.sender.canPing() {
 		err = errors.Join(err, w.sender.pings.Close())
 	}
-	if g := w.handovers.groups; g != nil {
+	if g := w.probes.groups; g != nil {
 		err = errors.Join(err, g.Close())
 	}
 	return err

@@ -6,9 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // A Nonce identifies one handover. Its ready and released frames carry it where receivers of
@@ -74,4 +76,8 @@ func (w *Wire) probeTarget(mac net.HardwareAddr) net.HardwareAddr {
 }
 
 // Handover subscribes to the ready and released frames of addr.
-func (w *Wire) Handover(addr netip.Addr) *Handover { return w.handovers.subscribe(addr.Unmap()) }
+func (w *Wire) Handover(addr netip.Addr) *Handover {
+	h := &Handover{all: w.probes, addr: addr.Unmap(), probed: latest.NewWake(), probes: map[probeKey]time.Time{}}
+	w.probes.subscribe(h.addr, h)
+	return h
+}
