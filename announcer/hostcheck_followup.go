@@ -87,15 +87,16 @@ func (h *hostCheck) askWitness(ctx context.Context, iv *interval) error {
 // findWitnesses reads the witnesses again.
 func (h *hostCheck) findWitnesses() {
 	all := h.config.Witnesses()
-	ws := newWitnesses(h.wire.neighbors, all, h.config.Source, h.config.Host, func(mac net.HardwareAddr) bool {
+	ws := newWitnesses(h.wire.neighbors, all, h.config.Source, h.config.Host)
+	ws.exclude = func(mac net.HardwareAddr) bool {
 		// Cloned hosts have inner bridges of the same MAC.
 		return h.config.Host.Has(mac) && !slices.ContainsFunc(all.Others, func(o Host) bool { return o.Has(mac) })
-	})
-	ws.cursor = h.witnesses.cursor
+	}
+	ws.cursors, ws.otherWires = h.witnesses.cursors, h.config.Others
 	h.witnesses = ws
 }
 
-// refreshWitnesses pings the gateway and some other members, if that is due. So a later silence finds it known which of
+// refreshWitnesses pings the gateways and some other members, if that is due. So a later silence finds it known which of
 // them are there, and which drop pings.
 func (h *hostCheck) refreshWitnesses(ctx context.Context, iv *interval) error {
 	now := time.Now()
@@ -104,10 +105,7 @@ func (h *hostCheck) refreshWitnesses(ctx context.Context, iv *interval) error {
 	}
 	h.refreshed = now
 	h.findWitnesses()
-	hosts := h.witnesses.someMembers(0)
-	if h.witnesses.gatewayMet() {
-		hosts = slices.Insert(hosts, 0, h.witnesses.gateway)
-	}
+	hosts := append(h.witnesses.metGateways(), h.witnesses.someMembers(0)...)
 	_, err := h.witnesses.refresh(ctx, iv.res, now.Add(-refreshPause/2), hosts...) // another check may have pinged them
 	return err
 }

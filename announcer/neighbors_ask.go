@@ -2,7 +2,6 @@ package announcer
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -15,11 +14,6 @@ const (
 	maxAsked      = 4
 	askWindows    = 5
 	maxAskWindows = 4 * askWindows
-
-	// gatewayPause is how often Hears pings the gateway, if nothing else asks it. All hosts share the gateway, so with
-	// more than maxGatewayPeers other members that is left to the host checks.
-	gatewayPause    = 3 * time.Second
-	maxGatewayPeers = 8
 )
 
 // ask asks hosts until answered is true of the time when it began, or they had time enough: two of them by ping, and
@@ -70,21 +64,4 @@ func (ns *neighbors) askOnce(ctx context.Context, hosts []*neighbor, mayWait boo
 		sent = sent || err == nil
 	}
 	return asked, sent, nil
-}
-
-// followGateway asks the gateway if that is due, so that a proof knows whether it fell silent before the owner did.
-func (ns *neighbors) followGateway(ctx context.Context, gateway *neighbor, peers int) {
-	due := time.Since(later(gateway.lastSeen(), gateway.lastAsked())) >= gatewayPause
-	if due && peers <= maxGatewayPeers && !ns.sender.budget.Rotates() && !ns.pingAgain(gateway) {
-		_, _ = ns.requestOne(ctx, gateway, normalRank) // the caller notices the end of ctx or of the Wire
-	}
-}
-
-// among returns all witnesses that can be asked from source, the gateway first.
-func (ns *neighbors) among(all Witnesses, source netip.Addr) []*neighbor {
-	ws := newWitnesses(ns, all, source, Host{}, nil)
-	if ws.gateway == nil {
-		return ws.others
-	}
-	return append([]*neighbor{ws.gateway}, ws.others...)
 }

@@ -11,12 +11,13 @@ import (
 // Witnesses are hosts whose answers prove that other stations hear this one. Then the
 // silence of another host means that it is dead, or that it is cut off.
 type Witnesses struct {
-	Gateway Host   // zero: none. Once it has answered on a Wire, it alone counts there, unless it fell silent long before the host
-	Others  []Host // they count while the gateway does not
+	Gateway Host   // zero: none. Once it has answered on a Wire, members do not count, unless it fell silent long before the host
+	Named   []Host // stations that count as the gateway does; any one of them is enough
+	Others  []Host // the members
 }
 
 // None reports whether there is nobody to ask.
-func (w Witnesses) None() bool { return !w.Gateway.Addr.IsValid() && len(w.Others) == 0 }
+func (w Witnesses) None() bool { return !w.Gateway.Addr.IsValid() && len(w.Named)+len(w.Others) == 0 }
 
 const (
 	// maxMeetPause is the longest time between two requests of Meet.
@@ -28,7 +29,7 @@ const (
 )
 
 // Meet asks a host until it has answered once, first after milliseconds and then ever more rarely. Call it for the
-// gateway, whose silence means something only if it has answered before. The error is ErrClosed or the cause of ctx;
+// gateway and each named witness, whose silence means something only if they have answered before. The error is ErrClosed or the cause of ctx;
 // it wraps ErrUnsupportedFamily for an address of another family.
 func (w *Wire) Meet(ctx context.Context, source, host netip.Addr) error {
 	host, err := w.family.unmap(host)
@@ -54,7 +55,7 @@ func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != n
 // if this process is late or was paused. Unlike in a proof, every station counts. With a budget it only pings, because
 // its caller cannot wait for frames.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
-	hosts, began := w.neighbors.among(ws, source), time.Now()
+	hosts, began := newWitnesses(w.neighbors, ws, source, Host{}).all(), time.Now()
 	heardSince := func(t time.Time) bool { return w.LastHeard().After(t) }
 	if !w.sender.budget.Limited() {
 		heard, _ := w.neighbors.ask(ctx, hosts, true, heardSince)
@@ -80,16 +81,15 @@ func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) b
 // If no frame can be sent, the silence proves nothing, and the result is true. Called each second, Hears also lets Prove
 // know when the gateway fell silent.
 func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool {
-	hosts := w.neighbors.among(ws, source)
+	all := newWitnesses(w.neighbors, ws, source, Host{})
+	hosts := all.all()
 	answered := func(since time.Time) bool { return anySeenAfter(hosts, since) }
 	if !answered(time.Now().Add(-time.Second)) {
 		if heard, sent := w.neighbors.ask(ctx, hosts, true, answered); !heard {
 			return !sent
 		}
 	}
-	if w.Met(ws.Gateway.Addr) {
-		w.neighbors.followGateway(ctx, hosts[0], len(hosts)-1)
-	}
+	all.followGateways(ctx)
 	return true
 }
 
@@ -99,7 +99,7 @@ func (w *Wire) Unanswered(ctx context.Context, source netip.Addr, h Host) bool {
 	heardSince := func(t time.Time) bool {
 		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return w.HeardSince(mac, t) })
 	}
-	heard, sent := w.neighbors.ask(ctx, w.neighbors.among(Witnesses{Others: []Host{h}}, source), false, heardSince)
+	heard, sent := w.neighbors.ask(ctx, newWitnesses(w.neighbors, Witnesses{Others: []Host{h}}, source, Host{}).all(), false, heardSince)
 	return sent && !heard && len(h.MACs) > 0 && ctx.Err() == nil
 }
 
@@ -107,7 +107,7 @@ func (w *Wire) Unanswered(ctx context.Context, source netip.Addr, h Host) bool {
 // for 50 ms if that has no answer; with a budget, ARP waits for its frames until ctx ends. The result is true if the host
 // cannot be asked. No witness is asked, so false is never a proof of release.
 func (w *Wire) Answers(ctx context.Context, source netip.Addr, h Host) bool {
-	hosts, began := w.neighbors.among(Witnesses{Others: []Host{h}}, source), time.Now()
+	hosts, began := newWitnesses(w.neighbors, Witnesses{Others: []Host{h}}, source, Host{}).all(), time.Now()
 	if len(hosts) == 0 || len(h.MACs) == 0 {
 		return true
 	}

@@ -30,6 +30,10 @@ type ProofConfig struct {
 	// address go.
 	Witnesses Witnesses
 
+	// Others returns the Wires of other families on the segment, which may have heard an owner later than this one.
+	// It must not block. Nil: there are none.
+	Others func() []*Wire
+
 	// Timeout is how long answers may keep coming. With 0 the first one ends Prove.
 	Timeout time.Duration
 

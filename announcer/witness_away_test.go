@@ -133,3 +133,78 @@ func TestProofAsksTheMemberThatAnswers(t *testing.T) {
 		require.Equal(t, witnessedWindows, s.prove(t, ProofConfig{Addr: vip, Source: source, Owners: []Host{peerHost}, Witnesses: ws, Timeout: time.Minute}).Rounds)
 	})
 }
+
+// The owner's frames are all of the other family, or it has long been silent. One member was heard once, by chance.
+func TestProofForAnOwnerThatWasNotHeard(t *testing.T) {
+	for name, tt := range map[string]struct {
+		others          []Host
+		otherWire, both bool // the owner is heard on another wire; the third host dies with the gateway
+		waits           bool
+	}{
+		"a member answers":        {others: []Host{thirdHost}},
+		"the member is gone too":  {others: []Host{thirdHost}, both: true, waits: true},
+		"no member":               {waits: true},
+		"heard on the other wire": {otherWire: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inEachScene(t, func(t *testing.T, s pingScene) {
+				s.peer.die(true)
+				time.Sleep(time.Second)
+				s.sock.probe(otherVIP, thirdMAC)
+				s.gateway.die(true)
+				s.third.die(tt.both)
+				for range 20 {
+					time.Sleep(time.Second)
+					_, err := s.wire.neighbors.requestOne(t.Context(), s.wire.neighbors.of(gatewayHost, source), normalRank)
+					require.NoError(t, err)
+				}
+				other := New(nil, ourMAC, IPv6, Options{})
+				if tt.otherWire {
+					other.receiver.heard.add(peerMAC, time.Now())
+				}
+				c := peerConfig()
+				c.Witnesses.Others, c.Timeout, c.Others = tt.others, time.Minute, func() []*Wire { return []*Wire{other} }
+				require.Equal(t, tt.waits, s.prove(t, c).Took > time.Minute)
+			})
+		})
+	}
+}
+
+// The gateway and the third host of the scene stand for two switches.
+func TestNamedWitnesses(t *testing.T) {
+	named := Witnesses{Named: []Host{gatewayHost, {Addr: thirdAddr}}}
+	require.False(t, named.None())
+	for name, tt := range map[string]struct {
+		first, second bool // dies with the host
+	}{"both answer": {}, "the first dies": {first: true}, "the second dies": {second: true}, "both die": {true, true}} {
+		t.Run(name, func(t *testing.T) {
+			inEachScene(t, func(t *testing.T, s pingScene) {
+				require.NoError(t, s.wire.Meet(t.Context(), source, thirdAddr))
+				told, stop := s.watch(t, func(c *HostCheckConfig) { c.Witnesses = func() Witnesses { return named } })
+				s.peer.die(true)
+				s.gateway.die(tt.first)
+				s.third.die(tt.second)
+				time.Sleep(5 * time.Second)
+				stop()
+				heard := !tt.first || !tt.second
+				require.Equal(t, heard, len(told.all()) == 1)
+				require.Equal(t, heard, s.wire.Hears(t.Context(), source, named))
+				require.Equal(t, heard, s.wire.Witnessed(t.Context(), source, named))
+				c := peerConfig()
+				c.Witnesses, c.Timeout = named, time.Minute
+				require.Equal(t, heard, s.prove(t, c).By == ProvedByWitness)
+			})
+		})
+	}
+}
+
+// Members may hear each other on the wrong side of a split.
+func TestAMemberDoesNotReplaceANamedWitness(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.peer.die(true)
+		s.gateway.die(true)
+		c := peerConfig()
+		c.Witnesses = Witnesses{Named: []Host{gatewayHost}, Others: []Host{thirdHost}}
+		require.Greater(t, s.prove(t, c).Took, c.Timeout)
+	})
+}

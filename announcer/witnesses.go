@@ -10,31 +10,46 @@ import (
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
 
+const (
+	// gatewayPause is how often Hears pings a gateway, if nothing else asks it. All hosts share the gateway, so with
+	// more than maxGatewayPeers other members that is left to the host checks.
+	gatewayPause    = 3 * time.Second
+	maxGatewayPeers = 8
+
+	// A host that was heard within heardAlong before a witness's last answer may have fallen silent with it. By default
+	// an owner announces three times in that time.
+	heardAlong = 30 * time.Second
+)
+
 // witnesses asks the witnesses of one watched host. One goroutine owns it. Its methods return only ErrClosed or the
 // cause of ctx, because a request that could not be sent shows as a silent witness.
 type witnesses struct {
 	neighbors *neighbors
 	watched   Host
-	exclude   func(net.HardwareAddr) bool // is true of a MAC that is no witness at the moment
-	gateway   *neighbor                   // nil: none
+	gateways  []*neighbor // with the named witnesses
 	others    []*neighbor
-	cursor    witnessCursor
+	cursors   struct{ gateway, member witnessCursor }
+
+	exclude    func(net.HardwareAddr) bool // is true of a MAC that is no witness at the moment
+	otherWires func() []*Wire              // on which hosts may be heard as well; may be nil
 }
 
-// A witnessCursor remembers which of the other members is asked.
+// A witnessCursor remembers which of several witnesses is asked.
 type witnessCursor struct {
 	index int
 	asked time.Time
 }
 
 // newWitnesses returns those of all that can be asked from source, without the watched host.
-func newWitnesses(ns *neighbors, all Witnesses, source netip.Addr, watched Host, exclude func(net.HardwareAddr) bool) *witnesses {
-	ws := &witnesses{neighbors: ns, watched: watched, exclude: exclude}
+func newWitnesses(ns *neighbors, all Witnesses, source netip.Addr, watched Host) *witnesses {
+	ws := &witnesses{neighbors: ns, watched: watched, exclude: func(net.HardwareAddr) bool { return false }}
 	usable := func(h Host) bool {
 		return ns.family.has(source) && ns.family.has(h.Addr) && h.Addr.Unmap() != watched.Addr.Unmap()
 	}
-	if usable(all.Gateway) {
-		ws.gateway = ns.of(all.Gateway, source)
+	for _, h := range append([]Host{all.Gateway}, all.Named...) {
+		if usable(h) {
+			ws.gateways = append(ws.gateways, ns.of(h, source))
+		}
 	}
 	for _, h := range all.Others {
 		if usable(h) {
@@ -49,17 +64,24 @@ func newWitnesses(ns *neighbors, all Witnesses, source netip.Addr, watched Host,
 	return ws
 }
 
-// gatewayMet reports whether the gateway has ever answered, and not with an excluded MAC.
-func (ws *witnesses) gatewayMet() bool {
-	if ws.gateway == nil {
-		return false
-	}
-	mac := ws.neighbors.lastMAC(ws.gateway.host.Addr)
-	return mac != nil && !ws.exclude(mac)
+// all returns all witnesses. The first two are a gateway and a member, if there are both.
+func (ws *witnesses) all() []*neighbor {
+	g, o := min(len(ws.gateways), 1), min(len(ws.others), 1)
+	return slices.Concat(ws.gateways[:g], ws.others[:o], ws.gateways[g:], ws.others[o:])
 }
 
-// gatewayCounts reports whether the gateway is the only witness.
-func (ws *witnesses) gatewayCounts() bool { return ws.gatewayMet() && !ws.wasAway(ws.gateway) }
+// metGateways returns the gateways that have ever answered, and not with an excluded MAC.
+func (ws *witnesses) metGateways() []*neighbor {
+	return slices.DeleteFunc(slices.Clone(ws.gateways), func(n *neighbor) bool {
+		mac := ws.neighbors.lastMAC(n.host.Addr)
+		return mac == nil || ws.exclude(mac)
+	})
+}
+
+// presentGateways returns those of them that were not away. If there is one, members do not count.
+func (ws *witnesses) presentGateways() []*neighbor {
+	return slices.DeleteFunc(ws.metGateways(), ws.wasAway)
+}
 
 // members returns the others that are not excluded. A witness may come to claim the address itself.
 func (ws *witnesses) members() []*neighbor {
@@ -72,31 +94,44 @@ func (ws *witnesses) members() []*neighbor {
 func (ws *witnesses) presentMembers() []*neighbor { return slices.DeleteFunc(ws.members(), ws.wasAway) }
 
 // exist reports whether there is a witness that has to answer.
-func (ws *witnesses) exist() bool { return ws.gatewayCounts() || len(ws.presentMembers()) > 0 }
+func (ws *witnesses) exist() bool { return len(ws.presentGateways())+len(ws.presentMembers()) > 0 }
 
-// wasAway reports whether a witness had long been silent when the watched host was last heard. It is dead, or in
-// another VLAN, so its silence does not suggest that this host is cut off from the watched one.
+// wasAway reports whether a witness fell silent for a cause of its own: it is dead, or in another VLAN. Otherwise its
+// silence suggests that this host is cut off from it and from the watched host.
 func (ws *witnesses) wasAway(n *neighbor) bool {
-	heard := &ws.neighbors.receiver.heard
-	if len(ws.watched.MACs) > 0 {
-		return n.awayAt(heard.from(ws.watched.MACs...))
+	if !n.awayAt(time.Now()) {
+		return false
 	}
-	// An unknown host may be any member. So n must have been away for each member that was heard as long as n was.
-	away, since := false, n.lastSeen().Add(-awayBefore)
-	for _, o := range ws.others {
-		if at := heard.from(o.host.MACs...); o != n && !at.IsZero() && at.After(since) {
-			if away = n.awayAt(at); !away {
-				break
-			}
+	if heard, along := ws.heardAlong(ws.watched, n); along {
+		return n.awayAt(heard)
+	}
+	// The watched host is unknown, or was not heard anyway. So the members have to show that the segment is whole.
+	return slices.ContainsFunc(ws.members(), func(m *neighbor) bool { return m != n }) && len(ws.silentAlong(n)) == 0
+}
+
+// silentAlong returns the other members that may have fallen silent together with a witness.
+func (ws *witnesses) silentAlong(n *neighbor) []*neighbor {
+	return slices.DeleteFunc(ws.members(), func(m *neighbor) bool {
+		heard, along := ws.heardAlong(m.host, n)
+		return m == n || !along || n.awayAt(heard)
+	})
+}
+
+// heardAlong returns when a host was last heard, and whether that was about as long as a witness, or longer.
+func (ws *witnesses) heardAlong(h Host, n *neighbor) (heard time.Time, along bool) {
+	heard = ws.neighbors.receiver.heard.from(h.MACs...)
+	if ws.otherWires != nil {
+		for _, w := range ws.otherWires() {
+			heard = later(heard, w.receiver.heard.from(h.MACs...))
 		}
 	}
-	return away
+	return heard, !heard.IsZero() && heard.After(n.lastSeen().Add(-heardAlong))
 }
 
 // counting returns the witnesses whose answers are awaited.
 func (ws *witnesses) counting() []*neighbor {
-	if ws.gatewayCounts() {
-		return []*neighbor{ws.gateway}
+	if present := ws.presentGateways(); len(present) > 0 {
+		return present
 	}
 	if present := ws.presentMembers(); len(present) > 0 {
 		return present
@@ -125,34 +160,47 @@ func (ws *witnesses) answered(t time.Time) bool {
 		at, mac := n.lastAnswer()
 		return !at.Before(t) && !ws.exclude(mac)
 	}
-	return ws.gateway != nil && answered(ws.gateway) || !ws.gatewayCounts() && slices.ContainsFunc(ws.others, answered)
+	return slices.ContainsFunc(ws.gateways, answered) || len(ws.presentGateways()) == 0 && slices.ContainsFunc(ws.others, answered)
 }
 
-// ask sends requests to the gateway and, unless it counts, to one member. It sends none if a witness has answered since
-// t, nor to a witness for whose answer another caller waits.
+// ask sends requests to one gateway and, unless a gateway counts and answers, to one member. It sends none if a witness
+// has answered since t, nor to a witness for whose answer another caller waits.
 func (ws *witnesses) ask(ctx context.Context, res pace.Reservation, t time.Time) error {
 	if ws.answered(t) {
 		return nil
 	}
-	var hosts []*neighbor
-	if ws.gateway != nil {
-		hosts = append(hosts, ws.gateway)
+	gateways, members := ws.toAsk()
+	return ws.neighbors.requestAll(ctx, res, urgentRank, append(ws.cursors.gateway.next(gateways), ws.cursors.member.next(members)...)...)
+}
+
+// toAsk returns the witnesses of which ask picks one each.
+func (ws *witnesses) toAsk() (gateways, members []*neighbor) {
+	gateways = ws.presentGateways()
+	switch {
+	case len(gateways) == 0:
+		return ws.gateways, ws.counting()
+	case gateways[0].awayAt(time.Now()): // a member that is merely quiet would keep it counting
+		return gateways, ws.silentAlong(gateways[0])
 	}
-	if members := ws.counting(); len(members) > 0 && !ws.gatewayCounts() {
-		hosts = append(hosts, ws.cursor.next(members))
-	}
-	return ws.neighbors.requestAll(ctx, res, urgentRank, hosts...)
+	return gateways, nil
 }
 
 // frames returns how many requests ask sends at most.
-func (ws *witnesses) frames() (n int) {
-	if ws.gateway != nil {
-		n++
+func (ws *witnesses) frames() int {
+	gateways, members := ws.toAsk()
+	return min(len(gateways), 1) + min(len(members), 1)
+}
+
+// followGateways asks the gateways for which that is due, so that a proof knows whether they fell silent before the owner.
+func (ws *witnesses) followGateways(ctx context.Context) {
+	if len(ws.others) > maxGatewayPeers || ws.neighbors.sender.budget.Rotates() {
+		return
 	}
-	if len(ws.others) > 0 && !ws.gatewayCounts() {
-		n++
+	for _, n := range ws.metGateways() {
+		if time.Since(later(n.lastSeen(), n.lastAsked())) >= gatewayPause && !ws.neighbors.pingAgain(n) {
+			_, _ = ws.neighbors.requestOne(ctx, n, normalRank) // the caller notices the end of ctx or of the Wire
+		}
 	}
-	return n
 }
 
 // refresh pings those of some hosts that have not answered since t, and adds a request where a ping is not enough. It
@@ -175,13 +223,16 @@ func (ws *witnesses) someMembers(batch int) (some []*neighbor) {
 	return some
 }
 
-// next returns the member to ask: the same as before, as long as it answers.
-func (c *witnessCursor) next(members []*neighbor) *neighbor {
-	if at, _ := members[c.index%len(members)].lastAnswer(); at.Before(c.asked) {
+// next returns the one of hosts to ask, if there is any: the same as before, as long as it answers.
+func (c *witnessCursor) next(hosts []*neighbor) []*neighbor {
+	if len(hosts) == 0 {
+		return nil
+	}
+	if at, _ := hosts[c.index%len(hosts)].lastAnswer(); at.Before(c.asked) {
 		c.index++
 	}
 	c.asked = time.Now()
-	return members[c.index%len(members)]
+	return []*neighbor{hosts[c.index%len(hosts)]}
 }
 
 // anySeenAfter reports whether one of the hosts has answered a request or a ping after t.
