@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -45,27 +46,23 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 	}
 }
 
-// hears probes the gateway and the other members, and is true if there are none. gateway reports whether a
-// gateway has ever answered: without one, all other hosts may have died.
+// hears probes the witnesses, and is true if there are none. It asks each family's wire, which thereby learns when its
+// gateway falls silent. gateway reports whether a gateway or a named witness has ever answered: without one, all other
+// hosts may have died.
 func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, gateway bool) {
 	here, _ := l.state.Get()
 	asked := false
 	for _, f := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
 		w := here.Witnesses(keys, f, "")
-		addr := w.Gateway.Addr
-		if !addr.IsValid() && len(w.Others) > 0 {
-			addr = w.Others[0].Addr
-		}
-		source := here.Identity.Source(addr)
-		if !addr.IsValid() || !source.IsValid() || !l.Wire.Uses(f) {
+		gateways := append([]announcer.Host{w.Gateway}, w.Named...)
+		all := slices.DeleteFunc(slices.Concat(gateways, w.Others), func(h announcer.Host) bool { return !h.Addr.IsValid() })
+		if len(all) == 0 || !here.Identity.Source(all[0].Addr).IsValid() || !l.Wire.Uses(f) {
 			continue
 		}
-		if l.Wire.Hears(ctx, source, w) {
-			return true, true
-		}
-		asked, gateway = true, gateway || l.Wire.Met(w.Gateway.Addr)
+		asked, hears = true, l.Wire.Hears(ctx, here.Identity.Source(all[0].Addr), w) || hears
+		gateway = gateway || slices.ContainsFunc(gateways, func(h announcer.Host) bool { return l.Wire.Met(h.Addr) })
 	}
-	return !asked || !here.Up, gateway
+	return hears || !asked || !here.Up, gateway
 }
 
 // isolatedAfter is how long a link must be silent before an owner probes the witnesses. Standbys probe an

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -85,6 +86,14 @@ func (l *Link) SetIdentity(identity netif.Identity) bool {
 	return true
 }
 
+// SetWitnesses sets the named witnesses. Only the loop calls it.
+func (l *Link) SetWitnesses(named []netip.Addr) {
+	if state, _ := l.state.Get(); !slices.Equal(state.Named, named) {
+		state.Named = named
+		l.state.Set(state)
+	}
+}
+
 // State is the latest that the kernel has reported about a link.
 type State struct {
 	Up     bool // administratively up, and with a carrier
@@ -148,15 +157,15 @@ func (s State) equal(o State) bool {
 	return s.Up == o.Up && s.Usable == o.Usable && s.Renewed == o.Renewed && bytes.Equal(s.MAC, o.MAC) && s.Identity.Equal(o.Identity)
 }
 
-// meetGateways probes the link's gateways until each has answered once. A proof would otherwise mistake a silent
-// gateway for a segment without a witness. It runs until ctx ends.
+// meetGateways probes the link's gateways and named witnesses until each has answered once. A proof would otherwise
+// mistake a silent gateway for a segment without a witness. It runs until ctx ends.
 func (l *Link) meetGateways(ctx context.Context) {
 	for ctx.Err() == nil {
 		state, changed := l.state.Get()
 		meeting, stop := context.WithCancel(ctx)
 		var all sync.WaitGroup
-		for _, gateway := range []netip.Addr{state.Identity.Gateway, state.Identity.Gateway6} {
-			if source := state.Identity.Source(gateway); gateway.IsValid() && source.IsValid() {
+		for _, gateway := range state.Gateways() {
+			if source := state.Identity.Source(gateway); source.IsValid() {
 				all.Go(func() { _ = l.Wire.Meet(meeting, source, gateway) }) // Run reports a failure of the wire
 			}
 		}

@@ -131,12 +131,22 @@ func (w *wires) Announce(ctx context.Context, a announcer.Announcement, again <-
 }
 
 func (w *wires) Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error) {
+	c.Others = w.all
 	return w.wire(c.Addr).Prove(ctx, c)
 }
 
 func (w *wires) Probe(ctx context.Context, addr netip.Addr) error {
 	return w.wire(addr).Probe(ctx, addr)
 }
+
+func (w *wires) Signals(addr netip.Addr) SignalListener { return w.wire(addr).Signals(addr) }
+
+func (w *wires) SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error {
+	return w.wire(addr).SendSignal(ctx, addr, s)
+}
+
+// CatchUp is [announcer.Wire.CatchUp] for the wire of an address.
+func (w *wires) CatchUp(ctx context.Context, addr netip.Addr) bool { return w.wire(addr).CatchUp(ctx) }
 
 func (w *wires) SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error {
 	return w.wire(addr).SendReady(ctx, addr, owner, n)
@@ -195,6 +205,12 @@ type Listener interface {
 	Close()
 }
 
+// SignalListener delivers the signals about an address: *announcer.SignalListener.
+type SignalListener interface {
+	C() <-chan announcer.ReceivedSignal
+	Close()
+}
+
 // Handover receives the frames of a handover: *announcer.Handover.
 type Handover interface {
 	AwaitReady(ctx context.Context, n announcer.Nonce, timeout time.Duration) bool
@@ -218,6 +234,9 @@ type Wire interface {
 	Handover(addr netip.Addr) Handover
 	SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error
 	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error
+	Signals(addr netip.Addr) SignalListener
+	SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error
+	CatchUp(ctx context.Context, addr netip.Addr) bool
 
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
 	Meet(ctx context.Context, source, host netip.Addr) error

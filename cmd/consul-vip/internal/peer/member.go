@@ -88,6 +88,7 @@ func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
 type Local struct {
 	MAC      net.HardwareAddr // of the interface
 	Identity netif.Identity
+	Named    []netip.Addr // the witnesses that the configuration names for the link's addresses
 }
 
 // Member returns the host of a member on this segment, or the zero Host if it has published none.
@@ -113,16 +114,35 @@ func (l Local) Members(s *leasestate.State, f announcer.Family, without string) 
 	return hosts
 }
 
-// Witnesses returns the hosts whose answers prove that this host is connected: the gateway and [Local.Members].
-// A gateway that is a floating address does not count: it may have moved to this host, where it never answers.
+// Gateways returns the link's gateways and those named witnesses that are on the segment, of both families.
+func (l Local) Gateways() (addrs []netip.Addr) {
+	for _, addr := range []netip.Addr{l.Identity.Gateway, l.Identity.Gateway6} {
+		if addr.IsValid() {
+			addrs = append(addrs, addr)
+		}
+	}
+	for _, addr := range l.Named {
+		near := slices.ContainsFunc(l.Identity.Addrs, func(own netip.Prefix) bool { return own.Contains(addr) })
+		own := slices.ContainsFunc(l.Identity.Addrs, func(own netip.Prefix) bool { return own.Addr() == addr })
+		if (near || addr.IsLinkLocalUnicast()) && !own && addr != l.Identity.LinkLocal && !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
+// Witnesses returns the hosts whose answers prove that this host is connected: [Local.Gateways] and [Local.Members].
+// A floating address does not count: it may have moved to this host, where it never answers.
 func (l Local) Witnesses(s *leasestate.State, f announcer.Family, without string) announcer.Witnesses {
 	w := announcer.Witnesses{Others: l.Members(s, f, without)}
-	gateway := l.Identity.Gateway
-	if f == announcer.IPv6 {
-		gateway = l.Identity.Gateway6
-	}
-	if s == nil || s.Locks[gateway.String()].Session == "" {
-		w.Gateway.Addr = gateway
+	for _, addr := range l.Gateways() {
+		switch {
+		case announcer.Of(addr) != f, s != nil && s.Locks[addr.String()].Session != "":
+		case addr == l.Identity.Gateway, addr == l.Identity.Gateway6:
+			w.Gateway.Addr = addr
+		default:
+			w.Named = append(w.Named, announcer.Host{Addr: addr})
+		}
 	}
 	return w
 }
