@@ -87,11 +87,10 @@ func (h *hostCheck) askWitness(ctx context.Context, iv *interval) error {
 // findWitnesses reads the witnesses again.
 func (h *hostCheck) findWitnesses() {
 	all := h.config.Witnesses()
-	ws := newWitnesses(h.wire.neighbors, all, h.config.Source, h.config.Host)
-	ws.exclude = func(mac net.HardwareAddr) bool {
+	ws := newWitnesses(h.wire.neighbors, all, h.config.Source, h.config.Host, func(mac net.HardwareAddr) bool {
 		// Cloned hosts have inner bridges of the same MAC.
 		return h.config.Host.Has(mac) && !slices.ContainsFunc(all.Others, func(o Host) bool { return o.Has(mac) })
-	}
+	})
 	ws.cursors, ws.otherWires = h.witnesses.cursors, h.config.Others
 	h.witnesses = ws
 }

@@ -2,6 +2,8 @@ package announcer
 
 import (
 	"context"
+	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -64,4 +66,9 @@ func (ns *neighbors) askOnce(ctx context.Context, hosts []*neighbor, mayWait boo
 		sent = sent || err == nil
 	}
 	return asked, sent, nil
+}
+
+// witnesses returns witnesses that watch no host.
+func (ns *neighbors) witnesses(all Witnesses, source netip.Addr) *witnesses {
+	return newWitnesses(ns, all, source, Host{}, func(net.HardwareAddr) bool { return false })
 }

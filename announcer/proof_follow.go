@@ -13,8 +13,8 @@ const maxUnansweredRounds = 10
 // ends Prove. It is the goroutine of s.
 func (p *proof) follow(ctx context.Context, s *suspect) error {
 	defer p.setHas(s, false)
-	s.witnesses = newWitnesses(p.neighbors, p.config.Witnesses, p.config.Source, s.host)
-	s.witnesses.exclude, s.witnesses.otherWires = p.suspected, p.config.Others
+	s.witnesses = newWitnesses(p.neighbors, p.config.Witnesses, p.config.Source, s.host, p.suspected)
+	s.witnesses.otherWires = p.config.Others
 	if s.pinger != nil {
 		p.neighbors.pingers.add(p.config.Addr, s.pinger, nil)
 		defer p.neighbors.pingers.remove(p.config.Addr, s.pinger)

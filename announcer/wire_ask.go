@@ -55,7 +55,7 @@ func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != n
 // if this process is late or was paused. Unlike in a proof, every station counts. With a budget it only pings, because
 // its caller cannot wait for frames.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
-	hosts, began := newWitnesses(w.neighbors, ws, source, Host{}).all(), time.Now()
+	hosts, began := w.neighbors.witnesses(ws, source).all(), time.Now()
 	heardSince := func(t time.Time) bool { return w.LastHeard().After(t) }
 	if !w.sender.budget.Limited() {
 		heard, _ := w.neighbors.ask(ctx, hosts, true, heardSince)
@@ -81,7 +81,7 @@ func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) b
 // If no frame can be sent, the silence proves nothing, and the result is true. Called each second, Hears also lets Prove
 // know when the gateway fell silent.
 func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool {
-	all := newWitnesses(w.neighbors, ws, source, Host{})
+	all := w.neighbors.witnesses(ws, source)
 	hosts := all.all()
 	answered := func(since time.Time) bool { return anySeenAfter(hosts, since) }
 	if !answered(time.Now().Add(-time.Second)) {
@@ -99,7 +99,7 @@ func (w *Wire) Unanswered(ctx context.Context, source netip.Addr, h Host) bool {
 	heardSince := func(t time.Time) bool {
 		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return w.HeardSince(mac, t) })
 	}
-	heard, sent := w.neighbors.ask(ctx, newWitnesses(w.neighbors, Witnesses{Others: []Host{h}}, source, Host{}).all(), false, heardSince)
+	heard, sent := w.neighbors.ask(ctx, w.neighbors.witnesses(Witnesses{Others: []Host{h}}, source).all(), false, heardSince)
 	return sent && !heard && len(h.MACs) > 0 && ctx.Err() == nil
 }
 
@@ -107,7 +107,7 @@ func (w *Wire) Unanswered(ctx context.Context, source netip.Addr, h Host) bool {
 // for 50 ms if that has no answer; with a budget, ARP waits for its frames until ctx ends. The result is true if the host
 // cannot be asked. No witness is asked, so false is never a proof of release.
 func (w *Wire) Answers(ctx context.Context, source netip.Addr, h Host) bool {
-	hosts, began := newWitnesses(w.neighbors, Witnesses{Others: []Host{h}}, source, Host{}).all(), time.Now()
+	hosts, began := w.neighbors.witnesses(Witnesses{Others: []Host{h}}, source).all(), time.Now()
 	if len(hosts) == 0 || len(h.MACs) == 0 {
 		return true
 	}

@@ -41,8 +41,8 @@ type witnessCursor struct {
 }
 
 // newWitnesses returns those of all that can be asked from source, without the watched host.
-func newWitnesses(ns *neighbors, all Witnesses, source netip.Addr, watched Host) *witnesses {
-	ws := &witnesses{neighbors: ns, watched: watched, exclude: func(net.HardwareAddr) bool { return false }}
+func newWitnesses(ns *neighbors, all Witnesses, source netip.Addr, watched Host, exclude func(net.HardwareAddr) bool) *witnesses {
+	ws := &witnesses{neighbors: ns, watched: watched, exclude: exclude}
 	usable := func(h Host) bool {
 		return ns.family.has(source) && ns.family.has(h.Addr) && h.Addr.Unmap() != watched.Addr.Unmap()
 	}

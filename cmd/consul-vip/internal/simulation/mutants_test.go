@@ -53,7 +53,7 @@ var takeoverMutations = []mutation{
 	{
 		"a host is its own witness",
 		"announcer/witnesses.go",
-		"	ws := &witnesses{", "	watched = Host{}\n	ws := &witnesses{",
+		"	ws := &witnesses{", "	exclude, watched = func(net.HardwareAddr) bool { return false }, Host{}\n	ws := &witnesses{",
 		"is down .* after a dead host", "^(crash|move|pause)$",
 	},
 	{
