@@ -25,13 +25,25 @@ type address struct {
 // floating reports whether the address has one of this package's tags.
 func (a address) floating() bool { return a.tag == AgentTag || a.tag == AnnounceTag }
 
+// perLink reports whether addr is an IPv6 link-local address. The same one on two interfaces is two
+// addresses (RFC 4007, section 5), whereas Linux answers for any other address on all interfaces.
+func perLink(addr netip.Addr) bool { return addr.Is6() && addr.IsLinkLocalUnicast() }
+
+// visibleOn reports whether the host answers for the address on an interface.
+func (a address) visibleOn(ifindex int) bool { return a.index == ifindex || !perLink(a.prefix.Addr()) }
+
+// matches reports whether a is addr, on the interface that addr's zone names, if it has one.
+func (h *Host) matches(a address, addr netip.Addr) bool {
+	return a.prefix.Addr() == addr.WithZone("") && (addr.Zone() == "" || addr.Zone() == h.nameOf(a.index))
+}
+
 // addresses lists the host's addresses.
 func (h *Host) addresses() ([]address, error) { return h.dumpAddresses(unix.AF_UNSPEC, nil) }
 
 // bindingsOf returns the entries for addr, one for each interface and prefix length.
 func (h *Host) bindingsOf(addr netip.Addr) ([]address, error) {
 	found, err := h.dumpAddresses(family(addr), addr.AsSlice())
-	return slices.DeleteFunc(found, func(a address) bool { return a.prefix.Addr() != addr }), err
+	return slices.DeleteFunc(found, func(a address) bool { return !h.matches(a, addr) }), err
 }
 
 // dumpAddresses lists the host's addresses. It parses only the messages that contain part,

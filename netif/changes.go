@@ -55,7 +55,7 @@ func (w *watcher) noteAddress(a address) {
 	case a.own():
 		// The MACs of all links depend on which links have an address.
 		w.identity.add(anyLink)
-	case !a.floating() && a.prefix.Addr().Is6() && a.prefix.Addr().IsLinkLocalUnicast():
+	case !a.floating() && perLink(a.prefix.Addr()):
 		w.identity.add(a.index)
 	}
 }

@@ -16,6 +16,10 @@
 // An IPv6 address is bound without duplicate address detection, so that it answers at
 // once, and with a preferred lifetime of 0, so that the host never uses it as a source.
 //
+// An IPv6 link-local address belongs to one link, so an [Address] ignores the same address on
+// other interfaces. [Host.Bound], [Host.Foreign] and [Host.Clear] do so for an address whose
+// zone names an interface, such as fe80::1%eth0.
+//
 // Binds and refreshes that arrive together go to the kernel in one write of up to 64
 // requests, and an Unbind waits for one such write at most. Before a batch is bound, one
 // dump checks that no other program has the addresses. A host with a hundred addresses or

@@ -26,13 +26,14 @@ const containerHint = "; a container needs the network of its host"
 // Interfaces is a snapshot of the interfaces and subnets of a [Host].
 type Interfaces struct {
 	links   []link
-	subnets []subnet // in the order of the links
+	subnets []subnet // those of one link and family are adjacent
 }
 
 // subnet is a connected subnet and its link.
 type subnet struct {
 	netip.Prefix
-	link *link
+	link   *link
+	routed bool // it comes from a route, and yields to the same subnet of an address
 }
 
 // Interfaces returns the interfaces and subnets as they are now.
@@ -42,7 +43,44 @@ func (h *Host) Interfaces() (*Interfaces, error) {
 		return nil, err
 	}
 	addresses, err := h.addresses()
-	return newInterfaces(links, addresses), err
+	if err != nil {
+		return nil, err
+	}
+	i := newInterfaces(links, addresses)
+	return i, h.addRoutedSubnets(i, addresses)
+}
+
+// addRoutedSubnets adds the subnets that exist only as routes. A router may have a million routes, so it
+// lists them only for an Ethernet link whose addresses of a family have no subnet, and only once.
+func (h *Host) addRoutedSubnets(i *Interfaces, addresses []address) error {
+	type key struct{ index, family int }
+	done := map[key]bool{}
+	for _, s := range i.subnets {
+		if !s.Addr().IsLinkLocalUnicast() {
+			done[key{s.link.index, family(s.Addr())}] = true
+		}
+	}
+	for _, a := range addresses {
+		k := key{a.index, family(a.prefix.Addr())}
+		if !a.own() || done[k] {
+			continue
+		}
+		done[k] = true
+		l := i.link(func(l link) bool { return l.index == a.index })
+		if l == nil || l.port || l.flags&unix.IFF_NOARP != 0 || !isHostMAC(l.mac) {
+			continue
+		}
+		routed, err := h.routedSubnets(a)
+		if err != nil && !errors.Is(err, ErrNoInterface) {
+			return err
+		}
+		for _, p := range routed {
+			if !slices.ContainsFunc(i.subnets, func(s subnet) bool { return s.Prefix == p && !s.routed }) {
+				i.subnets = append(i.subnets, subnet{p, l, true})
+			}
+		}
+	}
+	return nil
 }
 
 func newInterfaces(links []link, addresses []address) *Interfaces {
@@ -58,7 +96,7 @@ func newInterfaces(links []link, addresses []address) *Interfaces {
 			continue
 		}
 		for _, p := range of[l.index] {
-			i.subnets = append(i.subnets, subnet{p, &links[n]})
+			i.subnets = append(i.subnets, subnet{Prefix: p, link: &links[n]})
 		}
 	}
 	return i
@@ -74,9 +112,9 @@ func (h *Host) Find(addr netip.Addr, name string) (*net.Interface, error) {
 }
 
 // Find returns the interface called name. If name is empty it returns the interface
-// whose subnet contains addr, up or down; the longest subnet wins. It ignores
-// loopback, ports of bridges, addresses without a subnet (/32, /128) and addresses that this package
-// bound.
+// whose subnet contains addr, up or down; the longest subnet wins. It ignores loopback,
+// ports of bridges and addresses that this package bound. If an interface has only a /32
+// or /128, its subnet is a route without a gateway that contains that address.
 //
 // The error wraps ErrNoInterface and lists the existing interfaces or subnets, or
 // wraps ErrAmbiguous and lists the interfaces with equally long subnets.

@@ -43,6 +43,43 @@ func TestFind(t *testing.T) {
 	require.ErrorContains(t, err, "eth1")
 }
 
+func TestFindByRoute(t *testing.T) {
+	newNetns(t)
+	eth0, eth1 := newVeth(t, "eth0", "peer0"), newVeth(t, "eth1", "peer1")
+	h := newHost(t)
+	operatorAdds6(t, "eth0", "fd77::11/128")
+	operatorAdds(t, "eth0", "10.77.0.11/32")
+	operatorAdds(t, "eth1", "10.78.0.11/32")
+	operatorAdds(t, "peer1", "10.78.0.12/24")
+	for _, r := range []netlink.Route{
+		{LinkIndex: eth0, Dst: operatorAddr(t, "fd77::/64").IPNet},
+		{LinkIndex: eth0, Dst: operatorAddr(t, "fd77::/48").IPNet, Gw: net.ParseIP("fd77::1")},
+		{LinkIndex: eth0, Dst: operatorAddr(t, "fd78::/64").IPNet},
+		{LinkIndex: eth0, Dst: operatorAddr(t, "10.77.0.0/24").IPNet},
+		{LinkIndex: eth0, Dst: operatorAddr(t, "10.77.0.0/16").IPNet, Table: 100},
+		{LinkIndex: eth1, Dst: operatorAddr(t, "10.78.0.0/24").IPNet, Priority: 10},
+	} {
+		require.NoError(t, netlink.RouteAdd(&r))
+	}
+
+	for addr, want := range map[string]string{
+		"fd77::100":     "eth0",
+		"10.77.0.100":   "eth0",
+		"10.78.0.100":   "peer1", // an address has the same subnet
+		"fd77:0:0:1::1": "",      // behind a gateway
+		"fd78::100":     "",      // the host is not in that subnet
+		"10.77.1.100":   "",      // another table
+	} {
+		got, err := h.Find(netip.MustParseAddr(addr), "")
+		if want == "" {
+			require.ErrorIs(t, err, ErrNoInterface, addr)
+			continue
+		}
+		require.NoError(t, err, addr)
+		require.Equal(t, want, got.Name, addr)
+	}
+}
+
 func TestFindByNameEqualsStandardLibrary(t *testing.T) {
 	newNetns(t)
 	newVeth(t, "eth0", "peer0")

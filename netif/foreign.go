@@ -35,7 +35,7 @@ func (a *Address) Taken() error {
 		return err
 	}
 	for _, f := range found {
-		if f.permanent {
+		if f.permanent && f.visibleOn(a.index) {
 			return a.host.foreign(f)
 		}
 	}

@@ -160,7 +160,7 @@ func stackOf(links []link, l link) map[int]bool {
 func linkLocal(addresses []address, ifindex int) (lowest netip.Addr) {
 	for _, a := range addresses {
 		addr := a.prefix.Addr()
-		if a.index == ifindex && !a.floating() && !a.tentative && addr.Is6() && addr.IsLinkLocalUnicast() && (!lowest.IsValid() || addr.Less(lowest)) {
+		if a.index == ifindex && !a.floating() && !a.tentative && perLink(addr) && (!lowest.IsValid() || addr.Less(lowest)) {
 			lowest = addr
 		}
 	}

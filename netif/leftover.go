@@ -18,7 +18,7 @@ func (h *Host) Clear(addrs []netip.Addr) ([]netip.Prefix, error) {
 	}
 	var leftovers []address
 	for _, f := range found {
-		if !slices.Contains(addrs, f.prefix.Addr()) {
+		if !slices.ContainsFunc(addrs, func(addr netip.Addr) bool { return h.matches(f, addr) }) {
 			continue
 		}
 		if f.tag != h.tag {
@@ -40,6 +40,7 @@ func (h *Host) Clear(addrs []netip.Addr) ([]netip.Prefix, error) {
 // the flags for adding p. It keeps a leftover with the same interface and prefix, which the request
 // then replaces. Otherwise the flags make the kernel refuse an existing address.
 func (h *Host) prepareBind(ifindex int, p netip.Prefix, found []address) (flags int, err error) {
+	found = slices.DeleteFunc(slices.Clone(found), func(f address) bool { return !f.visibleOn(ifindex) })
 	for _, f := range found {
 		if f.tag != h.tag {
 			return 0, h.foreign(f)

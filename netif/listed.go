@@ -15,6 +15,8 @@ type Listed struct {
 	Permanent bool
 	// Active is set if the interface is up, and is not the loopback interface.
 	Active bool
+	// Index is that of its interface.
+	Index int
 }
 
 // Addresses returns all addresses of the host, in the kernel's order.
@@ -30,7 +32,7 @@ func (h *Host) Addresses() ([]Listed, error) {
 	}
 	listed := make([]Listed, 0, len(addresses))
 	for _, a := range addresses {
-		listed = append(listed, Listed{a.prefix.Addr(), a.floating(), a.permanent, active[a.index]})
+		listed = append(listed, Listed{a.prefix.Addr(), a.floating(), a.permanent, active[a.index], a.index})
 	}
 	return listed, err
 }

@@ -14,8 +14,9 @@ import (
 
 // route is one route, as the kernel lists it.
 type route struct {
-	bits   int    // prefix length of the destination; 0: a default route
-	table  uint32 // RT_TABLE_*
+	bits   int        // prefix length of the destination; 0: a default route
+	to     netip.Addr // the destination; zero for a default route
+	table  uint32     // RT_TABLE_*
 	metric uint32
 	hops   []hop
 }
@@ -28,6 +29,26 @@ type hop struct {
 
 // defaultRoutes lists the default routes of a family through an interface, of all tables.
 func (h *Host) defaultRoutes(ifindex, family int) ([]route, error) {
+	return h.routes(ifindex, family, func(bits int) bool { return bits == 0 })
+}
+
+// routedSubnets returns the subnets around a that the main table reaches directly through a's interface.
+// DHCPv6 gives a host a /128, and only a router advertisement adds its subnet, as a route (RFC 5942).
+func (h *Host) routedSubnets(a address) (subnets []netip.Prefix, err error) {
+	own := a.prefix.Addr()
+	routes, err := h.routes(a.index, family(own), func(bits int) bool { return bits > 0 && bits < own.BitLen() })
+	for _, r := range routes {
+		p := netip.PrefixFrom(r.to, r.bits)
+		if r.table == unix.RT_TABLE_MAIN && p.Contains(own) && slices.Equal(r.hops, []hop{{index: a.index}}) {
+			subnets = append(subnets, p)
+		}
+	}
+	return subnets, err
+}
+
+// routes lists the routes of a family through an interface whose prefix length wanted accepts. Linux
+// before 4.20 lists those of other interfaces too.
+func (h *Host) routes(ifindex, family int, wanted func(bits int) bool) ([]route, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family), Type: unix.RTN_UNICAST}})
 	// Without strict checking the kernel ignores both conditions and lists all routes.
@@ -41,7 +62,7 @@ func (h *Host) defaultRoutes(ifindex, family int) ([]route, error) {
 	}
 	var routes []route
 	for _, m := range msgs {
-		if len(m) > unix.SizeofRtMsg && (int(m[0]) != family || m[1] != 0 || m[7] != unix.RTN_UNICAST) {
+		if len(m) > unix.SizeofRtMsg && (int(m[0]) != family || !wanted(int(m[1])) || m[7] != unix.RTN_UNICAST) {
 			continue
 		}
 		r, err := parseRoute(m)
@@ -80,6 +101,8 @@ func parseRoute(m []byte) (route, error) {
 	single, several := hop{}, []byte(nil)
 	err := eachAttr(m[unix.SizeofRtMsg:], func(typ uint16, value []byte) {
 		switch typ {
+		case unix.RTA_DST:
+			r.to, _ = netip.AddrFromSlice(value)
 		case unix.RTA_TABLE:
 			r.table = attrUint32(value)
 		case unix.RTA_PRIORITY:
