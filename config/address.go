@@ -10,6 +10,7 @@ import (
 
 // ParseAddress parses a floating address as a vip block names it: an IPv4 or IPv6 unicast
 // address, with or without a prefix length or netmask. The error says what is wrong in a sentence.
+// It accepts a link-local address, for which the caller must require an interface.
 func ParseAddress(s string) (netip.Prefix, error) {
 	prefix, complaint := address(s)
 	if complaint != "" {
@@ -25,6 +26,10 @@ func address(s string) (netip.Prefix, string) {
 		return netip.Prefix{}, fmt.Sprintf("%q is not an IP address. Write one address for each vip block, with commas between them in %s, "+
 			"and a netmask as in 10.77.0.100/24.", s, VIPsVariable)
 	}
+	if host, zone, zoned := strings.Cut(s, "%"); zoned && strings.Contains(host, ":") {
+		name, _, _ := strings.Cut(zone, "/")
+		return netip.Prefix{}, fmt.Sprintf("%q has a zone, which is valid only on one host. Remove the zone and set interface = %q.", s, name)
+	}
 	withLength, complaint := withoutNetmask(s)
 	if complaint != "" {
 		return netip.Prefix{}, complaint
@@ -33,9 +38,6 @@ func address(s string) (netip.Prefix, string) {
 	if !strings.Contains(s, "/") {
 		var addr netip.Addr
 		addr, err = netip.ParseAddr(s)
-		if addr.Zone() != "" {
-			return netip.Prefix{}, fmt.Sprintf("%q has a zone, which is valid only on one host. Remove the zone and set the key interface.", s)
-		}
 		prefix = netip.PrefixFrom(addr, addr.BitLen())
 	}
 	if err != nil {
@@ -71,8 +73,6 @@ func unusable(p netip.Prefix) string {
 		return "is a loopback address, which no other host can reach."
 	case addr.IsMulticast():
 		return "is a multicast address, not a host address."
-	case addr.IsLinkLocalUnicast(): // RFC 3927, section 1.6; RFC 4291, section 2.5.6
-		return "is a link-local address, which any host may assign to itself. Use an address in the subnet that the hosts share."
 	case addr.Is6():
 		return unusable6(p)
 	case addr.As4()[0] == 0: // RFC 1122, section 3.2.1.3

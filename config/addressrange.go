@@ -2,7 +2,9 @@ package config
 
 import (
 	"fmt"
+	"math/big"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -29,6 +31,22 @@ func (r Range) compare(addr netip.Addr) int {
 	return 0
 }
 
+func byFirst(a, b Range) int { return a.First.Compare(b.First) }
+
+// size returns the number of addresses.
+func (r Range) size() *big.Int {
+	n := new(big.Int).SetBytes(r.Last.AsSlice())
+	return n.Sub(n, new(big.Int).SetBytes(r.First.AsSlice())).Add(n, big.NewInt(1))
+}
+
+// tooWide reports whether the range is larger than an IPv4 /16, or reaches beyond one IPv6 /64.
+func (r Range) tooWide() bool {
+	if r.First.Is4() {
+		return r.size().Int64() > 1<<16
+	}
+	return !netip.PrefixFrom(r.First, 64).Contains(r.Last)
+}
+
 const rangeForms = "Use an address, a range such as 10.77.0.100-10.77.0.150, or a block such as fd77::100/120."
 
 // addressRanges accepts addresses, ranges and CIDR blocks, and sorts them.
@@ -43,7 +61,7 @@ func addressRanges(texts []string) ([]Range, string) {
 			return nil, complaint
 		}
 	}
-	slices.SortFunc(ranges, func(a, b Range) int { return a.First.Compare(b.First) })
+	slices.SortFunc(ranges, byFirst)
 	for i, r := range ranges[1:] {
 		if before := ranges[i]; before.compare(r.First) == 0 {
 			return nil, fmt.Sprintf("%s and %s overlap.", before, r)
@@ -62,6 +80,9 @@ func addressRange(s string) (r Range, complaint string) {
 		return Range{}, complaint
 	}
 	for _, end := range []netip.Addr{r.First, r.Last} {
+		if end.IsLinkLocalUnicast() {
+			return Range{}, fmt.Sprintf("%s in %q is a link-local address, which a pool cannot have. Write a vip block for it.", end, s)
+		}
 		if complaint := unusable(netip.PrefixFrom(end, end.BitLen())); complaint != "" {
 			return Range{}, fmt.Sprintf("%s in %q %s", end, s, complaint)
 		}
@@ -78,7 +99,7 @@ func firstAndLast(s string) (Range, string) {
 	last, errLast := netip.ParseAddr(strings.TrimSpace(to))
 	switch {
 	case errFirst != nil || errLast != nil || strings.Contains(s, "%"):
-		return Range{}, fmt.Sprintf("%q is not a range of addresses. %s", s, rangeForms)
+		return Range{}, notRange(s)
 	case first.Is4() != last.Is4():
 		return Range{}, fmt.Sprintf("%q mixes IPv4 and IPv6. List a range for each.", s)
 	case last.Less(first):
@@ -87,12 +108,60 @@ func firstAndLast(s string) (Range, string) {
 	return Range{first, last}, ""
 }
 
+// notRange is the complaint about a text that is no range, with the likely correction.
+func notRange(s string) string {
+	advice := rangeForms
+	if meant := meantRange(s); meant != "" {
+		advice = fmt.Sprintf("Did you mean %q?", meant)
+	} else if strings.ContainsAny(s, ",;") {
+		advice = "Give each address or range its own quotes."
+	}
+	return fmt.Sprintf("%q is not a range of addresses. %s", s, advice)
+}
+
+// twoEnds matches a range with any common separator, and with prefix lengths that do not belong there.
+var twoEnds = regexp.MustCompile(`^([[:xdigit:].:]+?)(?:/\d+)?\s*(?:\p{Pd}+|\.\.+|~|to)\s*([[:xdigit:].:]+)(?:/\d+)?$`)
+
+// meantRange returns what s stands for in the notations of other programs, or "".
+func meantRange(s string) string {
+	block, _ := withoutNetmask(s)
+	if network, wild := strings.CutSuffix(s, ".*"); wild {
+		block = network + ".0/24"
+	}
+	if _, err := netip.ParsePrefix(block); err == nil {
+		return block
+	}
+	ends := twoEnds.FindStringSubmatch(s)
+	if ends == nil {
+		return ""
+	}
+	first, errFirst := netip.ParseAddr(ends[1])
+	last, errLast := netip.ParseAddr(ends[2])
+	if errLast != nil {
+		last, errLast = netip.ParseAddr(withEnding(ends[1], ends[2]))
+	}
+	if errFirst != nil || errLast != nil || first.Is4() != last.Is4() || last.Less(first) {
+		return ""
+	}
+	return Range{first, last}.String()
+}
+
+// withEnding replaces the last numbers of an address by as many others: 10.0.0.10 and 20 give 10.0.0.20.
+func withEnding(addr, ending string) string {
+	separator := "."
+	if strings.Contains(addr, ":") {
+		separator = ":"
+	}
+	kept, replaced := strings.Split(addr, separator), strings.Split(strings.TrimPrefix(ending, separator), separator)
+	return strings.Join(append(kept[:max(len(kept)-len(replaced), 0)], replaced...), separator)
+}
+
 // cidrBlock refuses an address with its subnet's prefix length, which would give the whole subnet away.
 func cidrBlock(s string) (Range, string) {
 	p, err := netip.ParsePrefix(s)
 	switch {
 	case err != nil:
-		return Range{}, fmt.Sprintf("%q is not a range of addresses. %s", s, rangeForms)
+		return Range{}, notRange(s)
 	case p != p.Masked():
 		return Range{}, fmt.Sprintf("%q is not the beginning of a block. Write %q for the address alone, or %q for the whole block.", s, p.Addr(), p.Masked())
 	}

@@ -18,10 +18,14 @@ type checker struct {
 	diags    hcl.Diagnostics // the errors and warnings so far
 	read     map[string]bool // the variables that env() has read
 	lifetime lifetimeKeys
+
+	shared   map[*hcl.Attribute]any   // the values of keys that several addresses may have; see [once]
+	floating map[netip.Addr]hcl.Range // the addresses of the vip blocks
+	spelling speller
 }
 
 func newChecker(env environment, read map[string]bool, complete bool) *checker {
-	return &checker{complete: complete, env: env, read: read}
+	return &checker{complete: complete, env: env, read: read, shared: map[*hcl.Attribute]any{}, floating: map[netip.Addr]hcl.Range{}}
 }
 
 // config checks the merged bodies of all files.
@@ -54,7 +58,7 @@ func (c *checker) config(body hcl.Body) *Config {
 	}
 	c.distinct(raw.VIPs, cfg.VIPs)
 	cfg.Pools = c.pools(raw.Pools, cfg)
-	cfg.HTTP = c.http(raw.HTTP, cfg.VIPs)
+	cfg.HTTP = c.http(raw.HTTP)
 	c.checks(raw.Checks, raw.settings(), cfg)
 	c.hooks(raw.Hooks, cfg)
 	c.lifetimes(cfg)
@@ -87,26 +91,27 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 	if complaint != "" {
 		c.report("Invalid address", raw.AddressRange, complaint)
 	}
+	raw = complete(c.env, raw, "vip")
 	vip := c.settings(raw, vipDefaults, top)
 	vip.Prefix, vip.Group = prefix, raw.group
+	c.linkLocal(raw, &vip)
 	return vip
 }
 
-// settings checks the keys that a vip block and a pool have in common.
+// settings checks the keys that a vip block and a pool have in common, completed from the environment.
 func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
-	raw = complete(c.env, raw, "vip")
 	vip := VIP{
 		Unbound:      !value(c, raw.Bind, true, unchecked[bool]),
 		Interface:    value(c, raw.Interface, "", interfaceName),
-		Priority:     value(c, raw.Priority, DefaultPriority, priority),
+		Priority:     once(c, raw.Priority, DefaultPriority, priority),
 		OnConflict:   value(c, raw.OnConflict, def.onConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
 		OnLoss:       value(c, raw.OnLoss, def.onLoss, choice(LossExit, LossContend)),
-		KeepOnOutage: value(c, raw.OnOutage, "release", choice("release", "keep")) == "keep",
+		KeepOnOutage: once(c, raw.OnOutage, "release", choice("release", "keep")) == "keep",
 		Takeover:     value(c, raw.Takeover, DefaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
 		PreemptDelay: c.preemptDelay(raw),
 		DeadMan:      value(c, raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
-		Require:      value(c, raw.Require, nil, checkNames),
-		WhenNoneFit:  value(c, raw.WhenNoneFit, def.whenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
+		Require:      once(c, raw.Require, nil, checkNames),
+		WhenNoneFit:  once(c, raw.WhenNoneFit, def.whenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
 		Announce:     single(c, "announce", raw.Announce, rawAnnounce.at, c.announce),
 		HostCheck:    single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(top.HostCheck)),
 	}
@@ -127,6 +132,7 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 		vip.HostCheck.Misses = 0
 		c.strictHostCheck(raw)
 	}
+	c.notLoopback(raw, &vip)
 	return vip
 }
 
@@ -168,11 +174,11 @@ func (c *checker) hostCheck(def HostCheck) func(rawHostCheck) HostCheck {
 
 // preemptDelay returns 0 unless preempt is set. It checks the delay in any case.
 func (c *checker) preemptDelay(raw rawVIP) time.Duration {
-	delay := value(c, raw.PreemptDelay, DefaultPreemptDelay, preemptDelay)
+	delay := once(c, raw.PreemptDelay, DefaultPreemptDelay, preemptDelay)
 	if !isSet(raw.Preempt) {
 		c.needless("It has no effect without preempt = true.", raw.PreemptDelay)
 	}
-	if !value(c, raw.Preempt, false, unchecked[bool]) {
+	if !once(c, raw.Preempt, false, unchecked[bool]) {
 		return 0
 	}
 	return delay
@@ -189,19 +195,24 @@ func (c *checker) announce(raw rawAnnounce) Announce {
 
 // distinct reports each repeated address, also if it is written differently.
 func (c *checker) distinct(raw []rawVIP, vips []VIP) {
-	first := make(map[netip.Addr]hcl.Range)
 	for i, vip := range vips {
 		if !vip.Addr().IsValid() {
 			continue
 		}
 		at := raw[i].AddressRange
-		if before, ok := first[vip.Addr()]; ok {
+		if before, ok := c.floating[vip.Addr()]; ok {
 			c.report("Duplicate address", at,
-				fmt.Sprintf("%s is already defined at %s.", vip.Addr(), position(before)))
+				fmt.Sprintf("%s is already defined at %s.%s", vip.Addr(), position(before), duplicateAdvice(vip.Addr())))
 			continue
 		}
-		first[vip.Addr()] = at
+		c.floating[vip.Addr()] = at
 	}
+}
+
+// isFloating reports whether a vip block has the address, however a URL or a listener writes it.
+func (c *checker) isFloating(addr netip.Addr) bool {
+	_, floating := c.floating[addr.Unmap().WithZone("")]
+	return floating
 }
 
 // single checks all blocks of a kind that is allowed once, reports the repeated ones,

@@ -109,7 +109,7 @@ type VIP struct {
 	// the network, so that Interface is empty and there is no host check.
 	Unbound bool
 	// Interface is the name of the network interface. Empty: the interface whose
-	// subnet contains the address.
+	// subnet contains the address. A link-local address that is bound always has one.
 	Interface string
 	// Priority orders the members, 0 to 1000. The lowest is preferred.
 	Priority   int
@@ -139,6 +139,15 @@ type VIP struct {
 
 // Addr returns the address without its prefix length.
 func (v *VIP) Addr() netip.Addr { return v.Prefix.Addr() }
+
+// Zoned returns the address as this host's kernel identifies it. That is [VIP.Addr], but an IPv6
+// link-local address has Interface as its zone, because other interfaces may have the same one.
+func (v *VIP) Zoned() netip.Addr {
+	if v.Addr().IsLinkLocalUnicast() {
+		return v.Addr().WithZone(v.Interface)
+	}
+	return v.Addr()
+}
 
 // Checked reports whether the address depends on a service, so that a host may be unfit for it.
 func (v *VIP) Checked() bool { return len(v.Require) > 0 || v.Service != "" }

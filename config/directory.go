@@ -15,16 +15,10 @@ import (
 // give the addresses: earlier releases skipped them, and an upgrade must not bind an address that
 // was left in such a file.
 func (s *sources) addDir(dir string) {
-	entries, err := os.ReadDir(dir)
+	names, err := visibleFiles(dir)
 	if err != nil {
 		s.unreadable(err)
 		return
-	}
-	var names []string
-	for _, entry := range entries {
-		if !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
-			names = append(names, entry.Name())
-		}
 	}
 	reads, why := isHCL, "The directory has files named *.hcl, so only those are read."
 	switch {
@@ -49,6 +43,23 @@ func (s *sources) addDir(dir string) {
 			s.skipped[path] = why
 		}
 	}
+}
+
+// visibleFiles returns the names in a directory, without hidden files and subdirectories.
+func visibleFiles(dir string) (names []string, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		if !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
+			names = append(names, entry.Name())
+		}
+	}
+	return names, err
+}
+
+// HasFiles reports whether a directory has a file that [Load] may read. One that cannot be listed has none.
+func HasFiles(dir string) bool {
+	names, _ := visibleFiles(dir)
+	return slices.ContainsFunc(names, isHCLOrJSON)
 }
 
 // addEntry reads a file that a directory lists. A link to /dev/null is a common way to disable one.

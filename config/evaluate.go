@@ -49,6 +49,18 @@ func value[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, stri
 	return def
 }
 
+// once is value for a key that a group passes on to all its addresses. They share the result, so the
+// work does not grow with the addresses times the size of the value.
+func once[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, string)) V {
+	v, done := c.shared[a].(V)
+	if !done {
+		if v = value(c, a, def, parse); a != nil {
+			c.shared[a] = v
+		}
+	}
+	return v
+}
+
 // spellings returns what an invalid text may stand for. They are tried only after the text itself,
 // so a valid value never changes. A path keeps its letter case.
 func spellings(text string) []string {
@@ -115,6 +127,9 @@ func isSet(a *hcl.Attribute) bool {
 	if a == nil {
 		return false
 	}
+	if _, literal := a.Expr.(*hclsyntax.TemplateExpr); literal { // its Value would copy the text
+		return true
+	}
 	v, diags := a.Expr.Value(nil)
 	return diags.HasErrors() || !v.IsNull()
 }
@@ -126,6 +141,8 @@ func adviceFor[T any]() string {
 		return "Use true or false."
 	case float64:
 		return "Use a number."
+	case []string:
+		return `Use a list of strings, such as ["a", "b"].`
 	}
 	return ""
 }

@@ -105,7 +105,8 @@ func requireSound(t *testing.T, cfg *config.Config) {
 	requireSoundHooks(t, cfg.Hooks)
 	seen := make(map[netip.Addr]bool)
 	for _, vip := range cfg.VIPs {
-		require.True(t, vip.Prefix.IsValid() && !vip.Addr().Is4In6() && vip.Addr().Zone() == "" && vip.Addr().IsGlobalUnicast(), "%s", vip.Prefix)
+		require.True(t, vip.Prefix.IsValid() && !vip.Addr().Is4In6() && vip.Addr().Zone() == "" && !vip.Addr().IsMulticast(), "%s", vip.Prefix)
+		require.True(t, vip.Addr().IsGlobalUnicast() || vip.Addr().IsLinkLocalUnicast() && (vip.Interface != "" || vip.Unbound), "%s", vip.Prefix)
 		require.False(t, seen[vip.Addr()], "%s twice", vip.Addr())
 		seen[vip.Addr()] = true
 		require.LessOrEqual(t, len(vip.Interface), 15)
@@ -155,7 +156,7 @@ func requireSoundChecks(t *testing.T, cfg *config.Config) {
 		require.False(t, names[c.Name])
 		names[c.Name] = true
 		targets := 0
-		for _, given := range []bool{c.HTTP != "", c.TCP != "", len(c.Command) > 0, c.Service != ""} {
+		for _, given := range []bool{c.HTTP != "", c.TCP != "", len(c.Command) > 0, c.Service != "", c.Interface != "", c.Process != ""} {
 			if given {
 				targets++
 			}

@@ -34,7 +34,7 @@ func (c *checker) groups(raw []rawGroup) {
 		c.groupName(r.Name, r.NameRange)
 		c.again("group", r.Name, r.NameRange, at)
 		for _, nested := range r.nested {
-			c.report("Nested group", nested, fmt.Sprintf("A group cannot contain a group. Move its vip blocks into %q, or the block to the top level.", r.Name))
+			c.report("Nested group", nested, fmt.Sprintf("A group cannot contain a group. Move its vip blocks into %.64q, or the block to the top level.", r.Name))
 		}
 		if len(r.VIPs) == 0 && len(r.nested) == 0 && !r.skipped && c.complete {
 			c.report("Empty group", r.NameRange, `The group has no address. Add a block to it, for example: vip "10.77.0.100" {}`)
@@ -74,13 +74,14 @@ func (g rawGroup) member(vip rawVIP) rawVIP {
 // groupsOf accepts names of groups, each once. If not all was parsed, a block may have been skipped.
 func (c *checker) groupsOf(vips []VIP) func([]string) ([]string, string) {
 	known := Groups(vips)
+	sorted := slices.Sorted(maps.Keys(known))
 	return func(names []string) ([]string, string) {
 		if len(names) == 0 {
 			return nil, "The list is empty. Remove the key to run the hook for each address."
 		}
 		for _, name := range names {
 			if c.complete && known[name] == nil {
-				return nil, fmt.Sprintf("There is no group %q.%s", name, suggestion(name, slices.Sorted(maps.Keys(known))))
+				return nil, fmt.Sprintf("There is no group %q.%s", name, c.spelling.suggest(name, sorted))
 			}
 		}
 		return checkNames(names)

@@ -110,10 +110,11 @@ func hookEvents(names []string) (events []HookEvent, complaint string) {
 
 // addressesOf accepts addresses that have a vip block, or are in a pool. If not all was parsed, the block may have been skipped.
 func (c *checker) addressesOf(cfg *Config) func([]string) ([]netip.Addr, string) {
-	known := make(map[netip.Addr]bool, len(cfg.VIPs))
-	for i := range cfg.VIPs {
-		known[cfg.VIPs[i].Addr()] = true
+	var pooled Pool // all pools as one, so that one search finds an address
+	for i := range cfg.Pools {
+		pooled.Addresses = append(pooled.Addresses, cfg.Pools[i].Addresses...)
 	}
+	slices.SortFunc(pooled.Addresses, byFirst)
 	return func(texts []string) (addrs []netip.Addr, complaint string) {
 		if len(texts) == 0 {
 			return nil, "The list is empty, so the hook would never run. Remove the key to run it for all addresses."
@@ -125,7 +126,7 @@ func (c *checker) addressesOf(cfg *Config) func([]string) ([]netip.Addr, string)
 				return nil, complaint
 			case strings.Contains(text, "/"):
 				return nil, fmt.Sprintf("%q has a prefix length. Use the address without it.", text)
-			case c.complete && !known[prefix.Addr()] && cfg.PoolOf(prefix.Addr()) == nil:
+			case c.complete && !c.isFloating(prefix.Addr()) && !pooled.Contains(prefix.Addr()):
 				return nil, fmt.Sprintf("%s has no vip block.", text)
 			}
 			addrs = append(addrs, prefix.Addr())

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -33,11 +32,12 @@ func (e Endpoint) String() string {
 const unixScheme = "unix://"
 
 // http checks the http blocks. Several are allowed; the variable stands for one.
-func (c *checker) http(raw []rawHTTP, vips []VIP) (endpoints []Endpoint) {
+func (c *checker) http(raw []rawHTTP) (endpoints []Endpoint) {
 	if _, ok := c.env[variableName("http", "address")]; ok && len(raw) == 0 {
 		raw = []rawHTTP{{}}
 	}
 	byDefault, _ := endpoint(DefaultHTTPAddress)
+	seen := map[Endpoint]bool{}
 	for _, block := range raw {
 		block = complete(c.env, block, "http")
 		at := block.Range
@@ -45,24 +45,20 @@ func (c *checker) http(raw []rawHTTP, vips []VIP) (endpoints []Endpoint) {
 			at = block.Address.Expr.Range()
 		}
 		e := value(c, block.Address, byDefault, endpoint)
-		if slices.Contains(endpoints, e) {
+		if seen[e] {
 			c.report("Duplicate address", at, fmt.Sprintf("Another http block already listens on %s.", e))
 			continue
 		}
-		c.notFloating(e, at, vips)
-		endpoints = append(endpoints, e)
+		c.notFloating(e, at)
+		endpoints, seen[e] = append(endpoints, e), true
 	}
 	return endpoints
 }
 
 // notFloating reports an endpoint at a floating address, which this host does not always
 // have.
-func (c *checker) notFloating(e Endpoint, at hcl.Range, vips []VIP) {
-	host, err := netip.ParseAddrPort(e.Address)
-	if err != nil {
-		return
-	}
-	if slices.ContainsFunc(vips, func(v VIP) bool { return v.Addr() == host.Addr().Unmap() }) {
+func (c *checker) notFloating(e Endpoint, at hcl.Range) {
+	if host, err := netip.ParseAddrPort(e.Address); err == nil && c.isFloating(host.Addr()) {
 		c.report("Invalid address", at, fmt.Sprintf("%s is a floating address, which this host has only while it is the owner. Listen on a permanent address of this host.", host.Addr()))
 	}
 }

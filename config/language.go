@@ -93,6 +93,8 @@ type (
 		TCP           *hcl.Attribute `hcl:"tcp"`
 		Command       *hcl.Attribute `hcl:"command"`
 		Service       *hcl.Attribute `hcl:"service"`
+		Interface     *hcl.Attribute `hcl:"interface"`
+		Process       *hcl.Attribute `hcl:"process"`
 		Interval      *hcl.Attribute `hcl:"interval"`
 		Timeout       *hcl.Attribute `hcl:"timeout"`
 		Rise          *hcl.Attribute `hcl:"rise"`

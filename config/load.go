@@ -174,7 +174,7 @@ func (s *sources) problems(diags hcl.Diagnostics) error {
 	}
 	unread := warnings(s.sorted(only(hcl.DiagWarning, s.diags)))
 	diags = s.sorted(only(hcl.DiagError, diags))
-	for i, diag := range diags {
+	for i, diag := range diags[:min(len(diags), maxRendered)] {
 		if diag.Subject != nil && s.files[diag.Subject.Filename] != nil {
 			diags[i] = withHint(diag, s.files[diag.Subject.Filename].Bytes)
 		}

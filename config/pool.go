@@ -27,10 +27,10 @@ type Pool struct {
 	Template VIP
 }
 
-// Contains reports whether an address is in the pool.
+// Contains reports whether an address is in the pool. A link-local one never is.
 func (p *Pool) Contains(addr netip.Addr) bool {
 	_, found := slices.BinarySearchFunc(p.Addresses, addr, Range.compare)
-	return found
+	return found && !addr.IsLinkLocalUnicast()
 }
 
 // Allows reports whether a service may ask for the pool's addresses.
@@ -62,8 +62,12 @@ func (c *Config) Settings() []VIP {
 
 // Required returns the checks that an address or a pool requires.
 func (c *Config) Required() []Check {
-	names := map[string]bool{}
+	names, groups := map[string]bool{}, map[string]bool{}
 	for _, v := range c.Settings() {
+		if v.Group != "" && groups[v.Group] { // its addresses share one list
+			continue
+		}
+		groups[v.Group] = true
 		for _, name := range v.Require {
 			names[name] = true
 		}
@@ -122,11 +126,20 @@ func (c *checker) pools(raw []rawPool, top *Config) (pools []Pool) {
 			Name:      r.Name,
 			Addresses: value(c, r.Addresses, nil, addressRanges),
 			Services:  value(c, r.Services, []string{"*"}, servicePatterns),
-			Template:  c.settings(r.Settings, poolDefaults, top),
+			Template:  c.settings(complete(c.env, r.Settings, "vip"), poolDefaults, top),
 		})
+		c.plausible(r, pools[len(pools)-1].Addresses)
 	}
 	c.disjoint(raw, pools)
 	return pools
+}
+
+// plausible warns of the first range that is too wide to be meant.
+func (c *checker) plausible(raw rawPool, ranges []Range) {
+	if at := slices.IndexFunc(ranges, Range.tooWide); at >= 0 {
+		c.warn("Wide range", raw.Addresses.Expr.Range(), fmt.Sprintf("%s has %s addresses, more than one network segment usually has, "+
+			"and a service may ask for any of them. Check both ends for a typing error.", ranges[at], ranges[at].size()))
+	}
 }
 
 // disjoint reports pools that overlap.
@@ -141,12 +154,12 @@ func (c *checker) disjoint(raw []rawPool, pools []Pool) {
 			all = append(all, part{r, i})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b part) int { return a.First.Compare(b.First) })
+	slices.SortStableFunc(all, func(a, b part) int { return byFirst(a.Range, b.Range) })
 	for i := 1; i < len(all); i++ {
 		if a, b := all[i-1], all[i]; a.compare(b.First) == 0 {
 			first, second := raw[min(a.pool, b.pool)], raw[max(a.pool, b.pool)]
 			c.report("Overlapping pools", second.Addresses.Expr.Range(),
-				fmt.Sprintf("%s is already in the pool %q at %s.", b.First, first.Name, position(first.NameRange)))
+				fmt.Sprintf("%s is already in the pool %.64q at %s.", b.First, first.Name, position(first.NameRange)))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,7 +26,7 @@ const (
 )
 
 // Check is a check of a service on this host, which addresses may require. Exactly one
-// of HTTP, TCP, Command and Service is set.
+// of HTTP, TCP, Command, Service, Interface and Process is set.
 type Check struct {
 	Name string
 
@@ -40,6 +41,9 @@ type Check struct {
 	TCP     string   // host:port to connect to
 	Command []string // a program and its arguments, without a shell; exit code 0 is fit
 	Service string   // the local Consul agent's health of this service
+
+	Interface string // a network interface that must be up, with a carrier
+	Process   string // the name of a process that must run
 
 	// Interval is the time between two runs, 100ms to 1h, and Timeout, which is less, how
 	// long one may take.
@@ -69,6 +73,8 @@ func (c *checker) check(raw rawCheck) Check {
 	check.TCP = value(c, raw.TCP, "", hostPort)
 	check.Command = value(c, raw.Command, nil, command)
 	check.Service = value(c, raw.Service, "", serviceName)
+	check.Interface = value(c, raw.Interface, "", checkedInterface)
+	check.Process = value(c, raw.Process, "", processName)
 	c.oneTarget(raw)
 	rise, fall := DefaultRise, DefaultFall
 	if isSet(raw.Service) {
@@ -111,17 +117,17 @@ func (c *checker) again(kind, name string, at hcl.Range, seen map[string]hcl.Ran
 	return again
 }
 
-// oneTarget reports a check that has none of the four targets, or several.
+// oneTarget reports a check that has no target, or several.
 func (c *checker) oneTarget(raw rawCheck) {
 	var given []*hcl.Attribute
-	for _, a := range []*hcl.Attribute{raw.HTTP, raw.TCP, raw.Command, raw.Service} {
+	for _, a := range []*hcl.Attribute{raw.HTTP, raw.TCP, raw.Command, raw.Service, raw.Interface, raw.Process} {
 		if isSet(a) {
 			given = append(given, a)
 		}
 	}
 	switch {
 	case len(given) == 0:
-		c.report("Missing target", raw.NameRange, "A check requires one of http, tcp, command or service.")
+		c.report("Missing target", raw.NameRange, "A check requires one of http, tcp, command, service, interface or process.")
 	case len(given) > 1:
 		c.report("Multiple targets", given[1].NameRange,
 			fmt.Sprintf("The check already sets %s at %s. Use one check block for each target.", given[0].Name, position(given[0].NameRange)))
@@ -146,13 +152,18 @@ func (c *checker) checks(raw []rawCheck, vips []rawVIP, cfg *Config) {
 		if c.again("check", r.Name, r.NameRange, at) {
 			continue
 		}
-		c.notThroughVIP(r, check, cfg.VIPs)
+		c.notThroughVIP(r, check)
 		cfg.Checks = append(cfg.Checks, check)
 	}
+	names, done := slices.Sorted(maps.Keys(at)), map[*hcl.Attribute]bool{}
 	for i, vip := range cfg.Settings() {
+		if done[vips[i].Require] { // the key of a group
+			continue
+		}
+		done[vips[i].Require] = true
 		for _, name := range vip.Require {
 			if _, known := at[name]; !known && c.complete { // otherwise its block may have been skipped
-				c.report("Unknown check", vips[i].Require.Expr.Range(), fmt.Sprintf("There is no check %q.%s", name, suggestion(name, slices.Sorted(maps.Keys(at)))))
+				c.report("Unknown check", vips[i].Require.Expr.Range(), fmt.Sprintf("There is no check %q.%s", name, c.spelling.suggest(name, names)))
 			}
 		}
 	}
@@ -160,7 +171,7 @@ func (c *checker) checks(raw []rawCheck, vips []rawVIP, cfg *Config) {
 
 // notThroughVIP reports a check that looks through a floating address: it would say
 // something of the owner, not of this host.
-func (c *checker) notThroughVIP(raw rawCheck, check Check, vips []VIP) {
+func (c *checker) notThroughVIP(raw rawCheck, check Check) {
 	target, attribute := check.TCP, raw.TCP
 	if u, err := url.Parse(check.HTTP); err == nil && check.HTTP != "" {
 		target, attribute = u.Host, raw.HTTP
@@ -171,15 +182,9 @@ func (c *checker) notThroughVIP(raw rawCheck, check Check, vips []VIP) {
 	} else if h, _, ok := strings.Cut(target, ":"); ok {
 		host = h
 	}
-	addr, err := netip.ParseAddr(host)
-	if err != nil {
-		return
-	}
-	for _, v := range vips {
-		if v.Addr() == addr.Unmap() {
-			c.report("Invalid "+attribute.Name, attribute.Expr.Range(), fmt.Sprintf(
-				"%s is a floating address: the check would reach its current owner, not this host. Check the local service, for example at 127.0.0.1.", addr))
-		}
+	if addr, err := netip.ParseAddr(host); err == nil && c.isFloating(addr) {
+		c.report("Invalid "+attribute.Name, attribute.Expr.Range(), fmt.Sprintf(
+			"%s is a floating address: the check would reach its current owner, not this host. Check the local service, for example at 127.0.0.1.", addr))
 	}
 }
 
@@ -238,6 +243,25 @@ func command(args []string) ([]string, string) {
 		return nil, fmt.Sprintf("%q contains a space, but the command runs without a shell. List each argument as a separate string.", args[0])
 	}
 	return args, ""
+}
+
+func checkedInterface(s string) (string, string) {
+	if s == "" {
+		return "", "The name is empty. Name the interface whose carrier counts, such as eth1."
+	}
+	return interfaceName(s)
+}
+
+// processName accepts what ps -e shows. A path or a command line would never match, and the check never be fit.
+func processName(s string) (string, string) {
+	words := strings.Fields(s)
+	if len(words) == 0 {
+		return "", "The name is empty. Name the process as ps -e shows it, such as haproxy."
+	}
+	if name := path.Base(words[0]); name != s {
+		return "", fmt.Sprintf("%q is not the name of a process, which has no directory and no arguments. Did you mean %q?", s, name)
+	}
+	return s, ""
 }
 
 func header(h map[string]string) (map[string]string, string) {

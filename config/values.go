@@ -43,6 +43,25 @@ func suggestion[T ~string](s string, names []T) string {
 	return ""
 }
 
+// The limits of a speller. Comparing two names takes the product of their lengths, and each of thousands of
+// unknown names would be compared with thousands of known ones.
+const (
+	maxSpelled     = 64 // bytes of a name
+	maxComparisons = 100_000
+)
+
+// speller suggests the names of blocks, until it has done maxComparisons.
+type speller struct{ comparisons int }
+
+// suggest is [suggestion] for names that the configuration defines.
+func (s *speller) suggest(unknown string, names []string) string {
+	if len(unknown) > maxSpelled || s.comparisons > maxComparisons {
+		return ""
+	}
+	s.comparisons += len(names)
+	return suggestion(unknown, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return len(name) > maxSpelled }))
+}
+
 func logLevel(s string) (hclog.Level, string) {
 	name, complaint := choice("trace", "debug", "info", "warn", "error")(s)
 	return hclog.LevelFromString(name), complaint

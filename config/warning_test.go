@@ -24,6 +24,8 @@ func TestWarnings(t *testing.T) {
 		{"host_check without bind", inVIP("bind = false\nhost_check {}"), "3:1", unbound},
 		{"dead_man below every default check_ttl", inVIP(`dead_man = "4s"`), "2:12", "dead_man is 4s, less than 5s (check_ttl + 2s)"},
 		{"dead_man below its check_ttl", "consul {\ncheck_ttl = \"8s\"\n}\n" + inVIP(`dead_man = "9s"`), "5:12", "dead_man is 9s, less than 10s"},
+		{"lo", inVIP(`interface = "lo"`), "2:13", "set bind = false and let hooks add it to lo"},
+		{"reset of link-local", "vip \"fe80::1\" {\nreset_connections = true\ninterface = \"eth0\"\n}", "2:1", "are not reset"},
 		{"check_ttl near session_ttl", inConsul(`check_ttl = "27s"`), "2:13", "Raise session_ttl or lower check_ttl."},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -93,18 +93,22 @@ host_check {
 # where it is fit. One check may be required by several addresses, and runs once.
 check "traefik" {
   # What to check, one of:
-  #   http     a URL to get; a status of 2xx is fit; redirects are not followed
-  #   tcp      a host and a port to connect to
-  #   command  a program and its arguments, without a shell; exit code 0 is fit, the
-  #            first line of its output is the reason for a failure; it is killed with
-  #            its children at the timeout
-  #   service  the health of a service that is registered with this host's Consul
-  #            agent, as all its checks there say; rise and fall are then 1 by default
+  #   http       a URL to get; a status of 2xx is fit; redirects are not followed
+  #   tcp        a host and a port to connect to
+  #   command    a program and its arguments, without a shell; exit code 0 is fit, the
+  #              first line of its output is the reason for a failure; it is killed with
+  #              its children at the timeout
+  #   service    the health of a service that is registered with this host's Consul
+  #              agent, as all its checks there say; rise and fall are then 1 by default
+  #   interface  a network interface that must be up and have a carrier
+  #   process    the name of a process that must run, as ps -e shows it
   # Never check through a floating address: its owner would answer.
-  http    = "http://127.0.0.1:8080/ping"
-  tcp     = null
-  command = null
-  service = null
+  http      = "http://127.0.0.1:8080/ping"
+  tcp       = null
+  command   = null
+  service   = null
+  interface = null
+  process   = null
 
   # With http: request headers; whether any certificate will do; and what to expect, a
   # status such as 204 or a text in the answer. Unset: 2xx.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/command"
@@ -32,6 +33,10 @@ func newChecker(c config.Check, s Services) checker {
 		return httpChecker(c)
 	case c.TCP != "":
 		return func(ctx context.Context) error { return dial(ctx, c.TCP) }
+	case c.Interface != "":
+		return func(context.Context) error { return carrier(c.Interface) }
+	case c.Process != "":
+		return processChecker(os.DirFS("/proc"), c.Process)
 	case len(c.Command) > 0:
 		return commandChecker(c.Command)
 	}

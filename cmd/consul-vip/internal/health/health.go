@@ -1,5 +1,5 @@
-// Package health checks the services behind the addresses: by HTTP, by TCP, by a program or
-// by asking the local Consul agent.
+// Package health checks the services behind the addresses: by HTTP, by TCP, by a program, by
+// asking the local Consul agent, or by looking for a carrier or a process.
 //
 // [Check] runs one check until its context ends, in the goroutine of its caller, and
 // reports a [State] whenever it has changed. It starts no goroutine that outlives a run, except
