@@ -42,6 +42,9 @@ func (c *converter) vips(i *instance) error {
 			i.warn(a.directive, "keepalived ignores an address of the other family here, so it is left out")
 		case unusable != nil:
 			i.warn(a.directive, "it is left out: %s", strings.TrimSuffix(unusable.Error(), "."))
+		case duplicate && addr.Is6() && addr.IsLinkLocalUnicast():
+			i.warn(a.directive, "it is left out, because %s has the same address, and one prefix in Consul has one lock for it. "+
+				"Give this link another address, or import the instance for a second agent with its own prefix, service and socket", first)
 		case duplicate:
 			i.warn(a.directive, "it is left out, because %s has the same address", first)
 		default:
@@ -65,7 +68,7 @@ func (i *instance) addVIP(d *directive, prefix netip.Prefix) (err error) {
 			if v.iface, err = interfaceName(options[0]); err != nil {
 				return err
 			}
-		case len(options) > 1 && options[0] == "scope" && options[1] == "global": // the default
+		case len(options) > 1 && options[0] == "scope" && options[1] == scope(prefix.Addr()):
 			options = options[1:]
 		default:
 			others = true
@@ -74,8 +77,23 @@ func (i *instance) addVIP(d *directive, prefix netip.Prefix) (err error) {
 	if others {
 		i.warn(d, "all that follows the address is left out, except dev: an address has no label and no other options")
 	}
+	switch {
+	case v.iface == "lo":
+		i.warn(d, "the agent does not start with an address on lo, because it announces addresses on Ethernet. Set interface to the one "+
+			"through which clients reach the address, or set bind = false and let hooks add it to lo (docs/hooks.md)")
+	case v.iface == "" && prefix.Addr().IsLinkLocalUnicast():
+		return fmt.Errorf("%s is a link-local address, so it needs an interface in its vrrp_instance, or dev", prefix.Addr())
+	}
 	i.vips = append(i.vips, v)
 	return nil
+}
+
+// scope returns the scope that the kernel gives an address when the agent binds it.
+func scope(addr netip.Addr) string {
+	if addr.Is6() && addr.IsLinkLocalUnicast() {
+		return "link"
+	}
+	return "global"
 }
 
 func (i *instance) hasPrefixLength() bool {

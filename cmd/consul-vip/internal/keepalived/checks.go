@@ -42,7 +42,7 @@ func (k *check) carrier(t track) error {
 		return t.entry.at.wrap(err)
 	}
 	k.title = fmt.Sprintf("interface %s, %s", iface, t.entry.at)
-	k.Command = []string{"grep", "-q", "1", "/sys/class/net/" + iface + "/carrier"}
+	k.Interface = iface
 	return nil
 }
 
@@ -58,7 +58,7 @@ func (k *check) read(block *directive) error {
 			timeout = d
 		}
 	}
-	if k.Command == nil && k.TCP == "" {
+	if k.Command == nil && k.TCP == "" && k.Process == "" {
 		return block.at.wrap(fmt.Errorf("%s %s does not say what to run", block.keyword(), block.argument()))
 	}
 	interval, tooLong := k.Interval, k.Timeout > k.Interval
@@ -94,6 +94,7 @@ func (k *check) setting(d *directive) (err error) {
 	case "fall":
 		k.Fall, err = k.runs(d)
 	case "weight": // see defaultWeighting
+		k.reviewWeight(d, d.words)
 	default:
 		k.leaveOut(d)
 	}
@@ -103,7 +104,7 @@ func (k *check) setting(d *directive) (err error) {
 // period reads interval or timeout. keepalived reads 0 as 1.
 func (k *check) period(d *directive) (time.Duration, error) {
 	const shortest = 100 * time.Millisecond
-	period, err := seconds(&k.comment, d)
+	period, err := seconds(&k.comment, k.lenient(d))
 	if period = cmp.Or(period, time.Second); period < shortest {
 		k.warn(d, "it becomes %s, the minimum", shortest)
 	}
@@ -113,7 +114,7 @@ func (k *check) period(d *directive) (time.Duration, error) {
 // runs reads rise or fall. keepalived reads 0 as 1.
 func (k *check) runs(d *directive) (int, error) {
 	const most = 100
-	n, err := number(d, 0, 1<<30)
+	n, err := number(k.lenient(d), 0, 1<<30)
 	if n > most {
 		k.warn(d, "it becomes %d, the maximum", most)
 	}
@@ -132,7 +133,7 @@ func (k *check) script(d *directive) error {
 	if s.trailing {
 		k.warn(d, "keepalived ignores arguments outside the script's quotes, so they are left out")
 	}
-	k.Command, k.TCP = nil, ""
+	k.Command, k.TCP, k.Process = nil, "", ""
 	if match := devTCP.FindStringSubmatch(s.text); match != nil {
 		if _, err := strconv.ParseUint(match[2], 10, 16); err == nil {
 			k.TCP = net.JoinHostPort(match[1], match[2])
@@ -142,8 +143,8 @@ func (k *check) script(d *directive) error {
 	s.review(&k.comment, d)
 	k.Command = s.command()
 	if args := s.args; len(args) == 3 && path.Base(args[0]) == "killall" && args[1] == "-0" {
-		k.remark(d, "killall -0 becomes pgrep, because only root may signal the processes of other users")
-		k.Command = pgrep(args[2:])
+		k.remark(d, "killall -0 becomes a search for the process, because only root may signal those of other users")
+		k.search(args[2:])
 	}
 	return nil
 }
@@ -151,22 +152,31 @@ func (k *check) script(d *directive) error {
 // process reads the process of a vrrp_track_process. Of several, the first one counts.
 func (k *check) process(d *directive) {
 	switch {
-	case k.Command != nil:
+	case k.Command != nil || k.Process != "":
 		k.remark(d, onlyFirst)
 	case len(d.words) > 1:
-		k.Command = pgrep(d.words[1:])
-		k.warn(d, "pgrep searches for it once a second, and %s", hiddenProcesses)
+		k.search(d.words[1:])
+		k.warn(d, "the check searches for it once a second, and %s", hiddenProcesses)
+		if k.Command != nil {
+			k.warn(d, "a process check compares only a plain name, so this one runs pgrep, which the container image lacks")
+		}
 	}
 }
 
 // commLength is how much of a process's name the kernel keeps (TASK_COMM_LEN).
 const commLength = 15
 
-// pgrep returns a command that succeeds while a process with this name or command line runs.
-func pgrep(args []string) []string {
-	if len(args) > 1 {
-		return verbatim([]string{"pgrep", "-fx", regexp.QuoteMeta(strings.Join(args, " "))})
+// plainName matches the names that a process check takes as they are.
+var plainName = regexp.MustCompile(`^[!-.0-~]+$`)
+
+// search makes the check succeed while a process with this name or command line runs.
+func (k *check) search(args []string) {
+	switch name := path.Base(args[0]); {
+	case len(args) > 1:
+		k.Command = verbatim([]string{"pgrep", "-fx", regexp.QuoteMeta(strings.Join(args, " "))})
+	case plainName.MatchString(name):
+		k.Command, k.Process = nil, name
+	default:
+		k.Command = verbatim([]string{"pgrep", "-x", regexp.QuoteMeta(name[:min(len(name), commLength)])})
 	}
-	name := path.Base(args[0])
-	return verbatim([]string{"pgrep", "-x", regexp.QuoteMeta(name[:min(len(name), commLength)])})
 }

@@ -19,7 +19,8 @@ func generate(seed uint64, program string) map[string]string {
 	parts := []string{"$NET=10.77.0", g.pick("", "", "", "", g.block("global_defs", "vrrp_strict"))}
 	for n := range 4 {
 		parts = append(parts, g.block(fmt.Sprint("vrrp_script s", n), "script "+g.script(),
-			g.pick("", "", "weight 5", "weight -20", "weight 0"), g.pick("", "interval 2", "interval 0"), g.pick("", "timeout 2", "timeout 10")))
+			g.pick("", "", "weight 5", "weight -20", "weight 0", "weight -20;", "weight 0.5", "weight 300"),
+			g.pick("", "interval 2", "interval 0", "interval 3;"), g.pick("", "timeout 2", "timeout 10")))
 	}
 	if g.IntN(2) == 0 {
 		parts = append(parts, g.block("vrrp_sync_group G", g.block("group", "I0", "I1"),
@@ -74,7 +75,9 @@ func (g *generator) address6() string {
 
 // tracks lists scripts, of which s4 is undefined.
 func (g *generator) tracks() string {
-	entry := func() string { return fmt.Sprint("s", g.IntN(5), g.pick("", "", " weight 0", " weight 7")) }
+	entry := func() string {
+		return fmt.Sprint("s", g.IntN(5), g.pick("", "", "", "", " weight 0", " weight 7", " weight 7;", " weight x", " weight 300"))
+	}
 	return g.block("track_script", entry(), g.pick("", entry()))
 }
 

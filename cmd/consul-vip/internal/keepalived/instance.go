@@ -88,16 +88,17 @@ func (i *instance) resolve(strict bool) {
 	i.strict = strict
 	written := i.election
 	i.election = written.effective()
-	i.explainPreemption("nopreempt", written.nopreempt, i.nopreempt)
-	i.explainPreemption("preempt_delay", written.delay > 0, i.delay > 0)
+	i.explainPreemption("nopreempt", written.nopreempt, i.nopreempt, "remove preempt and preempt_delay on all other hosts")
+	i.explainPreemption("preempt_delay", written.delay > 0, i.delay > 0, "set preempt_delay = "+duration(max(i.delay, time.Second))+" on all other hosts too")
 }
 
-// explainPreemption notes the conversion of nopreempt or preempt_delay.
-func (i *instance) explainPreemption(keyword string, written, applies bool) {
+// explainPreemption notes the conversion of nopreempt or preempt_delay. elsewhere is what the other hosts need.
+func (i *instance) explainPreemption(keyword string, written, applies bool, elsewhere string) {
 	switch d := i.settings[keyword]; {
 	case !written:
 	case applies:
-		i.remark(d, "the owner's setting counts here, so use the same on all hosts")
+		i.warn(d, "keepalived applies it on the host that returns, but consul-vip on the owner. If this is the preferred host, %s. "+
+			"Otherwise copy preempt and preempt_delay from the preferred host", elsewhere)
 	case i.authenticatesByAH():
 		i.warn(d, "it is left out, but keepalived may apply it, because AH overrides state MASTER")
 	default:

@@ -52,9 +52,7 @@ func Import(text string, s Source) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if e.conditional {
-		out.explain("Lines that begin with @ were read as on the host %q; -config-id selects another one.", s.ID)
-	}
+	e.conditions.explain(out)
 	if err := newConverter(out).convert(directives); err != nil {
 		return Result{}, err
 	}

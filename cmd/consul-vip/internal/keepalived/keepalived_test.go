@@ -132,18 +132,18 @@ func TestSameBehaviour(t *testing.T) {
 		"no priority":                 {inInstance(""), "= 155 # 255 - 100"},
 		"no priority of a master":     {inInstance("state MASTER"), "= 0 # 255 - 255"},
 		"preempt":                     {inInstance(""), preemptsAtOnce},
-		"nopreempt":                   {inInstance("nopreempt\npreempt_delay 9"), "priority = 155 # 255 - 100\n}"},
-		"delay":                       {inInstance("preempt_delay 300"), `preempt_delay = "5m"`},
 		"nopreempt of a master":       {inInstance("state MASTER\npriority 9\nnopreempt"), preemptsAtOnce},
 		"nopreempt of an owner":       {inInstance("state BACKUP\npriority 255\nnopreempt"), preemptsAtOnce},
 		"delay of a master":           {inInstance("state MASTER\npriority 9\npreempt_delay 300"), preemptsAtOnce},
 		"preempt after nopreempt":     {inInstance("nopreempt\npreempt"), preemptsAtOnce},
 		"VRRP":                        {inInstance("virtual_router_id 7\nadvert_int 1\nunicast_peer { 10.77.0.2 }"), "line 5, unicast_peer: the hosts find"},
 		"interface after addresses":   {inInstance("interface eth1"), `= "eth1"`},
-		"own interface":               {inInstance("interface eth0\nnopreempt\ntrack_interface { eth0 weight 5 }"), "255 - 100\n}"},
+		"own interface":               {inInstance("interface eth0\ntrack_interface { eth0 weight 5 }"), "\"1s\"\n}"},
+		"link-local address":          {inInstance("interface eth0\nvirtual_ipaddress_excluded { fe80::1/64 scope link }"), `vip "fe80::1/64"`},
+		"all other hosts":             {inInstance("@h2 priority 5\n@^h2 priority 6"), "255 - 6"},
 		"another interface":           {"vrrp_instance A { interface eth0\nvirtual_ipaddress {\n10.77.0.1 dev eth1 scope global\n} }", `require       = ["eth0"]`},
 		"two links":                   {inInstance("interface eth0\nvirtual_ipaddress {\n10.78.0.100 dev eth1\n}"), "[\"eth0\", \"eth1\"]\n  when_none_fit = \"release\""},
-		"tracked interface":           {inInstance("track_interface { eth1 }"), `["grep", "-q", "1", "/sys/class/net/eth1/carrier"]`},
+		"tracked interface":           {inInstance("track_interface { eth1 }"), `interface = "eth1"`},
 		"refresh for all":             {"global_defs {\nvrrp_garp_master_refresh 60\n}\n" + inInstance(""), `interval = "1m"`},
 		"down without the script":     {withScript("script /bin/a"), `when_none_fit = "release"`},
 		"no weight here":              {scripts + inInstance("track_script { w weight 0 }"), `when_none_fit = "release"`},
@@ -190,7 +190,20 @@ func TestWarnings(t *testing.T) {
 		"only scripts":              {inInstance("") + "vrrp_instance B { notify_master /bin/a }", []int{5}, "bind = false", "/bin/a"},
 		"address twice":             {inInstance("virtual_ipaddress {\n10.77.0.100/24\n}"), []int{4}, "line 2 has the same address", "group"},
 		"other family":              {inInstance("virtual_ipaddress { fd77::1 }"), []int{3}, "other family", "group"},
-		"link-local address":        {inInstance("virtual_ipaddress_excluded { fe80::1 }"), []int{3}, "is a link-local address", "group"},
+		"link-local address twice":  {inInstance("virtual_ipaddress_excluded {\nfe80::1 dev eth0\nfe80::1 dev eth1\n}"), []int{5}, "a second agent", "eth1"},
+		"instance on lo":            {inInstance("interface lo"), []int{2}, "set bind = false", ""},
+		"nopreempt":                 {inInstance("nopreempt\npreempt_delay 9"), []int{3}, "priority = 155 # 255 - 100\n}", ""},
+		"delay":                     {inInstance("preempt_delay 300"), []int{3}, `set preempt_delay = "5m" on all other hosts`, ""},
+		"only another host":         {inInstance("@h2 priority 5"), []int{3}, `this host, "h1"; the file has h2.`, ""},
+		"neither of two hosts":      {inInstance("@a priority 5\n@b priority 6\n@^a interface eth1"), []int{3}, "the file has a, b.", ""},
+		"weight of an entry":        {scripts + inInstance("track_script { s weight -3; }"), []int{4, 4}, "is read as -3", release},
+		"weight that is no number":  {scripts + inInstance("track_script { w weight x }"), []int{4}, release, ""},
+		"weight below one":          {withScript("script a\nweight 0.5"), []int{3}, release, ""},
+		"large weight of a script":  {withScript("script a\nweight 300"), []int{3, 7}, "out of range", release},
+		"large weight of an entry":  {inInstance("track_interface { eth1 weight 300 }"), []int{3}, release, ""},
+		"text after numbers":        {withScript("script a\ninterval 3;\ntimeout 2s\nfall 5,"), []int{3, 4, 5}, "\"3s\"\n  timeout  = \"2s\"\n  rise     = 1\n  fall     = 5", ""},
+		"process":                   {withProcess("process /usr/sbin/haproxy"), []int{2}, `process = "haproxy"`, "pgrep"},
+		"process with a blank":      {withProcess(`process "a b"`), []int{2, 2}, `["pgrep", "-x", "a b"]`, ""},
 		"label":                     {inInstance("virtual_ipaddress { 10.77.0.1 label eth0:1 }"), []int{3}, `vip "10.77.0.1"`, ""},
 		"no refresh":                {inInstance("garp_master_refresh 0"), []int{3}, "", "announce {"},
 		"AH of a master":            {inInstance("state MASTER\nnopreempt\nauthentication { auth_type AH }"), []int{4}, "AH overrides", ""},
@@ -216,8 +229,8 @@ func TestWarnings(t *testing.T) {
 		"no port":                   {withScript(`script "</dev/tcp/localhost/70000"`), []int{2}, `["bash", "-c", "</dev/tcp/localhost/70000"]`, ""},
 		"relative path":             {withScript(`script ./a`), []int{2}, "working directory", ""},
 		"pidof":                     {withScript(`script "/bin/pidof a"`), []int{2}, "see-processes.conf", ""},
-		"killall":                   {withScript(`script "killall -0 a"`), []int{2}, `["pgrep", "-x", "a"]`, ""},
-		"process with arguments":    {withProcess("process /bin/a -b"), []int{2}, `["pgrep", "-fx", "/bin/a -b"]`, ""},
+		"killall":                   {withScript(`script "killall -0 a"`), []int{2}, `process = "a"`, "command"},
+		"process with arguments":    {withProcess("process /bin/a -b"), []int{2, 2}, `["pgrep", "-fx", "/bin/a -b"]`, ""},
 		"process that must not run": {withProcess("process a\nquorum_max 0"), []int{7}, "cannot be reversed", "require"},
 		"arguments of notify":       {inInstance(`notify "/bin/n x"`), []int{3}, `["/bin/n", "x", "INSTANCE", "A", "MASTER", "100"]`, ""},
 		"notify in a shell":         {inInstance(`notify "cd /; n"`), []int{3, 3}, `["bash", "-c", "cd /; n \"$@\"", "bash", "INSTANCE", "A", "BACKUP", "100"]`, ""},
@@ -232,6 +245,31 @@ func TestWarnings(t *testing.T) {
 			if test.not != "" {
 				assert.NotContains(t, unwrapped(got), test.not)
 			}
+		})
+	}
+}
+
+// TestPitfalls converts whole files whose result once behaved differently without a warning.
+func TestPitfalls(t *testing.T) {
+	for name, test := range map[string]struct {
+		lines     []int // of the warnings
+		want, not string
+	}{
+		"nopreempt-preferred":   {[]int{7}, "remove preempt and preempt_delay on all other hosts", "= true"},
+		"nopreempt-other":       {nil, "preempt       = true", "Warning"},
+		"address-on-lo":         {[]int{7}, "Set interface to the one through which clients reach the address", "grep"},
+		"no-condition-matches":  {[]int{5}, `no condition names this host, "h1"; the file has left, right.`, "255 - 150"},
+		"carrier-needs-grep":    {nil, "check \"eth1\" {\n  interface = \"eth1\"", "command"},
+		"link-local-gateway":    {nil, "vip \"fe80::1/64\" {\n    interface = \"eth0\"", "left out"},
+		"weight-with-semicolon": {[]int{3, 12}, "is read as -20", "when_none_fit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			src, err := os.ReadFile("testdata/pitfalls/" + name + ".conf")
+			require.NoError(t, err)
+			got := imported(t, string(src), nil)
+			assert.Equal(t, test.lines, warnedLines(got), "%v", got.Warnings)
+			assert.Contains(t, unwrapped(got), test.want)
+			assert.NotContains(t, unwrapped(got), test.not)
 		})
 	}
 }
@@ -296,7 +334,8 @@ func TestErrors(t *testing.T) {
 		"only scripts":      {"vrrp_instance A {\nnotify_master /bin/a\n}", "bind = false, and hooks"},
 		"netmask":           {"vrrp_instance A { virtual_ipaddress { 10.77.0.9/255.255.252.0 } }", "line 1: \"10.77.0.9/255.255.252.0\" has a netmask, which keepalived reads as /32: write /22"},
 		"only LVS":          {"virtual_server 10.0.0.1 80 {\n}", "there is no vrrp_instance"},
-		"only link-local":   {"vrrp_instance A {\nvirtual_ipaddress {\nfe80::1\n}\n}", `line 3, fe80::1: it is left out: "fe80::1" is a link-local`},
+		"only link-local":   {"vrrp_instance A {\nvirtual_ipaddress {\nfe80::1\n}\n}", "line 3: fe80::1 is a link-local address, so it needs an interface"},
+		"only multicast":    {"vrrp_instance A {\nvirtual_ipaddress {\nff02::1\n}\n}", `line 3, ff02::1: it is left out: "ff02::1" is a multicast`},
 		"no address":        {"vrrp_instance A {\nvirtual_ipaddress {\nexample.com\n}\n}", `line 3: "example.com" is not an IP address`},
 		"placeholder":       {inInstance("interface ${INTERFACE}"), `line 3: "${INTERFACE}" is not the name of an interface`},
 		"priority":          {inInstance("priority 300"), `line 3: priority: "300" is not a number from 1 to 255`},

@@ -23,7 +23,7 @@ type expander struct {
 
 	definitions map[string]*strings.Builder
 	continued   *strings.Builder // the definition that the next line continues, or nil
-	conditional bool             // a line had a condition
+	conditions  conditions
 	lines       int
 
 	size, expansion, names budget
@@ -31,7 +31,7 @@ type expander struct {
 
 func newExpander(s Source, notes *comment, emit func(position, string) error) *expander {
 	return &expander{
-		source: s, notes: notes, emit: emit, definitions: map[string]*strings.Builder{},
+		source: s, conditions: conditions{id: s.ID, named: map[string]bool{}}, notes: notes, emit: emit, definitions: map[string]*strings.Builder{},
 		size:      budget{limit: MaxSize, format: "the file and its includes exceed the limit of %d bytes"},
 		expansion: budget{limit: maxExpansion, format: "the definitions expand beyond the limit of %d bytes"},
 		names:     budget{limit: maxNames, format: "the includes exceed the limit of %d file names"},
@@ -90,7 +90,7 @@ func (e *expander) line(f *file, at position, text string, depth int) error {
 	case depth > maxDepth:
 		return at.wrap(fmt.Errorf("the definitions exceed the limit of %d levels; one may refer to itself", maxDepth))
 	}
-	text = e.selected(strings.Trim(text, blanks))
+	text = e.conditions.apply(at, strings.Trim(text, blanks))
 	if name, value, ok := strings.Cut(text, "="); ok && definedName.MatchString(name) {
 		e.definitions[name[1:]] = new(strings.Builder)
 		e.define(e.definitions[name[1:]], value)
@@ -128,21 +128,6 @@ func (e *expander) final(f *file, at position, text string) error {
 		return at.wrap(err)
 	}
 	return nil
-}
-
-// selected removes the condition from a line: @ID for that config-id only, or @^ID for all
-// others. It returns "" if the line is for another host.
-func (e *expander) selected(text string) string {
-	condition, ok := strings.CutPrefix(text, "@")
-	if !ok {
-		return text
-	}
-	e.conditional = true
-	id, rest := cutBlank(condition)
-	if id, negated := strings.CutPrefix(id, "^"); (id == e.source.ID) == negated {
-		return ""
-	}
-	return rest
 }
 
 var (

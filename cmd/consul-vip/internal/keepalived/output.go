@@ -63,6 +63,8 @@ func (w *writer) check(k *check) {
 	w.attributes(
 		attribute{"tcp", quote(k.TCP), k.TCP != ""},
 		attribute{"command", list(k.Command), k.Command != nil},
+		attribute{"interface", quote(k.Interface), k.Interface != ""},
+		attribute{"process", quote(k.Process), k.Process != ""},
 		attribute{"interval", duration(k.Interval), k.Interval != config.DefaultCheckInterval},
 		attribute{"timeout", duration(k.Timeout), k.Timeout != 0},
 		attribute{"rise", strconv.Itoa(k.Rise), k.Rise != config.DefaultRise},

@@ -29,15 +29,37 @@ type track struct {
 // weighting is the effect of a track.
 type weighting struct{ weighted, reversed bool }
 
+// maxWeight is the limit beyond which keepalived ignores a weight, except in a vrrp_script.
+const maxWeight = 254
+
+// weight returns the number that keepalived reads from a word: 0 if it begins with none.
+func weight(word string) int {
+	n, _ := strconv.ParseInt(integer.FindString(word), 10, 32) // the nearest one, on overflow
+	return int(n)
+}
+
 // with returns the weighting after the words "weight N [reverse|noreverse]", if they are present.
-func (w weighting) with(words []string) weighting {
+func (w weighting) with(words []string, limited bool) weighting {
 	if len(words) > 1 && words[0] == "weight" {
-		if n, err := strconv.Atoi(words[1]); err == nil {
+		if n := weight(words[1]); !limited || -maxWeight <= n && n <= maxWeight {
 			w.weighted = n != 0
 		}
 		w.reversed = slices.Contains(words, "reverse") || w.reversed && !slices.Contains(words, "noreverse")
 	}
 	return w
+}
+
+// reviewWeight warns if the words "weight N" of a directive have no valid number.
+func (c *comment) reviewWeight(d *directive, words []string) {
+	if len(words) < 2 {
+		return
+	}
+	switch n, err := strconv.Atoi(words[1]); {
+	case err != nil:
+		c.warn(d, "the weight is not a plain number, and is read as %d, as keepalived does", weight(words[1]))
+	case n < -maxWeight || n > maxWeight:
+		c.warn(d, "the weight is out of range. keepalived uses such a weight only in a vrrp_script, and so does the result")
+	}
 }
 
 // tracks reads a list such as track_script.
@@ -54,7 +76,8 @@ func (c *converter) tracks(notes *comment, list *directive) (tracks []track) {
 			notes.remark(d, onlyFirst)
 		default:
 			seen[t.name] = true
-			t.weighting = c.weightings[t.blockID].with(d.words[1:])
+			t.weighting = c.weightings[t.blockID].with(d.words[1:], true)
+			notes.reviewWeight(d, d.words[1:])
 			tracks = append(tracks, t)
 		}
 	}
@@ -64,7 +87,7 @@ func (c *converter) tracks(notes *comment, list *directive) (tracks []track) {
 // defaultWeighting returns the weighting that a vrrp_script or a vrrp_track_process sets.
 func defaultWeighting(block *directive) (w weighting) {
 	for _, d := range block.block {
-		w = w.with(d.words)
+		w = w.with(d.words, block.keyword() != kindScript)
 		if d.keyword() == "quorum_max" && d.argument() == "0" { // the process must not run
 			w.reversed = true
 		}

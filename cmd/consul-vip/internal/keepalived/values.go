@@ -3,6 +3,7 @@ package keepalived
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -31,6 +32,20 @@ func number(d *directive, least, most int) (int, error) {
 	return n, nil
 }
 
+// integer matches the start of a word as strtol(3) reads it. keepalived logs the rest of most numbers, such as
+// a semicolon or a unit, and ignores it. It does not read a priority or a preempt_delay in that way.
+var integer = regexp.MustCompile(`^[+-]?[0-9]+`)
+
+// lenient returns a directive without the characters that follow its number, and warns of them.
+func (c *comment) lenient(d *directive) *directive {
+	digits := integer.FindString(d.argument())
+	if _, err := strconv.ParseFloat(d.argument(), 64); err == nil || digits == "" {
+		return d
+	}
+	c.warn(d, "keepalived ignores the characters after the number, so it is read as %s", digits)
+	return &directive{at: d.at, words: []string{d.keyword(), digits}}
+}
+
 // maxDuration is the maximum of all durations that an import sets.
 const maxDuration = time.Hour
 
@@ -49,7 +64,7 @@ func seconds(notes *comment, d *directive) (time.Duration, error) {
 
 // refresh reads how often a master repeats its announcements. It returns 0 for the default.
 func refresh(notes *comment, d *directive) (time.Duration, error) {
-	interval, err := seconds(notes, d)
+	interval, err := seconds(notes, notes.lenient(d))
 	if interval == 0 {
 		notes.warn(d, "periodic announcements cannot be turned off, so the default interval applies")
 		return 0, err

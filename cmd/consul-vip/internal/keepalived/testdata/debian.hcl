@@ -13,7 +13,9 @@
 
 # vrrp_instance VI_1, line 13
 # - line 15, virtual_router_id: the address itself names the lock in Consul.
-# - line 16, nopreempt: the owner's setting counts here, so use the same on all hosts.
+# - Warning: line 16, nopreempt: keepalived applies it on the host that returns, but consul-vip
+#   on the owner. If this is the preferred host, remove preempt and preempt_delay on all other
+#   hosts. Otherwise copy preempt and preempt_delay from the preferred host.
 # - line 18, advert_int: host_check sets how soon a dead host is detected.
 group "VI_1" {
   priority = 155 # 255 - 100

@@ -7,7 +7,9 @@
 # vrrp_instance V4, line 1
 # - line 2, state: the lock in Consul decides which host begins.
 # - line 4, virtual_router_id: the address itself names the lock in Consul.
-# - line 6, preempt_delay: the owner's setting counts here, so use the same on all hosts.
+# - Warning: line 6, preempt_delay: keepalived applies it on the host that returns, but
+#   consul-vip on the owner. If this is the preferred host, set preempt_delay = "1m" on all
+#   other hosts too. Otherwise copy preempt and preempt_delay from the preferred host.
 group "V4" {
   priority      = 55 # 255 - 200
   preempt       = true
@@ -25,13 +27,17 @@ group "V4" {
 # - line 18, state: the lock in Consul decides which host begins.
 # - line 20, virtual_router_id: the address itself names the lock in Consul.
 # - line 22, version: there is no VRRP.
-# - Warning: line 25, fe80::92/64: it is left out: "fe80::92/64" is a link-local address, which
-#   any host may assign to itself. Use an address in the subnet that the hosts share.
 # - Warning: line 26, 2001:db8:1::11/64: all that follows the address is left out, except dev:
 #   an address has no label and no other options.
-vip "2001:db8:1::11/64" {
-  interface     = "bond0"
+group "V6" {
   priority      = 55 # 255 - 200
   preempt       = true
   preempt_delay = "1s"
+
+  vip "fe80::92/64" {
+    interface = "bond0"
+  }
+  vip "2001:db8:1::11/64" {
+    interface = "bond0"
+  }
 }

@@ -1,18 +1,15 @@
 # Converted from haproxy.conf by consul-vip import.
 # - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
 #   from 255.
-# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
-#   script needs a #! line.
-# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
 
 # vrrp_script haproxy_runs, line 2
 # - Warning: line 3, script: the packaged systemd unit hides other users' processes. Use an
 #   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
-# - line 3, script: killall -0 becomes pgrep, because only root may signal the processes of
-#   other users.
+# - line 3, script: killall -0 becomes a search for the process, because only root may signal
+#   those of other users.
 check "haproxy_runs" {
-  command  = ["pgrep", "-x", "haproxy"]
+  process  = "haproxy"
   interval = "2s"
   timeout  = "1.99s"
   rise     = 1

@@ -19,13 +19,13 @@ check "by_hand" {
 }
 
 # vrrp_track_process nginx_runs, line 11
-# - Warning: line 12, process: pgrep searches for it once a second, and the packaged systemd
-#   unit hides other users' processes. Use an http or tcp check, or copy
+# - Warning: line 12, process: the check searches for it once a second, and the packaged
+#   systemd unit hides other users' processes. Use an http or tcp check, or copy
 #   /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
 # - Warning: line 14, delay: rise and fall set how soon a change counts.
 check "nginx_runs" {
-  command = ["pgrep", "-x", "nginx"]
+  process = "nginx"
   timeout = "990ms"
   rise    = 1
   fall    = 1

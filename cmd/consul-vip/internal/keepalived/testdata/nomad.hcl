@@ -25,7 +25,9 @@ check "traefik" {
 # - line 16, state: the lock in Consul decides which host begins.
 # - line 18, virtual_router_id: the address itself names the lock in Consul.
 # - line 20, advert_int: host_check sets how soon a dead host is detected.
-# - line 21, nopreempt: the owner's setting counts here, so use the same on all hosts.
+# - Warning: line 21, nopreempt: keepalived applies it on the host that returns, but consul-vip
+#   on the owner. If this is the preferred host, remove preempt and preempt_delay on all other
+#   hosts. Otherwise copy preempt and preempt_delay from the preferred host.
 # - line 23, unicast_src_ip: the hosts find each other in Consul.
 # - line 24, unicast_peer: the hosts find each other in Consul.
 # - Warning: line 34, traefik: there are no weights. Where this fails, the addresses move to a

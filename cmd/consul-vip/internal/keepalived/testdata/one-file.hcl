@@ -2,9 +2,6 @@
 # - Lines that begin with @ were read as on the host "first"; -config-id selects another one.
 # - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
 #   from 255.
-# - Programs run as the agent's user, which is not root under the packaged systemd unit. A
-#   script needs a #! line.
-# - A check fails if its program cannot be run, whereas keepalived ignores such a script.
 
 # Left out:
 # - Warning: line 6, include: /etc/keepalived/conf.d/*.conf does not exist here. If keepalived
@@ -12,16 +9,16 @@
 
 # interface eth3, line 25
 check "eth3" {
-  command = ["grep", "-q", "1", "/sys/class/net/eth3/carrier"]
-  rise    = 1
-  fall    = 1
+  interface = "eth3"
+  rise      = 1
+  fall      = 1
 }
 
 # interface eth2, line 25
 check "eth2" {
-  command = ["grep", "-q", "1", "/sys/class/net/eth2/carrier"]
-  rise    = 1
-  fall    = 1
+  interface = "eth2"
+  rise      = 1
+  fall      = 1
 }
 
 # vrrp_instance VI_7, line 25

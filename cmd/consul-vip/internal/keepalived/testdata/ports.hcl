@@ -9,26 +9,26 @@
 
 # interface eth1, line 30
 check "eth1" {
-  command = ["grep", "-q", "1", "/sys/class/net/eth1/carrier"]
-  rise    = 1
-  fall    = 1
+  interface = "eth1"
+  rise      = 1
+  fall      = 1
 }
 
 # interface eth3, line 31
 check "eth3" {
-  command = ["grep", "-q", "1", "/sys/class/net/eth3/carrier"]
-  rise    = 1
-  fall    = 1
+  interface = "eth3"
+  rise      = 1
+  fall      = 1
 }
 
 # vrrp_script sshd, line 13
 # - Warning: line 14, script: the packaged systemd unit hides other users' processes. Use an
 #   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
-# - line 14, script: killall -0 becomes pgrep, because only root may signal the processes of
-#   other users.
+# - line 14, script: killall -0 becomes a search for the process, because only root may signal
+#   those of other users.
 check "sshd" {
-  command  = ["pgrep", "-x", "sshd"]
+  process  = "sshd"
   interval = "2s"
   timeout  = "1.99s"
   rise     = 2

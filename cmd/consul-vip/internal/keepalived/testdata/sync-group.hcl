@@ -15,16 +15,16 @@
 
 # interface eth0, line 25
 check "eth0" {
-  command = ["grep", "-q", "1", "/sys/class/net/eth0/carrier"]
-  rise    = 1
-  fall    = 1
+  interface = "eth0"
+  rise      = 1
+  fall      = 1
 }
 
 # interface eth1, line 38
 check "eth1" {
-  command = ["grep", "-q", "1", "/sys/class/net/eth1/carrier"]
-  rise    = 1
-  fall    = 1
+  interface = "eth1"
+  rise      = 1
+  fall      = 1
 }
 
 # vrrp_script uplink, line 6
