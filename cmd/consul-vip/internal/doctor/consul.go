@@ -54,6 +54,19 @@ func consulVersion(_ *Facts, a *consul.Agent) []Finding {
 	}}
 }
 
+// consulRPC finds the release whose servers apply rpc_handshake_timeout to idle RPC streams
+// (github.com/hashicorp/consul/issues/23923). A client does not show the servers' version, so its own stands for it.
+func consulRPC(_ *Facts, a *consul.Agent) []Finding {
+	if release, _, _ := strings.Cut(a.Version, "+"); release != "2.0.4" {
+		return nil
+	}
+	return []Finding{{
+		Status: Warning, Found: "the servers of Consul 2.0.4 close idle RPC streams",
+		Cost: `a request after a pause fails with "rpc error making call: EOF"; the agent retries it, which can delay a takeover`,
+		Fix:  `limits { rpc_handshake_timeout = "0s" }`, Where: "the configuration of Consul's servers, if they run 2.0.4",
+	}}
+}
+
 func consulLocal(_ *Facts, a *consul.Agent) []Finding {
 	if a.Remote == "" {
 		return ok("the Consul agent is on this host")

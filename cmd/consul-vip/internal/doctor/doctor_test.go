@@ -294,7 +294,7 @@ func TestNomad(t *testing.T) {
 
 func TestSystemd(t *testing.T) {
 	runs := func(s Sandbox, text string) func(*Facts) {
-		return func(f *Facts) { f.Sandbox, f.Programs = &s, []Program{{`check "web"`, text}} }
+		return func(f *Facts) { f.Sandbox, f.Programs = &s, []Program{{Name: `check "web"`, Text: text}} }
 	}
 	expect(t, "sandbox", map[string]situation{
 		"pidof":         {runs(Sandbox{}, "/usr/bin/pidof haproxy"), Problem, "see-processes.conf"},

@@ -23,6 +23,7 @@ type Facts struct {
 	Unplaced     []Unplaced
 	Addrs        []netip.Addr     // of all interfaces that are up, except loopback and the floating ones
 	Listeners    []netip.AddrPort // TCP sockets that listen on a floating address
+	UDPSockets   []netip.AddrPort // that are bound and not connected
 	Sysctls      Sysctls
 	Pings        []Pinged
 	Programs     []Program // of the checks and hooks
@@ -76,7 +77,9 @@ func Gather(ctx context.Context, cfg *config.Config, connect func() (*consul.Cli
 		return nil, err
 	}
 	f.readPings(ctx)
-	f.Listeners, f.Sandbox = readListeners(f.floatingSet()), unitSandbox(ctx)
+	floating := f.floatingSet()
+	f.Listeners = filter(readSockets("tcp", stateListen), func(l netip.AddrPort) bool { return floating[l.Addr()] })
+	f.UDPSockets, f.Sandbox = readSockets("udp", stateClose), unitSandbox(ctx)
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
 	return f, nil
 }

@@ -97,14 +97,15 @@ func linkFaults(l Link) (findings []Finding) {
 			Fix: shell("ip", "link", "set", l.Name, "up"),
 		})
 	}
-	if len(l.Foreign) > 0 {
+	foreign := filter(l.Foreign, func(addr netip.Addr) bool { return !l.onlyAddress(addr) }) // the check addresses has the others
+	if len(foreign) > 0 {
 		findings = append(findings, Finding{
-			Status: Problem, Found: "another program has bound " + list(l.Foreign),
+			Status: Problem, Found: "another program has bound " + list(foreign),
 			Cost: "this host cannot take the address, and answers for it whichever host owns it",
 			Fix:  "remove it from this host's network configuration, or stop the program, such as keepalived",
 		})
 	}
-	if len(l.Identity.Addrs) == 0 {
+	if len(l.Identity.Addrs) == 0 && len(foreign) == len(l.Foreign) {
 		findings = append(findings, Finding{
 			Status: Warning, Found: l.Name + " has no address of its own",
 			Cost: "other hosts cannot check this one, so its death takes Consul about 6 s to notice",

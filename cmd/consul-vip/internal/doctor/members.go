@@ -81,7 +81,8 @@ func members(f *Facts) (findings []Finding) {
 		}
 	}
 	slices.Sort(here)
-	alone := here
+	fixed := f.fixed()
+	alone := without(here, fixed)
 	for _, node := range slices.Sorted(maps.Keys(f.Keys.Members)) {
 		there := blocks(f.Keys.Members[node])
 		onlyHere, onlyThere := without(here, there), without(there, here)
@@ -90,12 +91,12 @@ func members(f *Facts) (findings []Finding) {
 			findings = append(findings, outdated(slices.Concat(onlyHere, onlyThere))...)
 		case len(onlyHere) < len(here):
 			peers, alone = append(peers, node), without(alone, there)
-			findings = append(findings, differs(node, onlyHere, onlyThere)...)
+			findings = append(findings, differs(node, without(onlyHere, fixed), without(onlyThere, fixed))...)
 		}
 	}
 	switch {
 	case len(here) == 0 && len(f.Config.VIPs) > 0:
-		return orOK(append(findings, versions(f, without(slices.Sorted(maps.Keys(f.Keys.Members)), []string{f.node()}))...), "all addresses are from pools")
+		return orOK(append(findings, versions(f, f.others())...), "all addresses are from pools")
 	case len(here) == 0:
 		return skipped("this host's addresses are unknown")
 	case len(alone) > 0:
@@ -105,6 +106,9 @@ func members(f *Facts) (findings []Finding) {
 		})
 	}
 	findings = slices.Concat(findings, versions(f, peers), sessionTTLs(f, here))
+	if len(findings)+len(peers) == 0 {
+		return skipped("no address of this host can float")
+	}
 	return orOK(findings, "the same addresses on %s", list(peers))
 }
 

@@ -26,7 +26,7 @@ func TestParseListeners(t *testing.T) {
 		return "   0: " + text + ":0050 00000000:0000 " + state + " 00000000:00000000\n"
 	}
 	table := "  sl  local_address rem_address   st\n" + line(vip4, "0A") + line("10.77.0.11", "01") + line(vip6, "0A") + "\n"
-	assert.Equal(t, "[10.77.0.100:80 [fd77::100]:80]", fmt.Sprint(parseListeners(table)))
+	assert.Equal(t, "[10.77.0.100:80 [fd77::100]:80]", fmt.Sprint(parseSockets(table, stateListen)))
 }
 
 func TestParseUnit(t *testing.T) {

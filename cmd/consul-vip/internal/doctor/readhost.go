@@ -50,7 +50,7 @@ func (f *Facts) readHost() error {
 		}
 		// Before Linux 5.18, the addresses that the agent has bound look like the host's own.
 		l.Identity.Addrs = filter(l.Identity.Addrs, func(p netip.Prefix) bool { return !floating[p.Addr()] })
-		l.Foreign = l.floating(func(addr netip.Addr) bool { return foreign[addr] })
+		l.Foreign = l.floating(func(addr netip.Addr) bool { return foreign[onLink(addr, l.Index)] })
 		l.NetworkFile, l.Kept = readNetworkd(os.DirFS("/"), l.Index)
 	}
 	f.Sysctls = readSysctls(f.Links)
@@ -63,12 +63,20 @@ func (f *Facts) sortOut(listed []netif.Listed, floating map[netip.Addr]bool) (fo
 	for _, a := range listed {
 		switch {
 		case floating[a.Addr] && (a.Permanent || !a.Floating && keepsTag(f.Kernel)):
-			foreign[a.Addr] = true
+			foreign[onLink(a.Addr, a.Index)] = true
 		case !floating[a.Addr] && !a.Floating && a.Active:
 			f.Addrs = append(f.Addrs, a.Addr)
 		}
 	}
 	return foreign
+}
+
+// onLink tells apart the same IPv6 link-local address on different interfaces.
+func onLink(addr netip.Addr, ifindex int) netip.Addr {
+	if addr.IsLinkLocalUnicast() {
+		return addr.WithZone(strconv.Itoa(ifindex))
+	}
+	return addr
 }
 
 // place finds the interface of each address, as the agent does.
@@ -126,21 +134,27 @@ func readSysctls(links []Link) Sysctls {
 	return values
 }
 
-// readListeners returns the TCP sockets that listen on these addresses.
-func readListeners(on map[netip.Addr]bool) (listeners []netip.AddrPort) {
-	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		table, _ := os.ReadFile(file) // a kernel may lack IPv6
-		listeners = append(listeners, parseListeners(string(table))...)
+// States of a socket, as /proc/net prints them. A UDP socket without a peer is closed.
+const (
+	stateClose  = "07"
+	stateListen = "0A"
+)
+
+// readSockets returns the local addresses of a protocol's sockets in a state.
+func readSockets(protocol, state string) (sockets []netip.AddrPort) {
+	for _, file := range []string{protocol, protocol + "6"} {
+		table, _ := os.ReadFile("/proc/net/" + file) // a kernel may lack IPv6
+		sockets = append(sockets, parseSockets(string(table), state)...)
 	}
-	return filter(listeners, func(l netip.AddrPort) bool { return on[l.Addr()] })
+	return sockets
 }
 
-// parseListeners returns the listening sockets in the text of /proc/net/tcp or tcp6.
-func parseListeners(table string) (listeners []netip.AddrPort) {
-	const local, state, listening = 1, 3, "0A"
+// parseSockets is readSockets for the text of a file such as /proc/net/tcp.
+func parseSockets(table, wanted string) (sockets []netip.AddrPort) {
+	const local, state = 1, 3
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
-		if len(fields) <= state || fields[state] != listening {
+		if len(fields) <= state || fields[state] != wanted {
 			continue
 		}
 		hexAddr, hexPort, _ := strings.Cut(fields[local], ":")
@@ -150,8 +164,8 @@ func parseListeners(table string) (listeners []netip.AddrPort) {
 		}
 		port, err := strconv.ParseUint(hexPort, 16, 16)
 		if addr, valid := netip.AddrFromSlice(raw); valid && err == nil {
-			listeners = append(listeners, netip.AddrPortFrom(addr.Unmap(), uint16(port)))
+			sockets = append(sockets, netip.AddrPortFrom(addr.Unmap(), uint16(port)))
 		}
 	}
-	return listeners
+	return sockets
 }

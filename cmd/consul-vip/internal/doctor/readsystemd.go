@@ -118,10 +118,13 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 				text += "\n" + script
 			}
 		}
-		programs = append(programs, Program{fmt.Sprintf("%s %q", kind, name), text})
+		programs = append(programs, Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text})
 	}
 	for _, c := range cfg.Required() {
 		add("check", c.Name, c.Command)
+		if c.Process != "" {
+			programs = append(programs, Program{Name: fmt.Sprintf("check %q", c.Name), Process: c.Process})
+		}
 	}
 	for _, h := range cfg.Hooks {
 		add("hook", h.Name, h.Command)

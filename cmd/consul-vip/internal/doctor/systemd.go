@@ -22,6 +22,8 @@ const dropIn = "share/doc/consul-vip/examples/see-processes.conf"
 type Program struct {
 	Name string // such as `check "haproxy"`
 	Text string // its command line, and the beginning of the scripts in it
+	// Process is set instead of Text for a check that looks for this process by itself.
+	Process string
 }
 
 // The commands that need to see other users' processes, and those that also signal them, if only with signal 0.
@@ -35,16 +37,9 @@ func sandbox(f *Facts) (findings []Finding) {
 		return nil
 	}
 	for _, p := range f.Programs {
-		var denied []string
-		switch {
-		case !f.Sandbox.Sees:
-			denied = seeing.FindStringSubmatch(p.Text)
-		case !f.Sandbox.Signals:
-			denied = signalling.FindStringSubmatch(p.Text)
-		}
-		if denied != nil {
+		if action := f.Sandbox.denies(p); action != "" {
 			findings = append(findings, Finding{
-				Status: Problem, Found: fmt.Sprintf("%s runs %s, but the unit keeps it from other users' processes", p.Name, denied[1]),
+				Status: Problem, Found: fmt.Sprintf("%s %s, but the unit keeps it from other users' processes", p.Name, action),
 				Cost: "it cannot find or signal the service, so a check fails although the service runs",
 				Fix: shell("install", "-D", "-m", "644", "-t", "/etc/systemd/system/consul-vip.service.d", cmp.Or(f.Sandbox.DropIn, "/usr/"+dropIn)) +
 					" && systemctl daemon-reload && systemctl restart consul-vip",
@@ -52,6 +47,23 @@ func sandbox(f *Facts) (findings []Finding) {
 		}
 	}
 	return orOK(findings, "the unit hides no process that a check or hook looks for")
+}
+
+// denies returns what a program does that the sandbox prevents, such as "runs pidof", or "".
+func (s *Sandbox) denies(p Program) string {
+	var command []string
+	switch {
+	case !s.Sees && p.Process != "":
+		return "looks for " + p.Process
+	case !s.Sees:
+		command = seeing.FindStringSubmatch(p.Text)
+	case !s.Signals:
+		command = signalling.FindStringSubmatch(p.Text)
+	}
+	if command == nil {
+		return ""
+	}
+	return "runs " + command[1]
 }
 
 func networkd(f *Facts) (findings []Finding) {
