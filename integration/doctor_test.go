@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -100,7 +101,19 @@ func testDoctorHealthy(s *scene) {
 	s.Contains(s.found(all, "members", "problem").Found, "10.77.0.99")
 	s.Contains(s.found(all, "interfaces", "problem").Found, "10.9.0.1")
 	s.configure(h3, s.head(config{})+block(h3.Addr))
+	s.Contains(s.found(s.doctor(h3), "addresses", "problem").Found, "is this host's own address")
+	s.configure(h3, s.hcl(config{})+block(h1.Addr))
+	all = s.doctor(h3)
+	s.Contains(s.found(all, "addresses", "problem").Found, "is the member h1's own address")
+	s.found(all, "members", "ok")
+	s.configure(h3, s.head(config{})+block(s.Gateway.Addr))
+	s.Contains(s.found(s.doctor(h3), "addresses", "problem").Found, "is the gateway of eth0")
+
+	foreign := netip.PrefixFrom(addr(10, 77, 0, 98), 32)
+	s.NoError(h3.AddAddress("eth0", foreign))
+	s.configure(h3, s.head(config{})+block(foreign.Addr()))
 	s.Contains(s.found(s.doctor(h3), "interfaces", "problem").Found, "another program has bound")
+	s.NoError(h3.RemoveAddress("eth0", foreign))
 }
 
 func testDoctorProxyARP(s *scene) {

@@ -166,6 +166,8 @@ func (f *announceFlags) check(o announce.Options) error {
 		return usageError("-arp-request: applies only to IPv4 addresses")
 	case o.Prefix.Addr().Is6() && f.reply:
 		return usageError("-arp-reply: applies only to IPv4 addresses")
+	case o.Prefix.Addr().IsLinkLocalUnicast() && o.Interface == "":
+		return usageError("-ip: a link-local address needs -interface")
 	case f.unmanaged && f.dieIfExists:
 		return usageError("-die-if-ip-exists: cannot be combined with -unmanaged-ip, which does not change the interface")
 	case f.unmanaged && f.removePreExisting:

@@ -8,9 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -92,18 +89,9 @@ func (c *doctorCommand) Run(args []string) int {
 	return report(c.stderr, cmp.Or(err, problemsIn(findings)))
 }
 
-// hasConfiguration reports whether the agent would read a file of a directory.
-func hasConfiguration(dir string) bool {
-	files, _ := filepath.Glob(dir + "/[^.]*") // the pattern is valid
-	return slices.ContainsFunc(files, func(file string) bool {
-		ext := strings.ToLower(filepath.Ext(file))
-		return ext == ".hcl" || ext == ".json"
-	})
-}
-
 // configToExamine loads the configuration. If there is none, it returns the defaults without an address.
 func configToExamine(files []string) (*config.Config, error) {
-	if len(files) == 0 && hasConfiguration(packagedConfig) {
+	if len(files) == 0 && config.HasFiles(packagedConfig) {
 		files = []string{packagedConfig}
 	}
 	if len(files) > 0 || addressesInEnvironment() {

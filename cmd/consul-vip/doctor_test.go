@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/doctor"
+	"github.com/consul-vip/consul-vip/config"
 )
 
 func TestPrintFindings(t *testing.T) {
@@ -40,6 +41,6 @@ func TestDoctorFindsWhatTheAgentReads(t *testing.T) {
 	for name, want := range map[string]bool{"a.hcl": true, "a.json": true, "A.HCL": true, ".a.hcl": false, "a.hcl.bak": false} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o644))
-		assert.Equal(t, want, hasConfiguration(dir), name)
+		assert.Equal(t, want, config.HasFiles(dir), name)
 	}
 }

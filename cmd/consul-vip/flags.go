@@ -75,7 +75,8 @@ func isSwitch(fs *flag.FlagSet, word string) bool {
 }
 
 // parseAddress parses an argument that names an address. It ignores a prefix length or netmask, so
-// that the address can be copied from a vip block or from "ip address", and the brackets of a URL.
+// that the address can be copied from a vip block or from "ip address". It also ignores a zone
+// and the brackets of a URL.
 func parseAddress(text string) (netip.Addr, error) {
 	host := strings.TrimSpace(text)
 	if inner, ok := strings.CutPrefix(host, "["); ok && strings.HasSuffix(inner, "]") {
@@ -90,7 +91,7 @@ func parseAddress(text string) (netip.Addr, error) {
 	if err != nil {
 		return addr, usageError(fmt.Sprintf("%q is not an IP address", text))
 	}
-	return addr.Unmap(), nil
+	return addr.Unmap().WithZone(""), nil
 }
 
 // given reports whether a flag is on the command line.

@@ -155,7 +155,10 @@ func (f *probeFlags) survey() (*survey, error) {
 	}
 	for _, text := range f.args {
 		addr, err := netip.ParseAddr(text)
-		if err != nil || addr.Zone() != "" || addr.IsMulticast() || addr.IsUnspecified() || addr.IsLoopback() {
+		if addr.Zone() != "" {
+			return nil, usageError(fmt.Sprintf("%q is not the IP address of a host; write %s -interface=%s", text, addr.WithZone(""), addr.Zone()))
+		}
+		if err != nil || addr.IsMulticast() || addr.IsUnspecified() || addr.IsLoopback() {
 			return nil, usageError(fmt.Sprintf("%q is not the IP address of a host", text))
 		}
 		s.only = append(s.only, addr.Unmap())
@@ -282,12 +285,16 @@ func (s *survey) state(ctx context.Context) (*state.State, error) {
 // and therefore tell no interface for.
 func (s *survey) known(keys *state.State) (targets []probe.Target) {
 	for _, name := range keys.Names() {
-		if _, node := keys.Owner(name); node != "" && peer.DecodeOwner(keys.Locks[name].Record.Owner).Interface == "" {
+		addr, err := netip.ParseAddr(name)
+		ownersInterface := peer.DecodeOwner(keys.Locks[name].Record.Owner).Interface
+		if _, node := keys.Owner(name); err != nil || node != "" && ownersInterface == "" {
 			continue
 		}
-		if addr, err := netip.ParseAddr(name); err == nil {
-			targets = append(targets, probe.Target{Addr: addr, Interface: s.iface})
+		target := probe.Target{Addr: addr, Interface: s.iface}
+		if addr.IsLinkLocalUnicast() { // no subnet identifies its interface
+			target.Interface = cmp.Or(s.iface, ownersInterface)
 		}
+		targets = append(targets, target)
 	}
 	return targets
 }

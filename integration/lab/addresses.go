@@ -16,7 +16,7 @@ type Address struct {
 }
 
 // Addresses returns all addresses of the host as "ip address" shows them,
-// except those of the loopback interface and link-local ones.
+// except those of the loopback interface and link-local ones, unless they were chosen for eth0.
 func (h *Host) Addresses(ctx context.Context) ([]Address, error) {
 	out, err := h.Run(ctx, Command{Args: []string{"ip", "-json", "address", "show"}})
 	if err != nil {
@@ -38,13 +38,18 @@ func (h *Host) Addresses(ctx context.Context) ([]Address, error) {
 			continue
 		}
 		for _, i := range link.Info {
-			if i.Local.IsLinkLocalUnicast() {
+			if automatic(i.Local) || i.Local.IsLinkLocalUnicast() && link.Ifname != serviceInterface {
 				continue
 			}
 			addrs = append(addrs, Address{link.Ifname, netip.PrefixFrom(i.Local, i.Prefixlen)})
 		}
 	}
 	return addrs, nil
+}
+
+// automatic reports whether an address is link-local, and not a chosen one such as fe80::1.
+func automatic(addr netip.Addr) bool {
+	return addr.IsLinkLocalUnicast() && !netip.MustParsePrefix("fe80::/112").Contains(addr)
 }
 
 // Owns reports whether "ip address" shows an address on any interface of the host.
@@ -65,8 +70,8 @@ func (h *Host) LinkLocal() netip.Addr {
 	return netip.AddrFrom16([16]byte{0xfe, 0x80, 8: m[0] ^ 2, m[1], m[2], 0xff, 0xfe, m[3], m[4], m[5]})
 }
 
-// Bound returns the addresses of eth0 but link-local ones. It asks the kernel directly,
-// which is much faster than Addresses.
+// Bound returns the addresses of eth0 but its own link-local one. It asks the kernel
+// directly, which is much faster than Addresses.
 func (h *Host) Bound() ([]netip.Addr, error) {
 	link, err := h.nl.LinkByName(serviceInterface)
 	if err != nil {
@@ -78,7 +83,7 @@ func (h *Host) Bound() ([]netip.Addr, error) {
 	}
 	var addrs []netip.Addr
 	for _, a := range found {
-		if addr, ok := netip.AddrFromSlice(a.IP); ok && !addr.IsLinkLocalUnicast() {
+		if addr, ok := netip.AddrFromSlice(a.IP); ok && !automatic(addr) {
 			addrs = append(addrs, addr.Unmap())
 		}
 	}

@@ -220,7 +220,7 @@ func (a *agent) clearLeftovers(added []config.VIP) (foreign map[netip.Addr]error
 	var addrs []netip.Addr
 	for _, v := range added {
 		if a.slots[v.Addr()] == nil && !v.Unbound {
-			addrs = append(addrs, v.Addr())
+			addrs = append(addrs, v.Zoned())
 		}
 	}
 	foreign = map[netip.Addr]error{}
@@ -237,7 +237,7 @@ func (a *agent) clearLeftovers(added []config.VIP) (foreign map[netip.Addr]error
 			return foreign, nil
 		}
 		foreign[bound.Addr] = err
-		addrs = slices.DeleteFunc(addrs, func(addr netip.Addr) bool { return addr == bound.Addr })
+		addrs = slices.DeleteFunc(addrs, func(addr netip.Addr) bool { return addr.WithZone("") == bound.Addr })
 	}
 }
 

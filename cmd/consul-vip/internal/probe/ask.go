@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -113,7 +114,8 @@ func (a *Asker) ask(ctx context.Context, f *Found, index int, w *announcer.Wire)
 	if err != nil {
 		return err
 	}
-	f.Here = len(bound) > 0
+	perLink := f.Addr.Is6() && f.Addr.IsLinkLocalUnicast() // on another interface it is another address
+	f.Here = slices.ContainsFunc(bound, func(b netif.Binding) bool { return b.Index == index || !perLink })
 	// The neighbor entry of this host is looked up first: the answers may change it.
 	if f.Neighbor, err = a.host.Neighbor(index, f.Addr); err != nil {
 		return err
