@@ -21,7 +21,11 @@ type checker struct {
 
 	shared   map[*hcl.Attribute]any   // the values of keys that several addresses may have; see [once]
 	floating map[netip.Addr]hcl.Range // the addresses of the vip blocks
+	pooled   Pool                     // the addresses of all pools
 	spelling speller
+
+	topWitnesses []netip.Addr // the default of every address
+	witnessKeys  []witnessKey
 }
 
 func newChecker(env environment, read map[string]bool, complete bool) *checker {
@@ -53,11 +57,14 @@ func (c *checker) config(body hcl.Body) *Config {
 		Consul:     single(c, "consul", raw.Consul, rawConsul.at, c.consul),
 	}
 	cfg.HostCheck = single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.topHostCheck)
+	c.topWitnesses = c.witnesses(raw.HostCheck, nil)
 	for _, vip := range raw.VIPs {
 		cfg.VIPs = append(cfg.VIPs, c.vip(vip, cfg))
 	}
 	c.distinct(raw.VIPs, cfg.VIPs)
 	cfg.Pools = c.pools(raw.Pools, cfg)
+	c.pooled = allPools(cfg.Pools)
+	c.fixedWitnesses()
 	cfg.HTTP = c.http(raw.HTTP)
 	c.checks(raw.Checks, raw.settings(), cfg)
 	c.hooks(raw.Hooks, cfg)
@@ -106,7 +113,6 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 		Priority:     once(c, raw.Priority, DefaultPriority, priority),
 		OnConflict:   value(c, raw.OnConflict, def.onConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
 		OnLoss:       value(c, raw.OnLoss, def.onLoss, choice(LossExit, LossContend)),
-		KeepOnOutage: once(c, raw.OnOutage, "release", choice("release", "keep")) == "keep",
 		Takeover:     value(c, raw.Takeover, DefaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
 		PreemptDelay: c.preemptDelay(raw),
 		DeadMan:      value(c, raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
@@ -119,11 +125,12 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 	if !isSet(raw.Require) && def != poolDefaults {
 		c.needless("It has no effect without require.", raw.WhenNoneFit)
 	}
-	c.keepable(raw, &vip)
+	c.outage(raw, &vip)
+	vip.Witnesses = c.witnesses(raw.HostCheck, c.topWitnesses)
 	c.lifetime.deadMan = append(c.lifetime.deadMan, raw.DeadMan)
 	switch {
 	case vip.Unbound:
-		vip.Interface, vip.HostCheck.Misses = "", 0
+		vip.Interface, vip.HostCheck.Misses, vip.Witnesses = "", 0, nil
 		if !isSet(raw.DeadMan) {
 			vip.DeadMan = DefaultDeadMan
 		}

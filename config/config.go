@@ -116,9 +116,12 @@ type VIP struct {
 	OnConflict OnConflict
 	OnLoss     OnLoss
 	Takeover   Takeover
-	// KeepOnOutage is on_outage = "keep": the owner serves on if Consul does not answer for longer than
-	// its session lasts, instead of releasing the address.
+	// KeepOnOutage is on_outage = "keep" or "failover": the owner serves on if Consul does not answer for
+	// longer than its session lasts, instead of releasing the address.
 	KeepOnOutage bool
+	// FailoverOnOutage is on_outage = "failover": in addition, a standby takes the address over from a
+	// failed owner while Consul does not answer.
+	FailoverOnOutage bool
 	// ResetConnections makes an owner end its TCP connections to the address once another host has it.
 	ResetConnections bool
 	// PreemptDelay is how long a better placed member must have been there before
@@ -135,6 +138,9 @@ type VIP struct {
 	WhenNoneFit WhenNoneFit
 	// HostCheck is always off (Misses is 0) if Takeover is TakeoverStrict.
 	HostCheck HostCheck
+	// Witnesses are the stations of host_check { witnesses }, whose answers show that this host is heard, as
+	// a gateway's do. None is a floating address. They may be of either family, and on other links.
+	Witnesses []netip.Addr
 }
 
 // Addr returns the address without its prefix length.

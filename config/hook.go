@@ -57,10 +57,10 @@ func (c *checker) hooks(raw []rawHook, cfg *Config) {
 		return
 	}
 	at := map[string]hcl.Range{}
-	addresses, groups := c.addressesOf(cfg), c.groupsOf(cfg.VIPs)
+	groups := c.groupsOf(cfg.VIPs)
 	for _, r := range raw {
 		hook := c.hook(r)
-		hook.VIPs, hook.Groups = value(c, r.VIPs, nil, addresses), value(c, r.Groups, nil, groups)
+		hook.VIPs, hook.Groups = value(c, r.VIPs, nil, c.knownAddresses), value(c, r.Groups, nil, groups)
 		if !c.again("hook", r.Name, r.NameRange, at) {
 			cfg.Hooks = append(cfg.Hooks, hook)
 		}
@@ -108,29 +108,22 @@ func hookEvents(names []string) (events []HookEvent, complaint string) {
 	return events, ""
 }
 
-// addressesOf accepts addresses that have a vip block, or are in a pool. If not all was parsed, the block may have been skipped.
-func (c *checker) addressesOf(cfg *Config) func([]string) ([]netip.Addr, string) {
-	var pooled Pool // all pools as one, so that one search finds an address
-	for i := range cfg.Pools {
-		pooled.Addresses = append(pooled.Addresses, cfg.Pools[i].Addresses...)
+// knownAddresses accepts addresses that have a vip block, or are in a pool. If not all was parsed, the block may have been skipped.
+func (c *checker) knownAddresses(texts []string) (addrs []netip.Addr, complaint string) {
+	if len(texts) == 0 {
+		return nil, "The list is empty, so the hook would never run. Remove the key to run it for all addresses."
 	}
-	slices.SortFunc(pooled.Addresses, byFirst)
-	return func(texts []string) (addrs []netip.Addr, complaint string) {
-		if len(texts) == 0 {
-			return nil, "The list is empty, so the hook would never run. Remove the key to run it for all addresses."
+	for _, text := range texts {
+		prefix, complaint := address(text)
+		switch {
+		case complaint != "":
+			return nil, complaint
+		case strings.Contains(text, "/"):
+			return nil, fmt.Sprintf("%q has a prefix length. Use the address without it.", text)
+		case c.complete && !c.isFloating(prefix.Addr()) && !c.pooled.Contains(prefix.Addr()):
+			return nil, fmt.Sprintf("%s has no vip block.", text)
 		}
-		for _, text := range texts {
-			prefix, complaint := address(text)
-			switch {
-			case complaint != "":
-				return nil, complaint
-			case strings.Contains(text, "/"):
-				return nil, fmt.Sprintf("%q has a prefix length. Use the address without it.", text)
-			case c.complete && !c.isFloating(prefix.Addr()) && !pooled.Contains(prefix.Addr()):
-				return nil, fmt.Sprintf("%s has no vip block.", text)
-			}
-			addrs = append(addrs, prefix.Addr())
-		}
-		return addrs, ""
+		addrs = append(addrs, prefix.Addr())
 	}
+	return addrs, ""
 }

@@ -119,9 +119,10 @@ type (
 	}
 
 	rawHostCheck struct {
-		Interval *hcl.Attribute `hcl:"interval"`
-		Misses   *hcl.Attribute `hcl:"misses"`
-		Range    hcl.Range      `hcl:",def_range"`
+		Interval  *hcl.Attribute `hcl:"interval"`
+		Misses    *hcl.Attribute `hcl:"misses"`
+		Witnesses *hcl.Attribute `hcl:"witnesses" env:"-"`
+		Range     hcl.Range      `hcl:",def_range"`
 	}
 )
 

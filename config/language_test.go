@@ -31,7 +31,7 @@ func TestEveryKeyHasAVariable(t *testing.T) {
 	for path := range language() {
 		switch {
 		case strings.HasSuffix(path, "."), strings.HasPrefix(path, "check."), strings.HasPrefix(path, "hook."), strings.HasPrefix(path, "group."), strings.HasPrefix(path, "pool."): // blocks, and those with a name
-		case path == "vip.require": // a list
+		case path == "vip.require", path == "host_check.witnesses": // lists
 		case strings.HasPrefix(path, "vip.host_check."): // as at the top level
 		default:
 			want = append(want, "CONSUL_VIP_"+strings.ToUpper(strings.ReplaceAll(path, ".", "_")))

@@ -2,8 +2,10 @@ package config
 
 import "fmt"
 
-// keepable rejects on_outage = "keep" where its safety argument does not hold.
-func (c *checker) keepable(raw rawVIP, vip *VIP) {
+// outage reads on_outage. It rejects serving without Consul where the safety argument for that does not hold.
+func (c *checker) outage(raw rawVIP, vip *VIP) {
+	mode := once(c, raw.OnOutage, "release", choice("release", "keep", "failover"))
+	vip.KeepOnOutage, vip.FailoverOnOutage = mode != "release", mode == "failover"
 	var why string
 	switch {
 	case !vip.KeepOnOutage:
@@ -15,5 +17,5 @@ func (c *checker) keepable(raw rawVIP, vip *VIP) {
 	default:
 		return
 	}
-	c.report("Invalid on_outage", raw.OnOutage.Expr.Range(), fmt.Sprintf(`%s cannot have on_outage = "keep". %s`, raw.Address, why))
+	c.report("Invalid on_outage", raw.OnOutage.Expr.Range(), fmt.Sprintf("%s cannot have on_outage = %q. %s", raw.Address, mode, why))
 }

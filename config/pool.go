@@ -134,6 +134,15 @@ func (c *checker) pools(raw []rawPool, top *Config) (pools []Pool) {
 	return pools
 }
 
+// allPools returns one pool with the addresses of all, so that one search finds an address.
+func allPools(pools []Pool) (all Pool) {
+	for i := range pools {
+		all.Addresses = append(all.Addresses, pools[i].Addresses...)
+	}
+	slices.SortFunc(all.Addresses, byFirst)
+	return all
+}
+
 // plausible warns of the first range that is too wide to be meant.
 func (c *checker) plausible(raw rawPool, ranges []Range) {
 	if at := slices.IndexFunc(ranges, Range.tooWide); at >= 0 {

@@ -87,6 +87,10 @@ http {
 host_check {
   interval = "25ms"
   misses   = 8
+
+  # Up to 8 stations that are always there, such as a switch. One in the subnet of an
+  # address shows that this host is heard, as the gateway does.
+  witnesses = []
 }
 
 # A check of a service on this host. An address that requires it goes to the hosts
@@ -193,7 +197,8 @@ vip "10.77.0.100" {
 
   # What the owner does when Consul does not answer for session_ttl: "release" unbinds
   # the address and exits with code 4, "keep" serves on until Consul returns or a host
-  # that has the lock asks for the address.
+  # that has the lock asks for the address. With "failover" it does the same, and a
+  # standby also takes over without Consul if the owner fails.
   on_outage = "release"
 
   # Whether a host resets its TCP connections to the address once another host has it.
@@ -238,8 +243,9 @@ vip "10.77.0.100" {
 
   # The host check for this address alone. Unset keys are as in the block above.
   host_check {
-    interval = "25ms"
-    misses   = 8
+    interval  = "25ms"
+    misses    = 8
+    witnesses = []
   }
 }
 
