@@ -121,7 +121,7 @@ func (f *fitness) recheckForeign() {
 	if f.Config().Unbound {
 		return
 	}
-	if err := f.kernel.Foreign(f.Config().Addr()); err == nil || errors.Is(err, netif.ErrForeign) {
+	if err := f.kernel.Foreign(f.Config().Zoned()); err == nil || errors.Is(err, netif.ErrForeign) {
 		f.setForeign(err)
 	}
 }
