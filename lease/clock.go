@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/clock"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // wallClock is the current time as records show it: in UTC, to the second.
@@ -89,4 +90,18 @@ func (g *gaps) observe(now time.Duration) (end, found time.Duration) {
 	}
 	g.last = max(g.last, now)
 	return g.end, found
+}
+
+// watermark is a published time on the Keeper's clock that only advances. It is safe for concurrent use.
+type watermark struct {
+	latest.Latest[time.Duration]
+	mu sync.Mutex // held by advance
+}
+
+func (w *watermark) advance(t time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if current, _ := w.Get(); t > current {
+		w.Set(t)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -35,7 +36,9 @@ type Period struct{ From, Until time.Time }
 
 // contact tracks whether Consul answers. Its durations are times on the Keeper's clock. It is safe for concurrent use.
 type contact struct {
-	agent gaps // between the answers of the local agent
+	agent   gaps                // between the answers of the local agent
+	leader  watermark           // when the latest request was sent that Consul's leader has answered
+	failing latest.Latest[bool] // the latest request had no answer; set with mu locked
 
 	mu          sync.Mutex // guards all following fields
 	known       Contact    // without the session
@@ -45,7 +48,6 @@ type contact struct {
 
 // outage is what the latest requests say about an outage of Consul.
 type outage struct {
-	failing     bool          // the latest request had no answer
 	ends        time.Duration // when the aftermath ends; 0: there was no outage
 	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
@@ -80,8 +82,22 @@ func (c *contact) setRefused(err error) {
 func (c *contact) noteRequest(err error, now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.outage.failing = unanswered(err); c.outage.failing {
+	failing := unanswered(err)
+	if failing {
 		c.outage.ends = now + aftermath
+	}
+	if was, _ := c.failing.Get(); failing != was {
+		c.failing.Set(failing)
+	}
+}
+
+// noteWrite is noteRequest for a transaction that was sent at the time sent or later.
+func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Duration) {
+	if errors.Is(err, consul.ErrUnsent) || (err != nil && errors.Is(ctx.Err(), context.Canceled)) {
+		return // that says nothing about Consul
+	}
+	if c.noteRequest(err, now); err == nil {
+		c.leader.advance(sent)
 	}
 }
 
@@ -105,7 +121,7 @@ func (c *contact) noteQuery(err error, now time.Duration) {
 
 // unanswered reports whether err leaves open what Consul would have said. A denied permission is an answer.
 func unanswered(err error) bool {
-	if err == nil || errors.Is(err, consul.ErrNoSession) || errors.Is(err, context.Canceled) {
+	if err == nil || errors.Is(err, consul.ErrNoSession) || errors.Is(err, consul.ErrConflict) || errors.Is(err, context.Canceled) {
 		return false
 	}
 	status := consul.HTTPStatus(err)

@@ -158,10 +158,12 @@ func (c *Contender) heldOffUntil() time.Duration {
 // listing returns what the member key should say about the lock. The caller holds the mutex of contenders.
 func (c *Contender) listing() listing {
 	lock, _ := c.wanted.Get()
+	l := listing{group: lock.Group, service: lock.Service, strict: lock.Strict, failover: lock.Failover, failoverOff: lock.FailoverOff}
 	if !c.held && (lock.ineligible() != nil || c.holdOffEnd != 0) {
-		return listing{ineligible: reasonOf(lock.ineligible()), group: lock.Group, service: lock.Service, strict: lock.Strict}
+		l.ineligible = reasonOf(lock.ineligible())
+		return l
 	}
-	l := listing{contends: true, priority: lock.Priority, unfit: reasonOf(lock.Unfit), group: lock.Group, service: lock.Service, strict: lock.Strict}
+	l.contends, l.priority, l.unfit = true, lock.Priority, reasonOf(lock.Unfit)
 	if c.held {
 		l.failing = reasonOf(lock.Failing)
 	}

@@ -127,7 +127,7 @@ func (c *Contender) deleteRequests(ctx context.Context, s *state.State, locks []
 		key := c.process.keys.Release(name)
 		ops = append(ops, consul.Unchanged(key, s.Requests[name].Index), consul.Delete(key))
 	}
-	_, err := c.process.consul.Commit(ctx, ops...)
+	_, err := c.process.commit(ctx, ops...)
 	if err != nil && !errors.Is(err, consul.ErrConflict) {
 		c.log.Warn("could not accept the release request", "error", err)
 	}

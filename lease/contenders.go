@@ -175,6 +175,39 @@ type listing struct {
 	group      string
 	service    string
 	strict     bool
+
+	failover    bool
+	failoverOff string
+}
+
+// addTo enters a lock in a member key. offset is that of all priorities.
+func (l listing) addTo(m *state.Member, name string, offset int) {
+	if l.contends {
+		m.VIPs[name] = clamp(l.priority+offset, 0, state.MaxPriority)
+	}
+	if l.unfit != "" {
+		m.MarkUnfit(name, l.unfit)
+	}
+	if l.ineligible != "" {
+		m.Ineligible[l.ineligible] = append(m.Ineligible[l.ineligible], name)
+	}
+	if l.failing != "" {
+		m.Failing[l.failing] = append(m.Failing[l.failing], name)
+	}
+	if l.strict {
+		m.Strict = append(m.Strict, name)
+	}
+	if l.group != "" {
+		group := printable.Line(l.group)
+		m.Groups[group] = append(m.Groups[group], name)
+	}
+	if l.service != "" {
+		service := printable.Line(l.service)
+		m.Services[service] = append(m.Services[service], name)
+	}
+	if l.failover {
+		m.Failover, m.FailoverOff = append(m.Failover, name), max(m.FailoverOff, printable.Line(l.failoverOff))
+	}
 }
 
 // reasonOf returns the text of err exactly as it will be read back from Consul; otherwise the member would rewrite its
@@ -197,33 +230,10 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	}
 	m = state.Member{
 		VIPs: make(map[string]int, len(a.byName)), Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
-		Groups: map[string][]string{}, Services: map[string][]string{}, Owner: a.owner, Taken: a.setback.taken,
+		Groups: map[string][]string{}, Services: map[string][]string{}, Failover: []string{}, Owner: a.owner, Taken: a.setback.taken,
 	}
 	for name, c := range a.byName {
-		l := c.listing()
-		if l.contends {
-			m.VIPs[name] = clamp(l.priority+a.offset, 0, state.MaxPriority)
-		}
-		if l.unfit != "" {
-			m.MarkUnfit(name, l.unfit)
-		}
-		if l.ineligible != "" {
-			m.Ineligible[l.ineligible] = append(m.Ineligible[l.ineligible], name)
-		}
-		if l.failing != "" {
-			m.Failing[l.failing] = append(m.Failing[l.failing], name)
-		}
-		if l.strict {
-			m.Strict = append(m.Strict, name)
-		}
-		if l.group != "" {
-			group := printable.Line(l.group)
-			m.Groups[group] = append(m.Groups[group], name)
-		}
-		if l.service != "" {
-			service := printable.Line(l.service)
-			m.Services[service] = append(m.Services[service], name)
-		}
+		c.listing().addTo(&m, name, a.offset)
 	}
 	for _, lists := range []map[string][]string{m.Ineligible, m.Unfit, m.Failing, m.Groups, m.Services} {
 		for _, names := range lists {
@@ -231,6 +241,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 		}
 	}
 	slices.Sort(m.Strict)
+	slices.Sort(m.Failover)
 	if a.setback.active {
 		m.RankLast()
 	}

@@ -48,12 +48,19 @@ type End struct {
 	// it has At, the lock is transferred only after the function has returned.
 	Handover *state.Record
 
-	deferred error // the reason of a transfer that is still to be committed: see [Config].StopFirst
+	deferred error // the reason of a transfer that is still to be committed: see deferTransfer
 }
 
 // transferredBy is the end of a hold whose lock was transferred with this record.
 func transferredBy(record state.Record, reason error) End {
 	return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s: %w", record.Node, reason), Handover: &record}
+}
+
+// deferTransfer is the end of a hold whose lock is transferred only after its function has returned.
+func deferTransfer(record state.Record, reason error) End {
+	end := transferredBy(record, reason)
+	end.Handover.At, end.deferred = wallClock(), reason
+	return end
 }
 
 // Left is how the function of a hold left the lock. The zero Left is that of a

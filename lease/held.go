@@ -110,7 +110,10 @@ func (h *Held) encounter(c state.Contested, now time.Time) *state.Contested {
 }
 
 // Outage reports whether Consul does not answer this process at present.
-func (h *Held) Outage() bool { return h.process.contact.getOutage().failing }
+func (h *Held) Outage() bool {
+	failing, _ := h.process.Outage()
+	return failing
+}
 
 // Keeps returns [state.Record].Keep of this hold as Consul has committed it. Unless it is empty, the next owner
 // knows that this process may serve beyond the hold.

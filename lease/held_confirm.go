@@ -2,30 +2,14 @@ package lease
 
 import (
 	"context"
-	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // With manyKeys or more, a list of all keys takes so long that it is stale when it arrives.
 const manyKeys = 2000
-
-// watermark is a published time on the Keeper's clock that only advances. It is safe for concurrent use.
-type watermark struct {
-	latest.Latest[time.Duration]
-	mu sync.Mutex // held by advance
-}
-
-func (w *watermark) advance(t time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if current, _ := w.Get(); t > current {
-		w.Set(t)
-	}
-}
 
 // Now reads the clock of the hold deadline, CLOCK_BOOTTIME. Unlike Go's monotonic clock it counts a suspend.
 func (h *Held) Now() time.Duration { return h.process.now() }
@@ -89,7 +73,7 @@ func (h *Held) confirmByKey(ctx context.Context, since time.Duration) {
 		return
 	}
 	sent := k.now()
-	if _, err := k.consul.Commit(ctx, consul.HeldBy(k.keys.Lock(h.contender.name), h.session.id)); err == nil {
+	if _, err := k.commit(ctx, consul.HeldBy(k.keys.Lock(h.contender.name), h.session.id)); err == nil {
 		h.known.advance(sent)
 	}
 }

@@ -31,7 +31,7 @@ func (k *heldKey) rewrite(ctx context.Context, record state.Record, written mark
 	var pause consul.Backoff
 	for ctx.Err() == nil {
 		sent := k.process.now()
-		index, err := k.process.consul.Commit(ctx, k.process.moveLock(k.name, written.index, "", k.session.id, record)...)
+		index, err := k.process.commit(ctx, k.process.moveLock(k.name, written.index, "", k.session.id, record)...)
 		if err == nil {
 			failures.Record(nil)
 			return writeResult{sent: sent, index: index, record: &record}
@@ -74,7 +74,7 @@ func (k *heldKey) readBack(ctx context.Context, record state.Record, written mar
 func (k *heldKey) transfer(ctx context.Context, record state.Record, written mark) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, k.process.contenders.transferTime())
 	defer cancel()
-	return k.process.consul.Commit(ctx, k.process.moveLock(k.name, written.index, k.session.id, record.Session, record)...)
+	return k.process.commit(ctx, k.process.moveLock(k.name, written.index, k.session.id, record.Session, record)...)
 }
 
 // takeBack takes the lock from a successor that has shown no sign of life since the handover began. Consul would need
@@ -90,7 +90,7 @@ func (k *heldKey) takeBack(ctx context.Context, v *state.State, handover, record
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), takeBackTimeout)
 	defer cancel()
-	index, err := k.process.consul.Commit(ctx, k.process.moveLock(k.name, l.Index, handover.Session, record.Session, record)...)
+	index, err := k.process.commit(ctx, k.process.moveLock(k.name, l.Index, handover.Session, record.Session, record)...)
 	if err != nil {
 		k.log.Warn("could not take the lock back", "from", handover.Node, "error", err)
 		return
@@ -128,7 +128,7 @@ func (k *heldKey) releaseOnce(ctx context.Context, record state.Record) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
 	for {
-		index, err := k.process.consul.Commit(ctx, k.process.moveLock(k.name, k.written.index, k.session.id, "", record)...)
+		index, err := k.process.commit(ctx, k.process.moveLock(k.name, k.written.index, k.session.id, "", record)...)
 		if err == nil {
 			k.written.index = index
 			return nil

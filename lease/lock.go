@@ -40,6 +40,16 @@ type Lock struct {
 	// Keeping is the result of Keeps while it is served in that way, and otherwise empty.
 	Keep    bool
 	Keeping string
+	// Failover says that this process would take the address over without Consul, and FailoverOff why it cannot use that
+	// mode at all. Both are only published: see [state.State.NoFailover].
+	Failover    bool
+	FailoverOff string
+	// Serving says that this process serves the address without the lock, in that mode. It then acquires a free lock at
+	// once and accepts a transferred one, whatever the ranking, the record, the operators' keys and Unfit say.
+	Serving bool
+	// ServedBy is another node that serves the address in that way; empty: there is none. A free lock is left to it for
+	// up to 15 s. A hold that has not called [Held.Bound] ends, and transfers the lock, once that node contends for it.
+	ServedBy string
 	// OwnerServes, if not nil, reports whether the owner in the record of a free lock still serves the address. After
 	// an outage, the lock is left to an owner with Keep only while it does.
 	OwnerServes func(ctx context.Context, r state.Record) bool
@@ -69,7 +79,7 @@ type Lock struct {
 
 // ineligible is why this process must not take the lock now; nil: it may.
 func (l *Lock) ineligible() error {
-	if l.Ineligible == nil && l.UnfitIneligible {
+	if l.Ineligible == nil && l.UnfitIneligible && !l.Serving {
 		return l.Unfit
 	}
 	return l.Ineligible
@@ -86,9 +96,12 @@ func (l *Lock) keepValue(current string) string {
 	return current
 }
 
-// newNonce draws a value for [state.Record].Nonce or Keep.
+// newNonce draws a value for [state.Record].Nonce or Keep. The first byte 0xFE marks the frames of failover without
+// Consul, so neither a nonce nor its inverse, which a keeper's released frame carries, begins with it.
 func newNonce() string {
 	var b [6]byte
-	_, _ = rand.Read(b[:]) // it never fails
+	for b[0] = 0xFE; b[0] == 0xFE || ^b[0] == 0xFE; {
+		_, _ = rand.Read(b[:]) // it never fails
+	}
 	return hex.EncodeToString(b[:])
 }

@@ -147,6 +147,12 @@ func (k *Keeper) Contact() Contact {
 	return c
 }
 
+// Outage reports whether the latest request to Consul had no answer, and returns a channel that closes when that changes.
+func (k *Keeper) Outage() (failing bool, changed <-chan struct{}) { return k.contact.failing.Get() }
+
+// Now reads the clock of all deadlines: see [Config].Now.
+func (k *Keeper) Now() time.Duration { return k.now() }
+
 // Run maintains a session until ctx ends, and creates a new one whenever one is lost; Hold reports the loss. A Consul
 // that does not answer never ends it. When ctx ends it destroys the session and returns nil, within 1.2 s; cancel ctx
 // only after every Hold has returned. The error is ErrNodeTaken or consul.ErrDatacenter.
@@ -199,6 +205,14 @@ func (k *Keeper) moveLock(name string, index uint64, from, to string, record sta
 		ops = append(ops, consul.Acquire(key, value, to))
 	}
 	return ops
+}
+
+// commit is [consul.Client.Commit], whose result also shows whether Consul answers.
+func (k *Keeper) commit(ctx context.Context, ops ...consul.Op) (uint64, error) {
+	sent := k.now()
+	index, err := k.consul.Commit(ctx, ops...)
+	k.contact.noteWrite(ctx, err, sent, k.now())
+	return index, err
 }
 
 // readClock returns the time, and the end of this process's latest pause. After a pause it has all keys read again.

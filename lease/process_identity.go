@@ -65,7 +65,7 @@ func (k *Keeper) moveDrain(ctx context.Context, from, to string) error {
 	if err != nil || !s.Drained(from) {
 		return err
 	}
-	_, err = k.consul.Commit(ctx, consul.Set(k.keys.Drain(to), nil), consul.Delete(k.keys.Drain(from)))
+	_, err = k.commit(ctx, consul.Set(k.keys.Drain(to), nil), consul.Delete(k.keys.Drain(from)))
 	return err
 }
 

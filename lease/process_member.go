@@ -61,7 +61,7 @@ func (k *Keeper) publishMember(s *session) {
 		if leaving {
 			ops = k.deleteMember(s)
 		}
-		index, err := k.consul.Commit(s.ctx, ops...)
+		index, err := k.commit(s.ctx, ops...)
 		switch {
 		case s.ctx.Err() != nil:
 		case errors.Is(err, consul.ErrConflict) && !leaving:

@@ -44,7 +44,7 @@ func (k *Keeper) releaseOrphans(s *session) {
 }
 
 func (k *Keeper) releaseOrphan(s *session, history uint64, name string, l state.Lock) error {
-	index, err := k.consul.Commit(s.ctx, k.moveLock(name, l.Index, s.id, "", l.Record.Unserved())...)
+	index, err := k.commit(s.ctx, k.moveLock(name, l.Index, s.id, "", l.Record.Unserved())...)
 	if err != nil && !errors.Is(err, consul.ErrConflict) && !errors.Is(err, consul.ErrUnsent) {
 		k.contenders.giveUpRelease(k.now())
 	}

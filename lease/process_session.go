@@ -206,7 +206,7 @@ func (k *Keeper) cleanUp(s *session) {
 	if s != nil {
 		// Writes that hang must not delay the end of the session.
 		first, cancel := context.WithTimeout(ctx, endTimeout/3)
-		_, err := k.consul.Commit(first, k.deleteMember(s)...)
+		_, err := k.commit(first, k.deleteMember(s)...)
 		cancel()
 		if errors.Is(err, consul.ErrConflict) {
 			err = nil // it had left before

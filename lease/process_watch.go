@@ -70,9 +70,27 @@ func (k *Keeper) watch(ctx context.Context) {
 			proved = a.Sent
 		}
 		k.latest.Set(observed{a.State, a.Sent, known, proved})
+		k.contact.leader.advance(proved)
 		news := a.State.Since(before.State)
 		news.All = news.All || a.Consistent // somebody may wait for a consistent read
 		k.contenders.notify(news)
+	}
+}
+
+// Answers returns true once Consul's leader has answered a request that was sent at the time since or later, and false
+// if ctx ends first. It needs no session. If it has to ask, one request serves all callers.
+func (k *Keeper) Answers(ctx context.Context, since time.Duration) bool {
+	for {
+		answered, changed := k.contact.leader.Get()
+		if answered > 0 && answered >= since {
+			return true
+		}
+		k.askLeader(since)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 

@@ -185,7 +185,9 @@ func (t *tenure) write(v observed, lock *Lock) {
 	if !leaving {
 		t.undoPrepare(lock)
 	}
-	switch {
+	switch server, ok := t.server(v, lock); {
+	case ok:
+		h.finish(deferTransfer(r.handover(server, state.ErrServed), state.ErrServed))
 	case leaving && t.mustPrepare(lock):
 		t.prepare(lock, t.leavingReason())
 	case t.stopping():

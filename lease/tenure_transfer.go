@@ -39,6 +39,17 @@ func (t *tenure) successor(v observed) (to state.Candidate, ok bool) {
 	return v.Successor(t.key.name, t.h.process.Node())
 }
 
+// server is the member of [Lock].ServedBy, if the lock should go there. One that has sent it back does not get it again.
+func (t *tenure) server(v observed, lock *Lock) (to state.Candidate, ok bool) {
+	node, previous := t.h.process.Node(), t.h.Previous
+	if lock.ServedBy == "" || lock.ServedBy == node || v.State == nil || t.h.isBound() || (previous.Hops > 0 && previous.From == node) {
+		return state.Candidate{}, false
+	}
+	m := v.Members[lock.ServedBy]
+	_, contends := m.VIPs[lock.Name]
+	return state.Candidate{Node: lock.ServedBy, Session: m.Session}, contends && !v.MayBeDead(lock.ServedBy)
+}
+
 func (t *tenure) stopping() bool { return !t.stopDeadline.IsZero() }
 
 // stopEnd is the end of a hold that stops without a transfer.
@@ -185,12 +196,10 @@ func (t *tenure) transferPending(v observed, lock *Lock) {
 // Unless the result is refused, the lock was transferred or may have been. If it was not, the next Hold finds it under
 // our session.
 func (t *tenure) handOver(ctx context.Context, record state.Record, written mark, reason error) writeResult {
-	end := transferredBy(record, reason)
 	if t.stopsFirst() {
-		end.Handover.At, end.deferred = wallClock(), reason
-		return writeResult{end: &end}
+		return writeResult{end: new(deferTransfer(record, reason))}
 	}
-	began, log := time.Now(), t.key.log
+	end, began, log := transferredBy(record, reason), time.Now(), t.key.log
 	index, err := t.key.transfer(ctx, record, written)
 	switch {
 	case errors.Is(err, consul.ErrConflict), errors.Is(err, consul.ErrUnsent):

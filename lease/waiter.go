@@ -126,7 +126,7 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 	if wait := w.awaitKeeper(ctx, v.State, s, l.Record, lock); wait > 0 {
 		return nil, wait
 	}
-	if wait := w.rankingDelay(v.State, s, l); wait > 0 {
+	if wait := w.rankingDelay(v.State, s, l, lock); wait > 0 {
 		return nil, wait
 	}
 	w.waitReason.Store("")
@@ -135,7 +135,7 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 
 // ineligibleFor is why this process must not take the lock now, or nil if it may.
 func (w *waiter) ineligibleFor(s *state.State, lock *Lock) error {
-	if err := lock.ineligible(); err != nil {
+	if err := lock.ineligible(); err != nil || lock.Serving {
 		return err
 	}
 	return s.Ineligible(w.name, w.process.Node())
@@ -156,9 +156,9 @@ func (w *waiter) noteFree(v *state.State, l state.Lock) {
 
 // rankingDelay is how much longer to leave the free lock l to better placed members, after any back-off. The wait counts
 // from when the lock was first seen free, but with the position in the latest State.
-func (w *waiter) rankingDelay(v *state.State, s *session, l state.Lock) time.Duration {
+func (w *waiter) rankingDelay(v *state.State, s *session, l state.Lock, lock *Lock) time.Duration {
 	now := w.process.now()
-	from, delay := max(w.free.from+w.backoff(v, l), w.leftToKeeper(s, l.Record)), positionDelay
+	from, delay := max(w.free.from+w.backoff(v, l), w.leftToKeeper(s, l.Record), w.leftToServer(s, lock)), positionDelay
 	if !w.running {
 		from, delay = max(from, s.settled()), freshDelay
 	}

@@ -46,6 +46,7 @@ func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, t *te
 		return !changed
 	}
 	index, err := k.consul.CommitIf(ctx, unchanged, k.moveLock(w.name, l.Index, "", s.id, t.records.current)...)
+	k.contact.noteWrite(ctx, err, began, k.now())
 	switch {
 	case err == nil:
 		w.failures.Record(nil)
@@ -125,7 +126,7 @@ func (w *waiter) forward(ctx context.Context, v observed, s *session, l state.Lo
 	k := w.process
 	record, to := w.forwardTo(v.State, l.Record, why)
 	w.log.Warn("cannot take the lock, forwarding it", "to", record.Node, "reason", why)
-	index, err := k.consul.Commit(ctx, k.moveLock(w.name, l.Index, s.id, to, record)...)
+	index, err := k.commit(ctx, k.moveLock(w.name, l.Index, s.id, to, record)...)
 	switch {
 	case err == nil:
 		w.failures.Record(nil)

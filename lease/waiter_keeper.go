@@ -10,16 +10,16 @@ import (
 // resumeTime is the least time that a keeper has to acquire a lock that became free in the aftermath of an outage.
 const resumeTime = 10 * time.Second
 
-// resumes reports whether the free lock l is one whose address this process has kept. It then comes before the
+// resumes reports whether the free lock l is one whose address this process serves. It then comes before the
 // ranking and the operators' keys: it is the only host that needs no gap, and can hand the address over afterwards.
 func (w *waiter) resumes(l state.Lock, lock *Lock) bool {
-	return l.Session == "" && lock.ineligible() == nil && l.AllowsKeeping(w.process.Node(), lock.Keeping)
+	return l.Session == "" && lock.ineligible() == nil && (lock.Serving || l.AllowsKeeping(w.process.Node(), lock.Keeping))
 }
 
 // resume acquires the lock of a kept address.
 func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*tenure, time.Duration) {
 	previous := w.orphaned(v.State, l)
-	if previous.Keep == lock.Keeping {
+	if lock.Keeping != "" && previous.Keep == lock.Keeping {
 		previous.At, previous.Reason = wallClock(), "kept through an outage of Consul"
 	}
 	return w.tryAcquire(ctx, s, l, w.newTenure(v, s, previous, lock))
@@ -36,6 +36,15 @@ func (w *waiter) leftToKeeper(s *session, r state.Record) time.Duration {
 		return w.free.keeperGone
 	}
 	return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+aftermath)
+}
+
+// leftToServer returns until when a free lock is left to the node that has taken its address over without Consul.
+func (w *waiter) leftToServer(s *session, lock *Lock) time.Duration {
+	if lock.ServedBy == "" {
+		return 0
+	}
+	w.waitReason.Store(lock.ServedBy + " serves the address without the lock, and is about to acquire it")
+	return max(w.free.from, s.created) + aftermath
 }
 
 // awaitKeeper asks whether the owner to which a free lock is left still serves the address. It returns when to ask

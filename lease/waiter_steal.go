@@ -100,6 +100,7 @@ func (w *waiter) steal(ctx context.Context, v observed, s *session, l state.Lock
 	}
 	index, err := k.consul.Take(ctx, func() bool { return w.stillDead(l.Session) }, k.moveLock(w.name, l.Index, l.Session, s.id, t.records.current)...)
 	answered := k.now()
+	k.contact.noteWrite(ctx, err, sent, answered)
 	switch {
 	case err == nil:
 		w.failures.Record(nil)

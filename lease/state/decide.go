@@ -21,6 +21,8 @@ var (
 	ErrMoved = errors.New("move requested")
 	// ErrUnfit: the service behind the lock is not fit there.
 	ErrUnfit = errors.New("the service is not fit")
+	// ErrServed: that node has taken the address over without Consul.
+	ErrServed = errors.New("that node serves the address")
 	// ErrNobody: an operator has pinned the lock to nobody.
 	ErrNobody = errors.New("pinned to nobody")
 )

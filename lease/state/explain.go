@@ -223,7 +223,7 @@ func (s *State) Situation(name string) string {
 // Remarks tell people what the owner of a lock alone does not: how a lock became
 // free, why no member takes it, and what operators have asked for.
 func (s *State) Remarks(name string) []string {
-	remarks := []string{s.failing(name), s.history(name), s.taken(name), s.PinText(name), s.absence(name)}
+	remarks := []string{s.failing(name), s.history(name), s.taken(name), s.PinText(name), s.absence(name), s.failoverRemark(name)}
 	if _, owner := s.Owner(name); owner != "" && s.Drained(owner) {
 		remarks = append(remarks, owner+" is drained")
 	}

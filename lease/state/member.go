@@ -37,6 +37,10 @@ type Member struct {
 	Version  string              `json:"version,omitempty"`
 	// Strict are the locks for which it relies on other owners stopping at their deadline, in order.
 	Strict []string `json:"strict,omitempty"`
+	// Failover are the locks whose addresses it would take over without Consul, in order, whether it can take them
+	// now or not. It is nil, not empty, for a version without that mode. FailoverOff is why it cannot use the mode.
+	Failover    []string `json:"failover,omitzero"`
+	FailoverOff string   `json:"failover_off,omitempty"`
 	// Taken counts the locks that were stolen from it. So the member rewrites its key after each
 	// steal, which shows that it lives: see [Unheard].
 	Taken int `json:"taken,omitempty"`
@@ -75,7 +79,7 @@ type Former struct {
 type plainMember Member
 
 // memberFields are the names of a Member's own fields.
-var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "services", "strict", "version", "taken", "moves"}
+var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "services", "strict", "failover", "failover_off", "version", "taken", "moves"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {
@@ -96,7 +100,8 @@ func (m Member) Same(o Member) bool {
 	return m.Session == o.Session && m.Agent == o.Agent && m.Taken == o.Taken && maps.Equal(m.VIPs, o.VIPs) &&
 		maps.EqualFunc(m.Ineligible, o.Ineligible, slices.Equal) &&
 		maps.EqualFunc(m.Unfit, o.Unfit, slices.Equal) && maps.EqualFunc(m.Groups, o.Groups, slices.Equal) &&
-		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && maps.EqualFunc(m.Services, o.Services, slices.Equal) && slices.Equal(m.Strict, o.Strict) && m.Owner == o.Owner
+		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && maps.EqualFunc(m.Services, o.Services, slices.Equal) &&
+		slices.Equal(m.Strict, o.Strict) && slices.Equal(m.Failover, o.Failover) && m.FailoverOff == o.FailoverOff && m.Owner == o.Owner
 }
 
 // Encode returns the value to write to the member key.

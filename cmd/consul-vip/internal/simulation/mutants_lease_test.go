@@ -53,7 +53,7 @@ var leaseMutations = []mutation{
 	{
 		"a host takes an address for which it must not contend while it is not fit",
 		"lease/lock.go",
-		"if l.Ineligible == nil && l.UnfitIneligible {", "if false {",
+		"if l.Ineligible == nil && l.UnfitIneligible && !l.Serving {", "if false {",
 		"contends for", "^service dies$",
 	},
 	{
