@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -17,8 +18,24 @@ const (
 	vips  = 10
 )
 
+// The times of the configuration.
+const (
+	sessionTTL, checkTTL        = 10 * time.Second, 3 * time.Second
+	checkInterval, checkTimeout = 500 * time.Millisecond, 450 * time.Millisecond
+	hookTimeout                 = 500 * time.Millisecond
+	preemptDelay                = 2 * time.Second
+
+	// checkRefresh is how often an instance refreshes its check in Consul.
+	checkRefresh = 500 * time.Millisecond
+	// checkFall is the default of fall.
+	checkFall = 2
+)
+
 // pairFirst and pairSecond are the numbers of the addresses in a group, one of each family.
 const pairFirst, pairSecond = 1, 2
+
+// together reports whether two addresses are the same, or those of the group.
+func together(i, j int) bool { return i == j || min(i, j) == pairFirst && max(i, j) == pairSecond }
 
 // none is not the number of any address.
 const none = -1
@@ -51,18 +68,21 @@ func configuration(without int, serviceDown string, keep bool) string {
 	fmt.Fprintf(&b, `log_level = "debug"
 log_json = true
 consul {
-  session_ttl = "10s"
-  check_ttl = "3s"
+  session_ttl = %q
+  check_ttl = %q
 }
 check "service" {
   command = ["test", "!", "-e", %q]
-  interval = "500ms"
+  interval = %q
+  timeout = %q
 }
 hook "events" {
   on = ["acquired", "pre_release", "released", "lost", "conflict", "unfit", "fit"]
   command = ["true"]
+  timeout = %q
 }
-`, serviceDown)
+`, sessionTTL, checkTTL, serviceDown, checkInterval, checkTimeout, hookTimeout)
+	b.WriteString(pool(strangersVIP))
 	var grouped strings.Builder
 	for i, vip := range allVIPs() {
 		mode := ""
@@ -83,7 +103,18 @@ hook "events" {
 	return b.String()
 }
 
-const preempts = "preempt = true\n  preempt_delay = \"2s\""
+var preempts = fmt.Sprintf("preempt = true\n  preempt_delay = %q", preemptDelay)
+
+// requires reports whether an address requires the check.
+func requires(i int) bool { return strings.Contains(settings(i), "require") }
+
+// deadMan returns the dead_man of an address. All but the last one have the default.
+func deadMan(i int) time.Duration {
+	if i == vips-1 {
+		return 8 * time.Second
+	}
+	return 7 * time.Second
+}
 
 // settings returns the lines in the block of an address.
 func settings(i int) string {
@@ -101,5 +132,5 @@ func settings(i int) string {
 	case i < 9:
 		return `on_conflict = "defend"`
 	}
-	return "dead_man = \"8s\"\n  announce { interval = \"1s\" }"
+	return fmt.Sprintf("dead_man = %q\n  announce { interval = \"1s\" }", deadMan(i))
 }

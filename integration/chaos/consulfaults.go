@@ -50,13 +50,13 @@ func (l *chaosLab) applyToConsul(ctx context.Context, f Fault, n *node, vip neti
 }
 
 // putForAWhile writes a key, and deletes it at the end of the fault or, if Consul does
-// not answer then, as soon as it answers.
+// not answer then, as soon as it answers. A write without an answer may have happened too.
 func (l *chaosLab) putForAWhile(ctx context.Context, f Fault, key, value string) error {
-	if err := l.putKey(ctx, key, value); err != nil {
-		return err
+	err := l.putKey(ctx, key, value)
+	if err == nil {
+		f.last(ctx)
 	}
-	f.last(ctx)
-	return lab.Await(ctx, func() error { return l.deleteKey(ctx, key) })
+	return errors.Join(err, lab.Await(ctx, func() error { return l.deleteKey(ctx, key) }))
 }
 
 // destroySession destroys the session of the instance on a node.

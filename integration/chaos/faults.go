@@ -15,9 +15,9 @@ var errNoTarget = errors.New("no target")
 
 // apply does f and returns when it is over.
 func (l *chaosLab) apply(ctx context.Context, f Fault) error {
-	n, vip := l.nodes[f.Host], vipOf(f.VIP)
+	n := l.nodes[f.Host]
 	if f.Owner {
-		switch owner, err := l.ownerOf(vip); {
+		switch owner, err := l.ownerOf(vipOf(f.VIP)); {
 		case err == nil:
 			n = owner
 		case !errors.Is(err, errNoTarget):
@@ -25,6 +25,12 @@ func (l *chaosLab) apply(ctx context.Context, f Fault) error {
 		}
 		l.journal.note("FAULT", "%d hits %s", f.Number, n.Name)
 	}
+	return l.monitor.during(f, n, func() error { return l.applyTo(ctx, f, n) })
+}
+
+// applyTo is apply with the node that the fault hits, if it hits one.
+func (l *chaosLab) applyTo(ctx context.Context, f Fault, n *node) error {
+	vip := vipOf(f.VIP)
 	switch f.Kind {
 	case AddressDeleted:
 		return l.deleteAddress(vip)

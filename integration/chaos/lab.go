@@ -38,12 +38,16 @@ type reportViolation func(invariant, format string, args ...any)
 // can have.
 type chaosLab struct {
 	*lab.Lab
-	nodes   []*node
-	servers []*machine // of Consul; those of the nodes, if the servers are there
-	foreign foreign
-	excuses excuses
-	journal *journal
-	groups  []*lab.Cgroup // of the instances
+	nodes     []*node
+	fourth    *node      // nil, unless it is to become a former member
+	instances []instance // that were started
+	fronts    []*lab.Front
+	monitor   *monitor
+	servers   []*machine // of Consul; those of the nodes, if the servers are there
+	foreign   foreign
+	excuses   excuses
+	journal   *journal
+	groups    []*lab.Cgroup // of the instances
 
 	keep       bool
 	maxARPRate int
@@ -77,9 +81,13 @@ type node struct {
 	starved          *refcount // nil where the machine has no control groups
 }
 
-// newChaosLab starts the lab and the instances.
+// newChaosLab starts the lab. The instances do not run yet.
 func newChaosLab(ctx context.Context, o options, j *journal, violated reportViolation) (*chaosLab, error) {
-	started, err := lab.Start(ctx, lab.Config{Programs: o.programs, Cluster: o.world.Cluster(), Observe: allVIPs()})
+	cluster := o.world.Cluster()
+	if o.has(formerMember) {
+		cluster.Hosts = hosts + 1
+	}
+	started, err := lab.Start(ctx, lab.Config{Programs: o.programs, Cluster: cluster, Observe: allVIPs()})
 	if err != nil {
 		return nil, err
 	}
@@ -87,9 +95,22 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	if err := l.limitPorts(); err != nil {
 		return nil, errors.Join(err, started.Close())
 	}
-	l.foreign.host = l.Client
 	l.excuses.unaware = func(host string, since time.Time) bool { return l.nodeOf(host).instance.InertSince(since) }
 	l.harmSwitch()
+	if l.foreign.host, err = l.AddStation("stranger", 0); err == nil {
+		err = l.addNodes(ctx, o)
+	}
+	if err == nil {
+		l.monitor, err = newMonitor(l, violated)
+	}
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// addNodes prepares the machines and their instances.
+func (l *chaosLab) addNodes(ctx context.Context, o options) error {
 	machines := make(map[*lab.ConsulAgent]*machine)
 	for _, a := range l.Cluster.All() {
 		machines[a] = newMachine(a)
@@ -97,28 +118,34 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	for _, a := range l.Cluster.Servers {
 		l.servers = append(l.servers, machines[a])
 	}
-	for _, a := range l.Cluster.Agents {
+	for i, a := range l.Cluster.Agents {
 		n, err := l.newNode(machines[a])
+		if err == nil && o.has(refusals) {
+			err = l.refuse(n)
+		}
 		if err = errors.Join(err, register(ctx, a, askedFirst), register(ctx, a, askedSecond)); err != nil {
-			return nil, errors.Join(err, l.Close())
+			return err
 		}
-		l.nodes = append(l.nodes, n)
-	}
-	for _, n := range l.nodes {
-		if err := l.supervise(n, violated); err != nil {
-			return nil, errors.Join(err, l.Close())
+		if i < hosts {
+			l.nodes = append(l.nodes, n)
+		} else {
+			l.fourth = n
 		}
 	}
-	return l, nil
+	return nil
 }
 
 // Close ends everything.
 func (l *chaosLab) Close() (err error) {
 	l.meter.Stop()
-	for _, n := range l.nodes {
-		if n.instance.Supervisor != nil {
-			err = errors.Join(err, n.instance.Retire())
-		}
+	if l.monitor != nil {
+		err = l.monitor.close()
+	}
+	for _, i := range l.instances {
+		err = errors.Join(err, i.Retire())
+	}
+	for _, f := range l.fronts {
+		err = errors.Join(err, f.Close())
 	}
 	err = errors.Join(err, l.Lab.Close()) // ends the processes of the groups
 	for _, g := range l.groups {
@@ -294,47 +321,4 @@ func (l *chaosLab) nodeOf(name string) *node {
 		}
 	}
 	return nil
-}
-
-// consulState is the part of Consul's state that the invariants are about.
-type consulState struct {
-	locks   map[netip.Addr]string // node that holds the lock, or a description of another holder
-	members map[string]bool
-}
-
-// consulState reads the state with consistent reads, which only a leader with a quorum
-// answers.
-func (l *chaosLab) consulState(ctx context.Context) (consulState, error) {
-	var pairs api.KVPairs
-	var sessions []*api.SessionEntry
-	err := l.request(ctx, func(ctx context.Context, c *api.Client) (err error) {
-		consistent := (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx)
-		if pairs, _, err = c.KV().List(keys.All(), consistent); err != nil {
-			return err
-		}
-		sessions, _, err = c.Session().List(consistent)
-		return err
-	})
-	if err != nil {
-		return consulState{}, err
-	}
-	holders := make(map[string]string)
-	for _, s := range sessions {
-		if holders[s.ID] = s.Node; s.Name != "consul-vip" {
-			holders[s.ID] = s.Name + " on " + s.Node
-		}
-	}
-	state := consulState{locks: make(map[netip.Addr]string), members: make(map[string]bool)}
-	for _, p := range pairs {
-		if p.Session == "" {
-			continue
-		}
-		if vip, ok := keys.LockOf(p.Key); ok {
-			state.locks[vip] = holders[p.Session]
-		}
-		if member, ok := keys.MemberOf(p.Key); ok {
-			state.members[member] = true
-		}
-	}
-	return state, nil
 }

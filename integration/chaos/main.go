@@ -1,10 +1,11 @@
 // Command chaos tries to make consul-vip break its promises: on three hosts with a real
 // Consul, whose agents there are clients or servers, it causes all kinds of faults, one after the other or two at a time, while an
-// observer asks every ten milliseconds which host has each of ten addresses.
+// observer asks every ten milliseconds which host has each of ten addresses, and a client uses them.
 //
 // The faults and their times depend only on the world and the seed, which are printed
-// and can be given. invariants.go has what must always hold. For every violation, chaos writes a
-// file with all logs, faults and observations around it.
+// and can be given. invariants.go has what must always hold, and judge.go for how long an address
+// may be down. For every violation, chaos writes a file
+// with all logs, faults and observations around it.
 //
 // It exits with 0 if everything held, with 1 if not, and with 130 if it was interrupted.
 package main
@@ -33,12 +34,23 @@ func main() {
 	flag.IntVar(&o.maxARPRate, "max-arp-rate", 0, "set max_arp_rate to this `number`, and let the switch shut down a port that exceeds it")
 	flag.BoolVar(&o.keep, "keep", false, "set on_outage = \"keep\" for most addresses, and add long outages of Consul")
 	list := flag.Bool("list", false, "only list the faults")
+	annoying := flag.String("nuisances", "", "what lasts for the whole run: none, or a `list` out of "+nuisancesOf(lab.Clients).String()+"\n(default: drawn by the seed)")
 	flag.Parse()
+	var err error
+	if o.nuisances, err = parseNuisances(*annoying, o.world, o.seed); err != nil {
+		fmt.Fprintln(os.Stderr, "chaos: -nuisances:", err)
+		os.Exit(lab.ExitUsage)
+	}
 	if *list {
 		printSchedule(o)
 		return
 	}
 	os.Exit(lab.Main("chaos", func(ctx context.Context) error { return tryAll(ctx, o, *bin) }))
+}
+
+// modeFlags returns the flags that repeat the mode of a run.
+func (o options) modeFlags() string {
+	return o.rateFlag() + o.keepFlag() + " -nuisances " + o.nuisances.String()
 }
 
 // shortSeed draws a seed that is short to type.
@@ -61,7 +73,7 @@ func tryAll(ctx context.Context, o options, bin string) (err error) {
 		return err
 	}
 	began := time.Now()
-	fmt.Fprintf(o.out, "world %s, seed %d, %d faults%s\n", o.world, o.seed, o.faults, o.rateFlag()+o.keepFlag())
+	fmt.Fprintf(o.out, "world %s, seed %d, %d faults%s\n", o.world, o.seed, o.faults, o.modeFlags())
 	found, err := chaos(ctx, o)
 	fmt.Fprintf(o.out, "\nworld %s, seed %d, %v: %d violations\n", o.world, o.seed, time.Since(began).Round(time.Second), len(found))
 	if len(found) > 0 {

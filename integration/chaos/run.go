@@ -18,6 +18,9 @@ import (
 // has to recover first.
 const settleLimit = 90 * time.Second
 
+// calmWait is how long a single fault waits for the cluster to be calm.
+const calmWait = 20 * time.Second
+
 // options says what to run.
 type options struct {
 	programs   lab.Programs
@@ -27,7 +30,8 @@ type options struct {
 	limit      time.Duration // begin no group after this time; 0: no limit
 	maxARPRate int           // of the instances and the switch; 0: no limit
 	keep       bool          // most addresses have on_outage = "keep", and there are long outages
-	dir        string        // for the files of violations
+	nuisances  nuisances
+	dir        string // for the files of violations
 	out        io.Writer
 }
 
@@ -60,12 +64,18 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.lab.Close()) }()
+	for _, n := range r.lab.nodes {
+		if err := r.lab.supervise(n, r.violated); err != nil {
+			return nil, err
+		}
+	}
 	r.watch = newWatch(r.lab, &r.grace, o.keeping(), r.violated)
 	r.grace.extend(time.Now(), settleLimit)
 
 	g, ctx := errgroup.WithContext(ctx)
 	background, stop := context.WithCancel(ctx)
 	g.Go(func() error { return r.watch.run(background) })
+	g.Go(func() error { return r.lab.monitor.run(background, r.watch) })
 	g.Go(func() error {
 		defer stop()
 		if err := r.play(ctx); err != nil {
@@ -76,6 +86,7 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 	err = g.Wait()
 	r.write(true)
 	r.summary.print(o.out)
+	r.lab.monitor.print(o.out)
 	r.lab.printRates(o.out)
 	r.lab.excuses.print(o.out)
 	return r.violations, err
@@ -97,11 +108,18 @@ func (r *run) play(ctx context.Context) error {
 	if err := r.settle(ctx); err != nil {
 		return err
 	}
-	began := time.Now()
+	if err := r.annoy(ctx); err != nil {
+		return err
+	}
+	began, settled := time.Now(), true
 	for _, g := range Schedule(kindsOf(r.world, r.keep), r.seed, r.faults) {
 		if r.limit > 0 && time.Since(began) > r.limit || lab.Sleep(ctx, g.Pause) != nil {
 			break
 		}
+		if settled && len(g.Faults) == 1 {
+			_ = r.awaitCalm(ctx, calmWait) // otherwise the fault is one of several
+		}
+		settled = g.Settle
 		if err := r.group(ctx, g); err != nil {
 			return err
 		}
@@ -219,11 +237,22 @@ func (r *run) settle(ctx context.Context) error {
 	return nil
 }
 
+// awaitCalm waits until the judge excuses nothing any more.
+func (r *run) awaitCalm(ctx context.Context, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return lab.Await(ctx, r.lab.monitor.calm)
+}
+
 // finish stops every instance and waits until no address is bound.
 func (r *run) finish(ctx context.Context) error {
 	if err := r.settle(ctx); err != nil {
 		return err
 	}
+	if err := r.awaitCalm(ctx, settleLimit+r.slower()); err != nil && ctx.Err() == nil {
+		r.violated("settles", "%v", err)
+	}
+	r.lab.monitor.stop()
 	r.begin("the end: all instances are stopped")
 	r.grace.extend(time.Now(), time.Hour)
 	ctx, cancel := context.WithTimeout(ctx, settleLimit)

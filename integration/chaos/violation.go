@@ -101,7 +101,7 @@ func writeViolation(file string, o options, v violation, lines []line) error {
 	fmt.Fprintf(&b, "saw:       %s\n", v.text)
 	fmt.Fprintf(&b, "fault:     %s\n", v.during)
 	fmt.Fprintf(&b, "world:     %s\n", o.world)
-	fmt.Fprintf(&b, "seed:      %d (go run ./integration/chaos -world %s -seed %d%s)\n\n", o.seed, o.world, o.seed, o.rateFlag()+o.keepFlag())
+	fmt.Fprintf(&b, "seed:      %d (go run ./integration/chaos -world %s -seed %d%s)\n\n", o.seed, o.world, o.seed, o.modeFlags())
 	marked := false
 	for _, l := range lines {
 		if !marked && l.at.After(v.at) {

@@ -156,6 +156,13 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 	}
 }
 
+// consulState returns the state that was read last.
+func (w *watch) consulState() consulState {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.consul
+}
+
 // settled returns an error unless every instance is a member, every address has one
 // owner, and the group is together.
 func (w *watch) settled() error {

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+// contact follows whether the Consul agent of a host is of use. It is safe for concurrent use.
+type contact struct {
+	mu       sync.Mutex // guards all following fields
+	unproved time.Time  // when the first request since the last good answer was sent; zero: none was
+	failed   bool       // the last request
+	gossip   uint64     // the index at which Serf last changed its verdict on the host
+	changed  bool       // gossip, since the last call of sight
+}
+
+// follow asks the agent until ctx ends.
+func (c *contact) follow(ctx context.Context, a *lab.ConsulAgent) {
+	for lab.Sleep(ctx, consulInterval) == nil {
+		c.sent(time.Now())
+		c.answered(gossipOn(ctx, a))
+	}
+}
+
+// gossipOn returns the index of Serf's check of an agent's node. It fails unless a leader with a quorum
+// takes the node for alive, as a new session requires.
+func gossipOn(ctx context.Context, a *lab.ConsulAgent) (index uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	checks, _, err := a.API.Health().Node(a.Host.Name, (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx))
+	if err != nil {
+		return 0, err
+	}
+	for _, c := range checks {
+		if c.CheckID == "serfHealth" && c.Status == api.HealthPassing {
+			return c.ModifyIndex, nil
+		}
+	}
+	return 0, errors.New("the node is not alive")
+}
+
+func (c *contact) sent(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unproved.IsZero() {
+		c.unproved = now
+	}
+}
+
+func (c *contact) answered(gossip uint64, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failed = err != nil; !c.failed {
+		c.changed = c.changed || c.gossip != 0 && gossip != c.gossip
+		c.unproved, c.gossip = time.Time{}, gossip
+	}
+}
+
+// sight reports whether the host has Consul, and whether it may have lost its session for the lack of it:
+// its check may have expired, or Serf has declared it failed between two requests.
+func (c *contact) sight(now time.Time) (consul, outage bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var waited time.Duration
+	if !c.unproved.IsZero() {
+		waited = now.Sub(c.unproved)
+	}
+	outage, c.changed = c.changed || waited >= checkTTL-checkRefresh-consulInterval, false
+	return !c.failed && waited <= consulLate, outage
+}

@@ -1,0 +1,227 @@
+package main
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
+
+const (
+	// calmTime is how long all must have been settled before nothing that happened excuses anything:
+	// a check must rise, and a preemption must begin.
+	calmTime = preemptDelay + 500*time.Millisecond
+	// lateEffects is the same after a host was away or without Consul. An agent may pause for 5 s before
+	// it repeats a request, and a stolen lock cannot be stolen again for as long.
+	lateEffects = 7 * time.Second
+)
+
+// sight is what chaos sees at one moment.
+type sight struct {
+	answers [vips]string // the host that answers the client, or ""
+	hosts   map[string]hostSight
+	settled bool          // see watch.settled
+	ranking string        // changes with the members and the holders of the locks
+	paused  time.Duration // for how long the machine has hardly run
+}
+
+// hostSight is what chaos sees of one host.
+type hostSight struct {
+	running bool // its instance
+	consul  bool // its Consul agent reaches a leader, who takes the host for alive
+	outage  bool // it has been without Consul in a way that may end its session
+	victim  bool // it says that it lost an address to a host check lately, so it steals none
+}
+
+// hit is a fault that has begun.
+type hit struct {
+	Fault
+	host   string
+	struck map[int]availability.Cause // the addresses that it has disturbed
+}
+
+// judge judges availability: each time without an answer, each move and each exit needs a cause, and must
+// come within that cause's bound. A fault that finds the cluster calm has its own bound; from the second one
+// until all is calm again, the bound is that of several. It does no I/O and reads no clock. Not safe for
+// concurrent use.
+type judge struct {
+	options
+	addrs [vips]address
+	last  sight
+	worst worstWaits
+
+	active  []*hit
+	stirred time.Duration // when anything last changed
+	calmAt  time.Duration
+
+	// Since all was last calm:
+	several bool            // faults have overlapped
+	mayExit map[string]bool // by host
+}
+
+// address is what the judge knows of one address.
+type address struct {
+	episode
+	owner     string        // the host that answered last
+	silent    bool          // none does now
+	reported  bool          // that it is down
+	meetings  int           // with a stranger, at most
+	contested time.Duration // the end of the backoff after that
+}
+
+// episode is what has happened to an address since all was last calm.
+type episode struct {
+	availability.Judge
+	disturbed bool
+	cause     availability.Cause // the latest
+	harmed    bool               // by more than one outage of Consul
+}
+
+// newJudge returns a judge for a cluster that has just started.
+func newJudge(o options) *judge {
+	j := &judge{options: o, mayExit: make(map[string]bool), worst: make(worstWaits)}
+	j.stir(0, j.calmTime())
+	j.harmAll(0, availability.Several)
+	return j
+}
+
+// calmTime is longer under the cap, where a move within dead_man of a takeover needs a proof.
+func (j *judge) calmTime() time.Duration {
+	if j.maxARPRate > 0 {
+		return orphanLimit
+	}
+	return calmTime
+}
+
+// stir notes a change, after which all is calm no sooner than in some time.
+func (j *judge) stir(now, in time.Duration) {
+	j.stirred, j.calmAt = now, max(j.calmAt, now+in, now+j.calmTime())
+}
+
+// calm reports whether nothing that has happened may still have an effect.
+func (j *judge) calm(now time.Duration) bool { return len(j.active) == 0 && now >= j.calmAt }
+
+// begin notes a fault that is about to hit a host or an address.
+func (j *judge) begin(now time.Duration, f Fault, host string) *hit {
+	// "consul lock" deletes the key again until it wins, which may hit one owner after the other.
+	j.several = j.several || !j.calm(now) || f.Kind == ConsulLock
+	h := &hit{Fault: f, host: host, struck: make(map[int]availability.Cause)}
+	j.active = append(j.active, h)
+	j.aim(h)
+	j.strike(now, h)
+	return h
+}
+
+// end notes that a fault is over, which is a cause too.
+func (j *judge) end(now time.Duration, h *hit) {
+	j.strike(now, h)
+	j.active = slices.DeleteFunc(j.active, func(other *hit) bool { return other == h })
+	if a := &j.addrs[h.VIP]; h.Kind == ForeignClaim || h.Kind == ForeignHost {
+		a.meetings = meetingsAfter(a.meetings, h.Lasts)
+		a.contested = now + backoff(a.meetings)
+	}
+	if kinds[h.Kind].consul || h.Kind == LinkDown || h.Kind == NoDescriptors {
+		j.stir(now, lateEffects)
+	}
+}
+
+// aim notes which addresses a fault disturbs, and which process it may end.
+func (j *judge) aim(h *hit) {
+	e := effects[h.Kind]
+	for i, a := range j.addrs {
+		switch {
+		case e.scope == everyAddress,
+			e.scope == ofHost && a.owner == h.host,
+			e.scope == checked && a.owner == h.host && requires(i),
+			e.scope == itsAddress && together(i, h.VIP):
+			h.struck[i] = e.cause
+		}
+	}
+	switch {
+	case e.scope == ofHost:
+		j.mayExit[h.host] = j.mayExit[h.host] || e.exits
+	case !e.exits, asked(h.VIP): // the loss of a pool's address ends no process
+	case j.several: // the lock may be on its way to any host
+		for name := range j.last.hosts {
+			j.aimAtProcess(h, name)
+		}
+	default:
+		j.aimAtProcess(h, j.addrs[h.VIP].owner)
+	}
+}
+
+// aimAtProcess notes that a process may exit for one address, and so hand over its others.
+func (j *judge) aimAtProcess(h *hit, host string) {
+	j.mayExit[host] = true
+	for i, a := range j.addrs {
+		if _, struck := h.struck[i]; !struck && a.owner == host {
+			h.struck[i] = availability.Handover
+		}
+	}
+}
+
+// strike excuses the addresses of a fault. Beside another fault, it may delay any address that is on its way.
+func (j *judge) strike(now time.Duration, h *hit) {
+	j.stir(now, 0)
+	for i := range j.addrs {
+		a := &j.addrs[i]
+		cause, struck := h.struck[i]
+		if j.several {
+			cause = availability.Several
+		}
+		if struck && cause != availability.Harmless {
+			a.harmed = true
+			j.disturb(now, i, cause)
+		} else if j.several && a.disturbed {
+			j.disturb(now, i, cause)
+		}
+	}
+}
+
+func (j *judge) harmAll(now time.Duration, c availability.Cause) {
+	for i := range j.addrs {
+		j.addrs[i].harmed = true
+		j.disturb(now, i, c)
+	}
+}
+
+func (j *judge) disturb(now time.Duration, i int, c availability.Cause) {
+	a := &j.addrs[i]
+	a.disturbed, a.cause = true, c
+	a.Disturb(now, c, j.settings(i))
+}
+
+// settings returns the settings of an address as things stand.
+func (j *judge) settings(i int) availability.Settings {
+	s := j.settingsOf(i)
+	s.Lossy = j.during(func(h *hit) bool { return h.Kind == FrameLoss })
+	for other, a := range j.addrs {
+		struck := j.during(func(h *hit) bool { _, ok := h.struck[other]; return ok })
+		if vipOf(other).Is4() == vipOf(i).Is4() && (a.disturbed || struck) {
+			s.Proofs++
+		}
+	}
+	// Without the record, any member may have had the address.
+	if j.several || j.during(func(h *hit) bool { return h.Kind == KeyDeleted || h.Kind == KeyOverwritten }) {
+		s.Proofs *= hosts
+	}
+	for name, host := range j.last.hosts {
+		if name != j.addrs[i].owner && !host.victim {
+			return s
+		}
+	}
+	s.HostCheck = 0
+	return s
+}
+
+// during reports whether such a fault is under way.
+func (j *judge) during(such func(*hit) bool) bool { return slices.ContainsFunc(j.active, such) }
+
+// exited returns an error if nothing explains that the process of a host has lost a lock or its session.
+func (j *judge) exited(host string) error {
+	if j.mayExit[host] {
+		return nil
+	}
+	return errors.New("no fault explains that")
+}

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
+
+const (
+	// preemptsFor is how long after a change a preemption may come: it may repeat a request, and cause another.
+	preemptsFor = lateEffects + preemptDelay
+	// longPause is the pause of the machine after which an agent distrusts its session.
+	longPause = 1250 * time.Millisecond
+)
+
+// look takes a sight, and returns what is wrong with it.
+func (j *judge) look(now time.Duration, s sight) (problems []error) {
+	before := j.last
+	j.last = s
+	j.notePause(now)
+	j.noteConsul(now, before)
+	for i := range j.addrs {
+		if err := j.lookAt(now, i); err != nil {
+			problems = append(problems, fmt.Errorf("%s %w", vipOf(i), err))
+		}
+	}
+	if !s.settled || s.ranking != before.ranking || s.answers != before.answers {
+		j.stir(now, 0)
+	}
+	if j.calm(now) {
+		j.several = false
+		clear(j.mayExit)
+		for i := range j.addrs {
+			j.addrs[i].episode = episode{}
+		}
+	}
+	return problems
+}
+
+// notePause takes a machine that does not run for what the agents take it for: hosts that pause.
+func (j *judge) notePause(now time.Duration) {
+	if j.last.paused < hostCheck {
+		return
+	}
+	j.stir(now, 0)
+	if j.last.paused < longPause && len(j.active) == 0 {
+		j.harmAll(now, availability.DeadHost)
+		return
+	}
+	j.harmAll(now, availability.Several)
+	for name := range j.last.hosts {
+		j.mayExit[name] = j.mayExit[name] || j.last.paused >= longPause
+	}
+}
+
+// noteConsul notes the hosts that are without Consul. Whatever is under way may have to wait for them, and
+// a long outage is a cause itself. That does not hold for a host that is known to be out of service.
+func (j *judge) noteConsul(now time.Duration, before sight) {
+	for name, host := range j.last.hosts {
+		if host.consul && !host.outage {
+			continue
+		}
+		j.stir(now, 0)
+		if host.outage {
+			j.mayExit[name] = true
+			j.stir(now, lateEffects)
+		}
+		if j.disabled(name) {
+			continue
+		}
+		for i := range j.addrs {
+			if a := &j.addrs[i]; host.outage && a.owner == name && (!a.disturbed || a.cause != availability.Several) {
+				j.disturb(now, i, availability.NoConsul)
+			} else if a.disturbed {
+				a.Disturb(now, availability.Return, j.settings(i))
+				a.Disturb(now, a.cause, j.settings(i))
+			}
+		}
+	}
+	if j.last.anyConsul() && !before.anyConsul() { // from now on, another member may ask a keeper to give way
+		for i := range j.addrs {
+			j.addrs[i].harmed = j.addrs[i].harmed || j.addrs[i].disturbed
+		}
+	}
+}
+
+func (s sight) anyConsul() bool {
+	for _, host := range s.hosts {
+		if host.consul {
+			return true
+		}
+	}
+	return false
+}
+
+// lookAt judges one address. A time without an answer is reported once.
+func (j *judge) lookAt(now time.Duration, i int) (err error) {
+	a, by := &j.addrs[i], j.last.answers[i]
+	moved := by != "" && a.owner != "" && by != a.owner
+	if (moved || by == "") && j.movesByItself(now, i) {
+		a.harmed = true
+		j.disturb(now, i, j.ownMove())
+	}
+	if moved && !a.reported {
+		if err = a.Moved(now); err != nil {
+			err = fmt.Errorf("%w, from %s to %s", err, a.owner, by)
+		}
+	}
+	if a.silent = by == ""; !a.silent {
+		a.owner = by
+	}
+	seen := availability.Sight{
+		Served:   by != "" && j.fit(by, i),
+		Servable: j.servable(now, i),
+		Owed:     j.keep && keeps(i) && !a.harmed && !j.last.anyConsul(),
+	}
+	var s availability.Settings // of no use while it is served
+	if !seen.Served {
+		s = j.settings(i)
+	}
+	late := a.Look(now, seen, s)
+	if !seen.Served && seen.Servable {
+		j.worst.note(now, &a.Judge)
+	}
+	if late != nil && !a.reported {
+		err = fmt.Errorf("%w; the last answer was by %s", late, a.owner)
+	}
+	a.reported = !seen.Served && (a.reported || late != nil)
+	return err
+}
+
+// movesByItself reports whether an address that has just moved or fallen silent may be following a rule
+// of its own: it preempts after a change, or it joins the rest of its group.
+func (j *judge) movesByItself(now time.Duration, i int) bool {
+	by := j.last.answers[i]
+	if i == pairFirst || i == pairSecond {
+		other := j.addrs[pairFirst+pairSecond-i]
+		return by == other.owner && !other.silent
+	}
+	return settings(i) == preempts && now < j.stirred+preemptsFor && (by != "" || !j.addrs[i].silent)
+}
+
+// ownMove is the cause of such a move. It may meet a fault, or the proofs after one.
+func (j *judge) ownMove() availability.Cause {
+	if len(j.active) > 0 || j.several || j.maxARPRate > 0 {
+		return availability.Several
+	}
+	return availability.Handover
+}
+
+// servable reports whether a fit, eligible member reaches Consul and the client, and nobody else has the address.
+func (j *judge) servable(now time.Duration, i int) bool {
+	if now < j.addrs[i].contested || j.during(func(h *hit) bool {
+		return h.Kind == SwitchStall || h.VIP == i && (h.Kind == ForeignHost || h.Kind == ConsulLock)
+	}) {
+		return false
+	}
+	for name, host := range j.last.hosts {
+		withheld := j.during(func(h *hit) bool {
+			return together(i, h.VIP) && (h.Kind == Pin && h.host != name || h.Kind == Reload && h.host == name)
+		})
+		if host.running && host.consul && !j.disabled(name) && !withheld && j.fit(name, i) {
+			return true
+		}
+	}
+	return false
+}
+
+// disabled reports whether a fault keeps a host from taking any address.
+func (j *judge) disabled(host string) bool {
+	return j.during(func(h *hit) bool { return h.host == host && effects[h.Kind].disables })
+}
+
+// fit reports whether the service behind an address works on a host.
+func (j *judge) fit(host string, i int) bool {
+	return !j.during(func(h *hit) bool {
+		return h.host == host && (h.Kind == ServiceDown && requires(i) || h.Kind == ServiceLeaves && h.VIP == i)
+	})
+}

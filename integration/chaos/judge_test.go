@@ -1,0 +1,254 @@
+package main
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
+
+// story shows a judge a cluster in which h1 has all addresses at first.
+type story struct {
+	*judge
+	now      time.Duration
+	answers  [vips]string
+	hosts    map[string]hostSight
+	paused   time.Duration
+	problems []error
+}
+
+var well = hostSight{running: true, consul: true}
+
+// newStory begins with a calm cluster.
+func newStory(o options) *story {
+	s := &story{judge: newJudge(o), hosts: map[string]hostSight{"h1": well, "h2": well, "h3": well}}
+	s.answer("h1")
+	s.pass(s.calmTime() + preemptsFor)
+	return s
+}
+
+// answer lets a host, or nobody, answer for some addresses, or for all.
+func (s *story) answer(host string, addrs ...int) {
+	for i := range vips {
+		if len(addrs) == 0 || slices.Contains(addrs, i) {
+			s.answers[i] = host
+		}
+	}
+}
+
+func (s *story) pass(d time.Duration) {
+	for end := s.now + d; s.now < end; s.now += judgeInterval {
+		seen := sight{answers: s.answers, hosts: maps.Clone(s.hosts), settled: !slices.Contains(s.answers[:], ""), paused: s.paused}
+		s.problems = append(s.problems, s.look(s.now, seen)...)
+	}
+}
+
+// down lets an address be down for a time, after which a host answers.
+func (s *story) down(i int, d time.Duration, then string) {
+	s.answer("", i)
+	s.pass(d)
+	s.answer(then, i)
+	s.pass(judgeInterval)
+}
+
+func (s *story) start(k Kind, host string, vip int) *hit {
+	return s.begin(s.now, Fault{Kind: k, VIP: vip}, host)
+}
+
+func (s *story) consul(host hostSight) {
+	for name := range s.hosts {
+		s.hosts[name] = host
+	}
+}
+
+func (s *story) exit(host string) {
+	if err := s.exited(host); err != nil {
+		s.problems = append(s.problems, err)
+	}
+}
+
+func TestJudge(t *testing.T) {
+	const second, required, kept, preempting = time.Second, 3, 3, 4
+	outage := hostSight{running: true, outage: true}
+	for name, test := range map[string]struct {
+		options
+		play func(*story)
+		want string // "": nothing is wrong
+	}{
+		"nothing happens":      {play: func(*story) {}},
+		"down without a cause": {play: func(s *story) { s.down(0, second, "h1") }, want: "is down without a cause"},
+		"a move without a cause": {
+			play: func(s *story) { s.down(0, 0, "h2") }, want: "has moved without a cause, from h1 to h2",
+		},
+		"a dead host, replaced in time": {play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, second, "h2") }},
+		"a dead host that only Consul notices": {
+			play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, 6*second, "h2") }, want: "after a dead host",
+		},
+		"the same while no member may steal": {play: func(s *story) {
+			s.consul(hostSight{running: true, consul: true, victim: true})
+			s.pass(second)
+			s.start(HostDeath, "h1", 0)
+			s.down(0, 6*second, "h2")
+		}},
+		"the dead host's own outage is no excuse": {play: func(s *story) {
+			s.start(HostDeath, "h1", 0)
+			s.hosts["h1"] = outage
+			s.down(0, 6*second, "h2")
+		}, want: "after a dead host"},
+		"the same under the cap": {
+			options: options{maxARPRate: 15}, play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, 5*second, "h2") },
+		},
+		"another host's death is no cause": {
+			play: func(s *story) { s.start(HostDeath, "h2", 0); s.down(0, second, "h1") }, want: "without a cause",
+		},
+		"a dead host and an election": {play: func(s *story) {
+			s.start(HostDeath, "h1", 0)
+			s.consul(hostSight{running: true})
+			s.answer("", 0)
+			s.pass(20 * second)
+			s.consul(well)
+			s.down(0, 3*second, "h2")
+		}},
+		"two faults": {play: func(s *story) { s.start(Stop, "h1", 0); s.start(Freeze, "h2", 0); s.down(0, 15*second, "h3") }},
+		"two faults have a bound too": {
+			play: func(s *story) { s.start(Stop, "h1", 0); s.start(Freeze, "h2", 0); s.down(0, 44*second, "h3") }, want: "several faults",
+		},
+		"calm ends a long excuse": {play: func(s *story) {
+			s.end(s.now, s.start(LittleCPU, "h1", 0))
+			s.pass(calmTime + second)
+			s.start(Stop, "h1", 0)
+			s.down(0, 5*second, "h2")
+		}, want: "after a stop"},
+		"an unfit host answers": {
+			play: func(s *story) { s.start(ServiceDown, "h1", 0); s.answer("h2", askedSecond); s.pass(10 * second) }, want: "after a failed check",
+		},
+		"no host is fit": {play: func(s *story) {
+			for name := range s.hosts {
+				s.start(ServiceDown, name, 0)
+			}
+			s.pass(time.Minute)
+		}},
+		"the only fit host is drained": {play: func(s *story) {
+			s.start(ServiceLeaves, "h1", askedFirst)
+			s.start(ServiceLeaves, "h2", askedFirst)
+			s.start(Drain, "h3", 0)
+			s.pass(time.Minute)
+		}},
+		"pinned to a dead host": {play: func(s *story) { s.start(Pin, "h2", 0); s.start(HostDeath, "h2", 0); s.down(0, time.Minute, "h1") }},
+		"a stranger has it, and the agents back off": {play: func(s *story) {
+			h := s.begin(s.now, Fault{Kind: ForeignHost, Lasts: 20 * second}, "h1")
+			s.answer("", 0)
+			s.pass(h.Lasts)
+			s.end(s.now, h)
+			s.down(0, 40*second, "h2")
+		}},
+		"an outage takes an address down": {play: func(s *story) {
+			s.consul(outage)
+			s.answer("", 0)
+			s.pass(time.Minute)
+			s.consul(well)
+			s.down(0, 5*second, "h2")
+			s.exit("h1")
+		}},
+		"it stays down after the outage": {play: func(s *story) {
+			s.consul(outage)
+			s.answer("", 0)
+			s.pass(time.Minute)
+			s.consul(well)
+			s.down(0, 30*second, "h2")
+		}, want: "is down"},
+		"a keeper gives up": {options: options{keep: true}, play: func(s *story) {
+			s.start(ServersDown, "h1", 0)
+			s.consul(outage)
+			s.pass(20 * second)
+			s.start(HostDeath, "h2", 0)
+			s.down(kept, second, "h1")
+		}, want: "its owner may keep it"},
+		"a keeper is killed": {options: options{keep: true}, play: func(s *story) {
+			s.consul(outage)
+			s.pass(20 * second)
+			s.start(Crash, "h1", 0)
+			s.down(kept, time.Minute, "h1")
+		}},
+		"a short election moves an address": {play: func(s *story) {
+			s.start(LeaderCrash, "h1", 0)
+			s.consul(hostSight{running: true})
+			s.pass(second)
+			s.consul(well)
+			s.down(0, 0, "h2")
+		}, want: "has moved without a cause"},
+		"a group moves without a cause": {
+			play: func(s *story) { s.answer("h2", pairFirst, pairSecond); s.pass(second) }, want: "has moved without a cause",
+		},
+		"a preemption follows a change": {play: func(s *story) { s.start(Priority, "h2", 0); s.pass(preemptDelay); s.down(preempting, 0, "h2") }},
+		"a preemption out of the blue":  {play: func(s *story) { s.down(preempting, 0, "h2") }, want: "has moved without a cause"},
+		"the machine pauses": {play: func(s *story) {
+			s.paused = hostCheck
+			s.pass(judgeInterval)
+			s.paused = 0
+			s.down(required, second, "h2")
+		}},
+		"an exit without a cause":          {play: func(s *story) { s.exit("h1") }, want: "no fault explains"},
+		"the owner of a deleted key exits": {play: func(s *story) { s.start(KeyDeleted, "h2", 0); s.exit("h1"); s.down(required, 0, "h2") }},
+		"a standby exits instead":          {play: func(s *story) { s.start(KeyDeleted, "h2", 0); s.exit("h2") }, want: "no fault explains"},
+		"a pool's key ends a process":      {play: func(s *story) { s.start(KeyDeleted, "h2", askedFirst); s.exit("h1") }, want: "no fault explains"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStory(test.options)
+			test.play(s)
+			if test.want == "" {
+				require.Empty(t, s.problems)
+				return
+			}
+			require.Len(t, s.problems, 1)
+			require.ErrorContains(t, s.problems[0], test.want)
+		})
+	}
+}
+
+func TestEveryKindHasAnEffect(t *testing.T) {
+	require.ElementsMatch(t, slices.Collect(maps.Keys(kinds)), slices.Collect(maps.Keys(effects)))
+}
+
+func TestBackoffAfterAStranger(t *testing.T) {
+	for _, test := range []struct {
+		meetings    int
+		lasts, want time.Duration
+	}{
+		{0, 0, 0}, {1, 0, time.Second}, {0, 500 * time.Millisecond, time.Second}, {0, 20 * time.Second, 16 * time.Second}, {30, 0, time.Minute},
+	} {
+		require.Equal(t, test.want, backoff(meetingsAfter(test.meetings, test.lasts)), "%+v", test)
+	}
+}
+
+func TestWorstWaits(t *testing.T) {
+	s := newStory(options{})
+	s.start(Stop, "h1", 0)
+	s.down(0, time.Second+judgeInterval, "h2")
+	require.Equal(t, worstWaits{availability.Handover: {time.Second, s.settingsOf(0).Bound(availability.Handover)}}, s.worst)
+}
+
+func TestContact(t *testing.T) {
+	var c contact
+	sight := func(d time.Duration) [2]bool {
+		consul, outage := c.sight(at(d))
+		return [2]bool{consul, outage}
+	}
+	fine, slow, out := [2]bool{true, false}, [2]bool{false, false}, [2]bool{false, true}
+	c.sent(noon)
+	require.Equal(t, fine, sight(consulLate))
+	require.Equal(t, slow, sight(consulLate+1))
+	c.answered(0, errors.New("no leader"))
+	c.sent(at(2 * time.Second))
+	require.Equal(t, out, sight(checkTTL), "it counts from the first request")
+	c.answered(7, nil)
+	require.Equal(t, fine, sight(time.Minute))
+	c.answered(9, nil)
+	require.Equal(t, [2]bool{true, true}, sight(time.Minute), "Serf has changed its verdict twice")
+	require.Equal(t, fine, sight(time.Minute))
+}
