@@ -21,7 +21,7 @@ const (
 type sight struct {
 	answers [vips]string // the host that answers the client, or ""
 	hosts   map[string]hostSight
-	settled bool          // see watch.settled
+	settled bool          // see watch.steady
 	ranking string        // changes with the members and the holders of the locks
 	paused  time.Duration // for how long the machine has hardly run
 }
@@ -51,9 +51,11 @@ type judge struct {
 	last  sight
 	worst worstWaits
 
-	active  []*hit
-	stirred time.Duration // when anything last changed
-	calmAt  time.Duration
+	active    []*hit
+	stirred   time.Duration // when anything last changed
+	calmAt    time.Duration
+	pauseEnds time.Duration // until when the last pause of the machine explains a move
+	moves     [vips]int     // that each address has made by itself since the last fault
 
 	// Since all was last calm:
 	several bool            // faults have overlapped
@@ -164,6 +166,7 @@ func (j *judge) aimAtProcess(h *hit, host string) {
 // strike excuses the addresses of a fault. Beside another fault, it may delay any address that is on its way.
 func (j *judge) strike(now time.Duration, h *hit) {
 	j.stir(now, 0)
+	j.moves = [vips]int{}
 	for i := range j.addrs {
 		a := &j.addrs[i]
 		cause, struck := h.struck[i]

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
@@ -10,6 +11,11 @@ import (
 const (
 	// preemptsFor is how long after a change a preemption may come: it may repeat a request, and cause another.
 	preemptsFor = lateEffects + preemptDelay
+	// ownMoves is how many moves an address may make by itself between two faults. The end of each
+	// hold-off changes the ranking.
+	ownMoves = 2 * hosts
+	// pauseShows is how soon a steal after a pause shows at the client.
+	pauseShows = time.Second
 	// longPause is the pause of the machine after which an agent distrusts its session.
 	longPause = 1250 * time.Millisecond
 )
@@ -25,7 +31,7 @@ func (j *judge) look(now time.Duration, s sight) (problems []error) {
 			problems = append(problems, fmt.Errorf("%s %w", vipOf(i), err))
 		}
 	}
-	if !s.settled || s.ranking != before.ranking || s.answers != before.answers {
+	if !s.settled || slices.Contains(s.answers[:], "") || s.ranking != before.ranking || s.answers != before.answers {
 		j.stir(now, 0)
 	}
 	if j.calm(now) {
@@ -38,19 +44,19 @@ func (j *judge) look(now time.Duration, s sight) (problems []error) {
 	return problems
 }
 
-// notePause takes a machine that does not run for what the agents take it for: hosts that pause.
+// notePause takes a machine that does not run for what the agents take it for: hosts that pause. A busy
+// machine makes many short pauses, which nearly always move nothing, so they leave the cluster calm.
 func (j *judge) notePause(now time.Duration) {
-	if j.last.paused < hostCheck {
+	if j.last.paused >= hostCheck {
+		j.pauseEnds = now + pauseShows
+	}
+	if j.last.paused < longPause {
 		return
 	}
-	j.stir(now, 0)
-	if j.last.paused < longPause && len(j.active) == 0 {
-		j.harmAll(now, availability.DeadHost)
-		return
-	}
+	j.stir(now, lateEffects)
 	j.harmAll(now, availability.Several)
 	for name := range j.last.hosts {
-		j.mayExit[name] = j.mayExit[name] || j.last.paused >= longPause
+		j.mayExit[name] = true
 	}
 }
 
@@ -65,6 +71,7 @@ func (j *judge) noteConsul(now time.Duration, before sight) {
 		if host.outage {
 			j.mayExit[name] = true
 			j.stir(now, lateEffects)
+			j.moves = [vips]int{}
 		}
 		if j.disabled(name) {
 			continue
@@ -98,9 +105,8 @@ func (s sight) anyConsul() bool {
 func (j *judge) lookAt(now time.Duration, i int) (err error) {
 	a, by := &j.addrs[i], j.last.answers[i]
 	moved := by != "" && a.owner != "" && by != a.owner
-	if (moved || by == "") && j.movesByItself(now, i) {
-		a.harmed = true
-		j.disturb(now, i, j.ownMove())
+	if moved || by == "" && !a.silent {
+		j.explain(now, i)
 	}
 	if moved && !a.reported {
 		if err = a.Moved(now); err != nil {
@@ -130,23 +136,33 @@ func (j *judge) lookAt(now time.Duration, i int) (err error) {
 	return err
 }
 
-// movesByItself reports whether an address that has just moved or fallen silent may be following a rule
-// of its own: it preempts after a change, or it joins the rest of its group.
-func (j *judge) movesByItself(now time.Duration, i int) bool {
-	by := j.last.answers[i]
-	if i == pairFirst || i == pairSecond {
-		other := j.addrs[pairFirst+pairSecond-i]
-		return by == other.owner && !other.silent
+// explain looks for a cause that is no fault, when an address has just moved or fallen silent.
+func (j *judge) explain(now time.Duration, i int) {
+	var cause availability.Cause
+	switch {
+	case now < j.pauseEnds:
+		cause = availability.DeadHost
+	case j.moves[i] < ownMoves && j.movesByItself(now, i):
+		cause = availability.Handover
+		j.moves[i]++
+	default:
+		return
 	}
-	return settings(i) == preempts && now < j.stirred+preemptsFor && (by != "" || !j.addrs[i].silent)
+	if len(j.active) > 0 || j.several || j.maxARPRate > 0 { // it may meet a fault, or the proofs after one
+		cause = availability.Several
+	}
+	j.addrs[i].harmed = true
+	j.disturb(now, i, cause)
 }
 
-// ownMove is the cause of such a move. It may meet a fault, or the proofs after one.
-func (j *judge) ownMove() availability.Cause {
-	if len(j.active) > 0 || j.several || j.maxARPRate > 0 {
-		return availability.Several
+// movesByItself reports whether an address may be following a rule of its own: it preempts after a change,
+// or it joins the rest of its group.
+func (j *judge) movesByItself(now time.Duration, i int) bool {
+	if i == pairFirst || i == pairSecond {
+		other := j.addrs[pairFirst+pairSecond-i]
+		return j.last.answers[i] == other.owner && !other.silent
 	}
-	return availability.Handover
+	return settings(i) == preempts && now < j.stirred+preemptsFor
 }
 
 // servable reports whether a fit, eligible member reaches Consul and the client, and nobody else has the address.

@@ -186,7 +186,14 @@ func TestJudge(t *testing.T) {
 			play: func(s *story) { s.answer("h2", pairFirst, pairSecond); s.pass(second) }, want: "has moved without a cause",
 		},
 		"a preemption follows a change": {play: func(s *story) { s.start(Priority, "h2", 0); s.pass(preemptDelay); s.down(preempting, 0, "h2") }},
-		"a preemption out of the blue":  {play: func(s *story) { s.down(preempting, 0, "h2") }, want: "has moved without a cause"},
+		"preemptions without end": {play: func(s *story) {
+			s.end(s.now, s.start(Priority, "h2", 0))
+			for n := range ownMoves + 1 {
+				s.pass(7 * second)
+				s.down(preempting, 0, []string{"h2", "h1"}[n%2])
+			}
+		}, want: "has moved"},
+		"a preemption out of the blue": {play: func(s *story) { s.down(preempting, 0, "h2") }, want: "has moved without a cause"},
 		"the machine pauses": {play: func(s *story) {
 			s.paused = hostCheck
 			s.pass(judgeInterval)

@@ -109,7 +109,7 @@ func (m *monitor) run(ctx context.Context, w *watch) error {
 		following.Go(func() { m.contacts[i].follow(ctx, n.consul) })
 	}
 	for lab.Sleep(ctx, judgeInterval) == nil {
-		consul, settled := w.consulState(), w.settled() == nil
+		consul, settled := w.consulState(), w.steady()
 		m.judging(func(j *judge) { m.look(j, consul, settled) })
 	}
 	return nil

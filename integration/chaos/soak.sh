@@ -9,12 +9,12 @@ binary=$1 seed=$(($2 * 100)) faults=$3
 
 # Each lab's share of the faults in percent, and its flags. The labs end at about the same time: a
 # fault takes longer with outages, and with the cap.
-labs='21
-21 -world servers
-16 -keep
-16 -keep -world servers
-15 -max-arp-rate 15
-11 -max-arp-rate 15 -keep'
+labs='21 -nuisances dead-gateway,foreign-tag
+21 -nuisances none -world servers
+16 -nuisances former-member,refusals -keep
+16 -nuisances refusals,foreign-tag -keep -world servers
+15 -nuisances former-member,foreign-tag -max-arp-rate 15
+11 -nuisances former-member -max-arp-rate 15 -keep'
 
 # All namespaces share the kernel's tables of neighbors, and an observer causes 200 entries in each.
 needed=$(($(echo "$labs" | wc -l) * 256))

@@ -168,6 +168,23 @@ func (w *watch) consulState() consulState {
 func (w *watch) settled() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for _, a := range w.answers {
+		if a.silent {
+			return fmt.Errorf("no host answers for %s", a.vip)
+		}
+	}
+	return w.agree()
+}
+
+// steady is settled without the observer's short silences, of which a busy machine makes many.
+func (w *watch) steady() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.agree() == nil
+}
+
+// agree returns an error unless the processes, the wire, the kernels and Consul agree. w.mu must be locked.
+func (w *watch) agree() error {
 	if !w.known {
 		return errors.New("consul has no quorum")
 	}
@@ -182,8 +199,6 @@ func (w *watch) settled() error {
 	for _, vip := range allVIPs() {
 		a := w.answers[vip]
 		switch bound := w.bound[vip]; {
-		case a.silent:
-			return fmt.Errorf("no host answers for %s", vip)
 		case len(bound) != 1 || bound[0] != a.host:
 			return fmt.Errorf("%s is bound on %v but %s answers", vip, bound, a.host)
 		case w.consul.locks[vip] != a.host:
