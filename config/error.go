@@ -16,6 +16,9 @@ const (
 	maxRendered = 50
 	// maxQuoted limits the bytes of the lines and of the explanation of one problem.
 	maxQuoted = 2000
+	// maxScanned limits the bytes that are read to find the lines of all problems. The HCL library reads
+	// a file from its start for each, at 4 MB a second. Later problems show only their position.
+	maxScanned = 1 << 20
 )
 
 // Error lists all problems of a configuration. It wraps the errors of the files that
@@ -35,8 +38,12 @@ type Error struct {
 func (e *Error) Error() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "the configuration has %s\n\n", count(len(e.Diagnostics), "problem"))
+	scanned := 0
 	for _, diag := range e.Diagnostics[:min(maxRendered, len(e.Diagnostics))] {
-		e.render(&text, *diag)
+		e.render(&text, *diag, scanned < maxScanned)
+		if diag.Subject != nil {
+			scanned += diag.Subject.Start.Byte
+		}
 	}
 	if rest := len(e.Diagnostics) - maxRendered; rest > 0 {
 		fmt.Fprintf(&text, "and %d more\n", rest)
@@ -58,12 +65,12 @@ func (e *Error) Unwrap() []error {
 	return errs
 }
 
-// render writes one problem, with its lines if they can be quoted.
-func (e *Error) render(text *strings.Builder, diag hcl.Diagnostic) {
+// render writes one problem, with its lines if quote is set and they can be quoted.
+func (e *Error) render(text *strings.Builder, diag hcl.Diagnostic, quote bool) {
 	var files map[string]*hcl.File
 	if diag.Subject != nil {
 		fmt.Fprintf(text, "%s: ", position(*diag.Subject))
-		if file := e.excerpt(diag); file != nil {
+		if file := e.excerpt(diag); file != nil && quote {
 			files = map[string]*hcl.File{diag.Subject.Filename: file}
 		} else {
 			diag.Subject = nil

@@ -129,3 +129,9 @@ func TestWorkIsLinear(t *testing.T) {
 		assert.Less(t, allocated(1200)/allocated(400), 4.0, "%s: the growth of allocations for three times the input", name)
 	}
 }
+
+func TestProblemsLateInALargeFile(t *testing.T) {
+	text := errorText(t, strings.Repeat("#", 600<<10)+"\na = 1\nb = 1\nc = 1\n")
+	assert.Contains(t, text, "3: b = 1")
+	assert.Contains(t, text, `test.hcl:4:1: Error: Unsupported argument An argument named "c"`, "without its line")
+}
