@@ -125,6 +125,7 @@ func (u *unit) placement() []attribute {
 		{"preempt_delay", duration(delay), !e.nopreempt},
 		{"require", list(u.require), u.require != nil},
 		{"when_none_fit", quote(string(u.whenNoneFit)), u.whenNoneFit != ""},
+		{"on_outage", `"failover"`, true}, // VRRP needs no quorum
 	}
 }
 

@@ -29,4 +29,5 @@ vip "192.0.2.64" {
   preempt       = true
   preempt_delay = "1s"
   require       = ["apiserver"]
+  on_outage     = "failover"
 }

@@ -18,7 +18,8 @@
 #   hosts. Otherwise copy preempt and preempt_delay from the preferred host.
 # - line 18, advert_int: host_check sets how soon a dead host is detected.
 group "VI_1" {
-  priority = 155 # 255 - 100
+  priority  = 155 # 255 - 100
+  on_outage = "failover"
 
   vip "198.51.100.21" {
     interface = "eth0"

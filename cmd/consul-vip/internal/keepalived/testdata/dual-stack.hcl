@@ -14,6 +14,7 @@ group "V4" {
   priority      = 55 # 255 - 200
   preempt       = true
   preempt_delay = "1m"
+  on_outage     = "failover"
 
   vip "198.51.100.10/24" {
     interface = "bond0"
@@ -33,6 +34,7 @@ group "V6" {
   priority      = 55 # 255 - 200
   preempt       = true
   preempt_delay = "1s"
+  on_outage     = "failover"
 
   vip "fe80::92/64" {
     interface = "bond0"

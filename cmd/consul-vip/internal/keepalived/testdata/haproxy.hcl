@@ -27,4 +27,5 @@ vip "10.77.0.100" {
   preempt       = true
   preempt_delay = "1s"
   require       = ["haproxy_runs"]
+  on_outage     = "failover"
 }

@@ -72,6 +72,7 @@ vip "192.0.2.100" {
   preempt       = true
   preempt_delay = "1s"
   require       = ["by_hand", "nginx_runs"]
+  on_outage     = "failover"
   announce {
     interval = "5s"
   }

@@ -36,4 +36,5 @@ vip "10.77.0.100/24" {
   interface = "enp1s0"
   priority  = 105 # 255 - 150
   require   = ["traefik"]
+  on_outage = "failover"
 }

@@ -36,6 +36,7 @@ vip "10.77.0.7" {
   preempt       = true
   preempt_delay = "1s"
   require       = ["eth3", "eth2"]
+  on_outage     = "failover"
 }
 
 # vrrp_instance VI_8, line 27
@@ -53,4 +54,5 @@ vip "10.77.0.8" {
   preempt       = true
   preempt_delay = "1s"
   require       = ["eth3", "eth2"]
+  on_outage     = "failover"
 }

@@ -34,4 +34,5 @@ vip "10.77.0.54/24" {
   preempt_delay = "1s"
   require       = ["primary"]
   when_none_fit = "release"
+  on_outage     = "failover"
 }

@@ -74,4 +74,5 @@ vip "10.77.0.18/25" {
   preempt       = true
   preempt_delay = "1s"
   require       = ["eth1", "eth3", "sshd", "http", "smtp"]
+  on_outage     = "failover"
 }

@@ -70,6 +70,7 @@ group "ROUTER" {
   preempt_delay = "1s"
   require       = ["eth0", "eth1", "uplink"]
   when_none_fit = "release"
+  on_outage     = "failover"
 
   # vrrp_instance OUTSIDE, line 23
   # - line 24, state: the lock in Consul decides which host begins.

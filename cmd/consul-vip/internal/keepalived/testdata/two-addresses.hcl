@@ -105,6 +105,7 @@ vip "10.77.0.101/24" {
   preempt_delay = "1s"
   require       = ["haproxy", "in_service"]
   when_none_fit = "release"
+  on_outage     = "failover"
 }
 
 # vrrp_instance SECOND, line 45
@@ -122,4 +123,5 @@ vip "10.77.0.102/24" {
   preempt_delay = "1s"
   require       = ["haproxy", "in_service"]
   when_none_fit = "release"
+  on_outage     = "failover"
 }
