@@ -291,3 +291,24 @@ func TestCappedProofsEndOneAfterTheOther(t *testing.T) {
 		}
 	})
 }
+
+// The kernel of a killed owner drops the address while the first rounds of another proof take the frames.
+func TestACappedProofBesideANewStranger(t *testing.T) {
+	for _, lifetime := range []time.Duration{time.Second, 3 * time.Second, 5 * time.Second} {
+		inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+			ctx, cancel := context.WithCancel(t.Context())
+			var other sync.WaitGroup
+			defer other.Wait()
+			defer cancel()
+			s.third.set(otherVIP, true)
+			s.peer.set(vip, true)
+			time.Sleep(pace.SlotTime)
+			other.Go(func() { _, _ = s.proveOf(ctx, otherVIP) })
+			time.Sleep(2 * time.Second)
+			time.AfterFunc(lifetime, func() { s.peer.set(vip, false) })
+			proof, err := s.proveOf(t.Context(), vip, peerHost)
+			require.NoError(t, err)
+			assert.Less(t, proof.Took-lifetime, 6*pace.Window, lifetime)
+		})
+	}
+}

@@ -57,11 +57,8 @@ func (p *proof) run(ctx context.Context) error {
 	}
 }
 
-// reportWait reports the longest wait of all suspects. p.mu is locked, or nothing else has p yet.
-func (p *proof) reportWait() {
-	if p.config.Waiting == nil {
-		return
-	}
+// reportWait reports and returns the longest wait of all suspects. p.mu is locked, or nothing else has p yet.
+func (p *proof) reportWait() ProofWait {
 	wait := WaitsForRounds
 	if p.sender.budget.Limited() {
 		wait = WaitsForBudget
@@ -69,7 +66,10 @@ func (p *proof) reportWait() {
 	for _, s := range p.suspects {
 		wait = max(wait, s.wait)
 	}
-	p.config.Waiting(wait)
+	if p.config.Waiting != nil {
+		p.config.Waiting(wait)
+	}
+	return wait
 }
 
 // suspected reports whether a MAC belongs to a suspect. One that was cleared by its answers is

@@ -19,6 +19,12 @@ func (p *proof) follow(ctx context.Context, s *suspect) error {
 		p.neighbors.pingers.add(p.config.Addr, s.pinger, nil)
 		defer p.neighbors.pingers.remove(p.config.Addr, s.pinger)
 	}
+	if s.pinger != nil && p.sender.budget.Limited() { // the first round may come too late to see the pings end
+		if err := p.awaitPingsEnd(ctx, s, time.Now().Add(2*steadyAfter)); err != nil {
+			return err
+		}
+		s.pinger.alarm = false // ARP has not said yet that the address should answer
+	}
 	for {
 		f, err := p.limitedRound(ctx, s)
 		if err != nil {
@@ -33,7 +39,8 @@ func (p *proof) follow(ctx context.Context, s *suspect) error {
 			}
 		}
 		if f == owned && !s.pinger.dropped() {
-			err = p.awaitPingsEnd(ctx, s)
+			due := s.round.Add(max(ownedPause, leastPings*p.ownedSpacing()))
+			err = p.awaitPingsEnd(ctx, s, due)
 		} else {
 			err = p.pause(ctx, s)
 		}
@@ -66,7 +73,9 @@ func (p *proof) count(s *suspect, f finding) error {
 	case f != void:
 		s.wait = WaitsForRounds
 	}
-	p.reportWait()
+	if p.reportWait() == WaitsForRelease || f == void {
+		s.ticket = 0 // the proof cannot end soon
+	}
 	if f == owned && (s.kind == stranger || !time.Now().Before(p.deadline)) {
 		return &InUseError{Addr: p.config.Addr, MAC: s.mac}
 	}

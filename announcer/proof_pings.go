@@ -12,6 +12,9 @@ const (
 	// address on lo answer pings for an address that the owner has released.
 	ownedPause = 500 * time.Millisecond
 
+	// leastPings come between two rounds, where thousands of addresses share ownedRate.
+	leastPings = 5
+
 	// A false alarm is a missing ping while ARP still finds the address. After maxFalseAlarms in quick succession,
 	// the owner counts as dropping or limiting the pings.
 	maxFalseAlarms = 4
@@ -72,6 +75,7 @@ const (
 	pingsAnswer      // it still answers
 )
 
+// hint is called after a round, which has pinged the address too.
 func (g *pinger) hint() hint {
 	if g == nil {
 		return noHint
@@ -79,7 +83,7 @@ func (g *pinger) hint() hint {
 	switch since := g.answers.Load() - g.seen; {
 	case since >= contradictions:
 		return pingsAnswer
-	case since == 0 && g.alarm && g.last.Sub(g.steady) >= steadyAfter:
+	case since == 0 && g.last.Sub(g.steady) >= steadyAfter:
 		return pingsEnded
 	}
 	return noHint
@@ -92,11 +96,9 @@ func (p *proof) pingAddress(s *suspect) {
 	}
 }
 
-// awaitPingsEnd pings the address, for which s has just answered by ARP, until the answers stop or the next round is
-// due. It proves nothing.
-func (p *proof) awaitPingsEnd(ctx context.Context, s *suspect) error {
-	const leastPings = 5 // for each round, where thousands of addresses share ownedRate
-	g, due := s.pinger, s.round.Add(max(ownedPause, leastPings*p.ownedSpacing()))
+// awaitPingsEnd pings the address at s until the answers stop or the next round is due. It proves nothing.
+func (p *proof) awaitPingsEnd(ctx context.Context, s *suspect, due time.Time) error {
+	g := s.pinger
 	if g.owned(time.Now()); g.dropped() {
 		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
 		return nil

@@ -52,9 +52,6 @@ func (p *proof) limitedRound(ctx context.Context, s *suspect) (finding, error) {
 	if s.silent = f != owned && f != released; s.silent && p.livesOn(s, pingAnswers) {
 		f, s.evidence = void, evidence{released: s.evidence.released} // or windows with a lost ping would add up
 	}
-	if f == owned || f == void {
-		s.ticket = 0
-	}
 	return f, err
 }
 

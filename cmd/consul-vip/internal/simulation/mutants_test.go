@@ -65,7 +65,7 @@ var takeoverMutations = []mutation{
 	{
 		"a missing ping is a release",
 		"announcer/proof_follow.go",
-		"err = p.awaitPingsEnd(ctx, s)\n", "err = p.awaitPingsEnd(ctx, s)\nif s.pinger.alarm {\np.clear(s, ProvedByAnswer)\nreturn nil\n}\n",
+		"err = p.awaitPingsEnd(ctx, s, due)\n", "err = p.awaitPingsEnd(ctx, s, due)\nif s.pinger.alarm {\np.clear(s, ProvedByAnswer)\nreturn nil\n}\n",
 		"two hosts answer", "^(pings filtered.*|move|pause)$",
 	},
 	{
