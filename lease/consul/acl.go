@@ -12,15 +12,15 @@ import (
 var (
 	// ErrUnknownToken means that the ACL token does not exist in Consul.
 	ErrUnknownToken = errors.New("the ACL token is not known to Consul")
-	// errUnanswered is an older Consul, or a proxy that lets only some requests pass.
-	errUnanswered = errors.New("this Consul does not report the ACL token's permissions")
-	errNoServer   = errors.New("no server confirms that the ACL token lacks permissions")
+	// errNoAuthorize comes from an older Consul, or from a proxy that passes only some requests.
+	errNoAuthorize = errors.New("this Consul does not report the ACL token's permissions")
+	errNoServer    = errors.New("no server confirms that the ACL token lacks permissions")
 )
 
 // maxQuestions is the most permissions that Consul answers for in one request.
 const maxQuestions = 64
 
-// Permission is something that the ACL token has to allow, in the words of
+// Permission is something that the ACL token has to allow, in the terms of
 // Consul's authorization endpoint. A service that ends with * stands for all with that prefix:
 // only a rule for a prefix matches such a name.
 type Permission struct{ Resource, Access, Segment string }
@@ -33,15 +33,15 @@ func ReadServices(names []string) (permissions []Permission) {
 	return permissions
 }
 
-// question is a Permission as Consul is asked about it.
+// question is a Permission in a request to that endpoint.
 type question struct {
 	Permission
 	tenancy
 }
 
 // Lacking returns those of permissions that the token does not have; none where
-// ACLs are off. It asks for what the local agent knows, which a client agent
-// caches for up to 30 s. The error is ErrUnknownToken for a token that does not
+// ACLs are off. The local agent answers, and a client agent caches
+// policies for up to 30 s. The error is ErrUnknownToken for a token that does not
 // exist.
 func (c *Client) Lacking(ctx context.Context, permissions []Permission) ([]Permission, error) {
 	lacking, err := c.denies(ctx, permissions)
@@ -89,9 +89,9 @@ func (c *Client) authorize(ctx context.Context, permissions []Permission) ([]Per
 	_, err = c.api.Raw().Write(authorizePath, asked, &answers, write(ctx))
 	switch {
 	case err != nil:
-		return nil, c.unanswered(ctx, err)
+		return nil, c.explainFailure(ctx, err)
 	case len(answers) != len(permissions):
-		return nil, errUnanswered
+		return nil, errNoAuthorize
 	}
 	var lacking []Permission
 	for i, p := range permissions {
@@ -102,8 +102,8 @@ func (c *Client) authorize(ctx context.Context, permissions []Permission) ([]Per
 	return lacking, nil
 }
 
-// unanswered finds out why there was no answer: nil where ACLs are off.
-func (c *Client) unanswered(ctx context.Context, err error) error {
+// explainFailure interprets an error of the authorization endpoint. It returns nil if ACLs are off.
+func (c *Client) explainFailure(ctx context.Context, err error) error {
 	switch HTTPStatus(err) {
 	case http.StatusUnauthorized:
 		return nil
@@ -112,16 +112,15 @@ func (c *Client) unanswered(ctx context.Context, err error) error {
 		if _, _, err := c.api.ACL().TokenReadSelf(query(ctx)); HTTPStatus(err) == http.StatusForbidden {
 			return ErrUnknownToken
 		}
-		return errUnanswered
+		return errNoAuthorize
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		return errUnanswered
+		return errNoAuthorize
 	}
 	return fmt.Errorf("checking the token's permissions: %w", err)
 }
 
-// Rules are the rules to add to the token's policy, as a policy has them, each as
-// one line for people. They are part of the message because the log would escape
-// the quotes of a value.
+// Rules returns a log message for each rule that the token's policy lacks, in HCL. The
+// rule is part of the message, because the log would escape its quotes in a field.
 func Rules(lacking []Permission) []string {
 	var rules []string
 	add := func(kind, name, policy string) {

@@ -12,12 +12,11 @@ import (
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
-// checkPause is the least time between two questions about the ACL token's
-// permissions.
+// checkPause is the least time between two checks of the ACL token's permissions.
 const checkPause = 5 * time.Second
 
-// denials are refusals for which a missing permission may be the reason. They
-// coalesce: one that nobody has looked into yet is enough. Safe for concurrent use.
+// denials reports errors that a missing permission may have caused. It buffers
+// one, and drops the others. Safe for concurrent use.
 type denials chan error
 
 func newDenials() denials { return make(denials, 1) }
@@ -30,10 +29,10 @@ func (d denials) report(err error) {
 	}
 }
 
-// ACLChecker logs which permissions the ACL token lacks, once each time it begins
-// to lack one. It asks Consul when Check is first called, and whenever Consul
-// refuses a request: Consul refuses a transaction in the same way for a missing
-// permission as for any other reason, and answers with an empty list.
+// ACLChecker logs which permissions the ACL token lacks, each once until it is
+// granted. It asks Consul when Check is first called, and whenever Consul
+// refuses a request, because a missing permission looks like any other refused
+// transaction, or like an empty list.
 type ACLChecker struct {
 	client *Client
 	logger hclog.Logger
@@ -79,7 +78,7 @@ func (a *ACLChecker) Run(ctx context.Context) error {
 	}
 }
 
-// check checks once, because of a refusal or without one.
+// check checks once. refused is the error that has prompted it, or nil.
 func (a *ACLChecker) check(ctx context.Context, refused error) {
 	needed, _ := a.needed.Get()
 	lacking, err := a.client.Lacking(ctx, needed)
@@ -89,7 +88,7 @@ func (a *ACLChecker) check(ctx context.Context, refused error) {
 		a.log(Rules(lacking))
 	case errors.Is(err, ErrUnknownToken):
 		a.log([]string{err.Error() + ": it was deleted, has expired or is misspelt"})
-	case errors.Is(err, errUnanswered) && HTTPStatus(refused) == http.StatusForbidden:
+	case errors.Is(err, errNoAuthorize) && HTTPStatus(refused) == http.StatusForbidden:
 		// The first may be a token so new that not every server knows it yet.
 		if a.unanswered++; a.unanswered != 2 {
 			return
@@ -100,7 +99,7 @@ func (a *ACLChecker) check(ctx context.Context, refused error) {
 	}
 }
 
-// log logs the lines that the last check did not have, and the return to none.
+// log logs the lines that are new since the last check, or that none is left.
 func (a *ACLChecker) log(lines []string) {
 	for _, line := range lines {
 		if !slices.Contains(a.logged, line) {

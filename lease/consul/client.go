@@ -30,14 +30,13 @@ const (
 	readTimeout  = 5 * time.Second
 )
 
-// errNoConsul is an answer that Consul does not give: a proxy, a wrong port, a
-// broken agent.
+// errNoConsul is a response that Consul would not send: from a proxy, a wrong port or a broken agent.
 var errNoConsul = errors.New("the response is not from Consul")
 
 // Client sends requests to the local Consul agent. Create it with [New] or
 // [Flags.Connect].
 type Client struct {
-	// Failures counts the requests that have failed. A Client of New counts none.
+	// Failures counts the requests that have failed. A Client from New counts none.
 	Failures *Failures
 
 	api    *api.Client
@@ -141,7 +140,7 @@ func query(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{}).WithContext(ctx)
 }
 
-// consistent reads from a leader that has made sure that it is the leader.
+// consistent returns the options of a consistent read, for which the leader verifies its leadership.
 func consistent(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx)
 }

@@ -30,7 +30,7 @@ func (o Operation) String() string { return operationNames[o] }
 
 // Failures counts the requests that Consul has not answered in time, or with an error: 403,
 // 429 or 5xx. Other statuses are answers, such as the one for a transaction whose conditions
-// do not hold. A request that was broken off because nobody needs its answer has not failed.
+// do not hold. A request that was canceled because nobody needs its answer has not failed.
 // The zero Failures is ready to use and safe for concurrent use.
 type Failures [operations]atomic.Uint64
 
@@ -43,7 +43,7 @@ func (f *Failures) Counts() map[Operation]uint64 {
 	return m
 }
 
-// counting returns base, whose failures count from now on.
+// counting wraps base so that its failures are counted.
 func (f *Failures) counting(base http.RoundTripper) http.RoundTripper { return counting{base, f} }
 
 type counting struct {

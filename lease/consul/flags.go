@@ -81,7 +81,7 @@ func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) 
 	// One connection for each request under way, as without TLS: a request that hangs
 	// must not take others with it.
 	c.Transport.ForceAttemptHTTP2 = false
-	// The agent is on this host: to compress a list of a thousand keys takes it longer than to send it.
+	// The agent is on this host, so compressing a long list takes more time than sending it.
 	c.Transport.DisableCompression = true
 	// api.NewClient would make a transport of its own for a unix socket.
 	if path, ok := strings.CutPrefix(c.Address, "unix://"); ok {

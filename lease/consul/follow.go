@@ -24,44 +24,42 @@ const (
 	// watchTimeout adds up to a 16th of the wait, as the agent does, and a second
 	// for the answer.
 	watchTimeout = watchWait + watchWait/16 + time.Second
-	// longestSlow is the most that a slow Consul gets for its answers in addition. Queries wait
-	// for a change for so much less, or none would be answered in time.
-	longestSlow = 2 * time.Second
+	// maxLatency limits the allowance for a slow Consul's latency. Blocking queries shorten their
+	// wait by that latency, or none would be answered within watchTimeout.
+	maxLatency = 2 * time.Second
 
 	// The query wakes on every write below the prefix, and for an empty prefix on
 	// every write to the whole KV store. The rate keeps it from spinning; the burst
 	// lets an ordinary takeover pass without a pause.
 	watchRate  = 50 // queries per second
 	watchBurst = 20
-	// keysPerTurn is how many keys cost as much as a query: with thousands of addresses, an
+	// keysPerQuery is how many keys cost as much as a query: with thousands of addresses, an
 	// answer has megabytes, and when many move, each of them changes the list.
-	keysPerTurn = 100
+	keysPerQuery = 100
 )
 
-// ErrFiltered is a list from which Consul left out something, because the ACL token may
-// not read it. It is an error only where nothing is left.
+// ErrFiltered means that Consul has left out keys which the ACL token may not read. A list
+// fails with it only if no key is left.
 var ErrFiltered = errors.New("the ACL token may not read these keys")
 
-// rereadTimeouts are the deadlines of the first tries to read the keys anew; the last
-// one serves for all later tries. The caller can do nothing before the answer, and
-// the answer of a healthy leader takes milliseconds. A leader that is slow gets
-// longer, and more so if it was slow before.
+// rereadTimeouts are the timeouts of a reread's attempts; the last one repeats. They start
+// short because the caller is blocked, and a healthy leader answers in milliseconds.
 var rereadTimeouts = [...]time.Duration{time.Second, 2 * time.Second, 4 * time.Second}
 
-// rereadPause is the pause after a try to read the keys anew has failed.
+// rereadPause is the pause after a failed attempt of a reread.
 const rereadPause = 200 * time.Millisecond
 
 // Answer is what Consul has said about the keys.
 type Answer struct {
 	*state.State
 	// Sent is when the request was sent. The State shows every write that was
-	// committed before that, if the answer is Consistent. Else it may come from a
-	// leader that does not know yet that another one has taken its place.
+	// committed before that, if the answer is Consistent. Otherwise it may come from
+	// a leader that has been deposed without knowing it.
 	Sent       time.Duration
 	Consistent bool
 }
 
-// List reads the keys now, from a leader that has made sure that it is one.
+// List reads the keys consistently.
 func (c *Client) List(ctx context.Context, keys state.Keys) (*state.State, error) {
 	list, err := c.list(ctx, keys.Folder(), 0, 0, watchTimeout)
 	if err != nil {
@@ -73,9 +71,8 @@ func (c *Client) List(ctx context.Context, keys state.Keys) (*state.State, error
 // list reads the keys in a folder: at once for index 0, else as soon as something
 // has changed since index, or after wait.
 //
-// At index 0 it asks a leader that has made sure that it is one. Without that, the
-// answer may be history once Consul has been restarted: a new leader shows the part
-// of its log that it has replayed so far, with locks and sessions of long ago.
+// At index 0 the read is consistent. After a restart of Consul, any other read may show
+// only the part of the log that the new leader has replayed, with long-gone locks and sessions.
 func (c *Client) list(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (listing, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -103,15 +100,14 @@ func (c *Client) list(ctx context.Context, folder string, index uint64, wait, ti
 // pauses for the next one.
 //
 // A receive from reread, which may be nil, means that the caller needs an answer to
-// a request that is sent from then on. The query or the pause under way is broken
-// off for it, and a leader that has made sure that it is one is asked, again and
-// again until it answers. Wakes that come during such a request lead to another one
-// after it. Now is the clock of Answer.Sent.
+// a request that is sent from then on. Follow then cancels its query or its pause, and
+// repeats a consistent read until it is answered. A receive during that read causes
+// another one. now is the clock of Answer.Sent.
 func (c *Client) Follow(ctx context.Context, keys state.Keys, now func() time.Duration, reread latest.Wake) iter.Seq2[Answer, error] {
 	return func(yield func(Answer, error) bool) {
 		f := &follower{client: c, keys: keys, now: now, reread: reread}
 		pace := rate.NewLimiter(watchRate, watchBurst)
-		for f.turn(ctx, pace) {
+		for f.throttle(ctx, pace) {
 			answer, err := f.read(ctx)
 			switch {
 			case ctx.Err() != nil:
@@ -136,41 +132,41 @@ type follower struct {
 	reread latest.Wake
 
 	last      *state.State  // as last yielded
-	sum       uint64        // checksum of the answer that last was read from
+	sum       uint64        // checksum of the response from which last was parsed
 	sums      checksums     // of each of its keys
 	index     uint64        // to wait for a change since; 0: read at once
 	rereading bool          // somebody waits for a consistent answer
-	failed    int           // tries since then
-	slow      time.Duration // how long the last answer took beside the wait, longestSlow at most
+	failed    int           // attempts of that read
+	latency   time.Duration // Consul's latency in the last answer, maxLatency at most
 	pause     Backoff
 }
 
-// turn waits until the next query may be sent. It returns false when ctx has ended. If
-// somebody waits for a reread, the length of the list does not count: its tries fail at once while
-// Consul has no leader, and the debt of a long list would delay the queries after that.
-func (f *follower) turn(ctx context.Context, pace *rate.Limiter) bool {
+// throttle waits until the rate limit allows the next query. It returns false when ctx has ended. A
+// reread costs one token however long the list is: its attempts fail at once while Consul has no
+// leader, and their full cost would delay the queries afterwards.
+func (f *follower) throttle(ctx context.Context, pace *rate.Limiter) bool {
 	const shortest = time.Second / watchRate
 	cost := 1
 	if f.last != nil && !f.rereading {
-		cost = min(1+f.last.Count/keysPerTurn, watchRate) // a list a second at least
+		cost = min(1+f.last.Count/keysPerQuery, watchRate) // a list a second at least
 		pace.SetBurst(max(watchBurst, cost))
 	}
-	turn := pace.ReserveN(time.Now(), cost)
-	delay := turn.Delay()
+	reservation := pace.ReserveN(time.Now(), cost)
+	delay := reservation.Delay()
 	Sleep(ctx, min(delay, shortest))
 	if delay > shortest && !f.rereading {
 		until, wanted := f.untilReread(ctx)
 		Sleep(until, delay-shortest)
 		if wanted() {
-			turn.Cancel() // else the pauses that rereads have cut short would add up to a long one
+			reservation.Cancel() // or the skipped pauses would add up to a long one
 			f.beginReread()
 		}
 	}
 	return ctx.Err() == nil
 }
 
-// read sends one query. Its Answer has no State, without an error, where the query
-// was broken off or where its answer is not to be trusted.
+// read sends one query. It returns neither a State nor an error if a reread has
+// interrupted the query, or if its answer cannot be trusted.
 func (f *follower) read(ctx context.Context) (Answer, error) {
 	select {
 	case <-f.reread: // the request is yet to be sent
@@ -180,46 +176,46 @@ func (f *follower) read(ctx context.Context) (Answer, error) {
 	timeout := watchTimeout
 	wanted := func() bool { return false }
 	if f.rereading {
-		timeout = rereadTimeouts[min(f.failed, len(rereadTimeouts)-1)] + f.slow
+		timeout = rereadTimeouts[min(f.failed, len(rereadTimeouts)-1)] + f.latency
 	} else {
 		ctx, wanted = f.untilReread(ctx)
 	}
 	asked, written := f.index, f.client.writer.written.Load()
 	answer := Answer{Sent: f.now(), Consistent: asked == 0}
-	wait := watchWait - f.slow
+	wait := watchWait - f.latency
 	list, err := f.client.list(ctx, f.keys.Folder(), asked, wait, timeout)
-	brokenOff := wanted()
+	interrupted := wanted()
 	switch {
 	case err == nil:
 		f.measure(f.now()-answer.Sent, wait, asked, list.Index)
-		answer.State = f.take(list, asked, written)
-	case !brokenOff:
+		answer.State = f.toState(list, asked, written)
+	case !interrupted:
 		f.index = 0 // Consul may return with another history
 		f.failed++
 		return Answer{}, err
 	}
-	if brokenOff {
+	if interrupted {
 		f.beginReread()
 	}
 	return answer, nil
 }
 
-// measure notes how slow Consul is. An answer that a change has brought does not tell.
+// measure estimates Consul's latency. A blocking query that a change has ended says nothing about it.
 func (f *follower) measure(took, wait time.Duration, asked, index uint64) {
 	switch asked {
 	case 0:
-		f.slow = min(took, longestSlow)
+		f.latency = min(took, maxLatency)
 	case index:
-		f.slow = min(max(took-wait, 0), longestSlow)
+		f.latency = min(max(took-wait, 0), maxLatency)
 	}
 }
 
-// take returns the State of a list, which is the last one where nothing has
+// toState returns the State of a list, which is the last one where nothing has
 // changed, or nil for a list that is not to be trusted.
 //
-// Before the request was sent, this process had written at the index written. A lower
-// index goes back as well, although no answer has shown the write.
-func (f *follower) take(list listing, asked, written uint64) *state.State {
+// written is the index of this process's last write before the request. A list below it has
+// gone back too, even if no earlier list has shown that write.
+func (f *follower) toState(list listing, asked, written uint64) *state.State {
 	f.pause.Reset()
 	f.rereading, f.failed = false, 0
 	f.index = list.Index
@@ -266,8 +262,8 @@ func (f *follower) wait(ctx context.Context) {
 	}
 }
 
-// untilReread is ctx until there is a receive from reread. Wanted ends it and
-// reports whether that has happened.
+// untilReread returns a context that a receive from reread cancels. wanted ends the
+// wait, and reports whether there was such a receive.
 func (f *follower) untilReread(ctx context.Context) (until context.Context, wanted func() bool) {
 	until, cancel := context.WithCancel(ctx)
 	var (

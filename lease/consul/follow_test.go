@@ -341,14 +341,14 @@ func TestAnIndexBelowAWriteOfOursIsAnotherHistory(t *testing.T) {
 	f.client.writer.wrote(160)
 	f.client.writer.wrote(150)
 	list := listing{List: state.List{Index: 165}}
-	first := f.take(list, 0, 160)
+	first := f.toState(list, 0, 160)
 	require.EqualValues(t, 0, first.History)
 	f.client.writer.wrote(166)
-	assert.Nil(t, f.take(list, 165, 166), "a leader that is behind, perhaps")
+	assert.Nil(t, f.toState(list, 165, 166), "a leader that is behind, perhaps")
 	assert.Zero(t, f.index, "the next request is consistent")
-	second := f.take(list, 0, 166)
+	second := f.toState(list, 0, 166)
 	assert.EqualValues(t, 1, second.History)
-	third := f.take(list, 165, f.client.writer.written.Load())
+	third := f.toState(list, 165, f.client.writer.written.Load())
 	assert.Same(t, second, third, "once")
 }
 
@@ -368,8 +368,8 @@ func TestAnotherKeyAtTheSameIndexIsAnotherHistory(t *testing.T) {
 		"a write is lost":     {list(8, 3), 1},
 	} {
 		f := follower{client: &Client{writer: &writer{}}, keys: state.NewKeys("p")}
-		f.take(list(5, 7), 0, 0)
-		assert.Equal(t, tt.history, f.take(tt.next, 0, 0).History, name)
+		f.toState(list(5, 7), 0, 0)
+		assert.Equal(t, tt.history, f.toState(tt.next, 0, 0).History, name)
 	}
 }
 

@@ -10,8 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// ReadLock reads the key of a lock from a leader that has made sure that it is
-// one. A key that does not exist is the zero Lock.
+// ReadLock reads the key of a lock consistently. A key that does not exist is the zero Lock.
 func (c *Client) ReadLock(ctx context.Context, key string) (state.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()

@@ -15,7 +15,7 @@ const (
 
 // Backoff is the pause before the next try: 200 ms, doubled with every try up to
 // 5 s. With Wait, each is drawn from the upper half of its range, so that the nodes of a
-// cluster do not return in step. The zero Backoff is ready to use; it belongs to
+// cluster do not all retry at once. The zero Backoff is ready to use; it belongs to
 // one goroutine.
 type Backoff struct {
 	pause time.Duration
@@ -24,8 +24,8 @@ type Backoff struct {
 // Wait pauses. It returns early with false when ctx ends.
 func (b *Backoff) Wait(ctx context.Context) bool { return Sleep(ctx, Jitter(b.next())) }
 
-// WaitInStep is Wait without the draw: the locks of one process, whose tries fail together, are
-// tried again together, in few transactions.
+// WaitInStep is Wait without jitter, so that the locks of one process, which fail together, are
+// retried together, in few transactions.
 func (b *Backoff) WaitInStep(ctx context.Context) bool { return Sleep(ctx, b.next()) }
 
 func (b *Backoff) next() time.Duration {

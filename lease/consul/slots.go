@@ -12,57 +12,52 @@ import (
 type lane int
 
 const (
-	common lane = iota // writes and single reads
-	taking             // transactions that take locks from dead hosts
+	common   lane = iota // writes and single reads
+	stealing             // transactions that steal locks from dead hosts
 	lanes
 )
 
 const (
-	// TakeTry is the deadline of one transaction that takes locks. A healthy Consul
+	// TakeTry is the deadline of one transaction that steals locks. A healthy Consul
 	// commits it within a tenth of that, also on a busy host.
 	TakeTry = 250 * time.Millisecond
-	// gatherTime is how long takes wait for others. The goroutines of a hundred locks
-	// whose owner has died wake within a millisecond or so, and share transactions.
+	// gatherTime is how long a steal waits for others to share its transaction. The goroutines of a hundred locks
+	// whose owner has died wake within a millisecond or so.
 	gatherTime = 2 * time.Millisecond
 )
 
-// errBrokenOff is why a request was broken off that may have been carried out.
-var errBrokenOff = errors.New("canceled for a transaction that steals locks from a dead host")
+// errPreempted ends a request to free its slot. Its write may have been committed.
+var errPreempted = errors.New("canceled for a transaction that steals locks from a dead host")
 
 // slots are the connections that writes and single reads share: the watch, the renewals
 // and the check keep theirs. It is safe for concurrent use.
 //
-// A transaction that takes locks must never wait for another one. The host that died is
-// often that of Consul's leader, and then whatever was on its way to it hangs until its
-// deadline, in both slots perhaps; meanwhile the next leader may be there. A connection
-// of its own for takes would be a sixth one. So:
+// A steal must never wait long for another request. The dead host is often Consul's leader, and
+// requests to it hang until their deadline, perhaps in both slots, while a new leader is ready. A
+// connection only for steals would be a sixth one. So:
 //
-//   - Each lane has a slot as soon as it needs one, and the other slot as well while the
-//     other lane does not need it. Takes that are tried again and again do not keep other
-//     writes waiting either.
-//   - A transaction that takes locks occupies its slot for [TakeTry] at the longest. An
-//     agent or a server that knows no leader keeps a request, and looks for a leader at
-//     intervals that grow to seconds. A new request finds one sooner than that.
-//   - If others have both slots when a take comes, the older one is broken off as soon
-//     as it has been under way for TakeTry: Consul is well or it has been answered by
-//     then. Its sender sees a write whose answer is lost, and finds out what became of it.
+//   - Each lane gets a slot as soon as it needs one, and the second slot too while the other lane
+//     is idle. So repeated steals do not starve other writes either.
+//   - A steal occupies its slot for [TakeTry] at most. An agent or server without a leader holds a
+//     request, and retries at intervals that grow to seconds; a new request finds the leader sooner.
+//   - If other requests have both slots, the older one is canceled once it is TakeTry old. A healthy
+//     Consul has answered by then. Its sender sees a lost answer, and reads the key back.
 //
-// So a take waits for a slot for TakeTry at the longest, once, and from then on for
-// takes only.
+// So a steal waits for other requests only once, and for TakeTry at most.
 type slots struct {
 	parent context.Context // of all slots
 
-	mu       sync.Mutex // guards all following fields
-	waiting  [lanes][]*waiter
-	used     [lanes][]*slot // the oldest first
-	gathered bool           // takes have waited for others
-	breaker  *time.Timer    // looks for a slot to break off; nil: there was no need yet
+	mu           sync.Mutex // guards all following fields
+	waiting      [lanes][]*waiter
+	used         [lanes][]*slot // the oldest first
+	gathered     bool           // gatherTime has passed for the waiting steals
+	preemptTimer *time.Timer    // calls assign when a slot may be preempted; nil until needed
 }
 
 // slot is the right to one connection. It must be freed.
 type slot struct {
 	lane  lane
-	ctx   context.Context // ends when the slot is freed or broken off
+	ctx   context.Context // ends when the slot is freed or preempted
 	end   context.CancelCauseFunc
 	since time.Time
 }
@@ -80,7 +75,7 @@ func (s *slots) enter(l lane) *waiter {
 	defer s.mu.Unlock()
 	w := &waiter{l, make(chan *slot, 1)}
 	s.waiting[l] = append(s.waiting[l], w)
-	if l == taking && len(s.waiting[l]) == 1 {
+	if l == stealing && len(s.waiting[l]) == 1 {
 		s.gathered = false
 		time.AfterFunc(gatherTime, func() {
 			s.mu.Lock()
@@ -93,7 +88,7 @@ func (s *slots) enter(l lane) *waiter {
 	return w
 }
 
-// leave ends the wait, also where it was over.
+// leave ends the wait, and frees a slot that was granted but not received.
 func (s *slots) leave(w *waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +100,7 @@ func (s *slots) leave(w *waiter) {
 		s.remove(unused)
 	default:
 	}
-	s.assign() // the other lane may have kept back for this one
+	s.assign() // a slot may have been reserved for this lane
 }
 
 // free gives a slot back.
@@ -124,7 +119,7 @@ func (s *slots) remove(used *slot) {
 
 // assign grants the slots that are free. The caller holds mu.
 func (s *slots) assign() {
-	for len(s.used[common])+len(s.used[taking]) < maxWrites {
+	for len(s.used[common])+len(s.used[stealing]) < maxWrites {
 		l, ok := s.next()
 		if !ok {
 			return
@@ -136,39 +131,39 @@ func (s *slots) assign() {
 		s.used[l] = append(s.used[l], granted)
 		w.granted <- granted
 	}
-	s.breakOff()
+	s.preempt()
 }
 
 // next is the lane that gets the next slot, if one is to get it. The caller holds mu.
 func (s *slots) next() (lane, bool) {
-	takes, others := len(s.waiting[taking]) > 0, len(s.waiting[common]) > 0
+	steals, others := len(s.waiting[stealing]) > 0, len(s.waiting[common]) > 0
 	switch {
-	case takes && s.gathered && (len(s.used[taking]) == 0 || !others):
-		return taking, true
-	case others && (len(s.used[common]) == 0 || !takes):
+	case steals && s.gathered && (len(s.used[stealing]) == 0 || !others):
+		return stealing, true
+	case others && (len(s.used[common]) == 0 || !steals):
 		return common, true
 	}
 	return 0, false
 }
 
-// breakOff breaks off the oldest request if takes would have to wait for it. The caller
+// preempt cancels the oldest request if steals would have to wait for it. The caller
 // holds mu.
-func (s *slots) breakOff() {
-	if len(s.waiting[taking]) == 0 || len(s.used[common]) < maxWrites {
+func (s *slots) preempt() {
+	if len(s.waiting[stealing]) == 0 || len(s.used[common]) < maxWrites {
 		return
 	}
 	oldest := s.used[common][0]
 	left := TakeTry - time.Since(oldest.since)
 	switch {
 	case left <= 0:
-		oldest.end(errBrokenOff)
-	case s.breaker == nil:
-		s.breaker = time.AfterFunc(left, func() {
+		oldest.end(errPreempted)
+	case s.preemptTimer == nil:
+		s.preemptTimer = time.AfterFunc(left, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.assign()
 		})
 	default:
-		s.breaker.Reset(left)
+		s.preemptTimer.Reset(left)
 	}
 }

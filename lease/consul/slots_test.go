@@ -67,7 +67,7 @@ func TestATakeDoesNotWaitForATransactionThatHangs(t *testing.T) {
 		got := <-take
 		require.NoError(t, got.err)
 		assert.Equal(t, TakeTry-100*time.Millisecond, got.at)
-		require.ErrorIs(t, (<-first).err, errBrokenOff)
+		require.ErrorIs(t, (<-first).err, errPreempted)
 		synctest.Wait()
 		assert.Empty(t, second)
 

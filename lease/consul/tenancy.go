@@ -13,10 +13,9 @@ import (
 // agent of that node, so no lock can be held elsewhere.
 var ErrDatacenter = errors.New("locks can be held only in the local Consul agent's datacenter")
 
-// tenancy is where in Consul Enterprise everything is; both are empty elsewhere. The
-// API's client adds them to the address of each request. Consul does not look there
-// for the operations of a transaction, the checks of a session and the permissions in
-// question: each names its own, and is in the default namespace and partition if not.
+// tenancy is the namespace and partition in Consul Enterprise, and otherwise empty. api.Client
+// adds both to each URL. But the operations of a transaction, the checks of a session and the
+// permissions in an authorization request must each name their own, or they get the default.
 type tenancy struct {
 	Namespace string `json:",omitempty"`
 	Partition string `json:",omitempty"`

@@ -36,8 +36,8 @@ type reading struct {
 	done  chan struct{}
 }
 
-// readTokenTimeout is how long a request waits for the file. Its file system may hang, and the session
-// must be renewed, and the process be able to end, nevertheless.
+// readTokenTimeout is how long a request waits for the file. Its file system may hang, which
+// must block neither renewals nor a shutdown.
 const readTokenTimeout = 100 * time.Millisecond
 
 // maxTokenFile limits the bytes of a token file. A token has 36.
@@ -102,7 +102,7 @@ func (t *tokenFile) current() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.read == r {
-		t.take("", errTokenHangs)
+		t.apply("", errTokenHangs)
 	}
 	return t.token
 }
@@ -122,13 +122,13 @@ func (t *tokenFile) begin() *reading {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.read = nil
-		t.take(token, err)
+		t.apply(token, err)
 	}()
 	return r
 }
 
-// take takes the result of a read. The caller holds mu.
-func (t *tokenFile) take(token string, err error) {
+// apply applies the result of a read. The caller holds mu.
+func (t *tokenFile) apply(token string, err error) {
 	switch {
 	case err != nil || token == "":
 		if !t.failed && t.token != "" {

@@ -16,9 +16,9 @@ import (
 const (
 	// maxOps is the most operations that Consul takes in one transaction, since 1.14.0.
 	maxOps = 128
-	// maxShared is how many bytes of values requests may have together if they share a
-	// transaction. By default Consul takes 512 KiB of JSON (limits.txn_max_req_len). A request that
-	// alone has more goes alone, so that Consul refuses no other with it.
+	// maxShared limits the bytes of all values in a transaction that several requests
+	// share. By default Consul takes 512 KiB of JSON (limits.txn_max_req_len). A larger request
+	// is sent alone, so that its refusal affects no other.
 	maxShared = 256 << 10
 )
 
@@ -26,8 +26,8 @@ var (
 	// ErrConflict is a transaction that Consul refused as a whole: nothing was
 	// written.
 	ErrConflict = errors.New("transaction refused")
-	// ErrUnsent is a write that was given up before it was sent, or that Consul has refused because of its
-	// limits, which it does before it looks at a request.
+	// ErrUnsent is a write that was abandoned before it was sent, or that Consul's rate limit has refused
+	// without reading it.
 	ErrUnsent = errors.New("not sent")
 )
 
@@ -82,7 +82,7 @@ func (c *Client) Commit(ctx context.Context, ops ...Op) (uint64, error) {
 	return c.writer.commit(ctx, common, &request{ops: ops})
 }
 
-// CommitIf is Commit for a write that may be obsolete when its turn comes. Nothing is sent, and the error
+// CommitIf is Commit for a write that may become obsolete in the queue. Nothing is sent, and the error
 // is ErrUnsent, if wanted returns false right before. Another goroutine may call wanted, but not after
 // CommitIf has returned; it must not block.
 func (c *Client) CommitIf(ctx context.Context, wanted func() bool, ops ...Op) (uint64, error) {
@@ -97,11 +97,11 @@ func (c *Client) DeleteUnchanged(ctx context.Context, key string, index uint64) 
 	return err
 }
 
-// Take is CommitIf for a transaction that takes a lock from a dead host. It gives up what
-// Consul has not answered within [TakeTry], and never waits for another transaction that
+// Take is CommitIf for a transaction that steals a lock from a dead host. It gives up
+// after [TakeTry], and never waits for another transaction that
 // hangs: see slots.
 func (c *Client) Take(ctx context.Context, wanted func() bool, ops ...Op) (uint64, error) {
-	return c.writer.commit(ctx, taking, &request{ops: ops, wanted: wanted})
+	return c.writer.commit(ctx, stealing, &request{ops: ops, wanted: wanted})
 }
 
 // writer writes to the KV store. Writes that arrive while two transactions are
@@ -124,7 +124,7 @@ type writer struct {
 // request is what one caller wants written, all of it or nothing.
 type request struct {
 	ops    []Op
-	wanted func() bool // nil: until its caller gives up
+	wanted func() bool // see CommitIf; may be nil
 	waiter *waiter     // for a slot
 	done   chan struct{}
 	index  uint64 // and err are set before done is closed
@@ -159,7 +159,7 @@ func (w *writer) close() {
 	w.underWay.Wait()
 }
 
-// slot waits for a slot for a single read, which must end with until. The caller must
+// slot waits for a slot for a single read, which must use the context until. The caller must
 // free it.
 func (w *writer) slot(ctx context.Context) (until context.Context, free func(), err error) {
 	waiting := w.slots.enter(common)
@@ -179,8 +179,8 @@ func (w *writer) commit(ctx context.Context, l lane, r *request) (uint64, error)
 	for {
 		select {
 		case s := <-r.waiter.granted: // the caller that gets a slot sends for all that wait
-			runtime.Gosched() // those that woke with this one come along
-			batch := w.take(l)
+			runtime.Gosched() // so that writers that woke at the same time join the batch
+			batch := w.nextBatch(l)
 			w.underWay.Go(func() {
 				defer w.slots.free(s)
 				w.send(s, batch)
@@ -214,8 +214,8 @@ func (w *writer) waitAgain(l lane, r *request) {
 	}
 }
 
-// take empties the queue as far as one transaction can hold it.
-func (w *writer) take(l lane) (batch []*request) {
+// nextBatch dequeues as many requests as fit into one transaction.
+func (w *writer) nextBatch(l lane) (batch []*request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ops, size, n := 0, 0, 0
@@ -253,7 +253,7 @@ func (w *writer) remove(l lane, r *request) bool {
 // reason for a refusal, until each is written or refused.
 func (w *writer) send(s *slot, batch []*request) {
 	ctx := s.ctx
-	if s.lane == taking {
+	if s.lane == stealing {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, TakeTry)
 		defer cancel()
@@ -272,7 +272,7 @@ func (w *writer) send(s *slot, batch []*request) {
 				continue
 			}
 			err := fmt.Errorf("%w: %s", ErrConflict, strings.Join(reasons, "; "))
-			w.denied.report(err) // only the text tells a missing permission
+			w.denied.report(err) // it may be a missing permission
 			finish(batch[i:i+1], 0, err)
 		}
 		batch = rest
@@ -306,8 +306,8 @@ func (w *writer) transact(ctx context.Context, batch []*request) (index uint64, 
 	options.RequireConsistent = !slices.ContainsFunc(batch, (*request).writes) // checks alone do not pass Raft
 	ok, resp, _, err := w.api.Txn().Txn(txn, options)
 	switch {
-	case err != nil && errors.Is(context.Cause(ctx), errBrokenOff):
-		return 0, nil, errBrokenOff
+	case err != nil && errors.Is(context.Cause(ctx), errPreempted):
+		return 0, nil, errPreempted
 	case err != nil:
 		return 0, nil, err
 	case !ok:

@@ -30,7 +30,7 @@ var endpoints = regexp.MustCompile(`/v1/(txn$|(kv|session|agent|acl|internal)/.*
 // in front of the agent may need.
 func apiPath(r *http.Request) string { return endpoints.FindString(r.URL.Path) }
 
-// Transport wraps what a Client sends its requests through. It limits the length of answers, and
+// Transport wraps the HTTP transport of a Client. It limits the length of answers, and
 // decodes lists of keys.
 // Without it a Client cannot tell which permission the ACL token lacks: Consul takes that
 // question by POST, which api.Client cannot send. Nor can it tell why a transaction or a request
