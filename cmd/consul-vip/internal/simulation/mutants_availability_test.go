@@ -1,0 +1,23 @@
+package simulation
+
+// availabilityMutations are mistakes that cause no second owner. They only leave an address down.
+var availabilityMutations = []mutation{
+	{
+		"the watchdog counts a keeper's address as working",
+		"cmd/consul-vip/internal/vip/vip_run.go",
+		"	defer v.alive.Wait()\n", "	defer func() {\nif !v.Keeping() {\nv.alive.Wait()\n}\n}()\n",
+		"counts as stuck", "long outage$",
+	},
+	{
+		"a conflict in an outage ends the process, with the addresses that it keeps",
+		"cmd/consul-vip/internal/vip/vip_run.go",
+		"end.Outage = t.Outage() || t.Remaining() <= 0", "_ = t",
+		"although its owner may keep it|in an outage", "long outage and a fault of an address",
+	},
+	{
+		"an owner that may keep stops before its deadline if no witness answers",
+		"cmd/consul-vip/internal/vip/active.go",
+		"		a.followKeep()\n", "a.followKeep()\nif err := a.fitness.cannotKeep(); err != nil && a.keeps() != \"\" && a.Outage() {\nreturn outcome{how: unkept, err: err}\n}\n",
+		"although its owner may keep it", "^(crash without a quorum|move|pause)$",
+	},
+}
