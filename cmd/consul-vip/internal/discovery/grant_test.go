@@ -93,7 +93,7 @@ func lock(session string, r leasestate.Record) *api.KVPair {
 
 func TestBadTagsBlockNoOther(t *testing.T) {
 	for bad, reason := range map[string]string{
-		"consul-vip.adress=" + b:              "not a tag such as",
+		"consul-vip.adress=" + b:              "must begin with exactly consul-vip.address=",
 		AddressTag:                            "not a tag such as",
 		AddressTag + b + "/24":                "without a prefix length",
 		AddressTag + b + "," + b:              "each address needs its own",

@@ -1,0 +1,31 @@
+package discovery
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestNearMissesAreReported(t *testing.T) {
+	for _, key := range []string{
+		"consul-vip-address=", "consulvip.address=", "consul.vip.address=", "CONSUL_VIP_ADDRESS=", "consul-vip/address=",
+		"consul–vip.address=", "consul-vip address ", "consul-vip-addresses=", "consul-vip-addr:", "consul-vip-ip=", "consulvip=",
+		"consul-vp.adress=", "cosnul-vip.address=", `"consul-vip.address=`, "\ufeffconsul-vip.address=", "http,consul-vip.address=",
+		"consul-vip=", "consul-vip.pool=", "Consul-VIP.address=",
+	} {
+		if tag := key + a; assert.True(t, meant(tag), tag) {
+			_, err := parseTag(tag)
+			assert.Equal(t, errMisspelt, err, tag)
+		}
+	}
+}
+
+func TestTagsOfOthersAreNotReported(t *testing.T) {
+	for _, tag := range []string{
+		"", "=", "http", "consul", "consul-vip", "consul-vip-managed", "consul-vip-admin=true", "consul-vip-version=0.3.0",
+		"address=" + a, "vip=" + a, "consul.address=" + a, "consul-api.address=" + a, "kube-vip.address=" + a,
+		"traefik.http.routers.consul-vip.rule=Host(`vip.example.com`)",
+	} {
+		assert.False(t, meant(tag), tag)
+	}
+}
