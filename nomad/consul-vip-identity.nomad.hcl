@@ -70,9 +70,33 @@ job "consul-vip" {
     max_parallel     = 1
     min_healthy_time = "5s"
     stagger          = "15s"
+    auto_revert      = true
   }
 
   group "consul-vip" {
+    # A port of the host for metrics, health and the status page. Consul's catalog tells
+    # Prometheus where it is.
+    network {
+      port "http" {}
+    }
+
+    # An update stops at an agent that cannot use Consul, for example because its token is
+    # wrong. Nomad runs the check itself, so it needs no Consul. Do not add "check_restart":
+    # the check also fails during an outage of Consul, when a restart would drop the addresses.
+    service {
+      name     = "consul-vip"
+      provider = "nomad"
+      port     = "http"
+
+      check {
+        name     = "ready"
+        type     = "http"
+        path     = "/readyz"
+        interval = "5s"
+        timeout  = "2s"
+      }
+    }
+
     # The agent exits on purpose when it loses a lock (exit code 4) or another machine
     # claims an address (5). After the restart it contends again. "delay" restarts it
     # without a limit; "fail" would end the allocation for good.
@@ -117,6 +141,10 @@ job "consul-vip" {
           consul {
             prefix     = "${var.prefix}"
             token_file = "{{ env "NOMAD_SECRETS_DIR" }}/consul_token"
+          }
+
+          http {
+            address = env("NOMAD_ADDR_http")
           }
 
           %{for vip in length(var.vips) + length(var.pool) > 0 ? var.vips : ["10.77.0.100"]~}

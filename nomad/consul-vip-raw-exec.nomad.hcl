@@ -58,6 +58,7 @@ job "consul-vip" {
     max_parallel     = 1
     min_healthy_time = "5s"
     stagger          = "15s"
+    auto_revert      = true
   }
 
   group "consul-vip" {
@@ -65,6 +66,23 @@ job "consul-vip" {
     # Prometheus where it is.
     network {
       port "http" {}
+    }
+
+    # An update stops at an agent that cannot use Consul, for example because its token is
+    # wrong. Nomad runs the check itself, so it needs no Consul. Do not add "check_restart":
+    # the check also fails during an outage of Consul, when a restart would drop the addresses.
+    service {
+      name     = "consul-vip"
+      provider = "nomad"
+      port     = "http"
+
+      check {
+        name     = "ready"
+        type     = "http"
+        path     = "/readyz"
+        interval = "5s"
+        timeout  = "2s"
+      }
     }
 
     # The agent exits on purpose when it loses a lock (exit code 4) or another machine

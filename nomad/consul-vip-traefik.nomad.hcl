@@ -4,8 +4,8 @@
 #   nomad job run -var 'vips=["10.77.0.100"]' consul-vip-traefik.nomad.hcl
 #
 # The two are groups of their own: an update or a restart of one does not touch the other. If
-# Traefik has a job already, leave the group "traefik" out, and take the service and
-# "shutdown_delay" over into that job.
+# Traefik has a job already, leave the group "traefik" out, and copy the service and
+# "shutdown_delay" into its task.
 #
 # consul-vip asks the Consul agent of its host for the health of the service, not Traefik
 # itself. So it learns from Nomad that Traefik is about to end: Nomad takes the service out of
@@ -102,6 +102,7 @@ job "consul-vip" {
     max_parallel     = 1
     min_healthy_time = "5s"
     stagger          = "30s"
+    auto_revert      = true
   }
 
   group "traefik" {
@@ -125,8 +126,9 @@ job "consul-vip" {
     task "traefik" {
       driver = "raw_exec"
 
-      # Nomad takes the service out of Consul, waits, and then ends Traefik. consul-vip asks
-      # every second, and a planned move takes milliseconds.
+      # Nomad takes the service out of Consul, waits, and then ends Traefik. consul-vip notices
+      # within two seconds, and a planned move takes milliseconds. The delay and the service
+      # must both be the task's. Nomad does not wait when it restarts the task.
       shutdown_delay = "5s"
 
       # Traefik finishes open requests within 10 seconds.
@@ -159,6 +161,29 @@ job "consul-vip" {
   }
 
   group "consul-vip" {
+    # A port of the host for metrics, health and the status page. Consul's catalog tells
+    # Prometheus where it is.
+    network {
+      port "http" {}
+    }
+
+    # An update stops at an agent that cannot use Consul, for example because its token is
+    # wrong. Nomad runs the check itself, so it needs no Consul. Do not add "check_restart":
+    # the check also fails during an outage of Consul, when a restart would drop the addresses.
+    service {
+      name     = "consul-vip"
+      provider = "nomad"
+      port     = "http"
+
+      check {
+        name     = "ready"
+        type     = "http"
+        path     = "/readyz"
+        interval = "5s"
+        timeout  = "2s"
+      }
+    }
+
     # The agent exits on purpose when it loses a lock (exit code 4) or another machine
     # claims an address (5). After the restart it contends again. "delay" restarts it
     # without a limit; "fail" would end the allocation for good.
@@ -192,6 +217,10 @@ job "consul-vip" {
 
           consul {
             prefix = "${var.prefix}"
+          }
+
+          http {
+            address = env("NOMAD_ADDR_http")
           }
 
           # As this host's Consul agent says, on which Nomad registers Traefik.

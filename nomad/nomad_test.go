@@ -88,6 +88,24 @@ func TestJobs(t *testing.T) {
 	}
 }
 
+// An update must stop at an agent that is not ready, and nothing may restart that agent.
+func TestJobsCheckReadiness(t *testing.T) {
+	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
+	for file := range drivers {
+		j := load(t, file)
+		require.True(t, get[bool](t, j, block(t, j.job(t), "update"), "auto_revert"), file)
+		service := block(t, j.group(t), "service")
+		check := block(t, service, "check")
+		require.Equal(t, []string{"nomad", "http", "/readyz"}, []string{
+			get[string](t, j, service, "provider"), get[string](t, j, service, "port"), get[string](t, j, check, "path"),
+		}, file)
+		require.Len(t, service.Blocks, 1, "%s: no check_restart", file)
+		require.Empty(t, check.Blocks, "%s: no check_restart", file)
+		labelled(t, block(t, j.group(t), "network"), "port", "http")
+		require.Len(t, j.configure(t, nil).HTTP, 1, file)
+	}
+}
+
 // With a pool, the default address must not become a vip block, which no service could have.
 func TestPool(t *testing.T) {
 	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
@@ -130,6 +148,7 @@ func TestKillTimeoutFollowsTheAddresses(t *testing.T) {
 // Traefik listens. The address must have moved before Traefik ends, and Traefik must get the
 // ten seconds that it gives open requests.
 func TestTraefikJob(t *testing.T) {
+	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
 	j := load(t, traefikJob)
 	group := labelled(t, j.job(t), "group", "traefik")
 	j.restartsForEver(t, group)
@@ -168,6 +187,7 @@ func TestDockerHasTwoCapabilities(t *testing.T) {
 
 // The agent must read the token from the file that Nomad writes.
 func TestTokenFile(t *testing.T) {
+	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
 	for _, file := range []string{"consul-vip-identity.nomad.hcl", "consul-vip-variables.nomad.hcl"} {
 		cfg := load(t, file).configure(t, map[string]string{"NOMAD_SECRETS_DIR": "/secrets"})
 		require.Equal(t, "/secrets/consul_token", cfg.Consul.TokenFile, file)

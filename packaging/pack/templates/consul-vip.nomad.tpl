@@ -17,11 +17,26 @@ job "[[ var "job_name" . ]]" {
     max_parallel     = 1
     min_healthy_time = "5s"
     stagger          = "15s"
+    auto_revert      = true
   }
 
   group "consul-vip" {
     network {
       port "http" {}
+    }
+
+    service {
+      name     = "consul-vip"
+      provider = "nomad"
+      port     = "http"
+
+      check {
+        name     = "ready"
+        type     = "http"
+        path     = "/readyz"
+        interval = "5s"
+        timeout  = "2s"
+      }
     }
 
     restart {
