@@ -17,7 +17,8 @@ import (
 // the cookie. The layouts are those of linux/inet_diag.h.
 const (
 	attrBytecode  = 1 // INET_DIAG_REQ_BYTECODE
-	opSourceIs    = 7 // INET_DIAG_BC_S_COND
+	opLocalIs     = 7 // INET_DIAG_BC_S_COND
+	opPeerIs      = 8 // INET_DIAG_BC_D_COND
 	timerTimeWait = 3 // in idiag_timer: the socket is closed, whatever its state says
 
 	// connected are the states in which a program or a peer may wait.
@@ -49,7 +50,12 @@ type diagMessage struct {
 }
 
 // List returns the connections whose local address is addr, which need not be bound. It returns no listener.
-func (*Kernel) List(ctx context.Context, addr netip.Addr) (conns []Conn, err error) {
+func (*Kernel) List(ctx context.Context, addr netip.Addr) ([]Conn, error) {
+	return list(ctx, opLocalIs, addr)
+}
+
+// list returns the connections that have addr at the end that op names.
+func list(ctx context.Context, op uint8, addr netip.Addr) (conns []Conn, err error) {
 	d, err := openDiag()
 	if err != nil {
 		return nil, err
@@ -61,7 +67,7 @@ func (*Kernel) List(ctx context.Context, addr netip.Addr) (conns []Conn, err err
 	}
 	for _, family := range families {
 		request := diagRequest{Family: family, Protocol: unix.IPPROTO_TCP, States: connected}
-		err := d.execute(ctx, unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, request, localIs(addr), func(m diagMessage) {
+		err := d.execute(ctx, unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, request, filter(op, addr), func(m diagMessage) {
 			if m.Timer != timerTimeWait {
 				conns = append(conns, m.conn())
 			}
@@ -81,7 +87,7 @@ func (k *Kernel) Destroy(ctx context.Context, conns []Conn) error {
 		return err
 	}
 	defer d.Close()
-	return k.each(ctx, conns, func(c Conn) error {
+	return k.each(ctx, conns, 1, func(c Conn) error {
 		request := diagRequest{Family: c.family, Protocol: unix.IPPROTO_TCP, ID: c.id}
 		return destroyed(d.execute(ctx, unix.SOCK_DESTROY, unix.NLM_F_ACK, request, nil, nil))
 	})
@@ -103,12 +109,12 @@ func explain(err error, absent unix.Errno, option string) error {
 	return err
 }
 
-// localIs returns the filter for sockets with a local address. An IPv4 address also matches its IPv4-mapped form.
-func localIs(addr netip.Addr) []byte {
+// filter returns the filter for sockets with an address at one end. An IPv4 address also matches its IPv4-mapped form.
+func filter(op uint8, addr netip.Addr) []byte {
 	const sizeofOp, sizeofCondition, anyPort = 4, 8, 0xffffffff
 	size := uint8(sizeofOp + sizeofCondition + addr.BitLen()/8)
 	// A jump to the end of the program accepts the socket, and a jump beyond it rejects it.
-	code := binary.NativeEndian.AppendUint16([]byte{opSourceIs, size}, uint16(size+sizeofOp))
+	code := binary.NativeEndian.AppendUint16([]byte{op, size}, uint16(size+sizeofOp))
 	code = append(code, uint8(familyOf(addr)), uint8(addr.BitLen()), 0, 0)
 	code = binary.NativeEndian.AppendUint32(code, anyPort)
 	return nl.NewRtAttr(attrBytecode, append(code, addr.AsSlice()...)).Serialize()

@@ -14,7 +14,12 @@ import (
 // sendBuffer has room for the packets that wait for peers which do not answer ARP, so that these block no others.
 const sendBuffer = 16 << 20
 
-// Prompt sends each peer an ACK with random numbers, from an address that this host no longer has. The peer answers
+// halves are added to the sequence and acknowledgment numbers of the ACKs for one connection. Linux's connection
+// tracking calls a segment invalid if either number is ahead of the connection, and passes one that is behind in both.
+// Of two numbers that differ by 2³¹, one is behind.
+var halves = [...]struct{ seq, ack uint32 }{{0, 0}, {1 << 31, 0}, {0, 1 << 31}, {1 << 31, 1 << 31}}
+
+// Prompt sends each peer ACKs with random numbers, from an address that this host may no longer have. The peer answers
 // with the right numbers (RFC 9293, section 3.10.7.4), and the kernel of the address's owner resets a connection that
 // it does not know. A connection that is alive continues. All conns must have the same local address. It needs
 // CAP_NET_RAW.
@@ -29,10 +34,38 @@ func (k *Kernel) Prompt(ctx context.Context, conns []Conn) error {
 		return fmt.Errorf("opening a raw socket: %w", err)
 	}
 	defer unix.Close(fd)
-	return k.each(ctx, conns, func(c Conn) error {
-		to, from := c.route()
-		return unix.Sendmsg(fd, packet(c.Local, c.Peer, rand.Uint32(), rand.Uint32()), from, to, unix.MSG_DONTWAIT)
-	})
+	return k.each(ctx, conns, len(halves), func(c Conn) error { return c.prompt(fd) })
+}
+
+// PromptClients prompts this host's own connections to an address that it has just bound, which resets those that
+// led to the previous owner. That owner cannot: the kernel drops a packet from another host with a local source. No
+// packet leaves the host. PromptClients returns the number of connections.
+func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error) {
+	conns, err := list(ctx, opPeerIs, addr)
+	if err != nil {
+		return 0, err
+	}
+	// A connection from the address itself was opened after the bind.
+	conns = slices.DeleteFunc(conns, func(c Conn) bool { return c.Local.Addr() == addr })
+	for i, c := range conns {
+		conns[i].Local, conns[i].Peer = c.Peer, c.Local
+	}
+	return len(conns), k.Prompt(ctx, conns)
+}
+
+// prompt sends the ACKs of a connection through a raw socket. It fails only if none is sent, because this host's
+// firewall may refuse those that are invalid.
+func (c Conn) prompt(fd int) (err error) {
+	to, from := c.route()
+	seq, ack, sent := rand.Uint32(), rand.Uint32(), false
+	for _, half := range halves {
+		err = unix.Sendmsg(fd, packet(c.Local, c.Peer, seq+half.seq, ack+half.ack), from, to, unix.MSG_DONTWAIT)
+		sent = sent || err == nil
+	}
+	if sent {
+		return nil
+	}
+	return err
 }
 
 // openRaw opens a socket that sends whole IP packets from any address of a family, and receives nothing.

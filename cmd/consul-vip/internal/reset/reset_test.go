@@ -138,6 +138,31 @@ func TestPromptIsAnsweredAndHarmless(t *testing.T) {
 	})
 }
 
+// A server that has vanished without a word stands for the previous owner.
+func TestPromptClientsResetsOnlyDeadConnections(t *testing.T) {
+	onHosts(t, func(h *host) {
+		dead, server := h.connect(h.own, h.vip)
+		raw, err := server.SyscallConn()
+		require.NoError(h, err)
+		require.NoError(h, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_REPAIR, 1) }))
+		require.NoError(h, err)
+		require.NoError(h, errors.Join(dead.SetKeepAlive(false), server.Close()))
+		client, server := h.connect(h.own, h.vip)
+		h.connect(h.vip, h.vip)
+		h.connect(h.own, h.own)
+
+		for range 2 { // random numbers may fall into the window
+			n, err := New().PromptClients(h.Context(), h.vip)
+			require.NoError(h, err)
+			assert.Contains(h, []int{1, 2}, n, "connections from the host's own address to the floating one")
+		}
+		_, err = dead.Read(make([]byte, 1))
+		assert.ErrorIs(h, err, unix.ECONNRESET)
+		h.works(client, server)
+		h.works(server, client)
+	})
+}
+
 func (h *host) segmentsSent(c *net.TCPConn) uint32 {
 	require.NoError(h, c.SetKeepAlive(false))
 	raw, err := c.SyscallConn()
@@ -158,7 +183,7 @@ func TestAnswersToDestroy(t *testing.T) {
 
 func TestEachGoesOnUntilTheContextEnds(t *testing.T) {
 	calls := 0
-	err := New().each(t.Context(), make([]Conn, 3), func(Conn) error {
+	err := New().each(t.Context(), make([]Conn, 3), 1, func(Conn) error {
 		if calls++; calls < 3 {
 			return unix.ENETUNREACH
 		}
@@ -168,7 +193,7 @@ func TestEachGoesOnUntilTheContextEnds(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	calls = 0
-	err = New().each(ctx, make([]Conn, 3), func(Conn) error {
+	err = New().each(ctx, make([]Conn, 3), 1, func(Conn) error {
 		calls++
 		cancel()
 		return nil

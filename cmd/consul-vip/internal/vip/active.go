@@ -206,7 +206,8 @@ type announcing struct {
 	done    sync.WaitGroup
 }
 
-// announce starts the goroutine that announces the address until stop is called or ctx ends.
+// announce announces the address to the segment, and with reset_connections to this host's own clients, in
+// goroutines that run until stop is called or ctx ends.
 func (a *active) announce(ctx context.Context) *announcing {
 	ctx, cancel := context.WithCancel(ctx)
 	n := &announcing{cancel: cancel, restart: latest.NewWake()}
@@ -216,6 +217,9 @@ func (a *active) announce(ctx context.Context) *announcing {
 			a.log.Error("announcing failed", "error", err)
 		}
 	})
+	if a.resets.enabled() {
+		n.done.Go(func() { a.resets.promptClients(ctx) })
+	}
 	return n
 }
 

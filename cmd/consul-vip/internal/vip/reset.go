@@ -20,6 +20,8 @@ const (
 	// promptAgain is when the peers are prompted again, for those that lost the first ACK or had not learned the new
 	// MAC yet. Linux answers one such ACK in 500 ms (tcp_invalid_ratelimit).
 	promptAgain = 600 * time.Millisecond
+	// promptClientsAfter keeps the list of this host's sockets from delaying the first announcements.
+	promptClientsAfter = 50 * time.Millisecond
 	// successorTimeout is how long after the unbind a VIP that ends still waits for a new owner.
 	successorTimeout = time.Second
 	// resetTimeout is how long after a stop a reset may run. A handover may take as long, so the stop keeps its bound.
@@ -34,6 +36,7 @@ type Connections interface {
 	List(ctx context.Context, addr netip.Addr) ([]reset.Conn, error)
 	Prompt(ctx context.Context, conns []reset.Conn) error
 	Destroy(ctx context.Context, conns []reset.Conn) error
+	PromptClients(ctx context.Context, addr netip.Addr) (conns int, err error)
 }
 
 // resets implements reset_connections for one address. It belongs to the goroutine that serves the address.
@@ -42,9 +45,25 @@ type resets struct {
 	latest *resetter // may be nil
 }
 
+func (r *resets) enabled() bool { return r.Config().ResetConnections && r.Connections != nil }
+
+// promptClients resets this host's own connections to the previous owner. Call it after a bind, in any goroutine. It
+// sends no frame, so max_arp_rate does not limit it.
+func (r *resets) promptClients(ctx context.Context) {
+	for _, delay := range []time.Duration{promptClientsAfter, promptAgain} {
+		if !clock.Sleep(ctx, delay) {
+			return
+		}
+		conns, err := r.Connections.PromptClients(ctx, r.Config().Addr())
+		if r.report(ctx, "prompting this host's clients", err); conns == 0 {
+			return
+		}
+	}
+}
+
 // prepare returns the resetter for a release, or nil. Call it before the unbind, so that it misses no announcement.
 func (r *resets) prepare() *resetter {
-	if !r.Config().ResetConnections || r.Connections == nil {
+	if !r.enabled() {
 		return nil
 	}
 	return &resetter{resets: r, listener: r.link.Wire.Listen(r.Config().Addr())}
@@ -197,7 +216,7 @@ func (r *resetter) back(ctx context.Context) bool {
 }
 
 // report logs the failure of a step. The other steps still help.
-func (r *resetter) report(ctx context.Context, step string, err error) {
+func (r *resets) report(ctx context.Context, step string, err error) {
 	if err != nil && ctx.Err() == nil {
 		r.log.Warn("could not reset all connections", "step", step, "error", err)
 	}

@@ -27,6 +27,7 @@ type fakeConnections struct {
 	destroyErr error
 	takes      time.Duration            // each prompt
 	prompted   map[netip.Addr]time.Time // when each peer was prompted first, if the map is not nil
+	clients    int                      // connections of this host to the address
 }
 
 var wholeReset = []string{"list", "prompt", "destroy", "prompt"}
@@ -55,6 +56,13 @@ func (c *fakeConnections) Destroy(context.Context, []reset.Conn) error {
 	return c.destroyErr
 }
 
+func (c *fakeConnections) PromptClients(context.Context, netip.Addr) (int, error) {
+	if c.clients > 0 {
+		c.record("prompt clients")
+	}
+	return c.clients, nil
+}
+
 // resetting runs a test with a VIP that has reset_connections and one connection.
 func resetting(t *testing.T, name string, test func(*testing.T, *fakeVIP, *fakeConnections)) {
 	t.Run(name, func(t *testing.T) {
@@ -74,6 +82,14 @@ func (f *fakeVIP) announcedElsewhere() {
 }
 
 func TestReset(t *testing.T) {
+	resetting(t, "a new owner prompts its own clients twice", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
+		c.clients = 1
+		f.serve(t, free, func(stop stopper) {
+			time.Sleep(3 * time.Second)
+			assert.Equal(t, []string{"prompt clients", "prompt clients"}, c.recorded())
+			stopAtOnce(stop)
+		})
+	})
 	resetting(t, "waits for the announcement", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
 		f.serve(t, free, stopAtOnce)
 		time.Sleep(time.Hour)

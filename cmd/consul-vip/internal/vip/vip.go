@@ -10,7 +10,8 @@
 // one probes for rivals, and one waits for ready. All three phases use the same parts: segment for the other
 // hosts, fitness for this one, and events for hooks, metrics and history.
 //
-// With reset_connections, each release starts a resetter. Run joins it before the next bind or its own end.
+// With reset_connections, each release starts a resetter. Run joins it before the next bind or its own end. Each bind
+// starts a goroutine that prompts this host's own clients, and that ends with the announcements.
 //
 // A tenure runs its takeover on a borrowed stack, and starts and joins these goroutines:
 //

@@ -1,0 +1,79 @@
+package integration
+
+// Connections that are harder to reset: those of the new owner, and those behind a stateful firewall.
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+// manyWaiters is enough that chance does not reset all, if each has a chance of one in two.
+const manyWaiters = 40
+
+// dropInvalid has a host drop the address's packets that its connection tracking calls invalid, as ufw does.
+func (s *scene) dropInvalid(h *lab.Host) {
+	s.t.Helper()
+	table, match := fmt.Sprintf("table inet invalid%d", s.httpPort), "ip6"
+	if s.vip.Is4() {
+		match = "ip"
+	}
+	s.NoError(h.Filter(s.t.Context(), fmt.Sprintf(
+		"%s {\n chain in {\n type filter hook input priority 0; %s saddr %s ct state invalid drop\n }\n}\n", table, match, s.vip)))
+	s.t.Cleanup(func() { s.NoError(h.Filter(context.Background(), "delete "+table+"\n")) })
+}
+
+// TestResetOfAllClients has connections wait on a client and on the next owner, both of which drop invalid packets.
+func TestResetOfAllClients(t *testing.T) {
+	t.Parallel()
+	w := ownLab(t, lab.ClusterConfig{}) // connection tracking would slow other tests' hosts down
+	for _, f := range families {
+		t.Run(f.name, func(t *testing.T) {
+			s := newSceneOfFamily(t, w, f)
+			h1, h2 := s.Servers[0], s.Servers[1]
+			procs := s.startOn(withReset, h1, h2)
+			port, remote, local := s.idleServer(h1), &waiters{s: s}, &waiters{s: s}
+			s.dropInvalid(s.Client)
+			s.dropInvalid(h2)
+			for range manyWaiters {
+				remote.open(s.Client, s.vip, port)
+				local.open(h2, s.vip, port)
+			}
+			s.put(pinKey(s.vip), h2.Name)
+			s.await(s.ownedBy(h2))
+			fresh := s.echoing(h2)
+			s.comes(slack, remote.ended(manyWaiters))
+			s.comes(slack, local.ended(manyWaiters))
+			for _, p := range procs {
+				s.Empty(logged(p, "could not reset all connections"))
+			}
+			s.pass(calm / 2) // for the second round of ACKs
+			fresh()
+		})
+	}
+}
+
+// echoing connects the owner to the address, and returns a check that the connection works.
+func (s *scene) echoing(owner *lab.Host) (works func()) {
+	s.t.Helper()
+	l, err := owner.Listen("tcp", ":0")
+	s.NoError(err)
+	s.t.Cleanup(func() { l.Close() })
+	client, err := owner.Dial(s.t.Context(), "tcp", netip.AddrPortFrom(s.vip, l.Addr().(*net.TCPAddr).AddrPort().Port()).String())
+	s.NoError(err)
+	server, err := l.Accept()
+	s.NoError(err)
+	s.t.Cleanup(func() { client.Close(); server.Close() })
+	return func() {
+		s.t.Helper()
+		_, err := client.Write([]byte{1})
+		s.NoError(err)
+		_, err = io.ReadFull(server, make([]byte, 1))
+		s.NoError(err)
+	}
+}
