@@ -1,8 +1,7 @@
-// Package announce announces one address without Consul: what "consul-vip announce" does.
+// Package announce implements "consul-vip announce", which serves one address without Consul.
 //
-// [Run] is one address's life from top to bottom: make sure that nobody has the address,
-// bind it, announce it and watch for others, unbind it. It starts goroutines for the wire,
-// for the events of the kernel and for the announcements, and joins them.
+// [Run] probes for the address, binds it, announces it while it listens for claims, and finally unbinds it. It starts
+// goroutines for the wire, the kernel's events and the announcements, and joins them.
 package announce
 
 import (
@@ -25,18 +24,20 @@ import (
 // ErrConflict means that another station has the address.
 var ErrConflict = errors.New("address conflict")
 
-// errDone ends the goroutines of Run without a failure.
+// errDone cancels the errgroup of run without being a failure.
 var errDone = errors.New("done")
 
-// Run announces the address until ctx ends, or o.Count is reached (nil). It leaves the
-// address as it has found it, whatever the reason why it ends.
+// Run announces the address until ctx ends or o.Count is reached, and then returns nil. However it ends, it unbinds
+// an address that it has bound.
 //
-// The error wraps netif.ErrNoInterface or netif.ErrAmbiguous if there is no such interface
-// or more than one, daemon.ErrMissingCapability, daemon.ErrRunning if another process of this
-// host announces the address, netif.ErrForeign if this host has it already and must not, or
-// ErrConflict.
+// The error may wrap:
+//   - netif.ErrNoInterface or netif.ErrAmbiguous, if no interface or more than one matches;
+//   - daemon.ErrMissingCapability;
+//   - daemon.ErrRunning, if another process on this host announces the address;
+//   - netif.ErrForeign, if another program has bound the address and the options do not allow that;
+//   - ErrConflict.
 func Run(ctx context.Context, o Options) error {
-	if err := daemon.CheckCapabilities(needed(o)...); err != nil {
+	if err := daemon.CheckCapabilities(capabilitiesFor(o)...); err != nil {
 		return err
 	}
 	host, err := netif.Open(netif.AnnounceTag, o.Logger.Named("netif"))
@@ -72,33 +73,33 @@ func Run(ctx context.Context, o Options) error {
 	return newService(o, ifi, kernel{host}, wire).run(ctx, host.Watch)
 }
 
-// needed are the capabilities that the options need.
-func needed(o Options) []daemon.Capability {
+// capabilitiesFor returns the capabilities that the options require.
+func capabilitiesFor(o Options) []daemon.Capability {
 	if o.Unmanaged && !o.RemovePreExisting {
 		return []daemon.Capability{daemon.NetRaw}
 	}
 	return []daemon.Capability{daemon.NetAdmin, daemon.NetRaw}
 }
 
-// kernel is a netif.Host: its Bind returns the interface.
+// kernel adapts netif.Host to the host interface, whose Bind returns an interface type.
 type kernel struct{ *netif.Host }
 
 func (k kernel) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (bound, error) {
 	a, err := k.Host.Bind(ifindex, p, lifetime)
 	if err != nil {
-		return nil, err // not a nil *netif.Address in a bound
+		return nil, err // an interface that holds a nil pointer would not be nil
 	}
 	return a, nil
 }
 
-// run serves the address beside the wire and the events of the kernel.
+// run serves the address, and runs the wire and the watch of the kernel's events meanwhile.
 func (s *service) run(ctx context.Context, watch func(context.Context, chan<- netif.Event) error) error {
 	g, running := errgroup.WithContext(context.WithoutCancel(ctx))
 	events := make(chan netif.Event)
 	g.Go(func() error { return s.wire.Run(running) })
 	g.Go(func() error { return watch(running, events) })
 	g.Go(func() error {
-		// It ends with the command, or because the wire or the kernel has failed.
+		// Serving ends when the command is stopped, or when the wire or the watch fails.
 		serving, stop := context.WithCancel(ctx)
 		defer stop()
 		defer context.AfterFunc(running, stop)()
@@ -116,35 +117,35 @@ func (s *service) run(ctx context.Context, watch func(context.Context, chan<- ne
 // Options say which address to announce, and how.
 type Options struct {
 	Prefix    netip.Prefix // the address, with the prefix length to bind it with
-	Interface string       // empty: the one in whose subnet the address is
+	Interface string       // if empty, the one whose subnet contains the address
 
-	MAC    net.HardwareAddr // to announce the address for; nil: that of the interface
-	Target net.HardwareAddr // the only station to tell; nil: all
+	MAC    net.HardwareAddr // the MAC to announce; if nil, the interface's
+	Target net.HardwareAddr // the destination of the announcements; if nil, all stations
 	Form   announcer.Form
 
-	Delay    time.Duration // before anything is done
+	Delay    time.Duration // before the first probe
 	Schedule announcer.Schedule
-	Count    int // announcements, then Run returns; 0: until it is stopped
+	Count    int // announcements after which Run returns; 0 for no limit
 
 	Watch            Watch
-	WatchDelay       time.Duration // after the first announcement, until which claims do not matter
-	WatchImmediately bool          // claims matter from the start, also during Delay
-	Wait             time.Duration // how long another station has to let the address go
+	WatchDelay       time.Duration // how long claims are ignored after the first announcement
+	WatchImmediately bool          // handle claims from the start, also during Delay
+	Wait             time.Duration // how long to wait for another station to release the address
 
-	Unmanaged         bool // the address is neither bound nor unbound
-	DieIfExists       bool // the interface must not have the address yet
-	RemovePreExisting bool // in the end it is unbound, even if another program has bound it
+	Unmanaged         bool // only announce: neither bind nor unbind
+	DieIfExists       bool // fail if the interface already has the address
+	RemovePreExisting bool // unbind at the end, even if another program has bound the address
 
 	Logger hclog.Logger
 }
 
-// Watch is what another station that has the address means.
+// Watch says what to do when another station has the address.
 type Watch string
 
 // The values of Watch.
 const (
 	WatchFail Watch = "fail" // Run returns ErrConflict
 	WatchQuit Watch = "quit" // Run returns nil
-	WatchLog  Watch = "log"  // it is logged
-	WatchNo   Watch = "no"   // nobody asks or listens
+	WatchLog  Watch = "log"  // Run logs it and continues
+	WatchNo   Watch = "no"   // Run neither probes nor listens
 )

@@ -7,29 +7,28 @@ import (
 )
 
 const (
-	// yieldTime is how long a rival with a higher MAC may go on claiming the address. It
-	// gives up as soon as it hears this host, which answers its claims.
-	yieldTime = 3 * time.Second
+	// rivalTimeout is how long a rival with a higher MAC may keep claiming the address. Another announcer would give
+	// up as soon as this host answers its claim.
+	rivalTimeout = 3 * time.Second
 
-	// rivalMemory is how long after its last claim a rival is forgotten.
-	rivalMemory = time.Minute
+	// rivalExpiry is how long a rival is remembered after its last claim.
+	rivalExpiry = time.Minute
 )
 
-// rivals are the other stations that claim the address. Of two announcers the one with
-// the higher MAC gives up, so that one stays. A rival that never does so is no announcer,
-// or does not hear this host; then this host has to.
-type rivals map[string]rivalry
+// rivals are the other stations that claim the address, by MAC. Of two announcers, the one with the higher MAC gives
+// up. If it does not, it is another program or cannot receive from this host, so this host gives up instead.
+type rivals map[string]claimSeries
 
-// rivalry is a row of claims of one rival.
-type rivalry struct{ first, last time.Time }
+// claimSeries is the first and the latest of a rival's claims.
+type claimSeries struct{ first, last time.Time }
 
-// claim notes a claim and reports whether this host has to give up.
+// claim records a claim, and reports whether this host must give up the address.
 func (r rivals) claim(own, mac net.HardwareAddr, at time.Time) (giveUp bool) {
-	row, known := r[string(mac)]
-	if !known || at.Sub(row.last) > rivalMemory {
-		row.first = at
+	series, known := r[string(mac)]
+	if !known || at.Sub(series.last) > rivalExpiry {
+		series.first = at
 	}
-	row.last = at
-	r[string(mac)] = row
-	return bytes.Compare(own, mac) > 0 || at.Sub(row.first) > yieldTime
+	series.last = at
+	r[string(mac)] = series
+	return bytes.Compare(own, mac) > 0 || at.Sub(series.first) > rivalTimeout
 }

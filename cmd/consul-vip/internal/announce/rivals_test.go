@@ -23,8 +23,8 @@ func TestTheHigherMACGivesUp(t *testing.T) {
 func TestARivalThatDoesNotGiveUp(t *testing.T) {
 	r, now := rivals{}, time.Now()
 	require.False(t, r.claim(lowMAC, highMAC, now))
-	require.False(t, r.claim(lowMAC, highMAC, now.Add(yieldTime)))
-	require.True(t, r.claim(lowMAC, highMAC, now.Add(yieldTime+1)))
+	require.False(t, r.claim(lowMAC, highMAC, now.Add(rivalTimeout)))
+	require.True(t, r.claim(lowMAC, highMAC, now.Add(rivalTimeout+1)))
 }
 
 // TestARivalIsForgotten has a rival that comes and goes: it never stays for long.
@@ -33,6 +33,6 @@ func TestARivalIsForgotten(t *testing.T) {
 	for range 100 {
 		require.False(t, r.claim(lowMAC, highMAC, now))
 		require.False(t, r.claim(lowMAC, highMAC, now.Add(time.Second)))
-		now = now.Add(rivalMemory + time.Second + 1)
+		now = now.Add(rivalExpiry + time.Second + 1)
 	}
 }

@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	// lifetime is how long the kernel keeps the address after this process was killed or
-	// frozen. It is extended every third of that.
+	// lifetime is how long the kernel keeps the address if this process is killed or frozen. It is refreshed three
+	// times in that period.
 	lifetime = 3 * time.Second
 
-	// calm is how long claims are not looked at after one was answered.
-	calm = 200 * time.Millisecond
+	// claimPause is the least time between two handled claims, which limits the rate of the answers.
+	claimPause = 200 * time.Millisecond
 )
 
-// host is the kernel of this host: netif.Host, adapted by kernel.
+// host manages this host's addresses. kernel implements it.
 type host interface {
 	Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (bound, error)
 	Bound(addr netip.Addr) ([]netif.Binding, error)
@@ -37,23 +37,23 @@ type host interface {
 	Identity(ifindex int) (netif.Identity, error)
 }
 
-// bound is an address that this process has bound: *netif.Address.
+// bound is an address that this process has bound. *netif.Address implements it.
 type bound interface {
 	Extend(lifetime time.Duration) (extended bool, err error)
 	Unbind() error
 }
 
-// wire is the segment of the interface: *announcer.Wire.
+// wire sends and receives on the interface's segment. *announcer.Wire implements it.
 type wire interface {
 	Run(ctx context.Context) error
 	SetHardwareAddr(mac net.HardwareAddr)
 	Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error)
-	Announce(ctx context.Context, a announcer.Announcement, again <-chan struct{}) error
+	Announce(ctx context.Context, a announcer.Announcement, announceNow <-chan struct{}) error
 	Listen(addr netip.Addr) *announcer.Listener
 }
 
-// service is the address while it is announced. One goroutine owns it, except for what is
-// atomic, which the announcements read.
+// service is the state of the announced address. The goroutine of serve owns it; the announcing goroutine reads only
+// the atomic fields.
 type service struct {
 	o    Options
 	addr netip.Addr
@@ -63,22 +63,22 @@ type service struct {
 	log  hclog.Logger
 	now  func() time.Duration
 
-	mac       net.HardwareAddr // that is announced
-	address   bound            // nil: this process has not bound it
-	others    atomic.Bool      // another program binds it, or nobody
-	until     atomic.Int64     // when its lifetime ends, by now
-	again     latest.Wake      // set to announce at once
-	down      bool             // the link is down
-	missing   bool             // the address was bound, and has to be bound again
-	watchFrom time.Time        // claims received before do not matter; zero: none does yet
-	rivals    rivals
+	mac         net.HardwareAddr // the announced MAC
+	address     bound            // nil unless this process has bound it
+	notOurs     atomic.Bool      // another program has bound it, or Unmanaged is set
+	expires     atomic.Int64     // the end of its lifetime, on the clock of now
+	announceNow latest.Wake      // restarts the announcements
+	down        bool             // the link is down
+	missing     bool             // the address has disappeared, and must be bound again
+	watchFrom   time.Time        // earlier claims are ignored; while it is zero, all are
+	rivals      rivals
 }
 
 func newService(o Options, ifi *net.Interface, h host, w wire) *service {
 	s := &service{
 		o: o, addr: o.Prefix.Addr(), ifi: ifi, host: h, wire: w, now: clock.Boot,
 		log: o.Logger.With("address", o.Prefix.Addr().String(), "interface", ifi.Name),
-		mac: o.MAC, again: latest.NewWake(), rivals: rivals{},
+		mac: o.MAC, announceNow: latest.NewWake(), rivals: rivals{},
 	}
 	if s.mac == nil {
 		s.mac = bytes.Clone(ifi.HardwareAddr)
@@ -86,11 +86,11 @@ func newService(o Options, ifi *net.Interface, h host, w wire) *service {
 	return s
 }
 
-// errQuit ends the service because another station has the address, and that is no failure.
+// errQuit ends the service without a failure, for WatchQuit.
 var errQuit = errors.New("another station has the address")
 
-// serve is the life of the address. It returns nil if ctx has ended it, or the count of
-// announcements.
+// serve waits, acquires and announces the address, and then unbinds it. It returns nil if ctx has ended or Count was
+// reached.
 func (s *service) serve(ctx context.Context, events <-chan netif.Event) error {
 	var claims <-chan announcer.Claim
 	if s.o.Watch != WatchNo {
@@ -103,10 +103,10 @@ func (s *service) serve(ctx context.Context, events <-chan netif.Event) error {
 	}
 	err := s.delay(ctx, events, claims)
 	if err == nil {
-		err = s.own(ctx, events, claims)
+		err = s.acquire(ctx, events, claims)
 	}
-	if unbinding := s.unbind(); unbinding != nil {
-		err = errors.Join(err, fmt.Errorf("%w: %w", errUnbind, unbinding))
+	if unbindErr := s.unbind(); unbindErr != nil {
+		err = errors.Join(err, fmt.Errorf("%w: %w", errUnbind, unbindErr))
 	}
 	switch {
 	case errors.Is(err, errQuit):
@@ -118,13 +118,13 @@ func (s *service) serve(ctx context.Context, events <-chan netif.Event) error {
 	return err
 }
 
-// delay waits before the service begins.
+// delay waits for Options.Delay, and handles events and claims meanwhile.
 func (s *service) delay(ctx context.Context, events <-chan netif.Event, claims <-chan announcer.Claim) error {
-	over := time.NewTimer(s.o.Delay)
-	defer over.Stop()
+	timer := time.NewTimer(s.o.Delay)
+	defer timer.Stop()
 	for {
 		select {
-		case <-over.C:
+		case <-timer.C:
 			return nil
 		case e := <-events:
 			s.onEvent(ctx, e)
@@ -132,7 +132,7 @@ func (s *service) delay(ctx context.Context, events <-chan netif.Event, claims <
 			if s.watchFrom.IsZero() {
 				continue
 			}
-			if err := s.inUse(c.MAC); err != nil {
+			if err := s.onConflict(c.MAC); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -141,12 +141,12 @@ func (s *service) delay(ctx context.Context, events <-chan netif.Event, claims <
 	}
 }
 
-// errUnbind means that the address may be left in the kernel.
+// errUnbind means that the kernel may still have the address.
 var errUnbind = errors.New("could not unbind the address")
 
-// own binds the address and announces it.
-func (s *service) own(ctx context.Context, events <-chan netif.Event, claims <-chan announcer.Claim) error {
-	if err := s.makeSure(ctx); err != nil {
+// acquire probes for the address, binds it and announces it.
+func (s *service) acquire(ctx context.Context, events <-chan netif.Event, claims <-chan announcer.Claim) error {
+	if err := s.probe(ctx); err != nil {
 		return err
 	}
 	if err := s.bind(); err != nil {
@@ -155,8 +155,8 @@ func (s *service) own(ctx context.Context, events <-chan netif.Event, claims <-c
 	return s.announce(ctx, events, claims)
 }
 
-// makeSure returns nil if no other station has the address, or if that does not matter.
-func (s *service) makeSure(ctx context.Context) error {
+// probe waits for a proof that no other station has the address. If one has it, Options.Watch decides the result.
+func (s *service) probe(ctx context.Context) error {
 	if s.o.Watch == WatchNo {
 		return nil
 	}
@@ -172,13 +172,13 @@ func (s *service) makeSure(ctx context.Context) error {
 	_, err := s.wire.Prove(ctx, c)
 	var inUse *announcer.InUseError
 	if errors.As(err, &inUse) {
-		return s.inUse(inUse.MAC)
+		return s.onConflict(inUse.MAC)
 	}
 	return err
 }
 
-// inUse does what the options want if another station has the address.
-func (s *service) inUse(mac net.HardwareAddr) error {
+// onConflict applies Options.Watch to a station that has the address. It returns nil if the service continues.
+func (s *service) onConflict(mac net.HardwareAddr) error {
 	log := s.log.With("mac", mac.String(), "watch", string(s.o.Watch))
 	switch s.o.Watch {
 	case WatchLog:
@@ -191,11 +191,10 @@ func (s *service) inUse(mac net.HardwareAddr) error {
 	return fmt.Errorf("%w: %s has the address", ErrConflict, mac)
 }
 
-// bind gives the address to the kernel. One that another program has bound on the
-// interface stays as it is.
+// bind binds the address. If another program has bound it on the same interface, bind leaves it alone.
 func (s *service) bind() error {
 	if s.o.Unmanaged {
-		s.others.Store(true)
+		s.notOurs.Store(true)
 		return nil
 	}
 	before := s.now()
@@ -204,21 +203,20 @@ func (s *service) bind() error {
 	switch {
 	case err == nil:
 		s.address = address
-		s.until.Store(int64(before + lifetime))
+		s.expires.Store(int64(before + lifetime))
 		s.log.Info("bound the address", "prefix", s.o.Prefix.String())
 		return nil
 	case errors.As(err, &foreign) && foreign.Interface == s.ifi.Name && !s.o.DieIfExists:
-		s.others.Store(true)
+		s.notOurs.Store(true)
 		s.log.Warn("the interface has the address already, leaving it as it is")
 		return nil
 	}
 	return err
 }
 
-// unbind takes the address away from the kernel, if this process has given it or the
-// options want it.
+// unbind removes the address if this process has bound it, or if RemovePreExisting is set.
 func (s *service) unbind() error {
-	s.until.Store(0)
+	s.expires.Store(0)
 	if s.address != nil {
 		err := s.address.Unbind()
 		s.address = nil
@@ -237,21 +235,21 @@ func (s *service) announce(ctx context.Context, events <-chan netif.Event, claim
 		s.watchFrom = time.Now().Add(s.o.WatchDelay)
 	}
 	announcing, stop := context.WithCancel(ctx)
-	var joined sync.WaitGroup
-	defer joined.Wait()
+	var running sync.WaitGroup
+	defer running.Wait()
 	defer stop()
 	announced := make(chan error, 1)
-	joined.Go(func() {
+	running.Go(func() {
 		announced <- s.wire.Announce(announcing, announcer.Announcement{
 			Addr: s.addr, Schedule: func() announcer.Schedule { return s.o.Schedule }, MayAnnounce: s.mayAnnounce,
 			To: s.o.Target, MAC: s.o.MAC, Form: s.o.Form, Count: s.o.Count,
-		}, s.again)
+		}, s.announceNow)
 	})
 	s.log.Info("announcing the address", "mac", s.mac.String())
 	refresh := time.NewTicker(lifetime / 3)
 	defer refresh.Stop()
-	heard := claims
-	var calmed <-chan time.Time
+	incoming := claims // nil during claimPause
+	var pauseOver <-chan time.Time
 	for {
 		var err error
 		select {
@@ -260,11 +258,11 @@ func (s *service) announce(ctx context.Context, events <-chan netif.Event, claim
 				s.log.Info("announced the address", "times", s.o.Count)
 			}
 			return err
-		case c := <-heard:
+		case c := <-incoming:
 			err = s.onClaim(c)
-			heard, calmed = nil, time.After(calm)
-		case <-calmed:
-			heard, calmed = claims, nil
+			incoming, pauseOver = nil, time.After(claimPause)
+		case <-pauseOver:
+			incoming, pauseOver = claims, nil
 		case e := <-events:
 			err = s.onEvent(ctx, e)
 		case <-refresh.C:
@@ -278,22 +276,22 @@ func (s *service) announce(ctx context.Context, events <-chan netif.Event, claim
 	}
 }
 
-// mayAnnounce reports whether the address is still in the kernel: after a pause of the
-// process another station may have it.
+// mayAnnounce reports false once the address's lifetime has ended. After a pause of this process, another station
+// may have the address.
 func (s *service) mayAnnounce() bool {
-	return s.others.Load() || int64(s.now()) < s.until.Load()
+	return s.notOurs.Load() || int64(s.now()) < s.expires.Load()
 }
 
-// onClaim handles that another station claims the address.
+// onClaim handles another station's claim.
 func (s *service) onClaim(c announcer.Claim) error {
 	switch {
 	case c.Received.Before(s.watchFrom):
 		return nil
 	case s.o.Watch == WatchLog, s.rivals.claim(s.mac, c.MAC, c.Received):
-		return s.inUse(c.MAC)
+		return s.onConflict(c.MAC)
 	}
 	s.log.Warn("another station claims the address, announcing it again: the higher MAC has to give up", "mac", c.MAC.String())
-	s.again.Set()
+	s.announceNow.Set()
 	return nil
 }
 
@@ -302,15 +300,15 @@ func (s *service) onEvent(ctx context.Context, e netif.Event) error {
 	switch e := e.(type) {
 	case netif.LinkChanged:
 		if e.Index != s.ifi.Index || e.Removed {
-			return nil // the wire fails
+			return nil // if the link was removed, the wire reports that
 		}
 		s.wire.SetHardwareAddr(e.HardwareAddr)
-		moved := s.o.MAC == nil && !bytes.Equal(s.mac, e.HardwareAddr)
-		if moved {
+		macChanged := s.o.MAC == nil && !bytes.Equal(s.mac, e.HardwareAddr)
+		if macChanged {
 			s.mac = e.HardwareAddr
 		}
-		if e.Up && (s.down || moved) {
-			s.again.Set()
+		if e.Up && (s.down || macChanged) {
+			s.announceNow.Set()
 		}
 		s.down = !e.Up
 		if s.missing {
@@ -324,13 +322,12 @@ func (s *service) onEvent(ctx context.Context, e netif.Event) error {
 	return nil
 }
 
-// refresh extends the lifetime of the address. One that is missing, because somebody has
-// removed it or this process was paused, is bound again if no other station has it. That has to
-// wait while the link is down: the kernel removes the IPv6 addresses of a link that is set down, and
-// ifdown removes all.
+// refresh extends the address's lifetime. If the address was removed or has expired, refresh probes and binds it
+// again. It postpones that while the link is down: the kernel removes the IPv6 addresses of a link that is set down,
+// and ifdown removes all addresses.
 func (s *service) refresh(ctx context.Context) error {
 	if !s.missing {
-		if s.o.Unmanaged || (s.address == nil && !s.others.Load()) { // it is not bound yet
+		if s.o.Unmanaged || (s.address == nil && !s.notOurs.Load()) { // it is not bound yet
 			return nil
 		}
 		reason, err := s.extend()
@@ -346,8 +343,8 @@ func (s *service) refresh(ctx context.Context) error {
 	if s.down {
 		return nil
 	}
-	switch err := s.makeSure(ctx); {
-	case errors.Is(err, announcer.ErrNotSent): // the link has just gone down, the next refresh tries again
+	switch err := s.probe(ctx); {
+	case errors.Is(err, announcer.ErrNotSent): // the link has just gone down; the next refresh tries again
 		return nil
 	case err != nil:
 		return err
@@ -356,7 +353,7 @@ func (s *service) refresh(ctx context.Context) error {
 		return err
 	}
 	s.missing = false
-	s.again.Set()
+	s.announceNow.Set()
 	return nil
 }
 
@@ -366,8 +363,8 @@ const (
 	removed = "another program has removed it"
 )
 
-// extend extends the lifetime of the address, unless another program has bound it. It returns why the
-// address is missing; empty: it is there.
+// extend extends the address's lifetime, unless another program has bound it. It returns why the address is missing,
+// or an empty string if it is bound.
 func (s *service) extend() (missing string, err error) {
 	if s.address == nil {
 		found, err := s.host.Bound(s.addr)
@@ -375,11 +372,11 @@ func (s *service) extend() (missing string, err error) {
 		if err != nil || here {
 			return "", err
 		}
-		s.others.Store(false)
+		s.notOurs.Store(false)
 		return removed, nil
 	}
 	now := s.now()
-	if int64(now) >= s.until.Load() {
+	if int64(now) >= s.expires.Load() {
 		return expired, nil
 	}
 	extended, err := s.address.Extend(lifetime)
@@ -389,6 +386,6 @@ func (s *service) extend() (missing string, err error) {
 	case !extended:
 		return removed, nil
 	}
-	s.until.Store(int64(now + lifetime))
+	s.expires.Store(int64(now + lifetime))
 	return "", nil
 }

@@ -104,7 +104,7 @@ func TestAHigherMACIsAnswered(t *testing.T) {
 		before := time.Now()
 		s.claim(t, highMAC)
 		require.NotEmpty(t, s.announcements(before))
-		for time.Since(before) < yieldTime-time.Second {
+		for time.Since(before) < rivalTimeout-time.Second {
 			time.Sleep(500 * time.Millisecond)
 			s.claim(t, highMAC)
 			s.runs(t)

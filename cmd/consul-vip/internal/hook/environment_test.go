@@ -16,7 +16,7 @@ import (
 func FuzzEnvironment(f *testing.F) {
 	f.Add("h1", "h2", "eth0", "the lock was released")
 	f.Add("h1\x00LD_PRELOAD=/tmp/x.so", "$(reboot)", "", "a\nb\x1b[2J")
-	f.Add("\xff", "\u202e", "`", strings.Repeat("ä", maxReason))
+	f.Add("\xff", "\u202e", "`", strings.Repeat("ä", maxValue))
 	f.Fuzz(func(t *testing.T, node, previous, iface, reason string) {
 		own := []string{"PATH=/bin", "A=b\nc", "CONSUL_VIP_LOG_LEVEL=info", "CONSUL_VIP_HOOK_NODE=h9"}
 		before := slices.Clone(own)
@@ -28,7 +28,7 @@ func FuzzEnvironment(f *testing.F) {
 			name, value, _ := strings.Cut(variable, "=")
 			names = append(names, strings.TrimPrefix(name, "CONSUL_VIP_HOOK_"))
 			require.Equal(t, printable.Line(value), value)
-			require.LessOrEqual(t, len(value), maxReason)
+			require.LessOrEqual(t, len(value), maxValue)
 		}
 		require.Equal(t, []string{"EVENT", "ADDRESS", "FAMILY", "INTERFACE", "NODE", "REASON", "PREVIOUS_NODE", "SKIPPED"}, names)
 	})

@@ -14,31 +14,31 @@ const (
 	// arrivalWait is how long a group waits for its missing addresses before it counts as acquired
 	// without them. After a crash, the old kernel may drop them a second apart.
 	arrivalWait = 2 * time.Second
-	// departureWait is how long an address that is about to leave waits for the rest of its group. They
-	// decide at the same moment, unless it leaves alone.
+	// departureWait is how long an address that is about to leave waits for the rest of its group. When the whole
+	// group moves, all its addresses start to leave at the same moment.
 	departureWait = 200 * time.Millisecond
 )
 
 // group turns the events of a group's addresses into events of the group. The Runner's mutex guards it.
 type group struct {
-	r       *Runner
-	name    string
-	addrs   []netip.Addr
-	serving int           // how many of addrs this host serves
-	hooks   []config.Hook // of the last configuration that had the group
-	prepare time.Duration // how long the pre_release hooks of the group and its addresses may take
+	r                 *Runner
+	name              string
+	addrs             []netip.Addr
+	serving           int           // how many of addrs this host serves
+	hooks             []config.Hook // from the latest configuration that had the group
+	preReleaseTimeout time.Duration // how long the pre_release hooks of the group and its addresses may take
 
-	acquired  []netip.Addr // those that its last acquired has named; nil if it has left since
-	arriving  *time.Timer  // runs while some addresses are missing
-	departure *departure   // nil unless addresses wait to leave
-	prepared  bool         // its pre_release has run since its last acquired
-	failure   Event        // the last lost or conflict of an address
-	failedAt  time.Time
-	fitness   config.HookEvent // the last of fit and unfit
+	acquired    []netip.Addr // the addresses in its latest acquired event; nil after it has left
+	arriving    *time.Timer  // runs while some addresses are missing
+	departure   *departure   // nil unless addresses wait to leave
+	preReleased bool         // pre_release has run since the latest acquired event
+	failure     Event        // the latest lost or conflict event of an address
+	failedAt    time.Time
+	fitness     config.HookEvent // the latest fit or unfit event
 }
 
-// setGroups replaces the groups. As with hooks, a reload alone is no event, and an address that is not
-// configured any more keeps its group until it has left. The caller holds mu.
+// setGroups replaces the groups. A reload causes no event. A removed address stays in its group until it has left
+// this host. The caller holds mu.
 func (r *Runner) setGroups(vips []config.VIP) {
 	before, byName := r.groups, map[string]*group{}
 	for _, g := range before {
@@ -69,7 +69,7 @@ func (r *Runner) setGroups(vips []config.VIP) {
 	}
 }
 
-// reconfigured follows a change of the group's addresses or hooks.
+// reconfigured updates the group after its addresses or hooks have changed.
 func (g *group) reconfigured() {
 	served := g.served()
 	g.serving = len(served)
@@ -79,17 +79,17 @@ func (g *group) reconfigured() {
 	case g.arriving == nil:
 		g.acquired = served
 	}
-	g.prepare = timeoutOf(g.concerned(config.HookPreRelease))
+	g.preReleaseTimeout = totalTimeout(g.hooksFor(config.HookPreRelease))
 	for _, addr := range g.addrs {
-		g.prepare = max(g.prepare, timeoutOf(g.r.concernedLocked(config.HookPreRelease, addr)))
+		g.preReleaseTimeout = max(g.preReleaseTimeout, totalTimeout(g.r.hooksForLocked(config.HookPreRelease, addr)))
 	}
-	if g.prepare > 0 {
-		g.prepare += departureWait
+	if g.preReleaseTimeout > 0 {
+		g.preReleaseTimeout += departureWait
 	}
 }
 
-// concerned returns the hooks for an event of the group.
-func (g *group) concerned(kind config.HookEvent) []config.Hook {
+// hooksFor returns the hooks that match an event of the group.
+func (g *group) hooksFor(kind config.HookEvent) []config.Hook {
 	return slices.DeleteFunc(slices.Clone(g.hooks), func(h config.Hook) bool { return !h.ConcernsGroup(kind, g.name) })
 }
 
@@ -98,10 +98,10 @@ func (g *group) served() []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(g.addrs), func(addr netip.Addr) bool { return !g.r.served[addr] })
 }
 
-// reset notes that this host serves nothing of the group.
+// reset clears the state of the group's tenure.
 func (g *group) reset() {
 	g.stopArriving()
-	g.acquired, g.prepared = nil, false
+	g.acquired, g.preReleased = nil, false
 }
 
 func (g *group) stopArriving() {
@@ -111,21 +111,21 @@ func (g *group) stopArriving() {
 	}
 }
 
-// job returns the group's event that follows from e, an event of one of its addresses.
+// job turns an event of one of the group's addresses into a job of the group.
 func (g *group) job(e Event, addrs []netip.Addr) *job {
 	return &job{Event: Event{Kind: e.Kind, Node: e.Node, Reason: e.Reason, PreviousNode: e.PreviousNode}, group: g, addrs: addrs}
 }
 
-// on handles an event of one of the group's addresses, other than pre_release.
-func (g *group) on(e Event) {
+// onEvent handles an event of one of the group's addresses, other than pre_release.
+func (g *group) onEvent(e Event) {
 	switch {
-	case e.sort() == fitness:
+	case e.category() == fitness:
 		if g.fitness != e.Kind {
 			g.fitness = e.Kind
 			g.r.enqueue(g.job(e, slices.Clone(g.addrs)))
 		}
 	case e.Still:
-		if g.prepared {
+		if g.preReleased {
 			g.acquire(e)
 		}
 	case e.Kind == config.HookAcquired:
@@ -135,7 +135,7 @@ func (g *group) on(e Event) {
 	}
 }
 
-// onArrived runs the acquired hooks when the last address has arrived, or is overdue.
+// onArrived queues the group's acquired event when its last address has arrived, or after arrivalWait.
 func (g *group) onArrived(e Event) {
 	switch {
 	case g.serving == len(g.addrs):
@@ -159,8 +159,8 @@ func (g *group) acquire(e Event) {
 	g.r.enqueue(g.job(e, g.acquired))
 }
 
-// onLeft runs the hooks for the end of the group when its last address has left. If one has just failed and
-// the others follow it, that failure is the event.
+// onLeft queues the group's final event when its last address has left. If the addresses left because one of them
+// was lost or had a conflict, the group reports that event instead of released.
 func (g *group) onLeft(e Event) {
 	if !g.r.vips[e.Address] {
 		delete(g.r.groups, e.Address)
@@ -173,7 +173,7 @@ func (g *group) onLeft(e Event) {
 		g.departIfComplete()
 		return
 	}
-	if time.Since(g.failedAt) < arrivalWait+g.prepare {
+	if time.Since(g.failedAt) < arrivalWait+g.preReleaseTimeout {
 		e = g.failure
 	}
 	if g.acquired != nil {
@@ -183,12 +183,13 @@ func (g *group) onLeft(e Event) {
 	g.reset()
 }
 
-// departure is the addresses of a group that are about to leave. Once all that are served wait, their
-// pre_release hooks and the group's run, and each address waits for all of them: they leave together.
+// departure is a barrier for the addresses of a group that are about to leave. When all served addresses have
+// joined, their pre_release hooks and the group's run. Each address waits for all these hooks, so that they leave
+// together.
 type departure struct {
 	waiting  map[netip.Addr]*job
 	complete chan struct{}
-	ended    []<-chan struct{} // of all jobs; set before complete is closed
+	ended    []<-chan struct{} // one for each job; set before complete is closed
 }
 
 // join adds an address to the departure of its group.
@@ -213,7 +214,7 @@ func (g *group) departIfComplete() {
 	}
 	if first := d.waiting[served[0]]; g.acquired != nil {
 		j := g.job(first.Event, served)
-		j.ctx, g.prepared = first.ctx, true
+		j.ctx, g.preReleased = first.ctx, true
 		d.ended = append(d.ended, g.r.enqueueAwaited(j))
 	}
 	for _, addr := range served {
@@ -223,8 +224,8 @@ func (g *group) departIfComplete() {
 	close(d.complete)
 }
 
-// await waits for the rest of the group of an address that is about to leave, and returns the ends of
-// the jobs to wait for. An address that leaves alone has only its own.
+// await waits for the rest of the group to join a departure, and returns the channels that close when its jobs are
+// done. An address that leaves alone waits only for its own job.
 func (g *group) await(ctx context.Context, d *departure, j *job) []<-chan struct{} {
 	select {
 	case <-d.complete:

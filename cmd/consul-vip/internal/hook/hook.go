@@ -1,24 +1,20 @@
-// Package hook runs the programs that operators have configured for events of their
-// addresses.
+// Package hook runs the programs that operators configure for the events of addresses and groups.
 //
 // # Order
 //
-// The hooks of one address run one after the other, in the order of the events, and for
-// one event in the order of the configuration. Those of several addresses run at the same
-// time, [atOnce] programs at most.
+// The hooks of one address run one at a time, in the order of the events. The hooks of one event run in the order of
+// the configuration. Hooks of different addresses run concurrently, up to [maxPrograms] at once.
 //
-// While a hook of an address runs, its later events wait in a queue that cannot grow: of
-// events of the same kind only the latest is kept, with the number of those that it has
-// replaced. There are three kinds: what becomes of the address here, that it is about to
-// leave, and whether this host is fit for it.
+// While a hook runs, later events of its address wait in a queue. The queue is bounded, because it keeps only the
+// latest event of each [category], with a count of the events that it replaced.
 //
-// A group has a queue of its own. Its events follow from those of its addresses: it is acquired when
-// the last one has arrived, and gone when the last one has left.
+// A group has its own queue, and its events are derived from those of its addresses. It is acquired when its last
+// address has arrived, and released or lost when its last address has left.
 //
 // # Goroutines
 //
-// [Runner.Run] has one goroutine for each address or group that has something to run, and joins
-// them. [Runner.Post] and [Runner.Set] never block.
+// [Runner.Run] starts one worker for each address or group with queued events, and joins the workers. [Runner.Post]
+// and [Runner.Set] never block.
 package hook
 
 import (
@@ -36,44 +32,44 @@ import (
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
-// atOnce is how many programs run at the same time: a host may get a thousand addresses
-// in one second.
-const atOnce = 16
+// maxPrograms limits the hooks that run concurrently, because a host may acquire a thousand addresses in a second.
+const maxPrograms = 16
 
 // Event is something that has happened to an address, or is about to.
 type Event struct {
 	Kind    config.HookEvent
 	Address netip.Addr
-	// Interface has the address; empty: none.
+	// Interface is the interface that has the address, or empty.
 	Interface string
-	// Node is this instance's name; empty: not known yet.
+	// Node is this host's node name, or empty if it is not known yet.
 	Node string
-	// Reason tells people why.
+	// Reason explains the event to the operator.
 	Reason string
-	// PreviousNode had the address before this one; empty: none, or unknown.
+	// PreviousNode is the previous owner, or empty if there was none or it is unknown.
 	PreviousNode string
 
-	// Insist: a hook that fails is run again, after longer and longer times, until it
-	// succeeds, the address is about to leave, or another event of the same sort comes. Then one
-	// that still runs is killed: it must not take an address from the next owner.
+	// Insist retries a failed hook with exponential backoff, until it succeeds, the address is about to leave, or
+	// the tenure changes. A change of the tenure also kills a running hook, which could otherwise take the address
+	// from the next owner.
 	Insist bool
-	// Still: the address was acquired before and has stayed. If it has left meanwhile, nothing is run.
+	// Still marks a repeated acquired event, for an address that has stayed on this host. The event is dropped if
+	// the address has left meanwhile.
 	Still bool
-	// Report, if not nil, is called with the result after each run of all hooks of the
-	// event: nil, or why one of them failed.
+	// Report, if not nil, is called after each attempt to run the event's hooks, with the errors of those that
+	// failed.
 	Report func(error)
 }
 
-// sort is one of the three kinds of events of which only the latest is kept.
-type sort int
+// category groups the events that replace each other in a queue.
+type category int
 
 const (
-	tenure sort = iota
-	leaving
-	fitness
+	tenure  category = iota // acquired, released, lost and conflict
+	leaving                 // pre_release
+	fitness                 // fit and unfit
 )
 
-func (e Event) sort() sort {
+func (e Event) category() category {
 	switch e.Kind {
 	case config.HookPreRelease:
 		return leaving
@@ -83,37 +79,36 @@ func (e Event) sort() sort {
 	return tenure
 }
 
-// Program runs a program: [command.Run].
+// Program runs a command. [command.Run] implements it.
 type Program func(ctx context.Context, args, env []string) command.Result
 
 // Runner runs hooks. Create it with New. Its methods are safe for concurrent use.
 type Runner struct {
-	log     hclog.Logger
-	program Program
-	turns   chan struct{} // has one element for each program that runs
-	posted  latest.Wake
+	log        hclog.Logger
+	program    Program
+	programSem chan struct{} // semaphore of maxPrograms
+	posted     latest.Wake
 
 	mu     sync.Mutex // guards all following fields
 	hooks  []config.Hook
-	vips   map[netip.Addr]bool          // that are configured
-	former map[netip.Addr][]config.Hook // of addresses that were, at least until their last events
-	served map[netip.Addr]bool          // whose last event of its tenure was that it was acquired
-	groups map[netip.Addr]*group        // of the addresses that are in one
+	vips   map[netip.Addr]bool          // the configured addresses
+	former map[netip.Addr][]config.Hook // the hooks of removed addresses, kept for their remaining events
+	served map[netip.Addr]bool          // the addresses whose latest tenure event is acquired
+	groups map[netip.Addr]*group        // the group of each address that has one
 	queues map[subject]*queue
-	runs   map[string]Runs // of each hook that has run
+	runs   map[string]Runs // by name of the hook
 }
 
-// New returns a Runner without hooks, which does nothing before Run.
+// New returns a Runner without hooks. It runs nothing until Run is called.
 func New(log hclog.Logger, program Program) *Runner {
 	return &Runner{
-		log: log, program: program, turns: make(chan struct{}, atOnce), posted: latest.NewWake(),
+		log: log, program: program, programSem: make(chan struct{}, maxPrograms), posted: latest.NewWake(),
 		former: map[netip.Addr][]config.Hook{}, served: map[netip.Addr]bool{}, queues: map[subject]*queue{}, runs: map[string]Runs{},
 	}
 }
 
-// Set replaces the hooks and the addresses that are configured. It counts for programs that have
-// not been started. An address that is not configured any more keeps its hooks for its last events:
-// they end what its first ones have begun.
+// Set replaces the configured hooks and addresses. Running programs are not affected. A removed address keeps its
+// old hooks for its remaining events, so that they can undo what its acquired hooks did.
 func (r *Runner) Set(hooks []config.Hook, vips []config.VIP) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -135,65 +130,64 @@ func (r *Runner) Set(hooks []config.Hook, vips []config.VIP) {
 	r.setGroups(vips)
 }
 
-// concerned returns the hooks for a job.
-func (r *Runner) concerned(j *job) []config.Hook {
+// hooksFor returns the hooks that match a job.
+func (r *Runner) hooksFor(j *job) []config.Hook {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if j.group != nil {
-		return j.group.concerned(j.Kind)
+		return j.group.hooksFor(j.Kind)
 	}
-	return r.concernedLocked(j.Kind, j.Address)
+	return r.hooksForLocked(j.Kind, j.Address)
 }
 
-// concernedLocked returns the hooks for an event of an address. The caller holds mu.
-func (r *Runner) concernedLocked(kind config.HookEvent, addr netip.Addr) []config.Hook {
-	return slices.DeleteFunc(slices.Clone(r.of(addr)), func(h config.Hook) bool { return !h.Concerns(kind, addr) })
+// hooksForLocked returns the hooks that match an event of an address. The caller holds mu.
+func (r *Runner) hooksForLocked(kind config.HookEvent, addr netip.Addr) []config.Hook {
+	return slices.DeleteFunc(slices.Clone(r.configuredFor(addr)), func(h config.Hook) bool { return !h.Concerns(kind, addr) })
 }
 
-// of returns the hooks of an address, and of others. The caller holds mu.
-func (r *Runner) of(addr netip.Addr) []config.Hook {
+// configuredFor returns all hooks of the configuration that applies to an address. The caller holds mu.
+func (r *Runner) configuredFor(addr netip.Addr) []config.Hook {
 	if former, ok := r.former[addr]; ok {
 		return former
 	}
 	return r.hooks
 }
 
-// Timeout is how long all hooks for an event may take together. Before a release, an address of a group
-// also waits for those of the group and of its other addresses.
+// Timeout returns how long all hooks of an event may take together. For pre_release, an address of a group also
+// waits for the hooks of the group and of its other addresses.
 func (r *Runner) Timeout(kind config.HookEvent, addr netip.Addr) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if g := r.groups[addr]; g != nil && kind == config.HookPreRelease {
-		return g.prepare
+		return g.preReleaseTimeout
 	}
-	return timeoutOf(r.concernedLocked(kind, addr))
+	return totalTimeout(r.hooksForLocked(kind, addr))
 }
 
-func timeoutOf(hooks []config.Hook) (all time.Duration) {
+func totalTimeout(hooks []config.Hook) (all time.Duration) {
 	for _, h := range hooks {
 		all += h.Timeout
 	}
 	return all
 }
 
-// Post runs the hooks for an event as soon as those of the address's events before it have
-// ended.
+// Post queues an event. Its hooks run after those of the address's earlier events.
 func (r *Runner) Post(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.note(e) {
+	if !r.accept(e) {
 		return
 	}
 	r.enqueue(&job{Event: e})
-	if g := r.groups[e.Address]; g != nil && e.sort() != leaving {
-		g.on(e)
+	if g := r.groups[e.Address]; g != nil && e.category() != leaving {
+		g.onEvent(e)
 	}
 }
 
-// Await runs the hooks for an event and returns when they have ended, or with ctx. Then
-// they are killed, or not started.
+// Await queues an event and waits until its hooks have finished. If ctx ends first, the running hook is killed and
+// the others are skipped.
 func (r *Runner) Await(ctx context.Context, e Event) {
-	for _, ended := range r.begin(ctx, e) {
+	for _, ended := range r.start(ctx, e) {
 		select {
 		case <-ended:
 		case <-ctx.Done():
@@ -201,35 +195,36 @@ func (r *Runner) Await(ctx context.Context, e Event) {
 	}
 }
 
-// begin starts the hooks that Await waits for, and returns their ends.
-func (r *Runner) begin(ctx context.Context, e Event) []<-chan struct{} {
+// start queues the jobs that Await waits for, and returns for each a channel that closes when it is done.
+func (r *Runner) start(ctx context.Context, e Event) []<-chan struct{} {
 	r.mu.Lock()
-	j, g, counts := &job{Event: e, ctx: ctx}, r.groups[e.Address], r.note(e)
-	if counts && g != nil && e.sort() == leaving {
+	j, g, accepted := &job{Event: e, ctx: ctx}, r.groups[e.Address], r.accept(e)
+	if accepted && g != nil && e.category() == leaving {
 		d := g.join(j)
 		r.mu.Unlock()
 		return g.await(ctx, d, j)
 	}
 	defer r.mu.Unlock()
-	if !counts {
+	if !accepted {
 		return nil
 	}
 	return []<-chan struct{}{r.enqueueAwaited(j)}
 }
 
-// note reports whether an event counts. An address that is not served here any more is not about to leave,
-// nor does it stay: who gives it away may not know yet that it was lost. The caller holds mu.
-func (r *Runner) note(e Event) bool {
+// accept updates served, and reports whether to run the hooks of an event. It drops pre_release and Still for an
+// address that this host no longer serves, because their sender may not know yet that the address was lost. The
+// caller holds mu.
+func (r *Runner) accept(e Event) bool {
 	switch {
-	case (e.Still || e.sort() == leaving) && !r.served[e.Address]:
+	case (e.Still || e.category() == leaving) && !r.served[e.Address]:
 		return false
-	case e.sort() == tenure:
+	case e.category() == tenure:
 		r.setServed(e.Address, e.Kind == config.HookAcquired)
 	}
 	return true
 }
 
-// setServed notes whether this host serves an address, and counts it for its group. The caller holds mu.
+// setServed records whether this host serves an address, and updates its group's count. The caller holds mu.
 func (r *Runner) setServed(addr netip.Addr, served bool) {
 	if r.served[addr] == served {
 		return
@@ -246,10 +241,11 @@ func (r *Runner) setServed(addr netip.Addr, served bool) {
 	}
 }
 
-// enqueue reports whether there is something to run. The caller holds mu.
+// enqueue adds a job to its queue. It reports false, and drops the job, if no hooks are configured. The caller holds
+// mu.
 func (r *Runner) enqueue(j *job) bool {
 	q := r.queues[j.subject()]
-	if q == nil && len(r.of(j.Address)) == 0 && (j.group == nil || len(j.group.hooks) == 0) {
+	if q == nil && len(r.configuredFor(j.Address)) == 0 && (j.group == nil || len(j.group.hooks) == 0) {
 		return false
 	}
 	if q == nil {
@@ -257,15 +253,15 @@ func (r *Runner) enqueue(j *job) bool {
 		r.queues[q.subject] = q
 	}
 	q.add(j)
-	if q.superseded != nil && j.sort() == tenure {
-		q.superseded(errSuperseded)
+	if q.kill != nil && j.category() == tenure {
+		q.kill(errSuperseded)
 	}
 	q.posted.Set()
 	r.posted.Set()
 	return true
 }
 
-// enqueueAwaited is enqueue, and returns a channel that closes when the hooks have ended.
+// enqueueAwaited is like enqueue, but returns a channel that closes when the job's hooks have finished.
 func (r *Runner) enqueueAwaited(j *job) <-chan struct{} {
 	ended, report := make(chan struct{}), j.Report
 	j.Report = func(err error) {
@@ -280,10 +276,10 @@ func (r *Runner) enqueueAwaited(j *job) <-chan struct{} {
 	return ended
 }
 
-// Run runs hooks until ctx ends and all that was posted before that has been done, or has
-// failed once. For that it takes twice the longest timeout of a hook at most. It returns nil.
+// Run runs hooks until ctx ends. It then finishes the queued events without retries, for at most twice the longest
+// timeout of a hook. It always returns nil.
 func (r *Runner) Run(ctx context.Context) error {
-	// Programs outlive ctx.
+	// Programs outlive ctx, so that the hooks of the final releases can run.
 	programs, kill := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer kill(nil)
 	var workers sync.WaitGroup
@@ -293,17 +289,17 @@ func (r *Runner) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			running = false
 		}
-		for _, q := range r.waiting() {
+		for _, q := range r.takeIdleQueues() {
 			workers.Go(func() { r.work(ctx, programs, q) })
 		}
 	}
-	end := time.AfterFunc(2*r.Longest(), func() { kill(errEnd) })
+	end := time.AfterFunc(2*r.Longest(), func() { kill(errAgentStopped) })
 	defer end.Stop()
 	workers.Wait()
 	return nil
 }
 
-// Longest is the longest timeout of a hook.
+// Longest returns the longest timeout of a hook.
 func (r *Runner) Longest() (longest time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -315,8 +311,8 @@ func (r *Runner) Longest() (longest time.Duration) {
 	return longest
 }
 
-// waiting returns the queues that have jobs and no worker, and gives each to one.
-func (r *Runner) waiting() (queues []*queue) {
+// takeIdleQueues returns the queues that have jobs but no worker, and marks them as having one.
+func (r *Runner) takeIdleQueues() (queues []*queue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, q := range r.queues {
@@ -328,22 +324,24 @@ func (r *Runner) waiting() (queues []*queue) {
 	return queues
 }
 
-// insisting notes how to kill what a queue insists on; nil: nothing.
-func (r *Runner) insisting(q *queue, kill context.CancelCauseFunc) {
+// setKill sets or clears the function that cancels the running Insist job of a queue. It cancels the job at once if
+// a change of the tenure is already queued.
+func (r *Runner) setKill(q *queue, kill context.CancelCauseFunc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q.superseded = kill
-	if kill != nil && slices.ContainsFunc(q.jobs, func(j *job) bool { return j.sort() == tenure }) {
+	q.kill = kill
+	if kill != nil && slices.ContainsFunc(q.jobs, func(j *job) bool { return j.category() == tenure }) {
 		kill(errSuperseded)
 	}
 }
 
-// next takes the next job of a queue. Without one the worker has ended, unless it stays.
-func (r *Runner) next(q *queue, stay bool) *job {
+// next removes and returns the first job of a queue. If the queue is empty, next returns nil and deletes it, unless
+// keepQueue is set.
+func (r *Runner) next(q *queue, keepQueue bool) *job {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(q.jobs) == 0 {
-		if !stay {
+		if !keepQueue {
 			delete(r.queues, q.subject)
 		}
 		return nil
@@ -356,7 +354,7 @@ func (r *Runner) next(q *queue, stay bool) *job {
 // Runs counts how often a hook has succeeded and failed.
 type Runs struct{ Succeeded, Failed uint64 }
 
-// Runs returns the runs of each hook, by name.
+// Runs returns the counts of each configured hook, by name.
 func (r *Runner) Runs() map[string]Runs {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -367,7 +365,7 @@ func (r *Runner) Runs() map[string]Runs {
 	return runs
 }
 
-// count counts a run of a hook and returns all of them.
+// count records the result of a run, and returns the hook's new counts.
 func (r *Runner) count(name string, err error) Runs {
 	r.mu.Lock()
 	defer r.mu.Unlock()

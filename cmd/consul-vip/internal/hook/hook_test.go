@@ -198,7 +198,7 @@ func TestInsist(t *testing.T) {
 					results, at = append(results, err), append(at, time.Since(began))
 				}})
 				time.Sleep(10 * time.Second)
-				r.Post(Event{Kind: config.HookUnfit, Address: vip}) // of another sort
+				r.Post(Event{Kind: config.HookUnfit, Address: vip}) // of another category
 				time.Sleep(2 * time.Minute)
 				synctest.Wait()
 				s := time.Second
@@ -408,7 +408,7 @@ func TestManyAddresses(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		assert.Len(t, r.log(), 1000)
-		assert.Equal(t, atOnce, r.most)
+		assert.Equal(t, maxPrograms, r.most)
 		assert.Empty(t, r.queues)
 	})
 }
@@ -421,7 +421,7 @@ func TestEnvironment(t *testing.T) {
 	env := environment([]string{"PATH=/bin", "CONSUL_VIP_LOG_LEVEL=debug", "CONSUL_VIP_HOOK_EVENT=x", "CONSUL_HTTP_TOKEN=t"}, j)
 	reason := value(env, "REASON")
 	assert.True(t, strings.HasPrefix(reason, "a b  [1mé"), reason)
-	assert.LessOrEqual(t, len(reason), maxReason)
+	assert.LessOrEqual(t, len(reason), maxValue)
 	assert.Equal(t, []string{
 		"PATH=/bin", "CONSUL_HTTP_TOKEN=t", "CONSUL_VIP_HOOK_EVENT=acquired", "CONSUL_VIP_HOOK_ADDRESS=fd77::100", "CONSUL_VIP_HOOK_FAMILY=ipv6",
 		"CONSUL_VIP_HOOK_INTERFACE=eth0", "CONSUL_VIP_HOOK_NODE=h1", "CONSUL_VIP_HOOK_REASON=" + reason,

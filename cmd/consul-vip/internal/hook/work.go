@@ -16,72 +16,70 @@ import (
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
-// A hook that is to succeed is run again after shortestPause, and after each further
-// failure after twice the time, until longestPause.
+// The backoff between retries of an Insist event starts at minBackoff, and doubles up to maxBackoff.
 const (
-	shortestPause = time.Second
-	longestPause  = 30 * time.Second
+	minBackoff = time.Second
+	maxBackoff = 30 * time.Second
 )
 
-// maxReason is how long the reason in a program's environment may be, in bytes.
-const maxReason = 1 << 10
+// maxValue limits a value in a hook's environment, in bytes.
+const maxValue = 1 << 10
 
-// Why a program is killed, or not started.
+// The reasons why a program is killed or skipped.
 var (
-	errTimeout = errors.New("it took longer than its timeout")
-	errEnd     = errors.New("the agent ends")
+	errTimeout      = errors.New("it took longer than its timeout")
+	errAgentStopped = errors.New("the agent ends")
 
 	errSuperseded = errors.New("the address is not held any more")
 )
 
-// insistence is a job of which all hooks are to succeed, and some have failed.
-type insistence struct {
+// retry is an Insist job of which some hooks have failed.
+type retry struct {
 	*job
-	succeeded []string // the names of the others
-	pause     time.Duration
+	succeeded []string // the hooks that need not run again
+	backoff   time.Duration
 	due       time.Time
 }
 
-func insistOn(j *job, succeeded []string, pause time.Duration) *insistence {
-	pause = min(pause, longestPause)
-	return &insistence{j, succeeded, pause, time.Now().Add(pause)}
+func newRetry(j *job, succeeded []string, backoff time.Duration) *retry {
+	backoff = min(backoff, maxBackoff)
+	return &retry{j, succeeded, backoff, time.Now().Add(backoff)}
 }
 
-// work runs the hooks of an address, until nothing is left to do. After the end of ctx
-// nothing is tried again. Programs are killed when the context programs ends.
+// work runs the jobs of a queue until it is empty and no retry is pending. The end of ctx stops the retries, and the
+// end of programs kills the running hook.
 func (r *Runner) work(ctx, programs context.Context, q *queue) {
-	var again *insistence
+	var pending *retry
 	for {
-		j := r.next(q, again != nil)
+		j := r.next(q, pending != nil)
 		switch {
-		case j == nil && again == nil:
+		case j == nil && pending == nil:
 			return
 		case j == nil:
-			if r.pause(ctx, q, again) {
-				again = r.insist(q, again)
+			if r.awaitRetry(ctx, q, pending) {
+				pending = r.runRetry(q, pending)
 			}
 			if ctx.Err() != nil {
-				again = nil
+				pending = nil
 			}
 		default:
 			if j.ctx == nil {
 				j.ctx = programs
 			}
-			if j.sort() != fitness {
-				again = nil // an address that is about to leave and stays is acquired anew
+			if j.category() != fitness {
+				pending = nil // if the address stays after all, a Still event follows
 			}
-			if succeeded, all := r.run(q, j, r.concerned(j)); !all && j.Insist && ctx.Err() == nil {
-				again = insistOn(j, succeeded, shortestPause)
+			if succeeded, all := r.run(q, j, r.hooksFor(j)); !all && j.Insist && ctx.Err() == nil {
+				pending = newRetry(j, succeeded, minBackoff)
 			}
 		}
 	}
 }
 
-// pause waits until failed hooks are to be run again, and reports whether they are. It
-// returns early for another job.
-func (r *Runner) pause(ctx context.Context, q *queue, again *insistence) bool {
+// awaitRetry waits until a retry is due. It returns false if another job arrives or ctx ends first.
+func (r *Runner) awaitRetry(ctx context.Context, q *queue, pending *retry) bool {
 	select {
-	case <-time.After(time.Until(again.due)):
+	case <-time.After(time.Until(pending.due)):
 		return true
 	case <-q.posted:
 	case <-ctx.Done():
@@ -89,25 +87,25 @@ func (r *Runner) pause(ctx context.Context, q *queue, again *insistence) bool {
 	return false
 }
 
-// insist runs the hooks that have not succeeded, also those that a reload has brought since. It
-// returns nil once all have.
-func (r *Runner) insist(q *queue, again *insistence) *insistence {
-	hooks := slices.DeleteFunc(r.concerned(again.job), func(h config.Hook) bool { return slices.Contains(again.succeeded, h.Name) })
-	succeeded, all := r.run(q, again.job, hooks)
+// runRetry runs the hooks that have not succeeded yet, including any that a reload has added. It returns the next
+// retry, or nil if all have succeeded.
+func (r *Runner) runRetry(q *queue, pending *retry) *retry {
+	hooks := slices.DeleteFunc(r.hooksFor(pending.job), func(h config.Hook) bool { return slices.Contains(pending.succeeded, h.Name) })
+	succeeded, all := r.run(q, pending.job, hooks)
 	if all {
 		return nil
 	}
-	return insistOn(again.job, append(again.succeeded, succeeded...), 2*again.pause)
+	return newRetry(pending.job, append(pending.succeeded, succeeded...), 2*pending.backoff)
 }
 
-// run runs hooks for a job and reports the result. It returns the names of those that have
-// succeeded, and whether all have.
+// run runs hooks for a job, and passes the result to the job's Report. It returns the names of the hooks that
+// succeeded, and whether all did.
 func (r *Runner) run(q *queue, j *job, hooks []config.Hook) (succeeded []string, all bool) {
 	ctx, cancel := context.WithCancelCause(j.ctx)
 	defer cancel(nil)
 	if j.Insist {
-		r.insisting(q, cancel)
-		defer r.insisting(q, nil)
+		r.setKill(q, cancel)
+		defer r.setKill(q, nil)
 	}
 	var reason error
 	for _, h := range hooks {
@@ -123,13 +121,12 @@ func (r *Runner) run(q *queue, j *job, hooks []config.Hook) (succeeded []string,
 	return succeeded, reason == nil
 }
 
-// runOne runs one hook and logs how it ended. It waits for its turn first, which does not count for
-// the hook's own timeout.
+// runOne runs one hook and logs the result. The wait for programSem does not count against the hook's timeout.
 func (r *Runner) runOne(ctx context.Context, j *job, h config.Hook) error {
 	log := r.log.With(append(j.subject().logField(), "hook", h.Name, "event", string(j.Kind))...)
 	select {
-	case r.turns <- struct{}{}:
-		defer func() { <-r.turns }()
+	case r.programSem <- struct{}{}:
+		defer func() { <-r.programSem }()
 	case <-ctx.Done():
 	}
 	if ctx.Err() != nil {
@@ -150,23 +147,24 @@ func (r *Runner) runOne(ctx context.Context, j *job, h config.Hook) error {
 	return nil
 }
 
-// variables is what the names of a hook's own variables begin with. All others that begin
-// like settings of consul-vip are left out: a hook may call it.
+// A hook's own variables begin with hookPrefix. It inherits no other variable with settingPrefix, because it may run
+// consul-vip itself.
 const (
-	settings  = "CONSUL_VIP_"
-	variables = settings + "HOOK_"
+	settingPrefix = "CONSUL_VIP_"
+	hookPrefix    = settingPrefix + "HOOK_"
 )
 
-// environment adds what hooks are told to the environment of this process.
+// environment returns the environment of a hook: that of this process without consul-vip's settings, plus the
+// variables that describe the job.
 func environment(own []string, j *job) []string {
-	env := slices.DeleteFunc(slices.Clone(own), func(s string) bool { return strings.HasPrefix(s, settings) })
+	env := slices.DeleteFunc(slices.Clone(own), func(s string) bool { return strings.HasPrefix(s, settingPrefix) })
 	address, family := j.Address.String(), "ipv4"
 	if j.Address.Is6() {
 		family = "ipv6"
 	}
 	if j.group != nil {
 		address, family = "", ""
-		env = append(env, variables+"GROUP="+line(j.group.name), variables+"ADDRESSES="+spaced(j.addrs))
+		env = append(env, hookPrefix+"GROUP="+sanitize(j.group.name), hookPrefix+"ADDRESSES="+joinAddrs(j.addrs))
 	}
 	for _, v := range []struct{ name, value string }{
 		{"EVENT", string(j.Kind)},
@@ -178,13 +176,13 @@ func environment(own []string, j *job) []string {
 		{"PREVIOUS_NODE", j.PreviousNode},
 		{"SKIPPED", strconv.Itoa(j.skipped)},
 	} {
-		env = append(env, variables+v.name+"="+line(v.value))
+		env = append(env, hookPrefix+v.name+"="+sanitize(v.value))
 	}
 	return env
 }
 
-// spaced lists addresses as a shell splits them.
-func spaced(addrs []netip.Addr) string {
+// joinAddrs joins addresses with spaces, so that a shell splits them into words.
+func joinAddrs(addrs []netip.Addr) string {
 	texts := make([]string, len(addrs))
 	for i, addr := range addrs {
 		texts[i] = addr.String()
@@ -192,17 +190,17 @@ func spaced(addrs []netip.Addr) string {
 	return strings.Join(texts, " ")
 }
 
-// line makes a value one short line of text: it may come from Consul, where anybody may
-// have written it, and scripts print it.
-func line(s string) string {
+// sanitize reduces a value to one short, printable line. Values may come from keys in Consul that others have
+// written, and scripts print them.
+func sanitize(s string) string {
 	s = printable.Line(s)
-	if len(s) > maxReason {
-		s = strings.ToValidUTF8(s[:maxReason], "")
+	if len(s) > maxValue {
+		s = strings.ToValidUTF8(s[:maxValue], "")
 	}
 	return s
 }
 
-// subject is an address or, without one, a group.
+// subject identifies a queue. Exactly one of its fields is set.
 type subject struct {
 	addr  netip.Addr
 	group string
@@ -215,25 +213,24 @@ func (s subject) logField() []any {
 	return []any{"vip", s.addr.String()}
 }
 
-// queue are the events of a subject that wait for their hooks, guarded by the Runner's
-// mutex.
+// queue holds the events of a subject that wait for their hooks. The Runner's mutex guards it.
 type queue struct {
 	subject subject
 	posted  latest.Wake // set after a job was added
-	working bool        // a worker takes the jobs
-	jobs    []*job      // one of each sort at most, in the order of the events
-	// superseded kills a program that runs for a job that is insisted on; nil: there is none.
-	superseded context.CancelCauseFunc
+	working bool        // it has a worker
+	jobs    []*job      // at most one of each category, in the order of the events
+	// kill cancels the running job if it has Insist set, and is nil otherwise.
+	kill context.CancelCauseFunc
 }
 
 // job is an event whose hooks are to be run.
 type job struct {
 	Event
-	ctx     context.Context // ends the job; nil: only the end of Run does
-	skipped int             // how many events of its sort it has replaced
+	ctx     context.Context // cancels the job; if nil, only the end of Run does
+	skipped int             // how many events it has replaced
 
-	group *group       // nil unless the event is a group's; then it has no Address
-	addrs []netip.Addr // of the group, as far as the event concerns them
+	group *group       // set for an event of a group, which has no Address
+	addrs []netip.Addr // the group's addresses that the event applies to
 }
 
 func (j *job) subject() subject {
@@ -243,9 +240,9 @@ func (j *job) subject() subject {
 	return subject{addr: j.Address}
 }
 
-// add appends a job. The one of the same sort that still waits is not run any more.
+// add appends a job, and drops a waiting job of the same category.
 func (q *queue) add(j *job) {
-	if i := slices.IndexFunc(q.jobs, func(o *job) bool { return o.sort() == j.sort() }); i >= 0 {
+	if i := slices.IndexFunc(q.jobs, func(o *job) bool { return o.category() == j.category() }); i >= 0 {
 		j.skipped = q.jobs[i].skipped + 1
 		q.jobs = slices.Delete(q.jobs, i, i+1)
 	}

@@ -1,7 +1,7 @@
-// Package probe asks on the wire who has an address, and holds the answers against what
-// Consul says: what "consul-vip probe" does.
+// Package probe implements "consul-vip probe", which finds the stations that answer for an address and compares them
+// with the owner in Consul.
 //
-// [Ask] needs the wire, [Judge] is pure.
+// [Asker] sends the probes. [Judge] and [Alone] evaluate the answers, and do no I/O.
 package probe
 
 import (
@@ -19,40 +19,39 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// Target is an address to ask for.
+// Target is an address to probe.
 type Target struct {
 	Addr      netip.Addr
-	Interface string // empty: the one in whose subnet the address is
+	Interface string // if empty, the one whose subnet contains the address
 }
 
-// Found is what is known of a Target on its segment, and on this host.
+// Found is what the probes and this host's kernel report about a Target.
 type Found struct {
 	Target
-	Answers  []announcer.Answer // of other stations
+	Answers  []announcer.Answer // from other stations
 	Here     bool               // this host has the address
 	MAC      net.HardwareAddr   // of the interface
-	Neighbor net.HardwareAddr   // to which this host sends packets for the address; nil: to none
-	Err      error              // why it could not be asked
+	Neighbor net.HardwareAddr   // in this host's neighbor entry for the address, or nil
+	Err      error              // why the address could not be probed
 }
 
-// Asker asks for addresses. Close it after use.
+// Asker probes addresses. Close it after use.
 type Asker struct {
-	host   *netif.Host
-	tries  int
-	window time.Duration
-	log    hclog.Logger
-	runs   sync.WaitGroup
-	wires  map[wireKey]*announcer.Wire
+	host         *netif.Host
+	tries        int
+	window       time.Duration
+	log          hclog.Logger
+	wiresRunning sync.WaitGroup
+	wires        map[wireKey]*announcer.Wire
 }
 
-// wireKey names a wire.
+// wireKey identifies a wire.
 type wireKey struct {
 	index  int
 	family announcer.Family
 }
 
-// NewAsker returns an Asker that asks everybody so many times, and waits for a window
-// after each.
+// NewAsker returns an Asker that sends tries probes for each address, and waits for window after each probe.
 func NewAsker(tries int, window time.Duration, log hclog.Logger) (*Asker, error) {
 	host, err := netif.Open(netif.AgentTag, log)
 	if err != nil {
@@ -61,14 +60,13 @@ func NewAsker(tries int, window time.Duration, log hclog.Logger) (*Asker, error)
 	return &Asker{host: host, tries: tries, window: window, log: log, wires: map[wireKey]*announcer.Wire{}}, nil
 }
 
-// Ask asks for all targets at the same time and returns what it has found, in their
-// order.
+// Ask probes all targets concurrently, and returns the results in the order of the targets.
 func (a *Asker) Ask(ctx context.Context, targets []Target) []Found {
 	found := make([]Found, len(targets))
 	running, stop := context.WithCancel(ctx)
-	defer a.runs.Wait()
+	defer a.wiresRunning.Wait()
 	defer stop()
-	var all sync.WaitGroup
+	var probes sync.WaitGroup
 	for i, t := range targets {
 		f := &found[i]
 		f.Target = t
@@ -78,14 +76,14 @@ func (a *Asker) Ask(ctx context.Context, targets []Target) []Found {
 			continue
 		}
 		f.Interface, f.MAC = ifi.Name, ifi.HardwareAddr
-		all.Go(func() { f.Err = a.ask(ctx, f, ifi.Index, wire) })
+		probes.Go(func() { f.Err = a.ask(ctx, f, ifi.Index, wire) })
 	}
-	all.Wait()
+	probes.Wait()
 	clear(a.wires)
 	return found
 }
 
-// wire returns the interface of a target and its wire.
+// wire returns a target's interface and wire. A wire that it opens runs until ctx ends.
 func (a *Asker) wire(ctx context.Context, t Target) (*net.Interface, *announcer.Wire, error) {
 	ifi, err := a.host.Find(t.Addr, t.Interface)
 	if err != nil {
@@ -100,13 +98,13 @@ func (a *Asker) wire(ctx context.Context, t Target) (*net.Interface, *announcer.
 		return nil, nil, err
 	}
 	a.wires[key] = w
-	a.runs.Go(func() { _ = w.Run(ctx) }) // each caller gets the error
+	a.wiresRunning.Go(func() { _ = w.Run(ctx) }) // WhoHas returns the same error
 	return ifi, w, nil
 }
 
-// ask asks for one target.
+// ask probes one target and fills in f.
 func (a *Asker) ask(ctx context.Context, f *Found, index int, w *announcer.Wire) error {
-	here, err := a.host.Identity(index)
+	identity, err := a.host.Identity(index)
 	if err != nil {
 		return err
 	}
@@ -116,18 +114,18 @@ func (a *Asker) ask(ctx context.Context, f *Found, index int, w *announcer.Wire)
 	}
 	perLink := f.Addr.Is6() && f.Addr.IsLinkLocalUnicast() // on another interface it is another address
 	f.Here = slices.ContainsFunc(bound, func(b netif.Binding) bool { return b.Index == index || !perLink })
-	// The neighbor entry of this host is looked up first: the answers may change it.
+	// Read the neighbor entry first, because the answers may change it.
 	if f.Neighbor, err = a.host.Neighbor(index, f.Addr); err != nil {
 		return err
 	}
-	f.Answers, err = w.WhoHas(ctx, announcer.Query{Addr: f.Addr, Source: here.Source(f.Addr), Tries: a.tries, Window: a.window})
+	f.Answers, err = w.WhoHas(ctx, announcer.Query{Addr: f.Addr, Source: identity.Source(f.Addr), Tries: a.tries, Window: a.window})
 	return err
 }
 
-// Close closes the Asker. It must not be asking.
+// Close closes the Asker. No call of Ask may be in progress.
 func (a *Asker) Close() error { return a.host.Close() }
 
-// ErrInterface reports whether an error says that a target has no interface, or several.
+// ErrInterface reports whether err means that no interface, or more than one, matches a target.
 func ErrInterface(err error) bool {
 	return errors.Is(err, netif.ErrNoInterface) || errors.Is(err, netif.ErrAmbiguous)
 }

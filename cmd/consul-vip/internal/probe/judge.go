@@ -29,17 +29,17 @@ const (
 // Station is a station that has an address.
 type Station struct {
 	MAC    net.HardwareAddr
-	Node   string        // the member that it is; empty: none, or nobody has looked
+	Node   string        // empty if it is no member, or Consul was not read
 	Delay  time.Duration // until it answered
-	Direct bool          // it has answered a question to it alone
-	Here   bool          // it is this host, which does not answer itself
+	Direct bool          // it has answered a unicast probe
+	Here   bool          // it is this host, which does not answer its own probes
 }
 
-// Result is what is known of an address.
+// Result is the evaluation of an address.
 type Result struct {
 	Found
 	Stations []Station
-	Status   string // leasestate.StatusHeld and the like; empty: Consul was not asked
+	Status   string // such as leasestate.StatusHeld; empty if Consul was not read
 	Node     string // the owner in Consul
 	Problems []Problem
 }
@@ -47,7 +47,7 @@ type Result struct {
 // Several reports whether the address has more than one owner.
 func (r Result) Several() bool { return slices.Contains(r.Problems, TwoOwners) }
 
-// Alone judges an address by the answers alone: it should have one owner.
+// Alone evaluates the answers without Consul. Exactly one station should have the address.
 func Alone(f Found) Result {
 	r := Result{Found: f, Stations: stations(f, nil)}
 	switch {
@@ -61,7 +61,7 @@ func Alone(f Found) Result {
 	return r
 }
 
-// Judge holds the answers for an address against what Consul says.
+// Judge compares the answers for an address with its owner in Consul.
 func Judge(f Found, s *leasestate.State) Result {
 	r := Result{Found: f, Stations: stations(f, s)}
 	name := f.Addr.String()
@@ -71,15 +71,15 @@ func Judge(f Found, s *leasestate.State) Result {
 		return r
 	}
 	record := peer.DecodeOwner(s.Locks[name].Record.Owner)
-	rightful := func(st Station) bool {
+	isOwner := func(st Station) bool {
 		return r.Status == leasestate.StatusHeld && (record.Station().Has(st.MAC) || st.Node != "" && st.Node == r.Node)
 	}
-	if owners(r.Stations) > 1 {
+	if countHosts(r.Stations) > 1 {
 		r.add(TwoOwners)
 	}
 	for _, st := range r.Stations {
 		switch {
-		case rightful(st), r.Status == leasestate.StatusUnknown, r.Status == leasestate.StatusForeign:
+		case isOwner(st), r.Status == leasestate.StatusUnknown, r.Status == leasestate.StatusForeign:
 		case st.Here:
 			r.add(BoundHere)
 		case r.Status == leasestate.StatusHeld:
@@ -109,7 +109,7 @@ func (r *Result) add(p Problem) {
 	}
 }
 
-// stations are those that have the address.
+// stations returns the stations that have the address, including this host. s may be nil.
 func stations(f Found, s *leasestate.State) (all []Station) {
 	if f.Here {
 		all = append(all, Station{MAC: f.MAC, Node: peer.MemberWith(s, f.MAC), Direct: true, Here: true})
@@ -120,8 +120,8 @@ func stations(f Found, s *leasestate.State) (all []Station) {
 	return all
 }
 
-// owners counts the hosts among stations: a member may answer from several MACs.
-func owners(all []Station) int {
+// countHosts counts the distinct hosts among stations. A member may answer from several MACs.
+func countHosts(all []Station) int {
 	seen := map[string]bool{}
 	for _, st := range all {
 		key := "MAC " + st.MAC.String()
@@ -133,8 +133,7 @@ func owners(all []Station) int {
 	return len(seen)
 }
 
-// wrongNeighbor reports whether this host sends packets for the address to a station that
-// does not have it, although another one does.
+// wrongNeighbor reports whether some station has the address, but this host's neighbor entry points to another.
 func wrongNeighbor(f Found, all []Station, s *leasestate.State) bool {
 	if f.Neighbor == nil || f.Here || len(all) == 0 {
 		return false
