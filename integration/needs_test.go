@@ -46,6 +46,14 @@ func needsNomad(t *testing.T) {
 	}
 }
 
+// needsSystemd skips the test where no systemd can be booted.
+func needsSystemd(t *testing.T) {
+	t.Helper()
+	if lab.Nested() {
+		t.Skip("systemd needs the machine's own root: it makes control groups")
+	}
+}
+
 // needsVersion skips the test if the program is older than a version such as "1.15".
 func needsVersion(t *testing.T, p lab.Program, oldest string) {
 	t.Helper()

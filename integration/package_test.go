@@ -106,9 +106,7 @@ func (b *system) runs(version string) {
 // needsDebian skips the test where no package can be installed.
 func needsDebian(t *testing.T) {
 	t.Helper()
-	if lab.Nested() {
-		t.Skip("systemd needs the machine's own root: it makes control groups")
-	}
+	needsSystemd(t)
 	if _, err := exec.LookPath("dpkg"); err != nil {
 		t.Skip("this is no Debian: ", err)
 	}

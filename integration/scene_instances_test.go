@@ -33,6 +33,9 @@ const (
 	// unknownOwnerGone is how long after a proof a release still names an unknown previous owner.
 	unknownOwnerGone = deadMan + time.Second
 
+	// defaultSessionTTL is what an operator gets.
+	defaultSessionTTL = 30 * time.Second
+
 	// stopTime is how long a stop takes at most, whatever Consul does.
 	stopTime = 4 * time.Second
 )

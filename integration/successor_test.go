@@ -19,16 +19,24 @@ func TestSuccessorHasJustDied(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newClientsScene(t)
 			owner := s.startOn(config{}, s.Servers[0])[0]
-			for i, h := range s.Servers[1:] {
-				p := s.startStandby(h, config{vip: fmt.Sprintf("priority = %d", 110+i)})
-				s.await(mentions(p, "another node holds the lock")) // a new process leaves any other free lock alone
-			}
+			s.startInLine(config{}, s.Servers[1:]...)
 			s.dies(s.Servers[1])
 			leave(s, owner)
 			s.await(s.ownedBy(s.Servers[2]))
 			t.Logf("%v without an answer", s.client.Report().Longest().Length())
 			s.gapsBelow(quickEnough)
 		})
+	}
+}
+
+// startInLine starts standbys that rank in this order, behind an owner with the default priority.
+func (s *scene) startInLine(c config, hosts ...*lab.Host) {
+	s.t.Helper()
+	lines := c.vip
+	for i, h := range hosts {
+		c.vip = fmt.Sprintf("%s\npriority = %d", lines, 110+i)
+		p := s.startStandby(h, c)
+		s.await(mentions(p, "another node holds the lock")) // a new process leaves any other free lock alone
 	}
 }
 

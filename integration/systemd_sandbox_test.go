@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
 // sandboxChecks are commands that keepalived's users check with. The process that they look for is root's.
@@ -24,9 +22,7 @@ var sandboxChecks = map[string]string{
 // TestUnit runs the shipped unit without a configuration, with each kind of it, with checks, and through a long stop.
 func TestUnit(t *testing.T) {
 	t.Parallel()
-	if lab.Nested() {
-		t.Skip("systemd needs the machine's own root: it makes control groups")
-	}
+	needsSystemd(t)
 	s := newScene(t)
 	h := s.Servers[2]
 	b := &system{s: s, host: h, dir: filepath.Join(h.Dir, s.name+"-etc")}

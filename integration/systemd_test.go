@@ -149,9 +149,7 @@ func (b *system) mainPID() string {
 // token and a certificate.
 func TestSystemd(t *testing.T) {
 	t.Parallel()
-	if lab.Nested() {
-		t.Skip("systemd needs the machine's own root: it makes control groups")
-	}
+	needsSystemd(t)
 	secrets := t.TempDir()
 	certs, err := lab.NewCertificates(secrets)
 	require.NoError(t, err)

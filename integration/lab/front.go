@@ -95,7 +95,30 @@ func (f *Front) Fail(percent int) {
 	})
 }
 
-// PassOn undoes Answer, Slow and Fail.
+// DelayWatches makes the front hold the answer to every further blocking query for a time, as a server does that lags
+// behind its leader.
+func (f *Front) DelayWatches(d time.Duration) {
+	f.set(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("index") {
+			w = lateWriter{w, r.Context(), d}
+		}
+		f.agent.ServeHTTP(w, r)
+	})
+}
+
+// lateWriter waits before it begins an answer.
+type lateWriter struct {
+	http.ResponseWriter
+	request context.Context
+	delay   time.Duration
+}
+
+func (w lateWriter) WriteHeader(status int) {
+	_ = Sleep(w.request, w.delay) // then nobody reads the answer
+	w.ResponseWriter.WriteHeader(status)
+}
+
+// PassOn undoes Answer, Slow, Fail and DelayWatches.
 func (f *Front) PassOn() { f.set(nil) }
 
 func (f *Front) set(instead http.HandlerFunc) {
