@@ -14,8 +14,8 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// cappedSteal is a generous time for the takeover of a dead host's address under the cap.
-const cappedSteal = 6 * time.Second
+// cappedTakeover is a generous time for a takeover under the cap that needs no proof by silence.
+const cappedTakeover = 6 * time.Second
 
 // TestCapDrainAfterADeath drains a host that has four addresses from a dead one, which may keep them and never returns.
 func TestCapDrainAfterADeath(t *testing.T) {
@@ -65,7 +65,7 @@ func TestCapAfterAMemberHasLeft(t *testing.T) {
 	s.pass(sessionTTL + 2*slack)
 	s.dies(procs[0].Host)
 	s.takenOver(procs[0].Host)
-	s.gapsBelow(cappedSteal)
+	s.gapsBelow(cappedTakeover)
 	s.Empty(ports.Shut(), "ports that were shut down")
 }
 
@@ -89,7 +89,7 @@ func TestCapBesideAStranger(t *testing.T) {
 	s.await(tells(procs[1], "state changed", foreign.String(), `"state":"acquired"`))
 	s.NoError(procs[0].Kill())
 	s.takenOver(h1)
-	s.gapsBelow(cappedProof)
+	s.gapsBelow(cappedTakeover)
 }
 
 // TestCapWithReset moves an address away from forty idle clients on the segment, whose MACs no host remembers.

@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -16,12 +15,11 @@ const manyEvents = 20000
 
 // TestKernelEventsLost changes so many addresses of the owner's host while the owner stands still
 // that the kernel drops events. The floating address is removed behind them: the owner finds out
-// all the same.
+// all the same. The events would also flood the instances of parallel tests.
 func TestKernelEventsLost(t *testing.T) {
-	t.Parallel()
 	s := newScene(t)
 	h1 := s.Servers[0]
-	// On a busy machine, the owner stands still for half a minute and more.
+	// The session and the address outlast the time for which the owner stands still.
 	c := config{sessionTTL: 2 * time.Minute, deadMan: 70 * time.Second, consul: "  check_ttl = \"1m\""}
 	owner := s.startOn(c, h1, s.Servers[1])[0]
 	s.freeze(owner)
@@ -37,12 +35,8 @@ func TestKernelEventsLost(t *testing.T) {
 	s.seen(h1)
 }
 
-// churn are the commands that add and remove an address again and again.
+// churn are the commands that cause manyEvents. They replace an address, because removing one changes routes and takes
+// far longer, under a lock that all labs share.
 func churn() string {
-	var b strings.Builder
-	for range manyEvents / 2 {
-		fmt.Fprintln(&b, "address add 192.0.2.1/32 dev lo")
-		fmt.Fprintln(&b, "address del 192.0.2.1/32 dev lo")
-	}
-	return b.String()
+	return strings.Repeat("address replace 192.0.2.1/32 dev lo\n", manyEvents) + "address del 192.0.2.1/32 dev lo\n"
 }
