@@ -90,20 +90,21 @@ func (c *checks) awaitWithin(d time.Duration, cond condition) {
 // the machine stalls does not count.
 func (c *checks) comes(d time.Duration, cond condition) bool {
 	c.t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	began := time.Now()
-	var seen error
-	err := lab.Await(ctx, func() error {
-		if seen = cond.seen(); seen != nil && ran(began, time.Now()) > d {
-			cancel()
+	for began := time.Now(); ; time.Sleep(pollPause(time.Since(began))) {
+		seen := cond.seen()
+		if seen == nil {
+			return true
 		}
-		return seen
-	})
-	if err == nil {
-		return true
+		if ran(began, time.Now()) > d {
+			return assert.Fail(c.t, fmt.Sprintf("expected %s within %v, saw %v", cond.expected, d, seen))
+		}
 	}
-	return assert.Fail(c.t, fmt.Sprintf("expected %s within %v, saw %v", cond.expected, d, seen))
+}
+
+// pollPause is the rest between two looks at a condition. It grows with the wait: many conditions run a program or ask
+// Consul, and would keep a processor from the instances of all labs.
+func pollPause(waited time.Duration) time.Duration {
+	return min(max(waited/10, 5*time.Millisecond), 80*time.Millisecond)
 }
 
 // holds requires that a condition holds now.

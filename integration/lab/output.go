@@ -3,7 +3,7 @@ package lab
 import (
 	"bytes"
 	"encoding/json"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 )
@@ -12,6 +12,9 @@ import (
 type Output struct {
 	mu  sync.Mutex // guards all following fields
 	buf bytes.Buffer
+	// Tests poll the entries, so each line is decoded only once.
+	entries []Entry
+	decoded int // bytes of buf
 }
 
 // Write implements [io.Writer].
@@ -31,16 +34,21 @@ func (o *Output) String() string {
 // Entry is one line of a log in hclog's JSON format.
 type Entry map[string]any
 
-// Entries returns the log lines written so far, without lines that are not JSON.
+// Entries returns the log lines written so far, without lines that are not JSON. Do not change an entry.
 func (o *Output) Entries() []Entry {
-	var entries []Entry
-	for line := range strings.Lines(o.String()) {
-		var e Entry
-		if json.Unmarshal([]byte(line), &e) == nil {
-			entries = append(entries, e)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for line := range bytes.Lines(o.buf.Bytes()[o.decoded:]) {
+		if !bytes.HasSuffix(line, []byte("\n")) {
+			break // the rest is still to come
 		}
+		var e Entry
+		if json.Unmarshal(line, &e) == nil {
+			o.entries = append(o.entries, e)
+		}
+		o.decoded += len(line)
 	}
-	return entries
+	return slices.Clone(o.entries)
 }
 
 // Get returns a field that is a text, or "" if the line has no such field.

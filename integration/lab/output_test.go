@@ -26,6 +26,17 @@ func TestEntries(t *testing.T) {
 	require.True(t, entries[2].Time().IsZero())
 }
 
+func TestEntriesOfALineInTwoWrites(t *testing.T) {
+	o := new(Output)
+	for _, b := range []byte(agentLog) {
+		_, err := o.Write([]byte{b})
+		require.NoError(t, err)
+		clear(o.Entries()) // the caller's own slice
+	}
+	require.Len(t, o.Entries(), 3)
+	require.Len(t, o.Logged("state changed"), 2)
+}
+
 func TestAgentLog(t *testing.T) {
 	o := new(Output)
 	require.Empty(t, o.States())
