@@ -26,6 +26,7 @@ var capped = config{env: []string{fmt.Sprint("CONSUL_VIP_MAX_ARP_RATE=", inspect
 // TestMaxARPRate runs behind a switch that shuts a port down above the cap. All addresses arrive after a start, a
 // planned stop, a kill and a host's death.
 func TestMaxARPRate(t *testing.T) {
+	t.Parallel()
 	n := numberOf(t, cappedEnv, 1)
 	for i, name := range []string{"pings pass", "pings dropped"} {
 		t.Run(name, func(t *testing.T) {

@@ -39,6 +39,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	for _, r := range releases.All() {
 		t.Run(r.Commit, func(t *testing.T) {
+			t.Parallel()
 			old := releasedBinary(t, r.Commit)
 			tries(t, func(t *testing.T) { rollingUpgrade(t, old, upgradeConfigs[r.Version]) })
 		})
@@ -46,7 +47,8 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 func rollingUpgrade(t *testing.T, old string, c config) {
-	s := newSceneWith(t, sharedLabOf(t, lab.Clients), everyAddress, addrs(12, 1, 3)...)
+	next := func() netip.Addr { return ipv4.addr(int(addresses.Add(1))) }
+	s := newSceneWith(t, sharedLabOf(t, lab.Clients), everyAddress, next(), next(), next())
 	u := &upgrade{
 		scene: s, config: c, binaries: map[*lab.Host]string{}, names: map[string]string{old: "old", s.ConsulVIP: "new"},
 		pinned: s.vips[1], parked: s.vips[2], pinnedTo: s.Servers[1], drained: s.Servers[2],
