@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -15,6 +16,10 @@ import (
 func main() {
 	s := suite{report: newReport(os.Stdout)}
 	flag.IntVar(&s.labs, "labs", 5, "`number` of processes that run tests in labs side by side")
+	flag.Func("race", "`packages` whose unit tests run with the race detector, instead of without it", func(list string) error {
+		s.race = strings.Fields(list)
+		return nil
+	})
 	flag.Parse()
 	parts := map[string]func(context.Context){"site": s.site, "unit": s.unit, "lab": s.lab}
 	for _, name := range flag.Args() {

@@ -6,19 +6,21 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // suite runs the parts and adds their results to a report.
 type suite struct {
 	report *report
 	labs   int
+	race   []string // packages whose unit tests run with the race detector
 }
 
 // site builds the documentation, which fails at a dead link.
@@ -34,7 +36,14 @@ func (s *suite) unit(ctx context.Context) {
 	atATime := strconv.Itoa(runtime.NumCPU() + 1)
 	packages := s.list("go list", command(ctx, "go", "list", "-e", "./..."))
 	packages = slices.DeleteFunc(packages, func(p string) bool { return strings.Contains(p, "/integration") })
-	s.test("unit tests", command(ctx, "go", append([]string{"test", "-json", "-count=1", "-p", atATime}, packages...)...))
+	test := []string{"test", "-json", "-count=1", "-p", atATime}
+	if len(s.race) > 0 {
+		// On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
+		s.test("unit tests with the race detector", command(ctx, "go", slices.Concat(test, []string{"-race", "-exec", "env GOMAXPROCS=1"}, s.race)...))
+		// The largest clusters of the simulation run only without it.
+		packages = slices.DeleteFunc(packages, func(p string) bool { return slices.Contains(s.race, p) && !strings.HasSuffix(p, "/simulation") })
+	}
+	s.test("unit tests", command(ctx, "go", slices.Concat(test, packages)...))
 	s.test("tests of the release", command(ctx, "go", "-C", "internal/release", "test", "-json", "-count=1", "./..."))
 }
 
@@ -58,36 +67,27 @@ func (s *suite) lab(ctx context.Context) {
 		return
 	}
 	names := s.list("listing the lab's tests", command(ctx, tests, "-test.list=^Test"))
-	var running sync.WaitGroup
-	for i, names := range divide(names, s.labs) {
-		running.Go(func() {
-			s.test(fmt.Sprint("lab ", i+1), inLab("tool", "test2json", "-t", "-p", "integration", tests, "-test.v=test2json",
-				"-test.parallel=3", "-test.timeout=60m", "-test.run=^("+strings.Join(names, "|")+")$"))
-		})
+	parallel, err := parallelTests("integration")
+	if err != nil {
+		s.report.fail("reading the lab's tests", err.Error())
 	}
+	var running sync.WaitGroup
+	running.Go(func() {
+		var labs errgroup.Group
+		labs.SetLimit(s.labs)
+		for i, names := range batches(names, parallel, s.labs) {
+			labs.Go(func() error {
+				s.test(fmt.Sprint("batch ", i+1), inLab("tool", "test2json", "-t", "-p", "integration", tests, "-test.v=test2json",
+					"-test.parallel=3", "-test.timeout=60m", "-test.run=^("+strings.Join(names, "|")+")$"))
+				return nil
+			})
+		}
+		_ = labs.Wait() // the report has the failures
+	})
 	packages := s.list("go list", inLab("list", "-e", "./..."))
 	packages = slices.DeleteFunc(packages, func(p string) bool { return strings.HasSuffix(p, "/integration") })
 	s.test("tests of the lab's tools", inLab(append([]string{"test", "-json", "-count=1", "-p", "1"}, packages...)...))
 	running.Wait()
-}
-
-// containerTests share a release, Docker engines and a Nomad cluster, which take long to set up.
-var containerTests = regexp.MustCompile(`^Test(Nomad|JobFiles|Docker|Package)`)
-
-// divide deals tests out to at most n processes. The first one gets the tests with containers,
-// and no others unless it is the only one.
-func divide(tests []string, n int) [][]string {
-	shares := make([][]string, n)
-	dealt := 0
-	for _, name := range tests {
-		i := 0
-		if n > 1 && !containerTests.MatchString(name) {
-			i = 1 + dealt%(n-1)
-			dealt++
-		}
-		shares[i] = append(shares[i], name)
-	}
-	return slices.DeleteFunc(shares, func(share []string) bool { return len(share) == 0 })
 }
 
 // command returns a command that is interrupted, with all its children, when ctx ends.

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,13 +52,23 @@ func TestSuccessNeedsATest(t *testing.T) {
 	require.True(t, r.summarize())
 }
 
-func TestDivide(t *testing.T) {
-	tests := []string{"TestA", "TestNomad", "TestB", "TestDocker", "TestC"}
+func TestBatches(t *testing.T) {
+	serial := strings.Fields("a b c d e f g h i j k l m n o p q r s t u v w x")
+	tests := slices.Concat([]string{"TestNomad", "P", "Q", "TestDocker", "R"}, serial)
+	parallel := []string{"P", "Q", "R", "TestDocker"}
 	for n, want := range map[int][][]string{
 		1: {tests},
-		3: {{"TestNomad", "TestDocker"}, {"TestA", "TestC"}, {"TestB"}},
-		9: {{"TestNomad", "TestDocker"}, {"TestA"}, {"TestB"}, {"TestC"}},
+		2: {{"TestNomad", "TestDocker"}, {"P", "Q", "R"}, serial[:8], serial[8:13], serial[13:18], serial[18:23], serial[23:]},
+		5: {{"TestNomad", "TestDocker"}, {"P", "R"}, {"Q"}, serial[:5], serial[5:10], serial[10:15], serial[15:20], serial[20:]},
 	} {
-		require.Equal(t, want, divide(tests, n), "%d processes", n)
+		require.Equal(t, want, batches(tests, parallel, n), "%d processes", n)
 	}
+	require.Equal(t, [][]string{{"a"}}, batches([]string{"a"}, nil, 9))
+}
+
+func TestParallelTests(t *testing.T) {
+	parallel, err := parallelTests("..")
+	require.NoError(t, err)
+	require.Subset(t, parallel, []string{"TestCrash", "TestKeepUnderSystemd"})
+	require.NotContains(t, parallel, "TestAgentRestart", "only its subtests are parallel")
 }
