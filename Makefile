@@ -36,7 +36,7 @@ RETIRED := $(LINTERS)/retired-words
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
+.PHONY: help build check ci fuzzable simulate-briefly lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
 help: ## show the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -44,16 +44,25 @@ help: ## show the targets
 build: ## build the static binary
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
 
-check: deps lint ## lint, and run the tests that need no lab; required for every commit
+check: deps lint fuzzable simulate-briefly ## lint, and run the tests that need no lab; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
 	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(RACE)
-	@echo '== the code compiles for make fuzz'
-	go list -export -gcflags=-d=libfuzzer $(UNIT) >/dev/null
-	@echo '== the mutants compile; 4,000 faults in virtual time'
-	go test -count=1 -run 'TestMutationsFit|TestSimulate' $(SIMULATION) -args -faults 4000
+	@echo '== the mutants compile'
+	go test -count=1 -run 'TestMutationsFit' $(SIMULATION)
 	@echo '== tests of the lab, bench and chaos code; tests that need a lab are skipped'
 	INTEGRATION= go test -count=1 ./integration/...
+
+ci: deps lint fuzzable simulate-briefly suite ## do all that check and test do, but run the unit tests only once
+	@$(SUITE) -race '$(RACE)' site unit lab
+
+fuzzable:
+	@echo '== the code compiles for make fuzz'
+	go list -export -gcflags=-d=libfuzzer $(UNIT) >/dev/null
+
+simulate-briefly:
+	@echo '== 4,000 faults in virtual time'
+	@$(MAKE) --no-print-directory simulate FAULTS=4000
 
 # The database of known vulnerabilities, or a copy of it: VULNDB=file:///path
 VULNDB ?= https://vuln.go.dev
