@@ -84,7 +84,7 @@ func (k *heldKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over boo
 		// The watch may be pausing after an error. An answer may also lack the key, so ask repeatedly.
 		k.process.reread.Set()
 		return min(ttl/8, ttl-age), End{}, false
-	case now-k.session.renewedAt() > recentRenewal, mayKeep && k.process.recentOutage(): // a keeper gives way instead
+	case k.session.renewalsFail(now, age), mayKeep && k.process.recentOutage(): // a keeper gives way instead
 		return time.Second, End{}, false
 	}
 	return 0, End{Kind: LockLost, Reason: fmt.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: k.process.recentOutage()}, true

@@ -309,3 +309,20 @@ func TestAHandoverSaysThatASilentKeeperHasLapsed(t *testing.T) {
 		})
 	}
 }
+
+// With a short TTL, the last answer of the watch may be half the TTL old when an outage begins.
+func TestOnlyTheDeadlineEndsAHoldInAnOutage(t *testing.T) {
+	for phase := range time.Duration(12) {
+		bubbleWith(t, func(c *Config) { c.SessionTTL = 10 * time.Second }, func(b *instance) {
+			h := b.hold()
+			held := h.acquired()
+			sleep(10*time.Second + phase*time.Second/2)
+			b.answerAll(http.StatusInternalServerError)
+			sleep(held.Remaining() - 1100*time.Millisecond) // a failed renewal is repeated within a second
+			b.answerAll(0)
+			sleep(10 * time.Second)
+			require.Empty(t, h.lost, "%v", held.Ended().Reason)
+			h.stops("done")
+		})
+	}
+}

@@ -15,8 +15,6 @@ const (
 	// The time between two renewals is within these limits.
 	longestRenewInterval  = 5 * time.Second
 	shortestRenewInterval = 500 * time.Millisecond
-	// recentRenewal is the age up to which an answered renewal shows that renewals work.
-	recentRenewal = 2 * longestRenewInterval
 	// deadlineAfterCheck is how far the hold deadline must always lie beyond the check's expiry. The address of a
 	// killed owner expires before the deadline, and must stay until its lock is free.
 	deadlineAfterCheck = 2500 * time.Millisecond
@@ -193,6 +191,8 @@ func (k *Keeper) renewOnce(ctx context.Context, s *session) error {
 		if k.cfg.Renewed != nil {
 			k.cfg.Renewed(now - sent)
 		}
+	default:
+		s.renewFailed.Store(int64(k.now()))
 	}
 	return err
 }

@@ -33,6 +33,7 @@ type session struct {
 	created      time.Duration // when the request to create it was sent
 	settledAt    atomic.Int64  // a time.Duration: until then free locks are left alone
 	holdDeadline atomic.Int64  // a time.Duration: see deadline
+	renewFailed  atomic.Int64  // a time.Duration: when a renewal last failed; 0: never
 }
 
 // newSession returns a session whose creation was requested at the time sent.
@@ -74,3 +75,11 @@ func (s *session) deadline() time.Duration { return time.Duration(s.holdDeadline
 
 // renewedAt is when the last answered renewal was sent.
 func (s *session) renewedAt() time.Duration { return s.deadline() + Margin - s.ttl }
+
+// renewalsFail reports whether the renewals explain a watch that has been without an answer for so long: one is overdue,
+// or has just failed. A read that hangs may delay the watch for seconds after Consul's return, but not for another TTL.
+func (s *session) renewalsFail(now, blind time.Duration) bool {
+	overdue := now-s.renewedAt() > min(2*longestRenewInterval, s.ttl*2/5)
+	failed := time.Duration(s.renewFailed.Load())
+	return overdue || (blind < 2*s.ttl && failed != 0 && now-failed < longestRenewInterval)
+}
