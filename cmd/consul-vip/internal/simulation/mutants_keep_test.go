@@ -39,6 +39,12 @@ var keepMutations = []mutation{
 		"in an outage", "long outage$",
 	},
 	{
+		"a free lock is left to a keeper whose address does not answer",
+		"lease/waiter_keeper.go",
+		"hostDead || (lock.OwnerServes != nil && !lock.OwnerServes(ctx, r))", "hostDead && false",
+		"is down", "^(kill|crash of the leader|move|pause)$",
+	},
+	{
 		"members do not leave a free lock to its keeper",
 		"lease/waiter_keeper.go",
 		"return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+aftermath)", "return 0",
@@ -53,5 +59,11 @@ var successorMutations = []mutation{
 		"lease/tenure_serve.go",
 		"if left.SuccessorSilent && left.clean()", "if false && left.clean()",
 		"was dead when", "successor dead|move|pause",
+	},
+	{
+		"a lock is not taken back while the watch is late",
+		"lease/heldkey_write.go",
+		"case !k.written.shownBy(v):", "case false:",
+		"was dead when|is down", "successor dead|move|pause",
 	},
 }
