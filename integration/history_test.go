@@ -28,7 +28,7 @@ type historyScene struct {
 	fronts  []*lab.Front
 }
 
-// mishap moves the address from its owner to the other host, and brings the owner back as a standby.
+// mishap takes the address from its owner. It leaves the host as it was, except that the instance may have ended.
 type mishap struct {
 	cause, detail string
 	do            func(s *historyScene, owner, other *lab.Host)
@@ -64,10 +64,7 @@ var mishaps = []mishap{
 		s.takenOver(owner)
 		s.register(owner, "web", api.HealthPassing, addressTag(s.vip))
 	}},
-	{"conflict", strangerMAC.String(), func(s *historyScene, owner, _ *lab.Host) {
-		s.claim(1, strangerMAC)
-		s.await(ended(s.instanceOn(owner)))
-	}},
+	{"conflict", strangerMAC.String(), func(s *historyScene, _, _ *lab.Host) { s.claim(1, strangerMAC) }},
 	{"removed-lock", "session was destroyed", func(s *historyScene, owner, _ *lab.Host) {
 		s.destroySession()
 		s.await(ended(s.instanceOn(owner)))
@@ -110,13 +107,14 @@ func TestHistory(t *testing.T) {
 	for _, m := range mishaps {
 		began := time.Now()
 		m.do(s, owner, other)
-		s.takenOver(owner)
-		s.await(s.historyHas(reader, began, owner, m))
+		s.awaitWithin(2*soon, s.historyHas(reader, began, owner, m))
 		s.standBy(owner)
-		owner, other = other, owner
+		if s.owner() != owner {
+			owner, other = other, owner
+		}
 	}
 	words := s.succeed(reader, "status", s.vip.String())
-	s.Regexp(fmt.Sprintf(`%s has held it since .*\n.*\n +It came from .* outage: .*\n +Next in line: %s\.`, owner.Name, other.Name), words)
+	s.Regexp(fmt.Sprintf(`%s has held it since .*\n.*\n +It came from .*\n +Next in line: %s\.`, owner.Name, other.Name), words)
 	s.await(outputs(follow, "outage"))
 	s.stop(s.instanceOn(other))
 	s.stop(s.instanceOn(owner))
@@ -136,7 +134,8 @@ func (s *historyScene) standBy(h *lab.Host) {
 	}
 	s.await(condition{h.Name + " to be fit and in line", func() error {
 		out := s.command(h, "status", s.vip.String()).stdout
-		if !strings.Contains(out, h.Name+" has held it") && !strings.Contains(out, "Next in line: "+h.Name) || strings.Contains(out, "is not fit") {
+		placed := strings.Contains(out, h.Name+" has held it") || strings.Contains(out, "Next in line: "+h.Name)
+		if !placed || strings.Contains(out, "is not fit") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
@@ -152,7 +151,7 @@ func (s *scene) historyHas(reader *lab.Host, since time.Time, from *lab.Host, m 
 			return fmt.Errorf("%w: %s", err, r.stderr)
 		}
 		for _, e := range events {
-			if e.From == from.Name && e.Cause == m.cause && strings.Contains(e.Detail, m.detail) && e.Addresses[0] == s.vip.String() {
+			if e.From == from.Name && e.To != "" && e.Cause == m.cause && strings.Contains(e.Detail, m.detail) && e.Addresses[0] == s.vip.String() {
 				return nil
 			}
 		}

@@ -53,6 +53,8 @@ func TestStatusPage(t *testing.T) {
 	moved := time.Now()
 	tab.WaitFor(shows(to))
 	t.Logf("the page shows the move %v after the command", time.Since(moved).Round(time.Millisecond))
+	tab.WaitFor(`document.getElementById("moves").textContent.includes("moved with a pin, by ")`)
+	tab.WaitFor(fmt.Sprintf(`[...document.querySelectorAll("#timeline title")].some(t => t.textContent.includes("%s → %s, requested"))`, owner.Name, to.Name))
 	s.Empty(tab.Errors())
 	s.takeScreenshot(tab)
 }
@@ -63,5 +65,10 @@ func (s *scene) takeScreenshot(tab *browser.Tab) {
 	if *screenshot == "" {
 		return
 	}
+	s.succeed(s.Servers[0], "unpin", s.vip.String()) // some more history
+	s.pass(calm)
+	s.NoError(s.instanceOn(s.Servers[0]).Kill())
+	s.await(s.allOnOthers(s.Servers[0]))
+	s.pass(2 * calm)
 	s.NoError(os.WriteFile(*screenshot, tab.Screenshot(1280), 0o644))
 }

@@ -186,7 +186,10 @@ func (p *eventPrinter) print(events []history.Event) (err error) {
 func (p *eventPrinter) text(rows [][]string) string {
 	first := p.widest == nil
 	if first {
-		p.widest = slices.Clone(rows[0])
+		p.widest = eventRows([]history.Event{{}})[0]
+	}
+	if first && p.follow { // leave room for what comes later
+		p.widest = eventRows([]history.Event{{Cause: history.DeadProcess, Down: new(history.Milliseconds(999))}})[0]
 	}
 	for _, row := range rows {
 		for i, cell := range row {

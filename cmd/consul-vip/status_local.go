@@ -175,8 +175,8 @@ func noteText(a status.Address, now time.Time) string {
 	default:
 		texts = append(texts, fmt.Sprintf("waiting for %s: %s", tenths(now.Sub(*a.WaitingSince)), a.Waiting))
 	}
-	if a.State == "keeping" {
-		texts = append(texts, "served without the lock until Consul answers")
+	if why := a.Unlocked(); why != "" {
+		texts = append(texts, why)
 	}
 	untold := func(reason string) bool { return !strings.Contains(a.Note, reason) } // false for none
 	if untold(a.Failing) {

@@ -42,9 +42,10 @@ const (
 	reasonCrashed = "stopped without releasing it"
 	reasonUnfit   = "the service is not fit"
 
-	detailCrashed = "its session ended while its host still answered: the process died, hung or lost its Consul agent"
-	detailSilent  = "its host did not answer"
-	detailSession = "its session was destroyed, or the lock was taken off it"
+	detailCrashed   = "its session ended while its host still answered: the process died, hung or lost its Consul agent"
+	detailRestarted = "this host's previous process ended without releasing it"
+	detailSilent    = "its host did not answer"
+	detailSession   = "its session was destroyed, or the lock was taken off it"
 )
 
 // reasons has the beginning of each reason for which an owner leaves. They are texts, not errors, because
@@ -154,19 +155,23 @@ type Acquisition struct {
 	DownSince time.Time
 }
 
-// cause returns the previous owner, and why it has left.
-func (a Acquisition) cause() (from string, cause Cause, detail string) {
+// entry returns what the acquisition by a node has in common with others.
+func (a Acquisition) entry(node string) likeness {
 	moved := a.Previous.MovedFrom("", 0)
 	switch {
 	case a.Resumed:
-		return a.Previous.Node, Outage, "kept through an outage of Consul"
+		return likeness{acquired, node, node, Outage, "kept through an outage of Consul"}
 	case moved == nil:
-		return "", Vacant, "it had no owner"
+		return likeness{acquired, "", node, Vacant, "it had no owner"}
 	}
-	if cause, detail = classify(moved.Reason); cause == DeadProcess && a.Silent {
-		return moved.From, DeadHost, detailSilent
+	cause, detail := classify(moved.Reason)
+	switch {
+	case cause == DeadProcess && moved.From == node: // no host answers its own probes
+		detail = detailRestarted
+	case cause == DeadProcess && a.Silent:
+		cause, detail = DeadHost, detailSilent
 	}
-	return moved.From, cause, detail
+	return likeness{acquired, moved.From, node, cause, detail}
 }
 
 // down returns how long the address has been down at the time now, or nil.

@@ -190,21 +190,23 @@ func join(departure, acquisition *entry) (e Event, one bool) {
 	return e, true
 }
 
-// afterOutage corrects the event of an owner that left no word, if it or its successor had lost Consul.
+// afterOutage corrects the event of an owner that left no word, if it or its successor had lost Consul. Only the
+// owner's next process knows since when the address was down.
 func (m *merger) afterOutage(e Event) Event {
-	if e.Cause != DeadProcess && e.Cause != Unknown {
+	if e.Detail != detailCrashed && e.Detail != detailRestarted && e.Detail != reasonCrashed {
 		return e
 	}
+	var down *Milliseconds
 	for _, o := range m.outages {
 		restarted := o.From == e.From && o.AtStart
 		long := (o.From == e.From || o.From == e.To) && o.Until.Sub(o.Time) >= shortestOutage
 		if (!restarted && !long) || o.Time.After(e.Time) || e.Time.Sub(o.Until) > aftermath {
 			continue
 		}
-		e.Cause, e.Detail = Outage, "its process ended while Consul did not answer"
 		if restarted {
-			e.Down = longer(e.Down, milliseconds(e.Time.Sub(o.Time)))
+			down = longer(down, milliseconds(e.Time.Sub(o.Time)))
 		}
+		e.Cause, e.Detail, e.Down = Outage, "its process ended while Consul did not answer", down
 	}
 	return e
 }

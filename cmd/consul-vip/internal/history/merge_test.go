@@ -29,6 +29,13 @@ func got(ms int, from, to string, c Cause, addresses ...string) entry {
 	return entry{Kind: acquired, Time: at(ms), From: from, To: to, Cause: c, Detail: "found", Addresses: addresses}
 }
 
+// orphaned is h2's acquisition of a lock that h1 has left without a word.
+func orphaned(ms int) entry {
+	e := got(ms, "h1", "h2", DeadProcess)
+	e.Detail, e.Down = detailCrashed, milliseconds(7*time.Millisecond)
+	return e
+}
+
 func gave(ms int, from, to string, c Cause, addresses ...string) entry {
 	e := got(ms, from, to, c, addresses...)
 	e.Kind, e.Detail = left, "told"
@@ -68,10 +75,10 @@ func TestMerge(t *testing.T) {
 			[]entry{gave(0, "h1", "", Stop, "10.0.0.2", "10.0.0.3", "10.0.0.10"), got(5, "h1", "h2", Stop, "10.0.0.10", "10.0.0.2"), got(7, "h1", "h3", Stop, "10.0.0.3")},
 			[]string{"5 [10.0.0.2 10.0.0.10] h1>h2 stop (told) 5ms", "7 [10.0.0.3] h1>h3 stop (told) 7ms"},
 		},
-		"restarted in an outage": {[]entry{away("h1", 0, 4000, true), got(6000, "h1", "h2", DeadProcess)}, []string{"6000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 6s"}},
-		"the successor saw it":   {[]entry{away("h2", 0, 40000, false), got(41000, "h1", "h2", DeadProcess)}, []string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) "}},
-		"an outage long before":  {[]entry{away("h2", 0, 40000, false), got(99000, "h1", "h2", DeadProcess)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (found) "}},
-		"another host's outage":  {[]entry{away("h3", 0, 40000, false), got(41000, "h1", "h2", DeadProcess)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (found) "}},
+		"restarted in an outage": {[]entry{away("h1", 0, 4000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 6s"}},
+		"the successor saw it":   {[]entry{away("h2", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) "}},
+		"an outage long before":  {[]entry{away("h2", 0, 40000, false), orphaned(99000)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
+		"another host's outage":  {[]entry{away("h3", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"a command": {
 			[]entry{got(0, "h1", "h2", Requested), got(900, "h2", "h1", Requested), {Kind: command, Time: at(60), From: "h1", To: "h2", Detail: "ann@h9"}},
 			[]string{"0 [10.0.0.1] h1>h2 requested (found, by ann@h9) ", "900 [10.0.0.1] h2>h1 requested (found) "},
@@ -125,6 +132,14 @@ func TestCauses(t *testing.T) {
 		cause, _ := d.cause()
 		assert.Equal(t, want, cause, "%+v", d)
 	}
+}
+
+func TestAnOwnerThatLeftNoWord(t *testing.T) {
+	orphan := state.Record{State: state.RecordHeld, Node: "h1"}
+	assert.Equal(t, likeness{acquired, "h1", "h2", DeadProcess, detailCrashed}, Acquisition{Previous: orphan}.entry("h2"))
+	assert.Equal(t, likeness{acquired, "h1", "h2", DeadHost, detailSilent}, Acquisition{Previous: orphan, Silent: true}.entry("h2"))
+	assert.Equal(t, likeness{acquired, "h1", "h1", DeadProcess, detailRestarted}, Acquisition{Previous: orphan, Silent: true}.entry("h1"))
+	assert.Equal(t, "h2", Acquisition{Previous: orphan, Resumed: true}.entry("h2").from)
 }
 
 func TestFollowerTellsEachEventOnce(t *testing.T) {

@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -23,6 +24,9 @@ const (
 	// lastWrite limits the write at the end of the process. The session's end runs beside it, and may take longer.
 	lastWrite = time.Second
 
+	// longestTakeover is how long after its start a process takes a lock that it has found free.
+	longestTakeover = 6 * time.Second
+
 	// shortestOutage is the shortest that can end a session, less the timeout of the first request.
 	shortestOutage = 5 * time.Second
 
@@ -40,7 +44,7 @@ type Member interface {
 	Contact() lease.Contact
 }
 
-// Recorder writes the journal of a member. Acquired and Left are safe for concurrent use, never wait for
+// Recorder writes the journal of a member. Its methods but Run are safe for concurrent use, never wait for
 // Consul, and do nothing on a nil Recorder.
 type Recorder struct {
 	store   Store
@@ -71,9 +75,22 @@ func NewRecorder(s Store, prefix string, m Member, log hclog.Logger) *Recorder {
 // Acquired records that this member has bound and announced an address.
 func (r *Recorder) Acquired(a Acquisition) {
 	if r != nil {
-		from, cause, detail := a.cause()
 		r.add(func(b *batch, node string, now time.Time) {
-			b.add(likeness{acquired, from, node, cause, detail}, a.Addr, a.down(now), now)
+			l := a.entry(node)
+			if l.cause == DeadProcess && now.Sub(r.started) < longestTakeover { // it has not seen the owner go
+				a.DownSince = time.Time{}
+			}
+			b.add(l, a.Addr, a.down(now), now)
+		})
+	}
+}
+
+// StoodIn records that this member has taken an address over without its lock. downSince is zero if unknown.
+func (r *Recorder) StoodIn(addr netip.Addr, from string, cause Cause, downSince time.Time) {
+	if r != nil {
+		r.add(func(b *batch, node string, now time.Time) {
+			l := likeness{acquired, from, node, cause, "taken over without the lock, because Consul did not answer"}
+			b.add(l, addr, Acquisition{DownSince: downSince}.down(now), now)
 		})
 	}
 }

@@ -71,6 +71,8 @@ var families = []family{
 		func(s *Snapshot, add adder) { addAll(s.Counters.HostCheckMisses, add) }},
 	{"keeping", gauge, []string{"vip"}, `1 if this instance serves the address without its lock because Consul does not answer (on_outage = "keep"), else 0.`,
 		ofVIP(func(v *Address) float64 { return number(v.Keeping) })},
+	{"standing_in", gauge, []string{"vip"}, "1 if this instance took the address over without its lock because Consul does not answer, else 0.",
+		ofVIP(func(v *Address) float64 { return number(v.State == StandingIn) })},
 	{"ignored_tags", gauge, nil, "Tags of this host's services that ask for an address in vain; only with a pool.", addIgnoredTags},
 	{"members", gauge, nil, "Members of the cluster that this instance knows, with itself.",
 		func(s *Snapshot, add adder) { add(float64(s.members())) }},

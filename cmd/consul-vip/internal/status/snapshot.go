@@ -77,7 +77,7 @@ func (s *Snapshot) Add(a Address) {
 // Kept returns how many addresses this host serves without their locks.
 func (s *Snapshot) Kept() (n int) {
 	for i := range s.Addresses {
-		if s.Addresses[i].State == "keeping" {
+		if s.Addresses[i].Unlocked() != "" {
 			n++
 		}
 	}
@@ -119,7 +119,7 @@ type Address struct {
 	Group     string     `json:"group,omitempty"`
 	Service   string     `json:"service,omitempty"` // that has asked for it
 	Pool      string     `json:"pool,omitempty"`
-	State     string     `json:"state"` // standby, acquired, active, keeping or releasing; empty at the start
+	State     string     `json:"state"` // standby, acquired, active, keeping, standing_in or releasing; empty at the start
 	Since     *time.Time `json:"since,omitempty"`
 	Reason    string     `json:"reason,omitempty"` // of the last transition
 	Interface string     `json:"interface,omitempty"`
@@ -157,6 +157,20 @@ type Address struct {
 	Announcements uint64          `json:"-"`
 	Conflicts     uint64          `json:"-"` // claims by another station while this host served it
 	Rebinds       uint64          `json:"-"` // after another program removed it
+}
+
+// StandingIn is the state of an address that this host took over without its lock.
+const StandingIn = "standing_in"
+
+// Unlocked says why this host serves the address without its lock. It is empty if it does not.
+func (a *Address) Unlocked() string {
+	switch a.State {
+	case "keeping":
+		return "served without the lock until Consul answers"
+	case StandingIn:
+		return "served without the lock: this host took it over while Consul did not answer"
+	}
+	return ""
 }
 
 // The values of Fitness.

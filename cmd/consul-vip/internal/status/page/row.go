@@ -72,8 +72,11 @@ func rowsOf(v *View) []row {
 func withLocal(a Address, here *status.Address, l *status.Snapshot) Address {
 	switch {
 	case here == nil:
-	case here.Keeping:
-		a.State, a.Node, a.Note, a.Problem = "kept", l.Node, "this host serves it without the lock until Consul answers", true
+	case here.Unlocked() != "":
+		if a.Node != l.Node {
+			a.Interface, a.MAC, a.Since = "", "", time.Time{}
+		}
+		a.State, a.Node, a.Note, a.Problem = "kept", l.Node, here.Unlocked(), true
 	case a.Node == l.Node && !here.Serving && (outdated(l) || l.Consul.Session == ""):
 		a.State, a.Node, a.Interface, a.MAC, a.Since = leasestate.StatusUnknown, "", "", "", time.Time{}
 		a.Note, a.Problem = "this host has unbound it, and cannot see whether another one serves it", true
