@@ -79,6 +79,7 @@ func (s *jobScene) oneOwner(*testing.T) {
 	_, record := s.lockOf(s.vip)
 	s.Equal(s.allocation(owner).ID, record.AllocID)
 	s.Equal(job, record.Job)
+	s.Contains(s.operate("alloc", "exec", record.AllocID, s.ConsulVIP, "status", "-local"), s.vip.String()+"  active")
 	for i, priority := range []int{100, 100, 10} { // the last by the client's metadata
 		s.await(s.memberWith(s.Servers[i], s.vip, priority))
 	}

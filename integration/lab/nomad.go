@@ -15,8 +15,9 @@ const NomadPort = 4646
 // inPrivate runs a program as the first process of a PID namespace of its own, with
 // its own mounts and without access to the control groups. Otherwise Nomad makes
 // control groups, and its tasks, which are not children of the lab, outlive it. The
-// kernel ends the tasks and removes their mounts with the namespaces.
-const inPrivate = `if mountpoint -q /sys/fs/cgroup; then umount -R -l /sys/fs/cgroup; fi; exec "$@"`
+// kernel ends the tasks and removes their mounts with the namespaces. The tasks get a /run of their own.
+const inPrivate = `if mountpoint -q /sys/fs/cgroup; then umount -R -l /sys/fs/cgroup; fi
+mount -t tmpfs none /run; unset CONSUL_VIP_SOCKET; exec "$@"`
 
 // NomadConfig says how a Nomad cluster is set up.
 type NomadConfig struct {
