@@ -1,6 +1,12 @@
 # A router with one address inside and one outside. Both are always on the same host, and both
 # move when that host loses either cable.
 
+# The inner segment has no gateway. With only two routers, its switch proves to the standby that
+# the owner has died, and not the standby's own cable.
+host_check {
+  witnesses = ["192.168.1.250"]
+}
+
 group "router" {
   vip "192.168.1.1" { interface = "eth1" }
   vip "10.77.0.100" { interface = "eth0" }

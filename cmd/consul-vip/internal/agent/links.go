@@ -2,6 +2,8 @@ package agent
 
 import (
 	"errors"
+	"net/netip"
+	"slices"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
@@ -77,6 +79,20 @@ func (a *agent) onFailed(err error) error {
 	}
 	a.relocateAfter(relocateDelay)
 	return nil
+}
+
+// nameWitnesses gives each link the witnesses that its addresses name.
+func (a *agent) nameWitnesses() {
+	named := map[*link.Link][]netip.Addr{}
+	for _, s := range a.slots {
+		if p := s.wanted(); p != nil {
+			named[p.link] = append(named[p.link], p.cfg.Witnesses...)
+		}
+	}
+	for _, l := range a.links.All() {
+		slices.SortFunc(named[l], netip.Addr.Compare)
+		l.SetWitnesses(slices.Compact(named[l]))
+	}
 }
 
 // closeUnusedLinks closes the links that no slot uses.

@@ -171,6 +171,7 @@ func (l locator) relocateAll() (failed error) {
 	}
 	l.logMissing()
 	l.closeUnusedLinks()
+	l.nameWitnesses()
 	return failed
 }
 

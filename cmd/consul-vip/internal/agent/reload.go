@@ -263,6 +263,7 @@ func (a *agent) apply(p plan, found prepared) {
 	}
 	found.logMissing()
 	a.closeUnusedLinks()
+	a.nameWitnesses()
 	a.onServiceStates()
 	a.hosts.Invalidate()
 }

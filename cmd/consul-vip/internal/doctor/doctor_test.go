@@ -145,6 +145,7 @@ func TestHost(t *testing.T) {
 		"two hosts":     {func(f *Facts) { f.join(member(1, vip4), member(2, vip4)) }, Problem, "third member"},
 		"about to join": {func(f *Facts) { f.join(member(2, vip4), member(3, vip4)) }, OK, "2 other members"},
 		"a gateway":     {func(f *Facts) { f.join(); f.Links[0].Identity.Gateway = ip("10.77.0.1") }, OK, "10.77.0.1"},
+		"a named one":   {func(f *Facts) { f.join(); f.Links[0].VIPs[0].Witnesses = []netip.Addr{ip("10.77.0.250")} }, OK, "witness 10.77.0.250"},
 		"other family":  {func(f *Facts) { f.join(); f.Links[0].Identity.Gateway6 = ip("fe80::9") }, Problem, "no IPv4 gateway"},
 		"no Consul":     {func(f *Facts) { f.Keys = nil }, Skipped, ""},
 	})

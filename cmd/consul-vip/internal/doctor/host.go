@@ -146,6 +146,9 @@ func listeners(f *Facts) []Finding {
 // witness checks that the host check can work. Of the other members, one is the host that is being checked.
 func witness(f *Facts) (findings []Finding) {
 	for _, l := range f.Links {
+		for _, v := range l.VIPs {
+			l.Named = slices.Concat(l.Named, v.Witnesses)
+		}
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
 			if !slices.ContainsFunc(l.VIPs, func(v config.VIP) bool { return v.HostCheck.Misses > 0 && announcer.Of(v.Addr()) == family }) {
 				continue
@@ -153,6 +156,8 @@ func witness(f *Facts) (findings []Finding) {
 			switch w := l.Witnesses(f.Keys, family, f.node()); {
 			case w.Gateway.Addr.IsValid():
 				findings = append(findings, ok("the gateway %s on %s", w.Gateway.Addr, l.Name)...)
+			case len(w.Named) > 0:
+				findings = append(findings, ok("the witness %s on %s", w.Named[0].Addr, l.Name)...)
 			case len(w.Others) > 1:
 				findings = append(findings, ok("%d other members on %s (%s)", len(w.Others), l.Name, family)...)
 			case f.Keys == nil || f.Keys.Filtered:
@@ -161,7 +166,7 @@ func witness(f *Facts) (findings []Finding) {
 				findings = append(findings, Finding{
 					Status: Problem, Found: fmt.Sprintf("%s has no %s gateway, and fewer than two other members", l.Name, family),
 					Cost: "the host check has no effect: a dead host keeps its addresses for about 6 s, until Consul notices",
-					Fix:  "start a third member, or add a default route through " + l.Name + ", or accept it with host_check { misses = 0 }",
+					Fix:  "name a station in host_check { witnesses }, or start a third member, or add a default route through " + l.Name + ", or accept it with host_check { misses = 0 }",
 				})
 			}
 		}
