@@ -31,30 +31,36 @@ func (s *scene) dropInvalid(h *lab.Host) {
 // TestResetOfAllClients has connections wait on a client and on the next owner, both of which drop invalid packets.
 func TestResetOfAllClients(t *testing.T) {
 	t.Parallel()
-	w := ownLab(t, lab.ClusterConfig{}) // connection tracking would slow other tests' hosts down
+	w := ownLab(t, lab.Clients.Cluster()) // connection tracking would slow other tests' hosts down
 	for _, f := range families {
-		t.Run(f.name, func(t *testing.T) {
-			s := newSceneOfFamily(t, w, f)
-			h1, h2 := s.Servers[0], s.Servers[1]
-			procs := s.startOn(withReset, h1, h2)
-			port, remote, local := s.idleServer(h1), &waiters{s: s}, &waiters{s: s}
-			s.dropInvalid(s.Client)
-			s.dropInvalid(h2)
-			for range manyWaiters {
-				remote.open(s.Client, s.vip, port)
-				local.open(h2, s.vip, port)
-			}
-			s.put(pinKey(s.vip), h2.Name)
-			s.await(s.ownedBy(h2))
-			fresh := s.echoing(h2)
-			s.comes(slack, remote.ended(manyWaiters))
-			s.comes(slack, local.ended(manyWaiters))
-			for _, p := range procs {
-				s.Empty(logged(p, "could not reset all connections"))
-			}
-			s.pass(calm / 2) // for the second round of ACKs
-			fresh()
+		t.Run(f.name, func(t *testing.T) { resetsAllClients(newSceneOfFamily(t, w, f), withReset) })
+		t.Run(f.name+" with max_arp_rate", func(t *testing.T) {
+			s := newSceneOfFamily(t, w, f).behindInspection()
+			resetsAllClients(s.scene, config{vip: withReset.vip, env: capped.env})
+			s.Empty(s.ports.Shut(), "ports that were shut down")
 		})
+	}
+}
+
+func resetsAllClients(s *scene, c config) {
+	h1, h2 := s.Servers[0], s.Servers[1]
+	procs := s.startOn(c, h1, h2)
+	port, remote, local := s.idleServer(h1), &waiters{s: s}, &waiters{s: s}
+	s.dropInvalid(s.Client)
+	s.dropInvalid(h2)
+	for range manyWaiters {
+		remote.open(s.Client, s.vip, port)
+		local.open(h2, s.vip, port)
+	}
+	s.put(pinKey(s.vip), h2.Name)
+	s.await(s.ownedBy(h2))
+	fresh := s.echoing(h2)
+	s.comes(2*slack, remote.ended(manyWaiters))
+	s.comes(2*slack, local.ended(manyWaiters))
+	s.pass(calm / 2) // for the second round of ACKs
+	fresh()
+	for _, p := range procs {
+		s.Empty(logged(p, "could not reset all connections"))
 	}
 }
 

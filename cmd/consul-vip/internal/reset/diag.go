@@ -87,7 +87,7 @@ func (k *Kernel) Destroy(ctx context.Context, conns []Conn) error {
 		return err
 	}
 	defer d.Close()
-	return k.each(ctx, conns, 1, func(c Conn) error {
+	return k.each(ctx, conns, func(c Conn) error {
 		request := diagRequest{Family: c.family, Protocol: unix.IPPROTO_TCP, ID: c.id}
 		return destroyed(d.execute(ctx, unix.SOCK_DESTROY, unix.NLM_F_ACK, request, nil, nil))
 	})

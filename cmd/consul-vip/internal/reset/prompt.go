@@ -34,7 +34,21 @@ func (k *Kernel) Prompt(ctx context.Context, conns []Conn) error {
 		return fmt.Errorf("opening a raw socket: %w", err)
 	}
 	defer unix.Close(fd)
-	return k.each(ctx, conns, len(halves), func(c Conn) error { return c.prompt(fd) })
+	// Most peers need only the first ACK, so all get that before any gets the second. This host's firewall may refuse
+	// the invalid ones, so a connection has failed only if none was sent.
+	seq, ack, sent := rand.Uint32(), rand.Uint32(), make(map[Conn]bool, len(conns))
+	for _, half := range halves {
+		err = k.each(ctx, conns, func(c Conn) error {
+			to, from := c.route()
+			err := unix.Sendmsg(fd, packet(c.Local, c.Peer, seq+half.seq, ack+half.ack), from, to, unix.MSG_DONTWAIT)
+			if err != nil && !sent[c] {
+				return err
+			}
+			sent[c] = true
+			return nil
+		})
+	}
+	return err
 }
 
 // PromptClients prompts this host's own connections to an address that it has just bound, which resets those that
@@ -51,21 +65,6 @@ func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error
 		conns[i].Local, conns[i].Peer = c.Peer, c.Local
 	}
 	return len(conns), k.Prompt(ctx, conns)
-}
-
-// prompt sends the ACKs of a connection through a raw socket. It fails only if none is sent, because this host's
-// firewall may refuse those that are invalid.
-func (c Conn) prompt(fd int) (err error) {
-	to, from := c.route()
-	seq, ack, sent := rand.Uint32(), rand.Uint32(), false
-	for _, half := range halves {
-		err = unix.Sendmsg(fd, packet(c.Local, c.Peer, seq+half.seq, ack+half.ack), from, to, unix.MSG_DONTWAIT)
-		sent = sent || err == nil
-	}
-	if sent {
-		return nil
-	}
-	return err
 }
 
 // openRaw opens a socket that sends whole IP packets from any address of a family, and receives nothing.

@@ -2,7 +2,7 @@
 //
 // The kernel keeps such connections, and neither end learns that they are dead until it sends. [Kernel.List] finds
 // them, [Kernel.Prompt] makes the peers send, so that the new owner resets them, and [Kernel.Destroy] ends this
-// host's sockets. On the new owner, [Kernel.PromptClients] does the same for its own connections to the address. All
+// host's sockets. On the new owner, [Kernel.PromptClients] resets its own connections to the previous owner. All
 // work in the network namespace of the calling thread, and start no goroutine.
 package reset
 
@@ -38,13 +38,13 @@ type Kernel struct {
 // New returns a Kernel. It opens no socket until it is used.
 func New() *Kernel { return &Kernel{rate.NewLimiter(packetsPerSecond, packetsAtOnce)} }
 
-// each calls do for all connections, also after a failure, until ctx ends. Each call may send that many packets. The
-// error counts the failures and wraps the first.
-func (k *Kernel) each(ctx context.Context, conns []Conn, packets int, do func(Conn) error) error {
+// each calls do for all connections, also after a failure, until ctx ends. Its error counts the failures and wraps
+// the first.
+func (k *Kernel) each(ctx context.Context, conns []Conn, do func(Conn) error) error {
 	var first error
 	failed := 0
-	for batch := range slices.Chunk(conns, packetsAtOnce/packets) {
-		if err := k.pace.WaitN(ctx, len(batch)*packets); err != nil {
+	for batch := range slices.Chunk(conns, packetsAtOnce) {
+		if err := k.pace.WaitN(ctx, len(batch)); err != nil {
 			return err
 		}
 		for _, c := range batch {

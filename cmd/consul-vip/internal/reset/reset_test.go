@@ -183,7 +183,7 @@ func TestAnswersToDestroy(t *testing.T) {
 
 func TestEachGoesOnUntilTheContextEnds(t *testing.T) {
 	calls := 0
-	err := New().each(t.Context(), make([]Conn, 3), 1, func(Conn) error {
+	err := New().each(t.Context(), make([]Conn, 3), func(Conn) error {
 		if calls++; calls < 3 {
 			return unix.ENETUNREACH
 		}
@@ -193,7 +193,7 @@ func TestEachGoesOnUntilTheContextEnds(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	calls = 0
-	err = New().each(ctx, make([]Conn, 3), 1, func(Conn) error {
+	err = New().each(ctx, make([]Conn, 3), func(Conn) error {
 		calls++
 		cancel()
 		return nil
