@@ -22,9 +22,10 @@ const (
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
 	"cmd/consul-vip": "agent vip history status daemon peer announce probe doctor keepalived" + public,
-	"agent":          "vip reset history hostwatch link peer status status/page daemon discovery health hook command" + public,
-	"vip":            "reset history hostwatch link peer status hook" + public,
+	"agent":          "vip failover reset history hostwatch link peer status status/page daemon discovery health hook command" + public,
+	"vip":            "failover reset history hostwatch link peer status hook" + public,
 	"history":        "lease lease/state lease/consul",
+	"failover":       "link peer announcer lease/state",
 	"hostwatch":      "link peer status" + public,
 	"link":           "peer announcer netif lease/state",
 	"peer":           "announcer netif lease/state",

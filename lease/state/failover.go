@@ -21,6 +21,21 @@ func (s *State) NoFailover(lock string) error {
 	return nil
 }
 
+// MayStandIn reports whether any member, also a former one, would take a lock's address over without Consul.
+func (s *State) MayStandIn(lock string) bool {
+	for _, m := range s.Members {
+		if m.failsOver(lock) && m.FailoverOff == "" {
+			return true
+		}
+	}
+	for _, f := range s.Former {
+		if f.Member.failsOver(lock) && f.Member.FailoverOff == "" {
+			return true
+		}
+	}
+	return false
+}
+
 func (m Member) failsOver(lock string) bool {
 	_, found := slices.BinarySearch(m.Failover, lock)
 	return found

@@ -26,6 +26,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/command"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/failover"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/health"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
@@ -214,6 +215,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		reading: failurelog.New(a.log, "reading the services"), applying: failurelog.New(a.log, "following the services"),
 	}
 	a.env = vip.NewEnv(m.Host, p.member, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
+	a.env.Failover = failover.NewCluster(p.member, empty.Consul.SessionTTL, a.hosts.Rewatch)
 	a.env.MaxARPRate, a.env.Connections = empty.MaxARPRate, m.Connections
 	return a
 }

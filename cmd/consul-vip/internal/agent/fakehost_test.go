@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -330,3 +331,8 @@ func (r *recorder) recorded() []string {
 }
 
 var errTest = errors.New("ended by a test")
+
+// No test of this package has on_outage = "failover": the simulation runs it with the real lease.
+func (*fakeHost) Now() time.Duration                          { return 0 }
+func (*fakeHost) Outage() (bool, <-chan struct{})             { return false, nil }
+func (*fakeHost) Answers(context.Context, time.Duration) bool { return true }

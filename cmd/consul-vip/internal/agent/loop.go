@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/failover"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
@@ -33,6 +34,7 @@ type member interface {
 	// Describe says what the other members read about this host.
 	Describe(owner leasestate.Owner)
 	hostwatch.Cluster
+	failover.Locks
 	// Contact is what is known of Consul and the session.
 	Contact() lease.Contact
 }

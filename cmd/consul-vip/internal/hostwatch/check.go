@@ -69,6 +69,12 @@ func ownerKey(r leasestate.Record, keys *leasestate.State, l *link.Link) hostKey
 func checkedHost(r leasestate.Record, keys *leasestate.State, here peer.Local) announcer.Host {
 	host := peer.DecodeOwner(r.Owner).Station()
 	other := here.Member(keys, r.Node, announcer.IPv4)
+	if r.State == leasestate.RecordUnknown { // no record describes it
+		host = here.Member(keys, r.Node, announcer.IPv6)
+		if other.Addr.IsValid() {
+			return other
+		}
+	}
 	if host.Addr.Is6() && len(host.MACs) > 0 && other.Has(host.MACs[0]) && here.Identity.Source(other.Addr).IsValid() {
 		host.Addr = other.Addr
 	}

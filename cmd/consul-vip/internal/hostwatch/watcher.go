@@ -9,6 +9,7 @@
 package hostwatch
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -41,6 +42,7 @@ const (
 
 // Dead is an owner whose host does not answer on the wire. Its lock may be stolen.
 type Dead struct {
+	Node      string
 	Session   string    // the owner's
 	Since     time.Time // when the host was last heard
 	Found     time.Time // when it counted as dead
@@ -63,11 +65,25 @@ type Address struct {
 	Config   *config.VIP
 	Link     *link.Link
 	Eligible bool
+	// Server is the member that has the address while Consul cannot say so, or empty. Every member checks its host.
+	Server string
 }
 
 // watched reports whether the configuration allows frames to other hosts for the address.
 func (a Address) watched() bool {
 	return a.Config.Takeover != config.TakeoverStrict && a.Config.HostCheck.Misses > 0
+}
+
+// owner returns the record of the host that has the address. It has no session if there is none to check.
+func (a Address) owner(keys *leasestate.State) leasestate.Record {
+	l := keys.Locks[a.Config.Addr().String()]
+	switch held := l.Session != "" && l.Record.State == leasestate.RecordHeld && l.Record.Session == l.Session; {
+	case held && (a.Server == "" || a.Server == l.Record.Node):
+		return l.Record
+	case a.Server != "":
+		return leasestate.Record{Node: a.Server, Session: cmp.Or(keys.Members[a.Server].Session, a.Server)}
+	}
+	return leasestate.Record{}
 }
 
 // Verdicts are the results of the checks, for the VIPs.
@@ -96,6 +112,7 @@ type Watcher struct {
 	missed  map[string]*atomic.Uint64 // by node
 	alone   map[*link.Link]bool       // the lack of a witness was logged
 	changed latest.Wake               // set by a check's goroutine after its state has changed
+	stale   atomic.Bool               // set with changed by Rewatch
 	due     <-chan time.Time
 	dueAt   time.Time
 }
@@ -111,6 +128,12 @@ func New(c Cluster, addresses iter.Seq[Address], spawn func(func(context.Context
 
 // Invalidate schedules an update, because the keys, the links or the addresses have changed.
 func (w *Watcher) Invalidate() { w.updateSoon(lineDebounce) }
+
+// Rewatch is Invalidate for any goroutine.
+func (w *Watcher) Rewatch() {
+	w.stale.Store(true)
+	w.changed.Set()
+}
 
 // Forget drops what is known about an address whose VIP has ended.
 func (w *Watcher) Forget(addr netip.Addr) { delete(w.owners, addr) }
@@ -131,6 +154,9 @@ func (w *Watcher) Update() Verdicts {
 // Judge evaluates the checks after a host has died or was heard again.
 func (w *Watcher) Judge() Verdicts {
 	out := Verdicts{Dead: map[netip.Addr]*Dead{}}
+	if w.stale.Swap(false) {
+		w.Invalidate()
+	}
 	for _, c := range w.running {
 		if state, _ := c.state.Get(); state.Dead && c.dead.IsZero() {
 			w.updateHostChecks(&out) // the host may have published another MAC a moment ago
@@ -162,7 +188,7 @@ func (w *Watcher) updateHostChecks(out *Verdicts) {
 			w.owners[addr] = &ownerSeen{}
 		}
 		if keys != nil {
-			w.owners[addr].see(keys.Locks[addr.String()].Session)
+			w.owners[addr].see(v.owner(keys).Session)
 		}
 		key, ok := w.toCheck(v, keys, known)
 		if !ok {
@@ -237,28 +263,27 @@ func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]h
 	if keys == nil || !v.watched() || !v.Eligible {
 		return hostKey{}, false
 	}
-	name := cfg.Addr().String()
-	l := keys.Locks[name]
-	if l.Session == "" || l.Record.State != leasestate.RecordHeld || l.Record.Session != l.Session {
+	r := v.owner(keys)
+	if r.Session == "" {
 		return hostKey{}, false
 	}
-	on := ownerOn{l.Record.Node, l.Record.Owner, v.Link}
+	on := ownerOn{r.Node, r.Owner, v.Link}
 	if key, ok = known[on]; !ok {
-		key = ownerKey(l.Record, keys, v.Link)
+		key = ownerKey(r, keys, v.Link)
 		known[on] = key
 	}
 	if key == (hostKey{}) {
 		return hostKey{}, false
 	}
-	position, candidate := w.cluster.InLine(keys, name)
-	if !candidate {
-		return hostKey{}, false
+	position, candidate := w.cluster.InLine(keys, cfg.Addr().String())
+	if candidate {
+		w.owners[cfg.Addr()].place(position)
 	}
-	if w.owners[cfg.Addr()].place(position); position >= checkersPerHost {
+	if v.Server == "" && (!candidate || position >= checkersPerHost) {
 		return hostKey{}, false
 	}
 	key.check = cfg.HostCheck
-	key.check.Misses *= w.doubledMisses(l.Record.Node, v.Link.Index)
+	key.check.Misses *= w.doubledMisses(r.Node, v.Link.Index)
 	return key, true
 }
 
@@ -288,7 +313,7 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 		}
 		// A member that comes into line begins its check up to lineDebounce later.
 		overtaken := seen.overtaken.After(inTime.Add(-lineDebounce))
-		out.Dead[addr] = &Dead{Session: seen.session, Since: state.Since, Found: c.dead, Overtaken: overtaken, Silent: &c.silent, needed: &c.needed}
+		out.Dead[addr] = &Dead{Node: c.key.node, Session: seen.session, Since: state.Since, Found: c.dead, Overtaken: overtaken, Silent: &c.silent, needed: &c.needed}
 	}
 }
 

@@ -57,6 +57,7 @@ func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f f
 	here, _ := a.link.State()
 	a.renewed = here.Renewed
 	a.bound.Store(b)
+	a.deputy.serves()
 	if a.kept.Swap(nil) != nil {
 		a.Update()
 	}
@@ -105,6 +106,9 @@ func (a *active) run(ctx context.Context) (o outcome) {
 			o = a.checkForeign()
 		case <-a.ready.heard:
 			o = outcome{how: gaveWay, err: errGaveWay}
+		case o = <-a.deputy.yield:
+		case <-a.deputy.announce:
+			a.announcing.restart.Set()
 		case <-a.changed:
 		case <-a.heard:
 			a.onHeard()
@@ -189,6 +193,9 @@ func (a *active) keeps() string {
 	}
 	return a.Keeps()
 }
+
+// outlastsHold reports whether the address may stay beyond the hold, because every later owner will ask this host.
+func (a *active) outlastsHold() bool { return a.keeps() != "" || a.deputy.on() }
 
 // followKeep listens for ready while the record says that the address may be kept. Until the hold ends, that is all
 // that on_outage = "keep" changes: the owner stops only where it would without.

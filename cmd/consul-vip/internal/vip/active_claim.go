@@ -34,6 +34,9 @@ func (a *active) handleClaim(ctx context.Context, claim announcer.Claim) outcome
 	if claim.Received.Before(a.freed.since) || a.mayBeLate(claim) {
 		return outcome{}
 	}
+	if d := a.deputy.active(); d != nil && d.Settles(claim.MAC) {
+		return outcome{}
+	}
 	if a.mayReturn(claim.MAC) {
 		return a.onReturned(ctx, claim)
 	}

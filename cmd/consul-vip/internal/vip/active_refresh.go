@@ -27,7 +27,7 @@ func (a *active) refresh(ctx context.Context) outcome {
 	}
 	now, lifetime := a.Now(), kernelLifetime(a.Config(), a)
 	lasts, expiring := a.inKernel(), lifetime < time.Second
-	if a.keeps() != "" { // the lifetime may outlast the hold, but only a hold adds the address
+	if a.outlastsHold() { // the lifetime may outlast the hold, but only a hold adds the address
 		lifetime = a.Config().DeadMan
 	}
 	switch {
@@ -100,7 +100,7 @@ func (a *active) bindAgain(ctx context.Context, now, lifetime time.Duration) out
 // verify checks the clock and the lock after the kernel has set a new lifetime. It removes an address that
 // may have been added while the lock was not certain, or after the hold had ended.
 func (a *active) verify(ctx context.Context, until time.Duration, added bool) outcome {
-	if (added && (!a.Certain() || ctx.Err() != nil)) || (a.Remaining() <= 0 && (added || a.keeps() == "")) {
+	if (added && (!a.Certain() || ctx.Err() != nil)) || (a.Remaining() <= 0 && (added || !a.outlastsHold())) {
 		return a.drop("the lock was not certain when the kernel had it")
 	}
 	a.setExpiry(until)
@@ -145,7 +145,7 @@ func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	if a.address == nil || a.doubted != 0 || !a.link.HeardNobody() {
 		return outcome{}
 	}
-	if a.keeps() != "" && a.link.DeadEnd(false) == nil { // it would stay down for the whole outage, so wait as a keeper does
+	if a.outlastsHold() && a.link.DeadEnd(false) == nil { // it would stay down for the whole outage, so wait as a keeper does
 		return outcome{}
 	}
 	source, w := a.segment.source(), a.segment.witnesses("")

@@ -2,7 +2,6 @@ package vip
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
@@ -15,26 +14,14 @@ const longestTransfer = time.Minute
 
 // beginKeeping passes the address from a tenure that an outage has ended to a keeper, if it may be kept.
 func (a *active) beginKeeping(o outcome) bool {
-	nonce := a.keeps()
-	if o.how != holdEnded || !a.Ended().Outage || nonce == "" || a.address == nil || !a.inKernel() {
+	if o.how != holdEnded || !a.Ended().Outage || !a.outlastsHold() || a.address == nil || !a.inKernel() {
 		return false
 	}
 	listener := a.link.Wire.Listen(a.Config().Addr())
 	a.announcing.stop()
-	ctx, cancel := context.WithCancelCause(context.Background())
-	k := &keeper{VIP: a.VIP, binding: a.binding, ended: a.hold, nonce: nonce, cancel: cancel}
-	k.rivals = &rivals{silent: a.StillSilent()}
-	a.keeper = k
-	a.kept.Store(k)
-	a.Update()
 	a.enter(stateKeeping, a.Ended().Reason.Error())
 	a.log.Warn("keeping the address without its lock, because Consul does not answer")
-	k.running.Go(func() {
-		defer listener.Close()
-		if o := k.run(ctx, listener); !errors.Is(o.err, errResumed) {
-			k.release(o)
-		}
-	})
+	a.startKeeper(&keeper{VIP: a.VIP, binding: a.binding, ended: a.hold, nonce: a.keeps(), rivals: &rivals{silent: a.StillSilent()}}, listener)
 	return true
 }
 
@@ -49,6 +36,7 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 		}
 	}
 	transferred := end.Kind == lease.Transferred && record.At == nil // with At, the record follows the unbind and replaces the frames
+	a.deputy.leaves()
 	a.announcing.stop()
 	a.alive.Wait() // a successor that makes progress with other addresses may take any time
 	ready := !transferred || a.address == nil || a.handovers.awaitReady(context.WithoutCancel(ctx), a.handover, a.segment.readyNonce(record), readyTimeout+a.segment.listTime())
@@ -62,6 +50,9 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 	fields := o.conflictFields(time.Now())
 	if transferred && failed == nil && !a.omitsStranger(record) {
 		a.segment.sendReleased(a.segment.successorMAC(record), peer.Nonce(record))
+	}
+	if failed == nil && !(transferred && ready) && end.Kind != lease.Released { // else a successor follows, or none should
+		a.deputy.unbound()
 	}
 	if o.how == gaveWay && failed == nil {
 		a.gaveWay(ctx)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/failover"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
@@ -51,6 +52,7 @@ type Env struct {
 	MaxARPRate  int // 0 if frames need not wait
 	Waits       *Waits
 	Recorder    *history.Recorder // may be nil
+	Failover    *failover.Cluster // nil if on_outage = "failover" acts as "keep"
 	Connections Connections       // nil if this host cannot reset any
 
 	kernel      Kernel
@@ -121,11 +123,12 @@ func (c *core) enter(s state, reason string, args ...any) {
 type state string
 
 const (
-	stateStandby   state = "standby"   // another node holds the lock, or no node yet
-	stateAcquired  state = "acquired"  // this node holds the lock, the address is not bound yet
-	stateActive    state = "active"    // the address is bound and announced
-	stateKeeping   state = "keeping"   // the address is bound without the lock, because Consul does not answer
-	stateReleasing state = "releasing" // the address is unbound, the lock is not released yet
+	stateStandby    state = "standby"     // another node holds the lock, or no node yet
+	stateAcquired   state = "acquired"    // this node holds the lock, the address is not bound yet
+	stateActive     state = "active"      // the address is bound and announced
+	stateKeeping    state = "keeping"     // the address is bound without the lock, because Consul does not answer
+	stateStandingIn state = "standing_in" // the same, but this host has taken it over without the lock
+	stateReleasing  state = "releasing"   // the address is unbound, the lock is not released yet
 )
 
 // currentState is a VIP's state, and the log field "state". hclog formats a field when it writes a line, so one

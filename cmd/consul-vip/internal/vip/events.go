@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/failover"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
@@ -59,6 +60,22 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 	e.post(event)
 }
 
+// stoodIn reports that this host has bound the address without the lock.
+func (e *events) stoodIn(l failover.Loss) {
+	cause, counted := history.DeadProcess, status.Acquired
+	switch l.Cause {
+	case failover.HostDead:
+		cause, counted = history.DeadHost, status.TookFromDead
+	case failover.Stopped:
+		cause = history.Outage // the previous owner knows better
+	}
+	e.Recorder.StoodIn(e.Config().Addr(), l.From, cause, l.Since)
+	e.counts.transitions[counted].Add(1)
+	event := e.event(config.HookAcquired, "address bound without the lock")
+	event.PreviousNode = l.From
+	e.post(event)
+}
+
 // left reports that the address has gone. paused says that the process has not run for a while since it saw its lock.
 func (e *events) left(o outcome, end lease.End, paused bool) {
 	here, _ := e.link.State()
@@ -71,7 +88,7 @@ func (e *events) left(o outcome, end lease.End, paused bool) {
 	switch {
 	case o.how == conflict, o.how == contested:
 		kind, counted = config.HookConflict, status.Conflict
-	case o.how == holdEnded && end.Kind != lease.LockLost && end.Kind != lease.SessionLost && end.Kind != lease.Taken:
+	case o.how == leftToOther, o.how == holdEnded && end.Kind != lease.LockLost && end.Kind != lease.SessionLost && end.Kind != lease.Taken:
 		kind, counted = config.HookReleased, status.Released
 	}
 	e.counts.transitions[counted].Add(1)

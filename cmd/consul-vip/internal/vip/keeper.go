@@ -17,6 +17,7 @@ import (
 // Reasons why a keeper ends.
 var (
 	errNotKept     = errors.New(`on_outage is not "keep" any more`)
+	errNoFailover  = errors.New(`on_outage = "failover" is not in effect any more`)
 	errLockMoved   = errors.New("the keys in Consul show that the lock has moved on")
 	errLapsed      = errors.New("the address has left the kernel, and only the lock allows binding it")
 	errOtherTenure = errors.New("another host has had the lock meanwhile")
@@ -26,13 +27,14 @@ var (
 var errResumed = errors.New("the lock is held again")
 
 // keeper serves an address after its hold has ended because Consul did not answer: on_outage = "keep". It extends
-// what is bound and adds nothing, so this kernel has answered all along, and every proof of release fails.
+// what is bound and adds nothing, so this kernel has answered all along, and every proof of release fails. With
+// "failover" it also serves what the deputy has bound, and leaves other members to the deputy.
 type keeper struct {
-	// Set by beginKeeping, never changed.
+	// Set before it starts, never changed.
 	*VIP
 	*binding
-	ended   hold
-	nonce   string // Keep in the tenure's record
+	ended   hold   // nil if it has never had the lock
+	nonce   string // Keep in the tenure's record; empty if none names it
 	rivals  *rivals
 	cancel  context.CancelCauseFunc
 	running sync.WaitGroup
@@ -69,6 +71,7 @@ func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
 			if err := k.address.Taken(); err != nil {
 				o = k.fitness.refused(err)
 			}
+		case o = <-k.deputy.yield:
 		case <-k.changed:
 		case <-linkChanged:
 		case <-keysChanged:
@@ -85,7 +88,12 @@ func (k *keeper) check(keys *leasestate.State) outcome {
 	if err := k.fitness.cannotKeep(); err != nil {
 		return outcome{how: unkept, err: err}
 	}
-	if !k.ended.ShowsKeeps(keys) {
+	switch {
+	case k.deputy.on():
+		return outcome{}
+	case k.nonce == "":
+		return outcome{how: unkept, err: errNoFailover}
+	case !k.ended.ShowsKeeps(keys):
 		return outcome{}
 	}
 	l, listed := keys.Locks[k.Config().Addr().String()]
@@ -112,7 +120,7 @@ func (k *keeper) refresh() outcome {
 // onClaim ends the keeper, unless the claim is that of another keeper which has to yield.
 func (k *keeper) onClaim(claim announcer.Claim, keys *leasestate.State) outcome {
 	here, _ := k.link.State()
-	if k.rivals.outlasts(here.MAC, claim, keys) {
+	if d := k.deputy.active(); (d != nil && d.Settles(claim.MAC)) || k.rivals.outlasts(here.MAC, claim, keys) {
 		return outcome{}
 	}
 	k.counts.conflicts.Add(1)
@@ -124,14 +132,22 @@ func (k *keeper) onClaim(claim announcer.Claim, keys *leasestate.State) outcome 
 func (k *keeper) startProbing() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var probing sync.WaitGroup
+	if k.ended == nil && k.resets.enabled() {
+		probing.Go(func() { k.resets.promptClients(ctx) })
+	}
+	if k.deputy.on() { // the deputy probes
+		probing.Go(func() { _ = k.segment.announce(ctx, k.inKernel, k.deputy.announce) })
+	}
 	probing.Go(func() {
 		for announced := time.Now(); ctx.Err() == nil; {
 			round, over := context.WithTimeout(ctx, rivalInterval)
-			if heard := k.rivals.lastHeard(k.handover.LastProbed()); heard.After(announced) && time.Since(heard) > rivalYields {
+			if heard := k.rivals.lastHeard(k.handover.LastProbed()); heard.After(announced) && time.Since(heard) > rivalYields && !k.deputy.on() {
 				announced = time.Now()
 				_ = k.segment.announce(round, k.inKernel, nil) // its error is round's, or the link reports it
 			}
-			_ = k.link.Wire.Probe(ctx, k.Config().Addr()) // the wire logs a frame that it cannot send
+			if !k.deputy.on() {
+				_ = k.link.Wire.Probe(ctx, k.Config().Addr()) // the wire logs a frame that it cannot send
+			}
 			clock.Sleep(round, rivalInterval)
 			over()
 		}
@@ -144,15 +160,23 @@ func (k *keeper) startProbing() (stop func()) {
 
 // release unbinds the address. The process continues whatever the reason: no other host could take its other addresses.
 func (k *keeper) release(o outcome) {
+	stops := !errors.Is(o.err, errOtherTenure) && o.how == holdEnded
+	if stops && k.deputy.on() {
+		k.deputy.prepare(context.Background(), o.err)
+	}
+	k.deputy.leaves()
 	resetter := k.resets.prepare()
 	failed := k.unbind()
 	if failed == nil && o.how == gaveWay {
 		k.segment.sendGaveWay(k.nonce)
 	}
+	if failed == nil {
+		k.deputy.unbound()
+	}
 	k.kept.Store(nil)
 	k.Update()
 	end := lease.End{Kind: lease.SessionLost, Reason: o.err, Outage: true}
-	if !errors.Is(o.err, errOtherTenure) && o.how == holdEnded {
+	if stops {
 		end.Kind = lease.Stopped
 	}
 	k.events.left(o, end, false)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/failover"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
@@ -49,6 +50,7 @@ type freed struct {
 type takeover struct {
 	*VIP
 	*tenure
+	turn *failover.Turn // nil without on_outage = "failover"
 }
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
@@ -58,18 +60,35 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 	phases := newPhases(t.tenure)
 	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
 	listener := t.link.Wire.Listen(t.Config().Addr())
-	if !t.resumed {
-		if f, b, o = t.obtain(ctx, phases); o.done() {
-			listener.Close()
-			return nil, o
+	for b == nil && !o.done() {
+		if f, b, o = t.obtain(ctx, phases); o.how == noTurn {
+			if o = t.awaitConsul(ctx); !o.done() {
+				f, b = t.resume()
+			}
 		}
+	}
+	if b == nil {
+		listener.Close()
+		return nil, o
 	}
 	return activate(ctx, t, b, listener, f, phases), o
 }
 
-// resume ends the keeper at the start of a tenure. It returns the kept address if the lock has had no other holder.
+// awaitConsul lets the deputy bid until Consul confirms the lock.
+func (t *takeover) awaitConsul(ctx context.Context) outcome {
+	<-t.deputy.seat
+	defer func() { t.deputy.seat <- struct{}{} }()
+	if t.waiting.begin(waitConfirmation); t.Confirm(ctx, t.Now()) != nil {
+		return outcome{how: holdEnded}
+	}
+	return outcome{}
+}
+
+// resume ends the keeper. It returns the kept address if no other holder of the lock can have bound it: there was none,
+// or each has asked first.
 func (t *takeover) resume() (f freed, b *binding) {
-	if k := t.keeper; k == nil || t.previous.State != leasestate.RecordHeld || t.previous.Keep != k.nonce {
+	k := t.keeper
+	if own := k != nil && k.nonce != "" && t.previous.State == leasestate.RecordHeld && t.previous.Keep == k.nonce; !own && !t.deputy.on() {
 		return f, t.endKeeper(errOtherTenure)
 	}
 	f.since, f.unanswered = time.Now(), t.previous.PreviousOwners().Without(t.locks.Node()).All()
@@ -78,7 +97,7 @@ func (t *takeover) resume() (f freed, b *binding) {
 	return f, b
 }
 
-// obtain binds the address once no other kernel has it. If a dead host answers before the bind, it needs a proof.
+// obtain binds the address once no other kernel has it.
 func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
 	if t.handedOver() {
 		// Confirm the lock while the owner still serves, so that the bind need not wait for Consul.
@@ -86,6 +105,33 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 		confirm := func() { _ = t.Confirm(ctx, t.Now()-longestGap/2) }
 		defer t.handovers.from(t.previous.From).begin(ctx, handoverStall+t.segment.listTime(), confirm)()
 	}
+	if t.turn = nil; t.deputy.running.Load() == nil {
+		t.deputy.update()
+	}
+	running := t.deputy.running.Load()
+	if running == nil || !t.deputy.asks() {
+		return t.bindWhenFree(ctx, phases)
+	}
+	if t.turn = running.AwaitTurn(ctx, t.segment.hostsOf(t.before), func() { t.waiting.begin(waitMember) }); t.turn == nil {
+		return f, nil, outcome{how: noTurn}
+	}
+	defer t.turn.Close()
+	if f, b, o = t.bindWhenFree(t.turn.Context, phases); o.how == holdEnded {
+		o.how = noTurn
+	}
+	return f, b, o
+}
+
+// hasTurn reports whether no other member can be about to bind the address without the lock.
+func (t *takeover) hasTurn() bool {
+	if t.turn != nil {
+		return t.turn.Valid()
+	}
+	return !t.deputy.asks()
+}
+
+// bindWhenFree binds the address once no previous owner has it. If a dead host answers before the bind, it needs a proof.
+func (t *takeover) bindWhenFree(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
 	for {
 		if f, o = t.awaitFree(ctx); o.done() {
 			return f, b, o

@@ -67,6 +67,9 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 	if !t.Certain() || lifetime < time.Second || ctx.Err() != nil {
 		return nil, outcome{}
 	}
+	if !t.hasTurn() {
+		return nil, outcome{how: noTurn}
+	}
 	if t.victim != nil && t.victim.sure && !t.victim.stillDead(t.link.Wire) {
 		return nil, outcome{how: mayBeBack}
 	}
@@ -84,7 +87,7 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 		return nil, o
 	case err != nil:
 		return nil, t.fitness.refused(err)
-	case took <= limit && t.Certain() && t.Remaining() > 0 && ctx.Err() == nil:
+	case took <= limit && t.Certain() && t.Remaining() > 0 && ctx.Err() == nil && t.hasTurn():
 		b := &binding{now: t.Now, address: address}
 		b.setExpiry(began + lifetime)
 		return b, outcome{}

@@ -130,7 +130,7 @@ func TestManyTakeoversOutwaitALateMiss(t *testing.T) {
 		var ended sync.WaitGroup
 		for range takeovers {
 			ended.Go(func() {
-				if !(&takeover{f.vip, &tenure{victim: victim}}).awaitMiss(t.Context()) {
+				if !(&takeover{VIP: f.vip, tenure: &tenure{victim: victim}}).awaitMiss(t.Context()) {
 					gaveUp.Add(1)
 				}
 			})

@@ -13,6 +13,9 @@
 // With reset_connections, each release starts a resetter. Run joins it before the next bind or its own end. Each bind
 // starts a goroutine that prompts this host's own clients, and that ends with the announcements.
 //
+// With on_outage = "failover", Run also starts and joins a deputy, which may bind the address without the lock and
+// start a keeper for it. The deputy and a tenure exclude each other by a semaphore.
+//
 // A tenure runs its takeover on a borrowed stack, and starts and joins these goroutines:
 //
 //   - One ends the takeover when the link goes down.
@@ -42,14 +45,17 @@ type VIP struct {
 	segment segment
 	fitness fitness
 	events  events
+	deputy  deputy
 	dead    atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched; set by the loop
 	mayKeep bool                           // the address counts in Env.keepable; owned by the loop
 
 	// Owned by the goroutine of Run.
 	alive    *liveness.Loop // its watchdog
 	handover link.Handover  // nil if the address is never bound
-	keeper   *keeper        // nil unless one was started and not joined yet
-	resets   resets
+
+	// Owned by the holder of the deputy's seat.
+	keeper *keeper // nil unless one was started and not joined yet
+	resets resets
 
 	// Set by the loop, received by the goroutine that serves the address.
 	missing latest.Wake // the address may have been removed
@@ -70,6 +76,7 @@ func New(cfg config.VIP, l *link.Link, bound error, env Env) *VIP {
 		core: c, segment: segment{c}, fitness: fitness{core: c, foreign: bound}, resets: resets{core: c},
 		missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake(), changed: latest.NewWake(),
 	}
+	v.deputy = deputy{v: v, seat: make(semaphore, 1), yield: make(chan outcome, 1), announce: latest.NewWake()}
 	v.events.core, v.events.fitness = c, &v.fitness
 	c.update, c.log = v.Update, env.log.With("vip", cfg.Addr().String(), "state", &c.state)
 	c.settings.Store(&cfg)
@@ -106,7 +113,8 @@ func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	v.setMayKeep(cfg.KeepOnOutage)
 	v.Require(unfit, unknown)
 	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit ||
-		cfg.KeepOnOutage != before.KeepOnOutage || cfg.Takeover != before.Takeover || cfg.Group != before.Group {
+		cfg.KeepOnOutage != before.KeepOnOutage || cfg.FailoverOnOutage != before.FailoverOnOutage ||
+		cfg.Takeover != before.Takeover || cfg.Group != before.Group {
 		v.Update()
 	}
 }
@@ -136,6 +144,14 @@ func (v *VIP) SetDead(d *hostwatch.Dead) {
 		v.Update()
 		v.Waits.Invalidate()
 	}
+}
+
+// Watched returns the member that serves the address without the keys showing it, or an empty string.
+func (v *VIP) Watched() string {
+	if d := v.deputy.running.Load(); d != nil {
+		return d.Watched()
+	}
+	return ""
 }
 
 // OnHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
@@ -168,6 +184,7 @@ func (v *VIP) Update() {
 		v.contender.Set(v.lock())
 	}
 	v.changed.Set()
+	v.deputy.update()
 }
 
 // lock describes the lock to contend for, from the current configuration, link, fitness and hooks.
@@ -193,6 +210,7 @@ func (v *VIP) lock() lease.Lock {
 	if k := v.kept.Load(); k != nil {
 		l.Keeping = k.nonce
 	}
+	v.deputy.describe(&l)
 	if d := v.dead.Load(); d != nil {
 		l.Dead, l.Overtaken = d.Session, d.Overtaken
 	}

@@ -2,7 +2,9 @@ package vip
 
 import (
 	"context"
+	"errors"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/stack"
 	"github.com/consul-vip/consul-vip/lease"
@@ -27,6 +29,9 @@ func (v *VIP) Run(ctx context.Context) error {
 // contend holds the lock again and again, and calls serve for each tenure.
 func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) outcome) error {
 	defer func() { v.endKeeper(context.Cause(ctx)) }()
+	if v.handover != nil {
+		defer v.deputy.run(ctx)()
+	}
 	stack.Borrow(func() { v.enter(stateStandby, "started") })
 	for {
 		var t *tenure
@@ -42,11 +47,14 @@ func (v *VIP) contend(ctx context.Context, serve func(context.Context, *tenure) 
 		case lease.SteppedDown: // Hold has tried to release the lock until it succeeded or the session ended
 			end.Outage = t.Outage() || t.Remaining() <= 0
 		}
+		if t != nil && v.deputy.on() && (own.how == unkept || !t.Certain()) {
+			end.Outage = true // another member may have stood in for this host, which then has missed the outage
+		}
 		if err := v.exit(end, own); err != nil {
 			return err
 		}
 		v.Update() // a silent link becomes a dead end sooner for a standby than for an owner
-		if own.how != kept {
+		if own.how != kept && !v.Keeping() {
 			v.enter(stateStandby, end.Reason.Error())
 		}
 	}
@@ -58,6 +66,8 @@ func (v *VIP) serve(ctx context.Context, t *tenure) outcome {
 	v.held.Store(t)
 	defer v.held.Store(nil)
 	defer v.waiting.begin("")
+	v.deputy.seat <- struct{}{}
+	defer func() { <-v.deputy.seat }()
 	var a *active
 	var o outcome
 	if stack.Borrow(func() { a, o = (&takeover{VIP: v, tenure: t}).run(ctx) }); o.done() {
@@ -86,6 +96,24 @@ func (v *VIP) serveUnbound(ctx context.Context, t *tenure) outcome {
 	v.enter(stateReleasing, end.Reason.Error())
 	v.events.left(o, end, !t.Certain())
 	return o
+}
+
+// startKeeper starts the goroutine of a keeper, which closes the listener.
+func (v *VIP) startKeeper(k *keeper, listener link.Listener) {
+	var ctx context.Context
+	ctx, k.cancel = context.WithCancelCause(context.Background())
+	v.keeper = k
+	v.kept.Store(k)
+	if k.ended == nil {
+		v.deputy.serves()
+	}
+	v.Update()
+	k.running.Go(func() {
+		defer listener.Close()
+		if o := k.run(ctx, listener); !errors.Is(o.err, errResumed) {
+			k.release(o)
+		}
+	})
 }
 
 // endKeeper ends and joins the keeper, if there is one. After errResumed it returns the binding if that has lasted.

@@ -69,10 +69,12 @@ func (v *VIP) addFitness(s *status.Address) {
 
 // waitsFor returns what the address waits for at this moment.
 func (v *VIP) waitsFor(connected bool) wait {
-	if v.held.Load() != nil {
+	switch d := v.deputy.active(); {
+	case v.Keeping():
+		return ""
+	case v.held.Load() != nil:
 		return v.waiting.holder()
-	}
-	if v.Keeping() {
+	case d != nil && d.ServedElsewhere():
 		return ""
 	}
 	s := standby{node: v.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.fitness.ineligible() != nil}

@@ -25,6 +25,7 @@ const (
 	waitBudget       wait = "max_arp_rate delays the proof of release"
 	waitRelease      wait = "another host still answers for the address"
 	waitKeeper       wait = "the previous owner keeps the address, and has not given way"
+	waitMember       wait = "another member serves the address without the lock"
 	waitConfirmation wait = "Consul has not confirmed the lock"
 	waitKernel       wait = "the kernel has not bound the address"
 	waitAnnouncement wait = "max_arp_rate delays the first announcement"

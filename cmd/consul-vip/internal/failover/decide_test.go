@@ -1,0 +1,149 @@
+package failover
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const vip = "10.77.0.100"
+
+func host(n byte, s signal) station {
+	return station{signal: s, mac: net.HardwareAddr{2, 0, 0, 0, 0, n}, node: "h" + string('0'+n)}
+}
+
+// keysOf returns keys at the index 100, in which the lock has the index 90.
+func keysOf(pairs ...*api.KVPair) *leasestate.State {
+	for _, p := range pairs {
+		p.Key, p.ModifyIndex = "p/"+p.Key, 90
+	}
+	return leasestate.New(leasestate.NewKeys("p"), pairs, 100)
+}
+
+func heldBy(node string) *api.KVPair {
+	record := leasestate.Record{State: leasestate.RecordHeld, Node: node, Session: "s"}
+	return &api.KVPair{Key: vip + "/.lock", Session: "s", Value: record.Encode(), Flags: api.LockFlagValue}
+}
+
+func consulLock() *api.KVPair {
+	return &api.KVPair{Key: vip + "/.lock", Session: "s", Flags: api.LockFlagValue}
+}
+
+func pinTo(node string) *api.KVPair { return &api.KVPair{Key: vip + "/pin", Value: []byte(node)} }
+
+// Of two hosts exactly one goes on, whichever asks.
+func TestOutbids(t *testing.T) {
+	for name, tt := range map[string]struct{ winner, loser station }{
+		"the lower MAC":          {host(1, signal{}), host(2, signal{})},
+		"the fit host":           {host(2, signal{}), host(1, signal{unfit: true})},
+		"neither is fit":         {host(1, signal{unfit: true}), host(2, signal{unfit: true})},
+		"newer keys do not help": {host(1, signal{value: 1}), host(2, signal{value: 9})},
+	} {
+		assert.True(t, outbids(tt.winner, tt.loser), name)
+		assert.False(t, outbids(tt.loser, tt.winner), name)
+	}
+}
+
+func TestOutlasts(t *testing.T) {
+	for name, tt := range map[string]struct{ winner, loser station }{
+		"the higher generation": {host(2, signal{value: 2}), host(1, signal{value: 1})},
+		"the lower MAC":         {host(1, signal{value: 1}), host(2, signal{value: 1})},
+		// A server does not know what the rival has heard of its fitness.
+		"fitness does not count": {host(1, signal{unfit: true}), host(2, signal{})},
+	} {
+		assert.True(t, outlasts(tt.winner, tt.loser), name)
+		assert.False(t, outlasts(tt.loser, tt.winner), name)
+	}
+}
+
+func TestVetoes(t *testing.T) {
+	for name, tt := range map[string]struct {
+		keys   *leasestate.State
+		bidder uint32 // the index of its keys
+		want   bool
+	}{
+		"nothing forbids it":     {keysOf(heldBy("h1")), 50, false},
+		"taken down":             {keysOf(pinTo(leasestate.Nobody)), 50, true},
+		"pinned elsewhere":       {keysOf(pinTo("h1")), 50, true},
+		"pinned to the bidder":   {keysOf(pinTo("h2")), 50, false},
+		"the bidder is drained":  {keysOf(&api.KVPair{Key: ".drain/h2"}), 50, true},
+		"another one is drained": {keysOf(&api.KVPair{Key: ".drain/h1"}), 50, false},
+		"consul lock":            {keysOf(consulLock()), 50, true},
+		"the bidder knows more":  {keysOf(pinTo(leasestate.Nobody)), 101, false},
+		"the index has wrapped":  {keysOf(pinTo(leasestate.Nobody)), 1<<32 - 5, true},
+	} {
+		assert.Equal(t, tt.want, vetoes(tt.keys, vip, host(2, signal{kind: bid, value: tt.bidder})), name)
+	}
+}
+
+func TestBidDelay(t *testing.T) {
+	const members = 3
+	var last time.Duration
+	assert.Zero(t, bidDelay(0, members, true, undecided))
+	assert.Zero(t, bidDelay(2, members, true, here))
+	for _, next := range []time.Duration{ // in the order in which hosts must bid
+		bidDelay(1, members, true, undecided),
+		bidDelay(2, members, true, undecided),
+		bidDelay(0, members, true, elsewhere),
+		bidDelay(2, members, true, elsewhere),
+		bidDelay(0, members, false, here),
+		bidDelay(1, members, false, undecided),
+	} {
+		assert.GreaterOrEqual(t, next-last, positionDelay)
+		last = next
+	}
+}
+
+func TestSuperseded(t *testing.T) {
+	const ttl = 30 * time.Second
+	for name, tt := range map[string]struct {
+		keys      *leasestate.State
+		since     uint64
+		unchanged time.Duration
+		want      string
+	}{
+		"a free lock":                     {keysOf(), 80, time.Hour, ""},
+		"its own earlier session":         {keysOf(heldBy("h2")), 80, time.Hour, ""},
+		"consul lock":                     {keysOf(consulLock()), 90, 0, "another program"},
+		"the dead owner's session":        {keysOf(heldBy("h1")), 90, 2 * ttl, ""},
+		"a session that outlives its TTL": {keysOf(heldBy("h1")), 90, 3 * ttl, "h1 has the lock"},
+		"a new holder":                    {keysOf(heldBy("h3")), 80, transferTime, ""},
+		"a new holder that does not hear": {keysOf(heldBy("h3")), 80, 2 * transferTime, "h3 has the lock"},
+	} {
+		if err := superseded(tt.keys, vip, "h2", tt.since, tt.unchanged, ttl); tt.want == "" {
+			assert.NoError(t, err, name)
+		} else {
+			assert.ErrorContains(t, err, tt.want, name)
+		}
+	}
+}
+
+// TestSignalBytes holds the frames, which other versions read.
+func TestSignalBytes(t *testing.T) {
+	for want, s := range map[announcer.Signal]signal{
+		{0x01, 1, 2, 3, 4}: {kind: bid, value: 0x01020304},
+		{0x02, 0, 0, 0, 7}: {kind: veto, value: tail(host(7, signal{}).mac)},
+		{0x83, 0, 0, 0, 1}: {kind: serving, unfit: true, value: 1},
+		{0x04}:             {kind: offer},
+		{0x05}:             {kind: stopped},
+		{0x06}:             {kind: holding},
+		{0x07}:             {kind: giveWay},
+	} {
+		assert.Equal(t, want, s.encode())
+	}
+}
+
+func FuzzSignal(f *testing.F) {
+	f.Add([]byte{0x83, 0, 0, 0, 1})
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var s announcer.Signal
+		copy(s[:], b)
+		assert.Equal(t, s, decode(s).encode())
+	})
+}

@@ -1,0 +1,63 @@
+package failover
+
+import (
+	"encoding/binary"
+	"net"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+)
+
+// kind is what a signal says. The numbers are on the wire, and never change.
+type kind byte
+
+const (
+	bid     kind = 1 // the sender is about to bind the address; value: the index of its keys
+	veto    kind = 2 // a bidder must not; value: the end of its MAC
+	serving kind = 3 // the sender serves without Consul; value: its generation
+	offer   kind = 4 // the sender is fit, and would take over from a server that wants to leave
+	stopped kind = 5 // the sender has unbound the address
+	holding kind = 6 // the sender has the lock, and is about to bind the address
+	giveWay kind = 7 // the sender has the lock, and the server must stop
+)
+
+// unfitFlag shares the first byte with the kind.
+const unfitFlag = 0x80
+
+// signal is the message of one frame.
+type signal struct {
+	kind  kind
+	unfit bool // of a bidder: it goes last; of a server: it wants to leave
+	value uint32
+}
+
+func (s signal) encode() (b announcer.Signal) {
+	if b[0] = byte(s.kind); s.unfit {
+		b[0] |= unfitFlag
+	}
+	binary.BigEndian.PutUint32(b[1:], s.value)
+	return b
+}
+
+func decode(b announcer.Signal) signal {
+	return signal{kind: kind(b[0] &^ unfitFlag), unfit: b[0]&unfitFlag != 0, value: binary.BigEndian.Uint32(b[1:])}
+}
+
+// tail returns the last four bytes of a MAC, by which a veto names a bidder.
+func tail(mac net.HardwareAddr) uint32 { return binary.BigEndian.Uint32(mac[len(mac)-4:]) }
+
+// station is another host, and what it said last. A claim has no signal.
+type station struct {
+	signal
+	mac  net.HardwareAddr
+	node string // empty unless the keys know the MAC
+	at   time.Time
+}
+
+// name is for people.
+func (s station) name() string {
+	if s.node == "" {
+		return s.mac.String()
+	}
+	return s.node
+}
