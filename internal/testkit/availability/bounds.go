@@ -33,6 +33,7 @@ const (
 	retry       = 5 * time.Second         // the longest pause between two requests to Consul
 	query       = 4400 * time.Millisecond // the longest blocking query
 	start       = 2 * time.Second         // a new process creates a session and waits for other members
+	standIn     = 3 * time.Second         // without Consul: a transfer that fails or the next poll, and a bid
 	unknownTTL  = 30 * time.Second        // what strict assumes of an unknown owner
 	cappedCheck = 4 * time.Second         // the last misses of a host check under the cap
 	cappedRound = 1050 * time.Millisecond // the time in which a host may send its share
@@ -53,7 +54,11 @@ type Settings struct {
 	// previous owner. They take longer if there is no witness.
 	MaxARPRate, Proofs int
 	NoWitness          bool
+	// Announced is how many first announcements a client may have to wait for under the cap: four fit into a round.
+	Announced int
 
+	// Failover means that Consul is down, and on_outage = "failover" is to move the address.
+	Failover bool
 	// Lossy means that frames get lost all the time.
 	Lossy bool
 	// Consul is how late Consul's answers may be, also by a request that must be repeated.
@@ -91,10 +96,10 @@ var table = [...]struct {
 		func(s Settings) time.Duration { return 2*s.SessionTTL + retry + start + 2*s.takeover() }},
 }
 
-// handover is the bound of a planned move. If a frame of it is lost, a takeover follows.
+// handover is the bound of a planned move. If a frame of it is lost or Consul is down, a takeover follows.
 func (s Settings) handover() time.Duration {
-	d := s.Hook + ready + proof + 2*s.Consul
-	if s.Lossy {
+	d := s.Hook + ready + proof + 2*s.Consul + s.cappedAnnouncements()
+	if s.Lossy || s.Failover {
 		d += s.takeover()
 	}
 	return d
@@ -103,6 +108,9 @@ func (s Settings) handover() time.Duration {
 // takeover is the time from a free lock to a bound address.
 func (s Settings) takeover() time.Duration {
 	d := time.Duration(s.Members)*ranking + proof + 2*s.Consul + s.cappedProofs()
+	if s.Failover {
+		d += standIn
+	}
 	if s.Strict {
 		d += max(s.SessionTTL, unknownTTL)
 	}
@@ -114,17 +122,30 @@ func (s Settings) cappedProofs() time.Duration {
 	if s.MaxARPRate == 0 {
 		return 0
 	}
-	rounds, round := 11, cappedRound
+	rounds := 11
 	if s.NoWitness {
 		rounds = 18
 	}
 	if s.Lossy {
 		rounds *= 3
 	}
-	if s.rotates() {
-		round = time.Duration(s.Members) * slot
+	return time.Duration(s.Proofs*rounds) * s.round()
+}
+
+// cappedAnnouncements is what max_arp_rate adds to a move that needs no proof.
+func (s Settings) cappedAnnouncements() time.Duration {
+	if s.MaxARPRate == 0 {
+		return 0
 	}
-	return time.Duration(s.Proofs*rounds) * round
+	return time.Duration((s.Announced+3)/4) * s.round()
+}
+
+// round is how often a host may send its share of the cap.
+func (s Settings) round() time.Duration {
+	if s.rotates() {
+		return time.Duration(s.Members) * slot
+	}
+	return cappedRound
 }
 
 // rotates reports whether the cap leaves a member fewer than five frames a second.
@@ -149,7 +170,7 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 		d += s.HostCheck
 	}
 	if s.MaxARPRate > 0 {
-		d += cappedCheck
+		d += cappedCheck + s.cappedAnnouncements()
 	}
 	return min(d, other)
 }

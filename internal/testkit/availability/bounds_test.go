@@ -26,7 +26,7 @@ var defaults = func() Settings {
 	}
 	v, check := cfg.VIPs[0], cfg.Checks[0]
 	return Settings{
-		SessionTTL: cfg.Consul.SessionTTL, CheckTTL: cfg.Consul.CheckTTL, DeadMan: v.DeadMan, Members: 3, Proofs: 1,
+		SessionTTL: cfg.Consul.SessionTTL, CheckTTL: cfg.Consul.CheckTTL, DeadMan: v.DeadMan, Members: 3, Proofs: 1, Announced: 1,
 		HostCheck: time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval,
 		Check:     time.Duration(check.Fall)*check.Interval + check.Timeout,
 	}

@@ -66,10 +66,11 @@ type cluster struct {
 	lateNow   atomic.Int32 // how many faults are under way that make requests to Consul late
 	lateUntil atomic.Int64 // until then requests may be late that were made during one
 
-	mu    sync.Mutex // guards all following fields and the hosts
-	rand  *rand.Rand
-	calm  bool // no fault is under way
-	exits []exit
+	mu         sync.Mutex // guards all following fields and the hosts
+	rand       *rand.Rand
+	quietSince time.Duration // when the cluster was last left alone before a fault
+	calm       bool          // no fault is under way
+	exits      []exit
 	// served is when the fitness of a service has changed last; 0: none ever has.
 	served time.Duration
 
@@ -118,6 +119,7 @@ func newCluster(seed uint64) *cluster {
 	base := drawConfig(draw)
 	base.MaxARPRate = drawCap(seed)
 	drawKeeping(seed, &base)
+	drawFailover(seed, &base)
 	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
 	drawPools(rand.New(rand.NewPCG(seed, 21)), &base)
 	// Large clusters take longer to simulate, and rarely find more.

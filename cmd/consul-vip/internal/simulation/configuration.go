@@ -131,6 +131,7 @@ func (h *host) written() *config.Config {
 	for i := range cfg.VIPs { // as package config requires
 		v := &cfg.VIPs[i]
 		v.KeepOnOutage = v.KeepOnOutage && !v.Unbound && v.Takeover != config.TakeoverStrict
+		v.FailoverOnOutage = v.FailoverOnOutage && v.KeepOnOutage
 		if v.Service != "" { // only its service can group it
 			v.Group = ""
 		}

@@ -89,8 +89,12 @@ func drawTheme(seed uint64) theme {
 	if !slices.ContainsFunc(kinds, func(k kind) bool { return !k.followed }) {
 		return followedFaults
 	}
-	return pick(draw,
+	t := pick(draw,
 		anyFaults, anyFaults, manyFaults, manyFaults, manyFaults, manyFaults, oneAddress, bearableFaults, followedFaults, singleFaults, singleFaults)
+	if !slices.ContainsFunc(kinds, func(k kind) bool { return fault{kind: &k}.suits(t) }) {
+		return singleFaults // -kinds has left none for that theme
+	}
+	return t
 }
 
 // drawRounds draws rounds with as many faults in all.
@@ -267,7 +271,7 @@ func leaveOut(names *regexp.Regexp) {
 	kinds = slices.DeleteFunc(kinds, func(k kind) bool { return names.MatchString(k.name) })
 }
 
-// keepOnly removes the kinds without a matching name. Some must be left for each theme.
+// keepOnly removes the kinds without a matching name.
 func keepOnly(names *regexp.Regexp) {
 	kinds = slices.DeleteFunc(kinds, func(k kind) bool { return !names.MatchString(k.name) })
 }

@@ -13,7 +13,7 @@ import (
 // keepingKinds returns the faults that concern on_outage = "keep".
 func keepingKinds() []kind {
 	all := []kind{{name: "on_outage reconfigured", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: reconfigureKeeping, followed: true}}
-	for _, k := range outageKinds {
+	for _, k := range slices.Concat(outageKinds, failoverKinds) {
 		k.outage, k.late, k.exits = true, true, []int{exitLost, exitConflict}
 		all = append(all, k)
 	}
@@ -162,11 +162,12 @@ func outageForOwner(c *cluster, f fault) func() {
 	defer end()
 	await()
 	time.Sleep(f.lasts)
-	if c.nuisances.has(refusals) { // to the others that is an outage, after which they leave the lock to a keeper that answers
+	if c.nuisances.has(refusals) || c.failsOver(addr) { // then the others wait for a keeper that answers
 		time.Sleep(resumesWithin)
 	}
 	c.awaitMove(t)
-	c.expect(!t.lasts(), "%s does not give way to the member that has the lock of %s", t.host.name, addr)
+	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
+	c.expect(!t.lasts() || !wanted, "%s does not give way to the member that has the lock of %s", t.host.name, addr)
 	c.expect(gap() <= givesWayWithin+c.capDelay(), "%s had no owner for %s when %s gave way", addr, gap(), t.host.name)
 	return nil
 }
@@ -214,7 +215,7 @@ type ending struct {
 // endings returns the events that end the keeping of an address.
 func (c *cluster) endings(v config.VIP) []ending {
 	all := []ending{
-		{"SIGTERM", terminate, atOnce},
+		{"SIGTERM", terminate, atOnce + hookTimeout},
 		{"SIGKILL", kill, v.DeadMan + latestRemoval},
 		{"a pause", pause, v.DeadMan + latestRemoval},
 		{"the loss of the carrier", linkDown, link.CarrierDebounce + atOnce},
@@ -294,6 +295,9 @@ func outageAndSplit(c *cluster, f fault) func() {
 	moved := c.ledger.lock(c.keys.Lock(addr.String())).Record.Moved
 	preempted := !forAll && moved != nil && moved.Reason == state.ErrPreempted.Error()
 	c.expect(one() || preempted, "both owners of %s have yielded after a split has healed", addr)
+	if !forAll && c.failsOver(addr) { // a holder that has not bound the address waits for the host that serves it
+		time.Sleep(resumesWithin)
+	}
 	c.expect(forAll || !t.lasts(), "%s keeps %s beside the member that has the lock", t.host.name, addr)
 	return nil
 }

@@ -213,8 +213,11 @@ func (c *cluster) checkLoops() {
 
 // checkUnlocked checks that no address is bound for long without its lock.
 func (c *cluster) checkUnlocked() {
-	limit := c.base.Consul.SessionTTL + latestRemoval
-	for _, addr := range c.addrs {
+	for i, addr := range c.addrs {
+		limit := c.base.Consul.SessionTTL + latestRemoval
+		if c.base.VIPs[i].FailoverOnOutage { // the session of the last owner may linger, and the server needs a new one
+			limit = 2*c.base.Consul.SessionTTL + 10*sec
+		}
 		owner := ""
 		if lock := c.ledger.lock(c.keys.Lock(addr.String())); lock.Session != "" {
 			owner = lock.Record.Node

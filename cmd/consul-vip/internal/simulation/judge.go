@@ -67,6 +67,41 @@ func (j *judge) begin(f fault) (end func()) {
 	return f.kind.begin(j.c, f)
 }
 
+// step lets one fault of a sequence happen, and waits until every address is served that can be. If the sequence
+// comes alone, that fault has the bound of its own cause.
+func (j *judge) step(cause availability.Cause, begin func()) {
+	if !j.c.alone.Load() {
+		begin()
+		return
+	}
+	j.awaitServed()
+	j.scenes.Add(-1)
+	defer j.scenes.Add(1)
+	if j.c.quietFor(stepQuiet) {
+		j.forget()
+	}
+	j.disturb(cause)
+	begin()
+	j.awaitServed()
+}
+
+// stepQuiet is how long before a step nothing may have moved, so that the standbys know the owner.
+const stepQuiet = 4 * time.Second
+
+// quietFor reports whether no address has been bound lately.
+func (c *cluster) quietFor(d time.Duration) bool {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	for _, k := range c.net.kernels {
+		for _, a := range k.addresses {
+			if c.log.elapsed()-a.added < d {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 func (j *judge) grantRights(f fault) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

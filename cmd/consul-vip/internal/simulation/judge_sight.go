@@ -39,7 +39,7 @@ func (c *cluster) withheld(addr netip.Addr) bool {
 		}
 	}
 	onlyLocks := c.hostsWhere(func(h *host) bool { v, _ := h.vip(addr); return v.Unbound })
-	if len(onlyLocks) > 0 || c.blocked.Load() > 0 || c.cannotFindDeadLink(c.ledger.lock(key), addr) {
+	if len(onlyLocks) > 0 || c.blocked.Load() > 0 || (!c.alone.Load() && c.routerSilent()) || c.ownerUnaware(c.ledger.lock(key), addr) {
 		return true
 	}
 	c.net.mu.Lock()
@@ -48,16 +48,31 @@ func (c *cluster) withheld(addr netip.Addr) bool {
 	return foreign || c.net.strangers[addr] != nil || !c.net.segment.whole() || len(c.net.segment.arpless) > 0
 }
 
-// cannotFindDeadLink reports a limit: without a gateway and a host check, an owner whose link leads nowhere cannot tell
-// that from the death of all other hosts.
-func (c *cluster) cannotFindDeadLink(lock state.Lock, addr netip.Addr) bool {
+// gatewayExpires is how long before an owner the gateway must have died for the members to count as witnesses.
+const gatewayExpires = 12 * time.Second
+
+// routerSilent reports whether the hosts' gateway, which may be one of them, is away for a while. If an owner falls
+// silent at about the same time, the others cannot tell that from a split.
+func (c *cluster) routerSilent() (silent bool) {
+	c.locked(func() {
+		first := c.net.kernels[0]
+		silent = (c.net.hasGateway() && !c.net.gateway.on) || (c.net.router == first.own && !first.listening())
+	})
+	return silent
+}
+
+// ownerUnaware reports two limits, in which an owner holds the lock without serving: its kernel carries out no requests,
+// or its link leads nowhere, which it cannot tell from the death of all others without a gateway and a host check.
+func (c *cluster) ownerUnaware(lock state.Lock, addr netip.Addr) bool {
 	owner := c.named(lock.Record.Node)
-	if owner == nil || lock.Session == "" || !c.reachesConsul(owner) || c.hostCheck(addr) > 0 {
+	if owner == nil || lock.Session == "" || !c.reachesConsul(owner) {
 		return false
 	}
+	checked := c.hostCheck(addr) > 0
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	return !c.net.hasGateway() && (owner.kernel.stalled || owner.kernel.egress == egressDrop)
+	k := owner.kernel
+	return k.held != nil || k.slow > 0 || (!checked && !c.net.hasGateway() && (k.stalled || k.egress == egressDrop))
 }
 
 // canServe reports whether a host is fit and eligible for an address, and reaches the segment and a Consul that commits.
@@ -65,7 +80,14 @@ func (c *cluster) canServe(h *host, addr netip.Addr) bool {
 	if pin := c.pinOf(addr); (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
 		return false
 	}
-	return h.fitFor(addr) && c.works(h) && c.reachesConsul(h) && !c.backsOff(h)
+	return h.fitFor(addr) && c.works(h) && (c.reachesConsul(h) || c.canStandIn(h, addr)) && !c.backsOff(h)
+}
+
+// canStandIn reports whether a host must take an address over without Consul: it was a member before the present fault,
+// which came alone, and has a witness.
+func (c *cluster) canStandIn(h *host, addr netip.Addr) bool {
+	member := c.hostsWhere(func(o *host) bool { return o == h && h.process != nil && h.process.began < c.quietSince })
+	return c.alone.Load() && len(member) > 0 && c.failsOver(addr) && c.hasWitness(h) && !slices.ContainsFunc(c.hosts, c.reachesConsul)
 }
 
 // works reports whether a host's process runs, is not stopping, and has a kernel and a link that work.

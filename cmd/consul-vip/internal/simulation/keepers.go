@@ -12,11 +12,14 @@ import (
 // rivalsMeet is how long two owners may last once frames arrive, if one of them keeps the address.
 const rivalsMeet = 3 * time.Second
 
-// drawKeeping sets on_outage = "keep" for all or some addresses of a quarter of the clusters, and of those with long
+// deputiesMeet is the same with on_outage = "failover", and counts from the start.
+const deputiesMeet = 1500 * time.Millisecond
+
+// drawKeeping sets on_outage = "keep" for all or some addresses of a third of the clusters, and of those with long
 // outages.
 func drawKeeping(seed uint64, cfg *config.Config) {
 	draw := rand.New(rand.NewPCG(seed, 40))
-	if draw.IntN(4) > 0 && drawTheme(seed) != outageFaults {
+	if draw.IntN(3) > 0 && drawTheme(seed) != outageFaults {
 		return
 	}
 	all := draw.IntN(2) == 0
@@ -85,6 +88,7 @@ func (o *overlap) hasKeeper(now time.Duration) bool {
 
 // checkRivals checks that two owners outlast their excuse only while they cannot hear each other, and shortly after.
 func (c *cluster) checkRivals(addr netip.Addr, running []*host) {
+	failsOver := c.failsOver(addr) && c.alone.Load() && c.net.segment.noise == 0
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	o, now := c.net.client.overlaps[addr], c.log.elapsed()
@@ -96,6 +100,9 @@ func (c *cluster) checkRivals(addr netip.Addr, running []*host) {
 	}
 	if !c.net.segment.whole() || slices.ContainsFunc(o.owners, hindered) {
 		o.unheard = now
+	}
+	if failsOver && now-max(o.unheard, o.since) > deputiesMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
+		c.violate("two hosts answer for %s although frames have arrived for %s: %s", addr, deputiesMeet, names(o.owners))
 	}
 	if o.overdue && now-o.unheard > c.rivalsMeetWithin() {
 		o.overdue = false

@@ -131,6 +131,7 @@ func (c *cluster) beginNuisances() {
 			g.on, g.dead = false, true
 			c.net.look()
 		})
+		time.Sleep(gatewayExpires)
 	}
 	if c.nuisances.has(deadMember) {
 		c.powerOff(c.gone)

@@ -24,6 +24,7 @@ var options = append([]option{
 	{"hooks", func(c *cluster) bool { return len(c.base.Hooks) > 0 }},
 	{"no check_ttl", func(c *cluster) bool { return c.base.Consul.CheckTTL == 0 }},
 	{"keep", anyVIP(func(v config.VIP) bool { return v.KeepOnOutage })},
+	{"failover", anyVIP(func(v config.VIP) bool { return v.FailoverOnOutage })},
 	{"group", anyVIP(func(v config.VIP) bool { return v.Group != "" })},
 	{"pool", anyVIP(func(v config.VIP) bool { return v.Service != "" })},
 	{"strict", anyVIP(func(v config.VIP) bool { return v.Takeover == config.TakeoverStrict })},

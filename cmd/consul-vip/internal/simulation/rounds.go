@@ -73,6 +73,9 @@ func (c *cluster) play(round []fault) {
 func (c *cluster) awaitQuiet() bool {
 	for before := map[netip.Addr]int(nil); !maps.Equal(before, c.moves()) && !c.failures.any(); {
 		before = c.moves()
+		c.mu.Lock()
+		c.quietSince = c.log.elapsed()
+		c.mu.Unlock()
 		time.Sleep(c.feltFor())
 		c.judge.awaitServed()
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -24,7 +25,8 @@ var (
 	only    = flag.Uint64("only", 0, "run only the cluster with this `seed`, as a violation names it")
 	inject  = flag.String("inject", "", "inject only the faults with these `numbers`, as a violation names them")
 	without = flag.String("without", "", "leave out the kinds of faults that match this `regexp`")
-	within  = flag.String("kinds", "", "inject only the kinds of faults that match this `regexp`; it must match a pause and a move,\nor only long outages, or only changes that the cluster follows")
+	within  = flag.String("kinds", "", "inject only the kinds of faults that match this `regexp`")
+	with    = flag.String("with", "", "run only clusters that have this `option`, such as failover or cap")
 	shrinks = flag.Duration("shrink", 30*time.Second, "`time` to look for a few of the faults that are enough for a violation")
 	enough  = flag.Int("enough", 3, "start no cluster after this `number` of violations")
 	lasts   = flag.Duration("for", 24*time.Hour, "start no cluster after this `time`")
@@ -55,7 +57,7 @@ func TestSimulate(t *testing.T) {
 	debug.SetGCPercent(800) // the heap is small, and almost all of it is garbage
 	began := time.Now()
 	t.Run("cluster", func(t *testing.T) {
-		for _, seed := range seeds() {
+		for _, seed := range seeds(t) {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Parallel()
 				if violated.Load() >= int64(*enough) || time.Since(began) > *lasts {
@@ -91,14 +93,34 @@ func allFaults() (numbers []int) {
 }
 
 // seeds are those of the clusters.
-func seeds() (seeds []uint64) {
+func seeds(t *testing.T) (seeds []uint64) {
 	if *only != 0 {
 		return []uint64{*only}
 	}
-	for i := *part; i < (*faults+perCluster-1)/perCluster; i += *parts {
-		seeds = append(seeds, *seed*1_000_000+uint64(i))
+	for i, next := 0, *seed*1_000_000; i < (*faults+perCluster-1)/perCluster; next++ {
+		if *with != "" && !hasOption(t, next, *with) {
+			continue
+		}
+		if i%*parts == *part {
+			seeds = append(seeds, next)
+		}
+		i++
 	}
 	return seeds
+}
+
+// hasOption reports whether the cluster of a seed has an option.
+func hasOption(t *testing.T, seed uint64, name string) (has bool) {
+	i := slices.IndexFunc(options, func(o option) bool { return o.name == name })
+	if i < 0 {
+		t.Fatalf("there is no option %q", name)
+	}
+	synctest.Test(t, func(*testing.T) {
+		c := newCluster(seed)
+		defer c.consul.Close()
+		has = options[i].has(c)
+	})
+	return has
 }
 
 // simulate runs one cluster with the faults of these numbers. If it fails, it looks for a few

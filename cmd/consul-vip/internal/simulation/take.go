@@ -129,7 +129,7 @@ func (c *cluster) silent(t *take) bool {
 // judgeQuarantine checks that an address that a stranger had is left alone for a while, unless
 // an operator has pinned it since.
 func (c *cluster) judgeQuarantine(v config.VIP, before, after state.Record) {
-	if before.State != state.RecordContested || after.State != state.RecordHeld {
+	if before.State != state.RecordContested || after.State != state.RecordHeld || (v.FailoverOnOutage && c.servesAlready(after.Node, v)) {
 		return
 	}
 	name := v.Addr().String()
@@ -137,6 +137,11 @@ func (c *cluster) judgeQuarantine(v config.VIP, before, after state.Record) {
 	if waited := time.Since(*before.At); !pinned && waited < before.Contested.Backoff() {
 		c.violate("%s has taken %s %s after a stranger had it", after.Node, name, waited)
 	}
+}
+
+// servesAlready reports whether a node has bound an address. Call it with the network's mutex held.
+func (c *cluster) servesAlready(node string, v config.VIP) bool {
+	return c.named(node).kernel.addresses[v.Addr()] != nil
 }
 
 // judgeContested checks that its successor does not count a victim as a stranger as long

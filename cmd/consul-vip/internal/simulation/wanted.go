@@ -177,6 +177,9 @@ func (c *cluster) wrongRank(addr netip.Addr, owner *host, w wanted, members map[
 	c.mu.Lock()
 	v, _ := owner.vip(addr)
 	c.mu.Unlock()
+	if v.Group != "" && c.nuisances.has(unservable) {
+		return "" // each attempt at that address changes the ranking, and restarts the delay
+	}
 	if c.theme != followedFaults || v.PreemptDelay == 0 || !slices.Contains(w.willing, owner) || members[owner.name].VIPs[addr.String()] > state.MaxPriority {
 		return ""
 	}

@@ -1,0 +1,112 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// failoverKinds are the cases of on_outage = "failover". They are outages like those of "keep".
+var failoverKinds = []kind{
+	{name: "long outage and owners that fail", weight: 4, begin: outageAndFailures},
+	{name: "long outage for a standby", weight: 1, begin: outageForStandby},
+}
+
+// failsOver reports whether on_outage = "failover" is in effect for an address on all hosts that have it.
+func (c *cluster) failsOver(addr netip.Addr) bool {
+	lacking := c.hostsWhere(func(h *host) bool { v, has := h.vip(addr); return has && !v.FailoverOnOutage })
+	return c.base.MaxARPRate == 0 && len(lacking) == 0
+}
+
+// failure is something that happens to an owner.
+type failure struct {
+	cause availability.Cause
+	begin func(*cluster, fault) func()
+}
+
+var failures = []failure{
+	{availability.DeadHost, crash},
+	{availability.DeadHost, crash},
+	{availability.DeadHost, hypervisor},
+	{availability.DeadLink, linkDown},
+	{availability.Handover, forLong(terminate)},
+	{availability.DeadProcess, forLong(kill)},
+	{availability.DeadProcess, pause},
+	{availability.FailedCheck, func(c *cluster, f fault) func() { return c.at(f).killService(web.Service) }},
+}
+
+// outageAndFailures lets one owner after the other fail during an outage of any age. Each returns during the outage or
+// after it.
+func outageAndFailures(c *cluster, f fault) func() {
+	draw, addr := f.rand(), c.addrs[f.addr]
+	endOutage := c.openOutage(draw)
+	time.Sleep(pick(draw, 0, 100*ms, 5*sec, keepsAfter))
+	var ends []func()
+	var failed []*host
+	for range pick(draw, 1, 2, 2, 3) {
+		owner := c.ownerOf(addr)
+		if owner == nil || slices.Contains(failed, owner) || (c.theme != outageFaults && len(failed) > 0) {
+			break
+		}
+		e := pick(draw, failures...)
+		if f.host, f.draw = c.indexOf(owner), f.draw|1; c.theme != outageFaults && e.cause == availability.DeadHost {
+			e.begin = crash // other faults may stop the machine too
+		}
+		failed = append(failed, owner)
+		c.judge.step(e.cause, func() { ends = append(ends, e.begin(c, f)) })
+		if time.Sleep(pick(draw, 300*ms, 5*sec, 5*sec)); c.routerSilent() {
+			time.Sleep(gatewayExpires)
+		}
+	}
+	ends = append(ends, endOutage)
+	for _, i := range draw.Perm(len(ends)) {
+		if ends[i] != nil {
+			ends[i]()
+		}
+		time.Sleep(pick(draw, 0, 300*ms, 4*sec))
+	}
+	return nil
+}
+
+// openOutage begins an outage for all hosts that lasts until end is called.
+func (c *cluster) openOutage(draw *rand.Rand) (end func()) {
+	if draw.IntN(2) == 0 {
+		return cutOff(c.hosts...)
+	}
+	c.consul.StopServers(time.Hour)
+	return func() { c.consul.StopServers(sec) }
+}
+
+// outageForStandby cuts one standby off from Consul. It must take nothing from a living owner, and must not bring up an
+// address that an operator takes down meanwhile.
+func outageForStandby(c *cluster, f fault) func() {
+	t, ok := c.keptTenure(f)
+	if !ok {
+		return nil
+	}
+	standby, addr := c.at(f), t.vip.Addr()
+	if standby == t.host {
+		standby = c.hosts[f.peer]
+	}
+	defer cutOff(standby)()
+	time.Sleep(pick(f.rand(), sec, keepsAfter))
+	c.expect(t.lasts() || c.mayMove(t.vip), "%s has left %s, because %s has no Consul", t.host.name, addr, standby.name)
+	defer c.written(c.keys.Pin(addr.String()), state.Nobody)()
+	bound := eventually(keepsAfter, func() bool { return c.ownerOf(addr) == standby })
+	c.expect(!bound, "%s has brought up %s, which an operator has taken down", standby.name, addr)
+	return nil
+}
+
+// drawFailover turns "keep" into "failover" in half of the clusters.
+func drawFailover(seed uint64, cfg *config.Config) {
+	if rand.New(rand.NewPCG(seed, 41)).IntN(2) == 0 {
+		for i := range cfg.VIPs {
+			cfg.VIPs[i].FailoverOnOutage = cfg.VIPs[i].KeepOnOutage
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package simulation
+
+const failoverDir = "cmd/consul-vip/internal/failover/"
+
+var failoverMutations = []mutation{
+	{
+		"the holder of the lock overlooks a member that stands in",
+		failoverDir + "turn.go",
+		"server, served = t.opposed(began)", "_ = began",
+		"two hosts answer", "long outage and owners",
+	},
+	{
+		"a bidder ignores a veto",
+		failoverDir + "decide.go",
+		"return int32(uint32(keys.Index)-bidder.value) > 0 &&", "return false &&",
+		"has brought up", "long outage for a standby",
+	},
+	{
+		"of two servers both stay",
+		failoverDir + "decide.go",
+		"return cmp.Or(cmp.Compare(b.value, a.value), bytes.Compare(a.mac, b.mac)) < 0", "return cmp.Compare(0, 1) < 0",
+		"two hosts answer|not one owner", "long outage and (owners|a split)",
+	},
+	{
+		"a standby without Consul only checks the host",
+		failoverDir + "deputy_standby.go",
+		"	d.standby.lose(Loss{From: server.node, Cause: Unanswered, Since: d.standby.polled})\n	return 0", "	return interval",
+		"is down", "long outage and owners",
+	},
+	{
+		"an unfit server ignores an offer",
+		failoverDir + "deputy_server.go",
+		"		d.onOffer(ctx, s, from)\n", "",
+		"is down", "long outage and owners",
+	},
+}
