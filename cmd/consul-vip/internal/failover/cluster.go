@@ -18,10 +18,10 @@ type Locks interface {
 }
 
 const (
-	// patience is how long Consul's leader may take to answer before a member acts without it. Each address adds
-	// patiencePerAddress, because the answer lists all keys.
-	patience           = 50 * time.Millisecond
-	patiencePerAddress = time.Millisecond
+	// leaderTimeout is how long Consul's leader may take to answer before a member acts without it. Each address adds
+	// timeoutPerAddress, because the answer lists all keys.
+	leaderTimeout     = 50 * time.Millisecond
+	timeoutPerAddress = time.Millisecond
 	// interval is the time between two periodic frames of an address, unless all together would exceed periodicRate.
 	interval     = time.Second
 	periodicRate = 200
@@ -63,7 +63,7 @@ func (c *Cluster) withoutConsul(ctx context.Context) bool {
 	wanted := c.locks.Now()
 	last := <-c.contact
 	defer func() { c.contact <- last }()
-	timeout, since := patience+time.Duration(c.count())*patiencePerAddress, wanted
+	timeout, since := leaderTimeout+time.Duration(c.count())*timeoutPerAddress, wanted
 	switch {
 	case last.lost && wanted-last.asked < interval, wanted-last.asked < timeout/2:
 		return last.lost

@@ -133,7 +133,7 @@ func (d *Deputy) Settles(mac net.HardwareAddr) bool {
 // Stopped tells the other members that this host has unbound the address, so that they need not find out.
 func (d *Deputy) Stopped() {
 	const copies = 2 // one may get lost
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
 	for range copies {
 		_ = d.send(ctx, signal{kind: stopped})

@@ -43,7 +43,7 @@ func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, 
 	proving.Go(func() { proved <- d.prove(ctx, keys, last) })
 
 	loss := d.standby.loss
-	probed, won := d.canvass(ctx, signal{kind: bid, unfit: !fit, value: uint32(keys.Index)}, proved)
+	probed, won := d.repeatBid(ctx, signal{kind: bid, unfit: !fit, value: uint32(keys.Index)}, proved)
 	valid := func() bool { return d.unopposed(ctx) && d.locks.Now()-probed <= bindWithin }
 	switch {
 	case won && d.address.StandIn(loss, valid):
@@ -72,9 +72,9 @@ func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, last station
 	return err == nil && proof.By != announcer.ProvedBySilence
 }
 
-// canvass repeats a bid until it has been heard often enough and the proof is complete. It returns when the last signal
+// repeatBid repeats a bid until it has been heard often enough and the proof is complete. It returns when the last signal
 // was sent, and false as soon as the bid is lost.
-func (d *Deputy) canvass(ctx context.Context, s signal, proved <-chan bool) (probed time.Duration, won bool) {
+func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (probed time.Duration, won bool) {
 	earliest := time.Now()
 	if d.standby.loss.Cause == Unanswered {
 		earliest = earliest.Add(vetoTime)

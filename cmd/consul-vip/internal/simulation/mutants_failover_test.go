@@ -5,8 +5,8 @@ const failoverDir = "cmd/consul-vip/internal/failover/"
 var failoverMutations = []mutation{
 	{
 		"the holder of the lock overlooks a member that stands in",
-		failoverDir + "turn.go",
-		"server, served = t.opposed(began)", "_ = began",
+		failoverDir + "clearance.go",
+		"server, served = c.opposed(began)", "_ = began",
 		"two hosts answer", "long outage and owners",
 	},
 	{

@@ -17,8 +17,8 @@ import (
 // member has the address with on_outage = "failover". It is safe for concurrent use.
 type deputy struct {
 	v *VIP
-	// seat is held by whoever may bind the address: a tenure, or a bid.
-	seat     semaphore
+	// mayBind is held by the one tenure or bid that may bind the address.
+	mayBind  semaphore
 	yield    chan outcome // for the goroutine that serves the address
 	announce latest.Wake  // the same
 	since    atomic.Pointer[time.Time]
@@ -150,15 +150,15 @@ func (d *deputy) Confirm(ctx context.Context) bool {
 // Reserve implements [failover.Address].
 func (d *deputy) Reserve() (release func(), ok bool) {
 	select {
-	case d.seat <- struct{}{}:
+	case d.mayBind <- struct{}{}:
 	default:
 		return nil, false
 	}
 	if d.v.Keeping() { // it is on its way out
-		<-d.seat
+		<-d.mayBind
 		return nil, false
 	}
-	return func() { <-d.seat }, true
+	return func() { <-d.mayBind }, true
 }
 
 // StandIn implements [failover.Address].

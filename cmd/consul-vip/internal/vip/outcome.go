@@ -51,7 +51,7 @@ const (
 	unkept                 // the address cannot be served without Consul
 	gaveWay                // another member has the lock, and waits for the released frame
 	leftToOther            // another member is to serve it, and Consul cannot transfer the lock
-	noTurn                 // a member may serve it without the lock, or Consul is lost
+	notCleared             // a member may serve it without the lock, or Consul is lost
 	mayBeBack              // the victim answers again, or its latest miss is old
 )
 

@@ -50,7 +50,7 @@ type freed struct {
 type takeover struct {
 	*VIP
 	*tenure
-	turn *failover.Turn // nil without on_outage = "failover"
+	clearance *failover.Clearance // nil without on_outage = "failover"
 }
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
@@ -61,7 +61,7 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
 	listener := t.link.Wire.Listen(t.Config().Addr())
 	for b == nil && !o.done() {
-		if f, b, o = t.obtain(ctx, phases); o.how == noTurn {
+		if f, b, o = t.obtain(ctx, phases); o.how == notCleared {
 			if o = t.awaitConsul(ctx); !o.done() {
 				f, b = t.resume()
 			}
@@ -76,8 +76,8 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 
 // awaitConsul lets the deputy bid until Consul confirms the lock.
 func (t *takeover) awaitConsul(ctx context.Context) outcome {
-	<-t.deputy.seat
-	defer func() { t.deputy.seat <- struct{}{} }()
+	<-t.deputy.mayBind
+	defer func() { t.deputy.mayBind <- struct{}{} }()
 	if t.waiting.begin(waitConfirmation); t.Confirm(ctx, t.Now()) != nil {
 		return outcome{how: holdEnded}
 	}
@@ -105,27 +105,27 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 		confirm := func() { _ = t.Confirm(ctx, t.Now()-longestGap/2) }
 		defer t.handovers.from(t.previous.From).begin(ctx, handoverStall+t.segment.listTime(), confirm)()
 	}
-	if t.turn = nil; t.deputy.running.Load() == nil {
+	if t.clearance = nil; t.deputy.running.Load() == nil {
 		t.deputy.update()
 	}
 	running := t.deputy.running.Load()
 	if running == nil || !t.deputy.asks() {
 		return t.bindWhenFree(ctx, phases)
 	}
-	if t.turn = running.AwaitTurn(ctx, t.segment.hostsOf(t.before), func() { t.waiting.begin(waitMember) }); t.turn == nil {
-		return f, nil, outcome{how: noTurn}
+	if t.clearance = running.AwaitClearance(ctx, t.segment.hostsOf(t.before), func() { t.waiting.begin(waitMember) }); t.clearance == nil {
+		return f, nil, outcome{how: notCleared}
 	}
-	defer t.turn.Close()
-	if f, b, o = t.bindWhenFree(t.turn.Context, phases); o.how == holdEnded {
-		o.how = noTurn
+	defer t.clearance.Close()
+	if f, b, o = t.bindWhenFree(t.clearance.Context, phases); o.how == holdEnded {
+		o.how = notCleared
 	}
 	return f, b, o
 }
 
-// hasTurn reports whether no other member can be about to bind the address without the lock.
-func (t *takeover) hasTurn() bool {
-	if t.turn != nil {
-		return t.turn.Valid()
+// cleared reports whether no other member can be about to bind the address without the lock.
+func (t *takeover) cleared() bool {
+	if t.clearance != nil {
+		return t.clearance.Valid()
 	}
 	return !t.deputy.asks()
 }

@@ -67,8 +67,8 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 	if !t.Certain() || lifetime < time.Second || ctx.Err() != nil {
 		return nil, outcome{}
 	}
-	if !t.hasTurn() {
-		return nil, outcome{how: noTurn}
+	if !t.cleared() {
+		return nil, outcome{how: notCleared}
 	}
 	if t.victim != nil && t.victim.sure && !t.victim.stillDead(t.link.Wire) {
 		return nil, outcome{how: mayBeBack}
@@ -87,7 +87,7 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 		return nil, o
 	case err != nil:
 		return nil, t.fitness.refused(err)
-	case took <= limit && t.Certain() && t.Remaining() > 0 && ctx.Err() == nil && t.hasTurn():
+	case took <= limit && t.Certain() && t.Remaining() > 0 && ctx.Err() == nil && t.cleared():
 		b := &binding{now: t.Now, address: address}
 		b.setExpiry(began + lifetime)
 		return b, outcome{}

@@ -53,7 +53,7 @@ type VIP struct {
 	alive    *liveness.Loop // its watchdog
 	handover link.Handover  // nil if the address is never bound
 
-	// Owned by the holder of the deputy's seat.
+	// Owned by the holder of deputy.mayBind.
 	keeper *keeper // nil unless one was started and not joined yet
 	resets resets
 
@@ -76,7 +76,7 @@ func New(cfg config.VIP, l *link.Link, bound error, env Env) *VIP {
 		core: c, segment: segment{c}, fitness: fitness{core: c, foreign: bound}, resets: resets{core: c},
 		missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake(), changed: latest.NewWake(),
 	}
-	v.deputy = deputy{v: v, seat: make(semaphore, 1), yield: make(chan outcome, 1), announce: latest.NewWake()}
+	v.deputy = deputy{v: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1), announce: latest.NewWake()}
 	v.events.core, v.events.fitness = c, &v.fitness
 	c.update, c.log = v.Update, env.log.With("vip", cfg.Addr().String(), "state", &c.state)
 	c.settings.Store(&cfg)

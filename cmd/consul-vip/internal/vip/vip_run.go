@@ -66,8 +66,8 @@ func (v *VIP) serve(ctx context.Context, t *tenure) outcome {
 	v.held.Store(t)
 	defer v.held.Store(nil)
 	defer v.waiting.begin("")
-	v.deputy.seat <- struct{}{}
-	defer func() { <-v.deputy.seat }()
+	v.deputy.mayBind <- struct{}{}
+	defer func() { <-v.deputy.mayBind }()
 	var a *active
 	var o outcome
 	if stack.Borrow(func() { a, o = (&takeover{VIP: v, tenure: t}).run(ctx) }); o.done() {
