@@ -42,6 +42,7 @@ var checks = []check{
 	{"consul-rpc", ofConsul(consulRPC), ""},
 	{"consul-local", ofConsul(consulLocal), "the Consul agent is on another host: its failure moves this host's addresses, and a failure of this host goes unnoticed; use the agent of this host"},
 	{"consul-client", ofConsul(consulClient), "the local Consul agent is a server: its restarts and its load end or delay this node's session as well; run consul-vip beside a client agent unless all hosts are servers of a small cluster"},
+	{"consul-leader", ofConsul(consulLeader), ""},
 	{"consul-bind", ofConsul(consulBind), "Consul may not start again while this host has a floating address"},
 	{"consul-leave", ofConsul(consulLeave), "stopping the Consul agent ends this node's sessions and moves its addresses: set leave_on_terminate = false in the agent's configuration"},
 	{"consul-sessions", ofConsul(consulSessions), "a setting of Consul endangers the session"},
@@ -51,6 +52,7 @@ var checks = []check{
 	{"groups", ofKeys(groups), ""},
 	{"arp-rate", ofKeys(arpRate), ""},
 	{"outage", ofKeys(outage), ""},
+	{"failover", ofKeys(failover), ""},
 	{"pools", ofKeys(pools), ""},
 	{"nomad", nomad, ""},
 }

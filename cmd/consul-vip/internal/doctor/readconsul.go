@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"net/netip"
+	"slices"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/config"
@@ -51,7 +52,10 @@ func (f *Facts) inferAddresses() {
 	m, _ := f.member()
 	for _, name := range configured(m) {
 		if addr, err := netip.ParseAddr(name); err == nil {
-			cfg.VIPs = append(cfg.VIPs, config.VIP{Prefix: netip.PrefixFrom(addr, addr.BitLen()), HostCheck: cfg.HostCheck})
+			_, failover := slices.BinarySearch(m.Failover, name)
+			cfg.VIPs = append(cfg.VIPs, config.VIP{
+				Prefix: netip.PrefixFrom(addr, addr.BitLen()), HostCheck: cfg.HostCheck, KeepOnOutage: failover, FailoverOnOutage: failover,
+			})
 		}
 	}
 	f.Config = &cfg

@@ -1,0 +1,93 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+var errCapped = errors.New("this configuration sets max_arp_rate")
+
+// noFailover returns why on_outage = "failover" acts as "keep" for an address, or nil.
+func (f *Facts) noFailover(v config.VIP) error {
+	switch {
+	case f.Config.MaxARPRate > 0:
+		return errCapped
+	case f.Keys == nil:
+		return nil
+	}
+	return f.Keys.NoFailover(v.Addr().String())
+}
+
+// failover finds addresses with on_outage = "failover" that no standby would take over without Consul.
+func failover(f *Facts) (findings []Finding) {
+	var all []netip.Addr
+	byReason := map[string][]netip.Addr{}
+	for _, v := range f.Config.VIPs {
+		if !v.FailoverOnOutage {
+			continue
+		}
+		all = append(all, v.Addr())
+		if err := f.noFailover(v); err != nil {
+			byReason[err.Error()] = append(byReason[err.Error()], v.Addr())
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		findings = append(findings, Finding{
+			Status: Warning, Found: fmt.Sprintf("failover acts as keep for %s: %s", list(byReason[reason]), reason),
+			Cost: "if the owner fails while Consul does not answer, no host takes over",
+			Fix:  `give all members this version and on_outage = "failover", without max_arp_rate`,
+		})
+	}
+	return orOK(findings, "the members can take %s over without Consul", list(all))
+}
+
+// An election takes between these multiples of Raft's election timeout, which is raft_multiplier seconds. With the
+// default of 5, a takeover from the leader's host was measured at 12 to 20 s.
+const (
+	shortElection = 2.4
+	longElection  = 4
+)
+
+// consulLeader says what it costs if this host dies while its Consul server is the leader. A lock cannot move until
+// the other servers have elected a new one.
+func consulLeader(f *Facts, a *consul.Agent) []Finding {
+	if !a.Server || a.Remote != "" || len(f.floating()) == 0 {
+		return nil
+	}
+	var waiting []netip.Addr
+	var fixes []string
+	for _, v := range f.Config.VIPs {
+		if !v.Unbound && (!v.FailoverOnOutage || f.noFailover(v) != nil) {
+			waiting = append(waiting, v.Addr())
+		}
+	}
+	if len(waiting) == 0 {
+		return ok("if this host dies as Consul's leader, its addresses move without waiting for an election")
+	}
+	if f.Config.MaxARPRate == 0 {
+		fixes = append(fixes, `set on_outage = "failover" on all members`)
+	}
+	if a.ElectionTimeout > time.Second {
+		fixes = append(fixes, "set performance { raft_multiplier = 1 } on Consul's servers")
+	}
+	election := "as long as the election takes"
+	if seconds := a.ElectionTimeout.Seconds(); seconds > 0 {
+		election = fmt.Sprintf("about %.0f to %.0f s with raft_multiplier = %.0f", shortElection*seconds, longElection*seconds, seconds)
+	}
+	return []Finding{{
+		Status: Warning, Found: fmt.Sprintf("if this host dies as Consul's leader, the takeover of %s waits for an election", list(waiting)),
+		Cost: fmt.Sprintf(`clients get no answer for %s, also with on_outage = "keep"; without a quorum, nobody takes over`, election),
+		Fix:  strings.Join(append(fixes, "serve the addresses from hosts with client agents"), ", or "),
+	}}
+}

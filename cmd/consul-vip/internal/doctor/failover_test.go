@@ -1,0 +1,58 @@
+package doctor
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// failsOver configures the mode on h1, a server, beside a member that publishes these locks for it.
+func failsOver(there []string) func(*Facts) {
+	return func(f *Facts) {
+		f.Config.VIPs[0].KeepOnOutage, f.Config.VIPs[0].FailoverOnOutage = true, true
+		f.Consul.Server, f.Consul.ElectionTimeout = true, 5*time.Second
+		members := []leasestate.Member{member(1, vip4), member(2, vip4)}
+		members[0].Failover, members[1].Failover = []string{vip4}, there
+		f.join(members...)
+	}
+}
+
+func capped(f *Facts) {
+	failsOver([]string{vip4})(f)
+	f.Config.MaxARPRate = 15
+}
+
+func TestFailover(t *testing.T) {
+	expect(t, "failover", map[string]situation{
+		"all agree":     {failsOver([]string{vip4}), OK, "without Consul"},
+		"an old member": {failsOver(nil), Warning, "acts as keep for " + vip4 + ": h2 runs an older version"},
+		"another mode":  {failsOver([]string{}), Warning, "h2 has another on_outage"},
+		"the cap":       {capped, Warning, "sets max_arp_rate"},
+		"inferred": {func(f *Facts) {
+			failsOver(nil)(f)
+			f.Config.VIPs, f.Inferred = nil, true
+			f.inferAddresses()
+		}, Warning, "h2 runs an older version"},
+	})
+}
+
+func TestConsulLeader(t *testing.T) {
+	server := func(multiplier time.Duration) func(*Facts) {
+		return func(f *Facts) { f.Consul.Server, f.Consul.ElectionTimeout = true, multiplier*time.Second }
+	}
+	expect(t, "consul-leader", map[string]situation{
+		"default timing": {server(5), Warning, `"failover" on all members, or set performance { raft_multiplier = 1 }`},
+		"fast timing":    {server(1), Warning, `"failover" on all members, or serve`},
+		"failover":       {failsOver([]string{vip4}), OK, "without waiting"},
+		"acts as keep":   {failsOver(nil), Warning, "waits for an election"},
+		"the cap":        {capped, Warning, "\nset performance"},
+	})
+	for multiplier, want := range map[time.Duration]string{5: "12 to 20 s", 1: "2 to 4 s", 0: "as long as the election takes"} {
+		f := healthy()
+		server(multiplier)(f)
+		assert.Contains(t, consulLeader(f, f.Consul)[0].Cost, want)
+	}
+}
