@@ -86,25 +86,28 @@ func (b *system) startsWithoutHCL() {
 // runsChecks runs the checks under the plain unit, and then with the drop-in that doctor names.
 func (b *system) runsChecks() {
 	b.s.t.Helper()
-	checks, names := "", []string{}
+	checks := "check \"process\" {\nprocess = \"systemd-journald\"\nrise = 1\n}\ncheck \"carrier\" {\ninterface = \"eth0\"\nrise = 1\n}\n"
+	names := []string{`"process"`, `"carrier"`}
 	for name, command := range sandboxChecks {
 		checks += fmt.Sprintf("check %q {\ncommand = [\"sh\", \"-c\", %q]\ninterval = \"2s\"\ntimeout = \"1900ms\"\nrise = 1\nfall = 1\n}\n", name, command)
 		names = append(names, fmt.Sprintf("%q", name))
 	}
 	b.configure(b.s.hcl(config{vip: "require = [" + strings.Join(names, ", ") + "]"}) + checks)
 	b.does("systemctl", "start", unit)
-	for _, name := range []string{"ping", "sed"} {
+	for _, name := range []string{"ping", "sed", "carrier"} {
 		b.s.await(b.logs("a service is fit: check=" + name))
 	}
 	for _, name := range []string{"pidof", "pgrep", "killall"} {
 		b.s.await(b.logs("a service is not fit: check=" + name))
 	}
+	b.s.await(b.logs("/proc hides other users' processes from the agent"))
 	b.s.await(b.logs("looks for processes that the agent cannot see"))
 
 	b.does("sh", "-ec", b.s.found(b.doctor(), "sandbox", "problem").Fix)
 	for name := range sandboxChecks {
 		b.s.await(b.logs("a service is fit: check=" + name))
 	}
+	b.s.await(b.logs("a service is fit: check=process"))
 	b.s.found(b.doctor(), "sandbox", "ok")
 }
 
