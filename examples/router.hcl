@@ -8,6 +8,9 @@ host_check {
 }
 
 group "router" {
+  # Two servers of Consul have no quorum once one is dead, so the standby must take over without it.
+  on_outage = "failover"
+
   vip "192.168.1.1" { interface = "eth1" }
   vip "10.77.0.100" { interface = "eth0" }
 }
