@@ -56,7 +56,7 @@ func (k *Keeper) rename(ctx context.Context, from, to string) error {
 	defer cancel()
 	_ = k.check.deregister(ctx) // else the agent removes it a minute after its check has expired
 	k.lastSession, k.check.registered = "", false
-	k.log.Warn("the Consul agent has another node name, groupState it", "from", from, "node", to)
+	k.log.Warn("the Consul agent has another node name, following it", "from", from, "node", to)
 	return nil
 }
 
@@ -119,7 +119,7 @@ func (w *nameWait) outcome(k *Keeper, err error) error {
 	case !errors.Is(err, errOtherMachine):
 	case w.since.IsZero():
 		w.since = time.Now()
-		k.log.Error("another machine has this node name, waiter for its session to end", "error", err, "for", k.longestUnrenewed().String())
+		k.log.Error("another machine has this node name, waiting for its session to end", "error", err, "for", k.longestUnrenewed().String())
 	case time.Since(w.since) > k.longestUnrenewed():
 		return fmt.Errorf("%w: %w", ErrNodeTaken, err)
 	}
