@@ -112,8 +112,9 @@ func TestPool(t *testing.T) {
 	s.Greater(time.Since(began), linger)
 	s.Equal(greedy, s.status(h1).text("service"))
 	s.await(s.notOn(h2))
-	s.await(condition{"status to forget " + s.vips[1].String(), func() error {
-		if r := s.command(h1, "status"); r.code != 0 || strings.Contains(r.stdout, s.vips[1].String()) {
+	s.await(condition{"status to list " + s.vips[1].String() + " only as given back", func() error {
+		r := s.command(h1, "status")
+		if table, rest, _ := strings.Cut(r.stdout, "\nDOWN "); r.code != 0 || strings.Contains(table, s.vips[1].String()) || !strings.Contains(rest, s.vips[1].String()) {
 			return fmt.Errorf("%+v", r)
 		}
 		return nil
