@@ -22,6 +22,7 @@ import (
 var (
 	errNoSession = errors.New("no session in Consul")
 	errNoState   = errors.New("the keys in Consul have not been read")
+	errNoMember  = errors.New("the member key is not in Consul; the token may lack write permission on the prefix")
 	errLoopEnded = errors.New("the agent is ending")
 )
 
@@ -140,11 +141,14 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 
 // Ready implements [status.Source].
 func (r *reporter) Ready() error {
-	if keys, _ := r.member.State(); keys == nil {
+	keys, _ := r.member.State()
+	switch session := r.member.Contact().Session; {
+	case keys == nil:
 		return errNoState
-	}
-	if r.member.Contact().Session == "" {
+	case session == "":
 		return errNoSession
+	case keys.Members[r.member.Node()].Session != session:
+		return errNoMember
 	}
 	return nil
 }

@@ -320,6 +320,8 @@ func TestReady(t *testing.T) {
 		h.mu.Lock()
 		h.contact = lease.Contact{Session: "s1"}
 		h.mu.Unlock()
+		require.ErrorIs(t, s.Ready(), errNoMember)
+		h.keys.Set(fixture.KeysWith(map[string][2]string{"p/.members/h1": {`{"node":"h1","session":"s1"}`, "s1"}}))
 		require.NoError(t, s.Ready())
 	})
 }
