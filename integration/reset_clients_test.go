@@ -16,15 +16,15 @@ import (
 // manyWaiters is enough that chance does not reset all, if each has a chance of one in two.
 const manyWaiters = 40
 
-// dropInvalid has a host drop the address's packets that its connection tracking calls invalid, as ufw does.
-func (s *scene) dropInvalid(h *lab.Host) {
+// dropFromAddress has a host drop the packets from the address that match a rule, at a hook of its firewall.
+func (s *scene) dropFromAddress(h *lab.Host, hook, rule string) {
 	s.t.Helper()
-	table, match := fmt.Sprintf("table inet invalid%d", s.httpPort), "ip6"
+	table, family := fmt.Sprintf("table inet reset%d", s.httpPort), "ip6"
 	if s.vip.Is4() {
-		match = "ip"
+		family = "ip"
 	}
 	s.NoError(h.Filter(s.t.Context(), fmt.Sprintf(
-		"%s {\n chain in {\n type filter hook input priority 0; %s saddr %s ct state invalid drop\n }\n}\n", table, match, s.vip)))
+		"%s {\n chain c {\n type filter hook %s priority 0; %s saddr %s %s drop\n }\n}\n", table, hook, family, s.vip, rule)))
 	s.t.Cleanup(func() { s.NoError(h.Filter(context.Background(), "delete "+table+"\n")) })
 }
 
@@ -46,8 +46,9 @@ func resetsAllClients(s *scene, c config) {
 	h1, h2 := s.Servers[0], s.Servers[1]
 	procs := s.startOn(c, h1, h2)
 	port, remote, local := s.idleServer(h1), &waiters{s: s}, &waiters{s: s}
-	s.dropInvalid(s.Client)
-	s.dropInvalid(h2)
+	s.dropFromAddress(s.Client, "input", "ct state invalid") // as ufw does
+	s.dropFromAddress(h2, "input", "ct state invalid")
+	s.dropFromAddress(h1, "output", "tcp flags rst") // only the ACKs may help, not an RST of a destroyed socket
 	for range manyWaiters {
 		remote.open(s.Client, s.vip, port)
 		local.open(h2, s.vip, port)
