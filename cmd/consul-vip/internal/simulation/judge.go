@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -189,7 +190,9 @@ func (j *judge) notePreemption(addr netip.Addr, a *judged) {
 	if index == a.record {
 		return
 	}
-	if a.record, a.preempts = index, a.preempts+1; a.preempts <= len(j.c.hosts) {
+	// An attempt at an address that no host can serve changes the shares for a second.
+	attempts := j.c.nuisances.has(unservable) && j.c.base.VIPs[slices.Index(j.c.addrs, addr)].PreemptDelay <= sec
+	if a.record, a.preempts = index, a.preempts+1; a.preempts <= len(j.c.hosts) || attempts {
 		for _, other := range j.c.groupOf(addr) {
 			j.cases[other].Disturb(j.c.log.elapsed(), availability.TakeBack, j.c.settings(other, availability.TakeBack))
 		}
