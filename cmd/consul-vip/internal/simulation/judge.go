@@ -1,8 +1,8 @@
 package simulation
 
 import (
-	"slices"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
