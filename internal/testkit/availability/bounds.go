@@ -59,6 +59,8 @@ type Settings struct {
 
 	// Failover means that Consul is down, and on_outage = "failover" is to move the address.
 	Failover bool
+	// Contested means that a stranger had the address in the last ten minutes, so that every new owner probes.
+	Contested bool
 	// Lossy means that frames get lost all the time.
 	Lossy bool
 	// Consul is how late Consul's answers may be, also by a request that must be repeated.
@@ -96,10 +98,10 @@ var table = [...]struct {
 		func(s Settings) time.Duration { return 2*s.SessionTTL + retry + start + 2*s.takeover() }},
 }
 
-// handover is the bound of a planned move. If a frame of it is lost or Consul is down, a takeover follows.
+// handover is the bound of a planned move. Sometimes a takeover follows.
 func (s Settings) handover() time.Duration {
 	d := s.Hook + ready + proof + 2*s.Consul + s.cappedAnnouncements()
-	if s.Lossy || s.Failover {
+	if s.Lossy || s.Failover || s.Contested {
 		d += s.takeover()
 	}
 	return d

@@ -139,6 +139,9 @@ func (h *host) written() *config.Config {
 	return &cfg
 }
 
+// vipOf returns the configuration of an address that was drawn for the cluster.
+func (c *cluster) vipOf(addr netip.Addr) config.VIP { return c.base.VIPs[slices.Index(c.addrs, addr)] }
+
 // vip returns the host's configuration of an address, if it has one. Call it with the mutex
 // held.
 func (h *host) vip(addr netip.Addr) (v config.VIP, ok bool) {

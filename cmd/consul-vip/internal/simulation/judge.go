@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -179,6 +178,9 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	if cause, at, bound := a.Excused(); a.down && sight.Served {
 		stats.served(cause, now-at, bound)
 	}
+	if down && !a.down && j.c.base.MaxARPRate > 0 && j.c.vipOf(addr).PreemptDelay > 0 {
+		a.Disturb(now, availability.Handover, a.settings) // under the cap the record of a preemption follows the unbind
+	}
 	a.down, j.pending = down, j.pending || down
 	return a.Look(now, sight, a.settings)
 }
@@ -191,7 +193,7 @@ func (j *judge) notePreemption(addr netip.Addr, a *judged) {
 		return
 	}
 	// An attempt at an address that no host can serve changes the shares for a second.
-	attempts := j.c.nuisances.has(unservable) && j.c.base.VIPs[slices.Index(j.c.addrs, addr)].PreemptDelay <= sec
+	attempts := j.c.nuisances.has(unservable) && j.c.vipOf(addr).PreemptDelay <= sec
 	if a.record, a.preempts = index, a.preempts+1; a.preempts <= len(j.c.hosts) || attempts {
 		for _, other := range j.c.groupOf(addr) {
 			j.cases[other].Disturb(j.c.log.elapsed(), availability.TakeBack, j.c.settings(other, availability.TakeBack))

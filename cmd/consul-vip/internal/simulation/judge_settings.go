@@ -18,13 +18,14 @@ const (
 
 // settings returns what the bounds of an address depend on now.
 func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availability.Settings {
-	v := c.base.VIPs[slices.Index(c.addrs, addr)]
+	v := c.vipOf(addr)
 	s := availability.Settings{
 		SessionTTL: c.base.Consul.SessionTTL, CheckTTL: c.base.Consul.CheckTTL, DeadMan: v.DeadMan,
 		HostCheck: c.hostCheck(addr), Check: c.checkTime(v), Strict: v.Takeover == config.TakeoverStrict, Members: c.members(),
 		MaxARPRate: c.base.MaxARPRate, Proofs: len(c.addrs) + len(c.nuisances.addresses(&c.base)),
 		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(),
 	}
+	s.Contested = c.ledger.lock(c.keys.Lock(addr.String())).Record.Contested != nil
 	s.Failover = v.FailoverOnOutage && !slices.ContainsFunc(c.hosts, c.reachesConsul)
 	if len(c.base.Hooks) > 0 {
 		s.Hook = hookTimeout
@@ -63,7 +64,7 @@ func (c *cluster) checkTime(v config.VIP) (d time.Duration) {
 // hostCheck returns how long the host check of an address takes, or 0 if it may give no verdict: without a witness,
 // for a contested address, after a lock was taken from the member that would check, or under the cap without fast pings.
 func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
-	check := c.base.VIPs[slices.Index(c.addrs, addr)].HostCheck
+	check := c.vipOf(addr).HostCheck
 	record := c.ledger.lock(c.keys.Lock(addr.String())).Record
 	if record.Contested != nil || c.setBack() {
 		return 0

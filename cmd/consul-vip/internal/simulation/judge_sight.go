@@ -130,7 +130,7 @@ type right struct {
 
 // rightTo returns the right of an address's owner, or nil if it has no fit one.
 func (c *cluster) rightTo(addr netip.Addr) *right {
-	t, ok := c.tenureOf(c.base.VIPs[slices.Index(c.addrs, addr)])
+	t, ok := c.tenureOf(c.vipOf(addr))
 	if !ok || t.process == nil || !t.host.fitFor(addr) || c.backsOff(t.host) {
 		return nil
 	}
