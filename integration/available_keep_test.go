@@ -67,13 +67,14 @@ func TestKeepAfterAKillBesideRefusals(t *testing.T) {
 }
 
 // TestKeepWhenTheLeaderDies ends the owner's host, which is the leader of a Consul with default timing. The address is
-// back as soon as there is another leader.
+// back as soon as there is another leader. That one frees the lock, unless a steal comes first, so the host check is off.
 func TestKeepWhenTheLeaderDies(t *testing.T) {
 	needsLong(t)
 	t.Parallel()
 	inOutageModes(t, func(t *testing.T, c config) {
 		const longestRetry = 5 * time.Second // the longest pause between two requests to Consul
 		s := newSceneIn(t, ownLab(t, lab.ClusterConfig{RaftMultiplier: consulDefault}))
+		c.vip += "\nhost_check { misses = 0 }"
 		victim := s.startOn(c, s.ranked(true)...)[0].Host
 		s.useServerBut(victim)
 		s.ownerHeard()

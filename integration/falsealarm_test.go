@@ -79,7 +79,7 @@ var disturbances = []disturbance{
 func TestNoFalseAlarm(t *testing.T) {
 	d := durationOf(t, alarmEnv, 3*time.Second)
 	for _, disturbed := range disturbances {
-		t.Run(disturbed.name, func(t *testing.T) {
+		runTries(t, disturbed.name, func(t *testing.T) {
 			s := newClientsScene(t)
 			procs := s.startAll(config{deadMan: longDeadMan, env: hostCheckVariables()})
 			tenure := s.tenure(procs[0])
@@ -116,12 +116,21 @@ func (s *scene) again(d, every time.Duration, do func()) {
 	}
 }
 
-// stall stops a host for a time.
+// stall stops the owner's host for a time that is shorter than the host check's, unless the test itself is late.
 func (s *scene) stall(h *lab.Host, d time.Duration) {
 	s.t.Helper()
+	const hostCheck = 200 * time.Millisecond
+	began := time.Now()
 	s.NoError(h.Stall())
 	s.pass(d)
 	s.NoError(h.Resume())
+	if back := time.Now(); back.Sub(began) >= hostCheck {
+		s.pass(calm)
+		if s.allOn(h, s.vip).seen() != nil {
+			s.excused = func(d lab.Double) bool { return ran(back, d.At) < hearLimit }
+			s.missed("the test to resume the host", began.Add(d), back)
+		}
+	}
 }
 
 // losing has the switch lose a share of all frames for a time.

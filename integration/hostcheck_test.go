@@ -70,10 +70,7 @@ func (s *scene) ownerHeard() {
 func (s *scene) dies(h *lab.Host) {
 	s.t.Helper()
 	agent := s.Cluster.Of(h)
-	cables := []string{"eth0"}
-	if h.ConsulInterface != "eth0" {
-		cables = append(cables, h.ConsulInterface)
-	}
+	cables := cablesOf(h)
 	s.t.Cleanup(func() {
 		s.forgets(h)
 		for _, ifname := range cables {
@@ -88,6 +85,9 @@ func (s *scene) dies(h *lab.Host) {
 	s.NoError(s.instanceOn(h).Kill())
 	s.NoError(agent.Kill())
 }
+
+// cablesOf returns the interfaces that a host has from the start.
+func cablesOf(h *lab.Host) []string { return slices.Compact([]string{"eth0", h.ConsulInterface}) }
 
 // forgets removes the floating addresses of a host: one that was dead has none when it is
 // back.
