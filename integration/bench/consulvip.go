@@ -15,7 +15,7 @@ import (
 type consulVIP struct {
 	hostCheck string  // the content of the block; "": the default
 	ipv6      bool    // the addresses are IPv6 ones
-	keep      bool    // on_outage = "keep"
+	onOutage  string  // "": the default
 	release   release // zero: the binary of the command line
 }
 
@@ -25,8 +25,8 @@ func (c consulVIP) name() string {
 		return "consul-vip 5ms"
 	case lastRelease, olderRelease:
 		return "consul-vip " + c.release.version
-	case keeping:
-		return "consul-vip keep"
+	case keeping, failingOver:
+		return "consul-vip " + c.onOutage
 	case overIPv6:
 		return "consul-vip IPv6"
 	}
@@ -53,8 +53,8 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 		text = fmt.Appendf(text, "check \"service\" {\n  command  = [\"test\", \"-e\", %q]\n  interval = \"100ms\"\n  timeout  = \"90ms\"\n  rise     = 1\n  fall     = 1\n}\n", alive(h))
 		settings = "\n  require = [\"service\"]\n"
 	}
-	if c.keep {
-		settings += "\n  on_outage = \"keep\"\n"
+	if c.onOutage != "" {
+		settings += fmt.Sprintf("\n  on_outage = %q\n", c.onOutage)
 	}
 	var blocks []byte
 	for _, addr := range e.addrs {

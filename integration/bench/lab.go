@@ -33,13 +33,13 @@ type benchLab struct {
 
 // inLab does some work in a new lab. That takes a few seconds, and nothing that one
 // measurement leaves behind can spoil the next.
-func (b *bench) inLab(ctx context.Context, w lab.World, name string, work func(*benchLab) error) error {
+func (b *bench) inLab(ctx context.Context, cluster lab.ClusterConfig, name string, work func(*benchLab) error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	number := b.labs.Add(1)
 	b.logf("lab %d: %s", number, name)
-	c := lab.Config{Programs: b.provided, Cluster: w.Cluster()}
+	c := lab.Config{Programs: b.provided, Cluster: cluster}
 	if b.logs != "" {
 		c.Dir = filepath.Join(b.logs, fmt.Sprintf("lab-%02d", number))
 	}

@@ -20,8 +20,11 @@ const (
 	packetBurst = 50
 	// packetRounds is how many bursts each host gets in one run, for each family.
 	packetRounds = 600
+	// socketRounds is after how many of them there are new sockets: where the kernel has put a
+	// socket changes the time by up to a percent.
+	socketRounds = 20
 	// packetsTimeout is how long the whole measurement may take.
-	packetsTimeout = 5 * time.Minute
+	packetsTimeout = 10 * time.Minute
 )
 
 // family is a column of the table.
@@ -92,39 +95,45 @@ func newPacketRun(rounds [][]time.Duration) packetRun {
 // packetRuns are the runs of a case.
 type packetRuns map[family][]packetRun
 
-// packetCosts are all runs. The hosts differ a little by themselves, which the baseline shows.
+// packetCosts are all runs. The hosts differ a little by themselves, which the baselines show.
 type packetCosts struct {
-	cases    []packetCase
-	baseline packetRuns // before any agent has run
-	runs     map[packetCase]packetRuns
-	failed   int // 1 if it could not be measured
+	cases     []packetCase
+	baselines map[packetCase]packetRuns // just before the agents of the case started
+	runs      map[packetCase]packetRuns
+	failed    int // 1 if it could not be measured
 }
 
-// percent returns how much longer than in the baseline a packet took, on the host that pays most.
-func (c packetCosts) percent(f family, run packetRun) float64 {
-	var costs []float64
-	for host, ratio := range run.ratios {
-		var usual []float64
-		for _, b := range c.baseline[f] {
-			usual = append(usual, b.ratios[host])
-		}
-		costs = append(costs, 100*(ratio/median(usual)-1))
+// percent returns for each run how much longer than in the baseline a packet took, on the host that
+// pays most over all runs. To choose it for each run would add the noise to the result.
+func (c packetCosts) percent(pc packetCase, f family) (most []float64) {
+	runs := c.runs[pc][f]
+	if len(runs) == 0 {
+		return nil
 	}
-	return slices.Max(costs)
+	for host := range runs[0].ratios {
+		var usual, costs []float64
+		for _, run := range c.baselines[pc][f] {
+			usual = append(usual, run.ratios[host])
+		}
+		for _, run := range runs {
+			costs = append(costs, 100*(run.ratios[host]/median(usual)-1))
+		}
+		if most == nil || median(costs) > median(most) {
+			most = costs
+		}
+	}
+	return most
 }
 
 func (c packetCosts) cell(pc packetCase, f family) string {
-	var values []float64
-	for _, run := range c.runs[pc][f] {
-		values = append(values, c.percent(f, run))
-	}
+	values := c.percent(pc, f)
 	return counted(len(values), 0, func() string { return spread(values, figure{decimals: 1}.format) })
 }
 
 // microseconds returns the time of a packet to a host without an agent.
 func (c packetCosts) microseconds(f family) float64 {
 	var times []time.Duration
-	for _, run := range c.baseline[f] {
+	for _, run := range c.runs[packetCase{}][f] {
 		times = append(times, run.reference)
 	}
 	return float64(median(times)) / float64(time.Microsecond)
@@ -148,28 +157,28 @@ The time runs from the sender's system call to the receiving socket; without an 
 for IPv6. The agents have one address of each family, the segment has a gateway, and the figures are of the host that pays most.
 
 A client sends %d packets to each of four hosts in random order, %d times in a run. A run's figure is the median ratio
-of the times, divided by the same ratio before any agent ran. The last row shows the error of the method. It cannot see what
+of the times, divided by the same ratio just before the agents started. The last row shows the error of the method. It cannot see what
 all hosts of the machine pay alike: while any socket asks for time stamps, the kernel reads the clock for every packet.
 
 `
 
 // measurePackets measures all cases in one lab.
 func (b *bench) measurePackets(ctx context.Context) packetCosts {
-	c := packetCosts{cases: b.packetPlan(), runs: make(map[packetCase]packetRuns)}
+	c := packetCosts{cases: b.packetPlan(), baselines: make(map[packetCase]packetRuns), runs: make(map[packetCase]packetRuns)}
 	if len(c.cases) == 0 {
 		return c
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, packetsTimeout, errNotDone)
 	defer cancel()
-	err := b.inLab(ctx, lab.Clients, packetsName, func(l *benchLab) (err error) {
-		if c.baseline, err = l.timePackets(ctx); err != nil {
-			return err
-		}
+	err := b.inLab(ctx, lab.Clients.Cluster(), packetsName, func(l *benchLab) (err error) {
 		for _, pc := range c.cases {
+			if c.baselines[pc], err = l.timePackets(ctx); err != nil {
+				return err
+			}
 			if c.runs[pc], err = l.timePacketsBeside(ctx, pc); err != nil {
 				return err
 			}
-			b.logf("    %s: IPv4 %s %%, IPv6 %s %%", pc, c.cell(pc, ipv4), c.cell(pc, ipv6))
+			b.logf("    %s, in percent: IPv4 %s, IPv6 %s", pc, c.cell(pc, ipv4), c.cell(pc, ipv6))
 		}
 		return nil
 	})
@@ -217,9 +226,13 @@ func (l *benchLab) timePackets(ctx context.Context) (packetRuns, error) {
 	runs := make(packetRuns)
 	for range l.n {
 		for _, f := range families {
-			rounds, err := l.timeBursts(f)
-			if err = errors.Join(err, context.Cause(ctx)); err != nil {
-				return nil, err
+			var rounds [][]time.Duration
+			for len(rounds) < packetRounds {
+				more, err := l.timeBursts(f)
+				if err = errors.Join(err, context.Cause(ctx)); err != nil {
+					return nil, err
+				}
+				rounds = append(rounds, more...)
 			}
 			runs[f] = append(runs[f], newPacketRun(rounds))
 		}
@@ -227,7 +240,7 @@ func (l *benchLab) timePackets(ctx context.Context) (packetRuns, error) {
 	return runs, nil
 }
 
-// timeBursts returns the durations of bursts by round and by host. The first host never has an agent.
+// timeBursts opens sockets, and returns the durations of bursts by round and by host. The first host never has an agent.
 func (l *benchLab) timeBursts(f family) (rounds [][]time.Duration, err error) {
 	var paths []*lab.Datagrams
 	for _, h := range append([]*lab.Host{l.Observer}, l.Servers...) {
@@ -241,7 +254,7 @@ func (l *benchLab) timeBursts(f family) (rounds [][]time.Duration, err error) {
 		}
 		paths = append(paths, d)
 	}
-	for range packetRounds {
+	for range socketRounds {
 		round := make([]time.Duration, len(paths))
 		for _, i := range rand.Perm(len(paths)) {
 			if round[i], err = paths[i].Burst(packetBurst); err != nil {

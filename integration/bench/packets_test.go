@@ -11,8 +11,9 @@ import (
 func TestPacketCost(t *testing.T) {
 	run := func(rounds ...[]time.Duration) packetRuns { return packetRuns{ipv4: {newPacketRun(rounds)}} }
 	agent, nothing := packetCase{standard}, packetCase{}
+	baseline := run([]time.Duration{1000, 1000, 1100})
 	c := packetCosts{
-		baseline: run([]time.Duration{1000, 1000, 1100}),
+		baselines: map[packetCase]packetRuns{agent: baseline, nothing: baseline},
 		runs: map[packetCase]packetRuns{
 			agent:   run([]time.Duration{1000, 1070, 1100}, []time.Duration{2000, 2140, 2200}, []time.Duration{1000, 90000, 1100}),
 			nothing: run([]time.Duration{3000, 3000, 3300}),

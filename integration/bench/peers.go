@@ -30,10 +30,11 @@ type peer interface {
 type release struct{ version, commit string }
 
 var (
-	standard   = consulVIP{}
-	quickCheck = consulVIP{hostCheck: `interval = "5ms"  misses = 3`} // the shortest that the configuration allows
-	keeping    = consulVIP{keep: true}
-	overIPv6   = consulVIP{ipv6: true}
+	standard    = consulVIP{}
+	quickCheck  = consulVIP{hostCheck: `interval = "5ms"  misses = 3`} // the shortest that the configuration allows
+	keeping     = consulVIP{onOutage: "keep"}
+	failingOver = consulVIP{onOutage: "failover"}
+	overIPv6    = consulVIP{ipv6: true}
 
 	lastRelease = consulVIP{release: release{"0.3.0", "bc33410"}}
 	// olderRelease is the reference where lastRelease was worse.
@@ -45,4 +46,4 @@ var (
 )
 
 // peers are all of them, in the order of the tables.
-var peers = []peer{standard, quickCheck, keeping, overIPv6, lastRelease, olderRelease, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}
+var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, lastRelease, olderRelease, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}

@@ -22,10 +22,11 @@ type lineup struct {
 	slow     bool            // a trial takes half a minute or more
 }
 
-func often(p ...peer) lineup { return lineup{together: p, runs: func(n int) int { return n }} }
-func some(p ...peer) lineup  { return lineup{together: p, runs: func(n int) int { return (n + 1) / 2 }} }
-func once(p ...peer) lineup  { return lineup{together: p, runs: func(int) int { return 1 }} }
-func slow(p ...peer) lineup  { return lineup{together: p, runs: once().runs, slow: true} }
+func often(p ...peer) lineup  { return lineup{together: p, runs: func(n int) int { return n }} }
+func some(p ...peer) lineup   { return lineup{together: p, runs: func(n int) int { return (n + 1) / 2 }} }
+func once(p ...peer) lineup   { return lineup{together: p, runs: func(int) int { return 1 }} }
+func slow(p ...peer) lineup   { return lineup{together: p, runs: once().runs, slow: true} }
+func slowly(p ...peer) lineup { return lineup{together: p, runs: some().runs, slow: true} }
 
 // item is a part of the plan: trials of a failure that run one after the other in one lab.
 // Each has the peers that run side by side in it.
@@ -86,7 +87,7 @@ func (o options) measured() map[peer]bool {
 	return found
 }
 
-// measureFailures runs the plan. The slow items come first, because each is the only run of its cells.
+// measureFailures runs the plan. The slow items come first, because most are the only run of their cells.
 func (b *bench) measureFailures(ctx context.Context) results {
 	var (
 		mu      sync.Mutex // guards all
@@ -127,7 +128,7 @@ func (b *bench) runItem(ctx context.Context, i item, record func(key, result)) {
 	}
 	for next < len(i.trials) {
 		first := next
-		err := b.inLab(ctx, i.scenario.world(), i.scenario.name, func(l *benchLab) error {
+		err := b.inLab(ctx, i.scenario.cluster(), i.scenario.name, func(l *benchLab) error {
 			for sound := true; sound && next < len(i.trials); {
 				found := l.runTrial(ctx, i.scenario, i.trials[next], next)
 				sound = len(measured(found)) == len(found)

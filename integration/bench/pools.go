@@ -53,7 +53,7 @@ func (b *bench) measurePools(ctx context.Context) poolCosts {
 	ctx, cancel := context.WithTimeoutCause(ctx, poolTimeout, errNotDone)
 	defer cancel()
 	t := &poolTrial{addrs: scaleAddrs(poolServices)}
-	err := b.inLab(ctx, lab.Clients, poolsName, func(l *benchLab) error {
+	err := b.inLab(ctx, lab.Clients.Cluster(), poolsName, func(l *benchLab) error {
 		t.benchLab, t.agent = l, l.Cluster.Of(l.Servers[0])
 		return t.measure(ctx)
 	})

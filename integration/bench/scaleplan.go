@@ -118,7 +118,7 @@ func (b *bench) measureScale(ctx context.Context) (all scaleResults) {
 func (b *bench) measureRun(ctx context.Context, r scaleRun) scaleResult {
 	t := &scaleTrial{scaleRun: r, addrs: scaleAddrs(r.size), figures: make(figures)}
 	name := key{r.peer.name(), r.title()}.String()
-	err := b.inLab(ctx, lab.ServersOnHosts, name, func(l *benchLab) error {
+	err := b.inLab(ctx, lab.ServersOnHosts.Cluster(), name, func(l *benchLab) error {
 		t.benchLab = l
 		return t.run(ctx)
 	})

@@ -21,6 +21,11 @@ const (
 	// longWatch is the same if the old host may keep the address: longer than
 	// consul-vip's kernel takes to remove it, which is five and a half seconds.
 	longWatch = 6 * time.Second
+
+	// defaultRaftMultiplier is Consul's own default.
+	defaultRaftMultiplier = 5
+	// outageBefore is how long Consul has been down when a failure comes during an outage.
+	outageBefore = 5 * time.Second
 )
 
 // The names of the scenarios that the report mentions.
@@ -36,6 +41,8 @@ type scenario struct {
 
 	// ofLeader: each host has a Consul server, and the owner's is the leader.
 	ofLeader bool
+	// defaultTiming: with ofLeader, Consul has its default timing, and there is a gateway.
+	defaultTiming bool
 	// hostGone: the host has nothing bound any more.
 	hostGone bool
 	// mayStay: the owner may remain the owner, so there may be no takeover.
@@ -56,15 +63,21 @@ type scenario struct {
 // scenarios are in the order of the tables.
 var scenarios = []scenario{
 	{name: plannedStop, watch: shortWatch, cause: stop, lineups: []lineup{
-		often(standard), some(overIPv6), often(lastRelease), some(fastestVRRP), some(defaultVRRP, consulLock{}),
+		often(standard), some(failingOver), some(overIPv6), often(lastRelease), some(fastestVRRP), some(defaultVRRP, consulLock{}),
 	}},
 	{name: "SIGKILL", watch: longWatch, cause: kill, lineups: []lineup{
 		often(standard), once(lastRelease), slow(defaultVRRP, fastestVRRP, consulLock{}),
 	}},
 	{name: "host death", watch: shortWatch, hostGone: true, cause: killHost, lineups: []lineup{
-		often(standard), often(quickCheck), some(overIPv6), some(lastRelease), often(fastestVRRP), slow(defaultVRRP, consulLock{}),
+		often(standard), often(quickCheck), some(failingOver), some(overIPv6), some(lastRelease), often(fastestVRRP), slow(defaultVRRP, consulLock{}),
 	}},
 	{name: "host death, Consul's leader", watch: shortWatch, hostGone: true, ofLeader: true, cause: killHost, lineups: []lineup{some(standard)}},
+	{
+		name: "host death, Consul's leader, default timing", watch: shortWatch, hostGone: true, ofLeader: true, defaultTiming: true, cause: killHost,
+		lineups: []lineup{some(failingOver), slowly(standard), slowly(keeping), slow(defaultVRRP)},
+	},
+	{name: "host death during an outage", watch: shortWatch, hostGone: true, cause: inOutage(killHost), lineups: []lineup{some(failingOver), slow(keeping)}},
+	{name: "planned stop during an outage", watch: shortWatch, cause: inOutage(stop), lineups: []lineup{some(failingOver), slow(keeping)}},
 	{name: "carrier loss", watch: longWatch, cause: unplug, lineups: []lineup{
 		some(standard), once(fastestVRRP), slow(defaultVRRP, consulLock{}),
 	}},
@@ -83,12 +96,15 @@ var scenarios = []scenario{
 
 func (s scenario) String() string { return s.name }
 
-// world returns how Consul runs.
-func (s scenario) world() lab.World {
-	if s.ofLeader {
-		return lab.ServersOnHosts
+// cluster returns how Consul runs.
+func (s scenario) cluster() lab.ClusterConfig {
+	switch {
+	case s.defaultTiming:
+		return lab.ClusterConfig{Gateway: true, RaftMultiplier: defaultRaftMultiplier}
+	case s.ofLeader:
+		return lab.ServersOnHosts.Cluster()
 	}
-	return lab.Clients
+	return lab.Clients.Cluster()
 }
 
 func stop(_ context.Context, t *trial) (undo, error) {
@@ -147,17 +163,29 @@ func cutOff(ctx context.Context, t *trial) (undo, error) {
 // stopConsul kills all servers for a minute. It returns when keepers have had the time to get their locks again.
 func stopConsul(ctx context.Context, t *trial) (undo, error) {
 	const outage, resumes = time.Minute, 20 * time.Second
-	all := func(do func(*lab.ConsulAgent) error) (err error) {
-		for _, server := range t.Cluster.Servers {
-			err = errors.Join(err, do(server))
-		}
-		return err
-	}
-	killed := t.fail(func() error { return all((*lab.ConsulAgent).Kill) })
-	if err := errors.Join(killed, lab.Sleep(ctx, outage), all((*lab.ConsulAgent).Start)); err != nil {
+	killed := t.fail(t.Cluster.KillServers)
+	if err := errors.Join(killed, lab.Sleep(ctx, outage), t.Cluster.StartServers()); err != nil {
 		return nil, err
 	}
 	return t.Cluster.WaitReady, lab.Sleep(ctx, resumes)
+}
+
+// inOutage returns a failure that comes while all of Consul's servers are down. They stay down until it is undone.
+func inOutage(failure func(context.Context, *trial) (undo, error)) func(context.Context, *trial) (undo, error) {
+	return func(ctx context.Context, t *trial) (undo, error) {
+		var undoFailure undo
+		err := errors.Join(t.Cluster.KillServers(), lab.Sleep(ctx, outageBefore))
+		if err == nil {
+			undoFailure, err = failure(ctx, t)
+		}
+		return func(ctx context.Context) error {
+			err := t.Cluster.StartServers()
+			if undoFailure != nil {
+				err = errors.Join(err, undoFailure(ctx))
+			}
+			return errors.Join(err, t.Cluster.WaitReady(ctx))
+		}, err
+	}
 }
 
 // destroySession destroys the session that holds the lock, as an operator may do.

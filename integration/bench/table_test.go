@@ -97,7 +97,8 @@ func TestWholePage(t *testing.T) {
 		found.rest, found.scale = append(found.rest, one), append(found.scale, one)
 	}
 	runs := packetRuns{ipv4: {{ratios: []float64{1}}}, ipv6: {{ratios: []float64{1}}}}
-	found.packets = packetCosts{cases: everything.packetPlan(), baseline: runs, runs: map[packetCase]packetRuns{{standard}: runs}}
+	cases := map[packetCase]packetRuns{{standard}: runs, {}: runs}
+	found.packets = packetCosts{cases: everything.packetPlan(), baselines: cases, runs: cases}
 	page := report(machine{consulVIP: "consul-vip 1.2.3"}, everything, found)
 	require.Zero(t, found.failed())
 	require.Contains(t, page, "| consul-vip | consul-vip 1.2.3 |")
@@ -106,5 +107,5 @@ func TestWholePage(t *testing.T) {
 	require.Contains(t, page, "\n## Thousands of addresses\n", "other pages link to it")
 	require.NotContains(t, page, "failed")
 	require.NotContains(t, page, "%!", "a format without its argument")
-	require.Less(t, len(strings.Fields(page)), 3000)
+	require.Less(t, len(strings.Fields(page)), 3300)
 }

@@ -17,8 +17,9 @@ This section is from a later run than the table at the top: %s, %s, Linux %s, %d
 
 const failuresText = `
 Times are in milliseconds. Each host runs a Consul client agent. The three servers are separate machines, Consul has its
-own network, and the segment of the addresses has a gateway. Only in the row of Consul's leader each host runs a server,
-which uses the same cable as the address, and there is no gateway.
+own network, and the segment of the addresses has a gateway. Only in the rows of Consul's leader each host runs a server,
+which uses the same cable as the address. The first of these rows has no gateway. The second has one, and Consul's default
+` + "`raft_multiplier`" + ` of 5.
 `
 
 const gapText = `The client sends an echo request every millisecond, or every 10 ms to each of a hundred addresses. A row with several
@@ -54,14 +55,14 @@ const method = `
 
 Three hosts, a client and an observer are network namespaces on one machine, joined by a bridge.
 A frame takes microseconds and a write to Consul about a millisecond, so add the latency of a real
-network. No frames are lost. Consul's ` + "`raft_multiplier`" + ` is 1.
+network. No frames are lost. Consul's ` + "`raft_multiplier`" + ` is 1, unless a row says otherwise.
 
 Each run starts all daemons anew, with another owner where possible. A daemon that exits is restarted
 after a second, unless the failure hit it. A run starts again if the address moves before the failure.
 
 - **consul-vip** has one ` + "`vip`" + ` block, a JSON log and otherwise the defaults. "5ms" adds
   ` + "`host_check` with `interval = \"5ms\"` and `misses = 3`" + `.
-  "keep" sets ` + "`on_outage = \"keep\"`" + `. "%[2]s" and "%[3]s" are those releases, built from commits %[4]s and %[5]s.
+  "keep" and "failover" set ` + "`on_outage`" + `. "%[2]s" and "%[3]s" are those releases, built from commits %[4]s and %[5]s.
 - **keepalived** is Debian's, with adverts every 1 s (VRRP version 2), or every 60 or 10 ms (version 3), and
   priorities 150, 100 and 50.
 - **consul lock** runs a script that binds the address, runs arping every 5 s, and removes the address
@@ -74,6 +75,7 @@ after a second, unless the failure hit it. A run starts again if the address mov
 | session destroyed | through Consul's API |
 | cut-off from Consul | a firewall isolates the host's Consul agent |
 | Consul is down for a minute | all three servers are killed, and started a minute later |
+| during an outage | all three servers are killed 5 s before the failure, and stay down |
 | host death | all cables are pulled and all processes killed |
 | carrier loss | the address's cable is pulled |
 | foreign claim | one announcement from an unknown MAC, which the client believes until it is corrected |

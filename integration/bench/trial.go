@@ -68,7 +68,7 @@ func (t *trial) run(ctx context.Context) []result {
 // function undoes the failure; it is nil where the failure needs no undoing.
 func (t *trial) play(ctx context.Context) (undo undo, err error) {
 	undo = func(context.Context) error { return nil } // no failure yet
-	if t.needsConsul() {
+	if t.needsConsul() || t.scenario.ofLeader {
 		if err := t.resetConsul(ctx); err != nil {
 			return undo, err
 		}
