@@ -39,11 +39,11 @@ func newDemoLab(ctx context.Context, p lab.Programs, out io.Writer) (*demoLab, e
 		addr:      netip.MustParseAddr(vip),
 		instances: make(map[*lab.Host]*lab.Process),
 	}
-	d.title("Three hosts, a client and an observer on one Ethernet segment")
+	d.title("Three hosts, a gateway, a client and an observer on one Ethernet segment")
 	d.does("starting a Consul server on each host")
 	began := time.Now()
 	var err error
-	d.Lab, err = lab.Start(ctx, lab.Config{Programs: p, Observe: []netip.Addr{d.addr}})
+	d.Lab, err = lab.Start(ctx, lab.Config{Programs: p, Cluster: lab.ClusterConfig{Gateway: true}, Observe: []netip.Addr{d.addr}})
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func newDemoLab(ctx context.Context, p lab.Programs, out io.Writer) (*demoLab, e
 
 // start starts consul-vip on a host and waits until it waits for the lock or has it.
 func (d *demoLab) start(ctx context.Context, h *lab.Host) error {
-	p, err := d.StartAgent(h, "consul-vip.hcl", hcl+"\n"+poolHCL+"\n"+logHCL+"\n"+httpHCL+"\n")
+	p, err := d.StartAgent(h, "consul-vip.hcl", hcl+"\n"+outageHCL+"\n"+poolHCL+"\n"+logHCL+"\n"+httpHCL+"\n")
 	if err != nil {
 		return err
 	}

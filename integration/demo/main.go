@@ -1,7 +1,8 @@
 // Command demo shows consul-vip at work: three hosts in network namespaces, a real
 // Consul cluster, and a client that sends a request to the floating address every
 // millisecond while the address's owner is stopped, then killed, and then meets a
-// forged claim. At the end a service asks for an address of its own.
+// forged claim. Then a service asks for an address of its own. At the end Consul goes down,
+// an owner loses power, and another host serves all the same.
 //
 // With -page it then shows the status page of the hosts, until it is interrupted.
 //

@@ -44,7 +44,10 @@ func (d *demoLab) play(ctx context.Context) error {
 	if err := d.verdict(); err != nil {
 		return err
 	}
-	return d.ask(ctx, owner)
+	if err := d.ask(ctx, owner); err != nil {
+		return err
+	}
+	return d.outage(ctx)
 }
 
 // begin starts consul-vip on all hosts and returns the owner.
