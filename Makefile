@@ -169,8 +169,8 @@ fuzz: ## run every fuzz target for FUZZTIME, such as 1m or 10000000x
 	  go test -exec 'env GOMAXPROCS=1' -parallel $$(nproc) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x ./$$package </dev/null || exit 1; \
 	done
 
-chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, FAULTS=n, WORLD=clients (default) or servers, KEEP=1 adds long outages
-	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) $(if $(KEEP),-keep) -faults $(or $(FAULTS),200) -seed $(SEED) $(if $(MAX_ARP_RATE),-max-arp-rate $(MAX_ARP_RATE))
+chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, FAULTS=n, WORLD=clients (default) or servers, KEEP=1 or FAILOVER=1 adds long outages, NUISANCES=none
+	go run ./integration/chaos -bin $(BIN) $(IN_WORLD) $(if $(KEEP),-keep) $(if $(FAILOVER),-failover) $(if $(NUISANCES),-nuisances $(NUISANCES)) -faults $(or $(FAULTS),200) -seed $(SEED) $(if $(MAX_ARP_RATE),-max-arp-rate $(MAX_ARP_RATE))
 
 # Tests that depend on times: of frames, of claims, of lifetimes and of deadlines.
 CLOCKED := TestForeignClaim|TestNoConflict|TestOnConflict.*|TestStranger|TestCrash|TestStop|TestPreempt|TestHundredAddresses|TestKilledUnderLoss
@@ -181,9 +181,9 @@ clock: deps consul nomad prometheus ## run some tests with a clock that is set b
 kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about six minutes
 	@sh integration/kernels.sh
 
-bench: consul build ## compare with keepalived and consul lock for about 22 minutes, at most LIMIT; writes docs/benchmarks.md
+bench: consul build ## compare with keepalived and consul lock for about half an hour, at most LIMIT; writes docs/benchmarks.md, or only its SECTIONS=failures,host,scale,pool
 	@sh integration/deps.sh bench
-	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),24m) -out docs/benchmarks.md
+	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),45m) $(if $(SECTIONS),-sections $(SECTIONS)) -out docs/benchmarks.md
 
 docs: ## write what is made from the program: docs/metrics.md, the table of bounds, the manual and the shell completion
 	go test -count=1 ./cmd/consul-vip/internal/status -run TestDocumentation -update

@@ -63,7 +63,7 @@ func allVIPs() []netip.Addr {
 // configuration returns the configuration of an instance, without one of the addresses.
 // The addresses differ in their settings, so that one run tries them all. The service is well
 // as long as a file does not exist.
-func configuration(without int, serviceDown string, keep bool) string {
+func configuration(without int, serviceDown, onOutage string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `log_level = "debug"
 log_json = true
@@ -86,8 +86,8 @@ hook "events" {
 	var grouped strings.Builder
 	for i, vip := range allVIPs() {
 		mode := ""
-		if keep && keeps(i) {
-			mode = "  on_outage = \"keep\"\n"
+		if onOutage != "" && keeps(i) {
+			mode = fmt.Sprintf("  on_outage = %q\n", onOutage)
 		}
 		switch {
 		case i == without:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,13 @@ func (l *chaosLab) apply(ctx context.Context, f Fault) error {
 		case !errors.Is(err, errNoTarget):
 			return err
 		}
+	}
+	if f.Leader {
+		if leader, err := l.leader(); err == nil {
+			n = cmp.Or(l.nodeOf(leader.Name), n)
+		}
+	}
+	if f.Owner || f.Leader {
 		l.journal.note("FAULT", "%d hits %s", f.Number, n.Name)
 	}
 	return l.monitor.during(f, n, func() error { return l.applyTo(ctx, f, n) })

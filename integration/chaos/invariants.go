@@ -178,6 +178,7 @@ type binding struct {
 // orphans follows the addresses that are bound without the lock. Not safe for
 // concurrent use.
 type orphans struct {
+	longer   map[netip.Addr]time.Duration // what an address may have beyond orphanLimit
 	since    map[binding]time.Time
 	reported map[binding]bool
 }
@@ -199,7 +200,7 @@ func (o *orphans) look(now time.Time, bound map[netip.Addr][]string, locks map[n
 				began = now
 			}
 			since[b], reported[b] = began, o.reported[b]
-			if now.Sub(began) > orphanLimit && !reported[b] {
+			if now.Sub(began) > orphanLimit+o.longer[vip] && !reported[b] {
 				reported[b] = true
 				found = append(found, b)
 			}

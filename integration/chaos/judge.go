@@ -28,16 +28,20 @@ type sight struct {
 
 // hostSight is what chaos sees of one host.
 type hostSight struct {
-	running bool // its instance
-	consul  bool // its Consul agent reaches a leader, who takes the host for alive
-	outage  bool // it has been without Consul in a way that may end its session
-	victim  bool // it says that it lost an address to a host check lately, so it steals none
+	pid    int // of its instance; 0 if none runs
+	member bool
+	consul bool // its Consul agent reaches a leader, who takes the host for alive
+	outage bool // it has been without Consul in a way that may end its session
+	victim bool // it says that it lost an address to a host check lately, so it steals none
 }
+
+func (h hostSight) running() bool { return h.pid != 0 }
 
 // hit is a fault that has begun.
 type hit struct {
 	Fault
 	host   string
+	alone  bool                       // it found all calm
 	struck map[int]availability.Cause // the addresses that it has disturbed
 }
 
@@ -47,17 +51,20 @@ type hit struct {
 // concurrent use.
 type judge struct {
 	options
-	addrs [vips]address
-	last  sight
-	worst worstWaits
+	addrs     [vips]address
+	last      sight
+	worst     worstWaits
+	processes map[string]process // by host
 
 	active    []*hit
 	stirred   time.Duration // when anything last changed
+	blackout  time.Duration // when no host had Consul last
 	calmAt    time.Duration
 	pauseEnds time.Duration // until when the last pause of the machine explains a move
 	moves     [vips]int     // that each address has made by itself since the last fault
 
 	// Since all was last calm:
+	since   []*hit          // the faults
 	several bool            // faults have overlapped
 	mayExit map[string]bool // by host
 }
@@ -76,13 +83,13 @@ type address struct {
 type episode struct {
 	availability.Judge
 	disturbed bool
-	cause     availability.Cause // the latest
+	cause     availability.Cause // the latest, if it is disturbed
 	harmed    bool               // by more than one outage of Consul
 }
 
 // newJudge returns a judge for a cluster that has just started.
 func newJudge(o options) *judge {
-	j := &judge{options: o, mayExit: make(map[string]bool), worst: make(worstWaits)}
+	j := &judge{options: o, mayExit: make(map[string]bool), processes: make(map[string]process), worst: make(worstWaits)}
 	j.stir(0, j.calmTime())
 	j.harmAll(0, availability.Several)
 	return j
@@ -104,12 +111,25 @@ func (j *judge) stir(now, in time.Duration) {
 // calm reports whether nothing that has happened may still have an effect.
 func (j *judge) calm(now time.Duration) bool { return len(j.active) == 0 && now >= j.calmAt }
 
+// forgetIfCalm ends all excuses once all is calm.
+func (j *judge) forgetIfCalm(now time.Duration) {
+	if !j.calm(now) {
+		return
+	}
+	j.since, j.several = nil, false
+	clear(j.mayExit)
+	for i := range j.addrs {
+		j.addrs[i].episode = episode{}
+	}
+}
+
 // begin notes a fault that is about to hit a host or an address.
 func (j *judge) begin(now time.Duration, f Fault, host string) *hit {
+	j.forgetIfCalm(now)
 	// "consul lock" deletes the key again until it wins, which may hit one owner after the other.
-	j.several = j.several || !j.calm(now) || f.Kind == ConsulLock
-	h := &hit{Fault: f, host: host, struck: make(map[int]availability.Cause)}
-	j.active = append(j.active, h)
+	h := &hit{Fault: f, host: host, alone: j.calm(now) && f.Kind != ConsulLock, struck: make(map[int]availability.Cause)}
+	j.several = j.several || !h.alone
+	j.active, j.since = append(j.active, h), append(j.since, h)
 	j.aim(h)
 	j.strike(now, h)
 	return h
@@ -170,13 +190,14 @@ func (j *judge) strike(now time.Duration, h *hit) {
 	for i := range j.addrs {
 		a := &j.addrs[i]
 		cause, struck := h.struck[i]
-		if j.several {
+		several := j.several && (!j.failsOver(i) || !j.aloneInOutage(h) || h.Kind == FrameLoss)
+		if several {
 			cause = availability.Several
 		}
 		if struck && cause != availability.Harmless {
 			a.harmed = true
 			j.disturb(now, i, cause)
-		} else if j.several && a.disturbed {
+		} else if several && a.disturbed {
 			j.disturb(now, i, cause)
 		}
 	}
@@ -199,12 +220,14 @@ func (j *judge) disturb(now time.Duration, i int, c availability.Cause) {
 func (j *judge) settings(i int) availability.Settings {
 	s := j.settingsOf(i)
 	s.Lossy = j.during(func(h *hit) bool { return h.Kind == FrameLoss })
+	s.Failover = j.failsOver(i) && (!j.last.anyConsul() || j.during(func(h *hit) bool { return kinds[h.Kind].outage() }))
 	for other, a := range j.addrs {
 		struck := j.during(func(h *hit) bool { _, ok := h.struck[other]; return ok })
 		if vipOf(other).Is4() == vipOf(i).Is4() && (a.disturbed || struck) {
 			s.Proofs++
 		}
 	}
+	s.Announced = s.Proofs
 	// Without the record, any member may have had the address.
 	if j.several || j.during(func(h *hit) bool { return h.Kind == KeyDeleted || h.Kind == KeyOverwritten }) {
 		s.Proofs *= hosts

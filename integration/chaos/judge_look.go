@@ -25,6 +25,7 @@ func (j *judge) look(now time.Duration, s sight) (problems []error) {
 	before := j.last
 	j.last = s
 	j.notePause(now)
+	j.noteProcesses(now)
 	j.noteConsul(now, before)
 	for i := range j.addrs {
 		if err := j.lookAt(now, i); err != nil {
@@ -34,13 +35,7 @@ func (j *judge) look(now time.Duration, s sight) (problems []error) {
 	if !s.settled || slices.Contains(s.answers[:], "") || s.ranking != before.ranking || s.answers != before.answers {
 		j.stir(now, 0)
 	}
-	if j.calm(now) {
-		j.several = false
-		clear(j.mayExit)
-		for i := range j.addrs {
-			j.addrs[i].episode = episode{}
-		}
-	}
+	j.forgetIfCalm(now)
 	return problems
 }
 
@@ -60,35 +55,47 @@ func (j *judge) notePause(now time.Duration) {
 	}
 }
 
-// noteConsul notes the hosts that are without Consul. Whatever is under way may have to wait for them, and
-// a long outage is a cause itself. That does not hold for a host that is known to be out of service.
+// noteConsul notes the hosts that are without Consul.
 func (j *judge) noteConsul(now time.Duration, before sight) {
+	if !j.last.anyConsul() {
+		j.blackout = now
+	} else if !before.anyConsul() { // from now on, another member may ask a keeper to give way
+		for i := range j.addrs {
+			j.addrs[i].harmed = j.addrs[i].harmed || j.addrs[i].disturbed
+		}
+	}
 	for name, host := range j.last.hosts {
 		if host.consul && !host.outage {
 			continue
 		}
 		j.stir(now, 0)
 		if host.outage {
-			j.mayExit[name] = true
+			// An outage of all ends no process that may keep an address.
+			ofAll := slices.ContainsFunc(j.since, func(h *hit) bool { return kinds[h.Kind].outage() })
+			j.mayExit[name] = j.mayExit[name] || !ofAll
 			j.stir(now, lateEffects)
 			j.moves = [vips]int{}
 		}
-		if j.disabled(name) {
-			continue
-		}
-		for i := range j.addrs {
-			if a := &j.addrs[i]; host.outage && a.owner == name && (!a.disturbed || a.cause != availability.Several) {
-				j.disturb(now, i, availability.NoConsul)
-			} else if a.disturbed {
-				a.Disturb(now, availability.Return, j.settings(i))
-				a.Disturb(now, a.cause, j.settings(i))
-			}
+		// A host that is known to be out of service is no further cause.
+		for i := 0; i < vips && !j.disabled(name); i++ {
+			j.withoutConsul(now, i, name, before.hosts[name].consul)
 		}
 	}
-	if j.last.anyConsul() && !before.anyConsul() { // from now on, another member may ask a keeper to give way
-		for i := range j.addrs {
-			j.addrs[i].harmed = j.addrs[i].harmed || j.addrs[i].disturbed
-		}
+}
+
+// withoutConsul notes for one address that a host is without Consul. A long outage of the owner is a cause, and whatever
+// is under way may have to wait for any host. An address that needs no Consul only begins anew, when the outage does.
+func (j *judge) withoutConsul(now time.Duration, i int, host string, begins bool) {
+	a, free := &j.addrs[i], j.needsNoConsul(now, i)
+	switch {
+	case j.last.hosts[host].outage && a.owner == host && (!a.disturbed || a.cause != availability.Several) && (!free || j.cutOff(now, host)):
+		j.disturb(now, i, availability.NoConsul)
+	case !a.disturbed:
+	case !free:
+		a.Disturb(now, availability.Return, j.settings(i))
+		a.Disturb(now, a.cause, j.settings(i))
+	case begins:
+		a.Disturb(now, a.cause, j.settings(i))
 	}
 }
 
@@ -165,8 +172,13 @@ func (j *judge) movesByItself(now time.Duration, i int) bool {
 	return settings(i) == preempts && now < j.stirred+preemptsFor
 }
 
-// servable reports whether a fit, eligible member reaches Consul and the client, and nobody else has the address.
+// servable reports whether an address can be served.
 func (j *judge) servable(now time.Duration, i int) bool {
+	return j.servableBy(now, i, func(host string) bool { return j.last.hosts[host].consul || j.mayStandIn(host, i) })
+}
+
+// servableBy reports whether such a member is fit and eligible and reaches the client, and nobody else has the address.
+func (j *judge) servableBy(now time.Duration, i int, such func(host string) bool) bool {
 	if now < j.addrs[i].contested || j.during(func(h *hit) bool {
 		return h.Kind == SwitchStall || h.VIP == i && (h.Kind == ForeignHost || h.Kind == ConsulLock)
 	}) {
@@ -174,9 +186,10 @@ func (j *judge) servable(now time.Duration, i int) bool {
 	}
 	for name, host := range j.last.hosts {
 		withheld := j.during(func(h *hit) bool {
-			return together(i, h.VIP) && (h.Kind == Pin && h.host != name || h.Kind == Reload && h.host == name)
+			return together(i, h.VIP) && (h.Kind == Pin && h.host != name || h.Kind == Reload && h.host == name) ||
+				h.Kind == ServiceLeaves && h.VIP == i && h.host == name
 		})
-		if host.running && host.consul && !j.disabled(name) && !withheld && j.fit(name, i) {
+		if host.running() && such(name) && !j.disabled(name) && !withheld && j.fit(name, i) {
 			return true
 		}
 	}
@@ -188,9 +201,10 @@ func (j *judge) disabled(host string) bool {
 	return j.during(func(h *hit) bool { return h.host == host && effects[h.Kind].disables })
 }
 
-// fit reports whether the service behind an address works on a host.
+// fit reports whether the service behind an address works on a host. A service cannot leave a Consul agent
+// that is down.
 func (j *judge) fit(host string, i int) bool {
 	return !j.during(func(h *hit) bool {
-		return h.host == host && (h.Kind == ServiceDown && requires(i) || h.Kind == ServiceLeaves && h.VIP == i)
+		return h.host == host && (h.Kind == ServiceDown && requires(i) || h.Kind == ServiceLeaves && h.VIP == i && j.last.hosts[host].consul)
 	})
 }

@@ -22,7 +22,7 @@ type story struct {
 	problems []error
 }
 
-var well = hostSight{running: true, consul: true}
+var well, outage = hostSight{pid: 1, member: true, consul: true}, hostSight{pid: 1, member: true, outage: true}
 
 // newStory begins with a calm cluster.
 func newStory(o options) *story {
@@ -66,6 +66,18 @@ func (s *story) consul(host hostSight) {
 	}
 }
 
+// outage begins a long outage of Consul.
+func (s *story) outage() {
+	s.start(ServersDown, "h1", 0)
+	s.consul(outage)
+	s.pass(5 * time.Second)
+}
+
+func (s *story) dieInOutage() {
+	s.outage()
+	s.start(HostDeath, "h1", 0)
+}
+
 func (s *story) exit(host string) {
 	if err := s.exited(host); err != nil {
 		s.problems = append(s.problems, err)
@@ -74,7 +86,7 @@ func (s *story) exit(host string) {
 
 func TestJudge(t *testing.T) {
 	const second, required, kept, preempting = time.Second, 3, 3, 4
-	outage := hostSight{running: true, outage: true}
+	failover := options{keep: true, failover: true}
 	for name, test := range map[string]struct {
 		options
 		play func(*story)
@@ -90,7 +102,7 @@ func TestJudge(t *testing.T) {
 			play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, 6*second, "h2") }, want: "after a dead host",
 		},
 		"the same while no member may steal": {play: func(s *story) {
-			s.consul(hostSight{running: true, consul: true, victim: true})
+			s.consul(hostSight{pid: 1, member: true, consul: true, victim: true})
 			s.pass(second)
 			s.start(HostDeath, "h1", 0)
 			s.down(0, 6*second, "h2")
@@ -108,7 +120,7 @@ func TestJudge(t *testing.T) {
 		},
 		"a dead host and an election": {play: func(s *story) {
 			s.start(HostDeath, "h1", 0)
-			s.consul(hostSight{running: true})
+			s.consul(hostSight{pid: 1, member: true})
 			s.answer("", 0)
 			s.pass(20 * second)
 			s.consul(well)
@@ -175,9 +187,28 @@ func TestJudge(t *testing.T) {
 			s.start(Crash, "h1", 0)
 			s.down(kept, time.Minute, "h1")
 		}},
+		"an owner dies in an outage": {options: failover, play: func(s *story) { s.dieInOutage(); s.down(kept, second, "h2") }},
+		"nobody stands in":           {options: failover, play: func(s *story) { s.dieInOutage(); s.down(kept, 10*second, "h2") }, want: "after a dead host"},
+		"nobody may, with keep":      {options: options{keep: true}, play: func(s *story) { s.dieInOutage(); s.down(kept, time.Minute, "h1") }},
+		"nobody may, with release":   {options: failover, play: func(s *story) { s.dieInOutage(); s.down(0, time.Minute, "h1") }},
+		"nobody may who started in the outage": {options: failover, play: func(s *story) {
+			s.dieInOutage()
+			s.consul(hostSight{pid: 2, member: true, outage: true})
+			s.down(kept, time.Minute, "h1")
+		}},
+		"a living owner is replaced in an outage": {options: failover, play: func(s *story) {
+			s.outage()
+			s.down(kept, 0, "h2")
+		}, want: "has moved without a cause"},
+		"an outage ends a keeper": {options: failover, play: func(s *story) { s.outage(); s.exit("h1") }, want: "no fault explains"},
+		"the leader dies, and failover waits for Raft": {options: failover, play: func(s *story) {
+			s.start(HostDeath, "h1", 0)
+			s.consul(outage)
+			s.down(kept, 12*second, "h2")
+		}, want: "after a dead host"},
 		"a short election moves an address": {play: func(s *story) {
 			s.start(LeaderCrash, "h1", 0)
-			s.consul(hostSight{running: true})
+			s.consul(hostSight{pid: 1, member: true})
 			s.pass(second)
 			s.consul(well)
 			s.down(0, 0, "h2")

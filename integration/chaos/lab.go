@@ -49,7 +49,7 @@ type chaosLab struct {
 	journal   *journal
 	groups    []*lab.Cgroup // of the instances
 
-	keep       bool
+	onOutage   string
 	maxARPRate int
 	meter      *lab.Meter // of the ports of the hosts and the gateway
 
@@ -73,7 +73,7 @@ type node struct {
 	command  lab.Command
 	instance instance
 
-	keep       bool
+	onOutage   string
 	maxARPRate int
 
 	halted, linkDown *refcount // linkDown: the cable of the addresses
@@ -84,6 +84,7 @@ type node struct {
 // newChaosLab starts the lab. The instances do not run yet.
 func newChaosLab(ctx context.Context, o options, j *journal, violated reportViolation) (*chaosLab, error) {
 	cluster := o.world.Cluster()
+	cluster.Gateway = cluster.Gateway || o.failover
 	if o.has(formerMember) {
 		cluster.Hosts = hosts + 1
 	}
@@ -91,7 +92,7 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	if err != nil {
 		return nil, err
 	}
-	l := &chaosLab{Lab: started, journal: j, keep: o.keep, maxARPRate: o.maxARPRate}
+	l := &chaosLab{Lab: started, journal: j, onOutage: o.onOutage(), maxARPRate: o.maxARPRate}
 	if err := l.limitPorts(); err != nil {
 		return nil, errors.Join(err, started.Close())
 	}
@@ -194,7 +195,7 @@ func cable(h *lab.Host, ifname string) *refcount {
 }
 
 func (l *chaosLab) newNode(m *machine) (*node, error) {
-	n := &node{machine: m, linkDown: m.unplugged, keep: l.keep, maxARPRate: l.maxARPRate}
+	n := &node{machine: m, linkDown: m.unplugged, onOutage: l.onOutage, maxARPRate: l.maxARPRate}
 	if m.ConsulInterface != serviceInterface {
 		n.linkDown = cable(m.Host, serviceInterface)
 	}
@@ -251,7 +252,7 @@ func (l *chaosLab) leader() (*machine, error) {
 // configure writes the configuration, without one of the addresses. The instance reads
 // it at its next start or reload.
 func (n *node) configure(without int) (file string, err error) {
-	text := configuration(without, filepath.Join(n.Dir, serviceDown), n.keep)
+	text := configuration(without, filepath.Join(n.Dir, serviceDown), n.onOutage)
 	if n.maxARPRate > 0 { // a release that is tried may not know the key
 		text += fmt.Sprintf("max_arp_rate = %d\n", n.maxARPRate)
 	}

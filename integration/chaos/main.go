@@ -33,9 +33,12 @@ func main() {
 	flag.StringVar(&o.dir, "out", ".", "`directory` for the files of violations")
 	flag.IntVar(&o.maxARPRate, "max-arp-rate", 0, "set max_arp_rate to this `number`, and let the switch shut down a port that exceeds it")
 	flag.BoolVar(&o.keep, "keep", false, "set on_outage = \"keep\" for most addresses, and add long outages of Consul")
+	flag.BoolVar(&o.failover, "failover", false, "as -keep, but set on_outage = \"failover\", and let owners fail during the outages")
+	flag.BoolVar(&o.wholeLog, "log", false, "also write the merged log of the whole run")
 	list := flag.Bool("list", false, "only list the faults")
 	annoying := flag.String("nuisances", "", "what lasts for the whole run: none, or a `list` out of "+nuisancesOf(lab.Clients).String()+"\n(default: drawn by the seed)")
 	flag.Parse()
+	o.keep = o.keep || o.failover
 	var err error
 	if o.nuisances, err = parseNuisances(*annoying, o.world, o.seed); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos: -nuisances:", err)
@@ -58,7 +61,7 @@ func shortSeed() uint64 { return rand.Uint64N(1_000_000) }
 
 // printSchedule prints the faults, each with the time since the end of the group before.
 func printSchedule(o options) {
-	for _, g := range Schedule(kindsOf(o.world, o.keep), o.seed, o.faults) {
+	for _, g := range o.schedule() {
 		for _, f := range g.Faults {
 			fmt.Fprintf(o.out, "%v later, %s\n", g.Pause+f.After, f)
 		}

@@ -125,7 +125,10 @@ func (m *monitor) look(j *judge, consul consulState, settled bool) {
 		}
 	}
 	for i, n := range m.lab.nodes {
-		host := hostSight{running: n.instance.Running() != nil, victim: consul.victims[n.Name]}
+		host := hostSight{member: consul.members[n.Name], victim: consul.victims[n.Name]}
+		if p := n.instance.Running(); p != nil {
+			host.pid = p.PID()
+		}
 		host.consul, host.outage = m.contacts[i].sight(time.Now())
 		host.outage = host.outage || n.consulDown.held()
 		if s.hosts[n.Name] = host; host != j.last.hosts[n.Name] {
@@ -157,10 +160,10 @@ func (m *monitor) during(f Fault, n *node, do func() error) error {
 	var h *hit
 	m.judging(func(j *judge) {
 		h = j.begin(m.now, f, n.Name)
-		if m.faults++; !j.several {
+		if m.faults++; h.alone || j.failover && j.aloneInOutage(h) {
 			m.alone++
 		}
-		m.lab.journal.note("judge", "%d is one of several: %t", f.Number, j.several)
+		m.lab.journal.note("judge", "%d finds all calm: %t", f.Number, h.alone)
 	})
 	defer m.judging(func(j *judge) { j.end(m.now, h) })
 	return do()
@@ -175,7 +178,7 @@ func (m *monitor) exited(host string) (err error) {
 // calm returns an error while anything that has happened may still have an effect.
 func (m *monitor) calm() (err error) {
 	m.judging(func(j *judge) {
-		if !j.calm(m.now) || j.several {
+		if !j.calm(m.now) {
 			err = errors.New("addresses, members or Consul still change")
 		}
 	})

@@ -123,10 +123,21 @@ func (w *watch) checkPinned() {
 	}
 }
 
+// onOutage returns the mode of the addresses that do not have the default, or "".
+func (o options) onOutage() string {
+	switch {
+	case o.failover:
+		return "failover"
+	case o.keep:
+		return "keep"
+	}
+	return ""
+}
+
 // keepFlag returns the flag that repeats the mode of a run.
 func (o options) keepFlag() string {
 	if o.keep {
-		return " -keep"
+		return " -" + o.onOutage()
 	}
 	return ""
 }

@@ -30,6 +30,8 @@ type options struct {
 	limit      time.Duration // begin no group after this time; 0: no limit
 	maxARPRate int           // of the instances and the switch; 0: no limit
 	keep       bool          // most addresses have on_outage = "keep", and there are long outages
+	failover   bool          // with keep: they have "failover" instead, and there is a gateway
+	wholeLog   bool          // write the merged log of the whole run
 	nuisances  nuisances
 	dir        string // for the files of violations
 	out        io.Writer
@@ -85,6 +87,9 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 	})
 	err = g.Wait()
 	r.write(true)
+	if o.wholeLog {
+		err = errors.Join(err, r.writeWholeLog())
+	}
 	r.summary.print(o.out)
 	r.lab.monitor.print(o.out)
 	r.lab.printRates(o.out)
@@ -112,11 +117,11 @@ func (r *run) play(ctx context.Context) error {
 		return err
 	}
 	began, settled := time.Now(), true
-	for _, g := range Schedule(kindsOf(r.world, r.keep), r.seed, r.faults) {
+	for _, g := range r.schedule() {
 		if r.limit > 0 && time.Since(began) > r.limit || lab.Sleep(ctx, g.Pause) != nil {
 			break
 		}
-		if settled && len(g.Faults) == 1 {
+		if settled && (len(g.Faults) == 1 || r.failover && kinds[g.Faults[0].Kind].outage()) {
 			r.awaitCalm(ctx) // otherwise the fault is one of several
 		}
 		settled = g.Settle

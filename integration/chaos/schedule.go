@@ -144,6 +144,8 @@ type Fault struct {
 	Host   int // number of the host, if the kind needs one
 	// Owner hits the host that owns the address at that time, instead of Host.
 	Owner bool
+	// Leader hits the host of Consul's leader instead, if that is one of the three.
+	Leader bool
 	// After is the time from the group's beginning to the fault's beginning.
 	After time.Duration
 	// Lasts is the time from the fault's beginning until it is undone.
@@ -162,6 +164,8 @@ func (f Fault) last(ctx context.Context) { _ = lab.Sleep(ctx, f.Lasts) }
 func (f Fault) String() string {
 	s := fmt.Sprintf("%d: %s", f.Number, f.Kind)
 	switch t := kinds[f.Kind].target; {
+	case f.Leader:
+		s += " of Consul's leader"
 	case t == aHost && f.Owner:
 		s += " of the host of " + vipOf(f.VIP).String()
 	case t == aHost:

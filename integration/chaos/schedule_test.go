@@ -58,6 +58,26 @@ func testSchedule(t *testing.T, world lab.World) {
 	}
 }
 
+func TestScheduleWithFailovers(t *testing.T) {
+	o := options{world: lab.ServersOnHosts, keep: true, failover: true, seed: 1, faults: 200}
+	var number, inOutage, leaders int
+	for _, g := range o.schedule() {
+		for i, f := range g.Faults {
+			number++
+			require.Equal(t, number, f.Number)
+			if i > 0 && kinds[g.Faults[0].Kind].outage() && f.Owner {
+				inOutage++
+			}
+			if f.Leader {
+				leaders++
+			}
+		}
+	}
+	require.Equal(t, o.faults, number)
+	require.Greater(t, inOutage, 10)
+	require.Positive(t, leaders)
+}
+
 // TestKindsOf has a fault of the addresses' link alone only where Consul has another.
 func TestKindsOf(t *testing.T) {
 	require.Contains(t, kindsOf(lab.Clients, false), LinkDown)

@@ -1,20 +1,25 @@
 #!/bin/sh
 # Divides faults among labs that run side by side, because chaos mostly waits. Each lab has a seed
 # and a mode of its own, and writes its output to chaos-SEED.log.
-#   sh integration/chaos/soak.sh BINARY SEED FAULTS
-# It needs bin/chaos. It exits with 1 if a lab has found a violation or has not run to its end.
+#   sh integration/chaos/soak.sh BINARY SEED FAULTS [LIMIT]
+# No fault begins after LIMIT, such as 17m. It needs bin/chaos.
+# It exits with 1 if a lab has found a violation or has not run to its end.
 set -eu
 
-binary=$1 seed=$(($2 * 100)) faults=$3
+binary=$1 seed=$(($2 * 100)) faults=$3 limit=${4:-0}
 
 # Each lab's share of the faults in percent, and its flags. The labs end at about the same time: a
 # fault takes longer with outages, and with the cap.
-labs='21 -nuisances dead-gateway,foreign-tag
-21 -nuisances none -world servers
-16 -nuisances former-member,refusals -keep
-16 -nuisances refusals,foreign-tag -keep -world servers
-15 -nuisances former-member,foreign-tag -max-arp-rate 15
-11 -nuisances former-member -max-arp-rate 15 -keep'
+labs='12 -nuisances dead-gateway,foreign-tag
+11 -nuisances former-member,refusals -keep
+10 -nuisances foreign-tag -world servers -keep
+9 -nuisances former-member,foreign-tag -max-arp-rate 15
+8 -nuisances former-member -max-arp-rate 15 -keep
+10 -nuisances none -failover
+10 -nuisances dead-gateway,former-member -failover
+10 -nuisances none -failover -world servers
+10 -nuisances refusals -failover -world servers
+10 -nuisances foreign-tag -failover -world servers'
 
 # All namespaces share the kernel's tables of neighbors, and an observer causes 200 entries in each.
 needed=$(($(echo "$labs" | wc -l) * 256))
@@ -30,7 +35,7 @@ running=
 while read -r share flags; do
 	seed=$((seed + 1))
 	# shellcheck disable=SC2086 # the flags are several words
-	bin/chaos -bin "$binary" -seed $seed -faults $(((faults * share + 99) / 100)) $flags >chaos-$seed.log 2>&1 &
+	bin/chaos -bin "$binary" -seed $seed -faults $(((faults * share + 99) / 100)) -for "$limit" $flags >chaos-$seed.log 2>&1 &
 	running="$running $!:$seed"
 done <<END
 $labs

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -111,6 +112,15 @@ func writeViolation(file string, o options, v violation, lines []line) error {
 		fmt.Fprintln(&b, l)
 	}
 	return os.WriteFile(file, []byte(b.String()), 0o644)
+}
+
+// writeWholeLog writes the merged log of the whole run.
+func (r *run) writeWholeLog() error {
+	var b strings.Builder
+	for _, l := range r.lab.merge(time.Time{}, time.Now()) {
+		fmt.Fprintln(&b, l)
+	}
+	return os.WriteFile(filepath.Join(r.dir, fmt.Sprintf("chaos-%d-all.log", r.seed)), []byte(b.String()), 0o644)
 }
 
 // invariantsOf returns the names of the invariants that did not hold.

@@ -64,7 +64,12 @@ func (w *watch) run(ctx context.Context) error {
 	every(kernelInterval, w.lookAtKernels)
 	shut := 0
 	every(kernelInterval, func() error { w.lookAtPorts(&shut); return nil })
-	var o orphans
+	o := orphans{longer: make(map[netip.Addr]time.Duration)}
+	if w.lab.onOutage == "failover" {
+		for _, vip := range w.keeping {
+			o.longer[vip] = sessionWait
+		}
+	}
 	every(consulInterval, func() error { w.lookAtConsul(ctx, &o); return nil })
 	looking.Wait()
 	return nil
@@ -134,6 +139,11 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 	}
 	if err != nil {
 		w.grace.extend(now, ownerLimit)
+		for b := range o.since { // a host that stands in needs no lock meanwhile
+			if o.longer[b.vip] > 0 {
+				delete(o.since, b)
+			}
+		}
 		return
 	}
 	for _, vip := range allVIPs() {
@@ -152,7 +162,7 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 		}
 	}
 	for _, b := range o.look(now, bound, consul.locks) {
-		w.violated("address without lock", "%s has been bound on %s for more than %v while %q holds the lock", b.vip, b.host, orphanLimit, consul.locks[b.vip])
+		w.violated("address without lock", "%s has been bound on %s for more than %v while %q holds the lock", b.vip, b.host, orphanLimit+o.longer[b.vip], consul.locks[b.vip])
 	}
 }
 
