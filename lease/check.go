@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -135,7 +136,7 @@ func (c *ttlCheck) pause(err error, failing time.Duration) time.Duration {
 	late := failing > 2*c.process.cfg.CheckTTL
 	switch {
 	case err == nil, consul.HTTPStatus(err) != 0 && late:
-		return c.interval()
+		return latest.Period(time.Now(), c.interval())
 	case consul.NobodyListens(err) && !late:
 		return consul.Jitter(connectRetry)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -17,7 +18,7 @@ const orphanInterval = time.Second
 // releaseOrphans releases the locks of session s for which this process does not contend. Such a lock was transferred
 // to it just after it had stopped contending, or Consul did not confirm its acquisition.
 func (k *Keeper) releaseOrphans(s *session) {
-	for consul.Sleep(s.ctx, orphanInterval) {
+	for consul.Sleep(s.ctx, latest.Period(time.Now(), orphanInterval)) {
 		v, _ := k.latest.Get()
 		if v.State == nil {
 			continue

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -144,7 +145,7 @@ func (k *Keeper) expireAtDeadline(s *session) {
 			s.lose(fmt.Errorf("%w: no renewal was answered for %s", ErrSessionLost, s.ttl-Margin))
 			return
 		}
-		if !consul.Sleep(s.ctx, min(left, deadlinePoll)) {
+		if !consul.Sleep(s.ctx, min(left, latest.Period(time.Now(), deadlinePoll))) {
 			return
 		}
 	}

@@ -12,5 +12,11 @@ func Align(now time.Time, d time.Duration) time.Duration {
 	if d < 4*Slot {
 		return d
 	}
+	return Period(now, d)
+}
+
+// Period is [Align] for a loop that repeats every d, a Slot or more. If d is a multiple of Slot, only its first pause is
+// shorter, and from then on the process wakes once for all such loops.
+func Period(now time.Time, d time.Duration) time.Duration {
 	return d - time.Duration(now.Add(d).UnixNano())%Slot
 }

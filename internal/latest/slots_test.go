@@ -22,3 +22,13 @@ func TestAlign(t *testing.T) {
 		require.Equal(t, time.Duration(tt.want)*time.Millisecond, got, "%+v", tt)
 	}
 }
+
+func TestPeriod(t *testing.T) {
+	const period, work = 2 * Slot, 3 * time.Millisecond
+	now := time.UnixMilli(1_000_100)
+	for _, want := range []int64{1_000_500, 1_001_000, 1_001_500} {
+		now = now.Add(Period(now, period))
+		require.Equal(t, want, now.UnixMilli())
+		now = now.Add(work)
+	}
+}

@@ -83,7 +83,7 @@ func (m ServiceManager) Report(ctx context.Context, s Service, log hclog.Logger)
 	interval, sentReady, stopping, last := startInterval, false, false, ""
 	for {
 		select {
-		case <-time.After(interval):
+		case <-time.After(latest.Align(time.Now(), interval)):
 		case <-s.Reloaded:
 			send("RELOADING=1", monotonic())
 			sentReady = false

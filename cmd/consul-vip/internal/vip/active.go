@@ -83,7 +83,10 @@ func (a *active) run(ctx context.Context) (o outcome) {
 		return o
 	}
 	for !o.done() && ctx.Err() == nil {
-		certainChanged := a.CertainChanged()
+		var confirmed <-chan struct{} // matters only while the address is unbound
+		if a.address == nil {
+			confirmed = a.CertainChanged()
+		}
 		a.alive.Turn(activeWatchdog)
 		a.followKeep()
 		select {
@@ -94,24 +97,19 @@ func (a *active) run(ctx context.Context) (o outcome) {
 			a.claims, a.calm = a.listener.Claims(), nil
 		case <-tick.C:
 			o = a.onTick(ctx, tick)
-		case <-a.missing:
-			o = a.renew(ctx)
-		case <-certainChanged:
-			a.onCertainChanged()
+		case <-a.news.wake:
+			o = a.onNews(ctx)
+		case <-confirmed:
+			a.due = a.bindSem
 		case a.due <- struct{}{}:
 			o = a.refresh(ctx)
 			<-a.due
 			a.due = nil
-		case <-a.taken:
-			o = a.checkForeign()
 		case <-a.ready.heard:
 			o = outcome{how: gaveWay, err: errGaveWay}
 		case o = <-a.deputy.yield:
 		case <-a.deputy.announce:
 			a.announcing.restart.Set()
-		case <-a.changed:
-		case <-a.heard:
-			a.onHeard()
 		case <-a.linkChanged:
 			if o = a.followLink(); !o.done() {
 				a.onLinkChanged()
@@ -150,11 +148,18 @@ func (a *active) onLinkChanged() {
 	}
 }
 
-// onCertainChanged queues a bind if the address was unbound while the lock was not certain.
-func (a *active) onCertainChanged() {
-	if a.address == nil {
-		a.due = a.bindSem
+// onNews checks for another program's address first, which a refresh would adopt.
+func (a *active) onNews(ctx context.Context) (o outcome) {
+	if a.news.take(hostHeard) {
+		a.onHeard()
 	}
+	if a.news.take(mayBeForeign) {
+		o = a.checkForeign()
+	}
+	if !o.done() && a.news.take(mayBeRemoved) {
+		o = a.renew(ctx)
+	}
+	return o
 }
 
 // mayAnnounce reports whether the address may be announced. The announcer calls it before every frame.

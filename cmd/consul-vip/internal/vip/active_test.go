@@ -20,14 +20,14 @@ var ownMAC = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 func TestAddressTakenByAnotherProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.vip.taken.Set() // from before the address was bound
+		f.vip.news.set(mayBeForeign) // from before the address was bound
 		o := f.serve(t, free, func(stopper) {
-			f.vip.taken.Set() // the other program has removed it since
+			f.vip.news.set(mayBeForeign) // the other program has removed it since
 			synctest.Wait()
 			f.mu.Lock()
 			f.takenErr = netif.ErrForeign
 			f.mu.Unlock()
-			f.vip.taken.Set()
+			f.vip.news.set(mayBeForeign)
 		})
 		assert.Equal(t, foreign, o.how)
 		assert.True(t, o.left().Unclean)

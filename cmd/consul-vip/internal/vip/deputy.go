@@ -166,8 +166,7 @@ func (d *deputy) StandIn(l failover.Loss, valid func() bool) bool {
 	v, cfg := d.v, d.v.Config()
 	v.endKeeper(errOtherTenure)
 	v.resets.stop()
-	v.missing.Clear()
-	v.taken.Clear()
+	v.news.take(mayBeRemoved | mayBeForeign)
 	b, listener := &binding{now: v.Failover.Now}, v.link.Wire.Listen(cfg.Addr())
 	began := b.now()
 	if !valid() || !d.bind(b, valid) {

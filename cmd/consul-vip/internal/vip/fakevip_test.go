@@ -312,7 +312,7 @@ func (f *fakeVIP) remove() {
 	f.mu.Lock()
 	f.missing = true
 	f.mu.Unlock()
-	f.vip.missing.Set()
+	f.vip.news.set(mayBeRemoved)
 }
 
 // refreshes returns the lifetimes that the kernel was told.

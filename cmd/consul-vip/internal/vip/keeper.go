@@ -65,19 +65,26 @@ func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
 			o = outcome{how: gaveWay, err: errGaveWay}
 		case <-tick.C:
 			o = k.refresh()
-		case <-k.missing:
-			o = k.refresh()
-		case <-k.taken:
-			if err := k.address.Taken(); err != nil {
-				o = k.fitness.refused(err)
-			}
+		case <-k.news.wake:
+			o = k.onNews()
 		case o = <-k.deputy.yield:
-		case <-k.changed:
 		case <-linkChanged:
 		case <-keysChanged:
 		}
 	}
 	return o
+}
+
+func (k *keeper) onNews() outcome {
+	if k.news.take(mayBeForeign) {
+		if err := k.address.Taken(); err != nil {
+			return k.fitness.refused(err)
+		}
+	}
+	if k.news.take(mayBeRemoved) {
+		return k.refresh()
+	}
+	return outcome{}
 }
 
 // check ends the keeper if this host or Consul's latest answer no longer allows it.

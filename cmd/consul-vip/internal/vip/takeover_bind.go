@@ -73,8 +73,7 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 	if t.victim != nil && t.victim.sure && !t.victim.stillDead(t.link.Wire) {
 		return nil, outcome{how: mayBeBack}
 	}
-	t.missing.Clear() // events from before the bind mean nothing
-	t.taken.Clear()
+	t.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
 	t.waiting.begin(waitKernel)
 	t.alive.Turn(activeWatchdog)
 	defer t.alive.Wait()

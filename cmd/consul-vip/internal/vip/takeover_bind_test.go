@@ -201,9 +201,9 @@ func TestColdStartOfThousands(t *testing.T) {
 func TestEventsOfTheKernel(t *testing.T) {
 	v := newFakeVIP(nil).vip
 	v.OnRemoved(8) // from another interface
-	assert.Empty(t, v.missing)
+	assert.False(t, v.news.take(mayBeRemoved))
 	v.OnRemoved(7)
 	v.OnForeign()
-	assert.Len(t, v.missing, 1)
-	assert.Len(t, v.taken, 1)
+	assert.True(t, v.news.take(mayBeRemoved))
+	assert.True(t, v.news.take(mayBeForeign))
 }

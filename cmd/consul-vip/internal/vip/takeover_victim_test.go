@@ -176,7 +176,7 @@ func TestAPreviousOwnerIsBack(t *testing.T) {
 					before := len(f.recorded())
 					f.claim(victimMAC)
 					assert.Equal(t, []string{"confirm", "announce again"}, f.recorded()[before:])
-					f.vip.heard.Set()
+					f.vip.OnHostHeard()
 					synctest.Wait()
 					assert.Equal(t, []string{"announce again"}, f.recorded()[before+2:])
 					stop(stopped)
@@ -186,7 +186,7 @@ func TestAPreviousOwnerIsBack(t *testing.T) {
 				f := newFakeVIP(nil)
 				o := f.serve(t, facts(f), func(stopper) {
 					time.Sleep(f.vip.Config().DeadMan + time.Second)
-					f.vip.heard.Set()
+					f.vip.OnHostHeard()
 					synctest.Wait()
 					assert.NotContains(t, f.recorded(), "announce again")
 					f.claim(victimMAC)

@@ -57,11 +57,7 @@ type VIP struct {
 	keeper *keeper // nil unless one was started and not joined yet
 	resets resets
 
-	// Set by the loop, received by the goroutine that serves the address.
-	missing latest.Wake // the address may have been removed
-	taken   latest.Wake // another program may have bound the address
-	changed latest.Wake // the configuration, the link or the fitness has changed
-	heard   latest.Wake // a host that counted as dead is heard again
+	news news // set by the loop, taken by the goroutine that serves the address
 
 	updating  sync.Mutex // guards all following fields; held during Set, so that the newest lock wins
 	contender Contender
@@ -74,7 +70,7 @@ func New(cfg config.VIP, l *link.Link, bound error, env Env) *VIP {
 	c := &core{Env: env, link: l, waiting: waiting{all: env.Waits}}
 	v := &VIP{
 		core: c, segment: segment{c}, fitness: fitness{core: c, foreign: bound}, resets: resets{core: c},
-		missing: latest.NewWake(), taken: latest.NewWake(), heard: latest.NewWake(), changed: latest.NewWake(),
+		news: news{wake: latest.NewWake()},
 	}
 	v.deputy = deputy{v: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1), announce: latest.NewWake()}
 	v.events.core, v.events.fitness = c, &v.fitness
@@ -155,12 +151,12 @@ func (v *VIP) Watched() string {
 }
 
 // OnHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
-func (v *VIP) OnHostHeard() { v.heard.Set() }
+func (v *VIP) OnHostHeard() { v.news.set(hostHeard) }
 
 // OnRemoved reports that the kernel has removed the address from an interface. Only the loop calls it.
 func (v *VIP) OnRemoved(ifindex int) {
 	if v.link.Index == ifindex {
-		v.missing.Set()
+		v.news.set(mayBeRemoved)
 	}
 	if v.fitness.isForeign() {
 		v.fitness.recheckForeign()
@@ -170,7 +166,7 @@ func (v *VIP) OnRemoved(ifindex int) {
 // OnForeign reports that another program has bound the address. An active VIP checks the kernel itself, and a
 // pending bind fails. Only the loop calls it.
 func (v *VIP) OnForeign() {
-	v.taken.Set()
+	v.news.set(mayBeForeign)
 	if v.state.get() == stateStandby {
 		v.fitness.recheckForeign()
 	}
@@ -183,7 +179,7 @@ func (v *VIP) Update() {
 	if !v.closed {
 		v.contender.Set(v.lock())
 	}
-	v.changed.Set()
+	v.news.wake.Set()
 	v.deputy.update()
 }
 
