@@ -3,7 +3,7 @@
 // other stations that claim it, proves that no station has it, exchanges the two frames of
 // a handover, and checks whether other hosts are alive.
 //
-// One [Wire] serves all addresses of a [Family] on an interface through one packet socket, and one more for pings.
+// One [Wire] serves all addresses of a [Family] on an interface through one packet socket; IPv4 has one more for pings.
 // "ARP" stands for neighbor discovery too. The Wire only connects its parts, each of which uses those to its right:
 //
 //	prover, hostCheck -> witnesses -> neighbors -> sender, receiver -> internal/pace, internal/socket -> internal/frame
@@ -93,7 +93,8 @@
 //   - The reader receives frames, gives each a [Verdict] and delivers it to the
 //     subscribers. It never waits for a subscriber; of the caller's code it calls
 //     only [Options.Own].
-//   - The ping reader does the same for pings, if there is a socket for them.
+//   - The ping reader does the same for pings, if they have a socket of their own. That of the kernel wakes
+//     nobody: each caller reads it before it concludes anything, and the ping reader only once a second.
 //   - The pacer sends the frames that had to wait.
 //   - The closer closes the Wire when the context ends, because nothing else
 //     interrupts a read.

@@ -48,6 +48,16 @@ func (p *pingSocket) Receive([]byte) (Inbound, error) {
 	}
 }
 
+// poll makes it a polledSocket, as that of the kernel is. The simulation has the other kind.
+func (p *pingSocket) poll([]byte) (Inbound, bool) {
+	select {
+	case in := <-p.in:
+		return in, true
+	default:
+		return Inbound{}, false
+	}
+}
+
 func (p *pingSocket) Idle() bool { return len(p.in) == 0 }
 
 func (p *pingSocket) Close() error {

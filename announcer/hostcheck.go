@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
-	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 const (
@@ -31,7 +31,7 @@ type hostCheck struct {
 	changed   func(HostState)
 	neighbor  *neighbor
 	witnesses *witnesses
-	answers   latest.Wake // set by the reader after each answer of the host
+	alarm     alarm // woken by each ARP answer of the host, and at the end of the context
 
 	state     HostState
 	sampler   lossSampler
@@ -39,6 +39,7 @@ type hostCheck struct {
 	refreshed time.Time // when the witnesses were last pinged while the host answered
 	halfway   time.Time // when the silence had reached half of the misses
 	load      int       // this check's part of Wire.checkLoad
+	behind    bool      // the last interval has lasted into the first half of the next
 	canary    Canary    // its Wire is not nil
 	listener  *Listener // to the canary; nil: none
 }
@@ -56,8 +57,19 @@ type interval struct {
 	usedARP  bool // in the follow-up
 }
 
+func newHostCheck(w *Wire, c HostCheckConfig, changed func(HostState)) *hostCheck {
+	n := w.neighbors.of(c.Host, c.Source)
+	return &hostCheck{
+		wire: w, config: c, changed: changed, neighbor: n, witnesses: &witnesses{}, alarm: newAlarm(w.sender.sock),
+		state: HostState{Since: time.Now()}, sampler: lossSampler{neighbors: w.neighbors, neighbor: n}, canary: Canary{Wire: w},
+	}
+}
+
+// run checks the host until ctx or the Wire ends. Call it once.
 func (h *hostCheck) run(ctx context.Context) error {
-	defer h.neighbor.watch(h.answers)()
+	defer h.alarm.Close()
+	defer context.AfterFunc(ctx, h.alarm.Wake)()
+	defer h.neighbor.watch(h.alarm)()
 	defer h.listenTo(Canary{Wire: h.wire})
 	defer h.setLoad(0)
 	for {
@@ -100,24 +112,24 @@ func (h *hostCheck) needsARP() bool {
 
 // once runs one interval.
 func (h *hostCheck) once(ctx context.Context, iv *interval) error {
-	pinged := h.wire.neighbors.ping(h.neighbor)
+	asked, pinged := time.Now(), h.wire.neighbors.ping(h.neighbor)
 	if !pinged {
 		if err := h.request(ctx, iv); err != nil {
 			return err
 		}
 	}
 	sent := !iv.void
-	if err := h.awaitAnswer(ctx, iv, iv.length/2); err != nil {
+	if err := h.awaitFirstAnswer(ctx, iv, pinged); err != nil {
 		return err
 	}
-	h.sampler.count(iv.began, sent) // before the host is asked again
+	h.sampler.count(asked, sent) // before the host is asked again
 	if err := h.askAgain(ctx, iv, pinged); err != nil {
 		return err
 	}
 	if err := h.awaitEnd(ctx, iv, iv.length); err != nil {
 		return err
 	}
-	if h.hear(iv); iv.heard {
+	if iv.heard {
 		h.countHeard()
 		return nil
 	}
@@ -153,17 +165,22 @@ func (h *hostCheck) backlogged() bool {
 	return !h.wire.receiver.idle() || !h.canary.Wire.receiver.idle()
 }
 
-// begin begins an interval. It is longer than configured if there are many checks. All
-// checks of an interval end theirs together, so that they wake the process once.
+// length returns the length of an interval, which is longer than configured if there are many checks.
+func (h *hostCheck) length() time.Duration {
+	return max(h.config.Interval, time.Duration(h.wire.checkLoad.Load())*time.Second/checkRate)
+}
+
+// begin begins an interval. All checks with one length end theirs together, so that they wake the process once.
 func (h *hostCheck) begin(res pace.Reservation) *interval {
 	frames := 1
 	if h.silence.missed > 0 {
 		frames = 4 // also the host again, a witness and the canary
 	}
 	h.setLoad(frames)
-	h.answers.Clear() // those of the last interval
-	busy := time.Duration(h.wire.checkLoad.Load()) * time.Second / checkRate
-	length, now := max(h.config.Interval, busy), time.Now()
+	length, now := h.length(), time.Now()
+	if h.behind {
+		h.behind, now = false, now.Add(-length/2)
+	}
 	late := time.Duration(now.UnixNano()) % length
 	if late > length/4 {
 		late -= length
@@ -177,28 +194,50 @@ func (h *hostCheck) setLoad(frames int) {
 	h.load = frames
 }
 
-// awaitAnswer waits for the first answer, or until the interval has lasted for d.
-func (h *hostCheck) awaitAnswer(ctx context.Context, iv *interval, d time.Duration) error {
-	end := iv.began.Add(d)
-	for !iv.heard {
-		if err := sleepUntil(ctx, end, h.answers); err != nil {
+// awaitFirstAnswer waits until the follow-up is due, which is in the middle of the interval.
+//
+// While a host answers pings, the check sleeps to the end instead, and so wakes once for each interval. If the answer is
+// missing then, the follow-up takes the first half of the next interval, which is left with its second half. So the
+// verdict comes at the same time, after as many follow-ups.
+func (h *hostCheck) awaitFirstAnswer(ctx context.Context, iv *interval, pinged bool) error {
+	switch {
+	case pinged && h.state.Dead: // the answer to a ping wakes nobody, and the caller must announce soon
+		if err := h.awaitAnswer(ctx, iv, min(minRound, iv.length/2)); err != nil {
 			return err
 		}
-		if late := time.Since(end); late >= 0 {
-			iv.void = iv.void || late >= iv.length/4
-			break
+	case pinged && h.silence.intervals == 0 && h.config.Misses > 1:
+		if err := h.awaitAnswer(ctx, iv, iv.length); err != nil || iv.heard {
+			return err
 		}
-		h.hear(iv)
+		end := iv.began.Add(iv.length)
+		iv.length = min(iv.length, h.length())
+		iv.began, h.behind = end.Add(-iv.length/2), true
+		return nil
 	}
-	return nil
+	return h.awaitAnswer(ctx, iv, iv.length/2)
 }
 
-// awaitEnd waits until the interval has lasted for d. Only the first answer wakes it meanwhile.
+// awaitAnswer waits until the host is heard, or the interval has lasted for d.
+func (h *hostCheck) awaitAnswer(ctx context.Context, iv *interval, d time.Duration) error {
+	for end, over := iv.began.Add(d), false; !iv.heard && !over && ctx.Err() == nil; h.hear(iv) {
+		h.alarm.SleepUntil(end)
+		late := time.Since(end)
+		over, iv.void = late >= 0, iv.void || late >= iv.length/4
+	}
+	return context.Cause(ctx)
+}
+
+// awaitEnd waits until the interval has lasted for d.
 func (h *hostCheck) awaitEnd(ctx context.Context, iv *interval, d time.Duration) error {
-	if err := h.awaitAnswer(ctx, iv, d); err != nil {
+	end := iv.began.Add(d)
+	if err := h.awaitAnswer(ctx, iv, d); err != nil || !time.Now().Before(end) {
 		return err
 	}
-	return sleepUntil(ctx, iv.began.Add(d), nil)
+	for time.Now().Before(end) && ctx.Err() == nil {
+		h.alarm.SleepUntil(end)
+	}
+	h.hear(iv)
+	return context.Cause(ctx)
 }
 
 // listenTo makes the host's claims of the canary wake the check.
@@ -213,7 +252,7 @@ func (h *hostCheck) listenTo(canary Canary) {
 	if h.canary = canary; canary.Wire.family.has(canary.Addr) {
 		h.listener = canary.Wire.receiver.onClaim(canary.Addr, func(c Claim) {
 			if h.config.Host.Has(c.MAC) {
-				h.answers.Set()
+				h.alarm.Wake()
 			}
 		})
 	}
@@ -227,8 +266,11 @@ func (h *hostCheck) hear(iv *interval) {
 		wires = append(wires, h.config.Others()...)
 	}
 	var last time.Time
-	for _, w := range wires {
-		last = later(last, w.receiver.heard.from(h.config.Host.MACs...))
+	for i, w := range wires {
+		if !slices.Contains(wires[:i], w) {
+			w.receiver.pollPings()
+			last = later(last, w.receiver.heard.from(h.config.Host.MACs...))
+		}
 	}
 	last = later(last, h.neighbor.lastSeen()) // after a flood of MACs, heard has forgotten the host
 	if !last.After(h.state.Since) {

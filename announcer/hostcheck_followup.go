@@ -17,7 +17,10 @@ const refreshPause = 500 * time.Millisecond
 // askAgain sends the frames of the second half of an interval.
 func (h *hostCheck) askAgain(ctx context.Context, iv *interval, pinged bool) error {
 	unread := pinged && !iv.heard && h.silence.intervals == 0 && !h.wire.receiver.pingsIdle()
-	if h.hear(iv); iv.heard {
+	if !iv.heard {
+		h.hear(iv) // the reader may have caught up since
+	}
+	if iv.heard {
 		return h.refreshWitnesses(ctx, iv)
 	}
 	if pinged && (iv.void || unread) {

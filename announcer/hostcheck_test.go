@@ -322,7 +322,7 @@ func TestCheckHostWhileFramesAreRead(t *testing.T) {
 // A late timer makes an interval void.
 func TestCheckHostLateTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &hostCheck{}
+		h := newHostCheck(New(newFakeSocket(), ourMAC, IPv4, Options{}), checkConfig(), nil)
 		for late, void := range map[time.Duration]bool{0: false, checkInterval/4 - 1: false, checkInterval / 4: true, time.Hour: true} {
 			iv := &interval{began: time.Now().Add(-checkInterval - late), length: checkInterval}
 			require.NoError(t, h.awaitEnd(t.Context(), iv, checkInterval))

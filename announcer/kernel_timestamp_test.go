@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/socket"
 )
 
 // refuseSocketOption makes setsockopt fail on the calling thread as it does in a kernel that
@@ -40,7 +41,7 @@ func TestKernelTimestampsBeforeLinux51(t *testing.T) {
 	tap := peer.tap(t)
 	refuseSocketOption(t, unix.SO_TIMESTAMPNS_NEW)
 	ours.enter(t)
-	s, err := openSocket(ours.ifi, frame.ARP.Frames)
+	s, err := openSocket(ours.ifi, frame.ARP.Frames, socket.Open)
 	require.NoError(t, err)
 	defer s.Close()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)

@@ -72,8 +72,8 @@ type neighbor struct {
 	answeredBy  net.HardwareAddr
 	silentSince time.Time // the first of the regular requests without an answer; zero: the host has answered
 	pings       pingHistory
-	distrusted  time.Time            // when distrust was last called
-	watchers    map[latest.Wake]bool // woken after every answer
+	distrusted  time.Time      // when distrust was last called
+	watchers    map[alarm]bool // woken after every answer to a request
 }
 
 // accepts reports whether an answer from mac is one of the host.
@@ -140,14 +140,9 @@ func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
 		n.underWay = slices.Delete(n.underWay, 0, 1)
 	}
 	n.pings.arpAnswered = n.pings.arpAnswered || !at.Before(n.pings.sent) && at.Sub(n.pings.sent) < answerWindow
-	n.endSilence()
-}
-
-// endSilence records an answer to a request or a ping. n.mu is locked.
-func (n *neighbor) endSilence() {
 	n.silentSince = time.Time{}
 	for w := range n.watchers {
-		w.Set()
+		w.Wake()
 	}
 }
 
@@ -233,12 +228,12 @@ func (n *neighbor) unused(now time.Time) bool {
 	return len(n.watchers) == 0 && n.next == nil && min(now.Sub(asked), now.Sub(n.pings.sent)) > 10*time.Minute
 }
 
-// watch wakes w after every answer until stop is called.
-func (n *neighbor) watch(w latest.Wake) (stop func()) {
+// watch wakes w after every answer to a request until stop is called.
+func (n *neighbor) watch(w alarm) (stop func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.watchers == nil {
-		n.watchers = map[latest.Wake]bool{}
+		n.watchers = map[alarm]bool{}
 	}
 	n.watchers[w] = true
 	return func() {

@@ -77,8 +77,7 @@ func (n *neighbor) answerPing(mac net.HardwareAddr, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.accepts(mac) {
-		n.pings.answered = at
-		n.endSilence()
+		n.pings.answered, n.silentSince = at, time.Time{}
 	}
 }
 

@@ -157,7 +157,7 @@ func (ns *neighbors) ping(n *neighbor) (enough bool) {
 	if !ns.sender.canPing() {
 		return false
 	}
-	before := n.pinged()
+	before := ns.pingHistory(n)
 	to, underWay := n.beginPing(before.unanswered() && !ns.receiver.pingsIdle())
 	if to != nil {
 		ns.sender.ping(to, n.source, n.host.Addr)
@@ -169,9 +169,18 @@ func (ns *neighbors) ping(n *neighbor) (enough bool) {
 	return (to != nil || underWay) && !drops
 }
 
+// pingHistory returns how a host answers pings, up to the last one.
+func (ns *neighbors) pingHistory(n *neighbor) pingHistory {
+	if p := n.pinged(); !p.unanswered() {
+		return p
+	}
+	ns.receiver.pollPings()
+	return n.pinged()
+}
+
 // pingAgain is ping, but one is not enough either if the previous ping had no answer.
 func (ns *neighbors) pingAgain(n *neighbor) (enough bool) {
-	last := n.pinged()
+	last := ns.pingHistory(n)
 	missing := last.unanswered() && time.Since(last.sent) >= requestSpacing
 	return ns.ping(n) && !missing
 }

@@ -23,8 +23,12 @@ const (
 // mayWait is set, and otherwise only pings.
 func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, answered func(since time.Time) bool) (heard, sent bool) {
 	began := time.Now()
+	answeredNow := func() bool {
+		ns.receiver.pollPings()
+		return answered(began)
+	}
 	for _, n := range slices.Backward(hosts[:min(len(hosts), 2)]) { // the gateway last, because all hosts share it
-		if ns.ping(n) && sleep(ctx, answerWindow) == nil && answered(began) {
+		if ns.ping(n) && sleep(ctx, answerWindow) == nil && answeredNow() {
 			return true, true
 		}
 	}
@@ -37,7 +41,7 @@ func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, a
 		if sent = sent || anySent; err != nil || sleep(ctx, answerWindow) != nil {
 			return false, sent
 		}
-		if answered(began) {
+		if answeredNow() {
 			return true, sent
 		}
 		if time.Since(asked) <= answerWindow+maxLate {

@@ -56,6 +56,9 @@ func (p *proof) count(s *suspect, f finding) error {
 	refuted := s.evidence.refutedBy(f)
 	s.lost += refuted
 	s.evidence.add(f)
+	for range s.probes - 1 {
+		s.evidence.add(f)
+	}
 	if f != void {
 		p.setHas(s, f == owned)
 	}

@@ -107,13 +107,14 @@ func (p *proof) awaitPingsEnd(ctx context.Context, s *suspect, due time.Time) er
 		if err := sleep(ctx, p.pingLimit.Reserve().Delay()); err != nil {
 			return err
 		}
+		p.receiver.pollPings() // a late answer is none to the next ping
 		seen := g.answers.Load()
 		s.round = time.Now()
 		p.pingAddress(s)
 		if err := sleepUntil(ctx, s.round.Add(minRound), nil); err != nil {
 			return err
 		}
-		switch {
+		switch p.receiver.pollPings(); {
 		case g.answers.Load() == seen && !p.receiver.pingsIdle(): // the answer may wait unread
 		case g.answers.Load() == seen:
 			missing++

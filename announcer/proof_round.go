@@ -25,6 +25,9 @@ const (
 	// One in broadcastRounds rounds is also broadcast.
 	broadcastRounds = 4
 
+	// recheckProbes is how many broadcasts a round of a recheck has, minRound apart. It counts as that many rounds.
+	recheckProbes = 4
+
 	// maxUnsent is how long Prove keeps trying when it can send no probe.
 	maxUnsent = time.Second
 )
@@ -47,8 +50,10 @@ func (p *proof) limitedRound(ctx context.Context, s *suspect) (finding, error) {
 		return void, err
 	}
 	defer res.Release()
+	p.receiver.pollPings()
 	pingAnswers := s.pinger.count()
 	f, err := p.round(ctx, res, s)
+	p.receiver.pollPings()
 	if s.silent = f != owned && f != released; s.silent && p.livesOn(s, pingAnswers) {
 		f, s.evidence = void, evidence{released: s.evidence.released} // or windows with a lost ping would add up
 	}
@@ -86,7 +91,11 @@ func (p *proof) round(ctx context.Context, res pace.Reservation, s *suspect) (fi
 		}
 	}
 	if s.neighbor == nil {
-		return p.window(ctx, res, s, nil, time.Now())
+		at := time.Now()
+		if sent, err := p.repeatProbe(ctx, res, s); !sent {
+			return void, err
+		}
+		return p.window(ctx, res, s, nil, at)
 	}
 	r, err := p.neighbors.request(ctx, res, s.neighbor, normalRank)
 	switch {
@@ -96,6 +105,19 @@ func (p *proof) round(ctx context.Context, res pace.Reservation, s *suspect) (fi
 		return void, nil
 	}
 	return void, err
+}
+
+// repeatProbe sends the further probes of a round of a recheck, and sets s.probes. It stops at the first sign of a
+// station. After rounds enough for a proof without a witness, a recheck goes on like any other proof.
+func (p *proof) repeatProbe(ctx context.Context, res pace.Reservation, s *suspect) (sent bool, err error) {
+	recheck := p.config.Recheck && s.unknown() && s.rounds <= loneWindows/recheckProbes && !p.sender.budget.Limited()
+	for s.probes, sent = 1, true; recheck && sent && s.probes < recheckProbes; s.probes++ {
+		if err := sleep(ctx, minRound); err != nil || p.blocked(s) > 0 {
+			return false, err
+		}
+		sent, err = p.probe(ctx, res, s)
+	}
+	return sent, err
 }
 
 // blocked returns how long s must not be probed. An answer of an unconfirmed suspect means nothing while it may be one

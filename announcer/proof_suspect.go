@@ -45,6 +45,7 @@ type suspect struct {
 	silent         bool             // in its last round
 	evidence       evidence
 	rounds         int
+	probes         int       // in the last round; 0 counts as 1
 	lost           int       // rounds in which a frame turned out to be lost
 	round          time.Time // when the last one began
 	ticket         uint64    // its place in the queue of the budget, kept while its rounds add evidence; 0: none

@@ -48,6 +48,7 @@ func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 		suspects: pr.suspectsOf(c), added: latest.NewWake(), done: make(chan struct{}),
 	}
 	p.reportWait()
+	pr.receiver.pollPings() // earlier answers do not count
 	defer pr.receiver.onClaim(c.Addr, p.recordClaim).Close()
 	if err := p.run(ctx); err != nil {
 		return Proof{}, err

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/socket"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 )
 
@@ -23,6 +25,11 @@ const (
 
 	// maxBacklog is how long a round waits until its answers are read, if many frames arrive.
 	maxBacklog = 2 * answerWindow
+
+	// A polled socket is read at least once in pollPause, so that it does not overflow. A flood of pings holds the
+	// caller up for at most maxPolled of them, more than the socket holds.
+	pollPause = time.Second
+	maxPolled = 1 << 14
 )
 
 // A receiver reads and classifies the frames of a Wire, and remembers who sent them. It is safe for concurrent use.
@@ -35,16 +42,27 @@ type receiver struct {
 	tally    *Tally
 	failures *failurelog.Log
 
+	deliverPing func(frame.Ping, Inbound) // gets the answers to pings
+
 	listeners subscribers[*Listener]
 	heard     heard
 	began     time.Time
 	readUntil atomic.Int64 // when the last dispatched frame of sock was received, as time since began
+
+	polling sync.Mutex // guards pollBuf
+	pollBuf [frame.MaxPayload]byte
+	flooded atomic.Bool // the last poll has left pings unread
 }
 
 // readFrames passes the messages of ARP or neighbor discovery to their listeners and to deliver, until ctx ends or an
 // error is final.
 func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error {
+	_, shared := r.pings.(sharedPings)
 	return r.read(ctx, r.sock, r.loop, func(in Inbound) {
+		defer r.readUntil.Store(int64(in.Received.Sub(r.began)))
+		if shared && r.dispatchPing(in) {
+			return
+		}
 		m, listeners := classify(in, r.protocol, r.listeners.of, r.own.isOwn)
 		r.tally.add(m.verdict)
 		r.hear(m.MAC, m.received)
@@ -52,18 +70,50 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 			l.deliver(Claim{Addr: m.Sender, MAC: m.MAC, Received: m.received})
 		}
 		deliver(m)
-		r.readUntil.Store(int64(in.Received.Sub(r.began)))
 	})
 }
 
-// readPings passes the answers to pings to deliver, until ctx ends or an error is final. Another host's ping only
-// shows that its sender lives.
-func (r *receiver) readPings(ctx context.Context, deliver func(frame.Ping, Inbound)) error {
-	return r.read(ctx, r.pings, nil, func(in Inbound) {
-		if p, ok := frame.DecodePing(in.Payload); ok && !in.Elsewhere && r.hear(in.From, in.Received) && p.Reply {
-			deliver(p, in)
+// readPings reads the pings until ctx ends or an error is final.
+func (r *receiver) readPings(ctx context.Context) error {
+	switch r.pings.(type) {
+	case sharedPings:
+	case polledSocket:
+		for sleep(ctx, latest.Align(time.Now(), pollPause)) == nil {
+			r.pollPings()
 		}
-	})
+	default:
+		return r.read(ctx, r.pings, nil, func(in Inbound) { r.dispatchPing(in) })
+	}
+	return nil
+}
+
+// pollPings dispatches the pings that wait in a polled socket. Call it before any conclusion from their absence. The
+// kernel has stamped each with its time, so it does not matter when they are read.
+func (r *receiver) pollPings() {
+	sock, polled := r.pings.(polledSocket)
+	if !polled {
+		return
+	}
+	r.polling.Lock()
+	defer r.polling.Unlock()
+	left := maxPolled
+	for ; left > 0; left-- {
+		in, ok := sock.poll(r.pollBuf[:])
+		if !ok {
+			break
+		}
+		r.dispatchPing(in)
+	}
+	r.flooded.Store(left == 0)
+}
+
+// dispatchPing delivers the answer to a ping. Another host's ping only shows that its sender lives.
+func (r *receiver) dispatchPing(in Inbound) (isPing bool) {
+	p, isPing := frame.DecodePing(in.Payload)
+	if isPing && !in.Elsewhere && r.hear(in.From, in.Received) && p.Reply {
+		r.deliverPing(p, in)
+	}
+	return isPing
 }
 
 // hear records the sender of a frame, and reports whether that is another station.
@@ -105,8 +155,13 @@ func (r *receiver) read(ctx context.Context, sock Socket, loop *liveness.Loop, d
 // idle reports whether all frames that the kernel has received are dispatched, pings included.
 func (r *receiver) idle() bool { return r.sock.Idle() && r.pingsIdle() }
 
-// pingsIdle is idle for the pings alone.
-func (r *receiver) pingsIdle() bool { return r.pings == nil || r.pings.Idle() }
+// pingsIdle is idle for the pings alone. Of a polled socket it speaks as of the last poll.
+func (r *receiver) pingsIdle() bool {
+	if _, polled := r.pings.(polledSocket); polled {
+		return !r.flooded.Load()
+	}
+	return r.pings == nil || r.pings.Idle()
+}
 
 // awaitRead waits up to maxBacklog until all frames but pings are dispatched that were received before t, and reports
 // whether they are. The error is the cause of ctx.
@@ -126,6 +181,7 @@ func (r *receiver) awaitRead(ctx context.Context, t time.Time) (read bool, err e
 
 // lastHeard returns when the last frame from another host was received, or the zero Time.
 func (r *receiver) lastHeard() time.Time {
+	r.pollPings()
 	for own := map[mac48]bool{}; ; {
 		mac, at := r.heard.latest(own)
 		if mac == (mac48{}) || !r.own.isOwn(mac[:]) {

@@ -52,14 +52,33 @@ func (s packetSocket) Receive(b []byte) (Inbound, error) {
 	return Inbound(in), err
 }
 
-func openSocket(ifi *net.Interface, t frame.Traffic) (Socket, error) {
+// A polledSocket has no reader that each frame wakes. The goroutines that need its frames read them.
+type polledSocket interface {
+	// poll is Receive, but reports false if no frame waits.
+	poll(b []byte) (Inbound, bool)
+}
+
+// kernelPings is the socket for pings of the kernel. Its Receive is never called.
+type kernelPings struct{ packetSocket }
+
+func (s kernelPings) Send(f Outbound) error { return s.SendUnchecked(frame.Frame(f)) }
+
+func (s kernelPings) poll(b []byte) (Inbound, bool) {
+	in, ok := s.Poll(b)
+	return Inbound(in), ok
+}
+
+// sharedPings sends pings through the Wire's first socket, whose reader gets the answers. Its Receive is never called.
+type sharedPings struct{ packetSocket }
+
+func openSocket(ifi *net.Interface, t frame.Traffic, open func(*net.Interface, frame.Traffic) (*socket.Packet, error)) (packetSocket, error) {
 	// The MAC of loopback has six bytes, all zero. So has that of a bridge without ports, which may get some.
 	if len(ifi.HardwareAddr) != frame.MACLen || ifi.Flags&net.FlagLoopback != 0 {
-		return nil, fmt.Errorf("%s: %w", ifi.Name, ErrUnsupportedInterface)
+		return packetSocket{}, fmt.Errorf("%s: %w", ifi.Name, ErrUnsupportedInterface)
 	}
-	sock, err := socket.Open(ifi, t)
+	sock, err := open(ifi, t)
 	if err != nil {
-		return nil, fmt.Errorf("open a packet socket on %s: %w", ifi.Name, err)
+		err = fmt.Errorf("open a packet socket on %s: %w", ifi.Name, err)
 	}
-	return packetSocket{sock}, nil
+	return packetSocket{sock}, err
 }

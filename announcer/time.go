@@ -3,6 +3,9 @@ package announcer
 import (
 	"context"
 	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/socket"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 const (
@@ -45,3 +48,26 @@ func sleepUntil(ctx context.Context, end time.Time, woken <-chan struct{}) error
 		return context.Cause(ctx)
 	}
 }
+
+// An alarm lets one goroutine sleep. *socket.Alarm implements it, and timerAlarm for sockets in virtual time.
+type alarm interface {
+	SleepUntil(time.Time)
+	Wake() // ends the current sleep, or else the next one
+	Close() error
+}
+
+// newAlarm returns an alarm that suits sock.
+func newAlarm(sock Socket) alarm {
+	if _, kernel := sock.(packetSocket); kernel {
+		if a, err := socket.NewAlarm(); err == nil {
+			return a
+		}
+	}
+	return timerAlarm(latest.NewWake())
+}
+
+type timerAlarm latest.Wake
+
+func (a timerAlarm) SleepUntil(end time.Time) { _ = sleepUntil(context.Background(), end, a) }
+func (a timerAlarm) Wake()                    { latest.Wake(a).Set() }
+func (a timerAlarm) Close() error             { return nil }

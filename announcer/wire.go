@@ -96,9 +96,16 @@ type Wire struct {
 // received before Run. The error wraps ErrUnsupportedInterface if the interface
 // has no Ethernet address, or is loopback.
 func Open(ifi *net.Interface, f Family, o Options) (*Wire, error) {
-	sock, err := openSocket(ifi, f.protocol().Frames)
+	return open(ifi, f, o, f.protocol().Frames, false)
+}
+
+func open(ifi *net.Interface, f Family, o Options, t frame.Traffic, withPings bool) (*Wire, error) {
+	sock, err := openSocket(ifi, t, socket.Open)
 	if err != nil {
 		return nil, err
+	}
+	if withPings {
+		o.Pings = sharedPings{sock}
 	}
 	w := New(sock, ifi.HardwareAddr, f, o)
 	if f == IPv6 {
@@ -109,11 +116,16 @@ func Open(ifi *net.Interface, f Family, o Options) (*Wire, error) {
 	return w, nil
 }
 
-// OpenPinging is [Open] with a second packet socket as [Options.Pings].
+// OpenPinging is [Open] with a packet socket as [Options.Pings].
 func OpenPinging(ifi *net.Interface, f Family, o Options) (w *Wire, err error) {
-	if o.Pings, err = openSocket(ifi, f.protocol().Pings); err != nil {
+	if both := f.protocol().Both; both.Filter != nil { // each socket costs every packet of the interface some time
+		return open(ifi, f, o, both, true)
+	}
+	pings, err := openSocket(ifi, f.protocol().Pings, socket.OpenPolled)
+	if err != nil {
 		return nil, err
 	}
+	o.Pings = kernelPings{pings}
 	if w, err = Open(ifi, f, o); err != nil {
 		return nil, errors.Join(err, o.Pings.Close())
 	}
@@ -142,6 +154,7 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 		tally: cmp.Or(o.Tally, new(Tally)), failures: failurelog.New(o.Logger, "receiving"),
 	}
 	ns := &neighbors{family: f, sender: s, receiver: r, log: o.Logger}
+	r.deliverPing = ns.deliverPing
 	w := &Wire{
 		family: f, own: own, sender: s, receiver: r, neighbors: ns, prover: newProver(ns), router: o.Router, log: o.Logger,
 		probes: &probeListeners{own: own, failures: failurelog.New(o.Logger, "joining the group of an address")},
@@ -170,7 +183,7 @@ func (w *Wire) Run(ctx context.Context) error {
 		})
 	})
 	if w.sender.canPing() {
-		g.Go(func() error { return w.receiver.readPings(ctx, w.neighbors.deliverPing) })
+		g.Go(func() error { return w.receiver.readPings(ctx) })
 	}
 	return g.Wait()
 }
@@ -213,6 +226,7 @@ func (w *Wire) Listen(addr netip.Addr) *Listener {
 // proves nothing: if a frame could not be sent since then, and perhaps if more than 4,096 stations have
 // sent frames.
 func (w *Wire) HeardSince(mac net.HardwareAddr, t time.Time) bool {
+	w.receiver.pollPings()
 	return len(mac) == frame.MACLen && (w.receiver.heard.maybeSince(mac, t) || w.sender.refusedSince(t))
 }
 

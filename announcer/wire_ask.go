@@ -55,6 +55,7 @@ func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != n
 // if this process is late or was paused. Unlike in a proof, every station counts. With a budget it only pings, because
 // its caller cannot wait for frames.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
+	w.receiver.pollPings()
 	hosts, began := w.neighbors.witnesses(ws, source).all(), time.Now()
 	heardSince := func(t time.Time) bool { return w.LastHeard().After(t) }
 	if !w.sender.budget.Limited() {
@@ -84,7 +85,7 @@ func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool 
 	all := w.neighbors.witnesses(ws, source)
 	hosts := all.all()
 	answered := func(since time.Time) bool { return anySeenAfter(hosts, since) }
-	if !answered(time.Now().Add(-time.Second)) {
+	if w.receiver.pollPings(); !answered(time.Now().Add(-time.Second)) {
 		if heard, sent := w.neighbors.ask(ctx, hosts, true, answered); !heard {
 			return !sent
 		}

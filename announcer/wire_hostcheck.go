@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"time"
-
-	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // HostCheckConfig says which host to check, and how.
@@ -94,12 +92,7 @@ func (w *Wire) CheckHost(ctx context.Context, c HostCheckConfig, changed func(Ho
 	if err := c.check(w.family); err != nil {
 		return err
 	}
-	n := w.neighbors.of(c.Host, c.Source)
-	h := &hostCheck{
-		wire: w, config: c, changed: changed, neighbor: n, witnesses: &witnesses{}, answers: latest.NewWake(),
-		state: HostState{Since: time.Now()}, sampler: lossSampler{neighbors: w.neighbors, neighbor: n}, canary: Canary{Wire: w},
-	}
-	if err := h.run(ctx); ctx.Err() == nil {
+	if err := newHostCheck(w, c, changed).run(ctx); ctx.Err() == nil {
 		return err
 	}
 	return nil

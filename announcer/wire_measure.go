@@ -126,12 +126,14 @@ func (w *Wire) CountPings(ctx context.Context, source netip.Addr, h Host) (count
 	}
 	_, mac := n.lastAnswer()
 	g := &pinger{host: h}
+	w.receiver.pollPings() // earlier answers do not count
 	w.neighbors.pingers.add(n.host.Addr, g, nil)
 	defer w.neighbors.pingers.remove(n.host.Addr, g)
 	for ; count.Sent < countedPings && err == nil; count.Sent++ {
 		w.sender.ping(mac, n.source, n.host.Addr)
 		err = sleep(ctx, countPause)
 	}
+	w.receiver.pollPings()
 	count.Answered = min(int(g.count()), count.Sent) // an agent on this host may ping the address too
 	return count, err
 }

@@ -22,6 +22,10 @@ type ProofConfig struct {
 	// Strangers, one of these is assumed.
 	Owners []Host
 
+	// Recheck says that the unknown owner was silent in an earlier proof, and only may have returned since. Its probes
+	// then go out in 20 ms instead of 80, unless there is a budget.
+	Recheck bool
+
 	// Strangers are stations that claimed Addr. Each must be silent for 20 ms.
 	Strangers []net.HardwareAddr
 

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"net"
 	"net/netip"
+	"slices"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -71,6 +72,7 @@ type Traffic struct {
 // A Protocol resolves the addresses of one family. In each encoder, own is the sender's MAC.
 type Protocol struct {
 	Frames, Pings Traffic
+	Both          Traffic // for one socket in place of those two; zero if their types differ
 
 	// Announcements encodes the frames that tell all stations which MAC has addr. router says that this host forwards
 	// packets.
@@ -98,6 +100,7 @@ var (
 	}
 	NDP = Protocol{
 		Frames: Traffic{unix.ETH_P_IPV6, ndpFilter}, Pings: Traffic{unix.ETH_P_IPV6, icmpv6Filter},
+		Both:          Traffic{unix.ETH_P_IPV6, slices.Concat(ndpFilter[:len(ndpFilter)-1], icmpv6Filter)}, // in place of the final drop
 		Announcements: ndpAnnouncements, Request: ndpRequest, Probe: ndpProbe, NonceProbe: ndpNonceProbe, Decode: decodeNDP,
 	}
 )

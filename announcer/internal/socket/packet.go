@@ -2,15 +2,18 @@
 package socket
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
-	"github.com/mdlayher/packet"
+	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
@@ -46,7 +49,7 @@ type Inbound struct {
 // frames to 60 bytes, as it does for the ARP of the kernel. One goroutine at a time may call
 // Receive, any goroutine the other methods.
 type Packet struct {
-	conn      *packet.Conn
+	file      *os.File
 	raw       syscall.RawConn
 	ifindex   int
 	etherType uint16
@@ -58,31 +61,77 @@ type Packet struct {
 	down bool     // no frame has come since the link went down
 }
 
-// Open opens a socket on an interface in the network namespace of the
-// calling thread.
+// Open opens a socket on an interface in the network namespace of the calling thread.
 func Open(ifi *net.Interface, t frame.Traffic) (*Packet, error) {
-	conn, err := packet.Listen(ifi, packet.Datagram, int(t.EtherType), &packet.Config{Filter: t.Filter})
+	return open(ifi, t, unix.SOCK_NONBLOCK)
+}
+
+// OpenPolled opens a socket whose frames wake no thread. Read it with Poll, and never with Receive.
+func OpenPolled(ifi *net.Interface, t frame.Traffic) (*Packet, error) {
+	return open(ifi, t, 0) // the runtime watches only a descriptor that does not block
+}
+
+func open(ifi *net.Interface, t frame.Traffic, flags int) (*Packet, error) {
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|flags, 0)
 	if err != nil {
-		return nil, err
+		return nil, os.NewSyscallError("socket", err)
 	}
-	s := &Packet{conn: conn, ifindex: ifi.Index, etherType: t.EtherType}
-	if s.raw, err = conn.SyscallConn(); err == nil {
-		err = s.control(func(fd int) error {
-			// A large buffer needs CAP_NET_ADMIN. The default works too.
-			_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer)
-			return enableTimestamps(fd)
-		})
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) // needs CAP_NET_ADMIN; the default works too
+	if err = enableTimestamps(fd); err == nil {
+		err = bind(fd, ifi.Index, t)
 	}
 	if err != nil {
-		return nil, errors.Join(err, conn.Close())
+		return nil, errors.Join(err, unix.Close(fd))
 	}
+	s := &Packet{file: os.NewFile(uintptr(fd), "packet"), ifindex: ifi.Index, etherType: t.EtherType}
+	s.raw, _ = s.file.SyscallConn() // fails only for a nil file
 	return s, nil
+}
+
+// bind makes a socket receive t.
+//
+// A socket for IPv4 or IPv6 gets each packet after the IP stack, which therefore has to clone them all. One for all
+// protocols gets them first, and has dropped them by then, at a third of the cost. So the socket for IPv4 is bound to all
+// protocols, if it can ignore the packets that the host sends (Linux 4.20). It then also sees what an ingress filter
+// drops. That is harmless for pings, but would let a filtered claim through, so the socket for IPv6 stays behind.
+func bind(fd, ifindex int, t frame.Traffic) error {
+	protocol := t.EtherType
+	if t.Filter != nil {
+		program := tapFilter(t)
+		if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}); err != nil {
+			return os.NewSyscallError("setsockopt SO_ATTACH_FILTER", err)
+		}
+		if protocol == unix.ETH_P_IP && unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1) == nil {
+			protocol = unix.ETH_P_ALL
+		}
+	}
+	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: ifindex}))
+}
+
+// tapFilter returns the filter of t for a socket that may get the frames of all protocols and all VLANs.
+func tapFilter(t frame.Traffic) (program []unix.SockFilter) {
+	const vlanID = 0xfff                       // a tag without one only carries a priority
+	head, _ := bpf.Assemble([]bpf.Instruction{ // which are valid
+		bpf.LoadExtension{Num: bpf.ExtProto},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(t.EtherType), SkipTrue: 4},
+		bpf.LoadExtension{Num: bpf.ExtVLANTagPresent},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 3},
+		bpf.LoadExtension{Num: bpf.ExtVLANTag},
+		bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: vlanID, SkipTrue: 1},
+		bpf.RetConstant{Val: 0},
+	})
+	for _, i := range append(head, t.Filter...) {
+		program = append(program, unix.SockFilter{Code: i.Op, Jt: i.Jt, Jf: i.Jf, K: i.K})
+	}
+	return program
 }
 
 // Close makes Receive return. It may be called more than once.
 func (s *Packet) Close() error {
-	s.closed.Store(true)
-	return s.conn.Close()
+	if s.closed.Swap(true) {
+		return nil
+	}
+	return s.file.Close()
 }
 
 // Receive blocks until the next frame, and stores its payload in b.
@@ -94,7 +143,7 @@ func (s *Packet) Receive(b []byte) (Inbound, error) {
 			return Inbound{}, ErrClosed
 		case err == nil && s.down:
 			s.down = false
-			return in, s.conn.SetReadDeadline(time.Time{})
+			return in, s.file.SetReadDeadline(time.Time{})
 		case err == nil:
 			return in, nil
 		case !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, os.ErrDeadlineExceeded):
@@ -105,7 +154,7 @@ func (s *Packet) Receive(b []byte) (Inbound, error) {
 		// The kernel reports once that the link is down. It does not report that an
 		// interface is deleted while it is down, so check at intervals.
 		s.down = true
-		if derr := s.conn.SetReadDeadline(time.Now().Add(goneInterval)); derr != nil {
+		if derr := s.file.SetReadDeadline(time.Now().Add(goneInterval)); derr != nil {
 			return Inbound{}, derr
 		}
 		if errors.Is(err, unix.ENETDOWN) {
@@ -115,35 +164,46 @@ func (s *Packet) Receive(b []byte) (Inbound, error) {
 }
 
 // recvmsg blocks until the next frame or the read deadline.
-func (s *Packet) recvmsg(b []byte) (Inbound, error) {
-	var (
-		n, oobn int
-		from    unix.Sockaddr
-		err     error
-	)
+func (s *Packet) recvmsg(b []byte) (in Inbound, err error) {
 	waitErr := s.raw.Read(func(fd uintptr) bool {
 		s.busy.Store(true) // before the frame leaves the socket, see Idle
-		err = unix.EINTR
-		for err == unix.EINTR {
-			n, oobn, _, from, err = unix.Recvmsg(int(fd), b, s.oob[:], unix.MSG_DONTWAIT)
-		}
+		in, err = s.receiveNow(int(fd), b)
 		s.busy.Store(err != unix.EAGAIN)
 		return err != unix.EAGAIN
 	})
-	switch {
-	case waitErr != nil:
-		return Inbound{}, waitErr
-	case err != nil:
-		return Inbound{}, os.NewSyscallError("recvmsg", err)
+	return in, cmp.Or(waitErr, os.NewSyscallError("recvmsg", err))
+}
+
+// Poll is Receive, but reports false if no frame waits.
+func (s *Packet) Poll(b []byte) (in Inbound, ok bool) {
+	err := s.control(func(fd int) (err error) {
+		if in, err = s.receiveNow(fd, b); err == unix.ENETDOWN { // reported once, also in front of waiting frames
+			in, err = s.receiveNow(fd, b)
+		}
+		return err
+	})
+	return in, err == nil
+}
+
+// receiveNow reads a frame without blocking. It bypasses the scheduler, as Send does: an ordinary system call wakes the
+// runtime's monitor thread, which costs more than the call.
+func (s *Packet) receiveNow(fd int, b []byte) (Inbound, error) {
+	var from unix.RawSockaddrLinklayer
+	iov := unix.Iovec{Base: &b[0]}
+	iov.SetLen(len(b))
+	msg := unix.Msghdr{Name: (*byte)(unsafe.Pointer(&from)), Namelen: unix.SizeofSockaddrLinklayer, Iov: &iov, Iovlen: 1, Control: &s.oob[0]}
+	msg.SetControllen(len(s.oob))
+	n, _, errno := unix.RawSyscall(unix.SYS_RECVMSG, uintptr(fd), uintptr(unsafe.Pointer(&msg)), unix.MSG_DONTWAIT)
+	if errno != 0 {
+		return Inbound{}, errno
 	}
-	in := Inbound{Payload: b[:n], Received: receiveTime(s.oob[:oobn], time.Now())}
-	if ll, ok := from.(*unix.SockaddrLinklayer); ok {
-		// Such a frame arrives in promiscuous mode, or has a VLAN tag that no interface
-		// here has. The ARP of the kernel ignores it too.
-		in.Elsewhere = ll.Pkttype == unix.PACKET_OTHERHOST
-		in.From = append(in.From, ll.Addr[:min(int(ll.Halen), len(ll.Addr))]...)
-	}
-	return in, nil
+	return Inbound{
+		From: slices.Clone(from.Addr[:min(int(from.Halen), len(from.Addr))]), Payload: b[:n],
+		Received: receiveTime(s.oob[:msg.Controllen], time.Now()),
+		// Such a frame arrives in promiscuous mode, or has a VLAN tag that no interface here has. The ARP of the kernel
+		// ignores it too.
+		Elsewhere: from.Pkttype == unix.PACKET_OTHERHOST,
+	}, nil
 }
 
 // Idle reports whether the caller of Receive has processed all frames, and waits for the next. A frame
@@ -169,19 +229,25 @@ func (s *Packet) gone() bool {
 	return err == nil && ok && ll.Ifindex != s.ifindex
 }
 
-// Send sends a frame at once, or fails.
+// Send sends a frame at once, or fails, also if the link has no carrier.
 func (s *Packet) Send(f frame.Frame) error {
-	to := unix.SockaddrLinklayer{
-		Protocol: networkOrder(s.etherType),
-		Ifindex:  s.ifindex,
-		Halen:    uint8(len(f.To)),
+	if err := s.control(func(fd int) error { return running(fd, s.ifindex) }); err != nil {
+		return err
 	}
+	return s.SendUnchecked(f)
+}
+
+// SendUnchecked is Send for a frame that may get lost unnoticed.
+func (s *Packet) SendUnchecked(f frame.Frame) error {
+	to := unix.RawSockaddrLinklayer{Family: unix.AF_PACKET, Protocol: networkOrder(s.etherType), Ifindex: int32(s.ifindex), Halen: uint8(len(f.To))}
 	copy(to.Addr[:], f.To)
 	return s.control(func(fd int) error {
-		if err := running(fd, s.ifindex); err != nil {
-			return err
+		_, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(f.Payload))), uintptr(len(f.Payload)),
+			unix.MSG_DONTWAIT, uintptr(unsafe.Pointer(&to)), unix.SizeofSockaddrLinklayer)
+		if errno != 0 {
+			return os.NewSyscallError("sendto", errno)
 		}
-		return os.NewSyscallError("sendto", unix.Sendto(fd, f.Payload, unix.MSG_DONTWAIT, &to))
+		return nil
 	})
 }
 

@@ -87,6 +87,8 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	if suspect := t.suspect(before); suspect != nil {
 		c.Strangers = []net.HardwareAddr{suspect}
+		// A first claim has ended a hold that served, so an unknown host in its record was silent in that owner's proof.
+		c.Recheck = t.previous.State == leasestate.RecordContested && t.stranger.Tries == 0
 	}
 	proof, err = t.link.Wire.Prove(ctx, c)
 	interrupt()
