@@ -54,6 +54,17 @@ func (n *network) drawSegment(draw *rand.Rand) {
 	n.log.add(sourceWire, "%g of all frames are lost, the router is %v", n.segment.noise, n.router)
 }
 
+// chatter sends frames of stations that have nothing to do with the cluster. Without them, the survivor of two hosts
+// could not tell that it is still on the segment.
+func (n *network) chatter() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	other := newOwnAddrs(97)
+	for _, addr := range []netip.Addr{other.v4, other.v6} {
+		n.segment.transmit(probe(mac{2, 0, 0, 0, 0xff, 4}, addr))
+	}
+}
+
 // checkSender checks what a host says that it is: a host asks for another one from an
 // address of its own. A probe for the address of a host would look like a duplicate of
 // that (RFC 5227, section 2.4; RFC 4862, section 5.4.3).

@@ -18,6 +18,9 @@ func (c *cluster) run(rounds [][]fault) {
 	stopped := make(chan struct{})
 	defer close(stopped)
 	go c.net.segment.deliver(stopped)
+	if len(c.hosts) == 2 {
+		go every(sec/2, stopped, c.net.chatter)
+	}
 	c.start()
 	judged := make(chan struct{})
 	var judging sync.WaitGroup
