@@ -19,6 +19,8 @@ const (
 	holderSpacing  = time.Millisecond
 	holderInterval = 200 * time.Millisecond
 	holderValid    = 3 * holderQuiet / 4
+	// suspectProbes replace holderProbes if a member has lately said that it serves: its answers may be late.
+	suspectProbes = 100
 	// rejoinTime is how long a server has to create a session, so that the lock can be transferred to it.
 	rejoinTime = 15 * time.Second
 )
@@ -84,30 +86,35 @@ func (c *Clearance) Close() {
 
 // ask asks whether another member serves the address. server has a name only if it says that it does.
 func (c *Clearance) ask() (server station, served bool) {
-	began := time.Now()
-	for sent := 0; sent < holderProbes && !served && c.Context.Err() == nil; sent++ {
-		if !c.probe() { // after a pause, others may have bid
+	d, began, needed := c.deputy, time.Now(), holderProbes
+	known, suspected := d.standIn()
+	if suspected {
+		needed = suspectProbes
+	}
+	for sent := 0; sent < needed && !served && c.Context.Err() == nil; sent++ {
+		continues, err := c.probe()
+		time.Sleep(holderSpacing)
+		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid
 			sent = 0
 		}
-		time.Sleep(holderSpacing)
-		c.deputy.link.Wire.CatchUp(c.Context, c.deputy.addr)
 		server, served = c.opposed(began)
+		served = served || (suspected && err != nil)
 	}
-	if last := c.deputy.server.Load(); last != nil && last.kind == serving && served && c.deputy.ServedElsewhere() {
-		server = *last
+	if served && server.node == "" {
+		server = known
 	}
 	return server, served
 }
 
-// probe sends a signal, and reports whether the one before is still valid. If none can be sent, the takeover finds out.
-func (c *Clearance) probe() (continues bool) {
+// probe sends a signal, and reports whether the one before is still valid.
+func (c *Clearance) probe() (continues bool, err error) {
 	continues = c.Valid()
 	now := c.deputy.locks.Now()
-	_ = c.deputy.send(c.Context, signal{kind: holding})
+	err = c.deputy.send(c.Context, signal{kind: holding})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.probed = now
-	return continues
+	return continues, err
 }
 
 // opposed reads the frames that have arrived, and reports whether a member has served the address since a time.
@@ -129,7 +136,7 @@ func (c *Clearance) opposed(since time.Time) (server station, served bool) {
 // isUnexpected reports whether a MAC is that of a member that serves without the lock, or is no previous owner.
 func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	d := c.deputy
-	if last := d.server.Load(); last != nil && last.kind == serving && d.ServedElsewhere() && slices.Equal(last.mac, mac) {
+	if last, ok := d.standIn(); ok && slices.Equal(last.mac, mac) {
 		return true
 	}
 	return d.identify(mac).node != "" && !slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
@@ -154,11 +161,19 @@ func (c *Clearance) awaitStopped() {
 // repeat keeps the other members from bidding, and ends the clearance if one serves all the same, or Consul is lost.
 func (c *Clearance) repeat() {
 	defer c.end()
-	for since := time.Now(); clock.Sleep(c.Context, holderInterval); {
-		if _, served := c.opposed(since); served || !c.probe() {
+	locks, since := c.deputy.locks, time.Now()
+	expired, cancel := context.WithCancel(c.Context)
+	cancel() // the answers are read at the next round
+	for asked := locks.Now(); clock.Sleep(c.Context, holderInterval); {
+		_, served := c.opposed(since)
+		if continues, _ := c.probe(); served || !continues {
 			return
 		}
-		if failing, _ := c.deputy.locks.Outage(); failing && c.deputy.withoutConsul(c.Context) {
+		switch now := locks.Now(); {
+		case now < asked:
+		case locks.Answers(expired, asked):
+			asked = now.Truncate(interval) + interval // the same question for all addresses
+		case now > asked+interval:
 			return
 		}
 	}

@@ -38,7 +38,6 @@ type Standing struct {
 	Mode    bool      // on_outage is "failover"
 	Since   time.Time // when it bound the address; zero unless it serves
 	Keeping bool      // it serves without the lock
-	Stalled bool      // it has unbound the address until Consul confirms its lock
 	Able    bool      // it could bind the address
 	Fit     bool
 	DeadMan time.Duration
@@ -124,6 +123,14 @@ func (d *Deputy) ServedElsewhere() bool {
 	return s != nil && time.Since(s.at) < 2*d.period()
 }
 
+// standIn returns the member that has lately said that it serves without Consul, and has not stopped since.
+func (d *Deputy) standIn() (server station, ok bool) {
+	if s := d.server.Load(); s != nil && s.kind == serving && d.ServedElsewhere() {
+		return *s, true
+	}
+	return station{}, false
+}
+
 // Settles reports whether the deputy deals with a claim, which is then no conflict.
 func (d *Deputy) Settles(mac net.HardwareAddr) bool {
 	s := d.server.Load()
@@ -172,10 +179,10 @@ func (d *Deputy) step(ctx context.Context, failing bool) time.Duration {
 	}
 	switch {
 	case !d.On():
-		d.alone, d.standby = false, standby{}
+		d.alone, d.standby = false, standby{quiet: d.standby.quiet}
 		d.watch("")
 	case s.serves():
-		d.standby = standby{gone: d.standby.gone, vetoed: d.standby.vetoed}
+		d.standby = standby{quiet: d.standby.quiet, gone: d.standby.gone, vetoed: d.standby.vetoed}
 		d.watch("")
 		return d.serve(ctx, s, failing)
 	default:
@@ -218,7 +225,7 @@ func (d *Deputy) onClaim(c announcer.Claim) {
 	from.at = c.Received
 	if s := d.address.Standing(); s.serves() {
 		if d.Settles(c.MAC) {
-			d.service.meet(from, s.Since)
+			d.service.claimed(from, s.Since)
 		}
 		return
 	}

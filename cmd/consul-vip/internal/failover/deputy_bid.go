@@ -22,7 +22,7 @@ const (
 )
 
 // bid binds the address if a proof shows that its last server has let it go, and meanwhile nobody answers or objects.
-func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, fit bool) {
+func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, own signal) {
 	release, ok := d.address.Reserve()
 	if !ok {
 		d.standby.quiet = time.Now().Add(bidderQuiet)
@@ -43,15 +43,18 @@ func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, 
 	proving.Go(func() { proved <- d.prove(ctx, keys, last) })
 
 	loss := d.standby.loss
-	probed, won := d.repeatBid(ctx, signal{kind: bid, unfit: !fit, value: uint32(keys.Index)}, proved)
+	d.standby.bid = &own
+	defer func() { d.standby.bid = nil }()
+	probed, won := d.repeatBid(ctx, own, proved)
 	valid := func() bool { return d.unopposed(ctx) && d.locks.Now()-probed <= bindWithin }
 	switch {
 	case won && d.address.StandIn(loss, valid):
 		d.generation++
 		d.server.Store(nil)
 		d.service = service{since: d.address.Standing().Since, generation: d.generation, lockless: true, index: keys.Locks[d.name].Index}
-	case won:
-		d.standby.quiet = later(d.standby.quiet, time.Now().Add(bindWithin))
+	case won: // if this host stays too slow, its bids must not keep the others quiet
+		d.standby.late = min(max(2*d.standby.late, bindWithin), 2*interval)
+		d.standby.quiet = later(d.standby.quiet, time.Now().Add(d.standby.late))
 	case d.standby.loss.Cause != "" && time.Now().After(d.standby.quiet):
 		d.standby.quiet = time.Now().Add(interval)
 		if !d.standby.vetoed && !d.standby.warned && ctx.Err() != context.Canceled {
@@ -75,21 +78,13 @@ func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, last station
 // repeatBid repeats a bid until it has been heard often enough and the proof is complete. It returns when the last signal
 // was sent, and false as soon as the bid is lost.
 func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (probed time.Duration, won bool) {
-	earliest := time.Now()
-	if d.standby.loss.Cause == Unanswered {
-		earliest = earliest.Add(vetoTime)
-	}
-	for sent := 0; proved != nil || sent < bidProbes || time.Now().Before(earliest); sent++ {
+	for sent := 0; proved != nil || sent < bidProbes; sent++ {
 		now := d.locks.Now()
 		if now-probed > bidPause {
 			sent = 0
 		}
 		if probed = now; d.send(ctx, s) != nil {
 			return 0, false
-		}
-		spacing := bidSpacing
-		if sent >= bidProbes { // the rest only keeps other bidders quiet
-			spacing *= 2
 		}
 		select {
 		case ok := <-proved:
@@ -99,7 +94,7 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (p
 			}
 		default:
 		}
-		if time.Sleep(spacing); !d.unopposed(ctx) {
+		if time.Sleep(bidSpacing); !d.unopposed(ctx) {
 			return 0, false
 		}
 	}

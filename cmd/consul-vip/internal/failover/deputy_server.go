@@ -28,22 +28,33 @@ type service struct {
 	seen     uint64    // the latest index of the lock, while Consul answers
 	seenAt   time.Time // since when; zero while Consul does not answer
 
-	rival      station   // another member that answers for the address
-	rivalSince time.Time // of the first claim in a series
+	met         time.Time // when another member was last heard to serve too
+	first, last time.Time // of its claims in a series
+	rival       string
+	ordered     time.Time // when this host last told it to give way
 }
 
-// meet notes that another member answers for the address, which this host has bound at a time.
-func (s *service) meet(rival station, bound time.Time) {
-	if rival.at.Before(bound.Add(lateAnswer)) {
+// meet notes that another member serves too.
+func (s *service) meet(at time.Time) {
+	if !s.contested() {
+		s.said = time.Time{}
+	}
+	s.met = at
+}
+
+// claimed notes that another member answers for the address, which this host has bound at a time.
+func (s *service) claimed(by station, bound time.Time) {
+	if by.at.Before(bound.Add(lateAnswer)) {
 		return
 	}
-	if !s.contested() {
-		s.rivalSince, s.said = rival.at, time.Time{}
+	if by.at.Sub(s.last) > 2*interval {
+		s.first = by.at
 	}
-	s.rival = rival
+	s.last, s.rival = by.at, by.name()
+	s.meet(by.at)
 }
 
-func (s *service) contested() bool { return time.Since(s.rival.at) < 2*interval }
+func (s *service) contested() bool { return time.Since(s.met) < 2*interval }
 
 // serve is the step of a host that has bound the address.
 func (d *Deputy) serve(ctx context.Context, s Standing, failing bool) time.Duration {
@@ -98,13 +109,14 @@ func (d *Deputy) contest(ctx context.Context, s Standing) time.Duration {
 	if wait := time.Until(v.said.Add(rivalInterval)); wait > 0 {
 		return wait
 	}
-	if v.rival.at.Sub(v.rivalSince) > s.DeadMan+2*interval {
-		d.address.GiveWay(ctx, fmt.Errorf("%s keeps answering for the address", v.rival.name()), false)
+	if v.last.Sub(v.first) > s.DeadMan+2*interval {
+		d.address.GiveWay(ctx, fmt.Errorf("%s keeps answering for the address", v.rival), false)
 		return interval
 	}
 	d.address.Announce() // clients may have heard the rival last
 	if d.confirmed(ctx, s) {
 		d.say(ctx, signal{kind: giveWay})
+		v.ordered = v.said
 	} else {
 		d.say(ctx, signal{kind: serving, value: v.generation})
 	}
@@ -112,7 +124,7 @@ func (d *Deputy) contest(ctx context.Context, s Standing) time.Duration {
 }
 
 func (d *Deputy) confirmed(ctx context.Context, s Standing) bool {
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout+time.Duration(d.count())*timeoutPerAddress)
 	defer cancel()
 	return !s.Keeping && d.address.Confirm(ctx)
 }
@@ -125,7 +137,8 @@ func (d *Deputy) serverHears(ctx context.Context, s Standing, from station) {
 	self := d.self(signal{value: d.service.generation})
 	switch from.kind {
 	case serving:
-		if d.service.meet(from, time.Time{}); !outlasts(self, from) && !d.confirmed(ctx, s) {
+		crossed := time.Since(d.service.ordered) < maxAge // the other one is giving way already
+		if d.service.meet(from.at); !outlasts(self, from) && !crossed && !d.confirmed(ctx, s) {
 			d.address.GiveWay(ctx, fmt.Errorf("%s serves the address too, and stays", from.name()), false)
 		}
 	case giveWay:

@@ -1,8 +1,8 @@
 package failover
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -17,8 +17,6 @@ const (
 	bidderQuiet = 100 * time.Millisecond
 )
 
-var errStalled = errors.New("the lock cannot be confirmed without Consul")
-
 // standby is what a host knows that does not serve the address.
 type standby struct {
 	loss   Loss            // zero while the address is served, as far as this host knows
@@ -28,12 +26,15 @@ type standby struct {
 	vetoed bool            // no bid until Consul answers, or a member serves
 	dead   time.Time       // DeadSince of the last verdict of the host check
 	gone   map[string]bool // members that have ceased to serve, and were not heard since
+	bid    *signal         // while it is being sent
+	asked  bool            // for vetoes, since the loss
+	late   time.Duration   // the pause after the latest bind that took too long
 	warned bool            // of the lack of a witness
 }
 
 // served notes that a host has the address.
 func (s *standby) served(by station) {
-	s.loss, s.polled, s.warned = Loss{}, time.Time{}, false
+	s.loss, s.polled, s.asked, s.warned = Loss{}, time.Time{}, false, false
 	delete(s.gone, by.node)
 }
 
@@ -56,15 +57,12 @@ func (d *Deputy) standBy(ctx context.Context, s Standing, failing bool) time.Dur
 		d.standby.lose(Loss{From: s.Dead, Cause: HostDead, Since: s.DeadSince})
 	}
 	if !d.lacksConsul(ctx, failing || d.standby.loss.Cause != "") {
-		d.standby = standby{dead: d.standby.dead}
+		d.standby = standby{dead: d.standby.dead, quiet: d.standby.quiet}
 		d.watch("")
 		if failing {
 			return interval
 		}
 		return idle
-	}
-	if s.Stalled { // without its tenure this host can bid
-		d.address.GiveWay(ctx, errStalled, false)
 	}
 	d.watch(server.node)
 	if d.standby.loss.Cause == "" {
@@ -79,7 +77,13 @@ func (d *Deputy) standBy(ctx context.Context, s Standing, failing bool) time.Dur
 	if wait := max(time.Until(due), time.Until(d.standby.quiet)); wait > 0 {
 		return min(wait, interval)
 	}
-	d.bid(ctx, keys, server, fit)
+	own := signal{kind: bid, unfit: !fit, value: uint32(keys.Index)}
+	if d.standby.loss.Cause == Unanswered && !d.standby.asked {
+		_ = d.send(ctx, own)
+		d.standby.asked, d.standby.quiet = true, time.Now().Add(vetoTime)
+		return vetoTime
+	}
+	d.bid(ctx, keys, server, own)
 	return 0
 }
 
@@ -120,7 +124,7 @@ func (d *Deputy) mayBid(keys *leasestate.State, s Standing) bool {
 func (d *Deputy) standbyHears(ctx context.Context, s Standing, from station) {
 	keys, _ := d.locks.State()
 	fit, group, _ := d.inGroup(keys, s)
-	self := d.self(signal{unfit: !fit})
+	self := d.self(*cmp.Or(d.standby.bid, &signal{unfit: !fit})) // both bidders must compare the same two signals
 	switch from.kind {
 	case serving:
 		d.standby.served(from)

@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// errInterrupted ends a tenure whose address was away. Only a new takeover asks whether a member has stood in.
+var errInterrupted = errors.New("the address has left the kernel, and another member may serve it without the lock")
+
 // renew extends the address's lifetime, or queues a missing address for the bind semaphore.
 func (a *active) renew(ctx context.Context) outcome {
 	if a.address == nil {
@@ -22,6 +25,9 @@ func (a *active) renew(ctx context.Context) outcome {
 // process may have been paused, and another node may own the address. Then it adds nothing to the kernel, and a
 // bound address stays until its lifetime or the hold ends.
 func (a *active) refresh(ctx context.Context) outcome {
+	if !a.inKernel() && a.deputy.asks() {
+		return outcome{how: unkept, err: errInterrupted}
+	}
 	if o := a.checkLapse(ctx); o.done() {
 		return o
 	}
@@ -50,7 +56,9 @@ func (a *active) refresh(ctx context.Context) outcome {
 	if err != nil {
 		return a.fitness.refused(err)
 	}
-	lasts = lasts && a.inKernel() // else the kernel may have added the address
+	if lasts = lasts && a.inKernel(); !lasts && a.deputy.asks() { // the kernel may have added the address
+		return outcome{how: unkept, err: errInterrupted}
+	}
 	if o := a.verify(ctx, now+lifetime, restored || !lasts); o.done() || a.address == nil || !restored {
 		return o
 	}

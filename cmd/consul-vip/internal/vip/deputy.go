@@ -129,11 +129,8 @@ func (d *deputy) Standing() failover.Standing {
 		Mode: d.configured(), Keeping: v.Keeping(), Fit: unfit == nil, DeadMan: v.Config().DeadMan,
 		Able: v.fitness.unable() == nil && v.fitness.cannotKeep() == nil,
 	}
-	switch since := d.since.Load(); {
-	case since != nil && v.Serving():
+	if since := d.since.Load(); since != nil && v.Serving() {
 		s.Since = *since
-	case since != nil:
-		s.Stalled = !s.Keeping
 	}
 	if dead := v.dead.Load(); dead != nil {
 		s.Dead, s.DeadSince = dead.Node, dead.Since
@@ -158,14 +155,14 @@ func (d *deputy) Reserve() (release func(), ok bool) {
 		<-d.mayBind
 		return nil, false
 	}
+	d.v.endKeeper(errOtherTenure)
+	d.v.resets.stop()
 	return func() { <-d.mayBind }, true
 }
 
 // StandIn implements [failover.Address].
 func (d *deputy) StandIn(l failover.Loss, valid func() bool) bool {
 	v, cfg := d.v, d.v.Config()
-	v.endKeeper(errOtherTenure)
-	v.resets.stop()
 	v.news.take(mayBeRemoved | mayBeForeign)
 	b, listener := &binding{now: v.Failover.Now}, v.link.Wire.Listen(cfg.Addr())
 	began := b.now()

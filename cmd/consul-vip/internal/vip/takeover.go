@@ -102,7 +102,11 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 	if t.handedOver() {
 		// Confirm the lock while the owner still serves, so that the bind need not wait for Consul.
 		// After an error ctx has ended.
-		confirm := func() { _ = t.Confirm(ctx, t.Now()-longestGap/2) }
+		confirm := func() {
+			if !t.deputy.on() { // else the deputy could not bid while Consul does not answer
+				_ = t.Confirm(ctx, t.Now()-longestGap/2)
+			}
+		}
 		defer t.handovers.from(t.previous.From).begin(ctx, handoverStall+t.segment.listTime(), confirm)()
 	}
 	if t.clearance = nil; t.deputy.running.Load() == nil {
@@ -116,6 +120,9 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 		return f, nil, outcome{how: notCleared}
 	}
 	defer t.clearance.Close()
+	if t.handedOver() {
+		_ = t.Confirm(t.clearance.Context, t.Now()-longestGap/2) // as above
+	}
 	if f, b, o = t.bindWhenFree(t.clearance.Context, phases); o.how == holdEnded {
 		o.how = notCleared
 	}
