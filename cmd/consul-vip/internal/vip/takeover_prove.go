@@ -11,6 +11,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -37,6 +38,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 			t.log.Info("the previous owner has released the address", "from", released[0].Node)
 			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
 			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.stranger == nil
+		case errors.Is(err, errNewWitness):
 		case !errors.As(err, &inUse):
 			return f, t.fitness.unproved(err)
 		case mayKeep(t.keepers(left), inUse.MAC):
@@ -64,7 +66,8 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 // probe runs one proof on the wire. A released frame interrupts it: the late one of a handover, or that of a keeper
 // which gives way. released are the owners that have sent one.
 func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof announcer.Proof, released []leasestate.Before, err error) {
-	ctx, interrupt := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
+	interrupt := func() { cancel(nil) }
 	var listening sync.WaitGroup
 	var handedOver bool
 	var gaveWay string
@@ -90,6 +93,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		// A first claim has ended a hold that served, so an unknown host in its record was silent in that owner's proof.
 		c.Recheck = t.previous.State == leasestate.RecordContested && t.stranger.Tries == 0
 	}
+	listening.Go(func() { cancel(t.awaitNewWitness(ctx, c.Witnesses)) })
 	proof, err = t.link.Wire.Prove(ctx, c)
 	interrupt()
 	listening.Wait()
@@ -99,6 +103,19 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		}
 	}
 	return proof, released, err
+}
+
+// errNewWitness ends a proof, so that the next one has another witness.
+var errNewWitness = errors.New("a member has joined")
+
+// awaitNewWitness returns errNewWitness if a member joins while the proof waits for a witness, or nil when ctx ends.
+func (t *takeover) awaitNewWitness(ctx context.Context, had announcer.Witnesses) error {
+	for clock.Sleep(ctx, waitInterval) {
+		if t.waiting.holder() == waitWitness && len(t.segment.witnesses("").Others) > len(had.Others) {
+			return errNewWitness
+		}
+	}
+	return nil
 }
 
 // keepers returns those of the previous owners, other than this host, that may keep the address.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
@@ -119,6 +120,31 @@ func TestReleasedDuringTheProof(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAProofThatLacksAWitnessAsksANewMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		onMembersSegment(f)
+		members := f.keys
+		f.keys = fixture.KeysWith(nil)
+		var witnesses []int
+		f.OnProve = func(c announcer.ProofConfig) error {
+			if witnesses = append(witnesses, len(c.Witnesses.Others)); len(witnesses) == 1 {
+				f.keys = members
+				c.Waiting(announcer.WaitsForWitness)
+				time.Sleep(time.Second)
+			}
+			return nil
+		}
+		f.serve(t, crashed, func(stop stopper) {
+			time.Sleep(2 * time.Second)
+			synctest.Wait()
+			assert.Equal(t, []int{0, 1}, witnesses)
+			assert.Contains(t, f.recorded(), "bind")
+			stop(stopped)
+		})
+	})
 }
 
 func TestStrictTakeoverWaitsForTheTTL(t *testing.T) {
