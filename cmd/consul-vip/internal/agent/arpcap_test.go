@@ -59,6 +59,7 @@ func TestAFormerMemberCountsOnlyForAWhile(t *testing.T) {
 		assert.True(t, rotatesAfter(time.Hour))
 		h.keys.Set(members(""))
 		assert.True(t, rotatesAfter(cfg.Consul.SessionTTL-time.Second), "it may not know that its session has ended")
+		h.keys.Set(members("")) // orders the read above before the loop's next write
 		assert.False(t, rotatesAfter(2*time.Second))
 	})
 }
