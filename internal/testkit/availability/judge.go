@@ -13,6 +13,8 @@ const gathering = 3 * time.Second
 type Sight struct {
 	// Served: a client gets an answer, and from a fit host if there is one.
 	Served bool
+	// Unfit: that host is not fit.
+	Unfit bool
 	// Servable: a fit, eligible member on the client's segment reaches a Consul that commits, no operator withholds the
 	// address, and no stranger has it.
 	Servable bool
@@ -26,6 +28,7 @@ type Judge struct {
 	from     time.Duration
 	deadline time.Duration
 	latest   Cause // it may still have an effect when the address can be served again
+	unfit    bool  // an unfit host answered, because no other could
 	blocked  bool  // the address was down, and could not be served
 }
 
@@ -46,8 +49,8 @@ func (j *Judge) excuse(now time.Duration, c Cause, s Settings) {
 
 // Look returns an error if the address is down without an excuse.
 func (j *Judge) Look(now time.Duration, sight Sight, s Settings) error {
-	blocked := j.blocked
-	j.blocked = !sight.Served && !sight.Servable
+	blocked := j.blocked || j.unfit
+	j.blocked, j.unfit = !sight.Served && !sight.Servable, sight.Served && sight.Unfit
 	switch {
 	case sight.Served:
 		return nil

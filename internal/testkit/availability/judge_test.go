@@ -24,20 +24,22 @@ func TestJudge(t *testing.T) {
 		steps []step
 		want  string // the error of the last step
 	}{
-		"up":                        {[]step{{99 * sec, up}}, ""},
-		"down without a cause":      {[]step{{sec, down}}, "is down without a cause"},
-		"a harmless cause":          {[]step{{sec, Harmless}, {sec, down}}, "is down without a cause"},
-		"within the bound":          {[]step{{sec, Handover}, {2 * sec, down}}, ""},
-		"beyond the bound":          {[]step{{sec, Handover}, {3 * sec, down}}, "is down 2s after a stop, drain, move or reload, whose bound is 1.15s"},
-		"a later, shorter cause":    {[]step{{sec, DeadProcess}, {2 * sec, Handover}, {9 * sec, down}}, ""},
-		"nobody can serve":          {[]step{{99 * sec, blocked}}, ""},
-		"just after a return":       {[]step{{0, Handover}, {sec, blocked}, {99 * sec, down}, {105 * sec, down}}, ""},
-		"long after a return":       {[]step{{0, Handover}, {sec, blocked}, {99 * sec, down}, {109 * sec, down}}, "is down 10s after the return"},
-		"a cause outlasts a return": {[]step{{0, NoConsul}, {sec, blocked}, {99 * sec, down}, {150 * sec, down}}, ""},
-		"an owner that may keep it": {[]step{{0, NoConsul}, {sec, Sight{Owed: true}}}, "is down, although its owner may keep it"},
-		"a move with a cause":       {[]step{{sec, Handover}, {4 * sec, "move"}}, ""},
-		"a move at a return":        {[]step{{sec, blocked}, {99 * sec, "move"}}, ""},
-		"a move without a cause":    {[]step{{sec, Handover}, {9 * sec, "move"}}, "has moved 8s after a stop"},
+		"up":                         {[]step{{99 * sec, up}}, ""},
+		"down without a cause":       {[]step{{sec, down}}, "is down without a cause"},
+		"a harmless cause":           {[]step{{sec, Harmless}, {sec, down}}, "is down without a cause"},
+		"within the bound":           {[]step{{sec, Handover}, {2 * sec, down}}, ""},
+		"beyond the bound":           {[]step{{sec, Handover}, {3 * sec, down}}, "is down 2s after a stop, drain, move or reload, whose bound is 1.15s"},
+		"a later, shorter cause":     {[]step{{sec, DeadProcess}, {2 * sec, Handover}, {9 * sec, down}}, ""},
+		"nobody can serve":           {[]step{{99 * sec, blocked}}, ""},
+		"just after a return":        {[]step{{0, Handover}, {sec, blocked}, {99 * sec, down}, {105 * sec, down}}, ""},
+		"long after a return":        {[]step{{0, Handover}, {sec, blocked}, {99 * sec, down}, {109 * sec, down}}, "is down 10s after the return"},
+		"a cause outlasts a return":  {[]step{{0, NoConsul}, {sec, blocked}, {99 * sec, down}, {150 * sec, down}}, ""},
+		"the first fit host returns": {[]step{{sec, Sight{Served: true, Unfit: true}}, {99 * sec, down}, {105 * sec, down}}, ""},
+		"a move between unfit hosts": {[]step{{sec, Sight{Served: true, Unfit: true}}, {9 * sec, "move"}}, "has moved without a cause"},
+		"an owner that may keep it":  {[]step{{0, NoConsul}, {sec, Sight{Owed: true}}}, "is down, although its owner may keep it"},
+		"a move with a cause":        {[]step{{sec, Handover}, {4 * sec, "move"}}, ""},
+		"a move at a return":         {[]step{{sec, blocked}, {99 * sec, "move"}}, ""},
+		"a move without a cause":     {[]step{{sec, Handover}, {9 * sec, "move"}}, "has moved 8s after a stop"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var j Judge

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -15,6 +16,26 @@ import (
 var failoverKinds = []kind{
 	{name: "long outage and owners that fail", weight: 4, begin: outageAndFailures},
 	{name: "long outage for a standby", weight: 1, begin: outageForStandby},
+}
+
+// forgedSignals sends signals of every kind from a station that is no member. They may delay a takeover, but must
+// neither cause two owners nor end a process. An owner whose lock Consul confirms keeps its address.
+func forgedSignals(c *cluster, f fault) func() {
+	addr, draw, from := c.addrs[f.addr], f.rand(), mac{2, 0, 0, 0, 0xff, 5}
+	if !addr.Is4() {
+		return nil
+	}
+	t, owned := c.tenureOf(c.vipOf(addr))
+	for until := time.Now().Add(f.lasts); time.Now().Before(until); time.Sleep(pick(draw, ms, 50*ms, 300*ms)) {
+		payload := probe(from, addr).payload
+		copy(payload[18:], []byte{announcer.SignalMark, byte(draw.IntN(9) | draw.IntN(2)<<7), 0, 0, 0, byte(draw.IntN(256))})
+		c.locked(func() { c.net.segment.transmit(parseFrame(from, everybody, payload)) })
+	}
+	confirmed := c.alone.Load() && c.nuisances.consulDelay() == 0 && t.vip.Group == "" && owned && t.host.fitFor(addr)
+	if confirmed && !t.lasts() && !c.mayMove(t.vip) {
+		c.violate("%s has left %s because of forged signals", t.host.name, addr)
+	}
+	return nil
 }
 
 // failsOver reports whether on_outage = "failover" is in effect for an address on all hosts that have it.

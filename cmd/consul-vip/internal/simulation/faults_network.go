@@ -17,6 +17,7 @@ var networkFaults = []kind{
 	{name: "stranger", weight: 4, shortest: 500 * ms, longest: 40 * sec, begin: strangerArrives, exits: []int{exitConflict}, address: true, ends: 1},
 	{name: "mute stranger", weight: 2, shortest: 500 * ms, longest: 40 * sec, begin: muteStranger, exits: []int{exitConflict}, address: true, ends: 1},
 	{name: "forged claim", weight: 4, begin: forgedClaim, cause: availability.LockLost, exits: []int{exitConflict}, address: true, ends: 1},
+	{name: "forged signals", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: forgedSignals, blocks: true},
 	{name: "stray probes", weight: 3, shortest: 100 * ms, longest: 2 * sec, begin: strayProbes, cause: availability.Handover, address: true},
 	{name: "frames refused", weight: 4, shortest: 100 * ms, longest: 15 * sec, begin: framesRefused, bearable: shorterThanDead},
 	{name: "frames filtered", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: framesFiltered, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitConflict}},

@@ -162,7 +162,10 @@ func outageForOwner(c *cluster, f fault) func() {
 	defer end()
 	await()
 	time.Sleep(f.lasts)
-	if c.nuisances.has(refusals) || c.failsOver(addr) { // then the others wait for a keeper that answers
+	if c.nuisances.has(refusals) { // to the others that is an outage, after which they leave a free lock to its keeper
+		time.Sleep(resumesWithin)
+	}
+	if c.failsOver(addr) { // the next holder waits for the keeper to get a session
 		time.Sleep(resumesWithin)
 	}
 	c.awaitMove(t)

@@ -19,7 +19,7 @@ func (c *cluster) sightOf(addr netip.Addr, r *right) availability.Sight {
 	}
 	servable := !c.withheld(addr) && slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
 	owed := r != nil && !servable
-	return availability.Sight{Served: len(owners) > 0 && !servable && !owed, Servable: servable, Owed: owed}
+	return availability.Sight{Served: len(owners) > 0 && !servable && !owed, Unfit: true, Servable: servable, Owed: owed}
 }
 
 // fitFor reports whether the host is configured with an address, and its services work.
