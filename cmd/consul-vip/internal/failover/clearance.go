@@ -45,7 +45,7 @@ type Clearance struct {
 // AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
 // serves, it has the lock transferred there, or else asks that member to give way. waits is called if that takes time.
 // It returns nil if ctx ends, or Consul does not answer. Close the Clearance.
-func (d *Deputy) AwaitClearance(ctx context.Context, previous []announcer.Host, waits func()) *Clearance {
+func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, waits func()) *Clearance {
 	c := &Clearance{deputy: d, previous: previous, signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr)}
 	c.Context, c.end = context.WithCancel(ctx)
 	defer d.address.ServedBy("")

@@ -96,7 +96,7 @@ type Deputy struct {
 }
 
 // NewDeputy returns the deputy of an address on a link. It starts nothing.
-func (c *Cluster) NewDeputy(a Address, addr netip.Addr, l *link.Link, log hclog.Logger) *Deputy {
+func NewDeputy(c *Cluster, a Address, addr netip.Addr, l *link.Link, log hclog.Logger) *Deputy {
 	return &Deputy{Cluster: c, address: a, addr: addr, name: addr.String(), link: l, log: log, wake: latest.NewWake()}
 }
 

@@ -55,7 +55,7 @@ func (d *deputy) update() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if v, ctx := d.v, d.ctx; ctx != nil && d.asks() && d.running.Load() == nil {
-		running := v.Failover.NewDeputy(d, v.Config().Addr(), v.link, v.log)
+		running := failover.NewDeputy(v.Failover, d, v.Config().Addr(), v.link, v.log)
 		d.running.Store(running)
 		d.done.Go(func() { running.Run(ctx) })
 	}

@@ -116,7 +116,7 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 	if running == nil || !t.deputy.asks() {
 		return t.bindWhenFree(ctx, phases)
 	}
-	if t.clearance = running.AwaitClearance(ctx, t.segment.hostsOf(t.before), func() { t.waiting.begin(waitMember) }); t.clearance == nil {
+	if t.clearance = failover.AwaitClearance(ctx, running, t.segment.hostsOf(t.before), func() { t.waiting.begin(waitMember) }); t.clearance == nil {
 		return f, nil, outcome{how: notCleared}
 	}
 	defer t.clearance.Close()
