@@ -202,11 +202,12 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.vip }} has no failover"
+          summary: "{{ $labels.vip }} is served without its lock"
           description: >-
             The instance of {{ $labels.cluster }} on {{ $labels.instance }} serves {{ $labels.vip }}
             without its lock, because Consul does not answer. If that host fails now, the address
-            goes down. Bring Consul back, and do not restart consul-vip there meanwhile.
+            goes down, unless on_outage is "failover". Bring Consul back, and do not restart
+            consul-vip meanwhile.
 
       - alert: ConsulVIPConsulErrors
         expr: sum by (cluster, instance) (increase(consul_vip_consul_errors_total[5m])) > 0

@@ -48,6 +48,8 @@ nav:
       - How an address moves: moving.md
       - Failures and limits: failures.md
       - Design: design.md
+      - Keys in Consul: keys.md
+      - The life of an address: takeover.md
       - Go packages: packages.md
       - Comparison: comparison.md
       - Benchmarks: benchmarks.md
