@@ -59,7 +59,7 @@ func (n *network) drawSegment(draw *rand.Rand) {
 func (n *network) chatter() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	other := newOwnAddrs(97)
+	other := newOwnAddrs(253)
 	for _, addr := range []netip.Addr{other.v4, other.v6} {
 		n.segment.transmit(probe(mac{2, 0, 0, 0, 0xff, 4}, addr))
 	}

@@ -42,8 +42,8 @@ const (
 
 // The addresses of nuisances. No invariant but those of the kernel applies to them, and no fault is aimed at them.
 var (
-	unservableAddr = newOwnAddrs(98).v4
-	strangersAddr  = newOwnAddrs(99).v4
+	unservableAddr = newOwnAddrs(251).v4
+	strangersAddr  = newOwnAddrs(252).v4
 )
 
 // nuisances are those of a cluster. They never change.
