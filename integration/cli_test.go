@@ -62,7 +62,7 @@ func TestUsageErrors(t *testing.T) {
 	c := newChecks(t)
 	for _, args := range [][]string{
 		{}, {"nonsense"}, {"agent"}, {"agent", "-nonsense"}, {"agent", "-config=a", "b"},
-		{"validate"}, {"status", "-nonsense"}, {"status", "nonsense"},
+		{"validate"}, {"status", "-nonsense"}, {"status", "10.77.0.100", "nonsense"},
 		{"move"}, {"move", "10.77.0"}, {"unpin"}, {"release"}, {"drain", "nonsense"}, {"undrain", "nonsense"},
 	} {
 		code, output := c.cli(args...)
