@@ -190,14 +190,14 @@ func (b *bench) measurePackets(ctx context.Context) packetCosts {
 }
 
 // timePacketsBeside is timePackets while the agents of a case are at rest.
-func (l *benchLab) timePacketsBeside(ctx context.Context, pc packetCase) (_ packetRuns, err error) {
+func (b *benchLab) timePacketsBeside(ctx context.Context, pc packetCase) (_ packetRuns, err error) {
 	if pc.peer == nil {
-		return l.timePackets(ctx)
+		return b.timePackets(ctx)
 	}
 	addrs, began := []netip.Addr{addr4(0, 100), addr6(0, 100)}, time.Now()
 	var processes []*lab.Process
-	for rank, h := range l.Servers {
-		c, failed := pc.peer.serve(l.bench, h, rank, addrs)
+	for rank, h := range b.Servers {
+		c, failed := pc.peer.serve(b.bench, h, rank, addrs)
 		if failed != nil {
 			return nil, failed
 		}
@@ -214,7 +214,7 @@ func (l *benchLab) timePacketsBeside(ctx context.Context, pc packetCase) (_ pack
 	if err := lab.Sleep(ctx, calmTime); err != nil {
 		return nil, err
 	}
-	runs, err := l.timePackets(ctx)
+	runs, err := b.timePackets(ctx)
 	if slices.ContainsFunc(processes, func(p *lab.Process) bool { return !p.Running() }) {
 		err = errors.Join(err, errors.New("an agent has ended during the measurement"))
 	}
@@ -222,13 +222,13 @@ func (l *benchLab) timePacketsBeside(ctx context.Context, pc packetCase) (_ pack
 }
 
 // timePackets does the runs of both families.
-func (l *benchLab) timePackets(ctx context.Context) (packetRuns, error) {
+func (b *benchLab) timePackets(ctx context.Context) (packetRuns, error) {
 	runs := make(packetRuns)
-	for range l.n {
+	for range b.n {
 		for _, f := range families {
 			var rounds [][]time.Duration
 			for len(rounds) < packetRounds {
-				more, err := l.timeBursts(f)
+				more, err := b.timeBursts(f)
 				if err = errors.Join(err, context.Cause(ctx)); err != nil {
 					return nil, err
 				}
@@ -241,10 +241,10 @@ func (l *benchLab) timePackets(ctx context.Context) (packetRuns, error) {
 }
 
 // timeBursts opens sockets, and returns the durations of bursts by round and by host. The first host never has an agent.
-func (l *benchLab) timeBursts(f family) (rounds [][]time.Duration, err error) {
+func (b *benchLab) timeBursts(f family) (rounds [][]time.Duration, err error) {
 	var paths []*lab.Datagrams
-	for _, h := range append([]*lab.Host{l.Observer}, l.Servers...) {
-		d, failed := l.Client.NewDatagrams(h, f.addrOf(h))
+	for _, h := range append([]*lab.Host{b.Observer}, b.Servers...) {
+		d, failed := b.Client.NewDatagrams(h, f.addrOf(h))
 		if failed != nil {
 			return nil, failed
 		}
