@@ -59,6 +59,9 @@ func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, gatewa
 		if len(all) == 0 || !here.Identity.Source(all[0].Addr).IsValid() || !l.Wire.Uses(f) {
 			continue
 		}
+		if len(w.Others) == 0 { // beside a dead gateway they are all that is left, and a keeper depends on them
+			w.Others = here.Former(keys, f)
+		}
 		asked, hears = true, l.Wire.Hears(ctx, here.Identity.Source(all[0].Addr), w) || hears
 		gateway = gateway || slices.ContainsFunc(gateways, func(h announcer.Host) bool { return l.Wire.Met(h.Addr) })
 	}

@@ -114,6 +114,21 @@ func (l Local) Members(s *leasestate.State, f announcer.Family, without string) 
 	return hosts
 }
 
+// Former returns the hosts of the other members on this segment whose sessions have ended, as after an outage of Consul.
+func (l Local) Former(s *leasestate.State, f announcer.Family) (hosts []announcer.Host) {
+	if s == nil {
+		return nil
+	}
+	for _, former := range s.Former {
+		var d Description
+		_ = former.Member.Owner.Decode(&d)
+		if h := d.on(l.Identity, f); h.Addr.IsValid() && !d.has(l.MAC) {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts
+}
+
 // Gateways returns the link's gateways and those named witnesses that are on the segment, of both families.
 func (l Local) Gateways() (addrs []netip.Addr) {
 	for _, addr := range []netip.Addr{l.Identity.Gateway, l.Identity.Gateway6} {

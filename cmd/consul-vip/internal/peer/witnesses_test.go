@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"net"
 	"net/netip"
 	"testing"
 
@@ -32,4 +33,24 @@ func TestNamedWitnesses(t *testing.T) {
 		}
 		require.Equal(t, want, append(here.Witnesses(keys, announcer.IPv4, "").Named, here.Witnesses(keys, announcer.IPv6, "").Named...), named)
 	}
+}
+
+func TestFormerMembers(t *testing.T) {
+	own, err := net.ParseMAC("02:00:00:00:00:11")
+	require.NoError(t, err)
+	here := Local{MAC: own, Identity: netif.Identity{Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.11/24")}}}
+	former := func(mac, addr string) leasestate.Former {
+		owner, err := leasestate.NewOwner(Description{Links: []DescribedLink{{MACs: []string{mac}, Addrs: []netip.Prefix{netip.MustParsePrefix(addr)}}}})
+		require.NoError(t, err)
+		return leasestate.Former{Member: leasestate.Member{Owner: owner}}
+	}
+	keys := &leasestate.State{Former: map[string]leasestate.Former{
+		"this host":       former("02:00:00:00:00:11", "10.77.0.11/24"),
+		"a neighbour":     former("02:00:00:00:00:12", "10.77.0.12/24"),
+		"another segment": former("02:00:00:00:00:13", "10.78.0.13/24"),
+		"an older one":    {},
+	}}
+	want := []announcer.Host{{Addr: netip.MustParseAddr("10.77.0.12"), MACs: ParseMACs([]string{"02:00:00:00:00:12"})}}
+	require.Equal(t, want, here.Former(keys, announcer.IPv4))
+	require.Empty(t, here.Former(nil, announcer.IPv4))
 }
