@@ -33,6 +33,7 @@ type Clearance struct {
 
 	deputy   *Deputy
 	previous []announcer.Host // the takeover waits for these itself
+	handover bool             // the previous owner has passed the lock on
 	signals  link.SignalListener
 	claims   link.Listener
 	end      context.CancelFunc
@@ -45,8 +46,8 @@ type Clearance struct {
 // AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
 // serves, it has the lock transferred there, or else asks that member to give way. waits is called if that takes time.
 // It returns nil if ctx ends, or Consul does not answer. Close the Clearance.
-func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, waits func()) *Clearance {
-	c := &Clearance{deputy: d, previous: previous, signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr)}
+func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, handover bool, waits func()) *Clearance {
+	c := &Clearance{deputy: d, previous: previous, handover: handover, signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr)}
 	c.Context, c.end = context.WithCancel(ctx)
 	defer d.address.ServedBy("")
 	for began := time.Now(); ; {
@@ -136,10 +137,11 @@ func (c *Clearance) opposed(since time.Time) (server station, served bool) {
 // isUnexpected reports whether a MAC is that of a member that serves without the lock, or is no previous owner.
 func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	d := c.deputy
+	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
 	if last, ok := d.standIn(); ok && slices.Equal(last.mac, mac) {
-		return true
+		return !previous || !c.handover // one that hands over has had the lock since its signal
 	}
-	return d.identify(mac).node != "" && !slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
+	return !previous && d.identify(mac).node != ""
 }
 
 // awaitStopped waits for holderInterval, or until a server says that it has stopped.

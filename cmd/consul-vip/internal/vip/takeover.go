@@ -116,7 +116,8 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 	if running == nil || !t.deputy.asks() {
 		return t.bindWhenFree(ctx, phases)
 	}
-	if t.clearance = failover.AwaitClearance(ctx, running, t.segment.hostsOf(t.before), func() { t.waiting.begin(waitMember) }); t.clearance == nil {
+	t.clearance = failover.AwaitClearance(ctx, running, t.segment.hostsOf(t.before), t.handedOver(), func() { t.waiting.begin(waitMember) })
+	if t.clearance == nil {
 		return f, nil, outcome{how: notCleared}
 	}
 	defer t.clearance.Close()
