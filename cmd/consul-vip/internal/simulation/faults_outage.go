@@ -133,6 +133,7 @@ func outageAlone(c *cluster, f fault) func() {
 		c.expect(!t.lasts() || t.vip.KeepOnOutage || f.lasts < keepsAfter, "%s keeps %s, which it is to release", t.host.name, t.vip.Addr())
 	}
 	await()
+	c.judge.ends(f) // groups gather again, and the ranking applies
 	if c.theme == outageFaults {
 		time.Sleep(resumesWithin)
 	}
