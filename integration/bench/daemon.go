@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -43,11 +42,11 @@ func (d *daemon) output() string {
 	return b.String()
 }
 
-// signalAll sends a signal to all processes that belong to the daemon.
-func (d *daemon) signalAll(sig syscall.Signal) error {
+// killAll kills all processes that belong to the daemon.
+func (d *daemon) killAll() error {
 	processes, err := marked(d.mark)
 	for _, p := range processes {
-		if failed := p.Signal(sig); !errors.Is(failed, os.ErrProcessDone) {
+		if failed := p.Kill(); !errors.Is(failed, os.ErrProcessDone) {
 			err = errors.Join(err, failed)
 		}
 		err = errors.Join(err, p.Release())
@@ -70,7 +69,7 @@ func (d *daemon) pids() (pids []int, err error) {
 
 // end stops the daemon and kills all of its processes that are left.
 func (d *daemon) end() error {
-	return errors.Join(d.Stop(), d.signalAll(syscall.SIGKILL))
+	return errors.Join(d.Stop(), d.killAll())
 }
 
 // marked returns the processes with this variable in their environment.

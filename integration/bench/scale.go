@@ -62,7 +62,7 @@ func (t *scaleTrial) run(ctx context.Context) (err error) {
 		}
 	}
 	for _, d := range t.daemons {
-		err = errors.Join(err, d.Retire(), d.signalAll(syscall.SIGKILL))
+		err = errors.Join(err, d.Retire(), d.killAll())
 	}
 	return errors.Join(err, t.keepLogs("scale", t.daemons))
 }

@@ -114,7 +114,7 @@ func stop(_ context.Context, t *trial) (undo, error) {
 func kill(_ context.Context, t *trial) (undo, error) {
 	return nil, t.failDaemons(func(e *entry, d *daemon) error {
 		if e.peer.killsAll() {
-			return d.signalAll(syscall.SIGKILL)
+			return d.killAll()
 		}
 		return d.Newest().Signal(syscall.SIGKILL)
 	})
@@ -129,7 +129,7 @@ func killHost(_ context.Context, t *trial) (undo, error) {
 	}
 	var errs []error
 	for _, e := range t.entries {
-		errs = append(errs, e.daemons[0].Retire(), e.daemons[0].signalAll(syscall.SIGKILL))
+		errs = append(errs, e.daemons[0].Retire(), e.daemons[0].killAll())
 	}
 	if !t.needsConsul() {
 		return plug, errors.Join(errs...)
