@@ -24,8 +24,8 @@ labs='12 -nuisances dead-gateway,foreign-tag
 # All namespaces share the kernel's tables of neighbors, and an observer causes 200 entries in each.
 needed=$(($(echo "$labs" | wc -l) * 256))
 for family in ipv4 ipv6; do
-	limit=/proc/sys/net/$family/neigh/default/gc_thresh3
-	if [ -r $limit ] && [ "$(cat $limit)" -lt $needed ]; then
+	table=/proc/sys/net/$family/neigh/default/gc_thresh3
+	if [ -r $table ] && [ "$(cat $table)" -lt $needed ]; then
 		echo "the labs need more neighbors: sysctl -w net.$family.neigh.default.gc_thresh3=$needed" >&2
 		exit 1
 	fi
