@@ -16,9 +16,10 @@ type judge struct {
 	c      *cluster
 	scenes atomic.Int32 // faults that are a sequence of several, and have not finished it
 
-	mu      sync.Mutex // guards all following fields; taken before the cluster's
-	cases   map[netip.Addr]*judged
-	pending bool // an address that can be served was down at the last look
+	mu         sync.Mutex // guards all following fields; taken before the cluster's
+	cases      map[netip.Addr]*judged
+	pending    bool          // an address that can be served was down at the last look
+	leaderless time.Duration // when Consul was last seen without a leader
 }
 
 // judged is what the judge remembers of an address.
@@ -146,6 +147,9 @@ func (j *judge) run(stop <-chan struct{}) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.pending = false
+		if !j.c.consul.Leader() {
+			j.leaderless = j.c.log.elapsed()
+		}
 		moves, recovering := j.c.moves(), j.c.recovering()
 		for _, addr := range j.c.addrs {
 			if err := j.look(addr, j.cases[addr], moves[addr], recovering); err != nil && !j.c.failures.any() {
@@ -166,6 +170,9 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	}
 	if moves != a.moves {
 		a.moves = moves
+		if a.Moved(now) != nil && j.leaderless > 0 && j.c.mayMove(j.c.vipOf(addr)) { // it may have waited for Consul
+			a.Disturb(j.leaderless, availability.Return, a.settings)
+		}
 		if err := a.Moved(now); err != nil {
 			return err
 		}
