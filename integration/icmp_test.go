@@ -74,6 +74,33 @@ func TestICMPFiltered(t *testing.T) {
 	}
 }
 
+// statefulRules pass pings, and of the replies only those that connection tracking expects.
+const statefulRules = `table inet stateful {
+	chain in {
+		type filter hook input priority 0
+		ct state established,related accept
+		icmp type echo-reply drop
+		icmpv6 type echo-reply drop
+	}
+}
+`
+
+// TestStatefulFirewall expects that the host check hears the replies to its pings behind such a firewall.
+func TestStatefulFirewall(t *testing.T) {
+	runTries(t, "all hosts", func(t *testing.T) {
+		s := newDualScene(t, sharedLabOf(t, lab.Clients))
+		for _, h := range s.Servers {
+			s.NoError(h.Filter(t.Context(), statefulRules))
+			t.Cleanup(func() { s.NoError(h.Filter(context.Background(), "delete table inet stateful\n")) })
+		}
+		s.startAll(config{})
+		next := s.instanceOn(s.replaced(syscall.SIGKILL))
+		s.await(s.allBound())
+		s.False(slices.ContainsFunc(next.Entries(), func(e lab.Entry) bool { return strings.HasPrefix(e.Message(), dropsPings) }))
+		s.stolenFromDead()
+	})
+}
+
 // doctorFindsFilter requires that the doctor on a host warns of the owner's firewall in both families. If it pings too
 // slowly, it stays within a limit.
 func (s *scene) doctorFindsFilter(on, owner *lab.Host) {
