@@ -24,7 +24,7 @@ var takeoverMutations = []mutation{
 		"every conflict ends the process",
 		"cmd/consul-vip/internal/vip/tenure.go",
 		"how:       contested,", "how:       conflict,",
-		"ended because of one address", "",
+		"ended because of one address|ended with 5, which no recent fault explains", "",
 	},
 	{
 		"each host takes the whole of max_arp_rate",
