@@ -36,7 +36,7 @@ var leaseMutations = []mutation{
 		"an owner that is not fit keeps the address",
 		"lease/state/decide.go",
 		"case other && s.lessFit(name, node, to.Node):", "case false:",
-		"belongs elsewhere", "^service dies$",
+		"belongs elsewhere|is down", "^service dies$",
 	},
 	{
 		"a host does not say that it is not fit",
