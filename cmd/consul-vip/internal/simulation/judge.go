@@ -159,6 +159,9 @@ func (j *judge) run(stop <-chan struct{}) {
 	})
 }
 
+// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
+const rejoinTime = 15 * time.Second
+
 func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) error {
 	now := j.c.log.elapsed()
 	j.notePreemption(addr, a)
@@ -187,6 +190,9 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	}
 	if down && !a.down && j.c.base.MaxARPRate > 0 && j.c.vipOf(addr).PreemptDelay > 0 {
 		a.Disturb(now, availability.Handover, a.settings) // under the cap the record of a preemption follows the unbind
+	}
+	if cause, at, bound := a.Excused(); down && !a.down && cause == availability.NoConsul && j.c.failsOver(addr) && now < at+bound+rejoinTime {
+		a.Disturb(now, availability.Handover, a.settings) // the holder of the lock has told the keeper to give way
 	}
 	a.down, j.pending = down, j.pending || down
 	return a.Look(now, sight, a.settings)
