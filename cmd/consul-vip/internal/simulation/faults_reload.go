@@ -90,6 +90,9 @@ func reconfigureChecks(c *cluster, f fault) func() {
 
 // reconfigureHooks has the hooks of a host run another program.
 func reconfigureHooks(c *cluster, f fault) func() {
+	if c.theme == followedFaults {
+		defer time.Sleep(2 * sec) // so that the hooks of the round's next faults are judged
+	}
 	return c.reconfigure(c.at(f), func(cfg *config.Config) {
 		for i := range cfg.Hooks {
 			cfg.Hooks[i].Command = []string{"diary", "new"}

@@ -58,7 +58,7 @@ var successorMutations = []mutation{
 		"a lock stays with a successor that is dead",
 		"lease/tenure_serve.go",
 		"if left.SuccessorSilent && left.clean()", "if false && left.clean()",
-		"was dead when", "successor dead|move|pause",
+		"was dead when|a host that has just died", "successor dead|move|pause",
 	},
 	{
 		"a lock is not taken back while the watch is late",

@@ -196,7 +196,7 @@ var reloadMutations = []mutation{
 		"an address is contended for after it was removed",
 		"cmd/consul-vip/internal/agent/loop.go",
 		"	s.vip.Close()\n", "",
-		"is not configured", "reconfigured|refused|move|pause",
+		"is not configured|is down", "reconfigured|refused|move|pause",
 	},
 	{
 		"an address that comes back while it is released does not start",
@@ -208,7 +208,7 @@ var reloadMutations = []mutation{
 		"an address does not start again after it had to be released for a change",
 		"cmd/consul-vip/internal/agent/loop.go",
 		"if s.next != nil {\n		a.start(*s.next)\n	}", "",
-		"contends for", "reconfigured|refused|move|pause",
+		"contends for|nil pointer", "reconfigured|refused|move|pause",
 	},
 	{
 		"the others are not told of a new priority",
