@@ -16,10 +16,12 @@ type judge struct {
 	c      *cluster
 	scenes atomic.Int32 // faults that are a sequence of several, and have not finished it
 
-	mu         sync.Mutex // guards all following fields; taken before the cluster's
-	cases      map[netip.Addr]*judged
-	pending    bool          // an address that can be served was down at the last look
-	leaderless time.Duration // when Consul was last seen without a leader
+	mu            sync.Mutex // guards all following fields; taken before the cluster's
+	cases         map[netip.Addr]*judged
+	pending       bool          // an address that can be served was down at the last look
+	led           time.Duration // when Consul was last seen with a leader
+	leaderless    time.Duration // when it was last seen without one
+	leaderlessFor time.Duration // and for how long it had none then
 }
 
 // judged is what the judge remembers of an address.
@@ -147,8 +149,10 @@ func (j *judge) run(stop <-chan struct{}) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.pending = false
-		if !j.c.consul.Leader() {
-			j.leaderless = j.c.log.elapsed()
+		if now := j.c.log.elapsed(); j.c.consul.Leader() {
+			j.led = now
+		} else {
+			j.leaderless, j.leaderlessFor = now, now-j.led
 		}
 		moves, recovering := j.c.moves(), j.c.recovering()
 		for _, addr := range j.c.addrs {
@@ -159,8 +163,12 @@ func (j *judge) run(stop <-chan struct{}) {
 	})
 }
 
-// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
-const rejoinTime = 15 * time.Second
+const (
+	// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
+	rejoinTime = 15 * time.Second
+	// renewalRetry is the longest pause between two renewals that fail.
+	renewalRetry = time.Second
+)
 
 func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) error {
 	now := j.c.log.elapsed()
@@ -193,6 +201,9 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	}
 	if cause, at, bound := a.Excused(); down && !a.down && cause == availability.NoConsul && j.c.failsOver(addr) && now < at+bound+rejoinTime {
 		a.Disturb(now, availability.Handover, a.settings) // the holder of the lock has told the keeper to give way
+	}
+	if down && !a.down && now-j.leaderless < renewalRetry && j.leaderlessFor > a.settings.WithoutConsul() {
+		a.Disturb(now, availability.Return, a.settings) // the hold deadline has come between the election and a renewal
 	}
 	a.down, j.pending = down, j.pending || down
 	return a.Look(now, sight, a.settings)
