@@ -121,9 +121,10 @@ func proofRounds(loss float64) int {
 
 // arpLoss returns the loss to assume for ARP. path is what was measured, mostly by ping, and a network may treat ARP
 // worse. So it counts in an owner's favour only if the pings for the address have ended, and none of the rounds of
-// this proof was lost.
+// this proof was lost. A host may also limit pings, so a high loss counts only until the rounds refute it.
 func arpLoss(path float64, h hint, lost, rounds int) float64 {
-	loss := max(path, cleanLoss)
+	refuted := max(unknownLoss, float64(lost+3)/float64(max(rounds, 1))) // see [losses.loss]
+	loss := max(min(path, refuted), cleanLoss)
 	if h != pingsEnded {
 		loss = max(loss, unknownLoss)
 	}

@@ -17,6 +17,8 @@ const (
 
 	// awayBefore is how long a witness must have left regular requests unanswered to count as away.
 	awayBefore = 10 * time.Second
+	// staysAway is how long it counts as away without another request. A budget may delay one for many seconds.
+	staysAway = 30 * time.Second
 
 	// distrustFor is how long a host proves nothing after it has answered for an address that it seemed to have
 	// released. Something on the way, such as a switch that limits the rate of ARP, drops some frames and not the next.
@@ -183,9 +185,15 @@ func (n *neighbor) awayAt(t time.Time) bool {
 	return !n.silentSince.IsZero() && t.Sub(n.silentSince) > awayBefore && n.askedAround(t)
 }
 
-// askedAround reports whether a request was sent shortly before t, or later. n.mu is locked.
+// askedAround reports whether a request was sent to the silent host shortly before t, or later. n.mu is locked.
 func (n *neighbor) askedAround(t time.Time) bool {
-	return n.last != nil && t.Sub(n.last.at) < awayBefore/2
+	switch {
+	case n.last == nil:
+		return false
+	case n.last.at.Sub(n.silentSince) > awayBefore:
+		return t.Sub(n.last.at) < staysAway
+	}
+	return t.Sub(n.last.at) < awayBefore/2
 }
 
 // distrust records that the host still has an address, although it answered only for its own, or was silent.

@@ -169,6 +169,8 @@ func TestARPLoss(t *testing.T) {
 		"no ping answered":    {0.001, noHint, 0, 10, 9},
 		"pings are answered":  {0.001, pingsAnswer, 0, 10, 30},
 		"one round was lost":  {0.001, pingsEnded, 1, 1000, 9},
+		"pings are limited":   {0.8, noHint, 0, 14, 14},
+		"all frames get lost": {0.5, noHint, 20, 40, 31},
 		"many have been lost": {0.001, pingsEnded, 299, 999, 18},
 	} {
 		require.Equal(t, tc.want, proofRounds(arpLoss(tc.path, tc.hint, tc.lost, tc.rounds)), name)

@@ -18,6 +18,8 @@ func TestUnanswered(t *testing.T) {
 
 		time.AfterFunc(time.Millisecond, func() { sock.probe(vip, peerMAC) })
 		require.False(t, w.Unanswered(t.Context(), source, peerHost), "any frame is a sign of life")
+		time.AfterFunc(time.Millisecond, func() { w.sender.refused.Store(new(time.Now())) })
+		require.True(t, w.Unanswered(t.Context(), source, peerHost), "the kernel refuses a frame for another address")
 		sock.failWith(unix.ENOBUFS)
 		require.False(t, w.Unanswered(t.Context(), source, peerHost), "no frame can be sent")
 	})

@@ -49,6 +49,22 @@ func TestHostCheckAfterTheGatewayHasDied(t *testing.T) {
 	}
 }
 
+// Under the cap, other frames may delay the next request to the gateway for many seconds.
+func TestGatewayStaysAway(t *testing.T) {
+	for pause, away := range map[time.Duration]bool{awayBefore: true, 2 * staysAway: false} {
+		inPingScene(t, func(t *testing.T, s pingScene) {
+			stop := s.keepHearing(t, gatewayAndThird)
+			time.Sleep(5 * time.Second)
+			s.gateway.die(true)
+			time.Sleep(2 * awayBefore)
+			stop()
+			time.Sleep(pause)
+			s.wire.Hears(t.Context(), source, gatewayAndThird)
+			require.Equal(t, away, s.wire.neighbors.of(gatewayHost, source).awayAt(time.Now()), pause)
+		})
+	}
+}
+
 // No host check runs here.
 func TestProofAfterTheGatewayHasDied(t *testing.T) {
 	for name, tt := range map[string]struct {
