@@ -21,7 +21,7 @@ const (
 // releases the lock, but only once its member key says that it is unfit: another member may have become fit meanwhile.
 func (t *tenure) nextTransfer(v observed, lock *Lock) state.Transfer {
 	node := t.h.process.Node()
-	next := v.Transfer(lock.Name, node, lock.PreemptDelay)
+	next := v.Continued(lock.Name, node, t.pending.Transfer, v.Transfer(lock.Name, node, lock.PreemptDelay))
 	if lock.Group != "" {
 		next = t.h.contender.withGroup(v.State, next)
 	}

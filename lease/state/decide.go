@@ -87,6 +87,21 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 	return Transfer{}
 }
 
+// Continued returns next, but with the successor of the preemption that is waiting, if that member ranks equally and is
+// still ahead of node. The order among equals changes with other locks, and would restart the delay again and again.
+func (s *State) Continued(name, node string, waiting, next Transfer) Transfer {
+	if !errors.Is(waiting.Reason, ErrPreempted) || !errors.Is(next.Reason, ErrPreempted) || s.groups.together(name) != nil {
+		return next
+	}
+	line := s.rankingsOf(name).ideal().ofGroup(name)
+	for _, c := range line[:max(positionIn(line, node), 0)] {
+		if c.Session == waiting.To.Session && c.compare(next.To) == 0 {
+			next.To = c
+		}
+	}
+	return next
+}
+
 // lessFit reports whether one member is not fit for a lock while the other is.
 func (s *State) lessFit(name, one, other string) bool {
 	return s.Members[one].IsUnfit(name) && !s.Members[other].IsUnfit(name)

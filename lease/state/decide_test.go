@@ -133,3 +133,23 @@ func TestIneligible(t *testing.T) {
 		require.EqualError(t, err, test.want, name)
 	}
 }
+
+func TestContinued(t *testing.T) {
+	for name, test := range map[string]struct {
+		h2, h3 int // priorities; h1 has 100
+		stays  bool
+	}{
+		"both rank equally":          {50, 50, true},
+		"the new one is better":      {50, 20, false},
+		"the first is not ahead now": {150, 50, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := merged(served, member("h2", map[string]int{"a": test.h2}), member("h3", map[string]int{"a": test.h3})).state()
+			next := s.Transfer("a", "h1", time.Second)
+			first, _ := s.Survivor("a", "h1", func(session string) bool { return session == next.To.Session })
+			waiting := Transfer{To: first, Reason: ErrPreempted, Delay: time.Second}
+			assert.Equal(t, test.stays, s.Continued("a", "h1", waiting, next).Equal(waiting))
+			assert.Equal(t, next, s.Continued("a", "h1", Transfer{}, next), "nothing is waiting")
+		})
+	}
+}
