@@ -142,10 +142,10 @@ type ledger struct {
 	changes occasions[simconsul.Change]
 	judge   func(change simconsul.Change, before, after state.Record)
 
-	mu          sync.Mutex // guards all following fields
-	locks       map[string]state.Lock
-	preemptions map[string]uint64 // the index of the latest one, by key
-	mostBefore  int               // previous owners in any record so far
+	mu         sync.Mutex // guards all following fields
+	locks      map[string]state.Lock
+	ownMoves   map[string]uint64 // the index of the latest one, by key; see isOwnMove
+	mostBefore int               // previous owners in any record so far
 }
 
 // changed is called for each change of a key. Only the keys of locks have records.
@@ -163,16 +163,16 @@ func (l *ledger) changed(change simconsul.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.locks[change.Key], l.mostBefore = lock, max(l.mostBefore, len(lock.Record.Before))
-	if isPreemption(lock.Record) {
-		l.preemptions[change.Key] = change.Index
+	if isOwnMove(lock.Record) {
+		l.ownMoves[change.Key] = change.Index
 	}
 }
 
-// preempted returns the index of the latest preemption of a lock, or 0.
-func (l *ledger) preempted(key string) uint64 {
+// ownMove returns the index of the latest move of a lock that the members have decided by themselves, or 0.
+func (l *ledger) ownMove(key string) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.preemptions[key]
+	return l.ownMoves[key]
 }
 
 func (l *ledger) lock(key string) state.Lock {

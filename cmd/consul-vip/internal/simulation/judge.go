@@ -16,12 +16,10 @@ type judge struct {
 	c      *cluster
 	scenes atomic.Int32 // faults that are a sequence of several, and have not finished it
 
-	mu            sync.Mutex // guards all following fields; taken before the cluster's
-	cases         map[netip.Addr]*judged
-	pending       bool          // an address that can be served was down at the last look
-	led           time.Duration // when Consul was last seen with a leader
-	leaderless    time.Duration // when it was last seen without one
-	leaderlessFor time.Duration // and for how long it had none then
+	mu      sync.Mutex // guards all following fields; taken before the cluster's
+	cases   map[netip.Addr]*judged
+	pending bool          // an address that can be served was down at the last look
+	led     time.Duration // when Consul was last seen with a leader
 }
 
 // judged is what the judge remembers of an address.
@@ -30,9 +28,12 @@ type judged struct {
 	settings availability.Settings // as of the latest cause
 	moves    int
 	down     bool
-	preempts int    // since the latest cause
-	record   uint64 // the index of the last preemption
 	right    *right // nil: no owner is owed the address
+
+	// Moves that the members decide by themselves: see isOwnMove.
+	ownMoves  int           // since the latest cause
+	ownRecord uint64        // the index of the last one's record
+	ownBegan  time.Duration // when the last one of its group began, or 0
 }
 
 func newJudge(c *cluster) *judge {
@@ -52,7 +53,7 @@ func (j *judge) disturb(cause availability.Cause) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for addr, a := range j.cases {
-		a.settings, a.preempts = j.c.settings(addr, cause), 0
+		a.settings, a.ownMoves = j.c.settings(addr, cause), 0
 		a.Disturb(j.c.log.elapsed(), cause, a.settings)
 	}
 }
@@ -125,12 +126,14 @@ func (j *judge) ends(f fault) {
 	}
 }
 
-// forget ends the excuses of earlier causes, so that they do not cover the next one.
+// forget ends the excuses of earlier faults, so that they do not cover the next one.
 func (j *judge) forget() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, a := range j.cases {
-		a.Forget()
+	for addr, a := range j.cases {
+		if a.Forget(); a.ownBegan != 0 { // that move may still be under way
+			a.Disturb(a.ownBegan, availability.TakeBack, j.c.settings(addr, availability.TakeBack))
+		}
 	}
 }
 
@@ -149,11 +152,7 @@ func (j *judge) run(stop <-chan struct{}) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.pending = false
-		if now := j.c.log.elapsed(); j.c.consul.Leader() {
-			j.led = now
-		} else {
-			j.leaderless, j.leaderlessFor = now, now-j.led
-		}
+		j.noteLeader()
 		moves, recovering := j.c.moves(), j.c.recovering()
 		for _, addr := range j.c.addrs {
 			if err := j.look(addr, j.cases[addr], moves[addr], recovering); err != nil && !j.c.failures.any() {
@@ -163,16 +162,27 @@ func (j *judge) run(stop <-chan struct{}) {
 	})
 }
 
-const (
-	// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
-	rejoinTime = 15 * time.Second
-	// renewalRetry is the longest pause between two renewals that fail.
-	renewalRetry = time.Second
-)
+// noteLeader counts Consul's return as a cause for the addresses whose holds it may have been too late for.
+func (j *judge) noteLeader() {
+	if !j.c.consul.Leader() {
+		return
+	}
+	now := j.c.log.elapsed()
+	for addr, a := range j.cases {
+		if now-j.led > a.settings.WithoutConsul() && j.led != 0 {
+			a.settings.Proofs = j.c.settings(addr, availability.Return).Proofs
+			a.Disturb(now, availability.Return, a.settings)
+		}
+	}
+	j.led = now
+}
+
+// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
+const rejoinTime = 15 * time.Second
 
 func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) error {
 	now := j.c.log.elapsed()
-	j.notePreemption(addr, a)
+	j.noteOwnMove(addr, a)
 	if j.scenes.Load() > 0 {
 		a.Disturb(now, availability.Several, a.settings)
 	}
@@ -181,9 +191,6 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	}
 	if moves != a.moves {
 		a.moves = moves
-		if a.Moved(now) != nil && j.leaderless > 0 && j.c.mayMove(j.c.vipOf(addr)) { // it may have waited for Consul
-			a.Disturb(j.leaderless, availability.Return, a.settings)
-		}
 		if err := a.Moved(now); err != nil {
 			return err
 		}
@@ -202,25 +209,25 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	if cause, at, bound := a.Excused(); down && !a.down && cause == availability.NoConsul && j.c.failsOver(addr) && now < at+bound+rejoinTime {
 		a.Disturb(now, availability.Handover, a.settings) // the holder of the lock has told the keeper to give way
 	}
-	if down && !a.down && now-j.leaderless < renewalRetry && j.leaderlessFor > a.settings.WithoutConsul() {
-		a.Disturb(now, availability.Return, a.settings) // the hold deadline has come between the election and a renewal
-	}
 	a.down, j.pending = down, j.pending || down
 	return a.Look(now, sight, a.settings)
 }
 
-// notePreemption counts a preemption as a cause. The ranking may change long after a fault, but each change moves an
-// address to a better host, so there are fewer than hosts.
-func (j *judge) notePreemption(addr netip.Addr, a *judged) {
-	index := j.c.ledger.preempted(j.c.keys.Lock(addr.String()))
-	if index == a.record {
+// noteOwnMove counts a move that the members decide by themselves as a cause. It may come long after a fault, but each
+// one brings an address to a better host, so there are fewer than hosts.
+func (j *judge) noteOwnMove(addr netip.Addr, a *judged) {
+	index := j.c.ledger.ownMove(j.c.keys.Lock(addr.String()))
+	if index == a.ownRecord {
 		return
 	}
-	// An attempt at an address that no host can serve changes the shares for a second.
-	attempts := j.c.nuisances.has(unservable) && j.c.vipOf(addr).PreemptDelay <= sec
-	if a.record, a.preempts = index, a.preempts+1; a.preempts <= len(j.c.hosts) || attempts {
+	// An attempt at an address that no host can serve changes the shares for a second, and longer if Consul is late.
+	delay := j.c.vipOf(addr).PreemptDelay
+	attempts := j.c.nuisances.has(unservable) && delay > 0 && delay <= sec+2*j.c.nuisances.consulDelay()
+	if a.ownRecord, a.ownMoves = index, a.ownMoves+1; a.ownMoves <= len(j.c.hosts) || attempts {
 		for _, other := range j.c.groupOf(addr) {
-			j.cases[other].Disturb(j.c.log.elapsed(), availability.TakeBack, j.c.settings(other, availability.TakeBack))
+			o := j.cases[other]
+			o.ownBegan = j.c.log.elapsed()
+			o.Disturb(o.ownBegan, availability.TakeBack, j.c.settings(other, availability.TakeBack))
 		}
 	}
 }
@@ -235,9 +242,9 @@ func (j *judge) awaitServed() {
 	}
 }
 
-// isPreemption reports whether an owner has begun to hand an address to a better placed host.
-func isPreemption(r state.Record) bool {
-	return r.State == state.RecordHandover && r.Reason == state.ErrPreempted.Error()
+// isOwnMove reports whether an owner has begun to hand an address to a better placed host, or to the rest of its group.
+func isOwnMove(r state.Record) bool {
+	return r.State == state.RecordHandover && (r.Reason == state.ErrPreempted.Error() || r.Reason == state.ErrApart.Error())
 }
 
 // every calls do at an interval until stop closes.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
@@ -34,7 +35,7 @@ func (h *host) fitFor(addr netip.Addr) bool {
 func (c *cluster) withheld(addr netip.Addr) bool {
 	key := c.keys.Lock(addr.String())
 	if lock := c.ledger.lock(key); lock.Session == "" && lock.Record.State == state.RecordContested {
-		if time.Since(*lock.Record.At) < lock.Record.Contested.Backoff() {
+		if time.Since(*lock.Record.At) < lock.Record.Contested.Backoff()+time.Second { // At is rounded down
 			return true
 		}
 	}
@@ -80,7 +81,7 @@ func (c *cluster) canServe(h *host, addr netip.Addr) bool {
 	if pin := c.pinOf(addr); (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
 		return false
 	}
-	return h.fitFor(addr) && c.works(h) && (c.reachesConsul(h) || c.canStandIn(h, addr)) && !c.backsOff(h)
+	return h.fitFor(addr) && c.works(h) && (c.reachesConsul(h) || c.canStandIn(h, addr)) && !c.backsOff(h) && !c.holdsOff(h, addr)
 }
 
 // canStandIn reports whether a host must take an address over without Consul: it was a member before the present fault,
@@ -106,15 +107,23 @@ func (c *cluster) reachesConsul(h *host) bool { return c.consul.Leader() && h.co
 // longestBackOff is how long a host stays ineligible after it could not send.
 const longestBackOff = time.Minute
 
-// backsOff reports whether a host waits before it serves again: it could not send, its check has flapped, or an
-// operator has had it release an address.
+// backsOff reports whether a host waits before it serves again: it could not send, or its check has flapped.
 func (c *cluster) backsOff(h *host) bool {
 	c.mu.Lock()
 	refused := h.refused != 0 && c.log.elapsed() < h.refused+longestBackOff
 	c.mu.Unlock()
 	pair := c.consul.Get(c.keys.Member(h.name))
-	says := func(reason string) bool { return pair != nil && bytes.Contains(pair.Value, []byte(reason)) }
-	return refused || says("it has changed more than") || says(state.ErrRequested.Error())
+	return refused || (pair != nil && bytes.Contains(pair.Value, []byte("it has changed more than")))
+}
+
+// holdOff is how long a host leaves a lock to others that an operator has had it release.
+const holdOff = 10 * time.Second
+
+// holdsOff reports whether a host does that for an address. The time in the record is rounded down.
+func (c *cluster) holdsOff(h *host, addr netip.Addr) bool {
+	r := c.ledger.lock(c.keys.Lock(addr.String())).Record
+	requested := r.State == state.RecordReleased && r.Node == h.name && strings.HasSuffix(r.Reason, state.ErrRequested.Error())
+	return requested && time.Since(*r.At) < holdOff+time.Second
 }
 
 // recovering reports whether any host backs off.

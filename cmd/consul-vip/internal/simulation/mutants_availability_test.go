@@ -1,5 +1,10 @@
 package simulation
 
+const stopsEarly = "an owner that may keep stops before its deadline if no witness answers"
+
+// rareOptions are the options that a mistake needs, by its name, if only one cluster in hundreds has them.
+var rareOptions = map[string]string{stopsEarly: "two hosts,no gateway,keep"}
+
 // availabilityMutations are mistakes that cause no second owner. They only leave an address down.
 var availabilityMutations = []mutation{
 	{
@@ -15,7 +20,7 @@ var availabilityMutations = []mutation{
 		"although its owner may keep it|in an outage", "long outage and a fault of an address",
 	},
 	{
-		"an owner that may keep stops before its deadline if no witness answers",
+		stopsEarly,
 		"cmd/consul-vip/internal/vip/active.go",
 		"		a.followKeep()\n", "a.followKeep()\nif err := a.fitness.cannotKeep(); err != nil && a.keeps() != \"\" && a.Outage() {\nreturn outcome{how: unkept, err: err}\n}\n",
 		"although its owner may keep it", "^(crash without a quorum|move|pause)$",

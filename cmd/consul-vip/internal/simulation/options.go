@@ -38,6 +38,7 @@ var options = append([]option{
 	{"no gateway", func(c *cluster) bool { return c.net.gateway == nil }},
 	{"lost frames", func(c *cluster) bool { return c.net.segment.noise > 0 }},
 	{"firewalls", func(c *cluster) bool { return c.net.firewalled }},
+	{"single faults", func(c *cluster) bool { return c.theme == singleFaults }},
 }, nuisanceOptions()...)
 
 func nuisanceOptions() (all []option) {

@@ -60,6 +60,7 @@ func (c *cluster) play(round []fault) {
 		time.Sleep(recovers) // two that are short need not be, one after the other
 	case singleFaults, outageFaults:
 		c.alone.Store(c.awaitQuiet())
+		c.checkExits(nil) // a hold may end by its deadline after the last round has settled
 	}
 	before := c.moves()
 	if c.theme == followedFaults {

@@ -26,7 +26,7 @@ var (
 	inject  = flag.String("inject", "", "inject only the faults with these `numbers`, as a violation names them")
 	without = flag.String("without", "", "leave out the kinds of faults that match this `regexp`")
 	within  = flag.String("kinds", "", "inject only the kinds of faults that match this `regexp`")
-	with    = flag.String("with", "", "run only clusters that have this `option`, such as failover or cap")
+	with    = flag.String("with", "", "run only clusters that have these `options`, such as failover,cap")
 	shrinks = flag.Duration("shrink", 30*time.Second, "`time` to look for a few of the faults that are enough for a violation")
 	enough  = flag.Int("enough", 3, "start no cluster after this `number` of violations")
 	lasts   = flag.Duration("for", 24*time.Hour, "start no cluster after this `time`")
@@ -98,7 +98,7 @@ func seeds(t *testing.T) (seeds []uint64) {
 		return []uint64{*only}
 	}
 	for i, next := 0, *seed*1_000_000; i < (*faults+perCluster-1)/perCluster; next++ {
-		if *with != "" && !hasOption(t, next, *with) {
+		if *with != "" && !hasOptions(t, next, strings.Split(*with, ",")) {
 			continue
 		}
 		if i%*parts == *part {
@@ -109,16 +109,16 @@ func seeds(t *testing.T) (seeds []uint64) {
 	return seeds
 }
 
-// hasOption reports whether the cluster of a seed has an option.
-func hasOption(t *testing.T, seed uint64, name string) (has bool) {
-	i := slices.IndexFunc(options, func(o option) bool { return o.name == name })
-	if i < 0 {
-		t.Fatalf("there is no option %q", name)
+// hasOptions reports whether the cluster of a seed has all of some options.
+func hasOptions(t *testing.T, seed uint64, names []string) (has bool) {
+	wanted := slices.DeleteFunc(slices.Clone(options), func(o option) bool { return !slices.Contains(names, o.name) })
+	if len(wanted) != len(names) {
+		t.Fatalf("one of %q is no option", names)
 	}
 	synctest.Test(t, func(*testing.T) {
 		c := newCluster(seed)
 		defer c.consul.Close()
-		has = options[i].has(c)
+		has = !slices.ContainsFunc(wanted, func(o option) bool { return !o.has(c) })
 	})
 	return has
 }

@@ -103,6 +103,7 @@ func (c *cluster) judgeTake(t *take, by string) {
 	addr, successor, victim := t.vip.Addr(), t.successor.name, t.victim.name
 	last := c.takes.last[addr]
 	setBack, isVictim := c.takes.victims[by]
+	unaware := slices.ContainsFunc(c.takes.felt, func(o *take) bool { return o.from == by })
 	switch {
 	case t.vip.Takeover == config.TakeoverStrict:
 		c.violate("%s has taken %s, which is strict, from %s", successor, addr, victim)
@@ -111,7 +112,7 @@ func (c *cluster) judgeTake(t *take, by string) {
 		c.violate("%s has taken %s from %s, which it could hear", successor, addr, victim)
 	case last != nil && t.at-last.at < safeFor:
 		c.violate("%s has taken %s from %s, which had taken it %s before", successor, addr, victim, t.at-last.at)
-	case isVictim && t.at-setBack > hearsWithin && t.at-setBack < setBackFor:
+	case isVictim && !unaware && t.at-setBack > hearsWithin && t.at-setBack < setBackFor:
 		c.violate("%s has taken %s %s after a lock was taken from it", successor, addr, t.at-setBack)
 	}
 }
@@ -173,9 +174,10 @@ func (c *cluster) noteMember(change simconsul.Change) {
 }
 
 // judgeTransfer checks that no lock is transferred to a host that has just counted as
-// dead, and has not been heard since. A process that has started since then has never heard it.
+// dead, and has not been heard since. A process that has started since then has never heard it. With a late
+// watch, a member key that the victim has written just before its death passes for a sign of life.
 func (c *cluster) judgeTransfer(v config.VIP, after state.Record) {
-	if after.State != state.RecordHandover || c.late() {
+	if after.State != state.RecordHandover || c.late() || c.nuisances.has(lateWatch) {
 		return
 	}
 	owner := c.named(after.From)
