@@ -14,43 +14,52 @@ hooks: [links.py]
 markdown_extensions: [sane_lists]
 nav:
   - Overview: index.md
+  - Start here:
+      - Concepts: concepts.md
+      - How an address moves: moving.md
+      - Comparison: comparison.md
   - Tutorials:
       - Your first address: tutorials/first-address.md
       - Under Nomad: tutorials/nomad.md
       - In front of Traefik: tutorials/traefik.md
       - A job asks for its address: tutorials/pool.md
-  - Set up:
-      - Requirements: requirements.md
-      - Network: network.md
-      - Consul: consul.md
-      - Checking a host: doctor.md
-      - Install and upgrade: install.md
+  - Guides:
+      - Install: install.md
+      - Prepare Consul: consul.md
       - systemd: systemd.md
       - Nomad: nomad.md
+      - Choose on_outage: outages.md
+      - Follow a service: checks.md
       - In front of a database: database.md
       - From keepalived: keepalived.md
-  - Operate:
-      - Daily work: operating.md
-      - History: history.md
       - Groups: groups.md
       - Pools: pools.md
-      - Troubleshooting: troubleshooting.md
+      - Routes: routes.md
+      - Reset connections: connections.md
       - Monitoring: telemetry.md
-      - Alerts: alerts.md
+      - Daily work: operating.md
+      - Troubleshooting: troubleshooting.md
+      - Upgrade: upgrade.md
   - Reference:
-      - Commands: commands.md
+      - Requirements: requirements.md
+      - Network: network.md
       - Configuration: configuration.md
-      - Hooks: hooks.md
-      - Log lines: logs.md
-      - Metrics: metrics.md
+      - Commands: commands.md
+      - doctor: doctor.md
+      - history: history.md
+      - import: import.md
       - announce and probe: wire.md
-  - Background:
-      - How an address moves: moving.md
+      - Placement: placement.md
+      - Hooks: hooks.md
       - Failures and limits: failures.md
+      - Benchmarks: benchmarks.md
+      - HTTP endpoints: http.md
+      - Metrics: metrics.md
+      - Alerts: alerts.md
+      - Log lines: logs.md
+  - Internals:
       - Design: design.md
       - Keys in Consul: keys.md
       - The life of an address: takeover.md
       - Go packages: packages.md
-      - Comparison: comparison.md
-      - Benchmarks: benchmarks.md
       - Making a release: releasing.md
