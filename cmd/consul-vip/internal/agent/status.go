@@ -44,8 +44,8 @@ type reporter struct {
 
 // inspection is what only the loop knows.
 type inspection struct {
-	status.Snapshot // without the addresses
-	vips            []*vip.VIP
+	status.Snapshot            // without the addresses
+	vips            []*vip.VIP // in no order
 }
 
 // inspect lists what runs. The requesting goroutine reads the VIPs, so that thousands do not delay the loop.
@@ -95,7 +95,6 @@ func (r *reporter) request(ctx context.Context) (*inspection, error) {
 	select {
 	case r.requests <- answer:
 		i := <-answer
-		slices.SortFunc(i.vips, func(a, b *vip.VIP) int { return a.Config().Addr().Compare(b.Config().Addr()) })
 		r.last.Store(&i)
 		return &i, nil
 	case <-ctx.Done():
@@ -120,7 +119,8 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	s.Stuck, s.Transitions = r.stuck(), r.history.List()
 	s.Keys, _ = r.member.State()
 	s.Addresses = make([]status.Address, 0, len(i.vips))
-	for _, v := range i.vips {
+	byAddr := func(a, b *vip.VIP) int { return a.Config().Addr().Compare(b.Config().Addr()) }
+	for _, v := range slices.SortedFunc(slices.Values(i.vips), byAddr) { // a copy, because callers may share i
 		s.Add(v.Status())
 	}
 	s.AddGroups()
