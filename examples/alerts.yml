@@ -1,8 +1,8 @@
 # Alerts for consul-vip. docs/alerts.md says more about each.
 #
-# They need the labels "cluster" and "instance" as prometheus.yml sets them, and all instances
+# They need the labels "cluster" and "instance" as prometheus.yml sets them, and all agents
 # of a cluster scraped every 15 s. A handover, the death of a host, an election of Consul's
-# leader and a restart of all instances one after the other fire none of them:
+# leader and a restart of all agents one after the other fire none of them:
 # alerts_test.yml has these cases.
 
 groups:
@@ -27,7 +27,7 @@ groups:
         annotations:
           summary: "{{ $labels.vip }} has no owner"
           description: >-
-            No instance of {{ $labels.cluster }} that Prometheus scrapes serves
+            No agent of {{ $labels.cluster }} that Prometheus scrapes serves
             {{ $labels.vip }}, so clients get no answer. Run "consul-vip status": its note says
             why no host takes the address.
 
@@ -41,10 +41,10 @@ groups:
           description: >-
             {{ $value }} hosts of {{ $labels.cluster }} serve {{ $labels.vip }} at the same time.
             Their network is probably split. "consul-vip status" names the owner that Consul
-            knows; stop the instance on the other host, and look for the fault between the two.
+            knows; stop the agent on the other host, and look for the fault between the two.
 
       - alert: ConsulVIPFlapping
-        # A restart of all instances moves an address twice for each at most.
+        # A restart of all agents moves an address twice for each at most.
         expr: >-
           sum by (cluster, vip) (increase(consul_vip_transitions_total{reason=~"acquired|transferred|host_dead"}[15m]))
           > on (cluster) group_left ()
@@ -55,11 +55,11 @@ groups:
           summary: "{{ $labels.vip }} moves again and again"
           description: >-
             {{ $labels.vip }} of {{ $labels.cluster }} had {{ $value | printf "%.0f" }} new owners
-            within 15 minutes. The logs of the instances say why each one gave it up. Until the
+            within 15 minutes. The logs of the agents say why each one gave it up. Until the
             cause is gone, "consul-vip move {{ $labels.vip }} -to=NODE" keeps it on one host.
 
       - alert: ConsulVIPContested
-        # Once a minute at most, an instance tries whether the other station has gone.
+        # Once a minute at most, an agent tries whether the other station has gone.
         expr: max by (cluster, vip) (max_over_time(consul_vip_contested[1m])) == 1
         for: 2m
         labels:
@@ -68,8 +68,8 @@ groups:
           summary: "Another machine has {{ $labels.vip }}"
           description: >-
             A station that is no member of {{ $labels.cluster }} answers for {{ $labels.vip }}, so
-            no instance takes the address. "consul-vip status" shows the station's MAC address.
-            Remove the address from that machine; an instance takes it within a minute.
+            no agent takes the address. "consul-vip status" shows the station's MAC address.
+            Remove the address from that machine; an agent takes it within a minute.
 
       - alert: ConsulVIPNoSuccessor
         expr: sum by (cluster, vip) (consul_vip_candidate) < 2
@@ -80,7 +80,7 @@ groups:
           summary: "No other host can take over {{ $labels.vip }}"
           description: >-
             If the owner of {{ $labels.vip }} in {{ $labels.cluster }} fails, no host takes its
-            place. Look for instances that are down, drained or not fit, and for a pin of the
+            place. Look for agents that are down, drained or not fit, and for a pin of the
             address, with "consul-vip status".
 
       - alert: ConsulVIPGroupApart
@@ -107,7 +107,7 @@ groups:
             runs a version without groups, so the next failover may separate its addresses.
             "consul-vip status" names the host.
 
-      # The instances.
+      # The agents.
 
       - alert: ConsulVIPClusterDown
         expr: >-
@@ -118,14 +118,14 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No instance of consul-vip answers Prometheus"
+          summary: "No agent of consul-vip answers Prometheus"
           description: >-
-            Prometheus reaches no instance of {{ or $labels.cluster "any cluster" }}. Either the
-            addresses are down, or nobody would notice if they were. Look whether the instances
+            Prometheus reaches no agent of {{ or $labels.cluster "any cluster" }}. Either the
+            addresses are down, or nobody would notice if they were. Look whether the agents
             run, and whether Consul's catalog lists them with the tag "metrics".
 
       - alert: ConsulVIPInstanceDown
-        # Consul removes an instance that has died from the catalog after a minute, and
+        # Consul removes an agent that has died from the catalog after a minute, and
         # Prometheus then forgets it.
         expr: >-
           max by (cluster, instance) (last_over_time(up{job="consul-vip"}[1h]))
@@ -136,9 +136,9 @@ groups:
         annotations:
           summary: "consul-vip on {{ $labels.instance }} is down"
           description: >-
-            Prometheus has not reached the instance of {{ $labels.cluster }} on
+            Prometheus has not reached the agent of {{ $labels.cluster }} on
             {{ $labels.instance }} for 5 minutes. Look at the host and at the log of consul-vip. If
-            you have removed the instance on purpose, the alert ends within an hour.
+            you have removed the agent on purpose, the alert ends within an hour.
 
       - alert: ConsulVIPMemberNotScraped
         expr: >-
@@ -152,7 +152,7 @@ groups:
           description: >-
             {{ $labels.cluster }} has {{ $value }} members, and Prometheus scrapes fewer. An
             address on a member that is not scraped counts as one without an owner. Give every
-            instance an http block with an address that Prometheus can reach.
+            agent an http block with an address that Prometheus can reach.
 
       - alert: ConsulVIPLoopStuck
         expr: consul_vip_stuck_loops > 0
@@ -162,8 +162,8 @@ groups:
         annotations:
           summary: "consul-vip on {{ $labels.instance }} is stuck"
           description: >-
-            {{ $value }} loops of the instance of {{ $labels.cluster }} on {{ $labels.instance }}
-            do not turn. /healthz names them. Restart the instance: it hands its addresses over
+            {{ $value }} loops of the agent of {{ $labels.cluster }} on {{ $labels.instance }}
+            do not turn. /healthz names them. Restart the agent: it hands its addresses over
             if it still can. Please report this with the log.
 
       - alert: ConsulVIPConfigNotReloaded
@@ -174,7 +174,7 @@ groups:
         annotations:
           summary: "consul-vip on {{ $labels.instance }} refused its new configuration"
           description: >-
-            The instance of {{ $labels.cluster }} on {{ $labels.instance }} goes on with the
+            The agent of {{ $labels.cluster }} on {{ $labels.instance }} goes on with the
             configuration before. "consul-vip validate" and the log say what is wrong. Correct it
             and reload.
 
@@ -182,7 +182,7 @@ groups:
 
       - alert: ConsulVIPHoldLow
         # Between two renewals, a sixth of the time passes. An election may take half. The second part
-        # is for an instance that was restarted with a shorter session_ttl.
+        # is for an agent that was restarted with a shorter session_ttl.
         expr: >-
           consul_vip_hold_seconds <= 0.5 * max_over_time(consul_vip_hold_seconds[1h])
           unless on (cluster, instance) increase(consul_vip_renewal_seconds_count[45s]) > 0
@@ -192,7 +192,7 @@ groups:
         annotations:
           summary: "consul-vip on {{ $labels.instance }} gets no answer from Consul"
           description: >-
-            The instance of {{ $labels.cluster }} on {{ $labels.instance }} may hold its addresses
+            The agent of {{ $labels.cluster }} on {{ $labels.instance }} may hold its addresses
             for another {{ $value | humanizeDuration }}; then it gives them up, except those with
             on_outage = "keep". Bring Consul back: the agent on that host first, then the leader of the servers.
 
@@ -204,7 +204,7 @@ groups:
         annotations:
           summary: "{{ $labels.vip }} is served without its lock"
           description: >-
-            The instance of {{ $labels.cluster }} on {{ $labels.instance }} serves {{ $labels.vip }}
+            The agent of {{ $labels.cluster }} on {{ $labels.instance }} serves {{ $labels.vip }}
             without its lock, because Consul does not answer. If that host fails now, the address
             goes down, unless on_outage is "failover". Bring Consul back, and do not restart
             consul-vip meanwhile.
@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: "Requests of consul-vip on {{ $labels.instance }} to Consul keep failing"
           description: >-
-            For 15 minutes, Consul has refused or not answered requests of the instance of
+            For 15 minutes, Consul has refused or not answered requests of the agent of
             {{ $labels.cluster }} on {{ $labels.instance }}. The log names the missing permission
             or the error.
 

@@ -114,7 +114,7 @@ tests:
             exp_annotations:
               summary: 10.0.0.1 has no owner
               description: >-
-                No instance of a that Prometheus scrapes serves 10.0.0.1, so clients get no answer.
+                No agent of a that Prometheus scrapes serves 10.0.0.1, so clients get no answer.
                 Run "consul-vip status": its note says why no host takes the address.
 
   # h3 has another address. Consul forgets h1 and h2, and so does Prometheus.

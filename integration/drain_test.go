@@ -136,7 +136,7 @@ func TestDrainBeforehand(t *testing.T) {
 	p := s.startOn(config{}, s.Servers[0])[0]
 	tenure := s.tenure(p)
 	out := s.succeed(p.Host, "drain", "-node=h9")
-	s.Contains(out, "There is no instance h9 now; there are: "+p.Host.Name)
+	s.Contains(out, "There is no member h9 now; there are: "+p.Host.Name)
 	s.NotNil(s.get(drainKey("h9")))
 	tenure.unbroken()
 }

@@ -39,7 +39,7 @@ func hostCopied(s *scene) {
 	p := s.start(twin, config{})
 	s.exits(p, 1, soon)
 	s.Contains(p.String(), fmt.Sprintf("is another machine, at %s", owner.Host.ConsulAddr))
-	s.Contains(s.fail(twin, "drain").stderr, "h1 is an instance on another machine")
+	s.Contains(s.fail(twin, "drain").stderr, "h1 is a member on another machine")
 	tenure.unbroken()
 }
 

@@ -102,9 +102,9 @@ func (k *Keeper) evict(ctx context.Context, id string, m state.Member) error {
 		return err
 	case id == k.lastSession: // the agent may have another name or ID by now
 	case previous.Node != k.agent.NodeName:
-		return fmt.Errorf("%w: %q is in use by an instance on Consul's node %q", ErrNodeTaken, k.Node(), previous.Node)
+		return fmt.Errorf("%w: %q is in use by a member on Consul's node %q", ErrNodeTaken, k.Node(), previous.Node)
 	case id == m.Session && m.Agent.Differs(k.agent.Identity()):
-		return fmt.Errorf("%w: %q is in use by an instance whose Consul agent is at %s, with the node ID %s", errOtherMachine, k.Node(), m.Agent.Address, m.Agent.ID)
+		return fmt.Errorf("%w: %q is in use by a member whose Consul agent is at %s, with the node ID %s", errOtherMachine, k.Node(), m.Agent.Address, m.Agent.ID)
 	}
 	k.log.Info("destroying the session of a previous process", "session", id)
 	return k.consul.DestroySession(ctx, id)

@@ -55,7 +55,7 @@ variable "log_level" {
 }
 
 job "consul-vip" {
-  # One instance on each client. To run it on some clients only, add a constraint.
+  # One agent on each client. To run it on some clients only, add a constraint.
   type = "system"
 
   constraint {
@@ -63,7 +63,7 @@ job "consul-vip" {
     value     = "linux"
   }
 
-  # One host after the other, so that another host can always take over. A new instance
+  # One host after the other, so that another host can always take over. A new agent
   # can take over within two seconds. Nomad before 1.11 ignores the health of a system
   # job and waits for "stagger" instead.
   update {

@@ -87,7 +87,7 @@ variable "log_level" {
 }
 
 job "consul-vip" {
-  # One instance of each on each client. To run them on some clients only, add a constraint.
+  # One allocation of each group on each client. To run them on some clients only, add a constraint.
   type = "system"
 
   constraint {

@@ -32,7 +32,7 @@ variable "log_level" {
 }
 
 job "consul-vip" {
-  # One instance on each client. To run it on some clients only, add a constraint.
+  # One agent on each client. To run it on some clients only, add a constraint.
   type = "system"
 
   constraint {
@@ -40,7 +40,7 @@ job "consul-vip" {
     value     = "linux"
   }
 
-  # One host after the other, so that another host can always take over. A new instance
+  # One host after the other, so that another host can always take over. A new agent
   # can take over within two seconds. Nomad before 1.11 ignores the health of a system
   # job and waits for "stagger" instead.
   update {
@@ -96,7 +96,7 @@ job "consul-vip" {
         args    = ["agent", "-config=${NOMAD_TASK_DIR}/consul-vip.hcl"]
       }
 
-      # When the variable changes, every instance applies it within "splay", 5 s by
+      # When the variable changes, every agent applies it within "splay", 5 s by
       # default. Unchanged addresses do not move.
       template {
         destination   = "local/consul-vip.hcl"

@@ -28,7 +28,7 @@ func (c *announceCommand) Help() string {
   within 4 s.
 
   It starts only if no other station answers for the address, and exits if another
-  station claims it. If two instances run at the same time, the one with the
+  station claims it. If two announcers run at the same time, the one with the
   higher MAC exits. It sends the first five announcements within 4.4 s, then one
   every interval.
 

@@ -21,15 +21,15 @@ func (c *drainCommand) Help() string {
 	return help("drain [-node=NODE] [options]", `
   Makes a node transfer all its addresses to other nodes, and contend for none
   until "consul-vip undrain". The node keeps an address as long as no other node
-  is eligible for it. The command waits until the node has transferred all other
-  addresses. The node stays drained when its instance restarts, and you can drain
-  a node before its instance starts: the drain is a key, whose value does not
+  is eligible and fit for it. The command waits until the node has transferred all
+  other addresses. The node stays drained when its agent restarts, and you can
+  drain a node before its agent starts: the drain is a key, whose value does not
   matter. This command does the same:
 
     consul kv put consul-vip/.drain/h1
 
-  Without -node it drains the instance that uses the local Consul agent, whatever
-  its name. If that instance is stopped and its configuration sets node_name, give
+  Without -node it drains the member that uses the local Consul agent, whatever
+  its name. If consul-vip is stopped and its configuration sets node_name, give
   that name with -node.
 
   It needs write access to that key, and read access to the other keys and,
@@ -81,7 +81,7 @@ func (c *drainCommand) drain(ctx context.Context, f nodeFlags, o *operator.Opera
 		if f.json {
 			notice = c.stderr
 		}
-		fmt.Fprintf(notice, "There is no instance %s now; there are: %s%s\n", node, cmp.Or(strings.Join(drained.Others, ", "), "none"),
+		fmt.Fprintf(notice, "There is no member %s now; there are: %s%s\n", node, cmp.Or(strings.Join(drained.Others, ", "), "none"),
 			operator.DidYouMean(node, drained.Others))
 		fallthrough
 	default:
@@ -143,7 +143,7 @@ type nodeFlags struct {
 
 func newNodeFlags(name string, out io.Writer) nodeFlags {
 	f := newOperatorFlags(name, out).withJSON()
-	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the instance that uses the local Consul agent")}
+	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the member that uses the local Consul agent")}
 }
 
 // onNode runs a command for -node, or else for this host's instance, and returns the exit code.
@@ -163,7 +163,7 @@ func (f nodeFlags) onNode(args []string, do func(ctx context.Context, o *operato
 		}
 		node, err := o.LocalInstance(ctx)
 		if err != nil {
-			return fmt.Errorf("-node is not set, and this host's instance is unknown: %w", err)
+			return fmt.Errorf("-node is not set, and this host's member is unknown: %w", err)
 		}
 		return do(ctx, o, node)
 	}))

@@ -29,9 +29,8 @@ func (c *moveCommand) Help() string {
 
   With -pin=false failover stays on, even if the command is interrupted. It
   removes an existing pin, and asks the owner once to transfer the address. With
-  "preempt" the address later returns to a higher-ranked node. An owner of
-  version 0.2.0 can transfer it only to the highest-ranked other node. This
-  command makes the same request of the owner h1:
+  "preempt" the address later returns to a higher-ranked node. This command makes
+  the same request of the owner h1:
 
     consul kv put consul-vip/10.77.0.100/release "h1 to h2"
 

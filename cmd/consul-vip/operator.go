@@ -41,7 +41,7 @@ type operatorFlags struct {
 func newOperatorFlags(name string, out io.Writer) *operatorFlags {
 	f := &operatorFlags{FlagSet: flagSet(name, out), timeout: defaultTimeout}
 	f.settings, f.settingsErr = config.LoadConsul(os.Environ())
-	f.StringVar(&f.prefix, "prefix", f.settings.Prefix, "KV `prefix`, as in the configuration of the instances")
+	f.StringVar(&f.prefix, "prefix", f.settings.Prefix, "KV `prefix`, as in the configuration of the agents")
 	f.Var((*seconds)(&f.timeout), "timeout", "maximum time to wait, a `duration` such as 30s")
 	f.consul.Register(f.FlagSet)
 	return f

@@ -25,8 +25,7 @@ func (c *poolsCommand) Help() string {
   many are free, and then each address in use with its service and its owner. A
   member's own address, its gateway and an address of a vip block are not free.
 
-  If agents define a pool differently, each definition has a row. Agents of version
-  0.3.0 do not publish their pools, so the pool of their addresses is unknown.
+  If agents define a pool differently, each definition has a row.
 
   It needs read access to the keys.
 

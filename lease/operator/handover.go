@@ -72,7 +72,7 @@ func requestFor(s *state.State, vip, to string) (string, error) {
 	best, _ := s.BestPlaced(vip, owner)
 	switch {
 	case status != state.StatusHeld:
-		return "", fmt.Errorf("no instance holds %s: %s", vip, s.Situation(vip))
+		return "", fmt.Errorf("no agent holds %s: %s", vip, s.Situation(vip))
 	case s.Members[owner].Moves:
 		return state.RequestTo(owner, to), nil
 	case best.Node == to:

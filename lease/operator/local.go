@@ -65,9 +65,9 @@ func instanceBeside(s *state.State, agent consul.Agent) (string, error) {
 	case len(running) == 1:
 		return running[0], nil
 	case len(running) > 1:
-		return "", fmt.Errorf("several instances use the local Consul agent: %s", strings.Join(running, ", "))
+		return "", fmt.Errorf("several members use the local Consul agent: %s", strings.Join(running, ", "))
 	case namesake.Differs(here):
-		return "", fmt.Errorf("%s is an instance on another machine, whose Consul agent is at %s", agent.NodeName, namesake.Address)
+		return "", fmt.Errorf("%s is a member on another machine, whose Consul agent is at %s", agent.NodeName, namesake.Address)
 	case len(stopped) == 1 && s.Members[agent.NodeName].Session == "":
 		return stopped[0], nil
 	}

@@ -31,8 +31,8 @@ func TestInstanceBeside(t *testing.T) {
 		"configured, and crashed":   {nil, members{"web": here}, "web", ""},
 		"about to be renamed":       {members{"old": renamed}, nil, "", "old has not followed"},
 		"renamed":                   {nil, members{"old": renamed}, "h1", ""},
-		"several":                   {members{"web": here, "db": here}, nil, "", "several instances use the local Consul agent: db, web"},
-		"on a copy":                 {members{"h1": elsewhere}, nil, "", "h1 is an instance on another machine"},
+		"several":                   {members{"web": here, "db": here}, nil, "", "several members use the local Consul agent: db, web"},
+		"on a copy":                 {members{"h1": elsewhere}, nil, "", "h1 is a member on another machine"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &state.State{Members: map[string]state.Member{}, Former: map[string]state.Former{}}

@@ -72,7 +72,7 @@ func TestOperatorRefuses(t *testing.T) {
 			"h2 is drained and cannot take 10.77.0.100; members: h1 (owner), h2 (drained)": func() (Outcome, error) { return o.Move(ctx, vip, "h2") },
 			"h3 does not contend for 10.77.0.100; members":                                 func() (Outcome, error) { return o.Move(ctx, vip, "h3") },
 			"no node to move 10.77.0.100 to; members: h1 (owner), h2 (drained)":            func() (Outcome, error) { return o.Move(ctx, vip, "") },
-			"no instance holds 10.77.0.102: another program holds its lock":                func() (Outcome, error) { return o.Release(ctx, "10.77.0.102") },
+			"no agent holds 10.77.0.102: another program holds its lock":                   func() (Outcome, error) { return o.Release(ctx, "10.77.0.102") },
 			"no address 10.77.0.103": func() (Outcome, error) { return o.Withhold(ctx, "10.77.0.103") },
 			"no address 10.77.0.104": func() (Outcome, error) { _, out, err := o.Unpin(ctx, "10.77.0.104"); return out, err },
 		} {

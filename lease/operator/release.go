@@ -41,7 +41,7 @@ func whyNotReleased(s *state.State, c command) error {
 	to, other := s.Successor(c.vip, c.from)
 	switch {
 	case c.from == "":
-		return fmt.Errorf("no instance holds %s: %s", c.name, s.Situation(c.vip))
+		return fmt.Errorf("no agent holds %s: %s", c.name, s.Situation(c.vip))
 	case s.Pin(c.vip) == c.from:
 		return fmt.Errorf("%s is pinned to %s: no other node may take it; unpin it first", c.name, c.from)
 	case !other && !s.Filtered && s.Ineligible(c.vip, c.from) != nil:

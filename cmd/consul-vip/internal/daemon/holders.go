@@ -40,9 +40,9 @@ func (h holders) warn(log hclog.Logger, name instanceName) {
 	}
 	switch {
 	case h.late:
-		log.Warn("too many sockets have the name of an instance, another instance may have been missed", args...)
+		log.Warn("too many sockets have the name of an agent, another agent may have been missed", args...)
 	case h.ignored > 0:
-		log.Warn("ignoring sockets that have the name of an instance, but belong to another user or do not answer", args...)
+		log.Warn("ignoring sockets that have the name of an agent, but belong to another user or do not answer", args...)
 	}
 }
 

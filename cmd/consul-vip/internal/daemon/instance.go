@@ -19,7 +19,7 @@ import (
 )
 
 // ErrRunning means that another process has locked the name.
-var ErrRunning = errors.New("an instance is already running on this host")
+var ErrRunning = errors.New("an agent is already running on this host")
 
 const (
 	// lockTries limits the scans for other instances. Two that start together may see each other, and both back
@@ -57,7 +57,7 @@ func LockInstance(ctx context.Context, log hclog.Logger, names ...string) (*Inst
 		case errors.Is(err, ErrRunning):
 			err = fmt.Errorf("%w, with %s", err, name)
 		case err != nil:
-			err = fmt.Errorf("locking the instance by %s: %w", name, err)
+			err = fmt.Errorf("locking against a second agent by %s: %w", name, err)
 		}
 		if err != nil {
 			locked.Close()
