@@ -308,7 +308,7 @@ func TestACappedProofBesideANewStranger(t *testing.T) {
 			time.AfterFunc(lifetime, func() { s.peer.set(vip, false) })
 			proof, err := s.proveOf(t.Context(), vip, peerHost)
 			require.NoError(t, err)
-			assert.Less(t, proof.Took-lifetime, 6*pace.Window, lifetime)
+			assert.Less(t, proof.Took-lifetime, 4*pace.Window, lifetime)
 		})
 	}
 }

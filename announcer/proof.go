@@ -82,6 +82,13 @@ func (p *proof) suspected(mac net.HardwareAddr) bool {
 	})
 }
 
+// strangerAnswers reports whether a station that is no known owner had the address in its last round.
+func (p *proof) strangerAnswers() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.suspects, func(s *suspect) bool { return !s.host.Addr.IsValid() && s.wait == WaitsForRelease })
+}
+
 // recordClaim records a claim of the address. The reader calls it.
 func (p *proof) recordClaim(c Claim) {
 	p.mu.Lock()

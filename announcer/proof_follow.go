@@ -9,6 +9,10 @@ import (
 // timers are late or the witness is silent too.
 const maxUnansweredRounds = 10
 
+// cappedStrangerPause is the time between two rounds under a budget, while a station that is no known owner answers for
+// the address. It will hardly let go, and other proofs need the frames.
+const cappedStrangerPause = 2 * time.Second
+
 // follow probes s until all suspects are proved not to have the address, or an error
 // ends Prove. It is the goroutine of s.
 func (p *proof) follow(ctx context.Context, s *suspect) error {
@@ -149,6 +153,9 @@ func (p *proof) awaitOthers(ctx context.Context, s *suspect) (finished bool, err
 // further apart if there are many such addresses, but the next one begins at once when
 // the host releases any address: a kernel removes all that expire at one moment.
 func (p *proof) pause(ctx context.Context, s *suspect) error {
+	if p.sender.budget.Limited() && p.strangerAnswers() {
+		return sleepUntil(ctx, s.round.Add(cappedStrangerPause), nil)
+	}
 	if err := p.throttle(ctx, s); err != nil {
 		return err
 	}

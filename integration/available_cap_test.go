@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
-	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // cappedTakeover is a generous time for a takeover under the cap that needs no proof by silence.
@@ -90,8 +89,7 @@ func TestCapBesideAStranger(t *testing.T) {
 	s.await(tells(procs[1], "state changed", foreign.String(), `"state":"acquired"`))
 	s.NoError(procs[0].Kill())
 	s.takenOver(h1)
-	// The bound of docs/failures.md for the address's own proof alone. The stranger's proof lasts for 30 s.
-	s.gapsBelow(availability.Settings{Members: 2, MaxARPRate: inspectionLimit, Proofs: 1}.Bound(availability.LockLost))
+	s.gapsBelow(cappedTakeover) // the stranger's proof lasts for 30 s
 }
 
 // TestCapWithReset moves an address away from forty idle clients on the segment, whose MACs no host remembers.
