@@ -44,6 +44,11 @@ func startCluster(ctx context.Context, bin string, config ClusterConfig, hosts H
 			c.Agents = append(c.Agents, a)
 		}
 	}
+	if config.Settings != nil {
+		for _, a := range c.Agents {
+			a.override(config.Settings(a.Host))
+		}
+	}
 	for _, a := range c.All() {
 		if err := a.Start(); err != nil {
 			return nil, err

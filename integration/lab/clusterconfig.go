@@ -45,6 +45,8 @@ type ClusterConfig struct {
 	Limits map[string]any
 	// TLS has the agents also speak HTTPS, with clients that show a certificate.
 	TLS *Certificates
+	// Settings returns HCL for the Consul agent of h1, h2 or h3, which overrides the lab's own settings.
+	Settings func(*Host) string
 }
 
 // agent returns the configuration of a client agent on a host, for servers with the

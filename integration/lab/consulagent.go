@@ -23,7 +23,8 @@ type ConsulAgent struct {
 	API  *api.Client
 
 	bin    string
-	config string // file
+	config string   // file
+	flags  []string // that follow the file
 
 	mu      sync.Mutex // guards all following fields
 	process *Process   // the newest
@@ -50,11 +51,14 @@ func newConsulAgent(bin string, h *Host, token string, config map[string]any) (*
 	return a, err
 }
 
+// override gives the agent more settings, which it reads last.
+func (a *ConsulAgent) override(hcl string) { a.flags = append(a.flags, "-hcl="+hcl) }
+
 // Start starts the agent, which must not be running.
 func (a *ConsulAgent) Start() (err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.process, err = a.Host.Start(Command{Args: []string{a.bin, "agent", "-config-file=" + a.config}})
+	a.process, err = a.Host.Start(Command{Args: append([]string{a.bin, "agent", "-config-file=" + a.config}, a.flags...)})
 	return err
 }
 

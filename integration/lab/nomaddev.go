@@ -27,10 +27,14 @@ consul {
 }
 `
 
+// NomadSettings returns the HCL that keeps a Nomad within a directory and within the lab. Client has more
+// lines for its client block.
+func NomadSettings(dataDir, client string) string { return fmt.Sprintf(devNomad, dataDir, client) }
+
 // StartDevNomad starts a Nomad that is its own server, keeps no state and listens on the loopback interface.
 // Client has more lines for its client block. It must run as the machine's root.
 func (h *Host) StartDevNomad(bin, client string) (*Process, error) {
-	file, err := h.WriteFile("nomad-dev.hcl", fmt.Appendf(nil, devNomad, filepath.Join(h.Dir, "nomad-"+newGroupName()), client))
+	file, err := h.WriteFile("nomad-dev.hcl", []byte(NomadSettings(filepath.Join(h.Dir, "nomad-"+newGroupName()), client)))
 	if err != nil {
 		return nil, err
 	}
