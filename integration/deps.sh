@@ -32,6 +32,7 @@ test)
 	need zsh command -v zsh                          # it completes command lines, as bash does
 	need fish command -v fish                        # so does this one
 	need keepalived command -v keepalived            # import is compared with it
+	need haproxy command -v haproxy                  # a recipe puts the address in front of it
 	need mandoc command -v mandoc                    # it reads the manual pages
 	need mkdocs command -v mkdocs                    # it writes the documentation as a site
 	need lintian command -v lintian                  # it reads the packages of a release
@@ -76,6 +77,7 @@ fi
 services=""
 if [ -d /run/systemd/system ]; then
 	case "$missing" in *" prometheus"*) services="$services prometheus.service" ;; esac
+	case "$missing" in *" haproxy"*) services="$services haproxy.service" ;; esac
 	case "$missing" in *" docker.io"*) services="$services docker.service docker.socket containerd.service" ;; esac
 	case "$missing" in *" postgresql"*) services="$services postgresql.service" ;; esac
 	case "$missing" in *" patroni"*) services="$services patroni.service" ;; esac

@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -30,12 +26,11 @@ func newTutorial(t *testing.T) *tutorial {
 	t.Helper()
 	traefik := has(t, lab.Traefik)
 	s := &tutorial{jobScene: newJobScene(t, "consul-vip-raw-exec.nomad.hcl", netip.MustParseAddr("10.77.0.100")), dir: t.TempDir()}
-	text := readFile(t, jobFiles(t), "..", "docs", "tutorials", "pool.md")
-	for _, block := range regexp.MustCompile("(?s)```(\\w+)\n(.*?)\n```").FindAllStringSubmatch(text, -1) {
-		if block[1] == "hcl" {
-			s.NoError(os.WriteFile(filepath.Join(s.dir, "traefik.nomad.hcl"), []byte(block[2]), 0o644))
+	for _, block := range codeBlocks(t, "tutorials/pool.md") {
+		if block.language == "hcl" {
+			s.NoError(os.WriteFile(filepath.Join(s.dir, "traefik.nomad.hcl"), []byte(block.text), 0o644))
 		} else {
-			s.commands = append(s.commands, strings.Split(block[2], "\n")...)
+			s.commands = append(s.commands, strings.Split(block.text, "\n")...)
 		}
 	}
 	bin := t.TempDir()
@@ -93,42 +88,6 @@ func (s *tutorial) steady(n int) *lab.Host {
 	return s.owner()
 }
 
-// visits are requests to Traefik, each on a new connection.
-type visits struct {
-	mu               sync.Mutex // guards all following fields
-	refused, answers int
-	last             time.Time
-	gap              time.Duration // the longest between two answers, without the machine's stalls
-}
-
-// visit sends a request every 20 ms until stop is called. One that is under way during a move may fail.
-func (s *tutorial) visit() (v *visits, stop func()) {
-	v = &visits{last: time.Now()}
-	client := http.Client{Timeout: slack, Transport: &http.Transport{DisableKeepAlives: true, DialContext: s.Client.Dial}}
-	request := func() {
-		resp, err := client.Get(fmt.Sprintf("http://%s/ping", s.vip))
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		switch {
-		case errors.Is(err, syscall.ECONNREFUSED):
-			v.refused++
-		case err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK:
-			v.answers, v.gap, v.last = v.answers+1, max(v.gap, ran(v.last, time.Now())), time.Now()
-		}
-	}
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var all sync.WaitGroup
-	all.Go(func() {
-		for lab.Sleep(ctx, 20*time.Millisecond) == nil {
-			all.Go(request)
-		}
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		v.gap = max(v.gap, ran(v.last, time.Now()))
-	})
-	return v, func() { cancel(); all.Wait() }
-}
-
 // TestNomadPoolTutorial follows the tutorial with the real Traefik.
 func TestNomadPoolTutorial(t *testing.T) {
 	s := newTutorial(t)
@@ -139,7 +98,7 @@ func TestNomadPoolTutorial(t *testing.T) {
 	s.Equal("OK", s.next("curl"))
 	s.Regexp(`10.77.0.100 +held .* traefik`, s.next("consul-vip status"))
 
-	visits, stop := s.visit()
+	visits, stop := s.visit(s.Client, fmt.Sprintf("http://%s/ping", s.vip))
 	s.next("nomad job run -var log_level")
 	owner := s.steady(2)
 	node, err := s.nomad.NodeID(owner)

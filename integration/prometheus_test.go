@@ -70,7 +70,12 @@ func (s *scene) startPrometheus(h *lab.Host) *prometheus {
 	s.launch(h, "prometheus", lab.Command{Args: []string{
 		bin, "--config.file=" + file, "--storage.tsdb.path=" + filepath.Join(filepath.Dir(file), "data"), "--web.listen-address=127.0.0.1:9090",
 	}})
-	return &prometheus{s, http.Client{Timeout: soon, Transport: &http.Transport{DisableKeepAlives: true, DialContext: h.Dial}}, "dc1/" + s.name}
+	return s.prometheusOn(h, "dc1/"+s.name)
+}
+
+// prometheusOn returns the Prometheus that runs on a host, and labels the scene's agents with this cluster.
+func (s *scene) prometheusOn(h *lab.Host, cluster string) *prometheus {
+	return &prometheus{s, http.Client{Timeout: soon, Transport: &http.Transport{DisableKeepAlives: true, DialContext: h.Dial}}, cluster}
 }
 
 // query returns the samples of an expression.

@@ -23,6 +23,10 @@ nav:
       - Under Nomad: tutorials/nomad.md
       - In front of Traefik: tutorials/traefik.md
       - A job asks for its address: tutorials/pool.md
+  - Recipes:
+      - Two HAProxy hosts: recipe-haproxy.md
+      - Three servers: recipe-servers.md
+      - Two routers: recipe-routers.md
   - Guides:
       - Install: install.md
       - Prepare Consul: consul.md
