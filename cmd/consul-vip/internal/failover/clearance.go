@@ -21,8 +21,6 @@ const (
 	holderValid    = 3 * holderQuiet / 4
 	// suspectProbes replace holderProbes if a member has lately said that it serves: its answers may be late.
 	suspectProbes = 100
-	// rejoinTime is how long a server has to create a session, so that the lock can be transferred to it.
-	rejoinTime = 15 * time.Second
 )
 
 // A Clearance is the time in which the holder of the lock may take the address over: no member serves it without the lock,
@@ -62,7 +60,7 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 			c.Close()
 			return nil
 		}
-		if time.Since(began) > rejoinTime {
+		if time.Since(began) > rejoinTime(server, d.address.Standing().Fit) {
 			_ = d.send(c.Context, signal{kind: giveWay})
 		}
 		c.awaitStopped()

@@ -70,6 +70,15 @@ func bidDelay(ahead, members int, fit bool, group place) time.Duration {
 	return time.Duration(ahead) * positionDelay
 }
 
+// rejoinTime returns how long the holder of a lock, which may be fit, waits for a server to create a session, so that the
+// lock can be transferred to it. One that wants to leave may serve nothing meanwhile.
+func rejoinTime(server station, fit bool) time.Duration {
+	if server.unfit && fit {
+		return time.Second
+	}
+	return 15 * time.Second
+}
+
 // transferTime is how long a new holder of the lock may take to find the server and to transfer the lock to it.
 const transferTime = 3 * time.Second
 

@@ -147,3 +147,10 @@ func FuzzSignal(f *testing.F) {
 		assert.Equal(t, s, decode(s).encode())
 	})
 }
+
+func TestRejoinTime(t *testing.T) {
+	leaving := station{signal: signal{kind: serving, unfit: true}}
+	assert.Equal(t, 15*time.Second, rejoinTime(station{}, true))
+	assert.Equal(t, time.Second, rejoinTime(leaving, true))
+	assert.Equal(t, 15*time.Second, rejoinTime(leaving, false), "the holder is no better")
+}
