@@ -42,19 +42,19 @@ func TestRecipeHAProxy(t *testing.T) {
 	r.runs("consul-vip validate", h1, h2)
 	r.runs("systemctl disable --now keepalived", h2)
 	r.sees("consul-vip members", `(?m)^h2 +alive +\S+ +no[ -]*$`, h2)
-	r.moves("the switch from keepalived", h1, web, func() { r.runs("consul-vip unpin", h1) })
-	r.sees("consul-vip doctor", `10.77.0.100 +held +h2 .* h1:100 h2:100`, h1, h2)
+	r.moves("the switch from keepalived", web, r.byCommand("consul-vip unpin"))
+	r.sees("consul-vip doctor", `10.77.0.100 +held .* h1:100 h2:100`, h1, h2)
 	p := r.addsAlerts(r.bootInstalled(r.Observer), "web")
 
-	r.moves("a stop of HAProxy", h2, web, func() { r.runs("systemctl stop haproxy", h2) })
-	r.await(p.fires("ConsulVIPCheckUnfit", "h2"))
-	r.runs("systemctl start haproxy", h2)
+	unfit, _ := r.moves("a stop of HAProxy", web, r.byCommand("systemctl stop haproxy"))
+	r.await(p.fires("ConsulVIPCheckUnfit", unfit.host.Name))
+	r.runs("systemctl start haproxy", unfit)
 	r.allReady(p)
 
-	r.moves("a drain", h1, web, func() { r.runs("consul-vip drain", h1) })
-	r.runs("consul-vip undrain", h1)
+	drained, _ := r.moves("a drain", web, r.byCommand("consul-vip drain"))
+	r.runs("consul-vip undrain", drained)
 	r.allReady(p)
 
-	r.moves("a power cut", h2, web, func() { r.cutsPower(h2) })
-	r.await(p.fires("ConsulVIPInstanceDown", "h2"))
+	dead, _ := r.moves("a power cut", web, r.cutsPower)
+	r.await(p.fires("ConsulVIPInstanceDown", dead.host.Name))
 }

@@ -28,18 +28,16 @@ func TestRecipeRouters(t *testing.T) {
 	r.sees("ip route replace default", "1 received", inner)
 	p := r.addsAlerts(inner, "routers")
 
-	owner := r.systemOf(r.owner())
-	owner = r.moves("a move", owner, outside, func() { r.runs("consul-vip move", owner) })
+	r.moves("a move", outside, r.byCommand("consul-vip move"))
 	for _, ifname := range []string{"eth0", "eth1"} {
 		r.allReady(p)
-		unplugged := owner.host
-		owner = r.moves("the loss of "+ifname, owner, outside, func() { r.NoError(unplugged.Unplug(ifname)) })
+		unplugged, _ := r.moves("the loss of "+ifname, outside, func(b *system) { r.NoError(b.host.Unplug(ifname)) })
 		r.await(p.fires("ConsulVIPNoSuccessor", ""))
-		r.NoError(unplugged.Plug(ifname))
+		r.NoError(unplugged.host.Plug(ifname))
 	}
 	r.allReady(p)
-	r.moves("a power cut", owner, outside, func() { r.cutsPower(owner, "eth1") })
-	r.await(p.fires("ConsulVIPInstanceDown", owner.host.Name))
+	dead, _ := r.moves("a power cut", outside, r.cutsPower)
+	r.await(p.fires("ConsulVIPInstanceDown", dead.host.Name))
 }
 
 // wiresRouters builds the inner network with a machine in it, and a web server outside that answers only the
@@ -47,6 +45,7 @@ func TestRecipeRouters(t *testing.T) {
 func (r *recipe) wiresRouters(inner *lab.Host) visitor {
 	r.t.Helper()
 	prefix := netip.MustParsePrefix
+	r.cables = []string{"eth1"}
 	r.NoError(r.AddSegment("eth1", map[*lab.Host]netip.Prefix{
 		r.Servers[0]: prefix("192.168.1.11/24"), r.Servers[1]: prefix("192.168.1.12/24"),
 		inner: prefix("192.168.1.50/24"), r.ConsulServers[1]: prefix("192.168.1.250/24"),

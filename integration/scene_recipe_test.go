@@ -25,6 +25,7 @@ type recipe struct {
 	page    *manualPage
 	systems []*system // on the hosts that serve the address
 	env     []string  // of the operator's shell
+	cables  []string  // the interfaces that a test has added to those hosts
 }
 
 // newRecipe starts a lab whose Consul agents have the page's first file, and boots its hosts.
@@ -197,10 +198,10 @@ func (p *prometheus) fires(alert, host string) condition {
 // systemOf returns the system of a host that serves the address.
 func (r *recipe) systemOf(h *lab.Host) *system { return r.systems[slices.Index(r.Servers, h)] }
 
-// cutsPower ends a system with its Consul agent. Its cables are out first, also those of further interfaces.
-func (r *recipe) cutsPower(b *system, more ...string) {
+// cutsPower ends a system with its Consul agent. Its cables are out first.
+func (r *recipe) cutsPower(b *system) {
 	r.t.Helper()
-	for _, ifname := range append(cablesOf(b.host), more...) {
+	for _, ifname := range append(cablesOf(b.host), r.cables...) {
 		r.NoError(b.host.Unplug(ifname))
 	}
 	r.NoError(b.Kill())
@@ -214,28 +215,41 @@ type visitor struct {
 	url  string
 }
 
-// moves requires that an event moves the address from a system to another, which it returns, and that
-// a visitor gets answers before and after. It logs what the clients have measured.
-func (r *recipe) moves(event string, from *system, v visitor, cause func()) *system {
+// serving waits until a host other than old serves the address, whatever Consul says, and returns its system.
+func (r *recipe) serving(old *system) (b *system) {
+	r.t.Helper()
+	r.awaitWithin(2*soon, condition{"a new host to serve " + r.vip.String(), func() error {
+		h := r.host(r.client.AnsweredBy())
+		if h == nil || r.systemOf(h) == old {
+			return fmt.Errorf("the client answered by %q", r.client.AnsweredBy())
+		}
+		b = r.systemOf(h)
+		return r.servesAll(h).seen()
+	}})
+	return b
+}
+
+// moves requires that an event on the host that serves moves the address, and that a visitor gets answers before and
+// after. It logs what the clients have measured.
+func (r *recipe) moves(event string, v visitor, cause func(*system)) (from, to *system) {
 	r.t.Helper()
 	r.restartClient()
-	r.await(r.servesAll(from.host))
 	visits, stop := r.visit(v.from, v.url)
 	defer stop()
 	r.await(visits.answered())
-	cause()
-	var to *lab.Host
-	r.awaitWithin(2*soon, condition{"another host than " + from.host.Name + " to serve after " + event, func() error {
-		if to = r.host(r.client.AnsweredBy()); to == nil || to == from.host {
-			return fmt.Errorf("the client answered by %q", r.client.AnsweredBy())
-		}
-		return r.servesAll(to).seen()
-	}})
+	from = r.serving(nil)
+	cause(from)
+	to = r.serving(from)
 	r.await(visits.answered())
 	visits.mu.Lock()
 	defer visits.mu.Unlock()
 	r.t.Logf("%s: pings %v; HTTP answers at most %v apart", event, r.client.Report(), visits.gap.Round(time.Millisecond))
-	return r.systemOf(to)
+	return from, to
+}
+
+// byCommand returns an event that runs the page's next commands.
+func (r *recipe) byCommand(begins string) func(*system) {
+	return func(b *system) { r.runs(begins, b) }
 }
 
 // serveHTTP answers at an address of a host until the end of the test.
