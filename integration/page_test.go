@@ -21,6 +21,9 @@ var screenshot = flag.String("screenshot", "", "TestStatusPage writes a picture 
 // TestStatusPage looks at the page of a standby while an address moves.
 func TestStatusPage(t *testing.T) {
 	s := newSceneOf(t, everyAddress, addrs(7, 100, 6)...)
+	if *screenshot != "" {
+		s.name = "consul-vip" // the picture shows the prefix
+	}
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	c := config{vip: requireWeb}
 	for _, h := range s.Servers {

@@ -22,7 +22,7 @@ const (
 
 // offerPage says how to see the status page.
 func (d *demoLab) offerPage() {
-	d.title("Every instance also has a status page: make demo PAGE=1 keeps the hosts running, and shows it")
+	d.title("Every agent also has a status page: make demo PAGE=1 keeps the hosts running, and shows it")
 }
 
 // showPage shows the status page until somebody interrupts the demonstration. Meanwhile the
