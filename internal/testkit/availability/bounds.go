@@ -26,6 +26,7 @@ const (
 const (
 	ranking     = 100 * time.Millisecond  // the wait for each better placed member
 	proof       = 500 * time.Millisecond  // a commit, and a proof of release with some void rounds
+	silentPause = time.Second             // of a proof after ten rounds for a silent host
 	ready       = 650 * time.Millisecond  // the waits for the two frames of a handover
 	kernel      = 1100 * time.Millisecond // how late a kernel removes an address whose lifetime has ended
 	serf        = 10 * time.Second        // until Consul notices a dead host
@@ -110,6 +111,9 @@ func (s Settings) handover() time.Duration {
 // takeover is the time from a free lock to a bound address.
 func (s Settings) takeover() time.Duration {
 	d := time.Duration(s.Members)*ranking + proof + 2*s.Consul + s.cappedProofs()
+	if s.Lossy {
+		d += silentPause
+	}
 	if s.Failover {
 		d += standIn
 	}

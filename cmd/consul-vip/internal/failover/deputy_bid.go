@@ -55,7 +55,7 @@ func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, 
 	case won: // if this host stays too slow, its bids must not keep the others quiet
 		d.standby.late = min(max(2*d.standby.late, bindWithin), 2*interval)
 		d.standby.quiet = later(d.standby.quiet, time.Now().Add(d.standby.late))
-	case d.standby.loss.Cause != "" && time.Now().After(d.standby.quiet):
+	case d.standby.loss.Cause != "" && !time.Now().Before(d.standby.quiet):
 		d.standby.quiet = time.Now().Add(interval)
 		if !d.standby.vetoed && !d.standby.warned && ctx.Err() != context.Canceled {
 			d.standby.warned = true

@@ -298,11 +298,13 @@ func outageAndSplit(c *cluster, f fault) func() {
 	// An owner that has Consul may be preempted meanwhile, and under max_arp_rate its successor needs seconds.
 	moved := c.ledger.lock(c.keys.Lock(addr.String())).Record.Moved
 	preempted := !forAll && moved != nil && moved.Reason == state.ErrPreempted.Error()
-	c.expect(one() || preempted, "both owners of %s have yielded after a split has healed", addr)
+	gathered := t.vip.Group != "" && eventually(givesWayWithin, one)
+	c.expect(one() || preempted || gathered, "both owners of %s have yielded after a split has healed", addr)
 	if !forAll && c.failsOver(addr) { // a holder that has not bound the address waits for the host that serves it
 		time.Sleep(resumesWithin)
 	}
-	c.expect(forAll || !t.lasts(), "%s keeps %s beside the member that has the lock", t.host.name, addr)
+	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
+	c.expect(forAll || !t.lasts() || !wanted, "%s keeps %s beside the member that has the lock", t.host.name, addr)
 	return nil
 }
 

@@ -161,6 +161,11 @@ func ownUnanswered(c *cluster, f fault) func() {
 			c.net.look()
 		})
 	}
+	if len(c.hosts) == 2 && c.nuisances.has(deadGateway) { // the other host loses its last witness, and may hand over
+		c.judge.scenes.Add(1)
+		set(true)
+		return func() { set(false); c.judge.scenes.Add(-1) }
+	}
 	set(true)
 	return func() { set(false) }
 }

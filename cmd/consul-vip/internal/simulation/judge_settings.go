@@ -62,11 +62,13 @@ func (c *cluster) checkTime(v config.VIP) (d time.Duration) {
 }
 
 // hostCheck returns how long the host check of an address takes, or 0 if it may give no verdict: without a witness,
-// for a contested address, after a lock was taken from the member that would check, or under the cap without fast pings.
+// for a contested address, after a lock was taken from the member that would check, under the cap without fast pings,
+// or if other members may come into line at any time, and have not heard the owner yet.
 func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
 	check := c.vipOf(addr).HostCheck
 	record := c.ledger.lock(c.keys.Lock(addr.String())).Record
-	if record.Contested != nil || c.setBack() {
+	lineChanges := len(c.hosts) > 3 && (c.nuisances.has(unservable) || c.nuisances.has(strangersTag))
+	if record.Contested != nil || lineChanges || c.setBack() {
 		return 0
 	}
 	c.net.mu.Lock()

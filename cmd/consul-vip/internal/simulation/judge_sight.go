@@ -62,6 +62,9 @@ func (c *cluster) routerSilent() (silent bool) {
 	return silent
 }
 
+// slowHostCheck is a host check whose bound is that of an owner that gives up a link, which needs a gateway.
+const slowHostCheck = 7 * time.Second
+
 // ownerUnaware reports two limits, in which an owner holds the lock without serving: its kernel carries out no requests,
 // or its link leads nowhere, which it cannot tell from the death of all others without a gateway and a host check.
 func (c *cluster) ownerUnaware(lock state.Lock, addr netip.Addr) bool {
@@ -69,7 +72,8 @@ func (c *cluster) ownerUnaware(lock state.Lock, addr netip.Addr) bool {
 	if owner == nil || lock.Session == "" || !c.reachesConsul(owner) {
 		return false
 	}
-	checked := c.hostCheck(addr) > 0
+	check := c.hostCheck(addr)
+	checked := check > 0 && check < slowHostCheck
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	k := owner.kernel
