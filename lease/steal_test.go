@@ -90,6 +90,27 @@ func TestTakenByTheBestPlaced(t *testing.T) {
 	})
 }
 
+// The keys from before the steal show the victim alive, and better placed.
+func TestALateWatchDoesNotUndoASteal(t *testing.T) {
+	trio(t, func(c *cluster) {
+		worse := ours
+		worse.Priority, worse.PreemptDelay = 150, 100*time.Millisecond
+		c.h2.consul.Delay(func(r *http.Request) {
+			if r.URL.Query().Has("index") {
+				time.Sleep(time.Second)
+			}
+		})
+		c.h2.contender(worse)
+		sleep(100 * time.Millisecond) // the watch has shown that, and is late from now on
+		c.h2.finds(worse, "h1")
+		c.second.acquired()
+		sleep(5 * time.Second)
+		assert.Empty(t, c.second.lost)
+		c.h2.consul.Delay(nil)
+		_ = c.owner.ends(Taken)
+	})
+}
+
 // A hold that was not taken tells that, and how long its write took.
 func TestHowALockWasAcquired(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {

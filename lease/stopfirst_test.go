@@ -3,12 +3,14 @@ package lease
 import (
 	"context"
 	"errors"
+	"net/http"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -95,4 +97,17 @@ func TestStopFirstPassesOverASilentHost(t *testing.T) {
 			require.ErrorContains(t, h.ends(Transferred), "transferred to "+node)
 		})
 	}
+}
+
+func TestAStopDoesNotWaitForTheRecordOfASilentHost(t *testing.T) {
+	besideSilentHost(t, func(b *instance, h *hold, _ func(string, int)) {
+		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
+		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool { return r.URL.Path == "/v1/txn" && noLeader(w, r) })
+		b.drain("h1")
+		sleep(100 * time.Millisecond)
+		began := time.Now()
+		_ = h.release("stopped by a test")
+		assert.Less(t, time.Since(began), 3*time.Second)
+		b.consul.On(nil)
+	})
 }

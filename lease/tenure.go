@@ -167,6 +167,11 @@ func inSlot(delay time.Duration) time.Duration {
 	return delay - time.Duration(time.Now().Add(delay).UnixNano())%settleSlot
 }
 
+// shownBy reports whether v is no older than this hold. An older State may show the victim of a steal as its successor.
+func (t *tenure) shownBy(v observed) bool {
+	return v.State != nil && (v.Locks[t.key.name].Session == t.h.session.id || t.key.written.shownBy(v.State))
+}
+
 // write starts the write that is due, unless one is under way.
 func (t *tenure) write(v observed, lock *Lock) {
 	h, r := t.h, &t.records
@@ -174,7 +179,7 @@ func (t *tenure) write(v observed, lock *Lock) {
 		return
 	}
 	served := h.isBound()
-	if served && v.State != nil && !t.stopping() {
+	if served && t.shownBy(v) && !t.stopping() {
 		t.pending.update(t.nextTransfer(v, lock))
 		if t.pending.due && lock.Group != "" && !h.contender.endGroupDelay(v.State, t.pending.Transfer) {
 			t.pending.due = false

@@ -172,9 +172,7 @@ func (t *tenure) transferPending(v observed, lock *Lock) {
 	unheard.Unheard = v.Unheard(due.To.Node)
 	t.startTransfer(record, due.Reason, func(ctx context.Context) writeResult {
 		if ask && t.successorSilent(ctx, due.To) && ctx.Err() == nil {
-			r := t.key.rewrite(t.h.run, unheard, written, t.failures)
-			r.refused, r.passedOver = true, due.To.Session
-			return r
+			return t.passOver(due.To, unheard, written)
 		}
 		if due.Request != 0 && !t.h.contender.accept(ctx, due.Request) {
 			return writeResult{refused: true}
@@ -190,6 +188,17 @@ func (t *tenure) transferPending(v observed, lock *Lock) {
 		}
 		return writeResult{end: &End{Kind: Released, Reason: fmt.Errorf("released: %w", due.Reason)}}
 	})
+}
+
+// passOver writes the record that names a silent successor as unheard. A stop waits for it, so its time is limited.
+func (t *tenure) passOver(silent state.Candidate, record state.Record, written mark) writeResult {
+	ctx, cancel := context.WithTimeout(t.h.run, transferTimeout)
+	defer cancel()
+	r := t.key.rewrite(ctx, record, written, t.failures)
+	if r.refused = true; r.record != nil {
+		r.passedOver = silent.Session
+	}
+	return r
 }
 
 // handOver transfers the lock while this process serves; with StopFirst it only ends the hold, and conclude transfers.
