@@ -161,12 +161,11 @@ func ownUnanswered(c *cluster, f fault) func() {
 			c.net.look()
 		})
 	}
-	if len(c.hosts) == 2 && c.nuisances.has(deadGateway) { // the other host loses its last witness, and may hand over
-		c.judge.scenes.Add(1)
-		set(true)
-		return func() { set(false); c.judge.scenes.Add(-1) }
-	}
 	set(true)
+	if len(c.hosts) == 2 && (c.nuisances.has(deadGateway) || c.net.router == c.at(f).kernel.own) {
+		// It is the other host's last witness. After 12 s that host would give its link up.
+		time.AfterFunc(min(f.lasts, 10*sec), func() { set(false) })
+	}
 	return func() { set(false) }
 }
 
