@@ -143,6 +143,9 @@ func (c *cluster) beginNuisances() {
 	}
 	c.mu.Unlock()
 	c.judge.disturb(availability.Several)
+	if c.nuisances.has(deadGateway) && c.nuisances.has(deadMember) {
+		time.Sleep(c.feltFor()) // while it is a member, the silence of both may be a split
+	}
 }
 
 // goneAt is when the member of a nuisance has gone, or now if it is still there.
