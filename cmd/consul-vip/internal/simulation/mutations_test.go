@@ -92,7 +92,7 @@ func simulateMutant(t *testing.T, m mutation, faults, shrink string) (output str
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, replace, 0o600))
 	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "TestSimulate", ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", dir,
-		"-with", rareOptions[m.name], "-enough", "1", "-shrink", shrink)
+		"-with", rareOptions[m.name], "-find", m.want, "-enough", "1", "-shrink", shrink)
 	b, err := run.CombinedOutput()
 	require.NotContains(t, string(b), "build failed")
 	return string(b), err

@@ -27,6 +27,7 @@ var (
 	without = flag.String("without", "", "leave out the kinds of faults that match this `regexp`")
 	within  = flag.String("kinds", "", "inject only the kinds of faults that match this `regexp`")
 	with    = flag.String("with", "", "run only clusters that have these `options`, such as failover,cap")
+	find    = flag.String("find", "", "report only the violations that match this `regexp`")
 	shrinks = flag.Duration("shrink", 30*time.Second, "`time` to look for a few of the faults that are enough for a violation")
 	enough  = flag.Int("enough", 3, "start no cluster after this `number` of violations")
 	lasts   = flag.Duration("for", 24*time.Hour, "start no cluster after this `time`")
@@ -127,7 +128,7 @@ func hasOptions(t *testing.T, seed uint64, names []string) (has bool) {
 // faults that are enough for that.
 func simulate(t *testing.T, seed uint64, chosen []int) {
 	c := run(t, seed, chosen, stats.add)
-	if !c.failures.any() {
+	if !c.failures.any() || !regexp.MustCompile(*find).MatchString(c.failures.String()) {
 		return
 	}
 	violated.Add(1)
