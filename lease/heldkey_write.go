@@ -90,7 +90,11 @@ func (k *heldKey) takeBack(ctx context.Context, v *state.State, handover, record
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), takeBackTimeout)
 	defer cancel()
-	index, err := k.process.commit(ctx, k.process.moveLock(k.name, l.Index, handover.Session, record.Session, record)...)
+	ops := k.process.moveLock(k.name, l.Index, handover.Session, record.Session, record)
+	index, err := k.process.commit(ctx, ops...)
+	for errors.Is(err, consul.ErrUnsent) && consul.Sleep(ctx, stealRetry) {
+		index, err = k.process.commit(ctx, ops...)
+	}
 	if err != nil {
 		k.log.Warn("could not take the lock back", "from", handover.Node, "error", err)
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -41,6 +42,16 @@ func TestAStopReleasesALockThatItTookBack(t *testing.T) {
 		assert.Equal(t, []state.Before{{Node: "h2", TTL: ttl.String()}}, r.MayAnswer(), "it may have bound the address")
 		require.NotNil(t, r.Unheard)
 		assert.Equal(t, "h2", r.Unheard.Node)
+	})
+}
+
+func TestARefusedTakeBackIsRepeated(t *testing.T) {
+	bubble(t, func(b *instance) {
+		withDeadSuccessor(b, func(stop func()) { stop() }, func() {
+			limited, until := simconsul.Answer(http.StatusTooManyRequests, "text/plain", "rate limit exceeded"), time.Now().Add(200*time.Millisecond)
+			b.consul.On(func(w http.ResponseWriter, r *http.Request) bool { return time.Now().Before(until) && limited(w, r) })
+		})
+		assert.Empty(t, b.consul.Get(lockKey).Session)
 	})
 }
 
