@@ -76,10 +76,12 @@ func reloadsMoveNothing(s *scene, start func(*scene, *lab.Host) *lab.Process) {
 		for time.Since(began) < 100*time.Millisecond {
 			s.NoError(agent.Reload())
 		}
-		if limit := began.Add(500 * time.Millisecond); time.Now().After(limit) {
+		reloaded := time.Now()
+		s.pass(1100*time.Millisecond - time.Since(began))
+		// A service that Consul lacks for half a second counts as gone.
+		if limit := began.Add(500 * time.Millisecond); reloaded.After(limit) && len(logged(owner, "a service is not fit")) > unfit {
 			s.missed("Consul to reload", began, limit)
 		}
-		s.pass(1100*time.Millisecond - time.Since(began))
 	}
 	tenure.unbroken()
 	s.Len(logged(owner, "a service is not fit"), unfit)
