@@ -93,7 +93,7 @@ func (c *client) begin(o *overlap) {
 	c.net.log.add("client", "two owners of %s: %s", o.addr, names(o.owners))
 	c.judge(o)
 	o.excuse = c.net.excused(o)
-	if last := c.ended[o.addr]; o.excuse == nil && last != nil && o.continues(last) {
+	if last := c.ended[o.addr]; o.excuse == nil && last != nil && (o.continues(last) || o.reappears(last)) {
 		o.excuse = last.excuse
 	}
 	if o.excuse == nil {
@@ -127,6 +127,13 @@ func (c *client) end(o *overlap) {
 // continues reports whether one of two owners has only handed the address over.
 func (o *overlap) continues(last *overlap) bool {
 	return o.since-last.until < undoTime && slices.ContainsFunc(o.owners, func(k *kernel) bool { return slices.Contains(last.owners, k) })
+}
+
+// reappears reports whether the client had only lost sight of two owners, whose excuse still lasts.
+func (o *overlap) reappears(last *overlap) bool {
+	boundAnew := func(k *kernel) bool { a := k.addresses[o.addr]; return a == nil || a.added > last.since }
+	return last.excuse != nil && o.since-last.since < last.excuse.limit &&
+		slices.Equal(o.owners, last.owners) && !slices.ContainsFunc(o.owners, boundAnew)
 }
 
 func names(kernels []*kernel) string {

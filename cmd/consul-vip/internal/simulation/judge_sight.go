@@ -39,6 +39,9 @@ func (c *cluster) withheld(addr netip.Addr) bool {
 			return true
 		}
 	}
+	if c.proofLacksRouter(c.ledger.lock(key)) {
+		return true
+	}
 	onlyLocks := c.hostsWhere(func(h *host) bool { v, _ := h.vip(addr); return v.Unbound })
 	if len(onlyLocks) > 0 || c.blocked.Load() > 0 || (!c.alone.Load() && c.routerSilent()) || c.ownerUnaware(c.ledger.lock(key), addr) {
 		return true
@@ -60,6 +63,15 @@ func (c *cluster) routerSilent() (silent bool) {
 		silent = (c.net.hasGateway() && !c.net.gateway.on) || (c.net.router == first.own && !first.listening())
 	})
 	return silent
+}
+
+// proofLacksRouter reports a limit: the host that is the gateway has died, and the holder of a lock waits for it as the
+// witness of another host's silence.
+func (c *cluster) proofLacksRouter(lock state.Lock) (lacks bool) {
+	first, before := c.hosts[0], lock.Record.Before
+	c.locked(func() { lacks = c.net.router == first.kernel.own && !first.kernel.listening() })
+	return lacks && lock.Session != "" && lock.Record.Node != first.name && len(before) > 0 &&
+		!slices.ContainsFunc(before, func(b state.Before) bool { return b.Node == first.name })
 }
 
 // slowHostCheck is a host check whose bound is that of an owner that gives up a link, which needs a gateway.
