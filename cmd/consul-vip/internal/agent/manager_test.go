@@ -84,6 +84,7 @@ func TestServiceManagerHearsOfReloads(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), managed(m, 0), func(h *fakeHost) {
 		h.setContact(lease.Contact{Session: "s1"})
 		time.Sleep(daemon.NotifyInterval)
+		synctest.Wait() // for the poll that is due at this very moment
 		m.take()
 		h.since(func() { h.refused <- errors.New("vip.hcl:1:1: no") })
 		lines := m.take()
