@@ -209,6 +209,10 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	if cause, at, bound := a.Excused(); down && !a.down && cause == availability.NoConsul && j.c.failsOver(addr) && now < at+bound+rejoinTime {
 		a.Disturb(now, availability.Handover, a.settings) // the holder of the lock has told the keeper to give way
 	}
+	if cause, at, _ := a.Excused(); down && cause == availability.DeadHost && j.c.lineChanges() {
+		a.settings.HostCheck = 0
+		a.Disturb(at, cause, a.settings)
+	}
 	a.down, j.pending = down, j.pending || down
 	return a.Look(now, sight, a.settings)
 }

@@ -63,12 +63,11 @@ func (c *cluster) checkTime(v config.VIP) (d time.Duration) {
 
 // hostCheck returns how long the host check of an address takes, or 0 if it may give no verdict: without a witness,
 // for a contested address, after a lock was taken from the member that would check, under the cap without fast pings,
-// or if other members may come into line at any time, and have not heard the owner yet.
+// or while the line changes.
 func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
 	check := c.vipOf(addr).HostCheck
 	record := c.ledger.lock(c.keys.Lock(addr.String())).Record
-	lineChanges := len(c.hosts) > 3 && (c.nuisances.has(unservable) || c.nuisances.has(strangersTag))
-	if record.Contested != nil || lineChanges || c.setBack() {
+	if record.Contested != nil || c.lineChanges() || c.setBack() {
 		return 0
 	}
 	c.net.mu.Lock()
@@ -81,6 +80,17 @@ func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
 		check.Misses *= mostDoubled
 	}
 	return time.Duration(check.Misses) * check.Interval
+}
+
+// lineChanges reports whether an address that keeps failing may have just brought other members into line, which have
+// not heard the owner yet. With three hosts, both standbys always check it.
+func (c *cluster) lineChanges() (changes bool) {
+	if len(c.hosts) > 3 && (c.nuisances.has(unservable) || c.nuisances.has(strangersTag)) {
+		c.locked(func() {
+			changes = slices.ContainsFunc(c.hosts, c.wroteLately)
+		})
+	}
+	return changes
 }
 
 // setBack reports whether a lock was ever taken from a process that runs.

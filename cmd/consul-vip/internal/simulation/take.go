@@ -41,7 +41,7 @@ type take struct {
 	from      string // the victim's session
 	at        time.Duration
 	back      time.Duration // since when the victim is connected again; 0: it is not
-	wrote     bool          // the victim has written its member key since
+	wrote     bool          // the victim has written its member key since, as a late watch sees it
 	end       func()        // of the excuse
 }
 
@@ -50,10 +50,11 @@ type takes struct {
 	felt    []*take                  // whose victim may not have heard of it
 	last    map[netip.Addr]*take     // the present owner's
 	victims map[string]time.Duration // when a lock was last taken from a session
+	written map[string]time.Duration // when the member key of a host last changed
 }
 
 func newTakes() takes {
-	return takes{last: map[netip.Addr]*take{}, victims: map[string]time.Duration{}}
+	return takes{last: map[netip.Addr]*take{}, victims: map[string]time.Duration{}, written: map[string]time.Duration{}}
 }
 
 // changed is called for each change of a key.
@@ -92,6 +93,7 @@ func (c *cluster) changed(change simconsul.Change, before, after state.Record) {
 // took judges and notes a take by a session.
 func (c *cluster) took(t *take, by string) {
 	c.judgeTake(t, by)
+	t.wrote = c.nuisances.has(lateWatch) && c.wroteLately(t.victim)
 	t.end = c.net.excuse(excuse{name: "taken from while away", host: t.victim.name, addr: t.vip.Addr(), limit: c.unheard()})
 	c.takes.felt = append(c.takes.felt, t)
 	c.takes.last[t.vip.Addr()], c.takes.victims[t.from] = t, t.at
@@ -162,10 +164,15 @@ func (c *cluster) judgeContested(v config.VIP, before, after state.Record) {
 	}
 }
 
-// noteMember notes that the victim of a take has written its member key.
+// noteMember notes that a host, which may be the victim of a take, has written its member key.
 func (c *cluster) noteMember(change simconsul.Change) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
+	for _, h := range c.hosts {
+		if change.Key == c.keys.Member(h.name) {
+			c.takes.written[h.name] = c.log.elapsed()
+		}
+	}
 	for _, t := range c.takes.felt {
 		if change.Key == c.keys.Member(t.victim.name) {
 			t.wrote = true
@@ -173,11 +180,16 @@ func (c *cluster) noteMember(change simconsul.Change) {
 	}
 }
 
+// wroteLately reports whether a change of a host's member key may still be news to others. Call it with the network's
+// mutex held.
+func (c *cluster) wroteLately(h *host) bool {
+	return c.log.elapsed()-c.takes.written[h.name] < knownWithin+3*c.nuisances.consulDelay()
+}
+
 // judgeTransfer checks that no lock is transferred to a host that has just counted as
-// dead, and has not been heard since. A process that has started since then has never heard it. With a late
-// watch, a member key that the victim has written just before its death passes for a sign of life.
+// dead, and has not been heard since. A process that has started since then has never heard it.
 func (c *cluster) judgeTransfer(v config.VIP, after state.Record) {
-	if after.State != state.RecordHandover || c.late() || c.nuisances.has(lateWatch) {
+	if after.State != state.RecordHandover || c.late() {
 		return
 	}
 	owner := c.named(after.From)
