@@ -28,6 +28,32 @@ func (c *contact) follow(ctx context.Context, a *lab.ConsulAgent) {
 	}
 }
 
+// watchGossip notes each verdict of Serf on the agent's node at once, until ctx ends. A host that returns from a cut-off
+// can get a healthy one declared failed for a few milliseconds, and the addresses move before follow asks again.
+func (c *contact) watchGossip(ctx context.Context, a *lab.ConsulAgent) {
+	for index := uint64(0); ctx.Err() == nil; {
+		checks, meta, err := a.API.Health().Node(a.Host.Name, (&api.QueryOptions{WaitIndex: index, WaitTime: time.Second}).WithContext(ctx))
+		if err != nil {
+			index = 0
+			_ = lab.Sleep(ctx, consulInterval) // the loop ends with ctx
+			continue
+		}
+		if index = meta.LastIndex; serfCheck(checks) != nil {
+			c.heard(serfCheck(checks).ModifyIndex)
+		}
+	}
+}
+
+// serfCheck returns Serf's check of a node, or nil.
+func serfCheck(checks api.HealthChecks) *api.HealthCheck {
+	for _, c := range checks {
+		if c.CheckID == "serfHealth" {
+			return c
+		}
+	}
+	return nil
+}
+
 // gossipOn returns the index of Serf's check of an agent's node. It fails unless a leader with a quorum
 // takes the node for alive, as a new session requires.
 func gossipOn(ctx context.Context, a *lab.ConsulAgent) (index uint64, err error) {
@@ -37,10 +63,8 @@ func gossipOn(ctx context.Context, a *lab.ConsulAgent) (index uint64, err error)
 	if err != nil {
 		return 0, err
 	}
-	for _, c := range checks {
-		if c.CheckID == "serfHealth" && c.Status == api.HealthPassing {
-			return c.ModifyIndex, nil
-		}
+	if c := serfCheck(checks); c != nil && c.Status == api.HealthPassing {
+		return c.ModifyIndex, nil
 	}
 	return 0, errors.New("the node is not alive")
 }
@@ -57,9 +81,28 @@ func (c *contact) answered(gossip uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failed = err != nil; !c.failed {
-		c.changed = c.changed || c.gossip != 0 && gossip != c.gossip
-		c.unproved, c.gossip = time.Time{}, gossip
+		c.unproved = time.Time{}
+		c.note(gossip)
 	}
+}
+
+func (c *contact) heard(gossip uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.note(gossip)
+}
+
+// note notes the index of a verdict. c.mu must be locked.
+func (c *contact) note(gossip uint64) {
+	c.changed = c.changed || c.gossip != 0 && gossip > c.gossip
+	c.gossip = max(c.gossip, gossip)
+}
+
+// hasNews reports whether Serf has changed its verdict since the last sight.
+func (c *contact) hasNews() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.changed
 }
 
 // sight reports whether the host has Consul, and whether it may have lost its session for the lack of it:

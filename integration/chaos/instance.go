@@ -30,7 +30,7 @@ func (l *chaosLab) supervise(n *node, violated reportViolation) (err error) {
 			if e.Code == exitConflict {
 				problems = append(problems, l.foreign.exited(output)...)
 			}
-			if err := l.monitor.exited(n.Name); err != nil && (e.Code == exitLost || e.Code == exitConflict) {
+			if err := l.monitor.exited(n); err != nil && (e.Code == exitLost || e.Code == exitConflict) {
 				problems = append(problems, err.Error())
 			}
 			for _, problem := range problems {

@@ -289,4 +289,9 @@ func TestContact(t *testing.T) {
 	c.answered(9, nil)
 	require.Equal(t, [2]bool{true, true}, sight(time.Minute), "Serf has changed its verdict twice")
 	require.Equal(t, fine, sight(time.Minute))
+	c.heard(11)
+	require.True(t, c.hasNews())
+	require.Equal(t, [2]bool{true, true}, sight(time.Minute), "the watch is faster than the next request")
+	c.answered(9, nil)
+	require.Equal(t, fine, sight(time.Minute), "an answer that the watch has overtaken")
 }

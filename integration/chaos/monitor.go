@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -107,6 +108,7 @@ func (m *monitor) run(ctx context.Context, w *watch) error {
 	defer following.Wait()
 	for i, n := range m.lab.nodes {
 		following.Go(func() { m.contacts[i].follow(ctx, n.consul) })
+		following.Go(func() { m.contacts[i].watchGossip(ctx, n.consul) })
 	}
 	for lab.Sleep(ctx, judgeInterval) == nil {
 		consul, settled := w.consulState(), w.steady()
@@ -170,8 +172,12 @@ func (m *monitor) during(f Fault, n *node, do func() error) error {
 }
 
 // exited returns an error if nothing explains that a process has lost a lock or its session.
-func (m *monitor) exited(host string) (err error) {
-	m.judging(func(j *judge) { err = j.exited(host) })
+func (m *monitor) exited(n *node) (err error) {
+	m.judging(func(j *judge) {
+		if !m.contacts[slices.Index(m.lab.nodes, n)].hasNews() { // the judge learns that with the next sight
+			err = j.exited(n.Name)
+		}
+	})
 	return err
 }
 
