@@ -97,7 +97,8 @@ func (c ClusterConfig) server(h *Host, join []string) map[string]any {
 	config["server"] = true
 	config["bootstrap_expect"] = len(join)
 	config["performance"] = map[string]any{"raft_multiplier": cmp.Or(c.RaftMultiplier, 1)}
-	config["autopilot"] = map[string]string{"server_stabilization_time": "1s"}
+	// Without min_quorum, autopilot may remove a server that has just returned, and then the others lack a quorum for good.
+	config["autopilot"] = map[string]any{"server_stabilization_time": "1s", "min_quorum": len(join)}
 	config["peering"] = map[string]bool{"enabled": false}
 	return config
 }
