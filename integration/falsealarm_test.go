@@ -70,7 +70,8 @@ var disturbances = []disturbance{
 		})
 	}},
 	{"owner's host stopped for 150 ms", func(s *scene, d time.Duration, owner *lab.Process, _ []*lab.Process) {
-		s.again(d, time.Second, func() { s.stall(owner.Host, 150*time.Millisecond) })
+		// Not every second: the client repeats its ARP requests at that interval, and each would meet a stopped host.
+		s.again(d, 1300*time.Millisecond, func() { s.stall(owner.Host, 150*time.Millisecond) })
 	}},
 }
 
