@@ -71,8 +71,7 @@ func (j *judge) noteConsul(now time.Duration, before sight) {
 		j.stir(now, 0)
 		if host.outage {
 			// An outage of all ends no process that may keep an address.
-			ofAll := slices.ContainsFunc(j.since, func(h *hit) bool { return kinds[h.Kind].outage() })
-			j.mayExit[name] = j.mayExit[name] || !ofAll
+			j.mayExit[name] = j.mayExit[name] || !j.inOutageOfAll(name)
 			j.stir(now, lateEffects)
 			j.moves = [vips]int{}
 		}
@@ -81,6 +80,12 @@ func (j *judge) noteConsul(now time.Duration, before sight) {
 			j.withoutConsul(now, i, name, before.hosts[name].consul)
 		}
 	}
+}
+
+// inOutageOfAll reports whether the present outage of a host has begun during one of all hosts, or soon after it.
+func (j *judge) inOutageOfAll(host string) bool {
+	ofAll := func(h *hit) bool { return kinds[h.Kind].outage() }
+	return j.during(ofAll) || slices.ContainsFunc(j.since, ofAll) && j.processes[host].contact < j.blackout+lateEffects
 }
 
 // withoutConsul notes for one address that a host is without Consul. A long outage of the owner is a cause, and whatever

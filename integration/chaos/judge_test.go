@@ -97,6 +97,16 @@ func TestJudge(t *testing.T) {
 		"a move without a cause": {
 			play: func(s *story) { s.down(0, 0, "h2") }, want: "has moved without a cause, from h1 to h2",
 		},
+		"Serf ends a session long after an outage of all": {options: options{keep: true}, play: func(s *story) {
+			s.outage()
+			s.consul(well)
+			s.end(s.now, s.active[0])
+			s.start(CutOff, "h3", 0)
+			s.pass(2 * lateEffects)
+			s.hosts["h1"] = outage
+			s.pass(judgeInterval)
+			s.exit("h1")
+		}},
 		"a dead host, replaced in time": {play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, second, "h2") }},
 		"a dead host that only Consul notices": {
 			play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, 6*second, "h2") }, want: "after a dead host",
