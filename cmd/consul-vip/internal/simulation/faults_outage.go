@@ -172,7 +172,11 @@ func outageForOwner(c *cluster, f fault) func() {
 	c.awaitMove(t)
 	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
 	c.expect(!t.lasts() || !wanted, "%s does not give way to the member that has the lock of %s", t.host.name, addr)
-	c.expect(gap() <= givesWayWithin+c.capDelay(), "%s had no owner for %s when %s gave way", addr, gap(), t.host.name)
+	limit := givesWayWithin + c.capDelay()
+	if t.vip.PreemptDelay > 0 { // a handover may have followed, whose successor waits for its watch
+		limit += c.nuisances.consulDelay()
+	}
+	c.expect(gap() <= limit, "%s had no owner for %s when %s gave way", addr, gap(), t.host.name)
 	return nil
 }
 

@@ -59,5 +59,6 @@ func (c *cluster) capDelay() time.Duration {
 	c.ledger.mu.Lock()
 	defer c.ledger.mu.Unlock()
 	owners := max(1, c.ledger.mostBefore/2) // one that answers needs half the rounds
-	return time.Duration(len(c.base.VIPs)*rounds*owners) * slot
+	addresses := len(c.base.VIPs) + len(c.nuisances.addresses(&c.base))
+	return time.Duration(addresses*rounds*owners) * slot
 }
