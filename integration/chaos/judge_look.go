@@ -157,6 +157,10 @@ func (j *judge) explain(now time.Duration, i int) {
 	case j.moves[i] < ownMoves && j.movesByItself(now, i):
 		cause = availability.Handover
 		j.moves[i]++
+	case j.failsOver(i) && j.addrs[i].MayGiveWay(now):
+		j.addrs[i].harmed = true
+		j.disturb(now, i, availability.Handover)
+		return
 	default:
 		return
 	}

@@ -78,6 +78,14 @@ func (s *story) dieInOutage() {
 	s.start(HostDeath, "h1", 0)
 }
 
+// givesWayAfter cuts h1 off from Consul, and moves one of its addresses after a time.
+func (s *story) givesWayAfter(i int, d time.Duration) {
+	s.start(LongCutOff, "h1", i)
+	s.hosts["h1"] = outage
+	s.pass(d)
+	s.down(i, 0, "h2")
+}
+
 func (s *story) exit(host string) {
 	if err := s.exited(host); err != nil {
 		s.problems = append(s.problems, err)
@@ -107,6 +115,10 @@ func TestJudge(t *testing.T) {
 			s.pass(judgeInterval)
 			s.exit("h1")
 		}},
+		"a keeper gives way after the wait for its return": {options: failover, play: func(s *story) { s.givesWayAfter(kept, 30*second) }},
+		"a keeper gives way too late": {
+			options: failover, play: func(s *story) { s.givesWayAfter(kept, time.Minute) }, want: "after an owner without Consul",
+		},
 		"a dead host, replaced in time": {play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, second, "h2") }},
 		"a dead host that only Consul notices": {
 			play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, 6*second, "h2") }, want: "after a dead host",

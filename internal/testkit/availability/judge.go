@@ -76,6 +76,15 @@ func (j *Judge) Moved(now time.Duration) error {
 	return fmt.Errorf("has moved %s", j.since(now))
 }
 
+// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
+const rejoinTime = 15 * time.Second
+
+// MayGiveWay reports whether an owner without Consul may be told to give way now, with on_outage = "failover". It
+// serves until then, so the wait for its return is no part of a bound.
+func (j *Judge) MayGiveWay(now time.Duration) bool {
+	return j.cause == NoConsul && now < j.deadline+rejoinTime
+}
+
 // Excused returns the cause that excuses the address longest, when it came, and its bound.
 func (j *Judge) Excused() (c Cause, at, bound time.Duration) {
 	return j.cause, j.from, j.deadline - j.from

@@ -177,9 +177,6 @@ func (j *judge) noteLeader() {
 	j.led = now
 }
 
-// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
-const rejoinTime = 15 * time.Second
-
 func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) error {
 	now := j.c.log.elapsed()
 	j.noteOwnMove(addr, a)
@@ -206,7 +203,7 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	if down && !a.down && j.c.base.MaxARPRate > 0 && j.c.vipOf(addr).PreemptDelay > 0 {
 		a.Disturb(now, availability.Handover, a.settings) // under the cap the record of a preemption follows the unbind
 	}
-	if cause, at, bound := a.Excused(); down && !a.down && cause == availability.NoConsul && j.c.failsOver(addr) && now < at+bound+rejoinTime {
+	if down && !a.down && a.MayGiveWay(now) && j.c.failsOver(addr) {
 		a.Disturb(now, availability.Handover, a.settings) // the holder of the lock has told the keeper to give way
 	}
 	if cause, at, _ := a.Excused(); down && cause == availability.DeadHost && j.c.lineChanges() {
