@@ -50,6 +50,7 @@ func FuzzParse(f *testing.F) {
 	for _, src := range []string{
 		inHostCheck("interval = \"5ms\"\nmisses = 100"),
 		inHostCheck("misses = 0\ninterval = null"),
+		"pool \"a\" {\naddresses = [\"10.0.0.8/30\"]\nservices = [\"*\"]\n}",
 		inVIP("host_check { misses = env(\"MISSES\", 3) }"),
 		inVIP("takeover = \"strict\"\nhost_check { interval = 25 }"),
 		inHostCheck("misses = 1e2") + "\nhost_check {}",
@@ -91,7 +92,7 @@ func requireExplained(t *testing.T, err error, text bool) {
 
 func requireSound(t *testing.T, cfg *config.Config) {
 	t.Helper()
-	require.NotEmpty(t, cfg.VIPs)
+	require.Positive(t, len(cfg.VIPs)+len(cfg.Pools), "it has nothing to serve")
 	require.NotEqual(t, hclog.NoLevel, cfg.LogLevel)
 	require.NotContains(t, cfg.NodeName, "/")
 	require.Regexp(t, `^[^/]+(/[^/]+)*$`, cfg.Consul.Prefix)
