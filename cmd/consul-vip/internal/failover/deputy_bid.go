@@ -17,8 +17,9 @@ const (
 	bindWithin = 20 * time.Millisecond
 	// bidPause is a gap between two signals after which the earlier ones count no more.
 	bidPause = 100 * time.Millisecond
-	// bidTimeout ends a bid whose proof makes no progress, as without a witness.
-	bidTimeout = time.Second
+	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
+	// a proof pauses after a few lost answers.
+	bidTimeout = 1250 * time.Millisecond
 )
 
 // bid binds the address if a proof shows that its last server has let it go, and meanwhile nobody answers or objects.

@@ -1,13 +1,11 @@
 package simulation
 
 import (
-	"math/rand/v2"
 	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/time/rate"
 
@@ -59,30 +57,14 @@ func TestCappedCrash(t *testing.T) {
 
 // newCapped is a cluster with a gateway and the lowest max_arp_rate.
 func newCapped(hosts, addrs int, dropsPings bool) *cluster {
-	cfg := config.Config{LogLevel: hclog.Info, MaxARPRate: config.MinARPRate, Consul: config.Consul{
-		Prefix: config.DefaultPrefix, Service: config.DefaultService, SessionTTL: 10 * sec, CheckTTL: 3 * sec,
-	}}
-	interval := config.DefaultHostCheckInterval
+	cfg := plainConfig(addrs)
+	cfg.MaxARPRate = config.MinARPRate
 	if dropsPings { // the host check gives no verdict then, and would only cost time
-		interval = sec
+		for i := range cfg.VIPs {
+			cfg.VIPs[i].HostCheck.Interval = sec
+		}
 	}
-	for i := range addrs {
-		addr := newOwnAddrs(byte(50 + i)).v4
-		cfg.VIPs = append(cfg.VIPs, config.VIP{
-			Prefix: netip.PrefixFrom(addr, addr.BitLen()), Interface: ifname, Priority: config.DefaultPriority,
-			OnConflict: config.ConflictExit, OnLoss: config.LossExit, Takeover: config.TakeoverProbe,
-			DeadMan: 5 * sec, Announce: config.Announce{Interval: 10 * sec, Jitter: sec},
-			HostCheck: config.HostCheck{Interval: interval, Misses: config.DefaultHostCheckMisses},
-		})
-	}
-	c := newClusterOf(1, rand.New(rand.NewPCG(1, 0)), cfg, hosts)
-	c.theme, c.net.segment.noise = anyFaults, 0
-	if c.net.gateway == nil {
-		c.net.gateway, c.net.router = newGateway(c.net), gatewayAddrs
-	}
-	for _, h := range c.hosts {
-		h.original, h.config = &c.base, &c.base
-	}
+	c := newPlain(cfg, hosts).withGateway()
 	for _, s := range c.net.segment.stations {
 		var rule *firewall
 		if dropsPings {

@@ -1,17 +1,12 @@
 package simulation
 
 import (
-	"math/rand/v2"
-	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/consul-vip/consul-vip/config"
 )
 
 const (
@@ -26,7 +21,7 @@ func TestManyHosts(t *testing.T) {
 		t.Skip("takes minutes with the race detector; other tests run the same code with it")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		c := newManyHosts()
+		c := newPlain(plainConfig(manyAddrs), manyHosts)
 		var before map[string]int
 		crashes := kind{name: "crash of one of many", machine: true, begin: func(c *cluster, f fault) (end func()) {
 			before = c.spread()
@@ -44,26 +39,4 @@ func TestManyHosts(t *testing.T) {
 		}
 		assert.Equal(t, manyAddrs+before["h1"], moves, "only the addresses of the dead host move")
 	})
-}
-
-// newManyHosts is a cluster without anything that is drawn.
-func newManyHosts() *cluster {
-	cfg := config.Config{LogLevel: hclog.Info, Consul: config.Consul{
-		Prefix: config.DefaultPrefix, Service: config.DefaultService, SessionTTL: 10 * time.Second, CheckTTL: 3 * time.Second,
-	}}
-	for i := range manyAddrs {
-		addr := newOwnAddrs(byte(50 + i)).v4
-		cfg.VIPs = append(cfg.VIPs, config.VIP{
-			Prefix: netip.PrefixFrom(addr, addr.BitLen()), Interface: ifname, Priority: config.DefaultPriority,
-			OnConflict: config.ConflictExit, OnLoss: config.LossExit, Takeover: config.TakeoverProbe,
-			DeadMan: 5 * time.Second, Announce: config.Announce{Interval: 10 * time.Second, Jitter: time.Second},
-			HostCheck: config.HostCheck{Interval: config.DefaultHostCheckInterval, Misses: config.DefaultHostCheckMisses},
-		})
-	}
-	c := newClusterOf(1, rand.New(rand.NewPCG(1, 0)), cfg, manyHosts)
-	c.theme, c.net.segment.noise = anyFaults, 0
-	for _, h := range c.hosts {
-		h.original, h.config = &c.base, &c.base
-	}
-	return c
 }

@@ -1,0 +1,54 @@
+package simulation
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer"
+)
+
+// TestBidWithLostAnswers loses so many of the witness's answers that the proof of a bid has to pause. The same bid goes on
+// after the pause: it neither drops the rounds that it has, nor blames the witness.
+func TestBidWithLostAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := plainConfig(1)
+		cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage = true, true
+		c, addr := newPlain(cfg, 2).withGateway(), cfg.VIPs[0].Addr()
+		var took time.Duration
+		crashes := kind{name: "crash and lost answers", machine: true, begin: func(c *cluster, _ fault) (end func()) {
+			time.Sleep(c.feltFor())
+			signals := 0
+			bid := c.net.sent.watch(func(f *frame) bool {
+				if f.probes() && f.target == addr && f.payload[18] == announcer.SignalMark {
+					signals++
+				}
+				return signals == 2 // the first may only ask for vetoes
+			})
+			defer bid.stop()
+			c.consul.StopServers(5 * sec)
+			end = c.powerOff(c.ownerOf(addr))
+			_, bids := bid.await(sec)
+			assert.True(t, bids)
+
+			began := time.Now()
+			c.locked(func() { c.net.gateway.on = false })
+			time.Sleep(announcer.WitnessedSilence / 2)
+			c.locked(func() { c.net.gateway.on = true })
+			for c.ownerOf(addr) == nil && time.Since(began) < 3*sec {
+				time.Sleep(ms)
+			}
+			took = time.Since(began)
+			return end
+		}}
+		c.run([][]fault{{{number: 1, kind: &crashes}}})
+		require.Empty(t, c.failures.String())
+		assert.Greater(t, took, sec-announcer.WitnessedSilence, "the proof has not paused")
+		assert.Less(t, took, sec+announcer.WitnessedSilence)
+		assert.False(t, strings.Contains(c.log.String(), "no witness answers"), "the log blames the witness")
+	})
+}
