@@ -175,6 +175,9 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 	if s.Lossy { // an interval in which the witness is not heard is void
 		d += s.HostCheck
 	}
+	if s.Lossy && s.Failover { // the proof of a bid may pause, and begins only after the turns of better placed members
+		d += silentPause
+	}
 	if s.MaxARPRate > 0 {
 		d += cappedCheck + s.cappedAnnouncements()
 	}

@@ -17,10 +17,16 @@ var serverFaults = []kind{
 // crashOfLeader has an election follow, which is too short for a hold deadline in most cases.
 func crashOfLeader(c *cluster, f fault) func() {
 	c.consul.KillLeader(time.Duration(1+f.rand().IntN(6)) * sec)
-	return crash(c, f)
+	return crashWithoutConsul(c, f)
 }
 
 func crashOfQuorum(c *cluster, f fault) func() {
 	c.consul.StopServers(f.lasts)
+	return crashWithoutConsul(c, f)
+}
+
+// crashWithoutConsul tells the judge again, which has read the settings while Consul was still there.
+func crashWithoutConsul(c *cluster, f fault) func() {
+	c.judge.disturb(f.kind.cause)
 	return crash(c, f)
 }
