@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
@@ -24,7 +23,9 @@ type contact struct {
 func (c *contact) follow(ctx context.Context, a *lab.ConsulAgent) {
 	for lab.Sleep(ctx, consulInterval) == nil {
 		c.sent(time.Now())
-		c.answered(gossipOn(ctx, a))
+		request, cancel := context.WithTimeout(ctx, requestTimeout)
+		c.answered(a.Alive(request))
+		cancel()
 	}
 }
 
@@ -38,35 +39,10 @@ func (c *contact) watchGossip(ctx context.Context, a *lab.ConsulAgent) {
 			_ = lab.Sleep(ctx, consulInterval) // the loop ends with ctx
 			continue
 		}
-		if index = meta.LastIndex; serfCheck(checks) != nil {
-			c.heard(serfCheck(checks).ModifyIndex)
+		if index = meta.LastIndex; lab.SerfCheck(checks) != nil {
+			c.heard(lab.SerfCheck(checks).ModifyIndex)
 		}
 	}
-}
-
-// serfCheck returns Serf's check of a node, or nil.
-func serfCheck(checks api.HealthChecks) *api.HealthCheck {
-	for _, c := range checks {
-		if c.CheckID == "serfHealth" {
-			return c
-		}
-	}
-	return nil
-}
-
-// gossipOn returns the index of Serf's check of an agent's node. It fails unless a leader with a quorum
-// takes the node for alive, as a new session requires.
-func gossipOn(ctx context.Context, a *lab.ConsulAgent) (index uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	checks, _, err := a.API.Health().Node(a.Host.Name, (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx))
-	if err != nil {
-		return 0, err
-	}
-	if c := serfCheck(checks); c != nil && c.Status == api.HealthPassing {
-		return c.ModifyIndex, nil
-	}
-	return 0, errors.New("the node is not alive")
 }
 
 func (c *contact) sent(now time.Time) {

@@ -108,7 +108,8 @@ func (c *Cluster) ready(a *ConsulAgent) error {
 	if voters != len(c.Servers) {
 		return fmt.Errorf("%d of %d servers are ready", voters, len(c.Servers))
 	}
-	return a.alive()
+	_, err = a.Alive(context.Background())
+	return err
 }
 
 // Leader returns the server that is the cluster's leader, as the first server that

@@ -93,19 +93,27 @@ func (a *ConsulAgent) Signal(sig os.Signal) error { return a.current().Signal(si
 // Thaw undoes Freeze.
 func (a *ConsulAgent) Thaw() error { return a.Signal(syscall.SIGCONT) }
 
-// alive returns an error unless the catalog has the agent's node, and takes it for
-// alive: Consul makes no session for a node that is not.
-func (a *ConsulAgent) alive() error {
-	checks, _, err := a.API.Health().Node(a.Host.Name, &api.QueryOptions{RequireConsistent: true})
+// Alive returns the index of Serf's check of the agent's node. It fails unless a leader with a quorum takes the node
+// for alive, as a new session requires.
+func (a *ConsulAgent) Alive(ctx context.Context) (index uint64, err error) {
+	checks, _, err := a.API.Health().Node(a.Host.Name, (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx))
 	if err != nil {
-		return err
+		return 0, err
 	}
+	if c := SerfCheck(checks); c != nil && c.Status == api.HealthPassing {
+		return c.ModifyIndex, nil
+	}
+	return 0, errors.New("its node is not alive in the catalog")
+}
+
+// SerfCheck returns Serf's check among those of a node, or nil.
+func SerfCheck(checks api.HealthChecks) *api.HealthCheck {
 	for _, c := range checks {
-		if c.CheckID == "serfHealth" && c.Status == api.HealthPassing {
-			return nil
+		if c.CheckID == "serfHealth" {
+			return c
 		}
 	}
-	return errors.New("its node is not alive in the catalog")
+	return nil
 }
 
 // PID returns the process ID of the agent that was started last.
