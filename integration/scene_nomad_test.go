@@ -79,7 +79,7 @@ func jobFiles(t *testing.T) string {
 	return filepath.Join(root, "nomad")
 }
 
-// purge stops the job. The end of the scene checks that no address is left.
+// purge stops the job, unless the test has purged it. The end of the scene checks that no address is left.
 func (s *jobScene) purge() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*soon)
 	defer cancel()
@@ -88,7 +88,9 @@ func (s *jobScene) purge() {
 		s.logs = append(s.logs, func() string { return text })
 	}
 	_, err := s.nomad.Run(ctx, "job", "stop", "-purge", "-no-shutdown-delay", job)
-	s.NoError(err)
+	if err != nil {
+		s.ErrorContains(err, "No job(s) with prefix or ID")
+	}
 }
 
 // jobLog describes the allocations of the job, with their logs.
