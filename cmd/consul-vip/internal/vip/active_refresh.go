@@ -163,6 +163,9 @@ func (a *active) checkIsolation(ctx context.Context) (o outcome) {
 	if a.link.Wire.Witnessed(ctx, source, w) || a.confirm(ctx, 0) == nil || ctx.Err() != nil {
 		return outcome{}
 	}
+	if !a.link.HeardNobody() { // the wire has returned during the wait for Consul, and would bring a successor's claim
+		return outcome{}
+	}
 	a.doubted = a.Now()
 	return a.drop("this host hears nobody on the wire, and Consul does not answer")
 }

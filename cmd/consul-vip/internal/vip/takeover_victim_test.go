@@ -317,4 +317,13 @@ func TestIsolation(t *testing.T) {
 	run(func(f *fakeVIP) { f.silent.Store(true); f.WitnessAnswers = true }, []string{"ask the witnesses"})
 	run(func(*fakeVIP) {}, []string{"ask the witnesses", "confirm"})
 	run(func(f *fakeVIP) { f.silent.Store(true); f.HeardAt = time.Now().Add(time.Hour) }, []string{})
+	run(func(f *fakeVIP) { // the wire returns while the owner waits for Consul
+		f.silent.Store(true)
+		returns := time.Now().Add(refreshInterval + confirmTimeout/2)
+		f.OnLastHeard = func() {
+			if time.Now().After(returns) {
+				f.HeardAt = time.Now()
+			}
+		}
+	}, []string{"ask the witnesses", "confirm"})
 }
