@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
@@ -38,7 +39,8 @@ type take struct {
 	vip       config.VIP
 	victim    *host
 	successor *host
-	from      string // the victim's session
+	from      string     // the victim's session
+	asked     netip.Addr // the victim's own address, as its record has it
 	at        time.Duration
 	back      time.Duration // since when the victim is connected again; 0: it is not
 	wrote     bool          // the victim has written its member key since, as a late watch sees it
@@ -87,7 +89,8 @@ func (c *cluster) changed(change simconsul.Change, before, after state.Record) {
 	if !taken || victim == nil || successor == nil || victim.name != before.Node || victim == successor {
 		return
 	}
-	c.took(&take{vip: v, victim: victim, successor: successor, from: change.Old.Session, at: c.log.elapsed()}, after.Session)
+	asked := peer.DecodeOwner(before.Owner).Station().Addr
+	c.took(&take{vip: v, victim: victim, successor: successor, from: change.Old.Session, asked: asked, at: c.log.elapsed()}, after.Session)
 }
 
 // took judges and notes a take by a session.
@@ -120,10 +123,11 @@ func (c *cluster) judgeTake(t *take, by string) {
 }
 
 // silent reports whether the victim of a take answers neither for its own address nor for one that
-// is locked for it: a host is checked by these two.
+// is locked for it: a host is checked by these two. A dead process cannot publish that its own address has changed.
 func (c *cluster) silent(t *take) bool {
 	k := t.victim.kernel
-	return k.mute && slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool {
+	mute := k.mute || (t.asked.IsValid() && !k.own.has(t.asked))
+	return mute && slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool {
 		locked := v.Addr() == t.vip.Addr() || c.ledger.lock(c.keys.Lock(v.Addr().String())).Record.Node == t.victim.name
 		return locked && k.addresses[v.Addr()] == nil
 	})
