@@ -154,7 +154,7 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 	for _, v := range c.base.VIPs {
 		c.addrs = append(c.addrs, v.Addr())
 	}
-	c.ledger = &ledger{log: log, judge: c.changed, locks: map[string]state.Lock{}, ownMoves: map[string]uint64{}}
+	c.ledger = &ledger{log: log, judge: c.changed, locks: map[string]state.Lock{}, ownMoves: map[string]uint64{}, strangers: map[string]time.Time{}}
 	c.judge = newJudge(c)
 	c.consul = simconsul.NewCluster(simconsul.Config{
 		Rand:    rand.New(rand.NewPCG(seed, 3)),

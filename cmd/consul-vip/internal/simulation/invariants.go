@@ -91,7 +91,7 @@ func (c *cluster) settleLimit() time.Duration {
 // time, its back-off is longer.
 func (c *cluster) contested() bool {
 	for _, addr := range c.addrs {
-		if c.ledger.lock(c.keys.Lock(addr.String())).Record.Contested != nil {
+		if c.ledger.contested(c.keys.Lock(addr.String())) {
 			return true
 		}
 	}
@@ -144,8 +144,9 @@ type ledger struct {
 
 	mu         sync.Mutex // guards all following fields
 	locks      map[string]state.Lock
-	ownMoves   map[string]uint64 // the index of the latest one, by key; see isOwnMove
-	mostBefore int               // previous owners in any record so far
+	ownMoves   map[string]uint64    // the index of the latest one, by key; see isOwnMove
+	strangers  map[string]time.Time // when a record that names one was last written, by key
+	mostBefore int                  // previous owners in any record so far
 }
 
 // changed is called for each change of a key. Only the keys of locks have records.
@@ -166,6 +167,19 @@ func (l *ledger) changed(change simconsul.Change) {
 	if isOwnMove(lock.Record) {
 		l.ownMoves[change.Key] = change.Index
 	}
+	if lock.Record.Contested != nil {
+		l.strangers[change.Key] = time.Now()
+	}
+}
+
+// strangerMemory is how long the members remember a stranger, also if its record is deleted.
+const strangerMemory = 10 * time.Minute
+
+// contested reports whether the record of a lock names a stranger, or a member may still remember one.
+func (l *ledger) contested(key string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.locks[key].Record.Contested != nil || time.Since(l.strangers[key]) < strangerMemory
 }
 
 // ownMove returns the index of the latest move of a lock that the members have decided by themselves, or 0.

@@ -25,7 +25,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 		MaxARPRate: c.base.MaxARPRate, Proofs: len(c.addrs) + len(c.nuisances.addresses(&c.base)),
 		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(),
 	}
-	s.Contested = c.ledger.lock(c.keys.Lock(addr.String())).Record.Contested != nil
+	s.Contested = c.ledger.contested(c.keys.Lock(addr.String()))
 	s.Failover = v.FailoverOnOutage && !slices.ContainsFunc(c.hosts, c.reachesConsul)
 	if len(c.base.Hooks) > 0 {
 		s.Hook = hookTimeout
