@@ -28,6 +28,7 @@ type judged struct {
 	settings availability.Settings // as of the latest cause
 	moves    int
 	down     bool
+	passedOn bool   // since the latest cause: see notePassedOn
 	right    *right // nil: no owner is owed the address
 
 	// Moves that the members decide by themselves: see isOwnMove.
@@ -53,7 +54,7 @@ func (j *judge) disturb(cause availability.Cause) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for addr, a := range j.cases {
-		a.settings, a.ownMoves = j.c.settings(addr, cause), 0
+		a.settings, a.ownMoves, a.passedOn = j.c.settings(addr, cause), 0, false
 		a.Disturb(j.c.log.elapsed(), cause, a.settings)
 	}
 }
@@ -186,7 +187,8 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	if recovering { // a back-off may end at any moment
 		a.Disturb(now, availability.Handover, a.settings)
 	}
-	if moves != a.moves {
+	moved := moves != a.moves
+	if moved {
 		a.moves = moves
 		if err := a.Moved(now); err != nil {
 			return err
@@ -200,8 +202,11 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	if cause, at, bound := a.Excused(); a.down && sight.Served {
 		stats.served(cause, now-at, bound)
 	}
-	if down && !a.down && j.c.base.MaxARPRate > 0 && j.c.vipOf(addr).PreemptDelay > 0 {
-		a.Disturb(now, availability.Handover, a.settings) // under the cap the record of a preemption follows the unbind
+	if down && !a.down && j.c.base.MaxARPRate > 0 && (j.c.vipOf(addr).PreemptDelay > 0 || len(j.c.groupOf(addr)) > 1) {
+		a.Disturb(now, availability.Handover, a.settings) // under the cap the record of an own move follows the unbind
+	}
+	if down && moved {
+		a.notePassedOn(now)
 	}
 	if down && !a.down && a.MayGiveWay(now) && j.c.failsOver(addr) {
 		a.Disturb(now, availability.Handover, a.settings) // the holder of the lock has told the keeper to give way
@@ -212,6 +217,15 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	}
 	a.down, j.pending = down, j.pending || down
 	return a.Look(now, sight, a.settings)
+}
+
+// notePassedOn notes that a successor has had the address for a moment, and has let it go. That is a second handover,
+// as when a move is revoked before a late watch has shown it to the successor. One cause explains only one.
+func (a *judged) notePassedOn(now time.Duration) {
+	if cause, at, bound := a.Excused(); cause == availability.Handover && now <= at+bound && !a.passedOn {
+		a.passedOn = true
+		a.Disturb(now, cause, a.settings)
+	}
 }
 
 // noteOwnMove counts a move that the members decide by themselves as a cause. It may come long after a fault, but each
