@@ -96,6 +96,26 @@ func TestProofTimeIsAFairEstimate(t *testing.T) {
 	})
 }
 
+// An agent calls Meet anew for each address that it acquires.
+func TestCappedProofBesideAGatewayThatNeverAnswers(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		absent := Host{Addr: gatewayAddr.Next()}
+		ctx, cancel := context.WithCancel(t.Context())
+		var meeting sync.WaitGroup
+		defer meeting.Wait()
+		defer cancel()
+		meeting.Go(func() { assert.ErrorIs(t, s.wire.Meet(ctx, source, absent.Addr), context.Canceled) })
+		s.peer.die(true)
+		proof, err := s.wire.Prove(ctx, ProofConfig{
+			Addr: nthVIP(1), Source: source, Owners: []Host{peerHost}, Timeout: time.Hour,
+			Witnesses: Witnesses{Gateway: absent, Others: []Host{thirdHost}},
+		})
+		require.NoError(t, err)
+		require.Equal(t, ProvedByWitness, proof.By)
+		require.Less(t, proof.Took, threeHosts.ProofTime(1)*3/2)
+	})
+}
+
 func TestCappedProofWaitsForAnOwner(t *testing.T) {
 	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
 		s.peer.set(vip, true)

@@ -177,6 +177,8 @@ func (ws *witnesses) ask(ctx context.Context, res pace.Reservation, t time.Time)
 func (ws *witnesses) toAsk() (gateways, members []*neighbor) {
 	gateways = ws.presentGateways()
 	switch {
+	case len(gateways) == 0 && ws.cursors.member.answered(ws.counting()) && ws.neighbors.sender.budget.Limited():
+		return ws.metGateways(), ws.counting() // Meet asks the others, and a round has no frame to spare
 	case len(gateways) == 0:
 		return ws.gateways, ws.counting()
 	case gateways[0].awayAt(time.Now()): // a member that is merely quiet would keep it counting
@@ -228,11 +230,20 @@ func (c *witnessCursor) next(hosts []*neighbor) []*neighbor {
 	if len(hosts) == 0 {
 		return nil
 	}
-	if at, _ := hosts[c.index%len(hosts)].lastAnswer(); at.Before(c.asked) {
+	if !c.answered(hosts) {
 		c.index++
 	}
 	c.asked = time.Now()
 	return []*neighbor{hosts[c.index%len(hosts)]}
+}
+
+// answered reports whether there is one of hosts to ask, and it has left no request of this cursor unanswered.
+func (c *witnessCursor) answered(hosts []*neighbor) bool {
+	if len(hosts) == 0 {
+		return false
+	}
+	at, _ := hosts[c.index%len(hosts)].lastAnswer()
+	return !at.Before(c.asked)
 }
 
 // anySeenAfter reports whether one of the hosts has answered a request or a ping after t.
