@@ -100,6 +100,7 @@ func (r *resets) finishing(ctx context.Context) (finish func()) {
 type resetter struct {
 	*resets
 	listener link.Listener
+	heard    bool // the new owner's announcement; only the goroutine uses it
 
 	// Set by start.
 	unbound             time.Time
@@ -140,12 +141,30 @@ func (r *resetter) run(ctx, waiting context.Context) {
 	}
 	here, _ := r.link.State()
 	subnets := append([]netip.Prefix{r.Config().Prefix}, here.Identity.Addrs...)
-	for _, batch := range byNeighbors(conns, subnets, max(r.MaxARPRate/ratePerNeighbor, 1)) {
+	early := r.resetPaced(ctx, waiting, byNeighbors(conns, subnets, max(r.MaxARPRate/ratePerNeighbor, 1)))
+	if len(early) > 0 && (r.heard || r.awaitClaim(waiting)) {
+		r.resetPaced(ctx, waiting, early)
+	}
+}
+
+// resetPaced resets batches within max_arp_rate. It returns those that came before the new owner's announcement, which
+// the cap may delay for seconds. Their peers have sent their answers to this host.
+func (r *resetter) resetPaced(ctx, waiting context.Context, batches [][]reset.Conn) (early [][]reset.Conn) {
+	for _, batch := range batches {
 		if r.resetPace.Wait(ctx) != nil || r.back(ctx) {
-			return
+			return nil
+		}
+		select {
+		case <-r.listener.Claims():
+			r.heard = true
+		default:
+		}
+		if !r.heard {
+			early = append(early, batch)
 		}
 		r.reset(ctx, waiting, batch)
 	}
+	return early
 }
 
 // byNeighbors divides connections into batches with at most so many peers in the subnets. The first batch also has
@@ -175,15 +194,22 @@ func (r *resetter) reset(ctx, waiting context.Context, conns []reset.Conn) {
 		return
 	}
 	r.report(ctx, "destroying the sockets", r.Connections.Destroy(ctx, conns))
-	if unreachable {
-		select {
-		case <-r.listener.Claims(): // the link works again
-		case <-waiting.Done():
-			return
-		}
+	if unreachable && !r.awaitClaim(waiting) { // which shows that the link works again
+		return
 	}
 	if clock.Sleep(ctx, promptAgain) && !r.back(ctx) {
 		r.report(ctx, "prompting the peers", r.Connections.Prompt(ctx, conns))
+	}
+}
+
+// awaitClaim reports whether another host claims the address before ctx ends.
+func (r *resetter) awaitClaim(ctx context.Context) bool {
+	select {
+	case <-r.listener.Claims():
+		r.heard = true
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -197,6 +223,7 @@ func (r *resetter) awaitOwner(ctx context.Context) bool {
 		}
 		select {
 		case <-r.listener.Claims():
+			r.heard = true
 			return true
 		case <-changed:
 		case <-ctx.Done():

@@ -152,6 +152,21 @@ func TestResetWithinMaxARPRate(t *testing.T) {
 	}
 }
 
+// Under the cap, the new owner may write its record long before it may announce the address.
+func TestResetBeforeTheAnnouncement(t *testing.T) {
+	resetting(t, "is repeated once", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
+		f.vip.MaxARPRate = config.MinARPRate
+		f.serve(t, free, func(stop stopper) {
+			f.keys = &leasestate.State{Locks: map[string]leasestate.Lock{"10.77.0.100": {Record: crashed.previous}}}
+			stop(lease.End{Kind: lease.Taken, Reason: errTest})
+		})
+		time.Sleep(time.Minute)
+		assert.Equal(t, wholeReset, c.recorded(), "the announcement may have been missed")
+		f.announcedElsewhere()
+		assert.Equal(t, slices.Concat(wholeReset, wholeReset[1:]), c.recorded())
+	})
+}
+
 func TestNoReset(t *testing.T) {
 	resetting(t, "by default", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
 		f.reconfigure(func(c *config.VIP) { c.ResetConnections = false })
