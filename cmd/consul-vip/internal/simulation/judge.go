@@ -173,6 +173,9 @@ func (j *judge) noteLeader() {
 		if now-j.led > a.settings.WithoutConsul() && j.led != 0 {
 			a.settings.Proofs = j.c.settings(addr, availability.Return).Proofs
 			a.Disturb(now, availability.Return, a.settings)
+			if j.c.hasOrphanedSession() { // it may hold the lock or be handed it, as after a kill
+				a.Disturb(now, availability.DeadProcess, a.settings)
+			}
 		}
 	}
 	j.led = now

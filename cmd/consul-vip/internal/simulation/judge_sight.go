@@ -92,6 +92,15 @@ func (c *cluster) ownerUnaware(lock state.Lock, addr netip.Addr) bool {
 	return k.held != nil || k.slow > 0 || (!checked && !c.net.hasGateway() && (k.stalled || k.egress == egressDrop))
 }
 
+// hasOrphanedSession reports whether Consul has the session of a member on whose living host no process runs.
+func (c *cluster) hasOrphanedSession() bool {
+	idle := c.hostsWhere(func(h *host) bool { return h.process == nil && !h.powerless })
+	return slices.ContainsFunc(idle, func(h *host) bool {
+		pair := c.consul.Get(c.keys.Member(h.name))
+		return pair != nil && pair.Session != ""
+	})
+}
+
 // canServe reports whether a host is fit and eligible for an address, and reaches the segment and a Consul that commits.
 func (c *cluster) canServe(h *host, addr netip.Addr) bool {
 	if pin := c.pinOf(addr); (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
