@@ -120,12 +120,12 @@ func (s *scene) again(d, every time.Duration, do func()) {
 // stall stops the owner's host for a time that is shorter than the host check's, unless the test itself is late.
 func (s *scene) stall(h *lab.Host, d time.Duration) {
 	s.t.Helper()
-	const hostCheck = 200 * time.Millisecond
+	const lastQuestion = 175 * time.Millisecond // in the middle of the fourth interval; a host that misses it is dead
 	began := time.Now()
 	s.NoError(h.Stall())
 	s.pass(d)
 	s.NoError(h.Resume())
-	if back := time.Now(); back.Sub(began) >= hostCheck {
+	if back := time.Now(); back.Sub(began) >= lastQuestion {
 		s.pass(calm)
 		if s.allOn(h, s.vip).seen() != nil {
 			s.excused = func(d lab.Double) bool { return ran(back, d.At) < hearLimit }
