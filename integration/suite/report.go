@@ -35,7 +35,7 @@ type report struct {
 	mu      sync.Mutex // guards all fields, and writing to out
 	out     io.Writer
 	passed  int
-	failed  []string
+	failed  []string            // names, each with its causes
 	skipped map[string][]string // tests, by reason
 }
 
@@ -61,7 +61,7 @@ func (r *report) skip(name, reason string) {
 func (r *report) fail(name, output string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.failed = append(r.failed, name)
+	r.failed = append(r.failed, name+causes(output))
 	fmt.Fprintf(r.out, "FAIL  %s\n%s\n", name, strings.TrimRight(output, "\n"))
 }
 
@@ -171,6 +171,17 @@ func (p *process) packageEnded(e event, output string) {
 func (p *process) fail(e event, output string) {
 	p.failed[e.Package] = true
 	p.report.fail(e.name(), output)
+}
+
+// cause matches the line in which a test of the lab repeats a failure, up to a length that suits a summary.
+var cause = regexp.MustCompile(`(?m)^ +\S+\.go:\d+: FAILED \S+ (.{1,500})`)
+
+// causes returns the first of those lines. The logs that follow them are so long that only the summary may be kept.
+func causes(output string) (lines string) {
+	for _, match := range cause.FindAllStringSubmatch(output, 3) {
+		lines += "\n    " + match[1]
+	}
+	return lines
 }
 
 // message matches what a test logs, without its position.

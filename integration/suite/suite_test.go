@@ -16,7 +16,7 @@ func TestReport(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n"), 0o644))
 	for name, code := range map[string]string{
 		"mixed": `func TestGood(t *testing.T) { t.Log("not shown") }
-			func TestBad(t *testing.T) { t.Fatal("the cause") }
+			func TestBad(t *testing.T) { t.Log("FAILED TestBad (a_test.go:3): in short"); t.Fatal("the cause") }
 			func TestSkip(t *testing.T) { t.Cleanup(func() { t.Log("after") }); t.Skip("needs Nomad") }`,
 		"broken":  `func TestBroken(t *testing.T) { undeclared() }`,
 		"crashes": `func TestCrash(t *testing.T) { go panic("in a goroutine"); select {} }`,
@@ -40,6 +40,7 @@ func TestReport(t *testing.T) {
 failed: m/broken
 failed: m/crashes TestCrash
 failed: m/mixed TestBad
+    (a_test.go:3): in short
 failed: no events
 1 passed, 4 failed, 1 skipped
 `, summary)
