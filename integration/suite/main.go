@@ -8,14 +8,19 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
+// mostLabs is how many labs run side by side on a large machine. On a small one, so many would keep the agents waiting
+// for a processor all the time, and an agent rightly counts no silence while its own timers are late.
+const mostLabs = 5
+
 func main() {
 	s := suite{report: newReport(os.Stdout)}
-	flag.IntVar(&s.labs, "labs", 5, "`number` of processes that run tests in labs side by side")
+	flag.IntVar(&s.labs, "labs", min(runtime.NumCPU()+1, mostLabs), "`number` of processes that run tests in labs side by side")
 	flag.Func("race", "`packages` whose unit tests run with the race detector, instead of without it", func(list string) error {
 		s.race = strings.Fields(list)
 		return nil
