@@ -52,8 +52,9 @@ func (c *cluster) withheld(addr netip.Addr) bool {
 	return foreign || c.net.strangers[addr] != nil || !c.net.segment.whole() || len(c.net.segment.arpless) > 0
 }
 
-// gatewayExpires is how long before an owner the gateway must have died for the members to count as witnesses.
-const gatewayExpires = 12 * time.Second
+// gatewayExpires is how long before an owner the gateway must have died for the members to count as witnesses. It has to
+// leave requests unanswered for 10 s. The first may be sent 4 s after its death, and the owner was last heard a second before its own.
+const gatewayExpires = 15 * time.Second
 
 // routerSilent reports whether the hosts' gateway, which may be one of them, is away for a while. If an owner falls
 // silent at about the same time, the others cannot tell that from a split.
