@@ -159,16 +159,22 @@ func TestReadyIsRepeatedOnlyWhileTheAddressAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
 		readies := func() int { return strings.Count(strings.Join(f.recorded(), "\n"), "send ready") }
-		f.OnProve = func(announcer.ProofConfig) error {
-			time.Sleep(20 * time.Second)
+		f.OnProve = func(c announcer.ProofConfig) error {
+			c.Waiting(announcer.WaitsForRelease)
+			time.Sleep(15500 * time.Millisecond)
+			c.Waiting(announcer.WaitsForRounds)
+			time.Sleep(4500 * time.Millisecond)
 			return nil
 		}
 		f.serve(t, tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}, func(stop stopper) {
 			time.Sleep(10 * time.Second)
 			assert.Equal(t, 1, readies())
 			f.claim(peer.DecodeOwner(h2.Owner).InterfaceMAC())
-			time.Sleep(11 * time.Second)
+			time.Sleep(5250 * time.Millisecond)
 			assert.Equal(t, 2, readies())
+			f.claim(peer.DecodeOwner(h2.Owner).InterfaceMAC())
+			time.Sleep(6 * time.Second)
+			assert.Equal(t, 2, readies(), "the address has fallen silent since its last answer")
 			stop(stopped)
 		})
 	})

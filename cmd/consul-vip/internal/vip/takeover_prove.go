@@ -123,15 +123,15 @@ func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {
 	return slices.DeleteFunc(slices.Clone(before), func(b leasestate.Before) bool { return b.Keep == "" || b.Node == t.locks.Node() })
 }
 
-// askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only if the address has
-// answered the proof meanwhile, whose frames it would otherwise use up under max_arp_rate. It returns Keep of the
-// first owner that answers with released, or an empty string when ctx ends.
+// askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only while the address
+// answers the proof. Under max_arp_rate that goes for the first one too, because ready takes the proof's frames. It returns
+// Keep of the first owner that answers with released, or an empty string when ctx ends.
 func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before) string {
 	addr := t.Config().Addr()
 	frames, answers := t.link.Wire.Handover(addr), t.link.Wire.Listen(addr) // the proof waits on the VIP's own
 	defer frames.Close()
 	defer answers.Close()
-	for ask := true; ctx.Err() == nil; {
+	for ask := t.MaxARPRate == 0; ctx.Err() == nil; {
 		for _, b := range keepers {
 			mac := peer.DecodeOwner(b.Owner).InterfaceMAC()
 			ready, released := keepNonces(b.Keep)
@@ -148,7 +148,7 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 		}
 		select {
 		case <-answers.Claims():
-			ask = true
+			ask = t.waiting.holder() == waitKeeper
 		default:
 			ask = false
 		}
