@@ -104,6 +104,7 @@ func (c *ttlCheck) refresh(s *session) {
 			k.contact.agent.observe(passed)
 		} else { // the check of an agent that hangs ends the session before any other request has timed out
 			k.contact.noteRequest(err, k.now())
+			k.contact.noteSevere(k.now())
 		}
 		last := pause
 		if pause = c.pause(err, k.now()-passed); last > connectRetry || pause > connectRetry {

@@ -49,6 +49,7 @@ type contact struct {
 // outage is what the latest requests say about an outage of Consul.
 type outage struct {
 	ends        time.Duration // when the aftermath ends; 0: there was no outage
+	severeEnds  time.Duration // the same for a severe one
 	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
 
@@ -89,6 +90,14 @@ func (c *contact) noteRequest(err error, now time.Duration) {
 	if was, _ := c.failing.Get(); failing != was {
 		c.failing.Set(failing)
 	}
+}
+
+// noteSevere records that an outage is severe at the time now: it has ended this process's session, or came close to
+// that. So it may have ended the session of any other member, although that member is alive.
+func (c *contact) noteSevere(now time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outage.severeEnds = now + aftermath
 }
 
 // noteWrite is noteRequest for a transaction that was sent at the time sent or later.

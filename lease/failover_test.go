@@ -79,7 +79,7 @@ func TestAServingProcessTakesTheLockFirst(t *testing.T) {
 			b.consul.Put(lockKey, record, "")
 			b.drain("h1")
 			sleep(time.Minute)
-			b.process.contact.noteRequest(context.DeadlineExceeded, b.process.now())
+			b.process.contact.noteSevere(b.process.now())
 			lock, began := unfit(true), time.Now()
 			lock.Serving = true
 			h := b.holdLock(lock)

@@ -51,7 +51,7 @@ type Lock struct {
 	// up to 15 s. A hold that has not called [Held.Bound] ends, and transfers the lock, once that node contends for it.
 	ServedBy string
 	// OwnerServes, if not nil, reports whether the owner in the record of a free lock still serves the address. After
-	// an outage, the lock is left to an owner with Keep only while it does.
+	// an outage that threatened this process's session, the lock is left to an owner with Keep while it does.
 	OwnerServes func(ctx context.Context, r state.Record) bool
 	// MemberAnswers, if not nil, reports whether a member's host is alive; it is false if ctx ends first. With
 	// [Config].StopFirst, a successor is asked before the function of the hold ends.

@@ -240,7 +240,7 @@ func TestALockThatIsFreedLateIsLeftToItsKeeper(t *testing.T) {
 		b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2","keep":"0102030405ff"}`, "s2")
 		h := b.hold()
 		sleep(time.Minute)
-		b.process.contact.noteRequest(context.DeadlineExceeded, b.process.now())
+		b.process.contact.noteSevere(b.process.now())
 		sleep(aftermath - time.Second)
 		b.consul.Destroy("s2")
 		sleep(resumeTime - time.Second)
@@ -250,7 +250,43 @@ func TestALockThatIsFreedLateIsLeftToItsKeeper(t *testing.T) {
 	})
 }
 
-// withKeeper runs test when the lock of h2, an owner with keep, has just become free. Consul refuses a request every 9 s.
+func TestALockIsLeftToItsKeeperOnlyAfterASevereOutage(t *testing.T) {
+	for name, test := range map[string]struct {
+		path   string // of the requests that fail
+		lasts  time.Duration
+		severe bool
+	}{
+		"refused requests":                {"/v1/kv/", 5 * time.Second, false},
+		"an election":                     {"/v1/session/", 12 * time.Second, false},
+		"a renewal just in time":          {"/v1/session/", 22 * time.Second, true},
+		"the end of the session":          {"/v1/", time.Minute, true},
+		"a local agent that is restarted": {"/v1/agent/", 2 * time.Second, true},
+	} {
+		bubble(t, func(b *instance) {
+			b.consul.Begin("s2", sessionName)
+			b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2","keep":"0102030405ff"}`, "s2")
+			h := b.hold()
+			sleep(time.Minute)
+			b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {
+				fails := strings.HasPrefix(r.URL.Path, test.path)
+				if fails {
+					http.Error(w, "by a test", http.StatusInternalServerError)
+				}
+				return fails
+			})
+			sleep(test.lasts)
+			b.answerAll(0)
+			sleep(6 * time.Second) // longer than any pause between two requests
+			b.consul.Destroy("s2")
+			sleep(time.Millisecond)
+			assert.Equal(t, test.severe, b.consul.Get(lockKey).Session == "", name)
+			h.acquired()
+			h.stops("done")
+		})
+	}
+}
+
+// withKeeper runs test when the lock of h2, an owner with keep, has just become free. The local agent fails every 9 s.
 func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *hold)) {
 	bubble(t, func(b *instance) {
 		b.consul.Begin("s2", sessionName)
@@ -262,7 +298,7 @@ func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *hold
 		defer stop()
 		go func() {
 			for consul.Sleep(refusing, 9*time.Second) {
-				b.process.contact.noteRequest(api.StatusError{Code: http.StatusTooManyRequests}, b.process.now())
+				b.process.contact.noteSevere(b.process.now())
 			}
 		}()
 		sleep(time.Minute)
@@ -291,7 +327,7 @@ func TestALockIsLeftToItsKeeperOnlyWhileTheAddressAnswers(t *testing.T) {
 }
 
 // The keeper may be cut off from Consul for good, and its service may be dead.
-func TestRefusedRequestsDoNotProlongTheWaitForAKeeper(t *testing.T) {
+func TestFailedRequestsDoNotProlongTheWaitForAKeeper(t *testing.T) {
 	withKeeper(t, func() bool { return true }, func(_ *instance, h *hold) {
 		began := time.Now()
 		h.acquired()

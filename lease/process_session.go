@@ -46,6 +46,9 @@ func (k *Keeper) runSessions(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
+		if k.recentOutage() {
+			k.contact.noteSevere(k.now())
+		}
 		k.session.Set(s)
 		k.lastSession = s.id
 		err = k.maintain(ctx, s)
@@ -144,6 +147,9 @@ func (k *Keeper) expireAtDeadline(s *session) {
 		if left <= 0 {
 			s.lose(fmt.Errorf("%w: no renewal was answered for %s", ErrSessionLost, s.ttl-Margin))
 			return
+		}
+		if left < s.ttl/3 { // a member that renewed its session earlier may be past its deadline
+			k.contact.noteSevere(now)
 		}
 		if !consul.Sleep(s.ctx, min(left, latest.Period(time.Now(), deadlinePoll))) {
 			return

@@ -7,7 +7,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// resumeTime is the least time that a keeper has to acquire a lock that became free in the aftermath of an outage.
+// resumeTime is the least time that a keeper has to acquire a lock that became free in the aftermath of a severe outage.
 const resumeTime = 10 * time.Second
 
 // resumes reports whether the free lock l is one whose address this process serves. It then comes before the
@@ -26,9 +26,10 @@ func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Loc
 }
 
 // leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through
-// an outage that this process has seen too. Requests that fail later prolong that only by ending the session s.
+// a severe outage that this process has seen too. After any other outage the owner has lost its session for a reason of
+// its own, and the lock is acquired as without Keep. Requests that fail later prolong the wait only by ending s.
 func (w *waiter) leftToKeeper(s *session, r state.Record) time.Duration {
-	ends := w.process.contact.getOutage().ends
+	ends := w.process.contact.getOutage().severeEnds
 	switch {
 	case r.State != state.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.process.Node() || ends <= w.free.from:
 		return 0

@@ -1,0 +1,65 @@
+package simulation
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// TestKeepDelaysNoTakeover ends the owner during an outage that the other members' sessions survive. With "keep" the
+// address is back as soon as with "release".
+func TestKeepDelaysNoTakeover(t *testing.T) {
+	if race {
+		t.Skip("is ten times slower with the race detector; other tests run the same code with it")
+	}
+	// Two runs differ by the phase of a proof's rounds, or of the window of max_arp_rate.
+	for rate, differ := range map[int]time.Duration{0: 20 * ms, config.MinARPRate: sec} {
+		for name, fail := range map[string]func(*cluster, fault) func(){"a killed process": forLong(kill), "a dead host": crash} {
+			t.Run(fmt.Sprintf("%s, max_arp_rate %d", name, rate), func(t *testing.T) {
+				cfg := plainConfig(1)
+				cfg.MaxARPRate, cfg.Consul.SessionTTL = rate, 30*sec
+				cfg.VIPs[0].DeadMan, cfg.VIPs[0].HostCheck.Misses = 12*sec, 0
+				released := gapAfterElection(t, cfg, fail)
+				cfg.VIPs[0].KeepOnOutage = true
+				require.Less(t, gapAfterElection(t, cfg, fail), released+differ)
+			})
+		}
+	}
+}
+
+// gapAfterElection lets the owner fail when Consul loses its leader for a second. It returns how long the address is down
+// after the owner's session has ended.
+func gapAfterElection(t *testing.T, cfg config.Config, fail func(*cluster, fault) func()) (gap time.Duration) {
+	synctest.Test(t, func(t *testing.T) {
+		c, addr := newPlain(cfg, 3).withGateway(), cfg.VIPs[0].Addr()
+		for _, s := range c.net.segment.stations {
+			c.net.setFirewall(s.address(), nil)
+		}
+		session := func() string { return c.consul.Get(c.keys.Lock(addr.String())).Session }
+		fails := kind{name: "failure and an election", machine: true, late: true, begin: func(c *cluster, f fault) (end func()) {
+			time.Sleep(c.feltFor())
+			owner, held := c.ownerOf(addr), session()
+			f.host = c.indexOf(owner)
+			c.consul.StopServers(sec)
+			end = fail(c, f)
+			for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(ms) {
+				if now := c.ownerOf(addr); now == nil && session() != held {
+					gap += ms
+				} else if now != nil && now != owner {
+					break
+				}
+			}
+			return end
+		}}
+		c.run([][]fault{{{number: 1, kind: &fails}}})
+		require.Empty(t, c.failures.String())
+		require.Positive(t, gap)
+		t.Log(gap)
+	})
+	return gap
+}
