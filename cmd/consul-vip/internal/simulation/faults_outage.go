@@ -163,7 +163,7 @@ func outageForOwner(c *cluster, f fault) func() {
 	defer end()
 	await()
 	time.Sleep(f.lasts)
-	if c.nuisances.has(refusals) { // to the others that is an outage, after which they leave a free lock to its keeper
+	if c.nuisances.has(refusals) { // to a member with a new session that is a severe outage
 		time.Sleep(resumesWithin)
 	}
 	if c.failsOver(addr) { // the next holder waits for the keeper to get a session
