@@ -116,12 +116,16 @@ func serve(t *testing.T, handler http.Handler) string {
 	return server.URL
 }
 
-// refusing returns an address at which nothing listens.
+// refusing returns an address at which nothing listens. Its port stays bound, or another test's server might get it.
 func refusing(t *testing.T) string {
 	t.Helper()
-	server := httptest.NewServer(http.NotFoundHandler())
-	server.Close()
-	return server.URL
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = syscall.Close(fd) })
+	require.NoError(t, syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	bound, err := syscall.Getsockname(fd)
+	require.NoError(t, err)
+	return "http://127.0.0.1:" + strconv.Itoa(bound.(*syscall.SockaddrInet4).Port)
 }
 
 // write writes a file that only the user can read, and returns its path.
