@@ -286,6 +286,25 @@ func TestALockIsLeftToItsKeeperOnlyAfterASevereOutage(t *testing.T) {
 	}
 }
 
+func TestASilentAgentIsASevereOutageWithoutACheck(t *testing.T) {
+	bubbleWith(t, func(c *Config) { c.CheckTTL = 0 }, func(b *instance) {
+		h := b.hold()
+		h.acquired()
+		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
+			hangs := strings.HasPrefix(r.URL.Path, "/v1/kv/")
+			if hangs {
+				<-r.Context().Done()
+			}
+			return hangs
+		})
+		sleep(12 * time.Second)
+		assert.Greater(t, b.process.contact.getOutage().severeEnds, b.process.now())
+		b.answerAll(0)
+		sleep(12 * time.Second)
+		h.stops("done")
+	})
+}
+
 // withKeeper runs test when the lock of h2, an owner with keep, has just become free. The local agent fails every 9 s.
 func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *hold)) {
 	bubble(t, func(b *instance) {

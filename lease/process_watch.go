@@ -48,6 +48,9 @@ func (k *Keeper) watch(ctx context.Context) {
 		loop.Turn(watchWatchdog)
 		failures.Record(err)
 		if k.contact.noteQuery(err, k.now()); err != nil {
+			if k.check.id == "" && unanswered(err) && consul.HTTPStatus(err) == 0 { // without a check, only this shows a failing agent
+				k.contact.noteSevere(k.now())
+			}
 			continue
 		}
 		before, _ := k.latest.Get()
