@@ -48,7 +48,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		loop.Turn(watchWatchdog)
 		failures.Record(err)
 		if k.contact.noteQuery(err, k.now()); err != nil {
-			if k.check.id == "" && unanswered(err) && consul.HTTPStatus(err) == 0 { // without a check, only this shows a failing agent
+			if k.cfg.CheckTTL == 0 && unanswered(err) && consul.HTTPStatus(err) == 0 { // without a check, only this shows a failing agent
 				k.contact.noteSevere(k.now())
 			}
 			continue
