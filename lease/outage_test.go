@@ -33,6 +33,17 @@ func (b *instance) answerAll(status int) {
 	})
 }
 
+// hangBelow has Consul answer no request whose path has a prefix.
+func (b *instance) hangBelow(prefix string) {
+	b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
+		hangs := strings.HasPrefix(r.URL.Path, prefix)
+		if hangs {
+			<-r.Context().Done()
+		}
+		return hangs
+	})
+}
+
 func TestUnanswered(t *testing.T) {
 	for err, want := range map[error]bool{
 		nil:                              false,
@@ -194,13 +205,7 @@ func TestAnUnansweredCheckIsAnOutage(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.holdLock(keptLock())
 		h.acquired()
-		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
-			hangs := strings.HasPrefix(r.URL.Path, "/v1/agent/check/")
-			if hangs {
-				<-r.Context().Done()
-			}
-			return hangs
-		})
+		b.hangBelow("/v1/agent/check/")
 		sleep(2 * time.Second)
 		b.consul.On(nil)
 		b.consul.Destroy(b.record().Session)
@@ -290,13 +295,7 @@ func TestASilentAgentIsASevereOutageWithoutACheck(t *testing.T) {
 	bubbleWith(t, func(c *Config) { c.CheckTTL = 0 }, func(b *instance) {
 		h := b.hold()
 		h.acquired()
-		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
-			hangs := strings.HasPrefix(r.URL.Path, "/v1/kv/")
-			if hangs {
-				<-r.Context().Done()
-			}
-			return hangs
-		})
+		b.hangBelow("/v1/kv/")
 		sleep(12 * time.Second)
 		assert.Greater(t, b.process.contact.getOutage().severeEnds, b.process.now())
 		b.answerAll(0)
