@@ -14,9 +14,6 @@ import (
 // TestKeepDelaysNoTakeover ends the owner during an outage that the other members' sessions survive. With "keep" the
 // address is back as soon as with "release".
 func TestKeepDelaysNoTakeover(t *testing.T) {
-	if race {
-		t.Skip("is ten times slower with the race detector; other tests run the same code with it")
-	}
 	// Two runs differ by the phase of a proof's rounds, or of the window of max_arp_rate.
 	for rate, differ := range map[int]time.Duration{0: 20 * ms, config.MinARPRate: sec} {
 		for name, fail := range map[string]func(*cluster, fault) func(){"a killed process": forLong(kill), "a dead host": crash} {
