@@ -22,6 +22,8 @@ const (
 	// hearLimit is how long an owner that comes back may take until it has heard that
 	// another host took its address.
 	hearLimit = time.Second
+	// hostCheckInterval is the default of host_check's interval.
+	hostCheckInterval = 25 * time.Millisecond
 )
 
 // noteOf is what the status says of an address that was taken from a host.
@@ -234,7 +236,8 @@ func (s *scene) stalledAndTaken(h *lab.Host) (next *lab.Host, back time.Time) {
 	s.NoError(h.Resume())
 	s.pass(calm)
 	if next = s.owner(); next == h {
-		s.missed("another host than "+h.Name+" to take the address", began, back)
+		// A host check that wakes up a few milliseconds late discards the whole interval.
+		s.missedInSteps("another host than "+h.Name+" to take the address", began, back, hostCheckInterval)
 	}
 	return next, back
 }

@@ -37,8 +37,14 @@ func ran(from, to time.Time) time.Duration { return to.Sub(from) - stalls.Stalle
 // No test may repeat, skip or accept less because of lateness in any other way.
 func (c *checks) missed(expected string, from, to time.Time) {
 	c.t.Helper()
-	allowed, stalled := to.Sub(from), stalls.Stalled(from, to)
-	report := fmt.Sprintf("expected %s within %v, of which the machine stalled for %v", expected, allowed.Round(time.Millisecond), stalled.Round(time.Millisecond))
+	c.missedInSteps(expected, from, to, 0)
+}
+
+// missedInSteps is [checks.missed] for work that loses a whole step to any stall, however short.
+func (c *checks) missedInSteps(expected string, from, to time.Time, step time.Duration) {
+	c.t.Helper()
+	allowed, stalled := to.Sub(from), stalls.Cost(from, to, step)
+	report := fmt.Sprintf("expected %s within %v, of which the machine's stalls took %v", expected, allowed.Round(time.Millisecond), stalled.Round(time.Millisecond))
 	if !excuses(stalled, allowed) {
 		c.FailNow(report + ": the program was late")
 	}

@@ -82,9 +82,12 @@ func (m *StallMeter) measure(cpu int, s *stalls) {
 }
 
 // Stalled returns for how long the machine was late between two moments, on its worst processor.
-func (m *StallMeter) Stalled(from, to time.Time) (longest time.Duration) {
+func (m *StallMeter) Stalled(from, to time.Time) time.Duration { return m.Cost(from, to, 0) }
+
+// Cost is Stalled for work that loses a whole step to any stall, however short.
+func (m *StallMeter) Cost(from, to time.Time, step time.Duration) (longest time.Duration) {
 	for _, s := range m.cpus {
-		longest = max(longest, s.between(from, to, time.Now()))
+		longest = max(longest, s.between(from, to, time.Now(), step))
 	}
 	return longest
 }
@@ -120,16 +123,24 @@ func (s *stalls) woke(now time.Time) {
 	s.due = now.Add(stallInterval)
 }
 
-// between sums up the stalls between two moments, with one that is still going on.
-func (s *stalls) between(from, to, now time.Time) (total time.Duration) {
+// cost is within, but at least a step if the stall touches that time.
+func (s stall) cost(from, to time.Time, step time.Duration) time.Duration {
+	if d := s.within(from, to); d > 0 {
+		return max(d, step)
+	}
+	return 0
+}
+
+// between sums up the costs of the stalls between two moments, with one that is still going on.
+func (s *stalls) between(from, to, now time.Time, step time.Duration) (total time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	first := sort.Search(len(s.over), func(i int) bool { return s.over[i].to.After(from) })
 	for _, one := range s.over[first:] {
-		total += one.within(from, to)
+		total += one.cost(from, to, step)
 	}
 	if now.Sub(s.due) > punctual {
-		total += stall{s.due, now}.within(from, to)
+		total += stall{s.due, now}.cost(from, to, step)
 	}
 	return total
 }

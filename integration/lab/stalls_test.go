@@ -17,11 +17,13 @@ func TestOnlyStallsWithinATimeCount(t *testing.T) {
 	for _, ms := range []time.Duration{0, 30, 44, 54, 74} { // late from 10 to 30 and from 64 to 74, and due at 84
 		s.woke(at(ms))
 	}
-	for _, tt := range []struct{ from, to, now, want time.Duration }{
-		{0, 10, 80, 0}, {0, 20, 80, 10}, {15, 25, 80, 10}, {30, 64, 80, 0}, {20, 70, 80, 16}, {0, 80, 80, 30},
-		{0, 88, 88, 30}, {0, 100, 100, 46}, {90, 95, 100, 5},
+	for _, tt := range []struct{ from, to, now, step, want time.Duration }{
+		{0, 10, 80, 0, 0}, {0, 20, 80, 0, 10}, {15, 25, 80, 0, 10}, {30, 64, 80, 0, 0}, {20, 70, 80, 0, 16}, {0, 80, 80, 0, 30},
+		{0, 88, 88, 0, 30}, {0, 100, 100, 0, 46}, {90, 95, 100, 0, 5},
+		{30, 64, 80, 15, 0}, {0, 80, 80, 15, 35}, {0, 100, 100, 25, 75},
 	} {
-		assert.Equal(t, tt.want*time.Millisecond, s.between(at(tt.from), at(tt.to), at(tt.now)), "%+v", tt)
+		got := s.between(at(tt.from), at(tt.to), at(tt.now), tt.step*time.Millisecond)
+		assert.Equal(t, tt.want*time.Millisecond, got, "%+v", tt)
 	}
 }
 
