@@ -98,7 +98,12 @@ func seeds(t *testing.T) (seeds []uint64) {
 	if *only != 0 {
 		return []uint64{*only}
 	}
-	for i, next := 0, *seed*1_000_000; i < (*faults+perCluster-1)/perCluster; next++ {
+	const hopeless = 10_000 // clusters; any few options meet much sooner
+	first := *seed * 1_000_000
+	for i, next := 0, first; i < (*faults+perCluster-1)/perCluster; next++ {
+		if i == 0 && next == first+hopeless {
+			t.Fatalf("none of %d clusters has the options %s; -kinds or -without may rule one out", hopeless, *with)
+		}
 		if *with != "" && !hasOptions(t, next, strings.Split(*with, ",")) {
 			continue
 		}
