@@ -208,6 +208,24 @@ func TestEachHostPingsAnotherMember(t *testing.T) {
 	})
 }
 
+// On a link that loses frames, a long silence has many intervals without the witness's answer.
+func TestOnlyWasteInARowSlowsTheCheck(t *testing.T) {
+	const misses = 4 * checkMisses
+	host, now := hostFacts{misses: misses, established: true}, time.Now()
+	var s silence
+	for ; s.missed < misses; now = now.Add(checkInterval) {
+		require.NotEqual(t, noFollowUp, s.next(host, now), "after %d misses", s.missed)
+		witnessed := s.intervals%3 != 0
+		if s.add(now, true, witnessed); witnessed {
+			s.missed++
+		}
+	}
+	for range maxWasted {
+		s.add(now, true, false)
+	}
+	require.Equal(t, noFollowUp, s.next(host, now))
+}
+
 func TestNextFollowUp(t *testing.T) {
 	now := time.Now()
 	lately, before := now.Add(-checkInterval), now.Add(-retryPause)

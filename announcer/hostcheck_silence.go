@@ -6,8 +6,8 @@ const (
 	// decidingMisses is how many misses before a verdict must be ARP's.
 	decidingMisses = 3
 
-	// After maxWasted intervals whose ARP brought no verdict closer, ARP is used once in retryPause. It is also
-	// used at least that often, because the host may have begun to drop pings.
+	// After maxWasted intervals in a row whose ARP brought no verdict closer, ARP is used once in retryPause. It is
+	// also used at least that often, because the host may have begun to drop pings.
 	maxWasted  = 4
 	retryPause = 200 * time.Millisecond
 
@@ -29,7 +29,7 @@ const (
 type silence struct {
 	intervals int       // that have ended
 	missed    int       // of these
-	wasted    int       // of these, those that used ARP and were no useful miss
+	wasted    int       // of those since the last useful miss, those that used ARP
 	asked     time.Time // when the last one that used ARP began
 	dead      time.Time // when the host counted as dead, or zero
 }
@@ -77,9 +77,9 @@ func (s *silence) add(began time.Time, usedARP, useful bool) {
 		s.asked = began
 	}
 	switch {
-	case useful && !s.dead.IsZero():
+	case useful:
 		s.wasted = 0
-	case !useful && usedARP:
+	case usedARP:
 		s.wasted++
 	}
 }
