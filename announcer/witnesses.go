@@ -176,12 +176,14 @@ func (ws *witnesses) ask(ctx context.Context, res pace.Reservation, t time.Time)
 // toAsk returns the witnesses of which ask picks one each.
 func (ws *witnesses) toAsk() (gateways, members []*neighbor) {
 	gateways = ws.presentGateways()
-	switch {
-	case len(gateways) == 0 && ws.cursors.member.answered(ws.counting()) && ws.neighbors.sender.budget.Limited():
-		return ws.metGateways(), ws.counting() // Meet asks the others, and a round has no frame to spare
-	case len(gateways) == 0:
-		return ws.gateways, ws.counting()
-	case gateways[0].awayAt(time.Now()): // a member that is merely quiet would keep it counting
+	if len(gateways) == 0 {
+		members = ws.counting()
+		if ws.cursors.member.answered(members) && ws.neighbors.sender.budget.Limited() {
+			return ws.metGateways(), members // Meet asks the others, and a round has no frame to spare
+		}
+		return ws.gateways, members
+	}
+	if gateways[0].awayAt(time.Now()) { // a member that is merely quiet would keep it counting
 		return gateways, ws.silentAlong(gateways[0])
 	}
 	return gateways, nil
