@@ -131,21 +131,29 @@ const (
 
 // remaining returns the previous owners that must be ruled out before the bind, and the silent ones, which need not.
 func (t *tenure) remaining(r releaseKind) (before, silent []leasestate.Before) {
-	switch r {
-	case releasedEarly: // a silent owner may be back, and be the only one
-		before = t.others()
-		for _, b := range t.previous.Silent {
-			if b.Lapsed {
-				silent = append(silent, b)
-			} else {
-				before = append(before, b)
-			}
-		}
-		return before, silent
-	case releasedOnReady:
+	switch {
+	case r == releasedEarly: // a silent owner may be back, and be the only one
+		before, silent = splitLapsed(t.previous.Silent)
+		return append(t.others(), before...), silent
+	case r == releasedOnReady:
 		return t.others(), t.previous.Silent
+	case t.previous.State == leasestate.RecordReleased && !t.vacant && t.stranger == nil:
+		// Not if any station is asked, for a keeper that answers would then pass for a stranger.
+		return splitLapsed(t.before)
 	}
 	return t.before, t.previous.Silent
+}
+
+// splitLapsed divides previous owners by whether their address's lifetime has ended.
+func splitLapsed(owners []leasestate.Before) (recent, lapsed []leasestate.Before) {
+	for _, b := range owners {
+		if b.Lapsed {
+			lapsed = append(lapsed, b)
+		} else {
+			recent = append(recent, b)
+		}
+	}
+	return recent, lapsed
 }
 
 // stillContested is the outcome when a known stranger claims the address again, or keeps answering probes.

@@ -52,3 +52,22 @@ func TestALapsedKeeperNeedsNoProofInAHandover(t *testing.T) {
 	assert.Equal(t, []leasestate.Before{recent}, before)
 	assert.Equal(t, []leasestate.Before{lapsed}, silent, "later records still name it")
 }
+
+// Without "keep" the record would not name that host any more, and a proof takes a whole TTL if the witness has died.
+func TestALapsedKeeperNeedsNoProofAfterARelease(t *testing.T) {
+	recent, lapsed := leasestate.Before{Node: "h3", Keep: "03"}, leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
+	both, released := []leasestate.Before{recent, lapsed}, leasestate.Record{State: leasestate.RecordReleased}
+	for name, test := range map[string]struct {
+		facts          tenure
+		before, silent []leasestate.Before
+	}{
+		"released":               {tenure{previous: released, before: both}, both[:1], both[1:]},
+		"released long ago":      {tenure{previous: released, before: both, vacant: true}, both, nil},
+		"contested":              {tenure{previous: released, before: both, stranger: &leasestate.Contested{}}, both, nil},
+		"an unfinished takeover": {tenure{previous: leasestate.Record{State: leasestate.RecordHeld}, before: both}, both, nil},
+	} {
+		before, silent := test.facts.remaining(notReleased)
+		assert.Equal(t, test.before, before, name)
+		assert.Equal(t, test.silent, silent, name)
+	}
+}
