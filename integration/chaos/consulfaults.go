@@ -52,11 +52,40 @@ func (l *chaosLab) applyToConsul(ctx context.Context, f Fault, n *node, vip neti
 // putForAWhile writes a key, and deletes it at the end of the fault or, if Consul does
 // not answer then, as soon as it answers. A write without an answer may have happened too.
 func (l *chaosLab) putForAWhile(ctx context.Context, f Fault, key, value string) error {
-	err := l.putKey(ctx, key, value)
+	k := passingKey{key: key, value: value, fault: f.Number}
+	err := l.request(ctx, k.put)
 	if err == nil {
 		f.last(ctx)
 	}
-	return errors.Join(err, lab.Await(ctx, func() error { return l.deleteKey(ctx, key) }))
+	return errors.Join(err, lab.Await(ctx, func() error { return l.request(ctx, k.remove) }))
+}
+
+// passingKey is a key that must not outlast its fault. A server that was cut off may still commit a write after chaos
+// has given up on it and has removed the key through another one. So the removal leaves a mark that refuses such a write.
+type passingKey struct {
+	key, value string
+	fault      int
+}
+
+func (k passingKey) put(ctx context.Context, c *api.Client) error {
+	return commit(ctx, c,
+		&api.KVTxnOp{Verb: api.KVCheckNotExists, Key: k.mark()},
+		&api.KVTxnOp{Verb: api.KVSet, Key: k.key, Value: []byte(k.value)})
+}
+
+func (k passingKey) remove(ctx context.Context, c *api.Client) error {
+	return commit(ctx, c, &api.KVTxnOp{Verb: api.KVSet, Key: k.mark()}, &api.KVTxnOp{Verb: api.KVDelete, Key: k.key})
+}
+
+func (k passingKey) mark() string { return fmt.Sprint("chaos/ended/", k.fault) }
+
+// commit runs a transaction, and returns an error also if Consul refuses it.
+func commit(ctx context.Context, c *api.Client, ops ...*api.KVTxnOp) error {
+	ok, response, _, err := c.KV().Txn(ops, (&api.QueryOptions{}).WithContext(ctx))
+	if err == nil && !ok {
+		return fmt.Errorf("transaction refused: %s", response.Errors[0].What)
+	}
+	return err
 }
 
 // destroySession destroys the session of the instance on a node.
