@@ -56,10 +56,11 @@ groups:
           description: >-
             {{ $labels.vip }} of {{ $labels.cluster }} had {{ $value | printf "%.0f" }} new owners
             within 15 minutes. The logs of the agents say why each one gave it up. Until the
-            cause is gone, "consul-vip move {{ $labels.vip }} -to=NODE" keeps it on one host.
+            cause is gone, "consul-vip move {{ $labels.vip }} -to=NODE" keeps it on one host. That
+            pins the address: no other host takes it until you run "consul-vip unpin".
 
       - alert: ConsulVIPContested
-        # Once a minute at most, an agent tries whether the other station has gone.
+        # Once a minute at most, an agent tries whether the other machine has gone.
         expr: max by (cluster, vip) (max_over_time(consul_vip_contested[1m])) == 1
         for: 2m
         labels:
@@ -67,8 +68,8 @@ groups:
         annotations:
           summary: "Another machine has {{ $labels.vip }}"
           description: >-
-            A station that is no member of {{ $labels.cluster }} answers for {{ $labels.vip }}, so
-            no agent takes the address. "consul-vip status" shows the station's MAC address.
+            A machine that is no member of {{ $labels.cluster }} answers for {{ $labels.vip }}, so
+            no agent takes the address. "consul-vip status" shows its MAC address.
             Remove the address from that machine; an agent takes it within a minute.
 
       - alert: ConsulVIPNoSuccessor
