@@ -55,7 +55,7 @@ func TestMutationsFit(t *testing.T) {
 // finds each.
 func TestMutations(t *testing.T) {
 	if !*mutate {
-		t.Skip("takes a quarter of an hour: make mutations runs it")
+		t.Skip("takes long: make mutations runs it")
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestMutations(t *testing.T) {
 // TestFewFaults expects that the faults of a violation shrink to few.
 func TestFewFaults(t *testing.T) {
 	if !*mutate {
-		t.Skip("takes a quarter of an hour: make mutations runs it")
+		t.Skip("takes long: make mutations runs it")
 	}
 	output, err := simulateMutant(t, takeoverMutations[0], "4000", "30s")
 	require.Error(t, err)
