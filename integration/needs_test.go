@@ -57,13 +57,22 @@ func needsSystemd(t *testing.T) {
 // needsVersion skips the test if the program is older than a version such as "1.15".
 func needsVersion(t *testing.T, p lab.Program, oldest string) {
 	t.Helper()
+	if found := versionOf(t, p); older(found, oldest) {
+		t.Skipf("needs %s %s or newer, and has %s: set %s", p, oldest, found, p.Env())
+	}
+}
+
+// older compares two versions of Consul or Nomad, which are numbered as Go's are.
+func older(a, b string) bool { return version.Compare("go"+a, "go"+b) < 0 }
+
+// versionOf returns the version of a program, such as "1.6.3".
+func versionOf(t *testing.T, p lab.Program) string {
+	t.Helper()
 	bin, err := p.Find()
 	require.NoError(t, err)
 	out, err := exec.CommandContext(t.Context(), bin, "version").Output()
 	require.NoError(t, err)
 	found := regexp.MustCompile(` v(\d+\.\d+\.\d+)`).FindSubmatch(out)
 	require.NotNil(t, found, "no version in %q", out)
-	if version.Compare("go"+string(found[1]), "go"+oldest) < 0 { // these are numbered as Go's are
-		t.Skipf("needs %s %s or newer, and has %s: set %s", p, oldest, found[1], p.Env())
-	}
+	return string(found[1])
 }

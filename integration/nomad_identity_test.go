@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"context"
 	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
@@ -35,7 +34,7 @@ func TestNomadIdentity(t *testing.T) {
 	needsVersion(t, lab.Nomad, identityVersion)
 	w := ownLab(t, lab.ClusterConfig{RaftMultiplier: 1, Token: managementToken})
 	h := w.Servers[0]
-	s := &jobScene{nomad: startNomad(t, h), file: filepath.Join(jobFiles(t), identityJob)}
+	s := &jobScene{nomad: ownNomad(t, lab.NomadConfig{ConsulToken: managementToken}, h), file: filepath.Join(jobFiles(t), identityJob)}
 	s.scene = newSceneWith(t, w, everyAddress, netip.MustParseAddr("10.77.2.4"))
 	s.name = "consul-vip" // as in the policy
 	s.vars = []string{"-var=binary=" + s.ConsulVIP, "-var=vips=[\"10.77.2.4\"]"}
@@ -100,16 +99,4 @@ func testBindingRule(t *testing.T, s *accessScene) {
 	s.retry("the login of the job", func() error { return login("default", "consul-vip") })
 	s.ErrorContains(login("other", "consul-vip"), "Permission denied")
 	s.ErrorContains(login("default", "other"), "Permission denied")
-}
-
-// startNomad starts a Nomad cluster of one host for a Consul with ACLs.
-func startNomad(t *testing.T, h *lab.Host) *lab.NomadCluster {
-	t.Helper()
-	bin, err := lab.Nomad.Find()
-	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	nomad, err := lab.StartNomad(ctx, bin, lab.NomadConfig{ConsulToken: managementToken}, []*lab.Host{h})
-	require.NoError(t, err)
-	return nomad
 }

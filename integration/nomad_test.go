@@ -16,7 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// TestJobFiles has Nomad itself look at every job file, as it is.
+// TestJobFiles has Nomad itself look at every job file.
 func TestJobFiles(t *testing.T) {
 	nomad := nomadCluster(t)
 	files, err := filepath.Glob(filepath.Join(jobFiles(t), "*.nomad.hcl"))
@@ -27,6 +27,7 @@ func TestJobFiles(t *testing.T) {
 			if filepath.Base(file) == identityJob {
 				needsVersion(t, lab.Nomad, identityVersion)
 			}
+			file := adapted(t, file)
 			out, err := nomad.Run(t.Context(), "job", "validate", "-var=image=consul-vip:1", file)
 			if err != nil { // it has no such variable
 				out, err = nomad.Run(t.Context(), "job", "validate", file)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -71,12 +72,36 @@ func nomadCluster(t *testing.T) *lab.NomadCluster {
 	return nomad
 }
 
+// ownNomad starts a Nomad cluster in a lab of the test's own.
+func ownNomad(t *testing.T, c lab.NomadConfig, hosts ...*lab.Host) *lab.NomadCluster {
+	t.Helper()
+	bin, err := lab.Nomad.Find()
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	nomad, err := lab.StartNomad(ctx, bin, c, hosts)
+	require.NoError(t, err)
+	return nomad
+}
+
 // jobFiles returns the directory of the job files.
 func jobFiles(t *testing.T) string {
 	t.Helper()
 	root, err := lab.ModuleRoot()
 	require.NoError(t, err)
 	return filepath.Join(root, "nomad")
+}
+
+// adapted returns the path of a job file with the change that its comment asks for on Nomad 1.8 and later.
+func adapted(t *testing.T, path string) string {
+	t.Helper()
+	if older(versionOf(t, lab.Nomad), "1.8") {
+		return path
+	}
+	text := strings.ReplaceAll(readFile(t, path), `max_client_disconnect = "1h"`, `disconnect { lost_after = "1h" }`)
+	path = filepath.Join(t.TempDir(), filepath.Base(path))
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
+	return path
 }
 
 // purge stops the job, unless the test has purged it. The end of the scene checks that no address is left.

@@ -106,6 +106,9 @@ job "consul-vip" {
   }
 
   group "traefik" {
+    # As for the agent below.
+    max_client_disconnect = "1h"
+
     # "delay" starts Traefik again without a limit; "fail" would end the allocation for good.
     restart {
       mode     = "delay"
@@ -161,6 +164,10 @@ job "consul-vip" {
   }
 
   group "consul-vip" {
+    # Do not replace the agent when its client has missed heartbeats: that can happen to all clients
+    # at once. On Nomad 1.8 and later, replace the line with: disconnect { lost_after = "1h" }
+    max_client_disconnect = "1h"
+
     # A port of the host for metrics, health and the status page. Consul's catalog tells
     # Prometheus where it is.
     network {

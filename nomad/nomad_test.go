@@ -69,6 +69,7 @@ func TestJobs(t *testing.T) {
 			task := j.task(t)
 			require.Equal(t, "system", get[string](t, j, j.job(t), "type"))
 			j.restartsForEver(t, j.group(t))
+			require.Equal(t, time.Hour, duration(t, j, j.group(t), "max_client_disconnect"))
 			require.Equal(t, 1, get[int](t, j, block(t, j.job(t), "update"), "max_parallel"))
 			require.Equal(t, driver, get[string](t, j, task, "driver"))
 			require.GreaterOrEqual(t, duration(t, j, task, "kill_timeout"), 5*time.Second)

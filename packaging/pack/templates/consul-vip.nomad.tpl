@@ -21,6 +21,8 @@ job "[[ var "job_name" . ]]" {
   }
 
   group "consul-vip" {
+    max_client_disconnect = "1h"
+
     network {
       port "http" {}
     }
