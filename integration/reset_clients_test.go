@@ -40,6 +40,10 @@ func TestResetOfAllClients(t *testing.T) {
 			s.Empty(s.ports.Shut(), "ports that were shut down")
 		})
 	}
+	// This bind changes no route of the main table, so the new owner's sockets keep theirs.
+	t.Run("IPv6 with a prefix length", func(t *testing.T) {
+		resetsAllClients(newSceneOfFamily(t, w, ipv6), config{vip: withReset.vip, suffix: "/64"})
+	})
 }
 
 func resetsAllClients(s *scene, c config) {
@@ -56,8 +60,11 @@ func resetsAllClients(s *scene, c config) {
 	s.put(pinKey(s.vip), h2.Name)
 	s.await(s.ownedBy(h2))
 	fresh := s.echoing(h2)
-	s.comes(2*slack, remote.ended(manyWaiters))
-	s.comes(2*slack, local.ended(manyWaiters))
+	for who, w := range map[string]*waiters{"the client": remote, "the new owner": local} {
+		reset := w.ended(manyWaiters)
+		reset.expected += " on " + who
+		s.comes(2*slack, reset)
+	}
 	s.pass(calm / 2) // for the second round of ACKs
 	fresh()
 	for _, p := range procs {

@@ -47,13 +47,14 @@ type config struct {
 	consul     string        // more lines for the consul block; check_ttl if not here: checkTTL
 	env        []string      // of the process
 	vip        string        // more lines for every vip block
+	suffix     string        // of every address, such as "/64"
 }
 
 // hcl is a configuration in which all addresses are alike.
 func (s *scene) hcl(c config) string {
 	text := s.head(c)
 	for _, vip := range s.vips {
-		text += block(vip, fmt.Sprintf("dead_man = %q", cmp.Or(c.deadMan, deadMan)), c.vip)
+		text += blockOf(vip.String()+c.suffix, fmt.Sprintf("dead_man = %q", cmp.Or(c.deadMan, deadMan)), c.vip)
 	}
 	return text
 }
@@ -68,8 +69,11 @@ func (s *scene) head(c config) string {
 }
 
 // block is the part of a configuration that is about one address.
-func block(vip netip.Addr, lines ...string) string {
-	return fmt.Sprintf("vip %q {\n%s\n}\n", vip, strings.Join(lines, "\n"))
+func block(vip netip.Addr, lines ...string) string { return blockOf(vip.String(), lines...) }
+
+// blockOf is block for an address that may have a prefix length.
+func blockOf(label string, lines ...string) string {
+	return fmt.Sprintf("vip %q {\n%s\n}\n", label, strings.Join(lines, "\n"))
 }
 
 // configure writes the configuration file of a host and returns its name.

@@ -3,6 +3,7 @@ package reset
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -53,7 +54,7 @@ func (k *Kernel) Prompt(ctx context.Context, conns []Conn) error {
 
 // PromptClients prompts this host's own connections to an address that it has just bound, which resets those that
 // led to the previous owner. That owner cannot: the kernel drops a packet from another host with a local source. No
-// packet leaves the host. PromptClients returns the number of connections.
+// packet leaves the host. PromptClients returns the number of connections. For IPv6, it also needs CAP_NET_ADMIN.
 func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error) {
 	conns, err := list(ctx, opPeerIs, addr)
 	if err != nil {
@@ -64,7 +65,12 @@ func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error
 	for i, c := range conns {
 		conns[i].Local, conns[i].Peer = c.Peer, c.Local
 	}
-	return len(conns), k.Prompt(ctx, conns)
+	if len(conns) > 0 && addr.Is6() {
+		if err = forgetRoutes(); err != nil {
+			err = fmt.Errorf("emptying the cache of routes: %w", err)
+		}
+	}
+	return len(conns), errors.Join(err, k.Prompt(ctx, conns))
 }
 
 // openRaw opens a socket that sends whole IP packets from any address of a family, and receives nothing.

@@ -34,24 +34,41 @@ func onHosts(t *testing.T, test func(h *host)) {
 		"IPv6":        {"tcp", "fd77::100", "fd77::11"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runtime.LockOSThread() // never unlocked: the thread ends with the test
-			ns, err := netns.New()
-			if errors.Is(err, unix.EPERM) {
-				t.Skip("a network namespace needs root (CAP_SYS_ADMIN)")
-			}
-			require.NoError(t, err)
-			defer ns.Close()
-			h := &host{T: t, vip: netip.MustParseAddr(kind.vip), own: netip.MustParseAddr(kind.own)}
-			h.lo, err = netlink.LinkByName("lo")
-			require.NoError(t, err)
-			require.NoError(t, netlink.LinkSetUp(h.lo))
-			h.change(netlink.AddrAdd, h.vip)
-			h.change(netlink.AddrAdd, h.own)
+			h := &host{T: t, vip: netip.MustParseAddr(kind.vip), own: netip.MustParseAddr(kind.own), lo: enterNamespace(t)}
+			h.add(h.vip)
+			h.add(h.own)
+			var err error
 			h.listener, err = net.ListenTCP(kind.network, &net.TCPAddr{Port: 5432})
 			require.NoError(t, err)
 			defer h.listener.Close()
 			test(h)
 		})
+	}
+}
+
+// enterNamespace moves the test's goroutine to a new network namespace, and returns its loopback interface.
+func enterNamespace(t *testing.T) netlink.Link {
+	runtime.LockOSThread() // never unlocked: the thread ends with the test
+	ns, err := netns.New()
+	if errors.Is(err, unix.EPERM) {
+		t.Skip("a network namespace needs root (CAP_SYS_ADMIN)")
+	}
+	require.NoError(t, err)
+	t.Cleanup(func() { ns.Close() })
+	lo, err := netlink.LinkByName("lo")
+	require.NoError(t, err)
+	require.NoError(t, netlink.LinkSetUp(lo))
+	return lo
+}
+
+// add returns when the address is local. For IPv6, the kernel sees to that after its reply.
+func (h *host) add(addr netip.Addr) {
+	h.change(netlink.AddrAdd, addr)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+		if routes, err := netlink.RouteGet(addr.AsSlice()); err == nil && routes[0].Type == unix.RTN_LOCAL {
+			return
+		}
+		require.True(h, time.Now().Before(deadline), "no local route to %s", addr)
 	}
 }
 
@@ -161,6 +178,17 @@ func TestPromptClientsResetsOnlyDeadConnections(t *testing.T) {
 		h.works(client, server)
 		h.works(server, client)
 	})
+}
+
+func TestForgetRoutesLeavesNoAddress(t *testing.T) {
+	lo := enterNamespace(t)
+	require.NoError(t, forgetRoutes())
+	require.NoError(t, changeDecoy(unix.RTM_NEWADDR, unix.NLM_F_CREATE), "as a killed process leaves it")
+	require.NoError(t, forgetRoutes())
+	addrs, err := netlink.AddrList(lo, unix.AF_INET6)
+	require.NoError(t, err)
+	require.Len(t, addrs, 1)
+	assert.Equal(t, net.IPv6loopback, addrs[0].IP)
 }
 
 func (h *host) segmentsSent(c *net.TCPConn) uint32 {

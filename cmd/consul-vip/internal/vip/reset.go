@@ -50,7 +50,9 @@ func (r *resets) enabled() bool { return r.Config().ResetConnections && r.Connec
 // promptClients resets this host's own connections to the previous owner. Call it after a bind, in any goroutine. It
 // sends no frame, so max_arp_rate does not limit it.
 func (r *resets) promptClients(ctx context.Context) {
-	for _, delay := range []time.Duration{promptClientsAfter, promptAgain} {
+	// A busy kernel may route an IPv6 address to this host only after the first round. The previous owner's ACK can
+	// then use up the answer that the second would get.
+	for _, delay := range []time.Duration{promptClientsAfter, promptAgain, promptAgain} {
 		if !clock.Sleep(ctx, delay) {
 			return
 		}

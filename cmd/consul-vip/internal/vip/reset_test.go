@@ -82,11 +82,11 @@ func (f *fakeVIP) announcedElsewhere() {
 }
 
 func TestReset(t *testing.T) {
-	resetting(t, "a new owner prompts its own clients twice", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
+	resetting(t, "a new owner prompts its own clients three times", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
 		c.clients = 1
 		f.serve(t, free, func(stop stopper) {
 			time.Sleep(3 * time.Second)
-			assert.Equal(t, []string{"prompt clients", "prompt clients"}, c.recorded())
+			assert.Equal(t, []string{"prompt clients", "prompt clients", "prompt clients"}, c.recorded())
 			stopAtOnce(stop)
 		})
 	})
