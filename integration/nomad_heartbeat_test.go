@@ -18,10 +18,9 @@ func TestMissedHeartbeats(t *testing.T) {
 	t.Parallel()
 	w := ownLab(t, lab.ClusterConfig{})
 	file := adapted(t, filepath.Join(jobFiles(t), "consul-vip-raw-exec.nomad.hcl"))
-	s := &jobScene{nomad: ownNomad(t, lab.NomadConfig{}, w.Servers...), file: file}
-	s.scene = newSceneIn(t, w)
-	s.vars = []string{"-var=binary=" + s.ConsulVIP, "-var=prefix=" + s.name, fmt.Sprintf("-var=vips=[%q]", s.vip)}
-	t.Cleanup(s.purge)
+	nomad := ownNomad(t, lab.NomadConfig{}, w.Servers...)
+	s := newSceneIn(t, w).withJob(nomad, file)
+	s.vars = append(s.vars, fmt.Sprintf("-var=vips=[%q]", s.vip))
 	s.submit("-detach")
 	owner := s.ready()
 	events, before := s.monitor(owner), s.allocationIDs()

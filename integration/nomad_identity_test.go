@@ -34,11 +34,10 @@ func TestNomadIdentity(t *testing.T) {
 	needsVersion(t, lab.Nomad, identityVersion)
 	w := ownLab(t, lab.ClusterConfig{RaftMultiplier: 1, Token: managementToken})
 	h := w.Servers[0]
-	s := &jobScene{nomad: ownNomad(t, lab.NomadConfig{ConsulToken: managementToken}, h), file: filepath.Join(jobFiles(t), identityJob)}
-	s.scene = newSceneWith(t, w, everyAddress, netip.MustParseAddr("10.77.2.4"))
+	nomad := ownNomad(t, lab.NomadConfig{ConsulToken: managementToken}, h)
+	s := newSceneWith(t, w, everyAddress, netip.MustParseAddr("10.77.2.4")).withJob(nomad, filepath.Join(jobFiles(t), identityJob))
 	s.name = "consul-vip" // as in the policy
 	s.vars = []string{"-var=binary=" + s.ConsulVIP, "-var=vips=[\"10.77.2.4\"]"}
-	t.Cleanup(s.purge)
 
 	s.operate("setup", "consul", "-y", "-jwks-url="+s.nomad.Address()+"/.well-known/jwks.json")
 	policy := filepath.Join(jobFiles(t), "..", "examples", "acl-policy.hcl")

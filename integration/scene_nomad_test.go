@@ -57,10 +57,14 @@ type jobScene struct {
 func newJobScene(t *testing.T, file string, vips ...netip.Addr) *jobScene {
 	t.Helper()
 	nomad := nomadCluster(t)
-	s := &jobScene{scene: newSceneOf(t, everyAddress, vips...), nomad: nomad, file: filepath.Join(jobFiles(t), file)}
-	s.vars = []string{"-var=binary=" + s.ConsulVIP, "-var=prefix=" + s.name}
-	t.Cleanup(s.purge)
-	return s
+	return newSceneOf(t, everyAddress, vips...).withJob(nomad, filepath.Join(jobFiles(t), file))
+}
+
+// withJob leaves the scene's instances to a Nomad cluster, and purges the job when the test ends.
+func (s *scene) withJob(nomad *lab.NomadCluster, file string) *jobScene {
+	j := &jobScene{scene: s, nomad: nomad, file: file, vars: []string{"-var=binary=" + s.ConsulVIP, "-var=prefix=" + s.name}}
+	s.t.Cleanup(j.purge)
+	return j
 }
 
 // nomadCluster returns the Nomad cluster that the tests share.
