@@ -21,6 +21,8 @@ job "[[ var "job_name" . ]]" {
   }
 
   group "consul-vip" {
+    # Do not replace the agent when its client has missed heartbeats: that can happen to all clients
+    # at once. On Nomad 1.8 and later, replace the line with: disconnect { lost_after = "1h" }
     max_client_disconnect = "1h"
 
     network {
