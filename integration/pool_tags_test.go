@@ -9,7 +9,7 @@ import (
 // TestMisspeltTags has a service whose tags nearly ask for an address.
 func TestMisspeltTags(t *testing.T) {
 	t.Parallel()
-	s := newClientsScene(t)
+	s := newSceneIn(t, ownCatalog(t))
 	h := s.Servers[0]
 	p := s.startPool(h, config{})
 	var tags []string

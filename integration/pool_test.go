@@ -22,6 +22,12 @@ const linger = 10 * time.Second
 
 func addressTag(addr any) string { return fmt.Sprint("consul-vip.address=", addr) }
 
+// ownCatalog returns a lab for a test that counts ignored tags. An agent also reports those of other tests' services.
+func ownCatalog(t *testing.T) *lab.Lab {
+	t.Helper()
+	return ownLab(t, lab.Clients.Cluster())
+}
+
 // startPool starts an instance whose pool is both subnets of the lab, and waits until it is a member.
 func (s *scene) startPool(h *lab.Host, c config) *lab.Process {
 	s.t.Helper()
@@ -72,7 +78,7 @@ func (s *scene) pageHas(h *lab.Host, text string) condition {
 func TestPool(t *testing.T) {
 	t.Parallel()
 	n := int(addresses.Add(1))
-	s := newSceneWith(t, sharedLabOf(t, lab.Clients), everyAddress, ipv4.addr(n), ipv6.addr(n))
+	s := newSceneWith(t, ownCatalog(t), everyAddress, ipv4.addr(n), ipv6.addr(n))
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	p1, p2, p3 := s.startPool(h1, config{}), s.startPool(h2, config{}), s.startPool(h3, config{})
 	tags := []string{addressTag(s.vips[0]), addressTag(s.vips[1])}
