@@ -43,7 +43,8 @@ func (f Family) has(addr netip.Addr) bool { return addr.IsValid() && Of(addr) ==
 
 // unmap returns addr without an IPv4-in-IPv6 mapping, or ErrUnsupportedFamily.
 func (f Family) unmap(addr netip.Addr) (netip.Addr, error) {
-	if addr = addr.Unmap(); !f.has(addr) {
+	addr = addr.Unmap()
+	if !f.has(addr) {
 		return addr, fmt.Errorf("%s: %w", addr, ErrUnsupportedFamily)
 	}
 	return addr, nil

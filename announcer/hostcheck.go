@@ -78,7 +78,8 @@ func (h *hostCheck) run(ctx context.Context) error {
 			err = h.once(ctx, h.begin(res))
 			res.Release()
 		}
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		err = cmp.Or(err, context.Cause(ctx))
+		if err != nil {
 			return err
 		}
 	}
@@ -249,7 +250,8 @@ func (h *hostCheck) listenTo(canary Canary) {
 		h.listener.Close()
 		h.listener = nil
 	}
-	if h.canary = canary; canary.Wire.family.has(canary.Addr) {
+	h.canary = canary
+	if canary.Wire.family.has(canary.Addr) {
 		h.listener = canary.Wire.receiver.onClaim(canary.Addr, func(c Claim) {
 			if h.config.Host.Has(c.MAC) {
 				h.alarm.Wake()

@@ -35,7 +35,8 @@ func (h *hostCheck) askAgain(ctx context.Context, iv *interval, pinged bool) err
 	// the witness. So the host is asked again, and the witness right behind it.
 	iv.again = time.Now()
 	h.wire.neighbors.ping(h.neighbor)
-	if iv.usedARP = iv.followUp != byPing; iv.usedARP {
+	iv.usedARP = iv.followUp != byPing
+	if iv.usedARP {
 		if err := h.request(ctx, iv); err != nil {
 			return err
 		}
@@ -135,7 +136,8 @@ func (h *hostCheck) askAround(ctx context.Context, iv *interval) error {
 // askCanary asks the host for one of its floating addresses.
 func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 	canary, to := h.config.Canary(), h.config.Host.MACs[0]
-	if canary.Addr = canary.Addr.Unmap(); canary.Wire == nil {
+	canary.Addr = canary.Addr.Unmap()
+	if canary.Wire == nil {
 		canary.Wire = h.wire
 	}
 	h.listenTo(canary)

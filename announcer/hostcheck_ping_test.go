@@ -216,7 +216,8 @@ func TestOnlyWasteInARowSlowsTheCheck(t *testing.T) {
 	for ; s.missed < misses; now = now.Add(checkInterval) {
 		require.NotEqual(t, noFollowUp, s.next(host, now), "after %d misses", s.missed)
 		witnessed := s.intervals%3 != 0
-		if s.add(now, true, witnessed); witnessed {
+		s.add(now, true, witnessed)
+		if witnessed {
 			s.missed++
 		}
 	}

@@ -87,7 +87,8 @@ func (n *neighbor) accepts(mac net.HardwareAddr) bool {
 func (n *neighbor) join() (next, before *request, first bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if first = n.next == nil; first {
+	first = n.next == nil
+	if first {
 		n.next = &request{sent: make(chan struct{}), heard: make(chan struct{})}
 	}
 	return n.next, n.last, first

@@ -43,7 +43,8 @@ func (p *pingHistory) settle(now time.Time) {
 		p.drops = p.drops && p.streak < trustedAfter
 	case p.arpAnswered:
 		p.overtaken, p.streak = p.overtaken<<1|1, 0
-		if p.drops = p.drops || bits.OnesCount16(p.overtaken) >= dropsAfter; p.drops {
+		p.drops = p.drops || bits.OnesCount16(p.overtaken) >= dropsAfter
+		if p.drops {
 			p.paused = now.Add(pingPause)
 		}
 	}
@@ -60,10 +61,12 @@ func (n *neighbor) beginPing(unread bool) (to net.HardwareAddr, underWay bool) {
 		return nil, true
 	}
 	p.arpAnswered = p.arpAnswered && !unread
-	if p.settle(now); now.Before(p.paused) {
+	p.settle(now)
+	if now.Before(p.paused) {
 		return nil, false
 	}
-	if to = n.answeredBy; len(n.host.MACs) > 0 {
+	to = n.answeredBy
+	if len(n.host.MACs) > 0 {
 		to = n.host.MACs[0]
 	}
 	if to != nil {

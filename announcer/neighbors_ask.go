@@ -38,7 +38,8 @@ func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, a
 			some = hosts[window%len(hosts):][:1]
 		}
 		asked, anySent, err := ns.askOnce(ctx, some, mayWait)
-		if sent = sent || anySent; err != nil || sleep(ctx, answerWindow) != nil {
+		sent = sent || anySent
+		if err != nil || sleep(ctx, answerWindow) != nil {
 			return false, sent
 		}
 		if answeredNow() {
@@ -55,7 +56,8 @@ func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, a
 func (ns *neighbors) askOnce(ctx context.Context, hosts []*neighbor, mayWait bool) (asked time.Time, sent bool, err error) {
 	res := ns.sender.budget.NoFrames()
 	if mayWait {
-		if res, err = ns.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: len(hosts)}); err != nil {
+		res, err = ns.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: len(hosts)})
+		if err != nil {
 			return asked, false, err
 		}
 		defer res.Release()

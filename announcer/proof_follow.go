@@ -100,7 +100,8 @@ func (p *proof) setHas(s *suspect, has bool) {
 			s.neighbor.released.Set(struct{}{})
 		}
 	}
-	if s.has = has; has {
+	s.has = has
+	if has {
 		s.sinceBroadcast = 0
 	}
 }
@@ -178,7 +179,8 @@ func (p *proof) throttle(ctx context.Context, s *suspect) error {
 		s.unanswered = 0
 		return nil
 	}
-	if s.unanswered++; s.unanswered == 1 {
+	s.unanswered++
+	if s.unanswered == 1 {
 		s.throttledUntil = s.round.Add(time.Second)
 	}
 	if s.unanswered < maxUnansweredRounds {

@@ -99,7 +99,8 @@ func (p *proof) pingAddress(s *suspect) {
 // awaitPingsEnd pings the address at s until the answers stop or the next round is due. It proves nothing.
 func (p *proof) awaitPingsEnd(ctx context.Context, s *suspect, due time.Time) error {
 	g := s.pinger
-	if g.owned(time.Now()); g.dropped() {
+	g.owned(time.Now())
+	if g.dropped() {
 		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
 		return nil
 	}
@@ -114,7 +115,8 @@ func (p *proof) awaitPingsEnd(ctx context.Context, s *suspect, due time.Time) er
 		if err := sleepUntil(ctx, s.round.Add(minRound), nil); err != nil {
 			return err
 		}
-		switch p.receiver.pollPings(); {
+		p.receiver.pollPings()
+		switch {
 		case g.answers.Load() == seen && !p.receiver.pingsIdle(): // the answer may wait unread
 		case g.answers.Load() == seen:
 			missing++

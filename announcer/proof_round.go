@@ -54,7 +54,8 @@ func (p *proof) limitedRound(ctx context.Context, s *suspect) (finding, error) {
 	pingAnswers := s.pinger.count()
 	f, err := p.round(ctx, res, s)
 	p.receiver.pollPings()
-	if s.silent = f != owned && f != released; s.silent && p.livesOn(s, pingAnswers) {
+	s.silent = f != owned && f != released
+	if s.silent && p.livesOn(s, pingAnswers) {
 		f, s.evidence = void, evidence{released: s.evidence.released} // or windows with a lost ping would add up
 	}
 	return f, err
@@ -284,7 +285,8 @@ func (p *proof) hasAnswered(s *suspect) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	answered := s.answers > s.seen
-	if s.seen = s.answers; answered && s.host.Has(s.mac) {
+	s.seen = s.answers
+	if answered && s.host.Has(s.mac) {
 		s.answeredBy = s.mac
 	}
 	return answered

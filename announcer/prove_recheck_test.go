@@ -33,7 +33,8 @@ func TestRecheck(t *testing.T) {
 				s, c := arrange(t, w, sock), peerConfig()
 				require.NoError(t, w.Meet(t.Context(), source, gatewayAddr))
 				c.Owners, c.Strangers, c.Recheck = []Host{{}}, []net.HardwareAddr{secondMAC}, true
-				if tt.arrange(s, &c); tt.probes != witnessedWindows {
+				tt.arrange(s, &c)
+				if tt.probes != witnessedWindows {
 					c.Strangers = nil // whose broadcasts would count too
 				}
 				began := time.Now()

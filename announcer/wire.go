@@ -109,7 +109,8 @@ func open(ifi *net.Interface, f Family, o Options, t frame.Traffic, withPings bo
 	}
 	w := New(sock, ifi.HardwareAddr, f, o)
 	if f == IPv6 {
-		if w.probes.groups, err = socket.OpenGroups(ifi.Index); err != nil {
+		w.probes.groups, err = socket.OpenGroups(ifi.Index)
+		if err != nil {
 			return nil, errors.Join(err, w.Close())
 		}
 	}
@@ -126,7 +127,8 @@ func OpenPinging(ifi *net.Interface, f Family, o Options) (w *Wire, err error) {
 		return nil, err
 	}
 	o.Pings = kernelPings{pings}
-	if w, err = Open(ifi, f, o); err != nil {
+	w, err = Open(ifi, f, o)
+	if err != nil {
 		return nil, errors.Join(err, o.Pings.Close())
 	}
 	return w, nil

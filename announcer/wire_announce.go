@@ -144,7 +144,8 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 		case err != nil && (a.Count > 0 || !errors.Is(err, ErrNotSent)):
 			return err
 		}
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			return nil
 		}
 		pause, next := schedule.pause(step), min(step+1, len(firstPauses)) // all periodic ones have the same rank
@@ -155,7 +156,8 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 		case <-ctx.Done():
 			return nil
 		case _, open := <-again:
-			if step = 0; !open {
+			step = 0
+			if !open {
 				again = nil // a closed channel starts over once
 			}
 		case <-time.After(pause):

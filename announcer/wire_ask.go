@@ -85,7 +85,8 @@ func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool 
 	all := w.neighbors.witnesses(ws, source)
 	hosts := all.all()
 	answered := func(since time.Time) bool { return anySeenAfter(hosts, since) }
-	if w.receiver.pollPings(); !answered(time.Now().Add(-time.Second)) {
+	w.receiver.pollPings()
+	if !answered(time.Now().Add(-time.Second)) {
 		if heard, sent := w.neighbors.ask(ctx, hosts, true, answered); !heard {
 			return !sent
 		}

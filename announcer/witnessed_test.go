@@ -27,7 +27,8 @@ func TestWitnessed(t *testing.T) {
 			inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 				asked := 0
 				sock.onSend = func(sentFrame) {
-					if asked++; asked <= test.paused {
+					asked++
+					if asked <= test.paused {
 						time.Sleep(time.Second)
 					}
 					if asked == test.heard {

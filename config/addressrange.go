@@ -57,7 +57,8 @@ func addressRanges(texts []string) ([]Range, string) {
 	ranges := make([]Range, len(texts))
 	for i, text := range texts {
 		var complaint string
-		if ranges[i], complaint = addressRange(strings.TrimSpace(text)); complaint != "" {
+		ranges[i], complaint = addressRange(strings.TrimSpace(text))
+		if complaint != "" {
 			return nil, complaint
 		}
 	}

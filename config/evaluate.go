@@ -54,7 +54,8 @@ func value[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, stri
 func once[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, string)) V {
 	v, done := c.shared[a].(V)
 	if !done {
-		if v = value(c, a, def, parse); a != nil {
+		v = value(c, a, def, parse)
+		if a != nil {
 			c.shared[a] = v
 		}
 	}
@@ -64,7 +65,8 @@ func once[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, strin
 // spellings returns what an invalid text may stand for. They are tried only after the text itself,
 // so a valid value never changes. A path keeps its letter case.
 func spellings(text string) []string {
-	if text = setting.Trim(text); text == "" {
+	text = setting.Trim(text)
+	if text == "" {
 		return nil
 	}
 	if strings.Contains(text, "/") {
@@ -83,7 +85,8 @@ func parseValue[T, V any](a *hcl.Attribute, v cty.Value, parse func(T) (V, strin
 	if _, number := any(given).(float64); number && isText && len(v.AsString()) > longestNumber {
 		return parsed, invalid(fmt.Sprintf("The value exceeds the limit of %d digits for a number.", longestNumber))
 	}
-	if diags = gohcl.DecodeExpression(hcl.StaticExpr(asStrings(v), a.Expr.StartRange()), nil, &given); diags.HasErrors() {
+	diags = gohcl.DecodeExpression(hcl.StaticExpr(asStrings(v), a.Expr.StartRange()), nil, &given)
+	if diags.HasErrors() {
 		if advice := adviceFor[T](); isText && advice != "" {
 			diags[0].Detail += fmt.Sprintf(", but the value is %q. %s", v.AsString(), advice)
 		}

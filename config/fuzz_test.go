@@ -24,7 +24,8 @@ var padding = regexp.MustCompile(`(?m)^\s*#.*\n|^\s+|  +`)
 // hit a comment, and each would take a millisecond.
 func blocksOf(src string) (blocks []string) {
 	for block := range strings.SplitAfterSeq(src, "\n}\n") {
-		if block = padding.ReplaceAllString(block, ""); !strings.Contains(block, "vip \"") {
+		block = padding.ReplaceAllString(block, "")
+		if !strings.Contains(block, "vip \"") {
 			block += inVIP("")
 		}
 		blocks = append(blocks, block)

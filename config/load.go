@@ -95,7 +95,8 @@ func (s *sources) add(path string) {
 }
 
 func (s *sources) addFile(path string) {
-	if path = filepath.Clean(path); s.order[path] == 0 && !s.exceeded() {
+	path = filepath.Clean(path)
+	if s.order[path] == 0 && !s.exceeded() {
 		text, err := textfile.Read(path, maxSize)
 		s.addText(path, text, err)
 	}
@@ -135,7 +136,8 @@ func (s *sources) config() (*Config, error) {
 		return nil, s.problems(s.diags)
 	}
 	bodies, files, diags := s.reader.Parse()
-	if s.files, s.diags = files, append(s.diags, diags...); s.exceeded() {
+	s.files, s.diags = files, append(s.diags, diags...)
+	if s.exceeded() {
 		return nil, s.problems(s.diags)
 	}
 	cfg, diags := s.check(hcl.MergeBodies(bodies))

@@ -136,7 +136,8 @@ func (e environment) vips() (blocks []rawVIP) {
 // "10.77.0.100 255.255.255.0" the netmask would become an address.
 func splitList(list string) []string {
 	texts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == '\n' })
-	if texts = slices.DeleteFunc(texts, func(text string) bool { return setting.Trim(text) == "" }); len(texts) == 0 {
+	texts = slices.DeleteFunc(texts, func(text string) bool { return setting.Trim(text) == "" })
+	if len(texts) == 0 {
 		return []string{list} // for the error
 	}
 	return texts

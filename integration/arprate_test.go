@@ -89,7 +89,8 @@ func (s inspected) after(what string, without *lab.Host, event func()) {
 	var arp, nd int
 	s.await(condition{"the switch to count frames of both families", func() error {
 		arp, _ = s.ports.Busiest(lab.ARPFrames)
-		if nd, _ = s.ports.Busiest(lab.NDFrames); min(arp, nd) == 0 {
+		nd, _ = s.ports.Busiest(lab.NDFrames)
+		if min(arp, nd) == 0 {
 			return fmt.Errorf("%d ARP and %d ND frames", arp, nd)
 		}
 		return nil

@@ -217,7 +217,8 @@ func (s *scene) binds() (times []time.Time) {
 		bound := false
 		for _, e := range logged(p, "state changed") {
 			before := bound
-			if bound = slices.Contains(serving, e.Get("state")) || before && e.Get("state") == "acquired"; bound && !before {
+			bound = slices.Contains(serving, e.Get("state")) || before && e.Get("state") == "acquired"
+			if bound && !before {
 				times = append(times, e.Time())
 			}
 		}

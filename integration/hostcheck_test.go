@@ -235,7 +235,8 @@ func (s *scene) stalledAndTaken(h *lab.Host) (next *lab.Host, back time.Time) {
 	back = time.Now()
 	s.NoError(h.Resume())
 	s.pass(calm)
-	if next = s.owner(); next == h {
+	next = s.owner()
+	if next == h {
 		// A host check that wakes up a few milliseconds late discards the whole interval.
 		s.missedInSteps("another host than "+h.Name+" to take the address", began, back, hostCheckInterval)
 	}

@@ -36,10 +36,12 @@ func TestMain(m *testing.M) {
 
 // run provides the programs, runs the tests and closes the labs that they share.
 func run(m *testing.M) (code int, err error) {
-	if programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr, lab.Nomad, lab.Traefik, lab.Prometheus); err != nil {
+	programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr, lab.Nomad, lab.Traefik, lab.Prometheus)
+	if err != nil {
 		return 1, err
 	}
-	if stalls, err = lab.NewStallMeter(); err != nil {
+	stalls, err = lab.NewStallMeter()
+	if err != nil {
 		return 1, err
 	}
 	code = m.Run()

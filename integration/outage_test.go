@@ -245,7 +245,8 @@ func TestLeaderCrash(t *testing.T) {
 func (s *scene) leaderOffHost(h *lab.Host) (leader *lab.ConsulAgent) {
 	s.t.Helper()
 	s.retry("finding a leader other than on "+h.Name, func() (err error) {
-		if leader, err = s.Cluster.Leader(); err == nil && leader.Host == h {
+		leader, err = s.Cluster.Leader()
+		if err == nil && leader.Host == h {
 			_, err = leader.API.Operator().RaftLeaderTransfer("", nil)
 			return errors.Join(err, errors.New("moving on"))
 		}

@@ -35,7 +35,8 @@ var release released
 // file returns a file of the release. The pattern must match one.
 func (r *released) file(pattern string) (string, error) {
 	r.build.Do(func() {
-		if r.dir, r.err = os.MkdirTemp("", "consul-vip-release-"); r.err != nil {
+		r.dir, r.err = os.MkdirTemp("", "consul-vip-release-")
+		if r.err != nil {
 			return
 		}
 		build := exec.Command("go", "-C", "../internal/release", "run", ".", "-only", runtime.GOARCH, "-out", filepath.Join(r.dir, "dist"))

@@ -63,7 +63,8 @@ func (s *scene) failsOver(event string, from *lab.Host, cause func(*lab.Host)) (
 	s.await(s.servesAll(from))
 	cause(from)
 	s.await(condition{"another host than " + from.Name + " to serve after " + event, func() error {
-		if to = s.host(s.client.AnsweredBy()); to == nil || to == from {
+		to = s.host(s.client.AnsweredBy())
+		if to == nil || to == from {
 			return fmt.Errorf("the client answered by %q", s.client.AnsweredBy())
 		}
 		return s.everyBound("", func(_ netip.Addr, hosts []*lab.Host) bool { return slices.Contains(hosts, to) }).seen()

@@ -107,7 +107,8 @@ func (c *ttlCheck) refresh(s *session) {
 			k.contact.noteSevere(k.now())
 		}
 		last := pause
-		if pause = c.pause(err, k.now()-passed); last > connectRetry || pause > connectRetry {
+		pause = c.pause(err, k.now()-passed)
+		if last > connectRetry || pause > connectRetry {
 			failures.Record(err) // but not a hundred times a second
 		}
 	}

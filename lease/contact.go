@@ -105,7 +105,8 @@ func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Durat
 	if errors.Is(err, consul.ErrUnsent) || (err != nil && errors.Is(ctx.Err(), context.Canceled)) {
 		return // that says nothing about Consul
 	}
-	if c.noteRequest(err, now); err == nil {
+	c.noteRequest(err, now)
+	if err == nil {
 		c.leader.advance(sent)
 	}
 }
@@ -121,7 +122,8 @@ func (c *contact) noteQuery(err error, now time.Duration) {
 	case !unanswered(err) && silent:
 		c.known.LastOutage, c.silentSince = Period{c.silentSince, time.Now()}, time.Time{}
 	}
-	if c.known.Err = err; err == nil {
+	c.known.Err = err
+	if err == nil {
 		c.known.Answered, c.known.FailingSince = time.Now(), time.Time{}
 		return
 	}

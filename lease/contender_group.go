@@ -140,10 +140,12 @@ func (c *Contender) deleteRequests(ctx context.Context, s *state.State, locks []
 func (c *Contender) joinAcceptance(s *state.State, index uint64) (a *acceptance, requests []string) {
 	c.process.contenders.mu.Lock()
 	defer c.process.contenders.mu.Unlock()
-	if a = c.group.accepted; a != nil {
+	a = c.group.accepted
+	if a != nil {
 		return a, nil
 	}
-	if requests = s.RequestsOf(c.name, c.process.Node()); len(requests) == 0 || s.Requests[requests[0]].Index != index {
+	requests = s.RequestsOf(c.name, c.process.Node())
+	if len(requests) == 0 || s.Requests[requests[0]].Index != index {
 		return nil, nil
 	}
 	a = &acceptance{request: s.Requests[requests[0]], done: make(chan struct{})}

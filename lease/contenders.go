@@ -45,7 +45,8 @@ const wakeBatch = 32
 // released to this host would wait behind all of them.
 func (a *contenders) notify(news state.News) {
 	for i, c := range a.concerned(news) {
-		if c.news.Set(); (i+1)%wakeBatch == 0 {
+		c.news.Set()
+		if (i+1)%wakeBatch == 0 {
 			runtime.Gosched()
 		}
 	}

@@ -94,7 +94,8 @@ func TestTheReportOfTheCheckIsLost(t *testing.T) {
 			sleep(10*time.Second + 100*time.Millisecond)
 			assert.NoError(t, a.Client(nil).Agent().UpdateTTL("s-h1", "", "critical"))
 			for range 100 {
-				if sleep(time.Millisecond); c.CheckStatus("h1", "s-h1") == "critical" {
+				sleep(time.Millisecond)
+				if c.CheckStatus("h1", "s-h1") == "critical" {
 					break
 				}
 			}

@@ -331,7 +331,8 @@ func TestALockIsLeftToItsKeeperOnlyWhileTheAddressAnswers(t *testing.T) {
 		var gone atomic.Bool
 		gone.Store(lasts == 0)
 		withKeeper(t, func() bool { return !gone.Load() }, func(b *instance, h *hold) {
-			if sleep(lasts); lasts > 0 {
+			sleep(lasts)
+			if lasts > 0 {
 				require.Empty(t, h.held)
 				assert.Contains(t, b.contenders[vip].Waiting(), "h2")
 			}

@@ -28,12 +28,14 @@ func (p *pendingTransfer) update(t state.Transfer) {
 		p.due = false
 	case !t.Equal(p.Transfer):
 		p.since = time.Now()
-		if p.due = p.due && t.Delay == 0; !p.due { // otherwise only the successor has changed
+		p.due = p.due && t.Delay == 0
+		if !p.due { // otherwise only the successor has changed
 			p.timer.Reset(t.Delay)
 		}
 	case t.Delay != p.Delay:
 		left := t.Delay - time.Since(p.since)
-		if p.due = p.due && left <= 0; !p.due {
+		p.due = p.due && left <= 0
+		if !p.due {
 			p.timer.Reset(left)
 		}
 	}

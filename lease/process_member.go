@@ -67,7 +67,8 @@ func (k *Keeper) publishMember(s *session) {
 		case errors.Is(err, consul.ErrConflict) && !leaving:
 			// Our session has ended, which the next renewal would show only seconds later. Or another session has
 			// the key, because two instances with the same name have started together.
-			if _ = k.renewOnce(s.ctx, s); s.ctx.Err() == nil {
+			_ = k.renewOnce(s.ctx, s)
+			if s.ctx.Err() == nil {
 				failures.Record(err)
 			}
 			pause.Wait(s.ctx)

@@ -71,7 +71,8 @@ func (k *Keeper) establish(ctx context.Context) (*session, error) {
 	for {
 		loop.Turn(establishWatchdog)
 		s, err := k.tryEstablish(ctx)
-		switch err = name.outcome(k, err); {
+		err = name.outcome(k, err)
+		switch {
 		case ctx.Err() != nil:
 			return s, context.Cause(ctx)
 		case errors.Is(err, ErrNodeTaken), errors.Is(err, consul.ErrDatacenter):
@@ -178,7 +179,8 @@ func (k *Keeper) renew(s *session) {
 			return
 		}
 		failures.Record(err)
-		if pause = interval; err != nil {
+		pause = interval
+		if err != nil {
 			pause = consul.Jitter(time.Second)
 		}
 	}
@@ -220,7 +222,8 @@ func (k *Keeper) cleanUp(s *session) {
 		}
 		errs = errors.Join(err, k.consul.DestroySession(ctx, s.id))
 	}
-	if errs = errors.Join(errs, k.check.deregister(ctx)); errs != nil {
+	errs = errors.Join(errs, k.check.deregister(ctx))
+	if errs != nil {
 		k.log.Warn("could not clean up in Consul, the session will expire by itself", "error", errs)
 	}
 }

@@ -47,7 +47,8 @@ func (k *Keeper) watch(ctx context.Context) {
 	for a, err := range k.consul.Follow(ctx, k.keys, k.now, k.reread) {
 		loop.Turn(watchWatchdog)
 		failures.Record(err)
-		if k.contact.noteQuery(err, k.now()); err != nil {
+		k.contact.noteQuery(err, k.now())
+		if err != nil {
 			if k.cfg.CheckTTL == 0 && unanswered(err) && consul.HTTPStatus(err) == 0 { // without a check, only this shows a failing agent
 				k.contact.noteSevere(k.now())
 			}

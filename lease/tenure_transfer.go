@@ -195,7 +195,8 @@ func (t *tenure) passOver(silent state.Candidate, record state.Record, written m
 	ctx, cancel := context.WithTimeout(t.h.run, transferTimeout)
 	defer cancel()
 	r := t.key.rewrite(ctx, record, written, t.failures)
-	if r.refused = true; r.record != nil {
+	r.refused = true
+	if r.record != nil {
 		r.passedOver = silent.Session
 	}
 	return r

@@ -102,7 +102,8 @@ func (h *Host) bindAll(all []*bind) {
 	var requests []request
 	for _, b := range all {
 		a, flags := b.address, 0
-		if b.err = err; err == nil {
+		b.err = err
+		if err == nil {
 			flags, b.err = h.prepareBind(a.index, a.prefix, found[a.prefix.Addr()])
 		}
 		if b.err == nil {

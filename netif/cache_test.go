@@ -22,7 +22,8 @@ func TestBindAmongMany(t *testing.T) {
 		for range 10 * cacheThreshold {
 			_, err := h.Bind(eth0, netip.PrefixFrom(next, 32), time.Minute)
 			require.NoError(t, err)
-			if next = next.Next(); h.cache.hasNone(nil) {
+			next = next.Next()
+			if h.cache.hasNone(nil) {
 				return
 			}
 		}

@@ -35,7 +35,8 @@ func (w *watcher) reportIdentity(ctx context.Context) error {
 	if !w.identity.pending {
 		return nil
 	}
-	if w.identity.events++; w.identity.events < maxCoalesced && w.queued() {
+	w.identity.events++
+	if w.identity.events < maxCoalesced && w.queued() {
 		return nil
 	}
 	e := IdentityChanged{Index: w.identity.index}

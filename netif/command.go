@@ -141,7 +141,8 @@ func parseAck(b []byte) (seq uint32, result, err error) {
 	if errno == 0 {
 		return seq, nil, nil
 	}
-	if result = unix.Errno(errno); result == unix.EEXIST {
+	result = unix.Errno(errno)
+	if result == unix.EEXIST {
 		return seq, result, nil // the answer to every refresh, which needs no explanation
 	}
 	request := int(binary.NativeEndian.Uint32(b[requestAt:]))

@@ -139,7 +139,8 @@ func (h *Host) dump(req *nl.NetlinkRequest, reply uint16) ([][]byte, error) {
 
 func retryInterrupted(list func() ([][]byte, error)) (msgs [][]byte, err error) {
 	for range dumpAttempts {
-		if msgs, err = list(); !errors.Is(err, nl.ErrDumpInterrupted) {
+		msgs, err = list()
+		if !errors.Is(err, nl.ErrDumpInterrupted) {
 			return msgs, err
 		}
 	}

@@ -12,7 +12,8 @@ import (
 func TestListOfATableThatChanges(t *testing.T) {
 	tries := 0
 	msgs, err := retryInterrupted(func() ([][]byte, error) {
-		if tries++; tries <= 50 {
+		tries++
+		if tries <= 50 {
 			return nil, nl.ErrDumpInterrupted
 		}
 		return [][]byte{{1}}, nil

@@ -90,7 +90,8 @@ func (h *Host) links() ([]link, error) {
 	}
 	links := make([]link, len(msgs))
 	for i, m := range msgs {
-		if links[i], err = parseLink(m); err != nil {
+		links[i], err = parseLink(m)
+		if err != nil {
 			return nil, err
 		}
 	}

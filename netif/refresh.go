@@ -71,7 +71,8 @@ func refreshAll(all []*refresh) {
 		a := r.address
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if r.err = a.checkBound("refresh"); r.err != nil {
+		r.err = a.checkBound("refresh")
+		if r.err != nil {
 			continue
 		}
 		// A replacing request does not tell whether there was an address to replace. An
@@ -109,7 +110,8 @@ func extendAll(all []*refresh) {
 	var written []*refresh
 	for _, r := range all {
 		a := r.address
-		if r.err = cmp.Or(a.checkBound("extend"), err); r.err != nil {
+		r.err = cmp.Or(a.checkBound("extend"), err)
+		if r.err != nil {
 			continue
 		}
 		r.missing = !slices.ContainsFunc(listed, func(f address) bool { return f.prefix == a.prefix && f.index == a.index })

@@ -118,13 +118,16 @@ func (f *announceFlags) options() (o announce.Options, err error) {
 	if f.ip == "" {
 		return o, usageError("announce needs -ip=ADDRESS")
 	}
-	if o.Prefix, err = config.ParseAddress(f.ip); err != nil {
+	o.Prefix, err = config.ParseAddress(f.ip)
+	if err != nil {
 		return o, usageError("-ip: " + err.Error())
 	}
-	if o.MAC, err = station("mac", f.mac); err != nil {
+	o.MAC, err = station("mac", f.mac)
+	if err != nil {
 		return o, err
 	}
-	if o.Target, err = station("target", f.target); err != nil {
+	o.Target, err = station("target", f.target)
+	if err != nil {
 		return o, err
 	}
 	return o, f.check(o)

@@ -44,7 +44,8 @@ func parse(fs *flag.FlagSet, args []string) error {
 		if n := len(args) - fs.NArg(); n > 0 {
 			last = args[n-1]
 		}
-		if args = fs.Args(); last == "--" || len(args) == 0 {
+		args = fs.Args()
+		if last == "--" || len(args) == 0 {
 			arguments = append(arguments, args...)
 			break
 		}

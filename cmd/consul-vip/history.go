@@ -93,7 +93,8 @@ func (c *historyCommand) Run(args []string) int {
 		var unread error
 		journals, unread = f.journals(ctx)
 		events := history.Merge(journals, keys)
-		if filter, err = f.filter(keys, events, name); err != nil {
+		filter, err = f.filter(keys, events, name)
+		if err != nil {
 			return cmp.Or(unread, err)
 		}
 		return cmp.Or(p.print(filter.Apply(events)), unread)

@@ -147,7 +147,8 @@ func (f *operatorFlags) operate(do func(context.Context, *operator.Operator) err
 	defer stop()
 	ctx, cancel := withTimeout(ctx, f.timeout)
 	defer cancel()
-	if err = do(ctx, o); errors.Is(err, operator.ErrUnknownName) {
+	err = do(ctx, o)
+	if errors.Is(err, operator.ErrUnknownName) {
 		return usageError(err.Error())
 	}
 	return err

@@ -83,7 +83,8 @@ func poolsOf(keys *state.State) []pool {
 		if err != nil || (row.Service == "" && len(row.Members) == 0 && row.State == state.StatusFree) {
 			continue
 		}
-		if taken[addr] = ""; row.Service == "" {
+		taken[addr] = ""
+		if row.Service == "" {
 			continue
 		}
 		use, known := poolUse{row.VIP, row.Service, row.State, row.Node, row.Note}, false

@@ -110,7 +110,8 @@ func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Op
 	}
 	// The JSON is a list of addresses, and has no place for the further tables.
 	s, out := newSheet(c.screen), c.stdout
-	if writeUnserved(s, keys); f.json {
+	writeUnserved(s, keys)
+	if f.json {
 		out = c.stderr
 	}
 	if s.Len() > 0 {

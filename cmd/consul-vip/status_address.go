@@ -185,7 +185,8 @@ func (a *account) remarks() {
 	for _, reason := range a.told {
 		note = strings.Replace(note, "; "+reason, "", 1)
 	}
-	if note = strings.TrimPrefix(note, "; "); note != "" {
+	note = strings.TrimPrefix(note, "; ")
+	if note != "" {
 		a.say("  Note: %s.", note)
 	}
 }

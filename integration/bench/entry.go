@@ -119,10 +119,12 @@ func (e *entry) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if e.wire, err = e.Observer.NewObserver(e.scenario.observeInterval(), e.addrs...); err != nil {
+	e.wire, err = e.Observer.NewObserver(e.scenario.observeInterval(), e.addrs...)
+	if err != nil {
 		return err
 	}
-	if e.clients, err = e.Client.NewClients(e.scenario.clientInterval(), e.addrs...); err != nil {
+	e.clients, err = e.Client.NewClients(e.scenario.clientInterval(), e.addrs...)
+	if err != nil {
 		return err
 	}
 	return lab.Await(ctx, e.answeredByOwner)

@@ -53,7 +53,8 @@ func parse() (o options, err error) {
 	flag.StringVar(&o.out, "out", "", "write the report to this `file` too; with -sections, rewrite only those in the file")
 	flag.StringVar(&o.logs, "logs", "", "keep all logs and configurations in this new `directory`")
 	flag.Parse()
-	switch o.only, err = regexp.Compile(*only); {
+	o.only, err = regexp.Compile(*only)
+	switch {
 	case err != nil:
 		return o, fmt.Errorf("-only: %w", err)
 	case o.n < 1 || o.stops < 1:
@@ -88,7 +89,8 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	for measured := range o.measured() {
 		if c, ours := measured.(consulVIP); ours && c.released() {
-			if p.releases[c.release], err = c.release.build(ctx); err != nil {
+			p.releases[c.release], err = c.release.build(ctx)
+			if err != nil {
 				return err
 			}
 		}
@@ -141,7 +143,8 @@ func (o *options) makeLogs() (err error) {
 	if o.logs == "" {
 		return nil
 	}
-	if o.logs, err = filepath.Abs(o.logs); err != nil {
+	o.logs, err = filepath.Abs(o.logs)
+	if err != nil {
 		return err
 	}
 	return os.Mkdir(o.logs, 0o755)

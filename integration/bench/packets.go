@@ -172,10 +172,12 @@ func (b *bench) measurePackets(ctx context.Context) packetCosts {
 	defer cancel()
 	err := b.inLab(ctx, lab.Clients.Cluster(), packetsName, func(l *benchLab) (err error) {
 		for _, pc := range c.cases {
-			if c.baselines[pc], err = l.timePackets(ctx); err != nil {
+			c.baselines[pc], err = l.timePackets(ctx)
+			if err != nil {
 				return err
 			}
-			if c.runs[pc], err = l.timePacketsBeside(ctx, pc); err != nil {
+			c.runs[pc], err = l.timePacketsBeside(ctx, pc)
+			if err != nil {
 				return err
 			}
 			b.logf("    %s, in percent: IPv4 %s, IPv6 %s", pc, c.cell(pc, ipv4), c.cell(pc, ipv6))
@@ -229,7 +231,8 @@ func (b *benchLab) timePackets(ctx context.Context) (packetRuns, error) {
 			var rounds [][]time.Duration
 			for len(rounds) < packetRounds {
 				more, err := b.timeBursts(f)
-				if err = errors.Join(err, context.Cause(ctx)); err != nil {
+				err = errors.Join(err, context.Cause(ctx))
+				if err != nil {
 					return nil, err
 				}
 				rounds = append(rounds, more...)
@@ -257,7 +260,8 @@ func (b *benchLab) timeBursts(f family) (rounds [][]time.Duration, err error) {
 	for range socketRounds {
 		round := make([]time.Duration, len(paths))
 		for _, i := range rand.Perm(len(paths)) {
-			if round[i], err = paths[i].Burst(packetBurst); err != nil {
+			round[i], err = paths[i].Burst(packetBurst)
+			if err != nil {
 				return nil, err
 			}
 		}

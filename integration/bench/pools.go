@@ -79,7 +79,8 @@ func (t *poolTrial) measure(ctx context.Context) (err error) {
 		}
 	}
 	pool := fmt.Sprintf("log_json = true\npool \"all\" { addresses = [\"%s-%s\"] }\n", t.addrs[0], t.addrs[poolServices-1])
-	if t.pool, err = t.run(ctx, pool, t.addrs[:poolLatecomers]); err == nil {
+	t.pool, err = t.run(ctx, pool, t.addrs[:poolLatecomers])
+	if err == nil {
 		t.blocks, err = t.run(ctx, scaleHCL(t.addrs), nil)
 	}
 	return err

@@ -34,7 +34,8 @@ func findPrograms() (programs, error) {
 		{&p.keepalived, "keepalived", "keepalived"},
 		{&p.arping, "arping", "iputils-arping"},
 	} {
-		if *need.path = find(need.name); *need.path == "" {
+		*need.path = find(need.name)
+		if *need.path == "" {
 			missing = append(missing, need.debs)
 		}
 	}

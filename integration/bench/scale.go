@@ -56,7 +56,8 @@ func (t *scaleTrial) run(ctx context.Context) (err error) {
 	for _, step := range t.steps() {
 		limited, cancel := context.WithTimeoutCause(ctx, scaleTimeout, errNotDone)
 		err = step.do(t, limited)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			t.dump(t.daemons)
 			break
 		}

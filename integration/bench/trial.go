@@ -92,7 +92,8 @@ func (t *trial) play(ctx context.Context) (undo undo, err error) {
 	if err := t.checkRole(); err != nil {
 		return undo, err
 	}
-	if undo, err = t.scenario.cause(ctx, t); err != nil {
+	undo, err = t.scenario.cause(ctx, t)
+	if err != nil {
 		return undo, fmt.Errorf("causing the failure: %w", err)
 	}
 	each(t.entries, func(e *entry) error {

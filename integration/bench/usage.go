@@ -33,7 +33,8 @@ type counters struct {
 func usageDuring(ctx context.Context, d time.Duration, programs ...[]int) (used []usage, err error) {
 	before := make([]counters, len(programs))
 	for i, pids := range programs {
-		if before[i], err = countersOf(pids); err != nil {
+		before[i], err = countersOf(pids)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -59,7 +60,8 @@ func usageDuring(ctx context.Context, d time.Duration, programs ...[]int) (used 
 // the kernel counts as a voluntary context switch.
 func countersOf(pids []int) (c counters, err error) {
 	c.at = time.Now()
-	if c.cpu, err = cpuTime(pids); err != nil {
+	c.cpu, err = cpuTime(pids)
+	if err != nil {
 		return c, err
 	}
 	for _, pid := range pids {

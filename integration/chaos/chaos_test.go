@@ -25,7 +25,8 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	if lab.Wanted() == nil {
 		var err error
-		if programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr); err != nil {
+		programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr)
+		if err != nil {
 			fmt.Fprintln(os.Stderr, "chaos:", err)
 			os.Exit(1)
 		}

@@ -27,7 +27,8 @@ func (l *chaosLab) consulState(ctx context.Context) (consulState, error) {
 	var sessions []*api.SessionEntry
 	err := l.request(ctx, func(ctx context.Context, c *api.Client) (err error) {
 		consistent := (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx)
-		if pairs, _, err = c.KV().List(keys.All(), consistent); err != nil {
+		pairs, _, err = c.KV().List(keys.All(), consistent)
+		if err != nil {
 			return err
 		}
 		sessions, _, err = c.Session().List(consistent)
@@ -38,7 +39,8 @@ func (l *chaosLab) consulState(ctx context.Context) (consulState, error) {
 	}
 	holders := make(map[string]string)
 	for _, s := range sessions {
-		if holders[s.ID] = s.Node; s.Name != "consul-vip" {
+		holders[s.ID] = s.Node
+		if s.Name != "consul-vip" {
 			holders[s.ID] = s.Name + " on " + s.Node
 		}
 	}

@@ -39,7 +39,8 @@ func (c *contact) watchGossip(ctx context.Context, a *lab.ConsulAgent) {
 			_ = lab.Sleep(ctx, consulInterval) // the loop ends with ctx
 			continue
 		}
-		if index = meta.LastIndex; lab.SerfCheck(checks) != nil {
+		index = meta.LastIndex
+		if lab.SerfCheck(checks) != nil {
 			c.heard(lab.SerfCheck(checks).ModifyIndex)
 		}
 	}
@@ -56,7 +57,8 @@ func (c *contact) sent(now time.Time) {
 func (c *contact) answered(gossip uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.failed = err != nil; !c.failed {
+	c.failed = err != nil
+	if !c.failed {
 		c.unproved = time.Time{}
 		c.note(gossip)
 	}

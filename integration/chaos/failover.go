@@ -49,7 +49,8 @@ func (o options) withFailovers(groups []Group) (result []Group) {
 			f := &g.Faults[i]
 			f.Number, f.Leader = number, o.world == lab.ServersOnHosts && f.Kind == HostDeath && f.Other && f.After == 0
 		}
-		if result = append(result, g); number == o.faults {
+		result = append(result, g)
+		if number == o.faults {
 			break
 		}
 	}

@@ -121,11 +121,13 @@ func (j *judge) lookAt(now time.Duration, i int) (err error) {
 		j.explain(now, i)
 	}
 	if moved && !a.reported {
-		if err = a.Moved(now); err != nil {
+		err = a.Moved(now)
+		if err != nil {
 			err = fmt.Errorf("%w, from %s to %s", err, a.owner, by)
 		}
 	}
-	if a.silent = by == ""; !a.silent {
+	a.silent = by == ""
+	if !a.silent {
 		a.owner = by
 	}
 	seen := availability.Sight{

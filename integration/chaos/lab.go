@@ -98,7 +98,8 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	}
 	l.excuses.unaware = func(host string, since time.Time) bool { return l.nodeOf(host).instance.InertSince(since) }
 	l.harmSwitch()
-	if l.foreign.host, err = l.AddStation("stranger", 0); err == nil {
+	l.foreign.host, err = l.AddStation("stranger", 0)
+	if err == nil {
 		err = l.addNodes(ctx, o)
 	}
 	if err == nil {
@@ -124,7 +125,8 @@ func (l *chaosLab) addNodes(ctx context.Context, o options) error {
 		if err == nil && o.has(refusals) {
 			err = l.refuse(n)
 		}
-		if err = errors.Join(err, register(ctx, a, askedFirst), register(ctx, a, askedSecond)); err != nil {
+		err = errors.Join(err, register(ctx, a, askedFirst), register(ctx, a, askedSecond))
+		if err != nil {
 			return err
 		}
 		if i < hosts {

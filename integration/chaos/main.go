@@ -40,7 +40,8 @@ func main() {
 	flag.Parse()
 	o.keep = o.keep || o.failover
 	var err error
-	if o.nuisances, err = parseNuisances(*annoying, o.world, o.seed); err != nil {
+	o.nuisances, err = parseNuisances(*annoying, o.world, o.seed)
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "chaos: -nuisances:", err)
 		os.Exit(lab.ExitUsage)
 	}
@@ -72,7 +73,8 @@ func printSchedule(o options) {
 func tryAll(ctx context.Context, o options, bin string) (err error) {
 	// Entering a namespace may start this program once more, with another seed, so the
 	// seed is printed after that.
-	if o.programs, err = lab.Prepare(ctx, bin, os.Stderr); err != nil {
+	o.programs, err = lab.Prepare(ctx, bin, os.Stderr)
+	if err != nil {
 		return err
 	}
 	began := time.Now()

@@ -54,10 +54,12 @@ func newMonitor(l *chaosLab, violated reportViolation) (m *monitor, err error) {
 			return nil, err
 		}
 	}
-	if m.stalls, err = lab.NewStallMeter(); err != nil {
+	m.stalls, err = lab.NewStallMeter()
+	if err != nil {
 		return nil, err
 	}
-	if m.clients, err = l.Client.NewClients(clientInterval, allVIPs()...); err != nil {
+	m.clients, err = l.Client.NewClients(clientInterval, allVIPs()...)
+	if err != nil {
 		return nil, errors.Join(err, m.stalls.Close())
 	}
 	return m, nil
@@ -133,7 +135,8 @@ func (m *monitor) look(j *judge, consul consulState, settled bool) {
 		}
 		host.consul, host.outage = m.contacts[i].sight(time.Now())
 		host.outage = host.outage || n.consulDown.held()
-		if s.hosts[n.Name] = host; host != j.last.hosts[n.Name] {
+		s.hosts[n.Name] = host
+		if host != j.last.hosts[n.Name] {
 			m.lab.journal.note("judge", "%s: %+v", n.Name, host)
 		}
 	}
@@ -162,7 +165,8 @@ func (m *monitor) during(f Fault, n *node, do func() error) error {
 	var h *hit
 	m.judging(func(j *judge) {
 		h = j.begin(m.now, f, n.Name)
-		if m.faults++; h.alone || j.failover && j.aloneInOutage(h) {
+		m.faults++
+		if h.alone || j.failover && j.aloneInOutage(h) {
 			m.alone++
 		}
 		m.lab.journal.note("judge", "%d finds all calm: %t", f.Number, h.alone)

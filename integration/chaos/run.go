@@ -62,7 +62,8 @@ type run struct {
 // chaos runs the faults and returns the violations.
 func chaos(ctx context.Context, o options) (found []violation, err error) {
 	r := &run{options: o, grace: grace{slower: o.slower()}}
-	if r.lab, err = newChaosLab(ctx, o, &r.journal, r.violated); err != nil {
+	r.lab, err = newChaosLab(ctx, o, &r.journal, r.violated)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.lab.Close()) }()

@@ -37,7 +37,8 @@ func (d *demoLab) play(ctx context.Context) error {
 		{"A station that is not ours claims the address", d.claim, exitConflict},
 	} {
 		d.title("%s", s.title)
-		if owner, err = d.move(ctx, owner, s); err != nil {
+		owner, err = d.move(ctx, owner, s)
+		if err != nil {
 			return fmt.Errorf("%s: %w", s.title, err)
 		}
 	}

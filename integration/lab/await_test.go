@@ -14,7 +14,8 @@ func TestAwait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		require.NoError(t, Await(t.Context(), func() error {
-			if calls++; calls < 3 {
+			calls++
+			if calls < 3 {
 				return errors.New("not yet")
 			}
 			return nil

@@ -23,7 +23,8 @@ func (c *Client) Silence() Silence {
 		seq := c.order[len(c.order)-1]
 		s.After, unanswered = c.clients.segment.nameOf(net.HardwareAddr(c.requests[seq].mac[:])), c.requests[seq+1:]
 	}
-	if s.Requests = len(unanswered); s.Requests > 0 {
+	s.Requests = len(unanswered)
+	if s.Requests > 0 {
 		s.Since = unanswered[0].sent
 	}
 	return s

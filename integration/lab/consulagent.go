@@ -37,7 +37,8 @@ func newConsulAgent(bin string, h *Host, token string, config map[string]any) (*
 		return nil, err
 	}
 	a := &ConsulAgent{Host: h, bin: bin}
-	if a.config, err = h.WriteFile("consul.json", text); err != nil {
+	a.config, err = h.WriteFile("consul.json", text)
+	if err != nil {
 		return nil, err
 	}
 	a.API, err = api.NewClient(&api.Config{

@@ -16,7 +16,8 @@ func (a *ConsulAgent) Rename(node string) error {
 		return err
 	}
 	config["node_name"] = node
-	if text, err = json.Marshal(config); err != nil {
+	text, err = json.Marshal(config)
+	if err != nil {
 		return err
 	}
 	return os.WriteFile(a.config, text, 0o644)

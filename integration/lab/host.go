@@ -56,7 +56,8 @@ func (h *Host) build() error {
 		return err
 	}
 	var err error
-	if h.nl, err = h.ns.netlink(); err != nil {
+	h.nl, err = h.ns.netlink()
+	if err != nil {
 		return err
 	}
 	if err := h.SetLink("lo", true); err != nil {

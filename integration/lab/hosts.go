@@ -28,21 +28,26 @@ func (s *segment) addHosts() (hosts Hosts, err error) {
 	if s.config.Hosts > MaxHosts {
 		return Hosts{}, fmt.Errorf("%d hosts: a lab has at most %d", s.config.Hosts, MaxHosts)
 	}
-	if hosts.Servers, err = s.addSeveral("h", cmp.Or(s.config.Hosts, 3), 0, attachment{service: true, consul: true}); err != nil {
+	hosts.Servers, err = s.addSeveral("h", cmp.Or(s.config.Hosts, 3), 0, attachment{service: true, consul: true})
+	if err != nil {
 		return Hosts{}, err
 	}
 	if s.config.ClientAgents {
-		if hosts.ConsulServers, err = s.addSeveral("c", 3, MaxHosts, attachment{consul: true}); err != nil {
+		hosts.ConsulServers, err = s.addSeveral("c", 3, MaxHosts, attachment{consul: true})
+		if err != nil {
 			return Hosts{}, err
 		}
 	}
-	if hosts.Client, err = s.addHost("client", 40, attachment{service: true}); err != nil {
+	hosts.Client, err = s.addHost("client", 40, attachment{service: true})
+	if err != nil {
 		return Hosts{}, err
 	}
-	if hosts.Observer, err = s.addHost("observer", 50, attachment{service: true}); err != nil || !s.config.Gateway {
+	hosts.Observer, err = s.addHost("observer", 50, attachment{service: true})
+	if err != nil || !s.config.Gateway {
 		return hosts, err
 	}
-	if hosts.Gateway, err = s.addHost("gateway", 60, attachment{service: true}); err != nil {
+	hosts.Gateway, err = s.addHost("gateway", 60, attachment{service: true})
+	if err != nil {
 		return Hosts{}, err
 	}
 	for _, h := range hosts.Servers {
@@ -102,7 +107,8 @@ func (hosts Hosts) Owner(addr netip.Addr, c *Client) (*Host, error) {
 // and returns the owner.
 func (hosts Hosts) AwaitOwner(ctx context.Context, addr netip.Addr, c *Client, old *Host) (owner *Host, err error) {
 	err = Await(ctx, func() error {
-		if owner, err = hosts.Owner(addr, c); err != nil {
+		owner, err = hosts.Owner(addr, c)
+		if err != nil {
 			return err
 		}
 		if owner == old {

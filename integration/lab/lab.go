@@ -54,7 +54,8 @@ type Lab struct {
 // [fs.ErrPermission] if the process may not make network namespaces; see [Enter].
 func Start(ctx context.Context, c Config) (_ *Lab, err error) {
 	l := &Lab{Programs: c.Programs}
-	if l.segment, err = newSegment(c.Dir, c.Cluster); err != nil {
+	l.segment, err = newSegment(c.Dir, c.Cluster)
+	if err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -62,12 +63,14 @@ func Start(ctx context.Context, c Config) (_ *Lab, err error) {
 			err = errors.Join(err, l.Close())
 		}
 	}()
-	if l.Hosts, err = l.segment.addHosts(); err != nil {
+	l.Hosts, err = l.segment.addHosts()
+	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, errors.New("consul was not ready in time"))
 	defer cancel()
-	if l.Cluster, err = startCluster(ctx, c.Programs.Consul, c.Cluster, l.Hosts); err != nil {
+	l.Cluster, err = startCluster(ctx, c.Programs.Consul, c.Cluster, l.Hosts)
+	if err != nil {
 		return nil, err
 	}
 	if len(c.Observe) > 0 {

@@ -26,12 +26,14 @@ func memoryDir() string {
 // and for Consul's data.
 func (s *segment) makeDirs() (err error) {
 	if s.dir == "" {
-		if s.dir, err = os.MkdirTemp("", "consul-vip-lab-"); err != nil {
+		s.dir, err = os.MkdirTemp("", "consul-vip-lab-")
+		if err != nil {
 			return err
 		}
 		s.ownDirs = append(s.ownDirs, s.dir)
 	}
-	if s.data, err = os.MkdirTemp(memoryDir(), "consul-vip-lab-"); err != nil {
+	s.data, err = os.MkdirTemp(memoryDir(), "consul-vip-lab-")
+	if err != nil {
 		return err
 	}
 	s.ownDirs = append(s.ownDirs, s.data)

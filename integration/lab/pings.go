@@ -40,14 +40,16 @@ var families = []family{
 // The filters drop every type: the packet socket receives the answers.
 
 func socket4() (fd int, err error) {
-	if fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_ICMP); err != nil {
+	fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_ICMP)
+	if err != nil {
 		return -1, err
 	}
 	return fd, unix.SetsockoptInt(fd, unix.SOL_RAW, unix.ICMP_FILTER, -1)
 }
 
 func socket6() (fd int, err error) {
-	if fd, err = unix.Socket(unix.AF_INET6, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_ICMPV6); err != nil {
+	fd, err = unix.Socket(unix.AF_INET6, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_ICMPV6)
+	if err != nil {
 		return -1, err
 	}
 	var none unix.ICMPv6Filter
@@ -102,7 +104,8 @@ type pings struct {
 func (h *Host) openPings(f family) (*pings, error) {
 	p := &pings{family: f}
 	var err error
-	if p.wire, err = h.openPacket(serviceInterface, f.etherType); err != nil {
+	p.wire, err = h.openPacket(serviceInterface, f.etherType)
+	if err != nil {
 		return nil, err
 	}
 	err = h.ns.do(func() (err error) {

@@ -38,7 +38,8 @@ func Wanted() error {
 // see [Enter]. The order matters: nothing can be built without a network. A process
 // that Enter starts finds all paths in its environment.
 func Prepare(ctx context.Context, bin string, log io.Writer, others ...Program) (p Programs, err error) {
-	if p.Consul, err = Consul.export(ctx, log); err != nil {
+	p.Consul, err = Consul.export(ctx, log)
+	if err != nil {
 		return p, err
 	}
 	for _, other := range others {
@@ -49,7 +50,8 @@ func Prepare(ctx context.Context, bin string, log io.Writer, others ...Program) 
 			return p, err
 		}
 	}
-	if p.ConsulVIP, err = provideBinary(ctx, bin); err != nil {
+	p.ConsulVIP, err = provideBinary(ctx, bin)
+	if err != nil {
 		return p, err
 	}
 	if err := os.Setenv(binaryEnv, p.ConsulVIP); err != nil {
@@ -60,7 +62,8 @@ func Prepare(ctx context.Context, bin string, log io.Writer, others ...Program) 
 
 // export provides a program and names it in the environment.
 func (p Program) export(ctx context.Context, log io.Writer) (path string, err error) {
-	if path, err = p.Provide(ctx, log); err != nil {
+	path, err = p.Provide(ctx, log)
+	if err != nil {
 		return "", err
 	}
 	return path, os.Setenv(p.Env(), path)

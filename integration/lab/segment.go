@@ -65,13 +65,16 @@ func newSegment(dir string, c ClusterConfig) (*segment, error) {
 
 // build makes the namespace with the bridges that join the hosts.
 func (s *segment) build() (err error) {
-	if s.wire, err = newNamespace(); err != nil {
+	s.wire, err = newNamespace()
+	if err != nil {
 		return err
 	}
-	if s.wireNl, err = s.wire.netlink(); err != nil {
+	s.wireNl, err = s.wire.netlink()
+	if err != nil {
 		return err
 	}
-	if s.bridge, err = s.addBridge("segment"); err != nil {
+	s.bridge, err = s.addBridge("segment")
+	if err != nil {
 		return err
 	}
 	if s.config.ConsulNetwork {

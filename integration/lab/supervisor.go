@@ -109,7 +109,8 @@ func (s *Supervisor) run(ctx context.Context, p *Process) (err error) {
 			if s.await(ctx, func(now supervised) bool { return !now.halted }) != nil || ctx.Err() != nil {
 				return nil
 			}
-			if p, err = s.start(); err != nil {
+			p, err = s.start()
+			if err != nil {
 				return err
 			}
 		}
@@ -122,7 +123,8 @@ func (s *Supervisor) start() (p *Process, err error) {
 		if now.halted {
 			return
 		}
-		if p, err = s.Host.Start(s.Command); err == nil {
+		p, err = s.Host.Start(s.Command)
+		if err == nil {
 			now.process, s.all, s.actions, s.delay = p, append(s.all, p), Actions{}, RestartDelay
 		}
 	})

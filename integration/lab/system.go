@@ -58,7 +58,8 @@ func (h *Host) Boot(ctx context.Context, files map[string]string, enabled ...str
 	for there, here := range files {
 		args = append(args, "--bind-ro="+here+":"+there)
 	}
-	if s.Process, err = h.Start(Command{Args: args, Env: []string{"TOPS=" + strings.Join(cgroupTops, " ")}}); err != nil {
+	s.Process, err = h.Start(Command{Args: args, Env: []string{"TOPS=" + strings.Join(cgroupTops, " ")}})
+	if err != nil {
 		return nil, err
 	}
 	err = Await(ctx, func() error {

@@ -68,10 +68,12 @@ func (r release) build(ctx context.Context, platforms []platform) (map[string][]
 			return nil, err
 		}
 	}
-	if files["consul-vip-"+r.version+".cdx.json"], err = r.bom(modules); err != nil {
+	files["consul-vip-"+r.version+".cdx.json"], err = r.bom(modules)
+	if err != nil {
 		return nil, err
 	}
-	if files["consul-vip-"+r.version+"-image.tar"], err = r.image(programs, notices); err != nil {
+	files["consul-vip-"+r.version+"-image.tar"], err = r.image(programs, notices)
+	if err != nil {
 		return nil, err
 	}
 	files["SHA256SUMS"] = sums(files)

@@ -90,7 +90,8 @@ func (a *ACLChecker) check(ctx context.Context, refused error) {
 		a.log([]string{err.Error() + ": it was deleted, has expired or is misspelt"})
 	case errors.Is(err, errNoAuthorize) && HTTPStatus(refused) == http.StatusForbidden:
 		// The first may be a token so new that not every server knows it yet.
-		if a.unanswered++; a.unanswered != 2 {
+		a.unanswered++
+		if a.unanswered != 2 {
 			return
 		}
 		a.logger.Error("the ACL token lacks a permission, and this Consul does not say which", "refused", refused, "error", err)

@@ -75,7 +75,8 @@ func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) 
 	c.Transport.TLSHandshakeTimeout = connectTimeout
 	c.Transport.DialContext = (&net.Dialer{Timeout: connectTimeout}).DialContext
 	var err error
-	if c.Transport.TLSClientConfig, err = clientTLS(c.TLSConfig, log); err != nil {
+	c.Transport.TLSClientConfig, err = clientTLS(c.TLSConfig, log)
+	if err != nil {
 		return nil, fmt.Errorf("setting up TLS to Consul: %w", err)
 	}
 	// One connection for each request under way, as without TLS: a request that hangs
@@ -148,7 +149,8 @@ func (f *Flags) config(address, tokenFile string) *api.Config {
 // override leaves the last of values that is not empty in target, without blanks and quotes around it.
 func override(target *string, values ...string) {
 	for _, v := range values {
-		if v = setting.Trim(v); v != "" {
+		v = setting.Trim(v)
+		if v != "" {
 			*target = v
 		}
 	}

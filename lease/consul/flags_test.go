@@ -297,7 +297,8 @@ type hanging struct {
 func (h *hanging) Accept() (net.Conn, error) {
 	if h.first == nil {
 		var err error
-		if h.first, err = h.Listener.Accept(); err != nil {
+		h.first, err = h.Listener.Accept()
+		if err != nil {
 			return nil, err
 		}
 	}

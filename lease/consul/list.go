@@ -51,7 +51,8 @@ func streamList(r *http.Request, resp *http.Response) (err error) {
 	var sum maphash.Hash
 	sum.SetSeed(checksumSeed)
 	index := r.URL.Query().Get("index")
-	if l.repeated = index != "" && index == resp.Header.Get("X-Consul-Index"); l.repeated {
+	l.repeated = index != "" && index == resp.Header.Get("X-Consul-Index")
+	if l.repeated {
 		_, err = io.Copy(&sum, body)
 	} else {
 		err = json.UnmarshalRead(io.TeeReader(body, &sum), &l.Pairs, jsontext.AllowInvalidUTF8(true))

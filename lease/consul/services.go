@@ -30,7 +30,8 @@ type CriticalCheck struct {
 func (c *Client) LocalServices(ctx context.Context) (services map[string]LocalService, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	if _, err = c.api.Raw().Query("/v1/agent/services", &services, query(ctx)); err != nil {
+	_, err = c.api.Raw().Query("/v1/agent/services", &services, query(ctx))
+	if err != nil {
 		return nil, c.failed("listing the agent's services", err)
 	}
 	return services, nil
@@ -42,7 +43,8 @@ func (c *Client) CriticalChecks(ctx context.Context) (checks map[string]Critical
 	defer cancel()
 	options := query(ctx)
 	options.Filter = "Status != passing and Status != warning"
-	if _, err = c.api.Raw().Query("/v1/agent/checks", &checks, options); err != nil {
+	_, err = c.api.Raw().Query("/v1/agent/checks", &checks, options)
+	if err != nil {
 		return nil, c.failed("listing the agent's checks", err)
 	}
 	return checks, nil

@@ -282,7 +282,8 @@ func (w *writer) send(s *slot, batch []*request) {
 // finish tells the callers how their requests ended.
 func finish(batch []*request, index uint64, err error) {
 	for _, r := range batch {
-		if r.index = index; err != nil {
+		r.index = index
+		if err != nil {
 			r.err = fmt.Errorf("writing %s: %w", r.ops[0].Key, err)
 		}
 		close(r.done)

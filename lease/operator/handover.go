@@ -24,11 +24,13 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	if err := t.agreed(s); err != nil {
 		return Outcome{}, err
 	}
-	if to, err = t.destination(s, to); err != nil {
+	to, err = t.destination(s, to)
+	if err != nil {
 		return Outcome{}, err
 	}
 	c, vip := begin(s, t), t.vip
-	if s, err = o.prepareHandOver(ctx, s, t, to); err != nil {
+	s, err = o.prepareHandOver(ctx, s, t, to)
+	if err != nil {
 		return c.pending(), err
 	}
 	if s.ServedBy(vip) == to {

@@ -26,14 +26,16 @@ func (o *Operator) LocalInstance(ctx context.Context) (node string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if node, err = instanceBeside(s, agent); !errors.Is(err, errRenaming) {
+	node, err = instanceBeside(s, agent)
+	if !errors.Is(err, errRenaming) {
 		return node, err
 	}
 	for s, failed := range o.states(ctx) {
 		if failed != nil {
 			continue
 		}
-		if node, err = instanceBeside(s, agent); !errors.Is(err, errRenaming) {
+		node, err = instanceBeside(s, agent)
+		if !errors.Is(err, errRenaming) {
 			break
 		}
 	}

@@ -22,7 +22,8 @@ func (o *Operator) Move(ctx context.Context, vip, to string) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	if to, err = t.destination(s, to); err != nil {
+	to, err = t.destination(s, to)
+	if err != nil {
 		return Outcome{}, err
 	}
 	c := begin(s, t)

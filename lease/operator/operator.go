@@ -212,10 +212,12 @@ func (o *Operator) await(ctx context.Context, vip string, done func(*state.State
 		failed error // the last try
 	)
 	for s, err := range o.states(ctx) {
-		if failed = err; err != nil {
+		failed = err
+		if err != nil {
 			continue
 		}
-		if last = s; done(s) {
+		last = s
+		if done(s) {
 			return s, nil
 		}
 	}

@@ -91,11 +91,13 @@ func (o *Operator) Follow(ctx context.Context) iter.Seq2[[]Status, error] {
 		for s, err := range o.states(ctx) {
 			var now []Status
 			if err == nil {
-				if now = o.statuses(ctx, s); last != nil && reflect.DeepEqual(now, last) {
+				now = o.statuses(ctx, s)
+				if last != nil && reflect.DeepEqual(now, last) {
 					continue
 				}
 			}
-			if last = now; !yield(now, err) {
+			last = now
+			if !yield(now, err) {
 				return
 			}
 		}

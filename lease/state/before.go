@@ -28,7 +28,8 @@ func (b Before) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [encoding/json.Unmarshaler].
 func (b *Before) UnmarshalJSON(object []byte) (err error) {
 	var plain plainBefore
-	if plain.Owner, err = decodeInline(object, &plain, beforeFields); err == nil {
+	plain.Owner, err = decodeInline(object, &plain, beforeFields)
+	if err == nil {
 		*b = Before(plain)
 	}
 	return err

@@ -262,7 +262,8 @@ func (s *State) history(name string) string {
 	case r.State == RecordReleased:
 		return fmt.Sprintf("released by %s: %s", r.Node, strings.TrimPrefix(r.Reason, "released: "))
 	}
-	switch r = r.Orphaned(); {
+	r = r.Orphaned()
+	switch {
 	case !r.crashed():
 		return fmt.Sprintf("given up by %s: %s", r.Node, r.Reason)
 	case r.Keep != "":

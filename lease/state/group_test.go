@@ -210,7 +210,8 @@ func TestGroupsComeToRest(t *testing.T) {
 			vips, priority, flaws := map[string]int{}, r.IntN(2)+lastRank*btoi(r.IntN(5) == 0), 0
 			for _, lock := range locks {
 				flaw := max(r.IntN(6)-3, 0) // 1: unfit, 2: ineligible
-				if flaws += flaw; flaw < 2 {
+				flaws += flaw
+				if flaw < 2 {
 					vips[lock] = priority + flaw*unfitRank
 				}
 			}

@@ -89,7 +89,8 @@ func (m Member) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [encoding/json.Unmarshaler].
 func (m *Member) UnmarshalJSON(object []byte) (err error) {
 	var plain plainMember
-	if plain.Owner, err = decodeInline(object, &plain, memberFields); err == nil {
+	plain.Owner, err = decodeInline(object, &plain, memberFields)
+	if err == nil {
 		*m = Member(plain)
 	}
 	return err
@@ -126,7 +127,8 @@ func (m Member) MarkUnfit(name, reason string) {
 // Priority is the member's priority for a lock, and whether it ranks behind all equally fit members
 // anyway, because locks were stolen from it.
 func (m Member) Priority(name string) (priority int, last bool) {
-	if priority = m.VIPs[name] % unfitRank; priority >= lastRank {
+	priority = m.VIPs[name] % unfitRank
+	if priority >= lastRank {
 		return priority - lastRank, true
 	}
 	return priority, false

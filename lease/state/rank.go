@@ -142,7 +142,8 @@ func newRoster(members map[string]Member, all groups) *roster {
 func rank(s *State, c *roster, locks map[string]Lock, without string) *ranking {
 	in, numbers := make([]bool, len(c.nodes)), map[string]int{} // by session
 	for i, node := range c.nodes {
-		if in[i] = node != without && !s.Drained(node) && !s.MayBeDead(node); in[i] {
+		in[i] = node != without && !s.Drained(node) && !s.MayBeDead(node)
+		if in[i] {
 			numbers[s.Members[node].Session] = i
 		}
 	}

@@ -156,7 +156,8 @@ func (r Record) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [encoding/json.Unmarshaler].
 func (r *Record) UnmarshalJSON(object []byte) (err error) {
 	var plain plainRecord
-	if plain.Owner, err = decodeInline(object, &plain, recordFields); err == nil {
+	plain.Owner, err = decodeInline(object, &plain, recordFields)
+	if err == nil {
 		*r = Record(plain)
 	}
 	return err
@@ -196,7 +197,8 @@ func (r Record) Encode() []byte {
 	}
 	r.Silent, r.Contested, r.Unheard, r.Moved, r.Service = nil, nil, nil, nil, ""
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")
-	if b, _ = r.MarshalJSON(); len(b) <= maxRecord {
+	b, _ = r.MarshalJSON()
+	if len(b) <= maxRecord {
 		return b
 	}
 	return nil

@@ -101,7 +101,8 @@ func (b *Budget) Rotates() bool {
 // Reserve waits until the frames of d can be sent at once, or all of the share if that is less. The error is
 // ErrInterrupted or the cause of ctx. The budget must be limited.
 func (b *Budget) Reserve(ctx context.Context, d Demand) (Reservation, error) {
-	if d.wake = latest.NewWake(); d.Ticket == 0 {
+	d.wake = latest.NewWake()
+	if d.Ticket == 0 {
 		d.Ticket = b.Ticket()
 	}
 	b.change(func() {
@@ -229,7 +230,8 @@ func (r Reservation) Spend(send func() error) error {
 	}
 	err := send()
 	b.change(func() {
-		if b.reserved--; err == nil {
+		b.reserved--
+		if err == nil {
 			b.sent = append(b.sent, time.Now())
 		}
 	})

@@ -49,7 +49,8 @@ func (a *Alarm) SleepUntil(end time.Time) {
 func (a *Alarm) Wake() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.woken = true; a.sleeping {
+	a.woken = true
+	if a.sleeping {
 		_ = a.raw.Control(func(fd uintptr) { _ = setTimer(fd, 1) })
 	}
 }

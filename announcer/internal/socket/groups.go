@@ -34,7 +34,8 @@ func OpenGroups(ifindex int) (*Groups, error) {
 func (g *Groups) Join(group netip.Addr) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.members[group]++; g.members[group] > 1 || g.fd < 0 {
+	g.members[group]++
+	if g.members[group] > 1 || g.fd < 0 {
 		return nil
 	}
 	return g.set(unix.IPV6_JOIN_GROUP, group)
@@ -44,7 +45,8 @@ func (g *Groups) Join(group netip.Addr) error {
 func (g *Groups) Leave(group netip.Addr) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.members[group]--; g.members[group] > 0 || g.fd < 0 {
+	g.members[group]--
+	if g.members[group] > 0 || g.fd < 0 {
 		return nil
 	}
 	delete(g.members, group)

@@ -77,7 +77,8 @@ func open(ifi *net.Interface, t frame.Traffic, flags int) (*Packet, error) {
 		return nil, os.NewSyscallError("socket", err)
 	}
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) // needs CAP_NET_ADMIN; the default works too
-	if err = enableTimestamps(fd); err == nil {
+	err = enableTimestamps(fd)
+	if err == nil {
 		err = bind(fd, ifi.Index, t)
 	}
 	if err != nil {
@@ -177,7 +178,8 @@ func (s *Packet) recvmsg(b []byte) (in Inbound, err error) {
 // Poll is Receive, but reports false if no frame waits.
 func (s *Packet) Poll(b []byte) (in Inbound, ok bool) {
 	err := s.control(func(fd int) (err error) {
-		if in, err = s.receiveNow(fd, b); err == unix.ENETDOWN { // reported once, also in front of waiting frames
+		in, err = s.receiveNow(fd, b)
+		if err == unix.ENETDOWN { // reported once, also in front of waiting frames
 			in, err = s.receiveNow(fd, b)
 		}
 		return err

@@ -138,7 +138,8 @@ func (r *Reader) parseNative(src source) (first *hcl.File, bodies []hcl.Body, di
 			first = file
 		}
 		bodies = append(bodies, file.Body)
-		if diags = append(problems, r.evaluate(file.Body.(*hclsyntax.Body))...); diags.HasErrors() {
+		diags = append(problems, r.evaluate(file.Body.(*hclsyntax.Body))...)
+		if diags.HasErrors() {
 			break
 		}
 		start.Byte, start.Line = end, start.Line+bytes.Count(piece, []byte("\n"))
@@ -150,7 +151,8 @@ func (r *Reader) parseNative(src source) (first *hcl.File, bodies []hcl.Body, di
 // It reports only an exceeded limit.
 func (r *Reader) evaluate(body *hclsyntax.Body) hcl.Diagnostics {
 	for _, a := range body.Attributes {
-		if a.Expr = r.meter.evaluate(a.Expr); r.meter.exceeded != "" {
+		a.Expr = r.meter.evaluate(a.Expr)
+		if r.meter.exceeded != "" {
 			return r.exceed(r.meter.exceeded, a.NameRange)
 		}
 	}

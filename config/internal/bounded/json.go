@@ -146,14 +146,16 @@ func (t *translator) template(text string, at hcl.Range) hclsyntax.Expression {
 		return unknown
 	}
 	s := scanner{text: []byte(text), tokens: t.reader.tokens}
-	if s.template(); s.problem != "" {
+	s.template()
+	if s.problem != "" {
 		t.diags = append(t.diags, t.reader.exceed(s.problem, at)...)
 		return unknown
 	}
 	t.reader.tokens = s.tokens
 	start := hcl.Pos{Line: at.Start.Line, Column: at.Start.Column + 1, Byte: at.Start.Byte + 1} // after the quote
 	expr, diags := hclsyntax.ParseTemplate(s.text[:s.at], at.Filename, start)
-	if t.diags = append(t.diags, diags...); diags.HasErrors() {
+	t.diags = append(t.diags, diags...)
+	if diags.HasErrors() {
 		return unknown
 	}
 	return expr

@@ -141,7 +141,8 @@ func (o *operand) Value(scope *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 // charge reports whether the evaluation may go on.
 func (m *meter) charge(steps int) bool {
 	if m.exceeded == "" {
-		if m.steps += steps; m.steps > maxSteps {
+		m.steps += steps
+		if m.steps > maxSteps {
 			m.exceeded = tooMuchWork
 		}
 	}

@@ -178,7 +178,8 @@ func (s *scanner) comment(end string) {
 	rest := s.text[s.at:]
 	n := bytes.IndexByte(rest, '\n')
 	if end != "\n" {
-		if n = bytes.Index(rest[2:], []byte(end)); n < 0 {
+		n = bytes.Index(rest[2:], []byte(end))
+		if n < 0 {
 			s.at, s.broken = s.at+2, true
 			return
 		}
@@ -220,7 +221,8 @@ func (s *scanner) number() {
 			s.at++
 		}
 		exponent, _ := strconv.ParseInt(string(s.text[from:s.at]), 10, 24) // the greatest, on overflow
-		if digits += int(exponent); from == s.at {
+		digits += int(exponent)
+		if from == s.at {
 			s.at = start + digits // no exponent after all
 		}
 	}

@@ -57,11 +57,13 @@ type checkState struct {
 // arm starts the check's TTL anew. The caller holds mu.
 func (k *check) arm() {
 	k.stop()
-	if k.due = false; k.agent.c.Instant {
+	k.due = false
+	if k.agent.c.Instant {
 		return
 	}
 	k.timer = k.agent.c.later(k.ttl, func() {
-		if k.due = true; !k.agent.frozen {
+		k.due = true
+		if !k.agent.frozen {
 			k.expire()
 		}
 	})
@@ -204,7 +206,8 @@ func (a *Agent) sync(r *run) {
 				_ = a.syncChanges(r) // the next change or full sync tries again
 			case <-r.joined:
 				full.Stop()
-				if full = nil; sleep(r.ctx, a.draw(0, syncStagger)) != nil {
+				full = nil
+				if sleep(r.ctx, a.draw(0, syncStagger)) != nil {
 					return
 				}
 			case <-full.C:
@@ -319,10 +322,12 @@ func (a *Agent) syncCheck(r *run, k *check) error {
 	var status string
 	var denied, lost bool
 	if err := a.awake(r, func() {
-		if lost, a.losing = a.losing, false; lost {
+		lost, a.losing = a.losing, false
+		if lost {
 			return
 		}
-		if status = k.status; k.deleted {
+		status = k.status
+		if k.deleted {
 			status = ""
 		}
 		denied = a.c.denies(r.token(k), func(t Token) bool { return allows(t.Services, "write") }) != nil

@@ -47,7 +47,8 @@ func (a *Agent) blocking(q Request) (index uint64, wait time.Duration) {
 		return 0, 0
 	}
 	wait, _ = time.ParseDuration(q.Query.Get("wait"))
-	if wait = min(wait, maxWait); wait <= 0 {
+	wait = min(wait, maxWait)
+	if wait <= 0 {
 		wait = defaultWait
 	}
 	a.c.mu.Lock()
@@ -65,7 +66,8 @@ func (a *Agent) list(ctx context.Context, r *run, prefix string, q Request) *ans
 		denied error
 	)
 	err := a.read(ctx, r, query{consistent, wait, func(s *store, last bool) bool {
-		if denied = a.c.unknown(q.Token); denied != nil {
+		denied = a.c.unknown(q.Token)
+		if denied != nil {
 			return true
 		}
 		if !last && s.listIndex(prefix) <= index {
@@ -108,7 +110,8 @@ func (a *Agent) get(ctx context.Context, r *run, key string, q Request) *answer 
 	)
 	err := a.read(ctx, r, query{consistent, wait, func(s *store, last bool) bool {
 		may := func(t Token) bool { return t.key(key, "read") }
-		if denial = denied(a.c.denies(q.Token, may), "key:read", key); denial != nil {
+		denial = denied(a.c.denies(q.Token, may), "key:read", key)
+		if denial != nil {
 			return true
 		}
 		p := s.keys[key]
@@ -220,10 +223,12 @@ func (a *Agent) apply(ctx context.Context, r *run, q Request, op api.KVTxnOp, p 
 	var refusal string
 	err := a.write(ctx, r, func(s *store) bool {
 		may := func(t Token) bool { return t.key(p.Key, "write") }
-		if denial = denied(a.c.denies(q.Token, may), "key:write", p.Key); denial != nil {
+		denial = denied(a.c.denies(q.Token, may), "key:write", p.Key)
+		if denial != nil {
 			return false
 		}
-		if refusal = a.c.delayed(&op); refusal == "" {
+		refusal = a.c.delayed(&op)
+		if refusal == "" {
 			_, refusal = s.operate(&op, "put by "+a.Node)
 		}
 		return refusal == ""

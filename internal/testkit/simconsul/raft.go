@@ -98,7 +98,8 @@ func (c *Cluster) propose(ctx context.Context, l *leader, write func(*store) (ke
 			if !decided && !late && c.rand.IntN(2) == 0 { // it had reached another server
 				c.byLeader(write)
 			}
-			if decided = true; l.isGone() {
+			decided = true
+			if l.isGone() {
 				return false, errLostWrite
 			}
 			return false, nil

@@ -74,7 +74,8 @@ func (b serviceBody) decode() (service, *check, error) {
 		return s, nil, httpError{http.StatusBadRequest, "Status for checks must 'passing', 'warning', 'critical'"}
 	}
 	var err error
-	if k.ttl, err = time.ParseDuration(b.Check.TTL); err != nil {
+	k.ttl, err = time.ParseDuration(b.Check.TTL)
+	if err != nil {
 		return s, nil, httpError{http.StatusBadRequest, fmt.Sprintf("Request decode failed: %v", err)}
 	}
 	k.reap, _ = time.ParseDuration(b.Check.DeregisterCriticalServiceAfter)

@@ -70,7 +70,8 @@ func (b sessionBody) nodeChecks() []string {
 func (n *session) decodeTimes(body sessionBody) (err error) {
 	switch v := body.LockDelay.(type) {
 	case string:
-		if n.LockDelay, err = time.ParseDuration(v); err != nil {
+		n.LockDelay, err = time.ParseDuration(v)
+		if err != nil {
 			return httpError{http.StatusBadRequest, fmt.Sprintf("Request decode failed: %v", err)}
 		}
 	case float64:
@@ -82,7 +83,8 @@ func (n *session) decodeTimes(body sessionBody) (err error) {
 	if body.TTL == "" {
 		return nil
 	}
-	if n.TTL, err = time.ParseDuration(body.TTL); err != nil {
+	n.TTL, err = time.ParseDuration(body.TTL)
+	if err != nil {
 		return consulError(fmt.Sprintf("Session TTL '%s' invalid: %v", body.TTL, err))
 	}
 	if n.TTL != 0 && (n.TTL < minTTL || n.TTL > longestTTL) {
@@ -102,7 +104,8 @@ func (a *Agent) sessionCreate(ctx context.Context, r *run, _ string, q Request) 
 	var refusal string
 	err = a.write(ctx, r, func(s *store) bool {
 		may := func(t Token) bool { return allows(t.Sessions, "write") }
-		if denial = denied(a.c.denies(q.Token, may), "session:write", n.Node); denial != nil {
+		denial = denied(a.c.denies(q.Token, may), "session:write", n.Node)
+		if denial != nil {
 			return false
 		}
 		refusal = a.c.begin(s, n)
@@ -137,10 +140,12 @@ func (a *Agent) sessionRenew(ctx context.Context, r *run, id string, q Request) 
 	var n *session
 	var denial error
 	err := a.read(ctx, r, query{answer: func(s *store, _ bool) bool {
-		if denial = a.c.unknown(q.Token); denial != nil {
+		denial = a.c.unknown(q.Token)
+		if denial != nil {
 			return true
 		}
-		if n = s.sessions[id]; n == nil {
+		n = s.sessions[id]
+		if n == nil {
 			return true
 		}
 		may := func(t Token) bool { return allows(t.Sessions, "write") }
@@ -216,7 +221,8 @@ func (a *Agent) sessions(ctx context.Context, r *run, q Request, match func(*ses
 		}
 		return true
 	}})
-	if err = cmp.Or(err, unknown); err != nil {
+	err = cmp.Or(err, unknown)
+	if err != nil {
 		return failure(err)
 	}
 	return m.set(ok200(bodies))
@@ -232,13 +238,15 @@ func (a *Agent) sessionDestroy(ctx context.Context, r *run, id string, q Request
 			return false
 		}
 		may := func(t Token) bool { return allows(t.Sessions, "write") }
-		if denial = denied(a.c.denies(q.Token, may), "session:write", n.Node); denial != nil {
+		denial = denied(a.c.denies(q.Token, may), "session:write", n.Node)
+		if denial != nil {
 			return false
 		}
 		s.end(id, "destroyed by "+a.Node, time.Now())
 		return true
 	})
-	if err = cmp.Or(err, denial); err != nil {
+	err = cmp.Or(err, denial)
+	if err != nil {
 		return failure(err)
 	}
 	return ok200(true)

@@ -48,7 +48,8 @@ func (a *Agent) txn(ctx context.Context, r *run, _ string, q Request) *answer {
 		unknown error
 	)
 	transact := func(s *store) bool {
-		if unknown = a.c.unknown(q.Token); unknown == nil {
+		unknown = a.c.unknown(q.Token)
+		if unknown == nil {
 			results, errs = a.transact(s, q.Token, ops)
 		}
 		return unknown == nil && len(errs) == 0
@@ -59,7 +60,8 @@ func (a *Agent) txn(ctx context.Context, r *run, _ string, q Request) *answer {
 	} else { // a query, which does not pass Raft
 		err = a.read(ctx, r, query{q.Query.Has("consistent"), 0, func(s *store, _ bool) bool { transact(s); return true }})
 	}
-	switch err = cmp.Or(err, unknown); {
+	err = cmp.Or(err, unknown)
+	switch {
 	case err != nil:
 		return failure(err)
 	case len(errs) > 0:
@@ -79,7 +81,8 @@ func (a *Agent) getOrEmpty(ctx context.Context, r *run, key string, q Request) *
 		pair, unknown = cmp.Or(s.keys[key], &api.KVPair{Key: key}), a.c.unknown(q.Token)
 		return true
 	}})
-	if err = cmp.Or(err, unknown); err != nil {
+	err = cmp.Or(err, unknown)
+	if err != nil {
 		return failure(err)
 	}
 	return asJSON(http.StatusOK, resultsOf([]*api.KVPair{pair}, a.c, q.Token, true))

@@ -145,7 +145,8 @@ func (a *agent) relocate() {
 	if failed == nil {
 		failed = l.relocateAll()
 	}
-	if a.locating.Record(failed); failed != nil {
+	a.locating.Record(failed)
+	if failed != nil {
 		a.relocateAfter(relocateRetry)
 	}
 }

@@ -232,7 +232,8 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 
 // followKeys returns the latest keys, and passes them on if they differ from before.
 func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, changed <-chan struct{}) {
-	if keys, changed = a.member.State(); keys != before {
+	keys, changed = a.member.State()
+	if keys != before {
 		a.hosts.Invalidate()
 		a.env.Waits.Invalidate()
 		a.arpCap.follow(keys, a.member.Node(), a.log)

@@ -125,7 +125,8 @@ func (p plan) summary() []any {
 
 // onReloaded notes the result of a reload. After an error nothing has changed.
 func (a *agent) onReloaded(err error) {
-	if a.reloadErr = err; err != nil {
+	a.reloadErr = err
+	if err != nil {
 		a.log.Error("configuration not reloaded, nothing has changed", "error", err)
 		a.reloads.Failed++
 	} else {
@@ -192,8 +193,11 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 	for _, v := range p.added {
 		if v.Service != "" {
 			sites[v.Addr()] = l.locateAsked(v)
-		} else if sites[v.Addr()], err = l.locateNew(v, !starting); err != nil {
-			return prepared{}, err
+		} else {
+			sites[v.Addr()], err = l.locateNew(v, !starting)
+			if err != nil {
+				return prepared{}, err
+			}
 		}
 		if sites[v.Addr()].link.Missing == nil {
 			placed++
@@ -204,7 +208,8 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 		return prepared{}, err
 	}
 	for _, c := range p.changed {
-		if sites[c.to.Addr()], err = l.locateChanged(c); err != nil {
+		sites[c.to.Addr()], err = l.locateChanged(c)
+		if err != nil {
 			return prepared{}, err
 		}
 	}

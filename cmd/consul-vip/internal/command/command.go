@@ -60,7 +60,8 @@ func Run(ctx context.Context, args, env []string) Result {
 	go func() {
 		awaitFile(cmd.Path)
 		running.RLock()
-		if err = cmd.Start(); err != nil {
+		err = cmd.Start()
+		if err != nil {
 			running.RUnlock()
 			close(ended)
 			return

@@ -53,7 +53,8 @@ func (n instanceName) holders(own string) (found holders) {
 		if "@"+name == own {
 			continue
 		}
-		if found.late = time.Now().After(deadline); found.late {
+		found.late = time.Now().After(deadline)
+		if found.late {
 			return found
 		}
 		holder, err := holderOf(name)

@@ -291,7 +291,8 @@ func TestInstancesInAnotherNamespace(t *testing.T) {
 		}
 		result <- err
 	}()
-	if err = <-result; err == unix.EPERM {
+	err = <-result
+	if err == unix.EPERM {
 		t.Skip("a network namespace needs root (CAP_SYS_ADMIN)")
 	}
 	require.NoError(t, err)

@@ -24,7 +24,8 @@ func TestNotifyDoesNotBlock(t *testing.T) {
 	require.NoError(t, manager.Notify(t.Context(), "READY=1"))
 	for !errors.Is(err, os.ErrDeadlineExceeded) { // until the socket is full
 		ctx, stop := context.WithTimeout(t.Context(), FlushTimeout)
-		if err = manager.Notify(ctx, "STATUS="); err != nil {
+		err = manager.Notify(ctx, "STATUS=")
+		if err != nil {
 			require.ErrorContains(t, err, "i/o timeout") // on a busy machine also that of connecting
 		}
 		stop()

@@ -153,7 +153,8 @@ func (o *ownership) follow(before, g Grant) (Grant, error) {
 		g = Grant{Addr: before.Addr, Pool: pool.Name, Service: before.Service, Group: before.Group, Left: true}
 	}
 	g.Health = Unhealthy // also if a new instance is unknown: an owner must not seem fit meanwhile
-	if g.lost = before.lost; before.Health == Healthy || (g.Left && !before.Lingers) {
+	g.lost = before.lost
+	if before.Health == Healthy || (g.Left && !before.Lingers) {
 		g.lost = o.Now
 	}
 	g.Lingers = g.Lingers || (o.Now.Sub(g.lost) < linger && o.Serving(g.Addr))

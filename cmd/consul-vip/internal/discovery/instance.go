@@ -77,7 +77,8 @@ func (t *tracked) update(tags []string, critical []consul.CriticalCheck) {
 // passing notes a poll without a critical check. That takes a second poll to count, because a service may be listed
 // without its checks: Nomad registers it first, and so does a reload.
 func (t *tracked) passing() {
-	if t.confirming = t.Health != Healthy && !t.confirming; !t.confirming {
+	t.confirming = t.Health != Healthy && !t.confirming
+	if !t.confirming {
 		t.Health, t.Detail, t.restarted, t.uncheckedSince = Healthy, "", false, time.Time{}
 	}
 }
@@ -106,7 +107,8 @@ func (t *tracked) hasRun(c consul.CriticalCheck) bool {
 // may not read.
 func (t *tracked) gone(ctx context.Context, agent Agent) (bool, error) {
 	now, grace := time.Now(), reloadGrace
-	if t.confirming = false; t.missingSince.IsZero() {
+	t.confirming = false
+	if t.missingSince.IsZero() {
 		t.missingSince = now
 	}
 	if t.restarted {

@@ -46,7 +46,8 @@ func vacancies(keys *leasestate.State, before map[string]time.Time, now time.Tim
 		if l.Record.LastService() == "" || keys.Service(name) != "" {
 			continue
 		}
-		if vacant[name] = before[name]; vacant[name].IsZero() {
+		vacant[name] = before[name]
+		if vacant[name].IsZero() {
 			vacant[name] = now
 		}
 	}

@@ -33,7 +33,8 @@ func (a *fakeAgent) LocalServices(context.Context) (map[string]consul.LocalServi
 	defer a.mu.Unlock()
 	listed := map[string]consul.LocalService{}
 	for id, s := range a.services {
-		if s.Tags = slices.Clone(s.Tags); !a.denied {
+		s.Tags = slices.Clone(s.Tags)
+		if !a.denied {
 			listed[id] = s
 		}
 	}

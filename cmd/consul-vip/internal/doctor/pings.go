@@ -78,7 +78,8 @@ func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pin
 			p := &targets[i]
 			clock.Sleep(ctx, time.Duration(i)*pingStagger)
 			source := l.Identity.Source(p.host.Addr)
-			if p.Count, p.Err = wire.CountPings(ctx, source, p.host); p.Count.TooFew() || !p.floating.Addr.IsValid() {
+			p.Count, p.Err = wire.CountPings(ctx, source, p.host)
+			if p.Count.TooFew() || !p.floating.Addr.IsValid() {
 				return
 			}
 			if count, err := wire.CountPings(ctx, source, p.floating); err == nil && count.TooFew() {

@@ -24,7 +24,8 @@ func (f *Facts) readConsul(ctx context.Context, connect func() (*consul.Client, 
 	if err == nil {
 		err = client.CheckDatacenter(agent)
 	}
-	switch f.ConsulErr = err; {
+	f.ConsulErr = err
+	switch {
 	case err == nil:
 		f.Consul, f.Advertises = &agent, agent.Bind.IsUnspecified() && consulAdvertises()
 		f.Namesake, _ = client.Namesake(ctx, agent) // reading the keys reports a failure

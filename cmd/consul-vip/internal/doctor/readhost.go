@@ -45,7 +45,8 @@ func (f *Facts) readHost() error {
 	foreign := f.sortOut(listed, floating)
 	for i := range f.Links {
 		l := &f.Links[i]
-		if l.Identity, err = host.Identity(l.Index); err != nil {
+		l.Identity, err = host.Identity(l.Index)
+		if err != nil {
 			return err
 		}
 		// Before Linux 5.18, the addresses that the agent has bound look like the host's own.

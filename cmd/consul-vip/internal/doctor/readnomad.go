@@ -40,7 +40,8 @@ func readNomad(ctx context.Context, own []netip.Addr) (*Nomad, error) {
 		return nil, fmt.Errorf("setting up TLS to Nomad: %w", err)
 	}
 	n := nomadAPI{client: &http.Client{Transport: &http.Transport{TLSClientConfig: tls, DisableKeepAlives: true}}}
-	if n.address = strings.TrimRight(os.Getenv("NOMAD_ADDR"), "/"); n.address != "" {
+	n.address = strings.TrimRight(os.Getenv("NOMAD_ADDR"), "/")
+	if n.address != "" {
 		n.token = os.Getenv("NOMAD_TOKEN")
 		return n.read(ctx, own)
 	}

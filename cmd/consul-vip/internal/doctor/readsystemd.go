@@ -90,7 +90,8 @@ func readNetworkd(root fs.FS, ifindex int) (file string, kept bool) {
 		text, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/")) // a missing file sets nothing
 		return assignments(string(text))
 	}
-	if file = read(fmt.Sprint("run/systemd/netif/links/", ifindex))["NETWORK_FILE"]; file == "" {
+	file = read(fmt.Sprint("run/systemd/netif/links/", ifindex))["NETWORK_FILE"]
+	if file == "" {
 		return "", false
 	}
 	files := []string{file}

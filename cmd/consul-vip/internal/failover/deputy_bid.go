@@ -84,18 +84,21 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (p
 		if now-probed > bidPause {
 			sent = 0
 		}
-		if probed = now; d.send(ctx, s) != nil {
+		probed = now
+		if d.send(ctx, s) != nil {
 			return 0, false
 		}
 		select {
 		case ok := <-proved:
-			if proved = nil; !ok {
+			proved = nil
+			if !ok {
 				d.unopposed(ctx) // notes a claim that has ended the proof
 				return 0, false
 			}
 		default:
 		}
-		if time.Sleep(bidSpacing); !d.unopposed(ctx) {
+		time.Sleep(bidSpacing)
+		if !d.unopposed(ctx) {
 			return 0, false
 		}
 	}

@@ -92,7 +92,8 @@ func (d *Deputy) outdated(s Standing, alone bool) error {
 	if s.Keeping && !v.lockless {
 		v.index = index
 	}
-	if v.lockless = s.Keeping; alone || !s.Keeping {
+	v.lockless = s.Keeping
+	if alone || !s.Keeping {
 		v.seenAt = time.Time{}
 		return nil
 	}
@@ -138,7 +139,8 @@ func (d *Deputy) serverHears(ctx context.Context, s Standing, from station) {
 	switch from.kind {
 	case serving:
 		crossed := time.Since(d.service.ordered) < maxAge // the other one is giving way already
-		if d.service.meet(from.at); !outlasts(self, from) && !crossed && !d.confirmed(ctx, s) {
+		d.service.meet(from.at)
+		if !outlasts(self, from) && !crossed && !d.confirmed(ctx, s) {
 			d.address.GiveWay(ctx, fmt.Errorf("%s serves the address too, and stays", from.name()), false)
 		}
 	case giveWay:

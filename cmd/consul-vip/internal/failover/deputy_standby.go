@@ -43,7 +43,8 @@ func (s *standby) lose(l Loss) {
 	if s.gone == nil {
 		s.gone = map[string]bool{}
 	}
-	if s.gone[l.From] = true; s.loss.Cause == "" || s.loss.Cause == Unanswered {
+	s.gone[l.From] = true
+	if s.loss.Cause == "" || s.loss.Cause == Unanswered {
 		s.loss, s.found = l, time.Now()
 	}
 }

@@ -32,7 +32,8 @@ type signal struct {
 }
 
 func (s signal) encode() (b announcer.Signal) {
-	if b[0] = byte(s.kind); s.unfit {
+	b[0] = byte(s.kind)
+	if s.unfit {
 		b[0] |= unfitFlag
 	}
 	binary.BigEndian.PutUint32(b[1:], s.value)

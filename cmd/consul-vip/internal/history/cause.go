@@ -130,7 +130,8 @@ func (d Departure) cause() (Cause, string) {
 	lost := cause == RemovedLock || cause == Outage
 	switch {
 	case detail == reasonUnfit && d.Unfit != nil:
-		if cause, detail = classify(d.Unfit.Error()); cause == Unknown {
+		cause, detail = classify(d.Unfit.Error())
+		if cause == Unknown {
 			cause = FailedCheck
 		}
 	case d.LinkDown && (lost || cause == DeadHost):

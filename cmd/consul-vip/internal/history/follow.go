@@ -31,8 +31,11 @@ func Follow(ctx context.Context, w Watcher, prefix string, known []Journal) iter
 			var err error
 			if len(f.held) > 0 {
 				clock.Sleep(ctx, LongestMove)
-			} else if index, err = w.AwaitValues(ctx, Folder(prefix), index); err == nil {
-				clock.Sleep(ctx, bothWritten)
+			} else {
+				index, err = w.AwaitValues(ctx, Folder(prefix), index)
+				if err == nil {
+					clock.Sleep(ctx, bothWritten)
+				}
 			}
 			if err == nil {
 				journals, err = Read(ctx, w, prefix)
@@ -41,7 +44,8 @@ func Follow(ctx context.Context, w Watcher, prefix string, known []Journal) iter
 			case ctx.Err() != nil:
 				return
 			case err != nil:
-				if index = 0; !yield(nil, err) || !pause.Wait(ctx) {
+				index = 0
+				if !yield(nil, err) || !pause.Wait(ctx) {
 					return
 				}
 			case !yield(f.news(journals), nil):

@@ -119,7 +119,8 @@ func appendTo(ctx context.Context, s Store, key string, entries []entry) error {
 				all = append(all, entries[i])
 			}
 		}
-		if v.Data, err = json.Marshal(Journal{time.Now().UTC().Truncate(time.Second), trim(all)}); err != nil {
+		v.Data, err = json.Marshal(Journal{time.Now().UTC().Truncate(time.Second), trim(all)})
+		if err != nil {
 			return err
 		}
 		if err := s.WriteValue(ctx, v); !errors.Is(err, consul.ErrConflict) || try == appendTries {
@@ -153,7 +154,10 @@ func expendable(entries []entry, weights []int) (index int) {
 		subject := entries[i].subject()
 		if _, hasNewer := old[subject]; !hasNewer {
 			old[subject] = 0
-		} else if old[subject] += weights[i]; old[subject] >= most {
+			continue
+		}
+		old[subject] += weights[i]
+		if old[subject] >= most {
 			index, most = i, old[subject]
 		}
 	}

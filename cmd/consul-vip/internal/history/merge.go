@@ -184,7 +184,8 @@ func join(departure, acquisition *entry) (e Event, one bool) {
 		return e, false
 	}
 	// A host that was away cannot know more than those that missed it, unless its own link was down.
-	if e.From = departure.From; e.Cause != DeadHost || departure.Cause == LostLink {
+	e.From = departure.From
+	if e.Cause != DeadHost || departure.Cause == LostLink {
 		e.Cause, e.Detail = departure.Cause, departure.Detail
 	}
 	return e, true

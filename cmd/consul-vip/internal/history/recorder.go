@@ -124,7 +124,8 @@ func (r *Recorder) Run(ctx context.Context) {
 		}
 	}
 	for pause := (consul.Backoff{}); ctx.Err() == nil; {
-		if r.awaitQuiet(ctx); !r.save(ctx) {
+		r.awaitQuiet(ctx)
+		if !r.save(ctx) {
 			pause.Wait(ctx)
 			continue
 		}
@@ -180,7 +181,8 @@ func (r *Recorder) write(ctx context.Context) error {
 	r.batch = batch{}
 	r.mu.Unlock()
 	r.noteOutage()
-	if r.unsaved = trim(append(r.unsaved, b.finish()...)); len(r.unsaved) == 0 {
+	r.unsaved = trim(append(r.unsaved, b.finish()...))
+	if len(r.unsaved) == 0 {
 		return nil
 	}
 	err := appendTo(ctx, r.store, r.key(), r.unsaved)
@@ -201,7 +203,8 @@ func (r *Recorder) noteOutage() {
 	if !until.After(r.outage) || r.member.Node() == "" || (!atStart && until.Sub(from) < shortestOutage) {
 		return
 	}
-	if r.outage = until; atStart {
+	r.outage = until
+	if atStart {
 		from = r.started
 	}
 	r.unsaved = append(r.unsaved, entry{Kind: outage, Time: stamp(from), Until: stamp(until), From: r.member.Node(), AtStart: atStart})

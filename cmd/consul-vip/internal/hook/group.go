@@ -55,7 +55,8 @@ func (r *Runner) setGroups(vips []config.VIP) {
 		}
 		g := byName[v.Group]
 		add(g, v.Addr())
-		if g.hooks = r.hooks; len(v.Require) == 0 {
+		g.hooks = r.hooks
+		if len(v.Require) == 0 {
 			g.fitness = ""
 		}
 	}
@@ -237,7 +238,8 @@ func (g *group) await(ctx context.Context, d *departure, j *job) []<-chan struct
 	if g.departure != d {
 		return d.ended
 	}
-	if delete(d.waiting, j.Address); !g.r.served[j.Address] {
+	delete(d.waiting, j.Address)
+	if !g.r.served[j.Address] {
 		return nil
 	}
 	return []<-chan struct{}{g.r.enqueueAwaited(j)}

@@ -268,7 +268,8 @@ func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]h
 		return hostKey{}, false
 	}
 	on := ownerOn{r.Node, r.Owner, v.Link}
-	if key, ok = known[on]; !ok {
+	key, ok = known[on]
+	if !ok {
 		key = ownerKey(r, keys, v.Link)
 		known[on] = key
 	}

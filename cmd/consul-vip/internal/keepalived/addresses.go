@@ -65,7 +65,8 @@ func (i *instance) addVIP(d *directive, prefix netip.Prefix) (err error) {
 		switch {
 		case len(options) > 1 && options[0] == "dev":
 			options = options[1:]
-			if v.iface, err = interfaceName(options[0]); err != nil {
+			v.iface, err = interfaceName(options[0])
+			if err != nil {
 				return err
 			}
 		case len(options) > 1 && options[0] == "scope" && options[1] == scope(prefix.Addr()):

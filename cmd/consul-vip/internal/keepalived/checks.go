@@ -62,7 +62,8 @@ func (k *check) read(block *directive) error {
 		return block.at.wrap(fmt.Errorf("%s %s does not say what to run", block.keyword(), block.argument()))
 	}
 	interval, tooLong := k.Interval, k.Timeout > k.Interval
-	if k.Interval, k.Timeout = schedule(k.Interval, k.Timeout); tooLong {
+	k.Interval, k.Timeout = schedule(k.Interval, k.Timeout)
+	if tooLong {
 		k.warn(timeout, "a timeout must be shorter than the interval, so the check runs every %s instead of every %s", k.Interval, interval)
 	}
 	return nil
@@ -105,7 +106,8 @@ func (k *check) setting(d *directive) (err error) {
 func (k *check) period(d *directive) (time.Duration, error) {
 	const shortest = 100 * time.Millisecond
 	period, err := seconds(&k.comment, k.lenient(d))
-	if period = cmp.Or(period, time.Second); period < shortest {
+	period = cmp.Or(period, time.Second)
+	if period < shortest {
 		k.warn(d, "it becomes %s, the minimum", shortest)
 	}
 	return max(period, shortest), err

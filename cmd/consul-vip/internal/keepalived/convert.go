@@ -92,7 +92,8 @@ func (c *converter) globals(block *directive) (err error) {
 	for _, d := range block.block {
 		switch {
 		case d.keyword() == "vrrp_garp_master_refresh":
-			if c.refresh, err = refresh(&c.out.top, d); err != nil {
+			c.refresh, err = refresh(&c.out.top, d)
+			if err != nil {
 				return d.at.wrap(err)
 			}
 		case d.keyword() == "vrrp_strict":

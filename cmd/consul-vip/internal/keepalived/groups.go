@@ -104,7 +104,8 @@ func (c *converter) unit(u *unit) (err error) {
 	first := u.members[at]
 	addresses := 0
 	for _, i := range u.members {
-		if addresses += len(i.vips); addresses > maxGroup {
+		addresses += len(i.vips)
+		if addresses > maxGroup {
 			return i.at.wrap(fmt.Errorf("the group exceeds the limit of %d addresses", maxGroup))
 		}
 		i.resolve(c.strict)
@@ -121,7 +122,8 @@ func (c *converter) unit(u *unit) (err error) {
 	case len(first.vips) > 1:
 		u.group = c.groupNames.unique(first.argument())
 	}
-	if u.requirement, err = c.require(u); err != nil {
+	u.requirement, err = c.require(u)
+	if err != nil {
 		return err
 	}
 	c.out.units = append(c.out.units, u)

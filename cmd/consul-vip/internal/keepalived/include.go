@@ -50,7 +50,8 @@ var errSkipped = errors.New("keepalived skips directories and executable files")
 func (e *expander) load(f *file, p string) (string, error) {
 	depth := 0
 	for outer := f.parent; outer != nil; outer = outer.parent {
-		if depth++; outer.name == f.name {
+		depth++
+		if outer.name == f.name {
 			return "", fmt.Errorf("the file includes itself, which exceeds the limit of %d levels", maxDepth)
 		}
 	}

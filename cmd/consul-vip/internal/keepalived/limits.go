@@ -35,7 +35,8 @@ type budget struct {
 
 // spend adds n to the count, and fails once the count exceeds the limit.
 func (b *budget) spend(n int) error {
-	if b.used += n; b.used > b.limit {
+	b.used += n
+	if b.used > b.limit {
 		return fmt.Errorf(b.format, b.limit)
 	}
 	return nil

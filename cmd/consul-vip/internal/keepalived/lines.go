@@ -70,7 +70,8 @@ func (e *expander) read(f *file, text string) error {
 // define adds a line to the value of a definition. A backslash at its end continues the value.
 func (e *expander) define(value *strings.Builder, line string) {
 	line, continues := strings.CutSuffix(line, `\`)
-	if line = strings.Trim(line, blanks); line != "" && value.Len() > 0 {
+	line = strings.Trim(line, blanks)
+	if line != "" && value.Len() > 0 {
 		value.WriteByte('\n')
 	}
 	value.WriteString(line)
@@ -149,7 +150,8 @@ func (e *expander) expand(f *file, text string) (expanded string, replaced bool,
 			return found
 		}
 		replaced = true
-		if err = e.expansion.spend(len(value)); err != nil {
+		err = e.expansion.spend(len(value))
+		if err != nil {
 			return ""
 		}
 		_, end, _ := strings.Cut(found, name)
@@ -187,7 +189,8 @@ func withoutComment(text string) string {
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '\\' && i+1 < len(text):
-			if i++; quoted || text[i] != '#' && text[i] != '!' {
+			i++
+			if quoted || text[i] != '#' && text[i] != '!' {
 				line.WriteByte(c)
 			}
 		case c == '"':

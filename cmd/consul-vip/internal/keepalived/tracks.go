@@ -152,7 +152,8 @@ func (u *unit) onlyInterface() string {
 			all = append(all, v.iface)
 		}
 	}
-	if all = slices.Compact(all); len(all) > 1 {
+	all = slices.Compact(all)
+	if len(all) > 1 {
 		return ""
 	}
 	return all[0]

@@ -86,7 +86,8 @@ func (n names) unique(name string) string {
 		}
 		return '-'
 	}, name)
-	if name = name[:min(len(name), maxName)]; !config.IsGroupName(name) { // the strictest rule for names
+	name = name[:min(len(name), maxName)]
+	if !config.IsGroupName(name) { // the strictest rule for names
 		name = "vrrp-" + name
 	}
 	unique := name

@@ -42,7 +42,8 @@ func fields(text string) (words []string) {
 func unquote(text string) (words []string, err error) {
 	for text = strings.TrimLeft(text, blanks); text != ""; text = strings.TrimLeft(text, blanks) {
 		var word string
-		if word, text, err = cutQuoted(text); err != nil {
+		word, text, err = cutQuoted(text)
+		if err != nil {
 			return nil, err
 		}
 		word, _, _ = strings.Cut(word, "\x00") // it is a C string

@@ -38,7 +38,8 @@ func (p Pool) Size() *big.Int {
 func parseRange(text string) (first, last netip.Addr, ok bool) {
 	from, to, isRange := strings.Cut(text, "-")
 	first, _ = netip.ParseAddr(from)
-	if last = first; isRange {
+	last = first
+	if isRange {
 		last, _ = netip.ParseAddr(to)
 	}
 	return first, last, first.IsValid() && first.BitLen() == last.BitLen() && !last.Less(first)

@@ -77,7 +77,8 @@ func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
 	}
 	for node, f := range s.Former {
 		var d Description
-		if _ = f.Member.Owner.Decode(&d); d.has(mac) {
+		_ = f.Member.Owner.Decode(&d)
+		if d.has(mac) {
 			return node
 		}
 	}

@@ -115,7 +115,8 @@ func (a *Asker) ask(ctx context.Context, f *Found, index int, w *announcer.Wire)
 	perLink := f.Addr.Is6() && f.Addr.IsLinkLocalUnicast() // on another interface it is another address
 	f.Here = slices.ContainsFunc(bound, func(b netif.Binding) bool { return b.Index == index || !perLink })
 	// Read the neighbor entry first, because the answers may change it.
-	if f.Neighbor, err = a.host.Neighbor(index, f.Addr); err != nil {
+	f.Neighbor, err = a.host.Neighbor(index, f.Addr)
+	if err != nil {
 		return err
 	}
 	f.Answers, err = w.WhoHas(ctx, announcer.Query{Addr: f.Addr, Source: identity.Source(f.Addr), Tries: a.tries, Window: a.window})

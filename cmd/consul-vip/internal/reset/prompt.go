@@ -66,7 +66,8 @@ func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error
 		conns[i].Local, conns[i].Peer = c.Peer, c.Local
 	}
 	if len(conns) > 0 && addr.Is6() {
-		if err = forgetRoutes(); err != nil {
+		err = forgetRoutes()
+		if err != nil {
 			err = fmt.Errorf("emptying the cache of routes: %w", err)
 		}
 	}
@@ -75,7 +76,8 @@ func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error
 
 // openRaw opens a socket that sends whole IP packets from any address of a family, and receives nothing.
 func openRaw(like netip.Addr) (fd int, err error) {
-	if fd, err = unix.Socket(familyOf(like), unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW); err != nil {
+	fd, err = unix.Socket(familyOf(like), unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
+	if err != nil {
 		return 0, err
 	}
 	level, transparent := unix.SOL_IPV6, unix.IPV6_TRANSPARENT

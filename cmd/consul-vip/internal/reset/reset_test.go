@@ -212,7 +212,8 @@ func TestAnswersToDestroy(t *testing.T) {
 func TestEachGoesOnUntilTheContextEnds(t *testing.T) {
 	calls := 0
 	err := New().each(t.Context(), make([]Conn, 3), func(Conn) error {
-		if calls++; calls < 3 {
+		calls++
+		if calls < 3 {
 			return unix.ENETUNREACH
 		}
 		return nil

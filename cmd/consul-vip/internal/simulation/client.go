@@ -104,7 +104,8 @@ func (c *client) begin(o *overlap) {
 	o.timer = time.AfterFunc(o.excuse.limit, func() {
 		c.net.mu.Lock()
 		defer c.net.mu.Unlock()
-		if o.overdue = o.hasKeeper(c.net.log.elapsed()); c.overlaps[o.addr] == o && !o.overdue {
+		o.overdue = o.hasKeeper(c.net.log.elapsed())
+		if c.overlaps[o.addr] == o && !o.overdue {
 			c.violated("two hosts answer for %s for %s: %s; excuse: %s", o.addr, o.excuse.limit, names(o.owners), o.excuse.name)
 		}
 	})

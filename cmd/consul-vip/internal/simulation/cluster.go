@@ -125,7 +125,8 @@ func newCluster(seed uint64) *cluster {
 	// Large clusters take longer to simulate, and rarely find more.
 	hosts := pick(draw, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 7)
 	c := newClusterOf(seed, draw, base, hosts)
-	if c.nuisances = drawNuisances(seed, c.theme); c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
+	c.nuisances = drawNuisances(seed, c.theme)
+	if c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
 		c.gone = c.newHost(hosts, draw)
 	}
 	return c

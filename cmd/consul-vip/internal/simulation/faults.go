@@ -186,7 +186,8 @@ func drawKind(draw *rand.Rand) *kind {
 	}
 	n := draw.IntN(total)
 	for i := range kinds {
-		if n -= kinds[i].weight; n < 0 {
+		n -= kinds[i].weight
+		if n < 0 {
 			return &kinds[i]
 		}
 	}

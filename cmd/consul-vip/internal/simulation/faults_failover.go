@@ -75,12 +75,14 @@ func outageAndFailures(c *cluster, f fault) func() {
 			break
 		}
 		e := pick(draw, failures...)
-		if f.host, f.draw = c.indexOf(owner), f.draw|1; c.theme != outageFaults && e.cause == availability.DeadHost {
+		f.host, f.draw = c.indexOf(owner), f.draw|1
+		if c.theme != outageFaults && e.cause == availability.DeadHost {
 			e.begin = crash // other faults may stop the machine too
 		}
 		failed = append(failed, owner)
 		c.judge.step(e.cause, func() { ends = append(ends, e.begin(c, f)) })
-		if time.Sleep(pick(draw, 300*ms, 5*sec, 5*sec)); c.routerSilent() {
+		time.Sleep(pick(draw, 300*ms, 5*sec, 5*sec))
+		if c.routerSilent() {
 			time.Sleep(gatewayExpires)
 		}
 	}

@@ -33,7 +33,8 @@ func newGate() *gate {
 func (g *gate) pause() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.pauses++; g.closed == nil {
+	g.pauses++
+	if g.closed == nil {
 		g.closed = make(chan struct{})
 	}
 }
@@ -41,7 +42,8 @@ func (g *gate) pause() {
 func (g *gate) resume() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.pauses--; g.pauses == 0 {
+	g.pauses--
+	if g.pauses == 0 {
 		close(g.closed)
 		g.closed = nil
 	}

@@ -30,7 +30,8 @@ func drawGroups(draw *rand.Rand, cfg *config.Config) {
 // join puts an address into a group, whose placement it takes.
 func join(cfg *config.Config, i int, group string) {
 	other := slices.IndexFunc(cfg.VIPs, func(v config.VIP) bool { return v.Group == group })
-	if cfg.VIPs[i].Group = group; other >= 0 {
+	cfg.VIPs[i].Group = group
+	if other >= 0 {
 		placeGroup(cfg, other)
 	}
 }

@@ -111,7 +111,8 @@ func (j *judge) grantRights(f fault) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for addr, a := range j.cases {
-		if a.right = nil; j.c.alone.Load() && (f.kind.sparesOwners || f.kind.cause == availability.Harmless) {
+		a.right = nil
+		if j.c.alone.Load() && (f.kind.sparesOwners || f.kind.cause == availability.Harmless) {
 			a.right = j.c.rightTo(addr)
 		}
 	}
@@ -132,7 +133,8 @@ func (j *judge) forget() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for addr, a := range j.cases {
-		if a.Forget(); a.ownBegan != 0 { // that move may still be under way
+		a.Forget()
+		if a.ownBegan != 0 { // that move may still be under way
 			a.Disturb(a.ownBegan, availability.TakeBack, j.c.settings(addr, availability.TakeBack))
 		}
 	}
@@ -241,7 +243,8 @@ func (j *judge) noteOwnMove(addr netip.Addr, a *judged) {
 	// An attempt at an address that no host can serve changes the shares for a second, and longer if Consul is late.
 	delay := j.c.vipOf(addr).PreemptDelay
 	attempts := j.c.nuisances.has(unservable) && delay > 0 && delay <= sec+2*j.c.nuisances.consulDelay()
-	if a.ownRecord, a.ownMoves = index, a.ownMoves+1; a.ownMoves <= len(j.c.hosts) || attempts {
+	a.ownRecord, a.ownMoves = index, a.ownMoves+1
+	if a.ownMoves <= len(j.c.hosts) || attempts {
 		for _, other := range j.c.groupOf(addr) {
 			o := j.cases[other]
 			o.ownBegan = j.c.log.elapsed()

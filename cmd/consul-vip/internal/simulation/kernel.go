@@ -128,7 +128,8 @@ func (k *kernel) set(addr netip.Addr, lifetime time.Duration) (added bool) {
 	}
 	lifetime = lifetime.Truncate(time.Second) + k.net.between(0, latestRemoval)
 	a := k.addresses[addr]
-	if added = a == nil; added {
+	added = a == nil
+	if added {
 		a = &address{added: k.net.log.elapsed()}
 		k.addresses[addr] = a
 	}

@@ -295,7 +295,8 @@ func (b *bound) Refresh(lifetime time.Duration) (restored bool, err error) {
 // Extend implements vip.Address.
 func (b *bound) Extend(lifetime time.Duration) (extended bool, err error) {
 	err = b.renew(lifetime, func() {
-		if extended = b.machine.addresses[b.addr] != nil; extended {
+		extended = b.machine.addresses[b.addr] != nil
+		if extended {
 			b.machine.set(b.addr, lifetime)
 		}
 	})

@@ -46,7 +46,8 @@ func (n *network) drawSegment(draw *rand.Rand) {
 	default:
 		n.gateway, n.router = newGateway(n), gatewayAddrs
 	}
-	if n.firewalled = draw.IntN(5) == 0; n.firewalled {
+	n.firewalled = draw.IntN(5) == 0
+	if n.firewalled {
 		for _, s := range n.segment.stations {
 			n.setFirewall(s.address(), n.drawFirewall(draw))
 		}

@@ -91,7 +91,8 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 			continue
 		}
 		add(v.Service, v)
-		if v.Require, _ = splitRequired(v); !h.isFit(v) {
+		v.Require, _ = splitRequired(v)
+		if !h.isFit(v) {
 			critical[v.Service] = consul.CriticalCheck{ServiceID: v.Service, Type: "http", Output: output, Interval: serviceCheckInterval.String()}
 		}
 	}

@@ -43,7 +43,8 @@ func (n *network) inspect(f *frame) {
 		return
 	}
 	second := slices.DeleteFunc(p.second[port], func(at time.Duration) bool { return now-at >= time.Second })
-	if p.second[port] = append(second, now); len(second) == p.limit {
+	p.second[port] = append(second, now)
+	if len(second) == p.limit {
 		n.client.violated("the port of %s has sent more than %d frames of %s in a second", f.from, p.limit, f.family)
 	}
 }

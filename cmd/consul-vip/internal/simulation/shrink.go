@@ -48,7 +48,8 @@ func shrink(faults []int, until time.Time, fails func([]int) bool) []int {
 func leaveOutPart(faults []int, parts int, still func([]int) bool) (fewer []int, found bool) {
 	for i := range parts {
 		low, high := i*len(faults)/parts, (i+1)*len(faults)/parts
-		if fewer = slices.Concat(faults[:low], faults[high:]); still(fewer) {
+		fewer = slices.Concat(faults[:low], faults[high:])
+		if still(fewer) {
 			return fewer, true
 		}
 	}

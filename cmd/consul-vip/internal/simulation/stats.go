@@ -46,7 +46,8 @@ func (s *statistics) served(cause availability.Cause, after, bound time.Duration
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g := s.gaps[cause]
-	if g.count++; g.bound == 0 || after.Seconds()/bound.Seconds() > g.after.Seconds()/g.bound.Seconds() {
+	g.count++
+	if g.bound == 0 || after.Seconds()/bound.Seconds() > g.after.Seconds()/g.bound.Seconds() {
 		g.after, g.bound = after, bound
 	}
 	s.gaps[cause] = g

@@ -66,7 +66,8 @@ func TestListenerComesLater(t *testing.T) {
 	listening := make(chan net.Addr, 1)
 	tries := 0
 	s.Listen = func(ctx context.Context, e config.Endpoint) (net.Listener, error) {
-		if tries++; tries == 1 {
+		tries++
+		if tries == 1 {
 			return nil, errors.New("cannot assign requested address")
 		}
 		l, err := Listen(ctx, config.Endpoint{Network: "tcp", Address: "127.0.0.1:0"})

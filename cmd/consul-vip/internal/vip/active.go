@@ -65,7 +65,8 @@ func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f f
 		t.Silent(f.unanswered, a.returnsWithin())
 	}
 	t.Bound(p.untilBound())
-	if a.waiting.begin(""); a.MaxARPRate > 0 && !t.resumed {
+	a.waiting.begin("")
+	if a.MaxARPRate > 0 && !t.resumed {
 		a.waiting.begin(waitAnnouncement)
 	}
 	a.announcing = a.announce(ctx)
@@ -79,7 +80,8 @@ func (a *active) run(ctx context.Context) (o outcome) {
 	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
 	defer tick.Stop()
 	defer func() { a.ready.stop() }()
-	if o = a.followLink(); o.done() {
+	o = a.followLink()
+	if o.done() {
 		return o
 	}
 	for !o.done() && ctx.Err() == nil {
@@ -111,7 +113,8 @@ func (a *active) run(ctx context.Context) (o outcome) {
 		case <-a.deputy.announce:
 			a.announcing.restart.Set()
 		case <-a.linkChanged:
-			if o = a.followLink(); !o.done() {
+			o = a.followLink()
+			if !o.done() {
 				a.onLinkChanged()
 			}
 		}
@@ -134,7 +137,8 @@ func (a *active) onTick(ctx context.Context, tick *time.Timer) outcome {
 // followLink ends the tenure if the link is unusable, and subscribes to the link's next change.
 func (a *active) followLink() outcome {
 	here, changed := a.link.State()
-	if a.linkChanged = changed; !here.Usable {
+	a.linkChanged = changed
+	if !here.Usable {
 		return outcome{how: linkDown, err: link.ErrDown}
 	}
 	return outcome{}

@@ -56,7 +56,8 @@ func (a *active) refresh(ctx context.Context) outcome {
 	if err != nil {
 		return a.fitness.refused(err)
 	}
-	if lasts = lasts && a.inKernel(); !lasts && a.deputy.asks() { // the kernel may have added the address
+	lasts = lasts && a.inKernel()
+	if !lasts && a.deputy.asks() { // the kernel may have added the address
 		return outcome{how: unkept, err: errInterrupted}
 	}
 	if o := a.verify(ctx, now+lifetime, restored || !lasts); o.done() || a.address == nil || !restored {

@@ -31,7 +31,8 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 	end := lease.End{Reason: o.err}
 	var record leasestate.Record // of the handover
 	if o.how == holdEnded {
-		if end = a.Ended(); end.Handover != nil {
+		end = a.Ended()
+		if end.Handover != nil {
 			record = *end.Handover
 		}
 	}

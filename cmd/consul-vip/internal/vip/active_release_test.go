@@ -96,7 +96,8 @@ func TestASilentSuccessorNeedsAWitness(t *testing.T) {
 		"a dead end":          {deadEnd: true, unheard: true},
 	} {
 		f := newFakeVIP(nil)
-		if onMembersSegment(f); !test.gateway {
+		onMembersSegment(f)
+		if !test.gateway {
 			f.vip.link.SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24")})
 		}
 		f.SuccessorDead, f.DeadEnd = true, new(atomic.Bool)

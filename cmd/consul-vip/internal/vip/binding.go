@@ -37,7 +37,8 @@ func (b *binding) inKernel() bool { return b.now() < b.expiry() }
 // stays in the past.
 func (b *binding) extend(lifetime time.Duration) (extended bool, err error) {
 	began := b.now()
-	if extended, err = b.address.Extend(lifetime); extended && b.inKernel() {
+	extended, err = b.address.Extend(lifetime)
+	if extended && b.inKernel() {
 		b.setExpiry(began + lifetime)
 	}
 	return extended, err

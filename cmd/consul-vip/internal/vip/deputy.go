@@ -112,7 +112,8 @@ func (d *deputy) unbound() {
 
 // describe adds the mode to the description of the lock.
 func (d *deputy) describe(l *lease.Lock) {
-	if l.Failover = d.v.Config().FailoverOnOutage; l.Failover && d.v.MaxARPRate > 0 {
+	l.Failover = d.v.Config().FailoverOnOutage
+	if l.Failover && d.v.MaxARPRate > 0 {
 		l.FailoverOff = "max_arp_rate is set"
 	}
 	l.Serving = d.v.Keeping() && d.on()
@@ -189,7 +190,8 @@ func (d *deputy) bind(b *binding, valid func() bool) bool {
 		}
 		return false
 	}
-	if b.address = address; valid() {
+	b.address = address
+	if valid() {
 		return true
 	}
 	logUnbind(v.core, b.unbind(), errBidLost, nil)

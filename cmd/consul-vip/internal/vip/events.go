@@ -41,7 +41,8 @@ func (e *events) event(kind config.HookEvent, reason string) hook.Event {
 // acquired reports the beginning of a tenure. A resumed one is no news to the hooks.
 func (e *events) acquired(t *tenure, f freed, reason string) {
 	a := history.Acquisition{Addr: e.Config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.since}
-	if a.Silent = len(f.silent) > len(t.previous.Silent); a.Silent {
+	a.Silent = len(f.silent) > len(t.previous.Silent)
+	if a.Silent {
 		a.DownSince = time.Time{}
 	}
 	counted := status.Acquired
@@ -51,7 +52,8 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 	case t.previous.State == leasestate.RecordHandover:
 		counted = status.Transferred
 	}
-	if e.Recorder.Acquired(a); t.resumed {
+	e.Recorder.Acquired(a)
+	if t.resumed {
 		return
 	}
 	e.counts.transitions[counted].Add(1)
@@ -80,7 +82,8 @@ func (e *events) stoodIn(l failover.Loss) {
 func (e *events) left(o outcome, end lease.End, paused bool) {
 	here, _ := e.link.State()
 	d := history.Departure{Addr: e.Config().Addr(), Reason: end.Reason.Error(), LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
-	if _, d.Unfit = e.fitness.unfit(); end.Handover != nil {
+	_, d.Unfit = e.fitness.unfit()
+	if end.Handover != nil {
 		d.To = end.Handover.Node
 	}
 	e.Recorder.Left(d)
@@ -133,7 +136,8 @@ func (e *events) post(event hook.Event) {
 			e.waiting.begin(waitHooks)
 		}
 		event.Insist, event.Report = true, func(err error) {
-			if e.setFailure(err); err == nil {
+			e.setFailure(err)
+			if err == nil {
 				e.waiting.end(waitHooks)
 			}
 		}

@@ -109,7 +109,8 @@ func (f *fitness) setForeign(err error) {
 	if same {
 		return
 	}
-	if f.update(); err != nil {
+	f.update()
+	if err != nil {
 		f.log.Error("another program of this host has bound the address", "error", err)
 	} else {
 		f.log.Info("eligible again")

@@ -53,7 +53,8 @@ func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
 		alive.Turn(activeWatchdog)
 		_, linkChanged := k.link.State()
 		keys, keysChanged := k.locks.State()
-		if o = k.check(keys); o.done() {
+		o = k.check(keys)
+		if o.done() {
 			break
 		}
 		select {

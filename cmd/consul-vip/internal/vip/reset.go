@@ -57,7 +57,8 @@ func (r *resets) promptClients(ctx context.Context) {
 			return
 		}
 		conns, err := r.Connections.PromptClients(ctx, r.Config().Addr())
-		if r.report(ctx, "prompting this host's clients", err); conns == 0 {
+		r.report(ctx, "prompting this host's clients", err)
+		if conns == 0 {
 			return
 		}
 	}
@@ -133,7 +134,8 @@ func (r *resetter) start(stillHere bool) {
 // run lists the connections at once, because their program may close them without a word to the peer.
 func (r *resetter) run(ctx, waiting context.Context) {
 	conns, err := r.Connections.List(ctx, r.Config().Addr())
-	if r.report(ctx, "listing them", err); len(conns) == 0 || !r.awaitOwner(waiting) || r.back(ctx) {
+	r.report(ctx, "listing them", err)
+	if len(conns) == 0 || !r.awaitOwner(waiting) || r.back(ctx) {
 		return
 	}
 	r.log.Info("resetting connections", "connections", len(conns))

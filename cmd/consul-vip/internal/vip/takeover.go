@@ -61,8 +61,10 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
 	listener := t.link.Wire.Listen(t.Config().Addr())
 	for b == nil && !o.done() {
-		if f, b, o = t.obtain(ctx, phases); o.how == notCleared {
-			if o = t.awaitConsul(ctx); !o.done() {
+		f, b, o = t.obtain(ctx, phases)
+		if o.how == notCleared {
+			o = t.awaitConsul(ctx)
+			if !o.done() {
 				f, b = t.resume()
 			}
 		}
@@ -78,7 +80,8 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 func (t *takeover) awaitConsul(ctx context.Context) outcome {
 	<-t.deputy.mayBind
 	defer func() { t.deputy.mayBind <- struct{}{} }()
-	if t.waiting.begin(waitConfirmation); t.Confirm(ctx, t.Now()) != nil {
+	t.waiting.begin(waitConfirmation)
+	if t.Confirm(ctx, t.Now()) != nil {
 		return outcome{how: holdEnded}
 	}
 	return outcome{}
@@ -109,7 +112,8 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 		}
 		defer t.handovers.from(t.previous.From).begin(ctx, handoverStall+t.segment.listTime(), confirm)()
 	}
-	if t.clearance = nil; t.deputy.running.Load() == nil {
+	t.clearance = nil
+	if t.deputy.running.Load() == nil {
 		t.deputy.update()
 	}
 	running := t.deputy.running.Load()
@@ -124,7 +128,8 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 	if t.handedOver() {
 		_ = t.Confirm(t.clearance.Context, t.Now()-longestGap/2) // as above
 	}
-	if f, b, o = t.bindWhenFree(t.clearance.Context, phases); o.how == holdEnded {
+	f, b, o = t.bindWhenFree(t.clearance.Context, phases)
+	if o.how == holdEnded {
 		o.how = notCleared
 	}
 	return f, b, o
@@ -141,12 +146,14 @@ func (t *takeover) cleared() bool {
 // bindWhenFree binds the address once no previous owner has it. If a dead host answers before the bind, it needs a proof.
 func (t *takeover) bindWhenFree(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
 	for {
-		if f, o = t.awaitFree(ctx); o.done() {
+		f, o = t.awaitFree(ctx)
+		if o.done() {
 			return f, b, o
 		}
 		phases.proved()
 		t.resets.stop()
-		if b, o = t.bind(ctx); o.how != mayBeBack {
+		b, o = t.bind(ctx)
+		if o.how != mayBeBack {
 			phases.bound()
 			return f, b, o
 		}

@@ -29,7 +29,8 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		var released []leasestate.Before
 		var inUse *announcer.InUseError
 		var err error
-		switch proof, released, err = t.probe(ctx, left); {
+		proof, released, err = t.probe(ctx, left)
+		switch {
 		case ctx.Err() != nil:
 			return f, outcome{how: holdEnded}
 		case err == nil:
@@ -49,7 +50,8 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 			return f, o
 		}
 	}
-	if f.since = proof.Since; proof.By != announcer.ProvedByAnswer {
+	f.since = proof.Since
+	if proof.By != announcer.ProvedByAnswer {
 		f.silent, f.unanswered = t.segment.hostsOf(before), before
 	}
 	// A held record leaves out an unknown host that was silent for its owner, so there may always be one.
@@ -73,7 +75,8 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	var gaveWay string
 	if t.awaitsReleased(before) {
 		listening.Go(func() {
-			if handedOver = t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), whileProving); handedOver {
+			handedOver = t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), whileProving)
+			if handedOver {
 				interrupt()
 			}
 		})

@@ -130,7 +130,8 @@ func TestAProofThatLacksAWitnessAsksANewMember(t *testing.T) {
 		f.keys = fixture.KeysWith(nil)
 		var witnesses []int
 		f.OnProve = func(c announcer.ProofConfig) error {
-			if witnesses = append(witnesses, len(c.Witnesses.Others)); len(witnesses) == 1 {
+			witnesses = append(witnesses, len(c.Witnesses.Others))
+			if len(witnesses) == 1 {
 				f.keys = members
 				c.Waiting(announcer.WaitsForWitness)
 				time.Sleep(time.Second)

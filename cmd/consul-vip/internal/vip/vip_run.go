@@ -70,7 +70,8 @@ func (v *VIP) serve(ctx context.Context, t *tenure) outcome {
 	defer func() { <-v.deputy.mayBind }()
 	var a *active
 	var o outcome
-	if stack.Borrow(func() { a, o = (&takeover{VIP: v, tenure: t}).run(ctx) }); o.done() {
+	stack.Borrow(func() { a, o = (&takeover{VIP: v, tenure: t}).run(ctx) })
+	if o.done() {
 		return o
 	}
 	defer a.listener.Close()

@@ -173,7 +173,8 @@ func (w *waiting) holder() wait {
 // note takes the result of a check. first reports that the wait is long, and has not had this reason before.
 func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first bool) {
 	passing := reason != w.last && len(w.logged) > 0 // a step that may take only a moment
-	switch w.last = reason; {
+	w.last = reason
+	switch {
 	case reason == "":
 		w.since, w.logged = time.Time{}, nil
 		w.shown.Store(nil)
@@ -181,11 +182,13 @@ func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first 
 	case w.since.IsZero():
 		w.since = now.Add(-waitInterval) // when the check was scheduled
 	}
-	if lasted = now.Sub(w.since); lasted < longWait || passing {
+	lasted = now.Sub(w.since)
+	if lasted < longWait || passing {
 		return lasted, false
 	}
 	w.shown.Store(&shownWait{reason, w.since})
-	if first = !slices.Contains(w.logged, reason); first {
+	first = !slices.Contains(w.logged, reason)
+	if first {
 		w.logged = append(w.logged, reason)
 	}
 	return lasted, first

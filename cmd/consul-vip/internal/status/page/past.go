@@ -41,7 +41,8 @@ func (p *past) update(ctx context.Context, store history.Store, s *status.Snapsh
 		ctx, cancel := context.WithTimeout(ctx, journalsTimeout)
 		defer cancel()
 		journals, err := history.Read(ctx, store, s.Prefix)
-		if p.read, p.unread = now, ""; err == nil {
+		p.read, p.unread = now, ""
+		if err == nil {
 			p.journals, fresh = journals, true
 		} else if p.journals == nil {
 			p.unread = printable.Error(err)

@@ -91,7 +91,8 @@ func newRow(a Address, here *status.Address) row {
 		r.Here, r.Waiting, r.Failing = here.State, here.Waiting, here.Failing
 		r.Problem = r.Problem || r.Waiting != "" || r.Failing != ""
 	}
-	if r.More = max(len(a.Members)-shownMembers, 0); r.More > 0 {
+	r.More = max(len(a.Members)-shownMembers, 0)
+	if r.More > 0 {
 		r.Members = a.Members[:shownMembers]
 	}
 	return r

@@ -45,7 +45,8 @@ func (p *Page) serveEvents(w http.ResponseWriter, r *http.Request) {
 			return // the client has gone, or reads nothing
 		}
 		has = e.number
-		if e, err = p.editions.after(r.Context(), e); err != nil {
+		e, err = p.editions.after(r.Context(), e)
+		if err != nil {
 			return // the page says that it is not current any more
 		}
 	}

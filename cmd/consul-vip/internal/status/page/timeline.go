@@ -70,7 +70,8 @@ func lanesOf(events []history.Event) (lanes []lane, own map[string][]int) {
 	own = map[string][]int{}
 	for i, e := range events {
 		for _, addr := range e.Addresses {
-			if own[addr] = append(own[addr], i); len(own[addr]) == 1 {
+			own[addr] = append(own[addr], i)
+			if len(own[addr]) == 1 {
 				addresses = append(addresses, addr)
 			}
 		}
@@ -105,7 +106,8 @@ func (t *timeline) bars(positions []int, events []history.Event, colour map[stri
 	add := func(node string, from, until time.Time, title string) {
 		x := t.percent(from)
 		b := bar{Node: node, Class: colour[node], X: x, Width: round(max(t.percent(until)-x, narrowestGap)), Title: title}
-		if b.Named = b.Width > perLetter*float64(len(node)+1); node != "" {
+		b.Named = b.Width > perLetter*float64(len(node)+1)
+		if node != "" {
 			owners = append(owners, b)
 		} else {
 			b.Class, b.Named = "gap", false
