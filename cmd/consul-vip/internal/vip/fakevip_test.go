@@ -82,7 +82,7 @@ type fakeVIP struct {
 	tolerated string // the argument of Tolerated
 }
 
-func newFakeVIP(change func(*config.VIP)) *fakeVIP {
+func newFakeVIP(change func(*config.VIP), changeEnv ...func(*Env)) *fakeVIP {
 	f := &fakeVIP{born: time.Now(), contender: &fakeContender{}}
 	f.Record, f.Claimed, f.Readies = f.record, make(chan announcer.Claim, 1), make(chan announcer.Nonce)
 	f.deadline.Store(int64(time.Hour))
@@ -96,7 +96,11 @@ func newFakeVIP(change func(*config.VIP)) *fakeVIP {
 	l := link.New(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}, &f.Wire)
 	l.Update(netif.LinkChanged{Up: true, HardwareAddr: ownMAC})
 	log := hclog.New(&hclog.LoggerOptions{Output: &f.log, JSONFormat: true})
-	f.vip = New(cfg, l, nil, NewEnv(f, f, &f.hooks, 40*time.Second, log, liveness.New(), status.NewMetrics(""), new(status.History)))
+	env := NewEnv(f, f, &f.hooks, 40*time.Second, log, liveness.New(), status.NewMetrics(""), new(status.History))
+	for _, change := range changeEnv {
+		change(&env)
+	}
+	f.vip = New(cfg, l, nil, env)
 	f.vip.handover = &f.Wire
 	return f
 }
