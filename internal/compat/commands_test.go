@@ -11,7 +11,7 @@ import (
 const (
 	consulFlags = "-http-addr=x -token=x -token-file=x -ca-file=x -ca-path=x -client-cert=x -client-key=x " +
 		"-tls-server-name=x -datacenter=x -namespace=x -partition=x"
-	operatorFlags = consulFlags + " -prefix=x -timeout=1s"
+	operatorFlags = consulFlags + " -prefix=x -timeout=1s -json"
 )
 
 // commands are the released commands with all their flags, each with a value of its type.
@@ -22,11 +22,14 @@ var commands = map[string]string{
 		"-wait=1s -wait=1 -watch=no -watch-delay=1s -watch-delay=1 -watch-immediately",
 	"doctor":   consulFlags + " -config=x -json",
 	"drain":    operatorFlags + " -node=x",
+	"history":  operatorFlags + " -follow -node=x -since=1h",
 	"import":   "-config-id=x -strict",
+	"members":  operatorFlags,
 	"move":     operatorFlags + " -to=x -pin=false",
-	"probe":    operatorFlags + " -config=x -interface=x -json -tries=1 -window=1s",
+	"pools":    operatorFlags,
+	"probe":    operatorFlags + " -config=x -interface=x -tries=1 -window=1s",
 	"release":  operatorFlags + " -hold",
-	"status":   operatorFlags + " -json -local -socket=x -watch",
+	"status":   operatorFlags + " -local -socket=x -watch",
 	"undrain":  operatorFlags + " -node=x",
 	"unpin":    operatorFlags,
 	"validate": "-config=x",
@@ -54,7 +57,7 @@ func TestExitCodes(t *testing.T) {
 	good, bad := writeConfig(t, `vip "10.77.0.100" {}`), writeConfig(t, `vip "x" {}`)
 	missing := filepath.Join(t.TempDir(), "missing")
 	for want, lines := range [][]string{
-		0: {"version", "--version", "-version", "-v", "--help", "-help", "-h", "validate " + good},
+		0: {"version", "help status", "--version", "-version", "-v", "--help", "-help", "-h", "validate " + good},
 		1: {"status -local -socket=" + missing, "status -http-addr=unix://" + missing},
 		2: {"", "no-such-command", "agent", "validate", "move"},
 		3: {"validate " + bad, "validate " + missing, "agent -config=" + bad},

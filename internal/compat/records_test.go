@@ -29,7 +29,7 @@ func TestLockRecord(t *testing.T) {
 		State: state.RecordHandover, From: "h1", Node: "h2", Owner: owner, Since: &since, Session: "s", TTL: "30s",
 		Version: "0.2.0", At: &at, Reason: "stopped", Hops: 2, Nonce: "n", TookFrom: "h4", Unbound: true, Moved: moved,
 		Keep: "k", Service: "web",
-		Before:    []state.Before{{Node: "h5", Owner: owner, TTL: "10s", Keep: "k5"}},
+		Before:    []state.Before{{Node: "h5", Owner: owner, TTL: "10s", Keep: "k5", Lapsed: true}},
 		Silent:    []state.Before{{Node: "h6", Owner: owner, TTL: "20s"}},
 		Contested: &state.Contested{MAC: "02:00:00:00:00:01", By: "h7", Tries: 3, Since: since, At: at},
 		Unheard:   &state.Unheard{Node: "h8", Member: 9},
@@ -41,14 +41,16 @@ func TestLockRecord(t *testing.T) {
 func TestMemberKey(t *testing.T) {
 	member := state.Member{
 		Node: "h1", Session: "s", VIPs: map[string]int{"10.77.0.100": 10}, Version: "0.2.0", Taken: 1, Owner: owner,
-		Ineligible: map[string][]string{"no carrier": {"10.77.0.101"}},
-		Unfit:      map[string][]string{"web": {"10.77.0.102"}},
-		Failing:    map[string][]string{"attach": {"10.77.0.103"}},
-		Groups:     map[string][]string{"router": {"10.77.0.100"}},
-		Services:   map[string][]string{"web": {"10.77.0.102"}},
-		Strict:     []string{"10.77.0.100"},
-		Moves:      true,
-		Agent:      state.ConsulAgent{Node: "h1", ID: "i", Address: "10.77.0.11:8301"},
+		Ineligible:  map[string][]string{"no carrier": {"10.77.0.101"}},
+		Unfit:       map[string][]string{"web": {"10.77.0.102"}},
+		Failing:     map[string][]string{"attach": {"10.77.0.103"}},
+		Groups:      map[string][]string{"router": {"10.77.0.100"}},
+		Services:    map[string][]string{"web": {"10.77.0.102"}},
+		Strict:      []string{"10.77.0.100"},
+		Failover:    []string{"10.77.0.101"},
+		FailoverOff: "no witness",
+		Moves:       true,
+		Agent:       state.ConsulAgent{Node: "h1", ID: "i", Address: "10.77.0.11:8301"},
 	}
 	var got state.Member
 	require.NoError(t, json.Unmarshal(requireEncoding(t, "member.json", member), &got))
