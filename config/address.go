@@ -1,11 +1,14 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"strings"
+
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 // ParseAddress parses a floating address as a vip block names it: an IPv4 or IPv6 unicast
@@ -41,12 +44,22 @@ func address(s string) (netip.Prefix, string) {
 		prefix = netip.PrefixFrom(addr, addr.BitLen())
 	}
 	if err != nil {
-		return netip.Prefix{}, fmt.Sprintf("%q is not an IP address. Use a value such as 10.77.0.100, fd77::100 or, with a prefix length, 10.77.0.100/24.", s)
+		return netip.Prefix{}, cmp.Or(leadingZero(s),
+			fmt.Sprintf("%q is not an IP address. Use a value such as 10.77.0.100, fd77::100 or, with a prefix length, 10.77.0.100/24.", s))
 	}
 	if complaint := unusable(prefix); complaint != "" {
 		return netip.Prefix{}, fmt.Sprintf("%q %s", s, complaint)
 	}
 	return prefix, ""
+}
+
+// leadingZero is the complaint about an IPv4 address with a leading zero, or "" if s has none.
+func leadingZero(s string) string {
+	meant, zeros := setting.WithoutZeros(s)
+	if !zeros {
+		return ""
+	}
+	return fmt.Sprintf("%q has a leading zero, which some programs read as octal. Did you mean %q?", s, meant)
 }
 
 // withoutNetmask replaces the netmask of an IPv4 address by the prefix length.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math/big"
 	"net/netip"
@@ -117,7 +118,7 @@ func notRange(s string) string {
 	} else if strings.ContainsAny(s, ",;") {
 		advice = "Give each address or range its own quotes."
 	}
-	return fmt.Sprintf("%q is not a range of addresses. %s", s, advice)
+	return cmp.Or(leadingZero(s), fmt.Sprintf("%q is not a range of addresses. %s", s, advice))
 }
 
 // twoEnds matches a range with any common separator, and with prefix lengths that do not belong there.

@@ -190,7 +190,7 @@ var badSources = []struct {
 	// Addresses.
 	{"a name", vipBlock("vip.example.com"), "1:5", "is not an IP address"},
 	{"half an address", vipBlock("10.77.0"), "1:5", "is not an IP address"},
-	{"leading zeros", vipBlock("10.77.0.010"), "1:5", "is not an IP address"},
+	{"leading zeros", vipBlock("10.77.0.010"), "1:5", "has a leading zero"},
 	{"a bad prefix length", vipBlock("10.77.0.100/33"), "1:5", "is not an IP address"},
 	{"no prefix length", vipBlock("10.77.0.100/"), "1:5", "is not an IP address"},
 	{"IPv6 link-local with zone", vipBlock("fe80::1%eth0"), "1:5", "has a zone"},

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -83,7 +84,7 @@ func endpoint(s string) (Endpoint, string) {
 	default:
 		addr, err := netip.ParseAddr(host)
 		if err != nil {
-			return Endpoint{}, complaint
+			return Endpoint{}, cmp.Or(leadingZero(s), complaint)
 		}
 		host = addr.Unmap().String()
 	}

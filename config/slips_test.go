@@ -79,6 +79,40 @@ func TestRangeInAnotherNotation(t *testing.T) {
 	assert.Contains(t, errorText(t, poolOf(`"10.0.0.10"`)), "Use a list of strings")
 }
 
+func TestLeadingZero(t *testing.T) {
+	_, err := config.Load(nil, "testdata/slips/leading-zero.hcl")
+	assert.Regexp(t, `leading\szero(?s:.*)Did\syou\smean\s"10.77.0.10-10.77.0.20"\?`, err)
+
+	for meant, src := range map[string]string{
+		"10.77.0.10":      `vip "010.077.000.010" {}`,
+		"10.77.0.100/24":  `vip "10.77.0.100/024" {}`,
+		"10.77.0.0/28":    poolOf(`["10.77.00.0/28"]`),
+		"10.77.0.1":       inVIP(`host_check { witnesses = ["10.77.0.001"] }`),
+		"10.77.0.11:9555": `http { address = "10.77.0.011:9555" }` + "\n" + inVIP(""),
+	} {
+		assert.Contains(t, errorText(t, src), fmt.Sprintf("has a leading zero, which some programs read as octal. Did you mean %q?", meant))
+	}
+	assert.NotContains(t, errorText(t, `vip "fd77::0100::1" {}`), "leading zero")
+}
+
+func TestInvisibleCharacters(t *testing.T) {
+	cfg, err := config.Load(nil, "testdata/slips/no-break-space.hcl")
+	require.NoError(t, err)
+	assert.Equal(t, 10, cfg.VIPs[0].Priority)
+
+	for _, blank := range []string{"\u00a0", "\u202f", "\u3000", "\u200b"} {
+		for _, src := range []string{
+			"~vip~\"10.77.0.100\"~{~\n~priority~=~10~\n}~\ncheck \"c\" { command = [\"a\", \"b~c\"] }",
+			`~{~"vip":~{"10.77.0.100": {"priority":~10~}}, "check": {"c": {"command": ["a", "b~c"]}}}~`,
+		} {
+			cfg, err := config.Parse("test.hcl", []byte(strings.ReplaceAll(src, "~", blank)))
+			require.NoError(t, err, "%+q in %s", blank, src)
+			assert.Equal(t, 10, cfg.VIPs[0].Priority)
+			assert.Equal(t, "b"+blank+"c", cfg.Checks[0].Command[1], "a string keeps it")
+		}
+	}
+}
+
 func TestMissingQuotes(t *testing.T) {
 	_, err := config.Load(nil, "testdata/slips/pool-unquoted.hcl")
 	assert.Regexp(t, `put\sit\sin\squotes:\s"10.0.0.10"`, err)

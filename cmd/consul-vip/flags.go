@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 // flagSet returns an empty set of flags for a command. The flag package accepts
@@ -90,7 +91,7 @@ func parseAddress(text string) (netip.Addr, error) {
 		addr, err = prefix.Addr(), nil
 	}
 	if err != nil {
-		return addr, usageError(fmt.Sprintf("%q is not an IP address", text))
+		return addr, usageError(setting.NotAnAddress(text).Error())
 	}
 	return addr.Unmap().WithZone(""), nil
 }

@@ -49,6 +49,7 @@ func TestRun(t *testing.T) {
 		"undrain without -node":  {[]string{"undrain", "h3"}, exitUsage, "", "write -node=h3"},
 		"move nothing":           {[]string{"move"}, exitUsage, "", "needs one address"},
 		"move, no address":       {[]string{"move", "10.0.0"}, exitUsage, "", `"10.0.0" is not an IP address`},
+		"move, leading zero":     {[]string{"move", "10.0.0.01"}, exitUsage, "", `did you mean "10.0.0.1"?`},
 		"move two":               {[]string{"move", "10.0.0.1", "10.0.0.2"}, exitUsage, "", "needs one address"},
 		"move, unknown flag":     {[]string{"move", "10.0.0.1", "-too=h1"}, exitUsage, "", "-too"},
 		"move, flag behind":      {[]string{"move", "10.0.0.1", "--to", "h2", "-http-addr=127.0.0.1:1"}, exitFailure, "", "refused"},

@@ -13,15 +13,17 @@ import (
 // or one from Windows leaves in it: blanks, a carriage return, and quotes around the whole. It
 // also removes the invisible marks that come with text copied from a web page.
 func Trim(s string) string {
-	invisible := func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
-	s = strings.TrimFunc(s, invisible)
+	s = strings.TrimFunc(s, Invisible)
 	for _, quote := range []string{`"`, `'`} {
 		if len(s) >= 2 && strings.HasPrefix(s, quote) && strings.HasSuffix(s, quote) && strings.Count(s, quote) == 2 {
-			return strings.TrimFunc(s[1:len(s)-1], invisible)
+			return strings.TrimFunc(s[1:len(s)-1], Invisible)
 		}
 	}
 	return s
 }
+
+// Invisible reports whether a character is a blank of any kind, or a mark that shows nothing.
+func Invisible(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
 
 // ConsulAddressHint returns what is probably wrong with the address of a Consul agent, as a
 // clause, or "". Such an address is still valid: a proxy may serve the API there.

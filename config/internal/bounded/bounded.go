@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 // The limits. docs/configuration.md lists them.
@@ -80,7 +82,7 @@ func (r *Reader) Add(name string, text []byte) hcl.Diagnostics {
 	}
 	src := source{name: name, text: text}
 	s := scanner{text: text, tokens: r.tokens}
-	if first := bytes.TrimLeft(text, " \t\r\n"); len(first) > 0 && (first[0] == '{' || first[0] == '[') {
+	if first := bytes.TrimLeftFunc(text, setting.Invisible); len(first) > 0 && (first[0] == '{' || first[0] == '[') {
 		src.json = true
 		s.json()
 	} else {

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 const notUTF8 = "The text here is not UTF-8; it may be Latin-1 or Windows-1252. Save the file as UTF-8."
@@ -112,8 +114,8 @@ func (s *scanner) next() {
 		s.comment("\n")
 	case s.sees("/*"):
 		s.comment("*/")
-	case s.sees("\ufeff"): // where files were concatenated
-		s.at += copy(s.text[s.at:], "   ")
+	case s.invisible() > 0:
+		s.blank()
 	case isDigit(c):
 		s.number()
 	case isLetter(c):
@@ -197,9 +199,27 @@ func (s *scanner) comment(end string) {
 	s.at += n
 }
 
+// invisible returns the length of the next character if it is one beyond ASCII that shows nothing, or else 0. Text from a web
+// page has no-break spaces, and concatenated files have byte order marks.
+func (s *scanner) invisible() int {
+	r, size := utf8.DecodeRune(s.text[s.at:])
+	if r < utf8.RuneSelf || !setting.Invisible(r) {
+		return 0
+	}
+	return size
+}
+
+// blank replaces an invisible character by blanks.
+func (s *scanner) blank() {
+	for range s.invisible() {
+		s.text[s.at] = ' '
+		s.at++
+	}
+}
+
 func (s *scanner) word() []byte {
 	start := s.at
-	for s.at < len(s.text) && (isLetter(s.text[s.at]) || isDigit(s.text[s.at]) || s.text[s.at] == '-') {
+	for s.at < len(s.text) && (isLetter(s.text[s.at]) || isDigit(s.text[s.at]) || s.text[s.at] == '-') && s.invisible() == 0 {
 		if s.text[s.at] >= utf8.RuneSelf {
 			s.tokens++ // if it is no letter
 		}
@@ -286,6 +306,8 @@ func (s *scanner) json() {
 		case c <= ' ':
 			s.at++
 			continue
+		case s.invisible() > 0:
+			s.blank()
 		case isDigit(c):
 			s.number()
 		case isLetter(c):

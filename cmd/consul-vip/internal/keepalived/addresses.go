@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 // address is an entry of virtual_ipaddress or virtual_ipaddress_excluded.
@@ -112,7 +113,7 @@ func parseAddress(text string) (netip.Addr, error) {
 		_, err = netip.ParsePrefix(text)
 	}
 	if err != nil {
-		return addr, fmt.Errorf("%q is not an IP address", text)
+		return addr, setting.NotAnAddress(text)
 	}
 	return addr, nil
 }

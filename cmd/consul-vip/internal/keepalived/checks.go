@@ -50,7 +50,7 @@ func (k *check) carrier(t track) error {
 func (k *check) read(block *directive) error {
 	k.comment = titled(block)
 	var timeout *directive
-	for _, d := range block.block {
+	for _, d := range k.inPlace(block.keyword(), block.block) {
 		if err := k.setting(d); err != nil {
 			return d.at.wrap(err)
 		}
@@ -144,6 +144,9 @@ func (k *check) script(d *directive) error {
 	}
 	s.review(&k.comment, d)
 	k.Command = s.command()
+	if processSearch.MatchString(s.text) {
+		k.remark(d, anyProcess)
+	}
 	if args := s.args; len(args) == 3 && path.Base(args[0]) == "killall" && args[1] == "-0" {
 		k.remark(d, "killall -0 becomes a search for the process, because only root may signal those of other users")
 		k.search(args[2:])
@@ -158,6 +161,7 @@ func (k *check) process(d *directive) {
 		k.remark(d, onlyFirst)
 	case len(d.words) > 1:
 		k.search(d.words[1:])
+		k.remark(d, anyProcess)
 		k.warn(d, "the check searches for it once a second, and %s", hiddenProcesses)
 		if k.Command != nil {
 			k.warn(d, "a process check compares only a plain name, so this one runs pgrep, which the container image lacks")

@@ -13,6 +13,7 @@ type converter struct {
 
 	strict     bool                   // vrrp_strict
 	refresh    time.Duration          // vrrp_garp_master_refresh, or 0
+	adverts    adverts                // vrrp_down_timer_adverts
 	defined    map[blockID]*directive // the named blocks so far
 	weightings map[blockID]weighting  // of the scripts and processes
 	instances  []*instance
@@ -36,7 +37,7 @@ func newConverter(out *output) *converter {
 // convert fills the output. It reads the directives in order, because keepalived ignores a
 // reference to a later script.
 func (c *converter) convert(directives []*directive) error {
-	for _, d := range directives {
+	for _, d := range c.out.top.inPlace(topLevel, directives) {
 		if err := c.topLevel(d); err != nil {
 			return err
 		}
@@ -89,8 +90,12 @@ func (c *converter) define(d *directive) bool {
 
 // globals reads global_defs.
 func (c *converter) globals(block *directive) (err error) {
-	for _, d := range block.block {
+	for _, d := range c.out.top.inPlace(block.keyword(), block.block) {
 		switch {
+		case d.keyword() == "vrrp_down_timer_adverts":
+			if err := c.adverts.read(&c.out.top, d); err != nil {
+				return d.at.wrap(err)
+			}
 		case d.keyword() == "vrrp_garp_master_refresh":
 			c.refresh, err = refresh(&c.out.top, d)
 			if err != nil {

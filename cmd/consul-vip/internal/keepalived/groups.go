@@ -3,6 +3,8 @@ package keepalived
 import (
 	"fmt"
 	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // syncGroup is a vrrp_sync_group.
@@ -18,7 +20,7 @@ type syncGroup struct {
 // syncGroup reads a vrrp_sync_group.
 func (c *converter) syncGroup(block *directive) *syncGroup {
 	g := &syncGroup{directive: block, comment: titled(block), notify: notifiers{}}
-	for _, d := range block.block {
+	for _, d := range g.inPlace(block.keyword(), block.block) {
 		switch keyword := d.keyword(); {
 		case keyword == "group" && g.list == nil:
 			g.list = d
@@ -65,6 +67,7 @@ type unit struct {
 
 	group    string // the name of its group block, or "" for a single vip block
 	election election
+	check    config.HostCheck // zero for the default
 	requirement
 }
 
@@ -110,7 +113,7 @@ func (c *converter) unit(u *unit) (err error) {
 		}
 		i.resolve(c.strict)
 	}
-	u.election = first.election
+	u.election, u.check = first.election, u.hostCheck()
 	for _, i := range u.members {
 		if !i.sameAs(u.election) {
 			i.warn(i.directive, "a group has one priority and one setting for preemption, and takes those of the instance in %s", first.at)

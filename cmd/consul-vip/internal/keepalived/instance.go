@@ -14,6 +14,7 @@ type instance struct {
 	settings  map[string]*directive // the last directive with each keyword
 	iface     string
 	refresh   time.Duration // between announcements; 0 for the default
+	adverts   adverts
 	addresses []address
 	vips      []vip // the addresses that consul-vip serves
 	tracks    []track
@@ -29,8 +30,8 @@ func (c *converter) instance(block *directive) error {
 	if len(c.instances) == maxBlocks {
 		return block.at.wrap(fmt.Errorf("the configuration exceeds the limit of %d instances", maxBlocks))
 	}
-	i := &instance{directive: block, comment: titled(block), refresh: c.refresh, settings: map[string]*directive{}, notify: notifiers{}}
-	for _, d := range block.block {
+	i := &instance{directive: block, comment: titled(block), refresh: c.refresh, adverts: c.adverts, settings: map[string]*directive{}, notify: notifiers{}}
+	for _, d := range i.inPlace(block.keyword(), block.block) {
 		i.settings[d.keyword()] = d
 		if err := c.setting(i, d); err != nil {
 			return d.at.wrap(err)
@@ -53,6 +54,8 @@ func (c *converter) setting(i *instance, d *directive) (err error) {
 		i.nopreempt = keyword == "nopreempt"
 	case keyword == "preempt_delay":
 		i.delay, err = seconds(&i.comment, d)
+	case keyword == "advert_int", keyword == "down_timer_adverts":
+		err = i.adverts.read(&i.comment, d)
 	case keyword == "garp_master_refresh":
 		i.refresh, err = refresh(&i.comment, d)
 	case keyword == "virtual_ipaddress", keyword == "virtual_ipaddress_excluded":

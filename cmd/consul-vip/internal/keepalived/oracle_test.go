@@ -6,6 +6,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -46,6 +47,36 @@ func TestOracle(t *testing.T) {
 				t.Logf("%v\n%s", files, result.HCL)
 			}
 		})
+	}
+}
+
+// TestOracleOfKeywords puts each keyword into each block, and compares where the real keepalived knows it.
+func TestOracleOfKeywords(t *testing.T) {
+	if _, err := exec.LookPath("keepalived"); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root and keepalived; integration/deps.sh test installs it")
+	}
+	keywords := slices.DeleteFunc(slices.Sorted(maps.Keys(homes)), func(k string) bool { return strings.HasSuffix(k, "*") })
+	keywords = append(keywords, "vrrp_strict", "vrrp_down_timer_adverts", "garp_master_refresh", "unicast_src_ip", "smtp_server")
+	known := map[string][]string{}
+	for _, block := range []string{"global_defs", "vrrp_instance", "vrrp_sync_group", kindScript, kindProcess} {
+		var text strings.Builder
+		for n, keyword := range keywords {
+			fmt.Fprintf(&text, "%s b%d {\n%s 1\n}\n", block, n, keyword)
+		}
+		file := filepath.Join(t.TempDir(), "main.conf")
+		require.NoError(t, os.WriteFile(file, []byte(text.String()), 0o600))
+		cmd := exec.CommandContext(t.Context(), "keepalived", "--config-test", "-f", file)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+		out, _ := cmd.CombinedOutput() // it fails, because of the unknown keywords
+		for _, keyword := range keywords {
+			if !strings.Contains(string(out), "Unknown keyword '"+keyword+"'") {
+				known[keyword] = append(known[keyword], block)
+			}
+		}
+	}
+	require.Greater(t, len(known), 50)
+	for keyword, blocks := range known { // the others are of the top level, or of a later version
+		assert.ElementsMatch(t, blocks, slices.DeleteFunc(slices.Clone(homes.of(keyword)), func(b string) bool { return b == topLevel }), keyword)
 	}
 }
 

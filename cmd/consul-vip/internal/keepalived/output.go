@@ -98,7 +98,7 @@ func (w *writer) unit(u *unit) {
 		w.comment(u.members[0].comment)
 	}
 	if i := u.members[0]; u.group == "" {
-		w.vip(i.vips[0], i.refresh, u.placement())
+		w.vip(i.vips[0], i.refresh, u.check, u.placement())
 		return
 	}
 	w.open("group", u.group)
@@ -109,7 +109,7 @@ func (w *writer) unit(u *unit) {
 			w.comment(i.comment)
 		}
 		for _, v := range i.vips {
-			w.vip(v, i.refresh, nil)
+			w.vip(v, i.refresh, u.check, nil)
 		}
 	}
 	w.close()
@@ -129,7 +129,7 @@ func (u *unit) placement() []attribute {
 	}
 }
 
-func (w *writer) vip(v vip, refresh time.Duration, placement []attribute) {
+func (w *writer) vip(v vip, refresh time.Duration, check config.HostCheck, placement []attribute) {
 	if w.full() {
 		return
 	}
@@ -142,6 +142,11 @@ func (w *writer) vip(v vip, refresh time.Duration, placement []attribute) {
 	if refresh != 0 {
 		w.open("announce")
 		w.attributes(attribute{"interval", duration(refresh), true})
+		w.close()
+	}
+	if check.Misses != 0 {
+		w.open("host_check")
+		w.attributes(attribute{"interval", duration(check.Interval), true}, attribute{"misses", strconv.Itoa(check.Misses), true})
 		w.close()
 	}
 	w.close()

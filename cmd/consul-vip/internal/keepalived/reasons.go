@@ -3,6 +3,9 @@ package keepalived
 import (
 	"regexp"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/consul-vip/consul-vip/internal/setting"
 )
 
 // Reasons that apply in several places.
@@ -11,14 +14,19 @@ const (
 	runsAsAgent     = "programs run as the agent's user"
 	hiddenProcesses = "the packaged systemd unit hides other users' processes. Use an http or tcp check, or copy " +
 		"/usr/share/doc/consul-vip/examples/see-processes.conf to /etc/systemd/system/consul-vip.service.d/"
+	anyProcess = "any process of that name counts, also an old one that outlives a reload and takes no new connections, " +
+		"as HAProxy's do. An http or tcp check finds out whether the service answers"
 )
+
+// processSearch matches a script that looks for processes.
+var processSearch = programs("killall|pidof|pgrep|pkill|ps")
 
 // restrictions lists the programs that do not work under the packaged systemd unit.
 var restrictions = []struct {
 	programs *regexp.Regexp
 	reason   string
 }{
-	{programs("killall|pidof|pgrep|pkill|ps"), hiddenProcesses},
+	{processSearch, hiddenProcesses},
 	{programs("sudo|su|systemctl (?:start|stop|restart|reload)"), "it needs root, but " + runsAsAgent + " (docs/systemd.md)"},
 }
 
@@ -77,11 +85,8 @@ var replacements = newReasons([]omission{
 		"nftables* lvs_* checker_* bfd_* reload_* default_interface startup_script_timeout shutdown_script_timeout", "it configures keepalived itself"},
 })
 
-// reasons maps a keyword, or a prefix with *, to the reason for leaving it out.
-type reasons map[string]string
-
-func newReasons(omissions []omission) reasons {
-	r := reasons{}
+func newReasons(omissions []omission) byKeyword[string] {
+	r := byKeyword[string]{}
 	for _, o := range omissions {
 		for keyword := range strings.FieldsSeq(o.keywords) {
 			r[keyword] = o.reason
@@ -90,25 +95,19 @@ func newReasons(omissions []omission) reasons {
 	return r
 }
 
-// of returns the reason for a keyword or for its longest prefix, or "".
-func (r reasons) of(keyword string) string {
-	reason := r[keyword]
-	for n := min(len(keyword), longestPrefix); n > 0 && reason == ""; n-- {
-		reason = r[keyword[:n]+"*"]
-	}
-	return reason
-}
-
-// longestPrefix is at least the length of each prefix in the tables.
-const longestPrefix = 16
-
 // leaveOut notes a directive that has no counterpart, and warns unless the result does not need it.
 func (c *comment) leaveOut(d *directive) {
-	if reason := differences.of(d.keyword()); reason != "" {
-		c.warn(d, "%s", reason)
-	} else if reason := replacements.of(d.keyword()); reason != "" {
-		c.remark(d, "%s", reason)
-	} else {
+	difference, replacement := differences.of(d.keyword()), replacements.of(d.keyword())
+	invisible := strings.IndexFunc(d.keyword(), setting.Invisible)
+	switch {
+	case invisible >= 0:
+		r, _ := utf8.DecodeRuneInString(d.keyword()[invisible:])
+		c.warn(d, "keepalived does not take the invisible character %U for a blank, and ignores the line. It is left out", r)
+	case difference != "":
+		c.warn(d, "%s", difference)
+	case replacement != "":
+		c.remark(d, "%s", replacement)
+	default:
 		c.warn(d, "this keyword is not known here, so it is left out")
 	}
 }

@@ -88,7 +88,7 @@ func (c *converter) tracks(notes *comment, list *directive) (tracks []track) {
 func defaultWeighting(block *directive) (w weighting) {
 	for _, d := range block.block {
 		w = w.with(d.words, block.keyword() != kindScript)
-		if d.keyword() == "quorum_max" && d.argument() == "0" { // the process must not run
+		if block.keyword() == kindProcess && d.keyword() == "quorum_max" && d.argument() == "0" { // the process must not run
 			w.reversed = true
 		}
 	}

@@ -6,6 +6,9 @@
 # - Warning: line 3, script: the packaged systemd unit hides other users' processes. Use an
 #   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
+# - line 3, script: any process of that name counts, also an old one that outlives a reload and
+#   takes no new connections, as HAProxy's do. An http or tcp check finds out whether the
+#   service answers.
 # - line 3, script: killall -0 becomes a search for the process, because only root may signal
 #   those of other users.
 check "haproxy_runs" {

@@ -19,6 +19,9 @@ check "by_hand" {
 }
 
 # vrrp_track_process nginx_runs, line 11
+# - line 12, process: any process of that name counts, also an old one that outlives a reload
+#   and takes no new connections, as HAProxy's do. An http or tcp check finds out whether the
+#   service answers.
 # - Warning: line 12, process: the check searches for it once a second, and the packaged
 #   systemd unit hides other users' processes. Use an http or tcp check, or copy
 #   /usr/share/doc/consul-vip/examples/see-processes.conf to

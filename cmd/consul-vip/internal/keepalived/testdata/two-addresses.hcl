@@ -17,6 +17,9 @@
 # - Warning: line 11, script: the packaged systemd unit hides other users' processes. Use an
 #   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
+# - line 11, script: any process of that name counts, also an old one that outlives a reload
+#   and takes no new connections, as HAProxy's do. An http or tcp check finds out whether the
+#   service answers.
 check "haproxy" {
   command = ["pidof", "haproxy"]
   timeout = "990ms"
