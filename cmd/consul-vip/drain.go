@@ -18,7 +18,8 @@ type drainCommand struct{ stdout, stderr io.Writer }
 func (*drainCommand) Synopsis() string { return "Move all addresses off a node" }
 
 func (c *drainCommand) Help() string {
-	return help("drain [-node=NODE] [options]", `
+	f, _ := c.flags(nil)
+	return help("drain [-node=NODE] [-force] [options]", `
   Makes a node transfer all its addresses to other nodes, and contend for none
   until "consul-vip undrain". The node keeps an address as long as no other node
   is eligible and fit for it. The command waits until the node has transferred all
@@ -30,20 +31,46 @@ func (c *drainCommand) Help() string {
 
   Without -node it drains the member that uses the local Consul agent, whatever
   its name. If consul-vip is stopped and its configuration sets node_name, give
-  that name with -node.
+  that name with -node. A name that differs from a living member's only in letter
+  case or by a domain is refused, unless you add -force.
 
   It needs write access to that key, and read access to the other keys and,
   without -node, to the agent.
 
   Exit codes: 0 the node holds no address any more, 1 it still holds some, or
-  failure, 2 usage. A node that still holds some stays drained.`, newNodeFlags("drain", nil).FlagSet)
+  failure, 2 usage. A node that still holds some stays drained.`, f.FlagSet)
+}
+
+func (*drainCommand) flags(out io.Writer) (f nodeFlags, force *bool) {
+	f = newNodeFlags("drain", out)
+	return f, f.Bool("force", false, "drain this name although a member has one like it")
 }
 
 func (c *drainCommand) Run(args []string) int {
-	f := newNodeFlags("drain", c.stderr)
+	f, force := c.flags(c.stderr)
 	return f.onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
+		if !*force {
+			if err := refuseLookalike(ctx, o, node); err != nil {
+				return err
+			}
+		}
 		return c.drain(ctx, f, o, node)
 	})
+}
+
+// refuseLookalike returns an error if a name is probably meant for a member that has another. The drain would succeed at
+// once, and the operator reboot a host that still serves.
+func refuseLookalike(ctx context.Context, o *operator.Operator, node string) error {
+	keys, err := o.State(ctx)
+	if err != nil {
+		return err
+	}
+	meant := operator.Lookalikes(keys, node)
+	if len(meant) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing is drained, because there is no member %s; did you mean %s? To drain a host of that name before it joins, add -force",
+		node, strings.Join(meant, " or "))
 }
 
 // drainResult is what drain and undrain print with -json.

@@ -70,7 +70,7 @@ type command interface {
 func commands(screen, stdout, stderr io.Writer) map[string]command {
 	return map[string]command{
 		"agent":    &agentCommand{stderr: stderr},
-		"validate": &validateCommand{stdout: stdout, stderr: stderr},
+		"validate": &validateCommand{stdout: stdout, stderr: stderr, packaged: packagedConfig},
 		"doctor":   &doctorCommand{stdout: stdout, stderr: stderr},
 		"status":   &statusCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"history":  &historyCommand{screen: screen, stdout: stdout, stderr: stderr},

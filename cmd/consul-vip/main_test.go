@@ -36,7 +36,6 @@ func TestRun(t *testing.T) {
 		"agent, bad config":      {[]string{"agent", "--config", bad}, exitConfig, "", "bad.hcl:2:3"},
 		"agent, no such config":  {[]string{"agent", "-config=" + dir + "/none.hcl"}, exitConfig, "", "none.hcl"},
 		"validate":               {[]string{"validate", good}, exitOK, "1 VIP", ""},
-		"validate nothing":       {[]string{"validate"}, exitUsage, "", "needs a file or directory, or addresses in CONSUL_VIP_VIPS"},
 		"validate bad":           {[]string{"validate", bad}, exitConfig, "", `Did you mean "interface"?`},
 		"status, unknown flag":   {[]string{"status", "-jsn"}, exitUsage, "", "-jsn"},
 		"status, no Consul":      {[]string{"status", "-http-addr=127.0.0.1:1"}, exitFailure, "", "refused"},
@@ -121,7 +120,6 @@ func TestRunByEnvironment(t *testing.T) {
 		text      string
 	}{
 		"validate":               {[]string{"validate"}, map[string]string{vips: two}, exitOK, "2 VIPs"},
-		"validate, no address":   {[]string{"validate"}, map[string]string{vips: ""}, exitUsage, vips},
 		"validate, bad value":    {[]string{"validate"}, map[string]string{vips: two, "CONSUL_VIP_LOG_LEVEL": "x"}, exitConfig, "CONSUL_VIP_LOG_LEVEL: Error: "},
 		"validate, bad file too": {[]string{"validate", bad}, map[string]string{vips: "x"}, exitConfig, "2 problems"},
 		"agent, misspelt":        {[]string{"agent"}, map[string]string{vips: two, "CONSUL_VIP_LOG_LEVL": "info"}, exitConfig, "Did you mean CONSUL_VIP_LOG_LEVEL?"},

@@ -151,7 +151,20 @@ func (f *operatorFlags) operate(do func(context.Context, *operator.Operator) err
 	if errors.Is(err, operator.ErrUnknownName) {
 		return usageError(err.Error())
 	}
-	return err
+	return explainOutage(err)
+}
+
+// explainOutage replaces the error of a request that Consul has not answered by one that says so, and what still works.
+func explainOutage(err error) error {
+	if !consul.IsOutage(err) {
+		return err
+	}
+	const outage = "Consul does not answer"
+	text := consul.Plain(err)
+	if !strings.Contains(text, outage) {
+		text = outage + ": " + text
+	}
+	return errors.New(text + "; `consul-vip status -local` on a member shows what it serves meanwhile")
 }
 
 // each shows every value of a sequence. It continues while Consul does not answer, and reports only the first failure
@@ -168,7 +181,7 @@ func each[T any](values iter.Seq2[T, error], stderr io.Writer, show func(T) erro
 				return err
 			}
 		case !failing:
-			fmt.Fprintf(stderr, "consul-vip: %v; trying again\n", err)
+			fmt.Fprintf(stderr, "consul-vip: %v; trying again\n", explainOutage(err))
 		}
 		failing = err != nil
 	}
@@ -176,5 +189,11 @@ func each[T any](values iter.Seq2[T, error], stderr io.Writer, show func(T) erro
 }
 
 func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, d, fmt.Errorf("timed out after %s", d))
+	return context.WithTimeoutCause(ctx, d, timeoutError(d))
 }
+
+// timeoutError is the end of a command's time.
+type timeoutError time.Duration
+
+func (e timeoutError) Error() string { return "timed out after " + time.Duration(e).String() }
+func (timeoutError) Unwrap() error   { return context.DeadlineExceeded }

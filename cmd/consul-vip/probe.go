@@ -278,7 +278,8 @@ func (s *survey) look(ctx context.Context, a *probe.Asker, targets []probe.Targe
 func (s *survey) state(ctx context.Context) (*state.State, error) {
 	ctx, cancel := withTimeout(ctx, s.timeout)
 	defer cancel()
-	return s.operator.State(ctx)
+	keys, err := s.operator.State(ctx)
+	return keys, explainOutage(err)
 }
 
 // known are the addresses that Consul knows, except those that their owners have not bound,

@@ -140,10 +140,24 @@ func (a *account) line() {
 		}
 	}
 	slices.SortStableFunc(line, func(x, y string) int { return position[x] - position[y] })
-	if len(line) == 0 {
+	var fit, unfit []string
+	for _, node := range line {
+		if a.keys.Members[node].IsUnfit(vip) {
+			unfit = append(unfit, node)
+		} else {
+			fit = append(fit, node)
+		}
+	}
+	switch {
+	case len(fit) > 0:
+		a.say("  Next in line: %s.", strings.Join(fit, ", then "))
+	case len(unfit) > 0:
+		a.say("  No fit node is next in line.")
+	default:
 		a.say("  No node is next in line.")
-	} else {
-		a.say("  Next in line: %s.", strings.Join(line, ", then "))
+	}
+	if len(unfit) > 0 {
+		a.say("  If no node is fit, it may go to %s.", strings.Join(unfit, ", then "))
 	}
 	for _, node := range nodes {
 		if unfit := a.keys.WhyUnfit(vip, node); unfit != "" {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -11,7 +12,10 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-type validateCommand struct{ stdout, stderr io.Writer }
+type validateCommand struct {
+	stdout, stderr io.Writer
+	packaged       string // the directory to read if there is nothing else
+}
 
 func (*validateCommand) Synopsis() string { return "Check configuration files" }
 
@@ -20,9 +24,9 @@ func (c *validateCommand) Help() string {
 	return help("validate [FILE|DIR ...]", `
   Checks the files together with the CONSUL_VIP_... environment variables,
   as the agent does when it starts, and prints every problem with its position.
-  Without a file it checks the environment alone. It contacts neither Consul nor
-  the network. A needless or unwise setting is a warning, which leaves the
-  configuration valid.
+  Without a file it checks the environment alone if that has addresses, and
+  otherwise reads /etc/consul-vip. It contacts neither Consul nor the network. A
+  needless or unwise setting is a warning, which leaves the configuration valid.
 
   Exit codes: 0 valid, 2 usage, 3 at least one problem.`, fs)
 }
@@ -40,7 +44,10 @@ func (c *validateCommand) Run(args []string) int {
 	}
 	files := append(*flagged, fs.Args()...)
 	if len(files) == 0 && !addressesInEnvironment() {
-		return report(c.stderr, usageError("validate needs a file or directory, or addresses in "+config.VIPsVariable))
+		if _, err := os.Stat(c.packaged); errors.Is(err, os.ErrNotExist) {
+			return report(c.stderr, usageError(fmt.Sprintf("validate needs a file or directory, or addresses in %s; there is no %s", config.VIPsVariable, c.packaged)))
+		}
+		files = []string{c.packaged}
 	}
 	cfg, err := config.Load(os.Environ(), files...)
 	if err != nil {

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/agext/levenshtein"
@@ -21,13 +22,34 @@ func Addresses(s *state.State, name string) ([]string, error) {
 	return t.named(), err
 }
 
+// host returns a node's name in lower case, without its domain. A domain does not end with a number, as an address does.
+func host(node string) string {
+	node = strings.ToLower(strings.TrimSuffix(node, "."))
+	last := node[strings.LastIndexByte(node, '.')+1:]
+	if strings.Trim(last, "0123456789") != "" {
+		node, _, _ = strings.Cut(node, ".")
+	}
+	return node
+}
+
+// Lookalikes returns the members whose names differ from a name only in letter case or by a domain, in order. It returns
+// none if a member has the name itself.
+func Lookalikes(s *state.State, name string) (nodes []string) {
+	if _, member := s.Members[name]; member {
+		return nil
+	}
+	for node := range s.Members {
+		if host(node) == host(name) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
 // DidYouMean returns "; did you mean NODE?" if one of nodes is near to a name that is none of them, and nearer than
 // all others. Letter case and a domain make no difference. Otherwise it returns an empty string.
 func DidYouMean(name string, nodes []string) string {
-	host := func(node string) string {
-		host, _, _ := strings.Cut(strings.ToLower(node), ".")
-		return host
-	}
 	nearest, least := "", typos+1
 	for _, node := range nodes {
 		switch distance := levenshtein.Distance(host(name), host(node), nil); {

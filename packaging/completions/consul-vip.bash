@@ -87,6 +87,7 @@ _consul_vip_command() {
             '-client-cert=file'
             '-client-key=file'
             '-datacenter=name'
+            '-force'
             '-http-addr=address'
             '-json'
             '-namespace=name'

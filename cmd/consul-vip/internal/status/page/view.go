@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -127,6 +128,12 @@ func addressOf(keys *leasestate.State, s operator.Status) Address {
 		VIP: s.VIP, Group: s.Group, Service: s.Service, State: s.State, Node: s.Node, Interface: owner.Interface, MAC: owner.MAC, Pin: s.Pin, Note: s.Note,
 		Problem: needsAttention(keys, s),
 	}
+	switch {
+	case lacksStandby(keys, s):
+		a.Note = strings.TrimSuffix("no standby; "+a.Note, "; ")
+	case s.State == leasestate.StatusFree && a.Note == "":
+		a.Note = "no owner"
+	}
 	if s.Since != nil {
 		a.Since = *s.Since
 	}
@@ -142,15 +149,22 @@ func addressOf(keys *leasestate.State, s operator.Status) Address {
 	return a
 }
 
-// needsAttention reports whether an address has no owner, an owner that is failing or unfit, or no successor. A
-// pinned address needs no successor.
+// needsAttention reports whether an address has no owner, an owner that is failing or unfit, or no standby.
 func needsAttention(keys *leasestate.State, s operator.Status) bool {
 	switch s.State {
 	case leasestate.StatusForeign:
 		return false
 	case leasestate.StatusHeld:
-		_, other := keys.Successor(s.VIP, s.Node)
-		return keys.WhyFailing(s.VIP) != "" || keys.WhyUnfit(s.VIP, s.Node) != "" || (!other && s.Pin == "")
+		return keys.WhyFailing(s.VIP) != "" || keys.WhyUnfit(s.VIP, s.Node) != "" || lacksStandby(keys, s)
 	}
 	return true
+}
+
+// lacksStandby reports whether no member could follow an address's owner. A pinned address needs no standby.
+func lacksStandby(keys *leasestate.State, s operator.Status) bool {
+	if s.State != leasestate.StatusHeld || s.Pin != "" {
+		return false
+	}
+	_, other := keys.Successor(s.VIP, s.Node)
+	return !other
 }

@@ -51,7 +51,7 @@ func TestClusterView(t *testing.T) {
 	require.Len(t, addresses, 4)
 	assert.Equal(t, want, addresses[0])
 	want.VIP, want.Members, want.Problem = "10.0.0.2", []Member{h1, {Node: "h2", Ineligible: "the link is down"}}, true
-	want.Note = "h2 cannot take it: the link is down"
+	want.Note = "no standby; h2 cannot take it: the link is down"
 	assert.Equal(t, want, addresses[1], "nobody else could take it")
 	assert.Equal(t, []any{"foreign", "h9", false}, []any{addresses[2].State, addresses[2].Node, addresses[2].Problem})
 	assert.Equal(t, []any{"free", "", true}, []any{addresses[3].State, addresses[3].Node, addresses[3].Problem})
@@ -69,6 +69,19 @@ func TestClusterView(t *testing.T) {
 	assert.Empty(t, v.Addresses)
 	assert.Empty(t, v.Events)
 	assert.NotNil(t, v.Local.Cluster(t.Context(), nil), "an empty list in JSON")
+}
+
+func TestAProblemHasAText(t *testing.T) {
+	keys := fixture.KeysWith(map[string][2]string{
+		"p/.members/h1":    {`{"node":"h1","vips":{"10.0.0.1":100,"10.0.0.2":100}}`, "s1"},
+		"p/10.0.0.1/.lock": {`{"state":"held","node":"h1","session":"s1"}`, "s1"},
+	})
+	addresses := addressesOf(keys, operator.Statuses(keys))
+	require.Len(t, addresses, 2)
+	for i, note := range []string{"no standby", "no owner"} {
+		assert.True(t, addresses[i].Problem)
+		assert.Equal(t, note, addresses[i].Note)
+	}
 }
 
 // fixed is an agent whose state never changes.

@@ -1,0 +1,42 @@
+package consul
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// IsOutage reports whether a request has failed because Consul is down, has no leader or is out of reach. A refused token
+// or certificate is no outage.
+func IsOutage(err error) bool {
+	request, sent := errors.AsType[*url.Error](err)
+	if !sent {
+		return HTTPStatus(err) >= http.StatusInternalServerError
+	}
+	op, failed := errors.AsType[*net.OpError](request)
+	return failed && op.Op != "remote error" || // that is an alert of TLS
+		errors.Is(request, context.DeadlineExceeded) || errors.Is(request, io.EOF)
+}
+
+// Plain returns the text of an error for people. Of a failure of Consul's servers it has the reason, without the words
+// in which Consul's client wraps it. It returns "" for nil.
+func Plain(err error) string {
+	if err == nil {
+		return ""
+	}
+	status, refused := errors.AsType[api.StatusError](err)
+	if !refused || status.Code < http.StatusInternalServerError {
+		return err.Error()
+	}
+	reason := strings.TrimSpace(status.Body)
+	if reason == "" {
+		reason = http.StatusText(status.Code)
+	}
+	return strings.Replace(err.Error(), status.Error(), reason, 1)
+}
