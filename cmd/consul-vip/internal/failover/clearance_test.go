@@ -1,0 +1,149 @@
+package failover
+
+import (
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer"
+)
+
+// awaitClearance gives h2 the lock, which h1 had before. The result arrives on the channel.
+func (r *rig) awaitClearance(handover bool) <-chan *Clearance {
+	r.keys.Set(membersAnd(heldBy("h2")))
+	r.with(func() { r.holdsLock = true })
+	result := make(chan *Clearance, 1)
+	go func() {
+		previous := []announcer.Host{{MACs: []net.HardwareAddr{macOf(h1)}}}
+		c := AwaitClearance(r.t.Context(), r.deputy, previous, handover, func() {})
+		result <- c
+		if c != nil {
+			<-r.t.Context().Done()
+			c.Close()
+		}
+	}()
+	synctest.Wait()
+	return result
+}
+
+// awaitClearanceBeside is awaitClearance while h3 stands in, and answers the holder with a signal until it stops.
+func (r *rig) awaitClearanceBeside(answer signal) <-chan *Clearance {
+	r.set(func() { r.answering, r.reply = []byte{h3}, &answer })
+	return r.awaitClearance(false)
+}
+
+// The previous owner still answers, but the takeover waits for that host itself.
+func TestClearanceKeepsBiddersQuiet(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		began := time.Now()
+		c := <-r.awaitClearance(false)
+		require.NotNil(t, c)
+		assert.Less(t, time.Since(began), 10*ms)
+		assert.GreaterOrEqual(t, len(r.signals(holding)), holderProbes)
+		r.pass(10 * sec)
+		assert.True(t, c.Valid())
+		sent := r.signals(holding)
+		for i := range sent[1:] {
+			assert.LessOrEqual(t, sent[i+1].at.Sub(sent[i].at), holderInterval+holderSpacing)
+		}
+		c.Close()
+		assert.False(t, c.Valid())
+	})
+}
+
+func TestClearanceEnds(t *testing.T) {
+	for name, tt := range map[string]struct {
+		event  func(*rig)
+		within time.Duration
+	}{
+		"Consul is lost":        {func(r *rig) { r.down.Set(true) }, 2*sec + holderInterval},
+		"a member serves":       {func(r *rig) { r.hear(h3, signal{kind: serving}) }, holderInterval},
+		"a member answers":      {func(r *rig) { r.set(func() { r.answering = []byte{h3} }) }, 2 * holderInterval},
+		"the machine has slept": {func(r *rig) { r.with(func() { r.suspended = holderValid }) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				c := <-r.awaitClearance(false)
+				r.pass(sec / 2)
+				require.True(t, c.Valid())
+				tt.event(r)
+				r.pass(tt.within)
+				assert.False(t, c.Valid())
+				r.pass(holderInterval)
+				assert.Error(t, c.Context.Err())
+			})
+		})
+	}
+}
+
+// The proof of release deals with a stranger.
+func TestClearanceIgnoresAStranger(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering = []byte{outsider} })
+		assert.NotNil(t, <-r.awaitClearance(false))
+	})
+}
+
+func TestClearanceWaitsForAStandIn(t *testing.T) {
+	for name, tt := range map[string]struct {
+		standIn signal
+		waits   time.Duration
+	}{
+		"a fit one":               {signal{kind: serving, value: 1}, 15 * sec},
+		"one that wants to leave": {signal{kind: serving, value: 1, unfit: true}, sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				result := r.awaitClearanceBeside(tt.standIn)
+				r.pass(tt.waits)
+				assert.Equal(t, "h3", r.servedBy, "the lock should go to the stand-in")
+				assert.Empty(t, r.signals(giveWay))
+				r.pass(2 * holderInterval)
+				assert.NotEmpty(t, r.signals(giveWay))
+				assert.Empty(t, result)
+
+				r.set(func() { r.answering, r.reply = nil, nil })
+				r.hear(h3, signal{kind: stopped})
+				r.pass(holderInterval / 2)
+				require.Len(t, result, 1)
+				assert.True(t, (<-result).Valid())
+				assert.Empty(t, r.servedBy)
+			})
+		})
+	}
+}
+
+func TestNoClearanceWithoutConsul(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		result := r.awaitClearanceBeside(signal{kind: serving, value: 1})
+		r.down.Set(true)
+		assert.Nil(t, <-result)
+		assert.Empty(t, r.signals(giveWay))
+	})
+}
+
+// A member that has just signalled may be slow to answer, so its silence must last longer.
+func TestClearanceAfterAStandIn(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering = nil })
+		r.hear(h3, signal{kind: serving, value: 1})
+		require.NotNil(t, <-r.awaitClearance(false))
+		assert.GreaterOrEqual(t, len(r.signals(holding)), suspectProbes)
+	})
+}
+
+// A keeper that has got the lock back and hands it over answers until the successor is ready.
+func TestClearanceInAHandoverFromAKeeper(t *testing.T) {
+	for handover, cleared := range map[bool]int{true: 1, false: 0} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.hear(h1, signal{kind: serving})
+			result := r.awaitClearance(handover)
+			r.pass(sec / 2)
+			assert.Len(t, result, cleared)
+		})
+	}
+}

@@ -1,0 +1,125 @@
+package failover
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(true)
+		r.pass(time.Minute)
+		assert.Empty(t, r.sent)
+		r.down.Set(true)
+		r.pass(10 * sec)
+		assert.Len(t, r.signals(serving), 10)
+		r.set(func() { r.standing.Fit = false })
+		r.pass(sec)
+		assert.Equal(t, signal{kind: serving, unfit: true}, r.lastSignal())
+		r.down.Set(false)
+		r.pass(2 * sec)
+		before := len(r.sent)
+		r.pass(time.Minute)
+		assert.Len(t, r.sent, before)
+	})
+}
+
+func TestKeeperAnswersTheHolderAtOnce(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(false)
+		before := len(r.signals(serving))
+		r.hear(h3, signal{kind: holding})
+		assert.Len(t, r.signals(serving), before+1)
+	})
+}
+
+func TestOwnerReceives(t *testing.T) {
+	for name, tt := range map[string]struct {
+		withLock, unfit bool
+		from            byte
+		signal          signal
+		want            string // the reason to give way
+	}{
+		"a later generation":            {from: h3, signal: signal{kind: serving, value: 1}, want: "h3 serves the address too, and stays"},
+		"a lower MAC":                   {from: h1, signal: signal{kind: serving}, want: "h1 serves the address too, and stays"},
+		"a higher MAC":                  {from: h3, signal: signal{kind: serving}},
+		"a later generation, with lock": {withLock: true, from: h3, signal: signal{kind: serving, value: 1}},
+		"give way":                      {from: h3, signal: signal{kind: giveWay}, want: "h3 has the lock"},
+		"give way, with the lock":       {withLock: true, from: h3, signal: signal{kind: giveWay}},
+		"an offer":                      {from: h3, signal: signal{kind: offer}},
+		"an offer while unfit":          {unfit: true, from: h3, signal: signal{kind: offer}, want: "left to h3"},
+		"a late veto":                   {from: h3, signal: signal{kind: veto, value: tail(macOf(h2))}, want: "h3 knows that this host may not"},
+		"a bid":                         {from: h1, signal: signal{kind: bid, value: 100}},
+		"an unknown signal":             {from: h1, signal: signal{kind: 99}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.owns(tt.withLock)
+				r.set(func() { r.standing.Fit = !tt.unfit })
+				r.hear(tt.from, tt.signal)
+				r.pass(sec)
+				assert.Equal(t, tt.want == "", r.bound())
+				assert.Contains(t, r.gaveWay, tt.want)
+				assert.Equal(t, tt.unfit, r.planned, "only a planned move runs the pre_release hooks")
+			})
+		})
+	}
+}
+
+func TestHolderTellsARivalToGiveWay(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(true)
+		r.hear(h3, signal{kind: serving, value: 1})
+		assert.Equal(t, signal{kind: giveWay}, r.lastSignal())
+		assert.Positive(t, r.announced, "clients may have heard the rival last")
+		r.pass(5 * sec)
+		before := len(r.sent)
+		r.pass(time.Minute)
+		assert.Len(t, r.sent, before)
+	})
+}
+
+// The kernel of a dead process answers until dead_man has passed.
+func TestOwnerOutwaitsMereAnswers(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(false)
+		r.set(func() { r.answering = []byte{h1} })
+		r.pass(deadMan + sec)
+		assert.True(t, r.bound())
+		r.pass(3 * sec)
+		assert.Equal(t, "h1 keeps answering for the address", r.gaveWay)
+	})
+}
+
+func TestSettlesClaimsOfMembersOnly(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		assert.True(t, r.deputy.Settles(macOf(h3)))
+		assert.False(t, r.deputy.Settles(macOf(outsider)))
+		r.hear(outsider, signal{kind: serving})
+		assert.True(t, r.deputy.Settles(macOf(outsider)), "it may have joined since the keys were read")
+	})
+}
+
+func TestKeeperYieldsToAHolderThatCannotHearIt(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(false)
+		keys := membersAnd(heldBy("h3"))
+		lock := keys.Locks[vip]
+		lock.Index++
+		keys.Locks[vip] = lock
+		r.keys.Set(keys)
+		r.pass(transferTime)
+		assert.True(t, r.bound())
+		r.pass(2 * sec)
+		assert.Equal(t, "h3 has the lock, and does not transfer it", r.gaveWay)
+	})
+}
+
+func TestStoppedIsSentTwice(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.deputy.Stopped()
+		assert.Len(t, r.signals(stopped), 2)
+	})
+}

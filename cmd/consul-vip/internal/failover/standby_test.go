@@ -1,0 +1,211 @@
+package failover
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// oneBid is the longest time that an unopposed bid takes in the rig.
+const oneBid = announcer.WitnessedSilence + 10*ms
+
+func TestSilentWhileConsulAnswers(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.ownerDies()
+		r.pass(time.Minute)
+		assert.Empty(t, r.sent)
+		assert.Zero(t, r.polls)
+		assert.Empty(t, r.deputy.Watched())
+	})
+}
+
+func TestModeNeedsAllMembers(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		assert.True(t, r.deputy.On())
+		r.keys.Set(keysOf(heldBy("h1"), member(h1), member(h2), member(h3, func(m *leasestate.Member) { m.Failover = nil })))
+		assert.False(t, r.deputy.On())
+		r.outage()
+		r.ownerDies()
+		r.pass(time.Minute)
+		assert.Empty(t, r.sent)
+		assert.False(t, r.bound())
+	})
+}
+
+func TestStandsInForADeadHost(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		assert.Equal(t, "h1", r.deputy.Watched())
+		r.hear(h1, signal{kind: serving, value: 4})
+		died := time.Now()
+		r.ownerDies()
+		assert.Less(t, r.untilBound(sec), oneBid)
+		assert.Equal(t, []Loss{{From: "h1", Cause: HostDead, Since: died}}, r.stoodIn)
+		bids := r.signals(bid)
+		require.GreaterOrEqual(t, len(bids), bidProbes)
+		assert.Equal(t, signal{kind: bid, value: 100}, bids[0].signal, "a bid carries the index of the keys")
+		assert.Equal(t, signal{kind: serving, value: 5}, r.lastSignal(), "the generation rises")
+		assert.Empty(t, r.deputy.Watched())
+	})
+}
+
+// The process is dead and its host answers, so only a probe for the address finds the loss.
+func TestStandsInForASilentAddress(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.pass(10 * sec)
+		assert.InDelta(t, 11, r.polls, 1)
+		assert.Empty(t, r.sent)
+		r.set(func() { r.answering = nil })
+		require.Less(t, r.untilBound(5*sec), 2*sec)
+		assert.Equal(t, Unanswered, r.stoodIn[0].Cause)
+		bids := r.signals(bid)
+		assert.GreaterOrEqual(t, bids[1].at.Sub(bids[0].at), vetoTime, "an operator may have taken the address down")
+	})
+}
+
+func TestSignalsOfTheOwnerReplaceProbes(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		before := r.polls
+		r.keepHearing(h3, signal{kind: serving}, sec, 10*sec)
+		assert.Equal(t, before, r.polls)
+		assert.Equal(t, "h3", r.deputy.Watched())
+		assert.True(t, r.deputy.ServedElsewhere())
+	})
+}
+
+func TestBidsInTheOrderOfTheRanking(t *testing.T) {
+	for name, tt := range map[string]struct {
+		owner byte
+		fit   bool
+		waits time.Duration
+	}{
+		"first in line":         {h1, true, 0},
+		"behind another member": {h3, true, positionDelay},
+		"unfit":                 {h1, false, 6 * positionDelay},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.keys.Set(membersAnd(heldBy(host(tt.owner, signal{}).node)))
+				r.set(func() { r.answering, r.standing.Fit = []byte{tt.owner}, tt.fit })
+				r.outage()
+				r.set(func() { r.answering = nil })
+				stoppedAt := time.Now()
+				r.hear(tt.owner, signal{kind: stopped})
+				require.Less(t, r.untilBound(2*sec), tt.waits+oneBid)
+				first := r.signals(bid)[0]
+				assert.Equal(t, tt.waits, first.at.Sub(stoppedAt))
+				assert.Equal(t, !tt.fit, first.unfit)
+				assert.Equal(t, Stopped, r.stoodIn[0].Cause)
+			})
+		})
+	}
+}
+
+func TestDoesNotBid(t *testing.T) {
+	for name, prevent := range map[string]func(*rig){
+		"unable":           func(r *rig) { r.set(func() { r.standing.Able = false }) },
+		"pinned elsewhere": func(r *rig) { r.keys.Set(membersAnd(heldBy("h1"), pinTo("h1"))) },
+		"reserved":         func(r *rig) { r.set(func() { r.reserved = true }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.outage()
+				prevent(r)
+				r.ownerDies()
+				r.pass(10 * sec)
+				assert.Empty(t, r.signals(bid))
+			})
+		})
+	}
+}
+
+func TestBidMeetsOpposition(t *testing.T) {
+	const never = 10 * sec
+	for name, tt := range map[string]struct {
+		oppose func(*rig)
+		delay  time.Duration // until the next bid
+	}{
+		"an answer":             {func(r *rig) { r.set(func() { r.answering = []byte{h3} }) }, never},
+		"a stranger's answer":   {func(r *rig) { r.set(func() { r.answering = []byte{outsider} }) }, never},
+		"a veto":                {func(r *rig) { r.hear(h3, signal{kind: veto, value: tail(macOf(h2))}) }, never},
+		"the holder of a lock":  {func(r *rig) { r.hear(h3, signal{kind: holding}) }, holderQuiet},
+		"a better bid":          {func(r *rig) { r.hear(h1, signal{kind: bid, value: 100}) }, bidderQuiet},
+		"a worse bid":           {func(r *rig) { r.hear(h3, signal{kind: bid, value: 100}) }, 0},
+		"an unfit bidder":       {func(r *rig) { r.hear(h1, signal{kind: bid, unfit: true, value: 100}) }, 0},
+		"a veto of another bid": {func(r *rig) { r.hear(h3, signal{kind: veto, value: tail(macOf(h1))}) }, 0},
+		"a stale signal":        {func(r *rig) { r.hearAt(h3, signal{kind: veto, value: tail(macOf(h2))}, time.Now().Add(-2*sec)) }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.outage()
+				r.ownerDies()
+				r.pass(10 * ms)
+				tt.oppose(r)
+				took := r.untilBound(never)
+				assert.GreaterOrEqual(t, took, tt.delay)
+				assert.Less(t, took, tt.delay+oneBid)
+			})
+		})
+	}
+}
+
+func TestBidNeedsAWitness(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.set(func() { r.noWitness = true })
+		r.ownerDies()
+		r.pass(5 * sec)
+		assert.False(t, r.bound())
+		assert.Equal(t, 1, strings.Count(r.log.String(), "no witness answers"))
+		r.set(func() { r.noWitness = false })
+		assert.Less(t, r.untilBound(time.Minute), 5*sec)
+	})
+}
+
+func TestSlowBindLosesTheBid(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.set(func() { r.bindTakes = bindWithin })
+		r.ownerDies()
+		r.pass(10 * sec)
+		assert.False(t, r.bound())
+		r.set(func() { r.bindTakes = 0 })
+		assert.Less(t, r.untilBound(time.Minute), 3*sec)
+	})
+}
+
+func TestVetoesABidWithOldKeys(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.keys.Set(membersAnd(pinTo(leasestate.Nobody)))
+		r.hear(h3, signal{kind: bid, value: 100})
+		assert.Empty(t, r.sent)
+		r.hear(h3, signal{kind: bid, value: 99})
+		assert.Equal(t, signal{kind: veto, value: tail(macOf(h3))}, r.lastSignal())
+	})
+}
+
+func TestOffers(t *testing.T) {
+	for name, tt := range map[string]struct{ ownerUnfit, fit, able, want bool }{
+		"to an unfit owner":  {true, true, true, true},
+		"the owner is fit":   {false, true, true, false},
+		"it is no better":    {true, false, true, false},
+		"it could not serve": {true, true, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.set(func() { r.standing.Fit, r.standing.Able = tt.fit, tt.able })
+				r.outage()
+				r.hear(h1, signal{kind: serving, unfit: tt.ownerUnfit})
+				assert.Equal(t, tt.want, len(r.signals(offer)) == 1)
+			})
+		})
+	}
+}
