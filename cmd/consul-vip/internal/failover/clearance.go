@@ -19,7 +19,7 @@ const (
 	holderSpacing  = time.Millisecond
 	holderInterval = 200 * time.Millisecond
 	holderValid    = 3 * holderQuiet / 4
-	// suspectProbes replace holderProbes if a member has lately said that it serves: its answers may be late.
+	// suspectProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
 	suspectProbes = 100
 )
 
@@ -30,15 +30,15 @@ type Clearance struct {
 	Context context.Context
 
 	deputy   *Deputy
-	previous []announcer.Host // the takeover waits for these itself
-	handover bool             // the previous owner has passed the lock on
+	previous []announcer.Host // the previous owners; the takeover waits for their release itself
+	handover bool             // the previous owner has transferred the lock
 	signals  link.SignalListener
 	claims   link.Listener
-	end      context.CancelFunc
-	repeats  sync.WaitGroup
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
 
-	mu     sync.Mutex    // guards the following field
-	probed time.Duration // when the last signal was sent
+	mu          sync.Mutex // guards the following field
+	signalledAt time.Duration
 }
 
 // AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
@@ -46,22 +46,22 @@ type Clearance struct {
 // It returns nil if ctx ends, or Consul does not answer. Close the Clearance.
 func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, handover bool, waits func()) *Clearance {
 	c := &Clearance{deputy: d, previous: previous, handover: handover, signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr)}
-	c.Context, c.end = context.WithCancel(ctx)
+	c.Context, c.cancel = context.WithCancel(ctx)
 	defer d.address.ServedBy("")
 	for began := time.Now(); ; {
-		server, served := c.ask()
+		owner, served := c.findStandIn()
 		if !served && c.Context.Err() == nil {
-			c.repeats.Go(c.repeat)
+			c.running.Go(c.repeat)
 			return c
 		}
 		waits()
-		d.address.ServedBy(server.node)
-		if !c.confirmed() {
+		d.address.ServedBy(owner.node)
+		if !c.lockConfirmed() {
 			c.Close()
 			return nil
 		}
-		if time.Since(began) > rejoinTime(server, d.address.Standing().Fit) {
-			_ = d.send(c.Context, signal{kind: giveWay})
+		if time.Since(began) > rejoinTime(owner, d.address.Standing().Fit) {
+			_ = d.send(c.Context, signal{kind: kindGiveWay})
 		}
 		c.awaitStopped()
 	}
@@ -69,59 +69,59 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 
 // Valid reports whether the other members still refrain from bidding.
 func (c *Clearance) Valid() bool {
-	now := c.deputy.locks.Now()
+	now := c.deputy.cluster.locks.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.Context.Err() == nil && now-c.probed < holderValid
+	return c.Context.Err() == nil && now-c.signalledAt < holderValid
 }
 
 // Close ends the clearance.
 func (c *Clearance) Close() {
-	c.end()
-	c.repeats.Wait()
+	c.cancel()
+	c.running.Wait()
 	c.signals.Close()
 	c.claims.Close()
 }
 
-// ask asks whether another member serves the address. server has a name only if it says that it does.
-func (c *Clearance) ask() (server station, served bool) {
+// findStandIn probes for another member that serves the address. owner is zero if only that member's kernel answers.
+func (c *Clearance) findStandIn() (owner station, served bool) {
 	d, began, needed := c.deputy, time.Now(), holderProbes
-	known, suspected := d.standIn()
+	known, suspected := d.activeStandIn()
 	if suspected {
 		needed = suspectProbes
 	}
 	for sent := 0; sent < needed && !served && c.Context.Err() == nil; sent++ {
-		continues, err := c.probe()
+		continues, err := c.signalHolding()
 		time.Sleep(holderSpacing)
 		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid
 			sent = 0
 		}
-		server, served = c.opposed(began)
+		owner, served = c.readFrames(began)
 		served = served || (suspected && err != nil)
 	}
-	if served && server.node == "" {
-		server = known
+	if served && owner.node == "" {
+		owner = known
 	}
-	return server, served
+	return owner, served
 }
 
-// probe sends a signal, and reports whether the one before is still valid.
-func (c *Clearance) probe() (continues bool, err error) {
+// signalHolding sends a signal. continues is false if the previous one had expired, so that others may have bid.
+func (c *Clearance) signalHolding() (continues bool, err error) {
 	continues = c.Valid()
-	now := c.deputy.locks.Now()
-	err = c.deputy.send(c.Context, signal{kind: holding})
+	now := c.deputy.cluster.locks.Now()
+	err = c.deputy.send(c.Context, signal{kind: kindHolding})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.probed = now
+	c.signalledAt = now
 	return continues, err
 }
 
-// opposed reads the frames that have arrived, and reports whether a member has served the address since a time.
-func (c *Clearance) opposed(since time.Time) (server station, served bool) {
+// readFrames reads the frames that have arrived, and reports whether a member has served the address since a time.
+func (c *Clearance) readFrames(since time.Time) (owner station, served bool) {
 	for {
 		select {
 		case h := <-c.signals.C():
-			if from := c.deputy.heard(h); from.kind == serving && !from.at.Before(since) {
+			if from := c.deputy.identifySignal(h); from.said.kind == kindServing && !from.at.Before(since) {
 				return from, true
 			}
 		case claim := <-c.claims.Claims():
@@ -136,18 +136,18 @@ func (c *Clearance) opposed(since time.Time) (server station, served bool) {
 func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	d := c.deputy
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
-	if last, ok := d.standIn(); ok && slices.Equal(last.mac, mac) {
-		return !previous || !c.handover // one that hands over has had the lock since its signal
+	if last, ok := d.activeStandIn(); ok && slices.Equal(last.mac, mac) {
+		return !previous || !c.handover // a keeper that hands over has got the lock back since its signal
 	}
 	return !previous && d.identify(mac).node != ""
 }
 
-// awaitStopped waits for holderInterval, or until a server says that it has stopped.
+// awaitStopped waits for holderInterval, or until a member signals that it has stopped.
 func (c *Clearance) awaitStopped() {
 	for over := time.After(holderInterval); ; {
 		select {
 		case h := <-c.signals.C():
-			if decode(h.Signal).kind == stopped {
+			if decode(h.Signal).kind == kindStopped {
 				return
 			}
 		case <-over:
@@ -158,28 +158,28 @@ func (c *Clearance) awaitStopped() {
 	}
 }
 
-// repeat keeps the other members from bidding, and ends the clearance if one serves all the same, or Consul is lost.
+// repeat keeps the other members from bidding, and ends the clearance if one of them serves or Consul stops answering.
 func (c *Clearance) repeat() {
-	defer c.end()
-	locks, since := c.deputy.locks, time.Now()
+	defer c.cancel()
+	locks, since := c.deputy.cluster.locks, time.Now()
 	expired, cancel := context.WithCancel(c.Context)
-	cancel() // the answers are read at the next round
+	cancel() // so Answers never blocks; the next round sees the answer
 	for asked := locks.Now(); clock.Sleep(c.Context, holderInterval); {
-		_, served := c.opposed(since)
-		if continues, _ := c.probe(); served || !continues {
+		_, served := c.readFrames(since)
+		if continues, _ := c.signalHolding(); served || !continues {
 			return
 		}
 		switch now := locks.Now(); {
 		case now < asked:
 		case locks.Answers(expired, asked):
-			asked = now.Truncate(interval) + interval // the same question for all addresses
+			asked = now.Truncate(interval) + interval // aligned, so that all addresses share one request
 		case now > asked+interval:
 			return
 		}
 	}
 }
 
-func (c *Clearance) confirmed() bool {
+func (c *Clearance) lockConfirmed() bool {
 	ctx, cancel := context.WithTimeout(c.Context, interval)
 	defer cancel()
 	return c.deputy.address.Confirm(ctx)

@@ -43,10 +43,10 @@ func TestClearanceKeepsBiddersQuiet(t *testing.T) {
 		c := <-r.awaitClearance(false)
 		require.NotNil(t, c)
 		assert.Less(t, time.Since(began), 10*ms)
-		assert.GreaterOrEqual(t, len(r.signals(holding)), holderProbes)
+		assert.GreaterOrEqual(t, len(r.signals(kindHolding)), holderProbes)
 		r.pass(10 * sec)
 		assert.True(t, c.Valid())
-		sent := r.signals(holding)
+		sent := r.signals(kindHolding)
 		for i := range sent[1:] {
 			assert.LessOrEqual(t, sent[i+1].at.Sub(sent[i].at), holderInterval+holderSpacing)
 		}
@@ -61,7 +61,7 @@ func TestClearanceEnds(t *testing.T) {
 		within time.Duration
 	}{
 		"Consul is lost":        {func(r *rig) { r.down.Set(true) }, 2*sec + holderInterval},
-		"a member serves":       {func(r *rig) { r.hear(h3, signal{kind: serving}) }, holderInterval},
+		"a member serves":       {func(r *rig) { r.hear(h3, signal{kind: kindServing}) }, holderInterval},
 		"a member answers":      {func(r *rig) { r.set(func() { r.answering = []byte{h3} }) }, 2 * holderInterval},
 		"the machine has slept": {func(r *rig) { r.with(func() { r.suspended = holderValid }) }, 0},
 	} {
@@ -93,21 +93,21 @@ func TestClearanceWaitsForAStandIn(t *testing.T) {
 		standIn signal
 		waits   time.Duration
 	}{
-		"a fit one":               {signal{kind: serving, value: 1}, 15 * sec},
-		"one that wants to leave": {signal{kind: serving, value: 1, unfit: true}, sec},
+		"a fit one":               {signal{kind: kindServing, value: 1}, 15 * sec},
+		"one that wants to leave": {signal{kind: kindServing, value: 1, unfit: true}, sec},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
 				result := r.awaitClearanceBeside(tt.standIn)
 				r.pass(tt.waits)
 				assert.Equal(t, "h3", r.servedBy, "the lock should go to the stand-in")
-				assert.Empty(t, r.signals(giveWay))
+				assert.Empty(t, r.signals(kindGiveWay))
 				r.pass(2 * holderInterval)
-				assert.NotEmpty(t, r.signals(giveWay))
+				assert.NotEmpty(t, r.signals(kindGiveWay))
 				assert.Empty(t, result)
 
 				r.set(func() { r.answering, r.reply = nil, nil })
-				r.hear(h3, signal{kind: stopped})
+				r.hear(h3, signal{kind: kindStopped})
 				r.pass(holderInterval / 2)
 				require.Len(t, result, 1)
 				assert.True(t, (<-result).Valid())
@@ -119,10 +119,10 @@ func TestClearanceWaitsForAStandIn(t *testing.T) {
 
 func TestNoClearanceWithoutConsul(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
-		result := r.awaitClearanceBeside(signal{kind: serving, value: 1})
+		result := r.awaitClearanceBeside(signal{kind: kindServing, value: 1})
 		r.down.Set(true)
 		assert.Nil(t, <-result)
-		assert.Empty(t, r.signals(giveWay))
+		assert.Empty(t, r.signals(kindGiveWay))
 	})
 }
 
@@ -130,9 +130,9 @@ func TestNoClearanceWithoutConsul(t *testing.T) {
 func TestClearanceAfterAStandIn(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.answering = nil })
-		r.hear(h3, signal{kind: serving, value: 1})
+		r.hear(h3, signal{kind: kindServing, value: 1})
 		require.NotNil(t, <-r.awaitClearance(false))
-		assert.GreaterOrEqual(t, len(r.signals(holding)), suspectProbes)
+		assert.GreaterOrEqual(t, len(r.signals(kindHolding)), suspectProbes)
 	})
 }
 
@@ -140,7 +140,7 @@ func TestClearanceAfterAStandIn(t *testing.T) {
 func TestClearanceInAHandoverFromAKeeper(t *testing.T) {
 	for handover, cleared := range map[bool]int{true: 1, false: 0} {
 		inRig(t, func(t *testing.T, r *rig) {
-			r.hear(h1, signal{kind: serving})
+			r.hear(h1, signal{kind: kindServing})
 			result := r.awaitClearance(handover)
 			r.pass(sec / 2)
 			assert.Len(t, result, cleared)

@@ -25,7 +25,7 @@ const (
 	// interval is the time between two periodic frames of an address, unless all together would exceed periodicRate.
 	interval     = time.Second
 	periodicRate = 200
-	// concurrentBids keeps the frames of bids from waiting for each other, which would void their timing.
+	// concurrentBids limits the bids at one time. More would queue their frames, and miss bindWithin.
 	concurrentBids = 16
 )
 
@@ -34,46 +34,46 @@ type Cluster struct {
 	locks      Locks
 	sessionTTL time.Duration
 	rewatch    func()
-	bids       chan struct{} // a semaphore
-	contact    chan contact  // has its one element unless a deputy is asking Consul
+	bidSlots   chan struct{}    // a semaphore
+	lastCheck  chan leaderCheck // holds its one value, unless a deputy is asking Consul
 
 	mu       sync.Mutex // guards the following field
 	deputies map[string]*Deputy
 }
 
-// contact is the result of the latest question to Consul.
-type contact struct {
-	lost  bool
-	asked time.Duration
+// leaderCheck is the result of a request to Consul's leader.
+type leaderCheck struct {
+	silent bool
+	sentAt time.Duration
 }
 
 // NewCluster returns the Cluster of a process. It calls rewatch, which must not block, when [Deputy.Watched] changes.
 func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	c := &Cluster{
 		locks: l, sessionTTL: sessionTTL, rewatch: rewatch, deputies: map[string]*Deputy{},
-		bids: make(chan struct{}, concurrentBids), contact: make(chan contact, 1),
+		bidSlots: make(chan struct{}, concurrentBids), lastCheck: make(chan leaderCheck, 1),
 	}
-	c.contact <- contact{}
+	c.lastCheck <- leaderCheck{}
 	return c
 }
 
-// withoutConsul reports whether Consul's leader does not answer in time. One question serves all that ask meanwhile.
-// Once Consul is lost, it only looks for a late answer, and does not wait.
-func (c *Cluster) withoutConsul(ctx context.Context) bool {
-	wanted := c.locks.Now()
-	last := <-c.contact
-	defer func() { c.contact <- last }()
-	timeout, since := leaderTimeout+time.Duration(c.count())*timeoutPerAddress, wanted
+// leaderSilent reports whether Consul's leader fails to answer in time. Concurrent callers share one request.
+// After a failure it does not block; it checks whether the last request has been answered.
+func (c *Cluster) leaderSilent(ctx context.Context) bool {
+	now := c.locks.Now()
+	last := <-c.lastCheck
+	defer func() { c.lastCheck <- last }()
+	timeout, since := leaderTimeout+time.Duration(c.count())*timeoutPerAddress, now
 	switch {
-	case last.lost && wanted-last.asked < interval, wanted-last.asked < timeout/2:
-		return last.lost
-	case last.lost:
-		timeout, since = 0, last.asked
+	case last.silent && now-last.sentAt < interval, now-last.sentAt < timeout/2:
+		return last.silent
+	case last.silent:
+		timeout, since = 0, last.sentAt
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	last = contact{lost: !c.locks.Answers(ctx, since), asked: wanted}
-	return last.lost
+	last = leaderCheck{silent: !c.locks.Answers(ctx, since), sentAt: now}
+	return last.silent
 }
 
 // Now reads a clock that counts a suspend.
@@ -90,7 +90,7 @@ func (c *Cluster) count() int {
 	return len(c.deputies)
 }
 
-// join counts a deputy until leave is called.
+// join registers a deputy until leave is called.
 func (c *Cluster) join(d *Deputy) (leave func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,7 +102,7 @@ func (c *Cluster) join(d *Deputy) (leave func()) {
 	}
 }
 
-// groupOf returns the deputies of the addresses that belong on one host with this one, in order.
+// groupOf returns the deputies of the addresses that are in one group with this one, in the group's order.
 func (c *Cluster) groupOf(keys *leasestate.State, name string) (group []*Deputy) {
 	names := keys.Together(name)
 	c.mu.Lock()

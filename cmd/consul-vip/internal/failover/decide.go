@@ -10,19 +10,19 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// outbids reports whether the bidder a goes on beside b. MACs break the tie, because both sides know them, whatever
+// outbids reports whether bidder a wins against bidder b. MACs break the tie, because both sides know them, whatever
 // their keys say.
 func outbids(a, b station) bool {
-	if a.unfit != b.unfit {
-		return b.unfit
+	if a.said.unfit != b.said.unfit {
+		return b.said.unfit
 	}
 	return bytes.Compare(a.mac, b.mac) < 0
 }
 
-// outlasts reports whether the server a stays beside b, if Consul confirms neither's lock. The later takeover wins,
+// outlasts reports whether owner a stays and owner b unbinds, if neither has a confirmed lock. The later takeover wins,
 // because clients have heard it last.
 func outlasts(a, b station) bool {
-	return cmp.Or(cmp.Compare(b.value, a.value), bytes.Compare(a.mac, b.mac)) < 0
+	return cmp.Or(cmp.Compare(b.said.value, a.said.value), bytes.Compare(a.mac, b.mac)) < 0
 }
 
 // errLocked is why no member may have an address whose lock `consul lock` holds.
@@ -38,16 +38,16 @@ func forbidden(keys *leasestate.State, name, node string) error {
 
 // vetoes reports whether these keys are newer than those of a bidder, and forbid its bid.
 func vetoes(keys *leasestate.State, name string, bidder station) bool {
-	return int32(uint32(keys.Index)-bidder.value) > 0 && forbidden(keys, name, bidder.node) != nil
+	return int32(uint32(keys.Index)-bidder.said.value) > 0 && forbidden(keys, name, bidder.node) != nil
 }
 
-// place is where a host stands with the group of an address. A group follows its first address.
-type place int
+// groupPlace says where the group of an address is served. A group follows its first address.
+type groupPlace int
 
 const (
-	undecided place = iota // there is no group, this is its first address, or no host wants to go on serving that
-	here                   // this host serves the first address
-	elsewhere              // another member does, and is fit
+	groupUndecided groupPlace = iota // there is no group, this is its first address, or no host wants to go on serving that
+	groupHere                        // this host serves the first address
+	groupElsewhere                   // another member does, and is fit
 )
 
 const (
@@ -57,36 +57,36 @@ const (
 	vetoTime = 250 * time.Millisecond
 )
 
-// bidDelay returns how long a host waits before it bids. ahead of it in line are some of all members.
-func bidDelay(ahead, members int, fit bool, group place) time.Duration {
+// bidDelay returns how long a host waits before it bids. ahead is how many of the members rank before it.
+func bidDelay(ahead, members int, fit bool, group groupPlace) time.Duration {
 	switch {
 	case !fit:
 		ahead += 2 * members
-	case group == here:
+	case group == groupHere:
 		ahead = 0
-	case group == elsewhere:
+	case group == groupElsewhere:
 		ahead += members
 	}
 	return time.Duration(ahead) * positionDelay
 }
 
-// rejoinTime returns how long the holder of a lock, which may be fit, waits for a server to create a session, so that the
-// lock can be transferred to it. One that wants to leave may serve nothing meanwhile.
-func rejoinTime(server station, fit bool) time.Duration {
-	if server.unfit && fit {
+// rejoinTime returns how long the holder of a lock waits for a stand-in to create a session, to which it can transfer the
+// lock. A fit holder waits less for an unfit stand-in, whose service may be down.
+func rejoinTime(owner station, fit bool) time.Duration {
+	if owner.said.unfit && fit {
 		return time.Second
 	}
 	return 15 * time.Second
 }
 
-// transferTime is how long a new holder of the lock may take to find the server and to transfer the lock to it.
+// transferTime is how long a new holder of the lock may take to find the stand-in and to transfer the lock to it.
 const transferTime = 3 * time.Second
 
-// superseded returns why a host must stop serving without the lock, which Consul has shown unchanged for some time, or
-// nil. since is the lock's index when the host began to serve so.
+// superseded returns why a keeper must unbind, or nil. since is the index that the lock had when the keeping began, and
+// unchanged is how long Consul has shown the lock's current index.
 //
-// The holder of that time is gone, and Consul ends its session within twice the TTL. A later one that does not transfer
-// the lock cannot hear this host, and serves too.
+// If the index is still the same, the holder is gone, and Consul ends its session within twice the TTL. A newer holder that
+// does not transfer the lock cannot hear the keeper, and serves the address too.
 func superseded(keys *leasestate.State, name, node string, since uint64, unchanged, ttl time.Duration) error {
 	status, owner := keys.Owner(name)
 	switch l := keys.Locks[name]; {

@@ -15,7 +15,7 @@ import (
 const vip = "10.77.0.100"
 
 func host(n byte, s signal) station {
-	return station{signal: s, mac: net.HardwareAddr{2, 0, 0, 0, 0, n}, node: "h" + string('0'+n)}
+	return station{said: s, mac: net.HardwareAddr{2, 0, 0, 0, 0, n}, node: "h" + string('0'+n)}
 }
 
 // keysOf returns keys at the index 100, in which the lock has the index 90.
@@ -78,22 +78,22 @@ func TestVetoes(t *testing.T) {
 		"the bidder knows more":  {keysOf(pinTo(leasestate.Nobody)), 101, false},
 		"the index has wrapped":  {keysOf(pinTo(leasestate.Nobody)), 1<<32 - 5, true},
 	} {
-		assert.Equal(t, tt.want, vetoes(tt.keys, vip, host(2, signal{kind: bid, value: tt.bidder})), name)
+		assert.Equal(t, tt.want, vetoes(tt.keys, vip, host(2, signal{kind: kindBid, value: tt.bidder})), name)
 	}
 }
 
 func TestBidDelay(t *testing.T) {
 	const members = 3
 	var last time.Duration
-	assert.Zero(t, bidDelay(0, members, true, undecided))
-	assert.Zero(t, bidDelay(2, members, true, here))
+	assert.Zero(t, bidDelay(0, members, true, groupUndecided))
+	assert.Zero(t, bidDelay(2, members, true, groupHere))
 	for _, next := range []time.Duration{ // in the order in which hosts must bid
-		bidDelay(1, members, true, undecided),
-		bidDelay(2, members, true, undecided),
-		bidDelay(0, members, true, elsewhere),
-		bidDelay(2, members, true, elsewhere),
-		bidDelay(0, members, false, here),
-		bidDelay(1, members, false, undecided),
+		bidDelay(1, members, true, groupUndecided),
+		bidDelay(2, members, true, groupUndecided),
+		bidDelay(0, members, true, groupElsewhere),
+		bidDelay(2, members, true, groupElsewhere),
+		bidDelay(0, members, false, groupHere),
+		bidDelay(1, members, false, groupUndecided),
 	} {
 		assert.GreaterOrEqual(t, next-last, positionDelay)
 		last = next
@@ -127,13 +127,13 @@ func TestSuperseded(t *testing.T) {
 // TestSignalBytes holds the frames, which other versions read.
 func TestSignalBytes(t *testing.T) {
 	for want, s := range map[announcer.Signal]signal{
-		{0x01, 1, 2, 3, 4}: {kind: bid, value: 0x01020304},
-		{0x02, 0, 0, 0, 7}: {kind: veto, value: tail(host(7, signal{}).mac)},
-		{0x83, 0, 0, 0, 1}: {kind: serving, unfit: true, value: 1},
-		{0x04}:             {kind: offer},
-		{0x05}:             {kind: stopped},
-		{0x06}:             {kind: holding},
-		{0x07}:             {kind: giveWay},
+		{0x01, 1, 2, 3, 4}: {kind: kindBid, value: 0x01020304},
+		{0x02, 0, 0, 0, 7}: {kind: kindVeto, value: macSuffix(host(7, signal{}).mac)},
+		{0x83, 0, 0, 0, 1}: {kind: kindServing, unfit: true, value: 1},
+		{0x04}:             {kind: kindOffer},
+		{0x05}:             {kind: kindStopped},
+		{0x06}:             {kind: kindHolding},
+		{0x07}:             {kind: kindGiveWay},
 	} {
 		assert.Equal(t, want, s.encode())
 	}
@@ -149,7 +149,7 @@ func FuzzSignal(f *testing.F) {
 }
 
 func TestRejoinTime(t *testing.T) {
-	leaving := station{signal: signal{kind: serving, unfit: true}}
+	leaving := station{said: signal{kind: kindServing, unfit: true}}
 	assert.Equal(t, 15*time.Second, rejoinTime(station{}, true))
 	assert.Equal(t, time.Second, rejoinTime(leaving, true))
 	assert.Equal(t, 15*time.Second, rejoinTime(leaving, false), "the holder is no better")

@@ -24,9 +24,9 @@ type Address interface {
 	Confirm(ctx context.Context) bool
 	// Reserve keeps a tenure from binding the address until release is called. It fails if one is about to.
 	Reserve() (release func(), ok bool)
-	// StandIn binds the reserved address without the lock. It unbinds it again unless valid holds before and after.
+	// StandIn binds the reserved address without the lock. valid must be true before and after, or it unbinds again.
 	StandIn(l Loss, valid func() bool) bool
-	// GiveWay has the address unbound. A planned move runs the pre_release hooks first.
+	// GiveWay makes this host unbind the address. A planned move runs the pre_release hooks first.
 	GiveWay(ctx context.Context, reason error, planned bool)
 	Announce()
 	// ServedBy tells the lock's holder which member should get it, or with an empty string that none should.
@@ -48,14 +48,14 @@ type Standing struct {
 
 func (s Standing) serves() bool { return !s.Since.IsZero() }
 
-// Loss says how an address has lost its server.
+// Loss says how an address has lost its owner.
 type Loss struct {
 	From  string // the member that served it; empty if unknown
 	Cause Cause
 	Since time.Time
 }
 
-// Cause is why an address has no server.
+// Cause is why an address has no owner.
 type Cause string
 
 // The causes.
@@ -66,7 +66,7 @@ const (
 )
 
 const (
-	// maxAge is how old a signal may be. A paused process finds older ones in its socket.
+	// maxAge is the age at which a signal is ignored. A process that was paused finds such signals in its socket.
 	maxAge = time.Second
 	// idle is the wait of a deputy that only listens. Nothing depends on the step after it.
 	idle = time.Hour
@@ -75,43 +75,43 @@ const (
 // A Deputy acts for one address while Consul cannot.
 type Deputy struct {
 	// Set by NewDeputy, never changed.
-	*Cluster
+	cluster *Cluster
 	address Address
 	addr    netip.Addr
 	name    string
 	link    *link.Link
 	log     hclog.Logger
-	wake    latest.Wake
+	changed latest.Wake // set when the Standing changes
 
-	server  atomic.Pointer[station] // another host that serves the address; set by Run; nil: none is known
-	watched atomic.Pointer[string]  // see Watched; set by Run
+	otherOwner  atomic.Pointer[station] // another host that serves the address; set by Run; nil: none is known
+	checkedNode atomic.Pointer[string]  // see Watched; set by Run
 
 	// Owned by the goroutine of Run.
 	signals    link.SignalListener
 	claims     link.Listener
-	alone      bool   // Consul did not answer at the last step
-	generation uint32 // the highest that was heard or used
-	standby    standby
-	service    service
+	noConsul   bool   // Consul did not answer at the last step
+	generation uint32 // the highest that any owner has signalled; each takeover without the lock raises it
+	standby    standbyState
+	owner      ownerState
 }
 
 // NewDeputy returns the deputy of an address on a link. It starts nothing.
 func NewDeputy(c *Cluster, a Address, addr netip.Addr, l *link.Link, log hclog.Logger) *Deputy {
-	return &Deputy{Cluster: c, address: a, addr: addr, name: addr.String(), link: l, log: log, wake: latest.NewWake()}
+	return &Deputy{cluster: c, address: a, addr: addr, name: addr.String(), link: l, log: log, changed: latest.NewWake()}
 }
 
 // On reports whether the mode is in effect, which needs all members.
 func (d *Deputy) On() bool {
-	keys, _ := d.locks.State()
+	keys, _ := d.cluster.locks.State()
 	return keys != nil && d.address.Standing().Mode && keys.NoFailover(d.name) == nil
 }
 
 // Wake reports that the [Standing] has changed. It never blocks.
-func (d *Deputy) Wake() { d.wake.Set() }
+func (d *Deputy) Wake() { d.changed.Set() }
 
 // Watched returns the member whose host must be checked instead of the lock's owner, or an empty string.
 func (d *Deputy) Watched() string {
-	if node := d.watched.Load(); node != nil {
+	if node := d.checkedNode.Load(); node != nil {
 		return *node
 	}
 	return ""
@@ -119,22 +119,22 @@ func (d *Deputy) Watched() string {
 
 // ServedElsewhere reports whether another host is known to serve the address, which the keys cannot show.
 func (d *Deputy) ServedElsewhere() bool {
-	s := d.server.Load()
-	return s != nil && time.Since(s.at) < 2*d.period()
+	s := d.otherOwner.Load()
+	return s != nil && time.Since(s.at) < 2*d.cluster.period()
 }
 
-// standIn returns the member that has lately said that it serves without Consul, and has not stopped since.
-func (d *Deputy) standIn() (server station, ok bool) {
-	if s := d.server.Load(); s != nil && s.kind == serving && d.ServedElsewhere() {
+// activeStandIn returns the member that has recently signalled that it serves without Consul, and has not stopped since.
+func (d *Deputy) activeStandIn() (owner station, ok bool) {
+	if s := d.otherOwner.Load(); s != nil && s.said.kind == kindServing && d.ServedElsewhere() {
 		return *s, true
 	}
 	return station{}, false
 }
 
-// Settles reports whether the deputy deals with a claim, which is then no conflict.
+// Settles reports whether a claim from this MAC is a member's. The deputy resolves those, so they are no conflict.
 func (d *Deputy) Settles(mac net.HardwareAddr) bool {
-	s := d.server.Load()
-	return d.On() && (d.identify(mac).node != "" || (s != nil && s.kind == serving && slices.Equal(s.mac, mac)))
+	s := d.otherOwner.Load()
+	return d.On() && (d.identify(mac).node != "" || (s != nil && s.said.kind == kindServing && slices.Equal(s.mac, mac)))
 }
 
 // Stopped tells the other members that this host has unbound the address, so that they need not find out.
@@ -143,20 +143,20 @@ func (d *Deputy) Stopped() {
 	ctx, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
 	for range copies {
-		_ = d.send(ctx, signal{kind: stopped})
+		_ = d.send(ctx, signal{kind: kindStopped})
 	}
 }
 
 // Run acts for the address until ctx ends.
 func (d *Deputy) Run(ctx context.Context) {
-	defer d.join(d)()
+	defer d.cluster.join(d)()
 	d.signals, d.claims = d.link.Wire.Signals(d.addr), d.link.Wire.Listen(d.addr)
 	defer d.signals.Close()
 	defer d.claims.Close()
 	next := time.NewTimer(idle)
 	defer next.Stop()
 	for ctx.Err() == nil {
-		failing, changed := d.locks.Outage()
+		failing, changed := d.cluster.locks.Outage()
 		next.Reset(d.step(ctx, failing))
 		select {
 		case h := <-d.signals.C():
@@ -164,7 +164,7 @@ func (d *Deputy) Run(ctx context.Context) {
 		case c := <-d.claims.Claims():
 			d.onClaim(c)
 		case <-changed:
-		case <-d.wake:
+		case <-d.changed:
 		case <-next.C:
 		case <-ctx.Done():
 		}
@@ -174,48 +174,48 @@ func (d *Deputy) Run(ctx context.Context) {
 // step does what is due, and returns the time until the next step.
 func (d *Deputy) step(ctx context.Context, failing bool) time.Duration {
 	s := d.address.Standing()
-	if s.Since != d.service.since {
-		d.service = service{since: s.Since, generation: d.generation}
+	if s.Since != d.owner.since {
+		d.owner = ownerState{since: s.Since, generation: d.generation}
 	}
 	switch {
 	case !d.On():
-		d.alone, d.standby = false, standby{quiet: d.standby.quiet}
-		d.watch("")
+		d.noConsul, d.standby = false, standbyState{quietUntil: d.standby.quietUntil}
+		d.setWatched("")
 	case s.serves():
-		d.standby = standby{quiet: d.standby.quiet, gone: d.standby.gone, vetoed: d.standby.vetoed}
-		d.watch("")
-		return d.serve(ctx, s, failing)
+		d.standby = standbyState{quietUntil: d.standby.quietUntil, gone: d.standby.gone, vetoed: d.standby.vetoed}
+		d.setWatched("")
+		return d.stepOwner(ctx, s, failing)
 	default:
-		return d.standBy(ctx, s, failing)
+		return d.stepStandby(ctx, s, failing)
 	}
 	return idle
 }
 
-// lacksConsul reports whether this host is without Consul. It asks only if there is a reason to doubt.
+// lacksConsul reports whether this host is without Consul. It asks Consul only if doubt is set, or the last answer was missing.
 func (d *Deputy) lacksConsul(ctx context.Context, doubt bool) bool {
-	d.alone = (d.alone || doubt) && d.withoutConsul(ctx)
-	return d.alone
+	d.noConsul = (d.noConsul || doubt) && d.cluster.leaderSilent(ctx)
+	return d.noConsul
 }
 
 // onSignal handles a signal in whichever role this host has.
 func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
-	from := d.heard(h)
+	from := d.identifySignal(h)
 	if time.Since(from.at) > maxAge || !d.On() {
 		return
 	}
-	keys, _ := d.locks.State()
+	keys, _ := d.cluster.locks.State()
 	delete(d.standby.gone, from.node)
 	switch {
-	case from.kind == bid && vetoes(keys, d.name, from):
-		_ = d.send(ctx, signal{kind: veto, value: tail(from.mac)})
-	case from.kind == serving:
-		d.generation = max(d.generation, from.value)
-		d.server.Store(&from)
+	case from.said.kind == kindBid && vetoes(keys, d.name, from):
+		_ = d.send(ctx, signal{kind: kindVeto, value: macSuffix(from.mac)})
+	case from.said.kind == kindServing:
+		d.generation = max(d.generation, from.said.value)
+		d.otherOwner.Store(&from)
 	}
 	if s := d.address.Standing(); s.serves() {
-		d.serverHears(ctx, s, from)
+		d.onOwnerSignal(ctx, s, from)
 	} else {
-		d.standbyHears(ctx, s, from)
+		d.onStandbySignal(ctx, s, from)
 	}
 }
 
@@ -223,36 +223,36 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 func (d *Deputy) onClaim(c announcer.Claim) {
 	from := d.identify(c.MAC)
 	from.at = c.Received
-	if s := d.address.Standing(); s.serves() {
+	if d.address.Standing().serves() {
 		if d.Settles(c.MAC) {
-			d.service.claimed(from, s.Since)
+			d.owner.noteClaim(from)
 		}
 		return
 	}
-	if s := d.server.Load(); s != nil && slices.Equal(s.mac, c.MAC) && c.Received.Sub(s.at) < d.period() {
-		from.signal = s.signal
+	if s := d.otherOwner.Load(); s != nil && slices.Equal(s.mac, c.MAC) && c.Received.Sub(s.at) < d.cluster.period() {
+		from.said = s.said
 	}
 	if c.Received.After(d.standby.loss.Since) {
-		d.server.Store(&from)
-		d.standby.served(from)
+		d.otherOwner.Store(&from)
+		d.standby.noteOwner(from)
 	}
 }
 
-func (d *Deputy) heard(h announcer.ReceivedSignal) station {
+func (d *Deputy) identifySignal(h announcer.ReceivedSignal) station {
 	from := d.identify(h.MAC)
-	from.signal, from.at = decode(h.Signal), h.Received
+	from.said, from.at = decode(h.Signal), h.Received
 	return from
 }
 
 func (d *Deputy) identify(mac net.HardwareAddr) station {
-	keys, _ := d.locks.State()
+	keys, _ := d.cluster.locks.State()
 	return station{mac: mac, node: peer.MemberWith(keys, mac)}
 }
 
-// self is this host as the others hear it with a signal.
+// self returns this host as the others see it when it sends s.
 func (d *Deputy) self(s signal) station {
 	here, _ := d.link.State()
-	return station{signal: s, mac: here.MAC}
+	return station{said: s, mac: here.MAC}
 }
 
 // send sends a signal. The wire logs a frame that it cannot send.
@@ -260,25 +260,26 @@ func (d *Deputy) send(ctx context.Context, s signal) error {
 	return d.link.Wire.SendSignal(ctx, d.addr, s.encode())
 }
 
-func (d *Deputy) watch(node string) {
+func (d *Deputy) setWatched(node string) {
 	if d.Watched() != node {
-		d.watched.Store(&node)
-		d.rewatch()
+		d.checkedNode.Store(&node)
+		d.cluster.rewatch()
 	}
 }
 
-// inGroup returns whether this host is fit for the address and can serve all of its group, and where the group is.
-func (d *Deputy) inGroup(keys *leasestate.State, s Standing) (fit bool, p place, node string) {
-	group := d.groupOf(keys, d.name)
+// inGroup reports whether this host is fit for the address and can serve its whole group. It also returns where the
+// group is, and with groupElsewhere on which node.
+func (d *Deputy) inGroup(keys *leasestate.State, s Standing) (fit bool, p groupPlace, node string) {
+	group := d.cluster.groupOf(keys, d.name)
 	fit = s.Fit && !slices.ContainsFunc(group, func(o *Deputy) bool { return o != d && !o.address.Standing().Able })
 	if len(group) == 0 || group[0] == d {
-		return fit, undecided, ""
+		return fit, groupUndecided, ""
 	}
-	switch first := group[0].server.Load(); {
+	switch first := group[0].otherOwner.Load(); {
 	case group[0].address.Standing().serves():
-		return fit, here, ""
-	case first != nil && group[0].ServedElsewhere() && first.node != "" && !first.unfit:
-		return fit, elsewhere, first.node
+		return fit, groupHere, ""
+	case first != nil && group[0].ServedElsewhere() && first.node != "" && !first.said.unfit:
+		return fit, groupElsewhere, first.node
 	}
-	return fit, undecided, ""
+	return fit, groupUndecided, ""
 }

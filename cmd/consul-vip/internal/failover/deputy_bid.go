@@ -15,24 +15,24 @@ const (
 	bidProbes  = 10
 	bidSpacing = 3 * time.Millisecond
 	bindWithin = 20 * time.Millisecond
-	// bidPause is a gap between two signals after which the earlier ones count no more.
+	// After a gap of bidPause between two signals, the count starts again: other bidders have stopped waiting.
 	bidPause = 100 * time.Millisecond
 	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
 	// a proof pauses after a few lost answers.
 	bidTimeout = 1250 * time.Millisecond
 )
 
-// bid binds the address if a proof shows that its last server has let it go, and meanwhile nobody answers or objects.
-func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, own signal) {
+// runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
+func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous station, own signal) {
 	release, ok := d.address.Reserve()
 	if !ok {
-		d.standby.quiet = time.Now().Add(bidderQuiet)
+		d.standby.quietUntil = time.Now().Add(bidderQuiet)
 		return
 	}
 	defer release()
 	select {
-	case d.bids <- struct{}{}:
-		defer func() { <-d.bids }()
+	case d.cluster.bidSlots <- struct{}{}:
+		defer func() { <-d.cluster.bidSlots }()
 	case <-ctx.Done():
 		return
 	}
@@ -41,23 +41,23 @@ func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, 
 	defer proving.Wait()
 	defer cancel()
 	proved := make(chan bool, 1)
-	proving.Go(func() { proved <- d.prove(ctx, keys, last) })
+	proving.Go(func() { proved <- d.prove(ctx, keys, previous) })
 
 	loss := d.standby.loss
-	d.standby.bid = &own
-	defer func() { d.standby.bid = nil }()
-	probed, won := d.repeatBid(ctx, own, proved)
-	valid := func() bool { return d.unopposed(ctx) && d.locks.Now()-probed <= bindWithin }
+	d.standby.ownBid = &own
+	defer func() { d.standby.ownBid = nil }()
+	lastSent, won := d.repeatBid(ctx, own, proved)
+	valid := func() bool { return d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin }
 	switch {
 	case won && d.address.StandIn(loss, valid):
 		d.generation++
-		d.server.Store(nil)
-		d.service = service{since: d.address.Standing().Since, generation: d.generation, lockless: true, index: keys.Locks[d.name].Index}
-	case won: // if this host stays too slow, its bids must not keep the others quiet
-		d.standby.late = min(max(2*d.standby.late, bindWithin), 2*interval)
-		d.standby.quiet = later(d.standby.quiet, time.Now().Add(d.standby.late))
-	case d.standby.loss.Cause != "" && !time.Now().Before(d.standby.quiet):
-		d.standby.quiet = time.Now().Add(interval)
+		d.otherOwner.Store(nil)
+		d.owner = ownerState{since: d.address.Standing().Since, generation: d.generation, lockless: true, firstIndex: keys.Locks[d.name].Index}
+	case won: // the bind was too slow; pause, or this host's bids would keep the others from bidding
+		d.standby.backoff = min(max(2*d.standby.backoff, bindWithin), 2*interval)
+		d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(d.standby.backoff))
+	case d.standby.loss.Cause != "" && !time.Now().Before(d.standby.quietUntil):
+		d.standby.quietUntil = time.Now().Add(interval)
 		if !d.standby.vetoed && !d.standby.warned && ctx.Err() != context.Canceled {
 			d.standby.warned = true
 			d.log.Warn("not taking over without Consul, because no witness answers")
@@ -65,26 +65,26 @@ func (d *Deputy) bid(ctx context.Context, keys *leasestate.State, last station, 
 	}
 }
 
-// prove reports whether the last server has let the address go, by its own answer or beside a witness's.
-func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, last station) bool {
+// prove reports whether the previous owner has released the address. Its silence counts only if a witness answers.
+func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous station) bool {
 	here, _ := d.link.State()
 	family := announcer.Of(d.addr)
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
 		Addr: d.addr, Source: here.Identity.Source(d.addr), Timeout: bidTimeout,
-		Owners: []announcer.Host{here.Member(keys, last.node, family)}, Witnesses: here.Witnesses(keys, family, ""),
+		Owners: []announcer.Host{here.Member(keys, previous.node, family)}, Witnesses: here.Witnesses(keys, family, ""),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
 }
 
 // repeatBid repeats a bid until it has been heard often enough and the proof is complete. It returns when the last signal
 // was sent, and false as soon as the bid is lost.
-func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (probed time.Duration, won bool) {
+func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (lastSent time.Duration, won bool) {
 	for sent := 0; proved != nil || sent < bidProbes; sent++ {
-		now := d.locks.Now()
-		if now-probed > bidPause {
+		now := d.cluster.locks.Now()
+		if now-lastSent > bidPause {
 			sent = 0
 		}
-		probed = now
+		lastSent = now
 		if d.send(ctx, s) != nil {
 			return 0, false
 		}
@@ -92,21 +92,21 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (p
 		case ok := <-proved:
 			proved = nil
 			if !ok {
-				d.unopposed(ctx) // notes a claim that has ended the proof
+				d.bidStands(ctx) // notes a claim that has ended the proof
 				return 0, false
 			}
 		default:
 		}
 		time.Sleep(bidSpacing)
-		if !d.unopposed(ctx) {
+		if !d.bidStands(ctx) {
 			return 0, false
 		}
 	}
-	return probed, true
+	return lastSent, true
 }
 
-// unopposed handles all frames that have arrived, and reports whether the bid still stands.
-func (d *Deputy) unopposed(ctx context.Context) bool {
+// bidStands handles all frames that have arrived, and reports whether the bid still stands.
+func (d *Deputy) bidStands(ctx context.Context) bool {
 	read := d.link.Wire.CatchUp(ctx, d.addr)
 	for {
 		select {
@@ -116,9 +116,9 @@ func (d *Deputy) unopposed(ctx context.Context) bool {
 			d.onClaim(c)
 		default:
 			if !read {
-				d.standby.quiet = later(d.standby.quiet, time.Now().Add(bindWithin))
+				d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(bindWithin))
 			}
-			return ctx.Err() == nil && d.standby.loss.Cause != "" && !d.standby.vetoed && time.Now().After(d.standby.quiet)
+			return ctx.Err() == nil && d.standby.loss.Cause != "" && !d.standby.vetoed && time.Now().After(d.standby.quietUntil)
 		}
 	}
 }

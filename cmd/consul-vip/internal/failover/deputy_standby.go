@@ -17,144 +17,140 @@ const (
 	bidderQuiet = 100 * time.Millisecond
 )
 
-// standby is what a host knows that does not serve the address.
-type standby struct {
-	loss   Loss            // zero while the address is served, as far as this host knows
-	found  time.Time       // when this host learned of the loss
-	polled time.Time       // of a poll that has no answer yet
-	quiet  time.Time       // no bid before then
-	vetoed bool            // no bid until Consul answers, or a member serves
-	dead   time.Time       // DeadSince of the last verdict of the host check
-	gone   map[string]bool // members that have ceased to serve, and were not heard since
-	bid    *signal         // while it is being sent
-	asked  bool            // for vetoes, since the loss
-	late   time.Duration   // the pause after the latest bind that took too long
-	warned bool            // of the lack of a witness
+// standbyState is what a host knows while it does not serve the address.
+type standbyState struct {
+	loss        Loss // zero while the address is served, as far as this host knows
+	lossSeenAt  time.Time
+	polledAt    time.Time       // zero unless a poll awaits its answer
+	lastVerdict time.Time       // DeadSince of the last verdict of the host check, which counts only once
+	gone        map[string]bool // members that have stopped serving, and were not heard since
+
+	quietUntil    time.Time     // no bid before then
+	backoff       time.Duration // the pause after the latest bind that took too long
+	vetoesInvited bool          // a single bid was sent for that since the loss
+	vetoed        bool          // no bid until Consul answers, or a member serves
+	ownBid        *signal       // while it is being sent
+	warned        bool          // of the lack of a witness
 }
 
-// served notes that a host has the address.
-func (s *standby) served(by station) {
-	s.loss, s.polled, s.asked, s.warned = Loss{}, time.Time{}, false, false
+// noteOwner records that a host has the address.
+func (s *standbyState) noteOwner(by station) {
+	s.loss, s.polledAt, s.vetoesInvited, s.warned = Loss{}, time.Time{}, false, false
 	delete(s.gone, by.node)
 }
 
-// lose notes that the address has lost its server, unless that is known.
-func (s *standby) lose(l Loss) {
+// noteLoss records that the address has lost its owner. A known loss is replaced only if its cause is Unanswered.
+func (s *standbyState) noteLoss(l Loss) {
 	if s.gone == nil {
 		s.gone = map[string]bool{}
 	}
 	s.gone[l.From] = true
 	if s.loss.Cause == "" || s.loss.Cause == Unanswered {
-		s.loss, s.found = l, time.Now()
+		s.loss, s.lossSeenAt = l, time.Now()
 	}
 }
 
-// standBy is the step of a host that does not serve the address.
-func (d *Deputy) standBy(ctx context.Context, s Standing, failing bool) time.Duration {
-	keys, _ := d.locks.State()
-	server := d.lastServer(keys)
-	if s.Dead != "" && s.Dead == server.node && s.DeadSince != d.standby.dead {
-		d.standby.dead = s.DeadSince
-		d.standby.lose(Loss{From: s.Dead, Cause: HostDead, Since: s.DeadSince})
+// stepStandby is the step of a host that does not serve the address.
+func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time.Duration {
+	keys, _ := d.cluster.locks.State()
+	owner := d.knownOwner(keys)
+	if s.Dead != "" && s.Dead == owner.node && s.DeadSince != d.standby.lastVerdict {
+		d.standby.lastVerdict = s.DeadSince
+		d.standby.noteLoss(Loss{From: s.Dead, Cause: HostDead, Since: s.DeadSince})
 	}
 	if !d.lacksConsul(ctx, failing || d.standby.loss.Cause != "") {
-		d.standby = standby{dead: d.standby.dead, quiet: d.standby.quiet}
-		d.watch("")
+		d.standby = standbyState{lastVerdict: d.standby.lastVerdict, quietUntil: d.standby.quietUntil}
+		d.setWatched("")
 		if failing {
 			return interval
 		}
 		return idle
 	}
-	d.watch(server.node)
+	d.setWatched(owner.node)
 	if d.standby.loss.Cause == "" {
-		return d.poll(ctx, server)
+		return d.poll(ctx, owner)
 	}
 	if !d.mayBid(keys, s) {
 		return interval
 	}
 	fit, group, _ := d.inGroup(keys, s)
-	ahead := keys.Ahead(d.name, d.locks.Node(), func(node string) bool { return d.standby.gone[node] })
-	due := d.standby.found.Add(bidDelay(ahead, len(keys.Members), fit, group))
-	if wait := max(time.Until(due), time.Until(d.standby.quiet)); wait > 0 {
+	ahead := keys.Ahead(d.name, d.cluster.locks.Node(), func(node string) bool { return d.standby.gone[node] })
+	due := d.standby.lossSeenAt.Add(bidDelay(ahead, len(keys.Members), fit, group))
+	if wait := max(time.Until(due), time.Until(d.standby.quietUntil)); wait > 0 {
 		return min(wait, interval)
 	}
-	own := signal{kind: bid, unfit: !fit, value: uint32(keys.Index)}
-	if d.standby.loss.Cause == Unanswered && !d.standby.asked {
+	own := signal{kind: kindBid, unfit: !fit, value: uint32(keys.Index)}
+	if d.standby.loss.Cause == Unanswered && !d.standby.vetoesInvited {
 		_ = d.send(ctx, own)
-		d.standby.asked, d.standby.quiet = true, time.Now().Add(vetoTime)
+		d.standby.vetoesInvited, d.standby.quietUntil = true, time.Now().Add(vetoTime)
 		return vetoTime
 	}
-	d.bid(ctx, keys, server, own)
+	d.runBid(ctx, keys, owner, own)
 	return 0
 }
 
-// lastServer returns the host that was last known to have the address: by the wire during this outage, else by the keys.
-func (d *Deputy) lastServer(keys *leasestate.State) station {
-	if s := d.server.Load(); s != nil && (d.alone || d.ServedElsewhere()) {
+// knownOwner returns the host that was last known to have the address: by the wire during this outage, else by the keys.
+func (d *Deputy) knownOwner(keys *leasestate.State) station {
+	if s := d.otherOwner.Load(); s != nil && (d.noConsul || d.ServedElsewhere()) {
 		return *s
 	}
-	d.server.Store(nil)
-	if _, owner := keys.Owner(d.name); owner != d.locks.Node() {
+	d.otherOwner.Store(nil)
+	if _, owner := keys.Owner(d.name); owner != d.cluster.locks.Node() {
 		return station{node: owner}
 	}
 	return station{}
 }
 
-// poll asks for the address if its server has not been heard lately. That finds a dead process, whose host answers.
-func (d *Deputy) poll(ctx context.Context, server station) time.Duration {
-	if d.standby.polled.IsZero() {
-		if wait := time.Until(server.at.Add(d.period() + answerTime)); wait > 0 {
+// poll probes the address if its owner has not been heard lately. That finds a dead process, whose host answers.
+func (d *Deputy) poll(ctx context.Context, owner station) time.Duration {
+	if d.standby.polledAt.IsZero() {
+		if wait := time.Until(owner.at.Add(d.cluster.period() + answerTime)); wait > 0 {
 			return min(wait, interval)
 		}
 		_ = d.link.Wire.Probe(ctx, d.addr)
-		d.standby.polled = time.Now()
+		d.standby.polledAt = time.Now()
 	}
-	if wait := time.Until(d.standby.polled.Add(answerTime)); wait > 0 {
+	if wait := time.Until(d.standby.polledAt.Add(answerTime)); wait > 0 {
 		return wait
 	}
-	d.standby.lose(Loss{From: server.node, Cause: Unanswered, Since: d.standby.polled})
+	d.standby.noteLoss(Loss{From: owner.node, Cause: Unanswered, Since: d.standby.polledAt})
 	return 0
 }
 
 // mayBid reports whether this host may bind the address, as far as it knows.
 func (d *Deputy) mayBid(keys *leasestate.State, s Standing) bool {
-	return s.Able && !d.standby.vetoed && forbidden(keys, d.name, d.locks.Node()) == nil
+	return s.Able && !d.standby.vetoed && forbidden(keys, d.name, d.cluster.locks.Node()) == nil
 }
 
-// standbyHears handles a signal for a host that does not serve the address.
-func (d *Deputy) standbyHears(ctx context.Context, s Standing, from station) {
-	keys, _ := d.locks.State()
+// onStandbySignal handles a signal for a host that does not serve the address.
+func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) {
+	keys, _ := d.cluster.locks.State()
 	fit, group, _ := d.inGroup(keys, s)
-	self := d.self(*cmp.Or(d.standby.bid, &signal{unfit: !fit})) // both bidders must compare the same two signals
-	switch from.kind {
-	case serving:
-		d.standby.served(from)
+	self := d.self(*cmp.Or(d.standby.ownBid, &signal{unfit: !fit})) // both bidders must compare the same two signals
+	switch from.said.kind {
+	case kindServing:
+		d.standby.noteOwner(from)
 		d.standby.vetoed = false
-		if from.unfit && fit && group != elsewhere && d.mayBid(keys, s) && d.lacksConsul(ctx, true) {
-			_ = d.send(ctx, signal{kind: offer})
+		if from.said.unfit && fit && group != groupElsewhere && d.mayBid(keys, s) && d.lacksConsul(ctx, true) {
+			_ = d.send(ctx, signal{kind: kindOffer})
 		}
-	case stopped:
-		if server := d.server.Load(); server == nil || slices.Equal(server.mac, from.mac) || !d.ServedElsewhere() {
-			d.server.Store(&station{mac: from.mac, node: from.node})
-			d.standby.lose(Loss{From: from.node, Cause: Stopped, Since: from.at})
+	case kindStopped:
+		if owner := d.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !d.ServedElsewhere() {
+			d.otherOwner.Store(&station{mac: from.mac, node: from.node})
+			d.standby.noteLoss(Loss{From: from.node, Cause: Stopped, Since: from.at})
 		}
-	case holding, giveWay:
-		d.standby.quiet, d.standby.vetoed = from.at.Add(holderQuiet), false
-	case bid:
+	case kindHolding, kindGiveWay:
+		d.standby.quietUntil, d.standby.vetoed = from.at.Add(holderQuiet), false
+	case kindBid:
 		if outbids(from, self) {
-			d.standby.quiet = later(d.standby.quiet, from.at.Add(bidderQuiet))
+			d.standby.quietUntil = later(d.standby.quietUntil, from.at.Add(bidderQuiet))
 		}
-	case veto:
-		if from.value == tail(self.mac) && !d.standby.vetoed {
+	case kindVeto:
+		if from.said.value == macSuffix(self.mac) && !d.standby.vetoed {
 			d.standby.vetoed = true
 			d.log.Warn("not taking over without Consul, because a member knows that this host may not have the address", "node", from.name())
 		}
 	}
 }
 
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

@@ -14,10 +14,10 @@ func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
 		assert.Empty(t, r.sent)
 		r.down.Set(true)
 		r.pass(10 * sec)
-		assert.Len(t, r.signals(serving), 10)
+		assert.Len(t, r.signals(kindServing), 10)
 		r.set(func() { r.standing.Fit = false })
 		r.pass(sec)
-		assert.Equal(t, signal{kind: serving, unfit: true}, r.lastSignal())
+		assert.Equal(t, signal{kind: kindServing, unfit: true}, r.lastSignal())
 		r.down.Set(false)
 		r.pass(2 * sec)
 		before := len(r.sent)
@@ -29,9 +29,9 @@ func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
 func TestKeeperAnswersTheHolderAtOnce(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(false)
-		before := len(r.signals(serving))
-		r.hear(h3, signal{kind: holding})
-		assert.Len(t, r.signals(serving), before+1)
+		before := len(r.signals(kindServing))
+		r.hear(h3, signal{kind: kindHolding})
+		assert.Len(t, r.signals(kindServing), before+1)
 	})
 }
 
@@ -42,16 +42,16 @@ func TestOwnerReceives(t *testing.T) {
 		signal          signal
 		want            string // the reason to give way
 	}{
-		"a later generation":            {from: h3, signal: signal{kind: serving, value: 1}, want: "h3 serves the address too, and stays"},
-		"a lower MAC":                   {from: h1, signal: signal{kind: serving}, want: "h1 serves the address too, and stays"},
-		"a higher MAC":                  {from: h3, signal: signal{kind: serving}},
-		"a later generation, with lock": {withLock: true, from: h3, signal: signal{kind: serving, value: 1}},
-		"give way":                      {from: h3, signal: signal{kind: giveWay}, want: "h3 has the lock"},
-		"give way, with the lock":       {withLock: true, from: h3, signal: signal{kind: giveWay}},
-		"an offer":                      {from: h3, signal: signal{kind: offer}},
-		"an offer while unfit":          {unfit: true, from: h3, signal: signal{kind: offer}, want: "left to h3"},
-		"a late veto":                   {from: h3, signal: signal{kind: veto, value: tail(macOf(h2))}, want: "h3 knows that this host may not"},
-		"a bid":                         {from: h1, signal: signal{kind: bid, value: 100}},
+		"a later generation":            {from: h3, signal: signal{kind: kindServing, value: 1}, want: "h3 serves the address too, and stays"},
+		"a lower MAC":                   {from: h1, signal: signal{kind: kindServing}, want: "h1 serves the address too, and stays"},
+		"a higher MAC":                  {from: h3, signal: signal{kind: kindServing}},
+		"a later generation, with lock": {withLock: true, from: h3, signal: signal{kind: kindServing, value: 1}},
+		"give way":                      {from: h3, signal: signal{kind: kindGiveWay}, want: "h3 has the lock"},
+		"give way, with the lock":       {withLock: true, from: h3, signal: signal{kind: kindGiveWay}},
+		"an offer":                      {from: h3, signal: signal{kind: kindOffer}},
+		"an offer while unfit":          {unfit: true, from: h3, signal: signal{kind: kindOffer}, want: "left to h3"},
+		"a late veto":                   {from: h3, signal: signal{kind: kindVeto, value: macSuffix(macOf(h2))}, want: "h3 knows that this host may not"},
+		"a bid":                         {from: h1, signal: signal{kind: kindBid, value: 100}},
 		"an unknown signal":             {from: h1, signal: signal{kind: 99}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -71,8 +71,8 @@ func TestOwnerReceives(t *testing.T) {
 func TestHolderTellsARivalToGiveWay(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(true)
-		r.hear(h3, signal{kind: serving, value: 1})
-		assert.Equal(t, signal{kind: giveWay}, r.lastSignal())
+		r.hear(h3, signal{kind: kindServing, value: 1})
+		assert.Equal(t, signal{kind: kindGiveWay}, r.lastSignal())
 		assert.Positive(t, r.announced, "clients may have heard the rival last")
 		r.pass(5 * sec)
 		before := len(r.sent)
@@ -97,7 +97,7 @@ func TestSettlesClaimsOfMembersOnly(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		assert.True(t, r.deputy.Settles(macOf(h3)))
 		assert.False(t, r.deputy.Settles(macOf(outsider)))
-		r.hear(outsider, signal{kind: serving})
+		r.hear(outsider, signal{kind: kindServing})
 		assert.True(t, r.deputy.Settles(macOf(outsider)), "it may have joined since the keys were read")
 	})
 }
@@ -120,6 +120,6 @@ func TestKeeperYieldsToAHolderThatCannotHearIt(t *testing.T) {
 func TestStoppedIsSentTwice(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.deputy.Stopped()
-		assert.Len(t, r.signals(stopped), 2)
+		assert.Len(t, r.signals(kindStopped), 2)
 	})
 }

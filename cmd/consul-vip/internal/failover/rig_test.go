@@ -314,7 +314,7 @@ func (s *segment) Listen(netip.Addr) link.Listener {
 func (s *segment) SendSignal(_ context.Context, _ netip.Addr, sig announcer.Signal) error {
 	var reply *signal
 	s.r.with(func() { s.r.sent, reply = append(s.r.sent, sentSignal{decode(sig), time.Now()}), s.r.reply })
-	if reply != nil && decode(sig).kind == holding {
+	if reply != nil && decode(sig).kind == kindHolding {
 		s.r.hearAt(h3, *reply, time.Now())
 	}
 	s.answer()

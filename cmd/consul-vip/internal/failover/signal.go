@@ -12,13 +12,13 @@ import (
 type kind byte
 
 const (
-	bid     kind = 1 // the sender is about to bind the address; value: the index of its keys
-	veto    kind = 2 // a bidder must not; value: the end of its MAC
-	serving kind = 3 // the sender serves without Consul; value: its generation
-	offer   kind = 4 // the sender is fit, and would take over from a server that wants to leave
-	stopped kind = 5 // the sender has unbound the address
-	holding kind = 6 // the sender has the lock, and is about to bind the address
-	giveWay kind = 7 // the sender has the lock, and the server must stop
+	kindBid     kind = 1 // the sender is about to bind the address; value: the index of its keys
+	kindVeto    kind = 2 // a bidder must not bind; value: macSuffix of the bidder
+	kindServing kind = 3 // the sender serves without Consul; value: its generation
+	kindOffer   kind = 4 // the sender is fit, and would take over from an owner that wants to leave
+	kindStopped kind = 5 // the sender has unbound the address
+	kindHolding kind = 6 // the sender has the lock, and is about to bind the address
+	kindGiveWay kind = 7 // the sender has the lock, and the current owner must stop
 )
 
 // unfitFlag shares the first byte with the kind.
@@ -27,7 +27,7 @@ const unfitFlag = 0x80
 // signal is the message of one frame.
 type signal struct {
 	kind  kind
-	unfit bool // of a bidder: it goes last; of a server: it wants to leave
+	unfit bool // of a bidder: it goes last; of an owner: it wants to leave
 	value uint32
 }
 
@@ -44,18 +44,18 @@ func decode(b announcer.Signal) signal {
 	return signal{kind: kind(b[0] &^ unfitFlag), unfit: b[0]&unfitFlag != 0, value: binary.BigEndian.Uint32(b[1:])}
 }
 
-// tail returns the last four bytes of a MAC, by which a veto names a bidder.
-func tail(mac net.HardwareAddr) uint32 { return binary.BigEndian.Uint32(mac[len(mac)-4:]) }
+// macSuffix returns the last four bytes of a MAC, by which a veto names a bidder.
+func macSuffix(mac net.HardwareAddr) uint32 { return binary.BigEndian.Uint32(mac[len(mac)-4:]) }
 
-// station is another host, and what it said last. A claim has no signal.
+// station is the sender of a signal or a claim.
 type station struct {
-	signal
+	said signal // zero for a claim
 	mac  net.HardwareAddr
-	node string // empty unless the keys know the MAC
-	at   time.Time
+	node string    // empty unless the keys know the MAC
+	at   time.Time // when the frame arrived
 }
 
-// name is for people.
+// name returns the node, or the MAC if the node is unknown.
 func (s station) name() string {
 	if s.node == "" {
 		return s.mac.String()

@@ -42,15 +42,15 @@ func TestStandsInForADeadHost(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
 		assert.Equal(t, "h1", r.deputy.Watched())
-		r.hear(h1, signal{kind: serving, value: 4})
+		r.hear(h1, signal{kind: kindServing, value: 4})
 		died := time.Now()
 		r.ownerDies()
 		assert.Less(t, r.untilBound(sec), oneBid)
 		assert.Equal(t, []Loss{{From: "h1", Cause: HostDead, Since: died}}, r.stoodIn)
-		bids := r.signals(bid)
+		bids := r.signals(kindBid)
 		require.GreaterOrEqual(t, len(bids), bidProbes)
-		assert.Equal(t, signal{kind: bid, value: 100}, bids[0].signal, "a bid carries the index of the keys")
-		assert.Equal(t, signal{kind: serving, value: 5}, r.lastSignal(), "the generation rises")
+		assert.Equal(t, signal{kind: kindBid, value: 100}, bids[0].signal, "a bid carries the index of the keys")
+		assert.Equal(t, signal{kind: kindServing, value: 5}, r.lastSignal(), "the generation rises")
 		assert.Empty(t, r.deputy.Watched())
 	})
 }
@@ -65,7 +65,7 @@ func TestStandsInForASilentAddress(t *testing.T) {
 		r.set(func() { r.answering = nil })
 		require.Less(t, r.untilBound(5*sec), 2*sec)
 		assert.Equal(t, Unanswered, r.stoodIn[0].Cause)
-		bids := r.signals(bid)
+		bids := r.signals(kindBid)
 		assert.GreaterOrEqual(t, bids[1].at.Sub(bids[0].at), vetoTime, "an operator may have taken the address down")
 	})
 }
@@ -74,7 +74,7 @@ func TestSignalsOfTheOwnerReplaceProbes(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
 		before := r.polls
-		r.keepHearing(h3, signal{kind: serving}, sec, 10*sec)
+		r.keepHearing(h3, signal{kind: kindServing}, sec, 10*sec)
 		assert.Equal(t, before, r.polls)
 		assert.Equal(t, "h3", r.deputy.Watched())
 		assert.True(t, r.deputy.ServedElsewhere())
@@ -98,9 +98,9 @@ func TestBidsInTheOrderOfTheRanking(t *testing.T) {
 				r.outage()
 				r.set(func() { r.answering = nil })
 				stoppedAt := time.Now()
-				r.hear(tt.owner, signal{kind: stopped})
+				r.hear(tt.owner, signal{kind: kindStopped})
 				require.Less(t, r.untilBound(2*sec), tt.waits+oneBid)
-				first := r.signals(bid)[0]
+				first := r.signals(kindBid)[0]
 				assert.Equal(t, tt.waits, first.at.Sub(stoppedAt))
 				assert.Equal(t, !tt.fit, first.unfit)
 				assert.Equal(t, Stopped, r.stoodIn[0].Cause)
@@ -121,7 +121,7 @@ func TestDoesNotBid(t *testing.T) {
 				prevent(r)
 				r.ownerDies()
 				r.pass(10 * sec)
-				assert.Empty(t, r.signals(bid))
+				assert.Empty(t, r.signals(kindBid))
 			})
 		})
 	}
@@ -135,13 +135,15 @@ func TestBidMeetsOpposition(t *testing.T) {
 	}{
 		"an answer":             {func(r *rig) { r.set(func() { r.answering = []byte{h3} }) }, never},
 		"a stranger's answer":   {func(r *rig) { r.set(func() { r.answering = []byte{outsider} }) }, never},
-		"a veto":                {func(r *rig) { r.hear(h3, signal{kind: veto, value: tail(macOf(h2))}) }, never},
-		"the holder of a lock":  {func(r *rig) { r.hear(h3, signal{kind: holding}) }, holderQuiet},
-		"a better bid":          {func(r *rig) { r.hear(h1, signal{kind: bid, value: 100}) }, bidderQuiet},
-		"a worse bid":           {func(r *rig) { r.hear(h3, signal{kind: bid, value: 100}) }, 0},
-		"an unfit bidder":       {func(r *rig) { r.hear(h1, signal{kind: bid, unfit: true, value: 100}) }, 0},
-		"a veto of another bid": {func(r *rig) { r.hear(h3, signal{kind: veto, value: tail(macOf(h1))}) }, 0},
-		"a stale signal":        {func(r *rig) { r.hearAt(h3, signal{kind: veto, value: tail(macOf(h2))}, time.Now().Add(-2*sec)) }, 0},
+		"a veto":                {func(r *rig) { r.hear(h3, signal{kind: kindVeto, value: macSuffix(macOf(h2))}) }, never},
+		"the holder of a lock":  {func(r *rig) { r.hear(h3, signal{kind: kindHolding}) }, holderQuiet},
+		"a better bid":          {func(r *rig) { r.hear(h1, signal{kind: kindBid, value: 100}) }, bidderQuiet},
+		"a worse bid":           {func(r *rig) { r.hear(h3, signal{kind: kindBid, value: 100}) }, 0},
+		"an unfit bidder":       {func(r *rig) { r.hear(h1, signal{kind: kindBid, unfit: true, value: 100}) }, 0},
+		"a veto of another bid": {func(r *rig) { r.hear(h3, signal{kind: kindVeto, value: macSuffix(macOf(h1))}) }, 0},
+		"a stale signal": {func(r *rig) {
+			r.hearAt(h3, signal{kind: kindVeto, value: macSuffix(macOf(h2))}, time.Now().Add(-2*sec))
+		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
@@ -185,10 +187,10 @@ func TestSlowBindLosesTheBid(t *testing.T) {
 func TestVetoesABidWithOldKeys(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.keys.Set(membersAnd(pinTo(leasestate.Nobody)))
-		r.hear(h3, signal{kind: bid, value: 100})
+		r.hear(h3, signal{kind: kindBid, value: 100})
 		assert.Empty(t, r.sent)
-		r.hear(h3, signal{kind: bid, value: 99})
-		assert.Equal(t, signal{kind: veto, value: tail(macOf(h3))}, r.lastSignal())
+		r.hear(h3, signal{kind: kindBid, value: 99})
+		assert.Equal(t, signal{kind: kindVeto, value: macSuffix(macOf(h3))}, r.lastSignal())
 	})
 }
 
@@ -203,8 +205,8 @@ func TestOffers(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
 				r.set(func() { r.standing.Fit, r.standing.Able = tt.fit, tt.able })
 				r.outage()
-				r.hear(h1, signal{kind: serving, unfit: tt.ownerUnfit})
-				assert.Equal(t, tt.want, len(r.signals(offer)) == 1)
+				r.hear(h1, signal{kind: kindServing, unfit: tt.ownerUnfit})
+				assert.Equal(t, tt.want, len(r.signals(kindOffer)) == 1)
 			})
 		})
 	}
