@@ -10,8 +10,8 @@
 //   - The judge of availability is in judge*.go.
 //   - host.go is a machine with its process and its scheduler. machine.go, socket.go, events.go and service.go are what
 //     a process sees of it, and gate.go stops the process.
-//   - kernel.go, gateway.go, segment.go, delivery.go and frame.go are the network, and sight.go is what a host hears of
-//     another one.
+//   - kernel.go, gateway.go, segment.go, suppression.go, delivery.go and frame.go are the network, and sight.go is what
+//     a host hears of another one.
 //   - log.go keeps what happened, stats.go counts, and shrink.go leaves out faults that a violation does not need.
 package simulation
 

@@ -198,7 +198,7 @@ func (f *frame) String() string {
 		return fmt.Sprintf("%s: probe for %s, with nonce %s", way, f.target, hex.EncodeToString(f.nonce[:]))
 	case f.probes():
 		return fmt.Sprintf("%s: probe for %s", way, f.target)
-	case f.operation == opRequest && f.sender == f.target, f.operation == opReply && f.to.isGroup():
+	case f.announces():
 		return fmt.Sprintf("%s: %s announces %s", way, f.senderMAC, f.sender)
 	case f.operation == opReply:
 		return fmt.Sprintf("%s: %s has %s", way, f.senderMAC, f.sender)
@@ -208,3 +208,8 @@ func (f *frame) String() string {
 
 // probes reports whether the sender of the frame has no address.
 func (f *frame) probes() bool { return f.operation == opRequest && f.sender.IsUnspecified() }
+
+// announces reports whether the frame says unasked who has an address.
+func (f *frame) announces() bool {
+	return f.operation == opRequest && f.sender == f.target || f.operation == opReply && f.to.isGroup()
+}

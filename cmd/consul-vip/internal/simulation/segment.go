@@ -30,6 +30,9 @@ type segment struct {
 	net      *network
 	stations []station
 
+	suppression suppression
+	table       map[netip.Addr]mac // of a switch that answers
+
 	// Faults. The zero values are those of a faultless segment.
 	noise     float64       // the probability that a frame does not reach a receiver, as long as the cluster exists
 	loss      float64       // the probability while the fault lasts
@@ -82,6 +85,10 @@ func (s *segment) transmit(f *frame) {
 	s.net.inspect(f)
 	if f.operation == opRequest && s.policer != nil && !s.policer.Allow() || f.operation == opReply && s.arpless[f.from] {
 		s.net.log.add(sourceWire, "policed: %s", f)
+		return
+	}
+	if s.suppresses(f) {
+		s.net.log.add(sourceWire, "suppressed: %s", f)
 		return
 	}
 	for _, to := range s.stations {

@@ -1,0 +1,52 @@
+package simulation
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// listener is a station that notes the senders of the frames that reach it.
+type listener struct {
+	mac   mac
+	heard []mac
+}
+
+func (l *listener) address() mac     { return l.mac }
+func (l *listener) listening() bool  { return true }
+func (l *listener) receive(f *frame) { l.heard = append(l.heard, f.senderMAC) }
+
+// TestSuppression lets one station announce an address, and then another one probe for it. Neither station answers.
+func TestSuppression(t *testing.T) {
+	owner, asker := mac{2, 0, 0, 0, 0xfd, 1}, mac{2, 0, 0, 0, 0xfd, 2}
+	for name, tt := range map[string]struct {
+		suppression            suppression
+		ownerHears, askerHears []mac
+	}{
+		"floods":  {floods, []mac{asker, asker}, []mac{owner}},
+		"drops":   {dropsProbes, []mac{asker}, nil},
+		"answers": {answersProbes, []mac{asker}, []mac{owner, owner}},
+	} {
+		for _, addr := range []netip.Addr{newOwnAddrs(50).v4, newOwnAddrs(50).v6} {
+			t.Run(fmt.Sprint(name, " ", addr), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newPlain(plainConfig(1), 2).behind(tt.suppression)
+					defer c.consul.Close()
+					segment, first, second := c.net.segment, &listener{mac: owner}, &listener{mac: asker}
+					segment.stations = append(segment.stations, first, second)
+					segment.transmit(claim(owner, everybody, addr))
+					segment.transmit(probe(asker, addr))
+					segment.transmit(parseFrame(asker, owner, probe(asker, addr).payload))
+					time.Sleep(ms)
+					segment.deliverDue()
+					assert.Equal(t, tt.ownerHears, first.heard)
+					assert.Equal(t, tt.askerHears, second.heard)
+				})
+			})
+		}
+	}
+}
