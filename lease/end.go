@@ -1,9 +1,9 @@
 package lease
 
 import (
-	"errors"
 	"fmt"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -12,10 +12,10 @@ var (
 	// ErrLockLost means that the session lives but no longer has the lock: another
 	// client deleted, overwrote or unlocked the key, or the key could not be seen any
 	// more.
-	ErrLockLost = errors.New("lock lost")
+	ErrLockLost = cause.RemovedLock.Errorf("lock lost")
 	// ErrSessionLost means that the session was destroyed or expired, or that its
 	// hold deadline passed without a renewal. Every lock is lost with it.
-	ErrSessionLost = errors.New("session lost")
+	ErrSessionLost = cause.RemovedLock.Errorf("session lost")
 )
 
 // Kind says what ended a hold.

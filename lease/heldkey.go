@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -35,7 +36,7 @@ func (k *heldKey) verify(v observed) (End, bool) {
 	case l.Session != k.session.id || l.Record.Session != k.session.id:
 		return k.lost(l), true
 	case l.Record.State == state.RecordHandover && v.History == k.written.history && l.Index > k.written.index:
-		return End{Kind: Transferred, Reason: fmt.Errorf("transferred, and returned: %s", l.Record.Reason)}, true
+		return End{Kind: Transferred, Reason: cause.Cause(l.Record.Cause).Errorf("transferred, and returned: %s", l.Record.Reason)}, true
 	case v.Pin(k.name) == state.Nobody:
 		return End{Kind: Released, Reason: fmt.Errorf("released: %w", state.ErrNobody)}, true
 	}
@@ -53,11 +54,11 @@ func (k *heldKey) lost(l state.Lock) End {
 	lost := func(how string) End { return End{Kind: LockLost, Reason: fmt.Errorf("%w: %s", ErrLockLost, how)} }
 	switch {
 	case stolen && l.Record.Session != k.session.id:
-		return End{Kind: Taken, Reason: fmt.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)}
+		return End{Kind: Taken, Reason: cause.DeadHost.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)}
 	case k.underWay != nil && l.Session == k.underWay.Handover.Session:
 		return *k.underWay
 	case l.Record.State == state.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
-		return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
+		return End{Kind: Transferred, Reason: cause.Cause(l.Record.Cause).Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
 	case l.Index == 0:
 		return lost("its key was deleted")
 	case l.Session == k.session.id:
@@ -87,5 +88,5 @@ func (k *heldKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over boo
 	case k.session.renewalsFail(now, age), mayKeep && k.process.recentOutage(): // a keeper gives way instead
 		return time.Second, End{}, false
 	}
-	return 0, End{Kind: LockLost, Reason: fmt.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: k.process.recentOutage()}, true
+	return 0, End{Kind: LockLost, Reason: cause.Outage.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: k.process.recentOutage()}, true
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -146,7 +147,7 @@ func (k *Keeper) expireAtDeadline(s *session) {
 		now, _ := k.readClock()
 		left := s.deadline() - now
 		if left <= 0 {
-			s.lose(fmt.Errorf("%w: no renewal was answered for %s", ErrSessionLost, s.ttl-Margin))
+			s.lose(cause.Outage.Errorf("%w: no renewal was answered for %s", ErrSessionLost, s.ttl-Margin))
 			return
 		}
 		if left < s.ttl/3 { // a member that renewed its session earlier may be past its deadline

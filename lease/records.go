@@ -3,6 +3,7 @@ package lease
 import (
 	"fmt"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -15,7 +16,7 @@ type records struct {
 
 // stolenFrom names the victim of a steal, which learns from the record that no unknown client has taken its lock.
 func (r *records) stolenFrom(node string) {
-	r.h.TookFrom, r.current.TookFrom, r.current.Reason = node, node, state.ReasonHostDead
+	r.h.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, state.ReasonHostDead, string(cause.DeadHost)
 	r.current.Moved = r.h.Previous.MovedFrom(node, 0)
 }
 
@@ -55,7 +56,8 @@ func (r *records) handover(to state.Candidate, reason error) state.Record {
 	silent, _ := h.silent.get()
 	record := r.current.Next(state.Record{
 		State: state.RecordHandover, From: h.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
-		TTL: h.process.cfg.SessionTTL.String(), Version: h.process.cfg.Version, Nonce: newNonce(), Reason: reason.Error(),
+		TTL: h.process.cfg.SessionTTL.String(), Version: h.process.cfg.Version, Nonce: newNonce(),
+		Reason: reason.Error(), Cause: string(cause.Of(reason)),
 	}, silent)
 	record.Contested, record.Keep = h.contender.stranger.recall(h.process.now()), r.current.Keep
 	return record
@@ -74,7 +76,7 @@ func (r *records) takenBack(v *state.State, handover state.Record, stopping bool
 	h := r.h
 	record := state.Record{
 		State: state.RecordReleased, Node: h.process.Node(), At: wallClock(),
-		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node),
+		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
 	if !stopping { // as if the successor had returned it, so that a drained owner takes it too
 		record.State, record.From, record.Hops = state.RecordHandover, h.process.Node(), 1
@@ -93,11 +95,11 @@ func (r *records) final(reason error, left Left) state.Record {
 	}
 	previous := r.previousOwners()
 	own := r.current.Next(r.current, previous)
-	own.At, own.Reason = wallClock(), reason.Error()
+	own.At, own.Reason, own.Cause = wallClock(), reason.Error(), string(cause.Of(reason))
 	if left.Unclean {
 		previous = own.PreviousOwners()
 	}
-	final := own.Next(state.Record{Node: own.Node, At: own.At, Reason: own.Reason}, previous)
+	final := own.Next(state.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause}, previous)
 	switch {
 	case left.Contested != nil:
 		final.State, final.Contested = state.RecordContested, h.encounter(*left.Contested, *own.At)

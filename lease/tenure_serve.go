@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -19,7 +20,7 @@ const (
 )
 
 // errReturned is the reason of a hold whose function returned without one.
-var errReturned = errors.New("nothing serves the lock any more")
+var errReturned = cause.Failure.Errorf("nothing serves the lock any more")
 
 // serve runs fn while the lock is held, and run beside it.
 func (t *tenure) serve(ctx context.Context, fn func(context.Context, *Held) Left) Left {

@@ -143,7 +143,7 @@ func TestSuccessorMayHaveServed(t *testing.T) {
 		b.consul.Put(lockKey, string(last.Encode()), "")
 		h := b.hold()
 		got := h.acquired()
-		assert.Equal(t, state.Record{State: state.RecordHeld, Node: "h2", TTL: "15s", Reason: "stopped during the handover from h3"}, got.Previous)
+		assert.Equal(t, state.Record{State: state.RecordHeld, Node: "h2", TTL: "15s", Reason: "stopped during the handover from h3", Cause: "dead-process"}, got.Previous)
 		h.stops("done")
 	})
 }

@@ -148,7 +148,7 @@ func (w *waiter) forwardTo(v *state.State, r state.Record, why error) (record st
 	case r.At == nil && alive && contends:
 		return r.Next(state.Record{
 			State: state.RecordHandover, From: w.process.Node(), Node: r.From, Session: sender.Session, TTL: r.TTL, Version: w.process.cfg.Version,
-			Hops: r.Hops + 1, At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.process.Node(), why),
+			Hops: r.Hops + 1, At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.process.Node(), why), Cause: r.Cause,
 		}, r.PreviousOwners().Without(r.From)), sender.Session
 	}
 	to, ok := v.Successor(w.name, w.process.Node())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -20,7 +21,7 @@ func (w *waiter) resumes(l state.Lock, lock *Lock) bool {
 func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*tenure, time.Duration) {
 	previous := w.orphaned(v.State, l)
 	if lock.Keeping != "" && previous.Keep == lock.Keeping {
-		previous.At, previous.Reason = wallClock(), "kept through an outage of Consul"
+		previous.At, previous.Reason, previous.Cause = wallClock(), "kept through an outage of Consul", string(cause.Outage)
 	}
 	return w.tryAcquire(ctx, s, l, w.newTenure(v, s, previous, lock))
 }

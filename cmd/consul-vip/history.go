@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -190,7 +191,7 @@ func (p *eventPrinter) text(rows [][]string) string {
 		p.widest = eventRows([]history.Event{{}})[0]
 	}
 	if first && p.follow { // leave room for what comes later
-		p.widest = eventRows([]history.Event{{Cause: history.DeadProcess, Down: new(history.Milliseconds(999))}})[0]
+		p.widest = eventRows([]history.Event{{Cause: cause.DeadProcess, Down: new(history.Milliseconds(999))}})[0]
 	}
 	for _, row := range rows {
 		for i, cell := range row {

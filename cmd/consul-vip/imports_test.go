@@ -16,7 +16,7 @@ const (
 	inCmd  = "cmd/consul-vip/internal/"
 	public = " config announcer netif lease lease/state lease/consul lease/operator"
 	// Every other package may import the leaves.
-	leaves = "internal/clock internal/failurelog internal/latest internal/liveness internal/printable internal/setting internal/stack internal/textfile"
+	leaves = "internal/cause internal/clock internal/failurelog internal/latest internal/liveness internal/printable internal/setting internal/stack internal/textfile"
 )
 
 // arrows lists every package of the binary but the leaves, and what each may import.

@@ -2,29 +2,30 @@ package state
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
 // Reasons why a member may not have a lock, or should give it up.
 var (
 	// ErrPreempted: a better placed member is available.
-	ErrPreempted = errors.New("a better placed member is available")
+	ErrPreempted = cause.Ranking.Errorf("a better placed member is available")
 	// ErrPinned: an operator has pinned the lock to another node.
-	ErrPinned = errors.New("pinned to that node")
+	ErrPinned = cause.Requested.Errorf("pinned to that node")
 	// ErrDrained: an operator has drained the node.
-	ErrDrained = errors.New("this node is drained")
+	ErrDrained = cause.Drain.Errorf("this node is drained")
 	// ErrRequested: an operator has requested the release.
-	ErrRequested = errors.New("release requested")
+	ErrRequested = cause.Requested.Errorf("release requested")
 	// ErrMoved: an operator has requested a transfer to that node, without a pin.
-	ErrMoved = errors.New("move requested")
+	ErrMoved = cause.Requested.Errorf("move requested")
 	// ErrUnfit: the service behind the lock is not fit there.
-	ErrUnfit = errors.New("the service is not fit")
+	ErrUnfit = cause.FailedCheck.Errorf("the service is not fit")
 	// ErrServed: that node has taken the address over without Consul.
-	ErrServed = errors.New("that node serves the address")
+	ErrServed = cause.Outage.Errorf("that node serves the address")
 	// ErrNobody: an operator has pinned the lock to nobody.
-	ErrNobody = errors.New("pinned to nobody")
+	ErrNobody = cause.Requested.Errorf("pinned to nobody")
 )
 
 // Ineligible is why node must not contend for a lock, or nil if s shows no reason. A
@@ -37,7 +38,7 @@ func (s *State) Ineligible(name, node string) error {
 	case pin == Nobody:
 		return ErrNobody
 	case pin != "" && pin != node:
-		return fmt.Errorf("pinned to %s", pin)
+		return cause.Requested.Errorf("pinned to %s", pin)
 	}
 	return nil
 }

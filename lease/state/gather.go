@@ -2,9 +2,10 @@ package state
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
 // gatherDelay is how long a group stays apart before it gathers. Its locks move one by one, so it is
@@ -14,9 +15,9 @@ const gatherDelay = time.Second
 // Reasons why a lock of a group should move.
 var (
 	// ErrApart: the group is on several nodes, and gathers at that one.
-	ErrApart = errors.New("its group gathers there")
+	ErrApart = cause.Ranking.Errorf("its group gathers there")
 	// ErrPartial: another member is fit for more of the group's locks.
-	ErrPartial = errors.New("that node can serve more of its group")
+	ErrPartial = cause.Ranking.Errorf("that node can serve more of its group")
 )
 
 // coverage is how much of a group a member can serve. It is zero for a lock without a group.

@@ -1,6 +1,10 @@
 package state
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
+)
 
 // PreviousOwners are the hosts whose kernels may still have an address. An entry without a
 // node is an unknown host.
@@ -71,7 +75,7 @@ func (r Record) Orphaned() Record {
 	}
 	return r.Next(Record{
 		State: RecordHeld, Node: r.Node, Session: r.Session, TTL: r.TTL, Version: r.Version,
-		Reason: "stopped during the handover from " + r.From,
+		Reason: "stopped during the handover from " + r.From, Cause: string(cause.DeadProcess),
 	}, r.PreviousOwners())
 }
 
@@ -88,7 +92,7 @@ func (r Record) Deleted(members []string) Record {
 			all = append(all, Before{Node: node, TTL: r.TTL})
 		}
 	}
-	return r.Next(Record{State: RecordReleased, Node: r.Node, Reason: "its key was deleted"}, PreviousOwners{Unproved: all})
+	return r.Next(Record{State: RecordReleased, Node: r.Node, Reason: "its key was deleted", Cause: string(cause.RemovedLock)}, PreviousOwners{Unproved: all})
 }
 
 // Unserved is the record that an owner leaves behind if it found r and never bound the
@@ -96,14 +100,14 @@ func (r Record) Deleted(members []string) Record {
 func (r Record) Unserved() Record {
 	switch {
 	case r.TookFrom != "":
-		r.TookFrom, r.Reason = "", ""
+		r.TookFrom, r.Reason, r.Cause = "", "", ""
 		return r
 	case r.State != RecordHandover:
 		return r
 	case r.At != nil:
-		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason}, r.PreviousOwners())
+		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason, Cause: r.Cause}, r.PreviousOwners())
 	}
 	return r.Next(Record{
-		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason, Keep: r.Keep,
+		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason, Cause: r.Cause, Keep: r.Keep,
 	}, r.PreviousOwners().Without(r.From))
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
@@ -50,6 +51,8 @@ type Record struct {
 	// A RecordHeld that is left of an unfinished handover has only a Reason.
 	At     *time.Time `json:"at,omitempty"`
 	Reason string     `json:"reason,omitempty"`
+	// Cause is Reason for programs: a word of docs/history.md. Older agents write none.
+	Cause string `json:"cause,omitempty"`
 	// Before are the owners before this one whose kernel may still have the address.
 	// An owner clears it after it has bound the address itself.
 	Before []Before `json:"before,omitempty"`
@@ -88,9 +91,10 @@ type Record struct {
 // Moved tells how a lock came to its owner.
 type Moved struct {
 	// From is the node that had the lock before; empty: there was none, or its record does
-	// not tell. Reason is why that node has it no more, for people.
+	// not tell. Reason is why that node has it no more, for people, and Cause is as in a Record.
 	From   string `json:"from,omitempty"`
 	Reason string `json:"reason,omitempty"`
+	Cause  string `json:"cause,omitempty"`
 	// Took is how long the takeover took in milliseconds: from when the owner acquired the
 	// lock, or last heard the dead host from which it took it, until the address was bound.
 	// 0: unknown, because the record was not rewritten after the bind.
@@ -112,16 +116,16 @@ func (r Record) crashed() bool {
 // MovedFrom returns how a lock came to an owner that found this record, or nil if nothing is
 // known. tookFrom is the victim of a steal, or empty.
 func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
-	m := &Moved{From: r.Node, Reason: r.Reason, Took: float64(took.Microseconds()) / 1000}
+	m := &Moved{From: r.Node, Reason: r.Reason, Cause: r.Cause, Took: float64(took.Microseconds()) / 1000}
 	switch {
 	case r.State == RecordUnknown && tookFrom == "" && took == 0:
 		return nil
 	case tookFrom != "":
-		m.From, m.Reason = tookFrom, reasonSilent
+		m.From, m.Reason, m.Cause = tookFrom, reasonSilent, string(cause.DeadHost)
 	case r.State == RecordHandover:
 		m.From = r.From
 	case r.crashed():
-		m.Reason = reasonCrashed
+		m.Reason, m.Cause = reasonCrashed, string(cause.DeadProcess)
 	}
 	return m
 }
@@ -140,7 +144,7 @@ const ReasonHostDead = "host-dead"
 type plainRecord Record
 
 // recordFields are the names of a record's own fields.
-var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "before", "silent", "contested", "hops", "nonce", "keep", "took_from", "unheard", "unbound", "service", "moved"}
+var recordFields = []string{"state", "from", "node", "since", "session", "ttl", "version", "at", "reason", "cause", "before", "silent", "contested", "hops", "nonce", "keep", "took_from", "unheard", "unbound", "service", "moved"}
 
 // MarshalJSON implements [encoding/json.Marshaler]. The owner's fields follow the node.
 func (r Record) MarshalJSON() ([]byte, error) {
@@ -195,7 +199,7 @@ func (r Record) Encode() []byte {
 	if len(r.Before)+len(r.Silent) > 0 {
 		r.Before = []Before{{}}
 	}
-	r.Silent, r.Contested, r.Unheard, r.Moved, r.Service = nil, nil, nil, nil, ""
+	r.Silent, r.Contested, r.Unheard, r.Moved, r.Service, r.Cause = nil, nil, nil, nil, "", ""
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")
 	b, _ = r.MarshalJSON()
 	if len(b) <= maxRecord {

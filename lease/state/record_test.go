@@ -240,9 +240,9 @@ func TestMovedFrom(t *testing.T) {
 		"released":             {Record{State: RecordReleased, Node: "h1", At: &now, Reason: "drained"}, "", &Moved{From: "h1", Reason: "drained"}},
 		"handed over":          {Record{State: RecordHandover, From: "h1", Node: "h2", Reason: "drained"}, "", &Moved{From: "h1", Reason: "drained"}},
 		"by an older instance": {Record{State: RecordHandover, From: "h1", Node: "h2"}, "", &Moved{From: "h1"}},
-		"crashed":              {Record{State: RecordHeld, Node: "h1"}, "", &Moved{From: "h1", Reason: "stopped without releasing it"}},
+		"crashed":              {Record{State: RecordHeld, Node: "h1"}, "", &Moved{From: "h1", Reason: "stopped without releasing it", Cause: "dead-process"}},
 		"given up":             {Record{State: RecordHeld, Node: "h1", At: &now, Reason: "address conflict"}, "", &Moved{From: "h1", Reason: "address conflict"}},
-		"taken":                {Record{State: RecordHeld, Node: "h1"}, "h1", &Moved{From: "h1", Reason: "its host did not answer"}},
+		"taken":                {Record{State: RecordHeld, Node: "h1"}, "h1", &Moved{From: "h1", Reason: "its host did not answer", Cause: "dead-host"}},
 	} {
 		require.Equal(t, test.want, test.found.MovedFrom(test.tookFrom, 0), name)
 	}

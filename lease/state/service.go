@@ -1,13 +1,14 @@
 package state
 
 import (
-	"errors"
 	"maps"
 	"slices"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
 // ErrServiceLeft is the reason for a release after which any service may have the lock.
-var ErrServiceLeft = errors.New("its service has left this node")
+var ErrServiceLeft = cause.ServiceLeft.Errorf("its service has left this node")
 
 // Interest says that a member wants a lock, whether it can take the lock now or not.
 type Interest struct {

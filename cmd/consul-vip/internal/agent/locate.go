@@ -8,6 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -67,7 +68,7 @@ func (l locator) without(v config.VIP, was site, reason error) site {
 		return was
 	}
 	if l.missing[text] == nil {
-		l.missing[text] = link.NewMissing(v.Interface, reason)
+		l.missing[text] = link.NewMissing(v.Interface, cause.LostLink.Wrap(reason))
 	}
 	return site{l.missing[text], was.last}
 }
@@ -206,7 +207,7 @@ func (s *slot) moveTo(to site) {
 	default:
 		reason := to.link.Missing
 		if reason == nil {
-			reason = fmt.Errorf("its interface is now %s", to.link.Name)
+			reason = cause.LostLink.Errorf("its interface is now %s", to.link.Name)
 		}
 		s.end(reason)
 		s.next = &placement{cfg: *s.vip.Config(), site: to}

@@ -18,6 +18,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
@@ -183,7 +184,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		select {
 		case <-tick.C: // shows that the loop turns
 		case <-stopped:
-			err = context.Cause(ctx)
+			err = cause.Stop.Wrap(context.Cause(ctx))
 		case err = <-a.background.failed:
 			err = a.onFailed(err)
 		case e := <-a.ended:
@@ -224,7 +225,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.stopping.Set()
 			reason = err
 			stopped, reload, refused, priority, polled = nil, nil, nil, nil, nil
-			a.endAll(err)
+			a.endAll(cause.Failure.Default(err))
 		}
 	}
 	return reason

@@ -10,6 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
@@ -145,5 +146,5 @@ func (p *pools) removal(wanted *placement) error {
 	if wanted.cfg.Service == "" {
 		return errRemoved
 	}
-	return p.decision.WhyEnded(wanted.cfg.Addr())
+	return cause.Reload.Default(p.decision.WhyEnded(wanted.cfg.Addr()))
 }

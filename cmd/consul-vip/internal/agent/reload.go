@@ -9,14 +9,15 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
 // Why a reload ends a VIP. Both reach the log and, in a released lock, the record.
 var (
-	errRemoved = errors.New("removed from the configuration")
-	errService = errors.New("it is now for another service, or for none")
-	errMoved   = errors.New("its interface, bind or prefix length has changed in the configuration")
+	errRemoved = cause.Reload.Errorf("removed from the configuration")
+	errService = cause.Reload.Errorf("it is now for another service, or for none")
+	errMoved   = cause.Reload.Errorf("its interface, bind or prefix length has changed in the configuration")
 )
 
 // plan lists the steps from one configuration to another.

@@ -14,6 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -104,7 +105,7 @@ func (s *serviceChecks) fitness(required []string) (unfit, unknown error) {
 		case !state.Known:
 			unknown = fmt.Errorf("check %s: %w", name, vip.ErrNotChecked)
 		case unfit == nil:
-			unfit = fmt.Errorf("check %s: %s", name, state.Reason)
+			unfit = cause.FailedCheck.Errorf("check %s: %s", name, state.Reason)
 		}
 	}
 	return unfit, unknown

@@ -2,13 +2,13 @@ package discovery
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -17,7 +17,7 @@ import (
 const linger = 10 * time.Second
 
 // ErrUnhealthy is why a host is not fit for an address while no instance that asks for it is healthy.
-var ErrUnhealthy = errors.New("its service is not healthy")
+var ErrUnhealthy = cause.FailedCheck.Errorf("its service is not healthy")
 
 // Situation is all that a decision depends on.
 type Situation struct {

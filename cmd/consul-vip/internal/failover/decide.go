@@ -3,10 +3,9 @@ package failover
 import (
 	"bytes"
 	"cmp"
-	"errors"
-	"fmt"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -26,7 +25,7 @@ func outlasts(a, b station) bool {
 }
 
 // errLocked is why no member may have an address whose lock `consul lock` holds.
-var errLocked = errors.New("another program holds the lock")
+var errLocked = cause.RemovedLock.Errorf("another program holds the lock")
 
 // forbidden returns why the keys do not allow a node to bind an address, or nil.
 func forbidden(keys *leasestate.State, name, node string) error {
@@ -95,7 +94,7 @@ func superseded(keys *leasestate.State, name, node string, since uint64, unchang
 	case l.Session == "" || owner == node:
 		return nil
 	case unchanged > 2*ttl+transferTime, l.Index != since && unchanged > transferTime:
-		return fmt.Errorf("%s has the lock, and does not transfer it", owner)
+		return cause.Outage.Errorf("%s has the lock, and does not transfer it", owner)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -112,7 +113,7 @@ func (d *Deputy) stepContest(ctx context.Context, s Standing) time.Duration {
 		return wait
 	}
 	if v.lastClaim.Sub(v.firstClaim) > s.DeadMan+2*interval {
-		d.address.GiveWay(ctx, fmt.Errorf("%s keeps answering for the address", v.rival), false)
+		d.address.GiveWay(ctx, cause.Conflict.Errorf("%s keeps answering for the address", v.rival), false)
 		return interval
 	}
 	d.address.Announce() // clients may have heard the rival last
@@ -142,11 +143,11 @@ func (d *Deputy) onOwnerSignal(ctx context.Context, s Standing, from station) {
 		crossed := time.Since(d.owner.giveWaySentAt) < maxAge // the rival sent this before it was told to give way
 		d.owner.noteRival(from.at)
 		if !outlasts(self, from) && !crossed && !d.lockConfirmed(ctx, s) {
-			d.address.GiveWay(ctx, fmt.Errorf("%s serves the address too, and stays", from.name()), false)
+			d.address.GiveWay(ctx, cause.Outage.Errorf("%s serves the address too, and stays", from.name()), false)
 		}
 	case kindGiveWay:
 		if !d.lockConfirmed(ctx, s) {
-			d.address.GiveWay(ctx, fmt.Errorf("%s has the lock", from.name()), false)
+			d.address.GiveWay(ctx, cause.Outage.Errorf("%s has the lock", from.name()), false)
 		}
 	case kindHolding:
 		if s.Keeping && time.Since(d.owner.signalledAt) > answerTime {
@@ -155,7 +156,7 @@ func (d *Deputy) onOwnerSignal(ctx context.Context, s Standing, from station) {
 	case kindVeto:
 		if s.Keeping && from.said.value == macSuffix(self.mac) && time.Since(s.Since) < maxAge {
 			d.standby.vetoed = true
-			d.address.GiveWay(ctx, fmt.Errorf("%s knows that this host may not have the address", from.name()), false)
+			d.address.GiveWay(ctx, cause.Requested.Errorf("%s knows that this host may not have the address", from.name()), false)
 		}
 	case kindOffer:
 		d.onOffer(ctx, s, from)

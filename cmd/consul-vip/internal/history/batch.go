@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
 // together is the longest pause between addresses that move together.
@@ -21,7 +23,7 @@ type batch struct {
 type likeness struct {
 	kind     kind
 	from, to string
-	cause    Cause
+	cause    cause.Cause
 	detail   string
 }
 

@@ -2,45 +2,20 @@ package history
 
 import (
 	"cmp"
+	"errors"
 	"net/netip"
 	"regexp"
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
-
-// Cause is why an address changed its owner.
-type Cause string
-
-// The causes. docs/history.md explains them.
-const (
-	Requested   Cause = "requested"
-	Drain       Cause = "drain"
-	Stop        Cause = "stop"
-	DeadProcess Cause = "dead-process"
-	DeadHost    Cause = "dead-host"
-	LostLink    Cause = "lost-link"
-	FailedCheck Cause = "failed-check"
-	ServiceLeft Cause = "service-left"
-	Conflict    Cause = "conflict"
-	RemovedLock Cause = "removed-lock"
-	Outage      Cause = "outage"
-	Ranking     Cause = "ranking"
-	Reload      Cause = "reload"
-	Vacant      Cause = "vacant"
-	Unknown     Cause = "unknown"
-)
-
-// Planned reports whether an operator or the configuration has wanted the move.
-func (c Cause) Planned() bool {
-	return c == Requested || c == Drain || c == Stop || c == Ranking || c == Reload || c == Vacant
-}
 
 // Reasons that need more than their text.
 const (
 	reasonCrashed = "stopped without releasing it"
-	reasonUnfit   = "the service is not fit"
 
 	detailCrashed   = "its session ended while its host still answered: the process died, hung or lost its Consul agent"
 	detailRestarted = "this host's previous process ended without releasing it"
@@ -48,74 +23,72 @@ const (
 	detailSession   = "its session was destroyed, or the lock was taken off it"
 )
 
-// reasons has the beginning of each reason for which an owner leaves. They are texts, not errors, because
-// the successor reads them in the record, where any version may have written them. detail replaces the reason.
-var reasons = []struct {
-	begins string
-	cause  Cause
-	detail string
-}{
-	{"pinned to that node", Requested, "moved with a pin"},
-	{"pinned to", Requested, ""},
-	{"move requested", Requested, ""},
-	{"release requested", Requested, ""},
-	{"this node is drained", Drain, "the node is drained"},
-	{"stopped by signal", Stop, ""},
-	{reasonCrashed, DeadProcess, detailCrashed},
-	{"stopped during the handover", DeadProcess, ""},
-	{detailSilent, DeadHost, ""},
-	{"taken over by", DeadHost, detailSilent},
-	{"its successor", DeadHost, ""},
-	{"the link is down", LostLink, ""},
-	{"it hears neither", LostLink, ""},
-	{"the interface is gone", LostLink, ""},
-	{"no such interface", LostLink, ""},
-	{"its interface is now", LostLink, ""},
-	{reasonUnfit, FailedCheck, ""},
-	{"check ", FailedCheck, ""},
-	{"its service is not healthy", FailedCheck, ""},
-	{"its service has left", ServiceLeft, ""},
-	{"address conflict", Conflict, ""},
-	{"address lost", Conflict, ""},
-	{"session lost: no renewal", Outage, ""},
-	{"lock lost: its key was not seen", Outage, ""},
-	{"kept through an outage", Outage, ""},
-	{"session lost: no such session", RemovedLock, detailSession},
-	{"lock lost: its key has no session", RemovedLock, detailSession},
-	{"session lost", RemovedLock, ""},
-	{"lock lost", RemovedLock, ""},
-	{"its key was deleted", RemovedLock, ""},
-	{"a member that has the lock is ready", RemovedLock, ""},
-	{"a better placed member", Ranking, ""},
-	{"its group gathers", Ranking, ""},
-	{"that node can serve more", Ranking, ""},
-	{"removed from the configuration", Reload, ""},
-	{"it is now for another service", Reload, ""},
-	{"its interface, bind or prefix length", Reload, ""},
-	{"the address is in", Reload, ""},
+// olderReasons has the beginnings of the reasons in records without a cause, which versions up to 0.4.0 write.
+var olderReasons = map[cause.Cause][]string{
+	cause.Requested:   {"pinned to", "move requested", "release requested"},
+	cause.Drain:       {"this node is drained"},
+	cause.Stop:        {"stopped by signal"},
+	cause.DeadProcess: {reasonCrashed, "stopped during the handover"},
+	cause.DeadHost:    {detailSilent, "taken over by", "its successor"},
+	cause.LostLink:    {"the link is down", "it hears neither", "the interface is gone", "no such interface", "its interface is now"},
+	cause.FailedCheck: {"the service is not fit", "check ", "its service is not healthy"},
+	cause.ServiceLeft: {"its service has left"},
+	cause.Conflict:    {"address conflict", "address lost"},
+	cause.Outage:      {"session lost: no renewal", "lock lost: its key was not seen", "kept through an outage"},
+	cause.RemovedLock: {"session lost", "lock lost", "its key was deleted", "a member that has the lock is ready"},
+	cause.Ranking:     {"a better placed member", "its group gathers", "that node can serve more"},
+	cause.Reload:      {"removed from the configuration", "it is now for another service", "its interface, bind or prefix length", "the address is in"},
+}
+
+// olderCause returns the cause of the longest beginning that a reason has.
+func olderCause(reason string) cause.Cause {
+	found, longest := cause.Unknown, 0
+	if strings.Contains(reason, "bound by another program") {
+		found = cause.Conflict
+	}
+	for c, beginnings := range olderReasons {
+		for _, begins := range beginnings {
+			if len(begins) > longest && strings.HasPrefix(reason, begins) {
+				found, longest = c, len(begins)
+			}
+		}
+	}
+	return found
+}
+
+// rewordings replace the reasons that make sense only in their owner's log, by their beginnings.
+var rewordings = map[string]string{
+	state.ErrPinned.Error():             "moved with a pin",
+	state.ErrDrained.Error():            "the node is drained",
+	reasonCrashed:                       detailCrashed,
+	"taken over by":                     detailSilent,
+	"session lost: no such session":     detailSession,
+	"lock lost: its key has no session": detailSession,
 }
 
 // howItLeft matches what precedes the reason in the end of a hold.
 var howItLeft = regexp.MustCompile(`^(transferred to \S+|transfer to \S+ not confirmed by Consul|released): `)
 
-// classify returns the cause for a reason, and the detail.
-func classify(reason string) (Cause, string) {
+// detailOf returns the detail of an event for a reason.
+func detailOf(reason string) string {
 	reason = howItLeft.ReplaceAllString(reason, "")
-	for _, r := range reasons {
-		if strings.HasPrefix(reason, r.begins) {
-			return r.cause, cmp.Or(r.detail, reason)
+	for begins, detail := range rewordings {
+		if strings.HasPrefix(reason, begins) {
+			return detail
 		}
 	}
-	if strings.Contains(reason, "bound by another program") {
-		return Conflict, reason
-	}
-	return Unknown, cmp.Or(reason, "no member knows why")
+	return cmp.Or(reason, "no member knows why")
+}
+
+// explain returns the cause and the detail of a move in a record.
+func explain(m *state.Moved) (cause.Cause, string) {
+	return cmp.Or(cause.Cause(m.Cause), olderCause(howItLeft.ReplaceAllString(m.Reason, ""))), detailOf(m.Reason)
 }
 
 // Departure is what an owner knows when it has unbound an address.
 type Departure struct {
 	Addr   netip.Addr
-	Reason string
+	Reason error
 	To     string // the successor, if the lock was transferred
 	Unfit  error  // why this host is not fit for the address, or nil
 
@@ -124,26 +97,22 @@ type Departure struct {
 	Outage   bool // Consul has not answered lately
 }
 
-// cause prefers what happened to this host over how it learned that its lock was gone.
-func (d Departure) cause() (Cause, string) {
-	cause, detail := classify(d.Reason)
-	lost := cause == RemovedLock || cause == Outage
-	switch {
-	case detail == reasonUnfit && d.Unfit != nil:
-		cause, detail = classify(d.Unfit.Error())
-		if cause == Unknown {
-			cause = FailedCheck
-		}
-	case d.LinkDown && (lost || cause == DeadHost):
-		return LostLink, "the link is down"
-	case d.Paused && lost:
-		return DeadProcess, "the process was frozen until its session had ended"
-	case d.Outage && cause == RemovedLock:
-		return Outage, "its session ended while Consul did not answer"
-	case d.Outage && cause == Unknown:
-		cause = Outage
+// explain prefers what happened to this host over how it learned that its lock was gone.
+func (d Departure) explain() (cause.Cause, string) {
+	if errors.Is(d.Reason, state.ErrUnfit) && d.Unfit != nil {
+		d.Reason = d.Unfit
 	}
-	return cause, detail
+	why := cmp.Or(cause.Of(d.Reason), cause.Unknown)
+	lost := why == cause.RemovedLock || why == cause.Outage
+	switch {
+	case d.LinkDown && (lost || why == cause.DeadHost):
+		return cause.LostLink, "the link is down"
+	case d.Paused && lost:
+		return cause.DeadProcess, "the process was frozen until its session had ended"
+	case d.Outage && why == cause.RemovedLock:
+		return cause.Outage, "its session ended while Consul did not answer"
+	}
+	return why, detailOf(printable.Error(d.Reason))
 }
 
 // Acquisition is what an owner knows when it has bound an address.
@@ -161,18 +130,18 @@ func (a Acquisition) entry(node string) likeness {
 	moved := a.Previous.MovedFrom("", 0)
 	switch {
 	case a.Resumed:
-		return likeness{acquired, node, node, Outage, "kept through an outage of Consul"}
+		return likeness{acquired, node, node, cause.Outage, "kept through an outage of Consul"}
 	case moved == nil:
-		return likeness{acquired, "", node, Vacant, "it had no owner"}
+		return likeness{acquired, "", node, cause.Vacant, "it had no owner"}
 	}
-	cause, detail := classify(moved.Reason)
+	why, detail := explain(moved)
 	switch {
-	case cause == DeadProcess && moved.From == node: // no host answers its own probes
+	case why == cause.DeadProcess && moved.From == node: // no host answers its own probes
 		detail = detailRestarted
-	case cause == DeadProcess && a.Silent:
-		cause, detail = DeadHost, detailSilent
+	case why == cause.DeadProcess && a.Silent:
+		why, detail = cause.DeadHost, detailSilent
 	}
-	return likeness{acquired, moved.From, node, cause, detail}
+	return likeness{acquired, moved.From, node, why, detail}
 }
 
 // down returns how long the address has been down at the time now, or nil.

@@ -10,16 +10,18 @@ package history
 import (
 	"slices"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
 // Event is a change of the owner of addresses that moved together. Its JSON is the output of `history -json`.
 type Event struct {
-	Time      time.Time `json:"time"`      // when To bound the addresses, or else when From unbound them
-	Addresses []string  `json:"addresses"` // in order
-	From      string    `json:"from"`      // empty for nobody
-	To        string    `json:"to"`        // empty for nobody
-	Cause     Cause     `json:"cause"`
-	Detail    string    `json:"detail"` // for people; untrusted text
+	Time      time.Time   `json:"time"`      // when To bound the addresses, or else when From unbound them
+	Addresses []string    `json:"addresses"` // in order
+	From      string      `json:"from"`      // empty for nobody
+	To        string      `json:"to"`        // empty for nobody
+	Cause     cause.Cause `json:"cause"`
+	Detail    string      `json:"detail"` // for people; untrusted text
 	// Down is how long nobody served the addresses before Time, at least. It is nil if no member knows.
 	Down *Milliseconds `json:"down_ms"`
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -60,7 +61,7 @@ type entry struct {
 	Time      time.Time     `json:"time"`
 	From      string        `json:"from,omitempty"`
 	To        string        `json:"to,omitempty"`
-	Cause     Cause         `json:"cause,omitempty"`
+	Cause     cause.Cause   `json:"cause,omitempty"`
 	Detail    string        `json:"detail,omitempty"`
 	Down      *Milliseconds `json:"down_ms,omitempty"`
 	Until     time.Time     `json:"until,omitzero"`

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -13,9 +14,9 @@ import (
 // FuzzJournal checks that whatever somebody has written beside a sound journal, the events are in order, can be
 // printed, and still include those of the sound one.
 func FuzzJournal(f *testing.F) {
-	sound := Journal{Entries: []entry{got(0, "h8", "h9", Stop, "192.0.2.77")}}
+	sound := Journal{Entries: []entry{got(0, "h8", "h9", cause.Stop, "192.0.2.77")}}
 	for _, entries := range [][]entry{
-		{gave(0, "h1", "h2", Drain), got(5, "h1", "h2", Drain), {Kind: command, Time: at(9), From: "h1", To: "h2", Detail: "root"}},
+		{gave(0, "h1", "h2", cause.Drain), got(5, "h1", "h2", cause.Drain), {Kind: command, Time: at(9), From: "h1", To: "h2", Detail: "root"}},
 		{{Kind: outage, Time: at(-9000), Until: at(-10), From: "h2"}, orphaned(0)},
 		{gave(0, "h1\n", "", "\x1b[2J", "fe80::1", "\u202e", ""), {Kind: acquired}, {Kind: "later"}},
 	} {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -97,7 +98,7 @@ func lastMove(keys *state.State, name string, entries []*entry) *entry {
 	if keys.ServedBy(name) == "" || r.Moved == nil || r.Since == nil {
 		return nil
 	}
-	e := &entry{Kind: acquired, Time: *r.Since, From: r.Moved.From, To: r.Node, Cause: Vacant, Detail: "it had no owner", Addresses: []string{name}}
+	e := &entry{Kind: acquired, Time: *r.Since, From: r.Moved.From, To: r.Node, Cause: cause.Vacant, Detail: "it had no owner", Addresses: []string{name}}
 	var last *entry
 	for _, o := range entries {
 		if o.Kind == acquired && (last == nil || o.Time.After(last.Time)) {
@@ -111,9 +112,9 @@ func lastMove(keys *state.State, name string, entries []*entry) *entry {
 	case last != nil && last.To == r.Node && r.Since.Sub(last.Time) < longestBatch:
 		return nil
 	case r.Moved.Reason == reasonCrashed: // the record does not tell whether the host answered
-		e.Cause, e.Detail = Unknown, reasonCrashed
+		e.Cause, e.Detail = cause.Unknown, reasonCrashed
 	case e.From != "":
-		e.Cause, e.Detail = classify(r.Moved.Reason)
+		e.Cause, e.Detail = explain(r.Moved)
 	}
 	return e
 }
@@ -180,12 +181,12 @@ func join(departure, acquisition *entry) (e Event, one bool) {
 		e.Down = longer(e.Down, milliseconds(gap))
 	}
 	if gap > LongestMove && departure.To == "" {
-		e.From, e.Cause, e.Detail = "", Vacant, fmt.Sprintf("it had no owner since %s left (%s)", departure.From, departure.Cause)
+		e.From, e.Cause, e.Detail = "", cause.Vacant, fmt.Sprintf("it had no owner since %s left (%s)", departure.From, departure.Cause)
 		return e, false
 	}
 	// A host that was away cannot know more than those that missed it, unless its own link was down.
 	e.From = departure.From
-	if e.Cause != DeadHost || departure.Cause == LostLink {
+	if e.Cause != cause.DeadHost || departure.Cause == cause.LostLink {
 		e.Cause, e.Detail = departure.Cause, departure.Detail
 	}
 	return e, true
@@ -207,20 +208,20 @@ func (m *merger) afterOutage(e Event) Event {
 		if restarted {
 			down = longer(down, milliseconds(e.Time.Sub(o.Time)))
 		}
-		e.Cause, e.Detail, e.Down = Outage, "its process ended while Consul did not answer", down
+		e.Cause, e.Detail, e.Down = cause.Outage, "its process ended while Consul did not answer", down
 	}
 	return e
 }
 
 // sign adds the operator whose command has caused an event, if that is known.
 func (m *merger) sign(e *Event) {
-	if e.Cause != Requested && e.Cause != Drain && e.Cause != Vacant {
+	if e.Cause != cause.Requested && e.Cause != cause.Drain && e.Cause != cause.Vacant {
 		return
 	}
 	by, nearest := "", commandSkew
 	for _, c := range m.commands {
 		// After a short hold, the event is that of both commands.
-		matches := (c.From == e.From && c.To == e.To) || (c.From == e.From && c.To == "" && e.Cause == Requested)
+		matches := (c.From == e.From && c.To == e.To) || (c.From == e.From && c.To == "" && e.Cause == cause.Requested)
 		if apart := c.Time.Sub(e.Time).Abs(); matches && apart < nearest {
 			by, nearest = c.Detail, apart
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/discovery"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -22,7 +23,7 @@ var noon = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 
 func at(ms int) time.Time { return noon.Add(time.Duration(ms) * time.Millisecond) }
 
-func got(ms int, from, to string, c Cause, addresses ...string) entry {
+func got(ms int, from, to string, c cause.Cause, addresses ...string) entry {
 	if addresses == nil {
 		addresses = []string{"10.0.0.1"}
 	}
@@ -31,12 +32,12 @@ func got(ms int, from, to string, c Cause, addresses ...string) entry {
 
 // orphaned is h2's acquisition of a lock that h1 has left without a word.
 func orphaned(ms int) entry {
-	e := got(ms, "h1", "h2", DeadProcess)
+	e := got(ms, "h1", "h2", cause.DeadProcess)
 	e.Detail, e.Down = detailCrashed, milliseconds(7*time.Millisecond)
 	return e
 }
 
-func gave(ms int, from, to string, c Cause, addresses ...string) entry {
+func gave(ms int, from, to string, c cause.Cause, addresses ...string) entry {
 	e := got(ms, from, to, c, addresses...)
 	e.Kind, e.Detail = left, "told"
 	return e
@@ -58,21 +59,21 @@ func TestMerge(t *testing.T) {
 		entries []entry
 		want    []string
 	}{
-		"handover":                        {[]entry{gave(0, "h1", "h2", FailedCheck), got(1, "h1", "h2", Unknown)}, []string{"1 [10.0.0.1] h1>h2 failed-check (told) "}},
-		"the successor's clock is behind": {[]entry{gave(900, "h1", "h2", Stop), got(1, "h1", "h2", Stop)}, []string{"1 [10.0.0.1] h1>h2 stop (told) "}},
-		"a short gap":                     {[]entry{gave(0, "h1", "", RemovedLock), got(120, "h1", "h2", DeadProcess)}, []string{"120 [10.0.0.1] h1>h2 removed-lock (told) 120ms"}},
-		"the key was deleted":             {[]entry{gave(0, "h1", "", RemovedLock), got(1500, "", "h1", Vacant)}, []string{"1500 [10.0.0.1] h1>h1 removed-lock (told) 1.5s"}},
-		"a long gap": {[]entry{gave(0, "h1", "", Stop), got(60000, "h1", "h2", Stop)}, []string{
+		"handover":                        {[]entry{gave(0, "h1", "h2", cause.FailedCheck), got(1, "h1", "h2", cause.Unknown)}, []string{"1 [10.0.0.1] h1>h2 failed-check (told) "}},
+		"the successor's clock is behind": {[]entry{gave(900, "h1", "h2", cause.Stop), got(1, "h1", "h2", cause.Stop)}, []string{"1 [10.0.0.1] h1>h2 stop (told) "}},
+		"a short gap":                     {[]entry{gave(0, "h1", "", cause.RemovedLock), got(120, "h1", "h2", cause.DeadProcess)}, []string{"120 [10.0.0.1] h1>h2 removed-lock (told) 120ms"}},
+		"the key was deleted":             {[]entry{gave(0, "h1", "", cause.RemovedLock), got(1500, "", "h1", cause.Vacant)}, []string{"1500 [10.0.0.1] h1>h1 removed-lock (told) 1.5s"}},
+		"a long gap": {[]entry{gave(0, "h1", "", cause.Stop), got(60000, "h1", "h2", cause.Stop)}, []string{
 			"0 [10.0.0.1] h1> stop (told) ", "60000 [10.0.0.1] >h2 vacant (it had no owner since h1 left (stop)) 1m0s",
 		}},
-		"a victim knows of its link": {[]entry{got(0, "h1", "h2", DeadHost), gave(40, "h1", "", LostLink)}, []string{"0 [10.0.0.1] h1>h2 lost-link (told) "}},
-		"a host that was away":       {[]entry{got(0, "h1", "h2", DeadHost), gave(90000, "h1", "", Outage)}, []string{"0 [10.0.0.1] h1>h2 dead-host (found) "}},
+		"a victim knows of its link": {[]entry{got(0, "h1", "h2", cause.DeadHost), gave(40, "h1", "", cause.LostLink)}, []string{"0 [10.0.0.1] h1>h2 lost-link (told) "}},
+		"a host that was away":       {[]entry{got(0, "h1", "h2", cause.DeadHost), gave(90000, "h1", "", cause.Outage)}, []string{"0 [10.0.0.1] h1>h2 dead-host (found) "}},
 		"a later tenure explains no earlier one": {
-			[]entry{got(0, "h1", "h2", DeadProcess), got(9000, "h2", "h1", DeadProcess), gave(20000, "h1", "", Stop)},
+			[]entry{got(0, "h1", "h2", cause.DeadProcess), got(9000, "h2", "h1", cause.DeadProcess), gave(20000, "h1", "", cause.Stop)},
 			[]string{"0 [10.0.0.1] h1>h2 dead-process (found) ", "9000 [10.0.0.1] h2>h1 dead-process (found) ", "20000 [10.0.0.1] h1> stop (told) "},
 		},
 		"two successors": {
-			[]entry{gave(0, "h1", "", Stop, "10.0.0.2", "10.0.0.3", "10.0.0.10"), got(5, "h1", "h2", Stop, "10.0.0.10", "10.0.0.2"), got(7, "h1", "h3", Stop, "10.0.0.3")},
+			[]entry{gave(0, "h1", "", cause.Stop, "10.0.0.2", "10.0.0.3", "10.0.0.10"), got(5, "h1", "h2", cause.Stop, "10.0.0.10", "10.0.0.2"), got(7, "h1", "h3", cause.Stop, "10.0.0.3")},
 			[]string{"5 [10.0.0.2 10.0.0.10] h1>h2 stop (told) 5ms", "7 [10.0.0.3] h1>h3 stop (told) 7ms"},
 		},
 		"restarted in an outage": {[]entry{away("h1", 0, 4000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 6s"}},
@@ -80,7 +81,7 @@ func TestMerge(t *testing.T) {
 		"an outage long before":  {[]entry{away("h2", 0, 40000, false), orphaned(99000)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"another host's outage":  {[]entry{away("h3", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"a command": {
-			[]entry{got(0, "h1", "h2", Requested), got(900, "h2", "h1", Requested), {Kind: command, Time: at(60), From: "h1", To: "h2", Detail: "ann@h9"}},
+			[]entry{got(0, "h1", "h2", cause.Requested), got(900, "h2", "h1", cause.Requested), {Kind: command, Time: at(60), From: "h1", To: "h2", Detail: "ann@h9"}},
 			[]string{"0 [10.0.0.1] h1>h2 requested (found, by ann@h9) ", "900 [10.0.0.1] h2>h1 requested (found) "},
 		},
 		"a kind of a later version": {[]entry{{Kind: "bid", Addresses: []string{"10.0.0.1"}}}, nil},
@@ -96,62 +97,69 @@ func TestMergeAddsTheLastMoveOfAnOlderOwner(t *testing.T) {
 	keys := state.New(state.NewKeys("p"), api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s2"}}, 1)
 	merged := func(entries ...entry) []string { return lines(Merge([]Journal{{Entries: entries}}, keys)) }
 	assert.Equal(t, []string{"0 [10.0.0.1] h1>h2 stop (stopped by signal: terminated) "}, merged())
-	assert.Equal(t, []string{"601 [10.0.0.1] h1>h2 stop (told) "}, merged(gave(600, "h1", "h2", Stop)))
-	assert.Equal(t, []string{"600 [10.0.0.1] h1>h2 stop (found) "}, merged(got(600, "h1", "h2", Stop)))
+	assert.Equal(t, []string{"601 [10.0.0.1] h1>h2 stop (told) "}, merged(gave(600, "h1", "h2", cause.Stop)))
+	assert.Equal(t, []string{"600 [10.0.0.1] h1>h2 stop (found) "}, merged(got(600, "h1", "h2", cause.Stop)))
 }
 
-// The errors of other packages must keep the beginnings that reasons has.
+// A record of an older version has only the text of the error.
 func TestCauses(t *testing.T) {
-	for want, errs := range map[Cause][]error{
-		Requested:   {state.ErrPinned, state.ErrMoved, state.ErrRequested, state.ErrNobody},
-		Drain:       {state.ErrDrained},
-		Ranking:     {state.ErrPreempted, state.ErrApart, state.ErrPartial},
-		FailedCheck: {state.ErrUnfit, discovery.ErrUnhealthy, errors.New("check web: the link is down")},
-		ServiceLeft: {state.ErrServiceLeft},
-		LostLink:    {link.ErrDown, link.ErrDeadEnd, announcer.ErrInterfaceGone, netif.ErrNoInterface},
-		Conflict:    {netif.ErrForeign},
-		RemovedLock: {lease.ErrLockLost, fmt.Errorf("%w: %w", lease.ErrSessionLost, consul.ErrNoSession)},
-		Unknown:     {errors.New("a reason of a later version")},
+	for want, errs := range map[cause.Cause][]error{
+		cause.Requested:   {state.ErrPinned, state.ErrMoved, state.ErrRequested, state.ErrNobody},
+		cause.Drain:       {state.ErrDrained},
+		cause.Ranking:     {state.ErrPreempted, state.ErrApart, state.ErrPartial},
+		cause.FailedCheck: {state.ErrUnfit, discovery.ErrUnhealthy, errors.New("check web: the link is down")},
+		cause.ServiceLeft: {state.ErrServiceLeft},
+		cause.LostLink:    {link.ErrDown, link.ErrDeadEnd, announcer.ErrInterfaceGone, netif.ErrNoInterface},
+		cause.Conflict:    {netif.ErrForeign},
+		cause.RemovedLock: {lease.ErrLockLost, fmt.Errorf("%w: %w", lease.ErrSessionLost, consul.ErrNoSession)},
+		cause.Unknown:     {errors.New("a reason of a later version")},
 	} {
 		for _, err := range errs {
 			for _, how := range []string{"", "released: ", "transferred to h2: "} {
-				cause, _ := classify(how + err.Error())
-				assert.Equal(t, want, cause, "%s%s", how, err)
+				why, _ := explain(&state.Moved{Reason: how + err.Error()})
+				assert.Equal(t, want, why, "%s%s", how, err)
 			}
 		}
 	}
-	lost := "lock lost: its key has no session"
-	for want, d := range map[Cause]Departure{
-		RemovedLock: {Reason: lost},
-		DeadProcess: {Reason: lost, Paused: true},
-		Outage:      {Reason: lost, Outage: true},
-		LostLink:    {Reason: lost, Outage: true, LinkDown: true},
-		ServiceLeft: {Reason: "transferred to h2: " + state.ErrUnfit.Error(), Unfit: state.ErrServiceLeft},
-		Stop:        {Reason: "stopped by signal: terminated", Outage: true, Paused: true},
+	lost := fmt.Errorf("%w: its key has no session", lease.ErrLockLost)
+	for want, d := range map[cause.Cause]Departure{
+		cause.RemovedLock: {Reason: lost},
+		cause.DeadProcess: {Reason: lost, Paused: true},
+		cause.Outage:      {Reason: lost, Outage: true},
+		cause.LostLink:    {Reason: lost, Outage: true, LinkDown: true},
+		cause.ServiceLeft: {Reason: fmt.Errorf("transferred to h2: %w", state.ErrUnfit), Unfit: state.ErrServiceLeft},
+		cause.Stop:        {Reason: cause.Stop.Errorf("stopped by signal: terminated"), Outage: true, Paused: true},
 	} {
-		cause, _ := d.cause()
-		assert.Equal(t, want, cause, "%+v", d)
+		why, _ := d.explain()
+		assert.Equal(t, want, why, "%+v", d)
+	}
+}
+
+func TestTheCauseInARecordCountsWhateverItsText(t *testing.T) {
+	for _, reason := range []string{"a reason of a later version", "stopped by signal: terminated"} {
+		record := state.Record{State: state.RecordReleased, Node: "h1", Reason: reason, Cause: string(cause.Reload)}
+		assert.Equal(t, likeness{acquired, "h1", "h2", cause.Reload, reason}, Acquisition{Previous: state.ParseRecord(record.Encode())}.entry("h2"))
 	}
 }
 
 func TestAnOwnerThatLeftNoWord(t *testing.T) {
 	orphan := state.Record{State: state.RecordHeld, Node: "h1"}
-	assert.Equal(t, likeness{acquired, "h1", "h2", DeadProcess, detailCrashed}, Acquisition{Previous: orphan}.entry("h2"))
-	assert.Equal(t, likeness{acquired, "h1", "h2", DeadHost, detailSilent}, Acquisition{Previous: orphan, Silent: true}.entry("h2"))
-	assert.Equal(t, likeness{acquired, "h1", "h1", DeadProcess, detailRestarted}, Acquisition{Previous: orphan, Silent: true}.entry("h1"))
+	assert.Equal(t, likeness{acquired, "h1", "h2", cause.DeadProcess, detailCrashed}, Acquisition{Previous: orphan}.entry("h2"))
+	assert.Equal(t, likeness{acquired, "h1", "h2", cause.DeadHost, detailSilent}, Acquisition{Previous: orphan, Silent: true}.entry("h2"))
+	assert.Equal(t, likeness{acquired, "h1", "h1", cause.DeadProcess, detailRestarted}, Acquisition{Previous: orphan, Silent: true}.entry("h1"))
 	assert.Equal(t, "h2", Acquisition{Previous: orphan, Resumed: true}.entry("h2").from)
 }
 
 func TestFollowerTellsEachEventOnce(t *testing.T) {
-	entries := []entry{got(0, "", "h1", Vacant)}
+	entries := []entry{got(0, "", "h1", cause.Vacant)}
 	f := follower{seen: timesOf([]Journal{{Entries: entries}})}
 	news := func(more ...entry) []string {
 		entries = append(entries, more...)
 		return lines(f.news([]Journal{{Entries: entries}}))
 	}
-	assert.Empty(t, news(gave(9000, "h1", "", Conflict)), "the successor may be about to write")
-	assert.Equal(t, []string{"9100 [10.0.0.1] h1>h2 conflict (told) 100ms"}, news(got(9100, "h1", "h2", Conflict)))
-	assert.Empty(t, news(gave(20000, "h2", "", Stop)))
+	assert.Empty(t, news(gave(9000, "h1", "", cause.Conflict)), "the successor may be about to write")
+	assert.Equal(t, []string{"9100 [10.0.0.1] h1>h2 conflict (told) 100ms"}, news(got(9100, "h1", "h2", cause.Conflict)))
+	assert.Empty(t, news(gave(20000, "h2", "", cause.Stop)))
 	assert.Equal(t, []string{"20000 [10.0.0.1] h2> stop (told) "}, news())
 	entries = append(entries[:2], entries[3])
 	assert.Empty(t, news(), "an old acquisition was dropped")

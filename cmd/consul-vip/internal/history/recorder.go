@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/internal/failurelog"
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -77,7 +78,7 @@ func (r *Recorder) Acquired(a Acquisition) {
 	if r != nil {
 		r.add(func(b *batch, node string, now time.Time) {
 			l := a.entry(node)
-			if l.cause == DeadProcess && now.Sub(r.started) < longestTakeover { // it has not seen the owner go
+			if l.cause == cause.DeadProcess && now.Sub(r.started) < longestTakeover { // it has not seen the owner go
 				a.DownSince = time.Time{}
 			}
 			b.add(l, a.Addr, a.down(now), now)
@@ -86,10 +87,10 @@ func (r *Recorder) Acquired(a Acquisition) {
 }
 
 // StoodIn records that this member has taken an address over without its lock. downSince is zero if unknown.
-func (r *Recorder) StoodIn(addr netip.Addr, from string, cause Cause, downSince time.Time) {
+func (r *Recorder) StoodIn(addr netip.Addr, from string, why cause.Cause, downSince time.Time) {
 	if r != nil {
 		r.add(func(b *batch, node string, now time.Time) {
-			l := likeness{acquired, from, node, cause, "taken over without the lock, because Consul did not answer"}
+			l := likeness{acquired, from, node, why, "taken over without the lock, because Consul did not answer"}
 			b.add(l, addr, Acquisition{DownSince: downSince}.down(now), now)
 		})
 	}
@@ -98,9 +99,9 @@ func (r *Recorder) StoodIn(addr netip.Addr, from string, cause Cause, downSince 
 // Left records that this member has unbound an address.
 func (r *Recorder) Left(d Departure) {
 	if r != nil {
-		cause, detail := d.cause()
+		why, detail := d.explain()
 		r.add(func(b *batch, node string, now time.Time) {
-			b.add(likeness{left, node, d.To, cause, detail}, d.Addr, nil, now)
+			b.add(likeness{left, node, d.To, why, detail}, d.Addr, nil, now)
 		})
 	}
 }

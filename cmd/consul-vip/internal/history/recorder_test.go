@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -156,16 +157,16 @@ func TestJournalsOfMembersThatHaveGoneExpire(t *testing.T) {
 }
 
 func TestAnAddressThatFlapsPushesOutNoOther(t *testing.T) {
-	many := got(1, "h2", "h1", Stop, address(1).String())
+	many := got(1, "h2", "h1", cause.Stop, address(1).String())
 	for i := range maxAddresses - 1 {
 		many.Addresses = append(many.Addresses, fmt.Sprintf("fd77:7777:7777:7777:7777:7777:7777:%x", 0x1000+i))
 	}
-	entries := []entry{got(0, "h2", "h1", DeadHost, "10.0.0.9"), many}
+	entries := []entry{got(0, "h2", "h1", cause.DeadHost, "10.0.0.9"), many}
 	for i := range 1000 {
-		entries = append(entries, got(2+i, "h2", "h1", FailedCheck, "10.0.0.7"))
+		entries = append(entries, got(2+i, "h2", "h1", cause.FailedCheck, "10.0.0.7"))
 	}
 	entries = trim(entries)
-	assert.Equal(t, []Cause{DeadHost, Stop}, []Cause{entries[0].Cause, entries[1].Cause})
+	assert.Equal(t, []cause.Cause{cause.DeadHost, cause.Stop}, []cause.Cause{entries[0].Cause, entries[1].Cause})
 	assert.Equal(t, at(1001), entries[len(entries)-1].Time)
 	encoded, err := json.Marshal(entries)
 	require.NoError(t, err)

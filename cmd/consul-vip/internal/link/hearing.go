@@ -2,11 +2,11 @@ package link
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/clock"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -24,7 +24,7 @@ const (
 
 // ErrDeadEnd means that a link is up but leads nowhere: a switch may block the port, and a bridge stays up
 // through its virtual machines when its cable is out.
-var ErrDeadEnd = errors.New("it hears neither the gateway nor another member on the wire")
+var ErrDeadEnd = cause.LostLink.Errorf("it hears neither the gateway nor another member on the wire")
 
 // followHearing detects whether l is a dead end, until ctx ends.
 func (s *Set) followHearing(ctx context.Context, l *Link) {

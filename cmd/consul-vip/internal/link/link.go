@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -26,7 +26,7 @@ import (
 const CarrierDebounce = 500 * time.Millisecond
 
 // ErrDown means that a link has been down for longer than [CarrierDebounce].
-var ErrDown = errors.New("the link is down")
+var ErrDown = cause.LostLink.Errorf("the link is down")
 
 // Link is one network interface with its wires, shared by all VIPs on it.
 type Link struct {

@@ -62,6 +62,7 @@ func newTakes() takes {
 // changed is called for each change of a key.
 func (c *cluster) changed(change simconsul.Change, before, after state.Record) {
 	c.noteMember(change)
+	c.judgeCauses(change, after)
 	i := slices.IndexFunc(c.base.VIPs, func(v config.VIP) bool { return c.keys.Lock(v.Addr().String()) == change.Key })
 	if i < 0 || change.Old == nil || change.New == nil {
 		return

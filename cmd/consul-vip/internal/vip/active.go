@@ -9,6 +9,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -192,7 +193,7 @@ func (a *active) checkForeign() outcome {
 		a.fitness.fail(err)
 		return a.fitness.boundByOther(err)
 	}
-	return outcome{how: failed, err: err}
+	return outcome{how: failed, err: cause.Failure.Wrap(err)}
 }
 
 // keeps returns the nonce of a tenure that may outlast its hold, or an empty string.

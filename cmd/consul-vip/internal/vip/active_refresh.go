@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
 // errInterrupted ends a tenure whose address was away. Only a new takeover asks whether a member has stood in.
-var errInterrupted = errors.New("the address has left the kernel, and another member may serve it without the lock")
+var errInterrupted = cause.DeadProcess.Errorf("the address has left the kernel, and another member may serve it without the lock")
 
 // renew extends the address's lifetime, or queues a missing address for the bind semaphore.
 func (a *active) renew(ctx context.Context) outcome {
@@ -123,7 +125,7 @@ func (a *active) drop(reason string) outcome {
 		return outcome{}
 	}
 	if err := a.unbind(); err != nil {
-		return outcome{how: failed, err: err, unclean: true}
+		return outcome{how: failed, err: cause.Failure.Wrap(err), unclean: true}
 	}
 	a.waiting.begin(waitConfirmation)
 	a.log.Warn("unbound the address until Consul confirms the lock", "reason", reason)

@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -64,14 +65,14 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 
 // stoodIn reports that this host has bound the address without the lock.
 func (e *events) stoodIn(l failover.Loss) {
-	cause, counted := history.DeadProcess, status.Acquired
+	why, counted := cause.DeadProcess, status.Acquired
 	switch l.Cause {
 	case failover.HostDead:
-		cause, counted = history.DeadHost, status.TookFromDead
+		why, counted = cause.DeadHost, status.TookFromDead
 	case failover.Stopped:
-		cause = history.Outage // the previous owner knows better
+		why = cause.Outage // the previous owner knows better
 	}
-	e.Recorder.StoodIn(e.Config().Addr(), l.From, cause, l.Since)
+	e.Recorder.StoodIn(e.Config().Addr(), l.From, why, l.Since)
 	e.counts.transitions[counted].Add(1)
 	event := e.event(config.HookAcquired, "address bound without the lock")
 	event.PreviousNode = l.From
@@ -81,7 +82,7 @@ func (e *events) stoodIn(l failover.Loss) {
 // left reports that the address has gone. paused says that the process has not run for a while since it saw its lock.
 func (e *events) left(o outcome, end lease.End, paused bool) {
 	here, _ := e.link.State()
-	d := history.Departure{Addr: e.Config().Addr(), Reason: end.Reason.Error(), LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
+	d := history.Departure{Addr: e.Config().Addr(), Reason: end.Reason, LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
 	_, d.Unfit = e.fitness.unfit()
 	if end.Handover != nil {
 		d.To = end.Handover.Node
@@ -95,7 +96,7 @@ func (e *events) left(o outcome, end lease.End, paused bool) {
 		kind, counted = config.HookReleased, status.Released
 	}
 	e.counts.transitions[counted].Add(1)
-	e.post(e.event(kind, d.Reason))
+	e.post(e.event(kind, end.Reason.Error()))
 }
 
 // prepare runs the pre_release hooks while the address is still served.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -131,7 +132,7 @@ func (f *fitness) recheckForeign() {
 // not eligible until that program removes it.
 func (f *fitness) boundByOther(err error) outcome {
 	f.setForeign(err)
-	return outcome{how: foreign, err: err, unclean: true}
+	return outcome{how: foreign, err: cause.Conflict.Wrap(err), unclean: true}
 }
 
 // refused is the outcome of a failed bind or refresh.
@@ -144,7 +145,7 @@ func (f *fitness) refused(err error) outcome {
 	case errors.Is(err, netif.ErrNoInterface):
 		return f.interfaceGone()
 	}
-	return outcome{how: failed, err: err}
+	return outcome{how: failed, err: cause.Failure.Wrap(err)}
 }
 
 // unproved is the outcome of a failed proof. If no frame can be sent although the link is up, this host backs off:
@@ -156,21 +157,21 @@ func (f *fitness) unproved(err error) outcome {
 	case errors.Is(err, announcer.ErrClosed): // any other failure of the wire ends the process
 		return f.interfaceGone()
 	}
-	return outcome{how: failed, err: err}
+	return outcome{how: failed, err: cause.Failure.Wrap(err)}
 }
 
 // interfaceGone is the outcome if the kernel or the wire reports a deleted interface before the link does. The
 // back-off lasts until the agent has replaced this VIP.
 func (f *fitness) interfaceGone() outcome {
 	f.fail(announcer.ErrInterfaceGone)
-	return outcome{how: linkDown, err: announcer.ErrInterfaceGone}
+	return outcome{how: linkDown, err: cause.LostLink.Wrap(announcer.ErrInterfaceGone)}
 }
 
 // leaveToOthers starts a back-off after a failure that affects only this address.
 func (f *fitness) leaveToOthers(reason string, err error) outcome {
 	backOff := f.fail(err)
 	f.log.Warn(reason+", leaving the address to others", "for", backOff.String(), "error", err)
-	return outcome{how: unable, err: err}
+	return outcome{how: unable, err: cause.LostLink.Wrap(err)}
 }
 
 // fail makes this host ineligible for a back-off, and returns its length.

@@ -2,7 +2,6 @@ package vip
 
 import (
 	"context"
-	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -20,7 +20,7 @@ import (
 // readyInterval is how often the lock's holder repeats ready. An owner obeys no older one.
 const readyInterval = time.Second
 
-var errGaveWay = errors.New("a member that has the lock is ready")
+var errGaveWay = cause.RemovedLock.Errorf("a member that has the lock is ready")
 
 // keepNonces returns the nonces of ready and released for a tenure. They differ because the lock may have several
 // holders in a row, and one must not take the ready of another for released.

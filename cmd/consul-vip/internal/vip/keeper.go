@@ -3,12 +3,12 @@ package vip
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -16,11 +16,11 @@ import (
 
 // Reasons why a keeper ends.
 var (
-	errNotKept     = errors.New(`on_outage is not "keep" any more`)
-	errNoFailover  = errors.New(`on_outage = "failover" is not in effect any more`)
-	errLockMoved   = errors.New("the keys in Consul show that the lock has moved on")
-	errLapsed      = errors.New("the address has left the kernel, and only the lock allows binding it")
-	errOtherTenure = errors.New("another host has had the lock meanwhile")
+	errNotKept     = cause.Reload.Errorf(`on_outage is not "keep" any more`)
+	errNoFailover  = cause.Reload.Errorf(`on_outage = "failover" is not in effect any more`)
+	errLockMoved   = cause.Outage.Errorf("the keys in Consul show that the lock has moved on")
+	errLapsed      = cause.DeadProcess.Errorf("the address has left the kernel, and only the lock allows binding it")
+	errOtherTenure = cause.Outage.Errorf("another host has had the lock meanwhile")
 )
 
 // errResumed ends a keeper without an unbind.
@@ -118,9 +118,11 @@ func (k *keeper) refresh() outcome {
 	}
 	switch extended, err := k.extend(k.Config().DeadMan); {
 	case err != nil:
-		return outcome{how: unkept, err: fmt.Errorf("extending its lifetime: %w", err)}
-	case !extended || !k.inKernel():
+		return outcome{how: unkept, err: cause.Failure.Errorf("extending its lifetime: %w", err)}
+	case !k.inKernel():
 		return outcome{how: unkept, err: errLapsed}
+	case !extended: // another program has removed it
+		return outcome{how: unkept, err: cause.Conflict.Wrap(errLapsed)}
 	}
 	return outcome{}
 }

@@ -7,15 +7,16 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // ErrAddressLost says that another program of this host keeps removing a VIP.
-var ErrAddressLost = errors.New("address lost")
+var ErrAddressLost = cause.Conflict.Errorf("address lost")
 
 // ErrConflict says that another station claims a VIP.
-var ErrConflict = errors.New("address conflict")
+var ErrConflict = cause.Conflict.Errorf("address conflict")
 
 // ConflictError is an ErrConflict with its details.
 type ConflictError struct {

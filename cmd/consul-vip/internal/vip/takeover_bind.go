@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
@@ -93,7 +94,7 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 	}
 	t.log.Warn("unbinding the address, the kernel took too long", "took", took.String())
 	if err := address.Unbind(); err != nil {
-		return nil, outcome{how: failed, err: err, unclean: true}
+		return nil, outcome{how: failed, err: cause.Failure.Wrap(err), unclean: true}
 	}
 	return nil, outcome{}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
@@ -60,7 +61,7 @@ func (s *fakeSource) move(i int, to string) {
 	v := *old
 	v.Addresses = append([]Address(nil), old.Addresses...)
 	a := &v.Addresses[i]
-	move := history.Event{Time: noon, Addresses: []string{a.VIP}, From: a.Node, To: to, Cause: history.Stop, Down: new(history.Milliseconds(12))}
+	move := history.Event{Time: noon, Addresses: []string{a.VIP}, From: a.Node, To: to, Cause: cause.Stop, Down: new(history.Milliseconds(12))}
 	v.Events = append([]history.Event{move}, old.Events...)
 	a.Node = to
 	s.view.Set(&v)
@@ -121,8 +122,8 @@ func troubled() *View {
 	}
 	troubleAddresses(v.Addresses)
 	v.Events = []history.Event{
-		{Time: noon.Add(-time.Minute), Addresses: []string{"10.77.0.1"}, From: "h3", To: "h1", Cause: history.DeadHost, Detail: "its host did not answer", Down: new(history.Milliseconds(412))},
-		{Time: noon.Add(-time.Hour), Addresses: []string{"10.77.0.9"}, To: "h3", Cause: history.Vacant},
+		{Time: noon.Add(-time.Minute), Addresses: []string{"10.77.0.1"}, From: "h3", To: "h1", Cause: cause.DeadHost, Detail: "its host did not answer", Down: new(history.Milliseconds(412))},
+		{Time: noon.Add(-time.Hour), Addresses: []string{"10.77.0.9"}, To: "h3", Cause: cause.Vacant},
 	}
 	return v
 }
@@ -153,7 +154,7 @@ func hostile() *View {
 	l.Addresses[0] = status.Address{VIP: evil, State: evil, Failing: evil}
 	v.Addresses[0] = Address{VIP: evil, State: evil, Node: evil, Interface: evil, MAC: evil, Pin: evil, Note: evil,
 		Members: []Member{{Node: evil, Unfit: evil + ".", Ineligible: evil + "."}}}
-	v.Events = []history.Event{{Time: noon, Addresses: []string{evil, evil + "."}, From: evil, To: evil, Cause: history.Cause(evil), Detail: evil}}
+	v.Events = []history.Event{{Time: noon, Addresses: []string{evil, evil + "."}, From: evil, To: evil, Cause: cause.Cause(evil), Detail: evil}}
 	v.Unread = evil
 	return v
 }

@@ -11,14 +11,15 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
 func TestTimeline(t *testing.T) {
 	group := []string{"10.0.0.1", "10.0.0.2"}
 	line := timelineOf([]history.Event{
-		{Time: noon.Add(-10 * time.Second), Addresses: []string{"10.0.0.3"}, From: "h2", Cause: history.Stop},
-		{Time: noon.Add(-20 * time.Second), Addresses: group, From: "h2", To: "h1", Cause: history.Outage, Down: new(history.Milliseconds(5000))},
-		{Time: noon.Add(-48 * time.Second), Addresses: append(group, "10.0.0.3"), From: "h1", To: "h2", Cause: history.Drain},
+		{Time: noon.Add(-10 * time.Second), Addresses: []string{"10.0.0.3"}, From: "h2", Cause: cause.Stop},
+		{Time: noon.Add(-20 * time.Second), Addresses: group, From: "h2", To: "h1", Cause: cause.Outage, Down: new(history.Milliseconds(5000))},
+		{Time: noon.Add(-48 * time.Second), Addresses: append(group, "10.0.0.3"), From: "h1", To: "h2", Cause: cause.Drain},
 	}, noon)
 	var lanes []string
 	for _, l := range line.Lanes.Shown {

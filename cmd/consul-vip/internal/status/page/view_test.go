@@ -11,6 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/fixture"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -56,7 +57,7 @@ func TestClusterView(t *testing.T) {
 	assert.Equal(t, []any{"foreign", "h9", false}, []any{addresses[2].State, addresses[2].Node, addresses[2].Problem})
 	assert.Equal(t, []any{"free", "", true}, []any{addresses[3].State, addresses[3].Node, addresses[3].Problem})
 	assert.Equal(t, []history.Event{
-		{Time: since, Addresses: []string{"10.0.0.1", "10.0.0.2"}, From: "h2", To: "h1", Cause: history.Drain, Detail: "the node is drained"},
+		{Time: since, Addresses: []string{"10.0.0.1", "10.0.0.2"}, From: "h2", To: "h1", Cause: cause.Drain, Detail: "the node is drained"},
 	}, moves)
 
 	_, err = c.View(t.Context())
