@@ -16,13 +16,13 @@ var availabilityMutations = []mutation{
 	{
 		"a conflict in an outage ends the process, with the addresses that it keeps",
 		"cmd/consul-vip/internal/vip/vip_run.go",
-		"end.Outage = t.Outage() || t.Remaining() <= 0", "_ = t",
+		"end.Outage = t.hold.Outage() || t.hold.Remaining() <= 0", "_ = t",
 		"although its owner may keep it|in an outage", "long outage and a fault of an address",
 	},
 	{
 		stopsEarly,
 		"cmd/consul-vip/internal/vip/active.go",
-		"		a.followKeep()\n", "a.followKeep()\nif err := a.fitness.cannotKeep(); err != nil && a.keeps() != \"\" && a.Outage() {\nreturn outcome{how: unkept, err: err}\n}\n",
+		"		a.followKeep(v.deputy.mode())\n", "a.followKeep(v.deputy.mode())\nif err := v.fitness.cannotKeep(); err != nil && a.ready.nonce != \"\" && a.hold.Outage() {\nreturn outcome{how: cannotKeep, err: err}\n}\n",
 		"although its owner may keep it", "^(crash without a quorum|move|pause)$",
 	},
 }

@@ -5,19 +5,19 @@ var keepMutations = []mutation{
 	{
 		"a keeper does not obey ready",
 		"cmd/consul-vip/internal/vip/keeper.go",
-		"ready := watchReady(k.handover, k.nonce)", `ready := watchReady(k.handover, "")`,
+		"ready := watchReady(v.handover, k.nonce)", `ready := watchReady(v.handover, "")`,
 		"does not give way", "long outage for",
 	},
 	{
 		"a keeper sends released before it unbinds",
 		"cmd/consul-vip/internal/vip/keeper.go",
-		"	failed := k.unbind()\n", "	k.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	failed := k.unbind()\n",
+		"	failed := k.binding.unbind()\n", "	v.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	failed := k.binding.unbind()\n",
 		"two hosts answer", "long outage for",
 	},
 	{
 		"two keepers never meet",
 		"cmd/consul-vip/internal/vip/keeper.go",
-		"	defer k.startProbing()()\n", "",
+		"	defer k.startProbing(v.deputy.mode())()\n", "",
 		"has not one owner|although frames have arrived", "long outage and a split",
 	},
 	{

@@ -4,20 +4,20 @@ package simulation
 var takeoverMutations = []mutation{
 	{
 		"an address is bound without a probe",
-		"cmd/consul-vip/internal/vip/takeover.go",
-		"case len(before) == 0 && !contested:", "case !contested:",
+		"cmd/consul-vip/internal/vip/tenure.go",
+		"case len(d.probed) == 0 && t.stranger == nil:", "case t.stranger == nil:",
 		"two hosts answer", "^(kill|move|pause)$",
 	},
 	{
 		"released is sent before the address is unbound",
 		"cmd/consul-vip/internal/vip/active_release.go",
-		"	failed := a.unbind()\n", "	if transferred {\n\t\ta.segment.sendReleased(a.segment.successorMAC(record), peer.Nonce(record))\n\t}\n\tfailed := a.unbind()\n",
+		"	failed := a.binding.unbind()\n", "	if handover {\n\t\tv.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))\n\t}\n\tfailed := a.binding.unbind()\n",
 		"two hosts answer", "move|drain|pause",
 	},
 	{
 		"a lifetime in the kernel is not limited",
-		"cmd/consul-vip/internal/vip/binding.go",
-		"return min(cfg.DeadMan, held.Remaining()).Truncate(time.Second)", "return held.Remaining().Truncate(time.Second) + time.Hour",
+		"cmd/consul-vip/internal/vip/permit.go",
+		"return min(deadMan, held.Remaining()).Truncate(time.Second)", "return held.Remaining().Truncate(time.Second) + time.Hour",
 		"beyond every hold deadline", "",
 	},
 	{
@@ -88,8 +88,8 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a victim's claim is a stranger's",
-		"cmd/consul-vip/internal/vip/active_claim.go",
-		"return slices.ContainsFunc(a.freed.silent, ", "return false && slices.ContainsFunc(a.freed.silent, ",
+		"cmd/consul-vip/internal/vip/previous.go",
+		"return slices.ContainsFunc(p.freed.silent, ", "return false && slices.ContainsFunc(p.freed.silent, ",
 		"counts as a stranger", "^(stall of a host|suspend|move|pause)$",
 	},
 	{
@@ -161,7 +161,7 @@ var serviceMutations = []mutation{
 	{
 		"the hooks are told only once whether a service is fit",
 		"cmd/consul-vip/internal/vip/events.go",
-		"case unknown == nil && kind != e.lastChecked:", "case unknown == nil && e.lastChecked == \"\":",
+		"case unknown == nil && kind != e.lastFitness:", "case unknown == nil && e.lastFitness == \"\":",
 		"the hooks of .* know of", "service|move|pause",
 	},
 	{
@@ -179,7 +179,7 @@ var serviceMutations = []mutation{
 	{
 		"the hooks are not told that an address is released",
 		"cmd/consul-vip/internal/vip/active_release.go",
-		"	a.events.left(o, end, !a.Certain())\n", "",
+		"	v.events.left(o, end, !a.hold.Certain())\n", "",
 		"the hooks of .* know that it has|acquired .* twice", "move|drain|pause",
 	},
 }

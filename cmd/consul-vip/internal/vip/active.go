@@ -25,99 +25,98 @@ const (
 	activeWatchdog = 15 * time.Second
 )
 
-// active is a VIP while its address is bound and announced.
+// active is a tenure while its address is bound and announced. Its times are on the clock of the hold.
 type active struct {
 	// Set by activate, never changed.
-	*VIP
-	*tenure
-	*binding   // unbound while the lock is not certain
-	listener   link.Listener
-	freed      freed
-	began      time.Duration
-	phases     *phases
-	announcing *announcing
+	vip           *VIP
+	tenure        *tenure
+	hold          hold     // of the tenure
+	binding       *binding // unbound while the lock is in doubt
+	listener      link.Listener
+	began         time.Duration
+	phases        *phases
+	announcements *announcements
 
-	// Owned by the goroutine of Run. Times are on the clock of the hold.
-	// doubted is when another host may have got the address, or 0: this host heard neither others nor Consul, or
-	// the lifetime had ended. Consul must confirm the lock before the next bind.
-	doubted     time.Duration
-	returned    time.Duration          // time of a silent previous owner's first late claim, or 0
-	tolerated   time.Duration          // time of the last claim that did not end the tenure, or 0
-	due         semaphore              // bindSem while a bind is queued, or else nil
-	linkChanged <-chan struct{}        // closes at the link's next change
-	renewed     int                    // the link's Renewed at the last restart of the announcements
-	claims      <-chan announcer.Claim // nil while calm is set: claims wait in the listener
-	calm        <-chan time.Time       // fires when claims are handled again
-	ready       readyWatch             // for a member that has the lock, if the address may be kept
-	rebound     []time.Duration        // when another program had removed the address
+	// Owned by the goroutine of Run.
+	previous previousOwners
+	// unconfirmedSince is when another host may have got the address, or 0: this host heard neither other hosts nor
+	// Consul, or the lifetime had ended. Consul must confirm the lock before the next bind.
+	unconfirmedSince time.Duration
+	lastTolerated    time.Duration          // when a stranger's claim last left the tenure running, or 0
+	bindQueue        semaphore              // bindSem while a bind is queued, or else nil
+	linkChanged      <-chan struct{}        // closes at the link's next change
+	linkRenewals     int                    // the link's Renewed at the last restart of the announcements
+	claims           <-chan announcer.Claim // nil during a pause; claims then wait in the listener
+	resumeClaims     <-chan time.Time       // fires when the pause ends
+	ready            readyWatch             // if the address may be kept
+	removals         []time.Duration        // when another program had removed the address
 }
 
 // activate starts to announce a bound address. l has been listening since before the address was free.
 func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f freed, p *phases) *active {
-	a := &active{VIP: t.VIP, tenure: t.tenure, binding: b, listener: l, freed: f, began: t.Now(), phases: p, claims: l.Claims()}
-	here, _ := a.link.State()
-	a.renewed = here.Renewed
-	a.bound.Store(b)
-	a.deputy.serves()
-	if a.kept.Swap(nil) != nil {
-		a.Update()
+	v, now := t.vip, t.hold.Now()
+	here, _ := v.Link().State()
+	a := &active{
+		vip: v, tenure: t.tenure, hold: t.hold, binding: b, listener: l, began: now, phases: p, claims: l.Claims(),
+		previous: previousOwners{tenure: t.tenure, freed: f, config: v.Config, boundAt: now}, linkRenewals: here.Renewed,
 	}
-	if a.Config().Takeover != config.TakeoverStrict { // which has waited for their TTL
-		t.Silent(f.unanswered, a.returnsWithin())
+	v.binding.Store(b)
+	v.deputy.afterBind()
+	if v.keepNonce.Swap(nil) != nil {
+		v.Update()
 	}
-	t.Bound(p.untilBound())
-	a.waiting.begin("")
-	if a.MaxARPRate > 0 && !t.resumed {
-		a.waiting.begin(waitAnnouncement)
+	if v.Config().Takeover != config.TakeoverStrict { // a strict takeover has waited for their TTL
+		a.hold.Silent(f.unanswered, a.previous.longestLifetime())
 	}
-	a.announcing = a.announce(ctx)
-	a.enter(stateActive, "address bound", "interface", a.link.Name)
-	a.events.acquired(t.tenure, f, "address bound")
+	a.hold.Bound(p.untilBound())
+	v.waiting.begin("")
+	if v.env.MaxARPRate > 0 && !t.tenure.resumed {
+		v.waiting.begin(waitAnnouncement)
+	}
+	a.announcements = a.startAnnouncements(ctx)
+	v.state.enter(stateActive, "address bound", "interface", v.Link().Name)
+	v.events.acquired(t.tenure, f, "address bound")
 	return a
 }
 
 // run refreshes the address's lifetime and handles claims, link events and kernel events.
 func (a *active) run(ctx context.Context) (o outcome) {
+	v := a.vip
 	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
 	defer tick.Stop()
 	defer func() { a.ready.stop() }()
 	o = a.followLink()
-	if o.done() {
-		return o
-	}
 	for !o.done() && ctx.Err() == nil {
 		var confirmed <-chan struct{} // matters only while the address is unbound
-		if a.address == nil {
-			confirmed = a.CertainChanged()
+		if a.binding.address == nil {
+			confirmed = a.hold.CertainChanged()
 		}
-		a.alive.Turn(activeWatchdog)
-		a.followKeep()
+		v.alive.Turn(activeWatchdog)
+		a.followKeep(v.deputy.mode())
 		select {
 		case <-ctx.Done():
 		case claim := <-a.claims:
-			o = a.handleClaim(ctx, claim)
-		case <-a.calm:
-			a.claims, a.calm = a.listener.Claims(), nil
+			o = a.handleClaim(ctx, v.deputy.mode(), claim)
+		case <-a.resumeClaims:
+			a.claims, a.resumeClaims = a.listener.Claims(), nil
 		case <-tick.C:
-			o = a.onTick(ctx, tick)
-		case <-a.news.wake:
-			o = a.onNews(ctx)
+			tick.Reset(latest.Align(time.Now(), refreshInterval))
+			o = a.onTick(ctx, v.deputy.mode())
+		case <-v.news.wake:
+			o = a.onNews(ctx, v.deputy.mode())
 		case <-confirmed:
-			a.due = a.bindSem
-		case a.due <- struct{}{}:
-			o = a.refresh(ctx)
-			<-a.due
-			a.due = nil
+			a.bindQueue = v.env.bindSem
+		case a.bindQueue <- struct{}{}:
+			o = a.refresh(ctx, v.deputy.mode())
+			<-a.bindQueue
+			a.bindQueue = nil
 		case <-a.ready.heard:
 			o = outcome{how: gaveWay, err: errGaveWay}
-		case o = <-a.deputy.yield:
-		case <-a.deputy.announce:
-			a.announcing.restart.Set()
+		case o = <-v.deputy.yield:
+		case <-v.deputy.reannounce:
+			a.announcements.restart.Set()
 		case <-a.linkChanged:
-			o = a.followLink()
-			if !o.done() {
-				a.onLinkChanged()
-			}
+			o = a.onLinkEvent()
 		}
 	}
 	if !o.done() {
@@ -126,18 +125,16 @@ func (a *active) run(ctx context.Context) (o outcome) {
 	return o
 }
 
-// onTick extends the address's lifetime and schedules the next tick.
-func (a *active) onTick(ctx context.Context, tick *time.Timer) outcome {
-	tick.Reset(latest.Align(time.Now(), refreshInterval))
-	if o := a.checkIsolation(ctx); o.done() {
+func (a *active) onTick(ctx context.Context, mode outageMode) outcome {
+	if o := a.checkIsolation(ctx, mode); o.done() {
 		return o
 	}
-	return a.renew(ctx)
+	return a.refreshOrQueue(ctx, mode)
 }
 
 // followLink ends the tenure if the link is unusable, and subscribes to the link's next change.
 func (a *active) followLink() outcome {
-	here, changed := a.link.State()
+	here, changed := a.vip.Link().State()
 	a.linkChanged = changed
 	if !here.Usable {
 		return outcome{how: linkDown, err: link.ErrDown}
@@ -145,34 +142,37 @@ func (a *active) followLink() outcome {
 	return outcome{}
 }
 
-// onLinkChanged restarts the announcements if [link.State].Renewed has changed.
-func (a *active) onLinkChanged() {
-	if here, _ := a.link.State(); here.Up && here.Renewed != a.renewed {
-		a.renewed = here.Renewed
-		a.announcing.restart.Set()
+// onLinkEvent is followLink, and restarts the announcements if [link.State].Renewed has changed.
+func (a *active) onLinkEvent() outcome {
+	o := a.followLink()
+	if here, _ := a.vip.Link().State(); !o.done() && here.Up && here.Renewed != a.linkRenewals {
+		a.linkRenewals = here.Renewed
+		a.announcements.restart.Set()
 	}
+	return o
 }
 
-// onNews checks for another program's address first, which a refresh would adopt.
-func (a *active) onNews(ctx context.Context) (o outcome) {
-	if a.news.take(hostHeard) {
-		a.onHeard()
+// onNews checks for another program's address before it refreshes, because a refresh would adopt that address.
+func (a *active) onNews(ctx context.Context, mode outageMode) (o outcome) {
+	news := &a.vip.news
+	if news.take(hostHeard) && a.previous.anyMayReturn() {
+		a.announcements.restart.Set() // so that the host notices, if it still has the address
 	}
-	if a.news.take(mayBeForeign) {
+	if news.take(mayBeForeign) {
 		o = a.checkForeign()
 	}
-	if !o.done() && a.news.take(mayBeRemoved) {
-		o = a.renew(ctx)
+	if !o.done() && news.take(mayBeRemoved) {
+		o = a.refreshOrQueue(ctx, mode)
 	}
 	return o
 }
 
 // mayAnnounce reports whether the address may be announced. The announcer calls it before every frame.
 func (a *active) mayAnnounce() bool {
-	may := a.Certain() && a.Remaining() > 0 && a.inKernel()
+	may := a.hold.Certain() && a.hold.Remaining() > 0 && a.binding.inKernel()
 	if may {
-		a.phases.announced(a.log, a.metrics)
-		a.waiting.end(waitAnnouncement)
+		a.phases.finish(a.vip.log, a.vip.env.metrics)
+		a.vip.waiting.end(waitAnnouncement)
 	}
 	return may
 }
@@ -180,68 +180,58 @@ func (a *active) mayAnnounce() bool {
 // checkForeign reads from the kernel whether another program has bound the address. The event that said so may be
 // older than the bind.
 func (a *active) checkForeign() outcome {
-	if a.address == nil {
+	if a.binding.address == nil {
 		return outcome{} // the next bind detects it
 	}
-	err := a.address.Taken()
+	err := a.binding.address.Taken()
 	switch {
 	case err == nil:
 		return outcome{}
 	case errors.Is(err, netif.ErrForeign):
 		// Our unbind may remove that program's address too, and the program then adds it again. So back off before
 		// acquiring the lock again.
-		a.fitness.fail(err)
-		return a.fitness.boundByOther(err)
+		a.vip.fitness.startBackOff(err)
+		return a.vip.fitness.boundByOther(err)
 	}
 	return outcome{how: failed, err: cause.Failure.Wrap(err)}
 }
 
-// keeps returns the nonce of a tenure that may outlast its hold, or an empty string.
-func (a *active) keeps() string {
-	if !a.Config().KeepOnOutage {
-		return ""
-	}
-	return a.Keeps()
-}
-
-// outlastsHold reports whether the address may stay beyond the hold, because every later owner will ask this host.
-func (a *active) outlastsHold() bool { return a.keeps() != "" || a.deputy.on() }
-
 // followKeep listens for ready while the record says that the address may be kept. Until the hold ends, that is all
-// that on_outage = "keep" changes: the owner stops only where it would without.
-func (a *active) followKeep() {
-	if keep := a.keeps(); keep != a.ready.keep {
+// that on_outage = "keep" changes: the owner stops only where it would stop without the mode.
+func (a *active) followKeep(mode outageMode) {
+	if nonce := mode.nonce(a.hold); nonce != a.ready.nonce {
 		a.ready.stop()
-		a.ready = watchReady(a.handover, keep)
+		a.ready = watchReady(a.vip.handover, nonce)
 	}
 }
 
-// announcing is the goroutine that announces an address.
-type announcing struct {
+// announcements are the goroutines that announce an address.
+type announcements struct {
 	cancel  context.CancelFunc
 	restart latest.Wake // starts the schedule from its beginning
 	done    sync.WaitGroup
 }
 
-// announce announces the address to the segment, and with reset_connections to this host's own clients, in
+// startAnnouncements announces the address to the segment, and with reset_connections to this host's own clients, in
 // goroutines that run until stop is called or ctx ends.
-func (a *active) announce(ctx context.Context) *announcing {
+func (a *active) startAnnouncements(ctx context.Context) *announcements {
+	v := a.vip
 	ctx, cancel := context.WithCancel(ctx)
-	n := &announcing{cancel: cancel, restart: latest.NewWake()}
+	n := &announcements{cancel: cancel, restart: latest.NewWake()}
 	n.done.Go(func() {
-		err := a.segment.announce(ctx, a.mayAnnounce, n.restart)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, announcer.ErrClosed) { // the link reports that
-			a.log.Error("announcing failed", "error", err)
+		err := v.segment.announce(ctx, a.mayAnnounce, n.restart)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, announcer.ErrClosed) { // the link reports a closed wire
+			v.log.Error("announcing failed", "error", err)
 		}
 	})
-	if a.resets.enabled() {
-		n.done.Go(func() { a.resets.promptClients(ctx) })
+	if v.resets.enabled() {
+		n.done.Go(func() { v.resets.promptClients(ctx) })
 	}
 	return n
 }
 
-// stop ends the goroutine. After it returns no more frames leave this host.
-func (n *announcing) stop() {
+// stop ends the goroutines. After it returns no more frames leave this host.
+func (n *announcements) stop() {
 	n.cancel()
 	n.done.Wait()
 }

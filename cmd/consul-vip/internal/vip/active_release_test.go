@@ -98,11 +98,11 @@ func TestASilentSuccessorNeedsAWitness(t *testing.T) {
 		f := newFakeVIP(nil)
 		onMembersSegment(f)
 		if !test.gateway {
-			f.vip.link.SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24")})
+			f.vip.Link().SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24")})
 		}
 		f.SuccessorDead, f.DeadEnd = true, new(atomic.Bool)
 		f.DeadEnd.Store(test.unheard)
-		f.vip.link.SetDeadEnd(false, test.deadEnd)
+		f.vip.Link().SetDeadEnd(false, test.deadEnd)
 		assert.Equal(t, test.silent, f.vip.segment.successorSilent(t.Context(), leasestate.Record{Node: "h3"}), name)
 		assert.Equal(t, test.silent, !f.contender.last().MemberAnswers(t.Context(), "h3"), "%s, under max_arp_rate", name)
 	}

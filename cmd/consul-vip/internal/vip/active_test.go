@@ -68,10 +68,10 @@ func TestCarrier(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
 			f.serve(t, free, func(stop stopper) {
-				f.vip.link.Update(down)
+				f.vip.Link().Update(down)
 				time.Sleep(link.CarrierDebounce - time.Millisecond)
-				f.vip.link.Debounce()
-				f.vip.link.Update(up)
+				f.vip.Link().Debounce()
+				f.vip.Link().Update(up)
 				time.Sleep(time.Minute)
 				synctest.Wait()
 				assert.Equal(t, []string{"bind", "bound", "announce", "announce again"}, f.recorded())
@@ -83,9 +83,9 @@ func TestCarrier(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
 			o := f.serve(t, free, func(stopper) {
-				f.vip.link.Update(down)
+				f.vip.Link().Update(down)
 				time.Sleep(link.CarrierDebounce)
-				f.vip.link.Debounce()
+				f.vip.Link().Debounce()
 			})
 			assert.Equal(t, linkDown, o.how)
 		})
@@ -136,7 +136,7 @@ func TestIdentityChanges(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.serve(t, free, func(stop stopper) {
 			for i := range 10 {
-				f.vip.link.SetIdentity(netif.Identity{MACs: []net.HardwareAddr{ownMAC, {2, 0, 0, 0, 1, byte(i)}}})
+				f.vip.Link().SetIdentity(netif.Identity{MACs: []net.HardwareAddr{ownMAC, {2, 0, 0, 0, 1, byte(i)}}})
 				time.Sleep(time.Second)
 			}
 			assert.Equal(t, []string{"bind", "bound", "announce"}, f.recorded())

@@ -1,10 +1,12 @@
 package vip
 
 import (
+	"errors"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
-	"github.com/consul-vip/consul-vip/config"
+	"golang.org/x/sys/unix"
 )
 
 // Address is an address while it is bound: *netif.Address.
@@ -16,37 +18,134 @@ type Address interface {
 	Unbind() error
 }
 
-// binding holds an address in the kernel. A takeover creates it, and it passes from the owner to a keeper and back.
+// binding holds an address in the kernel. It passes from a takeover or a bid to the owner, to a keeper and back.
 // One goroutine at a time serves it, and any may read its expiry.
 type binding struct {
-	now     func() time.Duration // the clock of the hold, which counts a suspend; the kernel's does not
-	address Address              // nil while it is unbound
+	kernel  Kernel
+	ifindex int
+	prefix  netip.Prefix
+	now     func() time.Duration // the clock of the hold, which counts a suspend; the kernel's clock does not
+
+	address Address // nil while it is unbound
 	until   atomic.Int64
 }
 
 // expiry returns when the lifetime ends, or 0 if the address is not bound.
 func (b *binding) expiry() time.Duration { return time.Duration(b.until.Load()) }
 
-func (b *binding) setExpiry(at time.Duration) { b.until.Store(int64(at)) }
-
-// inKernel reports whether the kernel has the address. After a suspend it may have it for longer, although others
-// have found it free.
+// inKernel reports whether the address's lifetime still runs. After a suspend the kernel may have the address for
+// longer, although other hosts have found it free.
 func (b *binding) inKernel() bool { return b.now() < b.expiry() }
 
-// extend extends the lifetime, and never adds the address. If the previous lifetime has ended meanwhile, the expiry
-// stays in the past.
-func (b *binding) extend(lifetime time.Duration) (extended bool, err error) {
-	began := b.now()
-	extended, err = b.address.Extend(lifetime)
-	if extended && b.inKernel() {
-		b.setExpiry(began + lifetime)
+// request is what the kernel is asked to do with an address.
+type request int
+
+const (
+	requestNothing request = iota
+	requestBind
+	requestRefresh // which adds the address if it is missing
+	requestExtend  // which does not
+	requestUnbind
+)
+
+// requestFor returns the request that keeps an address served, as far as a permit allows.
+func requestFor(allowed change, bound, inKernel bool) request {
+	switch {
+	case allowed == noChange, !bound && allowed < addition:
+		return requestNothing
+	case !bound:
+		return requestBind
+	case !inKernel && allowed < addition:
+		return requestUnbind
+	case allowed == extension:
+		return requestExtend
 	}
-	return extended, err
+	return requestRefresh
+}
+
+// removal is why put has unbound an address.
+type removal int
+
+const (
+	notRemoved    removal = iota
+	lifetimeEnded         // and the permit does not allow adding the address
+	foundMissing          // another program has removed it, and the permit does not allow restoring it
+	permitEnded           // while the kernel was at work
+)
+
+// putResult is what put has done.
+type putResult struct {
+	request request
+	change  change // that the request may have made
+	missing bool   // a refresh found the address missing, and added it
+	refused error  // the kernel's answer
+	retry   error  // a refusal that does no harm, because the lifetime still runs
+	removal removal
+	stuck   error // of the unbind, if there was a removal
+}
+
+// put is the only way into the kernel. It binds the address or extends its lifetime, as far as the permit allows. The
+// process may pause at any moment, so put checks the permit again after the kernel's answer, and unbinds the address
+// unless the permit still covers what has happened.
+func (b *binding) put(p permit) (r putResult) {
+	began, wasInKernel := b.now(), b.inKernel()
+	allowed, lifetime := p.before()
+	until := began + lifetime
+	r.request = requestFor(allowed, b.address != nil, wasInKernel)
+	switch r.request {
+	case requestNothing:
+		return r
+	case requestUnbind:
+		return b.remove(r, lifetimeEnded)
+	case requestBind:
+		var address Address
+		address, r.refused = b.kernel.Bind(b.ifindex, b.prefix, lifetime)
+		if r.refused == nil {
+			b.address, r.change = address, addition
+		}
+	case requestExtend:
+		var extended bool
+		extended, r.refused = b.address.Extend(lifetime)
+		r.change = extension
+		switch {
+		case r.refused == nil && !extended && b.inKernel():
+			return b.remove(r, foundMissing)
+		case r.refused == nil && !extended:
+			return b.remove(r, lifetimeEnded)
+		case !b.inKernel():
+			r.change = restoration
+		}
+	case requestRefresh:
+		r.missing, r.refused = b.address.Refresh(lifetime)
+		r.change = extension
+		switch {
+		case !b.inKernel():
+			r.change = addition
+		case errors.Is(r.refused, unix.ENOBUFS), errors.Is(r.refused, unix.ENOMEM): // only the answer may be lost
+			r = putResult{request: r.request, change: restoration, retry: r.refused}
+			until = b.expiry()
+		case r.missing:
+			r.change = restoration
+		}
+	}
+	switch {
+	case r.refused != nil:
+	case p.after(r.change):
+		b.until.Store(int64(until))
+	default:
+		return b.remove(r, permitEnded)
+	}
+	return r
+}
+
+func (b *binding) remove(r putResult, why removal) putResult {
+	r.removal, r.stuck = why, b.unbind()
+	return r
 }
 
 // unbind removes the address from the kernel. After an error it can be called again.
 func (b *binding) unbind() error {
-	b.setExpiry(0)
+	b.until.Store(0)
 	if b.address == nil {
 		return nil
 	}
@@ -55,10 +154,4 @@ func (b *binding) unbind() error {
 	}
 	b.address = nil
 	return nil
-}
-
-// kernelLifetime is the time, in whole seconds, after which the kernel removes the
-// address if this process does not refresh it. It ends before the hold deadline.
-func kernelLifetime(cfg *config.VIP, held hold) time.Duration {
-	return min(cfg.DeadMan, held.Remaining()).Truncate(time.Second)
 }

@@ -13,24 +13,26 @@ import (
 	"github.com/consul-vip/consul-vip/lease"
 )
 
-// deputy connects a VIP with its [failover.Deputy], and is that one's [failover.Address]. It does nothing until a
+// deputy connects a VIP with its [failover.Deputy], for which it implements [failover.Address]. It does nothing until a
 // member has the address with on_outage = "failover". It is safe for concurrent use.
 type deputy struct {
-	v *VIP
+	vip *VIP
 	// mayBind is held by the one tenure or bid that may bind the address.
-	mayBind  semaphore
-	yield    chan outcome // for the goroutine that serves the address
-	announce latest.Wake  // the same
-	since    atomic.Pointer[time.Time]
-	servedBy atomic.Pointer[string]
-	running  atomic.Pointer[failover.Deputy]
+	mayBind semaphore
+	// These two tell the goroutine that serves the address to unbind it, and to announce it again.
+	yield      chan outcome
+	reannounce latest.Wake
+
+	protocol atomic.Pointer[failover.Deputy] // nil until it is first needed
+	boundAt  atomic.Pointer[time.Time]       // nil unless this host serves the address, and will go on
+	server   atomic.Pointer[string]          // the member that serves without the lock, while this host holds the lock
 
 	mu   sync.Mutex      // guards ctx, and the start of the goroutine
 	ctx  context.Context // nil unless the VIP runs
 	done sync.WaitGroup
 }
 
-// run lets the deputy start until stop is called.
+// run allows the protocol to run until stop is called.
 func (d *deputy) run(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	d.mu.Lock()
@@ -46,49 +48,42 @@ func (d *deputy) run(ctx context.Context) (stop func()) {
 	}
 }
 
-// update starts the deputy when it is first needed, and tells it of a change.
+// update starts the protocol when it is first needed, and afterwards wakes it because of a change.
 func (d *deputy) update() {
-	if running := d.running.Load(); running != nil {
-		running.Wake()
+	if p := d.protocol.Load(); p != nil {
+		p.Wake()
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if v, ctx := d.v, d.ctx; ctx != nil && d.asks() && d.running.Load() == nil {
-		running := failover.NewDeputy(v.Failover, d, v.Config().Addr(), v.link, v.log)
-		d.running.Store(running)
-		d.done.Go(func() { running.Run(ctx) })
+	if v, ctx := d.vip, d.ctx; ctx != nil && d.protocol.Load() == nil && d.mode().needsClearance {
+		p := failover.NewDeputy(v.env.Failover, d, v.Config().Addr(), v.Link(), v.log)
+		d.protocol.Store(p)
+		d.done.Go(func() { p.Run(ctx) })
 	}
 }
 
-// configured reports whether this host has the mode. Signals would exceed max_arp_rate.
-func (d *deputy) configured() bool {
-	return d.v.Config().FailoverOnOutage && d.v.MaxARPRate == 0 && d.v.Failover != nil
-}
+// canSignal reports whether this process can send the signals of "failover". They would exceed max_arp_rate.
+func (d *deputy) canSignal() bool { return d.vip.env.MaxARPRate == 0 && d.vip.env.Failover != nil }
 
-// asks reports whether a takeover must ask for a member that stands in. One that is cut off from Consul would not know
-// that this host lacks the mode.
-func (d *deputy) asks() bool {
-	if d.v.MaxARPRate > 0 || d.v.Failover == nil {
-		return false
+// mode reads the outage mode.
+func (d *deputy) mode() outageMode {
+	cfg := d.vip.Config()
+	m := outageMode{keep: cfg.KeepOnOutage}
+	if !d.canSignal() {
+		return m
 	}
-	keys, _ := d.v.locks.State()
-	return d.configured() || (keys != nil && keys.MayStandIn(d.v.Config().Addr().String()))
-}
-
-// active returns the running deputy if all members have the mode, or else nil.
-func (d *deputy) active() *failover.Deputy {
-	if running := d.running.Load(); running != nil && running.On() {
-		return running
+	keys, _ := d.vip.env.locks.State()
+	m.needsClearance = cfg.FailoverOnOutage || (keys != nil && keys.MayStandIn(d.vip.state.vip))
+	if p := d.protocol.Load(); p != nil && p.On() {
+		m.deputy = p
 	}
-	return nil
+	return m
 }
 
-func (d *deputy) on() bool { return d.active() != nil }
-
-// serves notes that the address is bound here, unless it has been all along.
-func (d *deputy) serves() {
-	if d.since.CompareAndSwap(nil, new(time.Now())) {
+// afterBind notes that this host serves the address. If it has served all along, the earlier time stays.
+func (d *deputy) afterBind() {
+	if d.boundAt.CompareAndSwap(nil, new(time.Now())) {
 		select {
 		case <-d.yield: // meant for an earlier binding
 		default:
@@ -97,40 +92,33 @@ func (d *deputy) serves() {
 	d.update()
 }
 
-// leaves notes that the address is about to be unbound.
-func (d *deputy) leaves() {
-	d.since.Store(nil)
+// beforeUnbind notes that this host is about to stop serving the address.
+func (d *deputy) beforeUnbind() {
+	d.boundAt.Store(nil)
 	d.update()
-}
-
-// unbound tells the other members that nobody has the address.
-func (d *deputy) unbound() {
-	if running := d.active(); running != nil {
-		running.Stopped()
-	}
 }
 
 // describe adds the mode to the description of the lock.
 func (d *deputy) describe(l *lease.Lock) {
-	l.Failover = d.v.Config().FailoverOnOutage
-	if l.Failover && d.v.MaxARPRate > 0 {
+	l.Failover = d.vip.Config().FailoverOnOutage
+	if l.Failover && d.vip.env.MaxARPRate > 0 {
 		l.FailoverOff = "max_arp_rate is set"
 	}
-	l.Serving = d.v.Keeping() && d.on()
-	if node := d.servedBy.Load(); node != nil {
+	l.Serving = d.vip.Keeping() && d.mode().failsOver()
+	if node := d.server.Load(); node != nil {
 		l.ServedBy = *node
 	}
 }
 
 // Standing implements [failover.Address].
 func (d *deputy) Standing() failover.Standing {
-	v := d.v
+	v := d.vip
 	_, unfit := v.fitness.unfit()
 	s := failover.Standing{
-		Mode: d.configured(), Keeping: v.Keeping(), Fit: unfit == nil, DeadMan: v.Config().DeadMan,
+		Mode: v.Config().FailoverOnOutage && d.canSignal(), Keeping: v.Keeping(), Fit: unfit == nil, DeadMan: v.Config().DeadMan,
 		Able: v.fitness.unable() == nil && v.fitness.cannotKeep() == nil,
 	}
-	if since := d.since.Load(); since != nil && v.Serving() {
+	if since := d.boundAt.Load(); since != nil && v.Serving() {
 		s.Since = *since
 	}
 	if dead := v.dead.Load(); dead != nil {
@@ -141,8 +129,8 @@ func (d *deputy) Standing() failover.Standing {
 
 // Confirm implements [failover.Address].
 func (d *deputy) Confirm(ctx context.Context) bool {
-	t := d.v.held.Load()
-	return t != nil && t.Confirm(ctx, t.Now()) == nil
+	t := d.vip.tenure.Load()
+	return t != nil && t.hold.Confirm(ctx, t.hold.Now()) == nil
 }
 
 // Reserve implements [failover.Address].
@@ -152,49 +140,36 @@ func (d *deputy) Reserve() (release func(), ok bool) {
 	default:
 		return nil, false
 	}
-	if d.v.Keeping() { // it is on its way out
+	if d.vip.Keeping() { // the keeper is about to unbind the address
 		<-d.mayBind
 		return nil, false
 	}
-	d.v.endKeeper(errOtherTenure)
-	d.v.resets.stop()
+	d.vip.endKeeper(errOtherTenure)
+	d.vip.resets.stop()
 	return func() { <-d.mayBind }, true
 }
 
 // StandIn implements [failover.Address].
 func (d *deputy) StandIn(l failover.Loss, valid func() bool) bool {
-	v, cfg := d.v, d.v.Config()
-	v.news.take(mayBeRemoved | mayBeForeign)
-	b, listener := &binding{now: v.Failover.Now}, v.link.Wire.Listen(cfg.Addr())
-	began := b.now()
-	if !valid() || !d.bind(b, valid) {
-		listener.Close()
-		return false
-	}
-	b.setExpiry(began + cfg.DeadMan)
-	v.bound.Store(b)
-	v.enter(stateStandingIn, string(l.Cause), "previous_owner", l.From)
-	v.log.Warn("serving the address without its lock, because Consul does not answer")
-	v.events.stoodIn(l)
-	v.startKeeper(&keeper{VIP: v, binding: b, rivals: &rivals{}}, listener)
-	return true
-}
-
-// bind binds the address, and unbinds it again if the bid has not lasted.
-func (d *deputy) bind(b *binding, valid func() bool) bool {
-	v := d.v
-	address, err := v.kernel.Bind(v.link.Index, v.Config().Prefix, v.Config().DeadMan)
-	if err != nil {
-		if v.fitness.refused(err).how == failed {
-			v.fitness.leaveToOthers("the kernel refuses the address", err)
+	v := d.vip
+	v.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
+	b, listener := v.newBinding(v.env.Failover.Now), v.Link().Wire.Listen(v.Config().Addr())
+	switch r := b.put(bidPermit{v.Config().DeadMan, valid}); {
+	case r.refused != nil:
+		if v.fitness.refused(r.refused).how == failed {
+			v.fitness.leaveToOthers("the kernel refuses the address", r.refused)
 		}
-		return false
-	}
-	b.address = address
-	if valid() {
+	case r.removal != notRemoved:
+		v.logUnbind(r.stuck, errBidLost, nil)
+	case r.change == addition:
+		v.binding.Store(b)
+		v.state.enter(stateStandingIn, string(l.Cause), "previous_owner", l.From)
+		v.log.Warn("serving the address without its lock, because Consul does not answer")
+		v.events.stoodIn(l)
+		v.startKeeper(&keeper{vip: v, binding: b}, listener)
 		return true
 	}
-	logUnbind(v.core, b.unbind(), errBidLost, nil)
+	listener.Close()
 	return false
 }
 
@@ -202,13 +177,13 @@ var errBidLost = errors.New("the kernel took too long, or another member has obj
 
 // GiveWay implements [failover.Address].
 func (d *deputy) GiveWay(ctx context.Context, reason error, planned bool) {
-	o := outcome{how: unkept, err: reason}
+	o := outcome{how: cannotKeep, err: reason}
 	if planned {
 		o.how = leftToOther
 		d.prepare(ctx, reason)
 	}
-	if d.since.Swap(nil) == nil {
-		return // it is on its way out already
+	if d.boundAt.Swap(nil) == nil {
+		return // the address is about to be unbound anyway
 	}
 	select {
 	case d.yield <- o:
@@ -216,21 +191,21 @@ func (d *deputy) GiveWay(ctx context.Context, reason error, planned bool) {
 	}
 }
 
-// prepare runs the pre_release hooks, which lease does before a transfer.
+// prepare runs the pre_release hooks, as package lease does before a transfer. They must end before the lifetime does.
 func (d *deputy) prepare(ctx context.Context, reason error) {
-	if timeout := d.v.hooks.Timeout(config.HookPreRelease, d.v.Config().Addr()); timeout > 0 {
-		ctx, cancel := context.WithTimeout(ctx, min(timeout, d.v.Config().DeadMan-refreshInterval))
+	if timeout := d.vip.env.hooks.Timeout(config.HookPreRelease, d.vip.Config().Addr()); timeout > 0 {
+		ctx, cancel := context.WithTimeout(ctx, min(timeout, d.vip.Config().DeadMan-refreshInterval))
 		defer cancel()
-		d.v.events.prepare(ctx, reason)
+		d.vip.events.prepare(ctx, reason)
 	}
 }
 
 // Announce implements [failover.Address].
-func (d *deputy) Announce() { d.announce.Set() }
+func (d *deputy) Announce() { d.reannounce.Set() }
 
 // ServedBy implements [failover.Address].
 func (d *deputy) ServedBy(node string) {
-	if before := d.servedBy.Swap(&node); before != nil && *before != node || before == nil && node != "" {
-		d.v.Update()
+	if before := d.server.Swap(&node); before != nil && *before != node || before == nil && node != "" {
+		d.vip.Update()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/failover"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/cause"
@@ -27,21 +28,29 @@ type Hooks interface {
 
 // events reports what happens to an address: to the hooks, the metrics and the history. It is safe for concurrent use.
 type events struct {
-	*core
-	fitness *fitness
+	config   func() *config.VIP
+	link     *link.Link
+	locks    Locks
+	hooks    Hooks
+	recorder *history.Recorder // may be nil
+	fitness  *fitness
+	waiting  *waiting
+	changed  func() // called when hookError changes
 
-	failing     atomic.Pointer[error] // of the hooks that attach the address, with bind = false
-	lastChecked config.HookEvent      // fit or unfit; owned by the loop
+	transitions        [status.Reasons]atomic.Uint64
+	conflicts, rebinds atomic.Uint64
+	lastHookError      atomic.Pointer[error]
+	lastFitness        config.HookEvent // fit or unfit; owned by the loop
 }
 
 // event returns a hook event for this address.
 func (e *events) event(kind config.HookEvent, reason string) hook.Event {
-	return hook.Event{Kind: kind, Address: e.Config().Addr(), Node: e.locks.Node(), Reason: reason, Interface: e.link.Name}
+	return hook.Event{Kind: kind, Address: e.config().Addr(), Node: e.locks.Node(), Reason: reason, Interface: e.link.Name}
 }
 
-// acquired reports the beginning of a tenure. A resumed one is no news to the hooks.
+// acquired reports the beginning of a tenure. If the address was kept, no hook runs.
 func (e *events) acquired(t *tenure, f freed, reason string) {
-	a := history.Acquisition{Addr: e.Config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.since}
+	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.since}
 	a.Silent = len(f.silent) > len(t.previous.Silent)
 	if a.Silent {
 		a.DownSince = time.Time{}
@@ -53,11 +62,11 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 	case t.previous.State == leasestate.RecordHandover:
 		counted = status.Transferred
 	}
-	e.Recorder.Acquired(a)
+	e.recorder.Acquired(a)
 	if t.resumed {
 		return
 	}
-	e.counts.transitions[counted].Add(1)
+	e.transitions[counted].Add(1)
 	event := e.event(config.HookAcquired, reason)
 	event.PreviousNode = t.previousNode()
 	e.post(event)
@@ -72,22 +81,22 @@ func (e *events) stoodIn(l failover.Loss) {
 	case failover.Stopped:
 		why = cause.Outage // the previous owner knows better
 	}
-	e.Recorder.StoodIn(e.Config().Addr(), l.From, why, l.Since)
-	e.counts.transitions[counted].Add(1)
+	e.recorder.StoodIn(e.config().Addr(), l.From, why, l.Since)
+	e.transitions[counted].Add(1)
 	event := e.event(config.HookAcquired, "address bound without the lock")
 	event.PreviousNode = l.From
 	e.post(event)
 }
 
-// left reports that the address has gone. paused says that the process has not run for a while since it saw its lock.
+// left reports that the address has gone. paused says that the process was paused since Consul last confirmed its lock.
 func (e *events) left(o outcome, end lease.End, paused bool) {
 	here, _ := e.link.State()
-	d := history.Departure{Addr: e.Config().Addr(), Reason: end.Reason, LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
+	d := history.Departure{Addr: e.config().Addr(), Reason: end.Reason, LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
 	_, d.Unfit = e.fitness.unfit()
 	if end.Handover != nil {
 		d.To = end.Handover.Node
 	}
-	e.Recorder.Left(d)
+	e.recorder.Left(d)
 	kind, counted := config.HookLost, status.Lost
 	switch {
 	case o.how == conflict, o.how == contested:
@@ -95,7 +104,7 @@ func (e *events) left(o outcome, end lease.End, paused bool) {
 	case o.how == leftToOther, o.how == holdEnded && end.Kind != lease.LockLost && end.Kind != lease.SessionLost && end.Kind != lease.Taken:
 		kind, counted = config.HookReleased, status.Released
 	}
-	e.counts.transitions[counted].Add(1)
+	e.transitions[counted].Add(1)
 	e.post(e.event(kind, end.Reason.Error()))
 }
 
@@ -112,17 +121,17 @@ func (e *events) stayed() {
 	e.post(event)
 }
 
-// checked runs the fit or unfit hooks if the results of the required checks differ from the last ones.
-func (e *events) checked(unfit, unknown error) {
+// checksChanged runs the fit or unfit hooks if the results of the required checks differ from the last ones.
+func (e *events) checksChanged(unfit, unknown error) {
 	kind, reason := config.HookFit, "all checks succeed"
 	if unfit != nil {
 		kind, reason = config.HookUnfit, unfit.Error()
 	}
 	switch {
-	case !e.Config().Checked():
-		e.lastChecked = ""
-	case unknown == nil && kind != e.lastChecked:
-		e.lastChecked = kind
+	case !e.config().Checked():
+		e.lastFitness = ""
+	case unknown == nil && kind != e.lastFitness:
+		e.lastFitness = kind
 		e.hooks.Post(e.event(kind, reason))
 	}
 }
@@ -131,30 +140,30 @@ func (e *events) checked(unfit, unknown error) {
 // acquired hooks succeed. So they are retried until then, and the member key shows their failure.
 func (e *events) post(event hook.Event) {
 	switch {
-	case !e.Config().Unbound:
+	case !e.config().Unbound:
 	case event.Kind == config.HookAcquired:
 		if !event.Still && e.hooks.Timeout(event.Kind, event.Address) > 0 {
 			e.waiting.begin(waitHooks)
 		}
 		event.Insist, event.Report = true, func(err error) {
-			e.setFailure(err)
+			e.setHookError(err)
 			if err == nil {
 				e.waiting.end(waitHooks)
 			}
 		}
 	default:
 		e.waiting.end(waitHooks)
-		e.setFailure(nil)
-		event.Report = func(error) { e.setFailure(nil) } // a failing hook has ended only now
+		e.setHookError(nil)
+		event.Report = func(error) { e.setHookError(nil) } // an acquired hook that was still running may have failed since
 	}
 	e.hooks.Post(event)
 }
 
-// failure returns why the acquired hooks of an address with bind = false fail, or nil.
-func (e *events) failure() error { return *cmp.Or(e.failing.Load(), new(error)) }
+// hookError returns why the acquired hooks of an address with bind = false fail, or nil.
+func (e *events) hookError() error { return *cmp.Or(e.lastHookError.Load(), new(error)) }
 
-func (e *events) setFailure(err error) {
-	if before := cmp.Or(e.failing.Swap(&err), new(error)); printable.Error(*before) != printable.Error(err) {
-		e.update()
+func (e *events) setHookError(err error) {
+	if before := cmp.Or(e.lastHookError.Swap(&err), new(error)); printable.Error(*before) != printable.Error(err) {
+		e.changed()
 	}
 }

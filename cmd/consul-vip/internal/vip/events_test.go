@@ -35,9 +35,9 @@ func TestHooksOfATenure(t *testing.T) {
 		"session lost": {free, func(_ *fakeVIP, stop stopper) { stop(lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}) },
 			[]string{"acquired 10.77.0.100 eth0: address bound", "lost 10.77.0.100 eth0: session lost"}},
 		"link down": {free, func(f *fakeVIP, _ stopper) {
-			f.vip.link.Update(netif.LinkChanged{Index: 7})
+			f.vip.Link().Update(netif.LinkChanged{Index: 7})
 			time.Sleep(link.CarrierDebounce)
-			f.vip.link.Debounce()
+			f.vip.Link().Debounce()
 		}, []string{"acquired 10.77.0.100 eth0: address bound", "lost 10.77.0.100 eth0: the link is down"}},
 		"conflict": {free, func(f *fakeVIP, _ stopper) { f.claim(strangerMAC) },
 			[]string{"acquired 10.77.0.100 eth0: address bound", "conflict 10.77.0.100 eth0: address conflict: 02:00:00:00:00:09 claims 10.77.0.100"}},
@@ -81,10 +81,10 @@ func TestUnboundTenure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		f := newFakeVIP(nil)
-		v := New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.Env)
+		v := New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.env)
 		f.end = lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}
 		ended := make(chan outcome, 1)
-		go func() { ended <- v.serveUnbound(ctx, &tenure{hold: f}) }()
+		go func() { ended <- v.runUnbound(ctx, &tenure{hold: f}) }()
 		synctest.Wait()
 		assert.Equal(t, []string{"bound"}, f.recorded(), "it can be transferred at once")
 		events := f.hooks.Take()

@@ -342,8 +342,8 @@ func (f *fakeVIP) Unbind() error {
 // stopper ends a hold.
 type stopper func(lease.End)
 
-// serve runs the VIP's serve, and test beside it. It returns the outcome of serve, or
-// fails the test if serve has not ended when test returns.
+// serve runs the VIP's runTenure, and test beside it. It returns the outcome, or
+// fails the test if runTenure has not ended when test returns.
 func (f *fakeVIP) serve(t *testing.T, facts tenure, test func(stopper)) outcome {
 	t.Helper()
 	ended := f.startServing(facts)
@@ -362,7 +362,7 @@ func (f *fakeVIP) serve(t *testing.T, facts tenure, test func(stopper)) outcome 
 	}
 }
 
-// startServing runs the VIP's serve until finish is called.
+// startServing runs the VIP's runTenure until finish is called.
 func (f *fakeVIP) startServing(facts tenure) <-chan outcome {
 	ctx, cancel := context.WithCancel(context.Background())
 	f.finish = func(end lease.End) {
@@ -371,7 +371,7 @@ func (f *fakeVIP) startServing(facts tenure) <-chan outcome {
 	}
 	facts.hold, facts.owner = f, peer.DecodeOwner(facts.previous.Owner)
 	ended := make(chan outcome, 1)
-	go func() { ended <- f.vip.serve(ctx, &facts) }()
+	go func() { ended <- f.vip.runTenure(ctx, &facts) }()
 	return ended
 }
 

@@ -6,7 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/internal/printable"
@@ -25,26 +28,31 @@ var ErrNotChecked = errors.New("the check has not run yet")
 
 // fitness knows why this host cannot serve an address, or should not. It is safe for concurrent use.
 type fitness struct {
-	*core
+	config    func() *config.VIP
+	link      *link.Link
+	log       hclog.Logger
+	kernel    Kernel
+	holdsLock func() bool
+	changed   func() // called after each change
 
-	mu      sync.Mutex // guards all following fields
-	foreign error      // another program of this host has bound the address
-	failing error      // a service that the address requires is not fit
-	unknown error      // a required check has no result yet
-	failure error      // until retry fires
-	backOff time.Duration
-	retry   *time.Timer
-	retryAt time.Time
+	mu           sync.Mutex // guards all following fields
+	foreign      error      // another program of this host has bound the address
+	failingCheck error      // a service that the address requires is not fit
+	unknown      error      // a required check has no result yet
+	lastError    error      // the reason for the back-off; nil when that has ended
+	backOff      time.Duration
+	backOffTimer *time.Timer
+	backOffEnd   time.Time
 }
 
 // unable returns why the host could not serve the address now, or nil.
 func (f *fitness) unable() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return cmp.Or(f.link.Unusable(), f.foreign, f.failure, f.unknown)
+	return cmp.Or(f.link.Unusable(), f.foreign, f.lastError, f.unknown)
 }
 
-// ineligible is unable, with the failing checks that rule this host out.
+// ineligible is unable, and also returns a failing check if when_none_fit = "release" rules this host out.
 func (f *fitness) ineligible() error {
 	why := f.unable()
 	if ineligible, unfit := f.unfit(); why == nil && ineligible {
@@ -56,13 +64,13 @@ func (f *fitness) ineligible() error {
 // unfit returns why other hosts should serve the address rather than this one, or nil, and whether that
 // makes this host ineligible.
 func (f *fitness) unfit() (ineligible bool, reason error) {
-	reason, _ = f.required()
+	reason, _ = f.checks()
 	if reason == nil {
-		if deadEnd := f.link.DeadEnd(f.held.Load() != nil); deadEnd != nil {
+		if deadEnd := f.link.DeadEnd(f.holdsLock()); deadEnd != nil {
 			return false, deadEnd
 		}
 	}
-	return f.Config().WhenNoneFit == config.NoneFitRelease, reason
+	return f.config().WhenNoneFit == config.NoneFitRelease, reason
 }
 
 // cannotKeep returns why this host must not serve the address without Consul, or nil.
@@ -76,21 +84,21 @@ func (f *fitness) cannotKeep() error {
 	return f.link.DeadEnd(false)
 }
 
-// required returns why a required check fails, and why one has no result yet. Each may be nil.
-func (f *fitness) required() (unfit, unknown error) {
+// checks returns why a required check fails, and why one has no result yet. Each may be nil.
+func (f *fitness) checks() (unfit, unknown error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.failing, f.unknown
+	return f.failingCheck, f.unknown
 }
 
-// require sets the results of required.
-func (f *fitness) require(unfit, unknown error) {
+// setChecks sets the results of the required checks.
+func (f *fitness) setChecks(unfit, unknown error) {
 	f.mu.Lock()
-	same := printable.Error(f.failing) == printable.Error(unfit) && printable.Error(f.unknown) == printable.Error(unknown)
-	f.failing, f.unknown = unfit, unknown
+	same := printable.Error(f.failingCheck) == printable.Error(unfit) && printable.Error(f.unknown) == printable.Error(unknown)
+	f.failingCheck, f.unknown = unfit, unknown
 	f.mu.Unlock()
 	if !same {
-		f.update()
+		f.changed()
 	}
 }
 
@@ -110,7 +118,7 @@ func (f *fitness) setForeign(err error) {
 	if same {
 		return
 	}
-	f.update()
+	f.changed()
 	if err != nil {
 		f.log.Error("another program of this host has bound the address", "error", err)
 	} else {
@@ -118,12 +126,12 @@ func (f *fitness) setForeign(err error) {
 	}
 }
 
-// recheckForeign reads from the kernel whether another program has bound the address. With bind = false it may.
+// recheckForeign reads from the kernel whether another program has bound the address. With bind = false that is no fault.
 func (f *fitness) recheckForeign() {
-	if f.Config().Unbound {
+	if f.config().Unbound {
 		return
 	}
-	if err := f.kernel.Foreign(f.Config().Zoned()); err == nil || errors.Is(err, netif.ErrForeign) {
+	if err := f.kernel.Foreign(f.config().Zoned()); err == nil || errors.Is(err, netif.ErrForeign) {
 		f.setForeign(err)
 	}
 }
@@ -148,9 +156,9 @@ func (f *fitness) refused(err error) outcome {
 	return outcome{how: failed, err: cause.Failure.Wrap(err)}
 }
 
-// unproved is the outcome of a failed proof. If no frame can be sent although the link is up, this host backs off:
-// it may rank first, and would acquire the lock again and again.
-func (f *fitness) unproved(err error) outcome {
+// proofFailed is the outcome of a failed proof. If no frame can be sent although the link is up, this host backs off.
+// Otherwise it might rank first, and acquire the lock again and again.
+func (f *fitness) proofFailed(err error) outcome {
 	switch {
 	case errors.Is(err, announcer.ErrNotSent):
 		return f.leaveToOthers("no frame can be sent", err)
@@ -163,47 +171,47 @@ func (f *fitness) unproved(err error) outcome {
 // interfaceGone is the outcome if the kernel or the wire reports a deleted interface before the link does. The
 // back-off lasts until the agent has replaced this VIP.
 func (f *fitness) interfaceGone() outcome {
-	f.fail(announcer.ErrInterfaceGone)
+	f.startBackOff(announcer.ErrInterfaceGone)
 	return outcome{how: linkDown, err: cause.LostLink.Wrap(announcer.ErrInterfaceGone)}
 }
 
 // leaveToOthers starts a back-off after a failure that affects only this address.
 func (f *fitness) leaveToOthers(reason string, err error) outcome {
-	backOff := f.fail(err)
+	backOff := f.startBackOff(err)
 	f.log.Warn(reason+", leaving the address to others", "for", backOff.String(), "error", err)
 	return outcome{how: unable, err: cause.LostLink.Wrap(err)}
 }
 
-// fail makes this host ineligible for a back-off, and returns its length.
-func (f *fitness) fail(reason error) time.Duration {
+// startBackOff makes this host ineligible for a back-off, and returns its length.
+func (f *fitness) startBackOff(reason error) time.Duration {
 	f.mu.Lock()
 	f.backOff = min(max(2*f.backOff, shortestBackOff), longestBackOff)
 	backOff := f.backOff
-	f.failure = reason
-	if f.retry != nil {
-		f.retry.Stop()
+	f.lastError = reason
+	if f.backOffTimer != nil {
+		f.backOffTimer.Stop()
 	}
-	f.retry, f.retryAt = time.AfterFunc(backOff, f.retryNow), time.Now().Add(backOff)
+	f.backOffTimer, f.backOffEnd = time.AfterFunc(backOff, f.endBackOff), time.Now().Add(backOff)
 	f.mu.Unlock()
-	f.update()
+	f.changed()
 	return backOff
 }
 
-func (f *fitness) retryNow() {
+func (f *fitness) endBackOff() {
 	f.mu.Lock()
-	f.failure = nil
+	f.lastError = nil
 	f.mu.Unlock()
-	f.update()
+	f.changed()
 }
 
 // backOffLeft returns the remaining back-off after a failure.
 func (f *fitness) backOffLeft() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.failure == nil {
+	if f.lastError == nil {
 		return 0
 	}
-	return max(time.Until(f.retryAt), 0)
+	return max(time.Until(f.backOffEnd), 0)
 }
 
 // served resets the back-off if the address was served for long enough.
@@ -215,11 +223,11 @@ func (f *fitness) served(d time.Duration) {
 	}
 }
 
-// close stops the timer. A retry that has fired may still call update.
+// close stops the timer. If it has fired already, changed may still be called.
 func (f *fitness) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.retry != nil {
-		f.retry.Stop()
+	if f.backOffTimer != nil {
+		f.backOffTimer.Stop()
 	}
 }

@@ -14,12 +14,12 @@ const (
 	// handoversAtOnce limits concurrent handovers from one owner, so that the successor binds each address soon
 	// after its release. The owner serves the others meanwhile.
 	handoversAtOnce = 8
-	// handoversAhead is how many of the next ones confirm their locks meanwhile, in shared requests.
+	// handoversAhead is how many of the queued handovers confirm their locks in advance, in shared requests.
 	handoversAhead = 64
 	// handoverStall is how long a handover stays queued while no address is released: the owner may have died.
 	handoverStall = 500 * time.Millisecond
-	// readyTimeout is how long the owner waits for ready after it has transferred the
-	// lock, or after a successor was ready for another address.
+	// readyTimeout is how long the owner waits for ready after it has transferred the lock. A ready for any other
+	// address starts the time anew.
 	readyTimeout = 500 * time.Millisecond
 )
 
@@ -74,7 +74,7 @@ func (h *arrivals) begin(ctx context.Context, stall time.Duration, confirm func(
 func (h *handovers) awaitReady(ctx context.Context, of link.Handover, n announcer.Nonce, timeout time.Duration) bool {
 	for since, running := time.Now(), true; running; since, running = h.ready.after(since) {
 		if of.AwaitReady(ctx, n, timeout-time.Since(since)) {
-			h.ready.made()
+			h.ready.note()
 			return true
 		}
 	}
@@ -84,7 +84,8 @@ func (h *handovers) awaitReady(ctx context.Context, of link.Handover, n announce
 // progress is when a step was last made for any of many addresses.
 type progress struct{ last atomic.Pointer[time.Time] }
 
-func (p *progress) made() {
+// note records a step.
+func (p *progress) note() {
 	now := time.Now()
 	p.last.Store(&now)
 }

@@ -31,7 +31,7 @@ func TestHandoversBeginInTurn(t *testing.T) {
 		assert.Equal(t, handoversAtOnce, count())
 		for i := 1; i <= 8; i++ {
 			time.Sleep(handoverStall / 2)
-			h.released.made()
+			h.released.note()
 			(<-ends)()
 			began++
 			assert.Equal(t, handoversAtOnce+i, count())
@@ -123,7 +123,7 @@ func TestHandoversBeginInTheirOrder(t *testing.T) {
 				defer h.begin(t.Context(), handoverStall, func() {})()
 				began <- i
 				time.Sleep(handoverStall / 3)
-				h.released.made()
+				h.released.note()
 			}()
 			time.Sleep(time.Millisecond)
 		}

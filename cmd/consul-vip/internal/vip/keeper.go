@@ -26,34 +26,38 @@ var (
 // errResumed ends a keeper without an unbind.
 var errResumed = errors.New("the lock is held again")
 
-// keeper serves an address after its hold has ended because Consul did not answer: on_outage = "keep". It extends
-// what is bound and adds nothing, so this kernel has answered all along, and every proof of release fails. With
-// "failover" it also serves what the deputy has bound, and leaves other members to the deputy.
+// keeper serves an address after its hold has ended because Consul did not answer: on_outage = "keep". It only extends
+// the lifetime, so this kernel has answered all along, and every proof of release fails. With "failover" it also serves
+// an address that the deputy has bound, and the deputy deals with the other members.
 type keeper struct {
 	// Set before it starts, never changed.
-	*VIP
-	*binding
-	ended   hold   // nil if it has never had the lock
-	nonce   string // Keep in the tenure's record; empty if none names it
-	rivals  *rivals
-	cancel  context.CancelCauseFunc
-	running sync.WaitGroup
+	vip      *VIP
+	binding  *binding
+	lastHold hold   // nil for a stand-in
+	nonce    string // by which the lock's record names this keeper; empty if none does
+	cancel   context.CancelCauseFunc
+
+	rivals rivals
+	done   sync.WaitGroup
 }
+
+func (k *keeper) standsIn() bool { return k.lastHold == nil }
 
 // run serves until the address must go, or ctx ends.
 func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
-	alive := k.loops.Add("keeper " + k.Config().Addr().String())
+	v := k.vip
+	alive := v.env.loops.Add("keeper " + v.Config().Addr().String())
 	defer alive.End()
-	ready := watchReady(k.handover, k.nonce)
+	ready := watchReady(v.handover, k.nonce)
 	defer ready.stop()
-	defer k.startProbing()()
+	defer k.startProbing(v.deputy.mode())()
 	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
 	for o = k.refresh(); !o.done(); {
 		alive.Turn(activeWatchdog)
-		_, linkChanged := k.link.State()
-		keys, keysChanged := k.locks.State()
-		o = k.check(keys)
+		_, linkChanged := v.Link().State()
+		keys, keysChanged := v.env.locks.State()
+		o = k.check(v.deputy.mode(), keys)
 		if o.done() {
 			break
 		}
@@ -61,14 +65,14 @@ func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
 		case <-ctx.Done():
 			o = outcome{how: holdEnded, err: context.Cause(ctx)}
 		case claim := <-listener.Claims():
-			o = k.onClaim(claim, keys)
+			o = k.onClaim(v.deputy.mode(), claim, keys)
 		case <-ready.heard:
 			o = outcome{how: gaveWay, err: errGaveWay}
 		case <-tick.C:
 			o = k.refresh()
-		case <-k.news.wake:
+		case <-v.news.wake:
 			o = k.onNews()
-		case o = <-k.deputy.yield:
+		case o = <-v.deputy.yield:
 		case <-linkChanged:
 		case <-keysChanged:
 		}
@@ -77,35 +81,35 @@ func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
 }
 
 func (k *keeper) onNews() outcome {
-	if k.news.take(mayBeForeign) {
-		if err := k.address.Taken(); err != nil {
-			return k.fitness.refused(err)
+	if k.vip.news.take(mayBeForeign) {
+		if err := k.binding.address.Taken(); err != nil {
+			return k.vip.fitness.refused(err)
 		}
 	}
-	if k.news.take(mayBeRemoved) {
+	if k.vip.news.take(mayBeRemoved) {
 		return k.refresh()
 	}
 	return outcome{}
 }
 
 // check ends the keeper if this host or Consul's latest answer no longer allows it.
-func (k *keeper) check(keys *leasestate.State) outcome {
-	if !k.Config().KeepOnOutage {
-		return outcome{how: unkept, err: errNotKept}
+func (k *keeper) check(mode outageMode, keys *leasestate.State) outcome {
+	if !mode.keep {
+		return outcome{how: cannotKeep, err: errNotKept}
 	}
-	if err := k.fitness.cannotKeep(); err != nil {
-		return outcome{how: unkept, err: err}
+	if err := k.vip.fitness.cannotKeep(); err != nil {
+		return outcome{how: cannotKeep, err: err}
 	}
 	switch {
-	case k.deputy.on():
+	case mode.failsOver(): // the deputy reads the keys
 		return outcome{}
 	case k.nonce == "":
-		return outcome{how: unkept, err: errNoFailover}
-	case !k.ended.ShowsKeeps(keys):
+		return outcome{how: cannotKeep, err: errNoFailover}
+	case !k.lastHold.ShowsKeeps(keys): // they are older than this keeper's record
 		return outcome{}
 	}
-	l, listed := keys.Locks[k.Config().Addr().String()]
-	if (listed || !keys.Filtered) && !l.AllowsKeeping(k.locks.Node(), k.nonce) {
+	l, listed := keys.Locks[k.vip.Config().Addr().String()]
+	if (listed || !keys.Filtered) && !l.AllowsKeeping(k.vip.env.locks.Node(), k.nonce) {
 		return outcome{how: gaveWay, err: errLockMoved}
 	}
 	return outcome{}
@@ -113,84 +117,93 @@ func (k *keeper) check(keys *leasestate.State) outcome {
 
 // refresh extends the address's lifetime, unless that has ended.
 func (k *keeper) refresh() outcome {
-	if !k.inKernel() {
-		return outcome{how: unkept, err: errLapsed}
-	}
-	switch extended, err := k.extend(k.Config().DeadMan); {
-	case err != nil:
-		return outcome{how: unkept, err: cause.Failure.Errorf("extending its lifetime: %w", err)}
-	case !k.inKernel():
-		return outcome{how: unkept, err: errLapsed}
-	case !extended: // another program has removed it
-		return outcome{how: unkept, err: cause.Conflict.Wrap(errLapsed)}
+	switch r := k.binding.put(keepPermit{k.vip.Config().DeadMan}); {
+	case r.refused != nil:
+		return outcome{how: cannotKeep, err: cause.Failure.Errorf("extending its lifetime: %w", r.refused)}
+	case r.removal == foundMissing:
+		return outcome{how: cannotKeep, err: cause.Conflict.Wrap(errLapsed)}
+	case r.removal != notRemoved:
+		return outcome{how: cannotKeep, err: errLapsed}
 	}
 	return outcome{}
 }
 
 // onClaim ends the keeper, unless the claim is that of another keeper which has to yield.
-func (k *keeper) onClaim(claim announcer.Claim, keys *leasestate.State) outcome {
-	here, _ := k.link.State()
-	if d := k.deputy.active(); (d != nil && d.Settles(claim.MAC)) || k.rivals.outlasts(here.MAC, claim, keys) {
+func (k *keeper) onClaim(mode outageMode, claim announcer.Claim, keys *leasestate.State) outcome {
+	here, _ := k.vip.Link().State()
+	if mode.settles(claim) || k.rivals.outlasts(here.MAC, claim, keys) {
 		return outcome{}
 	}
-	k.counts.conflicts.Add(1)
+	k.vip.events.conflicts.Add(1)
 	return outcome{how: contested, err: &ConflictError{Addr: claim.Addr, MAC: claim.MAC, Received: claim.Received}}
 }
 
-// startProbing probes the kept address until stop is called. A keeper announces only once after a rival has fallen
-// silent, for the clients on the rival's side.
-func (k *keeper) startProbing() (stop func()) {
+// startProbing starts the goroutines that send the keeper's frames, until stop is called.
+func (k *keeper) startProbing(mode outageMode) (stop func()) {
+	v := k.vip
 	ctx, cancel := context.WithCancel(context.Background())
-	var probing sync.WaitGroup
-	if k.ended == nil && k.resets.enabled() {
-		probing.Go(func() { k.resets.promptClients(ctx) })
+	var sending sync.WaitGroup
+	if k.standsIn() && v.resets.enabled() {
+		sending.Go(func() { v.resets.promptClients(ctx) })
 	}
-	if k.deputy.on() { // the deputy probes
-		probing.Go(func() { _ = k.segment.announce(ctx, k.inKernel, k.deputy.announce) })
+	if mode.failsOver() {
+		sending.Go(func() { _ = v.segment.announce(ctx, k.binding.inKernel, v.deputy.reannounce) })
 	}
-	probing.Go(func() {
-		for announced := time.Now(); ctx.Err() == nil; {
-			round, over := context.WithTimeout(ctx, rivalInterval)
-			if heard := k.rivals.lastHeard(k.handover.LastProbed()); heard.After(announced) && time.Since(heard) > rivalYields && !k.deputy.on() {
-				announced = time.Now()
-				_ = k.segment.announce(round, k.inKernel, nil) // its error is round's, or the link reports it
-			}
-			if !k.deputy.on() {
-				_ = k.link.Wire.Probe(ctx, k.Config().Addr()) // the wire logs a frame that it cannot send
-			}
-			clock.Sleep(round, rivalInterval)
-			over()
-		}
-	})
+	sending.Go(func() { k.probeForRivals(ctx) })
 	return func() {
 		cancel()
-		probing.Wait()
+		sending.Wait()
+	}
+}
+
+// probeForRivals probes the kept address until ctx ends, unless the deputy does that. It announces the address once after
+// a rival has fallen silent, for the clients on the rival's side.
+func (k *keeper) probeForRivals(ctx context.Context) {
+	v := k.vip
+	for announced := time.Now(); ctx.Err() == nil; {
+		round, over := context.WithTimeout(ctx, rivalInterval)
+		if !v.deputy.mode().failsOver() {
+			if heard := k.rivals.lastHeard(v.handover.LastProbed()); heard.After(announced) && time.Since(heard) > rivalYields {
+				announced = time.Now()
+				_ = v.segment.announce(round, k.binding.inKernel, nil) // it ends with the round; the link reports other errors
+			}
+			_ = v.Link().Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
+		}
+		clock.Sleep(round, rivalInterval)
+		over()
+	}
+}
+
+// isStop reports whether a keeper has ended because its VIP has.
+func isStop(o outcome) bool { return o.how == holdEnded && !errors.Is(o.err, errOtherTenure) }
+
+// prepareStop runs the pre_release hooks if the keeper is stopped and another member can take over.
+func (k *keeper) prepareStop(o outcome, mode outageMode) {
+	if isStop(o) && mode.failsOver() {
+		k.vip.deputy.prepare(context.Background(), o.err)
 	}
 }
 
 // release unbinds the address. The process continues whatever the reason: no other host could take its other addresses.
 func (k *keeper) release(o outcome) {
-	stops := !errors.Is(o.err, errOtherTenure) && o.how == holdEnded
-	if stops && k.deputy.on() {
-		k.deputy.prepare(context.Background(), o.err)
-	}
-	k.deputy.leaves()
-	resetter := k.resets.prepare()
-	failed := k.unbind()
+	v := k.vip
+	v.deputy.beforeUnbind()
+	resetter := v.resets.prepare()
+	failed := k.binding.unbind()
 	if failed == nil && o.how == gaveWay {
-		k.segment.sendGaveWay(k.nonce)
+		v.segment.sendGaveWay(k.nonce)
 	}
 	if failed == nil {
-		k.deputy.unbound()
+		v.deputy.mode().signalStopped()
 	}
-	k.kept.Store(nil)
-	k.Update()
+	v.keepNonce.Store(nil)
+	v.Update()
 	end := lease.End{Kind: lease.SessionLost, Reason: o.err, Outage: true}
-	if stops {
+	if isStop(o) {
 		end.Kind = lease.Stopped
 	}
-	k.events.left(o, end, false)
-	k.enter(stateStandby, o.err.Error())
+	v.events.left(o, end, false)
+	v.state.enter(stateStandby, o.err.Error())
 	resetter.start(failed != nil)
-	logUnbind(k.core, failed, o.err, o.conflictFields(time.Now()))
+	v.logUnbind(failed, o.err, o.conflictFields(time.Now()))
 }

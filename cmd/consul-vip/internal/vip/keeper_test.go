@@ -84,7 +84,7 @@ func TestAKeeperEnds(t *testing.T) {
 	}{
 		"a stranger's claim": {func(f *fakeVIP) { f.Claimed <- announcer.Claim{MAC: strangerMAC, Received: time.Now()} }, config.HookConflict, false},
 		"ready":              {func(f *fakeVIP) { f.Readies <- ready }, config.HookLost, true},
-		"a failing check":    {func(f *fakeVIP) { f.vip.fitness.require(errTest, nil) }, config.HookLost, false},
+		"a failing check":    {func(f *fakeVIP) { f.vip.fitness.setChecks(errTest, nil) }, config.HookLost, false},
 		"removed":            {(*fakeVIP).remove, config.HookLost, false},
 		"stop":               {func(f *fakeVIP) { f.vip.endKeeper(errTest) }, config.HookReleased, false},
 		"reloaded":           {func(f *fakeVIP) { f.reconfigure(func(c *config.VIP) { c.KeepOnOutage = false }) }, config.HookLost, false},
@@ -93,13 +93,13 @@ func TestAKeeperEnds(t *testing.T) {
 			time.Sleep(refreshInterval)
 		}, config.HookLost, false},
 		"no witness": {func(f *fakeVIP) {
-			f.vip.link.SetDeadEnd(false, true)
+			f.vip.Link().SetDeadEnd(false, true)
 			f.vip.Update()
 		}, config.HookLost, false},
 		"no carrier": {func(f *fakeVIP) {
-			f.vip.link.Update(netif.LinkChanged{HardwareAddr: ownMAC})
+			f.vip.Link().Update(netif.LinkChanged{HardwareAddr: ownMAC})
 			time.Sleep(link.CarrierDebounce)
-			f.vip.link.Debounce()
+			f.vip.Link().Debounce()
 		}, config.HookLost, false},
 		"the lock is another's": {func(f *fakeVIP) {
 			f.keys.Locks["10.77.0.100"] = leasestate.Lock{Session: "s9"}
@@ -165,9 +165,9 @@ func TestAFailingCheckBeforeTheDeadline(t *testing.T) {
 		f := newKeepingVIP()
 		f.outage.Store(true)
 		o := f.serve(t, free, func(stop stopper) {
-			f.vip.fitness.require(errTest, nil)
+			f.vip.fitness.setChecks(errTest, nil)
 			time.Sleep(5 * time.Second)
-			f.vip.fitness.require(nil, nil)
+			f.vip.fitness.setChecks(nil, nil)
 			stop(outage)
 		})
 		defer f.vip.endKeeper(errTest)
@@ -185,7 +185,7 @@ func TestAnOwnerThatMayKeepBearsAShortSilence(t *testing.T) {
 		f.serve(t, free, func(stop stopper) {
 			time.Sleep(2*refreshInterval + confirmTimeout/2)
 			assert.NotContains(t, f.recorded(), "unbind")
-			f.vip.link.SetDeadEnd(false, true)
+			f.vip.Link().SetDeadEnd(false, true)
 			time.Sleep(refreshInterval + confirmTimeout)
 			assert.Contains(t, f.recorded(), "unbind")
 			stop(stopped)

@@ -18,7 +18,7 @@ import (
 
 func TestLockNamesTheOwner(t *testing.T) {
 	f := newFakeVIP(func(c *config.VIP) { c.Priority = 7 })
-	f.vip.process = peer.Owner{AllocID: "c0ffee", Job: "consul-vip"}
+	f.vip.env.process = peer.Owner{AllocID: "c0ffee", Job: "consul-vip"}
 	lock := f.vip.lock()
 	assert.Equal(t, "10.77.0.100", lock.Name)
 	assert.Equal(t, 7, lock.Priority)
@@ -39,9 +39,9 @@ func TestChangeIsNotLost(t *testing.T) {
 			t.Cleanup(cancel)
 		},
 		"while the link is down": func(t *testing.T, f *fakeVIP) {
-			f.vip.link.Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
+			f.vip.Link().Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
 			time.Sleep(link.CarrierDebounce)
-			f.vip.link.Debounce()
+			f.vip.Link().Debounce()
 			f.vip.Update()
 			require.ErrorIs(t, f.contender.last().Ineligible, link.ErrDown)
 		},
@@ -65,7 +65,7 @@ func TestChangeIsNotLost(t *testing.T) {
 func TestNoChangeAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.vip.fitness.fail(errTest)
+		f.vip.fitness.startBackOff(errTest)
 		f.vip.Close()
 		sets := f.contender.sets
 		f.vip.Update()
@@ -94,11 +94,11 @@ func TestDeadEndAfterATenure(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = f.vip.Run(ctx) }()
-		f.vip.held.Store(&tenure{hold: f}) // as serve begins
-		f.vip.link.SetDeadEnd(false, true)
+		f.vip.tenure.Store(&tenure{hold: f}) // as serve begins
+		f.vip.Link().SetDeadEnd(false, true)
 		f.vip.Update() // as onHearing does
 		require.NoError(t, f.contender.last().Unfit, "an owner stays")
-		f.vip.held.Store(nil) // as serve ends
+		f.vip.tenure.Store(nil) // as serve ends
 		f.contender.ends <- lease.End{Kind: lease.Transferred, Reason: errTest}
 		synctest.Wait()
 		assert.ErrorIs(t, f.contender.last().Unfit, link.ErrDeadEnd)

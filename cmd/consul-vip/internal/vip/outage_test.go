@@ -49,10 +49,10 @@ func whileActive(t *testing.T, change func(*config.VIP), test func(*testing.T, l
 			Client: consul.New(client, latest.NewWake()), Prefix: "p", Service: "s", SessionTTL: lockedTTL,
 			Logger: hclog.NewNullLogger(), Now: r.Now,
 		})
-		env, cfg := r.vip.Env, *r.vip.Config()
+		env, cfg := r.vip.env, *r.vip.Config()
 		r.vip.Close()
 		env.locks = realLocks{locks}
-		r.vip = New(cfg, r.vip.link, nil, env)
+		r.vip = New(cfg, r.vip.Link(), nil, env)
 
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup
@@ -77,7 +77,7 @@ func TestAKeeperIsNotStuck(t *testing.T) {
 		r.loseLeader()
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, "keeping", r.vip.Status().State)
-		assert.Empty(t, r.vip.loops.Stuck())
+		assert.Empty(t, r.vip.env.loops.Stuck())
 	})
 }
 
@@ -85,11 +85,11 @@ func TestAKeeperIsNotStuck(t *testing.T) {
 func TestALongHandoverIsNotStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.vip.alive, f.ReadyAfter = f.vip.loops.Add("vip"), time.Minute
+		f.vip.alive, f.ReadyAfter = f.vip.env.loops.Add("vip"), time.Minute
 		f.serve(t, free, func(stop stopper) {
 			stop(lease.End{Kind: lease.Transferred, Reason: errTest})
 			time.Sleep(f.ReadyAfter - time.Second)
-			assert.Empty(t, f.vip.loops.Stuck())
+			assert.Empty(t, f.vip.env.loops.Stuck())
 			time.Sleep(2 * time.Second)
 		})
 	})
@@ -99,7 +99,7 @@ func TestALongHandoverIsNotStuck(t *testing.T) {
 func TestKeepServesAsLongAsRelease(t *testing.T) {
 	for name, event := range map[string]func(lockedVIP){
 		"no witness": func(r lockedVIP) {
-			r.vip.link.SetDeadEnd(false, true)
+			r.vip.Link().SetDeadEnd(false, true)
 			r.vip.Update()
 		},
 		"a failing check": func(r lockedVIP) { r.vip.Require(errTest, nil) },
@@ -137,7 +137,7 @@ func TestOneAddressEndsNoProcessThatKeeps(t *testing.T) {
 	} {
 		for _, test := range []struct{ otherKept, outage, exits bool }{{true, true, false}, {true, false, true}, {false, true, true}} {
 			whileActive(t, nil, func(t *testing.T, r lockedVIP) {
-				other := New(config.VIP{Prefix: netip.MustParsePrefix("10.77.0.101/32"), KeepOnOutage: test.otherKept}, r.vip.link, nil, r.vip.Env)
+				other := New(config.VIP{Prefix: netip.MustParsePrefix("10.77.0.101/32"), KeepOnOutage: test.otherKept}, r.vip.Link(), nil, r.vip.env)
 				defer other.Close()
 				if test.outage {
 					r.loseLeader()

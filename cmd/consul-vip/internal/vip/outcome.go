@@ -49,11 +49,11 @@ const (
 	addressLost            // another program keeps removing the address
 	failed                 // the kernel or the wire refused something
 	kept                   // the hold has ended, and a keeper serves the address
-	unkept                 // the address cannot be served without Consul
+	cannotKeep             // the address cannot be served without Consul
 	gaveWay                // another member has the lock, and waits for the released frame
 	leftToOther            // another member is to serve it, and Consul cannot transfer the lock
-	notCleared             // a member may serve it without the lock, or Consul is lost
-	mayBeBack              // the victim answers again, or its latest miss is old
+	notCleared             // the takeover has no clearance: a member may serve without the lock, or Consul is lost
+	mayBeBack              // the victim answers again, or the host check has not missed it lately
 )
 
 // outcome is how a step ended. The zero outcome means that it continues.
@@ -84,20 +84,20 @@ func (o outcome) conflictFields(unbound time.Time) []any {
 }
 
 // logConflict logs the stranger in o, if there is one.
-func (o outcome) logConflict(c *core, fields ...any) {
+func (v *VIP) logConflict(o outcome, fields ...any) {
 	switch o.how {
 	case conflict:
-		c.log.Error("address conflict", append(fields, "mac", o.contested.MAC, "on_conflict", string(c.Config().OnConflict))...)
+		v.log.Error("address conflict", append(fields, "mac", o.contested.MAC, "on_conflict", string(v.Config().OnConflict))...)
 	case contested:
-		c.log.Error("address contested", append(fields, "mac", o.contested.MAC, "tries", o.contested.Tries)...)
+		v.log.Error("address contested", append(fields, "mac", o.contested.MAC, "tries", o.contested.Tries)...)
 	}
 }
 
 // logUnbind logs the result of the final unbind.
-func logUnbind(c *core, failed, reason error, fields []any) {
+func (v *VIP) logUnbind(failed, reason error, fields []any) {
 	if failed != nil {
-		c.log.Error("could not unbind the address, its lifetime ends", "error", failed, "within", c.Config().DeadMan.String())
+		v.log.Error("could not unbind the address, its lifetime ends", "error", failed, "within", v.Config().DeadMan.String())
 		return
 	}
-	c.log.Info("released the address", append(fields, "reason", reason.Error())...)
+	v.log.Info("released the address", append(fields, "reason", reason.Error())...)
 }

@@ -8,6 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/time/rate"
+
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/reset"
 	"github.com/consul-vip/consul-vip/config"
@@ -17,8 +20,9 @@ import (
 )
 
 const (
-	// promptAgain is when the peers are prompted again, for those that lost the first ACK or had not learned the new
-	// MAC yet. Linux answers one such ACK in 500 ms (tcp_invalid_ratelimit).
+	// A prompt is an ACK that makes the peer answer, so that the new owner resets the connection. promptAgain is when
+	// it is repeated, for peers that lost the first or had not learned the new MAC yet. Linux answers one such ACK
+	// in 500 ms (tcp_invalid_ratelimit).
 	promptAgain = 600 * time.Millisecond
 	// promptClientsAfter keeps the list of this host's sockets from delaying the first announcements.
 	promptClientsAfter = 50 * time.Millisecond
@@ -41,11 +45,20 @@ type Connections interface {
 
 // resets implements reset_connections for one address. It belongs to the goroutine that serves the address.
 type resets struct {
-	*core
+	config      func() *config.VIP
+	link        *link.Link
+	log         hclog.Logger
+	locks       Locks
+	kernel      Kernel
+	hooks       Hooks
+	connections Connections // nil if this host cannot reset any
+	maxARPRate  int
+	pace        *rate.Limiter
+
 	latest *resetter // may be nil
 }
 
-func (r *resets) enabled() bool { return r.Config().ResetConnections && r.Connections != nil }
+func (r *resets) enabled() bool { return r.config().ResetConnections && r.connections != nil }
 
 // promptClients resets this host's own connections to the previous owner. Call it after a bind, in any goroutine. It
 // sends no frame, so max_arp_rate does not limit it.
@@ -56,7 +69,7 @@ func (r *resets) promptClients(ctx context.Context) {
 		if !clock.Sleep(ctx, delay) {
 			return
 		}
-		conns, err := r.Connections.PromptClients(ctx, r.Config().Addr())
+		conns, err := r.connections.PromptClients(ctx, r.config().Addr())
 		r.report(ctx, "prompting this host's clients", err)
 		if conns == 0 {
 			return
@@ -69,19 +82,19 @@ func (r *resets) prepare() *resetter {
 	if !r.enabled() {
 		return nil
 	}
-	return &resetter{resets: r, listener: r.link.Wire.Listen(r.Config().Addr())}
+	return &resetter{parent: r, listener: r.link.Wire.Listen(r.config().Addr())}
 }
 
 // stop ends the latest resetter at once. Call it before a bind.
 func (r *resets) stop() {
 	if r.latest != nil {
 		r.latest.cancel()
-		r.latest.running.Wait()
+		r.latest.done.Wait()
 	}
 }
 
-// finishing returns the function that lets the last reset finish when Run ends. ctx is that of Run.
-func (r *resets) finishing(ctx context.Context) (finish func()) {
+// drainAtEnd returns the function that lets the last reset finish when Run ends. ctx is that of Run.
+func (r *resets) drainAtEnd(ctx context.Context) (finish func()) {
 	stopped := make(chan time.Time, 1)
 	unregister := context.AfterFunc(ctx, func() { stopped <- time.Now() })
 	return func() {
@@ -90,10 +103,10 @@ func (r *resets) finishing(ctx context.Context) (finish func()) {
 			deadline = (<-stopped).Add(resetTimeout)
 		}
 		if last := r.latest; last != nil {
-			deadline = deadline.Add(r.hooks.Timeout(config.HookPreRelease, r.Config().Addr()))
+			deadline = deadline.Add(r.hooks.Timeout(config.HookPreRelease, r.config().Addr()))
 			defer time.AfterFunc(time.Until(deadline), last.cancel).Stop()
 			defer time.AfterFunc(time.Until(last.unbound.Add(successorTimeout)), last.stopWaiting).Stop()
-			last.running.Wait()
+			last.done.Wait()
 		}
 	}
 }
@@ -101,14 +114,14 @@ func (r *resets) finishing(ctx context.Context) (finish func()) {
 // resetter ends the connections that a tenure leaves behind, once another host
 // has the address. Until then they stay, because the address may come back. A nil resetter does nothing.
 type resetter struct {
-	*resets
+	parent   *resets
 	listener link.Listener
 	heard    bool // the new owner's announcement; only the goroutine uses it
 
 	// Set by start.
 	unbound             time.Time
 	cancel, stopWaiting context.CancelFunc
-	running             sync.WaitGroup
+	done                sync.WaitGroup
 }
 
 // start starts the goroutine, unless this host may still have the address. Call it after the released frame, which
@@ -124,8 +137,8 @@ func (r *resetter) start(stillHere bool) {
 	ctx, cancel := context.WithCancel(context.Background())
 	waiting, stopWaiting := context.WithCancel(ctx)
 	r.unbound, r.cancel, r.stopWaiting = time.Now(), cancel, stopWaiting
-	r.latest = r
-	r.running.Go(func() {
+	r.parent.latest = r
+	r.done.Go(func() {
 		defer r.listener.Close()
 		r.run(ctx, waiting)
 	})
@@ -133,19 +146,19 @@ func (r *resetter) start(stillHere bool) {
 
 // run lists the connections at once, because their program may close them without a word to the peer.
 func (r *resetter) run(ctx, waiting context.Context) {
-	conns, err := r.Connections.List(ctx, r.Config().Addr())
-	r.report(ctx, "listing them", err)
-	if len(conns) == 0 || !r.awaitOwner(waiting) || r.back(ctx) {
+	conns, err := r.parent.connections.List(ctx, r.parent.config().Addr())
+	r.parent.report(ctx, "listing them", err)
+	if len(conns) == 0 || !r.awaitOwner(waiting) || r.addressIsBack(ctx) {
 		return
 	}
-	r.log.Info("resetting connections", "connections", len(conns))
-	if r.MaxARPRate == 0 {
+	r.parent.log.Info("resetting connections", "connections", len(conns))
+	if r.parent.maxARPRate == 0 {
 		r.reset(ctx, waiting, conns)
 		return
 	}
-	here, _ := r.link.State()
-	subnets := append([]netip.Prefix{r.Config().Prefix}, here.Identity.Addrs...)
-	early := r.resetPaced(ctx, waiting, byNeighbors(conns, subnets, max(r.MaxARPRate/ratePerNeighbor, 1)))
+	here, _ := r.parent.link.State()
+	subnets := append([]netip.Prefix{r.parent.config().Prefix}, here.Identity.Addrs...)
+	early := r.resetPaced(ctx, waiting, byNeighbors(conns, subnets, max(r.parent.maxARPRate/ratePerNeighbor, 1)))
 	if len(early) > 0 && (r.heard || r.awaitClaim(waiting)) {
 		r.resetPaced(ctx, waiting, early)
 	}
@@ -155,7 +168,7 @@ func (r *resetter) run(ctx, waiting context.Context) {
 // the cap may delay for seconds. Their peers have sent their answers to this host.
 func (r *resetter) resetPaced(ctx, waiting context.Context, batches [][]reset.Conn) (early [][]reset.Conn) {
 	for _, batch := range batches {
-		if r.resetPace.Wait(ctx) != nil || r.back(ctx) {
+		if r.parent.pace.Wait(ctx) != nil || r.addressIsBack(ctx) {
 			return nil
 		}
 		select {
@@ -192,17 +205,17 @@ func byNeighbors(conns []reset.Conn, subnets []netip.Prefix, neighbors int) [][]
 
 // reset ends connections at both ends.
 func (r *resetter) reset(ctx, waiting context.Context, conns []reset.Conn) {
-	unreachable := r.link.Unusable() != nil
-	r.report(ctx, "prompting the peers", r.Connections.Prompt(ctx, conns))
-	if r.back(ctx) {
+	unreachable := r.parent.link.Unusable() != nil
+	r.parent.report(ctx, "prompting the peers", r.parent.connections.Prompt(ctx, conns))
+	if r.addressIsBack(ctx) {
 		return
 	}
-	r.report(ctx, "destroying the sockets", r.Connections.Destroy(ctx, conns))
+	r.parent.report(ctx, "destroying the sockets", r.parent.connections.Destroy(ctx, conns))
 	if unreachable && !r.awaitClaim(waiting) { // which shows that the link works again
 		return
 	}
-	if clock.Sleep(ctx, promptAgain) && !r.back(ctx) {
-		r.report(ctx, "prompting the peers", r.Connections.Prompt(ctx, conns))
+	if clock.Sleep(ctx, promptAgain) && !r.addressIsBack(ctx) {
+		r.parent.report(ctx, "prompting the peers", r.parent.connections.Prompt(ctx, conns))
 	}
 }
 
@@ -221,8 +234,8 @@ func (r *resetter) awaitClaim(ctx context.Context) bool {
 // announcement.
 func (r *resetter) awaitOwner(ctx context.Context) bool {
 	for {
-		keys, changed := r.locks.State()
-		if keys != nil && boundElsewhere(keys.Locks[r.Config().Addr().String()].Record, r.locks.Node()) {
+		keys, changed := r.parent.locks.State()
+		if keys != nil && boundElsewhere(keys.Locks[r.parent.config().Addr().String()].Record, r.parent.locks.Node()) {
 			return true
 		}
 		select {
@@ -241,9 +254,9 @@ func boundElsewhere(record leasestate.Record, node string) bool {
 	return record.State == leasestate.RecordHeld && record.Node != node && len(record.Before) == 0
 }
 
-// back reports whether the reset must end, because this process or another program may have bound the address.
-func (r *resetter) back(ctx context.Context) bool {
-	return ctx.Err() != nil || errors.Is(r.kernel.Foreign(r.Config().Addr()), netif.ErrForeign)
+// addressIsBack reports whether the reset must end, because this process or another program may have bound the address.
+func (r *resetter) addressIsBack(ctx context.Context) bool {
+	return ctx.Err() != nil || errors.Is(r.parent.kernel.Foreign(r.parent.config().Addr()), netif.ErrForeign)
 }
 
 // report logs the failure of a step. The other steps still help.

@@ -68,7 +68,7 @@ func resetting(t *testing.T, name string, test func(*testing.T, *fakeVIP, *fakeC
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f, c := newFakeVIP(func(c *config.VIP) { c.ResetConnections = true }), &fakeConnections{conns: make([]reset.Conn, 1)}
-			f.vip.Connections = c
+			f.vip.resets.connections = c
 			defer func() { f.vip.resets.stop() }()
 			test(t, f, c)
 		})
@@ -107,7 +107,7 @@ func TestReset(t *testing.T) {
 	})
 	resetting(t, "prompts again when the link is back", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
 		f.serve(t, free, stopAtOnce)
-		f.vip.link.Update(netif.LinkChanged{Removed: true})
+		f.vip.Link().Update(netif.LinkChanged{Removed: true})
 		f.announcedElsewhere()
 		assert.Equal(t, wholeReset[:3], c.recorded())
 		f.announcedElsewhere()
@@ -128,7 +128,7 @@ func TestResetWithinMaxARPRate(t *testing.T) {
 	for rate, perSecond := range map[int]int{0: 40, 15: 1, 100: 6} {
 		resetting(t, strconv.Itoa(rate), func(t *testing.T, f *fakeVIP, c *fakeConnections) {
 			onMembersSegment(f)
-			f.vip.MaxARPRate, c.conns, c.prompted = rate, nil, map[netip.Addr]time.Time{}
+			f.vip.resets.maxARPRate, c.conns, c.prompted = rate, nil, map[netip.Addr]time.Time{}
 			for i := range byte(80) { // two connections of each peer
 				for _, peer := range [][4]byte{{10, 0, 0, 100 + i%40}, {192, 0, 2, i % 40}} {
 					c.conns = append(c.conns, reset.Conn{Peer: netip.AddrPortFrom(netip.AddrFrom4(peer), uint16(i))})
@@ -155,7 +155,7 @@ func TestResetWithinMaxARPRate(t *testing.T) {
 // Under the cap, the new owner may write its record long before it may announce the address.
 func TestResetBeforeTheAnnouncement(t *testing.T) {
 	resetting(t, "is repeated once", func(t *testing.T, f *fakeVIP, c *fakeConnections) {
-		f.vip.MaxARPRate = config.MinARPRate
+		f.vip.resets.maxARPRate = config.MinARPRate
 		f.serve(t, free, func(stop stopper) {
 			f.keys = &leasestate.State{Locks: map[string]leasestate.Lock{"10.77.0.100": {Record: crashed.previous}}}
 			stop(lease.End{Kind: lease.Taken, Reason: errTest})
@@ -215,7 +215,7 @@ func TestResetDelaysAStop(t *testing.T) {
 		resetting(t, name, func(t *testing.T, f *fakeVIP, c *fakeConnections) {
 			c.conns, c.takes = c.conns[:test.conns], test.prompt
 			ctx, stop := context.WithCancel(t.Context())
-			finish, began := f.vip.resets.finishing(ctx), time.Now()
+			finish, began := f.vip.resets.drainAtEnd(ctx), time.Now()
 			stop()
 			time.Sleep(test.handover)
 			f.serve(t, free, stopAtOnce)

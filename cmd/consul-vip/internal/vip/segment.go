@@ -4,10 +4,15 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/config"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -15,20 +20,29 @@ import (
 const cappedReleased = 2 * time.Second
 
 // segment is the other hosts on the link, as far as they concern one address: who they are, and the frames for them.
-type segment struct{ *core }
+type segment struct {
+	config func() *config.VIP
+	link   *link.Link
+	log    hclog.Logger
+	locks  Locks
+	kernel Kernel
+	capped bool // max_arp_rate is set
 
-// source returns this host's own address from which others are asked. It is invalid if there is none, as on the link
+	announcements atomic.Uint64
+}
+
+// source returns this host's own address, from which it pings and probes other hosts. It is invalid if there is none, as on the link
 // of an address with bind = false.
 func (s *segment) source() netip.Addr {
 	here, _ := s.link.State()
-	return here.Identity.Source(s.Config().Addr())
+	return here.Identity.Source(s.config().Addr())
 }
 
 // witnesses returns the stations whose answers prove that this host is heard, except for a node.
 func (s *segment) witnesses(without string) announcer.Witnesses {
 	keys, _ := s.locks.State()
 	here, _ := s.link.State()
-	return here.Witnesses(keys, announcer.Of(s.Config().Addr()), without)
+	return here.Witnesses(keys, announcer.Of(s.config().Addr()), without)
 }
 
 // canJudge reports whether the silence of a member says anything about it: this host's link is no dead end, and another
@@ -45,11 +59,11 @@ func (s *segment) canJudge(ctx context.Context, node string) bool {
 func (s *segment) memberHost(node string) announcer.Host {
 	keys, _ := s.locks.State()
 	here, _ := s.link.State()
-	return here.Member(keys, node, announcer.Of(s.Config().Addr()))
+	return here.Member(keys, node, announcer.Of(s.config().Addr()))
 }
 
 // hostsOf returns the hosts whose kernels may have the address. An owner without a description is looked up
-// in its member key. This host becomes an unknown host: the bind checks this kernel, but the record may come from
+// in its member key. If the record names this host, an unknown host takes its place: the record may come from
 // a restored snapshot, and another node may have held the lock since.
 func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
 	for _, b := range before {
@@ -67,13 +81,13 @@ func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
 	return hosts
 }
 
-// ownerServes reports whether the owner in a record answers for the address, or cannot be asked.
+// ownerServes reports whether the owner in a record answers for the address. It is true if this host cannot probe.
 func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
-	source, owner := s.source(), announcer.Host{Addr: s.Config().Addr(), MACs: peer.DecodeOwner(r.Owner).Station().MACs}
+	source, owner := s.source(), announcer.Host{Addr: s.config().Addr(), MACs: peer.DecodeOwner(r.Owner).Station().MACs}
 	return !source.IsValid() || s.link.Wire.Answers(ctx, source, owner)
 }
 
-// memberAnswers reports whether a member's host answers for its own address, or cannot be judged.
+// memberAnswers reports whether a member's host answers for its own address. It is true if silence would prove nothing.
 func (s *segment) memberAnswers(ctx context.Context, node string) bool {
 	return !s.canJudge(ctx, node) || s.link.Wire.Answers(ctx, s.source(), s.memberHost(node))
 }
@@ -84,7 +98,7 @@ func (s *segment) successorSilent(ctx context.Context, record leasestate.Record)
 	if keys == nil {
 		return false
 	}
-	if r := keys.Locks[s.Config().Addr().String()].Record; r.State == leasestate.RecordHeld && r.Node == record.Node {
+	if r := keys.Locks[s.config().Addr().String()].Record; r.State == leasestate.RecordHeld && r.Node == record.Node {
 		return false // a late watch may not even show the transfer
 	}
 	return s.canJudge(ctx, record.Node) && s.link.Wire.Unanswered(ctx, s.source(), s.memberHost(record.Node))
@@ -106,8 +120,8 @@ func (s *segment) readyNonce(record leasestate.Record) announcer.Nonce {
 	return peer.Nonce(record)
 }
 
-// listTime extends the timeouts of a handover where there are thousands of keys: a successor reads them
-// all to learn of a transfer, and again to confirm a lock that has waited.
+// listTime is added to the timeouts of a handover where there are thousands of keys. A successor lists all keys
+// to learn of a transfer, and again to confirm the lock if the handover was queued.
 func (s *segment) listTime() time.Duration {
 	const perThousand, longest = 300 * time.Millisecond, 1500 * time.Millisecond
 	keys, _ := s.locks.State()
@@ -118,7 +132,7 @@ func (s *segment) listTime() time.Duration {
 }
 
 func (s *segment) sendReady(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce) {
-	if err := s.link.Wire.SendReady(ctx, s.Config().Addr(), owner, n); err != nil && ctx.Err() == nil {
+	if err := s.link.Wire.SendReady(ctx, s.config().Addr(), owner, n); err != nil && ctx.Err() == nil {
 		s.log.Warn("could not send ready", "error", err)
 	}
 }
@@ -126,12 +140,12 @@ func (s *segment) sendReady(ctx context.Context, owner net.HardwareAddr, n annou
 // sendReleased sends the released frame, by unicast and by broadcast, so that the successor binds the address.
 func (s *segment) sendReleased(successor net.HardwareAddr, n announcer.Nonce) {
 	timeout := releasedTimeout + s.listTime()
-	if s.MaxARPRate > 0 {
+	if s.capped {
 		timeout += cappedReleased
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	if err := s.link.Wire.SendReleased(ctx, s.Config().Addr(), successor, n); err != nil {
+	if err := s.link.Wire.SendReleased(ctx, s.config().Addr(), successor, n); err != nil {
 		s.log.Warn("could not send released, the successor will probe", "error", err)
 	}
 }
@@ -145,9 +159,9 @@ func (s *segment) sendGaveWay(keep string) {
 // announce announces the address until ctx ends, as far as may allows. A receive from restart begins the schedule anew.
 func (s *segment) announce(ctx context.Context, may func() bool, restart <-chan struct{}) error {
 	return s.link.Wire.Announce(ctx, announcer.Announcement{
-		Addr:        s.Config().Addr(),
-		Schedule:    func() announcer.Schedule { return announcer.Schedule(s.Config().Announce) },
+		Addr:        s.config().Addr(),
+		Schedule:    func() announcer.Schedule { return announcer.Schedule(s.config().Announce) },
 		MayAnnounce: may,
-		Sent:        &s.counts.announcements,
+		Sent:        &s.announcements,
 	}, restart)
 }

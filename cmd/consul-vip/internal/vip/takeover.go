@@ -25,16 +25,16 @@ const (
 	unknownTTL = 30 * time.Second
 )
 
-// missTimeout is how long a takeover waits for the host check's next miss. What delays a miss, such as late timers
-// or a silent witness, also delays a proof.
+// missTimeout is how long a takeover waits for the host check's next miss before it starts a proof. Starting sooner would
+// gain nothing: what delays a miss, such as late timers or a silent witness, also delays a proof.
 const missTimeout = time.Second
 
 // cappedMissTimeout replaces missTimeout under max_arp_rate, where the frames of a miss wait behind the announcements
 // of the victim's addresses.
 const cappedMissTimeout = 6 * time.Second
 
-// proofCost is added for each takeover that waits already. Hundreds of proofs at once would make all timers late, so
-// that no miss could follow.
+// proofCost extends the timeout for each takeover that waits already. Hundreds of proofs at once would make all timers late, and
+// the host check does not count a miss with a late timer.
 const proofCost = 4 * time.Millisecond
 
 // freed says since when no other kernel is known to have the address. Older claims are a previous owner's.
@@ -48,24 +48,25 @@ type freed struct {
 
 // takeover is a tenure until its address is bound. It belongs to the goroutine of Run.
 type takeover struct {
-	*VIP
-	*tenure
-	clearance *failover.Clearance // nil without on_outage = "failover"
+	vip       *VIP
+	tenure    *tenure
+	hold      hold                // of the tenure
+	clearance *failover.Clearance // nil unless the mode needs one
 }
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
 func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
-	f, b := t.resume()
-	t.enter(stateAcquired, "lock acquired", t.fields()...)
+	f, b := t.resume(t.vip.deputy.mode())
+	t.vip.state.enter(stateAcquired, "lock acquired", t.tenure.fields()...)
 	phases := newPhases(t.tenure)
 	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
-	listener := t.link.Wire.Listen(t.Config().Addr())
+	listener := t.vip.Link().Wire.Listen(t.vip.Config().Addr())
 	for b == nil && !o.done() {
 		f, b, o = t.obtain(ctx, phases)
 		if o.how == notCleared {
 			o = t.awaitConsul(ctx)
 			if !o.done() {
-				f, b = t.resume()
+				f, b = t.resume(t.vip.deputy.mode())
 			}
 		}
 	}
@@ -76,57 +77,57 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 	return activate(ctx, t, b, listener, f, phases), o
 }
 
-// awaitConsul lets the deputy bid until Consul confirms the lock.
+// awaitConsul waits until Consul confirms the lock. Meanwhile the deputy may bid.
 func (t *takeover) awaitConsul(ctx context.Context) outcome {
-	<-t.deputy.mayBind
-	defer func() { t.deputy.mayBind <- struct{}{} }()
-	t.waiting.begin(waitConfirmation)
-	if t.Confirm(ctx, t.Now()) != nil {
+	<-t.vip.deputy.mayBind
+	defer func() { t.vip.deputy.mayBind <- struct{}{} }()
+	t.vip.waiting.begin(waitConfirmation)
+	if t.hold.Confirm(ctx, t.hold.Now()) != nil {
 		return outcome{how: holdEnded}
 	}
 	return outcome{}
 }
 
-// resume ends the keeper. It returns the kept address if no other holder of the lock can have bound it: there was none,
-// or each has asked first.
-func (t *takeover) resume() (f freed, b *binding) {
-	k := t.keeper
-	if own := k != nil && k.nonce != "" && t.previous.State == leasestate.RecordHeld && t.previous.Keep == k.nonce; !own && !t.deputy.on() {
-		return f, t.endKeeper(errOtherTenure)
+// resume ends the keeper. It returns the kept address if no other host can have bound it: nobody else held the lock, or
+// failover made each holder probe before it bound.
+func (t *takeover) resume(mode outageMode) (f freed, b *binding) {
+	k, record := t.vip.keeper, t.tenure.previous
+	ownRecord := k != nil && k.nonce != "" && record.State == leasestate.RecordHeld && record.Keep == k.nonce
+	if !ownRecord && !mode.failsOver() {
+		return f, t.vip.endKeeper(errOtherTenure)
 	}
-	f.since, f.unanswered = time.Now(), t.previous.PreviousOwners().Without(t.locks.Node()).All()
-	b = t.endKeeper(errResumed)
-	t.resumed = b != nil
+	f.since, f.unanswered = time.Now(), record.PreviousOwners().Without(t.vip.env.locks.Node()).All()
+	b = t.vip.endKeeper(errResumed)
+	t.tenure.resumed = b != nil
 	return f, b
 }
 
 // obtain binds the address once no other kernel has it.
 func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
-	if t.handedOver() {
-		// Confirm the lock while the owner still serves, so that the bind need not wait for Consul.
-		// After an error ctx has ended.
+	v, handedOver := t.vip, t.tenure.handedOver()
+	if handedOver {
 		confirm := func() {
-			if !t.deputy.on() { // else the deputy could not bid while Consul does not answer
-				_ = t.Confirm(ctx, t.Now()-longestGap/2)
+			if !v.deputy.mode().failsOver() { // a wait for Consul would keep the deputy from bidding
+				t.confirmEarly(ctx)
 			}
 		}
-		defer t.handovers.from(t.previous.From).begin(ctx, handoverStall+t.segment.listTime(), confirm)()
+		defer v.env.handovers.from(t.tenure.previous.From).begin(ctx, handoverStall+v.segment.listTime(), confirm)()
 	}
 	t.clearance = nil
-	if t.deputy.running.Load() == nil {
-		t.deputy.update()
+	if v.deputy.protocol.Load() == nil {
+		v.deputy.update()
 	}
-	running := t.deputy.running.Load()
-	if running == nil || !t.deputy.asks() {
+	protocol := v.deputy.protocol.Load()
+	if protocol == nil || !v.deputy.mode().needsClearance {
 		return t.bindWhenFree(ctx, phases)
 	}
-	t.clearance = failover.AwaitClearance(ctx, running, t.segment.hostsOf(t.before), t.handedOver(), func() { t.waiting.begin(waitMember) })
+	t.clearance = failover.AwaitClearance(ctx, protocol, v.segment.hostsOf(t.tenure.before), handedOver, func() { v.waiting.begin(waitMember) })
 	if t.clearance == nil {
 		return f, nil, outcome{how: notCleared}
 	}
 	defer t.clearance.Close()
-	if t.handedOver() {
-		_ = t.Confirm(t.clearance.Context, t.Now()-longestGap/2) // as above
+	if handedOver {
+		t.confirmEarly(t.clearance.Context)
 	}
 	f, b, o = t.bindWhenFree(t.clearance.Context, phases)
 	if o.how == holdEnded {
@@ -135,12 +136,18 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 	return f, b, o
 }
 
-// cleared reports whether no other member can be about to bind the address without the lock.
-func (t *takeover) cleared() bool {
+// confirmEarly confirms the lock while the previous owner still serves, so that the bind need not wait for Consul.
+func (t *takeover) confirmEarly(ctx context.Context) {
+	_ = t.hold.Confirm(ctx, t.hold.Now()-longestGap/2) // it fails only if ctx ends
+}
+
+// noMemberBids reports whether no other member can be about to bind the address without the lock. The permit asks at each
+// of its checks, because the mode may have changed during the proof.
+func (t *takeover) noMemberBids() bool {
 	if t.clearance != nil {
 		return t.clearance.Valid()
 	}
-	return !t.deputy.asks()
+	return !t.vip.deputy.mode().needsClearance
 }
 
 // bindWhenFree binds the address once no previous owner has it. If a dead host answers before the bind, it needs a proof.
@@ -150,18 +157,18 @@ func (t *takeover) bindWhenFree(ctx context.Context, phases *phases) (f freed, b
 		if o.done() {
 			return f, b, o
 		}
-		phases.proved()
-		t.resets.stop()
+		phases.endProve()
+		t.vip.resets.stop()
 		b, o = t.bind(ctx)
 		if o.how != mayBeBack {
-			phases.bound()
+			phases.endBind()
 			return f, b, o
 		}
 	}
 }
 
-// awaitFree returns when no previous owner's kernel has the address any more. It does the waiting;
-// [tenure.remaining] and [decide] make the decisions.
+// awaitFree returns when no previous owner's kernel has the address any more. It does the waiting, and
+// [tenure.decide] makes the decisions.
 func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	began := time.Now()
 	f.since = began
@@ -172,26 +179,26 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	defer stop()
 	release := notReleased
 	switch {
-	case len(t.previous.Silent) > 0 && t.releasedBeforeReady(usable):
+	case len(t.tenure.previous.Silent) > 0 && t.releasedBeforeReady(usable):
 		release = releasedEarly
-	case t.handedOver() && t.exchangeReady(usable):
+	case t.tenure.handedOver() && t.exchangeReady(usable):
 		f.since, release = time.Now(), releasedOnReady
 	}
-	before, silent := t.remaining(release)
-	if t.Config().Takeover == config.TakeoverStrict && len(before) > 0 {
-		before = t.awaitTTL(usable, before, t.ttlBegan(began))
+	d := t.tenure.decide(release)
+	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
+		d = t.awaitTTL(usable, d, t.tenure.ttlBegan(began))
 		f.since = time.Now()
 	}
-	switch before, needed := decide(before, t.vacant, t.stranger != nil, t.victim != nil); {
-	case needed == needNothing:
-		t.victim.distrust() // or bind would ask for a miss, again and again
-	case needed == needMiss && t.awaitMiss(usable):
-		f.silent, f.unanswered = []announcer.Host{t.victim.host}, before
+	switch victim := t.tenure.victim; {
+	case d.needs == needNothing:
+		victim.requireProof() // or the bind would wait for a miss, again and again
+	case d.needs == needMiss && t.awaitMiss(usable):
+		f.silent, f.unanswered = []announcer.Host{victim.host}, d.probed
 	default:
-		t.victim.distrust()
-		f, o = t.prove(usable, before)
+		victim.requireProof()
+		f, o = t.prove(usable, d.probed)
 	}
-	f.silent, f.unanswered = append(f.silent, t.segment.hostsOf(silent)...), slices.Concat(f.unanswered, silent)
+	f.silent, f.unanswered = append(f.silent, t.vip.segment.hostsOf(d.silent)...), slices.Concat(f.unanswered, d.silent)
 	switch {
 	case ctx.Err() != nil:
 		o = outcome{how: holdEnded}
@@ -201,41 +208,17 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	return f, o
 }
 
-// evidence is what a takeover needs before it binds the address.
-type evidence int
-
-const (
-	needNothing evidence = iota
-	needMiss             // a recent miss of the host check, or else a proof
-	needProof            // on the wire
-)
-
-// decide returns who may have the address, and the evidence that rules them out. After a vacancy that may
-// be any machine. stolen means that the lock was stolen from a host that counted as dead.
-func decide(before []leasestate.Before, vacant, contested, stolen bool) ([]leasestate.Before, evidence) {
-	if anybody := (leasestate.Before{}); vacant && !slices.Contains(before, anybody) {
-		before = append(slices.Clip(before), anybody)
-	}
-	switch {
-	case len(before) == 0 && !contested:
-		return nil, needNothing
-	case stolen:
-		return before, needMiss
-	}
-	return before, needProof
-}
-
 // awaitLink waits until the link is up, for [link.CarrierDebounce] at most.
 func (t *takeover) awaitLink(ctx context.Context) outcome {
 	for {
-		state, changed := t.link.State()
+		state, changed := t.vip.Link().State()
 		switch {
 		case !state.Usable:
 			return outcome{how: linkDown, err: link.ErrDown}
 		case state.Up:
 			return outcome{}
 		}
-		t.waiting.begin(waitLink)
+		t.vip.waiting.begin(waitLink)
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -249,8 +232,8 @@ func (t *takeover) whileUsable(ctx context.Context) (usable context.Context, sto
 	usable, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		state, changed := t.link.State()
-		for ; state.Usable && usable.Err() == nil; state, changed = t.link.State() {
+		state, changed := t.vip.Link().State()
+		for ; state.Usable && usable.Err() == nil; state, changed = t.vip.Link().State() {
 			select {
 			case <-changed:
 			case <-usable.Done():
@@ -266,68 +249,73 @@ func (t *takeover) whileUsable(ctx context.Context) (usable context.Context, sto
 
 // releasedBeforeReady reports whether the previous owner has unbound the address without waiting for ready.
 func (t *takeover) releasedBeforeReady(ctx context.Context) bool {
-	return t.previous.Stopped() || t.handedOver() && t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), 0)
+	return t.tenure.previous.Stopped() || t.tenure.handedOver() && t.awaitReleased(ctx, 0)
+}
+
+// awaitReleased reports whether the released frame of the handover arrives within the timeout, or has arrived already.
+func (t *takeover) awaitReleased(ctx context.Context, timeout time.Duration) bool {
+	return t.vip.handover.AwaitReleased(ctx, t.tenure.owner.InterfaceMAC(), peer.Nonce(t.tenure.previous), timeout)
 }
 
 // exchangeReady sends ready and reports whether the owner has answered with released.
 func (t *takeover) exchangeReady(ctx context.Context) bool {
-	owner, nonce := t.owner.InterfaceMAC(), peer.Nonce(t.previous)
-	t.waiting.begin(waitReleased)
+	owner, nonce := t.tenure.owner.InterfaceMAC(), peer.Nonce(t.tenure.previous)
+	t.vip.waiting.begin(waitReleased)
 	for range readyTries {
-		t.segment.sendReady(ctx, owner, nonce)
-		if t.handover.AwaitReleased(ctx, owner, nonce, releasedTimeout) {
-			t.handovers.from(t.previous.From).released.made()
+		t.vip.segment.sendReady(ctx, owner, nonce)
+		if t.awaitReleased(ctx, releasedTimeout) {
+			t.vip.env.handovers.from(t.tenure.previous.From).released.note()
 			return true
 		}
 		if ctx.Err() != nil {
 			return false
 		}
 	}
-	t.log.Warn("no release from the previous owner, probing", "from", t.previous.From)
+	t.vip.log.Warn("no release from the previous owner, probing", "from", t.tenure.previous.From)
 	return false
 }
 
 // awaitTTL waits for the previous owners' TTLs, because probes do not cross a network partition. A released frame
-// ends the wait for its sender. It returns the owners whose kernels may still have the address.
-func (t *takeover) awaitTTL(ctx context.Context, before []leasestate.Before, began time.Time) []leasestate.Before {
-	left := func() time.Duration { return t.ttlOf(before) - time.Since(began) }
+// ends the wait for its sender. It returns what is left to do.
+func (t *takeover) awaitTTL(ctx context.Context, d decision, began time.Time) decision {
+	left := func() time.Duration { return t.ttlOf(d.owners) - time.Since(began) }
 	if left() > 0 {
-		t.waiting.begin(waitTTL)
-		t.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
+		t.vip.waiting.begin(waitTTL)
+		t.vip.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
 	}
-	if t.awaitsReleased(before) && t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), left()) {
-		t.log.Info("the previous owner has released the address", "from", t.previous.From)
-		before = t.others()
+	if t.tenure.awaitsReleased(d.owners) && t.awaitReleased(ctx, left()) {
+		t.vip.log.Info("the previous owner has released the address", "from", t.tenure.previous.From)
+		d = t.tenure.decide(releasedOnReady)
 	}
-	if len(before) > 0 {
+	if len(d.owners) > 0 {
 		clock.Sleep(ctx, left())
 	}
-	return before
+	return d
 }
 
 // ttlOf returns how long any of the previous owners may keep answering.
 func (t *takeover) ttlOf(before []leasestate.Before) (longest time.Duration) {
 	for _, b := range before {
-		longest = max(longest, b.OwnerTTL(max(unknownTTL, t.sessionTTL)))
+		longest = max(longest, b.OwnerTTL(max(unknownTTL, t.vip.env.sessionTTL)))
 	}
 	return longest
 }
 
-// awaitMiss is [victim.stillDead], but waits for the next miss if the latest one is old: Consul or this process was
-// slow. One miss serves all addresses of the host, and a proof only one.
+// awaitMiss is [victim.stillDead], but waits for the next miss if the latest one is old because Consul or this process was
+// slow. That is cheaper than a proof: one miss counts for all addresses of the host.
 func (t *takeover) awaitMiss(ctx context.Context) bool {
-	t.waiting.begin(waitMiss)
-	n, timeout := t.victim, missTimeout
-	if t.MaxARPRate > 0 {
+	t.vip.waiting.begin(waitMiss)
+	n, timeout := t.tenure.victim, missTimeout
+	if t.vip.env.MaxARPRate > 0 {
 		timeout = cappedMissTimeout
 	}
-	ahead := t.awaitingMiss.Add(1) - 1
-	defer t.awaitingMiss.Add(-1)
+	ahead := t.vip.env.awaitingMiss.Add(1) - 1
+	defer t.vip.env.awaitingMiss.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(ahead)*proofCost)
 	defer cancel()
-	for ctx.Err() == nil && n.unheard(t.link.Wire) {
+	for ctx.Err() == nil && n.unheard(t.vip.Link().Wire) {
 		_, missed := n.dead.Silent.Get()
-		if n.stillDead(t.link.Wire) {
+		if n.stillDead(t.vip.Link().Wire) {
 			return true
 		}
 		n.dead.RequestMiss()

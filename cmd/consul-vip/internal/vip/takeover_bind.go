@@ -26,12 +26,12 @@ const concurrentBinds = 32
 // bind binds the address while the lock is certain. It confirms the lock after the wait for the semaphore. If the
 // kernel is too slow, it unbinds and retries with twice the limit.
 func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
-	t.waiting.begin(waitKernel)
-	defer t.bindSem.acquire(ctx)()
+	t.vip.waiting.begin(waitKernel)
+	defer t.vip.env.bindSem.acquire(ctx)()
 	for limit := longestGap; b == nil && !o.done(); limit *= 2 {
-		t.waiting.begin(waitConfirmation)
-		if left := kernelLifetime(t.Config(), t); left < time.Second {
-			clock.Sleep(ctx, max(t.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
+		t.vip.waiting.begin(waitConfirmation)
+		if left := kernelLifetime(t.vip.Config().DeadMan, t.hold); left < time.Second {
+			clock.Sleep(ctx, max(t.hold.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
 		}
 		if ctx.Err() != nil || t.confirmForBind(ctx) != nil {
 			return nil, outcome{how: holdEnded}
@@ -41,18 +41,18 @@ func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
 	return b, o
 }
 
-// maxConfirmations limits how often probes that keep arriving delay a bind. A rival's probes need only the first.
+// maxConfirmations limits how often probes that keep arriving delay a bind. One confirmation rules out the next holder.
 const maxConfirmations = 3
 
-// confirmForBind confirms the lock unless that has happened lately, and after the last probe of another host. If
-// the lock was lost unseen, its next holder probes this host before it binds, and would find the address free.
+// confirmForBind makes sure that Consul has confirmed the lock lately, and after the last probe of another host. If this
+// host has lost the lock unseen, that probe was the next holder's, which has found the address free.
 func (t *takeover) confirmForBind(ctx context.Context) error {
-	probed := t.handover.LastProbed()
+	probed := t.vip.handover.LastProbed()
 	for range maxConfirmations {
-		if err := t.Confirm(ctx, t.Now()-min(time.Since(probed), longestGap)); err != nil {
+		if err := t.hold.Confirm(ctx, t.hold.Now()-min(time.Since(probed), longestGap)); err != nil {
 			return err
 		}
-		last := t.handover.LastProbed()
+		last := t.vip.handover.LastProbed()
 		if !last.After(probed) {
 			break
 		}
@@ -61,40 +61,37 @@ func (t *takeover) confirmForBind(ctx context.Context) error {
 	return nil
 }
 
-// bindOnce checks the clock and the lock before and after it binds the address. It returns no binding if
-// it was too late, or if a host that counted as dead may be back.
+// bindOnce binds the address, and the kernel has a limit of time for that. It returns neither a binding nor an outcome
+// if another try may succeed.
 func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding, outcome) {
-	began, lifetime := t.Now(), kernelLifetime(t.Config(), t)
-	if !t.Certain() || lifetime < time.Second || ctx.Err() != nil {
+	v, began := t.vip, t.hold.Now()
+	permit := lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: t.noMemberBids, addBy: began + limit}
+	switch allowed, _ := permit.before(); {
+	case allowed < restoration: // the lock is in doubt
 		return nil, outcome{}
-	}
-	if !t.cleared() {
+	case allowed < addition:
 		return nil, outcome{how: notCleared}
-	}
-	if t.victim != nil && t.victim.sure && !t.victim.stillDead(t.link.Wire) {
+	case t.tenure.victim.mayBeBack(v.Link().Wire):
 		return nil, outcome{how: mayBeBack}
 	}
-	t.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
-	t.waiting.begin(waitKernel)
-	t.alive.Turn(activeWatchdog)
-	defer t.alive.Wait()
-	address, err := t.kernel.Bind(t.link.Index, t.Config().Prefix, lifetime)
-	took := t.Now() - began
-	switch {
-	case errors.Is(err, netif.ErrForeign):
-		o := t.fitness.boundByOther(err)
-		t.fitness.recheckForeign()
-		return nil, o
-	case err != nil:
-		return nil, t.fitness.refused(err)
-	case took <= limit && t.Certain() && t.Remaining() > 0 && ctx.Err() == nil && t.cleared():
-		b := &binding{now: t.Now, address: address}
-		b.setExpiry(began + lifetime)
+	v.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
+	v.waiting.begin(waitKernel)
+	v.alive.Turn(activeWatchdog)
+	defer v.alive.Wait()
+	b := v.newBinding(t.hold.Now)
+	switch r := b.put(permit); {
+	case errors.Is(r.refused, netif.ErrForeign):
+		defer v.fitness.recheckForeign()
+		return nil, v.fitness.boundByOther(r.refused)
+	case r.refused != nil:
+		return nil, v.fitness.refused(r.refused)
+	case r.removal != notRemoved:
+		v.log.Warn("unbinding the address, the kernel took too long", "took", (t.hold.Now() - began).String())
+		if r.stuck != nil {
+			return nil, outcome{how: failed, err: cause.Failure.Wrap(r.stuck), unclean: true}
+		}
+	case r.change == addition:
 		return b, outcome{}
-	}
-	t.log.Warn("unbinding the address, the kernel took too long", "took", took.String())
-	if err := address.Unbind(); err != nil {
-		return nil, outcome{how: failed, err: cause.Failure.Wrap(err), unclean: true}
 	}
 	return nil, outcome{}
 }
@@ -118,17 +115,17 @@ func newPhases(t *tenure) *phases {
 	return p
 }
 
-// proved ends the phase in which the previous owners are awaited.
-func (p *phases) proved() { p.prove += p.lap() }
+// endProve ends the phase in which the previous owners are awaited.
+func (p *phases) endProve() { p.prove += p.lap() }
 
-// bound ends the phase in which the address is bound.
-func (p *phases) bound() { p.bind = p.lap() }
+// endBind ends the phase in which the address is bound.
+func (p *phases) endBind() { p.bind = p.lap() }
 
 // untilBound is how long everything took until the address was bound.
 func (p *phases) untilBound() time.Duration { return p.detect + p.commit + p.prove + p.bind }
 
-// announced ends the last phase at the first announcement, and reports all phases.
-func (p *phases) announced(log hclog.Logger, m *status.Metrics) {
+// finish ends the last phase at the first announcement, and reports all phases.
+func (p *phases) finish(log hclog.Logger, m *status.Metrics) {
 	p.once.Do(func() {
 		announce := p.lap()
 		log.Info("taken over", "detect", printable.Duration(p.detect), "commit", printable.Duration(p.commit),

@@ -139,7 +139,7 @@ func TestForeignAddressThatIsGoneAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.foreignErr = netif.ErrForeign
-		f.vip.kernel = vanishing{f}
+		f.vip.fitness.kernel = vanishing{f}
 		o := f.serve(t, free, endsByItself)
 		assert.Equal(t, foreign, o.how)
 		require.NoError(t, f.contender.last().Ineligible)
@@ -155,8 +155,8 @@ func (vanishing) Foreign(netip.Addr) error { return nil }
 func TestManyAddressesAreBoundInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second := newFakeVIP(nil), newFakeVIP(nil)
-		first.vip.bindSem = make(semaphore, 1)
-		second.vip.bindSem = first.vip.bindSem
+		first.vip.env.bindSem = make(semaphore, 1)
+		second.vip.env.bindSem = first.vip.env.bindSem
 		first.onBind = func() { time.Sleep(time.Second) }
 		second.onBind = func() { assert.Contains(t, second.recorded(), "confirm") }
 		first.serve(t, free, func(stop stopper) {
@@ -182,7 +182,7 @@ func TestColdStartOfThousands(t *testing.T) {
 		ended := map[*fakeVIP]<-chan outcome{}
 		for range addresses {
 			f := newFakeVIP(nil)
-			f.vip.bindSem = sem
+			f.vip.env.bindSem = sem
 			f.onBind = func() { time.Sleep(10 * time.Millisecond) }
 			f.onRefresh = func() { time.Sleep(time.Millisecond) }
 			ended[f] = f.startServing(free)

@@ -19,8 +19,8 @@ import (
 const whileProving time.Duration = math.MaxInt64
 
 // prove returns when all previous owners have released the address, by a proof on the wire or by their released frames.
-// A station that answers beyond their TTLs is a stranger, unless it may keep the address; so is a known stranger, at its
-// first answer.
+// A station that still answers after their TTLs is a stranger, unless it may keep the address. A known stranger counts at
+// its first answer.
 func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f freed, o outcome) {
 	began := time.Now()
 	took := func() string { return time.Since(began).Round(10 * time.Microsecond).String() }
@@ -36,30 +36,30 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		case err == nil:
 			proved = true
 		case len(released) > 0:
-			t.log.Info("the previous owner has released the address", "from", released[0].Node)
+			t.vip.log.Info("the previous owner has released the address", "from", released[0].Node)
 			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
-			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.stranger == nil
+			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.tenure.stranger == nil
 		case errors.Is(err, errNewWitness):
 		case !errors.As(err, &inUse):
-			return f, t.fitness.unproved(err)
+			return f, t.vip.fitness.proofFailed(err)
 		case mayKeep(t.keepers(left), inUse.MAC):
-			t.log.Warn("the previous owner keeps the address and does not give way", "mac", inUse.MAC.String())
+			t.vip.log.Warn("the previous owner keeps the address and does not give way", "mac", inUse.MAC.String())
 		default:
-			o = t.stillContested(announcer.Claim{Addr: t.Config().Addr(), MAC: inUse.MAC})
-			o.logConflict(t.core, "probed_for", took())
+			o = t.tenure.stillContested(announcer.Claim{Addr: t.vip.Config().Addr(), MAC: inUse.MAC})
+			t.vip.logConflict(o, "probed_for", took())
 			return f, o
 		}
 	}
 	f.since = proof.Since
 	if proof.By != announcer.ProvedByAnswer {
-		f.silent, f.unanswered = t.segment.hostsOf(before), before
+		f.silent, f.unanswered = t.vip.segment.hostsOf(before), before
 	}
-	// A held record leaves out an unknown host that was silent for its owner, so there may always be one.
+	// A held record does not list an unknown host that was silent in its owner's proof, so assume that there was one.
 	f.unanswered = leasestate.PreviousOwners{Unproved: f.unanswered, Silent: []leasestate.Before{{}}}.All()
-	t.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
+	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
 	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
-	t.waiting.begin(waitConfirmation)
-	if t.ConfirmIfBlind(ctx) != nil {
+	t.vip.waiting.begin(waitConfirmation)
+	if t.hold.ConfirmIfBlind(ctx) != nil {
 		return f, outcome{how: holdEnded}
 	}
 	return f, outcome{}
@@ -73,9 +73,9 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	var listening sync.WaitGroup
 	var handedOver bool
 	var gaveWay string
-	if t.awaitsReleased(before) {
+	if t.tenure.awaitsReleased(before) {
 		listening.Go(func() {
-			handedOver = t.handover.AwaitReleased(ctx, t.owner.InterfaceMAC(), peer.Nonce(t.previous), whileProving)
+			handedOver = t.awaitReleased(ctx, whileProving)
 			if handedOver {
 				interrupt()
 			}
@@ -88,20 +88,20 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		})
 	}
 	c := announcer.ProofConfig{
-		Addr: t.Config().Addr(), Source: t.segment.source(), Owners: t.segment.hostsOf(before), Witnesses: t.segment.witnesses(""),
-		Timeout: t.ttlOf(before), Waiting: func(w announcer.ProofWait) { t.waiting.begin(proofWait(w, before)) },
+		Addr: t.vip.Config().Addr(), Source: t.vip.segment.source(), Owners: t.vip.segment.hostsOf(before), Witnesses: t.vip.segment.witnesses(""),
+		Timeout: t.ttlOf(before), Waiting: func(w announcer.ProofWait) { t.vip.waiting.begin(proofWait(w, before)) },
 	}
-	if suspect := t.suspect(before); suspect != nil {
-		c.Strangers = []net.HardwareAddr{suspect}
-		// A first claim has ended a hold that served, so an unknown host in its record was silent in that owner's proof.
-		c.Recheck = t.previous.State == leasestate.RecordContested && t.stranger.Tries == 0
+	if mac := t.tenure.strangerMAC(before); mac != nil {
+		c.Strangers = []net.HardwareAddr{mac}
+		// After a first claim the record is that of an owner that served, whose proof has found all unknown hosts silent.
+		c.Recheck = t.tenure.previous.State == leasestate.RecordContested && t.tenure.stranger.Tries == 0
 	}
 	listening.Go(func() { cancel(t.awaitNewWitness(ctx, c.Witnesses)) })
-	proof, err = t.link.Wire.Prove(ctx, c)
+	proof, err = t.vip.Link().Wire.Prove(ctx, c)
 	interrupt()
 	listening.Wait()
 	for _, b := range before {
-		if (handedOver && b.Node == t.previous.From) || (gaveWay != "" && b.Keep == gaveWay) {
+		if (handedOver && b.Node == t.tenure.previous.From) || (gaveWay != "" && b.Keep == gaveWay) {
 			released = append(released, b)
 		}
 	}
@@ -114,7 +114,7 @@ var errNewWitness = errors.New("a member has joined")
 // awaitNewWitness returns errNewWitness if a member joins while the proof waits for a witness, or nil when ctx ends.
 func (t *takeover) awaitNewWitness(ctx context.Context, had announcer.Witnesses) error {
 	for clock.Sleep(ctx, waitInterval) {
-		if t.waiting.holder() == waitWitness && len(t.segment.witnesses("").Others) > len(had.Others) {
+		if t.vip.waiting.holder() == waitWitness && len(t.vip.segment.witnesses("").Others) > len(had.Others) {
 			return errNewWitness
 		}
 	}
@@ -123,27 +123,27 @@ func (t *takeover) awaitNewWitness(ctx context.Context, had announcer.Witnesses)
 
 // keepers returns those of the previous owners, other than this host, that may keep the address.
 func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {
-	return slices.DeleteFunc(slices.Clone(before), func(b leasestate.Before) bool { return b.Keep == "" || b.Node == t.locks.Node() })
+	return slices.DeleteFunc(slices.Clone(before), func(b leasestate.Before) bool { return b.Keep == "" || b.Node == t.vip.env.locks.Node() })
 }
 
-// askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only while the address
-// answers the proof. Under max_arp_rate that goes for the first one too, because ready takes the proof's frames. It returns
-// Keep of the first owner that answers with released, or an empty string when ctx ends.
+// askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only while the address answers
+// the proof. Under max_arp_rate even the first ready waits for such an answer, because it uses up a frame that the proof
+// needs. It returns the nonce of the first owner that answers with released, or an empty string when ctx ends.
 func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before) string {
-	addr := t.Config().Addr()
-	frames, answers := t.link.Wire.Handover(addr), t.link.Wire.Listen(addr) // the proof waits on the VIP's own
+	addr := t.vip.Config().Addr()
+	frames, answers := t.vip.Link().Wire.Handover(addr), t.vip.Link().Wire.Listen(addr) // the VIP's own are in use by the proof
 	defer frames.Close()
 	defer answers.Close()
-	for ask := t.MaxARPRate == 0; ctx.Err() == nil; {
+	for ask := t.vip.env.MaxARPRate == 0; ctx.Err() == nil; {
 		for _, b := range keepers {
 			mac := peer.DecodeOwner(b.Owner).InterfaceMAC()
 			ready, released := keepNonces(b.Keep)
 			if ask {
 				// The owner must not unbind an address that this host could not bind.
-				if t.Confirm(ctx, t.Now()-longestGap/2) != nil {
+				if t.hold.Confirm(ctx, t.hold.Now()-longestGap/2) != nil {
 					return ""
 				}
-				t.segment.sendReady(ctx, mac, ready)
+				t.vip.segment.sendReady(ctx, mac, ready)
 			}
 			if frames.AwaitReleased(ctx, mac, released, readyInterval/time.Duration(len(keepers))) {
 				return b.Keep
@@ -151,7 +151,7 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 		}
 		select {
 		case <-answers.Claims():
-			ask = t.waiting.holder() == waitKeeper
+			ask = t.vip.waiting.holder() == waitKeeper
 		default:
 			ask = false
 		}

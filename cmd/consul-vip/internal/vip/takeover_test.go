@@ -320,14 +320,14 @@ func TestTakeoverWaitsForTheLink(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
-				f.vip.link.Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
+				f.vip.Link().Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
 				o := f.serve(t, free, func(stop stopper) {
 					assert.Empty(t, f.recorded())
 					time.Sleep(test.down)
-					if ended, _ := f.vip.link.Debounce(); ended {
+					if ended, _ := f.vip.Link().Debounce(); ended {
 						return
 					}
-					f.vip.link.Update(netif.LinkChanged{Index: 7, Up: true, HardwareAddr: ownMAC})
+					f.vip.Link().Update(netif.LinkChanged{Index: 7, Up: true, HardwareAddr: ownMAC})
 					synctest.Wait()
 					assert.Contains(t, f.recorded(), "bind")
 					stop(stopped)
@@ -343,9 +343,9 @@ func TestTakeoverEndsWithTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.Takeover = config.TakeoverStrict })
 		o := f.serve(t, crashed, func(stopper) {
-			f.vip.link.Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
+			f.vip.Link().Update(netif.LinkChanged{Index: 7, HardwareAddr: ownMAC})
 			time.Sleep(link.CarrierDebounce)
-			f.vip.link.Debounce()
+			f.vip.Link().Debounce()
 		})
 		assert.Equal(t, linkDown, o.how)
 		assert.NotContains(t, f.recorded(), "bind")

@@ -130,7 +130,7 @@ func TestManyTakeoversOutwaitALateMiss(t *testing.T) {
 		var ended sync.WaitGroup
 		for range takeovers {
 			ended.Go(func() {
-				if !(&takeover{VIP: f.vip, tenure: &tenure{victim: victim}}).awaitMiss(t.Context()) {
+				if !(&takeover{vip: f.vip, tenure: &tenure{victim: victim}}).awaitMiss(t.Context()) {
 					gaveUp.Add(1)
 				}
 			})
@@ -222,7 +222,7 @@ func withMembers(f *fakeVIP) { f.keys = fixture.OwnedBy(fixture.OwnerHost, "s2",
 // onMembersSegment gives this host an address beside the member h3, and a gateway.
 func onMembersSegment(f *fakeVIP) {
 	withMembers(f)
-	f.vip.link.SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: memberGateway})
+	f.vip.Link().SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: memberGateway})
 }
 
 // A claim of a member is one of the next owner, or a conflict, and only Consul knows.

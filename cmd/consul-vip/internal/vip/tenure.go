@@ -34,12 +34,12 @@ type hold interface {
 
 // tenure is a lock while this node holds it, with what its record said when it was acquired.
 type tenure struct {
-	hold
+	hold     hold
 	previous leasestate.Record
-	owner    peer.Owner            // of previous
-	before   []leasestate.Before   // whose kernels may still have the address
-	vacant   bool                  // no member has had it for a while, so another machine may
-	stranger *leasestate.Contested // that had the address in the last minutes; may be nil
+	owner    peer.Owner            // as previous describes it
+	before   []leasestate.Before   // the hosts whose kernels may still have the address
+	vacant   bool                  // no member has had it for a while, so any machine may have taken it
+	stranger *leasestate.Contested // a machine that had the address in the last minutes; may be nil
 	victim   *victim               // nil unless the lock was stolen
 	commit   time.Duration         // how long the write that acquired the lock took
 	resumed  bool                  // the address was kept, and is still bound
@@ -82,7 +82,7 @@ func (t *tenure) awaitsReleased(before []leasestate.Before) bool {
 	return t.handedOver() && slices.ContainsFunc(before, func(b leasestate.Before) bool { return b.Node == t.previous.From })
 }
 
-// others returns whose kernels may have the address after released.
+// others returns the hosts whose kernels may have the address after the released frame of a handover.
 func (t *tenure) others() []leasestate.Before {
 	return slices.DeleteFunc(slices.Clone(t.before), func(b leasestate.Before) bool { return b.Node == t.previous.From })
 }
@@ -95,8 +95,8 @@ func (t *tenure) ttlBegan(now time.Time) time.Time {
 	return now
 }
 
-// suspect returns the conflicting MAC, unless it is a previous owner's.
-func (t *tenure) suspect(before []leasestate.Before) net.HardwareAddr {
+// strangerMAC returns the MAC of the known stranger, unless it is a previous owner's.
+func (t *tenure) strangerMAC(before []leasestate.Before) net.HardwareAddr {
 	if t.stranger == nil {
 		return nil
 	}
@@ -129,19 +129,51 @@ const (
 	releasedEarly                      // before ready, so nobody has announced the address since
 )
 
-// remaining returns the previous owners that must be ruled out before the bind, and the silent ones, which need not.
-func (t *tenure) remaining(r releaseKind) (before, silent []leasestate.Before) {
+// evidence is what a takeover needs before it binds the address.
+type evidence int
+
+const (
+	needNothing evidence = iota
+	needMiss             // a recent miss of the host check, or else a proof
+	needProof            // on the wire
+)
+
+// decision says who may have the address, and how a takeover rules them out.
+type decision struct {
+	owners []leasestate.Before // the previous owners that must be ruled out
+	probed []leasestate.Before // the owners, and after a vacancy an unknown host, for which probes are broadcast
+	silent []leasestate.Before // previous owners that need not be ruled out, but may return
+	needs  evidence
+}
+
+// decide returns what the takeover has to do after a kind of release.
+func (t *tenure) decide(r releaseKind) (d decision) {
+	d.owners, d.silent = t.before, t.previous.Silent
 	switch {
-	case r == releasedEarly: // a silent owner may be back, and be the only one
-		before, silent = splitLapsed(t.previous.Silent)
-		return append(t.others(), before...), silent
+	case r == releasedEarly: // a silent owner may be back, and be the only host with the address
+		var recent []leasestate.Before
+		recent, d.silent = splitLapsed(t.previous.Silent)
+		d.owners = append(t.others(), recent...)
 	case r == releasedOnReady:
-		return t.others(), t.previous.Silent
-	case t.previous.State == leasestate.RecordReleased && !t.vacant && t.stranger == nil:
-		// Not if any station is asked, for a keeper that answers would then pass for a stranger.
-		return splitLapsed(t.before)
+		d.owners = t.others()
+	case t.vacant, t.stranger != nil:
+		// The probes are broadcast, so lapsed owners cannot be skipped: their answers would count as a conflict.
+	case t.previous.State == leasestate.RecordReleased:
+		d.owners, d.silent = splitLapsed(t.before)
 	}
-	return t.before, t.previous.Silent
+	d.probed = d.owners
+	if unknown := (leasestate.Before{}); t.vacant && !slices.Contains(d.owners, unknown) {
+		d.probed = append(slices.Clip(d.owners), unknown)
+	}
+	switch {
+	case len(d.probed) == 0 && t.stranger == nil:
+		d.needs = needNothing
+	case t.victim != nil:
+		d.needs = needMiss
+	default:
+		d.needs = needProof
+	}
+	return d
 }
 
 // splitLapsed divides previous owners by whether their address's lifetime has ended.
@@ -174,7 +206,9 @@ type victim struct {
 	node string
 	host announcer.Host
 	dead hostwatch.Dead
-	sure bool // the steal was answered, and there is no other previous owner
+	// sure says that a miss of the host check can replace the proof: Consul has answered the steal, and there is no
+	// other previous owner.
+	sure bool
 }
 
 // victimOf returns the victim of a stolen lock.
@@ -186,12 +220,15 @@ func victimOf(held *lease.Held, owner peer.Owner, d *hostwatch.Dead) *victim {
 	return n
 }
 
-// distrust records that only a proof counts from now on. n may be nil.
-func (n *victim) distrust() {
+// requireProof records that a miss of the host check is no longer enough. n may be nil.
+func (n *victim) requireProof() {
 	if n != nil {
 		n.sure = false
 	}
 }
+
+// mayBeBack reports whether the takeover relies on a miss of the host check that no longer holds. n may be nil.
+func (n *victim) mayBeBack(wire link.Wire) bool { return n != nil && n.sure && !n.stillDead(wire) }
 
 // stillDead reports whether the victim is unheard and its latest miss is recent. Then no proof is needed.
 func (n *victim) stillDead(wire link.Wire) bool {

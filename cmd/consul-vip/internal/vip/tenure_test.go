@@ -17,8 +17,8 @@ func TestRemainingOwners(t *testing.T) {
 		releasedOnReady: {{h3}, {h4}},
 		releasedEarly:   {{h3, h4}, nil},
 	} {
-		before, silent := facts.remaining(release)
-		assert.Equal(t, want, [2]owners{before, silent}, release)
+		d := facts.decide(release)
+		assert.Equal(t, want, [2]owners{d.owners, d.silent}, release)
 	}
 }
 
@@ -38,9 +38,16 @@ func TestDecide(t *testing.T) {
 		"unknown and vacant": {before: owners{{}}, vacant: true, want: owners{{}}, needed: needProof},
 		"stolen":             {before: owners{h2}, stolen: true, want: owners{h2}, needed: needMiss},
 	} {
-		before, needed := decide(test.before, test.vacant, test.contested, test.stolen)
-		assert.Equal(t, test.want, before, name)
-		assert.Equal(t, test.needed, needed, name)
+		facts := tenure{before: test.before, vacant: test.vacant}
+		if test.contested {
+			facts.stranger = &leasestate.Contested{}
+		}
+		if test.stolen {
+			facts.victim = &victim{}
+		}
+		d := facts.decide(notReleased)
+		assert.Equal(t, test.want, d.probed, name)
+		assert.Equal(t, test.needed, d.needs, name)
 	}
 }
 
@@ -48,9 +55,9 @@ func TestDecide(t *testing.T) {
 func TestALapsedKeeperNeedsNoProofInAHandover(t *testing.T) {
 	recent, lapsed := leasestate.Before{Node: "h3", Keep: "03"}, leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
 	facts := tenure{previous: leasestate.Record{From: "h2", Silent: []leasestate.Before{recent, lapsed}}}
-	before, silent := facts.remaining(releasedEarly)
-	assert.Equal(t, []leasestate.Before{recent}, before)
-	assert.Equal(t, []leasestate.Before{lapsed}, silent, "later records still name it")
+	d := facts.decide(releasedEarly)
+	assert.Equal(t, []leasestate.Before{recent}, d.owners)
+	assert.Equal(t, []leasestate.Before{lapsed}, d.silent, "later records still name it")
 }
 
 // Without "keep" the record would not name that host any more, and a proof takes a whole TTL if the witness has died.
@@ -66,8 +73,8 @@ func TestALapsedKeeperNeedsNoProofAfterARelease(t *testing.T) {
 		"contested":              {tenure{previous: released, before: both, stranger: &leasestate.Contested{}}, both, nil},
 		"an unfinished takeover": {tenure{previous: leasestate.Record{State: leasestate.RecordHeld}, before: both}, both, nil},
 	} {
-		before, silent := test.facts.remaining(notReleased)
-		assert.Equal(t, test.before, before, name)
-		assert.Equal(t, test.silent, silent, name)
+		d := test.facts.decide(notReleased)
+		assert.Equal(t, test.before, d.owners, name)
+		assert.Equal(t, test.silent, d.silent, name)
 	}
 }

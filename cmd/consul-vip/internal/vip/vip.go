@@ -5,10 +5,12 @@
 //
 //	standby -> acquired (type takeover) -> active -> releasing (type active) -> standby
 //
+// The address gets into the kernel only through [binding.put], which demands a permit: the lock, a kept hold or a bid.
+//
 // With on_outage = "keep", a tenure that an outage ends passes its binding to a keeper. That goroutine serves
-// beside the next Hold, and Run joins it before the next tenure or its own end. It starts and joins two more:
-// one probes for rivals, and one waits for ready. All three phases use the same parts: segment for the other
-// hosts, fitness for this one, and events for hooks, metrics and history.
+// beside the next Hold, and Run joins it before the next tenure or its own end. A keeper starts and joins two more:
+// one probes for rivals, and one waits for ready. The takeover, the active tenure and the keeper use the same parts of
+// the VIP: segment for the other hosts, fitness for this one, and events for hooks, metrics and history.
 //
 // With reset_connections, each release starts a resetter. Run joins it before the next bind or its own end. Each bind
 // starts a goroutine that prompts this host's own clients, and that ends with the announcements.
@@ -16,7 +18,7 @@
 // With on_outage = "failover", Run also starts and joins a deputy, which may bind the address without the lock and
 // start a keeper for it. The deputy and a tenure exclude each other by a semaphore.
 //
-// A tenure runs its takeover on a borrowed stack, and starts and joins these goroutines:
+// A tenure runs its takeover on a borrowed stack (see package stack), and starts and joins these goroutines:
 //
 //   - One ends the takeover when the link goes down.
 //   - During a proof, one listens for a late released frame, one asks keepers to give way, and one looks for new witnesses.
@@ -30,6 +32,9 @@ package vip
 import (
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
@@ -41,13 +46,28 @@ import (
 
 // VIP is one floating address on this node.
 type VIP struct {
-	*core
+	// Set by New, never changed.
+	env       Env
+	log       hclog.Logger // each line has the address and the current state
+	contender Contender
+
+	state   stateLog
 	segment segment
 	fitness fitness
 	events  events
 	deputy  deputy
-	dead    atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched; set by the loop
-	mayKeep bool                           // the address counts in Env.keepable; owned by the loop
+	waiting waiting
+
+	// Set by the agent's loop.
+	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change
+	dead     atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched
+	news     news                           // for the goroutine that serves the address
+	keepable bool                           // the address counts in Env.keepable
+
+	// Written by the goroutine that serves the address, read by any.
+	tenure    atomic.Pointer[tenure]  // nil unless the lock is held
+	binding   atomic.Pointer[binding] // the latest; nil until the address was bound
+	keepNonce atomic.Pointer[string]  // the keeper's; nil unless the address is served without the lock
 
 	// Owned by the goroutine of Run.
 	alive    *liveness.Loop // its watchdog
@@ -57,31 +77,34 @@ type VIP struct {
 	keeper *keeper // nil unless one was started and not joined yet
 	resets resets
 
-	news news // set by the loop, taken by the goroutine that serves the address
-
-	updating  sync.Mutex // guards all following fields; held during Set, so that the newest lock wins
-	contender Contender
-	closed    bool
+	mu        sync.Mutex // held during contender.Set, so that the newest description wins; guards the following field
+	withdrawn bool       // Close was called
 }
 
-// New contends for the lock of an address until [VIP.Close]. bound is nil unless another program has bound the
+// New contends for the lock of an address until [VIP.Close]. foreign is nil unless another program has bound the
 // address, which makes this host ineligible.
-func New(cfg config.VIP, l *link.Link, bound error, env Env) *VIP {
-	c := &core{Env: env, link: l, waiting: waiting{all: env.Waits}}
-	v := &VIP{
-		core: c, segment: segment{c}, fitness: fitness{core: c, foreign: bound}, resets: resets{core: c},
-		news: news{wake: latest.NewWake()},
+func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
+	v := &VIP{env: env, waiting: waiting{all: env.Waits}, news: news{wake: latest.NewWake()}}
+	v.settings.Store(&cfg)
+	v.log = env.log.With("vip", cfg.Addr().String(), "state", &v.state)
+	v.state = stateLog{vip: cfg.Addr().String(), log: v.log, history: env.transitions, waits: env.Waits}
+	v.segment = segment{config: v.Config, link: l, log: v.log, locks: env.locks, kernel: env.kernel, capped: env.MaxARPRate > 0}
+	v.fitness = fitness{config: v.Config, link: l, log: v.log, kernel: env.kernel, holdsLock: v.holdsLock, changed: v.Update, foreign: foreign}
+	v.events = events{
+		config: v.Config, link: l, locks: env.locks, hooks: env.hooks, recorder: env.Recorder,
+		fitness: &v.fitness, waiting: &v.waiting, changed: v.Update,
 	}
-	v.deputy = deputy{v: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1), announce: latest.NewWake()}
-	v.events.core, v.events.fitness = c, &v.fitness
-	c.update, c.log = v.Update, env.log.With("vip", cfg.Addr().String(), "state", &c.state)
-	c.settings.Store(&cfg)
+	v.resets = resets{
+		config: v.Config, link: l, log: v.log, locks: env.locks, kernel: env.kernel, hooks: env.hooks,
+		connections: env.Connections, maxARPRate: env.MaxARPRate, pace: env.resetPace,
+	}
+	v.deputy = deputy{vip: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1), reannounce: latest.NewWake()}
 	if cfg.Checked() {
 		v.fitness.unknown = ErrNotChecked
 	}
-	v.setMayKeep(cfg.KeepOnOutage)
-	if bound != nil {
-		v.log.Error("another program of this host has bound the address", "error", bound)
+	v.setKeepable(cfg.KeepOnOutage)
+	if foreign != nil {
+		v.log.Error("another program of this host has bound the address", "error", foreign)
 	}
 	v.contender = env.locks.Contend(v.lock())
 	return v
@@ -89,24 +112,34 @@ func New(cfg config.VIP, l *link.Link, bound error, env Env) *VIP {
 
 // Close ends the contention. Call it after Run has returned.
 func (v *VIP) Close() {
-	v.setMayKeep(false)
+	v.setKeepable(false)
 	v.fitness.close()
-	v.updating.Lock()
-	defer v.updating.Unlock()
-	v.closed = true
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.withdrawn = true
 	v.contender.Close()
 }
 
+// Config returns the current configuration.
+func (v *VIP) Config() *config.VIP { return v.settings.Load() }
+
+func (v *VIP) holdsLock() bool { return v.tenure.Load() != nil }
+
+// newBinding returns the address's binding, which is not in the kernel yet. now is a clock that counts a suspend.
+func (v *VIP) newBinding(now func() time.Duration) *binding {
+	return &binding{kernel: v.env.kernel, ifindex: v.Link().Index, prefix: v.Config().Prefix, now: now}
+}
+
 // Link returns the link that the address belongs on.
-func (v *VIP) Link() *link.Link { return v.link }
+func (v *VIP) Link() *link.Link { return v.segment.link }
 
 // Change replaces the configuration by one with the same prefix and interface, and sets the results of its checks.
-// The lock gets both at once: with the new when_none_fit, a check that is no longer required could cost the
-// address. Only the loop calls it.
+// Both change in one step. Otherwise a new when_none_fit could release the address because of a check that is no longer
+// required. Only the loop calls it.
 func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	before := v.Config()
 	v.settings.Store(&cfg)
-	v.setMayKeep(cfg.KeepOnOutage)
+	v.setKeepable(cfg.KeepOnOutage)
 	v.Require(unfit, unknown)
 	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit ||
 		cfg.KeepOnOutage != before.KeepOnOutage || cfg.FailoverOnOutage != before.FailoverOnOutage ||
@@ -115,22 +148,22 @@ func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	}
 }
 
-// setMayKeep counts this address among those for which the process outlives an outage. That holds for a standby too: a
-// new process would not know of the outage, and would not leave the locks to their keepers.
-func (v *VIP) setMayKeep(may bool) {
+// setKeepable counts this address among those for which the process outlives an outage. A standby counts too: a
+// new process would not know of the outage, and would acquire the locks of addresses that other hosts keep.
+func (v *VIP) setKeepable(may bool) {
 	switch {
-	case may && !v.mayKeep:
-		v.keepable.Add(1)
-	case v.mayKeep && !may:
-		v.keepable.Add(-1)
+	case may && !v.keepable:
+		v.env.keepable.Add(1)
+	case v.keepable && !may:
+		v.env.keepable.Add(-1)
 	}
-	v.mayKeep = may
+	v.keepable = may
 }
 
 // Require sets the results of the required checks, and runs the fit or unfit hooks. Only the loop calls it.
 func (v *VIP) Require(unfit, unknown error) {
-	v.fitness.require(unfit, unknown)
-	v.events.checked(unfit, unknown)
+	v.fitness.setChecks(unfit, unknown)
+	v.events.checksChanged(unfit, unknown)
 }
 
 // SetDead reports that the owner's host is dead, or with nil that it is not. Only the loop calls it.
@@ -138,13 +171,13 @@ func (v *VIP) SetDead(d *hostwatch.Dead) {
 	before := v.dead.Swap(d)
 	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.Overtaken != d.Overtaken)) {
 		v.Update()
-		v.Waits.Invalidate()
+		v.env.Waits.Invalidate()
 	}
 }
 
 // Watched returns the member that serves the address without the keys showing it, or an empty string.
 func (v *VIP) Watched() string {
-	if d := v.deputy.running.Load(); d != nil {
+	if d := v.deputy.protocol.Load(); d != nil {
 		return d.Watched()
 	}
 	return ""
@@ -155,7 +188,7 @@ func (v *VIP) OnHostHeard() { v.news.set(hostHeard) }
 
 // OnRemoved reports that the kernel has removed the address from an interface. Only the loop calls it.
 func (v *VIP) OnRemoved(ifindex int) {
-	if v.link.Index == ifindex {
+	if v.Link().Index == ifindex {
 		v.news.set(mayBeRemoved)
 	}
 	if v.fitness.isForeign() {
@@ -163,20 +196,20 @@ func (v *VIP) OnRemoved(ifindex int) {
 	}
 }
 
-// OnForeign reports that another program has bound the address. An active VIP checks the kernel itself, and a
-// pending bind fails. Only the loop calls it.
+// OnForeign reports that another program has bound the address. An owner then reads the kernel itself, and a
+// takeover finds out when its bind fails. Only the loop calls it.
 func (v *VIP) OnForeign() {
 	v.news.set(mayBeForeign)
-	if v.state.get() == stateStandby {
+	if v.state.is(stateStandby) {
 		v.fitness.recheckForeign()
 	}
 }
 
-// Update passes the current description to the contender. Any goroutine may call it; it never blocks.
+// Update passes the current description of the lock to the contender. Any goroutine may call it; it never blocks.
 func (v *VIP) Update() {
-	v.updating.Lock()
-	defer v.updating.Unlock()
-	if !v.closed {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !v.withdrawn {
 		v.contender.Set(v.lock())
 	}
 	v.news.wake.Set()
@@ -186,32 +219,32 @@ func (v *VIP) Update() {
 // lock describes the lock to contend for, from the current configuration, link, fitness and hooks.
 func (v *VIP) lock() lease.Lock {
 	cfg := v.Config()
-	here, _ := v.link.State()
+	here, _ := v.Link().State()
 	l := lease.Lock{
 		Name:         cfg.Addr().String(),
 		Priority:     cfg.Priority,
 		Group:        cfg.Group,
 		Service:      cfg.Service,
 		PreemptDelay: cfg.PreemptDelay,
-		Owner:        v.process.On(v.link.Name, here.Local, cfg.Addr()).Encode(),
+		Owner:        v.env.process.On(v.Link().Name, here.Local, cfg.Addr()).Encode(),
 		Ineligible:   v.Ineligible(),
-		Failing:      v.events.failure(),
+		Failing:      v.events.hookError(),
 		Logger:       v.log.Named("lease"),
 		Unbound:      cfg.Unbound,
 		Keep:         cfg.KeepOnOutage,
 		Strict:       cfg.Takeover == config.TakeoverStrict,
-		Kept:         v.events.stayed, // a reload may have removed the hooks that have prepared it
+		Kept:         v.events.stayed, // also without pre_release hooks, which a reload may have just removed
 	}
 	l.OwnerServes, l.MemberAnswers = v.segment.ownerServes, v.segment.memberAnswers
-	if k := v.kept.Load(); k != nil {
-		l.Keeping = k.nonce
+	if nonce := v.keepNonce.Load(); nonce != nil {
+		l.Keeping = *nonce
 	}
 	v.deputy.describe(&l)
 	if d := v.dead.Load(); d != nil {
 		l.Dead, l.Overtaken = d.Session, d.Overtaken
 	}
 	l.UnfitIneligible, l.Unfit = v.fitness.unfit()
-	if timeout := v.hooks.Timeout(config.HookPreRelease, cfg.Addr()); timeout > 0 {
+	if timeout := v.env.hooks.Timeout(config.HookPreRelease, cfg.Addr()); timeout > 0 {
 		l.Prepare, l.PrepareTimeout = v.events.prepare, timeout
 	}
 	return l

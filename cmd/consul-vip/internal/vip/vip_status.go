@@ -8,36 +8,36 @@ import (
 // Serving reports whether this host serves the address at this moment.
 func (v *VIP) Serving() bool {
 	if v.Config().Unbound {
-		return v.state.get() == stateActive
+		return v.state.is(stateActive)
 	}
-	b := v.bound.Load()
+	b := v.binding.Load()
 	return b != nil && b.inKernel()
 }
 
 // Keeping reports whether this host serves the address without its lock.
-func (v *VIP) Keeping() bool { return v.kept.Load() != nil }
+func (v *VIP) Keeping() bool { return v.keepNonce.Load() != nil }
 
 // Ineligible returns why this host could not serve the address now, or nil.
 func (v *VIP) Ineligible() error { return v.fitness.unable() }
 
 // Status describes the address on this host. Any goroutine may call it.
 func (v *VIP) Status() status.Address {
-	cfg, n := v.Config(), &v.counts
+	cfg := v.Config()
 	s := status.Address{
 		VIP: cfg.Addr().String(), Group: cfg.Group, Service: cfg.Service, Pool: cfg.Pool,
-		Interface: v.link.Name, Require: cfg.Require, Failing: printable.Error(v.events.failure()), Serving: v.Serving(),
-		Announcements: n.announcements.Load(), Conflicts: n.conflicts.Load(), Rebinds: n.rebinds.Load(),
+		Interface: v.Link().Name, Require: cfg.Require, Failing: printable.Error(v.events.hookError()), Serving: v.Serving(),
+		Announcements: v.segment.announcements.Load(), Conflicts: v.events.conflicts.Load(), Rebinds: v.events.rebinds.Load(),
 	}
 	for reason := range s.Transitions {
-		s.Transitions[reason] = n.transitions[reason].Load()
+		s.Transitions[reason] = v.events.transitions[reason].Load()
 	}
-	if last := v.last.Load(); last != nil {
+	if last := v.state.last.Load(); last != nil {
 		s.State, s.Since, s.Reason = last.To, &last.Time, last.Reason
 	}
-	if t := v.held.Load(); t != nil {
-		s.HoldLeft = status.Left(t.Remaining())
+	if t := v.tenure.Load(); t != nil {
+		s.HoldLeft = status.Left(t.hold.Remaining())
 	}
-	if b := v.bound.Load(); b != nil && b.inKernel() {
+	if b := v.binding.Load(); b != nil && b.inKernel() {
 		s.Keeping, s.LifetimeLeft = v.Keeping(), status.Left(b.expiry()-b.now())
 	}
 	if left := v.fitness.backOffLeft(); left > 0 {
@@ -56,7 +56,7 @@ func (v *VIP) addFitness(s *status.Address) {
 	why := v.fitness.ineligible()
 	_, unfit := v.fitness.unfit()
 	s.Eligible, s.Ineligible = why == nil, printable.Error(why)
-	switch _, unknown := v.fitness.required(); {
+	switch _, unknown := v.fitness.checks(); {
 	case unfit != nil:
 		s.Fitness, s.Unfit = status.NotFit, unfit.Error()
 	case !v.Config().Checked():
@@ -69,19 +69,19 @@ func (v *VIP) addFitness(s *status.Address) {
 
 // waitsFor returns what the address waits for at this moment.
 func (v *VIP) waitsFor(connected bool) wait {
-	switch d := v.deputy.active(); {
+	switch mode := v.deputy.mode(); {
 	case v.Keeping():
 		return ""
-	case v.held.Load() != nil:
+	case v.holdsLock():
 		return v.waiting.holder()
-	case d != nil && d.ServedElsewhere():
+	case mode.failsOver() && mode.deputy.ServedElsewhere():
 		return ""
 	}
-	s := standby{node: v.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.fitness.ineligible() != nil}
+	s := standby{node: v.env.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.fitness.ineligible() != nil}
 	s.leftAlone = v.contender.Waiting()
 	if d := v.dead.Load(); d != nil {
 		s.dead = d.Session
 	}
-	keys, _ := v.locks.State()
+	keys, _ := v.env.locks.State()
 	return s.waitsFor(keys, v.Config().Addr().String())
 }

@@ -41,7 +41,7 @@ func TestLocalStatusOfAnOwner(t *testing.T) {
 		assert.Nil(t, s.HoldLeft)
 		assert.Nil(t, s.LifetimeLeft)
 		var states []state
-		for _, tr := range f.vip.transitions.List() {
+		for _, tr := range f.vip.env.transitions.List() {
 			states = append(states, state(tr.From), state(tr.To))
 		}
 		assert.Equal(t, []state{"", stateAcquired, stateAcquired, stateActive, stateActive, stateReleasing}, states)
@@ -83,13 +83,13 @@ func TestCountsOfATenure(t *testing.T) {
 func TestWaitingForConsulIsNotStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.OnConflict = config.ConflictContend })
-		f.vip.alive = f.vip.loops.Add("vip")
+		f.vip.alive = f.vip.env.loops.Add("vip")
 		f.keys = fixture.KeysWith(map[string][2]string{"p/.members/h2": {`{"node":"h2","links":[{"interface":"eth0","macs":["` + strangerMAC.String() + `"]}]}`, "s2"}})
 		f.serve(t, free, func(stop stopper) {
 			f.silent.Store(true)
 			f.claim(strangerMAC)
 			time.Sleep(10 * time.Minute)
-			require.Empty(t, f.vip.loops.Stuck())
+			require.Empty(t, f.vip.env.loops.Stuck())
 			stopAtOnce(stop)
 		})
 	})
@@ -99,7 +99,7 @@ func TestWaitingForConsulIsNotStuck(t *testing.T) {
 func TestLocalStatusDuringABackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.vip.fitness.fail(errors.New("too slow"))
+		f.vip.fitness.startBackOff(errors.New("too slow"))
 		time.Sleep(shortestBackOff / 4)
 		one := f.vip.Status()
 		assert.Equal(t, "too slow", one.Ineligible)
@@ -117,16 +117,16 @@ func TestStuckOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release = make(chan struct{})
 		f := newFakeVIP(nil)
-		f.vip.alive = f.vip.loops.Add("vip 10.77.0.100")
+		f.vip.alive = f.vip.env.loops.Add("vip 10.77.0.100")
 		f.serve(t, free, func(stop stopper) {
 			time.Sleep(10 * time.Minute)
-			require.Empty(t, f.vip.loops.Stuck())
+			require.Empty(t, f.vip.env.loops.Stuck())
 			f.mu.Lock()
 			f.onRefresh = func() { <-release }
 			f.mu.Unlock()
 			time.Sleep(time.Minute)
-			require.Len(t, f.vip.loops.Stuck(), 1)
-			require.Equal(t, "vip 10.77.0.100", f.vip.loops.Stuck()[0].Name)
+			require.Len(t, f.vip.env.loops.Stuck(), 1)
+			require.Equal(t, "vip 10.77.0.100", f.vip.env.loops.Stuck()[0].Name)
 			f.mu.Lock()
 			f.onRefresh = nil
 			f.mu.Unlock()
@@ -134,6 +134,6 @@ func TestStuckOwner(t *testing.T) {
 			synctest.Wait()
 			stopAtOnce(stop)
 		})
-		require.Empty(t, f.vip.loops.Stuck())
+		require.Empty(t, f.vip.env.loops.Stuck())
 	})
 }

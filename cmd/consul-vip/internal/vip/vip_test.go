@@ -32,12 +32,12 @@ func TestLoggerShowsTheCurrentState(t *testing.T) {
 			var out bytes.Buffer
 			f := newFakeVIP(nil)
 			log := hclog.New(&hclog.LoggerOptions{Output: &out, JSONFormat: format == "JSON", DisableTime: true})
-			v := New(*f.vip.Config(), f.vip.link, nil, Env{Waits: newWaits(), locks: f, hooks: &f.hooks, log: log, transitions: new(status.History)})
+			v := New(*f.vip.Config(), f.vip.Link(), nil, Env{Waits: newWaits(), locks: f, hooks: &f.hooks, log: log, transitions: new(status.History)})
 			early := v.log
-			v.enter(stateStandby, "started")
+			v.state.enter(stateStandby, "started")
 			early.Info("early")
 			time.Sleep(2 * time.Second)
-			v.enter(stateAcquired, "lock acquired", "record", "held")
+			v.state.enter(stateAcquired, "lock acquired", "record", "held")
 			early.Info("early")
 			require.Equal(t, want, out.String(), format)
 		})

@@ -105,7 +105,7 @@ func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
 type standby struct {
 	node                            string
 	dead                            string // the session of an owner whose host does not answer
-	leftAlone                       string // why this host leaves the free lock alone: to its keeper, or after a conflict
+	leftAlone                       string // why this host does not acquire the free lock: a keeper will, or there was a conflict
 	connected, backsOff, ineligible bool
 }
 
@@ -146,7 +146,7 @@ type waiting struct {
 	// Owned by the loop.
 	since  time.Time // zero if the address does not wait
 	last   wait      // at the latest check
-	logged []wait    // since then
+	logged []wait    // the reasons that were logged during this wait
 }
 
 // shownWait is a long wait, for the status.
@@ -172,7 +172,7 @@ func (w *waiting) holder() wait {
 
 // note takes the result of a check. first reports that the wait is long, and has not had this reason before.
 func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first bool) {
-	passing := reason != w.last && len(w.logged) > 0 // a step that may take only a moment
+	brief := reason != w.last && len(w.logged) > 0 // a new step may take only a moment, so wait for the next check
 	w.last = reason
 	switch {
 	case reason == "":
@@ -183,7 +183,7 @@ func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first 
 		w.since = now.Add(-waitInterval) // when the check was scheduled
 	}
 	lasted = now.Sub(w.since)
-	if lasted < longWait || passing {
+	if lasted < longWait || brief {
 		return lasted, false
 	}
 	w.shown.Store(&shownWait{reason, w.since})

@@ -24,8 +24,8 @@ import (
 func (f *fakeVIP) checkWaits(d time.Duration) (checks int) {
 	for over := time.After(d); ; checks++ {
 		select {
-		case <-f.vip.Waits.Due():
-			f.vip.Waits.Check(slices.Values([]*VIP{f.vip}), true)
+		case <-f.vip.env.Waits.Due():
+			f.vip.env.Waits.Check(slices.Values([]*VIP{f.vip}), true)
 		case <-over:
 			synctest.Wait()
 			return checks
@@ -71,7 +71,7 @@ func TestALongWaitOfTheHolderIsLoggedOnceAndShown(t *testing.T) {
 		}, waitConfirmation},
 		"keeper": {tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}, slowProof(announcer.WaitsForRelease), waitKeeper},
 		"cap": {free, func(f *fakeVIP) {
-			f.vip.MaxARPRate = 15
+			f.vip.env.MaxARPRate = 15
 			time.AfterFunc(lasts, func() { f.Announcement().MayAnnounce() })
 		}, waitAnnouncement},
 	} {
@@ -104,8 +104,8 @@ func TestAnUnboundAddressWaitsForItsHooks(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.end = stopped
 		f.hooks.Set([]config.Hook{{On: []config.HookEvent{config.HookAcquired}, Timeout: time.Minute}}, nil)
-		f.vip = New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.Env)
-		go f.vip.serveUnbound(ctx, &tenure{hold: f})
+		f.vip = New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.env)
+		go f.vip.runUnbound(ctx, &tenure{hold: f})
 		f.checkWaits(5 * time.Second)
 		events := f.hooks.Take()
 		require.Len(t, events, 1)

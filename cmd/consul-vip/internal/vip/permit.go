@@ -1,0 +1,93 @@
+package vip
+
+import (
+	"context"
+	"time"
+)
+
+// change is what a request does to an address in the kernel. Each needs more of a permit than the one before.
+type change int
+
+const (
+	noChange    change = iota
+	extension          // the kernel has answered for the address all along
+	restoration        // the address may have been away for a moment
+	addition           // it was not bound, or its lifetime had ended
+)
+
+// A permit is the right to have an address in the kernel. [binding.put] demands one.
+type permit interface {
+	// before returns the greatest change that may begin now, and the lifetime that the address may get.
+	before() (allowed change, lifetime time.Duration)
+	// after reports whether the address may stay, now that the kernel has made a change.
+	after(c change) bool
+}
+
+// lockPermit is the permit of the lock's holder. While the lock is not certain, this process may have been paused, and
+// another host may own the address. So the holder then adds nothing, and only extends what has answered all along.
+type lockPermit struct {
+	ctx     context.Context // ends with the hold
+	hold    hold
+	deadMan time.Duration
+	// outlastsHold lets the lifetime go beyond the hold deadline, because every later owner probes this host.
+	outlastsHold bool
+	// mayAdd reports whether no other host can have the address, although the lock alone does not show that.
+	mayAdd func() bool
+	addBy  time.Duration // when the kernel must have added the address; 0: at any time
+}
+
+func (p lockPermit) before() (change, time.Duration) {
+	lifetime := kernelLifetime(p.deadMan, p.hold)
+	expiring := lifetime < time.Second
+	if p.outlastsHold {
+		lifetime = p.deadMan
+	}
+	switch {
+	case p.ctx.Err() != nil, lifetime < time.Second:
+		return noChange, 0
+	case expiring, !p.hold.Certain():
+		return extension, lifetime
+	case !p.mayAdd():
+		return restoration, lifetime
+	}
+	return addition, lifetime
+}
+
+func (p lockPermit) after(c change) bool {
+	held := p.hold.Remaining() > 0
+	switch {
+	case c == extension:
+		return held || p.outlastsHold
+	case !held, !p.hold.Certain(), p.ctx.Err() != nil:
+		return false
+	}
+	return c == restoration || (p.mayAdd() && (p.addBy == 0 || p.hold.Now() <= p.addBy))
+}
+
+// kernelLifetime is the time, in whole seconds, after which the kernel removes the address if this process does not
+// refresh it. It ends before the hold deadline.
+func kernelLifetime(deadMan time.Duration, held hold) time.Duration {
+	return min(deadMan, held.Remaining()).Truncate(time.Second)
+}
+
+// keepPermit is the permit of a keeper, which has no lock. Nobody else can have bound an address for which this kernel
+// has answered all along, so it allows only extensions.
+type keepPermit struct{ deadMan time.Duration }
+
+func (p keepPermit) before() (change, time.Duration) { return extension, p.deadMan }
+func (p keepPermit) after(c change) bool             { return c == extension }
+
+// bidPermit is the permit of a member that has won a bid. It lasts some milliseconds, unless another member objects.
+type bidPermit struct {
+	deadMan time.Duration
+	valid   func() bool
+}
+
+func (p bidPermit) before() (change, time.Duration) {
+	if !p.valid() {
+		return noChange, 0
+	}
+	return addition, p.deadMan
+}
+
+func (p bidPermit) after(change) bool { return p.valid() }

@@ -1,0 +1,66 @@
+package vip
+
+import (
+	"net"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// lateAnswer is how long after the released frame an answer of the previous owner may arrive. Ethernet keeps
+// the order of unicast frames, but a broadcast may overtake them.
+const lateAnswer = 25 * time.Millisecond
+
+// previousOwners tells the claims of previous owners from those of strangers. Its times are on the clock of the hold.
+type previousOwners struct {
+	tenure  *tenure
+	freed   freed
+	config  func() *config.VIP
+	boundAt time.Duration
+
+	firstLateClaim time.Duration // see returnsLate; 0 if there was none
+}
+
+// outdated reports whether a claim is from before the address was free, or is an answer that its sender's released frame
+// has overtaken.
+func (p *previousOwners) outdated(claim announcer.Claim) bool {
+	t, age := p.tenure, claim.Received.Sub(p.freed.since)
+	sentReleased := (t.handedOver() && t.owner.Station().Has(claim.MAC)) || mayKeep(t.before, claim.MAC)
+	return age < 0 || (age < lateAnswer && sentReleased)
+}
+
+// longestLifetime is how long the kernel of a silent owner may keep the address.
+func (p *previousOwners) longestLifetime() time.Duration { return p.config().DeadMan + time.Second }
+
+// withinLifetime reports whether an address that was last refreshed at a time may still be bound.
+func (p *previousOwners) withinLifetime(since time.Duration) bool {
+	return p.tenure.hold.Now()-since < p.longestLifetime()
+}
+
+// anyMayReturn reports whether a silent previous owner may still have the address.
+func (p *previousOwners) anyMayReturn() bool {
+	return (len(p.freed.silent) > 0 && p.withinLifetime(p.boundAt)) || len(p.tenure.hold.StillSilent()) > 0
+}
+
+// mayReturn reports whether mac may be a previous owner that does not know yet that it has lost the lock.
+func (p *previousOwners) mayReturn(mac net.HardwareAddr) bool {
+	return (p.wasSilent(mac) && p.withinLifetime(p.boundAt)) || mayKeep(p.tenure.hold.StillSilent(), mac)
+}
+
+// returnsLate is mayReturn for a virtual machine that was paused. The address's lifetime was paused too, so it
+// counts from the first claim.
+func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
+	if !p.wasSilent(mac) {
+		return false
+	}
+	if p.firstLateClaim == 0 {
+		p.firstLateClaim = p.tenure.hold.Now()
+	}
+	return p.withinLifetime(p.firstLateClaim)
+}
+
+func (p *previousOwners) wasSilent(mac net.HardwareAddr) bool {
+	return slices.ContainsFunc(p.freed.silent, func(h announcer.Host) bool { return h.Has(mac) })
+}
