@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
 const (
@@ -46,7 +48,7 @@ func (e *Error) Error() string {
 		}
 	}
 	if rest := len(e.Diagnostics) - maxRendered; rest > 0 {
-		fmt.Fprintf(&text, "and %d more\n", rest)
+		fmt.Fprintln(&text, printable.More(rest))
 	}
 	for _, w := range e.unread[:min(maxRendered, len(e.unread))] {
 		fmt.Fprintln(&text, w)

@@ -102,9 +102,8 @@ func (c *ttlCheck) refresh(s *session) {
 		if err == nil {
 			passed = k.now()
 			k.contact.agent.observe(passed)
-		} else { // the check of an agent that hangs ends the session before any other request has timed out
-			k.contact.noteRequest(err, k.now())
-			k.contact.noteSevere(k.now())
+		} else {
+			k.contact.noteAgent(err, k.now())
 		}
 		last := pause
 		pause = c.pause(err, k.now()-passed)

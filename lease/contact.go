@@ -100,6 +100,15 @@ func (c *contact) noteSevere(now time.Duration) {
 	c.outage.severeEnds = now + aftermath
 }
 
+// noteAgent is noteRequest for the request that shows whether the local agent works: the refresh of the check, or
+// the watch if there is no check. An agent that hangs ends the session before any other request has timed out.
+func (c *contact) noteAgent(err error, now time.Duration) {
+	c.noteRequest(err, now)
+	if unanswered(err) {
+		c.noteSevere(now)
+	}
+}
+
 // noteWrite is noteRequest for a transaction that was sent at the time sent or later.
 func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Duration) {
 	if errors.Is(err, consul.ErrUnsent) || (err != nil && errors.Is(ctx.Err(), context.Canceled)) {

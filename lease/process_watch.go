@@ -49,8 +49,8 @@ func (k *Keeper) watch(ctx context.Context) {
 		failures.Record(err)
 		k.contact.noteQuery(err, k.now())
 		if err != nil {
-			if k.cfg.CheckTTL == 0 && unanswered(err) && consul.HTTPStatus(err) == 0 { // without a check, only this shows a failing agent
-				k.contact.noteSevere(k.now())
+			if k.cfg.CheckTTL == 0 && consul.HTTPStatus(err) == 0 { // an agent that sends a status works
+				k.contact.noteAgent(err, k.now())
 			}
 			continue
 		}

@@ -39,7 +39,7 @@ var arrows = map[string]string{
 	"health":         "command config lease/consul",
 	"hook":           "command config",
 	"command":        "",
-	"reset":          "",
+	"reset":          "netif",
 	"keepalived":     "config",
 	"config":         "config/internal/bounded",
 	"announcer":      "announcer/internal/frame announcer/internal/pace announcer/internal/socket",

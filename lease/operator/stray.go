@@ -2,9 +2,9 @@ package operator
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
+	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -26,7 +26,7 @@ func noteStrays(statuses []Status, strays []state.Stray) {
 		st := &statuses[i]
 		list := texts[st.VIP]
 		if more := len(list) - maxStrays; more > 0 {
-			list = append(list[:maxStrays], fmt.Sprintf("and %d more", more))
+			list = append(list[:maxStrays], printable.More(more))
 		}
 		if len(list) > 0 {
 			st.Note = strings.TrimPrefix(st.Note+"; "+strings.Join(list, "; "), "; ")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
 // The states of a lock as seen from outside.
@@ -71,13 +73,7 @@ func (s *State) CheckName(name string) error {
 }
 
 // enumerate lists the first 20 names and counts the others.
-func enumerate(names []string) string {
-	const most = 20
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
-}
+func enumerate(names []string) string { return printable.List(names, 20) }
 
 // Owner returns the state of a lock: StatusHeld with the node that holds it,
 // StatusForeign, StatusFree or StatusUnknown.

@@ -206,10 +206,7 @@ func served(names []string, of int) string {
 	slices.Sort(names)
 	text := fmt.Sprintf("serves %d of %d addresses", len(names), of)
 	if len(names) > 0 {
-		text += ": " + strings.Join(names[:min(len(names), namedAddresses)], ", ")
-	}
-	if more := len(names) - namedAddresses; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
+		text += ": " + printable.List(names, namedAddresses)
 	}
 	return text
 }

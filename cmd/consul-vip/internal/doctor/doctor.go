@@ -8,7 +8,8 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
 // check is one requirement.
@@ -115,16 +116,7 @@ func orOK(findings []Finding, format string, args ...any) []Finding {
 const maxListed = 3
 
 // list names the first items, and counts the others.
-func list[T any](items []T) string {
-	var names []string
-	for _, item := range items[:min(len(items), maxListed)] {
-		names = append(names, fmt.Sprint(item))
-	}
-	if more := len(items) - len(names); more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
-	}
-	return strings.Join(names, ", ")
-}
+func list[T any](items []T) string { return printable.List(items, maxListed) }
 
 // filter returns the items that keep accepts.
 func filter[T any](items []T, keep func(T) bool) []T {

@@ -1,10 +1,11 @@
 package keepalived
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/consul-vip/consul-vip/internal/printable"
 )
 
 // maxListedIDs limits the config-ids that a warning names.
@@ -47,11 +48,7 @@ func (c *conditions) explain(out *output) {
 	if c.named[c.id] || c.selected && len(c.named) == 1 {
 		return
 	}
-	ids := slices.Sorted(maps.Keys(c.named))
-	listed := strings.Join(ids[:min(len(ids), maxListedIDs)], ", ")
-	if more := len(ids) - maxListedIDs; more > 0 {
-		listed += fmt.Sprintf(" and %d more", more)
-	}
+	listed := printable.List(slices.Sorted(maps.Keys(c.named)), maxListedIDs)
 	out.top.warn(&directive{at: c.first, words: []string{"@"}}, "no condition names this host, %q; the file has %s. "+
 		"If keepalived runs with --config-id (-i), give import the same value with -config-id", c.id, listed)
 }

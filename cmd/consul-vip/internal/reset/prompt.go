@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 // sendBuffer has room for the packets that wait for peers which do not answer ARP, so that these block no others.
@@ -66,7 +68,7 @@ func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error
 		conns[i].Local, conns[i].Peer = c.Peer, c.Local
 	}
 	if len(conns) > 0 && addr.Is6() {
-		err = forgetRoutes()
+		err = netif.ForgetRoutes()
 		if err != nil {
 			err = fmt.Errorf("emptying the cache of routes: %w", err)
 		}

@@ -180,17 +180,6 @@ func TestPromptClientsResetsOnlyDeadConnections(t *testing.T) {
 	})
 }
 
-func TestForgetRoutesLeavesNoAddress(t *testing.T) {
-	lo := enterNamespace(t)
-	require.NoError(t, forgetRoutes())
-	require.NoError(t, changeDecoy(unix.RTM_NEWADDR, unix.NLM_F_CREATE), "as a killed process leaves it")
-	require.NoError(t, forgetRoutes())
-	addrs, err := netlink.AddrList(lo, unix.AF_INET6)
-	require.NoError(t, err)
-	require.Len(t, addrs, 1)
-	assert.Equal(t, net.IPv6loopback, addrs[0].IP)
-}
-
 func (h *host) segmentsSent(c *net.TCPConn) uint32 {
 	require.NoError(h, c.SetKeepAlive(false))
 	raw, err := c.SyscallConn()
