@@ -102,8 +102,8 @@ test: deps suite ## run all tests; install or build what is missing
 unit: deps suite ## run the tests outside integration
 	@$(SUITE) unit
 
-integration: deps suite ## run the tests with Consul and Nomad in network namespaces; LABS=n of them side by side
-	@$(SUITE) lab
+integration: deps suite ## run the tests with Consul and Nomad in network namespaces; AREA=outage, RUN=regexp, LABS=n side by side
+	@$(SUITE) $(if $(AREA),-area '$(AREA)') $(if $(RUN),-run '$(value RUN)') lab
 
 SUITE = bin/suite $(if $(LABS),-labs $(LABS))
 suite: # runs tests, goes on after a failure, and sums up
@@ -177,7 +177,7 @@ chaos: lab consul build ## inject 200 random faults; SEED=n repeats a run, FAULT
 CLOCKED := TestForeignClaim|TestNoConflict|TestOnConflict.*|TestStranger|TestCrash|TestStop|TestPreempt|TestHundredAddresses|TestKilledUnderLoss
 clock: deps consul nomad prometheus ## run some tests with a clock that is set back and forth by an hour and by a day
 	go run ./integration/clock -out bin/consul-vip-clock
-	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/bin/consul-vip-clock go test -count=1 -v -timeout 20m ./integration -run '^($(CLOCKED))$$'
+	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/bin/consul-vip-clock go test -count=1 -v -timeout 20m -p 1 ./integration/takeover ./integration/limits -run '^($(CLOCKED))$$'
 
 kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about six minutes
 	@sh integration/kernels.sh
@@ -192,7 +192,7 @@ docs: ## write what is made from the program: docs/metrics.md, the table of boun
 	go test -count=1 ./internal/testkit/availability -run TestDocumentation -update
 
 screenshot: deps consul build ## write the picture of the status page in docs
-	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/$(BIN) go test -count=1 ./integration -run 'TestStatusPage$$' -args -screenshot $(CURDIR)/docs/status-page.png
+	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/$(BIN) go test -count=1 ./integration/operator -run 'TestStatusPage$$' -args -screenshot $(CURDIR)/docs/status-page.png
 
 site: deps ## write the documentation as a site, dist/site, and look for dead links
 	mkdocs build --strict --quiet --config-file packaging/site/mkdocs.yml

@@ -1,62 +1,65 @@
 package main
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 )
 
-var (
-	// containerTests share a release, Docker engines and a Nomad cluster, which take long to set up.
-	containerTests = regexp.MustCompile(`^Test(Nomad|JobFiles|Docker|Package)`)
-	// parallelTest finds a test that runs beside others. One that it misses only costs some time.
-	parallelTest = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\) \{\n(?:\tneeds.*\n)*\tt\.Parallel\(\)`)
-)
+// containerTests share a release, Docker engines and a Nomad cluster, which take long to set up.
+var containerTests = regexp.MustCompile(`^Test(Nomad|JobFiles|Docker|Package)`)
 
 // smallestBatch is how many tests are worth the seconds in which a process starts its labs.
 const smallestBatch = 5
 
-// batches divides tests among processes, of which n run at a time and in this order. The long batches come first: the
-// tests with containers, and the parallel ones, which would all load the machine at once if every batch ended with some.
-// The others follow in ever smaller batches, so that all processes end at about the same time.
-func batches(tests, parallel []string, n int) [][]string {
+// batch is tests that run one room after the other, each room in a process with labs of its own.
+type batch []labTest
+
+// batches divides tests, which are sorted by room, into batches, of which n run at a time and in this order. The long
+// batches come first: the tests with containers, and the parallel ones, which would all load the machine at once if
+// every batch ended with some. The others follow in ever smaller batches, so that all end at about the same time.
+func batches(tests []labTest, n int) []batch {
 	if n == 1 {
-		return [][]string{tests}
+		return []batch{tests}
 	}
-	all := make([][]string, 1+n/2)
-	var serial []string
-	for _, name := range tests {
-		switch i := slices.Index(parallel, name); {
-		case containerTests.MatchString(name):
-			all[0] = append(all[0], name)
-		case i >= 0:
-			all[1+i%(n/2)] = append(all[1+i%(n/2)], name)
+	all := make([]batch, 1+n/2)
+	var serial batch
+	parallel := 0
+	for _, test := range tests {
+		switch {
+		case containerTests.MatchString(test.name):
+			all[0] = append(all[0], test)
+		case test.parallel:
+			all[1+parallel%(n/2)] = append(all[1+parallel%(n/2)], test)
+			parallel++
 		default:
-			serial = append(serial, name)
+			serial = append(serial, test)
 		}
 	}
 	for len(serial) > 0 {
-		size := min(len(serial), max(smallestBatch, len(serial)/(n+1)))
+		size, inRoom := max(smallestBatch, len(serial)/(n+1)), len(serial.byRoom()[0])
+		if inRoom < size+smallestBatch {
+			size = inRoom // another room, or a few tests that are left over, would cost another process
+		}
 		all, serial = append(all, serial[:size]), serial[size:]
 	}
-	return slices.DeleteFunc(all, func(batch []string) bool { return len(batch) == 0 })
+	return slices.DeleteFunc(all, func(b batch) bool { return len(b) == 0 })
 }
 
-// parallelTests returns the tests in a directory that begin with t.Parallel.
-func parallelTests(dir string) (names []string, err error) {
-	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
-	if err != nil {
-		return nil, err
-	}
-	for _, file := range files {
-		source, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
+// byRoom divides a batch into what one process can run.
+func (b batch) byRoom() (parts []batch) {
+	for i, test := range b {
+		if i == 0 || test.room != b[i-1].room {
+			parts = append(parts, nil)
 		}
-		for _, match := range parallelTest.FindAllSubmatch(source, -1) {
-			names = append(names, string(match[1]))
-		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], test)
 	}
-	return names, nil
+	return parts
+}
+
+// names returns the names of the tests.
+func (b batch) names() (names []string) {
+	for _, test := range b {
+		names = append(names, test.name)
+	}
+	return names
 }

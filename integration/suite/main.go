@@ -5,9 +5,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"strings"
 
@@ -25,18 +27,28 @@ func main() {
 		s.race = strings.Fields(list)
 		return nil
 	})
+	area := flag.String("area", "", "the one `room` below integration whose tests run in the lab")
+	only := flag.String("run", "", "regular `expression` for the tests that run in the lab")
 	flag.Parse()
 	parts := map[string]func(context.Context){"site": s.site, "unit": s.unit, "lab": s.lab}
 	for _, name := range flag.Args() {
 		if parts[name] == nil {
-			fmt.Fprintf(os.Stderr, "suite: %q is not site, unit or lab\n", name)
-			os.Exit(lab.ExitUsage)
+			refuse(fmt.Errorf("%q is not site, unit or lab", name))
 		}
 	}
 	if s.labs < 1 {
-		fmt.Fprintln(os.Stderr, "suite: -labs must be at least 1")
-		os.Exit(lab.ExitUsage)
+		refuse(errors.New("-labs must be at least 1"))
 	}
+	var err error
+	s.rooms, err = findRooms("integration", *area)
+	if err != nil {
+		refuse(err)
+	}
+	s.only, err = regexp.Compile(*only)
+	if err != nil {
+		refuse(fmt.Errorf("-run: %w", err))
+	}
+	s.tools = *area == "" && *only == ""
 	code := lab.Main("suite", func(ctx context.Context) error {
 		for _, name := range flag.Args() {
 			parts[name](ctx)
@@ -47,4 +59,10 @@ func main() {
 		code = lab.ExitFailed
 	}
 	os.Exit(code)
+}
+
+// refuse ends the program because of its command line.
+func refuse(err error) {
+	fmt.Fprintln(os.Stderr, "suite:", err)
+	os.Exit(lab.ExitUsage)
 }

@@ -5,22 +5,22 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // suite runs the parts and adds their results to a report.
 type suite struct {
 	report *report
 	labs   int
-	race   []string // packages whose unit tests run with the race detector
+	rooms  []string       // whose tests run in the labs
+	tools  bool           // the other packages below integration are tested too
+	only   *regexp.Regexp // matches the tests of the rooms that run
+	race   []string       // packages whose unit tests run with the race detector
 }
 
 // site builds the documentation, which fails at a dead link.
@@ -45,49 +45,6 @@ func (s *suite) unit(ctx context.Context) {
 	}
 	s.test("unit tests", command(ctx, "go", slices.Concat(test, packages)...))
 	s.test("tests of the release", command(ctx, "go", "-C", "internal/release", "test", "-json", "-count=1", "./..."))
-}
-
-// lab runs the tests below integration. Most of their time they wait, and many disturb a whole
-// lab, so several processes with labs of their own divide them.
-func (s *suite) lab(ctx context.Context) {
-	bin, err := filepath.Abs("bin")
-	if err != nil {
-		s.report.fail("lab", err.Error())
-		return
-	}
-	tests := filepath.Join(bin, "integration.test")
-	inLab := func(args ...string) *exec.Cmd {
-		cmd := command(ctx, "go", args...)
-		cmd.Env = append(os.Environ(), "INTEGRATION=1", "INTEGRATION_BIN="+filepath.Join(bin, "consul-vip"))
-		cmd.Dir = "integration"
-		return cmd
-	}
-	if !s.step("make programs", command(ctx, "make", "--no-print-directory", "programs")) ||
-		!s.step("compiling the lab's tests", inLab("test", "-c", "-o", tests)) {
-		return
-	}
-	names := s.list("listing the lab's tests", command(ctx, tests, "-test.list=^Test"))
-	parallel, err := parallelTests("integration")
-	if err != nil {
-		s.report.fail("reading the lab's tests", err.Error())
-	}
-	var running sync.WaitGroup
-	running.Go(func() {
-		var labs errgroup.Group
-		labs.SetLimit(s.labs)
-		for i, names := range batches(names, parallel, s.labs) {
-			labs.Go(func() error {
-				s.test(fmt.Sprint("batch ", i+1), inLab("tool", "test2json", "-t", "-p", "integration", tests, "-test.v=test2json",
-					"-test.parallel=3", "-test.timeout=60m", "-test.run=^("+strings.Join(names, "|")+")$"))
-				return nil
-			})
-		}
-		_ = labs.Wait() // the report has the failures
-	})
-	packages := s.list("go list", inLab("list", "-e", "./..."))
-	packages = slices.DeleteFunc(packages, func(p string) bool { return strings.HasSuffix(p, "/integration") })
-	s.test("tests of the lab's tools", inLab(append([]string{"test", "-json", "-count=1", "-p", "1"}, packages...)...))
-	running.Wait()
 }
 
 // command returns a command that is interrupted, with all its children, when ctx ends.

@@ -54,22 +54,51 @@ func TestSuccessNeedsATest(t *testing.T) {
 }
 
 func TestBatches(t *testing.T) {
-	serial := strings.Fields("a b c d e f g h i j k l m n o p q r s t u v w x")
-	tests := slices.Concat([]string{"TestNomad", "P", "Q", "TestDocker", "R"}, serial)
-	parallel := []string{"P", "Q", "R", "TestDocker"}
-	for n, want := range map[int][][]string{
-		1: {tests},
-		2: {{"TestNomad", "TestDocker"}, {"P", "Q", "R"}, serial[:8], serial[8:13], serial[13:18], serial[18:23], serial[23:]},
-		5: {{"TestNomad", "TestDocker"}, {"P", "R"}, {"Q"}, serial[:5], serial[5:10], serial[10:15], serial[15:20], serial[20:]},
-	} {
-		require.Equal(t, want, batches(tests, parallel, n), "%d processes", n)
+	var tests []labTest
+	for _, room := range []string{"one TestNomad P Q a b c d e f g h i j k l m n o", "two TestDocker R p q r s t u v", "three w x"} {
+		words := strings.Fields(room)
+		for _, name := range words[1:] {
+			tests = append(tests, labTest{words[0], name, slices.Contains([]string{"P", "Q", "R", "TestDocker"}, name)})
+		}
 	}
-	require.Equal(t, [][]string{{"a"}}, batches([]string{"a"}, nil, 9))
+	// A "+" separates the processes of a batch.
+	for n, want := range map[int][]string{
+		1: {"TestNomad P Q a b c d e f g h i j k l m n o + TestDocker R p q r s t u v + w x"},
+		2: {"TestNomad + TestDocker", "P Q + R", "a b c d e f g h", "i j k l m n o", "p q r s t u v", "w x"},
+		5: {"TestNomad + TestDocker", "P + R", "Q", "a b c d e", "f g h i j", "k l m n o", "p q r s t u v", "w x"},
+	} {
+		var got []string
+		for _, b := range batches(tests, n) {
+			var processes []string
+			for _, part := range b.byRoom() {
+				processes = append(processes, strings.Join(part.names(), " "))
+			}
+			got = append(got, strings.Join(processes, " + "))
+		}
+		require.Equal(t, want, got, "%d at a time", n)
+	}
+	require.Equal(t, []batch{tests[3:4]}, batches(tests[3:4], 9))
 }
 
 func TestParallelTests(t *testing.T) {
-	parallel, err := parallelTests("..")
+	parallel, err := parallelTests("../outage")
 	require.NoError(t, err)
-	require.Subset(t, parallel, []string{"TestCrash", "TestKeepUnderSystemd"})
+	require.Subset(t, parallel, []string{"TestKeeperGivesWay", "TestKeepUnderSystemd"})
 	require.NotContains(t, parallel, "TestAgentRestart", "only its subtests are parallel")
+}
+
+func TestFindRooms(t *testing.T) {
+	rooms, err := findRooms("..", "")
+	require.NoError(t, err)
+	require.Subset(t, rooms, []string{"outage", "platform"})
+	require.NotContains(t, rooms, "scene")
+
+	rooms, err = findRooms("..", "outage")
+	require.NoError(t, err)
+	require.Equal(t, []string{"outage"}, rooms)
+
+	_, err = findRooms("..", "lab")
+	require.ErrorContains(t, err, `there is no area "lab": the areas are limits, `)
+	_, err = findRooms(t.TempDir(), "")
+	require.ErrorContains(t, err, "has no tests")
 }

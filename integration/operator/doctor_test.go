@@ -1,0 +1,149 @@
+package operator
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// TestDoctor has doctor find what is wrong with a host, and applies the fix that it prints.
+func TestDoctor(t *testing.T) {
+	t.Parallel()
+	w := scene.OwnLab(t, lab.ClusterConfig{Gateway: true})
+	t.Run("healthy", func(t *testing.T) { testDoctorHealthy(scene.NewIn(t, w)) })
+	t.Run("proxy ARP", func(t *testing.T) { testDoctorProxyARP(scene.NewIn(t, w)) })
+	t.Run("Nomad", func(t *testing.T) { scene.NeedsNomad(t); testDoctorNomad(scene.NewIn(t, w)) })
+	t.Run("bind_addr", func(t *testing.T) { testDoctorBindAddr(scene.NewIn(t, w)) })
+}
+
+func testDoctorHealthy(s *scene.Scene) {
+	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
+	s.Configure(h1, s.HCL(scene.Config{}))
+	s.Empty(scene.WithStatus(s.CLI.Doctor(h1), "problem"), "without an agent")
+	s.Retry("listing the keys", func() error {
+		keys, _, err := s.ConsulServer.API.KV().Keys(s.Name+"/", "", &api.QueryOptions{RequireConsistent: true})
+		s.Empty(keys, "written by doctor")
+		return err
+	})
+
+	owner := s.StartOn(scene.Config{}, h1, h2)[0]
+	index := s.Store.Index(s.VIP)
+	all := s.CLI.Doctor(h1)
+	s.Empty(scene.WithStatus(all, "problem"), "beside the owner")
+	s.Empty(scene.WithStatus(all, "skipped"))
+	inferred := s.CLI.Findings(h2, lab.Command{Args: []string{s.ConsulVIP, "doctor", "-json"}, Env: []string{"CONSUL_VIP_CONSUL_PREFIX=" + s.Name}})
+	s.Contains(s.CLI.Found(inferred, "interfaces", "ok").Found, s.VIP.String())
+	s.Equal(index, s.Store.Index(s.VIP), "the lock")
+	s.Running(owner)
+
+	s.Configure(h3, `node_name = "h1"`+"\n"+s.HCL(scene.Config{})+scene.Block(scene.Addr(10, 77, 0, 99))+scene.Block(scene.Addr(10, 9, 0, 1)))
+	all = s.CLI.Doctor(h3)
+	s.CLI.Found(all, "node-name", "problem")
+	s.Contains(s.CLI.Found(all, "members", "problem").Found, "10.77.0.99")
+	s.Contains(s.CLI.Found(all, "interfaces", "problem").Found, "10.9.0.1")
+	s.Configure(h3, s.Head(scene.Config{})+scene.Block(h3.Addr))
+	s.Contains(s.CLI.Found(s.CLI.Doctor(h3), "addresses", "problem").Found, "is this host's own address")
+	s.Configure(h3, s.HCL(scene.Config{})+scene.Block(h1.Addr))
+	all = s.CLI.Doctor(h3)
+	s.Contains(s.CLI.Found(all, "addresses", "problem").Found, "is the member h1's own address")
+	s.CLI.Found(all, "members", "ok")
+	s.Configure(h3, s.Head(scene.Config{})+scene.Block(s.Gateway.Addr))
+	s.Contains(s.CLI.Found(s.CLI.Doctor(h3), "addresses", "problem").Found, "is the gateway of eth0")
+
+	foreign := netip.PrefixFrom(scene.Addr(10, 77, 0, 98), 32)
+	s.NoError(h3.AddAddress("eth0", foreign))
+	s.Configure(h3, s.Head(scene.Config{})+scene.Block(foreign.Addr()))
+	s.Contains(s.CLI.Found(s.CLI.Doctor(h3), "interfaces", "problem").Found, "another program has bound")
+	s.NoError(h3.RemoveAddress("eth0", foreign))
+}
+
+func testDoctorProxyARP(s *scene.Scene) {
+	h1, h2 := s.Servers[0], s.Servers[1]
+	s.StartOn(scene.Config{}, h1)
+	for _, name := range []string{"eth0/forwarding", "eth0/proxy_arp", "all/proxy_arp_pvlan"} {
+		s.NoError(h2.SetSysctl("net/ipv4/conf/"+name, "1"))
+	}
+	s.NoError(h2.SetSysctl("net/ipv4/neigh/eth0/proxy_delay", "0")) // no answer is left in a queue after the fix
+	var fixed time.Time
+	s.Excused = func(d lab.Double) bool { return d.At.Before(fixed) }
+	s.Await(scene.Mentions(s.StartStandby(h2, scene.Config{}), "may answer ARP for addresses that it does not have"))
+	s.Await(scene.Expect("the standby to answer too", func() error {
+		if len(s.Wire.Doubles()) == 0 {
+			return errors.New("one answer to each question")
+		}
+		return nil
+	}))
+
+	s.Shell(h2, s.CLI.Found(s.CLI.Doctor(h2), "proxy-arp", "problem").Fix)
+	s.CLI.Found(s.CLI.Doctor(h2), "proxy-arp", "ok")
+	fixed = time.Now()
+	s.Pass(scene.Calm) // the end of the scene fails at a second answer
+}
+
+func testDoctorBindAddr(s *scene.Scene) {
+	h := s.Servers[0]
+	file := filepath.Join(h.Dir, "consul.json")
+	text, err := os.ReadFile(file)
+	s.NoError(err)
+	var settings map[string]any
+	s.NoError(json.Unmarshal(text, &settings))
+	delete(settings, "bind_addr")
+	text, err = json.Marshal(settings)
+	s.NoError(err)
+	s.NoError(os.WriteFile(file, text, 0o644))
+	consul := s.Cluster.Of(h)
+	s.NoError(consul.Stop(s.T.Context()))
+	s.NoError(consul.Start())
+	s.ConsulReady()
+
+	owner := s.StartOn(scene.Config{SessionTTL: 2 * time.Minute}, h)[0]
+	s.Await(scene.Mentions(owner, "Consul may not start again"))
+	fix := s.CLI.Found(s.CLI.Doctor(h), "consul-bind", "problem").Fix
+	s.NoError(consul.Stop(s.T.Context()))
+	again := []string{s.Consul, "agent", "-config-file=" + file}
+	_, err = h.Run(s.T.Context(), lab.Command{Args: again})
+	s.ErrorContains(err, "Multiple private IPv4 addresses found")
+	s.Contains(s.CLI.Found(s.CLI.Doctor(h), "consul", "problem").Fix, "bind_addr")
+
+	fixed, err := h.WriteFile("fix.hcl", []byte(fix+"\nleave_on_terminate = true\n"))
+	s.NoError(err)
+	s.Holds(s.Addresses.AllOn(h, s.VIP))
+	p := s.Launch(h, "consul", lab.Command{Args: append(again, "-config-file="+fixed)})
+	s.ConsulReady()
+	all := s.CLI.Doctor(h)
+	s.CLI.Found(all, "consul-bind", "ok")
+	s.CLI.Found(all, "consul-leave", "problem")
+
+	s.NoError(p.Kill())
+	s.Launch(h, "consul", lab.Command{Args: append(again, "-advertise", h.Addr.String())})
+	s.ConsulReady()
+	s.Contains(s.CLI.Found(s.CLI.Doctor(h), "consul-bind", "ok").Found, "advertises")
+}
+
+// TestDoctorACL adds the rules that doctor prints to a token, until an agent works with it.
+func TestDoctorACL(t *testing.T) {
+	t.Parallel()
+	s := scene.NewAccess(t, scene.OwnLab(t, lab.ClusterConfig{Token: scene.ManagementToken, Gateway: true}))
+	h := s.Servers[0]
+	s.Configure(h, s.HCL(scene.Config{}))
+	s.Contains(s.CLI.Found(s.CLI.Doctor(h, "-token=00000000-0000-0000-0000-000000000001"), "acl", "problem").Found, "not known")
+	rules := ""
+	for _, f := range scene.WithStatus(s.CLI.Doctor(h), "problem") {
+		s.Equal("acl", f.Check, "%v", f)
+		rules += fmt.Sprintln(f.Fix)
+	}
+	_, token := s.Grant(rules)
+	s.Empty(scene.WithStatus(s.CLI.Doctor(h, "-token="+token.SecretID), "problem"))
+	s.Start(h, scene.WithToken(token.SecretID))
+	s.Await(s.OwnedBy(h))
+}

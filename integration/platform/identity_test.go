@@ -1,0 +1,127 @@
+package platform
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// registration bounds the time until the catalog has a new node. Its agent retries a refused one after 15 to 30 s.
+const registration = 30*time.Second + scene.Soon
+
+// TestWhoAHostIs gives the Consul agents of hosts other names and node IDs. It leaves the lab unfit for others.
+func TestWhoAHostIs(t *testing.T) {
+	l := scene.OwnLab(t, lab.Clients.Cluster())
+	t.Run("configured name", func(t *testing.T) { nameConfigured(scene.NewIn(t, l)) })
+	t.Run("copied", func(t *testing.T) { hostCopied(scene.NewIn(t, l)) })
+	t.Run("renamed", func(t *testing.T) { hostRenamed(scene.NewIn(t, l)) })
+	t.Run("reinstalled", func(t *testing.T) { hostReinstalled(scene.NewIn(t, l)) })
+}
+
+func nameConfigured(s *scene.Scene) {
+	h1, h2 := s.Servers[0], s.Servers[1]
+	p := s.StartFrom(h1, s.Configure(h1, "node_name = \"web\"\n"+s.HCL(scene.Config{})))
+	s.Await(scene.InState(p, "active"))
+	s.Await(s.Store.MemberOn(&lab.Host{Name: "web"})) // drain finds the name in the member key
+	s.StartStandby(h2, scene.Config{})
+	s.Contains(s.CLI.Succeed(h1, "drain"), "web takes no address")
+	s.Await(s.OwnedBy(h2))
+	s.Contains(s.CLI.Succeed(h1, "undrain"), "web may take addresses again")
+}
+
+func hostCopied(s *scene.Scene) {
+	owner, twin := s.StartOn(scene.Config{}, s.Servers[:2]...)[0], s.Servers[2]
+	tenure := s.Tenure(owner)
+	bootAsCopy(s, twin, owner.Host)
+
+	p := s.Start(twin, scene.Config{})
+	s.Exits(p, 1, scene.Soon)
+	s.Contains(p.String(), fmt.Sprintf("is another machine, at %s", owner.Host.ConsulAddr))
+	s.Contains(s.CLI.Fail(twin, "drain").Stderr, "h1 is a member on another machine")
+	tenure.Unbroken()
+}
+
+// TestCopyWithShippedPolicy has a token that may not read the catalog, so only the member key shows the original.
+func TestCopyWithShippedPolicy(t *testing.T) {
+	cluster := lab.Clients.Cluster()
+	cluster.Token = scene.ManagementToken
+	s := scene.NewAccess(t, scene.OwnLab(t, cluster))
+	_, token := s.Grant(scene.Example(t, "acl-policy.hcl"))
+	owner, twin := s.StartOn(scene.WithToken(token.SecretID), s.Servers[0])[0], s.Servers[2]
+	tenure := s.Tenure(owner)
+	bootAsCopy(s.Scene, twin, owner.Host)
+
+	p := s.Start(twin, scene.WithToken(token.SecretID))
+	s.Await(scene.Mentions(p, "another machine has this node name"))
+	s.Pass(scene.Calm)
+	tenure.Unbroken()
+	s.Empty(rules(p))
+}
+
+// bootAsCopy runs a host's Consul agent with another host's node name and a new node ID, until the end of the test.
+func bootAsCopy(s *scene.Scene, twin, original *lab.Host) {
+	s.T.Helper()
+	agent := s.Cluster.Of(twin)
+	s.NoError(agent.Kill())
+	s.NoError(agent.Wipe())
+	s.NoError(agent.Rename(original.Name))
+	s.NoError(agent.Start())
+	s.T.Cleanup(func() { s.NoError(agent.Kill()) })
+	// An agent listens before it has joined. Until then it cannot resolve a token, and denies it everything.
+	s.Retry("asking the servers through the copy", func() error {
+		_, err := agent.API.Status().Leader()
+		return err
+	})
+}
+
+// The Consul agent of h2, a drained standby, restarts as h2b.
+func hostRenamed(s *scene.Scene) {
+	procs := s.StartOn(scene.Config{}, s.Servers[:2]...)
+	h1, h2 := procs[0].Host, procs[1].Host
+	s.CLI.Succeed(h2, "drain")
+	agent := s.Cluster.Of(h2)
+	s.NoError(agent.API.Agent().Leave()) // until then Consul refuses another name for its node ID
+	s.NoError(agent.Kill())
+	s.NoError(agent.Rename("h2b"))
+	s.NoError(agent.Start())
+
+	s.AwaitWithin(registration, s.Store.MemberOn(&lab.Host{Name: "h2b"}))
+	s.Nil(s.Store.Get(scene.DrainKey("h2")))
+	s.Contains(s.CLI.Succeed(h2, "undrain"), "h2b may take addresses again")
+	s.CLI.Succeed(h1, "release", s.VIP.String())
+	s.Await(s.Addresses.AllOn(h2, s.VIP))
+	s.Await(s.Store.MemberOn(h1))
+	s.Contains(s.CLI.Succeed(h2, "drain"), "h2b takes no address")
+	s.Await(s.OwnedBy(h1))
+	s.Running(procs...)
+}
+
+// The owner loses its processes and its data, and returns with another node ID.
+func hostReinstalled(s *scene.Scene) {
+	p := s.StartOn(scene.Config{}, s.Servers[0])[0]
+	agent := s.Cluster.Of(p.Host)
+	s.NoError(agent.Kill())
+	s.NoError(p.Kill())
+	s.NoError(agent.Wipe())
+	s.Await(nodeFailed(s, p.Host))
+	s.NoError(agent.Start())
+
+	s.AwaitWithin(registration, scene.InState(s.Start(p.Host, scene.Config{}), "active"))
+}
+
+// nodeFailed is met when Consul has noticed that the agent of a host is gone. Until then it refuses another node
+// ID for its name.
+func nodeFailed(s *scene.Scene, h *lab.Host) scene.Condition {
+	return scene.Expect("Consul to take "+h.Name+" for failed", func() error {
+		checks, _, err := s.ConsulServer.API.Health().Node(h.Name, nil)
+		for _, c := range checks {
+			if c.CheckID == "serfHealth" && c.Status == "passing" {
+				return fmt.Errorf("its check %s", c.Status)
+			}
+		}
+		return err
+	})
+}

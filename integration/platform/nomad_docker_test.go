@@ -1,0 +1,67 @@
+package platform
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// TestNomadDocker runs the job file for Docker as it is, with the image of the release.
+func TestNomadDocker(t *testing.T) {
+	s := newJobScene(t, "consul-vip.nomad.hcl", netip.MustParseAddr("10.77.2.6"))
+	_, image := docker(s.Scene, s.Servers[0])
+	s.vars = []string{"-var=image=" + image, "-var=prefix=" + s.Name, fmt.Sprintf("-var=vips=[%q]", s.VIP)}
+	s.each("a capability is not allowed", s.capabilityNotAllowed)
+	s.submit()
+	s.ready()
+	s.each("it listens at its port", s.listens)
+	s.each("status in a container", func(t *testing.T) {
+		out := s.operate("alloc", "exec", "-job", job, "/consul-vip", "status", "-prefix="+s.Name)
+		require.Contains(t, out, s.VIP.String())
+	})
+	s.each("its allocation is stopped", s.allocStop)
+	s.each("exit 4", s.sessionDestroyed)
+	s.each("killed", s.killed)
+}
+
+// capabilityNotAllowed has the job ask for one capability more than the clients allow, as they do
+// without allow_caps. The tutorial quotes what Nomad says then.
+func (s *jobScene) capabilityNotAllowed(t *testing.T) {
+	const says = "driver does not allow the following capabilities: "
+	text, err := os.ReadFile(s.file)
+	require.NoError(t, err)
+	tutorial, err := os.ReadFile(filepath.Join(jobFiles(t), "..", "docs", "tutorials", "nomad.md"))
+	require.NoError(t, err)
+	require.Contains(t, string(tutorial), says+"net_admin, net_raw")
+
+	changed := filepath.Join(t.TempDir(), "job.nomad.hcl")
+	capabilities := regexp.MustCompile(`cap_add\s*= \[`)
+	require.Regexp(t, capabilities, string(text))
+	text = capabilities.ReplaceAll(text, []byte(`cap_add = ["sys_time", `))
+	const refused = "refused"
+	require.NoError(t, os.WriteFile(changed, bytes.Replace(text, []byte(`job "`+job+`"`), []byte(`job "`+refused+`"`), 1), 0o644))
+	defer s.operate("job", "stop", "-purge", refused)
+	s.operate(slices.Concat([]string{"job", "run", "-detach"}, s.vars, []string{changed})...)
+	s.Await(scene.Expect("Nomad to refuse the capability", func() error {
+		allocs, err := s.nomad.Allocations(refused)
+		for _, a := range allocs {
+			for _, e := range a.TaskStates[job].Events {
+				if strings.Contains(e.DisplayMessage, says+"sys_time") {
+					return nil
+				}
+			}
+		}
+		return errors.Join(err, fmt.Errorf("allocations: %+v", allocs))
+	}))
+}

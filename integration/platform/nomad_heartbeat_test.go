@@ -1,0 +1,62 @@
+package platform
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// refuseNomadClients makes Nomad's server unreachable for its clients, but not for the operator.
+const refuseNomadClients = "table inet nomad { chain in { type filter hook input priority 0; tcp dport 4647 reject with tcp reset; }; }\n"
+
+// TestMissedHeartbeats cuts Nomad's clients off from their server until it notices. No agent may be stopped
+// when they return, and a later update must still reach each of them.
+func TestMissedHeartbeats(t *testing.T) {
+	scene.NeedsNomad(t)
+	t.Parallel()
+	w := scene.OwnLab(t, lab.ClusterConfig{})
+	file := adapted(t, filepath.Join(jobFiles(t), "consul-vip-raw-exec.nomad.hcl"))
+	nomad := ownNomad(t, lab.NomadConfig{}, w.Servers...)
+	s := withJob(scene.NewIn(t, w), nomad, file)
+	s.vars = append(s.vars, fmt.Sprintf("-var=vips=[%q]", s.VIP))
+	s.submit("-detach")
+	owner := s.ready()
+	events, before := s.Addresses.Monitor(owner), s.allocationIDs()
+
+	server := s.Servers[0]
+	s.NoError(server.Filter(t.Context(), refuseNomadClients))
+	s.AwaitWithin(4*scene.Soon, s.outOfTouch(server))
+	s.NoError(server.Filter(t.Context(), "delete table inet nomad\n"))
+	s.AwaitWithin(4*scene.Soon, s.complete())
+	s.Pass(scene.Calm)
+	s.Equal(before, s.allocationIDs(), "the allocations that run")
+	s.Holds(scene.Removed(events, s.VIP, false))
+	s.Traffic.NoLongGap()
+
+	s.each("the job is updated", s.update)
+}
+
+// allocationIDs returns the allocation that is meant to run on each host.
+func (s *jobScene) allocationIDs() (ids []string) {
+	s.T.Helper()
+	for _, h := range s.Servers {
+		ids = append(ids, s.allocation(h).ID)
+	}
+	return ids
+}
+
+// outOfTouch is met when Nomad's server counts no allocation on another host as running.
+func (s *jobScene) outOfTouch(server *lab.Host) scene.Condition {
+	return scene.Expect("Nomad to miss the heartbeats", func() error {
+		allocs, err := s.nomad.Allocations(job)
+		for _, a := range allocs {
+			if a.NodeName != server.Name && a.ClientStatus == "running" {
+				return fmt.Errorf("a running allocation on %s", a.NodeName)
+			}
+		}
+		return err
+	})
+}

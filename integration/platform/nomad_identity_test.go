@@ -1,0 +1,102 @@
+package platform
+
+import (
+	"crypto"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// The job that gets its Consul token by workload identity, and the first Nomad that can do that.
+const (
+	identityJob     = "consul-vip-identity.nomad.hcl"
+	identityVersion = "1.7"
+)
+
+// TestNomadIdentity has Consul trust Nomad as the job file says, and then give the
+// instance a token.
+func TestNomadIdentity(t *testing.T) {
+	scene.NeedsNomad(t)
+	scene.NeedsVersion(t, lab.Nomad, identityVersion)
+	w := scene.OwnLab(t, lab.ClusterConfig{RaftMultiplier: 1, Token: scene.ManagementToken})
+	h := w.Servers[0]
+	nomad := ownNomad(t, lab.NomadConfig{ConsulToken: scene.ManagementToken}, h)
+	s := withJob(scene.NewWith(t, w, scene.EveryAddress, netip.MustParseAddr("10.77.2.4")), nomad, filepath.Join(jobFiles(t), identityJob))
+	s.Name = "consul-vip" // as in the policy
+	s.vars = []string{"-var=binary=" + s.ConsulVIP, "-var=vips=[\"10.77.2.4\"]"}
+
+	s.operate("setup", "consul", "-y", "-jwks-url="+s.nomad.Address()+"/.well-known/jwks.json")
+	policy := filepath.Join(jobFiles(t), "..", "examples", "acl-policy.hcl")
+	for _, command := range [][]string{
+		{"policy", "create", "-name=consul-vip", "-rules=@" + policy},
+		{"role", "create", "-name=consul-vip", "-policy-name=consul-vip"},
+		{
+			"binding-rule", "create", "-method=nomad-workloads", "-bind-type=role",
+			"-bind-name=consul-vip", "-selector=" + bindingSelector(t),
+		},
+	} {
+		args := append([]string{s.Consul, "acl"}, command...)
+		_, err := h.Run(t.Context(), lab.Command{Args: args, Env: []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}})
+		s.NoError(err)
+	}
+	s.submit("-detach")
+	s.AwaitWithin(2*scene.Soon, s.OwnedBy(h))
+	s.NotContains(s.operate("alloc", "logs", "-stderr", s.allocation(h).ID), missingRule)
+}
+
+// bindingSelector returns the selector of the binding rule that the job file tells users to create.
+func bindingSelector(t *testing.T) string {
+	t.Helper()
+	found := regexp.MustCompile(`-selector='(.*)'`).FindStringSubmatch(scene.ReadFile(t, jobFiles(t), identityJob))
+	require.Len(t, found, 2, "a selector in %s", identityJob)
+	return found[1]
+}
+
+// testBindingRule logs in to Consul with identities like Nomad's. Only the job in its own
+// namespace gets a token.
+func testBindingRule(t *testing.T, s *scene.Access) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	s.NoError(err)
+	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
+	s.NoError(err)
+	acl := s.ConsulServer.API.ACL()
+	method, _, err := acl.AuthMethodCreate(&api.ACLAuthMethod{Name: "nomad-workloads", Type: "jwt", Config: map[string]any{
+		"JWTValidationPubKeys": []string{string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}))},
+		"ClaimMappings":        map[string]string{"nomad_namespace": "nomad_namespace", "nomad_job_id": "nomad_job_id"},
+	}}, nil)
+	s.NoError(err)
+	_, _, err = acl.RoleCreate(&api.ACLRole{Name: "consul-vip"}, nil)
+	s.NoError(err)
+	_, _, err = acl.BindingRuleCreate(&api.ACLBindingRule{
+		AuthMethod: method.Name, BindType: api.BindingRuleBindTypeRole, BindName: "consul-vip", Selector: bindingSelector(t),
+	}, nil)
+	s.NoError(err)
+	login := func(namespace, job string) error {
+		encode := base64.RawURLEncoding.EncodeToString
+		claims := fmt.Appendf(nil, `{"nomad_namespace":%q,"nomad_job_id":%q,"iat":%d,"exp":%d}`, namespace, job, time.Now().Unix(), time.Now().Add(time.Hour).Unix())
+		signed := encode([]byte(`{"alg":"RS256"}`)) + "." + encode(claims)
+		sum := sha256.Sum256([]byte(signed))
+		signature, err := rsa.SignPKCS1v15(nil, key, crypto.SHA256, sum[:])
+		s.NoError(err)
+		_, _, err = acl.Login(&api.ACLLoginParams{AuthMethod: method.Name, BearerToken: signed + "." + encode(signature)}, nil)
+		return err
+	}
+	s.Retry("the login of the job", func() error { return login("default", "consul-vip") })
+	s.ErrorContains(login("other", "consul-vip"), "Permission denied")
+	s.ErrorContains(login("default", "other"), "Permission denied")
+}

@@ -1,0 +1,293 @@
+package platform
+
+// Instances that Nomad runs by a job file: the job, its allocations and their logs.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// job is the name of the job in every job file, and agents its group of consul-vip.
+const (
+	job    = "consul-vip"
+	agents = "consul-vip"
+)
+
+// sharedNomad is a Nomad cluster on the hosts of the shared lab. Docker runs there.
+var sharedNomad = sync.OnceValues(func() (*lab.NomadCluster, error) {
+	w, err := scene.StartShared(lab.ServersOnHosts)
+	if err != nil {
+		return nil, err
+	}
+	engines, err := release.docker(w.Servers)
+	if err != nil {
+		return nil, err
+	}
+	bin, err := lab.Nomad.Find()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return lab.StartNomad(ctx, bin, lab.NomadConfig{Docker: engines}, w.Servers)
+})
+
+// jobScene is a scene whose instances Nomad runs, by one of the job files.
+type jobScene struct {
+	*scene.Scene
+	nomad *lab.NomadCluster
+	file  string
+	vars  []string // for every run of the job
+}
+
+// newJobScene prepares a scene with these addresses; no job runs yet.
+func newJobScene(t *testing.T, file string, vips ...netip.Addr) *jobScene {
+	t.Helper()
+	nomad := nomadCluster(t)
+	return withJob(scene.NewOf(t, scene.EveryAddress, vips...), nomad, filepath.Join(jobFiles(t), file))
+}
+
+// withJob leaves the scene's instances to a Nomad cluster, and purges the job when the test ends.
+func withJob(s *scene.Scene, nomad *lab.NomadCluster, file string) *jobScene {
+	j := &jobScene{Scene: s, nomad: nomad, file: file, vars: []string{"-var=binary=" + s.ConsulVIP, "-var=prefix=" + s.Name}}
+	s.T.Cleanup(j.purge)
+	return j
+}
+
+// nomadCluster returns the Nomad cluster that the tests share.
+func nomadCluster(t *testing.T) *lab.NomadCluster {
+	t.Helper()
+	scene.NeedsNomad(t)
+	nomad, err := sharedNomad()
+	require.NoError(t, err)
+	return nomad
+}
+
+// ownNomad starts a Nomad cluster in a lab of the test's own.
+func ownNomad(t *testing.T, c lab.NomadConfig, hosts ...*lab.Host) *lab.NomadCluster {
+	t.Helper()
+	bin, err := lab.Nomad.Find()
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	nomad, err := lab.StartNomad(ctx, bin, c, hosts)
+	require.NoError(t, err)
+	return nomad
+}
+
+// jobFiles returns the directory of the job files.
+func jobFiles(t *testing.T) string {
+	t.Helper()
+	root, err := lab.ModuleRoot()
+	require.NoError(t, err)
+	return filepath.Join(root, "nomad")
+}
+
+// adapted returns the path of a job file with the change that its comment asks for on Nomad 1.8 and later.
+func adapted(t *testing.T, path string) string {
+	t.Helper()
+	if scene.Older(scene.VersionOf(t, lab.Nomad), "1.8") {
+		return path
+	}
+	text := strings.ReplaceAll(scene.ReadFile(t, path), `max_client_disconnect = "1h"`, `disconnect { lost_after = "1h" }`)
+	path = filepath.Join(t.TempDir(), filepath.Base(path))
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
+	return path
+}
+
+// purge stops the job, unless the test has purged it. The end of the scene checks that no address is left.
+func (s *jobScene) purge() {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*scene.Soon)
+	defer cancel()
+	if s.T.Failed() {
+		text := s.jobLog(ctx) // which Nomad forgets with the job
+		s.Logs = append(s.Logs, func() string { return text })
+	}
+	_, err := s.nomad.Run(ctx, "job", "stop", "-purge", "-no-shutdown-delay", job)
+	if err != nil {
+		s.ErrorContains(err, "No job(s) with prefix or ID")
+	}
+}
+
+// jobLog describes the allocations of the job, with their logs.
+func (s *jobScene) jobLog(ctx context.Context) string {
+	allocs, err := s.nomad.Allocations(job)
+	if err != nil {
+		return err.Error()
+	}
+	var text strings.Builder
+	for _, a := range allocs {
+		out, err := s.nomad.Run(ctx, "alloc", "logs", "-stderr", a.ID)
+		fmt.Fprintf(&text, "log of allocation %+v (error: %v):\n%s\n", a, err, out)
+	}
+	return text.String()
+}
+
+// operate runs a nomad command that must succeed.
+func (s *jobScene) operate(args ...string) string {
+	s.T.Helper()
+	ctx, cancel := context.WithTimeout(s.T.Context(), 2*time.Minute)
+	defer cancel()
+	out, err := s.nomad.Run(ctx, args...)
+	s.NoError(err)
+	return out
+}
+
+// submit submits the job. Without "-detach" among the flags it returns when every
+// instance is healthy.
+func (s *jobScene) submit(flags ...string) {
+	s.T.Helper()
+	s.operate(s.submission(flags...)...)
+}
+
+// submission is the command that submits the job.
+func (s *jobScene) submission(flags ...string) []string {
+	return slices.Concat([]string{"job", "run"}, s.vars, flags, []string{s.file})
+}
+
+// each runs a part of the test, which may fail by itself.
+func (s *jobScene) each(name string, part func(t *testing.T)) {
+	s.T.Helper()
+	whole := s.T.T
+	whole.Run(name, func(t *testing.T) {
+		s.T.T = t
+		defer func() { s.T.T = whole }()
+		part(t)
+		t.Log("client:", s.Pinger.Report())
+	})
+}
+
+// allocation returns the allocation that is meant to run on a host.
+func (s *jobScene) allocation(h *lab.Host) (a lab.Allocation) {
+	s.T.Helper()
+	s.Retry("finding the allocation on "+h.Name, func() (err error) {
+		a, err = s.nomad.Allocation(job, agents, h)
+		return err
+	})
+	return a
+}
+
+// ready waits until an instance on every host is there to take over and one owns
+// the address, and restarts the client. It returns the owner.
+func (s *jobScene) ready() *lab.Host {
+	s.T.Helper()
+	s.AwaitWithin(2*scene.Soon, s.complete())
+	owner := s.Owner()
+	s.RestartClient()
+	s.Await(s.OwnedBy(owner))
+	return owner
+}
+
+// complete is met when a task runs on every host and its instance is a member.
+func (s *jobScene) complete() scene.Condition {
+	return scene.Expect("a task and a member on every host", func() error {
+		for _, h := range s.Servers {
+			a, err := s.nomad.Allocation(job, agents, h)
+			if err != nil {
+				return err
+			}
+			if err := a.Running(); err != nil {
+				return err
+			}
+			if err := s.memberWithAnyPriority(h); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// memberWithAnyPriority is nil if a host's instance contends for the first address.
+func (s *jobScene) memberWithAnyPriority(h *lab.Host) error {
+	contended, err := s.Store.Priorities(h)
+	if _, ok := contended[s.VIP]; err == nil && !ok {
+		err = fmt.Errorf("%s contends for %v", h.Name, contended)
+	}
+	return err
+}
+
+// handedOver waits until another host than old owns the address, and requires that
+// it got the address as from a planned stop.
+func (s *jobScene) handedOver(old *lab.Host) {
+	s.T.Helper()
+	next := s.TakenOver(old)
+	s.Await(scene.Expect(fmt.Sprintf("%s to log that %s handed the address over", next.Name, old.Name), func() error {
+		entries, err := s.entries(next)
+		if err != nil {
+			return err
+		}
+		var from []string
+		for _, e := range entries {
+			if e.Message() == "state changed" && e.Get("state") == "acquired" {
+				from = append(from, e.Get("transferred_by"))
+			}
+		}
+		if len(from) == 0 || from[len(from)-1] != old.Name {
+			return fmt.Errorf("it handed over by %q", from)
+		}
+		return nil
+	}))
+	s.Traffic.NoLongGap()
+}
+
+// entries returns the log of the instance on a host, as Nomad stores it.
+func (s *jobScene) entries(h *lab.Host) (entries []lab.Entry, err error) {
+	a, err := s.nomad.Allocation(job, agents, h)
+	if err != nil {
+		return nil, err
+	}
+	out, err := s.nomad.Run(s.T.Context(), "alloc", "logs", "-stderr", a.ID)
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(out) {
+		var e lab.Entry
+		if err := json.Unmarshal([]byte(line), &e); err != nil {
+			return nil, fmt.Errorf("%w: %s", err, line) // the last line may still be incomplete
+		}
+		entries = append(entries, e)
+	}
+	return entries, nil
+}
+
+// restarted waits until Nomad has restarted a task in the same allocation, after
+// an exit with this code.
+func (s *jobScene) restarted(h *lab.Host, before lab.Allocation, code int) {
+	s.T.Helper()
+	s.AwaitWithin(2*scene.Soon, scene.Expect("one restart of the task on "+h.Name, func() error {
+		a, err := s.nomad.Allocation(job, agents, h)
+		if err != nil {
+			return err
+		}
+		task := a.TaskStates[job]
+		s.Equal(before.ID, a.ID, "the allocation")
+		s.NotContains([]string{"failed", "lost"}, a.ClientStatus, "status of the allocation")
+		s.False(task.Failed, "the task has failed")
+		if n := task.Restarts - before.TaskStates[job].Restarts; n != 1 {
+			return fmt.Errorf("%d restarts", n)
+		}
+		return a.Running()
+	}))
+	var codes []int
+	for _, e := range s.allocation(h).TaskStates[job].Events {
+		if e.Type == "Terminated" {
+			codes = append(codes, e.ExitCode)
+		}
+	}
+	s.NotEmpty(codes)
+	s.Equal(code, codes[len(codes)-1], "exit code")
+}

@@ -1,0 +1,153 @@
+package platform
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// standInConfig is a web server in place of Traefik: it answers every request with the
+// host's name, and /ping with 200 while a file exists.
+const standInConfig = scene.NginxHead + `
+  server {
+    listen 80;
+    location / { return 200 "%s"; }
+  }
+  server {
+    listen 8082;
+    location = /ping {
+      if (!-f %s) { return 500; }
+      return 200;
+    }
+  }
+}
+`
+
+// traefikScene is a scene in which the job's Traefik is a web server.
+type traefikScene struct{ *jobScene }
+
+// newTraefikScene prepares a scene; no job runs yet, and Traefik will be healthy nowhere.
+func newTraefikScene(t *testing.T, vip netip.Addr) traefikScene {
+	t.Helper()
+	s := traefikScene{newJobScene(t, "consul-vip-traefik.nomad.hcl", vip)}
+	for _, h := range s.Servers {
+		_, err := h.WriteFile("traefik/nginx.conf", fmt.Appendf(nil, standInConfig, h.Name, s.healthFile(h)))
+		s.NoError(err)
+		s.sicken(h)
+		s.Await(s.portFree(h, 80))
+	}
+	// Each client replaces the reference, to which HCL makes "$$".
+	dir := filepath.Join(filepath.Dir(s.Servers[0].Dir), "$${node.unique.name}", "traefik")
+	s.vars = append(
+		s.vars, fmt.Sprintf("-var=vips=[%q]", vip), "-var=when_none_fit=release", "-var=traefik=nginx",
+		fmt.Sprintf(`-var=traefik_args=["-e", "stderr", "-p", %q, "-c", "nginx.conf"]`, dir),
+	)
+	return s
+}
+
+// portFree is met when nothing listens at a port of a host. Nomad ends the tasks of a job
+// that is purged only after the command has returned.
+func (s traefikScene) portFree(h *lab.Host, port uint16) scene.Condition {
+	return scene.Expect(fmt.Sprintf("nothing at port %d of %s", port, h.Name), func() error {
+		ctx, cancel := context.WithTimeout(s.T.Context(), scene.Slack)
+		defer cancel()
+		conn, err := h.Dial(ctx, "tcp", netip.AddrPortFrom(h.Loopback, port).String())
+		switch {
+		case errors.Is(err, syscall.ECONNREFUSED):
+			return nil
+		case err == nil:
+			err = errors.Join(errors.New("it is open"), conn.Close())
+		}
+		return err
+	})
+}
+
+// healthFile is the file that makes the web server of a host healthy.
+func (s traefikScene) healthFile(h *lab.Host) string {
+	return filepath.Join(h.Dir, "traefik", "healthy")
+}
+
+// heal makes the web server of a host healthy, and sicken ends that.
+func (s traefikScene) heal(h *lab.Host) {
+	s.T.Helper()
+	s.NoError(os.WriteFile(s.healthFile(h), nil, 0o644))
+}
+
+func (s traefikScene) sicken(h *lab.Host) {
+	s.T.Helper()
+	s.NoError(os.RemoveAll(s.healthFile(h)))
+}
+
+// fit waits until hosts contend as fit.
+func (s traefikScene) fit(hosts ...*lab.Host) {
+	s.T.Helper()
+	for _, h := range hosts {
+		s.Await(s.Store.MemberWith(h, s.VIP, 100))
+	}
+}
+
+// cannotTakeIt requires that an operator who wants the address on a host is told why not.
+func (s traefikScene) cannotTakeIt(h *lab.Host, why string) {
+	s.T.Helper()
+	s.Contains(s.CLI.Fail(h, "move", s.VIP.String(), "-to="+h.Name).Stderr, why)
+}
+
+// moved waits until the address is on another host than old, whose web server a client
+// reaches, and returns it. The address must have moved as in a planned stop.
+func (s traefikScene) moved(old *lab.Host) *lab.Host {
+	s.T.Helper()
+	next := s.TakenOver(old)
+	s.Await(s.Services.ServedAt(80, next))
+	s.Traffic.NoLongGap()
+	return next
+}
+
+// TestNomadTraefik follows a web server in place of Traefik, which Nomad runs and registers
+// in Consul.
+func TestNomadTraefik(t *testing.T) {
+	s := newTraefikScene(t, netip.MustParseAddr("10.77.2.5"))
+	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
+	s.heal(h2)
+	s.submit("-detach")
+	s.AwaitWithin(2*scene.Soon, s.OwnedBy(h2))
+	s.Await(s.Services.ServedAt(80, h2))
+	s.Equal([]string{h2.Name}, s.Pinger.Report().Hosts(), "hosts that answered the client")
+	s.heal(h1)
+	s.heal(h3)
+	s.fit(h1, h2, h3)
+	s.RestartClient()
+
+	s.Await(s.OwnedBy(h2))
+	s.sicken(h2)
+	owner := s.moved(h2)
+	s.cannotTakeIt(h2, "check traefik: ping is critical: HTTP GET http://"+h2.Addr.String()+":8082/ping: 500 Internal Server Error")
+	s.heal(h2)
+	s.fit(h2)
+
+	// Nomad stops it, and takes it out of Consul before.
+	a, err := s.nomad.Allocation(job, "traefik", owner)
+	s.NoError(err)
+	s.operate("alloc", "stop", "-detach", a.ID)
+	last := s.moved(owner)
+	s.cannotTakeIt(owner, "check traefik: it is not registered with this host's Consul agent")
+
+	for _, h := range s.Servers {
+		s.sicken(h)
+	}
+	s.Await(s.Addresses.Unbound())
+	s.Await(s.CLI.StatusIs(h1, "free"))
+	for _, h := range s.Servers {
+		s.Await(s.CLI.NoteSays(h1, h.Name+" cannot take it: check traefik: "))
+	}
+	s.heal(last)
+	s.Await(s.OwnedBy(last))
+	s.Await(s.Services.ServedAt(80, last))
+}

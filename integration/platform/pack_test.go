@@ -1,0 +1,148 @@
+package platform
+
+// The Nomad Pack in packaging/pack must give the same job as nomad/consul-vip.nomad.hcl.
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"text/template"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/stretchr/testify/require"
+	ctyjson "github.com/zclconf/go-cty/cty/json"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// values are variables of the pack or of a job file: strings and lists.
+type values map[string]any
+
+// TestPack has Nomad parse the job of the pack and the job file, with the same variables.
+func TestPack(t *testing.T) {
+	t.Parallel()
+	scene.HasNomad(t)
+	jobFile := scene.ReadFile(t, jobFiles(t), "consul-vip.nomad.hcl")
+	for name, tt := range map[string]struct {
+		set   values
+		edits []string // what the pack's own variables do to the job file: old, new, ...
+	}{
+		"defaults":          {set: values{"image": "consul-vip:1"}},
+		"variables of both": {set: values{"image": "consul-vip:2", "vips": []any{"10.77.0.1", "fd77::1/64"}, "prefix": "edge", "log_level": "debug"}},
+		"a pool":            {set: values{"image": "consul-vip:1", "pool": []any{"10.77.0.100-10.77.0.150", "fd77::100/120"}}},
+		"many addresses":    {set: values{"image": "consul-vip:1", "vips": slices.Repeat([]any{"10.77.0.1"}, 100)}},
+		"variables of the pack": {
+			set: values{"image": "consul-vip:1", "interface": "eth1", "job_name": "edge", "datacenters": []any{"dc1", "dc2"}, "node_pool": "metal"},
+			edits: []string{
+				`job "consul-vip" {`, "job \"edge\" {\n  datacenters = [\"dc1\", \"dc2\"]\n  node_pool = \"metal\"",
+				`vip "${vip}" {`, "vip \"${vip}\" {\n            interface = \"eth1\"",
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			want := parseJob(t, strings.NewReplacer(tt.edits...).Replace(jobFile), tt.set)
+			require.JSONEq(t, want, parseJob(t, renderPack(t, tt.set), nil))
+		})
+	}
+}
+
+// TestPackVariables requires that each variable of the job file is one of the pack, with the same
+// type, description and default.
+func TestPackVariables(t *testing.T) {
+	t.Parallel()
+	scene.HasNomad(t)
+	variables := regexp.MustCompile(`(?ms)^variable .*?^}$`).FindAllString(scene.ReadFile(t, jobFiles(t), "consul-vip.nomad.hcl"), -1)
+	require.NotEmpty(t, variables)
+	for _, variable := range variables {
+		require.Contains(t, scene.ReadFile(t, packDir(t), "variables.hcl"), variable)
+	}
+}
+
+// packDir returns the directory of the pack.
+func packDir(t *testing.T) string {
+	t.Helper()
+	return filepath.Join(jobFiles(t), "..", "packaging", "pack")
+}
+
+// renderPack renders the pack as nomad-pack does, so that the tests do not need that program. It has
+// only those of nomad-pack's functions that the template uses.
+func renderPack(t *testing.T, set values) string {
+	t.Helper()
+	vars := packDefaults(t)
+	maps.Copy(vars, set)
+	tmpl, err := template.New("job").Delims("[[", "]]").Funcs(template.FuncMap{
+		"var": func(name string, vars values) (any, error) {
+			value, ok := vars[name]
+			if !ok {
+				return nil, fmt.Errorf("no variable %q", name)
+			}
+			return value, nil
+		},
+		"toJson": func(v any) (string, error) {
+			text, err := json.Marshal(v)
+			return string(text), err
+		},
+	}).Parse(scene.ReadFile(t, packDir(t), "templates", "consul-vip.nomad.tpl"))
+	require.NoError(t, err)
+	var job strings.Builder
+	require.NoError(t, tmpl.Execute(&job, vars))
+	return string(hclwrite.Format([]byte(job.String())))
+}
+
+// packDefaults returns the variables of the pack that have a default.
+func packDefaults(t *testing.T) values {
+	t.Helper()
+	file, diags := hclsyntax.ParseConfig([]byte(scene.ReadFile(t, packDir(t), "variables.hcl")), "variables.hcl", hcl.InitialPos)
+	require.False(t, diags.HasErrors(), "%v", diags)
+	defaults := values{}
+	for _, variable := range file.Body.(*hclsyntax.Body).Blocks {
+		attr, ok := variable.Body.Attributes["default"]
+		if !ok {
+			continue
+		}
+		value, diags := attr.Expr.Value(nil)
+		require.False(t, diags.HasErrors(), "%v", diags)
+		text, err := ctyjson.Marshal(value, value.Type())
+		require.NoError(t, err)
+		var v any
+		require.NoError(t, json.Unmarshal(text, &v))
+		defaults[variable.Labels[0]] = v
+	}
+	return defaults
+}
+
+// parseJob returns the job that Nomad would submit, as JSON. Variables that the file does not have
+// are ignored.
+func parseJob(t *testing.T, file string, set values) string {
+	t.Helper()
+	nomad, err := lab.Nomad.Find()
+	require.NoError(t, err)
+	args := []string{"job", "run", "-output", "-hcl2-strict=false"}
+	for name, value := range set {
+		text, ok := value.(string)
+		if !ok {
+			list, err := json.Marshal(value)
+			require.NoError(t, err)
+			text = string(list)
+		}
+		args = append(args, "-var="+name+"="+text)
+	}
+	path := filepath.Join(t.TempDir(), "job.nomad.hcl")
+	require.NoError(t, os.WriteFile(path, []byte(file), 0o644))
+	cmd := exec.CommandContext(t.Context(), nomad, append(args, path)...)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	job, err := cmd.Output()
+	require.NoError(t, err, "%s", &stderr)
+	return string(job)
+}

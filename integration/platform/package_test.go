@@ -1,0 +1,138 @@
+package platform
+
+import (
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
+)
+
+// TestPackage installs the package on two hosts, upgrades it and removes it. The address is always
+// handed over.
+func TestPackage(t *testing.T) {
+	t.Parallel()
+	needsDebian(t)
+	debs := map[string]string{"/consul-vip.deb": releaseFile(t, "*.deb")}
+	s := scene.New(t)
+	b1, b2 := bootDebian(s, s.Servers[0], debs), bootDebian(s, s.Servers[1], debs)
+
+	dpkg(b1, "--install", "/consul-vip.deb")
+	s.Equal("enabled", strings.TrimSpace(b1.Does("systemctl", "is-enabled", scene.Unit)))
+	s.Holds(shows(b1, "ActiveState", "inactive"))
+	writeEtc(b1, s.HCL(scene.Config{}))
+	b1.Does("systemctl", "start", scene.Unit)
+	s.Await(s.OwnedBy(b1.Host))
+	writeEtc(b2, s.HCL(scene.Config{}))
+	dpkg(b2, "--install", "/consul-vip.deb") // starts with the configuration that is there
+	s.Await(s.Store.MemberOn(b2.Host))
+
+	old := b1.MainPID()
+	writeEtc(b1, `vip "nowhere" {}`)
+	dpkg(b1, "--install", "/consul-vip.deb") // whose agent would not start
+	s.Owns(b1.Host)
+	s.Equal(old, b1.MainPID(), "the process")
+
+	writeEtc(b1, s.HCL(scene.Config{}))
+	dpkg(b1, "--install", "/consul-vip.deb")
+	s.Await(s.OwnedBy(b2.Host))
+	s.Await(b1.Logs("lock transferred"))
+	s.Await(s.Store.MemberOn(b1.Host))
+	dpkg(b2, "--remove", "consul-vip")
+	s.Await(s.OwnedBy(b1.Host))
+	s.Await(b2.Logs("lock transferred"))
+	dpkg(b2, "--purge", "consul-vip")
+	s.Empty(b2.Does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
+}
+
+// TestPackageOverARelease installs the package over that of the last release on two hosts, each while it
+// serves the address. The operator's files stay, and the address is handed over in both directions.
+func TestPackageOverARelease(t *testing.T) {
+	t.Parallel()
+	needsDebian(t)
+	old := releases.Last().Version
+	debs := map[string]string{"/old.deb": scene.ReleasedFile(t, releases.Commit(old), "deb"), "/new.deb": releaseFile(t, "*.deb")}
+	s := scene.New(t)
+	b1, b2 := bootDebian(s, s.Servers[0], debs), bootDebian(s, s.Servers[1], debs)
+	for _, b := range []*scene.System{b1, b2} {
+		dpkg(b, "--install", "/old.deb")
+		writeEtc(b, s.HCL(scene.Config{}))
+		b.Does("sh", "-c", fmt.Sprintf("echo CONSUL_VIP_VIP_PRIORITY=%d >>/etc/default/consul-vip", editedPriority))
+		b.Does("systemctl", "start", scene.Unit)
+		runs(b, old)
+		s.Await(s.OwnedBy(b1.Host))
+	}
+	upgrades(b1, b2)
+	upgrades(b2, b1)
+}
+
+// editedPriority is set in the file that the package installs and the operator edits.
+const editedPriority = 7
+
+// upgrades installs /new.deb on the owner, which must hand the address to the standby.
+func upgrades(b *scene.System, standby *scene.System) {
+	s := b.Scene
+	s.T.Helper()
+	files := func() string { return b.Does("grep", "-r", "", "/etc/consul-vip", "/etc/default/consul-vip") }
+	before := files()
+	s.RestartClient()
+	s.Await(s.OwnedBy(b.Host))
+
+	dpkg(b, "--install", "/new.deb")
+	runs(b, strings.TrimSpace(scene.ReadFile(s.T.T, "../..", "VERSION")))
+	s.Await(s.OwnedBy(standby.Host))
+	s.Await(b.Logs("lock transferred"))
+	s.Equal(before, files(), "the configuration")
+	s.Holds(shows(b, "NeedDaemonReload", "no"))
+	s.T.Logf("upgrade of %s: %v", b.Host.Name, s.Pinger.Report())
+	s.Traffic.NoLongGap()
+}
+
+// runs requires that the unit is enabled, and that its process has this version and the edited priority.
+func runs(b *scene.System, version string) {
+	s := b.Scene
+	s.T.Helper()
+	s.Holds(shows(b, "UnitFileState", "enabled"))
+	s.Holds(shows(b, "ActiveState", "active"))
+	s.Await(s.Store.MemberWith(b.Host, s.VIP, editedPriority))
+	var local struct{ Version string }
+	s.NoError(json.Unmarshal([]byte(b.Does("/usr/bin/consul-vip", "status", "-local", "-json")), &local))
+	s.Equal(version, local.Version, "the version of the agent on "+b.Host.Name)
+}
+
+// needsDebian skips the test where no package can be installed.
+func needsDebian(t *testing.T) {
+	t.Helper()
+	scene.NeedsSystemd(t)
+	if _, err := exec.LookPath("dpkg"); err != nil {
+		t.Skip("this is no Debian: ", err)
+	}
+}
+
+// bootDebian boots a host with these files, where packages can be installed.
+func bootDebian(s *scene.Scene, h *lab.Host, files map[string]string) *scene.System {
+	s.T.Helper()
+	b := &scene.System{Scene: s, Host: h}
+	b.Boot(files)
+	// In a container, this file often keeps packages from starting services.
+	b.Does("rm", "-f", "/usr/sbin/policy-rc.d")
+	// With this one, each installation indexes all manual pages of the machine.
+	b.Does("rm", "-f", "/var/lib/man-db/auto-update")
+	return b
+}
+
+// writeEtc writes the configuration to the place where the package expects it.
+func writeEtc(b *scene.System, hcl string) {
+	b.Scene.T.Helper()
+	b.Does("sh", "-ec", `mkdir -p /etc/consul-vip; printf %s "$1" >/etc/consul-vip/vip.hcl`, "sh", hcl)
+}
+
+// dpkg runs dpkg, which wants the programs of root in PATH.
+func dpkg(b *scene.System, args ...string) {
+	b.Scene.T.Helper()
+	b.Does(append([]string{"env", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive", "dpkg"}, args...)...)
+}

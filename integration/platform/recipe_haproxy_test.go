@@ -1,0 +1,60 @@
+package platform
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+// keepalivedConfig is what the load balancers have before the recipe, but for the priority.
+const keepalivedConfig = `vrrp_instance WEB {
+  interface eth0
+  virtual_router_id 61
+  priority %d
+  virtual_ipaddress {
+    10.77.0.100
+  }
+}
+`
+
+// TestRecipeHAProxy follows docs/recipe-haproxy.md with Debian's HAProxy and keepalived.
+func TestRecipeHAProxy(t *testing.T) {
+	t.Parallel()
+	r := newRecipe(t, "recipe-haproxy.md", lab.ClusterConfig{Hosts: 2, ClientAgents: true})
+	h1, h2 := r.systems[0], r.systems[1]
+	web := visitor{r.Client, "http://10.77.0.100/"}
+	for _, app := range r.ConsulServers[:2] {
+		r.serveHTTP(app, ":8080", func(http.ResponseWriter, *http.Request) {})
+	}
+	for i, b := range r.systems {
+		write(b, "/etc/keepalived/keepalived.conf", fmt.Sprintf(keepalivedConfig, 101-i))
+		b.Does("systemctl", "enable", "--now", "haproxy", "keepalived")
+		r.Await(r.ServesAll(h1.Host))
+	}
+
+	r.createsTokens()
+	r.writes("/etc/haproxy/haproxy.cfg")
+	r.runs("systemctl reload haproxy", h1, h2)
+	r.writes("/etc/consul-vip/vip.hcl")
+	r.writes("/etc/systemd/system/consul-vip.service.d/site.conf")
+	r.runs("consul-vip validate", h1, h2)
+	r.runs("systemctl disable --now keepalived", h2)
+	r.sees("consul-vip members", `(?m)^h2 +alive +\S+ +no[ -]*$`, h2)
+	r.moves("the switch from keepalived", web, r.byCommand("consul-vip unpin"))
+	r.sees("consul-vip doctor", `10.77.0.100 +held .* h1:100 h2:100`, h1, h2)
+	p := r.addsAlerts(r.bootInstalled(r.Observer), "web")
+
+	unfit, _ := r.moves("a stop of HAProxy", web, r.byCommand("systemctl stop haproxy"))
+	r.Await(p.fires("ConsulVIPCheckUnfit", unfit.Host.Name))
+	r.runs("systemctl start haproxy", unfit)
+	r.allReady(p)
+
+	drained, _ := r.moves("a drain", web, r.byCommand("consul-vip drain"))
+	r.runs("consul-vip undrain", drained)
+	r.allReady(p)
+
+	dead, _ := r.moves("a power cut", web, r.cutsPower)
+	r.Await(p.fires("ConsulVIPInstanceDown", dead.Host.Name))
+}

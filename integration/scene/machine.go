@@ -1,0 +1,111 @@
+package scene
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+const (
+	// excusingPart is which part of a time limit the machine must have stalled to excuse a miss: a fifth. The meter
+	// takes samples, so it sees only some of the delays that the programs suffer.
+	excusingPart = 5
+	// mostTries is how often a test runs while the machine makes it miss.
+	mostTries = 5
+)
+
+// stalls measures the machine for all tests of this process.
+var stalls *lab.StallMeter
+
+// excusedTests has each *testing.T that the machine has made miss.
+var excusedTests sync.Map
+
+// Ran returns the time between two moments, less the stalls of the machine in it.
+func Ran(from, to time.Time) time.Duration { return to.Sub(from) - stalls.Stalled(from, to) }
+
+// Missed ends a test in which something has not happened in the time that the program allows for it. If the machine
+// was late in that time, the test is skipped, and [Tries] repeats it. Otherwise the program was late, and the test fails.
+//
+// No test may repeat, skip or accept less because of lateness in any other way.
+func (c *Checks) Missed(expected string, from, to time.Time) {
+	c.T.Helper()
+	c.MissedInSteps(expected, from, to, 0)
+}
+
+// MissedInSteps is [Checks.Missed] for work that loses a whole step to any stall, however short.
+func (c *Checks) MissedInSteps(expected string, from, to time.Time, step time.Duration) {
+	c.T.Helper()
+	allowed, stalled := to.Sub(from), stalls.Cost(from, to, step)
+	report := fmt.Sprintf("expected %s within %v, of which the machine's stalls took %v", expected, allowed.Round(time.Millisecond), stalled.Round(time.Millisecond))
+	if !excuses(stalled, allowed) {
+		c.FailNow(report + ": the program was late")
+	}
+	excusedTests.Store(c.T.T, true)
+	c.T.Skip(report)
+}
+
+// excuses reports whether the machine has stalled for enough of a time to be the cause of a miss.
+func excuses(stalled, allowed time.Duration) bool {
+	return allowed > 0 && stalled >= allowed/excusingPart
+}
+
+// Tries runs a test again, from its start, after the machine has made it miss; see [Checks.Missed]. One that misses
+// every time fails: a machine that is always busy must not hide a program that is always late. The test must not call
+// t.Parallel.
+func Tries(t *testing.T, test func(t *testing.T)) {
+	t.Helper()
+	for i := range mostTries {
+		var try *testing.T
+		passed := t.Run(fmt.Sprint("try ", i+1), func(t *testing.T) {
+			try = t
+			test(t)
+		})
+		if _, excused := excusedTests.LoadAndDelete(try); !passed || !excused {
+			return
+		}
+	}
+	t.Errorf("expected one of %d tries to be in time, saw none", mostTries)
+}
+
+// RunTries is [Tries] in a subtest.
+func RunTries(t *testing.T, name string, test func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { Tries(t, test) })
+}
+
+// handoverWaits are the warnings of each side of a handover, in all releases, and how long it has waited before.
+var handoverWaits = map[string]time.Duration{
+	"no ready from the successor":        500 * time.Millisecond,
+	"did not call for the address":       500 * time.Millisecond,
+	"no release from the previous owner": 150 * time.Millisecond,
+	"did not say that it let go":         150 * time.Millisecond,
+}
+
+// HandoversInTime requires that both frames of every handover so far have arrived in time.
+func (s *Scene) HandoversInTime() {
+	s.T.Helper()
+	for _, p := range s.Instances {
+		for _, e := range p.Entries() {
+			for warning, waited := range handoverWaits {
+				if strings.Contains(e.Message(), warning) {
+					s.Missed(fmt.Sprintf("the frame that %s lacks (%q)", p.Host.Name, e.Message()), e.Time().Add(-waited), e.Time())
+				}
+			}
+		}
+	}
+}
+
+// awaitCalm waits until the machine has not stalled for a moment: a lab that has just been closed may still keep the
+// kernel from changing addresses. It gives up soon, for the tests may pass all the same.
+func awaitCalm() {
+	const moment = 100 * time.Millisecond
+	for began := time.Now(); time.Since(began) < Slack; time.Sleep(moment / 10) {
+		if now := time.Now(); stalls.Stalled(now.Add(-moment), now) < moment/2 {
+			return
+		}
+	}
+}

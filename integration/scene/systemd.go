@@ -1,0 +1,83 @@
+package scene
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+)
+
+const (
+	// Unit is the name of the shipped unit.
+	Unit = "consul-vip.service"
+	// UnitFile is its path from a room.
+	UnitFile = "../../examples/consul-vip.service"
+)
+
+// System is a host with systemd and the unit.
+type System struct {
+	*lab.System
+	Scene *Scene
+	Host  *lab.Host
+	Dir   string // of the configuration
+}
+
+// BootShipped boots a host that runs the unit exactly as it is shipped, with a configuration.
+func (s *Scene) BootShipped(h *lab.Host, hcl string) *System {
+	s.T.Helper()
+	b := &System{Scene: s, Host: h, Dir: filepath.Join(h.Dir, s.Name)}
+	b.Configure(hcl)
+	file, err := filepath.Abs(UnitFile)
+	s.NoError(err)
+	b.Boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.Dir, "/etc/systemd/system/" + Unit: file}, Unit)
+	return b
+}
+
+// Boot starts systemd with these files and enabled units.
+func (b *System) Boot(files map[string]string, enabled ...string) {
+	b.Scene.T.Helper()
+	var err error
+	b.System, err = b.Host.Boot(b.Scene.T.Context(), files, enabled...)
+	b.Scene.NoError(err)
+	b.Scene.T.Cleanup(func() { b.Scene.NoError(b.Close()) })
+	b.Scene.LogOf("systemd", b.Process)
+}
+
+// Configure writes the configuration. The log is text, as by default.
+func (b *System) Configure(hcl string) {
+	b.Scene.T.Helper()
+	hcl = strings.Replace(hcl, "log_json = true\n", "", 1)
+	b.Scene.NoError(os.MkdirAll(b.Dir, 0o755))
+	b.Scene.NoError(os.WriteFile(filepath.Join(b.Dir, "vip.hcl"), []byte(hcl), 0o644))
+}
+
+// Does runs a program that must succeed.
+func (b *System) Does(args ...string) string {
+	b.Scene.T.Helper()
+	out, err := b.Run(b.Scene.T.Context(), args...)
+	b.Scene.NoError(err)
+	return out
+}
+
+// MainPID is the process of the unit, as the system counts.
+func (b *System) MainPID() string {
+	return strings.TrimSpace(b.Does("systemctl", "show", "--value", "--property=MainPID", Unit))
+}
+
+// Logs is met when the journal has a line of the unit.
+func (b *System) Logs(text string) Condition {
+	return Expect("the journal to have "+text, func() error {
+		if out := b.Journal("debug"); !strings.Contains(out, text) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// Journal returns the lines of the unit that have at least this priority.
+func (b *System) Journal(priority string) string {
+	b.Scene.T.Helper()
+	return b.Does("journalctl", "--output=cat", "--priority="+priority, "--unit="+Unit)
+}

@@ -1,0 +1,114 @@
+package services
+
+// What the owner's Consul agent says of a service while it reloads or restarts, or if it discards the output of checks.
+
+import (
+	"encoding/json"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// TestConsulAgentOfAService has one lab for all its cases, because they change and end its Consul agents.
+func TestConsulAgentOfAService(t *testing.T) {
+	t.Parallel()
+	w := scene.OwnLab(t, lab.Clients.Cluster())
+	for name, start := range scene.Followers {
+		scene.RunTries(t, "reload/"+name, func(t *testing.T) { reloadsMoveNothing(scene.NewIn(t, w), start) })
+	}
+	t.Run("away for longer than the session", func(t *testing.T) { previousOwnerReturns(scene.NewIn(t, w)) })
+	for name, start := range scene.Followers {
+		t.Run("discard_check_output/"+name, func(t *testing.T) { deadWithoutOutput(scene.NewIn(t, w), start) })
+	}
+}
+
+// registerWeb registers the service of the scene with a host's agent, with the address's tag and a check.
+func registerWeb(s *scene.Scene, h *lab.Host, check api.AgentServiceCheck) {
+	s.T.Helper()
+	name, agent := s.Name+"-web", s.Cluster.Of(h).API.Agent()
+	check.CheckID = name
+	s.NoError(agent.ServiceRegister(&api.AgentServiceRegistration{Name: name, Tags: []string{scene.AddressTag(s.VIP)}, Check: &check}))
+	s.T.Cleanup(func() { s.NoError(agent.ServiceDeregister(name)) })
+}
+
+// followWeb runs a web server and an instance on two hosts, and returns those of the owner.
+func followWeb(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab.Process) (owner, web *lab.Process) {
+	s.T.Helper()
+	for _, h := range s.Servers[:2] {
+		server := s.Services.Web(h, 200)
+		registerWeb(s, h, api.AgentServiceCheck{TCP: netip.AddrPortFrom(h.Loopback, scene.WebPort).String(), Interval: "1s"})
+		p := start(s, h)
+		s.Await(s.Store.MemberWith(h, s.VIP, 100))
+		if owner == nil {
+			owner, web = p, server
+			s.Await(s.OwnedBy(h))
+		}
+	}
+	s.RestartClient()
+	return owner, web
+}
+
+// reloadsMoveNothing reloads the owner's agent at moments that sweep through the interval of the polls.
+func reloadsMoveNothing(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab.Process) {
+	owner, _ := followWeb(s, start)
+	agent := s.Cluster.Of(owner.Host).API.Agent()
+	tenure, unfit := s.Tenure(owner), len(scene.Logged(owner, "a service is not fit"))
+	for range scene.NumberOf(s.T.T, "INTEGRATION_RELOADS", 5) {
+		began := time.Now()
+		for time.Since(began) < 100*time.Millisecond {
+			s.NoError(agent.Reload())
+		}
+		reloaded := time.Now()
+		s.Pass(1100*time.Millisecond - time.Since(began))
+		// A service that Consul lacks for half a second counts as gone.
+		if limit := began.Add(500 * time.Millisecond); reloaded.After(limit) && len(scene.Logged(owner, "a service is not fit")) > unfit {
+			s.Missed("Consul to reload", began, limit)
+		}
+	}
+	tenure.Unbroken()
+	s.Len(scene.Logged(owner, "a service is not fit"), unfit)
+}
+
+// previousOwnerReturns has the only instance of a service, whose check will not run during the test.
+func previousOwnerReturns(s *scene.Scene) {
+	h := s.Servers[2]
+	agent := s.Cluster.Of(h)
+	registerWeb(s, h, api.AgentServiceCheck{TCP: h.ConsulHTTP(), Interval: "1000h", Status: api.HealthPassing})
+	p := s.Services.StartPool(h, scene.ByDefault)
+	s.Await(s.OwnedBy(h))
+	session := s.Store.Session()
+	s.NoError(agent.Kill())
+	s.Await(s.Store.SessionGone(session))
+	s.NoError(agent.Start())
+	s.Exits(p, 4, scene.Soon)
+	began := time.Now()
+	s.Services.StartPool(h, scene.ByDefault)
+	s.Await(s.OwnedBy(h))
+	s.T.Log("from the exit to the address:", time.Since(began))
+	s.Await(s.CLI.StatusSays(h, "has not run yet"))
+}
+
+func deadWithoutOutput(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab.Process) {
+	h := s.Servers[0]
+	var settings map[string]any
+	file := filepath.Join(h.Dir, "consul.json")
+	s.NoError(json.Unmarshal([]byte(scene.ReadFile(s.T.T, file)), &settings))
+	settings["discard_check_output"] = true
+	text, err := json.Marshal(settings)
+	s.NoError(err)
+	s.NoError(os.WriteFile(file, text, 0o600))
+	s.NoError(s.Cluster.Of(h).API.Agent().Reload())
+
+	_, web := followWeb(s, start)
+	began := time.Now()
+	s.NoError(web.Kill())
+	s.Await(s.OwnedBy(s.Servers[1]))
+	s.T.Log("from the service's death to the next owner:", time.Since(began))
+}

@@ -1,0 +1,74 @@
+package takeover
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// TestCrash kills and freezes the owner. In both cases the kernel alone takes the
+// address away, and the successor waits until it has.
+func TestCrash(t *testing.T) {
+	t.Parallel()
+	for name, harm := range map[string]func(s *scene.Scene, p *lab.Process){
+		"killed": func(s *scene.Scene, p *lab.Process) { s.NoError(p.Kill()) },
+		"frozen": func(s *scene.Scene, p *lab.Process) { s.Faults.Freeze(p) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			scene.InFamilies(t, func(t *testing.T, s *scene.Scene, _ scene.Family) {
+				p := s.StartAll(scene.Config{})[0]
+				h1 := p.Host
+				events := s.Addresses.Monitor(h1)
+
+				began := time.Now()
+				harm(s, p)
+				s.AwaitWithin(scene.DeadMan+scene.Slack, s.Addresses.NotOn(h1))
+				t.Logf("the kernel took the address away after %v of at most %v", time.Since(began), scene.DeadMan+time.Second)
+				s.LessOrEqual(scene.LongestLifetime(events, s.VIP), scene.DeadMan, "lifetime of the address")
+				next := s.TakenOver(h1)
+				s.Traffic.Seen(h1, next)
+				s.Traffic.Announced(h1, next)
+
+				if p.Running() { // frozen
+					s.Signal(p, syscall.SIGCONT)
+					s.Exits(p, 4, scene.Soon)
+					s.Holds(s.Addresses.NotOn(h1))
+					s.Traffic.Seen(h1, next)
+					s.Traffic.Announced(h1, next)
+				}
+			})
+		})
+	}
+}
+
+// TestShortFreeze freezes the owner, but not for long enough to lose the address.
+// There is no check, and the address's lifetime is long, so that a slow machine does
+// not make them end.
+func TestShortFreeze(t *testing.T) {
+	t.Parallel()
+	s := scene.New(t)
+	p := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Consul: `  check_ttl = "0s"`})[0]
+	tenure := s.Tenure(p)
+	s.Faults.Freeze(p)
+	s.Pass(1500 * time.Millisecond) // more than the program takes for a slow machine
+	s.Signal(p, syscall.SIGCONT)
+	s.Await(scene.Mentions(p, "the process was paused, verifying the lock"))
+	s.Pass(scene.DeadMan)
+	tenure.Unbroken()
+	s.Traffic.Seen(p.Host)
+}
+
+// TestAddressRemoved removes the owner's address as a network manager might.
+func TestAddressRemoved(t *testing.T) {
+	scene.InFamilies(t, func(_ *testing.T, s *scene.Scene, _ scene.Family) {
+		p := s.StartAll(scene.Config{})[0]
+		s.NoError(p.Host.RemoveAddress("eth0", scene.PrefixOf(s.VIP)))
+		s.Await(scene.Logs(p, "another program removed the address, bound it again", 1))
+		s.Await(s.OwnedBy(p.Host))
+		s.Running(p)
+		s.Traffic.Seen(p.Host)
+	})
+}
