@@ -32,14 +32,14 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 	deadEnd := false
 	for ctx.Err() == nil {
 		keys, _ := s.Keys()
-		hears, gateway := l.hears(ctx, keys)
+		hears, conclusive := l.hears(ctx, keys)
 		if hears {
 			silent, heard = 0, heard+1
 		} else {
 			silent, heard = silent+1, 0
 		}
 		deadEnd = silent >= deadEndAfter || (deadEnd && heard < deadEndAfter)
-		if ctx.Err() == nil && l.SetDeadEnd(gateway && silent >= ownerAfter, deadEnd) {
+		if ctx.Err() == nil && l.SetDeadEnd(conclusive && silent >= ownerAfter, deadEnd) {
 			s.hearing.Set()
 		}
 		clock.Sleep(ctx, hearingInterval)
@@ -47,9 +47,9 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 }
 
 // hears probes the witnesses, and is true if there are none. It asks each family's wire, which thereby learns when its
-// gateway falls silent. gateway reports whether a gateway or a named witness has ever answered: without one, all other
-// hosts may have died.
-func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, gateway bool) {
+// gateway falls silent. conclusive reports whether a silence would show that the fault is this host's: a gateway or a
+// named witness has answered before, or there are two other members, which publish whether they hear each other.
+func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, conclusive bool) {
 	here, _ := l.state.Get()
 	asked := false
 	for _, f := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
@@ -59,13 +59,14 @@ func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, gatewa
 		if len(all) == 0 || !here.Identity.Source(all[0].Addr).IsValid() || !l.Wire.Uses(f) {
 			continue
 		}
+		conclusive = conclusive || len(w.Others) > 1
 		if len(w.Others) == 0 { // beside a dead gateway they are all that is left, and a keeper depends on them
 			w.Others = here.Former(keys, f)
 		}
 		asked, hears = true, l.Wire.Hears(ctx, here.Identity.Source(all[0].Addr), w) || hears
-		gateway = gateway || slices.ContainsFunc(gateways, func(h announcer.Host) bool { return l.Wire.Met(h.Addr) })
+		conclusive = conclusive || slices.ContainsFunc(gateways, func(h announcer.Host) bool { return l.Wire.Met(h.Addr) })
 	}
-	return hears || !asked || !here.Up, gateway
+	return hears || !asked || !here.Up, conclusive
 }
 
 // isolatedAfter is how long a link must be silent before an owner probes the witnesses. Standbys probe an
