@@ -28,7 +28,12 @@ type hostKey struct {
 	macs  string     // the host's, in the order of probing
 	from  netip.Addr // our own
 	check config.HostCheck
+	// factor multiplies the configured misses after a wrong verdict.
+	factor int
 }
+
+// misses is how many intervals in a row the host may miss.
+func (k hostKey) misses() int { return k.check.Misses * k.factor }
 
 // host is the host as the wire knows it.
 func (k hostKey) host() announcer.Host {
@@ -50,7 +55,7 @@ type hostCheck struct {
 	// Owned by the loop.
 	owned map[netip.Addr]*ownerSeen
 	dead  time.Time // when it counted as dead, or zero
-	since time.Time // when the check began, or the host was heard again
+	since time.Time // when the check began or the host was heard again; of a dead host, when it was heard last
 }
 
 // ownerKey returns the key, without settings, for a lock's owner. It is zero for this host or one it cannot check.
@@ -93,7 +98,7 @@ func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *
 		}
 		err := c.key.link.Wire.CheckHost(ctx, announcer.HostCheckConfig{
 			Host: key.host(), Source: key.from,
-			Interval: key.check.Interval, Misses: key.check.Misses,
+			Interval: key.check.Interval, Misses: key.misses(),
 			Canary:    func() announcer.Canary { return w.canary(c) },
 			Witnesses: func() announcer.Witnesses { return w.witnessesOf(c) },
 			Missed:    &c.missed, AllMissed: missed, Silent: c.onMiss, Needed: c.needsMiss,
@@ -170,7 +175,8 @@ func (w *Watcher) canary(c *hostCheck) announcer.Canary {
 	addrs, first := *c.addrs.Load(), int(max(c.missed.Load()-1, 0))
 	for i := range addrs {
 		addr := addrs[(first+i)%len(addrs)]
-		if r := keys.Locks[addr.String()].Record; r.State == leasestate.RecordHeld && r.Node == c.key.node {
+		r := keys.Locks[addr.String()].Record
+		if r.Node == c.key.node && (r.State == leasestate.RecordHeld || r.State == leasestate.RecordHandover) {
 			return announcer.Canary{Addr: addr, Source: here.Identity.Source(addr)}
 		}
 	}
@@ -207,7 +213,7 @@ func (w *Watcher) Status() []status.HostCheck {
 		c := w.running[key]
 		s := status.HostCheck{
 			Node: key.node, Host: key.addr.String(), Interface: key.link.Name, Addresses: []string{},
-			State: status.HostAlive, Since: c.since, Missed: int(c.missed.Load()), Misses: key.check.Misses,
+			State: status.HostAlive, Since: c.since, Missed: int(c.missed.Load()), Misses: key.misses(),
 		}
 		for _, addr := range slices.SortedFunc(maps.Keys(c.owned), netip.Addr.Compare) {
 			s.Addresses = append(s.Addresses, addr.String())

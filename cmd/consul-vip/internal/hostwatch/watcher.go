@@ -1,8 +1,8 @@
 // Package hostwatch finds out which owners' hosts are dead, sooner than Consul does.
 //
 // The first two members in line for an address probe its owner's host. The wire only suspects; Consul
-// decides, when the VIP steals the lock. A host that is heard again soon was not dead, and may miss more
-// from then on.
+// decides, when the VIP steals the lock. A host that was silent so briefly that more misses would have spared it
+// may miss more from then on.
 //
 // The agent's loop owns the [Watcher], and passes the [Verdicts] to the VIPs in the same iteration. Each
 // check is a goroutine that runs until the Watcher no longer needs it.
@@ -34,8 +34,10 @@ const (
 	// checkersPerHost is how many members in line for an address check its owner's host.
 	checkersPerHost = 2
 
-	// A host that answers within wronglyDead of its death was alive. Its miss limit then doubles for doubledFor.
-	wronglyDead   = 10 * time.Second
+	// awaitedFor is how long a dead host is still checked after it has lost its addresses. It may return with them.
+	awaitedFor = 10 * time.Second
+
+	// After a wrong verdict a host's miss limit doubles for doubledFor, up to maxMissFactor times the configured one.
 	doubledFor    = 24 * time.Hour
 	maxMissFactor = 4
 )
@@ -77,11 +79,14 @@ func (a Address) watched() bool {
 // owner returns the record of the host that has the address. It has no session if there is none to check.
 func (a Address) owner(keys *leasestate.State) leasestate.Record {
 	l := keys.Locks[a.Config.Addr().String()]
-	switch held := l.Session != "" && l.Record.State == leasestate.RecordHeld && l.Record.Session == l.Session; {
-	case held && (a.Server == "" || a.Server == l.Record.Node):
+	locked := l.Session != "" && l.Record.Session == l.Session
+	switch {
+	case locked && l.Record.State == leasestate.RecordHeld && (a.Server == "" || a.Server == l.Record.Node):
 		return l.Record
 	case a.Server != "":
 		return leasestate.Record{Node: a.Server, Session: cmp.Or(keys.Members[a.Server].Session, a.Server)}
+	case locked && l.Record.State == leasestate.RecordHandover: // which describes the previous owner's host
+		return leasestate.Record{Node: l.Record.Node, Session: l.Session}
 	}
 	return leasestate.Record{}
 }
@@ -214,7 +219,7 @@ func (w *Watcher) updateHostChecks(out *Verdicts) {
 			continue
 		}
 		c.owned = nil
-		if left := wronglyDead - time.Since(c.dead); !c.dead.IsZero() && left > 0 && !key.link.Closed() {
+		if left := awaitedFor - time.Since(c.dead); !c.dead.IsZero() && left > 0 && !key.link.Closed() {
 			w.updateSoon(left) // it may be heard again
 			continue
 		}
@@ -283,8 +288,7 @@ func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]h
 	if v.Server == "" && (!candidate || position >= checkersPerHost) {
 		return hostKey{}, false
 	}
-	key.check = cfg.HostCheck
-	key.check.Misses *= w.doubledMisses(r.Node, v.Link.Index)
+	key.check, key.factor = cfg.HostCheck, w.doubledMisses(r.Node, v.Link.Index)
 	return key, true
 }
 
@@ -294,16 +298,16 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 	state, _ := c.state.Get()
 	switch {
 	case state.Dead && c.dead.IsZero():
-		c.dead = time.Now()
-		w.updateSoon(wronglyDead)
+		c.dead, c.since = time.Now(), state.Since
+		w.updateSoon(awaitedFor)
 		w.log.Warn("a host does not answer on the wire", "node", c.key.node, "interface", c.key.link.Name,
-			"misses", c.key.check.Misses, "silent_for", printable.Duration(c.dead.Sub(state.Since)), "addresses", len(c.owned))
+			"misses", c.key.misses(), "silent_for", printable.Duration(c.dead.Sub(state.Since)), "addresses", len(c.owned))
 	case !state.Dead && !c.dead.IsZero():
 		w.onHeardAgain(c)
 		out.HeardOn = append(out.HeardOn, c.key.link)
 	}
 	// A check that began after this has not heard the host often enough.
-	inTime := state.Since.Add(-c.key.check.Interval * time.Duration(c.key.check.Misses))
+	inTime := state.Since.Add(-c.key.check.Interval * time.Duration(c.key.misses()))
 	for addr, seen := range c.owned {
 		if w.owners[addr] != seen {
 			continue // its VIP has ended
@@ -329,13 +333,14 @@ type doubled struct {
 	until time.Time
 }
 
-// onHeardAgain handles an answer from a host that counted as dead.
+// onHeardAgain handles an answer from a host that counted as dead. The verdict was wrong only if the highest miss limit
+// would have spared the host. After a longer silence, as of a pulled cable, more misses would only delay the next failover.
 func (w *Watcher) onHeardAgain(c *hostCheck) {
-	away := time.Since(c.dead)
+	away, silent := time.Since(c.dead), time.Since(c.since)
 	c.dead, c.since = time.Time{}, time.Now()
 	log := w.log.With("node", c.key.node, "interface", c.key.link.Name)
 	log.Info("the host answers on the wire again", "after", printable.Duration(away))
-	if away >= wronglyDead {
+	if silent >= c.key.check.Interval*time.Duration(c.key.check.Misses*maxMissFactor) {
 		return
 	}
 	key := doubledKey{c.key.node, c.key.link.Index}

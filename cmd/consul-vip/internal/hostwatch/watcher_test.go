@@ -220,7 +220,7 @@ func TestAHostThatWasNotDead(t *testing.T) {
 			checks[0].IsHeard()
 			checks[0].DiesNow()
 			require.Equal(t, "s2", h.dead(vip))
-			checks[0].IsHeard()
+			checks[0].Report(announcer.HostState{Heard: 100, Since: time.Now()})
 			require.Empty(t, h.dead(vip))
 			time.Sleep(lineDebounce)
 			synctest.Wait()
@@ -228,14 +228,53 @@ func TestAHostThatWasNotDead(t *testing.T) {
 		check := h.checks.Running()[0]
 		check.IsHeard()
 		check.DiesNow()
-		time.Sleep(wronglyDead)
+		time.Sleep(awaitedFor)
 		check.IsHeard()
 		time.Sleep(lineDebounce)
 		synctest.Wait()
-		assert.Len(t, h.logged("the host was not dead: it may miss more from now on", "node"), 4)
+		assert.Len(t, h.logged("the host was not dead: it may miss more from now on", "node"), 2)
 		time.Sleep(doubledFor)
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 8, vip), inLine)
 		assert.Equal(t, 8, h.checks.Running()[0].Misses, "after a day")
+	})
+}
+
+// No miss limit spares a host whose cable is pulled for a second.
+func TestARightVerdictDoublesNothing(t *testing.T) {
+	const vip = "10.0.0.1"
+	for silent, misses := range map[time.Duration]int{790 * time.Millisecond: 16, 810 * time.Millisecond: 8, 3 * time.Second: 8} {
+		watch(t, fixture.Config(t, "", vip), onSegment, func(h *host) {
+			h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip), map[string]int{vip: 0})
+			check := h.checks.Running()[0]
+			check.IsHeard()
+			returns := time.Now().Add(silent)
+			check.DiesNow()
+			time.Sleep(time.Until(returns))
+			check.Report(announcer.HostState{Heard: 100, Since: returns})
+			time.Sleep(lineDebounce)
+			synctest.Wait()
+			assert.Equal(t, misses, h.checks.Running()[0].Misses, "after a silence of %s", silent)
+		})
+	}
+}
+
+// The record of a handover describes the previous owner, so the successor's host comes from its member key.
+func TestASuccessorIsChecked(t *testing.T) {
+	const vip = "10.0.0.1"
+	watch(t, fixture.Config(t, "", vip), onSegment, func(h *host) {
+		keys := leasestate.NewKeys("p")
+		record := leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h3", Session: "s3", Owner: fixture.OwnerHost.Encode()}
+		h.setKeys(leasestate.New(keys, api.KVPairs{
+			{Key: keys.Lock(vip), Value: record.Encode(), Session: "s3", ModifyIndex: 5},
+			{Key: keys.Member("h3"), Value: fixture.OwnedBy(fixture.OwnerHost, "s2", 5).Members["h3"].Encode(), Session: "s3", ModifyIndex: 1},
+		}, 5), map[string]int{vip: 0})
+		require.Len(t, h.checks.Running(), 1)
+		check := h.checks.Running()[0]
+		assert.Equal(t, announcer.Host{Addr: netip.MustParseAddr("10.0.0.33"), MACs: peer.ParseMACs([]string{"02:00:00:00:00:33"})}, check.Host)
+		assert.Equal(t, vip, check.Canary().Addr.String(), "it may have bound the address")
+		check.IsHeard()
+		check.DiesNow()
+		assert.Equal(t, "s3", h.dead(vip))
 	})
 }
 
@@ -249,7 +288,7 @@ func TestADeadHostIsHeardAgain(t *testing.T) {
 		check.DiesNow()
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 6), nil)
 		require.Len(t, h.checks.Running(), 1)
-		time.Sleep(wronglyDead)
+		time.Sleep(awaitedFor)
 		synctest.Wait()
 		assert.Empty(t, h.checks.Running())
 	})
