@@ -42,7 +42,15 @@ type Contender struct {
 // Set replaces how to contend for the lock, whose name must be the same. During a hold, a changed Owner is written to
 // the record. Set never blocks and ends no hold.
 func (c *Contender) Set(lock Lock) {
-	c.change(func() { c.process.contenders.want(c, &lock) })
+	var setBack bool
+	c.change(func() {
+		before, _ := c.wanted.Get()
+		setBack = lock.LinkDown && !before.LinkDown && (c.held || c.process.contenders.setback.active)
+		c.process.contenders.want(c, &lock)
+	})
+	if setBack {
+		c.process.setBack(errLinkDown)
+	}
 }
 
 // Waiting tells people why this process leaves the free lock alone although it is eligible. It is empty unless that

@@ -42,7 +42,8 @@ type End struct {
 	// Clean: the function left nothing behind that may still use the lock.
 	Clean bool
 	// Outage, with LockLost or SessionLost: Consul has not answered lately. As the function of
-	// the hold sees it, it also means that Consul has not shown another holder.
+	// the hold sees it, it also means that Consul has shown no other holder, except with
+	// [Lock].Failover one that has not bound the address.
 	Outage bool
 	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
 	// it has At, the lock is transferred only after the function has returned.

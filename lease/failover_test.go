@@ -138,3 +138,48 @@ func TestANonceIsNoSignal(t *testing.T) {
 		require.False(t, strings.HasPrefix(nonce, "fe") || strings.HasPrefix(nonce, "01"), nonce)
 	}
 }
+
+// An owner that returns from its own outage finds the lock with a member that waits for it, or that has replaced it.
+func TestAnotherHolderAfterAnOutage(t *testing.T) {
+	const waits, serves = `{"state":"held","node":"h2","session":"other","before":[{"node":"h1"}]}`, `{"state":"held","node":"h2","session":"other"}`
+	for name, tt := range map[string]struct {
+		failover, outage bool
+		record           string
+		keeps            bool
+	}{
+		"it waits":          {true, true, waits, true},
+		"it serves":         {true, true, serves, false},
+		"without an outage": {true, false, waits, false},
+		"without failover":  {false, true, waits, false},
+	} {
+		bubble(t, func(b *instance) {
+			lock := keptLock()
+			lock.Failover = tt.failover
+			h := b.holdLock(lock)
+			held := h.acquired()
+			sleep(time.Second)
+			if tt.outage {
+				b.process.contact.noteRequest(context.DeadlineExceeded, b.process.now())
+			}
+			b.consul.Put(lockKey, tt.record, "other")
+			_ = h.ends(LockLost)
+			assert.Equal(t, tt.keeps, held.Ended().Outage, name)
+		})
+	}
+}
+
+func TestFreeLeavesTheHolderInTheRecord(t *testing.T) {
+	trio(t, func(c *cluster) {
+		index, victim := c.h1.consul.Get(lockKey).ModifyIndex, c.h1.session("h1")
+		c.h3.process.Free(c.h3.t.Context(), vip, index-1, assert.AnError)
+		require.Equal(t, victim, c.h1.consul.Get(lockKey).Session, "the key has changed since")
+
+		c.h3.process.Free(c.h3.t.Context(), vip, index, assert.AnError)
+		got := c.second.acquired()
+		assert.Equal(t, []state.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}}, got.Before, "it needs a proof")
+		assert.Empty(t, got.TookFrom)
+		assert.Equal(t, assert.AnError.Error(), got.Previous.Reason)
+		assert.Equal(t, "h1", got.Previous.Unheard.Node)
+		<-c.owner.result
+	})
+}

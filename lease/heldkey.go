@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -16,7 +17,8 @@ type heldKey struct {
 	session *session
 	name    string
 	log     hclog.Logger
-	known   *watermark // of the Held
+	known   *watermark            // of the Held
+	wanted  *latest.Latest[*Lock] // of the Contender
 
 	written  mark          // the write on which the next one is conditional
 	seen     time.Duration // when the query was sent that last showed the lock as ours
@@ -70,7 +72,11 @@ func (k *heldKey) lost(l state.Lock) End {
 		end.Outage = k.process.recentOutage()
 		return end
 	}
-	return lost("session " + l.Session + " holds it")
+	// With Failover, a holder that has not bound the address waits for the host that serves it, and returns the lock.
+	end := lost("session " + l.Session + " holds it")
+	lock, _ := k.wanted.Get()
+	end.Outage = lock.Failover && len(l.Record.Before) > 0 && k.process.recentOutage()
+	return end
 }
 
 // checkSeen ends the hold if no State has shown the lock for the session's TTL, and otherwise returns when to check

@@ -29,6 +29,9 @@ type Lock struct {
 	// Ineligible is why this process must not take the lock now; nil: it may. It ends no hold. Outside a hold it is
 	// published at once, so that no member transfers the lock to this process.
 	Ineligible error
+	// LinkDown says that the link on which others reach this host has failed. If that begins during a hold or a setback,
+	// the process ranks last as after a steal, which the others may have had no time for.
+	LinkDown bool
 	// Unfit is why the service behind the lock is not fit here; nil: it is. Fit members then go first, whatever their
 	// priority, and a held lock is transferred to one of them. With UnfitIneligible this process does not take the lock.
 	Unfit           error
@@ -41,7 +44,7 @@ type Lock struct {
 	Keep    bool
 	Keeping string
 	// Failover says that this process would take the address over without Consul, and FailoverOff why it cannot use that
-	// mode at all. Both are only published: see [state.State.NoFailover].
+	// mode at all. Both are published: see [state.State.NoFailover]. Failover also affects [End].Outage.
 	Failover    bool
 	FailoverOff string
 	// Serving says that this process serves the address without the lock, in that mode. It then acquires a free lock at

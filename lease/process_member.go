@@ -157,7 +157,7 @@ func (k *Keeper) setBack(reason error) {
 		length = a.setback.length
 	})
 	if begun {
-		k.log.Warn("ranking last, and taking no locks from other hosts", "for", length.String(), "reason", reason)
+		k.log.Warn("ranking last", "for", length.String(), "reason", reason)
 	}
 }
 

@@ -1,6 +1,11 @@
 package lease
 
-import "time"
+import (
+	"errors"
+	"time"
+)
+
+var errLinkDown = errors.New("a link of this host went down")
 
 const (
 	firstSetback   = 10 * time.Second
@@ -9,8 +14,8 @@ const (
 	setbackReset = 10 * time.Minute
 )
 
-// setback is the time after a lock was stolen from this process. Meanwhile it ranks last, and steals no lock, because
-// it may be the host that hears nobody. It remains a member, and is the successor if there is no other.
+// setback is the time after this host has fallen silent as an owner. Meanwhile it ranks last, because that may happen
+// again. It remains a candidate, and gets a lock in any of the usual ways if there is no other.
 type setback struct {
 	active bool
 	taken  int           // the number of stolen locks since the start of the process

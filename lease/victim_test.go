@@ -51,7 +51,7 @@ func (b *instance) unlocked() func() int32 {
 	return n.Load
 }
 
-// A victim ranks last and takes nothing, but it is a member and may be the successor.
+// A victim ranks last and leaves a steal to the others, but it is a member and may be the successor.
 func TestAVictim(t *testing.T) {
 	var out syncBuffer
 	trioLogging(t, hclog.New(&hclog.LoggerOptions{Output: &out}), func(c *cluster) {
@@ -90,22 +90,54 @@ func TestAVictim(t *testing.T) {
 	})
 }
 
-// After its setback a victim takes again.
-func TestAVictimTakesAfterItsSetback(t *testing.T) {
+// A victim steals during its setback if it is the only candidate, and else only if it ranks first again.
+func TestAVictimSteals(t *testing.T) {
+	for alone, after := range map[bool]time.Duration{true: stealHoldOff, false: firstSetback} {
+		trio(t, func(c *cluster) {
+			began := time.Now()
+			if alone {
+				c.h1.drain("h3")
+			}
+			c.h2.finds(ours, "h1")
+			c.second.acquired()
+			c.owner.ends(Taken)
+			c.owner = c.h1.hold()
+			synctest.Wait()
+			c.h1.finds(ours, "h2")
+			got := c.owner.acquired()
+			assert.Equal(t, "h2", got.TookFrom)
+			assert.GreaterOrEqual(t, time.Since(began), after)
+			assert.Less(t, time.Since(began), after+time.Second)
+			c.second.ends(Taken)
+			c.second = c.h2.holdLock(ours)
+			_ = c.owner.release("done")
+		})
+	}
+}
+
+// A link that fails under an owner begins a setback, and each further failure prolongs it. A standby's link begins none.
+func TestAFlappingLinkRanksLast(t *testing.T) {
 	trio(t, func(c *cluster) {
-		began := time.Now()
-		c.h2.finds(ours, "h1")
+		down := ours
+		down.LinkDown = true
+		flap := func(b *instance) {
+			b.contenders[vip].Set(down)
+			sleep(time.Second)
+			b.contenders[vip].Set(ours)
+		}
+		flap(c.h2)
+		assert.Equal(t, 100, c.h1.priority("h2"))
+		flap(c.h1)
+		c.owner.stops("the link is down")
 		c.second.acquired()
-		c.owner.ends(Taken)
 		c.owner = c.h1.hold()
-		synctest.Wait()
-		c.h1.finds(ours, "h2")
-		got := c.owner.acquired()
-		assert.Equal(t, "h2", got.TookFrom)
-		assert.GreaterOrEqual(t, time.Since(began), firstSetback)
-		assert.Less(t, time.Since(began), firstSetback+time.Second)
-		c.second.ends(Taken)
-		c.second = c.h2.holdLock(ours)
+		for range 5 {
+			sleep(firstSetback / 2)
+			assert.Equal(t, 1101, c.h1.priority("h1"))
+			flap(c.h1)
+		}
+		sleep(firstSetback)
+		assert.Equal(t, 100, c.h1.priority("h1"))
 		_ = c.owner.release("done")
 	})
 }

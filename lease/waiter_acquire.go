@@ -27,7 +27,7 @@ func (w *waiter) newTenure(v observed, s *session, previous state.Record, lock *
 		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
 		contender: w.Contender, process: k, session: s, bound: make(chan struct{}), silent: silentOwners{process: k, began: v.Index},
 	}
-	key := heldKey{process: k, session: s, name: w.name, log: w.log, known: &h.known, written: mark{history: v.History}, seen: v.sent}
+	key := heldKey{process: k, session: s, name: w.name, log: w.log, known: &h.known, wanted: &w.wanted, written: mark{history: v.History}, seen: v.sent}
 	return &tenure{h: h, key: key, records: records{h: h, current: record}}
 }
 

@@ -65,7 +65,7 @@ func (w *waiter) considerSteal(ctx context.Context, v observed, s *session, l st
 	if !w.best(v.State, s, l) && !w.stepsIn(v.State, lock, now) {
 		return nil, positionDelay // the ranking changes with other locks, which wakes nobody
 	}
-	if wait := max(holdOff, w.process.setbackLeft(), w.attempt.again-now); wait > 0 {
+	if wait := max(holdOff, w.attempt.again-now); wait > 0 {
 		return nil, wait
 	}
 	return w.steal(ctx, v, s, l, lock)

@@ -336,3 +336,5 @@ var errTest = errors.New("ended by a test")
 func (*fakeHost) Now() time.Duration                          { return 0 }
 func (*fakeHost) Outage() (bool, <-chan struct{})             { return false, nil }
 func (*fakeHost) Answers(context.Context, time.Duration) bool { return true }
+
+func (*fakeHost) Free(context.Context, string, uint64, error) {}

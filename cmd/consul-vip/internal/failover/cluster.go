@@ -15,6 +15,7 @@ type Locks interface {
 	Now() time.Duration // a clock that counts a suspend
 	Outage() (failing bool, changed <-chan struct{})
 	Answers(ctx context.Context, since time.Duration) bool
+	Free(ctx context.Context, name string, index uint64, reason error)
 }
 
 const (

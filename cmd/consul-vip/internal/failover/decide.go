@@ -84,8 +84,9 @@ const transferTime = 3 * time.Second
 // superseded returns why a keeper must unbind, or nil. since is the index that the lock had when the keeping began, and
 // unchanged is how long Consul has shown the lock's current index.
 //
-// If the index is still the same, the holder is gone, and Consul ends its session within twice the TTL. A newer holder that
-// does not transfer the lock cannot hear the keeper, and serves the address too.
+// If the index is still the same, the holder is gone, and Consul ends its session within twice the TTL. A newer holder
+// whose record still names previous owners has not bound the address: it waits for the keeper to get a session, and tells
+// it when to give way. Any other cannot hear the keeper, and serves the address too.
 func superseded(keys *leasestate.State, name, node string, since uint64, unchanged, ttl time.Duration) error {
 	status, owner := keys.Owner(name)
 	switch l := keys.Locks[name]; {
@@ -93,7 +94,7 @@ func superseded(keys *leasestate.State, name, node string, since uint64, unchang
 		return errLocked
 	case l.Session == "" || owner == node:
 		return nil
-	case unchanged > 2*ttl+transferTime, l.Index != since && unchanged > transferTime:
+	case unchanged > 2*ttl+transferTime, l.Index != since && len(l.Record.Before) == 0 && unchanged > transferTime:
 		return cause.Outage.Errorf("%s has the lock, and does not transfer it", owner)
 	}
 	return nil

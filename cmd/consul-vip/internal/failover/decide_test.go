@@ -100,6 +100,15 @@ func TestBidDelay(t *testing.T) {
 	}
 }
 
+// awaitedBy is heldBy for a holder that has not bound the address.
+func awaitedBy(node string) *api.KVPair {
+	pair := heldBy(node)
+	record := leasestate.ParseRecord(pair.Value)
+	record.Before = []leasestate.Before{{Node: "h1"}}
+	pair.Value = record.Encode()
+	return pair
+}
+
 func TestSuperseded(t *testing.T) {
 	const ttl = 30 * time.Second
 	for name, tt := range map[string]struct {
@@ -114,6 +123,8 @@ func TestSuperseded(t *testing.T) {
 		"the dead owner's session":        {keysOf(heldBy("h1")), 90, 2 * ttl, ""},
 		"a session that outlives its TTL": {keysOf(heldBy("h1")), 90, 3 * ttl, "h1 has the lock"},
 		"a new holder":                    {keysOf(heldBy("h3")), 80, transferTime, ""},
+		"a new holder that waits":         {keysOf(awaitedBy("h3")), 80, 2 * ttl, ""},
+		"a new holder that is stuck":      {keysOf(awaitedBy("h3")), 80, 3 * ttl, "h3 has the lock"},
 		"a new holder that does not hear": {keysOf(heldBy("h3")), 80, 2 * transferTime, "h3 has the lock"},
 	} {
 		if err := superseded(tt.keys, vip, "h2", tt.since, tt.unchanged, ttl); tt.want == "" {

@@ -92,6 +92,7 @@ type Deputy struct {
 	noConsul   bool   // Consul did not answer at the last step
 	generation uint32 // the highest that any owner has signalled; each takeover without the lock raises it
 	standby    standbyState
+	staleLock  staleLock
 	owner      ownerState
 }
 

@@ -61,10 +61,11 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	if !d.lacksConsul(ctx, failing || d.standby.loss.Cause != "") {
 		d.standby = standbyState{lastVerdict: d.standby.lastVerdict, quietUntil: d.standby.quietUntil}
 		d.setWatched("")
+		wait := d.stepStaleLock(ctx, keys, s, owner.at)
 		if failing {
-			return interval
+			return min(wait, interval)
 		}
-		return idle
+		return wait
 	}
 	d.setWatched(owner.node)
 	if d.standby.loss.Cause == "" {
@@ -127,11 +128,14 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 	keys, _ := d.cluster.locks.State()
 	fit, group, _ := d.inGroup(keys, s)
 	self := d.self(*cmp.Or(d.standby.ownBid, &signal{unfit: !fit})) // both bidders must compare the same two signals
+	_, holder := keys.Owner(d.name)
+	d.staleLock.noteSignal(from, holder, keys.Locks[d.name].Index, d.cluster.period())
 	switch from.said.kind {
 	case kindServing:
 		d.standby.noteOwner(from)
 		d.standby.vetoed = false
-		if from.said.unfit && fit && group != groupElsewhere && d.mayBid(keys, s) && d.lacksConsul(ctx, true) {
+		_, member := keys.Members[d.cluster.locks.Node()] // else it could get no lock
+		if from.said.unfit && fit && group != groupElsewhere && d.mayBid(keys, s) && (member || d.lacksConsul(ctx, true)) {
 			_ = d.send(ctx, signal{kind: kindOffer})
 		}
 	case kindStopped:

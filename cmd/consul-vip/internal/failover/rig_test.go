@@ -86,6 +86,7 @@ type world struct {
 
 	sent      []sentSignal
 	polls     int
+	freed     error // why the lock was
 	stoodIn   []Loss
 	gaveWay   string // the reason
 	planned   bool
@@ -240,6 +241,13 @@ func (r *rig) Answers(ctx context.Context, _ time.Duration) bool {
 		case <-ctx.Done():
 			return false
 		}
+	}
+}
+
+func (r *rig) Free(_ context.Context, _ string, index uint64, reason error) {
+	r.with(func() { r.freed = reason })
+	if keys, _ := r.keys.Get(); keys.Locks[vip].Index == index {
+		r.keys.Set(membersAnd())
 	}
 }
 

@@ -21,7 +21,7 @@ var leaseMutations = []mutation{
 		"two hosts answer", "",
 	},
 	{
-		"a victim takes locks soon",
+		"a victim ranks first again soon",
 		"lease/setback.go",
 		"firstSetback   = 10 * time.Second", "firstSetback   = 2100 * time.Millisecond",
 		"after a lock was taken from it", "^(stall in turn|move|pause)$",

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
@@ -28,7 +30,7 @@ const (
 	missedBefore = 4 * time.Second
 
 	// safeFor is how long after a take nobody takes the lock again, and setBackFor how
-	// long its victim takes none, once it has heard of it.
+	// long its victim ranks last, once it has heard of it.
 	safeFor    = 5 * time.Second
 	setBackFor = 10 * time.Second
 )
@@ -53,10 +55,11 @@ type takes struct {
 	last    map[netip.Addr]*take     // the present owner's
 	victims map[string]time.Duration // when a lock was last taken from a session
 	written map[string]time.Duration // when the member key of a host last changed
+	behind  map[string]bool          // that key says that the host ranks last
 }
 
 func newTakes() takes {
-	return takes{last: map[netip.Addr]*take{}, victims: map[string]time.Duration{}, written: map[string]time.Duration{}}
+	return takes{last: map[netip.Addr]*take{}, victims: map[string]time.Duration{}, written: map[string]time.Duration{}, behind: map[string]bool{}}
 }
 
 // changed is called for each change of a key.
@@ -118,8 +121,8 @@ func (c *cluster) judgeTake(t *take, by string) {
 		c.violate("%s has taken %s from %s, which it could hear", successor, addr, victim)
 	case last != nil && t.at-last.at < safeFor:
 		c.violate("%s has taken %s from %s, which had taken it %s before", successor, addr, victim, t.at-last.at)
-	case isVictim && !unaware && t.at-setBack > hearsWithin && t.at-setBack < setBackFor:
-		c.violate("%s has taken %s %s after a lock was taken from it", successor, addr, t.at-setBack)
+	case isVictim && !unaware && t.at-setBack > hearsWithin && t.at-setBack < setBackFor && !c.takes.behind[successor]:
+		c.violate("%s has taken %s %s after a lock was taken from it, and does not rank last", successor, addr, t.at-setBack)
 	}
 }
 
@@ -175,7 +178,7 @@ func (c *cluster) noteMember(change simconsul.Change) {
 	defer c.net.mu.Unlock()
 	for _, h := range c.hosts {
 		if change.Key == c.keys.Member(h.name) {
-			c.takes.written[h.name] = c.log.elapsed()
+			c.takes.written[h.name], c.takes.behind[h.name] = c.log.elapsed(), ranksLast(change.New)
 		}
 	}
 	for _, t := range c.takes.felt {
@@ -183,6 +186,20 @@ func (c *cluster) noteMember(change simconsul.Change) {
 			t.wrote = true
 		}
 	}
+}
+
+// ranksLast reports whether a member key, which may be nil, shows a setback.
+func ranksLast(key *api.KVPair) bool {
+	var m state.Member
+	if key == nil || m.UnmarshalJSON(key.Value) != nil {
+		return false
+	}
+	for name := range m.VIPs {
+		if _, last := m.Priority(name); last {
+			return true
+		}
+	}
+	return false
 }
 
 // wroteLately reports whether a change of a host's member key may still be news to others. Call it with the network's

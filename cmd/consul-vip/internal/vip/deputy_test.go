@@ -32,6 +32,8 @@ type fakeConsul struct{ *fakeVIP }
 func (c fakeConsul) Outage() (bool, <-chan struct{})             { return c.outage.Load(), nil }
 func (c fakeConsul) Answers(context.Context, time.Duration) bool { return !c.outage.Load() }
 
+func (fakeConsul) Free(context.Context, string, uint64, error) {}
+
 // newFailoverVIP returns a VIP with on_outage = "failover", which all members have.
 func newFailoverVIP(env ...func(*Env)) *fakeVIP {
 	consul := new(fakeConsul)

@@ -149,8 +149,9 @@ func TestWhomALockWasTakenFrom(t *testing.T) {
 		f.vip.SetDead(&hostwatch.Dead{Session: "s2"})
 		assert.Equal(t, "s2", f.contender.last().Dead)
 		held := &lease.Held{Previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2", Session: "s2"}, TookFrom: "h2", Answered: true, Before: crashed.before}
-		stolen := func() *victim { return victimOf(held, peer.Owner{}, f.vip.dead.Load()) }
+		stolen := func() *victim { return victimOf(held, fixture.OwnerHost, f.vip.dead.Load()) }
 		assert.True(t, stolen().sure)
+		assert.False(t, victimOf(held, peer.Owner{}, f.vip.dead.Load()).sure, "a successor has not described its host")
 		held.Before = []leasestate.Before{h2, h3}
 		assert.False(t, stolen().sure, "somebody else was before")
 		held.Before, held.Answered = crashed.before, false

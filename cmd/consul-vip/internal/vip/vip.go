@@ -228,6 +228,7 @@ func (v *VIP) lock() lease.Lock {
 		PreemptDelay: cfg.PreemptDelay,
 		Owner:        v.env.process.On(v.Link().Name, here.Local, cfg.Addr()).Encode(),
 		Ineligible:   v.Ineligible(),
+		LinkDown:     !here.Usable,
 		Failing:      v.events.hookError(),
 		Logger:       v.log.Named("lease"),
 		Unbound:      cfg.Unbound,

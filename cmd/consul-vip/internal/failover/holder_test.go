@@ -1,0 +1,70 @@
+package failover
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/announcer"
+)
+
+func TestFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering = nil })
+		r.hear(h1, signal{kind: kindStopped})
+		r.pass(writeTime)
+		assert.NoError(t, r.freed, "the holder may still write")
+		r.pass(announcer.WitnessedSilence)
+		assert.Equal(t, errStopped, r.freed)
+		assert.Empty(t, r.sent, "it has Consul, so it does not bid")
+	})
+}
+
+func TestLeavesTheLockAlone(t *testing.T) {
+	for name, tt := range map[string]struct {
+		from      byte
+		meanwhile func(*rig)
+	}{
+		"the address answers":      {h1, func(r *rig) { r.set(func() { r.answering = []byte{h1} }) }},
+		"the holder has written":   {h1, func(r *rig) { r.keys.Set(membersAnd()) }},
+		"the holder takes over":    {h1, func(r *rig) { r.hear(h1, signal{kind: kindHolding}) }},
+		"no witness answers":       {h1, func(r *rig) { r.set(func() { r.noWitness = true }) }},
+		"this host could not bind": {h1, func(r *rig) { r.set(func() { r.standing.Able = false }) }},
+		"a previous owner stopped": {h3, func(*rig) {}},
+		"no member stopped":        {outsider, func(*rig) {}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.set(func() { r.answering = nil })
+				r.hear(tt.from, signal{kind: kindStopped})
+				tt.meanwhile(r)
+				r.pass(time.Minute)
+				assert.NoError(t, r.freed)
+			})
+		})
+	}
+}
+
+// The signals of a killed owner end long before its kernel removes the address.
+func TestFreesTheLockOfAKilledOwnerWithoutConsul(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.keepHearing(h1, signal{kind: kindServing}, sec, 5*sec)
+		assert.Zero(t, r.polls)
+		r.pass(deadMan + sec)
+		assert.NoError(t, r.freed)
+		r.set(func() { r.answering = nil })
+		r.pass(sec + answerTime + announcer.WitnessedSilence)
+		assert.Equal(t, errSilent, r.freed)
+	})
+}
+
+// The signals also end when the owner has Consul again.
+func TestPollsEndWhileTheAddressAnswers(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.hear(h1, signal{kind: kindServing})
+		r.pass(time.Hour)
+		assert.InDelta(t, 10, r.polls, 1)
+		assert.NoError(t, r.freed)
+	})
+}
