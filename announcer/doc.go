@@ -20,7 +20,7 @@
 //   - Ready and released are the two frames of a handover. Both are probes, and carry
 //     the [Nonce] of the handover. The successor sends ready when it waits for the
 //     address; the owner sends released after it has removed the address.
-//   - A [Signal] is a broadcast probe whose nonce carries five bytes of the caller.
+//   - A [Signal] is a probe whose nonce carries five bytes of the caller.
 //   - A request asks for a host's own address, from an address of this
 //     host. Its answer shows that the host is alive.
 //   - A ping is an ICMP echo request, sent to a known MAC with a hop limit of 1.

@@ -17,6 +17,10 @@ type Claim struct {
 	Addr     netip.Addr
 	MAC      net.HardwareAddr // of the claiming station, never of this host
 	Received time.Time        // by the kernel; on the monotonic clock
+
+	// Indirect says that the frame answers a probe, which a switch may do in the name of MAC (RFC 9161). With IPv6 an
+	// announcement looks the same. The answer to [Wire.Request] is direct.
+	Indirect bool
 }
 
 // A Listener receives the claims of one address. Create it with [Wire.Listen] and

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
@@ -138,7 +139,7 @@ func (p *proof) blocked(s *suspect) time.Duration {
 // probe sends the probes of one round and reports whether all were sent.
 func (p *proof) probe(ctx context.Context, res pace.Reservation, s *suspect) (sent bool, err error) {
 	if p.broadcasts(s) {
-		sent, err = p.send(ctx, res, s, frame.Broadcast)
+		sent, err = p.send(ctx, res, s, s.broadcastTarget(), netip.Addr{})
 		p.mu.Lock()
 		p.broadcastAt = time.Now() // the frame may have waited for the pacer
 		p.mu.Unlock()
@@ -149,7 +150,7 @@ func (p *proof) probe(ctx context.Context, res pace.Reservation, s *suspect) (se
 			return sent, err
 		}
 	}
-	return p.send(ctx, res, s, s.target())
+	return p.send(ctx, res, s, s.target(), s.host.Addr)
 }
 
 // broadcasts reports whether this round of s is also broadcast: the first one since it
@@ -164,7 +165,7 @@ func (p *proof) broadcasts(s *suspect) bool {
 	case s.has, s.kind == unconfirmed, p.anyUnconfirmed():
 		return false
 	case s.answers > 0 && (p.neighbors.family == IPv4 || s.evidence.released > 0):
-		return false // with IPv6, a host without its own address answers broadcasts only
+		return false // with IPv6, a host without its own address answers only what is sent to the address's group
 	case s.sinceBroadcast > 0 && s.sinceBroadcast < broadcastRounds:
 		s.sinceBroadcast++
 		return false
@@ -177,14 +178,14 @@ func (p *proof) broadcasts(s *suspect) bool {
 	return true
 }
 
-// send sends one probe and reports whether it was sent. An error ends Prove.
-func (p *proof) send(ctx context.Context, res pace.Reservation, s *suspect, to net.HardwareAddr) (sent bool, err error) {
+// send sends one probe and reports whether it was sent. host is the receiver's own address, or zero. An error ends Prove.
+func (p *proof) send(ctx context.Context, res pace.Reservation, s *suspect, to net.HardwareAddr, host netip.Addr) (sent bool, err error) {
 	rank := normalRank
 	if s.has {
 		rank = ownedRank
 	}
 	err = p.sender.send(ctx, res, rank, func(own net.HardwareAddr) frame.Frame {
-		return p.sender.protocol.Probe(to, own, p.config.Source, p.config.Addr, s.host.Addr)
+		return p.sender.protocol.Probe(to, own, p.config.Source, p.config.Addr, host)
 	})
 	now := time.Now()
 	switch {

@@ -70,6 +70,15 @@ func (s *suspect) target() net.HardwareAddr {
 	return s.host.MACs[0]
 }
 
+// broadcastTarget returns the MAC to send a broadcast to. With IPv6 broadcasts go on after an answer, which may have been a
+// switch's. They are then sent to the suspect's MAC, where only the suspect can answer them.
+func (s *suspect) broadcastTarget() net.HardwareAddr {
+	if s.answeredBy != nil {
+		return s.answeredBy
+	}
+	return frame.Broadcast
+}
+
 func (s *suspect) unknown() bool { return len(s.host.MACs) == 0 }
 
 // nextFrames estimates the frames of the next round. A round that needs more is void if the budget has none left.

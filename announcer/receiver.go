@@ -67,7 +67,7 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 		r.tally.add(m.verdict)
 		r.hear(m.MAC, m.received)
 		for _, l := range listeners {
-			l.deliver(Claim{Addr: m.Sender, MAC: m.MAC, Received: m.received})
+			l.deliver(Claim{Addr: m.Sender, MAC: m.MAC, Received: m.received, Indirect: m.AnswersProbe()})
 		}
 		deliver(m)
 	})

@@ -1,6 +1,7 @@
 package announcer
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -31,9 +32,27 @@ type ReceivedSignal struct {
 // SendSignal broadcasts a probe for addr that carries s. It is like [Wire.Probe] in all else: a host that has the
 // address answers it, with IPv6 to all nodes.
 func (w *Wire) SendSignal(ctx context.Context, addr netip.Addr, s Signal) error {
+	return w.SendSignalTo(ctx, addr, s, frame.Broadcast)
+}
+
+// SendSignalTo is [Wire.SendSignal] for one MAC. A switch that suppresses ARP passes such a frame.
+func (w *Wire) SendSignalTo(ctx context.Context, addr netip.Addr, s Signal, to net.HardwareAddr) error {
 	n := Nonce{SignalMark}
 	copy(n[1:], s[:])
-	return w.sendProbes(ctx, pace.ProbeLane, addr, n, frame.Broadcast)
+	return w.sendProbes(ctx, pace.ProbeLane, addr, n, to)
+}
+
+// Request asks one MAC for addr from source, an address of this host. A [Listener] receives the answer as a claim that is
+// not Indirect. It blocks and fails as [Wire.SendReady] does.
+func (w *Wire) Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error {
+	addr, addrErr := w.family.unmap(addr)
+	source, sourceErr := w.family.unmap(source)
+	if err := cmp.Or(addrErr, sourceErr); err != nil {
+		return err
+	}
+	return w.sender.sendOne(ctx, pace.ProbeLane, func(own net.HardwareAddr) frame.Frame {
+		return w.sender.protocol.Request(to, own, source, addr)
+	})
 }
 
 // Signals subscribes to the signals about addr.

@@ -52,6 +52,11 @@ type Message struct {
 // IsAnswer reports whether m is a reply, and not a gratuitous one.
 func (m Message) IsAnswer() bool { return m.Reply && m.Sender != m.Target }
 
+// AnswersProbe reports whether m is a reply to a station without an address. With IPv6 that goes to all nodes.
+func (m Message) AnswersProbe() bool {
+	return m.Reply && (m.Target.IsUnspecified() || m.Target.IsMulticast())
+}
+
 // A Kind is the result of decoding a frame.
 type Kind int
 

@@ -29,13 +29,14 @@ type Clearance struct {
 	// Context ends with the clearance.
 	Context context.Context
 
-	deputy   *Deputy
-	previous []announcer.Host // the previous owners; the takeover waits for their release itself
-	handover bool             // the previous owner has transferred the lock
-	signals  link.SignalListener
-	claims   link.Listener
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
+	deputy    *Deputy
+	messenger messenger
+	previous  []announcer.Host // the previous owners; the takeover waits for their release itself
+	handover  bool             // the previous owner has transferred the lock
+	signals   link.SignalListener
+	claims    link.Listener
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
 
 	mu          sync.Mutex // guards the following field
 	signalledAt time.Duration
@@ -45,7 +46,10 @@ type Clearance struct {
 // serves, it has the lock transferred there, or else asks that member to give way. waits is called if that takes time.
 // It returns nil if ctx ends, or Consul does not answer. Close the Clearance.
 func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, handover bool, waits func()) *Clearance {
-	c := &Clearance{deputy: d, previous: previous, handover: handover, signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr)}
+	c := &Clearance{
+		deputy: d, messenger: messenger{deputy: d}, previous: previous, handover: handover,
+		signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr),
+	}
 	c.Context, c.cancel = context.WithCancel(ctx)
 	defer d.address.ServedBy("")
 	for began := time.Now(); ; {
@@ -61,7 +65,7 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 			return nil
 		}
 		if time.Since(began) > rejoinTime(owner, d.address.Standing().Fit) {
-			_ = d.send(c.Context, signal{kind: kindGiveWay})
+			_ = c.messenger.send(c.Context, signal{kind: kindGiveWay})
 		}
 		c.awaitStopped()
 	}
@@ -84,6 +88,7 @@ func (c *Clearance) Close() {
 }
 
 // findStandIn probes for another member that serves the address. owner is zero if only that member's kernel answers.
+// The answer may be a switch's. Then the next call sends no broadcast, and gets none.
 func (c *Clearance) findStandIn() (owner station, served bool) {
 	d, began, needed := c.deputy, time.Now(), holderProbes
 	known, suspected := d.activeStandIn()
@@ -96,7 +101,7 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid
 			sent = 0
 		}
-		owner, served = c.readFrames(began)
+		owner, served = c.readFrames(began, true)
 		served = served || (suspected && err != nil)
 	}
 	if served && owner.node == "" {
@@ -109,7 +114,7 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 func (c *Clearance) signalHolding() (continues bool, err error) {
 	continues = c.Valid()
 	now := c.deputy.cluster.locks.Now()
-	err = c.deputy.send(c.Context, signal{kind: kindHolding})
+	err = c.messenger.send(c.Context, signal{kind: kindHolding})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.signalledAt = now
@@ -117,7 +122,8 @@ func (c *Clearance) signalHolding() (continues bool, err error) {
 }
 
 // readFrames reads the frames that have arrived, and reports whether a member has served the address since a time.
-func (c *Clearance) readFrames(since time.Time) (owner station, served bool) {
+// indirect says whether answers count that may be a switch's.
+func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, served bool) {
 	for {
 		select {
 		case h := <-c.signals.C():
@@ -125,7 +131,8 @@ func (c *Clearance) readFrames(since time.Time) (owner station, served bool) {
 				return from, true
 			}
 		case claim := <-c.claims.Claims():
-			served = served || (!claim.Received.Before(since) && c.isUnexpected(claim.MAC))
+			c.messenger.noteClaim(c.Context, claim)
+			served = served || ((indirect || !claim.Indirect) && !claim.Received.Before(since) && c.isUnexpected(claim.MAC))
 		default:
 			return station{}, served
 		}
@@ -165,7 +172,7 @@ func (c *Clearance) repeat() {
 	expired, cancel := context.WithCancel(c.Context)
 	cancel() // so Answers never blocks; the next round sees the answer
 	for asked := locks.Now(); clock.Sleep(c.Context, holderInterval); {
-		_, served := c.readFrames(since)
+		_, served := c.readFrames(since, false) // a switch may answer the broadcasts of the proof
 		if continues, _ := c.signalHolding(); served || !continues {
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -26,8 +28,8 @@ const (
 	// interval is the time between two periodic frames of an address, unless all together would exceed periodicRate.
 	interval     = time.Second
 	periodicRate = 200
-	// concurrentBids limits the bids at one time. More would queue their frames, and miss bindWithin.
-	concurrentBids = 16
+	// bidFrames limits the frames that one signal of all bids together takes. More would queue, and miss bindWithin.
+	bidFrames = 48
 )
 
 // Cluster is what the deputies of a process share. It is safe for concurrent use.
@@ -35,8 +37,8 @@ type Cluster struct {
 	locks      Locks
 	sessionTTL time.Duration
 	rewatch    func()
-	bidSlots   chan struct{}    // a semaphore
-	lastCheck  chan leaderCheck // holds its one value, unless a deputy is asking Consul
+	bidSlots   *semaphore.Weighted // bidFrames
+	lastCheck  chan leaderCheck    // holds its one value, unless a deputy is asking Consul
 
 	mu       sync.Mutex // guards the following field
 	deputies map[string]*Deputy
@@ -52,7 +54,7 @@ type leaderCheck struct {
 func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	c := &Cluster{
 		locks: l, sessionTTL: sessionTTL, rewatch: rewatch, deputies: map[string]*Deputy{},
-		bidSlots: make(chan struct{}, concurrentBids), lastCheck: make(chan leaderCheck, 1),
+		bidSlots: semaphore.NewWeighted(bidFrames), lastCheck: make(chan leaderCheck, 1),
 	}
 	c.lastCheck <- leaderCheck{}
 	return c

@@ -87,6 +87,7 @@ type Deputy struct {
 	checkedNode atomic.Pointer[string]  // see Watched; set by Run
 
 	// Owned by the goroutine of Run.
+	messenger  messenger
 	signals    link.SignalListener
 	claims     link.Listener
 	noConsul   bool   // Consul did not answer at the last step
@@ -98,7 +99,9 @@ type Deputy struct {
 
 // NewDeputy returns the deputy of an address on a link. It starts nothing.
 func NewDeputy(c *Cluster, a Address, addr netip.Addr, l *link.Link, log hclog.Logger) *Deputy {
-	return &Deputy{cluster: c, address: a, addr: addr, name: addr.String(), link: l, log: log, changed: latest.NewWake()}
+	d := &Deputy{cluster: c, address: a, addr: addr, name: addr.String(), link: l, log: log, changed: latest.NewWake()}
+	d.messenger.deputy = d
+	return d
 }
 
 // On reports whether the mode is in effect, which needs all members.
@@ -143,8 +146,9 @@ func (d *Deputy) Stopped() {
 	const copies = 2 // one may get lost
 	ctx, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
+	m := messenger{deputy: d}
 	for range copies {
-		_ = d.send(ctx, signal{kind: kindStopped})
+		_ = m.send(ctx, signal{kind: kindStopped})
 	}
 }
 
@@ -163,7 +167,7 @@ func (d *Deputy) Run(ctx context.Context) {
 		case h := <-d.signals.C():
 			d.onSignal(ctx, h)
 		case c := <-d.claims.Claims():
-			d.onClaim(c)
+			d.onClaim(ctx, c)
 		case <-changed:
 		case <-d.changed:
 		case <-next.C:
@@ -201,14 +205,14 @@ func (d *Deputy) lacksConsul(ctx context.Context, doubt bool) bool {
 // onSignal handles a signal in whichever role this host has.
 func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	from := d.identifySignal(h)
-	if time.Since(from.at) > maxAge || !d.On() {
+	if time.Since(from.at) > maxAge || from.said.kind == kindPoll || !d.On() {
 		return
 	}
 	keys, _ := d.cluster.locks.State()
 	delete(d.standby.gone, from.node)
 	switch {
 	case from.said.kind == kindBid && vetoes(keys, d.name, from):
-		_ = d.send(ctx, signal{kind: kindVeto, value: macSuffix(from.mac)})
+		_ = d.messenger.send(ctx, signal{kind: kindVeto, value: macSuffix(from.mac)})
 	case from.said.kind == kindServing:
 		d.generation = max(d.generation, from.said.value)
 		d.otherOwner.Store(&from)
@@ -221,7 +225,15 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 }
 
 // onClaim notes that another host has the address.
-func (d *Deputy) onClaim(c announcer.Claim) {
+func (d *Deputy) onClaim(ctx context.Context, c announcer.Claim) {
+	if d.messenger.awaitsAnswer() || d.standby.loss.Cause != "" { // while all is well, a claim costs no frame
+		if d.messenger.noteClaim(ctx, c) {
+			d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(bindWithin)) // a bid starts again
+		}
+		if c.Indirect {
+			return
+		}
+	}
 	from := d.identify(c.MAC)
 	from.at = c.Received
 	if d.address.Standing().serves() {
@@ -256,9 +268,10 @@ func (d *Deputy) self(s signal) station {
 	return station{said: s, mac: here.MAC}
 }
 
-// send sends a signal. The wire logs a frame that it cannot send.
-func (d *Deputy) send(ctx context.Context, s signal) error {
-	return d.link.Wire.SendSignal(ctx, d.addr, s.encode())
+// source returns this host's own address on the segment, or the zero Addr.
+func (d *Deputy) source() netip.Addr {
+	here, _ := d.link.State()
+	return here.Identity.Source(d.addr)
 }
 
 func (d *Deputy) setWatched(node string) {

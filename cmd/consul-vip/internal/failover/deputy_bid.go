@@ -30,12 +30,11 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 		return
 	}
 	defer release()
-	select {
-	case d.cluster.bidSlots <- struct{}{}:
-		defer func() { <-d.cluster.bidSlots }()
-	case <-ctx.Done():
+	frames := int64(min(d.messenger.frames(), bidFrames))
+	if d.cluster.bidSlots.Acquire(ctx, frames) != nil {
 		return
 	}
+	defer d.cluster.bidSlots.Release(frames)
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	var proving sync.WaitGroup
 	defer proving.Wait()
@@ -70,7 +69,7 @@ func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous sta
 	here, _ := d.link.State()
 	family := announcer.Of(d.addr)
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
-		Addr: d.addr, Source: here.Identity.Source(d.addr), Timeout: bidTimeout,
+		Addr: d.addr, Source: d.source(), Timeout: bidTimeout,
 		Owners: []announcer.Host{here.Member(keys, previous.node, family)}, Witnesses: here.Witnesses(keys, family, ""),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
@@ -85,7 +84,7 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (l
 			sent = 0
 		}
 		lastSent = now
-		if d.send(ctx, s) != nil {
+		if d.messenger.send(ctx, s) != nil {
 			return 0, false
 		}
 		select {
@@ -113,7 +112,7 @@ func (d *Deputy) bidStands(ctx context.Context) bool {
 		case h := <-d.signals.C():
 			d.onSignal(ctx, h)
 		case c := <-d.claims.Claims():
-			d.onClaim(c)
+			d.onClaim(ctx, c)
 		default:
 			if !read {
 				d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(bindWithin))

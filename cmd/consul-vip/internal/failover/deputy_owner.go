@@ -83,7 +83,7 @@ func (d *Deputy) stepOwner(ctx context.Context, s Standing, failing bool) time.D
 }
 
 func (d *Deputy) sendAsOwner(ctx context.Context, s signal) {
-	_ = d.send(ctx, s)
+	_ = d.messenger.send(ctx, s)
 	d.owner.signalledAt = time.Now()
 }
 

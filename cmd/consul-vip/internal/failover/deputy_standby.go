@@ -82,7 +82,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	}
 	own := signal{kind: kindBid, unfit: !fit, value: uint32(keys.Index)}
 	if d.standby.loss.Cause == Unanswered && !d.standby.vetoesInvited {
-		_ = d.send(ctx, own)
+		_ = d.messenger.send(ctx, own)
 		d.standby.vetoesInvited, d.standby.quietUntil = true, time.Now().Add(vetoTime)
 		return vetoTime
 	}
@@ -108,7 +108,7 @@ func (d *Deputy) poll(ctx context.Context, owner station) time.Duration {
 		if wait := time.Until(owner.at.Add(d.cluster.period() + answerTime)); wait > 0 {
 			return min(wait, interval)
 		}
-		_ = d.link.Wire.Probe(ctx, d.addr)
+		_ = d.messenger.send(ctx, signal{kind: kindPoll})
 		d.standby.polledAt = time.Now()
 	}
 	if wait := time.Until(d.standby.polledAt.Add(answerTime)); wait > 0 {
@@ -136,7 +136,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		d.standby.vetoed = false
 		_, member := keys.Members[d.cluster.locks.Node()] // else it could get no lock
 		if from.said.unfit && fit && group != groupElsewhere && d.mayBid(keys, s) && (member || d.lacksConsul(ctx, true)) {
-			_ = d.send(ctx, signal{kind: kindOffer})
+			_ = d.messenger.send(ctx, signal{kind: kindOffer})
 		}
 	case kindStopped:
 		if owner := d.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !d.ServedElsewhere() {

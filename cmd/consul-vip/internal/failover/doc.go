@@ -10,6 +10,6 @@
 //
 // A member that gets the lock cannot see a stand-in in the keys, so it calls [AwaitClearance] before it binds (clearance.go).
 //
-// Members talk by signals, which are broadcast probes that carry five bytes (signal.go). The decisions are pure
+// Members talk by signals, which are probes that carry five bytes (signal.go, messenger.go). The decisions are pure
 // functions (decide.go). A bid starts and joins one goroutine for its proof, and a clearance one that repeats its signal.
 package failover

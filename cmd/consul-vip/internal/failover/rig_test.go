@@ -320,17 +320,16 @@ func (s *segment) Listen(netip.Addr) link.Listener {
 }
 
 func (s *segment) SendSignal(_ context.Context, _ netip.Addr, sig announcer.Signal) error {
+	if decode(sig).kind == kindPoll {
+		s.r.with(func() { s.r.polls++ })
+		s.answer()
+		return nil
+	}
 	var reply *signal
 	s.r.with(func() { s.r.sent, reply = append(s.r.sent, sentSignal{decode(sig), time.Now()}), s.r.reply })
 	if reply != nil && decode(sig).kind == kindHolding {
 		s.r.hearAt(h3, *reply, time.Now())
 	}
-	s.answer()
-	return nil
-}
-
-func (s *segment) Probe(context.Context, netip.Addr) error {
-	s.r.with(func() { s.r.polls++ })
 	s.answer()
 	return nil
 }

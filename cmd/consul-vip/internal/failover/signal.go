@@ -12,6 +12,7 @@ import (
 type kind byte
 
 const (
+	kindPoll    kind = 0 // only asks who has the address
 	kindBid     kind = 1 // the sender is about to bind the address; value: the index of its keys
 	kindVeto    kind = 2 // a bidder must not bind; value: macSuffix of the bidder
 	kindServing kind = 3 // the sender serves without Consul; value: its generation
@@ -20,6 +21,9 @@ const (
 	kindHolding kind = 6 // the sender has the lock, and is about to bind the address
 	kindGiveWay kind = 7 // the sender has the lock, and the current owner must stop
 )
+
+// needsAnswer reports whether the sender acts on it if no kernel answers the signal.
+func (k kind) needsAnswer() bool { return k == kindPoll || k == kindBid || k == kindHolding }
 
 // unfitFlag shares the first byte with the kind.
 const unfitFlag = 0x80

@@ -145,6 +145,14 @@ func (w *wires) SendSignal(ctx context.Context, addr netip.Addr, s announcer.Sig
 	return w.wire(addr).SendSignal(ctx, addr, s)
 }
 
+func (w *wires) SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error {
+	return w.wire(addr).SendSignalTo(ctx, addr, s, to)
+}
+
+func (w *wires) Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error {
+	return w.wire(addr).Request(ctx, addr, source, to)
+}
+
 // CatchUp is [announcer.Wire.CatchUp] for the wire of an address.
 func (w *wires) CatchUp(ctx context.Context, addr netip.Addr) bool { return w.wire(addr).CatchUp(ctx) }
 
@@ -236,6 +244,8 @@ type Wire interface {
 	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error
 	Signals(addr netip.Addr) SignalListener
 	SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error
+	SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error
+	Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error
 	CatchUp(ctx context.Context, addr netip.Addr) bool
 
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error

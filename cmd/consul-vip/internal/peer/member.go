@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -128,6 +129,34 @@ func (l Local) Former(s *leasestate.State, f announcer.Family) (hosts []announce
 		}
 	}
 	return hosts
+}
+
+// Contenders returns the MACs on this segment of the other members that are configured for an address, and of the former
+// members. A host whose address on the segment is unknown is listed with the MAC of each of its links.
+func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.HardwareAddr) {
+	if s == nil {
+		return nil
+	}
+	add := func(d Description) {
+		switch h := d.on(l.Identity, announcer.Of(addr)); {
+		case d.has(l.MAC):
+		case len(h.MACs) > 0:
+			macs = append(macs, h.MACs[0])
+		default:
+			for _, link := range d.Links {
+				macs = append(macs, ParseMACs(link.MACs[:min(len(link.MACs), 1)])...)
+			}
+		}
+	}
+	for _, i := range s.Interests(addr.String()) {
+		add(descriptionOf(s, i.Node))
+	}
+	for _, node := range slices.Sorted(maps.Keys(s.Former)) {
+		var d Description
+		_ = s.Former[node].Member.Owner.Decode(&d)
+		add(d)
+	}
+	return macs
 }
 
 // Gateways returns the link's gateways and those named witnesses that are on the segment, of both families.

@@ -1,0 +1,100 @@
+package failover
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+)
+
+// suspectTime is how long a messenger sends no broadcast, after a probe was answered for a MAC that does not answer itself.
+const suspectTime = 10 * time.Second
+
+// A messenger sends signals and verifies the answers, also through a switch that suppresses ARP. Such a switch drops a
+// broadcast probe, or answers it from its table in the name of a host that may be gone (RFC 9161). So every signal also
+// goes to each member's MAC, and an answer that the switch may have given is checked by a request to one MAC. A messenger
+// belongs to one goroutine.
+type messenger struct {
+	deputy *Deputy
+	sentAt time.Time
+
+	suspect     net.HardwareAddr // has answered a probe, but no request since; nil: none
+	suspectedAt time.Time
+}
+
+// send sends a signal. The wire logs a frame that it cannot send.
+func (m *messenger) send(ctx context.Context, s signal) (err error) {
+	d := m.deputy
+	if time.Since(m.suspectedAt) >= suspectTime {
+		m.suspect = nil
+	}
+	if m.suspect == nil { // else the switch's answers would keep a proof from ending
+		err = d.link.Wire.SendSignal(ctx, d.addr, s.encode())
+	}
+	for _, mac := range m.recipients() {
+		err = errors.Join(err, d.link.Wire.SendSignalTo(ctx, d.addr, s.encode(), mac))
+		// With IPv6 the answer to a signal is a multicast, which the switch may drop.
+		if s.kind.needsAnswer() && (d.addr.Is6() || bytes.Equal(mac, m.suspect)) {
+			err = errors.Join(err, m.request(ctx, mac))
+		}
+	}
+	m.sentAt = time.Now()
+	return err
+}
+
+// frames returns how many frames a signal that needs an answer takes.
+func (m *messenger) frames() int {
+	if m.deputy.addr.Is6() {
+		return 1 + 2*len(m.recipients())
+	}
+	return 1 + len(m.recipients())
+}
+
+// recipients returns the MACs of the other hosts that may have the address or bid for it.
+func (m *messenger) recipients() []net.HardwareAddr {
+	d := m.deputy
+	keys, _ := d.cluster.locks.State()
+	here, _ := d.link.State()
+	macs := here.Contenders(keys, d.addr)
+	add := func(mac net.HardwareAddr) {
+		if mac != nil && !slices.ContainsFunc(macs, func(known net.HardwareAddr) bool { return bytes.Equal(known, mac) }) {
+			macs = append(macs, mac)
+		}
+	}
+	if owner := d.otherOwner.Load(); owner != nil { // the keys may be older than its MAC
+		add(owner.mac)
+	}
+	add(m.suspect)
+	return macs
+}
+
+// awaitsAnswer reports whether a claim that arrives now may answer the last signal.
+func (m *messenger) awaitsAnswer() bool { return time.Since(m.sentAt) < answerTime }
+
+// noteClaim asks the host in whose name a probe was answered, now and with each further signal, until it answers itself.
+// It reports whether that host is a new suspect. The earlier signals have not asked it, so their silence proves nothing.
+func (m *messenger) noteClaim(ctx context.Context, c announcer.Claim) (newSuspect bool) {
+	switch same := bytes.Equal(c.MAC, m.suspect); {
+	case !c.Indirect && same:
+		m.suspect = nil
+	case c.Indirect && !same:
+		m.suspect, m.suspectedAt = c.MAC, time.Now()
+		_ = m.request(ctx, c.MAC)
+		return true
+	}
+	return false
+}
+
+// request asks one host for the address, if this host has an address to ask from.
+func (m *messenger) request(ctx context.Context, to net.HardwareAddr) error {
+	d := m.deputy
+	source := d.source()
+	if !source.IsValid() {
+		return nil
+	}
+	return d.link.Wire.Request(ctx, d.addr, source, to)
+}

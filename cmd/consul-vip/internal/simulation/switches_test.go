@@ -1,0 +1,101 @@
+package simulation
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// behindEachSwitch runs a script on three hosts with on_outage = "failover", behind each kind of switch and in each family.
+func behindEachSwitch(t *testing.T, test func(*testing.T, script)) {
+	for name, kind := range map[string]suppression{"floods": floods, "drops": dropsProbes, "answers": answersProbes} {
+		for family, addr := range map[string]netip.Addr{"IPv4": newOwnAddrs(50).v4, "IPv6": newOwnAddrs(50).v6} {
+			t.Run(name+" "+family, func(t *testing.T) {
+				inVariants(t, 2, func(t *testing.T, seed uint64) {
+					cfg := shippedFailover()
+					cfg.VIPs[0].Prefix = netip.PrefixFrom(addr, addr.BitLen())
+					s := newScript(t, seed, cfg, 3)
+					s.behind(kind)
+					s.perform(func() { test(t, s) })
+				})
+			})
+		}
+	}
+}
+
+// TestSwitchAndDeathsDuringAnOutage lets two owners die in turn. The last stand-in gets the lock.
+func TestSwitchAndDeathsDuringAnOutage(t *testing.T) {
+	behindEachSwitch(t, func(t *testing.T, s script) {
+		s.consul.StopServers(50 * sec)
+		time.Sleep(15 * sec)
+		moves, gap := s.watchMoves(), s.watchGap(s.addr)
+		for i := 0; i < 2 && assert.NotNil(t, s.owner()); i++ {
+			defer s.powerOff(s.owner())()
+			time.Sleep(10 * sec)
+		}
+		assert.True(t, eventually(time.Minute, s.ownerHoldsLock))
+		assert.Equal(t, 2, moves())
+		assert.Less(t, gap(), 600*ms)
+	})
+}
+
+// TestSwitchAndKillDuringAnOutage kills the owner's process. Only polls notice when its kernel drops the address.
+func TestSwitchAndKillDuringAnOutage(t *testing.T) {
+	behindEachSwitch(t, func(t *testing.T, s script) {
+		s.consul.StopServers(30 * sec)
+		time.Sleep(15 * sec)
+		moves, gap := s.watchMoves(), s.watchGap(s.addr)
+		defer forLong(kill)(s.cluster, s.on(s.owner()))()
+		time.Sleep(14 * sec)
+		assert.Equal(t, 1, moves())
+		assert.NotNil(t, s.owner())
+		assert.Less(t, gap(), 2*sec)
+	})
+}
+
+// TestSwitchAndPinAfterAHold pins an address that was down to each host in turn. A switch still knows who had it.
+func TestSwitchAndPinAfterAHold(t *testing.T) {
+	behindEachSwitch(t, func(t *testing.T, s script) {
+		pin := s.keys.Pin(s.addr.String())
+		for _, h := range s.hosts {
+			s.written(pin, state.Nobody)
+			time.Sleep(3 * sec)
+			assert.Nil(t, s.owner())
+			unpin := s.written(pin, h.name)
+			assert.True(t, eventually(sec, func() bool { return s.owner() == h }), "%s does not bind", h.name)
+			time.Sleep(sec)
+			unpin()
+		}
+	})
+}
+
+// TestSwitchAndKilledStandIn gives the lock to a standby while only the kernel of a stand-in shows that it has the address.
+func TestSwitchAndKilledStandIn(t *testing.T) {
+	behindEachSwitch(t, func(t *testing.T, s script) {
+		s.consul.StopServers(time.Hour)
+		time.Sleep(15 * sec)
+		defer s.powerOff(s.owner())()
+		time.Sleep(3 * sec)
+		standIn := s.owner()
+		if !assert.NotNil(t, standIn) {
+			s.consul.StopServers(sec)
+			return
+		}
+		defer cutOff(standIn)()
+		s.consul.StopServers(sec)
+		holds := func() bool {
+			l := s.ledger.lock(s.keys.Lock(s.addr.String()))
+			holder := s.hostsWhere(func(h *host) bool { return h.name == l.Record.Node && h != standIn && h.kernel.on })
+			return l.Session != "" && len(holder) > 0
+		}
+		assert.True(t, eventually(2*time.Minute, holds))
+		gap := s.watchGap(s.addr)
+		defer forLong(kill)(s.cluster, s.on(standIn))()
+		assert.True(t, eventually(10*sec, s.ownerHoldsLock))
+		assert.Less(t, gap(), sec)
+	})
+}
