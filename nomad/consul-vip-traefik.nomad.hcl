@@ -45,6 +45,12 @@ variable "pool" {
   default     = []
 }
 
+variable "on_outage" {
+  type        = string
+  description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
+  default     = "release"
+}
+
 variable "when_none_fit" {
   type        = string
   description = "If Traefik is healthy nowhere: keep the address where it is, or release it."
@@ -106,8 +112,8 @@ job "consul-vip" {
   }
 
   group "traefik" {
-    # As for the agent below.
-    max_client_disconnect = "1h"
+    # As for the agent below, also before Nomad 1.8.
+    disconnect { lost_after = "1h" }
 
     # "delay" starts Traefik again without a limit; "fail" would end the allocation for good.
     restart {
@@ -165,30 +171,13 @@ job "consul-vip" {
 
   group "consul-vip" {
     # Do not replace the agent when its client has missed heartbeats: that can happen to all clients
-    # at once. On Nomad 1.8 and later, replace the line with: disconnect { lost_after = "1h" }
-    max_client_disconnect = "1h"
+    # at once. Before Nomad 1.8, replace the line with: max_client_disconnect = "1h"
+    disconnect { lost_after = "1h" }
 
     # A port of the host for metrics, health and the status page. Consul's catalog tells
     # Prometheus where it is.
     network {
       port "http" {}
-    }
-
-    # An update stops at an agent that cannot use Consul, for example because its token is
-    # wrong. Nomad runs the check itself, so it needs no Consul. Do not add "check_restart":
-    # the check also fails during an outage of Consul, when a restart would drop the addresses.
-    service {
-      name     = "consul-vip"
-      provider = "nomad"
-      port     = "http"
-
-      check {
-        name     = "ready"
-        type     = "http"
-        path     = "/readyz"
-        interval = "5s"
-        timeout  = "2s"
-      }
     }
 
     # The agent exits on purpose when it loses a lock (exit code 4) or another machine
@@ -207,6 +196,9 @@ job "consul-vip" {
       # The agent transfers its addresses and exits within 4 seconds, and needs longer for hundreds.
       # Above 2000 addresses, raise max_kill_timeout of the clients, which is 30s by default.
       kill_timeout = "${10 + floor(length(var.vips) / 100)}s"
+
+      # The agent needs no delay, but Nomad 2.0.1 and later warn of a service without one.
+      shutdown_delay = "1ms"
 
       config {
         command = var.binary
@@ -239,6 +231,7 @@ job "consul-vip" {
           vip "${vip}" {
             # To prefer a client, set vip_priority = "10" in its metadata.
             priority      = {{ or (env "meta.vip_priority") "100" }}
+            on_outage     = "${var.on_outage}"
             require       = ["traefik"]
             when_none_fit = "${var.when_none_fit}"
           }
@@ -247,9 +240,29 @@ job "consul-vip" {
           pool "default" {
             addresses = ${jsonencode(var.pool)}
             priority  = {{ or (env "meta.vip_priority") "100" }}
+            on_outage = "${var.on_outage}"
           }
           %{endif~}
         EOT
+      }
+
+      # An update stops at an agent that cannot use Consul, for example because its token is
+      # wrong. Nomad runs the check itself, so it needs no Consul. Do not add "check_restart":
+      # the check also fails during an outage of Consul, when a restart would drop the addresses.
+      # Keep the service in the task. In the group, it fails the allocation when the client starts
+      # while no Nomad server answers.
+      service {
+        name     = "consul-vip"
+        provider = "nomad"
+        port     = "http"
+
+        check {
+          name     = "ready"
+          type     = "http"
+          path     = "/readyz"
+          interval = "5s"
+          timeout  = "2s"
+        }
       }
 
       resources {

@@ -13,6 +13,12 @@
 #
 # This job uses the driver raw_exec. With Docker the blocks "template" are the same.
 
+variable "on_outage" {
+  type        = string
+  description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
+  default     = "release"
+}
+
 variable "binary" {
   type        = string
   description = "Where consul-vip is installed on the clients. The packages install it at /usr/bin."
@@ -52,30 +58,13 @@ job "consul-vip" {
 
   group "consul-vip" {
     # Do not replace the agent when its client has missed heartbeats: that can happen to all clients
-    # at once. On Nomad 1.8 and later, replace the line with: disconnect { lost_after = "1h" }
-    max_client_disconnect = "1h"
+    # at once. Before Nomad 1.8, replace the line with: max_client_disconnect = "1h"
+    disconnect { lost_after = "1h" }
 
     # A port of the host for metrics, health and the status page. Consul's catalog tells
     # Prometheus where it is.
     network {
       port "http" {}
-    }
-
-    # An update stops at an agent that cannot use Consul, for example because its token is
-    # wrong. Nomad runs the check itself, so it needs no Consul. Do not add "check_restart":
-    # the check also fails during an outage of Consul, when a restart would drop the addresses.
-    service {
-      name     = "consul-vip"
-      provider = "nomad"
-      port     = "http"
-
-      check {
-        name     = "ready"
-        type     = "http"
-        path     = "/readyz"
-        interval = "5s"
-        timeout  = "2s"
-      }
     }
 
     # The agent exits on purpose when it loses a lock (exit code 4) or another machine
@@ -94,6 +83,9 @@ job "consul-vip" {
       # The agent transfers its addresses and exits within 4 seconds. Add a second for each 100
       # addresses. Above 30s, raise max_kill_timeout of the clients too.
       kill_timeout = "10s"
+
+      # The agent needs no delay, but Nomad 2.0.1 and later warn of a service without one.
+      shutdown_delay = "1ms"
 
       config {
         command = var.binary
@@ -124,13 +116,15 @@ job "consul-vip" {
           {{ with .vips.Value }}{{ range . | split "," -}}
           vip "{{ . }}" {
             # To prefer a client, set vip_priority = "10" in its metadata.
-            priority = {{ or (env "meta.vip_priority") "100" }}
+            priority  = {{ or (env "meta.vip_priority") "100" }}
+            on_outage = "${var.on_outage}"
           }
           {{ end }}{{ end -}}
           {{ with .pool.Value -}}
           pool "default" {
             addresses = [{{ range . | split "," }}"{{ . }}", {{ end }}]
             priority  = {{ or (env "meta.vip_priority") "100" }}
+            on_outage = "${var.on_outage}"
           }
           {{ end -}}
           {{ end -}}
@@ -147,6 +141,25 @@ job "consul-vip" {
           {{ .consul_token }}
           {{- end }}
         EOT
+      }
+
+      # An update stops at an agent that cannot use Consul, for example because its token is
+      # wrong. Nomad runs the check itself, so it needs no Consul. Do not add "check_restart":
+      # the check also fails during an outage of Consul, when a restart would drop the addresses.
+      # Keep the service in the task. In the group, it fails the allocation when the client starts
+      # while no Nomad server answers.
+      service {
+        name     = "consul-vip"
+        provider = "nomad"
+        port     = "http"
+
+        check {
+          name     = "ready"
+          type     = "http"
+          path     = "/readyz"
+          interval = "5s"
+          timeout  = "2s"
+        }
       }
 
       resources {

@@ -69,7 +69,7 @@ func TestJobs(t *testing.T) {
 			task := j.task(t)
 			require.Equal(t, "system", get[string](t, j, j.job(t), "type"))
 			j.restartsForEver(t, j.group(t))
-			require.Equal(t, time.Hour, duration(t, j, j.group(t), "max_client_disconnect"))
+			require.Equal(t, time.Hour, duration(t, j, block(t, j.group(t), "disconnect"), "lost_after"))
 			require.Equal(t, 1, get[int](t, j, block(t, j.job(t), "update"), "max_parallel"))
 			require.Equal(t, driver, get[string](t, j, task, "driver"))
 			require.GreaterOrEqual(t, duration(t, j, task, "kill_timeout"), 5*time.Second)
@@ -95,7 +95,9 @@ func TestJobsCheckReadiness(t *testing.T) {
 	for file := range drivers {
 		j := load(t, file)
 		require.True(t, get[bool](t, j, block(t, j.job(t), "update"), "auto_revert"), file)
-		service := block(t, j.group(t), "service")
+		require.Empty(t, blocks(j.group(t), "service"), "%s: without a server, it fails the allocation", file)
+		require.Equal(t, time.Millisecond, duration(t, j, j.task(t), "shutdown_delay"), file)
+		service := block(t, j.task(t), "service")
 		check := block(t, service, "check")
 		require.Equal(t, []string{"nomad", "http", "/readyz"}, []string{
 			get[string](t, j, service, "provider"), get[string](t, j, service, "port"), get[string](t, j, check, "path"),
@@ -113,18 +115,30 @@ func TestPool(t *testing.T) {
 	for file := range drivers {
 		j := load(t, file)
 		if file != "consul-vip-variables.nomad.hcl" { // it reads its addresses only on the client
-			vars := j.eval.Variables["var"].AsValueMap()
-			vars["vips"] = cty.ListValEmpty(cty.String)
-			j.eval.Variables["var"] = cty.ObjectVal(vars)
+			j.set("vips", cty.ListValEmpty(cty.String))
 			require.Len(t, j.configure(t, nil).VIPs, 1, file)
-			vars["pool"] = cty.ListVal([]cty.Value{cty.StringVal("10.77.0.100-10.77.0.150"), cty.StringVal("fd77::100/120")})
-			j.eval.Variables["var"] = cty.ObjectVal(vars)
+			j.set("pool", cty.ListVal([]cty.Value{cty.StringVal("10.77.0.100-10.77.0.150"), cty.StringVal("fd77::100/120")}))
 			require.Empty(t, j.configure(t, nil).VIPs, file)
 		}
 		pools := j.configure(t, map[string]string{"meta.vip_priority": "10"}).Pools
 		require.Len(t, pools, 1, file)
 		require.Len(t, pools[0].Addresses, 2, file)
 		require.Equal(t, 10, pools[0].Template.Priority, file)
+	}
+}
+
+// The variable on_outage must apply to the addresses and to the pool.
+func TestOnOutage(t *testing.T) {
+	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
+	for file := range drivers {
+		j := load(t, file)
+		j.set("pool", cty.ListVal([]cty.Value{cty.StringVal("10.77.0.110-10.77.0.150")}))
+		require.False(t, j.configure(t, nil).VIPs[0].KeepOnOutage, "%s: the agent's default", file)
+		j.set("on_outage", cty.StringVal("failover"))
+		cfg := j.configure(t, nil)
+		for _, vip := range append(cfg.VIPs, cfg.Pools[0].Template) {
+			require.True(t, vip.FailoverOnOutage, file)
+		}
 	}
 }
 
@@ -136,9 +150,7 @@ func TestKillTimeoutFollowsTheAddresses(t *testing.T) {
 		}
 		j := load(t, file)
 		for _, n := range []int{1, 401, 1201, 5000} {
-			vars := j.eval.Variables["var"].AsValueMap()
-			vars["vips"] = cty.ListVal(slices.Repeat([]cty.Value{cty.StringVal("10.77.0.100")}, n))
-			j.eval.Variables["var"] = cty.ObjectVal(vars)
+			j.set("vips", cty.ListVal(slices.Repeat([]cty.Value{cty.StringVal("10.77.0.100")}, n)))
 			stop := 4*time.Second + time.Duration((n-1)/400)*3*time.Second
 			require.Greater(t, duration(t, j, j.task(t), "kill_timeout"), stop, "%s with %d addresses", file, n)
 		}
@@ -153,6 +165,7 @@ func TestTraefikJob(t *testing.T) {
 	j := load(t, traefikJob)
 	group := labelled(t, j.job(t), "group", "traefik")
 	j.restartsForEver(t, group)
+	require.Equal(t, time.Hour, duration(t, j, block(t, group, "disconnect"), "lost_after"))
 	task := labelled(t, group, "task", "traefik")
 	args := get[[]string](t, j, block(t, task, "config"), "args")
 	for label, entry := range map[string]string{"http": "web", "ping": "ping"} {
@@ -232,6 +245,13 @@ func load(t *testing.T, path string) *jobFile {
 	}}
 }
 
+// set gives a variable another value.
+func (j *jobFile) set(name string, value cty.Value) {
+	vars := j.eval.Variables["var"].AsValueMap()
+	vars[name] = value
+	j.eval.Variables["var"] = cty.ObjectVal(vars)
+}
+
 func (j *jobFile) job(t *testing.T) *hclsyntax.Body { return block(t, j.body, "job") }
 
 // group is the group of the agent, and task its task.
@@ -298,6 +318,11 @@ func parse(t *testing.T, path string) *hclsyntax.Body {
 	return file.Body.(*hclsyntax.Body)
 }
 
+// blocks returns the blocks of that kind in body.
+func blocks(body *hclsyntax.Body, kind string) hclsyntax.Blocks {
+	return slices.DeleteFunc(slices.Clone(body.Blocks), func(b *hclsyntax.Block) bool { return b.Type != kind })
+}
+
 // block returns the only block of that kind in body.
 func block(t *testing.T, body *hclsyntax.Body, kind string) *hclsyntax.Body {
 	t.Helper()
@@ -314,8 +339,8 @@ func labelled(t *testing.T, body *hclsyntax.Body, kind, label string) *hclsyntax
 func only(t *testing.T, body *hclsyntax.Body, kind string, wanted func(*hclsyntax.Block) bool) *hclsyntax.Body {
 	t.Helper()
 	var found []*hclsyntax.Body
-	for _, b := range body.Blocks {
-		if b.Type == kind && wanted(b) {
+	for _, b := range blocks(body, kind) {
+		if wanted(b) {
 			found = append(found, b.Body)
 		}
 	}

@@ -6,7 +6,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
 )
 
 // NomadPort is where every host's Nomad agent listens for HTTP, Nomad's default.
@@ -18,6 +23,11 @@ const NomadPort = 4646
 // kernel ends the tasks and removes their mounts with the namespaces. The tasks get a /run of their own.
 const inPrivate = `if mountpoint -q /sys/fs/cgroup; then umount -R -l /sys/fs/cgroup; fi
 mount -t tmpfs none /run; unset CONSUL_VIP_SOCKET; exec "$@"`
+
+// restartable runs a program, and starts it again for each line that is written to the pipe $0. The shell remains the
+// first process of the PID namespace, so Nomad's tasks go on meanwhile.
+const restartable = `[ -p "$0" ] || mkfifo "$0"
+while :; do "$@" & read -r _ <"$0"; kill $!; wait $!; done`
 
 // NomadConfig says how a Nomad cluster is set up.
 type NomadConfig struct {
@@ -36,6 +46,8 @@ type NomadCluster struct {
 	server *Host // it is a client too
 	hosts  []*Host
 	http   *http.Client
+
+	agents sync.Map // the *Process of each *Host
 }
 
 // StartNomad starts a Nomad client on each of the hosts, and the server on the first,
@@ -50,8 +62,8 @@ func StartNomad(ctx context.Context, bin string, config NomadConfig, hosts []*Ho
 		},
 	}
 	var agents []*Process
-	for i, h := range hosts {
-		p, err := n.start(i, h)
+	for _, h := range hosts {
+		p, err := n.Boot(h)
 		if err != nil {
 			return nil, err
 		}
@@ -69,9 +81,9 @@ var allowedCapabilities = []string{
 	"setfcap", "setgid", "setpcap", "setuid", "sys_chroot", "net_admin", "net_raw",
 }
 
-// start starts the agent of the host with this number.
-func (n *NomadCluster) start(i int, h *Host) (*Process, error) {
-	config := n.agent(h)
+// Boot starts Nomad on a host, with the state that it had there. It does not wait for it.
+func (n *NomadCluster) Boot(h *Host) (*Process, error) {
+	config, i := n.agent(h), slices.Index(n.hosts, h)
 	if i < len(n.config.Docker) {
 		config["plugin"].(map[string]any)["docker"] = map[string]any{"config": map[string]any{
 			"endpoint": "unix://" + n.config.Docker[i].Socket, "allow_caps": allowedCapabilities,
@@ -86,10 +98,40 @@ func (n *NomadCluster) start(i int, h *Host) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.Start(Command{Args: []string{
+	p, err := h.Start(Command{Args: []string{
 		"unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
-		"sh", "-e", "-c", inPrivate, "nomad", n.bin, "agent", "-config=" + file,
+		"sh", "-e", "-c", inPrivate, "nomad", "sh", "-c", restartable, restartPipe(h), n.bin, "agent", "-config=" + file,
 	}})
+	if err != nil {
+		return nil, err
+	}
+	n.agents.Store(h, p)
+	return p, nil
+}
+
+func restartPipe(h *Host) string { return filepath.Join(h.Dir, "nomad.restart") }
+
+// Restart has Nomad on a host stop and start again, while its tasks go on. It does not wait for that.
+func (n *NomadCluster) Restart(h *Host) error {
+	pipe, err := os.OpenFile(restartPipe(h), os.O_WRONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer pipe.Close()
+	_, err = pipe.WriteString("\n")
+	return err
+}
+
+// Kill ends Nomad on a host together with its tasks, as a power cut does.
+func (n *NomadCluster) Kill(h *Host) error {
+	p, _ := n.agents.Load(h)
+	return p.(*Process).Kill()
+}
+
+// Starts counts how often Nomad has started on a host since it was booted.
+func (n *NomadCluster) Starts(h *Host) int {
+	p, _ := n.agents.Load(h)
+	return strings.Count(p.(*Process).Output.String(), "Nomad agent started!")
 }
 
 // agent returns a Nomad configuration that writes only into the host's directory and

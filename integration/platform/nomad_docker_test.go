@@ -41,7 +41,7 @@ func (s *jobScene) capabilityNotAllowed(t *testing.T) {
 	const says = "driver does not allow the following capabilities: "
 	text, err := os.ReadFile(s.file)
 	require.NoError(t, err)
-	tutorial, err := os.ReadFile(filepath.Join(jobFiles(t), "..", "docs", "tutorials", "nomad.md"))
+	tutorial, err := os.ReadFile(filepath.Join(shippedJobs(t), "..", "docs", "tutorials", "nomad.md"))
 	require.NoError(t, err)
 	require.Contains(t, string(tutorial), says+"net_admin, net_raw")
 

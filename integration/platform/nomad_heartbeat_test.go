@@ -15,14 +15,8 @@ const refuseNomadClients = "table inet nomad { chain in { type filter hook input
 // TestMissedHeartbeats cuts Nomad's clients off from their server until it notices. No agent may be stopped
 // when they return, and a later update must still reach each of them.
 func TestMissedHeartbeats(t *testing.T) {
-	scene.NeedsNomad(t)
 	t.Parallel()
-	w := scene.OwnLab(t, lab.ClusterConfig{})
-	file := adapted(t, filepath.Join(jobFiles(t), "consul-vip-raw-exec.nomad.hcl"))
-	nomad := ownNomad(t, lab.NomadConfig{}, w.Servers...)
-	s := withJob(scene.NewIn(t, w), nomad, file)
-	s.vars = append(s.vars, fmt.Sprintf("-var=vips=[%q]", s.VIP))
-	s.submit("-detach")
+	s := runsOwnJob(t)
 	owner := s.ready()
 	events, before := s.Addresses.Monitor(owner), s.allocationIDs()
 
@@ -37,6 +31,19 @@ func TestMissedHeartbeats(t *testing.T) {
 	s.Traffic.NoLongGap()
 
 	s.each("the job is updated", s.update)
+}
+
+// runsOwnJob submits the job for raw_exec in a lab and a Nomad cluster of the test's own.
+func runsOwnJob(t *testing.T) *jobScene {
+	t.Helper()
+	scene.NeedsNomad(t)
+	w := scene.OwnLab(t, lab.ClusterConfig{})
+	file := filepath.Join(jobFiles(t), "consul-vip-raw-exec.nomad.hcl")
+	nomad := ownNomad(t, lab.NomadConfig{}, w.Servers...)
+	s := withJob(scene.NewIn(t, w), nomad, file)
+	s.vars = append(s.vars, fmt.Sprintf("-var=vips=[%q]", s.VIP))
+	s.submit("-detach")
+	return s
 }
 
 // allocationIDs returns the allocation that is meant to run on each host.

@@ -41,7 +41,7 @@ func TestNomadIdentity(t *testing.T) {
 	s.vars = []string{"-var=binary=" + s.ConsulVIP, "-var=vips=[\"10.77.2.4\"]"}
 
 	s.operate("setup", "consul", "-y", "-jwks-url="+s.nomad.Address()+"/.well-known/jwks.json")
-	policy := filepath.Join(jobFiles(t), "..", "examples", "acl-policy.hcl")
+	policy := filepath.Join(shippedJobs(t), "..", "examples", "acl-policy.hcl")
 	for _, command := range [][]string{
 		{"policy", "create", "-name=consul-vip", "-rules=@" + policy},
 		{"role", "create", "-name=consul-vip", "-policy-name=consul-vip"},

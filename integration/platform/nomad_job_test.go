@@ -89,24 +89,46 @@ func ownNomad(t *testing.T, c lab.NomadConfig, hosts ...*lab.Host) *lab.NomadClu
 	return nomad
 }
 
-// jobFiles returns the directory of the job files.
-func jobFiles(t *testing.T) string {
+// shippedJobs returns the directory of the job files.
+func shippedJobs(t *testing.T) string {
 	t.Helper()
 	root, err := lab.ModuleRoot()
 	require.NoError(t, err)
 	return filepath.Join(root, "nomad")
 }
 
-// adapted returns the path of a job file with the change that its comment asks for on Nomad 1.8 and later.
-func adapted(t *testing.T, path string) string {
+// jobFiles returns a directory with the job files, adapted to the lab's Nomad.
+func jobFiles(t *testing.T) string {
 	t.Helper()
-	if scene.Older(scene.VersionOf(t, lab.Nomad), "1.8") {
-		return path
+	files, err := filepath.Glob(filepath.Join(shippedJobs(t), "*.nomad.hcl"))
+	require.NoError(t, err)
+	dir := t.TempDir()
+	for _, file := range files {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(file)), []byte(adapted(t, scene.ReadFile(t, file))), 0o644))
 	}
-	text := strings.ReplaceAll(scene.ReadFile(t, path), `max_client_disconnect = "1h"`, `disconnect { lost_after = "1h" }`)
-	path = filepath.Join(t.TempDir(), filepath.Base(path))
-	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
-	return path
+	return dir
+}
+
+// The line of the jobs, and the one that their comment gives for Nomad before 1.8.
+const (
+	disconnect      = `disconnect { lost_after = "1h" }`
+	olderDisconnect = `max_client_disconnect = "1h"`
+)
+
+// lacksDisconnect reports whether the lab's Nomad needs the older line.
+func lacksDisconnect(t *testing.T) bool {
+	t.Helper()
+	return scene.Older(scene.VersionOf(t, lab.Nomad), "1.8")
+}
+
+// adapted returns a job with the line that the lab's Nomad needs.
+func adapted(t *testing.T, text string) string {
+	t.Helper()
+	if !lacksDisconnect(t) || !strings.Contains(text, disconnect) {
+		return text
+	}
+	require.Contains(t, text, "Before Nomad 1.8, replace the line with: "+olderDisconnect)
+	return strings.ReplaceAll(text, disconnect, olderDisconnect)
 }
 
 // purge stops the job, unless the test has purged it. The end of the scene checks that no address is left.

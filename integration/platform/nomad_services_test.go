@@ -217,24 +217,29 @@ func TestNomadReadiness(t *testing.T) {
 	} {
 		s.NoError(os.WriteFile(s.file, []byte(strings.Replace(text, "consul {", version.consul, 1)), 0o644))
 		s.submit("-detach")
-		s.Await(scene.Expect("the check to report "+version.status, func() error {
-			a, err := s.nomad.Allocation(job, agents, h)
-			if err != nil {
-				return err
-			}
-			var checks map[string]struct {
-				Status     string
-				StatusCode int
-			}
-			err = s.nomad.Get("/v1/client/allocation/"+a.ID+"/checks", &checks)
-			for _, c := range checks {
-				if fmt.Sprint(c.Status, " ", c.StatusCode) == version.status {
-					return nil
-				}
-			}
-			return errors.Join(err, fmt.Errorf("%+v", checks))
-		}))
+		s.Await(s.checkReports(h, version.status))
 	}
 	s.Pass(scene.Calm)
 	s.Zero(s.allocation(h).TaskStates[job].Restarts)
+}
+
+// checkReports is met when Nomad's check of the agent on a host has a result such as "success 200".
+func (s *jobScene) checkReports(h *lab.Host, status string) scene.Condition {
+	return scene.Expect("the check to report "+status, func() error {
+		a, err := s.nomad.Allocation(job, agents, h)
+		if err != nil {
+			return err
+		}
+		var checks map[string]struct {
+			Status     string
+			StatusCode int
+		}
+		err = s.nomad.Get("/v1/client/allocation/"+a.ID+"/checks", &checks)
+		for _, c := range checks {
+			if fmt.Sprint(c.Status, " ", c.StatusCode) == status {
+				return nil
+			}
+		}
+		return errors.Join(err, fmt.Errorf("%+v", checks))
+	})
 }

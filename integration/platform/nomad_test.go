@@ -28,7 +28,6 @@ func TestJobFiles(t *testing.T) {
 			if filepath.Base(file) == identityJob {
 				scene.NeedsVersion(t, lab.Nomad, identityVersion)
 			}
-			file := adapted(t, file)
 			out, err := nomad.Run(t.Context(), "job", "validate", "-var=image=consul-vip:1", file)
 			if err != nil { // it has no such variable
 				out, err = nomad.Run(t.Context(), "job", "validate", file)

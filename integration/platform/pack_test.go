@@ -25,7 +25,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// values are variables of the pack or of a job file: strings and lists.
+// values are variables of the pack or of a job file: strings, lists and booleans.
 type values map[string]any
 
 // TestPack has Nomad parse the job of the pack and the job file, with the same variables.
@@ -39,6 +39,7 @@ func TestPack(t *testing.T) {
 	}{
 		"defaults":          {set: values{"image": "consul-vip:1"}},
 		"variables of both": {set: values{"image": "consul-vip:2", "vips": []any{"10.77.0.1", "fd77::1/64"}, "prefix": "edge", "log_level": "debug"}},
+		"failover":          {set: values{"image": "consul-vip:1", "vips": []any{"10.77.0.1"}, "pool": []any{"10.77.0.100"}, "on_outage": "failover"}},
 		"a pool":            {set: values{"image": "consul-vip:1", "pool": []any{"10.77.0.100-10.77.0.150", "fd77::100/120"}}},
 		"many addresses":    {set: values{"image": "consul-vip:1", "vips": slices.Repeat([]any{"10.77.0.1"}, 100)}},
 		"variables of the pack": {
@@ -51,9 +52,19 @@ func TestPack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := parseJob(t, strings.NewReplacer(tt.edits...).Replace(jobFile), tt.set)
+			tt.set["nomad_before_1_8"] = lacksDisconnect(t)
 			require.JSONEq(t, want, parseJob(t, renderPack(t, tt.set), nil))
 		})
 	}
+}
+
+// TestPackDisconnect covers the line that the lab's Nomad cannot parse, whichever that is.
+func TestPackDisconnect(t *testing.T) {
+	t.Parallel()
+	newer := renderPack(t, values{"image": "consul-vip:1"})
+	older := renderPack(t, values{"image": "consul-vip:1", "nomad_before_1_8": true})
+	require.Contains(t, newer, disconnect)
+	require.Equal(t, strings.Replace(newer, disconnect, olderDisconnect, 1), older)
 }
 
 // TestPackVariables requires that each variable of the job file is one of the pack, with the same
@@ -71,7 +82,7 @@ func TestPackVariables(t *testing.T) {
 // packDir returns the directory of the pack.
 func packDir(t *testing.T) string {
 	t.Helper()
-	return filepath.Join(jobFiles(t), "..", "packaging", "pack")
+	return filepath.Join(shippedJobs(t), "..", "packaging", "pack")
 }
 
 // renderPack renders the pack as nomad-pack does, so that the tests do not need that program. It has

@@ -42,7 +42,7 @@ func TestRecipeServers(t *testing.T) {
 	r.writes("/etc/nomad.d/consul-vip.hcl")
 	r.runs("systemctl restart nomad", r.systems...)
 	r.logsInToNomad(first)
-	r.writes("consul-vip.nomad.hcl")
+	write(first, "consul-vip.nomad.hcl", adapted(t, r.page.file("consul-vip.nomad.hcl")))
 	r.runs("nomad job run", first)
 	r.sees("consul-vip doctor", `10.77.0.100 +held .* h1:100 h2:100 h3:100`, r.systems...)
 	p := r.addsAlerts(r.bootInstalled(r.Observer), "servers")

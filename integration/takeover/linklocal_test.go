@@ -12,11 +12,11 @@ import (
 )
 
 // TestLinkLocalGateway has two routers share fe80::1 in a group, and a client reach another network through
-// it. Each router also has fe80::1 as its own address on another interface. The third host runs the last
-// release, which knows no link-local addresses.
+// it. Each router also has fe80::1 as its own address on another interface. The third host runs
+// version 0.3.0, which knows no link-local addresses.
 func TestLinkLocalGateway(t *testing.T) {
 	t.Parallel()
-	old := scene.ReleasedBinary(t, releases.Last().Commit)
+	old := scene.ReleasedBinary(t, releases.Commit("0.3.0"))
 	gateway, grouped, shared, remote := netip.MustParseAddr("fe80::1"), scene.IPv6.Addr(1), scene.IPv6.Addr(2), netip.MustParseAddr("fd99::1")
 	s := scene.NewWith(t, scene.OwnLab(t, lab.Clients.Cluster()), scene.EveryAddress, gateway, grouped, shared)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]

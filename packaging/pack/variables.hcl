@@ -15,6 +15,12 @@ variable "pool" {
   default     = []
 }
 
+variable "on_outage" {
+  type        = string
+  description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
+  default     = "release"
+}
+
 variable "prefix" {
   type        = string
   description = "The folder in Consul's KV store, as in the ACL policy."
@@ -51,4 +57,10 @@ variable "node_pool" {
   type        = string
   description = "The node pool whose clients run consul-vip. Empty for Nomad's default."
   default     = ""
+}
+
+variable "nomad_before_1_8" {
+  type        = bool
+  description = "Whether Nomad is older than 1.8, and so has max_client_disconnect instead of the disconnect block."
+  default     = false
 }

@@ -21,26 +21,14 @@ job "[[ var "job_name" . ]]" {
   }
 
   group "consul-vip" {
-    # Do not replace the agent when its client has missed heartbeats: that can happen to all clients
-    # at once. On Nomad 1.8 and later, replace the line with: disconnect { lost_after = "1h" }
+    [[- if var "nomad_before_1_8" . ]]
     max_client_disconnect = "1h"
+    [[- else ]]
+    disconnect { lost_after = "1h" }
+    [[- end ]]
 
     network {
       port "http" {}
-    }
-
-    service {
-      name     = "consul-vip"
-      provider = "nomad"
-      port     = "http"
-
-      check {
-        name     = "ready"
-        type     = "http"
-        path     = "/readyz"
-        interval = "5s"
-        timeout  = "2s"
-      }
     }
 
     restart {
@@ -51,8 +39,9 @@ job "[[ var "job_name" . ]]" {
     }
 
     task "consul-vip" {
-      driver       = "docker"
-      kill_timeout = "${10 + floor([[ len (var "vips" .) ]] / 100)}s"
+      driver         = "docker"
+      shutdown_delay = "1ms"
+      kill_timeout   = "${10 + floor([[ len (var "vips" .) ]] / 100)}s"
 
       config {
         image        = "[[ var "image" . ]]"
@@ -85,7 +74,8 @@ job "[[ var "job_name" . ]]" {
             interface = "[[ . ]]"
             [[- end ]]
             # To prefer a client, set vip_priority = "10" in its metadata.
-            priority = {{ or (env "meta.vip_priority") "100" }}
+            priority  = {{ or (env "meta.vip_priority") "100" }}
+            on_outage = "[[ var "on_outage" . ]]"
           }
           %{endfor~}
           %{if length([[ var "pool" . | toJson ]]) > 0~}
@@ -95,9 +85,24 @@ job "[[ var "job_name" . ]]" {
             interface = "[[ . ]]"
             [[- end ]]
             priority  = {{ or (env "meta.vip_priority") "100" }}
+            on_outage = "[[ var "on_outage" . ]]"
           }
           %{endif~}
         EOT
+      }
+
+      service {
+        name     = "consul-vip"
+        provider = "nomad"
+        port     = "http"
+
+        check {
+          name     = "ready"
+          type     = "http"
+          path     = "/readyz"
+          interval = "5s"
+          timeout  = "2s"
+        }
       }
 
       resources {
