@@ -66,4 +66,5 @@ nav:
       - Keys in Consul: keys.md
       - The life of an address: takeover.md
       - Go packages: packages.md
+      - Testing: testing.md
       - Making a release: releasing.md
