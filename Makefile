@@ -11,7 +11,9 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 UNIT := $(shell go list ./... 2>/dev/null | grep -v /integration)
 # Those that only run other programs gain nothing from the race detector.
 RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging,$(UNIT))
-# Many of them wait for a shell or the kernel, so more run at a time than there are processors.
+# The packages below integration that have tests which need no lab.
+HARNESSES := $(addprefix ./integration/,bench chaos demo lab scene suite)
+# Many tests wait for a shell or the kernel, so more run at a time than there are processors.
 AT_A_TIME := -p $(shell expr $$(nproc) + 1)
 
 # The linters have a module of their own, so that the product's has none of their
@@ -36,7 +38,7 @@ RETIRED := $(LINTERS)/retired-words
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check ci fuzzable simulate-briefly lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
+.PHONY: help build check ci fuzzable simulate-briefly lint-quickly lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
 help: ## show the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -44,16 +46,18 @@ help: ## show the targets
 build: ## build the static binary
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
 
-check: deps lint fuzzable simulate-briefly ## lint, and run the tests that need no lab; required for every commit
+# Go's cache leaves out each package that a change cannot affect.
+check: lint-quickly ## run the quick linters and the unit tests; needs only Go and a C compiler; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-	go test -race -exec 'env GOMAXPROCS=1' -count=1 $(AT_A_TIME) $(RACE)
-	@echo '== the mutants compile'
-	go test -count=1 -run 'TestMutationsFit' $(SIMULATION)
-	@echo '== tests of the lab, bench and chaos code; tests that need a lab are skipped'
-	INTEGRATION= go test -count=1 ./integration/...
+	@$(GO_TEST) -race -cpu 1 $(filter-out %/simulation,$(RACE))
+	@echo '== tests of the simulation and of the harnesses'
+	@$(GO_TEST) $(SIMULATION) $(HARNESSES)
 
-ci: deps lint fuzzable simulate-briefly suite ## do all that check and test do, but run the unit tests only once
+# It prints only the packages that ran, and each skipped test with its reason.
+GO_TEST = sh internal/lint/go-test.sh -short $(AT_A_TIME)
+
+ci: deps lint fuzzable simulate-briefly suite ## do all that must pass before a merge: lint, test, the race detector, and 4,000 simulated faults
 	@$(SUITE) -race '$(RACE)' site unit lab
 
 fuzzable:
@@ -67,20 +71,28 @@ simulate-briefly:
 # The database of known vulnerabilities, or a copy of it: VULNDB=file:///path
 VULNDB ?= https://vuln.go.dev
 
-lint: ## format, modules, static analysis, known vulnerabilities, spelling, retired words
+lint-quickly:
 	@echo '== gofmt'
 	@unformatted=$$(gofmt -l .); \
 	  if [ -n "$$unformatted" ]; then echo "not formatted:" $$unformatted; exit 1; fi
+	@echo '== go vet, staticcheck'
+	go vet $(PKG)
+	$(LINT) staticcheck $(PKG)
+	@echo '== misspell'
+	@git ls-files | grep -v 'go\.sum$$' | xargs $(LINT) misspell -error -i $(TYPOS)
+	@echo '== retired words'
+	@if git grep -niwE -f $(RETIRED) -- '*.go' '*.md' '*.hcl' ':!CONTRIBUTING.md' ':!CHANGELOG.md'; then \
+	  echo 'retired words, see CONTRIBUTING.md'; exit 1; fi
+
+lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, spelling, retired words
 	@echo '== go mod tidy'
 	go mod tidy -diff
 	go -C $(LINTERS) mod tidy -diff
 	go -C $(RELEASE) mod tidy -diff
-	@echo '== go vet'
-	go vet $(PKG)
+	@echo '== the program that builds releases'
 	go -C $(RELEASE) vet ./...
-	@echo '== staticcheck, nilnil, unparam'
-	$(LINT) staticcheck $(PKG)
 	cd $(RELEASE) && $(LINT) staticcheck ./...
+	@echo '== nilnil, unparam'
 	$(LINT) nilnil $(PKG)
 	$(LINT) unparam $(PKG)
 	@echo '== actionlint'
@@ -90,11 +102,6 @@ lint: ## format, modules, static analysis, known vulnerabilities, spelling, reti
 	  *'govulncheck: fetching vulnerabilities: '*) echo 'skipped, because $(VULNDB) cannot be reached' ;; \
 	  *) echo "$$found"; exit 1 ;; \
 	  esac
-	@echo '== misspell'
-	@git ls-files | grep -v 'go\.sum$$' | xargs $(LINT) misspell -error -i $(TYPOS)
-	@echo '== retired words'
-	@if git grep -niwE -f $(RETIRED) -- '*.go' '*.md' '*.hcl' ':!CONTRIBUTING.md' ':!CHANGELOG.md'; then \
-	  echo 'retired words, see CONTRIBUTING.md'; exit 1; fi
 
 test: deps suite ## run all tests; install or build what is missing
 	@$(SUITE) site unit lab

@@ -7,14 +7,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
-// TestAlerts runs the tests of the alerts. The tests' own script installs promtool; a plain
-// "go test" goes without it. TestPrometheus in integration has a Prometheus load them.
+// TestAlerts runs the tests of the alerts. TestPrometheus in integration has a Prometheus load them.
 func TestAlerts(t *testing.T) {
-	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Skip("promtool is not installed")
-	}
+	needs.Program(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
 		output, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput()
 		require.NoError(t, err, "%s", output)

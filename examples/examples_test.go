@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
 func load(t *testing.T, path string) *config.Config {
@@ -149,10 +150,7 @@ func TestUnit(t *testing.T) {
 // TestUnitIsConfined has systemd rate how much the unit could do to the host: 0 is nothing, 100
 // is everything.
 func TestUnitIsConfined(t *testing.T) {
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip(err)
-	}
+	analyze := needs.Program(t, "systemd-analyze")
 	out, err := exec.CommandContext(t.Context(), analyze, "security", "--no-pager", "--offline=true", "--threshold=20", "consul-vip.service").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

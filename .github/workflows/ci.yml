@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, kernels]
+        target: [ci, kernels]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:

@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
 const prompt = "ready> "
@@ -46,7 +48,7 @@ func TestCompletion(t *testing.T) {
 	for shell := range shells {
 		t.Run(shell, func(t *testing.T) {
 			t.Parallel()
-			needs(t, shell)
+			needs.Program(t, shell)
 			dir := t.TempDir()
 			fill(t, dir, shell, status)
 			s := startShell(t, dir, shell)

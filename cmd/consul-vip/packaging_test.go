@@ -17,6 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/completion"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/manual"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/docgen/usage"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -65,7 +66,7 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 // would break. It misses a date: the pages have none, or they would differ with the day on which
 // they are written.
 func TestManualIsReadable(t *testing.T) {
-	needs(t, "mandoc")
+	needs.Program(t, "mandoc")
 	files, err := filepath.Glob(manuals + "/*")
 	require.NoError(t, err)
 	for _, file := range files {
@@ -84,18 +85,9 @@ var overstrike = regexp.MustCompile(`.\x08`)
 
 // TestBashCompletion has shellcheck read the script.
 func TestBashCompletion(t *testing.T) {
-	needs(t, "shellcheck")
+	needs.Program(t, "shellcheck")
 	output, err := exec.CommandContext(t.Context(), "shellcheck", "--shell=bash", completions+"/consul-vip.bash").CombinedOutput()
 	require.NoError(t, err, "%s", output)
-}
-
-// needs skips a test without a program. The tests' own script installs all of them; a plain "go
-// test" goes without them.
-func needs(t *testing.T, program string) {
-	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		t.Skip(program + " is not installed; make deps installs it")
-	}
 }
 
 // described reads the help texts of all commands, by name, as they are without variables of this

@@ -24,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/cloudapi"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
 const address = "203.0.113.10"
@@ -98,14 +99,11 @@ func (h hook) fails(t *testing.T, event, want string) {
 	require.Contains(t, output, want)
 }
 
-// needTools skips a test where the hooks cannot run. `make test` installs what they need.
+// needTools ends a test where the hooks cannot run.
 func needTools(t *testing.T) {
 	t.Helper()
-	for _, tool := range []string{"curl", "jq"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip("the hooks need " + tool)
-		}
-	}
+	needs.Program(t, "curl")
+	needs.Program(t, "jq")
 }
 
 // serve returns the address of a server for the handler.
@@ -227,11 +225,8 @@ func TestConfigurations(t *testing.T) {
 	}
 }
 
-// The tests' own script installs shellcheck; a plain "go test" goes without it.
 func TestShellcheck(t *testing.T) {
-	if _, err := exec.LookPath("shellcheck"); err != nil {
-		t.Skip("shellcheck is not installed")
-	}
+	needs.Program(t, "shellcheck")
 	output, err := exec.CommandContext(t.Context(), "shellcheck", "hetzner.sh", "exoscale.sh").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 }

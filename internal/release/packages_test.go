@@ -21,12 +21,9 @@ var installed = []string{
 	"/usr/share/man/man1/consul-vip.1.gz", "/usr/share/man/man5/consul-vip.hcl.5.gz",
 }
 
-// runs runs a program that must succeed, and skips the test if the program is not installed.
+// runs runs a program that must succeed.
 func runs(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skip(name + " is not installed; make deps installs it")
-	}
 	out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return string(out)
@@ -95,9 +92,7 @@ func TestScripts(t *testing.T) {
 // directory of the test changes: systemd itself is not asked.
 func TestMasked(t *testing.T) {
 	systemctl, err := exec.LookPath("systemctl")
-	if err != nil {
-		t.Skip(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	for _, sub := range []string{"usr/bin", "usr/lib/systemd/system", "etc/systemd/system"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, sub), 0o755))

@@ -4,8 +4,6 @@ package browser
 import (
 	"context"
 	"iter"
-	"os"
-	"os/exec"
 	"slices"
 	"sync"
 	"testing"
@@ -13,10 +11,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
-)
 
-// wantedEnv is set where a test must not be skipped because a program is missing.
-const wantedEnv = "INTEGRATION"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
+)
 
 // A machine that is busy with other tests may take as long.
 const (
@@ -34,16 +31,10 @@ type Tab struct {
 	errors []string
 }
 
-// Open starts a Chromium with an empty profile. Without one in PATH the test is skipped, or
-// fails if INTEGRATION is set.
+// Open starts a Chromium with an empty profile. Without one, it ends the test as [needs.Program] does.
 func Open(t testing.TB) *Tab {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
-	if err != nil && os.Getenv(wantedEnv) == "" {
-		t.Skip("needs a browser: install the package chromium")
-	}
-	require.NoError(t, err, "%s is set, so chromium must be in PATH", wantedEnv)
-
+	path := needs.Program(t, "chromium")
 	options := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.StartTimeout(startTimeout),
 		chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)

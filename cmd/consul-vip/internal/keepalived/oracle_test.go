@@ -22,15 +22,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
 var oracleFiles = flag.Uint64("oracle-files", 40, "how many generated configurations TestOracle compares")
 
+func needsKeepalived(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("keepalived needs root")
+	}
+	needs.Program(t, "keepalived")
+	needs.Program(t, "ip")
+}
+
 // TestOracle compares the result with what the real keepalived reads from generated files.
 func TestOracle(t *testing.T) {
-	if _, err := exec.LookPath("keepalived"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and keepalived; integration/deps.sh test installs it")
-	}
+	needsKeepalived(t)
 	program, err := filepath.EvalSymlinks("/bin/true") // keepalived resolves the path
 	require.NoError(t, err)
 	for seed := range *oracleFiles {
@@ -52,9 +60,7 @@ func TestOracle(t *testing.T) {
 
 // TestOracleOfKeywords puts each keyword into each block, and compares where the real keepalived knows it.
 func TestOracleOfKeywords(t *testing.T) {
-	if _, err := exec.LookPath("keepalived"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and keepalived; integration/deps.sh test installs it")
-	}
+	needsKeepalived(t)
 	keywords := slices.DeleteFunc(slices.Sorted(maps.Keys(homes)), func(k string) bool { return strings.HasSuffix(k, "*") })
 	keywords = append(keywords, "vrrp_strict", "vrrp_down_timer_adverts", "garp_master_refresh", "unicast_src_ip", "smtp_server")
 	known := map[string][]string{}

@@ -15,8 +15,8 @@ import (
 // TestCappedCrash starts a cluster with the lowest max_arp_rate, and crashes the host with the most addresses. No port
 // exceeds the rate, and the other hosts have all addresses in time.
 func TestCappedCrash(t *testing.T) {
-	if race {
-		t.Skip("takes minutes with the race detector; other tests run the same code with it")
+	if race || testing.Short() {
+		t.Skip("takes long, and minutes with the race detector; other tests run the same code with it")
 	}
 	for name, tt := range map[string]struct {
 		hosts, addrs int

@@ -17,8 +17,8 @@ const (
 // TestManyHosts has twenty hosts share two hundred addresses, ten each. Then one of them crashes, and
 // the others share what it had.
 func TestManyHosts(t *testing.T) {
-	if race {
-		t.Skip("takes minutes with the race detector; other tests run the same code with it")
+	if race || testing.Short() {
+		t.Skip("takes long, and minutes with the race detector; other tests run the same code with it")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(plainConfig(manyAddrs), manyHosts)
