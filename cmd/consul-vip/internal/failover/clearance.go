@@ -64,7 +64,9 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 			c.Close()
 			return nil
 		}
-		if time.Since(began) > rejoinTime(owner, d.address.Standing().Fit) {
+		keys, _ := d.cluster.locks.State()
+		fit := d.address.Standing().Fit
+		if time.Since(began) > rejoinTime(owner, fit, forbidden(keys, d.name, owner.node) != nil) {
 			_ = c.messenger.send(c.Context, signal{kind: kindGiveWay})
 		}
 		c.awaitStopped()

@@ -3,6 +3,8 @@ package failover
 import (
 	"bytes"
 	"cmp"
+	"fmt"
+	"math"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/cause"
@@ -18,8 +20,55 @@ func outbids(a, b station) bool {
 	return bytes.Compare(a.mac, b.mac) < 0
 }
 
-// outlasts reports whether owner a stays and owner b unbinds, if neither has a confirmed lock. The later takeover wins,
-// because clients have heard it last.
+// A contest is what an owner knows when another member serves the address too.
+type contest struct {
+	self, rival station // with their latest signals
+	forbidden   bool    // the keys do not allow the rival to have the address
+	keptConsul  bool    // this host has held the lock all along, and the rival has lost its session
+	confirmed   bool    // Consul has just confirmed this host's lock
+}
+
+// A verdict is what an owner does in a contest.
+type verdict int
+
+const (
+	yields   verdict = iota // it unbinds the address
+	stays                   // the rival comes to the opposite verdict by itself
+	commands                // it stays, and must tell the rival to give way
+)
+
+// verdict decides by fitness, then by the lock, and then by the generations. Two owners must not both command without a
+// confirmed lock, or both would obey.
+func (c contest) verdict() verdict {
+	self, rival := c.self.said, c.rival.said
+	switch {
+	case self.unfit && !rival.unfit && !(c.forbidden && c.confirmed):
+		return yields
+	case c.confirmed:
+		return commands
+	case rival.kind == kindGiveWay:
+		return yields
+	case rival.unfit && !self.unfit, c.keptConsul:
+		return commands
+	case outlasts(c.self, c.rival):
+		return stays
+	}
+	return yields
+}
+
+// reason says why this host yields.
+func (c contest) reason() error {
+	switch {
+	case c.self.said.unfit && !c.rival.said.unfit:
+		return fmt.Errorf("left to %s: %w", c.rival.name(), leasestate.ErrUnfit)
+	case c.rival.said.kind == kindGiveWay:
+		return cause.Outage.Errorf("%s has the lock", c.rival.name())
+	}
+	return cause.Outage.Errorf("%s serves the address too, and stays", c.rival.name())
+}
+
+// outlasts reports whether owner a stays and owner b unbinds, if nothing else decides. The later takeover wins, because
+// clients have heard it last.
 func outlasts(a, b station) bool {
 	return cmp.Or(cmp.Compare(b.said.value, a.said.value), bytes.Compare(a.mac, b.mac)) < 0
 }
@@ -70,10 +119,14 @@ func bidDelay(ahead, members int, fit bool, group groupPlace) time.Duration {
 }
 
 // rejoinTime returns how long the holder of a lock waits for a stand-in to create a session, to which it can transfer the
-// lock. A fit holder waits less for an unfit stand-in, whose service may be down.
-func rejoinTime(owner station, fit bool) time.Duration {
-	if owner.said.unfit && fit {
+// lock. A fit holder waits less for an unfit stand-in, whose service may be down. An unfit holder never displaces a fit
+// stand-in, unless the keys forbid that one.
+func rejoinTime(owner station, fit, forbidden bool) time.Duration {
+	switch {
+	case owner.said.unfit && fit:
 		return time.Second
+	case !owner.said.unfit && !fit && !forbidden:
+		return math.MaxInt64
 	}
 	return 15 * time.Second
 }

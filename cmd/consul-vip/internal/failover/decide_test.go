@@ -54,11 +54,37 @@ func TestOutlasts(t *testing.T) {
 	for name, tt := range map[string]struct{ winner, loser station }{
 		"the higher generation": {host(2, signal{value: 2}), host(1, signal{value: 1})},
 		"the lower MAC":         {host(1, signal{value: 1}), host(2, signal{value: 1})},
-		// A server does not know what the rival has heard of its fitness.
-		"fitness does not count": {host(1, signal{unfit: true}), host(2, signal{})},
 	} {
 		assert.True(t, outlasts(tt.winner, tt.loser), name)
 		assert.False(t, outlasts(tt.loser, tt.winner), name)
+	}
+}
+
+func TestContest(t *testing.T) {
+	old, later := signal{kind: kindServing}, signal{kind: kindServing, value: 1}
+	unfit, giveWay := signal{kind: kindServing, value: 2, unfit: true}, signal{kind: kindGiveWay}
+	between := func(self, rival signal, c contest) contest {
+		c.self, c.rival = host(2, self), host(1, rival)
+		return c
+	}
+	for name, tt := range map[string]struct {
+		contest contest
+		want    verdict
+	}{
+		"an earlier generation":           {between(old, later, contest{}), yields},
+		"a later generation":              {between(later, old, contest{}), stays},
+		"a confirmed lock":                {between(old, later, contest{confirmed: true}), commands},
+		"it has kept Consul":              {between(old, later, contest{keptConsul: true}), commands},
+		"told to give way":                {between(later, giveWay, contest{keptConsul: true}), yields},
+		"told to give way, with the lock": {between(old, giveWay, contest{confirmed: true}), commands},
+		"the rival is unfit":              {between(old, unfit, contest{}), commands},
+		"unfit, with the lock":            {between(unfit, old, contest{confirmed: true, keptConsul: true}), yields},
+		"unfit, and told to give way":     {between(unfit, giveWay, contest{confirmed: true}), yields},
+		"both are unfit":                  {between(unfit, unfit, contest{confirmed: true}), commands},
+		"unfit, the rival forbidden":      {between(unfit, old, contest{forbidden: true, keptConsul: true}), yields},
+		"the same, with a confirmed lock": {between(unfit, old, contest{forbidden: true, confirmed: true}), commands},
+	} {
+		assert.Equal(t, tt.want, tt.contest.verdict(), name)
 	}
 }
 
@@ -161,7 +187,9 @@ func FuzzSignal(f *testing.F) {
 
 func TestRejoinTime(t *testing.T) {
 	leaving := station{said: signal{kind: kindServing, unfit: true}}
-	assert.Equal(t, 15*time.Second, rejoinTime(station{}, true))
-	assert.Equal(t, time.Second, rejoinTime(leaving, true))
-	assert.Equal(t, 15*time.Second, rejoinTime(leaving, false), "the holder is no better")
+	assert.Equal(t, 15*time.Second, rejoinTime(station{}, true, false))
+	assert.Equal(t, time.Second, rejoinTime(leaving, true, false))
+	assert.Equal(t, 15*time.Second, rejoinTime(leaving, false, false), "the holder is no better")
+	assert.Greater(t, rejoinTime(station{}, false, false), 24*time.Hour, "the holder is worse")
+	assert.Equal(t, 15*time.Second, rejoinTime(station{}, false, true), "an operator wants the address elsewhere")
 }

@@ -29,6 +29,8 @@ type Address interface {
 	// GiveWay makes this host unbind the address. A planned move runs the pre_release hooks first.
 	GiveWay(ctx context.Context, reason error, planned bool)
 	Announce()
+	// Stayed runs the acquired hooks again, because those of a member that served the address too may have run later.
+	Stayed(rival string)
 	// ServedBy tells the lock's holder which member should get it, or with an empty string that none should.
 	ServedBy(node string)
 }
@@ -238,7 +240,7 @@ func (d *Deputy) onClaim(ctx context.Context, c announcer.Claim) {
 	from.at = c.Received
 	if d.address.Standing().serves() {
 		if d.Settles(c.MAC) {
-			d.owner.noteClaim(from)
+			d.onRivalClaim(from)
 		}
 		return
 	}

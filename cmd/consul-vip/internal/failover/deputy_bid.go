@@ -20,6 +20,10 @@ const (
 	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
 	// a proof pauses after a few lost answers.
 	bidTimeout = 1250 * time.Millisecond
+	// After such a bid, a proof alone has retryTimeout to show that another is worth its frames. The pauses between these
+	// proofs grow to longestRetry.
+	retryTimeout = 400 * time.Millisecond
+	longestRetry = 4 * time.Second
 )
 
 // runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
@@ -40,7 +44,7 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	defer proving.Wait()
 	defer cancel()
 	proved := make(chan bool, 1)
-	proving.Go(func() { proved <- d.prove(ctx, keys, previous) })
+	proving.Go(func() { proved <- d.prove(ctx, keys, previous, bidTimeout) })
 
 	loss := d.standby.loss
 	d.standby.ownBid = &own
@@ -55,17 +59,19 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	case won: // the bind was too slow; pause, or this host's bids would keep the others from bidding
 		d.standby.backoff = min(max(2*d.standby.backoff, bindWithin), 2*interval)
 		d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(d.standby.backoff))
+	case d.standby.vetoed, ctx.Err() == context.Canceled:
 	case d.standby.loss.Cause != "" && !time.Now().Before(d.standby.quietUntil):
-		d.standby.quietUntil = time.Now().Add(interval)
-		if !d.standby.vetoed && !d.standby.warned && ctx.Err() != context.Canceled {
-			d.standby.warned = true
+		if d.standby.unwitnessed == 0 {
 			d.log.Warn("not taking over without Consul, because no witness answers")
 		}
+		d.standby.awaitWitness()
 	}
 }
 
 // prove reports whether the previous owner has released the address. Its silence counts only if a witness answers.
-func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous station) bool {
+func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous station, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	here, _ := d.link.State()
 	family := announcer.Of(d.addr)
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
@@ -73,6 +79,13 @@ func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous sta
 		Owners: []announcer.Host{here.Member(keys, previous.node, family)}, Witnesses: here.Witnesses(keys, family, ""),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
+}
+
+// canProve reports whether a proof could end: this host knows the owner's own address on the segment, or a witness.
+func (d *Deputy) canProve(keys *leasestate.State, owner station) bool {
+	here, _ := d.link.State()
+	family := announcer.Of(d.addr)
+	return here.Member(keys, owner.node, family).Addr.IsValid() || !here.Witnesses(keys, family, "").None()
 }
 
 // repeatBid repeats a bid until it has been heard often enough and the proof is complete. It returns when the last signal

@@ -30,12 +30,12 @@ type standbyState struct {
 	vetoesInvited bool          // a single bid was sent for that since the loss
 	vetoed        bool          // no bid until Consul answers, or a member serves
 	ownBid        *signal       // while it is being sent
-	warned        bool          // of the lack of a witness
+	unwitnessed   time.Duration // the pause after the latest proof that found no witness; 0: there was none
 }
 
 // noteOwner records that a host has the address.
 func (s *standbyState) noteOwner(by station) {
-	s.loss, s.polledAt, s.vetoesInvited, s.warned = Loss{}, time.Time{}, false, false
+	s.loss, s.polledAt, s.vetoesInvited, s.unwitnessed = Loss{}, time.Time{}, false, 0
 	delete(s.gone, by.node)
 }
 
@@ -48,6 +48,12 @@ func (s *standbyState) noteLoss(l Loss) {
 	if s.loss.Cause == "" || s.loss.Cause == Unanswered {
 		s.loss, s.lossSeenAt = l, time.Now()
 	}
+}
+
+// awaitWitness delays the next bid after a proof that did not end, twice as long as after the one before.
+func (s *standbyState) awaitWitness() {
+	s.unwitnessed = min(max(2*s.unwitnessed, interval), longestRetry)
+	s.quietUntil = time.Now().Add(s.unwitnessed)
 }
 
 // stepStandby is the step of a host that does not serve the address.
@@ -86,6 +92,10 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		d.standby.vetoesInvited, d.standby.quietUntil = true, time.Now().Add(vetoTime)
 		return vetoTime
 	}
+	if d.standby.unwitnessed > 0 && !d.prove(ctx, keys, owner, retryTimeout) { // that takes far fewer frames than a bid
+		d.standby.awaitWitness()
+		return 0
+	}
 	d.runBid(ctx, keys, owner, own)
 	return 0
 }
@@ -120,7 +130,7 @@ func (d *Deputy) poll(ctx context.Context, owner station) time.Duration {
 
 // mayBid reports whether this host may bind the address, as far as it knows.
 func (d *Deputy) mayBid(keys *leasestate.State, s Standing) bool {
-	return s.Able && !d.standby.vetoed && forbidden(keys, d.name, d.cluster.locks.Node()) == nil
+	return s.Able && d.source().IsValid() && !d.standby.vetoed && forbidden(keys, d.name, d.cluster.locks.Node()) == nil
 }
 
 // onStandbySignal handles a signal for a host that does not serve the address.
@@ -135,7 +145,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		d.standby.noteOwner(from)
 		d.standby.vetoed = false
 		_, member := keys.Members[d.cluster.locks.Node()] // else it could get no lock
-		if from.said.unfit && fit && group != groupElsewhere && d.mayBid(keys, s) && (member || d.lacksConsul(ctx, true)) {
+		if from.said.unfit && fit && group != groupElsewhere && d.mayBid(keys, s) && d.canProve(keys, from) && (member || d.lacksConsul(ctx, true)) {
 			_ = d.messenger.send(ctx, signal{kind: kindOffer})
 		}
 	case kindStopped:

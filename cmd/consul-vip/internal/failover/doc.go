@@ -5,8 +5,8 @@
 // listens. Without Consul it has one of two roles:
 //
 //   - A standby watches who answers for the address, and bids when nobody does (deputy_standby.go, deputy_bid.go).
-//   - The owner, which is the host that has bound the address, with or without the lock, signals that it serves. If
-//     another member serves too, the two settle which one stays (deputy_owner.go).
+//   - The owner, which is the host that has bound the address, with or without the lock, signals that it serves
+//     (deputy_owner.go). If another member serves too, the two settle which one stays (deputy_contest.go).
 //
 // A member that gets the lock cannot see a stand-in in the keys, so it calls [AwaitClearance] before it binds (clearance.go).
 //

@@ -14,7 +14,7 @@ func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
 		assert.Empty(t, r.sent)
 		r.down.Set(true)
 		r.pass(10 * sec)
-		assert.Len(t, r.signals(kindServing), 10)
+		assert.Len(t, r.signals(kindServing), 11, "one at once, and one each second")
 		r.set(func() { r.standing.Fit = false })
 		r.pass(sec)
 		assert.Equal(t, signal{kind: kindServing, unfit: true}, r.lastSignal())
@@ -79,6 +79,31 @@ func TestHolderTellsARivalToGiveWay(t *testing.T) {
 		r.pass(time.Minute)
 		assert.Len(t, r.sent, before)
 	})
+}
+
+func TestHooksRunAgainAfterAContest(t *testing.T) {
+	for name, tt := range map[string]struct {
+		after time.Duration
+		from  byte
+		said  kind
+		want  []string
+	}{
+		"a member serves":            {0, h3, kindServing, []string{"h3"}},
+		"a member has served":        {sec, h3, kindStopped, []string{"h3"}},
+		"the previous owner is slow": {0, h1, kindStopped, nil},
+		"a stranger":                 {sec, outsider, kindServing, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.owns(true)
+				r.pass(tt.after)
+				r.hear(tt.from, signal{kind: tt.said})
+				assert.Empty(t, r.outlasted, "the rival's hooks may still run")
+				r.pass(time.Minute)
+				assert.Equal(t, tt.want, r.outlasted)
+			})
+		})
+	}
 }
 
 // The kernel of a dead process answers until dead_man has passed.

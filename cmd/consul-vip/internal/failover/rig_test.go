@@ -91,6 +91,7 @@ type world struct {
 	gaveWay   string // the reason
 	planned   bool
 	announced int
+	outlasted []string // the rivals
 	servedBy  string
 	log       strings.Builder
 }
@@ -289,6 +290,7 @@ func (r *rig) GiveWay(_ context.Context, reason error, planned bool) {
 }
 
 func (r *rig) Announce()            { r.with(func() { r.announced++ }) }
+func (r *rig) Stayed(rival string)  { r.with(func() { r.outlasted = append(r.outlasted, rival) }) }
 func (r *rig) ServedBy(node string) { r.with(func() { r.servedBy = node }) }
 
 // segment is the rig as a wire.

@@ -19,7 +19,7 @@ const (
 	kindOffer   kind = 4 // the sender is fit, and would take over from an owner that wants to leave
 	kindStopped kind = 5 // the sender has unbound the address
 	kindHolding kind = 6 // the sender has the lock, and is about to bind the address
-	kindGiveWay kind = 7 // the sender has the lock, and the current owner must stop
+	kindGiveWay kind = 7 // the sender has the lock or another right to stay, and the other owner must stop
 )
 
 // needsAnswer reports whether the sender acts on it if no kernel answers the signal.

@@ -17,6 +17,8 @@ const (
 	// departureWait is how long an address that is about to leave waits for the rest of its group. When the whole
 	// group moves, all its addresses start to leave at the same moment.
 	departureWait = 200 * time.Millisecond
+	// contestsApart is the time within which the addresses of a group report the end of the same contest.
+	contestsApart = 2 * time.Second
 )
 
 // group turns the events of a group's addresses into events of the group. The Runner's mutex guards it.
@@ -32,6 +34,7 @@ type group struct {
 	arriving    *time.Timer  // runs while some addresses are missing
 	departure   *departure   // nil unless addresses wait to leave
 	preReleased bool         // pre_release has run since the latest acquired event
+	contestedAt time.Time    // when a contest last repeated that event
 	failure     Event        // the latest lost or conflict event of an address
 	failedAt    time.Time
 	fitness     config.HookEvent // the latest fit or unfit event
@@ -126,13 +129,22 @@ func (g *group) onEvent(e Event) {
 			g.r.enqueue(g.job(e, slices.Clone(g.addrs)))
 		}
 	case e.Still:
-		if g.preReleased {
-			g.acquire(e)
-		}
+		g.onStayed(e)
 	case e.Kind == config.HookAcquired:
 		g.onArrived(e)
 	default:
 		g.onLeft(e)
+	}
+}
+
+// onStayed queues the group's acquired event again, once for all addresses that report the same move or contest.
+func (g *group) onStayed(e Event) {
+	switch {
+	case g.preReleased:
+		g.acquire(e)
+	case e.Contested && g.acquired != nil && time.Since(g.contestedAt) > contestsApart:
+		g.contestedAt = time.Now()
+		g.acquire(e)
 	}
 }
 

@@ -167,3 +167,15 @@ func TestWorkForAGroupIsLinear(t *testing.T) {
 		assert.Less(t, (after.TotalAlloc-before.TotalAlloc)/size, uint64(20_000), "allocated bytes for each address")
 	})
 }
+
+func TestContestRepeatsAcquiredOnceForAGroup(t *testing.T) {
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		r.each(config.HookAcquired, vip, vip2)
+		for range 2 {
+			time.Sleep(time.Minute)
+			r.Post(Event{Kind: config.HookAcquired, Address: vip, Still: true, Contested: true})
+			r.Post(Event{Kind: config.HookAcquired, Address: vip2, Still: true, Contested: true})
+			assert.Equal(t, []string{"acquired" + bothAddrs}, r.log())
+		}
+	})
+}

@@ -55,6 +55,8 @@ type Event struct {
 	// Still marks a repeated acquired event, for an address that has stayed on this host. The event is dropped if
 	// the address has left meanwhile.
 	Still bool
+	// Contested marks a Still event that follows another host's acquired event, instead of this host's pre_release.
+	Contested bool
 	// Report, if not nil, is called after each attempt to run the event's hooks, with the errors of those that
 	// failed.
 	Report func(error)

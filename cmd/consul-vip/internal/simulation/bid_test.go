@@ -22,9 +22,10 @@ func TestBidWithLostAnswers(t *testing.T) {
 		var took time.Duration
 		crashes := kind{name: "crash and lost answers", machine: true, begin: func(c *cluster, _ fault) (end func()) {
 			time.Sleep(c.feltFor())
+			const kindBid = 1
 			signals := 0
 			bid := c.net.sent.watch(func(f *frame) bool {
-				if f.probes() && f.target == addr && f.payload[18] == announcer.SignalMark {
+				if f.probes() && f.to.isGroup() && f.target == addr && f.payload[18] == announcer.SignalMark && f.payload[19] == kindBid {
 					signals++
 				}
 				return signals == 2 // the first may only ask for vetoes

@@ -101,13 +101,27 @@ func (d *deputy) beforeUnbind() {
 // describe adds the mode to the description of the lock.
 func (d *deputy) describe(l *lease.Lock) {
 	l.Failover = d.vip.Config().FailoverOnOutage
-	if l.Failover && d.vip.env.MaxARPRate > 0 {
-		l.FailoverOff = "max_arp_rate is set"
+	if l.Failover {
+		l.FailoverOff = d.whyOff()
 	}
 	l.Serving = d.vip.Keeping() && d.mode().failsOver()
 	if node := d.server.Load(); node != nil {
 		l.ServedBy = *node
 	}
+}
+
+// whyOff returns why this host could never bid, or an empty string. An IPv6 link-local address does not count, because
+// each return of the link takes it away for a moment.
+func (d *deputy) whyOff() string {
+	v := d.vip
+	here, _ := v.Link().State()
+	switch {
+	case v.env.MaxARPRate > 0:
+		return "max_arp_rate is set"
+	case here.Up && len(here.Identity.MACs) > 0 && v.Config().Addr().Is4() && !v.segment.source().IsValid():
+		return v.Link().Name + " has no IPv4 address of its own"
+	}
+	return ""
 }
 
 // Standing implements [failover.Address].
@@ -202,6 +216,9 @@ func (d *deputy) prepare(ctx context.Context, reason error) {
 
 // Announce implements [failover.Address].
 func (d *deputy) Announce() { d.reannounce.Set() }
+
+// Stayed implements [failover.Address].
+func (d *deputy) Stayed(rival string) { d.vip.events.outlasted(rival) }
 
 // ServedBy implements [failover.Address].
 func (d *deputy) ServedBy(node string) {

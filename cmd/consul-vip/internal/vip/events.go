@@ -121,6 +121,13 @@ func (e *events) stayed() {
 	e.post(event)
 }
 
+// outlasted runs the acquired hooks again after another member has served the address too.
+func (e *events) outlasted(rival string) {
+	event := e.event(config.HookAcquired, "it was not given away, although "+rival+" served it too")
+	event.Still, event.Contested = true, true
+	e.post(event)
+}
+
 // checksChanged runs the fit or unfit hooks if the results of the required checks differ from the last ones.
 func (e *events) checksChanged(unfit, unknown error) {
 	kind, reason := config.HookFit, "all checks succeed"
