@@ -100,7 +100,7 @@ func TestClearanceWaitsForAStandIn(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
 				result := r.awaitClearanceBeside(tt.standIn)
 				r.pass(tt.waits)
-				assert.Equal(t, "h3", r.servedBy, "the lock should go to the stand-in")
+				assert.Equal(t, "h3", r.seen().servedBy, "the lock should go to the stand-in")
 				assert.Empty(t, r.signals(kindGiveWay))
 				r.pass(2 * holderInterval)
 				assert.NotEmpty(t, r.signals(kindGiveWay))
@@ -111,7 +111,7 @@ func TestClearanceWaitsForAStandIn(t *testing.T) {
 				r.pass(holderInterval / 2)
 				require.Len(t, result, 1)
 				assert.True(t, (<-result).Valid())
-				assert.Empty(t, r.servedBy)
+				assert.Empty(t, r.seen().servedBy)
 			})
 		})
 	}

@@ -14,10 +14,10 @@ func TestFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
 		r.set(func() { r.answering = nil })
 		r.hear(h1, signal{kind: kindStopped})
 		r.pass(writeTime)
-		assert.NoError(t, r.freed, "the holder may still write")
+		assert.NoError(t, r.seen().freed, "the holder may still write")
 		r.pass(announcer.WitnessedSilence)
-		assert.Equal(t, errStopped, r.freed)
-		assert.Empty(t, r.sent, "it has Consul, so it does not bid")
+		assert.Equal(t, errStopped, r.seen().freed)
+		assert.Empty(t, r.seen().sent, "it has Consul, so it does not bid")
 	})
 }
 
@@ -40,7 +40,7 @@ func TestLeavesTheLockAlone(t *testing.T) {
 				r.hear(tt.from, signal{kind: kindStopped})
 				tt.meanwhile(r)
 				r.pass(time.Minute)
-				assert.NoError(t, r.freed)
+				assert.NoError(t, r.seen().freed)
 			})
 		})
 	}
@@ -50,12 +50,12 @@ func TestLeavesTheLockAlone(t *testing.T) {
 func TestFreesTheLockOfAKilledOwnerWithoutConsul(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.keepHearing(h1, signal{kind: kindServing}, sec, 5*sec)
-		assert.Zero(t, r.polls)
+		assert.Zero(t, r.seen().polls)
 		r.pass(deadMan + sec)
-		assert.NoError(t, r.freed)
+		assert.NoError(t, r.seen().freed)
 		r.set(func() { r.answering = nil })
 		r.pass(sec + answerTime + announcer.WitnessedSilence)
-		assert.Equal(t, errSilent, r.freed)
+		assert.Equal(t, errSilent, r.seen().freed)
 	})
 }
 
@@ -64,7 +64,7 @@ func TestPollsEndWhileTheAddressAnswers(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.hear(h1, signal{kind: kindServing})
 		r.pass(time.Hour)
-		assert.InDelta(t, 10, r.polls, 1)
-		assert.NoError(t, r.freed)
+		assert.InDelta(t, 10, r.seen().polls, 1)
+		assert.NoError(t, r.seen().freed)
 	})
 }

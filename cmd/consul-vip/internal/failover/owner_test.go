@@ -11,7 +11,7 @@ func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(true)
 		r.pass(time.Minute)
-		assert.Empty(t, r.sent)
+		assert.Empty(t, r.seen().sent)
 		r.down.Set(true)
 		r.pass(10 * sec)
 		assert.Len(t, r.signals(kindServing), 11, "one at once, and one each second")
@@ -20,9 +20,9 @@ func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
 		assert.Equal(t, signal{kind: kindServing, unfit: true}, r.lastSignal())
 		r.down.Set(false)
 		r.pass(2 * sec)
-		before := len(r.sent)
+		before := len(r.seen().sent)
 		r.pass(time.Minute)
-		assert.Len(t, r.sent, before)
+		assert.Len(t, r.seen().sent, before)
 	})
 }
 
@@ -61,8 +61,8 @@ func TestOwnerReceives(t *testing.T) {
 				r.hear(tt.from, tt.signal)
 				r.pass(sec)
 				assert.Equal(t, tt.want == "", r.bound())
-				assert.Contains(t, r.gaveWay, tt.want)
-				assert.Equal(t, tt.unfit, r.planned, "only a planned move runs the pre_release hooks")
+				assert.Contains(t, r.seen().gaveWay, tt.want)
+				assert.Equal(t, tt.unfit, r.seen().planned, "only a planned move runs the pre_release hooks")
 			})
 		})
 	}
@@ -73,11 +73,11 @@ func TestHolderTellsARivalToGiveWay(t *testing.T) {
 		r.owns(true)
 		r.hear(h3, signal{kind: kindServing, value: 1})
 		assert.Equal(t, signal{kind: kindGiveWay}, r.lastSignal())
-		assert.Positive(t, r.announced, "clients may have heard the rival last")
+		assert.Positive(t, r.seen().announced, "clients may have heard the rival last")
 		r.pass(5 * sec)
-		before := len(r.sent)
+		before := len(r.seen().sent)
 		r.pass(time.Minute)
-		assert.Len(t, r.sent, before)
+		assert.Len(t, r.seen().sent, before)
 	})
 }
 
@@ -98,9 +98,9 @@ func TestHooksRunAgainAfterAContest(t *testing.T) {
 				r.owns(true)
 				r.pass(tt.after)
 				r.hear(tt.from, signal{kind: tt.said})
-				assert.Empty(t, r.outlasted, "the rival's hooks may still run")
+				assert.Empty(t, r.seen().outlasted, "the rival's hooks may still run")
 				r.pass(time.Minute)
-				assert.Equal(t, tt.want, r.outlasted)
+				assert.Equal(t, tt.want, r.seen().outlasted)
 			})
 		})
 	}
@@ -114,7 +114,7 @@ func TestOwnerOutwaitsMereAnswers(t *testing.T) {
 		r.pass(deadMan + sec)
 		assert.True(t, r.bound())
 		r.pass(3 * sec)
-		assert.Equal(t, "h1 keeps answering for the address", r.gaveWay)
+		assert.Equal(t, "h1 keeps answering for the address", r.seen().gaveWay)
 	})
 }
 
@@ -138,7 +138,7 @@ func TestKeeperYieldsToAHolderThatCannotHearIt(t *testing.T) {
 		r.pass(transferTime)
 		assert.True(t, r.bound())
 		r.pass(2 * sec)
-		assert.Equal(t, "h3 has the lock, and does not transfer it", r.gaveWay)
+		assert.Equal(t, "h3 has the lock, and does not transfer it", r.seen().gaveWay)
 	})
 }
 

@@ -66,8 +66,9 @@ type rig struct {
 	down   latest.Latest[bool] // Consul
 	began  time.Time
 
-	mu sync.Mutex // guards the following field
+	mu sync.Mutex // guards the following fields
 	world
+	log strings.Builder
 }
 
 // world is what a test sets and reads.
@@ -93,7 +94,6 @@ type world struct {
 	announced int
 	outlasted []string // the rivals
 	servedBy  string
-	log       strings.Builder
 }
 
 type sentSignal struct {
@@ -124,6 +124,17 @@ func (r *rig) with(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f()
+}
+
+// seen returns the world as it is now. The deputy only appends to its slices.
+func (r *rig) seen() (w world) {
+	r.with(func() { w = r.world })
+	return w
+}
+
+func (r *rig) logged() (text string) {
+	r.with(func() { text = r.log.String() })
+	return text
 }
 
 // set changes the world, and tells the deputy.

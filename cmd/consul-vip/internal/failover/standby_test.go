@@ -19,8 +19,8 @@ func TestSilentWhileConsulAnswers(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.ownerDies()
 		r.pass(time.Minute)
-		assert.Empty(t, r.sent)
-		assert.Zero(t, r.polls)
+		assert.Empty(t, r.seen().sent)
+		assert.Zero(t, r.seen().polls)
 		assert.Empty(t, r.deputy.Watched())
 	})
 }
@@ -33,7 +33,7 @@ func TestModeNeedsAllMembers(t *testing.T) {
 		r.outage()
 		r.ownerDies()
 		r.pass(time.Minute)
-		assert.Empty(t, r.sent)
+		assert.Empty(t, r.seen().sent)
 		assert.False(t, r.bound())
 	})
 }
@@ -46,7 +46,7 @@ func TestStandsInForADeadHost(t *testing.T) {
 		died := time.Now()
 		r.ownerDies()
 		assert.Less(t, r.untilBound(sec), oneBid)
-		assert.Equal(t, []Loss{{From: "h1", Cause: HostDead, Since: died}}, r.stoodIn)
+		assert.Equal(t, []Loss{{From: "h1", Cause: HostDead, Since: died}}, r.seen().stoodIn)
 		bids := r.signals(kindBid)
 		require.GreaterOrEqual(t, len(bids), bidProbes)
 		assert.Equal(t, signal{kind: kindBid, value: 100}, bids[0].signal, "a bid carries the index of the keys")
@@ -60,11 +60,11 @@ func TestStandsInForASilentAddress(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
 		r.pass(10 * sec)
-		assert.InDelta(t, 11, r.polls, 1)
-		assert.Empty(t, r.sent)
+		assert.InDelta(t, 11, r.seen().polls, 1)
+		assert.Empty(t, r.seen().sent)
 		r.set(func() { r.answering = nil })
 		require.Less(t, r.untilBound(5*sec), 2*sec)
-		assert.Equal(t, Unanswered, r.stoodIn[0].Cause)
+		assert.Equal(t, Unanswered, r.seen().stoodIn[0].Cause)
 		bids := r.signals(kindBid)
 		assert.GreaterOrEqual(t, bids[1].at.Sub(bids[0].at), vetoTime, "an operator may have taken the address down")
 	})
@@ -73,9 +73,9 @@ func TestStandsInForASilentAddress(t *testing.T) {
 func TestSignalsOfTheOwnerReplaceProbes(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
-		before := r.polls
+		before := r.seen().polls
 		r.keepHearing(h3, signal{kind: kindServing}, sec, 10*sec)
-		assert.Equal(t, before, r.polls)
+		assert.Equal(t, before, r.seen().polls)
 		assert.Equal(t, "h3", r.deputy.Watched())
 		assert.True(t, r.deputy.ServedElsewhere())
 	})
@@ -103,7 +103,7 @@ func TestBidsInTheOrderOfTheRanking(t *testing.T) {
 				first := r.signals(kindBid)[0]
 				assert.Equal(t, tt.waits, first.at.Sub(stoppedAt))
 				assert.Equal(t, !tt.fit, first.unfit)
-				assert.Equal(t, Stopped, r.stoodIn[0].Cause)
+				assert.Equal(t, Stopped, r.seen().stoodIn[0].Cause)
 			})
 		})
 	}
@@ -166,7 +166,7 @@ func TestBidNeedsAWitness(t *testing.T) {
 		r.ownerDies()
 		r.pass(5 * sec)
 		assert.False(t, r.bound())
-		assert.Equal(t, 1, strings.Count(r.log.String(), "no witness answers"))
+		assert.Equal(t, 1, strings.Count(r.logged(), "no witness answers"))
 		r.set(func() { r.noWitness = false })
 		assert.Less(t, r.untilBound(time.Minute), 5*sec)
 	})
@@ -188,7 +188,7 @@ func TestVetoesABidWithOldKeys(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.keys.Set(membersAnd(pinTo(leasestate.Nobody)))
 		r.hear(h3, signal{kind: kindBid, value: 100})
-		assert.Empty(t, r.sent)
+		assert.Empty(t, r.seen().sent)
 		r.hear(h3, signal{kind: kindBid, value: 99})
 		assert.Equal(t, signal{kind: kindVeto, value: macSuffix(macOf(h3))}, r.lastSignal())
 	})
