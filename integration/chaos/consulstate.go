@@ -2,22 +2,17 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 
 	"github.com/hashicorp/consul/api"
 )
 
-// lastPriority is the last that can be configured. A recent victim adds more than that to its own.
-const lastPriority = 1000
-
 // consulState is the part of Consul's state that the invariants are about.
 type consulState struct {
 	locks   map[netip.Addr]string // node that holds the lock, or a description of another holder
 	members map[string]bool
-	victims map[string]bool // members that rank last after a steal
-	ranking string          // changes with the member keys and the holders of the locks
+	ranking string // changes with the member keys and the holders of the locks
 }
 
 // consulState reads the state with consistent reads, which only a leader with a quorum
@@ -44,7 +39,7 @@ func (l *chaosLab) consulState(ctx context.Context) (consulState, error) {
 			holders[s.ID] = s.Name + " on " + s.Node
 		}
 	}
-	state := consulState{locks: make(map[netip.Addr]string), members: make(map[string]bool), victims: make(map[string]bool)}
+	state := consulState{locks: make(map[netip.Addr]string), members: make(map[string]bool)}
 	for _, p := range pairs {
 		if p.Session == "" {
 			continue
@@ -54,15 +49,9 @@ func (l *chaosLab) consulState(ctx context.Context) (consulState, error) {
 			state.ranking += fmt.Sprintln(vip, p.Session)
 		}
 		if member, ok := keys.MemberOf(p.Key); ok {
-			state.members[member], state.victims[member] = true, ranksLast(p.Value)
+			state.members[member] = true
 			state.ranking += fmt.Sprintln(member, p.ModifyIndex)
 		}
 	}
 	return state, nil
-}
-
-// ranksLast reports whether a member key shows a recent victim. The first address requires no check.
-func ranksLast(memberKey []byte) bool {
-	var member struct{ VIPs map[netip.Addr]int }
-	return json.Unmarshal(memberKey, &member) == nil && member.VIPs[vipOf(0)] > lastPriority
 }

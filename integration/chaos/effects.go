@@ -25,6 +25,8 @@ type effect struct {
 	exits bool
 	// disables: the host cannot take an address while the fault lasts.
 	disables bool
+	// blocks: while the fault lasts, its addresses need not be served, and may move.
+	blocks bool
 }
 
 // effects has every kind. The faults of Consul's servers excuse nothing by themselves: the judge
@@ -60,10 +62,10 @@ var effects = map[Kind]effect{
 
 	SwitchStall: {cause: availability.Return, scope: everyAddress},
 
-	ForeignHost:   {cause: availability.Several, scope: itsAddress, exits: true},
-	ConsulLock:    {cause: availability.Several, scope: itsAddress, exits: true},
-	LittleCPU:     {cause: availability.Several, scope: ofHost, exits: true, disables: true},
-	NoDescriptors: {cause: availability.Several, scope: ofHost, exits: true, disables: true},
+	ForeignHost:   {cause: availability.LockLost, scope: itsAddress, exits: true, blocks: true},
+	ConsulLock:    {cause: availability.LockLost, scope: itsAddress, exits: true, blocks: true},
+	LittleCPU:     {cause: availability.DeadProcess, scope: ofHost, exits: true, disables: true, blocks: true},
+	NoDescriptors: {cause: availability.DeadProcess, scope: ofHost, exits: true, disables: true, blocks: true},
 
 	FrameLoss:     {cause: availability.Harmless, scope: everyAddress},
 	Priority:      {cause: availability.Harmless},

@@ -20,6 +20,7 @@ const (
 // sight is what chaos sees at one moment.
 type sight struct {
 	answers [vips]string // the host that answers the client, or ""
+	shared  [vips]bool   // more than one kernel has the address
 	hosts   map[string]hostSight
 	settled bool          // see watch.steady
 	ranking string        // changes with the members and the holders of the locks
@@ -32,7 +33,6 @@ type hostSight struct {
 	member bool
 	consul bool // its Consul agent reaches a leader, who takes the host for alive
 	outage bool // it has been without Consul in a way that may end its session
-	victim bool // it says that it lost an address to a host check lately, so it steals none
 }
 
 func (h hostSight) running() bool { return h.pid != 0 }
@@ -43,18 +43,23 @@ type hit struct {
 	host   string
 	alone  bool                       // it found all calm
 	struck map[int]availability.Cause // the addresses that it has disturbed
+	over   time.Duration              // when it has ended; 0: it lasts
+
+	charged [vips]bool // the addresses whose bounds include it, since they were last settled
+	excused [vips]bool // those that have needed a limit of the product as an excuse
 }
 
 // judge judges availability: each time without an answer, each move and each exit needs a cause, and must
-// come within that cause's bound. A fault that finds the cluster calm has its own bound; from the second one
-// until all is calm again, the bound is that of several. It does no I/O and reads no clock. Not safe for
-// concurrent use.
+// come within that cause's bound. The bounds of faults that meet add up. It does no I/O and reads no clock. Not safe
+// for concurrent use.
 type judge struct {
 	options
 	addrs     [vips]address
 	last      sight
 	worst     worstWaits
 	processes map[string]process // by host
+
+	judged, judgedFailover availability.Share // of the faults that have ended
 
 	active    []*hit
 	stirred   time.Duration // when anything last changed
@@ -72,26 +77,30 @@ type judge struct {
 // address is what the judge knows of one address.
 type address struct {
 	episode
-	owner     string        // the host that answered last
-	silent    bool          // none does now
-	reported  bool          // that it is down
-	meetings  int           // with a stranger, at most
-	contested time.Duration // the end of the backoff after that
+	owner       string        // the host that answered last
+	previous    string        // the owner before that
+	sharedUntil time.Duration // until then the client may get answers from two hosts
+	silent      bool          // none does now
+	reported    bool          // that it is down
+	meetings    int           // with a stranger, at most
+	contested   time.Duration // the end of the backoff after that
+	gaveWay     bool          // the owner's outage has explained a move
 }
 
 // episode is what has happened to an address since all was last calm.
 type episode struct {
 	availability.Judge
 	disturbed bool
-	cause     availability.Cause // the latest, if it is disturbed
 	harmed    bool               // by more than one outage of Consul
+	checked   bool               // the bound relies on the host check
+	lack      availability.Cause // with which the hosts' lack of Consul has been charged
 }
 
 // newJudge returns a judge for a cluster that has just started.
 func newJudge(o options) *judge {
 	j := &judge{options: o, mayExit: make(map[string]bool), processes: make(map[string]process), worst: make(worstWaits)}
 	j.stir(0, j.calmTime())
-	j.harmAll(0, availability.Several)
+	j.waiveAll(0)
 	return j
 }
 
@@ -131,13 +140,15 @@ func (j *judge) begin(now time.Duration, f Fault, host string) *hit {
 	j.several = j.several || !h.alone
 	j.active, j.since = append(j.active, h), append(j.since, h)
 	j.aim(h)
-	j.strike(now, h)
+	j.strike(now, h, false)
 	return h
 }
 
 // end notes that a fault is over, which is a cause too.
 func (j *judge) end(now time.Duration, h *hit) {
-	j.strike(now, h)
+	h.over = now
+	j.count(h)
+	j.strike(now, h, true)
 	j.active = slices.DeleteFunc(j.active, func(other *hit) bool { return other == h })
 	if a := &j.addrs[h.VIP]; h.Kind == ForeignClaim || h.Kind == ForeignHost {
 		a.meetings = meetingsAfter(a.meetings, h.Lasts)
@@ -183,37 +194,109 @@ func (j *judge) aimAtProcess(h *hit, host string) {
 	}
 }
 
-// strike excuses the addresses of a fault. Beside another fault, it may delay any address that is on its way.
-func (j *judge) strike(now time.Duration, h *hit) {
+// count counts a fault that has ended.
+func (j *judge) count(h *hit) {
+	j.judged.Add(slices.Contains(h.excused[:], true))
+	if !j.failover || j.maxARPRate > 0 {
+		return
+	}
+	excused := false
+	for i := range vips {
+		excused = excused || h.excused[i] && j.failsOver(i)
+	}
+	j.judgedFailover.Add(excused)
+}
+
+// strike charges the beginning or the end of a fault to the addresses that it affects.
+func (j *judge) strike(now time.Duration, h *hit, ends bool) {
 	j.stir(now, 0)
 	j.moves = [vips]int{}
 	for i := range j.addrs {
 		a := &j.addrs[i]
+		if a.checked && !a.Settled(now) && j.crowded(i) { // the host check may give no verdict now
+			j.charge(now, i, availability.DeadLink, 0)
+		}
 		cause, struck := h.struck[i]
-		several := j.several && (!j.failsOver(i) || !j.aloneInOutage(h) || h.Kind == FrameLoss)
-		if several {
-			cause = availability.Several
+		h.charged[i] = false
+		if struck {
+			j.chargeHit(now, i, h, cause, ends)
 		}
-		if struck && cause != availability.Harmless {
-			a.harmed = true
-			j.disturb(now, i, cause)
-		} else if several && a.disturbed {
-			j.disturb(now, i, cause)
+		j.spread(now, i)
+	}
+}
+
+// spread charges an address that is on its way with every recent fault, since it may meet any host.
+func (j *judge) spread(now time.Duration, i int) {
+	for _, h := range j.since {
+		switch {
+		case j.addrs[i].Settled(now):
+			h.charged[i] = false
+		case h.charged[i], h.over != 0 && now-h.over > 2*sessionTTL:
+		case h.Kind == FrameLoss: // a proof takes longer
+			j.chargeHit(now, i, h, availability.LockLost, false)
+		case effects[h.Kind].scope != itsAddress || effects[h.Kind].exits || together(i, h.VIP):
+			j.chargeHit(now, i, h, effects[h.Kind].cause, false)
 		}
 	}
 }
 
-func (j *judge) harmAll(now time.Duration, c availability.Cause) {
+func (j *judge) chargeHit(now time.Duration, i int, h *hit, cause availability.Cause, ends bool) {
+	if cause == availability.Harmless {
+		return
+	}
+	h.charged[i] = true
+	if cause == availability.NoConsul && j.needsNoConsul(now, i) {
+		j.beginAnew(now, i)
+		return
+	}
+	moves := j.movesOf(i)
+	if ends && effects[h.Kind].blocks { // nothing could be done about it until now
+		j.charge(now, i, cause, moves)
+	}
+	if ends {
+		cause = cause.End()
+	}
+	if ends && cause == availability.Return && !j.crowded(i) {
+		moves = 0
+	}
+	_, struck := h.struck[i]
+	j.addrs[i].harmed = j.addrs[i].harmed || struck
+	j.charge(now, i, cause, moves)
+}
+
+// beginAnew notes that an address which needs no Consul has lost or regained it. Only a move that is under way feels that.
+func (j *judge) beginAnew(now time.Duration, i int) {
+	if !j.addrs[i].Settled(now) {
+		j.charge(now, i, availability.LockLost, 0)
+	}
+}
+
+// charge adds a cause to the bound of an address.
+func (j *judge) charge(now time.Duration, i int, c availability.Cause, moves int) {
+	a, s := &j.addrs[i], j.settings(i)
+	a.disturbed = true
+	a.checked = s.HostCheck > 0 && (c == availability.DeadHost || c == availability.DeadLink)
+	a.Disturb(now, c, s, moves)
+}
+
+// crowded reports whether several faults are felt. With failover, an outage of Consul is not among them.
+func (j *judge) crowded(i int) bool { return j.several && (!j.failsOver(i) || !j.aloneInOutage()) }
+
+// movesOf returns how many moves of an address a fault explains now.
+func (j *judge) movesOf(i int) int {
+	if j.crowded(i) {
+		return availability.MovesAmongOthers
+	}
+	return availability.MovesAlone
+}
+
+// waiveAll excuses all that the addresses do until every session has ended, or all is calm.
+func (j *judge) waiveAll(now time.Duration) {
 	for i := range j.addrs {
-		j.addrs[i].harmed = true
-		j.disturb(now, i, c)
+		a := &j.addrs[i]
+		a.disturbed, a.harmed = true, true
+		a.Waive(now, availability.Return, j.settings(i).Ceiling())
 	}
-}
-
-func (j *judge) disturb(now time.Duration, i int, c availability.Cause) {
-	a := &j.addrs[i]
-	a.disturbed, a.cause = true, c
-	a.Disturb(now, c, j.settings(i))
 }
 
 // settings returns the settings of an address as things stand.
@@ -232,12 +315,9 @@ func (j *judge) settings(i int) availability.Settings {
 	if j.several || j.during(func(h *hit) bool { return h.Kind == KeyDeleted || h.Kind == KeyOverwritten }) {
 		s.Proofs *= hosts
 	}
-	for name, host := range j.last.hosts {
-		if name != j.addrs[i].owner && !host.victim {
-			return s
-		}
+	if j.crowded(i) {
+		s.HostCheck = 0
 	}
-	s.HostCheck = 0
 	return s
 }
 

@@ -49,7 +49,7 @@ func (j *judge) notePause(now time.Duration) {
 		return
 	}
 	j.stir(now, lateEffects)
-	j.harmAll(now, availability.Several)
+	j.waiveAll(now)
 	for name := range j.last.hosts {
 		j.mayExit[name] = true
 	}
@@ -62,25 +62,26 @@ func (j *judge) noteConsul(now time.Duration, before sight) {
 	} else if !before.anyConsul() { // from now on, another member may ask a keeper to give way
 		for i := range j.addrs {
 			j.addrs[i].harmed = j.addrs[i].harmed || j.addrs[i].disturbed
+			j.addrs[i].lack = availability.Harmless
 		}
 	}
+	for i := range j.addrs {
+		j.followLack(now, i, before)
+	}
 	for name, host := range j.last.hosts {
-		if host.consul && !host.outage {
-			continue
+		if host.lacksConsul() {
+			j.stir(now, 0)
 		}
-		j.stir(now, 0)
 		if host.outage {
 			// An outage of all ends no process that may keep an address.
 			j.mayExit[name] = j.mayExit[name] || !j.inOutageOfAll(name)
 			j.stir(now, lateEffects)
 			j.moves = [vips]int{}
 		}
-		// A host that is known to be out of service is no further cause.
-		for i := 0; i < vips && !j.disabled(name); i++ {
-			j.withoutConsul(now, i, name, before.hosts[name].consul)
-		}
 	}
 }
+
+func (h hostSight) lacksConsul() bool { return !h.consul || h.outage }
 
 // inOutageOfAll reports whether the present outage of a host has begun during one of all hosts, or soon after it.
 func (j *judge) inOutageOfAll(host string) bool {
@@ -88,19 +89,49 @@ func (j *judge) inOutageOfAll(host string) bool {
 	return j.during(ofAll) || slices.ContainsFunc(j.since, ofAll) && j.processes[host].contact < j.blackout+lateEffects
 }
 
-// withoutConsul notes for one address that a host is without Consul. A long outage of the owner is a cause, and whatever
-// is under way may have to wait for any host. An address that needs no Consul only begins anew, when the outage does.
-func (j *judge) withoutConsul(now time.Duration, i int, host string, begins bool) {
-	a, free := &j.addrs[i], j.needsNoConsul(now, i)
+// lacking reports whether any such host is in service. One that is known not to be is no further cause.
+func (j *judge) lacking(s sight, such func(hostSight) bool) bool {
+	for name, host := range s.hosts {
+		if such(host) && !j.disabled(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// followLack charges an address with the hosts' lack of Consul: when it begins or changes, and when it ends. With
+// failover, only what Consul reports moves the address.
+func (j *judge) followLack(now time.Duration, i int, before sight) {
+	a := &j.addrs[i]
+	lacks, lacked := j.lacking(j.last, hostSight.lacksConsul), j.lacking(before, hostSight.lacksConsul)
+	if !lacks && !lacked {
+		return
+	}
+	owner, free, charged := j.last.hosts[a.owner], j.needsNoConsul(now, i), a.lack
+	if free && lacks != lacked {
+		j.beginAnew(now, i)
+	}
+	moves := 0
 	switch {
-	case j.last.hosts[host].outage && a.owner == host && (!a.disturbed || a.cause != availability.Several) && (!free || j.cutOff(now, host)):
-		j.disturb(now, i, availability.NoConsul)
-	case !a.disturbed:
-	case !free:
-		a.Disturb(now, availability.Return, j.settings(i))
-		a.Disturb(now, a.cause, j.settings(i))
-	case begins:
-		a.Disturb(now, a.cause, j.settings(i))
+	case owner.outage && !j.disabled(a.owner) && !free:
+		a.lack, moves = availability.NoConsul, j.movesOf(i)
+	case owner.outage && !j.disabled(a.owner) && owner.consul: // Serf has ended its session
+		a.lack, moves = availability.Return, j.movesOf(i)
+	case !lacks || free || a.Settled(now):
+		a.lack = availability.Harmless
+	case j.lacking(j.last, func(h hostSight) bool { return h.outage }): // a move may have to wait for any host
+		a.lack = availability.NoConsul
+	default:
+		a.lack = availability.Return
+	}
+	switch {
+	case a.lack == charged:
+	case a.lack != availability.Harmless:
+		j.charge(now, i, a.lack, moves)
+	case !free && before.hosts[a.owner].outage && a.Settled(now): // an owner learns only now that its session has ended
+		j.charge(now, i, availability.Return, j.movesOf(i))
+	case !free && !lacks && !a.silent:
+		j.charge(now, i, availability.Return, 0)
 	}
 }
 
@@ -116,15 +147,29 @@ func (s sight) anyConsul() bool {
 // lookAt judges one address. A time without an answer is reported once.
 func (j *judge) lookAt(now time.Duration, i int) (err error) {
 	a, by := &j.addrs[i], j.last.answers[i]
+	if j.last.shared[i] {
+		a.sharedUntil = now + pauseShows
+	}
+	if now < a.sharedUntil && by == a.previous && by != "" { // while two hosts serve, only the outcome is judged
+		by = a.owner
+	}
 	moved := by != "" && a.owner != "" && by != a.owner
 	if moved || by == "" && !a.silent {
 		j.explain(now, i)
 	}
+	j.spread(now, i)
+	if j.blocked(i) {
+		a.Waive(now, availability.Handover, j.settings(i).Bound(availability.Handover))
+	}
+	waived := false
 	if moved && !a.reported {
-		err = a.Moved(now)
+		waived, err = a.Moved(now)
 		if err != nil {
 			err = fmt.Errorf("%w, from %s to %s", err, a.owner, by)
 		}
+	}
+	if moved {
+		a.previous, a.gaveWay = a.owner, false
 	}
 	a.silent = by == ""
 	if !a.silent {
@@ -134,6 +179,11 @@ func (j *judge) lookAt(now time.Duration, i int) (err error) {
 		Served:   by != "" && j.fit(by, i),
 		Servable: j.servable(now, i),
 		Owed:     j.keep && keeps(i) && !a.harmed && !j.last.anyConsul(),
+	}
+	if waived || !seen.Served && (!seen.Servable || j.blocked(i)) && j.couldBeServed(i) {
+		for _, h := range j.active {
+			h.excused[i] = true
+		}
 	}
 	var s availability.Settings // of no use while it is served
 	if !seen.Served {
@@ -159,18 +209,24 @@ func (j *judge) explain(now time.Duration, i int) {
 	case j.moves[i] < ownMoves && j.movesByItself(now, i):
 		cause = availability.Handover
 		j.moves[i]++
-	case j.failsOver(i) && j.addrs[i].MayGiveWay(now):
-		j.addrs[i].harmed = true
-		j.disturb(now, i, availability.Handover)
-		return
+	case j.givesWay(now, i):
+		cause = availability.Handover
 	default:
 		return
 	}
-	if len(j.active) > 0 || j.several || j.maxARPRate > 0 { // it may meet a fault, or the proofs after one
-		cause = availability.Several
-	}
 	j.addrs[i].harmed = true
-	j.disturb(now, i, cause)
+	j.charge(now, i, cause, availability.MovesAlone)
+	if j.maxARPRate > 0 { // it may need a proof, or wait for others
+		j.charge(now, i, availability.LockLost, 0)
+	}
+}
+
+// blocked reports whether a fault is under way during which an address need not be served.
+func (j *judge) blocked(i int) bool {
+	return j.during(func(h *hit) bool {
+		_, struck := h.struck[i]
+		return effects[h.Kind].blocks && (struck || h.charged[i])
+	})
 }
 
 // movesByItself reports whether an address may be following a rule of its own: it preempts after a change,
@@ -185,12 +241,15 @@ func (j *judge) movesByItself(now time.Duration, i int) bool {
 
 // servable reports whether an address can be served.
 func (j *judge) servable(now time.Duration, i int) bool {
-	return j.servableBy(now, i, func(host string) bool { return j.last.hosts[host].consul || j.mayStandIn(host, i) })
+	return now >= j.addrs[i].contested && j.servableBy(i, func(host string) bool { return j.last.hosts[host].consul || j.mayStandIn(host, i) })
 }
 
+// couldBeServed reports whether an address could be served if the product had no limits.
+func (j *judge) couldBeServed(i int) bool { return j.servableBy(i, func(string) bool { return true }) }
+
 // servableBy reports whether such a member is fit and eligible and reaches the client, and nobody else has the address.
-func (j *judge) servableBy(now time.Duration, i int, such func(host string) bool) bool {
-	if now < j.addrs[i].contested || j.during(func(h *hit) bool {
+func (j *judge) servableBy(i int, such func(host string) bool) bool {
+	if j.during(func(h *hit) bool {
 		return h.Kind == SwitchStall || h.VIP == i && (h.Kind == ForeignHost || h.Kind == ConsulLock)
 	}) {
 		return false

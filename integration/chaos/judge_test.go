@@ -17,6 +17,7 @@ type story struct {
 	*judge
 	now      time.Duration
 	answers  [vips]string
+	shared   [vips]bool
 	hosts    map[string]hostSight
 	paused   time.Duration
 	problems []error
@@ -43,7 +44,7 @@ func (s *story) answer(host string, addrs ...int) {
 
 func (s *story) pass(d time.Duration) {
 	for end := s.now + d; s.now < end; s.now += judgeInterval {
-		seen := sight{answers: s.answers, hosts: maps.Clone(s.hosts), settled: !slices.Contains(s.answers[:], ""), paused: s.paused}
+		seen := sight{answers: s.answers, shared: s.shared, hosts: maps.Clone(s.hosts), settled: !slices.Contains(s.answers[:], ""), paused: s.paused}
 		s.problems = append(s.problems, s.look(s.now, seen)...)
 	}
 }
@@ -86,6 +87,16 @@ func (s *story) givesWayAfter(i int, d time.Duration) {
 	s.down(i, 0, "h2")
 }
 
+// stallAndReturn has h1 answer for the first address beside h2, which has taken it during a stall.
+func (s *story) stallAndReturn() {
+	stall := s.start(HostStall, "h1", 0)
+	s.shared[0] = true
+	s.down(0, hostCheck, "h2")
+	s.end(s.now, stall)
+	s.down(0, 0, "h1")
+	s.shared[0] = false
+}
+
 func (s *story) exit(host string) {
 	if err := s.exited(host); err != nil {
 		s.problems = append(s.problems, err)
@@ -116,19 +127,32 @@ func TestJudge(t *testing.T) {
 			s.exit("h1")
 		}},
 		"a keeper gives way after the wait for its return": {options: failover, play: func(s *story) { s.givesWayAfter(kept, 30*second) }},
-		"a keeper gives way too late": {
-			options: failover, play: func(s *story) { s.givesWayAfter(kept, time.Minute) }, want: "after an owner without Consul",
+		"a keeper gives way too early": {
+			options: failover, play: func(s *story) { s.givesWayAfter(kept, 10*second) }, want: "has moved without a cause",
 		},
+		"a keeper gives way, and the address moves on": {options: failover, play: func(s *story) {
+			s.givesWayAfter(kept, 30*second)
+			s.down(kept, 0, "h3")
+		}, want: "more often than its causes explain"},
+		"an owner without Consul lets the address go down": {options: failover, play: func(s *story) {
+			s.start(CutOff, "h1", 0)
+			s.hosts["h1"] = outage
+			s.pass(5 * second)
+			s.down(kept, second, "h1")
+		}, want: "is down without a cause"},
 		"a dead host, replaced in time": {play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, second, "h2") }},
 		"a dead host that only Consul notices": {
 			play: func(s *story) { s.start(HostDeath, "h1", 0); s.down(0, 6*second, "h2") }, want: "after a dead host",
 		},
-		"the same while no member may steal": {play: func(s *story) {
-			s.consul(hostSight{pid: 1, member: true, consul: true, victim: true})
-			s.pass(second)
+		"a dead host, and two moves": {play: func(s *story) {
 			s.start(HostDeath, "h1", 0)
-			s.down(0, 6*second, "h2")
-		}},
+			s.down(0, second, "h2")
+			s.down(0, 0, "h3")
+		}, want: "more often than its causes explain"},
+		"a stalled host answers once more": {play: func(s *story) { s.stallAndReturn(); s.answer("h2", 0); s.pass(2 * second) }},
+		"a stalled host wins the address back": {
+			play: func(s *story) { s.stallAndReturn(); s.pass(2 * second) }, want: "more often than its causes explain",
+		},
 		"the dead host's own outage is no excuse": {play: func(s *story) {
 			s.start(HostDeath, "h1", 0)
 			s.hosts["h1"] = outage
@@ -148,9 +172,9 @@ func TestJudge(t *testing.T) {
 			s.consul(well)
 			s.down(0, 3*second, "h2")
 		}},
-		"two faults": {play: func(s *story) { s.start(Stop, "h1", 0); s.start(Freeze, "h2", 0); s.down(0, 15*second, "h3") }},
+		"two faults": {play: func(s *story) { s.start(Stop, "h1", 0); s.start(Freeze, "h2", 0); s.down(0, 10*second, "h3") }},
 		"two faults have a bound too": {
-			play: func(s *story) { s.start(Stop, "h1", 0); s.start(Freeze, "h2", 0); s.down(0, 44*second, "h3") }, want: "several faults",
+			play: func(s *story) { s.start(Stop, "h1", 0); s.start(Freeze, "h2", 0); s.down(0, 20*second, "h3") }, want: "after a killed or frozen process",
 		},
 		"calm ends a long excuse": {play: func(s *story) {
 			s.end(s.now, s.start(LittleCPU, "h1", 0))
@@ -179,7 +203,7 @@ func TestJudge(t *testing.T) {
 			s.answer("", 0)
 			s.pass(h.Lasts)
 			s.end(s.now, h)
-			s.down(0, 40*second, "h2")
+			s.down(0, 25*second, "h2")
 		}},
 		"an outage takes an address down": {play: func(s *story) {
 			s.consul(outage)
@@ -227,7 +251,7 @@ func TestJudge(t *testing.T) {
 			s.start(HostDeath, "h1", 0)
 			s.consul(outage)
 			s.down(kept, 12*second, "h2")
-		}, want: "after a dead host"},
+		}, want: "is down"},
 		"a short election moves an address": {play: func(s *story) {
 			s.start(LeaderCrash, "h1", 0)
 			s.consul(hostSight{pid: 1, member: true})
@@ -291,6 +315,16 @@ func TestWorstWaits(t *testing.T) {
 	s.start(Stop, "h1", 0)
 	s.down(0, time.Second+judgeInterval, "h2")
 	require.Equal(t, worstWaits{availability.Handover: {time.Second, s.settingsOf(0).Bound(availability.Handover)}}, s.worst)
+}
+
+func TestShareOfExcusedFaults(t *testing.T) {
+	s := newStory(options{keep: true, failover: true})
+	s.end(s.now, s.start(Priority, "h2", 0))
+	s.outage()
+	s.down(0, time.Minute, "h1") // it has on_outage = "release"
+	s.end(s.now, s.active[0])
+	require.Equal(t, availability.Share{Faults: 2, Excused: 1}, s.judged)
+	require.Equal(t, availability.Share{Faults: 2}, s.judgedFailover)
 }
 
 func TestContact(t *testing.T) {

@@ -113,15 +113,15 @@ func (m *monitor) run(ctx context.Context, w *watch) error {
 		following.Go(func() { m.contacts[i].watchGossip(ctx, n.consul) })
 	}
 	for lab.Sleep(ctx, judgeInterval) == nil {
-		consul, settled := w.consulState(), w.steady()
-		m.judging(func(j *judge) { m.look(j, consul, settled) })
+		consul, settled, shared := w.consulState(), w.steady(), w.shared()
+		m.judging(func(j *judge) { m.look(j, consul, settled, shared) })
 	}
 	return nil
 }
 
 // look shows the judge one sight. m.mu must be locked.
-func (m *monitor) look(j *judge, consul consulState, settled bool) {
-	s := sight{hosts: make(map[string]hostSight), settled: settled, ranking: consul.ranking, paused: m.paused}
+func (m *monitor) look(j *judge, consul consulState, settled bool, shared [vips]bool) {
+	s := sight{hosts: make(map[string]hostSight), shared: shared, settled: settled, ranking: consul.ranking, paused: m.paused}
 	for i, c := range m.clients.All {
 		s.answers[i] = m.answerer(c.Silence())
 		if s.answers[i] != j.last.answers[i] {
@@ -129,7 +129,7 @@ func (m *monitor) look(j *judge, consul consulState, settled bool) {
 		}
 	}
 	for i, n := range m.lab.nodes {
-		host := hostSight{member: consul.members[n.Name], victim: consul.victims[n.Name]}
+		host := hostSight{member: consul.members[n.Name]}
 		if p := n.instance.Running(); p != nil {
 			host.pid = p.PID()
 		}
@@ -166,7 +166,7 @@ func (m *monitor) during(f Fault, n *node, do func() error) error {
 	m.judging(func(j *judge) {
 		h = j.begin(m.now, f, n.Name)
 		m.faults++
-		if h.alone || j.failover && j.aloneInOutage(h) {
+		if h.alone || j.failover && j.aloneInOutage() {
 			m.alone++
 		}
 		m.lab.journal.note("judge", "%d finds all calm: %t", f.Number, h.alone)
@@ -203,6 +203,7 @@ func (m *monitor) print(out io.Writer) {
 		return
 	}
 	m.judge.worst.print(out)
+	fmt.Fprintf(out, "judged without an excuse: %s; with failover: %s\n", m.judge.judged, m.judge.judgedFailover)
 	fmt.Fprintf(out, "%d of %d faults found all calm; the machine was late for %v of %v, and paused %d times\n",
 		m.alone, m.faults, m.late.Round(time.Second), (m.now + m.late).Round(time.Second), m.pauses)
 }

@@ -173,6 +173,16 @@ func (w *watch) consulState() consulState {
 	return w.consul
 }
 
+// shared reports for each address whether more than one kernel has it.
+func (w *watch) shared() (shared [vips]bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range shared {
+		shared[i] = len(w.bound[vipOf(i)]) > 1
+	}
+	return shared
+}
+
 // settled returns an error unless every instance is a member, every address has one
 // owner, and the group is together.
 func (w *watch) settled() error {

@@ -7,10 +7,9 @@ import "time"
 // A Cause is a reason for an address to be down or to move.
 type Cause int
 
-// The causes. The zero Cause has the longest bound.
+// The causes.
 const (
-	Several     Cause = iota // faults overlap, or one fits no other cause
-	Harmless                 // nothing may move
+	Harmless    Cause = iota // nothing may move
 	Handover                 // a stop, a drain, a request of an operator, a reload or a preemption
 	TakeBack                 // a handover to a host that has just died
 	FailedCheck              // the owner's service fails
@@ -71,6 +70,17 @@ type Settings struct {
 // Bound returns the longest time from a cause until a client gets answers again.
 func (s Settings) Bound(c Cause) time.Duration { return table[c].bound(s) }
 
+// Ceiling returns the most that bounds add up to, from the latest cause on: by then every session has ended.
+func (s Settings) Ceiling() time.Duration { return s.Bound(NoConsul) + s.Bound(Return) }
+
+// End returns the cause that the end of a fault is. A planned change is undone by another one.
+func (c Cause) End() Cause {
+	if c == Harmless || c == Handover || c == FailedCheck {
+		return c
+	}
+	return Return
+}
+
 func (c Cause) String() string { return table[c].cause }
 
 // table has the bounds. There is no term for on_outage = "keep": it must never make an address wait longer.
@@ -95,8 +105,6 @@ var table = [...]struct {
 		func(s Settings) time.Duration { return 2*s.SessionTTL + s.takeover() }},
 	Return: {"the return of Consul, or of the only host that may serve", "7 s + a takeover",
 		func(s Settings) time.Duration { return retry + start + s.takeover() }},
-	Several: {"the latest of several faults", "2 x `session_ttl` + 7 s + two takeovers",
-		func(s Settings) time.Duration { return 2*s.SessionTTL + retry + start + 2*s.takeover() }},
 }
 
 // handover is the bound of a planned move. Sometimes a takeover follows.

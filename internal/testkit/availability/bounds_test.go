@@ -45,7 +45,8 @@ func TestDocumentation(t *testing.T) {
 	for c := Handover; int(c) < len(table); c++ {
 		row(c)
 	}
-	row(Several)
+	fmt.Fprintf(&b, "| faults that overlap | the sum of their bounds, but from the latest one at most 2 x `session_ttl` + 7 s + two takeovers | %.1f s | %.1f s |\n",
+		roundUp(defaults.Ceiling()), roundUp(capped.Ceiling()))
 
 	page, err := os.ReadFile(file)
 	require.NoError(t, err)

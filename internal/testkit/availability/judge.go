@@ -9,14 +9,20 @@ import (
 // gathering is how much longer than its bound a cause explains a move: the rest of a group follows after a second.
 const gathering = 3 * time.Second
 
+// The moves of an address that one cause explains.
+const (
+	MovesAlone       = 1
+	MovesAmongOthers = 2 // the first successor may be the one that another fault hits
+)
+
 // A Sight is what is true of an address at one moment.
 type Sight struct {
 	// Served: a client gets an answer, and from a fit host if there is one.
 	Served bool
 	// Unfit: that host is not fit.
 	Unfit bool
-	// Servable: a fit, eligible member on the client's segment reaches a Consul that commits, no operator withholds the
-	// address, and no stranger has it.
+	// Servable: a fit, eligible member on the client's segment reaches a Consul that commits, or may stand in. No
+	// operator withholds the address, and no stranger has it.
 	Servable bool
 	// Owed: the owner does not reach Consul, but may keep the address, and nothing else has happened to it.
 	Owed bool
@@ -24,28 +30,49 @@ type Sight struct {
 
 // A Judge judges one address. Times count from any fixed moment. The zero Judge has seen no cause.
 type Judge struct {
-	cause    Cause // of the deadline
+	cause    Cause // the latest one that has moved the deadline
 	from     time.Duration
 	deadline time.Duration
-	latest   Cause // it may still have an effect when the address can be served again
-	unfit    bool  // an unfit host answered, because no other could
-	blocked  bool  // the address was down, and could not be served
+	sum      time.Duration // of the bounds since the address was last settled; all are due again when it can be served
+	moves    int           // that the causes still explain
+	waived   time.Duration // until then moves are not counted
+	unfit    bool          // an unfit host answered, because no other could
+	blocked  bool          // the address was down, and could not be served
 }
 
-// Disturb notes a cause, which excuses the address for its bound from now on.
-func (j *Judge) Disturb(now time.Duration, c Cause, s Settings) {
-	j.latest = c
-	j.excuse(now, c, s)
+// Settled reports whether no cause has an effect on the address any more.
+func (j *Judge) Settled(now time.Duration) bool { return !j.blocked && now > j.deadline }
+
+// Disturb notes a cause that explains some moves. Its bound adds to what is left of the earlier ones.
+func (j *Judge) Disturb(now time.Duration, c Cause, s Settings, moves int) {
+	if c == Harmless {
+		return
+	}
+	if j.Settled(now) && !j.unfit {
+		j.sum = 0
+	}
+	if j.Settled(now - gathering) {
+		j.moves = 0
+	}
+	j.sum, j.moves = j.sum+s.Bound(c), j.moves+moves
+	j.extend(now, c, min(max(j.deadline-now, 0)+s.Bound(c), max(s.Ceiling(), s.Bound(c))))
+}
+
+// Waive lets the address be down for d from now on, and move any number of times. It is for the limits of the product.
+// It adds nothing up, so it may be called for as long as a limit applies.
+func (j *Judge) Waive(now time.Duration, c Cause, d time.Duration) {
+	j.waived = max(j.waived, now+d+gathering)
+	j.extend(now, c, d)
+}
+
+func (j *Judge) extend(now time.Duration, c Cause, d time.Duration) {
+	if now+d > j.deadline {
+		j.cause, j.from, j.deadline = c, now, now+d
+	}
 }
 
 // Forget ends all excuses. Call it when the cluster has been quiet, so that a long bound does not cover the next cause.
-func (j *Judge) Forget() { j.cause, j.from, j.deadline, j.latest = Harmless, 0, 0, Harmless }
-
-func (j *Judge) excuse(now time.Duration, c Cause, s Settings) {
-	if until := now + s.Bound(c); c != Harmless && until > j.deadline {
-		j.cause, j.from, j.deadline = c, now, until
-	}
-}
+func (j *Judge) Forget() { *j = Judge{unfit: j.unfit, blocked: j.blocked} }
 
 // Look returns an error if the address is down without an excuse.
 func (j *Judge) Look(now time.Duration, sight Sight, s Settings) error {
@@ -58,9 +85,9 @@ func (j *Judge) Look(now time.Duration, sight Sight, s Settings) error {
 		return errors.New("is down, although its owner may keep it")
 	case !sight.Servable:
 		return nil
-	case blocked: // nothing could be done about the latest cause until now
-		j.excuse(now, Return, s)
-		j.excuse(now, j.latest, s)
+	case blocked: // nothing could be done about the causes until now
+		j.moves = max(j.moves, MovesAlone)
+		j.extend(now, Return, max(s.Bound(Return), min(j.sum, s.Ceiling())))
 	}
 	if now <= j.deadline {
 		return nil
@@ -68,24 +95,25 @@ func (j *Judge) Look(now time.Duration, sight Sight, s Settings) error {
 	return fmt.Errorf("is down %s", j.since(now))
 }
 
-// Moved returns an error if no cause explains that the address has another owner now.
-func (j *Judge) Moved(now time.Duration) error {
-	if j.blocked || now <= j.deadline+gathering {
-		return nil
+// Moved counts a move. It returns an error if nothing explains that the address has another owner now, and waived if
+// only a call of Waive does.
+func (j *Judge) Moved(now time.Duration) (waived bool, err error) {
+	late := now > j.deadline+gathering
+	switch {
+	case j.blocked:
+		return false, nil
+	case !late && j.moves > 0:
+		j.moves--
+		return false, nil
+	case now < j.waived:
+		return true, nil
+	case late:
+		return false, fmt.Errorf("has moved %s", j.since(now))
 	}
-	return fmt.Errorf("has moved %s", j.since(now))
+	return false, fmt.Errorf("has moved more often than its causes explain, %s", j.since(now))
 }
 
-// rejoinTime is how long the holder of a lock leaves the address to a member that serves it without Consul.
-const rejoinTime = 15 * time.Second
-
-// MayGiveWay reports whether an owner without Consul may be told to give way now, with on_outage = "failover". It
-// serves until then, so the wait for its return is no part of a bound.
-func (j *Judge) MayGiveWay(now time.Duration) bool {
-	return j.cause == NoConsul && now < j.deadline+rejoinTime
-}
-
-// Excused returns the cause that excuses the address longest, when it came, and its bound.
+// Excused returns the latest cause that excuses the address, when it came, and the bound since then.
 func (j *Judge) Excused() (c Cause, at, bound time.Duration) {
 	return j.cause, j.from, j.deadline - j.from
 }

@@ -48,8 +48,9 @@ type cluster struct {
 	nuisances nuisances
 	gone      *host // a member that dies or leaves for good, and is not among hosts; nil: none
 
-	ledger *ledger
-	judge  *judge
+	ledger  *ledger
+	judge   *judge
+	outages *outages
 
 	// Owned by the goroutine of run.
 	rounds     [][]fault    // that were injected
@@ -62,15 +63,14 @@ type cluster struct {
 	takes takes // guarded by the network's mutex
 
 	alone     atomic.Bool  // the fault that is under way, and no other one is felt
-	blocked   atomic.Int32 // how many faults are under way during which nothing need be served
+	erratic   atomic.Int32 // how many faults are under way in which Consul loses or refuses requests
 	lateNow   atomic.Int32 // how many faults are under way that make requests to Consul late
 	lateUntil atomic.Int64 // until then requests may be late that were made during one
 
-	mu         sync.Mutex // guards all following fields and the hosts
-	rand       *rand.Rand
-	quietSince time.Duration // when the cluster was last left alone before a fault
-	calm       bool          // no fault is under way
-	exits      []exit
+	mu    sync.Mutex // guards all following fields and the hosts
+	rand  *rand.Rand
+	calm  bool // no fault is under way
+	exits []exit
 	// served is when the fitness of a service has changed last; 0: none ever has.
 	served time.Duration
 
@@ -129,7 +129,7 @@ func newCluster(seed uint64) *cluster {
 	if c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
 		c.gone = c.newHost(hosts, draw)
 	}
-	return c
+	return c.behind(c.drawSuppression(seed))
 }
 
 // newHost returns the host at a position.
@@ -156,7 +156,7 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 		c.addrs = append(c.addrs, v.Addr())
 	}
 	c.ledger = &ledger{log: log, judge: c.changed, locks: map[string]state.Lock{}, ownMoves: map[string]uint64{}, strangers: map[string]time.Time{}}
-	c.judge = newJudge(c)
+	c.judge, c.outages = newJudge(c), newOutages()
 	c.consul = simconsul.NewCluster(simconsul.Config{
 		Rand:    rand.New(rand.NewPCG(seed, 3)),
 		Changed: c.ledger.changed,

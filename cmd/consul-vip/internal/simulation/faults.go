@@ -32,15 +32,19 @@ type kind struct {
 	lengths           []time.Duration
 	// begin makes the fault, and returns what ends it; nil: it ends by itself.
 	begin func(c *cluster, f fault) (end func())
-	// cause decides the bound if the fault comes alone. With sparesOwners, an owner that it does not end must go on
-	// while no other host can serve. While a fault blocks, nothing need be served.
+	// cause decides the bound. With sparesOwners, an owner that it does not end must go on while no other host can
+	// serve. While a fault blocks, the addresses that it affects need not be served, and may move.
 	cause        availability.Cause
 	sparesOwners bool
 	blocks       bool
+	// aims returns the only host that it concerns; nil: it may concern all.
+	aims func(*cluster, fault) *host
 	// exits are the exit codes that it explains.
 	exits []int
 	// machine: it concerns a whole machine, which has one of these at a time.
 	machine bool
+	// server: that machine is one of Consul's servers.
+	server bool
 	// address: it concerns one address only. ends is how many instances may end by
 	// themselves because of it.
 	address bool
@@ -54,6 +58,16 @@ type kind struct {
 	followed bool
 	// outage: it is a case of on_outage = "keep", and checks that itself.
 	outage bool
+	// cutsOnly: nothing else happens in that outage.
+	cutsOnly bool
+}
+
+// scripted reports whether the kind is never drawn. It belongs to a test, which judges availability itself.
+func (k *kind) scripted() bool { return k.weight == 0 }
+
+// onlyConsul reports whether the kind is no more than a Consul that does not answer.
+func (k *kind) onlyConsul() bool {
+	return k.cause == availability.NoConsul && !k.blocks && (!k.outage || k.cutsOnly)
 }
 
 // String names the fault and its target.
@@ -70,6 +84,7 @@ type theme int
 const (
 	anyFaults      theme = iota
 	manyFaults           // a dozen and more come in one round
+	mildFaults           // as many, but none blocks an address or is an outage, so the bounds apply all along
 	oneAddress           // those of a round concern the same address only
 	bearableFaults       // they come one at a time, and are too short to move an address
 	followedFaults       // they change what should be, and the cluster follows before they end
@@ -90,7 +105,8 @@ func drawTheme(seed uint64) theme {
 		return followedFaults
 	}
 	t := pick(draw,
-		anyFaults, anyFaults, manyFaults, manyFaults, manyFaults, manyFaults, oneAddress, bearableFaults, followedFaults, singleFaults, singleFaults)
+		anyFaults, anyFaults, manyFaults, manyFaults, mildFaults, mildFaults, mildFaults, mildFaults, oneAddress, bearableFaults,
+		followedFaults, followedFaults, singleFaults, singleFaults, singleFaults)
 	if !slices.ContainsFunc(kinds, func(k kind) bool { return fault{kind: &k}.suits(t) }) {
 		return singleFaults // -kinds has left none for that theme
 	}
@@ -106,7 +122,7 @@ func (c *cluster) drawRounds(seed uint64, n int) (rounds [][]fault) {
 		switch c.theme {
 		case bearableFaults, outageFaults, singleFaults:
 			size = 1
-		case manyFaults:
+		case manyFaults, mildFaults:
 			size = pick(draw, 8, 13, 20)
 		}
 		for range min(n-drawn, size) {
@@ -153,6 +169,8 @@ func (c *cluster) injected() (numbers []int) {
 // suits reports whether a fault may be in a cluster with that theme.
 func (f fault) suits(t theme) bool {
 	switch t {
+	case mildFaults:
+		return !f.kind.blocks && f.kind.cause != availability.NoConsul && !f.kind.server
 	case oneAddress:
 		return f.kind.address
 	case bearableFaults:

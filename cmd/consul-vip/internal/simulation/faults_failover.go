@@ -14,8 +14,8 @@ import (
 
 // failoverKinds are the cases of on_outage = "failover". They are outages like those of "keep".
 var failoverKinds = []kind{
-	{name: "long outage and owners that fail", weight: 4, begin: outageAndFailures},
-	{name: "long outage for a standby", weight: 1, begin: outageForStandby},
+	{name: "long outage and owners that fail", weight: 4, begin: outageAndFailures, cause: availability.NoConsul},
+	{name: "long outage for a standby", weight: 1, begin: outageForStandby, cause: availability.NoConsul},
 }
 
 // forgedSignals sends signals of every kind from a station that is no member. They may delay a takeover, but must
@@ -42,6 +42,11 @@ func forgedSignals(c *cluster, f fault) func() {
 func (c *cluster) failsOver(addr netip.Addr) bool {
 	lacking := c.hostsWhere(func(h *host) bool { v, has := h.vip(addr); return has && !v.FailoverOnOutage })
 	return c.base.MaxARPRate == 0 && len(lacking) == 0
+}
+
+// failingOver returns the addresses for which the cluster was drawn with that mode in effect.
+func (c *cluster) failingOver() []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(c.addrs), func(addr netip.Addr) bool { return c.base.MaxARPRate > 0 || !c.vipOf(addr).FailoverOnOutage })
 }
 
 // failure is something that happens to an owner.
@@ -74,13 +79,7 @@ func outageAndFailures(c *cluster, f fault) func() {
 		if owner == nil || slices.Contains(failed, owner) || (c.theme != outageFaults && len(failed) > 0) {
 			break
 		}
-		e := pick(draw, failures...)
-		f.host, f.draw = c.indexOf(owner), f.draw|1
-		if c.theme != outageFaults && e.cause == availability.DeadHost {
-			e.begin = crash // other faults may stop the machine too
-		}
-		failed = append(failed, owner)
-		c.judge.step(e.cause, func() { ends = append(ends, e.begin(c, f)) })
+		failed, ends = append(failed, owner), append(ends, c.failOwner(f, owner, pick(draw, failures...)))
 		time.Sleep(pick(draw, 300*ms, 5*sec, 5*sec))
 		if c.routerSilent() {
 			time.Sleep(gatewayExpires)
@@ -89,6 +88,7 @@ func outageAndFailures(c *cluster, f fault) func() {
 	ends = append(ends, endOutage)
 	for _, i := range draw.Perm(len(ends)) {
 		if ends[i] != nil {
+			c.judge.then(f, availability.Return, nil)
 			ends[i]()
 		}
 		time.Sleep(pick(draw, 0, 300*ms, 4*sec))
@@ -96,10 +96,23 @@ func outageAndFailures(c *cluster, f fault) func() {
 	return nil
 }
 
+// failOwner lets something happen to an owner, as a step of a fault.
+func (c *cluster) failOwner(f fault, owner *host, e failure) (end func()) {
+	f.host, f.draw = c.indexOf(owner), f.draw|1
+	if c.theme != outageFaults && e.cause == availability.DeadHost {
+		e.begin = crash // other faults may stop the machine too
+	}
+	c.judge.step(f, e.cause, func() { end = e.begin(c, f) })
+	return end
+}
+
 // openOutage begins an outage for all hosts that lasts until end is called.
 func (c *cluster) openOutage(draw *rand.Rand) (end func()) {
-	if draw.IntN(2) == 0 {
+	switch draw.IntN(3) {
+	case 0:
 		return cutOff(c.hosts...)
+	case 1:
+		return c.killConsulAgents(draw)
 	}
 	c.consul.StopServers(time.Hour)
 	return func() { c.consul.StopServers(sec) }
@@ -119,6 +132,8 @@ func outageForStandby(c *cluster, f fault) func() {
 	defer cutOff(standby)()
 	time.Sleep(pick(f.rand(), sec, keepsAfter))
 	c.expect(t.lasts() || c.mayMove(t.vip), "%s has left %s, because %s has no Consul", t.host.name, addr, standby.name)
+	c.judge.then(f, availability.Handover, nil)
+	defer c.judge.then(f, availability.Handover, nil)
 	defer c.written(c.keys.Pin(addr.String()), state.Nobody)()
 	bound := eventually(keepsAfter, func() bool { return c.ownerOf(addr) == standby })
 	c.expect(!bound, "%s has brought up %s, which an operator has taken down", standby.name, addr)

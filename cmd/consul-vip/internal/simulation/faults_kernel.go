@@ -8,11 +8,11 @@ import (
 
 // kernelFaults are the faults of a kernel, and of other programs on a host.
 var kernelFaults = []kind{
-	{name: "slow kernel", weight: 4, shortest: 500 * ms, longest: 10 * sec, begin: slowKernel, exits: []int{exitLost}},
-	{name: "kernel held up", weight: 4, shortest: 200 * ms, longest: 8 * sec, begin: kernelHeldUp, bearable: shorterThanLifetime, exits: []int{exitLost}},
-	{name: "address removed", weight: 4, begin: addressRemoved, exits: []int{exitLost}, address: true, ends: 2},
-	{name: "foreign address", weight: 3, shortest: 100 * ms, longest: 20 * sec, begin: foreignAddress, exits: []int{exitFailure, exitConflict}, address: true, ends: 10},
-	{name: "interface deleted", weight: 4, shortest: 1 * ms, longest: 20 * sec, begin: interfaceDeleted},
+	{name: "slow kernel", weight: 4, shortest: 500 * ms, longest: 10 * sec, begin: slowKernel, cause: availability.DeadProcess, blocks: true, aims: (*cluster).at, exits: []int{exitLost}},
+	{name: "kernel held up", weight: 4, shortest: 200 * ms, longest: 8 * sec, begin: kernelHeldUp, cause: availability.DeadProcess, blocks: true, aims: (*cluster).at, bearable: shorterThanLifetime, exits: []int{exitLost}},
+	{name: "address removed", weight: 4, begin: addressRemoved, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 2},
+	{name: "foreign address", weight: 3, shortest: 100 * ms, longest: 20 * sec, begin: foreignAddress, cause: availability.LockLost, blocks: true, exits: []int{exitFailure, exitConflict}, address: true, ends: 10},
+	{name: "interface deleted", weight: 4, shortest: 1 * ms, longest: 20 * sec, begin: interfaceDeleted, cause: availability.DeadLink, aims: (*cluster).at},
 	{name: "events lost", weight: 3, begin: eventsLost, cause: availability.Harmless, bearable: forEver},
 }
 
@@ -51,7 +51,10 @@ func kernelHeldUp(c *cluster, f fault) func() {
 func addressRemoved(c *cluster, f fault) func() {
 	draw := f.rand()
 	addr := c.addrs[f.addr]
-	for range 1 + draw.IntN(6) {
+	for n := range 1 + draw.IntN(6) {
+		if n > 0 {
+			c.judge.add(c.hitOf(f))
+		}
 		c.locked(func() {
 			for _, k := range c.net.kernels {
 				if a := k.addresses[addr]; a != nil && a.ours {

@@ -8,19 +8,19 @@ import (
 
 // networkFaults are the faults of the segment and of what is on it.
 var networkFaults = []kind{
-	{name: "link down", weight: 6, shortest: 50 * ms, longest: 20 * sec, begin: linkDown, cause: availability.DeadLink, bearable: shorterThanDebounce, exits: []int{exitConflict}},
-	{name: "link flaps", weight: 3, shortest: 500 * ms, longest: 8 * sec, begin: linkFlaps, exits: []int{exitConflict}},
-	{name: "loss", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: loss, bearable: shorterThanDead, exits: []int{exitConflict}},
-	{name: "disorder", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: disorder, bearable: shorterThanDead, exits: []int{exitConflict}},
-	{name: "one-way cut", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: oneWayCut, bearable: shorterThanDead, exits: []int{exitConflict}},
-	{name: "split", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: split, bearable: shorterThanDead, exits: []int{exitConflict}},
-	{name: "stranger", weight: 4, shortest: 500 * ms, longest: 40 * sec, begin: strangerArrives, exits: []int{exitConflict}, address: true, ends: 1},
-	{name: "mute stranger", weight: 2, shortest: 500 * ms, longest: 40 * sec, begin: muteStranger, exits: []int{exitConflict}, address: true, ends: 1},
+	{name: "link down", weight: 6, shortest: 50 * ms, longest: 20 * sec, begin: linkDown, aims: (*cluster).at, cause: availability.DeadLink, bearable: shorterThanDebounce, exits: []int{exitConflict}},
+	{name: "link flaps", weight: 3, shortest: 500 * ms, longest: 8 * sec, begin: linkFlaps, cause: availability.DeadLink, aims: (*cluster).at, exits: []int{exitConflict}},
+	{name: "loss", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: loss, cause: availability.DeadLink, blocks: true, bearable: shorterThanDead, exits: []int{exitConflict}},
+	{name: "disorder", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: disorder, cause: availability.Harmless, bearable: shorterThanDead, exits: []int{exitConflict}},
+	{name: "one-way cut", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: oneWayCut, cause: availability.DeadLink, blocks: true, bearable: shorterThanDead, exits: []int{exitConflict}},
+	{name: "split", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: split, cause: availability.DeadLink, blocks: true, bearable: shorterThanDead, exits: []int{exitConflict}},
+	{name: "stranger", weight: 4, shortest: 500 * ms, longest: 40 * sec, begin: strangerArrives, cause: availability.LockLost, blocks: true, exits: []int{exitConflict}, address: true, ends: 1},
+	{name: "mute stranger", weight: 2, shortest: 500 * ms, longest: 40 * sec, begin: muteStranger, cause: availability.LockLost, blocks: true, exits: []int{exitConflict}, address: true, ends: 1},
 	{name: "forged claim", weight: 4, begin: forgedClaim, cause: availability.LockLost, exits: []int{exitConflict}, address: true, ends: 1},
-	{name: "forged signals", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: forgedSignals, blocks: true},
+	{name: "forged signals", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: forgedSignals, cause: availability.LockLost, blocks: true},
 	{name: "stray probes", weight: 3, shortest: 100 * ms, longest: 2 * sec, begin: strayProbes, cause: availability.Handover, address: true},
-	{name: "frames refused", weight: 4, shortest: 100 * ms, longest: 15 * sec, begin: framesRefused, bearable: shorterThanDead},
-	{name: "frames filtered", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: framesFiltered, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitConflict}},
+	{name: "frames refused", weight: 4, shortest: 100 * ms, longest: 15 * sec, begin: framesRefused, cause: availability.DeadLink, blocks: true, aims: (*cluster).at, bearable: shorterThanDead},
+	{name: "frames filtered", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: framesFiltered, aims: (*cluster).at, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitConflict}},
 }
 
 // unheard is how long two hosts may answer if they cannot hear each other: until the
@@ -51,6 +51,7 @@ func linkDown(c *cluster, f fault) (up func()) {
 func linkFlaps(c *cluster, f fault) func() {
 	draw := f.rand()
 	for range 2 + draw.IntN(5) {
+		c.judge.then(f, availability.DeadLink, c.at(f))
 		up := linkDown(c, f)
 		time.Sleep(time.Duration(draw.Int64N(int64(f.lasts) / 4)))
 		up()

@@ -13,7 +13,7 @@ var operatorFaults = []kind{
 	{name: "move without a pin", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: moveWithoutPin, cause: availability.Handover, address: true},
 	{name: "release and hold", weight: 3, shortest: 100 * ms, longest: 10 * sec, begin: releaseAndHold, cause: availability.Handover, address: true, followed: true},
 	{name: "release", weight: 4, shortest: 1 * sec, longest: 5 * sec, begin: release, cause: availability.Handover, address: true},
-	{name: "drain", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: drain, cause: availability.Handover, sparesOwners: true, followed: true},
+	{name: "drain", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: drain, aims: (*cluster).at, cause: availability.Handover, sparesOwners: true, followed: true},
 	{name: "drain all", weight: 1, shortest: 100 * ms, longest: 8 * sec, begin: drainAll, cause: availability.Handover, sparesOwners: true, followed: true},
 	{name: "priority step", weight: 3, shortest: 500 * ms, longest: 10 * sec, begin: priorityStep, cause: availability.Handover, followed: true},
 }

@@ -12,8 +12,8 @@ import (
 
 // keepingKinds returns the faults that concern on_outage = "keep".
 func keepingKinds() []kind {
-	all := []kind{{name: "on_outage reconfigured", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: reconfigureKeeping, followed: true}}
-	for _, k := range slices.Concat(outageKinds, failoverKinds) {
+	all := []kind{{name: "on_outage reconfigured", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: reconfigureKeeping, cause: availability.Handover, followed: true}}
+	for _, k := range slices.Concat(outageKinds, failoverKinds, partialKinds) {
 		k.outage, k.late, k.exits = true, true, []int{exitLost, exitConflict}
 		all = append(all, k)
 	}
@@ -23,11 +23,11 @@ func keepingKinds() []kind {
 // outageKinds are the cases of on_outage = "keep". In a cluster with the theme outageFaults each comes alone and checks
 // what the mode promises. In other clusters they are faults like any other.
 var outageKinds = []kind{
-	{name: "long outage", weight: 3, lengths: []time.Duration{sec, 3 * sec, 5 * sec, 8 * sec, 12 * sec, 25 * sec, 40 * sec}, begin: outageAlone, cause: availability.NoConsul, sparesOwners: true},
-	{name: "long outage for the owner", weight: 1, lengths: []time.Duration{25 * sec}, begin: outageForOwner},
-	{name: "long outage and an event", weight: 2, lengths: []time.Duration{keepsAfter}, begin: outageAndEvent},
-	{name: "long outage and a fault of an address", weight: 1, lengths: []time.Duration{15 * sec}, begin: outageAndAddress, sparesOwners: true},
-	{name: "long outage and a split", weight: 1, lengths: []time.Duration{keepsAfter}, begin: outageAndSplit},
+	{name: "long outage", weight: 3, lengths: []time.Duration{sec, 3 * sec, 5 * sec, 8 * sec, 12 * sec, 25 * sec, 40 * sec}, begin: outageAlone, cause: availability.NoConsul, cutsOnly: true, sparesOwners: true},
+	{name: "long outage for the owner", weight: 1, lengths: []time.Duration{25 * sec}, begin: outageForOwner, cause: availability.NoConsul, cutsOnly: true},
+	{name: "long outage and an event", weight: 2, lengths: []time.Duration{keepsAfter}, begin: outageAndEvent, cause: availability.NoConsul},
+	{name: "long outage and a fault of an address", weight: 1, lengths: []time.Duration{15 * sec}, begin: outageAndAddress, cause: availability.NoConsul, sparesOwners: true},
+	{name: "long outage and a split", weight: 1, lengths: []time.Duration{keepsAfter}, begin: outageAndSplit, cause: availability.NoConsul, blocks: true},
 }
 
 const (
@@ -133,7 +133,7 @@ func outageAlone(c *cluster, f fault) func() {
 		c.expect(!t.lasts() || t.vip.KeepOnOutage || f.lasts < keepsAfter, "%s keeps %s, which it is to release", t.host.name, t.vip.Addr())
 	}
 	await()
-	c.judge.ends(f) // groups gather again, and the ranking applies
+	c.judge.add(hit{fault: f.number, cause: availability.NoConsul, ending: true})
 	if c.theme == outageFaults {
 		time.Sleep(resumesWithin)
 	}
@@ -216,6 +216,7 @@ func (c *cluster) indexOf(h *host) int { return slices.Index(c.hosts, h) }
 // ending is an event after which a keeper's address must go.
 type ending struct {
 	name   string
+	cause  availability.Cause
 	begin  func(c *cluster, f fault) (end func())
 	within time.Duration
 }
@@ -223,14 +224,14 @@ type ending struct {
 // endings returns the events that end the keeping of an address.
 func (c *cluster) endings(v config.VIP) []ending {
 	all := []ending{
-		{"SIGTERM", terminate, atOnce + hookTimeout},
-		{"SIGKILL", kill, v.DeadMan + latestRemoval},
-		{"a pause", pause, v.DeadMan + latestRemoval},
-		{"the loss of the carrier", linkDown, link.CarrierDebounce + atOnce},
-		{"a stall of the switch", switchStalls, 5*sec + c.capDelay()}, // three silent rounds, and the rest of one
+		{"SIGTERM", availability.Handover, terminate, atOnce + hookTimeout},
+		{"SIGKILL", availability.DeadProcess, kill, v.DeadMan + latestRemoval},
+		{"a pause", availability.DeadProcess, pause, v.DeadMan + latestRemoval},
+		{"the loss of the carrier", availability.DeadLink, linkDown, link.CarrierDebounce + atOnce},
+		{"a stall of the switch", availability.DeadLink, switchStalls, 5*sec + c.capDelay()}, // three silent rounds, and the rest of one
 	}
 	if c.net.segment.noise == 0 {
-		all = append(all, ending{"a claim", strangerArrives, atOnce})
+		all = append(all, ending{"a claim", availability.LockLost, strangerArrives, atOnce})
 	}
 	if v.WhenNoneFit == config.NoneFitRelease && slices.Contains(v.Require, web.Name) {
 		dies := func(c *cluster, f fault) func() { return c.at(f).killService(web.Service) }
@@ -238,7 +239,7 @@ func (c *cluster) endings(v config.VIP) []ending {
 		if v.Service != "" {
 			within += 10 * sec // the address of a pool waits for a replacement of its service
 		}
-		all = append(all, ending{"a failing check", dies, within})
+		all = append(all, ending{"a failing check", availability.FailedCheck, dies, within})
 	}
 	return all
 }
@@ -256,6 +257,8 @@ func outageAndEvent(c *cluster, f fault) func() {
 		return nil // the other faults are the events
 	}
 	f.host, f.addr = c.indexOf(t.host), slices.Index(c.addrs, t.vip.Addr())
+	c.judge.add(hit{fault: f.number, cause: e.cause})
+	defer c.judge.then(f, availability.Return, nil)
 	end := e.begin(c, f)
 	c.expect(eventually(e.within, func() bool { return !t.lasts() }), "%s still keeps %s %s after %s", t.host.name, t.vip.Addr(), e.within, e.name)
 	if end != nil {
@@ -269,6 +272,7 @@ func outageAndAddress(c *cluster, f fault) func() {
 	await, draw := c.outage(f, f.lasts), f.rand()
 	time.Sleep(time.Duration(draw.Int64N(int64(keepsAfter))))
 	c.judge.revoke(c.groupOf(c.addrs[f.addr])...)
+	c.judge.add(hit{fault: f.number, name: f.kind.name, cause: availability.LockLost, blocks: true, addrs: c.groupOf(c.addrs[f.addr]), exits: true})
 	end := pick(draw, forgedClaim, strangerArrives)(c, f)
 	await()
 	return end

@@ -13,8 +13,8 @@ import (
 var pingFaults = []kind{
 	{name: "pings filtered", weight: 5, shortest: 500 * ms, longest: 40 * sec, begin: pingsFiltered, cause: availability.Harmless, bearable: forEver},
 	{name: "pings filtered in a proof", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: pingsFilteredInProof, cause: availability.DeadProcess},
-	{name: "ARP policed", weight: 4, shortest: 500 * ms, longest: 10 * sec, begin: arpPoliced, exits: []int{exitConflict}},
-	{name: "ARP dropped in a proof", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: arpDroppedInProof, exits: []int{exitConflict}},
+	{name: "ARP policed", weight: 4, shortest: 500 * ms, longest: 10 * sec, begin: arpPoliced, cause: availability.DeadLink, blocks: true, exits: []int{exitConflict}},
+	{name: "ARP dropped in a proof", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: arpDroppedInProof, cause: availability.DeadProcess, blocks: true, exits: []int{exitConflict}},
 }
 
 // filterPings gives stations a firewall. A host whose ARP is dropped gets none: nobody could tell it from a dead one.

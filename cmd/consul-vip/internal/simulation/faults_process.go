@@ -11,15 +11,15 @@ import (
 
 // processFaults are the faults of processes and of whole machines.
 var processFaults = []kind{
-	{name: "terminate", weight: 8, begin: terminate, cause: availability.Handover, sparesOwners: true},
-	{name: "kill", weight: 6, begin: kill, cause: availability.DeadProcess, sparesOwners: true},
-	{name: "terminate for long", weight: 2, shortest: 5 * sec, longest: 30 * sec, begin: forLong(terminate), cause: availability.Handover, sparesOwners: true},
-	{name: "kill for long", weight: 4, shortest: 5 * sec, longest: 30 * sec, begin: forLong(kill), cause: availability.DeadProcess, sparesOwners: true},
-	{name: "pause", weight: 8, shortest: 100 * ms, longest: 15 * sec, begin: pause, cause: availability.DeadProcess, bearable: shorterThanCheck, exits: []int{exitLost}, late: true},
-	{name: "suspend", weight: 3, shortest: 100 * ms, longest: 40 * sec, begin: suspend, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
-	{name: "virtual machine paused", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: hypervisor, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
-	{name: "stall", weight: 2, shortest: 20 * ms, longest: 10 * sec, begin: stall, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
-	{name: "crash", weight: 10, shortest: 2 * sec, longest: 40 * sec, begin: crash, cause: availability.DeadHost, sparesOwners: true, machine: true},
+	{name: "terminate", weight: 8, begin: terminate, aims: (*cluster).at, cause: availability.Handover, sparesOwners: true},
+	{name: "kill", weight: 6, begin: kill, aims: (*cluster).at, cause: availability.DeadProcess, sparesOwners: true},
+	{name: "terminate for long", weight: 2, shortest: 5 * sec, longest: 30 * sec, begin: forLong(terminate), aims: (*cluster).hostOrOwner, cause: availability.Handover, sparesOwners: true},
+	{name: "kill for long", weight: 4, shortest: 5 * sec, longest: 30 * sec, begin: forLong(kill), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess, sparesOwners: true},
+	{name: "pause", weight: 8, shortest: 100 * ms, longest: 15 * sec, begin: pause, aims: (*cluster).at, cause: availability.DeadProcess, bearable: shorterThanCheck, exits: []int{exitLost}, late: true},
+	{name: "suspend", weight: 3, shortest: 100 * ms, longest: 40 * sec, begin: suspend, aims: (*cluster).at, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
+	{name: "virtual machine paused", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: hypervisor, aims: (*cluster).at, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
+	{name: "stall", weight: 2, shortest: 20 * ms, longest: 10 * sec, begin: stall, aims: (*cluster).at, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
+	{name: "crash", weight: 10, shortest: 2 * sec, longest: 40 * sec, begin: crash, aims: (*cluster).hostOrOwner, cause: availability.DeadHost, sparesOwners: true, machine: true},
 }
 
 // at returns the fault's host.

@@ -13,8 +13,8 @@ import (
 
 // reloadFaults are changes of the configuration of a running process.
 var reloadFaults = []kind{
-	{name: "address reconfigured", weight: 8, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureAddress, address: true, followed: true},
-	{name: "checks reconfigured", weight: 2, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureChecks, followed: true},
+	{name: "address reconfigured", weight: 8, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureAddress, cause: availability.FailedCheck, address: true, followed: true},
+	{name: "checks reconfigured", weight: 2, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureChecks, cause: availability.FailedCheck, aims: (*cluster).at, followed: true},
 	{name: "hooks reconfigured", weight: 1, shortest: 500 * ms, longest: 10 * sec, begin: reconfigureHooks, cause: availability.Harmless, address: true, bearable: forEver, followed: true},
 	{name: "configuration refused", weight: 3, begin: refuseConfiguration, cause: availability.Harmless, address: true, bearable: forEver, followed: true},
 }
@@ -57,6 +57,7 @@ func reconfigureAddress(c *cluster, f fault) func() {
 		time.Sleep(time.Duration(draw.Int64N(int64(10 * ms))))
 		undo()
 		time.Sleep(time.Duration(draw.Int64N(int64(10 * ms))))
+		c.judge.then(f, availability.Handover, h)
 		undo = c.reconfigure(h, apply)
 	}
 	return undo

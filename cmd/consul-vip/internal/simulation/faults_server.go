@@ -9,9 +9,9 @@ import (
 // serverFaults are the deaths of hosts that are also Consul's servers.
 var serverFaults = []kind{
 	{name: "crash of the leader", weight: 4, shortest: 15 * sec, longest: 30 * sec, begin: crashOfLeader, cause: availability.DeadHost, sparesOwners: true,
-		machine: true, late: true, exits: []int{exitLost}},
+		machine: true, server: true, late: true, exits: []int{exitLost}},
 	{name: "crash without a quorum", weight: 3, shortest: 12 * sec, longest: 30 * sec, begin: crashOfQuorum, cause: availability.DeadHost, sparesOwners: true,
-		machine: true, late: true, exits: []int{exitLost}},
+		machine: true, server: true, late: true, exits: []int{exitLost}},
 }
 
 // crashOfLeader has an election follow, which is too short for a hold deadline in most cases.
@@ -25,8 +25,8 @@ func crashOfQuorum(c *cluster, f fault) func() {
 	return crashWithoutConsul(c, f)
 }
 
-// crashWithoutConsul tells the judge again, which has read the settings while Consul was still there.
+// crashWithoutConsul tells the judge of the outage.
 func crashWithoutConsul(c *cluster, f fault) func() {
-	c.judge.disturb(f.kind.cause)
+	c.judge.add(hit{fault: f.number, cause: availability.NoConsul})
 	return crash(c, f)
 }

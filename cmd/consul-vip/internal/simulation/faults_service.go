@@ -9,11 +9,11 @@ import (
 // serviceFaults are what becomes of the services behind the addresses.
 var serviceFaults = []kind{
 	{name: "service dies", weight: 8, shortest: 100 * ms, longest: 10 * sec, begin: serviceDies, cause: availability.FailedCheck, followed: true},
-	{name: "service hiccups", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: serviceHiccups, cause: availability.FailedCheck, bearable: forEver},
+	{name: "service hiccups", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: serviceHiccups, aims: (*cluster).at, cause: availability.FailedCheck, bearable: forEver},
 	{name: "service leaves", weight: 5, shortest: 100 * ms, longest: 15 * sec, begin: serviceLeaves, cause: availability.FailedCheck, followed: true},
 	{name: "services hidden", weight: 1, shortest: sec, longest: 15 * sec, begin: servicesHidden, cause: availability.Harmless, bearable: forEver},
 	{name: "consul reload", weight: 3, shortest: 5 * ms, longest: 200 * ms, begin: consulReload, cause: availability.Harmless, bearable: forEver},
-	{name: "services flap", weight: 1, begin: servicesFlap, followed: true},
+	{name: "services flap", weight: 1, begin: servicesFlap, cause: availability.FailedCheck, followed: true},
 }
 
 // killService makes a service of a host not fit. The function that it returns revives it.
@@ -34,6 +34,9 @@ func serviceDies(c *cluster, f fault) func() {
 	name := pick(f.rand(), web.Service, store.Service)
 	var revive []func()
 	for _, h := range c.hosts {
+		if h != c.at(f) && f.draw%3 == 0 { // each host notices it at its own time
+			c.judge.add(hit{fault: f.number, cause: availability.FailedCheck, host: h})
+		}
 		if h == c.at(f) || f.draw%3 == 0 {
 			revive = append(revive, h.killService(name))
 		}
@@ -50,10 +53,11 @@ func serviceHiccups(c *cluster, f fault) func() { return c.at(f).killService(sto
 
 // servicesFlap has one host after the other be the only one whose service is fit. Their
 // addresses follow only until every host counts as flapping.
-func servicesFlap(c *cluster, _ fault) func() {
+func servicesFlap(c *cluster, f fault) func() {
 	const turns = 8
 	before := c.moves()
 	for i := range turns * len(c.hosts) {
+		c.judge.then(f, availability.FailedCheck, nil)
 		var revive []func()
 		for j, h := range c.hosts {
 			if j != i%len(c.hosts) {

@@ -12,16 +12,16 @@ import (
 // silenceFaults are the faults of which other stations only see that a machine does not
 // answer, or answers no more.
 var silenceFaults = []kind{
-	{name: "stall of a host", weight: 8, lengths: stalls, begin: hostStalls, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitLost, exitConflict}},
+	{name: "stall of a host", weight: 8, lengths: stalls, begin: hostStalls, aims: (*cluster).at, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitLost, exitConflict}},
 	{name: "stall of the switch", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: switchStalls, cause: availability.Harmless, bearable: forEver, exits: []int{exitConflict}},
 	{name: "router down", weight: 4, shortest: 100 * ms, longest: 40 * sec, begin: routerDown, cause: availability.Harmless, bearable: forEver},
 	{name: "own address unanswered", weight: 4, shortest: 100 * ms, longest: 40 * sec, begin: ownUnanswered, cause: availability.Harmless, bearable: forEver},
 	{name: "own address changed", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: ownChanged, cause: availability.Harmless, bearable: forEver},
-	{name: "back at the take", weight: 6, shortest: 2 * sec, longest: 5 * sec, begin: backAtTake, exits: []int{exitLost, exitConflict}},
-	{name: "stall in turn", weight: 6, shortest: 2 * sec, longest: 5 * sec, begin: stallInTurn, exits: []int{exitLost, exitConflict}},
-	{name: "crash in a transfer", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: crashInTransfer},
-	{name: "crash in a proof", weight: 8, shortest: 2 * sec, longest: 20 * sec, begin: crashInProof},
-	{name: "stall in a proof", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: stallInProof, exits: []int{exitConflict}},
+	{name: "back at the take", weight: 6, shortest: 2 * sec, longest: 5 * sec, begin: backAtTake, cause: availability.DeadProcess, exits: []int{exitLost, exitConflict}},
+	{name: "stall in turn", weight: 6, shortest: 2 * sec, longest: 5 * sec, begin: stallInTurn, cause: availability.DeadLink, exits: []int{exitLost, exitConflict}},
+	{name: "crash in a transfer", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: crashInTransfer, cause: availability.Handover},
+	{name: "crash in a proof", weight: 8, shortest: 2 * sec, longest: 20 * sec, begin: crashInProof, cause: availability.DeadProcess},
+	{name: "stall in a proof", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: stallInProof, cause: availability.DeadProcess, exits: []int{exitConflict}},
 }
 
 // stalls are how long a host may stall: for less than others take it for dead, just as
@@ -82,6 +82,7 @@ func (c *cluster) stallUntilTaken(owner *host, f fault) bool {
 		return change.Key == c.lockKey(f) && change.New != nil && state.ParseRecord(change.New.Value).TookFrom == owner.name
 	})
 	defer taken.stop()
+	c.judge.then(f, availability.DeadLink, owner)
 	var end func()
 	c.locked(func() {
 		end = c.excuseHost("host stalled", owner.name)
@@ -202,6 +203,7 @@ func crashInTransfer(c *cluster, f fault) func() {
 	}
 	time.Sleep(time.Duration(draw.Int64N(int64(pick(draw, ms, 20*ms, 300*ms)))))
 	record := state.ParseRecord(change.New.Value)
+	c.judge.then(f, availability.DeadHost, nil)
 	restore := c.powerOff(c.named(pick(draw, record.From, record.Node)))
 	return func() {
 		restore()
@@ -235,6 +237,7 @@ func crashInProof(c *cluster, f fault) func() {
 		return nil
 	}
 	time.Sleep(time.Duration(draw.Int64N(int64(pick(draw, ms, 20*ms, 300*ms, sec, sec)))))
+	c.judge.then(f, availability.DeadHost, nil)
 	for _, h := range c.hosts {
 		if h.kernel.mac == probe.from && draw.IntN(3) > 0 {
 			return c.powerOff(h)

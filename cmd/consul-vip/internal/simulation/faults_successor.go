@@ -21,7 +21,7 @@ func successorDead(c *cluster, f fault) func() {
 		return nil
 	}
 	if c.spread()[standby.name] > 0 { // then it is a dead owner too
-		c.judge.disturb(availability.Several)
+		c.judge.then(f, availability.DeadHost, standby)
 	}
 	boot := c.powerOff(standby)
 	time.Sleep(pick(draw, 0, 10*ms, 100*ms))

@@ -274,7 +274,9 @@ func (c *cluster) checkExits(round []fault) (unasked int) {
 	c.mu.Unlock()
 	allowed := []int{exitKilled}
 	for _, f := range c.felt(round) {
-		allowed = append(allowed, f.kind.exits...)
+		if !f.kind.onlyConsul() || !c.needsNoConsul() {
+			allowed = append(allowed, f.kind.exits...)
+		}
 	}
 	for _, e := range exits {
 		switch {

@@ -1,9 +1,10 @@
 package simulation
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
@@ -13,11 +14,11 @@ import (
 // judge checks that every address is served when it can be, and moves only for a cause. Faults report their causes to
 // it, and one goroutine looks at the cluster ten times a second.
 type judge struct {
-	c      *cluster
-	scenes atomic.Int32 // faults that are a sequence of several, and have not finished it
+	c *cluster
 
 	mu      sync.Mutex // guards all following fields; taken before the cluster's
 	cases   map[netip.Addr]*judged
+	hits    []*hit        // that may still have an effect
 	pending bool          // an address that can be served was down at the last look
 	led     time.Duration // when Consul was last seen with a leader
 }
@@ -28,8 +29,12 @@ type judged struct {
 	settings availability.Settings // as of the latest cause
 	moves    int
 	down     bool
-	passedOn bool   // since the latest cause: see notePassedOn
-	right    *right // nil: no owner is owed the address
+	checked  bool          // the bound relies on the host check
+	owner    *host         // that answered last
+	gaveWay  bool          // that host's outage has explained a move
+	waiver   limit         // of the latest call of Waive
+	excused  map[int]limit // the faults that have needed an excuse, by number
+	right    *right        // nil: no owner is owed the address
 
 	// Moves that the members decide by themselves: see isOwnMove.
 	ownMoves  int           // since the latest cause
@@ -40,54 +45,65 @@ type judged struct {
 func newJudge(c *cluster) *judge {
 	j := &judge{c: c, cases: map[netip.Addr]*judged{}}
 	for _, addr := range c.addrs {
-		j.cases[addr] = &judged{}
+		j.cases[addr] = &judged{excused: map[int]limit{}}
 	}
 	return j
 }
 
-// disturb notes a cause for all addresses: a process that exits because of one hands over the others. Unless a fault
-// comes alone, its cause counts as one of several.
-func (j *judge) disturb(cause availability.Cause) {
-	if !j.c.alone.Load() {
-		cause = availability.Several
+// upheaval notes that the members change without a fault, as at the start.
+func (j *judge) upheaval() {
+	j.add(hit{name: "the start", cause: availability.NoConsul, blocks: true, ending: true})
+	j.finish(0)
+}
+
+// begin begins a fault, and returns what ends it. One that comes alone gives the owners the right to their addresses,
+// unless it is about them.
+func (j *judge) begin(f fault) (undo func(), began hit) {
+	began = j.c.hitOf(f)
+	j.add(began)
+	j.grantRights(f)
+	return f.kind.begin(j.c, f), began
+}
+
+// end ends a fault. That is a cause like any other, if there is something to undo.
+func (j *judge) end(began hit, undo func()) {
+	switch {
+	case began.onlyConsul():
+		began.ending = true
+		j.add(began)
+	case undo != nil || began.blocks:
+		j.add(began.end())
+	}
+	if undo != nil {
+		undo()
+	}
+	j.finish(began.fault)
+}
+
+// then notes a further step of a fault, at a host or with nil at any.
+func (j *judge) then(f fault, cause availability.Cause, h *host) {
+	j.add(hit{fault: -f.number, cause: cause, host: h})
+	j.finish(-f.number)
+}
+
+// step lets an owner fail in an outage, and waits until every address is served that can be. If the outage comes
+// alone, that failure has the bound of its own cause.
+func (j *judge) step(f fault, cause availability.Cause, begin func()) {
+	alone := j.c.alone.Load()
+	if alone {
+		j.awaitServed()
 	}
 	j.mu.Lock()
-	defer j.mu.Unlock()
-	for addr, a := range j.cases {
-		a.settings, a.ownMoves, a.passedOn = j.c.settings(addr, cause), 0, false
-		a.Disturb(j.c.log.elapsed(), cause, a.settings)
+	outage := slices.DeleteFunc(slices.Clone(j.hits), func(h *hit) bool { return !h.onlyConsul() })
+	j.mu.Unlock()
+	if alone && j.c.quietFor(stepQuiet) {
+		j.forget(outage...)
 	}
-}
-
-// begin begins a fault. One that comes alone gives the owners the right to their addresses, unless it is about them.
-// One without a cause of its own may be a sequence of faults, and counts until the last.
-func (j *judge) begin(f fault) (end func()) {
-	j.disturb(f.kind.cause)
-	j.grantRights(f)
-	if f.kind.cause == availability.Several {
-		defer j.disturb(availability.Several)
-		j.scenes.Add(1)
-		defer j.scenes.Add(-1)
-	}
-	return f.kind.begin(j.c, f)
-}
-
-// step lets one fault of a sequence happen, and waits until every address is served that can be. If the sequence
-// comes alone, that fault has the bound of its own cause.
-func (j *judge) step(cause availability.Cause, begin func()) {
-	if !j.c.alone.Load() {
-		begin()
-		return
-	}
-	j.awaitServed()
-	j.scenes.Add(-1)
-	defer j.scenes.Add(1)
-	if j.c.quietFor(stepQuiet) {
-		j.forget()
-	}
-	j.disturb(cause)
+	j.add(hit{fault: f.number, cause: cause, host: j.c.at(f)})
 	begin()
-	j.awaitServed()
+	if alone {
+		j.awaitServed()
+	}
 }
 
 // stepQuiet is how long before a step nothing may have moved, so that the standbys know the owner.
@@ -112,30 +128,24 @@ func (j *judge) grantRights(f fault) {
 	defer j.mu.Unlock()
 	for addr, a := range j.cases {
 		a.right = nil
-		if j.c.alone.Load() && (f.kind.sparesOwners || f.kind.cause == availability.Harmless) {
+		if j.c.alone.Load() && !f.kind.scripted() && (f.kind.sparesOwners || f.kind.cause == availability.Harmless) {
 			a.right = j.c.rightTo(addr)
 		}
 	}
 }
 
-// ends notes the end of a fault. What returns may be in any state, so only planned changes keep their cause.
-func (j *judge) ends(f fault) {
-	switch cause := f.kind.cause; cause {
-	case availability.Harmless, availability.Handover, availability.FailedCheck:
-		j.disturb(cause)
-	default:
-		j.disturb(availability.Several)
-	}
-}
-
-// forget ends the excuses of earlier faults, so that they do not cover the next one.
-func (j *judge) forget() {
+// forget ends the excuses of earlier faults, but for some hits, so that they do not cover the next one.
+func (j *judge) forget(but ...*hit) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	j.hits = but
 	for addr, a := range j.cases {
 		a.Forget()
 		if a.ownBegan != 0 { // that move may still be under way
-			a.Disturb(a.ownBegan, availability.TakeBack, j.c.settings(addr, availability.TakeBack))
+			a.Disturb(a.ownBegan, availability.TakeBack, j.c.settings(addr, availability.TakeBack), availability.MovesAlone)
+		}
+		for _, h := range but {
+			delete(h.struck, addr)
 		}
 	}
 }
@@ -155,6 +165,8 @@ func (j *judge) run(stop <-chan struct{}) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.pending = false
+		j.c.outages.follow(j.c)
+		j.expire()
 		j.noteLeader()
 		moves, recovering := j.c.moves(), j.c.recovering()
 		for _, addr := range j.c.addrs {
@@ -172,12 +184,12 @@ func (j *judge) noteLeader() {
 	}
 	now := j.c.log.elapsed()
 	for addr, a := range j.cases {
-		if now-j.led > a.settings.WithoutConsul() && j.led != 0 {
-			a.settings.Proofs = j.c.settings(addr, availability.Return).Proofs
-			a.Disturb(now, availability.Return, a.settings)
-			if j.c.hasOrphanedSession() { // it may hold the lock or be handed it, as after a kill
-				a.Disturb(now, availability.DeadProcess, a.settings)
-			}
+		if now-j.led <= a.settings.WithoutConsul() || j.led == 0 || (j.c.outages.inEffect(addr) && a.Settled(now)) {
+			continue
+		}
+		j.charge(addr, availability.Return, availability.MovesAlone)
+		if j.c.hasOrphanedSession() { // it may hold the lock or be handed it, as after a kill
+			j.charge(addr, availability.DeadProcess, 0)
 		}
 	}
 	j.led = now
@@ -185,52 +197,77 @@ func (j *judge) noteLeader() {
 
 func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) error {
 	now := j.c.log.elapsed()
-	j.noteOwnMove(addr, a)
-	if j.scenes.Load() > 0 {
-		a.Disturb(now, availability.Several, a.settings)
-	}
-	if recovering { // a back-off may end at any moment
-		a.Disturb(now, availability.Handover, a.settings)
-	}
-	moved := moves != a.moves
-	if moved {
-		a.moves = moves
-		if err := a.Moved(now); err != nil {
-			return err
-		}
-	}
 	if a.right != nil && !a.right.holds(j.c, a.settings) {
 		a.right = nil
 	}
-	sight := j.c.sightOf(addr, a.right)
-	down := !sight.Served && sight.Servable
-	if cause, at, bound := a.Excused(); a.down && sight.Served {
+	blocker := j.blocker(addr)
+	sight, limited := j.c.sightOf(addr, a.right, blocker)
+	down, moved := !sight.Served && sight.Servable, moves != a.moves
+	j.noteOwnMove(addr, a)
+	if moved || (!sight.Served && !a.down) {
+		j.explain(addr, a)
+	}
+	j.spread(addr)
+	if blocker != noLimit || recovering { // a back-off may end at any moment
+		a.waiver = cmp.Or(blocker, backOff)
+		a.Waive(now, availability.Handover, a.settings.Bound(availability.Handover))
+	}
+	if limited != noLimit {
+		j.noteExcuse(addr, a, limited)
+	}
+	for ; a.moves < moves; a.moves++ {
+		waived, err := a.Moved(now)
+		if err != nil {
+			return err
+		}
+		if waived {
+			j.noteExcuse(addr, a, a.waiver)
+		}
+	}
+	cause, at, bound := a.Excused()
+	if a.down && sight.Served {
 		stats.served(cause, now-at, bound)
 	}
-	if down && !a.down && j.c.base.MaxARPRate > 0 && (j.c.vipOf(addr).PreemptDelay > 0 || len(j.c.groupOf(addr)) > 1) {
-		a.Disturb(now, availability.Handover, a.settings) // under the cap the record of an own move follows the unbind
+	if down && a.checked && j.c.lineChanges() {
+		j.charge(addr, availability.DeadHost, 0)
 	}
-	if down && moved {
-		a.notePassedOn(now)
-	}
-	if down && !a.down && a.MayGiveWay(now) && j.c.failsOver(addr) {
-		a.Disturb(now, availability.Handover, a.settings) // the holder of the lock has told the keeper to give way
-	}
-	if cause, at, _ := a.Excused(); down && cause == availability.DeadHost && j.c.lineChanges() {
-		a.settings.HostCheck = 0
-		a.Disturb(at, cause, a.settings)
-	}
-	a.down, j.pending = down, j.pending || down
+	a.gaveWay = a.gaveWay && !moved
+	a.down, a.owner, j.pending = down, cmp.Or(j.c.ownerOf(addr), a.owner), j.pending || down
 	return a.Look(now, sight, a.settings)
 }
 
-// notePassedOn notes that a successor has had the address for a moment, and has let it go. That is a second handover,
-// as when a move is revoked before a late watch has shown it to the successor. One cause explains only one.
-func (a *judged) notePassedOn(now time.Duration) {
-	if cause, at, bound := a.Excused(); cause == availability.Handover && now <= at+bound && !a.passedOn {
-		a.passedOn = true
-		a.Disturb(now, cause, a.settings)
+// explain looks for a cause that no fault has announced, when an address has just moved or gone down.
+func (j *judge) explain(addr netip.Addr, a *judged) {
+	now := j.c.log.elapsed()
+	j.noteBystander(addr)
+	if j.c.base.MaxARPRate > 0 && a.Settled(now) && (j.c.vipOf(addr).PreemptDelay > 0 || len(j.c.groupOf(addr)) > 1) {
+		j.charge(addr, availability.Handover, 0) // under the cap the record of an own move follows the unbind
 	}
+	if !a.gaveWay && j.c.outages.of(a.owner).outage.GivesWay(now) && j.c.failsOver(addr) && slices.ContainsFunc(j.c.hosts, j.c.reachesConsul) {
+		a.gaveWay = true
+		j.charge(addr, availability.Handover, availability.MovesAlone)
+	}
+}
+
+// noteExcuse notes that only a limit of the product allows what an address does, for the faults that affect it:
+// those that last, and those whose bounds do.
+func (j *judge) noteExcuse(addr netip.Addr, a *judged, l limit) {
+	for _, h := range j.hits {
+		lasts := h.over == 0 && (h.onlyConsul() || h.struck[addr] && (h.blocks || j.c.concerns(h, addr)))
+		if lasts || j.c.log.elapsed() < h.until[addr] {
+			a.excused[h.fault] = cmp.Or(a.excused[h.fault], l)
+		}
+	}
+}
+
+// needed returns a limit that a fault has needed as an excuse for one of some addresses.
+func (j *judge) needed(f fault, addrs []netip.Addr) (l limit) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, addr := range addrs {
+		l = cmp.Or(l, j.cases[addr].excused[f.number], j.cases[addr].excused[-f.number])
+	}
+	return l
 }
 
 // noteOwnMove counts a move that the members decide by themselves as a cause. It may come long after a fault, but each
@@ -248,7 +285,11 @@ func (j *judge) noteOwnMove(addr netip.Addr, a *judged) {
 		for _, other := range j.c.groupOf(addr) {
 			o := j.cases[other]
 			o.ownBegan = j.c.log.elapsed()
-			o.Disturb(o.ownBegan, availability.TakeBack, j.c.settings(other, availability.TakeBack))
+			if other == addr {
+				j.charge(addr, availability.TakeBack, availability.MovesAlone)
+			} else if o.Settled(o.ownBegan) {
+				j.charge(other, availability.TakeBack, 0)
+			}
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(),
 	}
 	s.Contested = c.ledger.contested(c.keys.Lock(addr.String()))
-	s.Failover = v.FailoverOnOutage && !slices.ContainsFunc(c.hosts, c.reachesConsul)
+	s.Failover = v.FailoverOnOutage && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })
 	if len(c.base.Hooks) > 0 {
 		s.Hook = hookTimeout
 	}
@@ -62,12 +62,11 @@ func (c *cluster) checkTime(v config.VIP) (d time.Duration) {
 }
 
 // hostCheck returns how long the host check of an address takes, or 0 if it may give no verdict: without a witness,
-// for a contested address, after a lock was taken from the member that would check, under the cap without fast pings,
-// or while the line changes.
+// for a contested address, under the cap without fast pings, or while the line changes.
 func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
 	check := c.vipOf(addr).HostCheck
 	record := c.ledger.lock(c.keys.Lock(addr.String())).Record
-	if record.Contested != nil || c.lineChanges() || c.setBack() {
+	if record.Contested != nil || c.lineChanges() {
 		return 0
 	}
 	c.net.mu.Lock()
@@ -91,14 +90,4 @@ func (c *cluster) lineChanges() (changes bool) {
 		})
 	}
 	return changes
-}
-
-// setBack reports whether a lock was ever taken from a process that runs.
-func (c *cluster) setBack() bool {
-	return slices.ContainsFunc(c.hosts, func(h *host) (was bool) {
-		if pair := c.consul.Get(c.keys.Member(h.name)); pair != nil {
-			c.locked(func() { _, was = c.takes.victims[pair.Session] })
-		}
-		return was
-	})
 }

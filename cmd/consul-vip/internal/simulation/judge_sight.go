@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"bytes"
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -11,16 +12,21 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// sightOf says whether an address is served and can be. It asks the simulated world, and not the agents.
-func (c *cluster) sightOf(addr netip.Addr, r *right) availability.Sight {
+// sightOf says whether an address is served and can be. It asks the simulated world, and not the agents. If a host could
+// serve it and need not, it also returns the limit that allows that. ofFault is that of a fault under way.
+func (c *cluster) sightOf(addr netip.Addr, r *right, ofFault limit) (s availability.Sight, l limit) {
 	var owners []*kernel
 	c.locked(func() { owners = c.net.client.owners(addr) })
 	if slices.ContainsFunc(owners, func(k *kernel) bool { return c.named(k.name).fitFor(addr) }) {
-		return availability.Sight{Served: true}
+		return availability.Sight{Served: true}, noLimit
 	}
-	servable := !c.withheld(addr) && slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
+	possible := !c.withheld(addr) && slices.ContainsFunc(c.hosts, func(h *host) bool { return c.couldServe(h, addr) })
+	if possible {
+		l = cmp.Or(c.limitOf(addr, owners), ofFault)
+	}
+	servable := possible && l == noLimit
 	owed := r != nil && !servable
-	return availability.Sight{Served: len(owners) > 0 && !servable && !owed, Unfit: true, Servable: servable, Owed: owed}
+	return availability.Sight{Served: len(owners) > 0 && !servable && !owed, Unfit: true, Servable: servable, Owed: owed}, l
 }
 
 // fitFor reports whether the host is configured with an address, and its services work.
@@ -31,25 +37,56 @@ func (h *host) fitFor(addr netip.Addr) bool {
 	return configured && h.isFit(v)
 }
 
-// withheld reports whether something other than the members keeps them from serving an address.
+// withheld reports whether an operator or another machine keeps the members from serving an address, or no frame
+// passes the switch.
 func (c *cluster) withheld(addr netip.Addr) bool {
-	key := c.keys.Lock(addr.String())
-	if lock := c.ledger.lock(key); lock.Session == "" && lock.Record.State == state.RecordContested {
-		if time.Since(*lock.Record.At) < lock.Record.Contested.Backoff()+time.Second { // At is rounded down
-			return true
-		}
-	}
-	if c.proofLacksRouter(c.ledger.lock(key)) {
-		return true
-	}
-	onlyLocks := c.hostsWhere(func(h *host) bool { v, _ := h.vip(addr); return v.Unbound })
-	if len(onlyLocks) > 0 || c.blocked.Load() > 0 || (!c.alone.Load() && c.routerSilent()) || c.ownerUnaware(c.ledger.lock(key), addr) {
+	if len(c.hostsWhere(func(h *host) bool { v, _ := h.vip(addr); return v.Unbound })) > 0 {
 		return true
 	}
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	foreign := slices.ContainsFunc(c.net.kernels, func(k *kernel) bool { a := k.addresses[addr]; return a != nil && !a.ours })
-	return foreign || c.net.strangers[addr] != nil || !c.net.segment.whole() || len(c.net.segment.arpless) > 0
+	return foreign || c.net.strangers[addr] != nil || c.net.segment.stalled
+}
+
+// A limit is a reason in docs/failures.md for which an address may be down although a fit host is on the segment.
+type limit string
+
+const (
+	noLimit       limit = ""
+	needsConsul   limit = "no fit host has Consul or may stand in"
+	backOff       limit = "a back-off"
+	silentWitness limit = "the gateway is silent too"
+	unawareOwner  limit = "the owner cannot tell that it does not serve"
+	brokenSegment limit = "the segment is split, or drops frames"
+)
+
+// limitOf returns the limit that applies to an address that is not served.
+func (c *cluster) limitOf(addr netip.Addr, owners []*kernel) limit {
+	lock := c.ledger.lock(c.keys.Lock(addr.String()))
+	var broken bool
+	c.locked(func() { broken = !c.net.segment.whole() || len(c.net.segment.arpless) > 0 })
+	switch {
+	case !slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) }):
+		if c.recovering() {
+			return backOff
+		}
+		return needsConsul
+	case broken:
+		return brokenSegment
+	case isLeftAlone(lock):
+		return backOff
+	case c.proofLacksRouter(lock), !c.alone.Load() && c.routerSilent():
+		return silentWitness
+	case c.ownerUnaware(lock), slices.ContainsFunc(owners, func(k *kernel) bool { return c.healthUnknown(c.named(k.name)) }):
+		return unawareOwner
+	}
+	return noLimit
+}
+
+// isLeftAlone reports whether the members back off from an address that a stranger had. At is rounded down.
+func isLeftAlone(l state.Lock) bool {
+	return l.Session == "" && l.Record.State == state.RecordContested && time.Since(*l.Record.At) < l.Record.Contested.Backoff()+time.Second
 }
 
 // gatewayExpires is how long before an owner the gateway must have died for the members to count as witnesses. It has to
@@ -75,22 +112,17 @@ func (c *cluster) proofLacksRouter(lock state.Lock) (lacks bool) {
 		!slices.ContainsFunc(before, func(b state.Before) bool { return b.Node == first.name })
 }
 
-// slowHostCheck is a host check whose bound is that of an owner that gives up a link, which needs a gateway.
-const slowHostCheck = 7 * time.Second
-
 // ownerUnaware reports two limits, in which an owner holds the lock without serving: its kernel carries out no requests,
-// or its link leads nowhere, which it cannot tell from the death of all others without a gateway and a host check.
-func (c *cluster) ownerUnaware(lock state.Lock, addr netip.Addr) bool {
+// or its link leads nowhere, which it cannot tell from the death of all others without a gateway if there are two hosts.
+func (c *cluster) ownerUnaware(lock state.Lock) bool {
 	owner := c.named(lock.Record.Node)
 	if owner == nil || lock.Session == "" || !c.reachesConsul(owner) {
 		return false
 	}
-	check := c.hostCheck(addr)
-	checked := check > 0 && check < slowHostCheck
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	k := owner.kernel
-	return k.held != nil || k.slow > 0 || (!checked && !c.net.hasGateway() && (k.stalled || k.egress == egressDrop))
+	return k.held != nil || k.slow > 0 || (len(c.hosts) == 2 && !c.net.hasGateway() && (k.stalled || k.egress == egressDrop))
 }
 
 // hasOrphanedSession reports whether Consul has the session of a member on whose living host no process runs.
@@ -102,19 +134,18 @@ func (c *cluster) hasOrphanedSession() bool {
 	})
 }
 
-// canServe reports whether a host is fit and eligible for an address, and reaches the segment and a Consul that commits.
-func (c *cluster) canServe(h *host, addr netip.Addr) bool {
-	if pin := c.pinOf(addr); (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
+// couldServe reports whether a host is fit and eligible for an address, and reaches the segment.
+func (c *cluster) couldServe(h *host, addr netip.Addr) bool {
+	pin := c.pinOf(addr)
+	if (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
 		return false
 	}
-	return h.fitFor(addr) && c.works(h) && (c.reachesConsul(h) || c.canStandIn(h, addr)) && !c.backsOff(h) && !c.holdsOff(h, addr)
+	return h.fitFor(addr) && c.works(h) && !c.holdsOff(h, addr)
 }
 
-// canStandIn reports whether a host must take an address over without Consul: it was a member before the present fault,
-// which came alone, and has a witness.
-func (c *cluster) canStandIn(h *host, addr netip.Addr) bool {
-	member := c.hostsWhere(func(o *host) bool { return o == h && h.process != nil && h.process.began < c.quietSince })
-	return c.alone.Load() && len(member) > 0 && c.failsOver(addr) && c.hasWitness(h) && !slices.ContainsFunc(c.hosts, c.reachesConsul)
+// canServe reports whether such a host also reaches a Consul that commits or may stand in, and does not back off.
+func (c *cluster) canServe(h *host, addr netip.Addr) bool {
+	return c.couldServe(h, addr) && (c.reachesConsul(h) || c.canStandIn(h, addr)) && !c.backsOff(h)
 }
 
 // works reports whether a host's process runs, is not stopping, and has a kernel and a link that work.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
@@ -142,7 +141,7 @@ func (c *cluster) beginNuisances() {
 		c.gone.left = c.log.elapsed()
 	}
 	c.mu.Unlock()
-	c.judge.disturb(availability.Several)
+	c.judge.upheaval()
 	if c.nuisances.has(deadGateway) && c.nuisances.has(deadMember) {
 		time.Sleep(c.feltFor()) // while it is a member, the silence of both may be a split
 	}

@@ -24,7 +24,7 @@ var options = append([]option{
 	{"hooks", func(c *cluster) bool { return len(c.base.Hooks) > 0 }},
 	{"no check_ttl", func(c *cluster) bool { return c.base.Consul.CheckTTL == 0 }},
 	{"keep", anyVIP(func(v config.VIP) bool { return v.KeepOnOutage })},
-	{"failover", anyVIP(func(v config.VIP) bool { return v.FailoverOnOutage })},
+	{"failover", func(c *cluster) bool { return len(c.failingOver()) > 0 }},
 	{"group", anyVIP(func(v config.VIP) bool { return v.Group != "" })},
 	{"pool", anyVIP(func(v config.VIP) bool { return v.Service != "" })},
 	{"strict", anyVIP(func(v config.VIP) bool { return v.Takeover == config.TakeoverStrict })},
@@ -38,6 +38,9 @@ var options = append([]option{
 	{"no gateway", func(c *cluster) bool { return c.net.gateway == nil }},
 	{"lost frames", func(c *cluster) bool { return c.net.segment.noise > 0 }},
 	{"firewalls", func(c *cluster) bool { return c.net.firewalled }},
+	{"flooding switch", func(c *cluster) bool { return c.net.segment.suppression == floods }},
+	{"switch drops probes", func(c *cluster) bool { return c.net.segment.suppression == dropsProbes }},
+	{"switch answers probes", func(c *cluster) bool { return c.net.segment.suppression == answersProbes }},
 	{"single faults", func(c *cluster) bool { return c.theme == singleFaults }},
 }, nuisanceOptions()...)
 
@@ -46,6 +49,16 @@ func nuisanceOptions() (all []option) {
 		all = append(all, option{string(n), func(c *cluster) bool { return c.nuisances.has(n) }})
 	}
 	return all
+}
+
+// options returns the names of those that the cluster has.
+func (c *cluster) options() (names []string) {
+	for _, o := range options {
+		if o.has(c) {
+			names = append(names, o.name)
+		}
+	}
+	return names
 }
 
 // meetings are the kinds of faults that each pair of options has met.

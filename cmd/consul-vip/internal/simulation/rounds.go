@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // recovers is longer than the longest back-off of anything that failed.
@@ -42,7 +40,7 @@ func (c *cluster) run(rounds [][]fault) {
 // start starts the instances.
 func (c *cluster) start() {
 	c.prepareNuisances()
-	c.judge.disturb(availability.Several)
+	c.judge.upheaval()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range c.hosts {
@@ -77,9 +75,6 @@ func (c *cluster) play(round []fault) {
 func (c *cluster) awaitQuiet() bool {
 	for before := map[netip.Addr]int(nil); !maps.Equal(before, c.moves()) && !c.failures.any(); {
 		before = c.moves()
-		c.mu.Lock()
-		c.quietSince = c.log.elapsed()
-		c.mu.Unlock()
 		time.Sleep(c.feltFor())
 		c.judge.awaitServed()
 	}
@@ -115,39 +110,33 @@ func (c *cluster) suffer(f fault) {
 	if f.kind.late {
 		defer c.makesLate()()
 	}
-	if f.kind.blocks {
-		c.blocked.Add(1)
-		defer c.blocked.Add(-1)
+	if f.kind.late && f.kind.blocks {
+		c.erratic.Add(1)
+		defer c.erratic.Add(-1)
 	}
-	end := c.judge.begin(f)
-	if end != nil {
+	undo, began := c.judge.begin(f)
+	if undo != nil {
 		time.Sleep(f.lasts)
 	}
 	if c.alone.Load() {
 		c.judge.awaitServed()
 	}
-	c.judge.ends(f)
-	if end != nil {
-		end()
-		c.judge.ends(f)
-		c.log.add("fault", "%s ends", f)
-	}
+	c.judge.end(began, undo)
+	c.log.add("fault", "%s ends", f)
 }
 
 // follow begins the faults of a round, and ends them when the cluster is as they want it.
 func (c *cluster) follow(round []fault) {
 	c.roundBegan = c.log.elapsed()
-	var end []func()
+	var ends []func()
 	for _, f := range round {
 		c.log.add("fault", "%s begins", f)
-		if undo := c.judge.begin(f); undo != nil {
-			end = append(end, undo)
-		}
+		undo, began := c.judge.begin(f)
+		ends = append(ends, func() { c.judge.end(began, undo) })
 	}
 	c.await(nil, nil)
-	c.judge.disturb(availability.Several)
-	for _, undo := range end {
-		undo()
+	for _, end := range ends {
+		end()
 	}
 	c.log.add("fault", "the round ends")
 }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -27,6 +28,7 @@ var (
 	without = flag.String("without", "", "leave out the kinds of faults that match this `regexp`")
 	within  = flag.String("kinds", "", "inject only the kinds of faults that match this `regexp`")
 	with    = flag.String("with", "", "run only clusters that have these `options`, such as failover,cap")
+	half    = flag.String("half", "failover", "without -with, every other cluster has these `options`; empty: as they are drawn")
 	find    = flag.String("find", "", "report only the violations that match this `regexp`")
 	shrinks = flag.Duration("shrink", 30*time.Second, "`time` to look for a few of the faults that are enough for a violation")
 	enough  = flag.Int("enough", 3, "start no cluster after this `number` of violations")
@@ -102,12 +104,15 @@ func seeds(t *testing.T) (seeds []uint64) {
 	first := *seed * 1_000_000
 	for i, next := 0, first; i < (*faults+perCluster-1)/perCluster; next++ {
 		if i == 0 && next == first+hopeless {
-			t.Fatalf("none of %d clusters has the options %s; -kinds or -without may rule one out", hopeless, *with)
+			t.Fatalf("none of %d clusters has the options %s; -kinds or -without may rule one out", hopeless, cmp.Or(*with, *half))
 		}
 		if *with != "" && !hasOptions(t, next, strings.Split(*with, ",")) {
 			continue
 		}
-		if i%*parts == *part {
+		if *with == "" && *half != "" && hasOptions(t, next, strings.Split(*half, ",")) != (i%2 == 0) {
+			continue
+		}
+		if i/2%*parts == *part { // in pairs, so that each part has both halves
 			seeds = append(seeds, next)
 		}
 		i++
@@ -213,7 +218,7 @@ func (c *cluster) write(t *testing.T, seed uint64, name string) string {
 			fmt.Fprintf(&b, "round %d: %s\n", i, f)
 		}
 	}
-	fmt.Fprintf(&b, "\ntheme %d, %d hosts, nuisances %q\n%+v\n\n%s", c.theme, len(c.hosts), c.nuisances, c.base, c.log)
+	fmt.Fprintf(&b, "\ntheme %d, %d hosts, options %q\n%+v\n\n%s", c.theme, len(c.hosts), c.options(), c.base, c.log)
 	name = filepath.Join(*out, name+".log")
 	if err := os.MkdirAll(*out, 0o755); err != nil {
 		t.Log(err)

@@ -23,6 +23,9 @@ type statistics struct {
 	taken    int // locks of hosts that did not answer
 	gaps     map[availability.Cause]closest
 	meetings meetings
+
+	judged, judgedFailover availability.Share
+	excuses                map[limit]int // faults
 }
 
 // closest counts the times in which an address was down, and has the one that came closest to its bound.
@@ -32,7 +35,7 @@ type closest struct {
 }
 
 var stats = &statistics{faults: map[string]int{}, overlaps: map[string]int{}, longest: map[string]time.Duration{},
-	gaps: map[availability.Cause]closest{}, meetings: meetings{}}
+	gaps: map[availability.Cause]closest{}, meetings: meetings{}, excuses: map[limit]int{}}
 
 // took counts a lock that was taken from a host that did not answer.
 func (s *statistics) took() {
@@ -59,9 +62,13 @@ func (s *statistics) add(c *cluster) {
 	defer s.mu.Unlock()
 	s.virtual += c.log.elapsed()
 	s.meetings.add(c)
-	for _, round := range c.rounds {
-		for _, f := range round {
-			s.faults[f.kind.name]++
+	for _, f := range slices.Concat(c.rounds...) {
+		s.faults[f.kind.name]++
+		excuse := c.judge.needed(f, c.addrs)
+		s.excuses[excuse]++
+		s.judged.Add(excuse != noLimit)
+		if failingOver := c.failingOver(); len(failingOver) > 0 {
+			s.judgedFailover.Add(c.judge.needed(f, failingOver) != noLimit)
 		}
 	}
 	c.net.mu.Lock()
@@ -88,6 +95,12 @@ func (s *statistics) String() string {
 		fmt.Fprintf(&b, "  %6d %s\n", s.faults[name], name)
 	}
 	fmt.Fprintf(&b, "%d faults in %s of virtual time; addresses moved %d times\n", total, s.virtual.Round(time.Second), s.moves)
+	fmt.Fprintf(&b, "judged without an excuse: %s; with failover: %s\n", s.judged, s.judgedFailover)
+	for _, l := range slices.Sorted(maps.Keys(s.excuses)) {
+		if l != noLimit {
+			fmt.Fprintf(&b, "  %6d excused: %s\n", s.excuses[l], l)
+		}
+	}
 	fmt.Fprintf(&b, "%d locks taken from hosts that did not answer\n", s.taken)
 	b.WriteString("addresses that were down although they could be served, and the time closest to its bound:\n")
 	for _, cause := range slices.Sorted(maps.Keys(s.gaps)) {

@@ -1,6 +1,9 @@
 package simulation
 
-import "net/netip"
+import (
+	"math/rand/v2"
+	"net/netip"
+)
 
 // suppression is what a switch does to spare the segment broadcasts. Frames to one MAC always pass.
 type suppression int
@@ -45,6 +48,14 @@ func (s *segment) answersFromTable(f *frame) bool {
 		}
 	}
 	return true
+}
+
+// drawSuppression draws the switch of a cluster. Only failover has to cope with any.
+func (c *cluster) drawSuppression(seed uint64) suppression {
+	if len(c.failingOver()) == 0 {
+		return floods
+	}
+	return pick(rand.New(rand.NewPCG(seed, 60)), floods, floods, floods, floods, dropsProbes, answersProbes)
 }
 
 // behind puts a cluster that has not started behind a switch.

@@ -1,0 +1,123 @@
+package simulation
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
+
+// learns is how long a process needs Consul to learn of the other members, and of a change of the keys.
+const learns = 3 * time.Second
+
+// outages follows which hosts lack Consul, and what they can know without it. It is safe for concurrent use.
+type outages struct {
+	mu      sync.Mutex // guards all following fields
+	hosts   map[*host]contact
+	effect  map[netip.Addr]bool // failover is in effect, and all hosts know that
+	changed time.Duration       // when an operator last changed a key or a configuration
+}
+
+// contact is what a host has had of Consul.
+type contact struct {
+	process  *process
+	away     time.Duration // when that process was last seen without Consul, or as no member
+	informed time.Duration // it knows the keys of this time; 0: of none
+	outage   availability.Outage
+}
+
+func newOutages() *outages {
+	return &outages{hosts: map[*host]contact{}, effect: map[netip.Addr]bool{}}
+}
+
+// follow looks at the hosts.
+func (o *outages) follow(c *cluster) {
+	now, everybody := c.log.elapsed(), true
+	var reloaded time.Duration
+	for _, h := range c.hosts {
+		t, reaches, pair := o.of(h), c.reachesConsul(h), c.consul.Get(c.keys.Member(h.name))
+		c.mu.Lock()
+		p, runs := h.process, h.runs()
+		reloaded = max(reloaded, h.reloaded)
+		c.mu.Unlock()
+		if p != t.process {
+			t.process, t.informed, t.away = p, 0, now
+		}
+		if !reaches {
+			t.outage.Note(now)
+		}
+		if !reaches || !runs || pair == nil || pair.Session == "" || c.lateRequests() {
+			t.away = now
+		}
+		if now-t.away >= learns {
+			t.informed = now - learns
+		}
+		everybody = everybody && t.informed > reloaded
+		o.mu.Lock()
+		o.hosts[h] = t
+		o.mu.Unlock()
+	}
+	for _, addr := range c.addrs {
+		failsOver := c.failsOver(addr)
+		o.mu.Lock()
+		o.changed = max(o.changed, reloaded)
+		o.effect[addr] = failsOver && (o.effect[addr] || everybody)
+		o.mu.Unlock()
+	}
+}
+
+// lateRequests reports whether Consul loses or refuses requests although it can be reached.
+func (c *cluster) lateRequests() bool { return c.erratic.Load() > 0 }
+
+// noteKey notes the change of a key.
+func (o *outages) noteKey(c *cluster, key string) {
+	if strings.HasSuffix(key, "/.lock") || strings.HasPrefix(key, c.keys.Member("")) || strings.Contains(key, "/.history") {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.changed = c.log.elapsed()
+}
+
+func (o *outages) of(h *host) contact {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.hosts[h]
+}
+
+// inEffect reports whether an address must do without Consul.
+func (o *outages) inEffect(addr netip.Addr) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.effect[addr]
+}
+
+// knows reports whether a host's process has read the keys since operators last changed anything.
+func (o *outages) knows(h *host) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.hosts[h].informed > o.changed
+}
+
+// canStandIn reports whether a host must take an address over without Consul: it knows the keys and its services'
+// health, and has a witness.
+func (c *cluster) canStandIn(h *host, addr netip.Addr) bool {
+	return c.outages.inEffect(addr) && c.outages.knows(h) && c.hasWitness(h) && !c.healthUnknown(h)
+}
+
+// healthUnknown reports a limit: a service may have changed since the Consul agent that checks it has stopped.
+func (c *cluster) healthUnknown(h *host) bool {
+	runs, _ := h.consul.Runs()
+	informed := c.outages.of(h).informed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !runs && (c.served > informed || h.reloaded > informed)
+}
+
+// needsNoConsul reports whether an outage must not end any process.
+func (c *cluster) needsNoConsul() bool {
+	return !slices.ContainsFunc(c.addrs, func(addr netip.Addr) bool { return !c.outages.inEffect(addr) })
+}
