@@ -155,6 +155,17 @@ func (v *VIP) Zoned() netip.Addr {
 	return v.Addr()
 }
 
+// OnOutage returns the value of on_outage: "release", "keep" or "failover".
+func (v *VIP) OnOutage() string {
+	switch {
+	case v.FailoverOnOutage:
+		return "failover"
+	case v.KeepOnOutage:
+		return "keep"
+	}
+	return "release"
+}
+
 // Checked reports whether the address depends on a service, so that a host may be unfit for it.
 func (v *VIP) Checked() bool { return len(v.Require) > 0 || v.Service != "" }
 

@@ -9,8 +9,6 @@ import (
 	"io"
 	"os"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/doctor"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/printable"
@@ -35,8 +33,9 @@ func (c *doctorCommand) Help() string {
 	return help("doctor [-config=FILE|DIR ...] [-json] [options]", `
   Checks what the agent requires of this host and of Consul, and what floating
   addresses do to Consul and Nomad on this host. For each requirement it prints
-  ok, or what is wrong, what that costs and how to fix it. It changes nothing,
-  and works with or without a running agent.
+  ok, or what is wrong, what that costs and how to fix it. It works with or
+  without a running agent. It asks that agent for the results of the service
+  checks, or else runs each once. It runs no hook, and changes nothing.
 
   Without -config it reads /etc/consul-vip. If there is no configuration, it
   assumes the defaults and the addresses of this host's running agent. Give it
@@ -71,9 +70,7 @@ func (c *doctorCommand) Run(args []string) int {
 	defer stop()
 	ctx, cancel := withTimeout(ctx, 2*defaultTimeout)
 	defer cancel()
-	facts, err := doctor.Gather(ctx, cfg, func() (*consul.Client, error) {
-		return f.consul.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
-	})
+	facts, err := doctor.Gather(ctx, cfg, &f.consul)
 	if err != nil {
 		return report(c.stderr, err)
 	}
@@ -100,6 +97,7 @@ func configToExamine(files []string) (*config.Config, error) {
 	settings, err := config.LoadConsul(os.Environ())
 	return &config.Config{
 		Consul:    settings,
+		Socket:    cmp.Or(config.Getenv(config.SocketVariable), config.DefaultSocket),
 		HostCheck: config.HostCheck{Interval: config.DefaultHostCheckInterval, Misses: config.DefaultHostCheckMisses},
 	}, err
 }

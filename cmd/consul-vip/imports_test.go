@@ -21,8 +21,8 @@ const (
 
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
-	"cmd/consul-vip": "agent vip history status daemon peer announce probe doctor keepalived" + public,
-	"agent":          "vip failover reset history hostwatch link peer status status/page daemon discovery health hook command" + public,
+	"cmd/consul-vip": "agent vip history status daemon peer announce probe doctor drift keepalived" + public,
+	"agent":          "vip failover reset history hostwatch link peer status status/page daemon discovery drift health hook command" + public,
 	"vip":            "failover reset history hostwatch link peer status hook" + public,
 	"history":        "lease lease/state lease/consul",
 	"failover":       "link peer announcer lease/state",
@@ -34,7 +34,8 @@ var arrows = map[string]string{
 	"daemon":         "lease/consul",
 	"announce":       "daemon config announcer netif",
 	"probe":          "peer" + public,
-	"doctor":         "history peer daemon command" + public,
+	"doctor":         "history peer daemon command drift health status" + public,
+	"drift":          "peer config lease/state",
 	"discovery":      "peer config lease/state lease/consul",
 	"health":         "command config lease/consul",
 	"hook":           "command config",

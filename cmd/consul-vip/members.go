@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/drift"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -21,7 +22,8 @@ func (c *membersCommand) Help() string {
 	return help("members [-json] [options]", `
   Shows for every agent below the prefix its node and version, whether it is
   drained, the addresses that it holds, its pools, and why it is not fit for an
-  address or cannot take it. Its state is one of these:
+  address or cannot take it. It names the settings in which an agent differs from
+  the others with its addresses. Its state is one of these:
 
     alive   its session in Consul lives
     silent  its host did not answer, and Consul has not ended its session yet
@@ -51,15 +53,37 @@ func (c *membersCommand) Run(args []string) int {
 
 // member is an agent as the keys show it. Its JSON is the output of `members -json`.
 type member struct {
-	Node       string     `json:"node"`
-	State      string     `json:"state"`
-	Version    string     `json:"version"`
-	Drained    bool       `json:"drained"`
-	Addresses  []string   `json:"addresses"` // that it holds
-	Unfit      []obstacle `json:"unfit"`
-	Ineligible []obstacle `json:"ineligible"`
-	Failing    []obstacle `json:"failing"`
-	Pools      []string   `json:"pools"`
+	Node       string      `json:"node"`
+	State      string      `json:"state"`
+	Version    string      `json:"version"`
+	Drained    bool        `json:"drained"`
+	Addresses  []string    `json:"addresses"` // that it holds
+	Unfit      []obstacle  `json:"unfit"`
+	Ineligible []obstacle  `json:"ineligible"`
+	Failing    []obstacle  `json:"failing"`
+	Pools      []string    `json:"pools"`
+	Differs    []deviation `json:"differs"`
+}
+
+// deviation is a key in which a member differs from those that should agree with it.
+type deviation struct {
+	Key    string              `json:"key"`
+	Value  string              `json:"value"`
+	Others map[string][]string `json:"others"` // the nodes with other values, by value
+}
+
+// deviations returns the settings of each member in which it does not agree with most others.
+func deviations(keys *state.State) map[string][]deviation {
+	hosts, found := drift.Hosts(keys), map[string][]deviation{}
+	for _, h := range hosts {
+		for _, d := range h.Compare(hosts) {
+			if !d.Prevails() {
+				delete(d.Nodes, d.Value)
+				found[h.Node] = append(found[h.Node], deviation{d.Key, d.Value, d.Nodes})
+			}
+		}
+	}
+	return found
 }
 
 // obstacle is what keeps a member from serving addresses.
@@ -77,12 +101,13 @@ func membersOf(keys *state.State) []member {
 	}
 	nodes := slices.AppendSeq(slices.AppendSeq(slices.Collect(maps.Keys(keys.Members)), maps.Keys(keys.Former)), maps.Keys(keys.Drains))
 	slices.Sort(nodes)
-	list := []member{}
+	list, differs := []member{}, deviations(keys)
 	for _, node := range slices.Compact(nodes) {
 		own, alive := keys.Members[node]
 		m := member{
 			Node: node, State: "alive", Version: own.Version, Drained: keys.Drained(node), Addresses: append([]string{}, held[node]...),
 			Unfit: obstacles(own.Unfit), Ineligible: obstacles(own.Ineligible), Failing: obstacles(own.Failing), Pools: []string{},
+			Differs: append([]deviation{}, differs[node]...),
 		}
 		switch {
 		case !alive:
@@ -116,6 +141,13 @@ func (m member) note() string {
 	add("failing for", m.Failing)
 	add("not fit for", m.Unfit)
 	add("cannot take", m.Ineligible)
+	for _, d := range m.Differs {
+		var others []string
+		for _, value := range slices.Sorted(maps.Keys(d.Others)) {
+			others = append(others, fmt.Sprintf("%s on %s", value, addressesText(d.Others[value])))
+		}
+		texts = append(texts, fmt.Sprintf("%s is %s here, and %s", d.Key, d.Value, strings.Join(others, ", ")))
+	}
 	return strings.Join(texts, "; ")
 }
 

@@ -85,3 +85,19 @@ func TestNextInLineIsFit(t *testing.T) {
 		assert.Contains(t, out.String(), want)
 	}
 }
+
+func TestMembersNamesWhatDiffers(t *testing.T) {
+	member := func(node, settings string) pair {
+		return pair{"web/.members/" + node, []byte(`{"node":"` + node + `","vips":{"10.0.0.1":100}` + settings + "}"), "s" + node}
+	}
+	const usual, other = `,"settings":{"require":"[web]","bind":"true"}`, `,"settings":{"require":"[]","bind":"true","later":"x"}`
+	members := func(flag string, pairs ...pair) string {
+		var out bytes.Buffer
+		assert.Equal(t, exitOK, run([]string{"members", flag, "-prefix=web", "-http-addr=" + serveKV(t, pairs...).URL}, &out, &out))
+		return out.String()
+	}
+	all := []pair{member("h1", usual), member("h2", usual), member("h3", other), member("older", "")}
+	assert.Regexp(t, `\nh1 .* -\nh2 .* -\nh3 .* require is \[\] here, and \[web\] on h1,h2\nolder .* -\n$`, members("-json=false", all...))
+	assert.Regexp(t, `\nh2 .* require is \[web\] here, and \[\] on h3\nh3 .* require is`, members("-json=false", all[1:]...), "no majority")
+	assert.Contains(t, strings.Join(strings.Fields(members("-json", all...)), ""), `"differs":[{"key":"require","value":"[]","others":{"[web]":["h1","h2"]}}]`)
+}

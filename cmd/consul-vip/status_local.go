@@ -43,7 +43,7 @@ func localTables(s *status.Snapshot, now time.Time, width int) []byte {
 	b := sheet{width: width}
 	b.say("%s, consul-vip %s, prefix %s, running since %s", cmp.Or(s.Node, "no node name yet"),
 		s.Version, s.Prefix, s.Started.Format(time.RFC3339))
-	b.say("Consul: %s", consulText(s.Consul, s.Kept(), now))
+	b.say("Consul: %s", consulText(s, now))
 	if s.ReloadFailed != "" {
 		b.say("Configuration: the latest change was refused: %s", s.ReloadFailed)
 	}
@@ -54,7 +54,7 @@ func localTables(s *status.Snapshot, now time.Time, width int) []byte {
 	var rows [][]string
 	for _, a := range s.Addresses {
 		rows = append(rows, []string{
-			a.VIP, a.State, timeText(a.Since), a.Interface, ownerText(a), leftText(a.HoldLeft), leftText(a.LifetimeLeft),
+			a.VIP, a.State, timeText(a.Since), a.Interface, ownerText(a), holdText(a), leftText(a.LifetimeLeft),
 			fitText(a.Fitness), noteText(a, now),
 		})
 	}
@@ -107,9 +107,10 @@ func writePools(b *sheet, s *status.Snapshot) {
 	b.table("IGNORED TAG\tSERVICE\tREASON", ignored)
 }
 
-// consulText is what the agent knows of Consul, in one line. It serves kept addresses without their locks.
-func consulText(c status.Consul, kept int, now time.Time) string {
+// consulText is what the agent knows of Consul, in one line.
+func consulText(s *status.Snapshot, now time.Time) string {
 	var texts []string
+	c := s.Consul
 	switch {
 	case c.Answers:
 		texts = append(texts, "answers")
@@ -121,17 +122,35 @@ func consulText(c status.Consul, kept int, now time.Time) string {
 	if c.LastContact != nil {
 		texts = append(texts, fmt.Sprintf("last contact %s ago", tenths(now.Sub(*c.LastContact))))
 	}
+	return strings.Join(append(texts, sessionText(s)), "; ")
+}
+
+// sessionText says what the session, or the lack of one, means for the addresses.
+func sessionText(s *status.Snapshot) string {
+	c, kept, outlasting := s.Consul, s.Kept(), s.Outlasting()
 	switch {
 	case c.Session == "" && kept > 0:
-		texts = append(texts, fmt.Sprintf("no session, so this host takes no address, and keeps %d without a lock", kept))
+		return fmt.Sprintf("no session, and this host serves %d without a lock", kept)
 	case c.Session == "" && c.Answers && c.Error != "":
-		texts = append(texts, "no session, so no address may be held: "+c.Error)
+		return "no session, so no address may be held: " + c.Error
+	case c.Session == "" && s.FailsOver():
+		return "no session, so this host can take an address only by failover"
 	case c.Session == "":
-		texts = append(texts, "no session, so no address may be held")
-	case c.HoldLeft != nil:
-		texts = append(texts, fmt.Sprintf("session %s, without another answer addresses may be held for %s", c.Session, leftText(c.HoldLeft)))
+		return "no session, so no address may be held"
+	case outlasting == 0:
+		return fmt.Sprintf("session %s, without another answer addresses may be held for %s", c.Session, leftText(c.HoldLeft))
+	case outlasting < len(s.Addresses):
+		return fmt.Sprintf(`session %s, without another answer addresses with on_outage = "release" may be held for %s`, c.Session, leftText(c.HoldLeft))
 	}
-	return strings.Join(texts, "; ")
+	return fmt.Sprintf("session %s, and addresses stay up without another answer", c.Session)
+}
+
+// holdText is how long this host serves an address without another answer from Consul.
+func holdText(a status.Address) string {
+	if a.OnOutage != "" && (a.HoldLeft != nil || a.Unlocked() != "") {
+		return "no limit"
+	}
+	return leftText(a.HoldLeft)
 }
 
 // tenths is a duration for people.

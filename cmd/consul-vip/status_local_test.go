@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -111,8 +113,26 @@ func TestLocalTablesOfConsul(t *testing.T) {
 		"no answer for 10s: refused; session s1, without another answer addresses may be held for 0s":      {FailingSince: after(50 * time.Second), Error: "refused", Session: "s1", HoldLeft: status.Left(0)},
 		"no answer for 10s: refused; last contact 11s ago; no session, so no address may be held":          {FailingSince: after(50 * time.Second), Error: "refused", LastContact: after(49 * time.Second)},
 	} {
-		assert.Equal(t, want, consulText(c, 0, *after(time.Minute)))
+		assert.Equal(t, want, consulText(&status.Snapshot{Consul: c}, *after(time.Minute)))
 	}
+}
+
+func TestNoCountdownForAKeptAddress(t *testing.T) {
+	s := outage()
+	s.Addresses[0].OnOutage = "keep"
+	text := func() string { return string(localTables(s, *after(time.Minute), 0)) }
+	assert.Contains(t, text(), `addresses with on_outage = "release" may be held for 19.5s`)
+	assert.Regexp(t, `10.77.0.100 +active .* no limit +6.3s`, text())
+
+	s.Addresses = s.Addresses[:1]
+	assert.NotContains(t, text(), "19.5s")
+	assert.Contains(t, text(), "session cdf2f1b7, and addresses stay up without another answer")
+
+	s.Consul.Session, s.Addresses[0] = "", status.Address{VIP: "10.77.0.100", State: "standby", OnOutage: "failover"}
+	assert.Contains(t, text(), "can take an address only by failover")
+	assert.NotContains(t, text(), "no limit")
+	s.Addresses[0].State = status.StandingIn
+	assert.Contains(t, text(), "no session, and this host serves 1 without a lock")
 }
 
 // Of many transitions people see the last ones, the JSON has all.
@@ -134,6 +154,19 @@ func TestStatusLocal(t *testing.T) {
 	var got status.Snapshot
 	require.NoError(t, json.Unmarshal(stdout.Bytes(), &got))
 	assert.Equal(t, *s, got)
+}
+
+func TestOnlyTheSocketTellsTheSettings(t *testing.T) {
+	s := outage()
+	s.Settings = map[string]string{`hook "x"`: "digest"}
+	got, err := status.GetSettings(t.Context(), answering(t, s))
+	require.NoError(t, err)
+	assert.Equal(t, s.Settings, got)
+	for _, route := range []string{status.Path, "/v1/settings"} {
+		w := httptest.NewRecorder()
+		status.Handler(told{s}, nil, nil, nil).ServeHTTP(w, httptest.NewRequest(http.MethodGet, route, nil))
+		assert.NotContains(t, w.Body.String(), "digest")
+	}
 }
 
 func TestStatusLocalFails(t *testing.T) {

@@ -143,3 +143,13 @@ func (t *tokenFile) apply(token string, err error) {
 		t.failed = false
 	}
 }
+
+// Anonymous reports whether [Flags.Connect] with this token file would send no token.
+func (f *Flags) Anonymous(tokenFile string) bool {
+	c := f.config("", tokenFile)
+	if c.TokenFile == "" {
+		return c.Token == ""
+	}
+	token, err := readToken(c.TokenFile)
+	return err == nil && token == "" && c.Token == ""
+}

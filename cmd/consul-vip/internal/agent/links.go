@@ -24,7 +24,7 @@ func (a *agent) onLinksChanged(changed ...*link.Link) {
 }
 
 // describe tells the other members about this host.
-func (a *agent) describe() { a.member.Describe(a.links.Describe(a.pools.published)) }
+func (a *agent) describe() { a.member.Describe(a.links.Describe(a.pools.published, a.settings.shared)) }
 
 // updateLocks updates the lock of every VIP.
 func (a *agent) updateLocks() {

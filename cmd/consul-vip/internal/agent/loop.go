@@ -74,6 +74,7 @@ type agent struct {
 	slots     map[netip.Addr]*slot // one per address that runs
 	services  serviceChecks
 	pools     pools
+	settings  settings
 	reloads   status.Runs
 	reloadErr error // of the latest reload
 	links     *link.Set
@@ -135,6 +136,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	events := make(chan netif.Event)
 	a.background.spawn(func(ctx context.Context) error { return a.machine.Host.Watch(ctx, events) })
 	a.startReporting(o)
+	a.publishSettings(p.cfg)
 	a.apply(p, found)
 	logWorstCases(a.log, a.cfg)
 

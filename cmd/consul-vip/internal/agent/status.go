@@ -53,7 +53,7 @@ func (a *agent) inspect() inspection {
 	i := inspection{status.Snapshot{
 		Node: a.cfg.NodeName, Prefix: a.cfg.Consul.Prefix, ReloadFailed: printable.Error(a.reloadErr),
 		Pools: status.PoolsOf(a.cfg), IgnoredTags: a.pools.decision.Ignored,
-		Checks: a.services.status(), HostChecks: a.hosts.Status(),
+		Checks: a.services.status(), HostChecks: a.hosts.Status(), Settings: a.settings.private,
 		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.hosts.Misses()},
 	}, make([]*vip.VIP, 0, len(a.slots))}
 	for _, s := range a.slots {
@@ -121,7 +121,11 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	s.Addresses = make([]status.Address, 0, len(i.vips))
 	byAddr := func(a, b *vip.VIP) int { return a.Config().Addr().Compare(b.Config().Addr()) }
 	for _, v := range slices.SortedFunc(slices.Values(i.vips), byAddr) { // a copy, because callers may share i
-		s.Add(v.Status())
+		a := v.Status()
+		if v.Config().KeepOnOutage {
+			a.OnOutage = v.Config().OnOutage()
+		}
+		s.Add(a)
 	}
 	s.AddGroups()
 	c := &s.Counters

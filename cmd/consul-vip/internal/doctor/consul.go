@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -26,11 +27,14 @@ func ofConsul(run func(*Facts, *consul.Agent) []Finding) func(*Facts) []Finding 
 }
 
 func consulAnswers(f *Facts) []Finding {
-	finding := Finding{Status: Problem, Cost: "this host takes no address"}
+	finding := Finding{Status: Problem, Cost: outageCost(f)}
 	switch err := f.ConsulErr; {
 	case f.Consul != nil && f.KeysErr == nil:
 		return ok("node %s in datacenter %s", f.Consul.NodeName, f.Consul.Datacenter)
 	case consul.MayLackPermission(err), consul.MayLackPermission(f.KeysErr), len(f.Lacking) > 0:
+		if f.Anonymous {
+			return ok("answers, but not without a token")
+		}
 		return ok("answers, but refuses this token")
 	case err == nil:
 		finding.Fix = "check that the Consul agent has joined, and that the servers have a leader: consul operator raft list-peers"
@@ -39,8 +43,32 @@ func consulAnswers(f *Facts) []Finding {
 	default:
 		finding.Fix = "give doctor the agent's flags and environment, such as CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN_FILE and CONSUL_CACERT"
 	}
-	finding.Found = fmt.Sprint(f.KeysErr)
+	finding.Found = consul.Plain(f.KeysErr)
+	if consul.IsOutage(f.KeysErr) {
+		finding.Found = "Consul does not answer: " + finding.Found
+	}
 	return []Finding{finding}
+}
+
+// outageCost says what becomes of this host's addresses without Consul.
+func outageCost(f *Facts) string {
+	const local = "; consul-vip status -local shows this host's addresses"
+	keeps := slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return v.KeepOnOutage })
+	failsOver := slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return v.FailoverOnOutage })
+	if f.Agent != nil {
+		keeps, failsOver = f.Agent.Outlasting() > 0, f.Agent.FailsOver()
+	}
+	switch {
+	case f.Agent != nil && f.Agent.Consul.Answers:
+		return "doctor cannot check the cluster; the running agent reaches Consul"
+	case failsOver:
+		return "running agents serve on and fail over, but no command works, and an agent that starts now takes no address" + local
+	case keeps:
+		return "running agents serve on, but no address can move" + local
+	case f.Inferred && f.Agent == nil:
+		return "no command works, and on_outage decides what becomes of the addresses"
+	}
+	return "this host takes no address"
 }
 
 func consulVersion(_ *Facts, a *consul.Agent) []Finding {
@@ -204,6 +232,11 @@ func permissions(f *Facts) (findings []Finding) {
 	switch refused := cmp.Or(f.ConsulErr, f.KeysErr); {
 	case errors.Is(f.ACLErr, consul.ErrUnknownToken):
 		return []Finding{{Status: Problem, Found: f.ACLErr.Error(), Cost: cost, Fix: "create a token with examples/acl-policy.hcl, and name its file with -token-file"}}
+	case f.Anonymous && (len(f.Lacking) > 0 || consul.MayLackPermission(refused)):
+		return []Finding{{
+			Status: Problem, Found: "Consul has ACLs, and doctor was given no token", Cost: "an agent without a token takes no address",
+			Fix: "name the agent's token with -token-file or CONSUL_HTTP_TOKEN_FILE; if it has none, create one with examples/acl-policy.hcl",
+		}}
 	case len(f.Lacking) == 0 && consul.MayLackPermission(refused):
 		return []Finding{{Status: Problem, Found: refused.Error(), Cost: cost, Fix: "give the token the rules of examples/acl-policy.hcl"}}
 	case f.ACLErr != nil:

@@ -1,8 +1,8 @@
 // Package doctor checks what consul-vip requires of a host and of Consul, and what floating addresses do to
-// the host's other programs. It changes nothing.
+// the host's other programs. It changes nothing, but may run the service checks.
 //
 // [Gather] reads the [Facts], and [Examine] applies the checks, which are pure. [Warn] logs the findings of
-// the same checks at the agent's start. Gather joins the goroutines that ping other hosts.
+// the same checks at the agent's start. Gather joins the goroutines that ping other hosts and run checks.
 package doctor
 
 import (
@@ -38,6 +38,9 @@ var checks = []check{
 	{"icmp", icmp, ""},
 	{"networkd", networkd, ""},
 	{"sandbox", sandbox, "a check or hook looks for processes that the agent cannot see"},
+	{"programs", programs, ""},
+	{"checks", serviceChecks, ""},
+	{"reload", reload, ""},
 	{"consul", consulAnswers, ""},
 	{"consul-version", ofConsul(consulVersion), "this version of Consul is too old"},
 	{"consul-rpc", ofConsul(consulRPC), ""},
@@ -50,6 +53,7 @@ var checks = []check{
 	{"acl", permissions, ""},
 	{"node-name", ofKeys(nodeName), ""},
 	{"members", ofKeys(members), ""},
+	{"settings", ofKeys(settings), ""},
 	{"groups", ofKeys(groups), ""},
 	{"arp-rate", ofKeys(arpRate), ""},
 	{"outage", ofKeys(outage), ""},

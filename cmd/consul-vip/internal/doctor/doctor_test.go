@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -111,6 +112,34 @@ func TestNothingKnown(t *testing.T) {
 	require.Len(t, wrong, 1, "one cause is one problem")
 	assert.Equal(t, "consul", wrong[0].Check)
 	assert.Contains(t, wrong[0].Fix, "Multiple private IPv4 addresses found")
+}
+
+func TestNoToken(t *testing.T) {
+	f := healthy()
+	f.Anonymous = true
+	assert.Empty(t, filter(Examine(f), Finding.Wrong), "without ACLs")
+	f.Consul, f.Keys, f.ConsulErr, f.Lacking = nil, nil, api.StatusError{Code: 403}, needed(f.Config, "h1")
+	wrong := filter(Examine(f), Finding.Wrong)
+	require.Len(t, wrong, 1)
+	assert.Contains(t, wrong[0].Found, "no token")
+}
+
+func TestConsulInAnOutage(t *testing.T) {
+	for cost, change := range map[string]func(*Facts){
+		"this host takes no address": func(*Facts) {},
+		"but no address can move":    func(f *Facts) { f.Config.VIPs[0].KeepOnOutage = true },
+		"serve on and fail over":     func(f *Facts) { f.Config.VIPs[0].FailoverOnOutage = true },
+		"status -local": func(f *Facts) {
+			f.Inferred, f.Agent = true, &status.Snapshot{Addresses: []status.Address{{State: status.StandingIn, OnOutage: "failover"}}}
+		},
+	} {
+		f := healthy()
+		f.Keys, f.KeysErr = nil, fmt.Errorf("reading the keys: %w", api.StatusError{Code: 500, Body: "No cluster leader"})
+		change(f)
+		got := consulAnswers(f)[0]
+		assert.Equal(t, "Consul does not answer: reading the keys: No cluster leader", got.Found)
+		assert.Contains(t, got.Cost, cost)
+	}
 }
 
 func TestHost(t *testing.T) {

@@ -5,7 +5,10 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -28,12 +31,17 @@ type Facts struct {
 	Pings        []Pinged
 	Programs     []Program // of the checks and hooks
 	Sandbox      *Sandbox  // nil if systemd does not run the agent
+	Results      []Result  // of the required checks
+
+	// Agent is what the running agent tells at its socket, or nil. Its Settings are nil if it is of an older version.
+	Agent *status.Snapshot
 
 	Consul    *consul.Agent // nil if unknown
 	ConsulErr error         // why it is unknown
 	// Advertises: the Consul agent is known to have an advertise_addr.
 	Advertises bool
 	Namesake   netip.Addr // of another machine that is in the catalog under the agent's node name
+	Anonymous  bool       // there is no token
 	Lacking    []consul.Permission
 	NoHistory  bool              // the token may not write the history
 	ACLErr     error             // why Lacking is unknown
@@ -64,11 +72,18 @@ type Unplaced struct {
 	Err  error
 }
 
-// Gather reads all facts. A cfg without addresses and pools stands for no configuration. Connect is called once; its
-// error becomes a fact, as do those of Consul and Nomad. The error says that the host cannot be read.
-func Gather(ctx context.Context, cfg *config.Config, connect func() (*consul.Client, error)) (*Facts, error) {
-	f := &Facts{Config: cfg, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0}
-	f.readConsul(ctx, connect)
+// Gather reads all facts. A cfg without addresses and pools stands for no configuration. The errors of Consul, Nomad
+// and the agent become facts. The error says that the host cannot be read.
+func Gather(ctx context.Context, cfg *config.Config, flags *consul.Flags) (*Facts, error) {
+	f := &Facts{Config: cfg, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0, Anonymous: flags.Anonymous(cfg.Consul.TokenFile)}
+	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
+	if err == nil {
+		defer client.Close()
+		f.readConsul(ctx, client)
+	} else {
+		f.ConsulErr, f.ACLErr, f.KeysErr = err, err, err
+	}
+	f.readAgent(ctx)
 	if f.Inferred {
 		f.inferAddresses()
 	}
@@ -81,6 +96,7 @@ func Gather(ctx context.Context, cfg *config.Config, connect func() (*consul.Cli
 	f.Listeners = filter(readSockets("tcp", stateListen), func(l netip.AddrPort) bool { return floating[l.Addr()] })
 	f.UDPSockets, f.Sandbox = readSockets("udp", stateClose), unitSandbox(ctx)
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
+	f.readResults(ctx, client)
 	return f, nil
 }
 

@@ -13,11 +13,27 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-var errCapped = errors.New("this configuration sets max_arp_rate")
+var (
+	errCapped    = errors.New("this configuration sets max_arp_rate")
+	errOtherMode = errors.New("other members have that mode, but this host has another on_outage")
+)
+
+// othersFailOver reports whether another member has on_outage = "failover" for an address.
+func (f *Facts) othersFailOver(addr string) bool {
+	for node, m := range f.Keys.Members {
+		_, found := slices.BinarySearch(m.Failover, addr)
+		if found && node != f.node() {
+			return true
+		}
+	}
+	return false
+}
 
 // noFailover returns why on_outage = "failover" acts as "keep" for an address, or nil.
 func (f *Facts) noFailover(v config.VIP) error {
 	switch {
+	case !v.FailoverOnOutage && !f.Inferred:
+		return errOtherMode
 	case f.Config.MaxARPRate > 0:
 		return errCapped
 	case f.Keys == nil:
@@ -31,7 +47,7 @@ func failover(f *Facts) (findings []Finding) {
 	var all []netip.Addr
 	byReason := map[string][]netip.Addr{}
 	for _, v := range f.Config.VIPs {
-		if !v.FailoverOnOutage {
+		if !v.FailoverOnOutage && !f.othersFailOver(v.Addr().String()) {
 			continue
 		}
 		all = append(all, v.Addr())
@@ -68,7 +84,7 @@ func consulLeader(f *Facts, a *consul.Agent) []Finding {
 	var waiting []netip.Addr
 	var fixes []string
 	for _, v := range f.Config.VIPs {
-		if !v.Unbound && (!v.FailoverOnOutage || f.noFailover(v) != nil) {
+		if !v.Unbound && f.noFailover(v) != nil {
 			waiting = append(waiting, v.Addr())
 		}
 	}

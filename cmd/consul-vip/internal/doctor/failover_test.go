@@ -31,6 +31,10 @@ func TestFailover(t *testing.T) {
 		"an old member": {failsOver(nil), Warning, "acts as keep for " + vip4 + ": h2 runs an older version"},
 		"another mode":  {failsOver([]string{}), Warning, "h2 has another on_outage"},
 		"the cap":       {capped, Warning, "sets max_arp_rate"},
+		"the cause": {func(f *Facts) {
+			failsOver([]string{vip4})(f)
+			f.Config.VIPs[0].FailoverOnOutage = false
+		}, Warning, "acts as keep for " + vip4 + ": other members have that mode, but this host has another"},
 		"inferred": {func(f *Facts) {
 			failsOver(nil)(f)
 			f.Config.VIPs, f.Inferred = nil, true

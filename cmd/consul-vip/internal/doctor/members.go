@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/drift"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -56,13 +57,6 @@ func configured(m leasestate.Member) []string {
 	return slices.Compact(names)
 }
 
-// blocks is configured without the addresses from pools, which follow their services.
-func blocks(m leasestate.Member) []string {
-	asked := slices.Concat(slices.Collect(maps.Values(m.Services))...)
-	slices.Sort(asked)
-	return without(configured(m), asked)
-}
-
 // without returns the names that are not among others, which are in order.
 func without(names, others []string) []string {
 	return filter(names, func(name string) bool {
@@ -84,7 +78,7 @@ func members(f *Facts) (findings []Finding) {
 	fixed := f.fixed()
 	alone := without(here, fixed)
 	for _, node := range slices.Sorted(maps.Keys(f.Keys.Members)) {
-		there := blocks(f.Keys.Members[node])
+		there := drift.Blocks(f.Keys.Members[node])
 		onlyHere, onlyThere := without(here, there), without(there, here)
 		switch {
 		case node == f.node():
@@ -158,10 +152,13 @@ func versions(f *Facts, peers []string) []Finding {
 	}}
 }
 
-// sessionTTLs finds an owner with another session_ttl. Only the record of a lock has it.
+// sessionTTLs finds an owner of an older version with another session_ttl. Only the record of a lock has it.
 func sessionTTLs(f *Facts, addrs []string) []Finding {
 	for _, addr := range addrs {
 		l := f.Keys.Locks[addr]
+		if leasestate.Described[peer.Description](f.Keys, l.Record.Node).Settings != nil {
+			continue
+		}
 		if ttl, err := time.ParseDuration(l.Record.TTL); err == nil && l.Session != "" && !f.Inferred && ttl != f.Config.Consul.SessionTTL {
 			return []Finding{{
 				Status: Warning, Found: fmt.Sprintf("session_ttl is %s on %s, and %s in this configuration", ttl, l.Record.Node, f.Config.Consul.SessionTTL),

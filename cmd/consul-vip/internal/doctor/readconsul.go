@@ -13,13 +13,7 @@ import (
 )
 
 // readConsul reads the local agent's settings, the token's permissions and the keys.
-func (f *Facts) readConsul(ctx context.Context, connect func() (*consul.Client, error)) {
-	client, err := connect()
-	if err != nil {
-		f.ConsulErr, f.ACLErr, f.KeysErr = err, err, err
-		return
-	}
-	defer client.Close()
+func (f *Facts) readConsul(ctx context.Context, client *consul.Client) {
 	agent, err := client.Agent(ctx)
 	if err == nil {
 		err = client.CheckDatacenter(agent)

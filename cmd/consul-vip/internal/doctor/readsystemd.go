@@ -119,7 +119,7 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 				text += "\n" + script
 			}
 		}
-		programs = append(programs, Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text})
+		programs = append(programs, Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text, Err: findProgram(args)})
 	}
 	for _, c := range cfg.Required() {
 		add("check", c.Name, c.Command)

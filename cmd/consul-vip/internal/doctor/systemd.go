@@ -24,6 +24,7 @@ type Program struct {
 	Text string // its command line, and the beginning of the scripts in it
 	// Process is set instead of Text for a check that looks for this process by itself.
 	Process string
+	Err     error // why it cannot start, or nil
 }
 
 // The commands that need to see other users' processes, and those that also signal them, if only with signal 0.

@@ -83,6 +83,16 @@ func Check(ctx context.Context, c config.Check, s Services, report func(State)) 
 	}
 }
 
+// Once runs a check once, and returns its result. The state is not known if the run has no result, because ctx has ended or
+// the Consul agent does not answer.
+func Once(ctx context.Context, c config.Check, s Services) State {
+	err := runOnce(ctx, c, newChecker(c, s))
+	if err == nil {
+		return State{Fit: true, Known: true}
+	}
+	return State{Known: ctx.Err() == nil && !errors.Is(err, errNoResult), Reason: reasonOf(err)}
+}
+
 // runOnce runs a check with its timeout.
 func runOnce(ctx context.Context, c config.Check, run checker) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("%w after %s", errTimeout, c.Timeout))

@@ -187,8 +187,8 @@ func (s *Set) DeadEnds() {
 
 // Describe returns what the other members read about this host. An unusable link has no addresses: as a
 // witness that never answers, it would make them wait for a dead owner's TTL.
-func (s *Set) Describe(pools peer.Pools) leasestate.Owner {
-	d := peer.Description{MaxARPRate: s.MaxARPRate, Pools: pools}
+func (s *Set) Describe(pools peer.Pools, settings map[string]string) leasestate.Owner {
+	d := peer.Description{MaxARPRate: s.MaxARPRate, Pools: pools, Settings: settings}
 	for _, l := range s.links {
 		state, _ := l.state.Get()
 		described := peer.DescribedLink{Interface: l.Name, MACs: peer.FormatMACs(state.Identity.MACs)}

@@ -16,6 +16,8 @@ type Description struct {
 	Links      []DescribedLink `json:"links,omitempty"`
 	Pools      Pools           `json:"pools,omitzero"`
 	MaxARPRate int             `json:"max_arp_rate,omitempty"`
+	// Settings are those that should be the same on all hosts: see package drift. An older agent publishes none.
+	Settings map[string]string `json:"settings,omitempty"`
 }
 
 // DescribedLink is a link of an instance that has, or may get, addresses.

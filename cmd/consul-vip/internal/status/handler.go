@@ -15,6 +15,8 @@ import (
 const (
 	// Path is the route of the status, on the socket and on every HTTP endpoint.
 	Path = "/v1/status"
+	// settingsPath is the route of Snapshot.Settings, only on the socket.
+	settingsPath = "/v1/settings"
 	// snapshotTimeout is how long a request waits for the agent.
 	snapshotTimeout = time.Second
 	// holdersTimeout is how long a request waits for the names of the holders of foreign locks.
@@ -49,10 +51,11 @@ func (s *Snapshot) Cluster(ctx context.Context, holders Holders) []operator.Stat
 	return statuses
 }
 
-// LocalHandler serves the snapshot at [Path], for the socket.
+// LocalHandler serves the snapshot at [Path] and its settings, for the socket.
 func LocalHandler(source Source) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path, jsonHandler(source, func(_ context.Context, s *Snapshot) any { return s }))
+	mux.Handle("GET "+settingsPath, jsonHandler(source, func(_ context.Context, s *Snapshot) any { return s.Settings }))
 	return mux
 }
 

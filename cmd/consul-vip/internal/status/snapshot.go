@@ -7,6 +7,7 @@ package status
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/printable"
 	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/consul"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -40,6 +42,8 @@ type Snapshot struct {
 	Keys     *leasestate.State `json:"-"` // the latest state of the keys, or nil before the first
 	Hold     time.Duration     `json:"-"` // until the hold deadline; 0 if nothing may be held
 	Counters Counters          `json:"-"`
+	// Settings are those of drift.Private. Only the socket tells them.
+	Settings map[string]string `json:"-"`
 }
 
 // Counters count events since the start of the process.
@@ -84,6 +88,21 @@ func (s *Snapshot) Kept() (n int) {
 	return n
 }
 
+// Outlasting returns how many of this host's addresses would stay up without Consul.
+func (s *Snapshot) Outlasting() (n int) {
+	for i := range s.Addresses {
+		if s.Addresses[i].OnOutage != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// FailsOver reports whether this host may take an address over without Consul.
+func (s *Snapshot) FailsOver() bool {
+	return slices.ContainsFunc(s.Addresses, func(a Address) bool { return a.OnOutage == "failover" })
+}
+
 // Consul is what the agent knows of Consul.
 type Consul struct {
 	// Answers: the latest query for the keys was answered.
@@ -100,7 +119,7 @@ type Consul struct {
 // ConsulOf converts what the keeper knows about Consul.
 func ConsulOf(c lease.Contact) Consul {
 	const shownOfSession = 8
-	s := Consul{Answers: !c.Answered.IsZero() && c.FailingSince.IsZero(), Error: printable.Error(cmp.Or(c.Err, c.Refused))}
+	s := Consul{Answers: !c.Answered.IsZero() && c.FailingSince.IsZero(), Error: printable.Line(consul.Plain(cmp.Or(c.Err, c.Refused)))}
 	if !c.Answered.IsZero() {
 		s.LastContact = &c.Answered
 	}
@@ -123,6 +142,9 @@ type Address struct {
 	Since     *time.Time `json:"since,omitempty"`
 	Reason    string     `json:"reason,omitempty"` // of the last transition
 	Interface string     `json:"interface,omitempty"`
+
+	// OnOutage is "keep" or "failover" if this host may serve the address beyond the hold deadline, and else empty.
+	OnOutage string `json:"on_outage,omitempty"`
 
 	// Lock is the lock's state in Consul and Owner its holder, as far as this host knows.
 	Lock  string `json:"lock"`

@@ -109,6 +109,16 @@ func TestPresent(t *testing.T) {
 	}
 }
 
+func TestNoCountdownForAKeptAddress(t *testing.T) {
+	for want, addresses := range map[string][]status.Address{
+		"held and stay up without an answer":              {{OnOutage: "keep"}},
+		"held for 14s without an answer; 1 would stay up": {{OnOutage: "keep"}, {}},
+	} {
+		p := presentOf(&status.Snapshot{Consul: troubled().Local.Consul, Addresses: addresses}, noon)
+		assert.Contains(t, textIn(piece{html: lineBreak.Replace(string(execute("now", p)))}), want)
+	}
+}
+
 func TestEmptyCluster(t *testing.T) {
 	e := (*edition)(nil).next(&View{Local: &status.Snapshot{}})
 	text := textIn(e.sections...)

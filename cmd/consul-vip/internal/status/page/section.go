@@ -65,11 +65,14 @@ type present struct {
 	Session bool
 	Hold    *time.Duration // for how long addresses may be held without another answer
 	Kept    int            // addresses that this host serves without their locks
+	// Outlasting counts the addresses for which Hold does not apply, and Releasing the others.
+	Outlasting, Releasing int
 }
 
 func presentOf(l *status.Snapshot, now time.Time) present {
 	c := l.Consul
-	p := present{Time: now.Truncate(time.Second), Answers: c.Answers, Session: c.Session != "", Kept: l.Kept()}
+	p := present{Time: now.Truncate(time.Second), Answers: c.Answers, Session: c.Session != "", Kept: l.Kept(), Outlasting: l.Outlasting()}
+	p.Releasing = len(l.Addresses) - p.Outlasting
 	switch {
 	case c.Answers:
 		p.Consul = "answers"
