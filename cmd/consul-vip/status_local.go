@@ -54,7 +54,7 @@ func localTables(s *status.Snapshot, now time.Time, width int) []byte {
 	var rows [][]string
 	for _, a := range s.Addresses {
 		rows = append(rows, []string{
-			a.VIP, a.State, timeText(a.Since), a.Interface, ownerText(a), holdText(a), leftText(a.LifetimeLeft),
+			a.VIP, a.State, timeText(a.Since), a.Interface, ownerText(s, a), holdText(a), leftText(a.LifetimeLeft),
 			fitText(a.Fitness), noteText(a, now),
 		})
 	}
@@ -163,9 +163,13 @@ func leftText(m *status.Milliseconds) string {
 	return tenths(m.Duration())
 }
 
-// ownerText is the node that holds the lock, as far as this host knows.
-func ownerText(a status.Address) string {
+// ownerText is the node that has the address, as far as this host knows. Without Consul the keys may be old.
+func ownerText(s *status.Snapshot, a status.Address) string {
 	switch {
+	case a.Unlocked() != "":
+		return s.Node
+	case a.Owner != "" && a.Owner != s.Node && !s.Consul.Answers:
+		return a.Owner + " (last known)"
 	case a.Owner != "" || a.Lock == state.StatusFree:
 		return a.Owner
 	case a.Lock == state.StatusForeign:

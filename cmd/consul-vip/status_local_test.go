@@ -135,6 +135,14 @@ func TestNoCountdownForAKeptAddress(t *testing.T) {
 	assert.Contains(t, text(), "no session, and this host serves 1 without a lock")
 }
 
+func TestOwnerDuringAnOutage(t *testing.T) {
+	s := &status.Snapshot{Node: "h2"}
+	assert.Equal(t, "h2", ownerText(s, status.Address{Owner: "h1", State: status.StandingIn, Serving: true}))
+	assert.Equal(t, "h1 (last known)", ownerText(s, status.Address{Owner: "h1", State: "standby"}))
+	s.Consul.Answers = true
+	assert.Equal(t, "h1", ownerText(s, status.Address{Owner: "h1", State: "standby"}))
+}
+
 // Of many transitions people see the last ones, the JSON has all.
 func TestStatusLocal(t *testing.T) {
 	s := outage()

@@ -24,11 +24,15 @@ func IsOutage(err error) bool {
 		errors.Is(request, context.DeadlineExceeded) || errors.Is(request, io.EOF)
 }
 
-// Plain returns the text of an error for people. Of a failure of Consul's servers it has the reason, without the words
+// Plain returns the text of an error for people. Of an outage it has the reason, without the URL or the words
 // in which Consul's client wraps it. It returns "" for nil.
 func Plain(err error) string {
 	if err == nil {
 		return ""
+	}
+	request, sent := errors.AsType[*url.Error](err)
+	if sent && IsOutage(err) {
+		return strings.Replace(err.Error(), request.Error(), unanswered(request), 1)
 	}
 	status, refused := errors.AsType[api.StatusError](err)
 	if !refused || status.Code < http.StatusInternalServerError {
@@ -39,4 +43,17 @@ func Plain(err error) string {
 		reason = http.StatusText(status.Code)
 	}
 	return strings.Replace(err.Error(), status.Error(), reason, 1)
+}
+
+// unanswered says why a request has no answer, and from where.
+func unanswered(request *url.Error) string {
+	u, err := url.Parse(request.URL)
+	_, namesHost := errors.AsType[*net.OpError](request)
+	switch {
+	case namesHost, err != nil:
+		return request.Err.Error()
+	case errors.Is(request, io.EOF):
+		return u.Host + ": connection closed"
+	}
+	return u.Host + ": " + strings.Replace(request.Err.Error(), context.DeadlineExceeded.Error(), "timed out", 1)
 }

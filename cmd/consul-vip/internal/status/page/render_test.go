@@ -111,7 +111,7 @@ func TestPresent(t *testing.T) {
 
 func TestNoCountdownForAKeptAddress(t *testing.T) {
 	for want, addresses := range map[string][]status.Address{
-		"held and stay up without an answer":              {{OnOutage: "keep"}},
+		"held without a limit, also if Consul fails":      {{OnOutage: "keep"}},
 		"held for 14s without an answer; 1 would stay up": {{OnOutage: "keep"}, {}},
 	} {
 		p := presentOf(&status.Snapshot{Consul: troubled().Local.Consul, Addresses: addresses}, noon)
