@@ -130,6 +130,54 @@ func testDoctorBindAddr(s *scene.Scene) {
 	s.Contains(s.CLI.Found(s.CLI.Doctor(h), "consul-bind", "ok").Found, "advertises")
 }
 
+// TestDoctorOnBrokenHosts has doctor find failing checks, missing programs, hosts that differ and a file that nobody
+// has reloaded.
+func TestDoctorOnBrokenHosts(t *testing.T) {
+	t.Parallel()
+	s := scene.New(t)
+	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
+	const secret = "hunter2"
+	up, ran := filepath.Join(t.TempDir(), "up"), filepath.Join(t.TempDir(), "ran")
+	blocks := func(h *lab.Host, check, hook, vip string) string {
+		return fmt.Sprintf("socket = %q\ncheck \"web\" {\n%s\nrise = 1\n}\nhook \"tell\" {\non = [\"acquired\"]\ncommand = [%q, %q]\n}\n",
+			s.CLI.SocketOf(h), check, hook, ran) + s.HCL(scene.Config{VIP: vip})
+	}
+	web := fmt.Sprintf(`command = ["sh", "-c", "test -e %s", %q]`, up, secret)
+
+	s.Configure(h1, blocks(h1, `tcp = "127.0.0.1:1"`, "/no/such/hook", scene.RequireWeb))
+	all := s.CLI.Doctor(h1)
+	s.Contains(s.CLI.Found(all, "checks", "problem").Found, "connection refused")
+	s.Contains(s.CLI.Found(all, "programs", "problem").Found, "/no/such/hook does not exist")
+	s.Configure(h1, blocks(h1, web, "touch", scene.RequireWeb))
+	s.CLI.Found(s.CLI.Doctor(h1), "checks", "problem")
+	s.NoFileExists(ran, "doctor runs no hook")
+
+	s.NoError(os.WriteFile(up, nil, 0o644))
+	s.StartWith(blocks(h1, web, "true", scene.RequireWeb), h1)
+	s.StartWith(blocks(h2, web, "true", scene.RequireWeb+"\npriority = 120\ninterface = \"eth0\""), h2)
+	s.Await(s.OwnedBy(h1))
+	all = s.CLI.Doctor(h1)
+	for _, check := range []string{"checks", "programs", "reload", "settings"} {
+		s.CLI.Found(all, check, "ok")
+	}
+
+	s.StartFrom(h3, s.Configure(h3, s.HCL(scene.Config{VIP: "host_check { misses = 0 }"})))
+	s.Await(s.Store.MemberOn(h3))
+	s.Configure(h1, blocks(h1, web, "true", scene.RequireWeb+"\npriority = 90"))
+	all = s.CLI.Doctor(h1)
+	s.Contains(s.CLI.Found(all, "reload", "problem").Found, "differ in priority")
+	s.Contains(fmt.Sprint(all), "require differs: [] on h3; [web] on h1, h2")
+	s.Contains(fmt.Sprint(all), "host_check.misses differs: 0 on h3")
+	s.Regexp(`(?m)^h3 .*misses is 0 here.*require is \[\] here`, s.CLI.Succeed(h2, "members"))
+	s.Retry("reading the keys", func() error {
+		pairs, _, err := s.ConsulServer.API.KV().List(s.Name+"/", nil)
+		for _, pair := range pairs {
+			s.NotContains(string(pair.Value), secret, pair.Key)
+		}
+		return err
+	})
+}
+
 // TestDoctorACL adds the rules that doctor prints to a token, until an agent works with it.
 func TestDoctorACL(t *testing.T) {
 	t.Parallel()
@@ -137,8 +185,13 @@ func TestDoctorACL(t *testing.T) {
 	h := s.Servers[0]
 	s.Configure(h, s.HCL(scene.Config{}))
 	s.Contains(s.CLI.Found(s.CLI.Doctor(h, "-token=00000000-0000-0000-0000-000000000001"), "acl", "problem").Found, "not known")
+	anonymous := scene.WithStatus(s.CLI.Doctor(h), "problem")
+	s.Len(anonymous, 1)
+	s.Contains(anonymous[0].Found, "no token")
+
 	rules := ""
-	for _, f := range scene.WithStatus(s.CLI.Doctor(h), "problem") {
+	_, unrelated := s.Grant(`key_prefix "unrelated/" { policy = "read" }`)
+	for _, f := range scene.WithStatus(s.CLI.Doctor(h, "-token="+unrelated.SecretID), "problem") {
 		s.Equal("acl", f.Check, "%v", f)
 		rules += fmt.Sprintln(f.Fix)
 	}
