@@ -46,7 +46,8 @@ func (c *cluster) withheld(addr netip.Addr) bool {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	foreign := slices.ContainsFunc(c.net.kernels, func(k *kernel) bool { a := k.addresses[addr]; return a != nil && !a.ours })
-	return foreign || c.net.strangers[addr] != nil || c.net.segment.stalled
+	remembered, _ := c.net.segment.lookUp(addr)
+	return foreign || c.net.strangers[addr] != nil || remembered.stranger || c.net.segment.stalled
 }
 
 // A limit is a reason in docs/failures.md for which an address may be down although a fit host is on the segment.

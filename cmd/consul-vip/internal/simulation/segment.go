@@ -31,7 +31,7 @@ type segment struct {
 	stations []station
 
 	suppression suppression
-	table       map[netip.Addr]mac // of a switch that answers
+	table       map[netip.Addr]entry // of a switch that answers
 
 	// Faults. The zero values are those of a faultless segment.
 	noise     float64       // the probability that a frame does not reach a receiver, as long as the cluster exists

@@ -3,6 +3,8 @@ package simulation
 import (
 	"math/rand/v2"
 	"net/netip"
+	"slices"
+	"time"
 )
 
 // suppression is what a switch does to spare the segment broadcasts. Frames to one MAC always pass.
@@ -14,9 +16,29 @@ const (
 	// answer to any probe without a source address, because it goes to all nodes.
 	dropsProbes
 	// answersProbes answers each broadcast request from a table that it learns from all frames, and floods only requests
-	// for other addresses (RFC 9161, section 3.3). Entries outlast the cluster.
+	// for other addresses (RFC 9161, section 3.3). The entries of hosts outlast the cluster.
 	answersProbes
 )
+
+// forgetsStranger is how long a switch answers for a machine outside the cluster after its last frame. Real ones take
+// minutes, in which the same happens.
+const forgetsStranger = 10 * time.Second
+
+// An entry is what a switch that answers has learned of an address.
+type entry struct {
+	mac      mac
+	stranger bool
+	learned  time.Duration
+}
+
+// lookUp returns the entry of an address, unless the switch has forgotten it.
+func (s *segment) lookUp(addr netip.Addr) (e entry, found bool) {
+	e, found = s.table[addr]
+	if e.stranger && s.net.log.elapsed()-e.learned > forgetsStranger {
+		return entry{}, false
+	}
+	return e, found
+}
 
 // suppresses reports whether the switch keeps a frame from its receivers. It may answer in their place.
 func (s *segment) suppresses(f *frame) bool {
@@ -35,9 +57,11 @@ func (s *segment) answersFromTable(f *frame) bool {
 		return false
 	}
 	if !f.probes() {
-		s.table[f.sender] = f.senderMAC
+		ofHost := slices.ContainsFunc(s.net.kernels, func(k *kernel) bool { return k.mac == f.senderMAC })
+		s.table[f.sender] = entry{mac: f.senderMAC, stranger: !ofHost && !s.net.isOwn(f.sender), learned: s.net.log.elapsed()}
 	}
-	known, found := s.table[f.target]
+	e, found := s.lookUp(f.target)
+	known := e.mac
 	if !found || !f.to.isGroup() || f.operation != opRequest || f.announces() {
 		return false
 	}
@@ -60,6 +84,6 @@ func (c *cluster) drawSuppression(seed uint64) suppression {
 
 // behind puts a cluster that has not started behind a switch.
 func (c *cluster) behind(s suppression) *cluster {
-	c.net.segment.suppression, c.net.segment.table = s, map[netip.Addr]mac{}
+	c.net.segment.suppression, c.net.segment.table = s, map[netip.Addr]entry{}
 	return c
 }
