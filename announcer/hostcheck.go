@@ -304,6 +304,9 @@ func (h *hostCheck) countMissed(iv *interval) {
 	h.setMissed(missed)
 	if missed == (h.config.Misses+1)/2 {
 		h.halfway = iv.began
+		if h.config.Halfway != nil {
+			h.config.Halfway()
+		}
 	}
 	if h.config.AllMissed != nil {
 		h.config.AllMissed.Add(1)

@@ -34,6 +34,10 @@ type HostCheckConfig struct {
 	Missed    *atomic.Int64
 	AllMissed *atomic.Uint64
 
+	// Halfway is called when half of the misses are counted, so that the caller can prepare for the host's death. It must
+	// not block. Nil: nobody wants to know.
+	Halfway func()
+
 	// Silent is called after each missed interval of a host that is dead, and before the call that reports
 	// the death, with the time until which that miss shows that the host is silent. A host that comes back
 	// sends nothing by itself, so silence counts only while it is asked. It must not block. Nil: nobody wants

@@ -216,6 +216,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	}
 	a.env = vip.NewEnv(m.Host, p.member, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
 	a.env.Failover = failover.NewCluster(p.member, empty.Consul.SessionTTL, a.hosts.Rewatch)
+	a.hosts.Halfway = a.env.Failover.ExpectLoss
 	a.env.MaxARPRate, a.env.Connections = empty.MaxARPRate, m.Connections
 	return a
 }

@@ -39,7 +39,9 @@ func (a *agent) watched(yield func(hostwatch.Address) bool) {
 		if s.vip.Link().Missing != nil {
 			continue
 		}
-		if !yield(hostwatch.Address{Config: s.vip.Config(), Link: s.vip.Link(), Eligible: s.vip.Ineligible() == nil, Server: s.vip.Watched()}) {
+		address := hostwatch.Address{Config: s.vip.Config(), Link: s.vip.Link(), Eligible: s.vip.Ineligible() == nil}
+		address.Server, address.ServerMAC = s.vip.Watched()
+		if !yield(address) {
 			return
 		}
 	}

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -34,11 +35,12 @@ const (
 
 // Cluster is what the deputies of a process share. It is safe for concurrent use.
 type Cluster struct {
-	locks      Locks
-	sessionTTL time.Duration
-	rewatch    func()
-	bidSlots   *semaphore.Weighted // bidFrames
-	lastCheck  chan leaderCheck    // holds its one value, unless a deputy is asking Consul
+	locks        Locks
+	sessionTTL   time.Duration
+	rewatch      func()
+	bidSlots     *semaphore.Weighted // bidFrames
+	lastCheck    chan leaderCheck    // holds its one value, unless a deputy is asking Consul
+	lossExpected atomic.Bool         // until a standby has asked Consul
 
 	mu       sync.Mutex // guards the following field
 	deputies map[string]*Deputy
@@ -77,6 +79,17 @@ func (c *Cluster) leaderSilent(ctx context.Context) bool {
 	defer cancel()
 	last = leaderCheck{silent: !c.locks.Answers(ctx, since), sentAt: now}
 	return last.silent
+}
+
+// ExpectLoss reports that a host may soon count as dead. A standby then asks Consul's leader, which may be on that host,
+// so that the wait for the answer is over by then. It never blocks.
+func (c *Cluster) ExpectLoss() {
+	c.lossExpected.Store(true)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, d := range c.deputies {
+		d.Wake()
+	}
 }
 
 // Now reads a clock that counts a suspend.

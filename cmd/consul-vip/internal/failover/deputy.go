@@ -46,6 +46,7 @@ type Standing struct {
 
 	Dead      string    // the node whose host the host check has found dead
 	DeadSince time.Time // when that host was heard last
+	DeadUntil time.Time // until when its latest miss shows that it is silent
 }
 
 func (s Standing) serves() bool { return !s.Since.IsZero() }
@@ -85,18 +86,19 @@ type Deputy struct {
 	log     hclog.Logger
 	changed latest.Wake // set when the Standing changes
 
-	otherOwner  atomic.Pointer[station] // another host that serves the address; set by Run; nil: none is known
-	checkedNode atomic.Pointer[string]  // see Watched; set by Run
+	otherOwner atomic.Pointer[station] // another host that serves the address; set by Run; nil: none is known
+	checked    atomic.Pointer[station] // see Watched; set by Run
 
 	// Owned by the goroutine of Run.
-	messenger  messenger
-	signals    link.SignalListener
-	claims     link.Listener
-	noConsul   bool   // Consul did not answer at the last step
-	generation uint32 // the highest that any owner has signalled; each takeover without the lock raises it
-	standby    standbyState
-	staleLock  staleLock
-	owner      ownerState
+	messenger   messenger
+	signals     link.SignalListener
+	claims      link.Listener
+	noConsul    bool    // Consul did not answer at the last step
+	generation  uint32  // the highest that any owner has signalled; each takeover without the lock raises it
+	ownerSignal station // the latest that says serving or stopped
+	standby     standbyState
+	staleLock   staleLock
+	owner       ownerState
 }
 
 // NewDeputy returns the deputy of an address on a link. It starts nothing.
@@ -115,12 +117,13 @@ func (d *Deputy) On() bool {
 // Wake reports that the [Standing] has changed. It never blocks.
 func (d *Deputy) Wake() { d.changed.Set() }
 
-// Watched returns the member whose host must be checked instead of the lock's owner, or an empty string.
-func (d *Deputy) Watched() string {
-	if node := d.checkedNode.Load(); node != nil {
-		return *node
+// Watched returns the member whose host must be checked instead of the lock's owner, or an empty string. mac is
+// the one from which it signals, or nil.
+func (d *Deputy) Watched() (node string, mac net.HardwareAddr) {
+	if s := d.checked.Load(); s != nil {
+		return s.node, s.mac
 	}
-	return ""
+	return "", nil
 }
 
 // ServedElsewhere reports whether another host is known to serve the address, which the keys cannot show.
@@ -164,6 +167,7 @@ func (d *Deputy) Run(ctx context.Context) {
 	defer next.Stop()
 	for ctx.Err() == nil {
 		failing, changed := d.cluster.locks.Outage()
+		_, linkChanged := d.link.State()
 		next.Reset(d.step(ctx, failing))
 		select {
 		case h := <-d.signals.C():
@@ -171,6 +175,7 @@ func (d *Deputy) Run(ctx context.Context) {
 		case c := <-d.claims.Claims():
 			d.onClaim(ctx, c)
 		case <-changed:
+		case <-linkChanged:
 		case <-d.changed:
 		case <-next.C:
 		case <-ctx.Done():
@@ -218,6 +223,9 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	case from.said.kind == kindServing:
 		d.generation = max(d.generation, from.said.value)
 		d.otherOwner.Store(&from)
+		d.ownerSignal = from
+	case from.said.kind == kindStopped:
+		d.ownerSignal = from
 	}
 	if s := d.address.Standing(); s.serves() {
 		d.onOwnerSignal(ctx, s, from)
@@ -277,10 +285,21 @@ func (d *Deputy) source() netip.Addr {
 }
 
 func (d *Deputy) setWatched(node string) {
-	if d.Watched() != node {
-		d.checkedNode.Store(&node)
+	mac := d.signalsFrom(node)
+	before, beforeMAC := d.Watched()
+	if before != node || !slices.Equal(beforeMAC, mac) {
+		d.checked.Store(&station{node: node, mac: mac})
 		d.cluster.rewatch()
 	}
+}
+
+// signalsFrom returns the MAC from which a member has signalled as the owner, or nil. A bond may have moved to another of
+// the host's MACs since the keys were written.
+func (d *Deputy) signalsFrom(node string) net.HardwareAddr {
+	if node == "" || node != d.ownerSignal.node {
+		return nil
+	}
+	return d.ownerSignal.mac
 }
 
 // inGroup reports whether this host is fit for the address and can serve its whole group. It also returns where the

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -44,7 +45,7 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	defer proving.Wait()
 	defer cancel()
 	proved := make(chan bool, 1)
-	proving.Go(func() { proved <- d.prove(ctx, keys, previous, bidTimeout) })
+	proving.Go(func() { proved <- d.stillDead(previous) || d.prove(ctx, keys, previous, bidTimeout) })
 
 	loss := d.standby.loss
 	d.standby.ownBid = &own
@@ -68,6 +69,13 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	}
 }
 
+// stillDead reports whether the host check has just found the previous owner silent while a witness answered. That is as
+// good as a proof.
+func (d *Deputy) stillDead(previous station) bool {
+	s := d.address.Standing()
+	return s.Dead == previous.node && time.Now().Before(s.DeadUntil)
+}
+
 // prove reports whether the previous owner has released the address. Its silence counts only if a witness answers.
 func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous station, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -76,7 +84,7 @@ func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous sta
 	family := announcer.Of(d.addr)
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
 		Addr: d.addr, Source: d.source(), Timeout: bidTimeout,
-		Owners: []announcer.Host{here.Member(keys, previous.node, family)}, Witnesses: here.Witnesses(keys, family, ""),
+		Owners: []announcer.Host{peer.AskedAt(here.Member(keys, previous.node, family), d.signalsFrom(previous.node))}, Witnesses: here.Witnesses(keys, family, ""),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
 }

@@ -3,6 +3,8 @@ package failover
 import (
 	"context"
 	"fmt"
+	"net"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/cause"
@@ -14,6 +16,7 @@ type ownerState struct {
 	since       time.Time // see Standing
 	generation  uint32
 	signalledAt time.Time
+	signalledAs net.HardwareAddr
 
 	lockless    bool      // it served without the lock at the last step
 	firstIndex  uint64    // of the lock when that began
@@ -30,6 +33,9 @@ func (d *Deputy) stepOwner(ctx context.Context, s Standing, failing bool) time.D
 	}
 	d.endContest()
 	own := d.serving(s)
+	if !slices.Equal(d.owner.signalledAs, d.self(own).mac) {
+		d.owner.signalledAt = time.Time{} // the standbys check a MAC that no longer answers
+	}
 	if failing && time.Since(d.owner.signalledAt) >= d.cluster.period() {
 		d.sendAsOwner(ctx, own) // before it asks Consul: its session may have ended, and another member may have the lock
 	}
@@ -59,7 +65,7 @@ func (d *Deputy) serving(s Standing) signal {
 
 func (d *Deputy) sendAsOwner(ctx context.Context, s signal) {
 	_ = d.messenger.send(ctx, s)
-	d.owner.signalledAt = time.Now()
+	d.owner.signalledAt, d.owner.signalledAs = time.Now(), d.self(s).mac
 }
 
 // checkLock returns why the keys do not allow this host to serve without the lock any more, or nil.

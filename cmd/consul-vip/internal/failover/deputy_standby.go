@@ -25,17 +25,17 @@ type standbyState struct {
 	lastVerdict time.Time       // DeadSince of the last verdict of the host check, which counts only once
 	gone        map[string]bool // members that have stopped serving, and were not heard since
 
-	quietUntil    time.Time     // no bid before then
-	backoff       time.Duration // the pause after the latest bind that took too long
-	vetoesInvited bool          // a single bid was sent for that since the loss
-	vetoed        bool          // no bid until Consul answers, or a member serves
-	ownBid        *signal       // while it is being sent
-	unwitnessed   time.Duration // the pause after the latest proof that found no witness; 0: there was none
+	quietUntil  time.Time     // no bid before then
+	backoff     time.Duration // the pause after the latest bind that took too long
+	vetoesUntil time.Time     // no bid before then, unless the cause of the loss becomes known
+	vetoed      bool          // no bid until Consul answers, or a member serves
+	ownBid      *signal       // while it is being sent
+	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
 }
 
 // noteOwner records that a host has the address.
 func (s *standbyState) noteOwner(by station) {
-	s.loss, s.polledAt, s.vetoesInvited, s.unwitnessed = Loss{}, time.Time{}, false, 0
+	s.loss, s.polledAt, s.vetoesUntil, s.unwitnessed = Loss{}, time.Time{}, time.Time{}, 0
 	delete(s.gone, by.node)
 }
 
@@ -64,7 +64,8 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		d.standby.lastVerdict = s.DeadSince
 		d.standby.noteLoss(Loss{From: s.Dead, Cause: HostDead, Since: s.DeadSince})
 	}
-	if !d.lacksConsul(ctx, failing || d.standby.loss.Cause != "") {
+	expected := d.cluster.lossExpected.Swap(false)
+	if !d.lacksConsul(ctx, failing || expected || d.standby.loss.Cause != "") {
 		d.standby = standbyState{lastVerdict: d.standby.lastVerdict, quietUntil: d.standby.quietUntil}
 		d.setWatched("")
 		wait := d.stepStaleLock(ctx, keys, s, owner.at)
@@ -87,10 +88,14 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		return min(wait, interval)
 	}
 	own := signal{kind: kindBid, unfit: !fit, value: uint32(keys.Index)}
-	if d.standby.loss.Cause == Unanswered && !d.standby.vetoesInvited {
-		_ = d.messenger.send(ctx, own)
-		d.standby.vetoesInvited, d.standby.quietUntil = true, time.Now().Add(vetoTime)
-		return vetoTime
+	if d.standby.loss.Cause == Unanswered {
+		if d.standby.vetoesUntil.IsZero() {
+			_ = d.messenger.send(ctx, own)
+			d.standby.vetoesUntil = time.Now().Add(vetoTime)
+		}
+		if wait := time.Until(d.standby.vetoesUntil); wait > 0 {
+			return wait
+		}
 	}
 	if d.standby.unwitnessed > 0 && !d.prove(ctx, keys, owner, retryTimeout) { // that takes far fewer frames than a bid
 		d.standby.awaitWitness()

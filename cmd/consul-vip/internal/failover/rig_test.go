@@ -221,6 +221,11 @@ func (r *rig) lastSignal() (s signal) {
 	return s
 }
 
+func (r *rig) watched() string {
+	node, _ := r.deputy.Watched()
+	return node
+}
+
 func (r *rig) bound() bool { return !r.Standing().Since.IsZero() }
 
 // untilBound returns how long h2 takes to bind the address, or limit.

@@ -21,7 +21,7 @@ func TestSilentWhileConsulAnswers(t *testing.T) {
 		r.pass(time.Minute)
 		assert.Empty(t, r.seen().sent)
 		assert.Zero(t, r.seen().polls)
-		assert.Empty(t, r.deputy.Watched())
+		assert.Empty(t, r.watched())
 	})
 }
 
@@ -41,7 +41,7 @@ func TestModeNeedsAllMembers(t *testing.T) {
 func TestStandsInForADeadHost(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
-		assert.Equal(t, "h1", r.deputy.Watched())
+		assert.Equal(t, "h1", r.watched())
 		r.hear(h1, signal{kind: kindServing, value: 4})
 		died := time.Now()
 		r.ownerDies()
@@ -51,7 +51,7 @@ func TestStandsInForADeadHost(t *testing.T) {
 		require.GreaterOrEqual(t, len(bids), bidProbes)
 		assert.Equal(t, signal{kind: kindBid, value: 100}, bids[0].signal, "a bid carries the index of the keys")
 		assert.Equal(t, signal{kind: kindServing, value: 5}, r.lastSignal(), "the generation rises")
-		assert.Empty(t, r.deputy.Watched())
+		assert.Empty(t, r.watched())
 	})
 }
 
@@ -76,7 +76,7 @@ func TestSignalsOfTheOwnerReplaceProbes(t *testing.T) {
 		before := r.seen().polls
 		r.keepHearing(h3, signal{kind: kindServing}, sec, 10*sec)
 		assert.Equal(t, before, r.seen().polls)
-		assert.Equal(t, "h3", r.deputy.Watched())
+		assert.Equal(t, "h3", r.watched())
 		assert.True(t, r.deputy.ServedElsewhere())
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -59,9 +60,10 @@ type hostCheck struct {
 }
 
 // ownerKey returns the key, without settings, for a lock's owner. It is zero for this host or one it cannot check.
-func ownerKey(r leasestate.Record, keys *leasestate.State, l *link.Link) hostKey {
+// mac is the one to ask, or nil for the first.
+func ownerKey(r leasestate.Record, mac net.HardwareAddr, keys *leasestate.State, l *link.Link) hostKey {
 	here, _ := l.State()
-	host := checkedHost(r, keys, here.Local)
+	host := peer.AskedAt(checkedHost(r, keys, here.Local), mac)
 	source := here.Identity.Source(host.Addr)
 	if !host.Addr.IsValid() || len(host.MACs) == 0 || !source.IsValid() || host.Has(here.MAC) {
 		return hostKey{}
@@ -101,7 +103,7 @@ func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *
 			Interval: key.check.Interval, Misses: key.misses(),
 			Canary:    func() announcer.Canary { return w.canary(c) },
 			Witnesses: func() announcer.Witnesses { return w.witnessesOf(c) },
-			Missed:    &c.missed, AllMissed: missed, Silent: c.onMiss, Needed: c.needsMiss,
+			Missed:    &c.missed, AllMissed: missed, Halfway: w.Halfway, Silent: c.onMiss, Needed: c.needsMiss,
 		}, func(s announcer.HostState) {
 			if !s.Dead {
 				c.silent.Set(time.Time{})

@@ -13,6 +13,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"net"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -69,6 +70,8 @@ type Address struct {
 	Eligible bool
 	// Server is the member that has the address while Consul cannot say so, or empty. Every member checks its host.
 	Server string
+	// ServerMAC is the MAC that it uses, which the keys may not list first; nil: unknown.
+	ServerMAC net.HardwareAddr
 }
 
 // watched reports whether the configuration allows frames to other hosts for the address.
@@ -106,6 +109,9 @@ type Cluster interface {
 
 // Watcher runs the host checks. It belongs to one goroutine.
 type Watcher struct {
+	// Halfway is [announcer.HostCheckConfig].Halfway for all checks. Set it before the first update.
+	Halfway func()
+
 	cluster   Cluster
 	addresses iter.Seq[Address]
 	spawn     func(func(context.Context) error) (stop context.CancelFunc)
@@ -258,6 +264,7 @@ func (o *ownerSeen) place(position int) {
 type ownerOn struct {
 	node  string
 	owner leasestate.Owner
+	mac   string
 	link  *link.Link
 }
 
@@ -272,10 +279,10 @@ func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]h
 	if r.Session == "" {
 		return hostKey{}, false
 	}
-	on := ownerOn{r.Node, r.Owner, v.Link}
+	on := ownerOn{r.Node, r.Owner, string(v.ServerMAC), v.Link}
 	key, ok = known[on]
 	if !ok {
-		key = ownerKey(r, keys, v.Link)
+		key = ownerKey(r, v.ServerMAC, keys, v.Link)
 		known[on] = key
 	}
 	if key == (hostKey{}) {

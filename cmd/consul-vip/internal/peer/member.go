@@ -103,6 +103,15 @@ func (l Local) Member(s *leasestate.State, node string, f announcer.Family) anno
 	return descriptionOf(s, node).on(l.Identity, f)
 }
 
+// AskedAt returns a host with mac as the one to ask, if that is one of its MACs.
+func AskedAt(h announcer.Host, mac net.HardwareAddr) announcer.Host {
+	i := slices.IndexFunc(h.MACs, func(m net.HardwareAddr) bool { return slices.Equal(m, mac) })
+	if i > 0 {
+		h.MACs = slices.Concat(h.MACs[i:i+1], h.MACs[:i], h.MACs[i+1:])
+	}
+	return h
+}
+
 // Members returns the hosts of all other members on this segment, except for the node without.
 func (l Local) Members(s *leasestate.State, f announcer.Family, without string) (hosts []announcer.Host) {
 	if s == nil {

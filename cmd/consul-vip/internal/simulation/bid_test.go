@@ -18,6 +18,7 @@ func TestBidWithLostAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := plainConfig(1)
 		cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage = true, true
+		cfg.VIPs[0].HostCheck.Misses = 0 // its verdict would replace the proof
 		c, addr := newPlain(cfg, 2).withGateway(), cfg.VIPs[0].Addr()
 		var took time.Duration
 		crashes := kind{name: "crash and lost answers", machine: true, begin: func(c *cluster, _ fault) (end func()) {
@@ -28,12 +29,12 @@ func TestBidWithLostAnswers(t *testing.T) {
 				if f.probes() && f.to.isGroup() && f.target == addr && f.payload[18] == announcer.SignalMark && f.payload[19] == kindBid {
 					signals++
 				}
-				return signals == 2 // the first may only ask for vetoes
+				return signals == 2 // the first only asks for vetoes
 			})
 			defer bid.stop()
 			c.consul.StopServers(5 * sec)
 			end = c.powerOff(c.ownerOf(addr))
-			_, bids := bid.await(sec)
+			_, bids := bid.await(2 * sec)
 			assert.True(t, bids)
 
 			began := time.Now()

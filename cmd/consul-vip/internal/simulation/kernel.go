@@ -29,6 +29,8 @@ type kernel struct {
 	mac  mac
 	own  ownAddrs
 
+	spareMAC mac // of the idle member of a bond; zero: the interface is no bond
+
 	on        bool // the host is powered
 	boots     int  // how often it was
 	ifindex   int  // grows when the interface is deleted

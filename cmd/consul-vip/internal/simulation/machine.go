@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -107,7 +108,7 @@ func (m *machine) Interfaces() (agent.Interfaces, error) {
 	var has interfaces
 	err := m.call(func() error {
 		if !m.absent {
-			has.only = &net.Interface{Index: m.ifindex, Name: ifname, MTU: 1500, HardwareAddr: net.HardwareAddr(m.mac[:]),
+			has.only = &net.Interface{Index: m.ifindex, Name: ifname, MTU: 1500, HardwareAddr: slices.Clone(m.mac[:]),
 				Flags: net.FlagUp | net.FlagBroadcast | net.FlagRunning}
 			m.hadInterface.Store(true)
 		}
@@ -146,9 +147,12 @@ func (m *machine) Router(string) bool { return false }
 func (m *machine) Identity(int) (id netif.Identity, err error) {
 	err = m.call(func() error {
 		id = netif.Identity{
-			MACs:      []net.HardwareAddr{net.HardwareAddr(m.mac[:])},
+			MACs:      []net.HardwareAddr{slices.Clone(m.mac[:])},
 			Addrs:     []netip.Prefix{netip.PrefixFrom(m.own.v4, 24), netip.PrefixFrom(m.own.v6, 64)},
 			LinkLocal: m.own.linkLocal,
+		}
+		if m.spareMAC != (mac{}) {
+			id.MACs = append(id.MACs, slices.Clone(m.spareMAC[:]))
 		}
 		if m.net.router != m.own {
 			id.Gateway, id.Gateway6 = m.net.router.v4, m.net.router.linkLocal
@@ -242,7 +246,7 @@ func (m *machine) take() (events []netif.Event) {
 	defer m.net.mu.Unlock()
 	ifindex := m.ifindex
 	identity := netif.IdentityChanged{Index: ifindex}
-	link := netif.LinkChanged{Index: ifindex, Name: ifname, Up: m.carrier, HardwareAddr: net.HardwareAddr(m.mac[:])}
+	link := netif.LinkChanged{Index: ifindex, Name: ifname, Up: m.carrier, HardwareAddr: slices.Clone(m.mac[:])}
 	if m.absent {
 		link = netif.LinkChanged{Index: ifindex - 1, Name: ifname, Removed: true}
 	}

@@ -92,7 +92,7 @@ func (n *network) asks(station mac, f *frame) bool {
 // checkPing checks that a ping goes to one of the cluster's hosts or to the gateway.
 func (n *network) checkPing(k *kernel, f *frame) {
 	isGateway := n.gateway != nil && f.to == n.gateway.mac
-	if !isGateway && !slices.ContainsFunc(n.kernels, func(o *kernel) bool { return o.mac == f.to }) {
+	if !isGateway && !slices.ContainsFunc(n.kernels, func(o *kernel) bool { return o.mac == f.to || o.spareMAC == f.to }) {
 		n.client.violated("%s pings %s, which is neither a member nor the gateway", k.name, f.to)
 	}
 }

@@ -137,6 +137,7 @@ func (d *deputy) Standing() failover.Standing {
 	}
 	if dead := v.dead.Load(); dead != nil {
 		s.Dead, s.DeadSince = dead.Node, dead.Since
+		s.DeadUntil, _ = dead.Silent.Get()
 	}
 	return s
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/failover"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
@@ -299,7 +300,7 @@ func TestAnOwnerKeepsWithoutANonce(t *testing.T) {
 func TestStandingOfAStandby(t *testing.T) {
 	withDeputy(t, func(f *fakeVIP, d *deputy) {
 		died := time.Now()
-		f.vip.SetDead(&hostwatch.Dead{Node: "h2", Since: died})
+		f.vip.SetDead(&hostwatch.Dead{Node: "h2", Since: died, Silent: new(latest.Latest[time.Time])})
 		f.vip.Require(errTest, nil)
 		assert.Equal(t, failover.Standing{Mode: true, Able: true, DeadMan: 5 * time.Second, Dead: "h2", DeadSince: died}, d.Standing())
 		f.vip.Require(nil, ErrNotChecked)

@@ -30,6 +30,7 @@
 package vip
 
 import (
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -175,12 +176,13 @@ func (v *VIP) SetDead(d *hostwatch.Dead) {
 	}
 }
 
-// Watched returns the member that serves the address without the keys showing it, or an empty string.
-func (v *VIP) Watched() string {
+// Watched returns the member that serves the address without the keys showing it, or an empty string. mac is the one
+// that it uses, or nil.
+func (v *VIP) Watched() (node string, mac net.HardwareAddr) {
 	if d := v.deputy.protocol.Load(); d != nil {
 		return d.Watched()
 	}
-	return ""
+	return "", nil
 }
 
 // OnHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
