@@ -16,10 +16,6 @@ import (
 
 const (
 	refreshInterval = time.Second
-	// rebindLimit is how often within rebindWindow another program may remove the
-	// address before the VIP is released.
-	rebindLimit  = 5
-	rebindWindow = time.Minute
 	// activeWatchdog is the watchdog period of an active address and of its release. An event comes every
 	// refreshInterval, but Consul may take confirmTimeout, and max_arp_rate some seconds.
 	activeWatchdog = 15 * time.Second
@@ -49,7 +45,8 @@ type active struct {
 	claims           <-chan announcer.Claim // nil during a pause; claims then wait in the listener
 	resumeClaims     <-chan time.Time       // fires when the pause ends
 	ready            readyWatch             // if the address may be kept
-	removals         []time.Duration        // when another program had removed the address
+	reconfigurations reconfigurations
+	ipv6Wait         ipv6Wait
 }
 
 // activate starts to announce a bound address. l has been listening since before the address was free.
@@ -102,6 +99,8 @@ func (a *active) run(ctx context.Context) (o outcome) {
 		case <-tick.C:
 			tick.Reset(latest.Align(time.Now(), refreshInterval))
 			o = a.onTick(ctx, v.deputy.mode())
+		case <-a.ipv6Wait.retry:
+			o = a.refreshOrQueue(ctx, v.deputy.mode())
 		case <-v.news.wake:
 			o = a.onNews(ctx, v.deputy.mode())
 		case <-confirmed:

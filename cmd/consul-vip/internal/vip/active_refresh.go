@@ -2,10 +2,12 @@ package vip
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 // errInterrupted ends a tenure whose address was away. Only a new takeover finds out whether a member has stood in.
@@ -40,6 +42,10 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 		ctx: ctx, hold: a.hold, deadMan: a.vip.Config().DeadMan, outlastsHold: mode.outlasts(a.hold),
 		mayAdd: func() bool { return !mode.needsClearance && !a.awaitsConfirmation() },
 	})
+	if errors.Is(r.retry, netif.ErrIPv6Disabled) && r.removal == notRemoved {
+		return a.onIPv6Disabled(began, r.retry)
+	}
+	a.ipv6Wait = ipv6Wait{}
 	if r.retry != nil {
 		a.vip.log.Warn("could not extend the lifetime, trying again", "error", r.retry)
 	}
@@ -95,14 +101,25 @@ func (a *active) onUnbound(reason string, err error) outcome {
 // onRemovedByOther handles a refresh that has restored the address after another program removed it.
 func (a *active) onRemovedByOther(now time.Duration) outcome {
 	a.announcements.restart.Set()
-	a.removals = append(a.removals, now)
+	if !a.reconfigurations.add(now) {
+		a.vip.log.Info("bound the address again")
+		return outcome{}
+	}
 	a.vip.events.rebinds.Add(1)
-	if n := len(a.removals); n >= rebindLimit && now-a.removals[n-rebindLimit] < rebindWindow {
+	if a.reconfigurations.tooMany() {
 		return outcome{how: addressLost,
 			err: fmt.Errorf("%w: it was removed %d times within %s", ErrAddressLost, rebindLimit, rebindWindow)}
 	}
-	a.vip.log.Warn("another program removed the address, bound it again", "times", len(a.removals))
+	a.vip.log.Warn("another program removed the address, bound it again", "times", a.reconfigurations.count())
 	return outcome{}
+}
+
+// onIPv6Disabled handles a refresh that could not restore the address, perhaps in the middle of a reconfiguration.
+func (a *active) onIPv6Disabled(now time.Duration, err error) outcome {
+	if a.ipv6Wait.again(now) {
+		return outcome{}
+	}
+	return a.vip.fitness.refused(err)
 }
 
 // checkIsolation unbinds the address if neither the wire nor Consul answers. Another host may have stolen the

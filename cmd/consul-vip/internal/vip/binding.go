@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 // Address is an address while it is bound: *netif.Address.
@@ -79,7 +81,7 @@ type putResult struct {
 	change  change // that the request may have made
 	missing bool   // a refresh found the address missing, and added it
 	refused error  // the kernel's answer
-	retry   error  // a refusal that does no harm, because the lifetime still runs
+	retry   error  // a refusal that may pass while the lifetime still runs
 	removal removal
 	stuck   error // of the unbind, if there was a removal
 }
@@ -121,7 +123,7 @@ func (b *binding) put(p permit) (r putResult) {
 		switch {
 		case !b.inKernel():
 			r.change = addition
-		case errors.Is(r.refused, unix.ENOBUFS), errors.Is(r.refused, unix.ENOMEM): // only the answer may be lost
+		case mayPass(r.refused):
 			r = putResult{request: r.request, change: restoration, retry: r.refused}
 			until = b.expiry()
 		case r.missing:
@@ -136,6 +138,11 @@ func (b *binding) put(p permit) (r putResult) {
 		return b.remove(r, permitEnded)
 	}
 	return r
+}
+
+// mayPass reports whether a refresh is worth another try. Without memory, only the kernel's answer may be lost.
+func mayPass(refused error) bool {
+	return errors.Is(refused, unix.ENOBUFS) || errors.Is(refused, unix.ENOMEM) || errors.Is(refused, netif.ErrIPv6Disabled)
 }
 
 func (b *binding) remove(r putResult, why removal) putResult {

@@ -129,7 +129,7 @@ func TestOneAddressEndsNoProcessThatKeeps(t *testing.T) {
 			r.refreshErr = errTest
 		},
 		"removed again and again": func(r lockedVIP) {
-			for range rebindLimit {
+			for range rebindLimit * reconfigurationRemovals {
 				r.remove()
 				synctest.Wait()
 			}
