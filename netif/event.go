@@ -31,6 +31,9 @@ type LinkChanged struct {
 	Up           bool // set up, and with a carrier
 	HardwareAddr net.HardwareAddr
 	Removed      bool // the link does not exist any more
+	// PortChanges grows whenever the ports of a bond change: one joins, leaves, fails, returns or becomes the active
+	// one. The link is that bond, or a VLAN, a bridge or the like above it.
+	PortChanges int
 }
 
 // IdentityChanged reports that [Host.Identity] may have another result: a link, an
@@ -53,5 +56,5 @@ func (Resync) event()          {}
 
 func (l LinkChanged) equal(o LinkChanged) bool {
 	return l.Index == o.Index && l.Name == o.Name && l.Up == o.Up && l.Removed == o.Removed &&
-		bytes.Equal(l.HardwareAddr, o.HardwareAddr)
+		l.PortChanges == o.PortChanges && bytes.Equal(l.HardwareAddr, o.HardwareAddr)
 }

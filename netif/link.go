@@ -28,6 +28,15 @@ type link struct {
 	bonded    bool             // the master is a bond or a team
 	port      bool             // the master is a bridge, which receives all frames of the link
 	partial   bool             // the message does not describe the whole link
+	bondState bondState
+
+	portChanges int // see [LinkChanged]; counted by Watch
+}
+
+// bondState is what a bond reports about its ports.
+type bondState struct {
+	active int    // of a bond: the index of its active port, or 0
+	port   string // of a port: the bond's attributes for it, such as its MII status and LACP state; only compared
 }
 
 // up reports whether the link can carry frames. The kernel sets IFF_RUNNING if the
@@ -133,9 +142,10 @@ func (l *link) parseAttr(typ uint16, value []byte) {
 	case unix.IFLA_MASTER:
 		l.master = int(attrUint32(value))
 	case unix.IFLA_LINKINFO:
-		_, master := parseLinkInfo(value)
-		l.bonded = master == "bond" || master == "team"
-		l.port = master == "bridge" || master == "openvswitch"
+		info := parseLinkInfo(value)
+		l.bonded = info.master == "bond" || info.master == "team"
+		l.port = info.master == "bridge" || info.master == "openvswitch"
+		l.bondState = info.bondState()
 	case unix.IFLA_WIRELESS:
 		// A wireless driver sends this to its own tools, without hardware addresses.
 		l.partial = true
@@ -156,7 +166,7 @@ func (b *lowerLink) parseAttr(typ uint16, value []byte) {
 	case unix.IFLA_LINK_NETNSID:
 		b.elsewhere = true
 	case unix.IFLA_LINKINFO:
-		b.kind, _ = parseLinkInfo(value)
+		b.kind = parseLinkInfo(value).kind
 	}
 }
 
@@ -170,19 +180,41 @@ func (b lowerLink) sameWire() int {
 	return b.index
 }
 
-// parseLinkInfo returns the kind of a link, such as "vlan", and the kind of its master, such as "bond".
-// A kind that is missing or unreadable is empty.
-func parseLinkInfo(b []byte) (kind, master string) {
+// linkInfo is the attribute IFLA_LINKINFO. What is missing or unreadable is empty.
+type linkInfo struct {
+	kind, master     string // such as "vlan", and the kind of its master, such as "bond"
+	data, masterData []byte // the attributes that each kind defines
+}
+
+func parseLinkInfo(b []byte) (info linkInfo) {
 	// A damaged attribute only hides the ones after it.
 	_ = eachAttr(b, func(typ uint16, value []byte) {
 		switch typ {
 		case unix.IFLA_INFO_KIND:
-			kind = attrString(value)
+			info.kind = attrString(value)
 		case unix.IFLA_INFO_SLAVE_KIND:
-			master = attrString(value)
+			info.master = attrString(value)
+		case unix.IFLA_INFO_DATA:
+			info.data = value
+		case unix.IFLA_INFO_SLAVE_DATA:
+			info.masterData = value
 		}
 	})
-	return kind, master
+	return info
+}
+
+func (info linkInfo) bondState() (s bondState) {
+	if info.master == "bond" {
+		s.port = string(info.masterData)
+	}
+	if info.kind == "bond" {
+		_ = eachAttr(info.data, func(typ uint16, value []byte) { // as in parseLinkInfo
+			if typ == unix.IFLA_BOND_ACTIVE_SLAVE {
+				s.active = int(attrUint32(value))
+			}
+		})
+	}
+	return s
 }
 
 // attrString decodes an attribute that holds a C string.

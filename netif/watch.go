@@ -168,20 +168,26 @@ func (w *watcher) reportLinks(ctx context.Context) error {
 	return nil
 }
 
-// reportLink reports a link if it differs from its last report.
+// reportLink reports a link if it differs from its last report, and then the links for which it is a changed port.
 func (w *watcher) reportLink(ctx context.Context, l link, removed bool) error {
 	last, known := w.known[l.index]
 	w.noteLink(last, l, removed)
 	l = l.clone() // l shares the read buffer's memory
+	l.portChanges = last.portChanges
 	w.known[l.index] = l
 	if removed {
 		delete(w.known, l.index)
 	}
 	now := linkChanged(l, removed)
-	if known && now.equal(linkChanged(last, false)) {
-		return nil
+	if !known {
+		return w.send(ctx, now)
 	}
-	return w.send(ctx, now)
+	if !now.equal(linkChanged(last, false)) {
+		if err := w.send(ctx, now); err != nil {
+			return err
+		}
+	}
+	return w.reportPorts(ctx, changedBonds(last, l, removed))
 }
 
 // linkChanged returns the report of a link. The receiver owns it.
@@ -192,6 +198,7 @@ func linkChanged(l link, removed bool) LinkChanged {
 		Up:           l.up() && !removed,
 		HardwareAddr: bytes.Clone(l.mac),
 		Removed:      removed,
+		PortChanges:  l.portChanges,
 	}
 }
 

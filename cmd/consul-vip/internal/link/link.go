@@ -46,6 +46,7 @@ type Link struct {
 	stop          context.CancelFunc // ends the goroutines; nil unless the link is open
 	gone          bool               // the interface was deleted; one with the same index is another link
 	reported      bool               // the kernel has reported the link
+	portChanges   int                // of the kernel's last report
 	downSince     time.Time          // while the link is down and still usable
 	deadEndLogged bool
 }
@@ -100,7 +101,8 @@ type State struct {
 	Usable bool // up, or down for less than CarrierDebounce
 	peer.Local
 	// Renewed counts the events after which addresses must be announced again: the link came up, got another
-	// MAC, or stopped being a dead end.
+	// MAC or stopped being a dead end, or the ports of a bond below it changed. With balance-alb each port has its
+	// own MAC, and clients that know the address by a failed port's MAC would not reach it.
 	Renewed int
 }
 
@@ -129,9 +131,10 @@ func (l *Link) Update(e netif.LinkChanged) (before, after State) {
 		after.MAC = e.HardwareAddr
 		l.Wire.SetHardwareAddr(e.HardwareAddr)
 	}
-	if e.Up && !before.Up || !bytes.Equal(before.MAC, after.MAC) {
+	if e.Up && !before.Up || !bytes.Equal(before.MAC, after.MAC) || e.PortChanges != l.portChanges {
 		after.Renewed++
 	}
+	l.portChanges = e.PortChanges
 	if !after.equal(before) {
 		l.state.Set(after)
 	}

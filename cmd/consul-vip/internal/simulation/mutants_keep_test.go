@@ -17,7 +17,7 @@ var keepMutations = []mutation{
 	{
 		"two keepers never meet",
 		"cmd/consul-vip/internal/vip/keeper.go",
-		"	defer k.startProbing(v.deputy.mode())()\n", "",
+		"	defer k.startProbing(v.deputy.mode(), renewed)()\n", "",
 		"has not one owner|although frames have arrived", "long outage and a split",
 	},
 	{

@@ -60,6 +60,25 @@ func TestAnnounceOnlyWhileCertain(t *testing.T) {
 	})
 }
 
+// changePorts reports a change of the ports of a bond below the link.
+func (f *fakeVIP) changePorts(changes int) {
+	f.vip.Link().Update(netif.LinkChanged{Up: true, HardwareAddr: ownMAC, PortChanges: changes})
+	synctest.Wait()
+}
+
+func TestAnnouncedAgainWhenThePortsOfABondChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.serve(t, free, func(stop stopper) {
+			for _, changes := range []int{0, 1, 1, 3} {
+				f.changePorts(changes)
+			}
+			assert.Equal(t, []string{"bind", "bound", "announce", "announce again", "announce again"}, f.recorded())
+			stop(stopped)
+		})
+	})
+}
+
 func TestCarrier(t *testing.T) {
 	down := netif.LinkChanged{Index: 7, HardwareAddr: ownMAC}
 	up := down

@@ -9,7 +9,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/internal/cause"
-	"github.com/consul-vip/consul-vip/internal/clock"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -50,16 +50,22 @@ func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
 	defer alive.End()
 	ready := watchReady(v.handover, k.nonce)
 	defer ready.stop()
-	defer k.startProbing(v.deputy.mode())()
+	renewed := latest.NewWake()
+	defer k.startProbing(v.deputy.mode(), renewed)()
+	last, _ := v.Link().State()
 	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
 	for o = k.refresh(); !o.done(); {
 		alive.Turn(activeWatchdog)
-		_, linkChanged := v.Link().State()
+		here, linkChanged := v.Link().State()
 		keys, keysChanged := v.env.locks.State()
 		o = k.check(v.deputy.mode(), keys)
 		if o.done() {
 			break
+		}
+		if here.Up && here.Renewed != last.Renewed {
+			last = here
+			renewed.Set()
 		}
 		select {
 		case <-ctx.Done():
@@ -138,8 +144,9 @@ func (k *keeper) onClaim(mode outageMode, claim announcer.Claim, keys *leasestat
 	return outcome{how: contested, err: &ConflictError{Addr: claim.Addr, MAC: claim.MAC, Received: claim.Received}}
 }
 
-// startProbing starts the goroutines that send the keeper's frames, until stop is called.
-func (k *keeper) startProbing(mode outageMode) (stop func()) {
+// startProbing starts the goroutines that send the keeper's frames, until stop is called. They announce the address when
+// renewed is set.
+func (k *keeper) startProbing(mode outageMode, renewed latest.Wake) (stop func()) {
 	v := k.vip
 	ctx, cancel := context.WithCancel(context.Background())
 	var sending sync.WaitGroup
@@ -149,7 +156,7 @@ func (k *keeper) startProbing(mode outageMode) (stop func()) {
 	if mode.failsOver() {
 		sending.Go(func() { _ = v.segment.announce(ctx, k.binding.inKernel, v.deputy.reannounce) })
 	}
-	sending.Go(func() { k.probeForRivals(ctx) })
+	sending.Go(func() { k.probeForRivals(ctx, renewed) })
 	return func() {
 		cancel()
 		sending.Wait()
@@ -157,19 +164,27 @@ func (k *keeper) startProbing(mode outageMode) (stop func()) {
 }
 
 // probeForRivals probes the kept address until ctx ends, unless the deputy does that. It announces the address once after
-// a rival has fallen silent, for the clients on the rival's side.
-func (k *keeper) probeForRivals(ctx context.Context) {
+// a rival has fallen silent, for the clients on the rival's side, and after the link was renewed.
+func (k *keeper) probeForRivals(ctx context.Context, renewed latest.Wake) {
 	v := k.vip
-	for announced := time.Now(); ctx.Err() == nil; {
+	for announced, due := time.Now(), false; ctx.Err() == nil; {
 		round, over := context.WithTimeout(ctx, rivalInterval)
 		if !v.deputy.mode().failsOver() {
-			if heard := k.rivals.lastHeard(v.handover.LastProbed()); heard.After(announced) && time.Since(heard) > rivalYields {
+			heard := k.rivals.lastHeard(v.handover.LastProbed())
+			if due || heard.After(announced) && time.Since(heard) > rivalYields {
 				announced = time.Now()
-				_ = v.segment.announce(round, k.binding.inKernel, nil) // it ends with the round; the link reports other errors
+				_ = v.segment.announce(round, k.binding.inKernel, renewed) // it ends with the round; the link reports other errors
 			}
 			_ = v.Link().Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
+		} else if due {
+			v.deputy.reannounce.Set()
 		}
-		clock.Sleep(round, rivalInterval)
+		select {
+		case <-round.Done():
+			due = false
+		case <-renewed:
+			due = true
+		}
 		over()
 	}
 }

@@ -75,6 +75,17 @@ func TestAKeeperServesAndProbes(t *testing.T) {
 	})
 }
 
+func TestAKeeperAnnouncesWhenThePortsOfABondChange(t *testing.T) {
+	whileKeeping(t, func(f *fakeVIP) {
+		before := len(f.recorded())
+		f.changePorts(1)
+		assert.Equal(t, []string{"announce"}, f.recorded()[before:], "at once")
+		f.changePorts(2)
+		time.Sleep(time.Minute)
+		assert.Equal(t, []string{"announce", "announce again", "stop announcing"}, f.recorded()[before:])
+	})
+}
+
 func TestAKeeperEnds(t *testing.T) {
 	ready, _ := keepNonces(keepNonce)
 	for name, test := range map[string]struct {
@@ -307,5 +318,15 @@ func TestTheClaimOfASilentKeeperCausesAnAnnouncement(t *testing.T) {
 		})
 		assert.Equal(t, holdEnded, o.how)
 		assert.Contains(t, f.recorded(), "announce again")
+	})
+}
+
+func TestAStandInAnnouncesWhenThePortsOfABondChange(t *testing.T) {
+	withDeputy(t, func(f *fakeVIP, d *deputy) {
+		require.True(t, standIn(t, d, always))
+		synctest.Wait()
+		before := len(f.recorded())
+		f.changePorts(1)
+		assert.Contains(t, f.recorded()[before:], "announce again")
 	})
 }

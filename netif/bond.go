@@ -1,0 +1,63 @@
+package netif
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+)
+
+// changedBonds returns the indexes of the bonds whose ports have changed with a report of a link.
+//
+// A port's carrier changes first, and the bond acts on that up to miimon later. Each step counts, because an
+// announcement before the last one may leave through the port that has failed.
+func changedBonds(last, l link, removed bool) (bonds []int) {
+	if last.bondState.active != l.bondState.active {
+		bonds = append(bonds, l.index)
+	}
+	left := last.bonded && (removed || last.master != l.master)
+	if left {
+		bonds = append(bonds, last.master)
+	}
+	// balance-alb swaps the MACs of two ports instead of reporting which one is active.
+	same := last.master == l.master && last.up() == l.up() && last.bondState.port == l.bondState.port && bytes.Equal(last.mac, l.mac)
+	if l.bonded && !same && !removed {
+		bonds = append(bonds, l.master)
+	}
+	return bonds
+}
+
+// carriedBy returns the indexes of the links whose frames may leave through one of these bonds: the bonds, and all
+// VLANs, bridges and the like above them.
+func carriedBy(links map[int]link, bonds []int) []int {
+	carried := map[int]bool{}
+	for todo := slices.Clone(bonds); len(todo) > 0; todo = todo[1:] {
+		l, known := links[todo[0]]
+		if !known || carried[l.index] {
+			continue
+		}
+		carried[l.index] = true
+		if l.port || l.bonded {
+			todo = append(todo, l.master)
+		}
+		for _, above := range links {
+			if above.lower == l.index {
+				todo = append(todo, above.index)
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(carried))
+}
+
+// reportPorts reports each link that one of these bonds carries.
+func (w *watcher) reportPorts(ctx context.Context, bonds []int) error {
+	for _, index := range carriedBy(w.known, bonds) {
+		l := w.known[index]
+		l.portChanges++
+		w.known[index] = l
+		if err := w.send(ctx, linkChanged(l, false)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
