@@ -33,6 +33,8 @@ test)
 	need fish command -v fish                        # so does this one
 	need keepalived command -v keepalived            # import is compared with it
 	need haproxy command -v haproxy                  # a recipe puts the address in front of it
+	need radvd command -v radvd                      # it advertises a shared default route
+	need network-manager command -v nmcli            # it reconfigures a host's interface
 	need mandoc command -v mandoc                    # it reads the manual pages
 	need mkdocs command -v mkdocs                    # it writes the documentation as a site
 	need lintian command -v lintian                  # it reads the packages of a release
@@ -80,6 +82,8 @@ if [ -d /run/systemd/system ]; then
 	case "$missing" in *" haproxy"*) services="$services haproxy.service" ;; esac
 	case "$missing" in *" docker.io"*) services="$services docker.service docker.socket containerd.service" ;; esac
 	case "$missing" in *" postgresql"*) services="$services postgresql.service" ;; esac
+	case "$missing" in *" radvd"*) services="$services radvd.service" ;; esac
+	case "$missing" in *" network-manager"*) services="$services NetworkManager.service NetworkManager-wait-online.service NetworkManager-dispatcher.service" ;; esac
 	case "$missing" in *" patroni"*) services="$services patroni.service" ;; esac
 fi
 

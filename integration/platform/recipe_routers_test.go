@@ -51,9 +51,8 @@ func (r *recipe) wiresRouters(inner *lab.Host) visitor {
 		r.Servers[0]: prefix("192.168.1.11/24"), r.Servers[1]: prefix("192.168.1.12/24"),
 		inner: prefix("192.168.1.50/24"), r.ConsulServers[1]: prefix("192.168.1.250/24"),
 	}))
-	for _, b := range r.systems { // nspawn mounts the settings of the host's own network read-only
-		b.Does("mount", "--bind", "/proc/sys/net", "/proc/sys/net")
-		b.Does("mount", "-o", "remount,bind,rw", "/proc/sys/net")
+	for _, b := range r.systems {
+		allowSysctls(b)
 		r.NoError(b.Host.SetSysctl("net/ipv4/ip_forward", "0")) // a new namespace has the machine's setting
 	}
 	r.NoError(r.Gateway.AddAddress("lo", prefix("198.51.100.10/32")))
@@ -63,4 +62,11 @@ func (r *recipe) wiresRouters(inner *lab.Host) visitor {
 		}
 	})
 	return visitor{inner, "http://198.51.100.10/"}
+}
+
+// allowSysctls lets a system change the settings of its host's network, which nspawn mounts read-only.
+func allowSysctls(b *scene.System) {
+	b.Scene.T.Helper()
+	b.Does("mount", "--bind", "/proc/sys/net", "/proc/sys/net")
+	b.Does("mount", "-o", "remount,bind,rw", "/proc/sys/net")
 }
