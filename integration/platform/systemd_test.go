@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,6 +125,34 @@ func TestSystemd(t *testing.T) {
 	s.Await(s.Store.MemberOn(owner.Host))
 	other.Does("systemctl", "poweroff")
 	s.Await(s.OwnedBy(owner.Host))
+
+	bootWithoutCredentials(s.Scene, s.Servers[2], secrets)
+	s.Await(s.Store.MemberOn(s.Servers[2]))
+}
+
+// after239 finds the settings of the unit that came after systemd 239, which ignores them.
+var after239 = regexp.MustCompile(`(?m)^(ExecCondition|ProtectClock|ProtectHostname|ProtectKernelLogs|ProtectProc|RestrictSUIDSGID)=.*\n`)
+
+// bootWithoutCredentials boots a host with the unit as RHEL 8 reads it, and passes the secrets as the manual says for that.
+func bootWithoutCredentials(s *scene.Scene, h *lab.Host, secrets string) {
+	s.T.Helper()
+	b := &scene.System{Scene: s, Host: h}
+	b.Boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/run/secrets": secrets})
+	write(b, "/etc/systemd/system/"+scene.Unit, after239.ReplaceAllString(scene.Example(s.T.T, scene.Unit), ""))
+	write(b, "/etc/consul-vip/vip.hcl", s.HCL(scene.Config{}))
+	b.Does("sh", "-ec", "cd /run/secrets; install -m 600 token /etc/consul-vip.token; install -d -m 700 /etc/consul-vip-tls; install -m 600 *.pem /etc/consul-vip-tls")
+
+	blocks := codeBlocks(s.T.T, "systemd.md")
+	from := slices.IndexFunc(blocks, func(c codeBlock) bool { return strings.HasPrefix(c.text, "groupadd") })
+	s.NotEqual(-1, from, "the commands in docs/systemd.md")
+	r := &recipe{Scene: s, page: &manualPage{s.T.T, blocks[from:]}}
+	r.runs("groupadd", b)
+	write(b, "/etc/systemd/system/"+scene.Unit+".d/override.conf", r.page.next("[Service]"))
+	b.Does("systemctl", "daemon-reload")
+	b.Does("systemctl", "start", scene.Unit)
+	for _, secret := range []string{"/etc/consul-vip.token", "/etc/consul-vip-tls/client-key.pem"} {
+		fails(b, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "cat", secret)
+	}
 }
 
 // waiting finds the status of an agent that waits for Consul.
