@@ -76,3 +76,17 @@ func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
 	}
 	d.cluster.locks.Free(ctx, d.name, d.staleLock.index, reason)
 }
+
+// freeStoppedHolder frees the lock for a stand-in that has Consul, if the holder is the member that had stopped. The bid has
+// proved the release.
+func (d *Deputy) freeStoppedHolder(ctx context.Context) {
+	keys, _ := d.cluster.locks.State()
+	l := d.staleLock
+	_, holder := keys.Owner(d.name)
+	if l.owner.said.kind != kindStopped || l.owner.node != holder || keys.Locks[d.name].Index != l.index || time.Since(l.owner.at) < writeTime {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	d.cluster.locks.Free(ctx, d.name, l.index, errStopped)
+}

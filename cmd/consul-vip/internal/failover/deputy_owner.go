@@ -44,6 +44,9 @@ func (d *Deputy) stepOwner(ctx context.Context, s Standing, failing bool) time.D
 		d.address.GiveWay(ctx, err, false)
 		return interval
 	}
+	if s.Keeping && !noConsul {
+		d.freeStoppedHolder(ctx)
+	}
 	switch wait := time.Until(d.owner.signalledAt.Add(d.cluster.period())); {
 	case !noConsul && !s.Keeping && failing:
 		return interval

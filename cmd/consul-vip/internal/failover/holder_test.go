@@ -21,6 +21,31 @@ func TestFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
 	})
 }
 
+// Consul may have been slow for only a moment, and the holder's session lasts for another minute.
+func TestStandInFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
+	for name, tt := range map[string]struct {
+		leaves func(*rig)
+		want   error
+	}{
+		"stopped": {func(r *rig) { r.hear(h1, signal{kind: kindStopped}) }, errStopped},
+		"silent":  {(*rig).ownerDies, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.outage()
+				r.set(func() { r.answering = nil })
+				tt.leaves(r)
+				r.pass(5 * sec)
+				assert.True(t, r.bound())
+				assert.NoError(t, r.seen().freed)
+				r.down.Set(false)
+				r.pass(2 * sec)
+				assert.Equal(t, tt.want, r.seen().freed)
+			})
+		})
+	}
+}
+
 func TestLeavesTheLockAlone(t *testing.T) {
 	for name, tt := range map[string]struct {
 		from      byte
