@@ -33,6 +33,7 @@ type Clearance struct {
 	messenger messenger
 	previous  []announcer.Host // the previous owners; the takeover waits for their release itself
 	handover  bool             // the previous owner has transferred the lock
+	stopped   station          // the latest member that has signalled that it has stopped
 	signals   link.SignalListener
 	claims    link.Listener
 	cancel    context.CancelFunc
@@ -94,6 +95,7 @@ func (c *Clearance) Close() {
 func (c *Clearance) findStandIn() (owner station, served bool) {
 	d, began, needed := c.deputy, time.Now(), holderProbes
 	known, suspected := d.activeStandIn()
+	suspected = suspected && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the deputy may lag
 	if suspected {
 		needed = suspectProbes
 	}
@@ -156,7 +158,8 @@ func (c *Clearance) awaitStopped() {
 	for over := time.After(holderInterval); ; {
 		select {
 		case h := <-c.signals.C():
-			if decode(h.Signal).kind == kindStopped {
+			if from := c.deputy.identifySignal(h); from.said.kind == kindStopped {
+				c.stopped = from
 				return
 			}
 		case <-over:

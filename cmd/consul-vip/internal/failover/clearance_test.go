@@ -136,6 +136,18 @@ func TestClearanceAfterAStandIn(t *testing.T) {
 	})
 }
 
+// The deputy may read the signal later than the clearance does.
+func TestClearanceIsQuickAfterStopped(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		result := r.awaitClearanceBeside(signal{kind: kindServing, value: 1})
+		r.pass(sec + holderInterval/2)
+		r.with(func() { r.answering, r.reply, r.signalQueues = nil, nil, r.signalQueues[1:] })
+		r.hear(h3, signal{kind: kindStopped})
+		r.pass(2 * holderProbes * holderSpacing)
+		assert.Len(t, result, 1)
+	})
+}
+
 // A keeper that has got the lock back and hands it over answers until the successor is ready.
 func TestClearanceInAHandoverFromAKeeper(t *testing.T) {
 	for handover, cleared := range map[bool]int{true: 1, false: 0} {
