@@ -21,10 +21,10 @@ const (
 	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
 	// a proof pauses after a few lost answers.
 	bidTimeout = 1250 * time.Millisecond
-	// After such a bid, a proof alone has retryTimeout to show that another is worth its frames. The pauses between these
-	// proofs grow to longestRetry.
-	retryTimeout = 400 * time.Millisecond
+	// After such a bid the proof runs alone, until it succeeds. The pauses between these proofs grow to longestRetry.
 	longestRetry = 4 * time.Second
+	// proofLasts is how long after such a proof a bid may begin without another one.
+	proofLasts = 50 * time.Millisecond
 )
 
 // runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
@@ -45,7 +45,8 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	defer proving.Wait()
 	defer cancel()
 	proved := make(chan bool, 1)
-	proving.Go(func() { proved <- d.stillDead(previous) || d.prove(ctx, keys, previous, bidTimeout) })
+	needless := d.stillDead(previous) || time.Since(d.standby.provedAt) < proofLasts
+	proving.Go(func() { proved <- needless || d.prove(ctx, keys, previous) })
 
 	loss := d.standby.loss
 	d.standby.ownBid = &own
@@ -77,8 +78,8 @@ func (d *Deputy) stillDead(previous station) bool {
 }
 
 // prove reports whether the previous owner has released the address. Its silence counts only if a witness answers.
-func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous station, timeout time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous station) bool {
+	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
 	here, _ := d.link.State()
 	family := announcer.Of(d.addr)

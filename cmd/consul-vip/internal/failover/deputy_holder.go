@@ -67,7 +67,7 @@ func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s St
 func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
-	if !d.prove(ctx, keys, d.staleLock.owner, bidTimeout) {
+	if !d.prove(ctx, keys, d.staleLock.owner) {
 		return
 	}
 	reason := errSilent

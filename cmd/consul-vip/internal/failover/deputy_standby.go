@@ -31,11 +31,13 @@ type standbyState struct {
 	vetoed      bool          // no bid until Consul answers, or a member serves
 	ownBid      *signal       // while it is being sent
 	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
+	provedAt    time.Time     // when a proof without a bid last succeeded
 }
 
 // noteOwner records that a host has the address.
 func (s *standbyState) noteOwner(by station) {
 	s.loss, s.polledAt, s.vetoesUntil, s.unwitnessed = Loss{}, time.Time{}, time.Time{}, 0
+	s.provedAt = time.Time{}
 	delete(s.gone, by.node)
 }
 
@@ -97,9 +99,12 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 			return wait
 		}
 	}
-	if d.standby.unwitnessed > 0 && !d.prove(ctx, keys, owner, retryTimeout) { // that takes far fewer frames than a bid
-		d.standby.awaitWitness()
-		return 0
+	if d.standby.unwitnessed > 0 {
+		if !d.prove(ctx, keys, owner) { // that takes far fewer frames than a bid
+			d.standby.awaitWitness()
+			return 0
+		}
+		d.standby.provedAt = time.Now()
 	}
 	d.runBid(ctx, keys, owner, own)
 	return 0

@@ -73,14 +73,15 @@ type rig struct {
 
 // world is what a test sets and reads.
 type world struct {
-	standing  Standing
-	holdsLock bool
-	reserved  bool          // by a takeover with the lock
-	bindTakes time.Duration // in the kernel
-	noWitness bool
-	answering []byte  // the other hosts whose kernels have the address
-	reply     *signal // of h3, to each signal of the holder
-	suspended time.Duration
+	standing    Standing
+	holdsLock   bool
+	reserved    bool          // by a takeover with the lock
+	bindTakes   time.Duration // in the kernel
+	noWitness   bool
+	proofIsLate time.Duration // as on a host that is short of CPU
+	answering   []byte        // the other hosts whose kernels have the address
+	reply       *signal       // of h3, to each signal of the holder
+	suspended   time.Duration
 
 	signalQueues []chan announcer.ReceivedSignal
 	claimQueues  []chan announcer.Claim
@@ -363,7 +364,7 @@ func (s *segment) answer() {
 
 // Prove takes as long as a silence with a witness does, and never ends without a witness.
 func (s *segment) Prove(ctx context.Context, _ announcer.ProofConfig) (announcer.Proof, error) {
-	proved := time.After(announcer.WitnessedSilence)
+	proved := time.After(announcer.WitnessedSilence + s.r.seen().proofIsLate)
 	s.r.with(func() {
 		if s.r.noWitness {
 			proved = nil

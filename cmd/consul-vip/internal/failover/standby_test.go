@@ -211,3 +211,17 @@ func TestOffers(t *testing.T) {
 		})
 	}
 }
+
+// After a bid without a witness, one proof is enough, and it has as much time as that of a bid.
+func TestRetryWithASlowProof(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.set(func() { r.noWitness = true })
+		r.ownerDies()
+		r.pass(bidTimeout + interval/2)
+		bids := len(r.signals(kindBid))
+		r.set(func() { r.noWitness, r.proofIsLate = false, sec })
+		assert.Less(t, r.untilBound(time.Minute), interval/2+bidTimeout)
+		assert.Len(t, r.signals(kindBid), bids+bidProbes)
+	})
+}

@@ -25,25 +25,6 @@ func (s script) standbys() []*host {
 	return s.hostsWhere(func(h *host) bool { return h != owner })
 }
 
-// isolate puts a host and the gateway into a room of their own, which has no Consul.
-func (s script) isolate(h *host) (heal func()) {
-	var endExcuse func()
-	s.locked(func() {
-		endExcuse = s.excuseHost("layer 2 split", "")
-		s.net.segment.sides[h.kernel.mac], s.net.segment.sides[s.net.gateway.mac] = true, true
-		s.net.look()
-	})
-	reconnect := cutOff(h)
-	return func() {
-		reconnect()
-		s.locked(func() {
-			clear(s.net.segment.sides)
-			s.net.look()
-			endExcuse()
-		})
-	}
-}
-
 // has reports whether a host's kernel has the address.
 func (s script) has(h *host) (has bool) {
 	s.locked(func() { has = h.kernel.answers(s.addr) })
@@ -114,7 +95,7 @@ func TestHealedSplit(t *testing.T) {
 				s := newScript(t, seed, cfg, 3)
 				s.perform(func() {
 					near, far := s.owner(), s.standbys()[seed%2]
-					heal := s.isolate(far)
+					heal := s.cutLine(rooms{far: []*host{far}, farGateway: true, farServer: tt.election})
 					time.Sleep(12 * sec)
 					for _, h := range s.hostsWhere(func(h *host) bool { return tt.unfit && h != far }) {
 						defer h.killService(web.Service)()
@@ -122,9 +103,6 @@ func TestHealedSplit(t *testing.T) {
 					time.Sleep(3*sec + time.Duration(seed)*300*ms)
 					assert.True(t, s.has(near) && s.has(far), "each room should have an owner")
 					gap := s.watchGap(s.addr)
-					if tt.election {
-						s.consul.KillLeader(3 * sec)
-					}
 					heal()
 					time.Sleep(resumesWithin)
 
@@ -185,7 +163,7 @@ func TestBidsWithoutAWitnessBackOff(t *testing.T) {
 			t.Logf("%d frames of ARP a second", frames/counted)
 			assert.Less(t, frames/counted, 80)
 			s.locked(func() { s.net.gateway.on = true })
-			assert.True(t, eventually(5*sec, func() bool { return s.owner() != nil }), "nobody takes over when the gateway is back")
+			assert.True(t, eventually(6*sec, func() bool { return s.owner() != nil }), "nobody takes over when the gateway is back")
 		})
 	})
 }
