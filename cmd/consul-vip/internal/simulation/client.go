@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -21,6 +22,7 @@ type client struct {
 	judge    func(*overlap)     // what no excuse explains
 	moves    map[netip.Addr]int // how often an address got another owner
 	last     map[netip.Addr]string
+	movedAt  map[netip.Addr]time.Duration
 	gaps     gaps
 }
 
@@ -39,7 +41,7 @@ type overlap struct {
 
 func newClient(n *network) *client {
 	return &client{net: n, overlaps: map[netip.Addr]*overlap{}, ended: map[netip.Addr]*overlap{}, count: map[string]int{}, longest: map[string]time.Duration{},
-		moves: map[netip.Addr]int{}, last: map[netip.Addr]string{}, gaps: newGaps()}
+		moves: map[netip.Addr]int{}, last: map[netip.Addr]string{}, movedAt: map[netip.Addr]time.Duration{}, gaps: newGaps()}
 }
 
 // owners returns the hosts that answer for an address.
@@ -73,8 +75,7 @@ func (c *client) look(addr netip.Addr) {
 	owners := c.owners(addr)
 	c.gaps.note(addr, len(owners) > 0, c.net.log.elapsed())
 	if len(owners) == 1 && c.last[addr] != owners[0].name {
-		c.last[addr] = owners[0].name
-		c.moves[addr]++
+		c.noteMove(addr, owners[0])
 	}
 	if c.net.strangers[addr] != nil && len(owners) > 0 {
 		c.count["stranger"]++
@@ -86,6 +87,28 @@ func (c *client) look(addr netip.Addr) {
 	case before == nil && len(owners) >= 2:
 		c.begin(&overlap{addr: addr, owners: owners, since: c.net.log.elapsed()})
 	}
+}
+
+// outcomeAfter is how long after two owners it is clear which one remains. The later one may unbind the address until
+// Consul confirms its lock.
+const outcomeAfter = time.Second
+
+// noteMove counts a move to the host that alone answers for an address. Of two owners, only the outcome counts.
+func (c *client) noteMove(addr netip.Addr, to *kernel) {
+	now, o := c.net.log.elapsed(), cmp.Or(c.overlaps[addr], c.ended[addr])
+	returned := o != nil && to.addresses[addr].added < c.movedAt[addr]
+	if returned && o.until == 0 {
+		time.AfterFunc(outcomeAfter, func() {
+			c.net.mu.Lock()
+			defer c.net.mu.Unlock()
+			c.look(addr)
+		})
+	}
+	if returned && (o.until == 0 || now-o.until < outcomeAfter) {
+		return
+	}
+	c.last[addr], c.movedAt[addr] = to.name, now
+	c.moves[addr]++
 }
 
 func (c *client) begin(o *overlap) {
