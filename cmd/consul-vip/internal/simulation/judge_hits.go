@@ -117,7 +117,7 @@ func (j *judge) spread(addr netip.Addr) {
 
 func (j *judge) chargeHit(addr netip.Addr, h *hit) {
 	cause, moves := h.cause, availability.MovesAlone
-	unfit := slices.ContainsFunc(j.c.hosts, func(o *host) bool { return !o.fitFor(addr) })
+	unfit := slices.ContainsFunc(j.c.hosts, func(o *host) bool { return !o.fitFor(addr) || j.c.heardNobody(o) })
 	if j.crowded(addr) || unfit { // an unfit host may serve until a fit one is back
 		moves = availability.MovesAmongOthers
 	} else if h.ending && cause == availability.Return {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -172,6 +173,12 @@ func (c *cluster) backsOff(h *host) bool {
 	c.mu.Unlock()
 	pair := c.consul.Get(c.keys.Member(h.name))
 	return refused || (pair != nil && bytes.Contains(pair.Value, []byte("it has changed more than")))
+}
+
+// heardNobody reports whether a host publishes that it is unfit because its link seems to lead nowhere.
+func (c *cluster) heardNobody(h *host) bool {
+	pair := c.consul.Get(c.keys.Member(h.name))
+	return pair != nil && bytes.Contains(pair.Value, []byte(link.ErrDeadEnd.Error()))
 }
 
 // holdOff is how long a host leaves a lock to others that an operator has had it release.
