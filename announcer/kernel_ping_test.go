@@ -25,22 +25,51 @@ func (h *host) openPings(t *testing.T, f Family) kernelPings {
 	return kernelPings{s}
 }
 
-// The kernel clones every packet for a socket that is bound to IPv4 or IPv6. Only claims are worth that.
-func TestKernelSocketsOnTheDataPath(t *testing.T) {
-	ours, _ := newSegment(t)
-	for _, f := range []Family{IPv4, IPv6} {
-		ours.enter(t)
-		w, err := OpenPinging(ours.ifi, f, Options{})
-		require.NoError(t, err)
-		defer w.Close()
-	}
-	table, err := os.ReadFile("/proc/thread-self/net/packet")
+// runPinging opens a Wire as the agent does, and runs it until the test ends.
+func (h *host) runPinging(t *testing.T, f Family) *Wire {
+	t.Helper()
+	h.enter(t)
+	w, err := OpenPinging(h.ifi, f, Options{})
 	require.NoError(t, err)
-	var protocols []string
-	for line := range strings.Lines(string(table)) {
-		protocols = append(protocols, strings.Fields(line)[3])
+	ended := make(chan error, 1)
+	go func() { ended <- w.Run(t.Context()) }()
+	t.Cleanup(func() { require.NoError(t, <-ended) })
+	return w
+}
+
+// The kernel clones every packet for a socket that is bound to IPv4 or IPv6, and passes it to each one that is bound to
+// all protocols.
+func TestKernelSocketsOnTheDataPath(t *testing.T) {
+	const arp, all, none = "0806", "0003", "0060"
+	protocols := func() (bound []string) {
+		table, err := os.ReadFile("/proc/thread-self/net/packet")
+		require.NoError(t, err)
+		for line := range strings.Lines(string(table)) {
+			bound = append(bound, strings.Fields(line)[3])
+		}
+		return bound[1:] // after the heading
 	}
-	require.ElementsMatch(t, []string{"Proto", "0806", "0003", "86dd"}, protocols)
+	ours, _ := newSegment(t)
+	ipv4, ipv6 := ours.runPinging(t, IPv4), ours.runPinging(t, IPv6)
+	require.ElementsMatch(t, []string{arp, all, all}, protocols())
+	require.NoError(t, ipv6.ReceivePingsFor(ipv4))
+	require.ElementsMatch(t, []string{arp, all, none}, protocols())
+}
+
+func TestKernelPingsThroughOneSocket(t *testing.T) {
+	ours, peer, _ := newHosts(t)
+	require.NoError(t, ours.nl.AddrAdd(ours.link(t), addrOf6(vip6)))
+	require.NoError(t, peer.nl.AddrAdd(peer.link(t), addrOf6(peer6)))
+	require.NoError(t, peer.nl.RouteAdd(&netlink.Route{LinkIndex: peer.ifi.Index, Dst: addrOf6(vip6).IPNet}))
+	wires := map[Family]*Wire{IPv4: ours.runPinging(t, IPv4), IPv6: ours.runPinging(t, IPv6)}
+	require.NoError(t, wires[IPv6].ReceivePingsFor(wires[IPv4]))
+	for from, to := range map[netip.Addr]netip.Addr{source: peerAddr, vip6: peer6} {
+		require.Eventually(t, func() bool {
+			count, err := wires[Of(from)].CountPings(t.Context(), from, Host{Addr: to, MACs: peerHost.MACs})
+			return err == nil && count == PingCount{countedPings, countedPings}
+		}, kernelTimeout, time.Millisecond, from)
+	}
+	require.Zero(t, wires[IPv6].Counts()[VerdictMalformed], "an IPv4 packet is no damaged IPv6 packet")
 }
 
 // The socket is bound to all protocols, so it has to tell the frames apart itself.

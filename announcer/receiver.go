@@ -52,6 +52,9 @@ type receiver struct {
 	polling sync.Mutex // guards pollBuf
 	pollBuf [frame.MaxPayload]byte
 	flooded atomic.Bool // the last poll has left pings unread
+
+	// After [Wire.ReceivePingsFor], the receiver of IPv6 reads the pings for that of IPv4. Both are nil otherwise.
+	readsFor, readBy atomic.Pointer[receiver]
 }
 
 // readFrames passes the messages of ARP or neighbor discovery to their listeners and to deliver, until ctx ends or an
@@ -60,6 +63,10 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 	_, shared := r.pings.(sharedPings)
 	return r.read(ctx, r.sock, r.loop, func(in Inbound) {
 		defer r.readUntil.Store(int64(in.Received.Sub(r.began)))
+		if ipv4 := r.readsFor.Load(); ipv4 != nil && frame.IsIPv4(in.Payload) {
+			ipv4.dispatchPing(in)
+			return
+		}
 		if shared && r.dispatchPing(in) {
 			return
 		}
@@ -157,6 +164,9 @@ func (r *receiver) idle() bool { return r.sock.Idle() && r.pingsIdle() }
 
 // pingsIdle is idle for the pings alone. Of a polled socket it speaks as of the last poll.
 func (r *receiver) pingsIdle() bool {
+	if ipv6 := r.readBy.Load(); ipv6 != nil && !ipv6.sock.Idle() {
+		return false
+	}
 	if _, polled := r.pings.(polledSocket); polled {
 		return !r.flooded.Load()
 	}

@@ -134,6 +134,20 @@ func OpenPinging(ifi *net.Interface, f Family, o Options) (w *Wire, err error) {
 	return w, nil
 }
 
+// ReceivePingsFor makes the socket of w, a Wire for IPv6, receive the pings of the Wire for IPv4 on the same interface. Every
+// packet of the interface then passes one socket instead of two. Both must run for as long as either is used. It does nothing
+// unless both come from [OpenPinging].
+func (w *Wire) ReceivePingsFor(ipv4 *Wire) error {
+	ours, shared := w.receiver.pings.(sharedPings)
+	theirs, polled := ipv4.receiver.pings.(kernelPings)
+	if !shared || !polled {
+		return nil
+	}
+	w.receiver.readsFor.Store(ipv4.receiver)
+	ipv4.receiver.readBy.Store(w.receiver)
+	return ours.ReceiveFor(theirs.Packet)
+}
+
 // New returns a Wire that uses sock and closes it. Its frames carry mac.
 func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 	if o.Logger == nil {

@@ -213,8 +213,8 @@ func TestKeeperLosesTheSegment(t *testing.T) {
 // separate drops all frames between two hosts, until heal or the end of the test.
 func separate(s *scene.Scene, a, b *lab.Host) (heal func()) {
 	s.T.Helper()
-	const drop = "type filter hook ingress device \"eth0\" priority 0; ether saddr %s drop"
-	there, back := s.Faults.FilterFrames(a, fmt.Sprintf(drop, b.MAC)), s.Faults.FilterFrames(b, fmt.Sprintf(drop, a.MAC))
+	const drop = "ether saddr %s drop"
+	there, back := s.Faults.Withhold(a, fmt.Sprintf(drop, b.MAC)), s.Faults.Withhold(b, fmt.Sprintf(drop, a.MAC))
 	return func() { there(); back() }
 }
 

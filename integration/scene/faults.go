@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -128,6 +129,15 @@ func (fl Faults) FilterFrames(h *lab.Host, chain string) (undo func()) {
 			fl.s.NoError(h.Filter(context.Background(), "delete table netdev test\n"))
 		}
 	}
+	fl.s.T.Cleanup(undo)
+	return undo
+}
+
+// Withhold makes the switch drop frames for a host by rules of nftables, until undo or the end of the test.
+func (fl Faults) Withhold(h *lab.Host, rules string) (undo func()) {
+	fl.s.T.Helper()
+	fl.s.NoError(h.Withhold(fl.s.T.Context(), rules))
+	undo = sync.OnceFunc(func() { fl.s.NoError(h.Withhold(context.Background(), "")) })
 	fl.s.T.Cleanup(undo)
 	return undo
 }

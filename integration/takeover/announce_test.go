@@ -116,9 +116,7 @@ func TestTwoAnnouncersThatMeet(t *testing.T) {
 // isolate keeps a host from hearing ARP and neighbor discovery on the segment.
 func isolate(s *scene.Scene, h *lab.Host) (hear func()) {
 	s.T.Helper()
-	const chain = "type filter hook ingress device \"eth0\" priority 0; ether type arp drop; " +
-		"icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } drop;"
-	return s.Faults.FilterFrames(h, chain)
+	return s.Faults.Withhold(h, "ether type arp drop; icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } drop")
 }
 
 // TestAnnouncerIsClaimed has a stranger claim the address of an announcer.

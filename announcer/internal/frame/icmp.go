@@ -89,6 +89,9 @@ func (m Ping) checksum(body []byte) uint16 {
 	return checksum(body)
 }
 
+// IsIPv4 reports whether an IP packet has version 4.
+func IsIPv4(packet []byte) bool { return len(packet) > 0 && packet[0]>>4 == 4 }
+
 // DecodePing decodes an IP packet. It reports whether that is an intact ping of this package, or the reply to one.
 func DecodePing(packet []byte) (m Ping, ok bool) {
 	var body []byte

@@ -13,7 +13,6 @@ import (
 	"time"
 	"unsafe"
 
-	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
@@ -49,12 +48,13 @@ type Inbound struct {
 // frames to 60 bytes, as it does for the ARP of the kernel. One goroutine at a time may call
 // Receive, any goroutine the other methods.
 type Packet struct {
-	file      *os.File
-	raw       syscall.RawConn
-	ifindex   int
-	etherType uint16
-	closed    atomic.Bool
-	busy      atomic.Bool // a frame is being read, or the last one is not processed yet
+	file    *os.File
+	raw     syscall.RawConn
+	ifindex int
+	traffic frame.Traffic
+	isTap   bool // it is bound to all protocols
+	closed  atomic.Bool
+	busy    atomic.Bool // a frame is being read, or the last one is not processed yet
 
 	// The reader goroutine owns all following fields.
 	oob  [64]byte // control messages of the last frame
@@ -77,54 +77,17 @@ func open(ifi *net.Interface, t frame.Traffic, flags int) (*Packet, error) {
 		return nil, os.NewSyscallError("socket", err)
 	}
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) // needs CAP_NET_ADMIN; the default works too
+	s := &Packet{ifindex: ifi.Index, traffic: t}
 	err = enableTimestamps(fd)
 	if err == nil {
-		err = bind(fd, ifi.Index, t)
+		s.isTap, err = bindTo(fd, ifi.Index, t)
 	}
 	if err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
-	s := &Packet{file: os.NewFile(uintptr(fd), "packet"), ifindex: ifi.Index, etherType: t.EtherType}
+	s.file = os.NewFile(uintptr(fd), "packet")
 	s.raw, _ = s.file.SyscallConn() // fails only for a nil file
 	return s, nil
-}
-
-// bind makes a socket receive t.
-//
-// A socket for IPv4 or IPv6 gets each packet after the IP stack, which therefore has to clone them all. One for all
-// protocols gets them first, and has dropped them by then, at a third of the cost. So the socket for IPv4 is bound to all
-// protocols, if it can ignore the packets that the host sends (Linux 4.20). It then also sees what an ingress filter
-// drops. That is harmless for pings, but would let a filtered claim through, so the socket for IPv6 stays behind.
-func bind(fd, ifindex int, t frame.Traffic) error {
-	protocol := t.EtherType
-	if t.Filter != nil {
-		program := tapFilter(t)
-		if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}); err != nil {
-			return os.NewSyscallError("setsockopt SO_ATTACH_FILTER", err)
-		}
-		if protocol == unix.ETH_P_IP && unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1) == nil {
-			protocol = unix.ETH_P_ALL
-		}
-	}
-	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: ifindex}))
-}
-
-// tapFilter returns the filter of t for a socket that may get the frames of all protocols and all VLANs.
-func tapFilter(t frame.Traffic) (program []unix.SockFilter) {
-	const vlanID = 0xfff                       // a tag without one only carries a priority
-	head, _ := bpf.Assemble([]bpf.Instruction{ // which are valid
-		bpf.LoadExtension{Num: bpf.ExtProto},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(t.EtherType), SkipTrue: 4},
-		bpf.LoadExtension{Num: bpf.ExtVLANTagPresent},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 3},
-		bpf.LoadExtension{Num: bpf.ExtVLANTag},
-		bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: vlanID, SkipTrue: 1},
-		bpf.RetConstant{Val: 0},
-	})
-	for _, i := range append(head, t.Filter...) {
-		program = append(program, unix.SockFilter{Code: i.Op, Jt: i.Jt, Jf: i.Jf, K: i.K})
-	}
-	return program
 }
 
 // Close makes Receive return. It may be called more than once.
@@ -241,7 +204,7 @@ func (s *Packet) Send(f frame.Frame) error {
 
 // SendUnchecked is Send for a frame that may get lost unnoticed.
 func (s *Packet) SendUnchecked(f frame.Frame) error {
-	to := unix.RawSockaddrLinklayer{Family: unix.AF_PACKET, Protocol: networkOrder(s.etherType), Ifindex: int32(s.ifindex), Halen: uint8(len(f.To))}
+	to := unix.RawSockaddrLinklayer{Family: unix.AF_PACKET, Protocol: networkOrder(s.traffic.EtherType), Ifindex: int32(s.ifindex), Halen: uint8(len(f.To))}
 	copy(to.Addr[:], f.To)
 	return s.control(func(fd int) error {
 		_, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(f.Payload))), uintptr(len(f.Payload)),

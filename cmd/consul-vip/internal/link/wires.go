@@ -45,6 +45,9 @@ func (w *wires) Use(addr netip.Addr) error {
 		opened.SetHardwareAddr(w.mac)
 	}
 	w.of[f] = opened
+	if ipv4, ipv6 := w.of[announcer.IPv4], w.of[announcer.IPv6]; ipv4 != nil && ipv6 != nil {
+		_ = ipv6.ReceivePingsFor(ipv4) // it only saves time: after an error, each wire receives its own
+	}
 	w.used.Set()
 	return nil
 }
