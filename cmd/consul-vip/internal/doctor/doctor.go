@@ -37,6 +37,7 @@ var checks = []check{
 	{"witness", witness, ""},
 	{"icmp", icmp, ""},
 	{"networkd", networkd, ""},
+	{"networkmanager", networkManager, ""},
 	{"sandbox", sandbox, "a check or hook looks for processes that the agent cannot see"},
 	{"programs", programs, ""},
 	{"checks", serviceChecks, ""},

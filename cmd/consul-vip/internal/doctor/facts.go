@@ -64,6 +64,8 @@ type Link struct {
 	// the addresses of other programs.
 	NetworkFile string
 	Kept        bool
+	// Profile is the UUID of the connection by which NetworkManager configures it, or empty.
+	Profile string
 }
 
 // Unplaced is an address whose interface was not found.

@@ -53,6 +53,7 @@ func (f *Facts) readHost() error {
 		l.Identity.Addrs = filter(l.Identity.Addrs, func(p netip.Prefix) bool { return !floating[p.Addr()] })
 		l.Foreign = l.floating(func(addr netip.Addr) bool { return foreign[onLink(addr, l.Index)] })
 		l.NetworkFile, l.Kept = readNetworkd(os.DirFS("/"), l.Index)
+		l.Profile = readNetworkManager(os.DirFS("/"), l.Index)
 	}
 	f.Sysctls = readSysctls(f.Links)
 	return nil
