@@ -55,9 +55,10 @@ func release(c *cluster, f fault) func() {
 
 func drain(c *cluster, f fault) func() { return c.written(c.keys.Drain(c.at(f).name), "") }
 
-func drainAll(c *cluster, _ fault) func() {
+func drainAll(c *cluster, f fault) func() {
 	var undo []func()
 	for _, h := range c.hosts {
+		c.judge.again(f, h)
 		undo = append(undo, c.written(c.keys.Drain(h.name), ""))
 	}
 	return func() {

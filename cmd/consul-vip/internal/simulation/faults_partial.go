@@ -37,7 +37,7 @@ func consulUpgraded(c *cluster, f fault) func() {
 	order := f.rand().Perm(min(len(c.hosts), servers))
 	for n, i := range order {
 		h := c.hosts[i]
-		c.judge.add(hit{fault: f.number, cause: availability.NoConsul, host: h})
+		c.judge.again(f, h)
 		if n == len(order)-1 {
 			c.consul.KillLeader(election)
 		}

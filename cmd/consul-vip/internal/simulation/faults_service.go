@@ -35,7 +35,7 @@ func serviceDies(c *cluster, f fault) func() {
 	var revive []func()
 	for _, h := range c.hosts {
 		if h != c.at(f) && f.draw%3 == 0 { // each host notices it at its own time
-			c.judge.add(hit{fault: f.number, cause: availability.FailedCheck, host: h})
+			c.judge.again(f, h)
 		}
 		if h == c.at(f) || f.draw%3 == 0 {
 			revive = append(revive, h.killService(name))

@@ -66,11 +66,13 @@ func regroupAll(c *cluster, f fault) func() {
 	var undo []func()
 	pause := pick(f.rand(), 0, ms, 300*ms)
 	for _, h := range c.hosts {
+		c.judge.again(f, h)
 		undo = append(undo, c.reconfigure(h, c.regrouping(f)))
 		time.Sleep(pause)
 	}
 	return func() {
-		for _, one := range undo {
+		for i, one := range undo {
+			c.judge.again(f, c.hosts[i])
 			one()
 			time.Sleep(pause)
 		}

@@ -86,6 +86,9 @@ func (j *judge) then(f fault, cause availability.Cause, h *host) {
 	j.finish(-f.number)
 }
 
+// again notes that a fault which goes from host to host has reached one. That is a cause of its own.
+func (j *judge) again(f fault, h *host) { j.add(hit{fault: f.number, cause: f.kind.cause, host: h}) }
+
 // step lets an owner fail in an outage, and waits until every address is served that can be. If the outage comes
 // alone, that failure has the bound of its own cause.
 func (j *judge) step(f fault, cause availability.Cause, begin func()) {

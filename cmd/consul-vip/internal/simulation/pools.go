@@ -161,6 +161,9 @@ func (s services) Registered(ctx context.Context, id string) (bool, error) {
 func serviceLeaves(c *cluster, f fault) func() {
 	var undo []func()
 	for _, h := range c.hosts {
+		if h != c.at(f) && f.draw%4 == 0 {
+			c.judge.again(f, h)
+		}
 		if h == c.at(f) || f.draw%4 == 0 {
 			undo = append(undo, c.reconfigure(h, func(cfg *config.Config) {
 				cfg.VIPs = slices.DeleteFunc(cfg.VIPs, func(v config.VIP) bool { return v.Service != "" })
