@@ -77,8 +77,9 @@ type judge struct {
 // address is what the judge knows of one address.
 type address struct {
 	episode
-	owner       string        // the host that answered last
-	previous    string        // the owner before that
+	owner       string // the host that answered last
+	previous    string // the owner before that, while it may still answer
+	movedAt     time.Duration
 	sharedUntil time.Duration // until then the client may get answers from two hosts
 	silent      bool          // none does now
 	reported    bool          // that it is down

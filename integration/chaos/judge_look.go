@@ -147,6 +147,9 @@ func (s sight) anyConsul() bool {
 // lookAt judges one address. A time without an answer is reported once.
 func (j *judge) lookAt(now time.Duration, i int) (err error) {
 	a, by := &j.addrs[i], j.last.answers[i]
+	if now >= max(a.sharedUntil, a.movedAt+pauseShows) {
+		a.previous = ""
+	}
 	if j.last.shared[i] {
 		a.sharedUntil = now + pauseShows
 	}
@@ -169,7 +172,7 @@ func (j *judge) lookAt(now time.Duration, i int) (err error) {
 		}
 	}
 	if moved {
-		a.previous, a.gaveWay = a.owner, false
+		a.previous, a.movedAt, a.gaveWay = a.owner, now, false
 	}
 	a.silent = by == ""
 	if !a.silent {

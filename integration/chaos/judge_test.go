@@ -150,6 +150,17 @@ func TestJudge(t *testing.T) {
 			s.down(0, 0, "h3")
 		}, want: "more often than its causes explain"},
 		"a stalled host answers once more": {play: func(s *story) { s.stallAndReturn(); s.answer("h2", 0); s.pass(2 * second) }},
+		"the address returns to an earlier owner, while a dead host's kernel has it": {play: func(s *story) {
+			s.end(s.now, s.start(Release, "h1", 0))
+			s.down(0, 0, "h2")
+			s.pass(time.Minute)
+			s.start(HostDeath, "h2", 0)
+			s.shared[0] = true
+			s.down(0, hostCheck, "h1")
+			s.pass(10 * second)
+			s.shared[0] = false
+			s.pass(2 * second)
+		}},
 		"a stalled host wins the address back": {
 			play: func(s *story) { s.stallAndReturn(); s.pass(2 * second) }, want: "more often than its causes explain",
 		},
