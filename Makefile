@@ -136,6 +136,7 @@ soak-chaos: lab consul build ## inject 1,000 faults in several labs side by side
 LONG := INTEGRATION_PATRONI=1 INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_CAPPED=20 INTEGRATION_ALARM=1m \
   INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5 INTEGRATION_VARIANTS=1 INTEGRATION_LONG=1
 soak-lab: ## run the tests in the lab with long settings
+	@sh integration/deps.sh long
 	$(LONG) $(MAKE) integration
 
 COUNT ?= 200

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Installs the missing Debian packages that the lab needs. With an argument, "test", "bench" or
-# "kernels", it also installs those that the tests, the benchmark or kernels.sh need. Prints nothing
-# if no package is missing. Without root or sudo it prints the command to run and exits
-# with 1.
+# Installs the missing Debian packages that the lab needs. With an argument, "test", "long",
+# "bench" or "kernels", it also installs those that the tests, the long tests, the benchmark or
+# kernels.sh need. Prints nothing if no package is missing. Without root or sudo it prints the
+# command to run and exits with 1.
 set -eu
 
 missing=""
@@ -34,7 +34,6 @@ test)
 	need keepalived command -v keepalived            # import is compared with it
 	need haproxy command -v haproxy                  # a recipe puts the address in front of it
 	need radvd command -v radvd                      # it advertises a shared default route
-	need network-manager command -v nmcli            # it reconfigures a host's interface
 	need mandoc command -v mandoc                    # it reads the manual pages
 	need mkdocs command -v mkdocs                    # it writes the documentation as a site
 	need lintian command -v lintian                  # it reads the packages of a release
@@ -47,6 +46,9 @@ test)
 	need postgresql ls /usr/lib/postgresql/*/bin/postgres
 	need patroni command -v patroni
 	need python3-consul /usr/bin/python3 -c 'import consul'
+	;;
+long)
+	need network-manager command -v nmcli # it reconfigures a host's interface
 	;;
 bench)
 	need keepalived command -v keepalived # its service does not start without a configuration
