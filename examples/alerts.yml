@@ -248,6 +248,18 @@ groups:
             which therefore takes no address that requires it while another host can.
             "consul-vip status -local" on that host shows the reason.
 
+      - alert: ConsulVIPProbesDropped
+        expr: consul_vip_dropped_probes > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The network drops the {{ $labels.kind }} probes of {{ $labels.instance }}"
+          description: >-
+            An owner in {{ $labels.cluster }} answers the pings of {{ $labels.instance }}, but not its
+            {{ $labels.kind }} probes. A takeover can then overlook a machine that has the address.
+            "consul-vip doctor" on that host says what it costs and what to allow.
+
       - alert: ConsulVIPHookFailing
         expr: sum by (cluster, instance, hook) (increase(consul_vip_hook_runs_total{result="failure"}[15m])) > 0
         labels:

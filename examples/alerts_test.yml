@@ -287,6 +287,17 @@ tests:
         exp_samples:
           - {value: 1, labels: 'ALERTS{alertname="ConsulVIPKeeping", alertstate="firing", severity="critical", cluster="a", instance="h1", vip="10.0.0.1"}'}
 
+  - name: a switch drops one kind of probe
+    interval: 15s
+    input_series:
+      - {series: 'consul_vip_dropped_probes{cluster="a",instance="h2",kind="unicast"}', values: '0x3 1x30'}
+      - {series: 'consul_vip_dropped_probes{cluster="a",instance="h2",kind="broadcast"}', values: '0x34'}
+    promql_expr_test:
+      - expr: ALERTS{alertname="ConsulVIPProbesDropped", alertstate="firing"}
+        eval_time: 7m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertname="ConsulVIPProbesDropped", alertstate="firing", severity="warning", cluster="a", instance="h2", kind="unicast"}'}
+
   - name: a service that works nowhere
     interval: 15s
     input_series:

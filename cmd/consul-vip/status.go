@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -31,8 +32,9 @@ func (c *statusCommand) Help() string {
     - the service that has asked for it, if it is from a pool
 
   On a terminal the table leaves out columns until it fits. Further tables list
-  the addresses that services have given back in the last day, and the tags that
-  nodes ignore. With -json they go to standard error.
+  the addresses that services have given back in the last day, the tags that
+  nodes ignore, and the probes that the network drops. With -json they go to
+  standard error.
 
   With an address or a group it tells all about that, in words: the owner, since
   when and why, who is next, who cannot take it and why, and the last events of
@@ -111,6 +113,7 @@ func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Op
 	// The JSON is a list of addresses, and has no place for the further tables.
 	s, out := newSheet(c.screen), c.stdout
 	writeUnserved(s, keys)
+	writeDroppedProbes(s, keys)
 	if f.json {
 		out = c.stderr
 	}
@@ -118,6 +121,17 @@ func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Op
 		_, err = fmt.Fprintf(out, "\n%s", s)
 	}
 	return cmp.Or(err, ownerless(rows))
+}
+
+// writeDroppedProbes writes the owners that the members have found not to answer probes.
+func writeDroppedProbes(s *sheet, keys *state.State) {
+	var rows [][]string
+	for _, node := range slices.Sorted(maps.Keys(keys.Members)) {
+		for _, p := range peer.DroppedProbes(keys, node) {
+			rows = append(rows, []string{node, p.Fault() + ": " + p.Cost()})
+		}
+	}
+	s.table("NODE\tTHE NETWORK DROPS PROBES", rows)
 }
 
 // watch shows every change of all addresses, or of those with a name, until SIGTERM or SIGINT arrives.

@@ -50,6 +50,9 @@ func localTables(s *status.Snapshot, now time.Time, width int) []byte {
 	if len(s.Stuck) > 0 {
 		b.say("Stuck: %s", strings.Join(s.Stuck, ", "))
 	}
+	for _, p := range s.DroppedProbes {
+		b.say("Network: %s: %s", p.Fault(), p.Cost())
+	}
 
 	var rows [][]string
 	for _, a := range s.Addresses {

@@ -202,6 +202,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		Addresses: func(l *link.Link) int { return len(a.vipsOn(l)) }, MaxARPRate: empty.MaxARPRate,
 	})
 	a.hosts = hostwatch.New(p.member, a.watched, a.background.spawn, a.log)
+	a.prober = hostwatch.NewProber(p.member, a.watched, a.log)
 	a.reporter = &reporter{
 		parts: p, loops: m.Loops, version: o.Version, started: time.Now(),
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),

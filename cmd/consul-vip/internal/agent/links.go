@@ -7,6 +7,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -24,7 +25,10 @@ func (a *agent) onLinksChanged(changed ...*link.Link) {
 }
 
 // describe tells the other members about this host.
-func (a *agent) describe() { a.member.Describe(a.links.Describe(a.pools.published, a.settings.shared)) }
+func (a *agent) describe() {
+	dropped, _ := a.prober.Dropped()
+	a.member.Describe(a.links.Describe(peer.Description{Pools: a.pools.published, Settings: a.settings.shared, DroppedProbes: dropped}))
+}
 
 // updateLocks updates the lock of every VIP.
 func (a *agent) updateLocks() {

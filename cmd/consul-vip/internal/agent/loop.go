@@ -80,6 +80,7 @@ type agent struct {
 	links     *link.Set
 	noLink    *link.Link // without an interface, for addresses with bind = false
 	hosts     *hostwatch.Watcher
+	prober    *hostwatch.Prober
 
 	relocateDue <-chan time.Time // nil unless the interfaces may have changed
 	locating    *failurelog.Log
@@ -130,6 +131,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	}
 	a.background.spawn(a.member.Run)
 	a.background.spawn(a.hooks.Run)
+	a.background.run(a.prober.Run)
 	if o.ServicesACL != nil {
 		a.background.spawn(o.ServicesACL.Run)
 	}
@@ -180,6 +182,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 	tick := time.NewTicker(loopWatchdog / 4)
 	defer tick.Stop()
 	keys, keysChanged := a.followKeys(nil)
+	_, probed := a.prober.Dropped()
 	for reason == nil || len(a.slots) > 0 {
 		var err error
 		alive.Turn(loopWatchdog)
@@ -201,6 +204,10 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			keys, keysChanged = a.followKeys(keys)
 		case <-a.hosts.UpdateDue():
 			a.onVerdicts(a.hosts.Update())
+			a.prober.Update()
+		case <-probed:
+			_, probed = a.prober.Dropped()
+			a.describe()
 		case <-a.hosts.JudgeDue():
 			a.onVerdicts(a.hosts.Judge())
 		case <-a.links.DeadEndsDue():

@@ -56,6 +56,7 @@ func (a *agent) inspect() inspection {
 		Checks: a.services.status(), HostChecks: a.hosts.Status(), Settings: a.settings.private,
 		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.hosts.Misses()},
 	}, make([]*vip.VIP, 0, len(a.slots))}
+	i.DroppedProbes, _ = a.prober.Dropped()
 	for _, s := range a.slots {
 		i.vips = append(i.vips, s.vip)
 	}

@@ -2,7 +2,7 @@
 // the host's other programs. It changes nothing, but may run the service checks.
 //
 // [Gather] reads the [Facts], and [Examine] applies the checks, which are pure. [Warn] logs the findings of
-// the same checks at the agent's start. Gather joins the goroutines that ping other hosts and run checks.
+// the same checks at the agent's start. Gather joins the goroutines that ping and probe other hosts, and those that run checks.
 package doctor
 
 import (
@@ -36,6 +36,7 @@ var checks = []check{
 	{"udp", udp, ""},
 	{"witness", witness, ""},
 	{"icmp", icmp, ""},
+	{"probes", probes, ""},
 	{"networkd", networkd, ""},
 	{"networkmanager", networkManager, ""},
 	{"sandbox", sandbox, "a check or hook looks for processes that the agent cannot see"},

@@ -83,7 +83,7 @@ func member(number int, vips ...string) leasestate.Member {
 type situation struct {
 	change func(*Facts)
 	status Status
-	text   string // in what it has found, or its fix
+	text   string // in what it has found, its cost or its fix
 }
 
 func expect(t *testing.T, check string, situations map[string]situation) {
@@ -95,7 +95,7 @@ func expect(t *testing.T, check string, situations map[string]situation) {
 		require.NotEmpty(t, findings, name)
 		got := findings[0]
 		assert.Equal(t, s.status, got.Status, "%s: %v", name, got)
-		assert.Contains(t, got.Found+"\n"+got.Fix+"\n", s.text, name)
+		assert.Contains(t, got.Found+"\n"+got.Cost+"\n"+got.Fix+"\n", s.text, name)
 		assert.Equal(t, got.Wrong(), got.Cost != "" && got.Fix != "", "%s: a cost and a fix", name)
 	}
 }

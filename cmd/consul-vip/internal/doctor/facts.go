@@ -29,6 +29,7 @@ type Facts struct {
 	UDPSockets   []netip.AddrPort // that are bound and not connected
 	Sysctls      Sysctls
 	Pings        []Pinged
+	Probes       []Probed
 	Programs     []Program // of the checks and hooks
 	Sandbox      *Sandbox  // nil if systemd does not run the agent
 	Results      []Result  // of the required checks
@@ -99,6 +100,7 @@ func Gather(ctx context.Context, cfg *config.Config, flags *consul.Flags) (*Fact
 	f.UDPSockets, f.Sandbox = readSockets("udp", stateClose), unitSandbox(ctx)
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
 	f.readResults(ctx, client)
+	f.readProbes(ctx)
 	return f, nil
 }
 

@@ -65,14 +65,28 @@ func (f *Facts) pingTargets(l Link, family announcer.Family) (targets []Pinged) 
 	return filter(targets, func(p Pinged) bool { return l.Identity.Source(p.host.Addr).IsValid() })
 }
 
+// openWire opens a wire, and runs it until ctx ends or closeWire is called.
+func openWire(ctx context.Context, l Link, family announcer.Family) (wire *announcer.Wire, closeWire func(), err error) {
+	wire, err = announcer.OpenPinging(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, family, announcer.Options{})
+	if err != nil {
+		return nil, nil, err
+	}
+	var running sync.WaitGroup
+	running.Go(func() { _ = wire.Run(ctx) }) // each caller of the wire gets the error
+	return wire, func() {
+		_ = wire.Close()
+		running.Wait()
+	}, nil
+}
+
 // pingAll fills in the results of targets. It joins its goroutines.
 func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pinged) []Pinged {
-	wire, err := announcer.OpenPinging(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, family, announcer.Options{})
+	wire, closeWire, err := openWire(ctx, l, family)
 	if err != nil {
 		return []Pinged{{Name: l.Name, Err: err}}
 	}
-	var running, pinging sync.WaitGroup
-	running.Go(func() { _ = wire.Run(ctx) }) // each ping gets the error
+	defer closeWire()
+	var pinging sync.WaitGroup
 	for i := range targets {
 		pinging.Go(func() {
 			p := &targets[i]
@@ -88,8 +102,6 @@ func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pin
 		})
 	}
 	pinging.Wait()
-	_ = wire.Close()
-	running.Wait()
 	return targets
 }
 

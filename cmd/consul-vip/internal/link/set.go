@@ -185,10 +185,10 @@ func (s *Set) DeadEnds() {
 	}
 }
 
-// Describe returns what the other members read about this host. An unusable link has no addresses: as a
+// Describe adds the links to what the other members read about this host. An unusable link has no addresses: as a
 // witness that never answers, it would make them wait for a dead owner's TTL.
-func (s *Set) Describe(pools peer.Pools, settings map[string]string) leasestate.Owner {
-	d := peer.Description{MaxARPRate: s.MaxARPRate, Pools: pools, Settings: settings}
+func (s *Set) Describe(d peer.Description) leasestate.Owner {
+	d.MaxARPRate = s.MaxARPRate
 	for _, l := range s.links {
 		state, _ := l.state.Get()
 		described := peer.DescribedLink{Interface: l.Name, MACs: peer.FormatMACs(state.Identity.MACs)}

@@ -179,6 +179,10 @@ func (w *wires) CheckHost(ctx context.Context, c announcer.HostCheckConfig, chan
 	return w.wire(c.Host.Addr).CheckHost(ctx, c, changed)
 }
 
+func (w *wires) TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error) {
+	return w.wire(t.Addr).TryProbes(ctx, t)
+}
+
 // Meet is [announcer.Wire.Meet]. It returns at once if the host's family is not in use.
 func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
 	wire := w.wire(host)
@@ -252,6 +256,7 @@ type Wire interface {
 	CatchUp(ctx context.Context, addr netip.Addr) bool
 
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
+	TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error)
 	Meet(ctx context.Context, source, host netip.Addr) error
 	Met(host netip.Addr) bool
 	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool

@@ -18,6 +18,8 @@ type Description struct {
 	MaxARPRate int             `json:"max_arp_rate,omitempty"`
 	// Settings are those that should be the same on all hosts: see package drift. An older agent publishes none.
 	Settings map[string]string `json:"settings,omitempty"`
+	// DroppedProbes are the first few owners that do not answer this host's probes.
+	DroppedProbes []Probes `json:"dropped_probes,omitempty"`
 }
 
 // DescribedLink is a link of an instance that has, or may get, addresses.

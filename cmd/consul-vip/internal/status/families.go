@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 )
 
 // adder adds a series to a family. The label values are in the order of the family's labels.
@@ -50,6 +52,7 @@ var families = []family{
 		func(s *Snapshot, add adder) { addAll(s.Counters.ConsulErrors, add) }},
 	{"contested", gauge, []string{"vip"}, "1 if all agents leave the address alone because a station that is no member has it, else 0.",
 		ofVIP(func(v *Address) float64 { return number(v.Contested) })},
+	{"dropped_probes", gauge, []string{"kind"}, "Owners that answer this host's pings, but no probe of a kind: unicast or broadcast. It counts up to 5.", addDroppedProbes},
 	{"frames_total", counter, []string{"verdict"}, "Frames received on all interfaces with floating addresses, by what they were.",
 		func(s *Snapshot, add adder) { addAll(s.Counters.Frames, add) }},
 	{"frames_sent_total", counter, []string{"kind"}, "Frames that the agent has sent, without its kernel's answers: announcement, probe (other ARP or neighbor discovery), handover and ping.",
@@ -164,4 +167,14 @@ func (f *family) writeSeries(out *bufio.Writer, value float64, labels []string) 
 	out.WriteByte(' ')
 	out.Write(strconv.AppendFloat(out.AvailableBuffer(), value, 'g', -1, 64))
 	out.WriteByte('\n')
+}
+
+func addDroppedProbes(s *Snapshot, add adder) {
+	owners := map[string]uint64{peer.Unicast: 0, peer.Broadcast: 0}
+	for _, p := range s.DroppedProbes {
+		for _, kind := range p.Dropped {
+			owners[kind]++
+		}
+	}
+	addAll(owners, add)
 }

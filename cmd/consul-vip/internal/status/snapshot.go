@@ -38,6 +38,8 @@ type Snapshot struct {
 	Checks      []Check           `json:"checks"`
 	HostChecks  []HostCheck       `json:"host_checks"`
 	Transitions []Transition      `json:"transitions"` // the most recent
+	// DroppedProbes are the first few owners that answer this host's pings, but not its probes.
+	DroppedProbes []peer.Probes `json:"dropped_probes,omitempty"`
 
 	Keys     *leasestate.State `json:"-"` // the latest state of the keys, or nil before the first
 	Hold     time.Duration     `json:"-"` // until the hold deadline; 0 if nothing may be held

@@ -109,6 +109,9 @@ func warningsOf(l *status.Snapshot) (list []warning) {
 	if len(l.Stuck) > 0 {
 		list = append(list, warning{Title: "Parts of the agent are stuck", Text: strings.Join(l.Stuck, ", ")})
 	}
+	for _, p := range l.DroppedProbes {
+		list = append(list, warning{Title: "The network drops probes", Text: p.Fault() + ": " + p.Cost()})
+	}
 	tags := firstOf(l.IgnoredTags, shownTags)
 	for _, i := range tags.Shown {
 		list = append(list, warning{Title: "A tag is ignored", Text: fmt.Sprintf("%s of the service %s: %s", i.Tag, i.Service, i.Reason)})

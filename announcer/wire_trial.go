@@ -1,0 +1,160 @@
+package announcer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+)
+
+const (
+	// trialWindow is how long the answers to a trial's frames may take. It is generous, because a switch may inspect ARP
+	// in software.
+	trialWindow = 5 * answerWindow
+
+	// A probe is a miss only if trialPings before it and as many behind it were all answered. Whatever share of all frames
+	// a link loses, a miss is then at least nine times rarer than an answer, so trialMisses come first once in 10⁷ trials.
+	trialPings  = 2
+	trialMisses = 10
+
+	// trialAnswers without a miss between them show that probes pass. A single one may be meant for another process
+	// on this host, or with IPv6 be an announcement.
+	trialAnswers = 2
+
+	// A trial of one kind of probe gives up after trialRounds, or after trialSilence rounds in a row without any answer.
+	trialRounds  = 50
+	trialSilence = 4
+
+	// cappedTrialPause leaves most of a budget to proofs and host checks.
+	cappedTrialPause = 2 * time.Second
+)
+
+// A Trial asks whether the network carries the probes that a proof relies on.
+type Trial struct {
+	Addr   netip.Addr
+	Owner  Host          // has Addr; it needs a MAC
+	Source netip.Addr    // an address of this host on the segment
+	Pause  time.Duration // after each probe; with a budget it is at least 2 s
+}
+
+// A Passage says what becomes of a kind of probe.
+type Passage int
+
+// The passages.
+const (
+	PassageUnknown Passage = iota // the owner has answered too few pings to tell
+	PassageOpen                   // the owner answers
+	PassageDropped                // the owner answers pings, and no probe
+)
+
+// Passages are the result of a [Trial].
+type Passages struct{ Unicast, Broadcast Passage }
+
+// TryProbes finds out whether unicast and broadcast probes are answered: a host that answers pings for an address has it,
+// and must answer probes too. That usually takes two probes of each kind, and ten of a kind that is dropped. A host that
+// answers no ping gets no probe. The Wire must have [Options.Pings].
+//
+// The error wraps ErrUnsupportedFamily or ErrNotSent, or is ErrClosed or the cause of ctx.
+func (w *Wire) TryProbes(ctx context.Context, t Trial) (p Passages, err error) {
+	t.Addr, t.Source = t.Addr.Unmap(), t.Source.Unmap()
+	switch {
+	case !w.sender.canPing(), len(t.Owner.MACs) == 0:
+		return p, errors.New("try probes: the wire has no ping socket, or the owner no MAC")
+	case !w.family.has(t.Source), !w.family.has(t.Addr):
+		return p, fmt.Errorf("try probes for %s from %s: %w", t.Addr, t.Source, ErrUnsupportedFamily)
+	case w.sender.budget.Limited():
+		t.Pause = max(t.Pause, cappedTrialPause)
+	}
+	r := &trial{Trial: t, wire: w, pinger: &pinger{host: t.Owner}}
+	w.neighbors.pingers.add(t.Addr, r.pinger, nil)
+	defer w.neighbors.pingers.remove(t.Addr, r.pinger)
+	p.Unicast, err = r.run(ctx, t.Owner.MACs[0])
+	if p.Unicast != PassageUnknown {
+		p.Broadcast, err = r.run(ctx, frame.Broadcast)
+	}
+	return p, err
+}
+
+// trial is one call of TryProbes.
+type trial struct {
+	Trial
+	wire   *Wire
+	pinger *pinger
+}
+
+// run tries the probes to one MAC.
+func (t *trial) run(ctx context.Context, to net.HardwareAddr) (Passage, error) {
+	var answers, misses, silence int
+	for range trialRounds {
+		pings, err := t.ping(ctx)
+		answered := false
+		silence++
+		if err == nil && pings > 0 {
+			var behind int
+			answered, behind, err = t.probe(ctx, to)
+			pings, silence = pings+behind, 0
+		}
+		switch {
+		case answered:
+			answers++
+		case pings == 2*trialPings:
+			answers, misses = 0, misses+1
+		}
+		if err == nil {
+			err = sleep(ctx, t.Pause)
+		}
+		switch {
+		case err != nil, silence == trialSilence:
+			return PassageUnknown, err
+		case answers == trialAnswers:
+			return PassageOpen, nil
+		case misses == trialMisses:
+			return PassageDropped, nil
+		}
+	}
+	return PassageUnknown, nil
+}
+
+// probe sends one probe and pings behind it. It returns whether the probe was answered, and how many of the pings.
+func (t *trial) probe(ctx context.Context, to net.HardwareAddr) (answered bool, pings int, err error) {
+	w := t.wire
+	indirect := t.Addr.Is4() || !IsStation(to) // other claims do not answer this probe
+	var heard atomic.Bool
+	l := w.receiver.onClaim(t.Addr, func(c Claim) {
+		if c.Indirect == indirect && t.Owner.Has(c.MAC) {
+			heard.Store(true)
+		}
+	})
+	defer l.Close()
+	err = w.sender.sendOne(ctx, pace.ProbeLane, func(own net.HardwareAddr) frame.Frame {
+		heard.Store(false) // the frame may have waited for the budget
+		return w.sender.protocol.Probe(to, own, t.Source, t.Addr, t.Owner.Addr)
+	})
+	if err != nil {
+		return false, 0, err
+	}
+	pings, err = t.ping(ctx)
+	if !w.CatchUp(ctx) {
+		pings = 0 // the answer may still wait in the socket
+	}
+	return heard.Load(), pings, err
+}
+
+// ping pings the address at the owner, and returns the number of answers.
+func (t *trial) ping(ctx context.Context) (int, error) {
+	w := t.wire
+	w.receiver.pollPings()
+	before := t.pinger.count()
+	for range trialPings {
+		w.sender.ping(t.Owner.MACs[0], t.Source, t.Addr)
+	}
+	err := sleep(ctx, trialWindow)
+	w.receiver.pollPings()
+	return min(int(t.pinger.count()-before), trialPings), err // another caller may ping the address too
+}

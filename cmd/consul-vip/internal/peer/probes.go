@@ -1,0 +1,69 @@
+package peer
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// The kinds of probe.
+const (
+	Unicast   = "unicast"
+	Broadcast = "broadcast"
+)
+
+// Probes says what becomes of a host's probes to an owner that answers its pings.
+type Probes struct {
+	Owner     string     `json:"owner"`
+	Interface string     `json:"interface"` // of the host that has sent them
+	VIP       netip.Addr `json:"vip"`
+	Dropped   []string   `json:"dropped"` // the kinds that get no answer
+}
+
+// With returns p with the result of a trial.
+func (p Probes) With(found announcer.Passages) Probes {
+	p.Dropped = []string{}
+	if found.Unicast == announcer.PassageDropped {
+		p.Dropped = append(p.Dropped, Unicast)
+	}
+	if found.Broadcast == announcer.PassageDropped {
+		p.Dropped = append(p.Dropped, Broadcast)
+	}
+	return p
+}
+
+// Kinds names the kinds that are dropped.
+func (p Probes) Kinds() string { return strings.Join(p.Dropped, " and ") }
+
+// Fault describes probes that are dropped.
+func (p Probes) Fault() string {
+	return fmt.Sprintf("%s answers pings for %s on %s, but no %s probe", p.Owner, p.VIP, p.Interface, strings.Join(p.Dropped, " or "))
+}
+
+// Cost says what can happen because probes are dropped, unless takeover is "strict".
+func (p Probes) Cost() string {
+	if slices.Contains(p.Dropped, Unicast) {
+		return "a living owner looks silent, so two hosts can have the address"
+	}
+	return "a takeover does not find another machine that has the address"
+}
+
+// DroppedProbes returns what a member has published about probes that get no answer.
+func DroppedProbes(s *leasestate.State, node string) []Probes {
+	return descriptionOf(s, node).DroppedProbes
+}
+
+// Trial returns the trial of the probes to the owner of an address. There is none unless another host has bound the
+// address, and this one has an address to ping it from.
+func (l Local) Trial(s *leasestate.State, addr netip.Addr) (t announcer.Trial, possible bool) {
+	lock := s.Locks[addr.String()]
+	if lock.Session == "" || lock.Record.State != leasestate.RecordHeld {
+		return t, false
+	}
+	t = announcer.Trial{Addr: addr, Owner: DecodeOwner(lock.Record.Owner).Station(), Source: l.Identity.Source(addr)}
+	return t, t.Source.IsValid() && len(t.Owner.MACs) > 0 && !t.Owner.Has(l.MAC)
+}
