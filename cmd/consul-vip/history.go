@@ -27,8 +27,8 @@ func (*historyCommand) Synopsis() string { return "Show when and why addresses h
 func (c *historyCommand) Help() string {
 	return help("history [ADDRESS|GROUP] [-since=TIME] [-node=NODE] [-follow] [-json] [options]", `
   Shows one line for each event, the oldest first: the addresses that moved
-  together, their owners before and after, the cause, how long they were down as
-  far as a member knows, and a detail in words. The causes are:
+  together, their owners before and after, the cause, how long they were down if
+  a member has measured it, and a detail in words. The causes are:
 
     requested     an operator has moved, released or pinned the address
     drain         the owner was drained
@@ -149,7 +149,7 @@ func (f *operatorFlags) journals(ctx context.Context) ([]history.Journal, error)
 	return journals, nil
 }
 
-const eventsHead = "TIME\tADDRESSES\tFROM\tTO\tCAUSE\tDOWN\tDETAIL"
+const eventsHead = timeColumn + "\tADDRESSES\tFROM\tTO\tCAUSE\tDOWN\tDETAIL"
 
 func eventRows(events []history.Event) (rows [][]string) {
 	for _, e := range events {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -118,6 +121,21 @@ func TestEverythingFitsTheTerminal(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLongNamesLeaveTheTimeWhole(t *testing.T) {
+	e := history.Event{
+		Time: time.Now(), Addresses: []string{"192.168.100.200"}, From: "lb1.ams.example.com", To: "lb2.ams.example.com",
+		Cause: cause.FailedCheck, Down: new(history.Milliseconds(229)),
+	}
+	text := (&eventPrinter{width: 80}).text(eventRows([]history.Event{e}))
+	assert.Regexp(t, regexp.QuoteMeta(e.Time.Format(time.RFC3339))+` .* lb1\S+ +lb2\S+ .* 229ms`, text)
+}
+
+func TestAStopIsSaidOnce(t *testing.T) {
+	const record = `{"state":"held","node":"h1","session":"s1","since":"2026-01-02T03:04:05Z","moved":{"from":"h2","reason":"stopped by signal: terminated"}}`
+	_, out := ask(t, []pair{{"web/.members/h1", []byte(`{"vips":{"10.0.0.1":100}}`), "s1"}, {"web/10.0.0.1/.lock", []byte(record), "s1"}}, "status 10.0.0.1")
+	assert.Contains(t, out, "It came from h2. The agent there was stopped.\n")
 }
 
 func TestWatchPrintsWhatHasChanged(t *testing.T) {

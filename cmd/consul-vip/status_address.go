@@ -11,6 +11,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
+	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -119,14 +120,22 @@ func (a *account) lastEvent(events []history.Event) {
 		switch {
 		case e.To != a.row.Node || a.row.State == state.StatusForeign: // the history lags
 		case e.To == "":
-			a.say("  %s left it at %s. The cause was %s: %s.", e.From, e.Time.Local().Format(time.RFC3339), e.Cause, e.Detail)
+			a.say("  %s left it at %s. %s", e.From, e.Time.Local().Format(time.RFC3339), causeText(e))
 		case e.From == "":
 			a.say("  %s took it because %s.", e.To, e.Detail)
 		default:
-			a.say("  It came from %s%s. The cause was %s: %s.", e.From, down, e.Cause, e.Detail)
+			a.say("  It came from %s%s. %s", e.From, down, causeText(e))
 		}
 		return
 	}
+}
+
+// causeText says why an address has moved, as a sentence.
+func causeText(e history.Event) string {
+	if e.Cause == cause.Stop && strings.HasPrefix(e.Detail, "stopped by signal") {
+		return "The agent there was stopped."
+	}
+	return fmt.Sprintf("The cause was %s: %s.", e.Cause, e.Detail)
 }
 
 // line tells who is next, and why the other members are not.

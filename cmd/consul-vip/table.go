@@ -22,6 +22,9 @@ const (
 	// below its row.
 	roomyNote  = 32
 	narrowNote = 24
+	// The column timeColumn is clipped only when no other is wider than shortestCell.
+	timeColumn   = "TIME"
+	shortestCell = 6
 	// listedAddresses is how many addresses a cell names.
 	listedAddresses = 3
 )
@@ -48,7 +51,7 @@ type table struct {
 }
 
 // newTable lays out rows. The cells of head are separated by tabs. To fit a screen it leaves out the optional
-// columns, in their order, and then clips the widest.
+// columns, in their order, and then clips the widest. It spares a time as long as it can, which is of no use without its end.
 func newTable(head string, rows [][]string, screen int, optional ...string) *table {
 	t := &table{head: strings.Split(head, "\t"), screen: screen}
 	t.widths = make([]int, len(t.head)-1)
@@ -68,9 +71,21 @@ func newTable(head string, rows [][]string, screen int, optional ...string) *tab
 		}
 	}
 	for t.offset(len(t.widths))-columnGap > screen && slices.Max(t.widths) > 1 {
-		t.widths[slices.Index(t.widths, slices.Max(t.widths))]--
+		t.widths[t.toClip()]--
 	}
 	return t
+}
+
+// toClip returns the column that loses a character next.
+func (t *table) toClip() int {
+	others := slices.Clone(t.widths)
+	if i := slices.Index(t.head, timeColumn); i >= 0 {
+		others[i] = 0
+	}
+	if slices.Max(others) > shortestCell {
+		return slices.Index(others, slices.Max(others))
+	}
+	return slices.Index(t.widths, slices.Max(t.widths))
 }
 
 // offset returns where a column begins.
