@@ -20,7 +20,7 @@ func TestTimeline(t *testing.T) {
 		{Time: noon.Add(-10 * time.Second), Addresses: []string{"10.0.0.3"}, From: "h2", Cause: cause.Stop},
 		{Time: noon.Add(-20 * time.Second), Addresses: group, From: "h2", To: "h1", Cause: cause.Outage, Down: new(history.Milliseconds(5000))},
 		{Time: noon.Add(-48 * time.Second), Addresses: append(group, "10.0.0.3"), From: "h1", To: "h2", Cause: cause.Drain},
-	}, noon)
+	}, status.Consul{}, noon)
 	var lanes []string
 	for _, l := range line.Lanes.Shown {
 		text := fmt.Sprint(l.Addresses)
@@ -30,6 +30,18 @@ func TestTimeline(t *testing.T) {
 		lanes = append(lanes, text)
 	}
 	assert.Equal(t, []string{"[10.0.0.1 10.0.0.2] h1 58+42 h2 2+46 h1 0+2 nobody 48+10", "[10.0.0.3] h2 2+76 h1 0+2 nobody 78+22"}, lanes)
+}
+
+// The owner may have died in the outage.
+func TestTimelineEndsAtConsulsLastAnswer(t *testing.T) {
+	answered, failed := noon.Add(-24*time.Second), noon.Add(-20*time.Second)
+	line := timelineOf([]history.Event{{Time: noon.Add(-48 * time.Second), Addresses: []string{"10.0.0.1"}, To: "h1", Cause: cause.Vacant}},
+		status.Consul{LastContact: &answered, FailingSince: &failed}, noon)
+	var bars []string
+	for _, b := range line.Lanes.Shown[0].Bars {
+		bars = append(bars, fmt.Sprintf("%s %s %v+%v", b.Node, b.Class, b.X, b.Width))
+	}
+	assert.Equal(t, []string{"unknown unknown 50+50", "h1 n0 2+48"}, bars)
 }
 
 // During an outage the keys are old, and this host knows better what it has.

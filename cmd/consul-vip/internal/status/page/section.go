@@ -37,7 +37,7 @@ func sectionsOf(v *View, rows []row, now time.Time) []section {
 		{"now", presentOf(l, now)},
 		{"warnings", warningsOf(l)},
 		{"summary", summaryOf(rows, outdated(l))},
-		{"timeline", timelineOf(events.Shown, now)},
+		{"timeline", timelineOf(events.Shown, l.Consul, now)},
 		{"moves", moves{events, v.Unread}},
 		{"transitions", transitions},
 		{"checks", failingFirst(l.Checks, func(c status.Check) bool { return c.Fit })},

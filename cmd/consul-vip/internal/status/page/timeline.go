@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 )
 
 const (
@@ -25,6 +26,8 @@ const (
 type timeline struct {
 	From, Until time.Time
 	Lanes       list[lane]
+
+	known time.Time // until when the events tell the owners
 }
 
 // lane is the owners of addresses that have always moved together.
@@ -43,7 +46,8 @@ type bar struct {
 }
 
 // timelineOf draws events, the newest first. Its end advances in steps, so that most editions need not send it.
-func timelineOf(events []history.Event, now time.Time) (t timeline) {
+// While Consul does not answer, the owners are known only until its last answer.
+func timelineOf(events []history.Event, consul status.Consul, now time.Time) (t timeline) {
 	if len(events) == 0 {
 		return t
 	}
@@ -54,6 +58,10 @@ func timelineOf(events []history.Event, now time.Time) (t timeline) {
 		step *= 2
 	}
 	t.From, t.Until = first.Truncate(step).Add(-step), last.Truncate(step).Add(step)
+	t.known = t.Until
+	if consul.FailingSince != nil {
+		t.known = *cmp.Or(consul.LastContact, consul.FailingSince)
+	}
 	colour := coloursOf(events)
 	lanes, own := lanesOf(events)
 	t.Lanes = firstOf(lanes, shownLanes)
@@ -114,7 +122,11 @@ func (t *timeline) bars(positions []int, events []history.Event, colour map[stri
 			gaps = append(gaps, b)
 		}
 	}
-	until := t.Until
+	until := slices.MaxFunc([]time.Time{t.known, events[positions[0]].Time}, time.Time.Compare)
+	if until.Before(t.Until) {
+		add("unknown", until, t.Until, "Consul does not answer")
+		owners[0].Class = "unknown"
+	}
 	for _, i := range positions {
 		e := events[i]
 		title := fmt.Sprintf("%s: %s → %s, %s: %s", stamp(e.Time), orNobody(e.From), orNobody(e.To), e.Cause, e.Detail)
