@@ -32,6 +32,7 @@ type proof struct {
 	suspects    []*suspect
 	broadcastAt time.Time // the last one
 	answeredAt  time.Time // the last answer of a suspect
+	inUse       bool      // a suspect has answered, and no switch can have done so in its name
 	result      Proof
 	proved      bool
 }
@@ -105,6 +106,7 @@ func (p *proof) recordClaim(c Claim) {
 				continue
 			}
 			p.answered(s, c.MAC)
+			p.inUse = p.inUse || !p.broadcasting(c.Received)
 		}
 	}
 	switch {
@@ -147,6 +149,7 @@ func (p *proof) clear(s *suspect, by ProofBy) (ok bool) {
 		return true
 	}
 	p.result, p.proved = proofOf(p.suspects), true
+	p.result.Answered = p.inUse
 	close(p.done)
 	return true
 }

@@ -93,6 +93,8 @@ type Proof struct {
 	// Since is when the last round began. No station has answered for the address
 	// since then. Prove has seen all claims that were received before.
 	Since time.Time
+	// Answered says that a station still had the address when Prove began.
+	Answered bool
 }
 
 // ProofBy is the way in which it was proved that a host has let an address go.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +76,16 @@ func TestContestedMoved(t *testing.T) {
 	s.Await(s.OwnedBy(procs[2].Host))
 	t.Logf("served %v after the command began", time.Since(began))
 	s.Running(procs...)
+	// Every member has held the lock meanwhile, and none has served.
+	want := regexp.MustCompile(` h\d +- +conflict .*\n.* - +` + procs[2].Host.Name + ` +vacant .*\n$`)
+	s.Await(scene.Expect("the history to show one gap", func() error {
+		out := s.CLI.Run(procs[2].Host, "history", s.VIP.String()).Stdout
+		if !want.MatchString(out) {
+			return fmt.Errorf("%s", out)
+		}
+		t.Logf("history:\n%s", out)
+		return nil
+	}))
 }
 
 // contest makes a foreign machine have the first address and announce it. The address

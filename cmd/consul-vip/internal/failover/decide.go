@@ -56,15 +56,25 @@ func (c contest) verdict() verdict {
 	return yields
 }
 
+// RivalError is why an owner yields to another host that serves the address too.
+type RivalError struct {
+	Node string // empty unless the keys know the host
+	Err  error
+}
+
+func (e *RivalError) Error() string { return e.Err.Error() }
+func (e *RivalError) Unwrap() error { return e.Err }
+
 // reason says why this host yields.
 func (c contest) reason() error {
+	err := cause.Outage.Errorf("%s serves the address too, and stays", c.rival.name())
 	switch {
 	case c.self.said.unfit && !c.rival.said.unfit:
-		return fmt.Errorf("left to %s: %w", c.rival.name(), leasestate.ErrUnfit)
+		err = fmt.Errorf("left to %s: %w", c.rival.name(), leasestate.ErrUnfit)
 	case c.rival.said.kind == kindGiveWay:
-		return cause.Outage.Errorf("%s has the lock", c.rival.name())
+		err = cause.Outage.Errorf("%s has the lock", c.rival.name())
 	}
-	return cause.Outage.Errorf("%s serves the address too, and stays", c.rival.name())
+	return &RivalError{Node: c.rival.node, Err: err}
 }
 
 // outlasts reports whether owner a stays and owner b unbinds, if nothing else decides. The later takeover wins, because

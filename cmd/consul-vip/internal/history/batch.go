@@ -25,38 +25,54 @@ type likeness struct {
 	from, to string
 	cause    cause.Cause
 	detail   string
+
+	doubtful, prompt bool
+	rival            string
+}
+
+// particulars are what differs between the addresses of one entry.
+type particulars struct {
+	addr       netip.Addr
+	index      uint64
+	down, free *Milliseconds
 }
 
 // pending is an entry that may still grow.
 type pending struct {
 	likeness
 	first, last time.Time
-	down        *Milliseconds
-	addrs       []netip.Addr
+	addrs       []particulars
 }
 
 // add adds an address at the time now. It never joins an entry ahead of its own previous one.
-func (b *batch) add(l likeness, addr netip.Addr, down *Milliseconds, now time.Time) {
+func (b *batch) add(l likeness, a particulars, now time.Time) {
 	if b.open == nil {
 		b.open, b.latest = map[likeness]int{}, map[netip.Addr]int{}
 	}
 	i, open := b.open[l]
-	if previous, again := b.latest[addr]; !open || (again && previous >= i) ||
+	if previous, again := b.latest[a.addr]; !open || (again && previous >= i) ||
 		now.Sub(b.entries[i].last) > together || len(b.entries[i].addrs) == maxAddresses {
 		i, b.entries = len(b.entries), append(b.entries, pending{likeness: l, first: now})
 	}
 	p := &b.entries[i]
-	p.last, p.down, p.addrs = now, longer(p.down, down), append(p.addrs, addr)
-	b.open[l], b.latest[addr], b.last = i, i, now
+	p.last, p.addrs = now, append(p.addrs, a)
+	b.open[l], b.latest[a.addr], b.last = i, i, now
 }
 
 // finish returns the entries.
 func (b *batch) finish() (entries []entry) {
 	for _, p := range b.entries {
-		e := entry{Kind: p.kind, Time: stamp(p.first), From: p.from, To: p.to, Cause: p.cause, Detail: clip(p.detail), Down: p.down}
-		slices.SortFunc(p.addrs, netip.Addr.Compare)
-		for _, addr := range p.addrs {
-			e.Addresses = append(e.Addresses, addr.String())
+		e := entry{
+			Kind: p.kind, Time: stamp(p.first), From: p.from, To: p.to, Cause: p.cause, Detail: clip(p.detail),
+			Doubtful: p.doubtful, Prompt: p.prompt, Rival: p.rival,
+		}
+		slices.SortFunc(p.addrs, func(a, b particulars) int { return a.addr.Compare(b.addr) })
+		for _, a := range p.addrs {
+			e.Addresses, e.Indexes = append(e.Addresses, a.addr.String()), append(e.Indexes, a.index)
+			e.Down, e.Free = longer(e.Down, a.down), longer(e.Free, a.free)
+		}
+		if slices.Max(e.Indexes) == 0 {
+			e.Indexes = nil
 		}
 		entries = append(entries, e)
 	}

@@ -21,6 +21,12 @@ const (
 	detailRestarted = "this host's previous process ended without releasing it"
 	detailSilent    = "its host did not answer"
 	detailSession   = "its session was destroyed, or the lock was taken off it"
+	detailUnknown   = "no member knows why"
+	detailVacant    = "it had no owner"
+
+	// Merge knows entries by these two, also those of older versions.
+	detailKept    = "kept through an outage of Consul"
+	detailStoodIn = "taken over without the lock, because Consul did not answer"
 )
 
 // olderReasons has the beginnings of the reasons in records without a cause, which versions up to 0.4.0 write.
@@ -77,7 +83,7 @@ func detailOf(reason string) string {
 			return detail
 		}
 	}
-	return cmp.Or(reason, "no member knows why")
+	return cmp.Or(reason, detailUnknown)
 }
 
 // explain returns the cause and the detail of a move in a record.
@@ -90,11 +96,20 @@ type Departure struct {
 	Addr   netip.Addr
 	Reason error
 	To     string // the successor, if the lock was transferred
+	Rival  string // a member that serves the address too, and stays
 	Unfit  error  // why this host is not fit for the address, or nil
 
 	LinkDown bool
 	Paused   bool // the process has not run for a while since it last saw its lock
+	Lapsed   bool // the address had left the kernel before
 	Outage   bool // Consul has not answered lately
+}
+
+// entry returns what the departure of a node has in common with others.
+func (d Departure) entry(node string) likeness {
+	why, detail := d.explain()
+	prompt := !d.LinkDown && !d.Paused && !d.Lapsed && !d.Outage && why != cause.LostLink && why != cause.DeadHost
+	return likeness{kind: left, from: node, to: d.To, cause: why, detail: detail, prompt: prompt, rival: d.Rival}
 }
 
 // explain prefers what happened to this host over how it learned that its lock was gone.
@@ -109,6 +124,8 @@ func (d Departure) explain() (cause.Cause, string) {
 		return cause.LostLink, "the link is down"
 	case d.Paused && lost:
 		return cause.DeadProcess, "the process was frozen until its session had ended"
+	case d.Paused && d.Lapsed:
+		return cause.DeadProcess, "the process was frozen until the address had left the kernel"
 	case d.Outage && why == cause.RemovedLock:
 		return cause.Outage, "its session ended while Consul did not answer"
 	}
@@ -121,40 +138,52 @@ type Acquisition struct {
 	Previous state.Record // that it found in the lock
 	Silent   bool         // the previous owner's host did not answer
 	Resumed  bool         // this host has kept the address through an outage
-	// DownSince is when the previous owner last had the address, as far as the wire shows. It is zero if unknown.
+	// DownSince is when this host saw the previous owner stop answering for the address. It is zero if it did not.
 	DownSince time.Time
 }
 
 // entry returns what the acquisition by a node has in common with others.
 func (a Acquisition) entry(node string) likeness {
+	l := likeness{kind: acquired, to: node}
 	moved := a.Previous.MovedFrom("", 0)
 	switch {
 	case a.Resumed:
-		return likeness{acquired, node, node, cause.Outage, "kept through an outage of Consul"}
+		l.from, l.cause, l.detail = node, cause.Outage, detailKept
+		return l
 	case moved == nil:
-		return likeness{acquired, "", node, cause.Vacant, "it had no owner"}
+		l.cause, l.detail = cause.Vacant, detailVacant
+		return l
 	}
-	why, detail := explain(moved)
+	l.from, l.doubtful = moved.From, mayNotHaveServed(a.Previous)
+	l.cause, l.detail = explain(moved)
 	switch {
-	case why == cause.DeadProcess && moved.From == node: // no host answers its own probes
-		detail = detailRestarted
-	case why == cause.DeadProcess && a.Silent:
-		why, detail = cause.DeadHost, detailSilent
+	case l.cause == cause.DeadProcess && moved.From == node: // no host answers its own probes
+		l.detail = detailRestarted
+	case l.cause == cause.DeadProcess && a.Silent:
+		l.cause, l.detail = cause.DeadHost, detailSilent
 	}
-	return likeness{acquired, moved.From, node, why, detail}
+	return l
 }
 
-// down returns how long the address has been down at the time now, or nil.
-func (a Acquisition) down(now time.Time) *Milliseconds {
-	var down *Milliseconds
-	if !a.DownSince.IsZero() {
-		down = milliseconds(now.Sub(a.DownSince))
+// mayNotHaveServed reports whether the last holder in a record may have ended during its takeover.
+func mayNotHaveServed(r state.Record) bool {
+	switch r.State {
+	case state.RecordContested:
+		return r.Contested.Tries > 0
+	case state.RecordHeld: // a reason without a time is not the holder's own
+		return len(r.Before) > 0 || (r.Reason != "" && r.At == nil && r.TookFrom == "")
+	case state.RecordReleased: // its key was deleted
+		return r.At == nil
+	case state.RecordHandover:
+		return r.Reason == state.ErrServed.Error()
 	}
-	switch at := a.Previous.At; {
-	case a.Resumed:
-		return milliseconds(0)
-	case at != nil: // in whole seconds, rounded down
-		return longer(down, milliseconds(now.Sub(*at)-time.Second))
+	return false
+}
+
+// since returns the time that has passed, or nil after the zero time.
+func since(t, now time.Time) *Milliseconds {
+	if t.IsZero() {
+		return nil
 	}
-	return down
+	return milliseconds(now.Sub(t))
 }

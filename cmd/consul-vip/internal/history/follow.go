@@ -79,7 +79,7 @@ func timesOf(journals []Journal) map[int64]bool {
 func (f *follower) news(journals []Journal) (news []Event) {
 	next := follower{timesOf(journals), map[int64]bool{}}
 	for _, e := range Merge(journals, nil) {
-		switch t := e.Time.UnixMilli(); {
+		switch t := e.Time.Add(-e.shift).UnixMilli(); {
 		case f.seen[t]:
 		case e.departure && !f.held[t]:
 			next.held[t] = true

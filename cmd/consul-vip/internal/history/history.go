@@ -2,9 +2,12 @@
 //
 // No member knows the whole of a move. The previous owner knows why it left, unless it died, and the new owner
 // knows what it found. So each member writes what it saw into a [Journal] of its own, one key beside the prefix,
-// and [Merge] joins the entries of all journals into events.
+// and [Merge] joins the entries of all journals into events: it pairs each member's acquisitions with its departures,
+// orders these tenures, and tells what happened between each and the next. Clocks differ, so every duration is
+// measured by one host.
 //
-// The agent runs [Recorder.Run] in a goroutine that ends after its last VIP. Nothing waits for a write.
+// The agent runs [Recorder.Run] in a goroutine that ends after its last VIP, and that starts one more to follow
+// the keys. Nothing waits for a write.
 package history
 
 import (
@@ -22,10 +25,11 @@ type Event struct {
 	To        string      `json:"to"`        // empty for nobody
 	Cause     cause.Cause `json:"cause"`
 	Detail    string      `json:"detail"` // for people; untrusted text
-	// Down is how long nobody served the addresses before Time, at least. It is nil if no member knows.
+	// Down is how long nobody served the addresses before Time, the longest of them. It is nil if no member has measured it.
 	Down *Milliseconds `json:"down_ms"`
 
-	departure bool // only the previous owner has told of it
+	departure bool          // only the previous owner has told of it
+	shift     time.Duration // by how much Time is later than its entry, so that it follows the event before
 }
 
 // Milliseconds is a duration in JSON.

@@ -19,7 +19,7 @@ const (
 	// leastWeight is how many bytes an entry counts for at least, so that a journal has at most 400.
 	leastWeight = maxJournal / 400
 	// maxAddresses limits an entry to less than half of a journal, also with the longest IPv6 addresses.
-	maxAddresses = 2500
+	maxAddresses = 2000
 	// maxDetail limits a detail, in bytes. It may quote the output of a check.
 	maxDetail = 300
 
@@ -67,6 +67,23 @@ type entry struct {
 	Until     time.Time     `json:"until,omitzero"`
 	AtStart   bool          `json:"at_start,omitempty"` // the process started during the outage
 	Addresses []string      `json:"addresses,omitempty"`
+
+	// Of an acquisition. Versions up to 0.4.0 write none of the following fields.
+	Indexes  []uint64      `json:"indexes,omitempty"`  // of the lock of each address; 0 if unknown
+	Free     *Milliseconds `json:"free_ms,omitempty"`  // since To saw From lose the lock
+	Doubtful bool          `json:"doubtful,omitempty"` // From has held the lock, but may never have bound the addresses
+
+	// Of a departure.
+	Prompt bool   `json:"prompt,omitempty"` // the addresses were served until Time, and the lock ended then too
+	Rival  string `json:"rival,omitempty"`  // a member that serves the addresses too, and stays
+}
+
+// index returns the index of the lock of an address, by its position, or 0.
+func (e *entry) index(position int) uint64 {
+	if len(e.Indexes) != len(e.Addresses) {
+		return 0
+	}
+	return e.Indexes[position]
 }
 
 // subject is the same for the entries of addresses that move together again and again.
@@ -77,6 +94,12 @@ func (e *entry) subject() string {
 	return e.Addresses[0]
 }
 
+// weight is how many bytes of a journal the entry counts for.
+func (e *entry) weight() int {
+	encoded, _ := json.Marshal(e) // only a time after the year 9999 fails, and so will the journal
+	return max(len(encoded)+len(","), leastWeight)
+}
+
 func (e *entry) same(o *entry) bool {
 	return e.Kind == o.Kind && e.Time.Equal(o.Time) && e.From == o.From && e.To == o.To && e.subject() == o.subject()
 }
@@ -85,6 +108,25 @@ func (e *entry) same(o *entry) bool {
 type Journal struct {
 	Seen    time.Time `json:"seen"`    // when its member last wrote it, which it does once a day
 	Entries []entry   `json:"entries"` // the oldest first
+}
+
+// writer returns the node of the journal's last acquisition, or an empty string.
+func (j Journal) writer() string {
+	for _, e := range slices.Backward(j.Entries) {
+		if e.Kind == acquired {
+			return e.To
+		}
+	}
+	return ""
+}
+
+// mayBeTrimmed reports whether the journal is so full that it may have dropped entries.
+func (j Journal) mayBeTrimmed() bool {
+	total := 0
+	for i := range j.Entries {
+		total += j.Entries[i].weight()
+	}
+	return total > maxJournal/2 // the dropped entry may have filled the other half
 }
 
 // decode reads a journal. Anybody may have written it, and what is no journal is an empty one.
@@ -135,8 +177,7 @@ func appendTo(ctx context.Context, s Store, key string, entries []entry) error {
 func trim(entries []entry) []entry {
 	weights, total := make([]int, len(entries)), 0
 	for i := range entries {
-		encoded, _ := json.Marshal(entries[i]) // only a time after the year 9999 fails, and so will the journal
-		weights[i] = max(len(encoded)+len(","), leastWeight)
+		weights[i] = entries[i].weight()
 		total += weights[i]
 	}
 	for total > maxJournal {

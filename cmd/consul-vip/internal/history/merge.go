@@ -2,7 +2,6 @@ package history
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -12,9 +11,6 @@ import (
 )
 
 const (
-	// LongestMove is the longest time without an owner that still counts as one move. After a longer one, the
-	// departure and the acquisition are two events.
-	LongestMove = 3 * time.Second
 	// aftermath is how long after an outage Consul may take to free the locks of an owner that has exited during it.
 	aftermath = 30 * time.Second
 	// commandSkew is how far the end of a command may be from its moves, by the clocks of two hosts.
@@ -24,23 +20,31 @@ const (
 // Merge returns the events in the journals, the oldest first. keys, which may be nil, add the last move of each
 // address if no journal has it: its owner may be an older version, or lack the permission.
 func Merge(journals []Journal, keys *state.State) []Event {
-	m := merger{byAddress: map[string][]*entry{}, index: map[eventKey]int{}, events: []Event{}}
+	m := merger{byAddress: map[string]tenures{}, complete: map[string]bool{}, index: map[eventKey]int{}, events: []Event{}}
 	for _, j := range journals {
 		for i := range j.Entries {
 			m.add(&j.Entries[i])
 		}
+		if node := j.writer(); node != "" {
+			m.complete[node] = !j.mayBeTrimmed()
+		}
 	}
 	if keys != nil {
-		for name := range keys.Locks {
-			if e := lastMove(keys, name, m.byAddress[name]); e != nil {
-				m.add(e)
+		for name, l := range keys.Locks {
+			if keys.ServedBy(name) != "" {
+				m.tenuresOf(name).addRecord(l)
 			}
 		}
 	}
-	for addr, entries := range m.byAddress {
-		slices.SortStableFunc(entries, func(a, b *entry) int { return a.Time.Compare(b.Time) })
-		for _, e := range m.eventsOf(entries) {
-			m.collect(addr, e)
+	for addr, ts := range m.byAddress {
+		var before time.Time
+		for _, e := range m.eventsOf(ts, addr, keys) {
+			if !before.IsZero() && !e.Time.After(before) { // a clock is behind
+				e.shift = before.Sub(e.Time) + time.Millisecond
+				e.Time = e.Time.Add(e.shift)
+			}
+			before = e.Time
+			m.collect(addr, m.afterOutage(e))
 		}
 	}
 	for i := range m.events {
@@ -55,8 +59,9 @@ func Merge(journals []Journal, keys *state.State) []Event {
 
 // merger is one Merge under way.
 type merger struct {
-	byAddress         map[string][]*entry // acquisitions and departures
+	byAddress         map[string]tenures
 	outages, commands []*entry
+	complete          map[string]bool // the nodes whose journals have dropped nothing
 
 	events []Event
 	index  map[eventKey]int // in events
@@ -71,14 +76,21 @@ type eventKey struct {
 func (m *merger) add(e *entry) {
 	switch e.Kind {
 	case acquired, left:
-		for _, addr := range e.Addresses {
-			m.byAddress[addr] = append(m.byAddress[addr], e)
+		for i, addr := range e.Addresses {
+			m.tenuresOf(addr).add(e, e.index(i))
 		}
 	case outage:
 		m.outages = append(m.outages, e)
 	case command:
 		m.commands = append(m.commands, e)
 	}
+}
+
+func (m *merger) tenuresOf(addr string) tenures {
+	if m.byAddress[addr] == nil {
+		m.byAddress[addr] = tenures{}
+	}
+	return m.byAddress[addr]
 }
 
 // collect adds the event of one address to that of the addresses that moved with it.
@@ -92,123 +104,42 @@ func (m *merger) collect(addr string, e Event) {
 	m.events[i].Addresses, m.events[i].Down = append(m.events[i].Addresses, addr), longer(m.events[i].Down, e.Down)
 }
 
-// lastMove returns the acquisition in the record of a lock, or nil if there is none or entries have it.
-func lastMove(keys *state.State, name string, entries []*entry) *entry {
-	r := keys.Locks[name].Record
-	if keys.ServedBy(name) == "" || r.Moved == nil || r.Since == nil {
-		return nil
+// eventsOf returns the events of one address in their order, without the address. keys may be nil.
+func (m *merger) eventsOf(ts tenures, addr string, keys *state.State) (events []Event) {
+	var server string
+	if keys != nil {
+		server = keys.ServedBy(addr)
 	}
-	e := &entry{Kind: acquired, Time: *r.Since, From: r.Moved.From, To: r.Node, Cause: cause.Vacant, Detail: "it had no owner", Addresses: []string{name}}
-	var last *entry
-	for _, o := range entries {
-		if o.Kind == acquired && (last == nil || o.Time.After(last.Time)) {
-			last = o
-		}
-		if o.Time.After(e.Time) && o.Time.Sub(*r.Since) < time.Second { // the record has whole seconds
-			e.Time = o.Time.Add(time.Millisecond)
-		}
+	last := &tenure{}
+	for _, t := range withSurvivors(ts.ordered(), server) {
+		events, last = append(events, between(last, t, m.complete)...), t
 	}
-	switch {
-	case last != nil && last.To == r.Node && r.Since.Sub(last.Time) < longestBatch:
-		return nil
-	case r.Moved.Reason == reasonCrashed: // the record does not tell whether the host answered
-		e.Cause, e.Detail = cause.Unknown, reasonCrashed
-	case e.From != "":
-		e.Cause, e.Detail = explain(r.Moved)
+	if last.end == nil {
+		return events
 	}
-	return e
+	e := last.end.event()
+	if keys != nil && !holds(keys, addr, e.To) { // the successor has not taken it
+		e.To = ""
+	}
+	return append(events, e)
 }
 
-// eventsOf returns the events of one address, without the address. entries are ordered by time.
-func (m *merger) eventsOf(entries []*entry) (events []Event) {
-	joined := map[*entry]bool{}
-	for i, e := range entries {
-		if e.Kind != acquired {
-			continue
-		}
-		departure := departureFor(entries, i)
-		if departure == nil || joined[departure] {
-			events = append(events, m.afterOutage(e.event()))
-			continue
-		}
-		event, one := join(departure, e)
-		events, joined[departure] = append(events, event), one
-	}
-	for _, e := range entries {
-		if e.Kind == left && !joined[e] {
-			events = append(events, e.event())
-		}
-	}
-	return events
+func holds(keys *state.State, addr, node string) bool {
+	l := keys.Locks[addr]
+	return l.Session != "" && l.Record.Node == node
 }
 
-func (e *entry) event() Event {
-	return Event{Time: e.Time, From: e.From, To: e.To, Cause: e.Cause, Detail: e.Detail, Down: e.Down, departure: e.Kind == left}
-}
-
-// departureFor returns the previous owner's entry for the acquisition entries[i], or nil. It may be the later one:
-// clocks differ, and an owner that was frozen or cut off learns late that it has lost its lock.
-func departureFor(entries []*entry, i int) *entry {
-	from := entries[i].From
-	for _, e := range slices.Backward(entries[:i]) {
-		if e.Kind == left && (e.From == from || from == "") {
-			return e
-		}
-		if e.Kind == acquired && (e.To == from || from == "") {
-			break
-		}
-	}
-	if from == entries[i].To {
-		return nil
-	}
-	for _, e := range entries[i+1:] {
-		if e.Kind == left && e.From == from {
-			return e
-		}
-		if e.Kind == acquired && e.To == from {
-			break
-		}
-	}
-	return nil
-}
-
-// join returns the event of an acquisition after a departure, and whether it stands for both.
-func join(departure, acquisition *entry) (e Event, one bool) {
-	e = acquisition.event()
-	gap := acquisition.Time.Sub(departure.Time)
-	// A handover takes less than clocks differ, and its successor has measured it.
-	if gap > 0 && (departure.To == "" || gap > LongestMove) {
-		e.Down = longer(e.Down, milliseconds(gap))
-	}
-	if gap > LongestMove && departure.To == "" {
-		e.From, e.Cause, e.Detail = "", cause.Vacant, fmt.Sprintf("it had no owner since %s left (%s)", departure.From, departure.Cause)
-		return e, false
-	}
-	// A host that was away cannot know more than those that missed it, unless its own link was down.
-	e.From = departure.From
-	if e.Cause != cause.DeadHost || departure.Cause == cause.LostLink {
-		e.Cause, e.Detail = departure.Cause, departure.Detail
-	}
-	return e, true
-}
-
-// afterOutage corrects the event of an owner that left no word, if it or its successor had lost Consul. Only the
-// owner's next process knows since when the address was down.
+// afterOutage corrects the cause of an owner that left no word, if it or its successor had lost Consul.
 func (m *merger) afterOutage(e Event) Event {
 	if e.Detail != detailCrashed && e.Detail != detailRestarted && e.Detail != reasonCrashed {
 		return e
 	}
-	var down *Milliseconds
 	for _, o := range m.outages {
 		restarted := o.From == e.From && o.AtStart
 		long := (o.From == e.From || o.From == e.To) && o.Until.Sub(o.Time) >= shortestOutage
-		if (!restarted && !long) || o.Time.After(e.Time) || e.Time.Sub(o.Until) > aftermath {
-			continue
+		if (restarted || long) && !o.Time.After(e.Time) && e.Time.Sub(o.Until) <= aftermath {
+			e.Cause, e.Detail = cause.Outage, "its process ended while Consul did not answer"
 		}
-		if restarted {
-			down = longer(down, milliseconds(e.Time.Sub(o.Time)))
-		}
-		e.Cause, e.Detail, e.Down = cause.Outage, "its process ended while Consul did not answer", down
 	}
 	return e
 }

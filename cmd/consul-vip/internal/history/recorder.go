@@ -25,9 +25,6 @@ const (
 	// lastWrite limits the write at the end of the process. The session's end runs beside it, and may take longer.
 	lastWrite = time.Second
 
-	// longestTakeover is how long after its start a process takes a lock that it has found free.
-	longestTakeover = 6 * time.Second
-
 	// shortestOutage is the shortest that can end a session, less the timeout of the first request.
 	shortestOutage = 5 * time.Second
 
@@ -55,8 +52,9 @@ type Recorder struct {
 	started time.Time
 	added   latest.Wake
 
-	mu    sync.Mutex // guards the following field
-	batch batch
+	mu        sync.Mutex // guards the following fields
+	batch     batch
+	vacancies vacancies
 
 	// Owned by the goroutine of Run.
 	unsaved  []entry
@@ -69,53 +67,78 @@ type Recorder struct {
 func NewRecorder(s Store, prefix string, m Member, log hclog.Logger) *Recorder {
 	return &Recorder{
 		store: s, prefix: prefix, member: m, log: log, started: time.Now(), added: latest.NewWake(),
-		failures: failurelog.New(log, "writing the history"),
+		vacancies: vacancies{}, failures: failurelog.New(log, "writing the history"),
 	}
 }
 
 // Acquired records that this member has bound and announced an address.
 func (r *Recorder) Acquired(a Acquisition) {
-	if r != nil {
-		r.add(func(b *batch, node string, now time.Time) {
-			l := a.entry(node)
-			if l.cause == cause.DeadProcess && now.Sub(r.started) < longestTakeover { // it has not seen the owner go
-				a.DownSince = time.Time{}
-			}
-			b.add(l, a.Addr, a.down(now), now)
-		})
+	if r == nil {
+		return
 	}
+	keys, _ := r.member.State()
+	l, contact, now := a.entry(r.member.Node()), r.member.Contact(), time.Now()
+	p := particulars{addr: a.Addr, down: since(a.DownSince, now)}
+	if a.Resumed {
+		p.down = milliseconds(0)
+	}
+	if keys != nil {
+		r.mu.Lock()
+		free := r.vacancies.end(keys, a.Addr, l.from, now)
+		r.mu.Unlock()
+		stillServed := a.Previous.State == state.RecordHandover && a.Previous.At == nil
+		seenLate := contact.LastOutage.Until.After(free.Add(-time.Second))
+		if p.down == nil && !stillServed && !seenLate && !l.doubtful {
+			p.free = since(free, now)
+		}
+		p.index = keys.Locks[a.Addr.String()].Index
+	}
+	r.add(l, p)
 }
 
 // StoodIn records that this member has taken an address over without its lock. downSince is zero if unknown.
 func (r *Recorder) StoodIn(addr netip.Addr, from string, why cause.Cause, downSince time.Time) {
 	if r != nil {
-		r.add(func(b *batch, node string, now time.Time) {
-			l := likeness{acquired, from, node, why, "taken over without the lock, because Consul did not answer"}
-			b.add(l, addr, Acquisition{DownSince: downSince}.down(now), now)
-		})
+		l := likeness{kind: acquired, from: from, to: r.member.Node(), cause: why, detail: detailStoodIn}
+		r.add(l, particulars{addr: addr, down: since(downSince, time.Now())})
 	}
 }
 
 // Left records that this member has unbound an address.
 func (r *Recorder) Left(d Departure) {
 	if r != nil {
-		why, detail := d.explain()
-		r.add(func(b *batch, node string, now time.Time) {
-			b.add(likeness{left, node, d.To, why, detail}, d.Addr, nil, now)
-		})
+		r.add(d.entry(r.member.Node()), particulars{addr: d.Addr})
 	}
 }
 
-func (r *Recorder) add(add func(b *batch, node string, now time.Time)) {
-	node := r.member.Node()
+func (r *Recorder) add(l likeness, p particulars) {
 	r.mu.Lock()
-	add(&r.batch, node, time.Now())
+	r.batch.add(l, p, time.Now())
 	r.mu.Unlock()
 	r.added.Set()
 }
 
+// watch follows the keys until ctx ends. It does not wait for the journal's writes, which would delay its clock readings.
+func (r *Recorder) watch(ctx context.Context) {
+	for ctx.Err() == nil {
+		keys, changed := r.member.State()
+		if self := r.member.Node(); keys != nil {
+			r.mu.Lock()
+			r.vacancies.observe(keys, self, time.Now())
+			r.mu.Unlock()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
 // Run writes what is recorded until ctx ends, and the rest within another second.
 func (r *Recorder) Run(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { r.watch(ctx) })
 	upkeep := time.NewTimer(firstUpkeep)
 	defer upkeep.Stop()
 	for keys, changed := r.member.State(); keys == nil && ctx.Err() == nil; keys, changed = r.member.State() {
@@ -139,9 +162,9 @@ func (r *Recorder) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
 	defer cancel()
-	if err := r.write(ctx); err != nil && !r.denied {
+	if err := r.write(last); err != nil && !r.denied {
 		r.log.Warn("the last moves are missing from the history", "error", err)
 	}
 }

@@ -93,6 +93,15 @@ func TestAnAddressKeepsItsOrder(t *testing.T) {
 	})
 }
 
+// The time in a record is that of another host's clock.
+func TestDownIsNotTakenFromARecord(t *testing.T) {
+	recording(t, func(t *testing.T, r *rig) {
+		r.Acquired(Acquisition{Addr: address(1), Previous: state.Record{State: state.RecordReleased, Node: "h2", At: new(time.Now().Add(-5 * time.Second))}})
+		r.stop()
+		assert.Nil(t, r.entries()[0].Down)
+	})
+}
+
 func TestAnOutageIsWrittenAfterwards(t *testing.T) {
 	recording(t, func(t *testing.T, r *rig) {
 		lost := 0

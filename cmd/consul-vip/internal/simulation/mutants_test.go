@@ -179,7 +179,7 @@ var serviceMutations = []mutation{
 	{
 		"the hooks are not told that an address is released",
 		"cmd/consul-vip/internal/vip/active_release.go",
-		"	v.events.left(o, end, !a.hold.Certain())\n", "",
+		"	v.events.left(o, end, unbinding{paused: !a.hold.Certain(), lapsed: lapsed})\n", "	_ = lapsed\n",
 		"the hooks of .* know that it has|acquired .* twice", "move|drain|pause",
 	},
 }

@@ -49,6 +49,7 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 		o.successorSilent = v.segment.successorSilent(context.WithoutCancel(ctx), record)
 	}
 	resetter := v.resets.prepare()
+	lapsed := !a.binding.inKernel()
 	failed := a.binding.unbind()
 	fields := o.conflictFields(time.Now())
 	if handover && failed == nil && !a.omitsStranger(record) {
@@ -60,7 +61,7 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 	if o.how == gaveWay && failed == nil {
 		a.answerReady(ctx)
 	}
-	v.events.left(o, end, !a.hold.Certain())
+	v.events.left(o, end, unbinding{paused: !a.hold.Certain(), lapsed: lapsed})
 	v.fitness.served(a.hold.Now() - a.began)
 	if o.how == foreign {
 		v.fitness.recheckForeign() // the address that was removed may have been that program's

@@ -3,6 +3,7 @@ package vip
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/cause"
@@ -50,15 +52,15 @@ func (e *events) event(kind config.HookEvent, reason string) hook.Event {
 
 // acquired reports the beginning of a tenure. If the address was kept, no hook runs.
 func (e *events) acquired(t *tenure, f freed, reason string) {
-	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.since}
+	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.gone}
 	a.Silent = len(f.silent) > len(t.previous.Silent)
-	if a.Silent {
-		a.DownSince = time.Time{}
-	}
 	counted := status.Acquired
 	switch {
 	case t.victim != nil:
-		counted, a.Silent, a.DownSince = status.TookFromDead, true, t.victim.dead.Since
+		counted, a.Silent = status.TookFromDead, true
+		if f.gone.IsZero() && !t.victim.dead.Since.IsZero() && !t.victim.heard(e.link.Wire) {
+			a.DownSince = t.victim.dead.Since
+		}
 	case t.previous.State == leasestate.RecordHandover:
 		counted = status.Transferred
 	}
@@ -76,6 +78,8 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 func (e *events) stoodIn(l failover.Loss) {
 	why, counted := cause.DeadProcess, status.Acquired
 	switch l.Cause {
+	case failover.Unanswered:
+		l.Since = time.Time{} // the address had gone before this host asked
 	case failover.HostDead:
 		why, counted = cause.DeadHost, status.TookFromDead
 	case failover.Stopped:
@@ -88,10 +92,19 @@ func (e *events) stoodIn(l failover.Loss) {
 	e.post(event)
 }
 
-// left reports that the address has gone. paused says that the process was paused since Consul last confirmed its lock.
-func (e *events) left(o outcome, end lease.End, paused bool) {
+// unbinding is the state of an owner just before it unbinds the address.
+type unbinding struct {
+	paused bool // the process was paused since Consul last confirmed its lock, or since a keeper last refreshed the address
+	lapsed bool // the address is not in the kernel any more
+}
+
+// left reports that the address has gone.
+func (e *events) left(o outcome, end lease.End, u unbinding) {
 	here, _ := e.link.State()
-	d := history.Departure{Addr: e.config().Addr(), Reason: end.Reason, LinkDown: !here.Up, Paused: paused, Outage: end.Outage}
+	d := history.Departure{
+		Addr: e.config().Addr(), Reason: end.Reason, Rival: e.rival(end.Reason),
+		LinkDown: !here.Up, Paused: u.paused, Lapsed: u.lapsed, Outage: end.Outage,
+	}
 	_, d.Unfit = e.fitness.unfit()
 	if end.Handover != nil {
 		d.To = end.Handover.Node
@@ -106,6 +119,18 @@ func (e *events) left(o outcome, end lease.End, paused bool) {
 	}
 	e.transitions[counted].Add(1)
 	e.post(e.event(kind, end.Reason.Error()))
+}
+
+// rival returns the member to which an owner has yielded because both served the address, or an empty string.
+func (e *events) rival(reason error) string {
+	if r, ok := errors.AsType[*failover.RivalError](reason); ok {
+		return r.Node
+	}
+	if c, ok := errors.AsType[*ConflictError](reason); ok && e.config().KeepOnOutage {
+		keys, _ := e.locks.State()
+		return peer.MemberWith(keys, c.MAC)
+	}
+	return ""
 }
 
 // prepare runs the pre_release hooks while the address is still served.

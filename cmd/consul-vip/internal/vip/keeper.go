@@ -204,6 +204,7 @@ func (k *keeper) release(o outcome) {
 	v := k.vip
 	v.deputy.beforeUnbind()
 	resetter := v.resets.prepare()
+	lapsed := k.binding.expiry() != 0 && !k.binding.inKernel() // a refresh that has unbound it gives its own reason
 	failed := k.binding.unbind()
 	if failed == nil && o.how == gaveWay {
 		v.segment.sendGaveWay(k.nonce)
@@ -217,7 +218,7 @@ func (k *keeper) release(o outcome) {
 	if isStop(o) {
 		end.Kind = lease.Stopped
 	}
-	v.events.left(o, end, false)
+	v.events.left(o, end, unbinding{paused: lapsed, lapsed: lapsed})
 	v.state.enter(stateStandby, o.err.Error())
 	resetter.start(failed != nil)
 	v.logUnbind(failed, o.err, o.conflictFields(time.Now()))

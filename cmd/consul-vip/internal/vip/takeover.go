@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -40,6 +41,8 @@ const proofCost = 4 * time.Millisecond
 // freed says since when no other kernel is known to have the address. Older claims are a previous owner's.
 type freed struct {
 	since time.Time
+	// gone is when this host saw a previous owner let the address go; zero if it did not.
+	gone time.Time
 	// silent are the previous owners that never answered. One may return with the address until its lifetime ends.
 	silent []announcer.Host
 	// unanswered are the same owners as a record names them.
@@ -182,7 +185,7 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	case len(t.tenure.previous.Silent) > 0 && t.releasedBeforeReady(usable):
 		release = releasedEarly
 	case t.tenure.handedOver() && t.exchangeReady(usable):
-		f.since, release = time.Now(), releasedOnReady
+		f.since, f.gone, release = time.Now(), time.Now(), releasedOnReady
 	}
 	d := t.tenure.decide(release)
 	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
@@ -196,7 +199,9 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 		f.silent, f.unanswered = []announcer.Host{victim.host}, d.probed
 	default:
 		victim.requireProof()
+		gone := f.gone
 		f, o = t.prove(usable, d.probed)
+		f.gone = cmp.Or(f.gone, gone)
 	}
 	f.silent, f.unanswered = append(f.silent, t.vip.segment.hostsOf(d.silent)...), slices.Concat(f.unanswered, d.silent)
 	switch {

@@ -39,6 +39,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 			t.vip.log.Info("the previous owner has released the address", "from", released[0].Node)
 			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
 			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.tenure.stranger == nil
+			f.gone = proof.Since
 		case errors.Is(err, errNewWitness):
 		case !errors.As(err, &inUse):
 			return f, t.vip.fitness.proofFailed(err)
@@ -51,6 +52,9 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		}
 	}
 	f.since = proof.Since
+	if proof.Answered {
+		f.gone = proof.Since
+	}
 	if proof.By != announcer.ProvedByAnswer {
 		f.silent, f.unanswered = t.vip.segment.hostsOf(before), before
 	}

@@ -244,5 +244,10 @@ func (n *victim) unheard(wire link.Wire) bool {
 	if n == nil || !n.sure {
 		return false
 	}
-	return !slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, n.dead.Since) })
+	return !n.heard(wire)
+}
+
+// heard reports whether the victim has sent a frame since it counted as dead.
+func (n *victim) heard(wire link.Wire) bool {
+	return slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, n.dead.Since) })
 }

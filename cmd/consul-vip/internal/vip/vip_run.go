@@ -95,7 +95,7 @@ func (v *VIP) runUnbound(ctx context.Context, t *tenure) outcome {
 	<-ctx.Done()
 	end, o := t.hold.Ended(), outcome{how: holdEnded}
 	v.state.enter(stateReleasing, end.Reason.Error())
-	v.events.left(o, end, !t.hold.Certain())
+	v.events.left(o, end, unbinding{paused: !t.hold.Certain()})
 	return o
 }
 
