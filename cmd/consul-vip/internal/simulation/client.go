@@ -24,6 +24,8 @@ type client struct {
 	last     map[netip.Addr]string
 	movedAt  map[netip.Addr]time.Duration
 	gaps     gaps
+
+	chronicle *chronicle // nil: the history is not judged
 }
 
 // overlap is a time in which an address has two owners.
@@ -73,6 +75,7 @@ func (c *client) lookAll() {
 // look asks for an address.
 func (c *client) look(addr netip.Addr) {
 	owners := c.owners(addr)
+	c.chronicle.note(c.net, addr)
 	c.gaps.note(addr, len(owners) > 0, c.net.log.elapsed())
 	if len(owners) == 1 && c.last[addr] != owners[0].name {
 		c.noteMove(addr, owners[0])

@@ -7,7 +7,7 @@
 //     is like, and faults.go what breaks it. Each faults_*.go has some kinds.
 //   - The judge of safety is in invariants.go, client.go, take.go and keepers.go. wanted.go says where configurations,
 //     services and operators want each address in the end.
-//   - The judge of availability is in judge*.go.
+//   - The judge of availability is in judge*.go, and that of history in history*.go.
 //   - host.go is a machine with its process and its scheduler. machine.go, socket.go, events.go and service.go are what
 //     a process sees of it, and gate.go stops the process.
 //   - kernel.go, gateway.go, segment.go, suppression.go, delivery.go and frame.go are the network, and sight.go is what

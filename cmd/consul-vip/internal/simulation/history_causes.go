@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
@@ -28,4 +29,35 @@ func (c *cluster) judgeCauses(change simconsul.Change, r state.Record) {
 			c.violate("the reason %q in %s has no cause", e.Detail, change.Key)
 		}
 	}
+}
+
+// causesOf has the causes that fit the first move after a kind of fault. Other kinds have several steps, or mislead
+// the agents, so the cause and DOWN of their events are not judged.
+var causesOf = map[string][]cause.Cause{
+	"terminate":          {cause.Stop},
+	"terminate for long": {cause.Stop},
+	"kill":               {cause.DeadProcess},
+	"kill for long":      {cause.DeadProcess},
+	"pause":              {cause.DeadProcess, cause.Outage},   // its requests time out
+	"crash":              {cause.DeadHost, cause.DeadProcess}, // without a host check, the host may have booted
+	"link down":          {cause.LostLink, cause.DeadHost},
+	"interface deleted":  {cause.LostLink, cause.DeadHost},
+	"move":               {cause.Requested},
+	"move without a pin": {cause.Requested},
+	"release":            {cause.Requested},
+	"release and hold":   {cause.Requested},
+	"drain":              {cause.Drain},
+	"service dies":       {cause.FailedCheck},
+	"session destroyed":  {cause.RemovedLock},
+	"key deleted":        {cause.RemovedLock},
+	"key overwritten":    {cause.RemovedLock},
+	"lock unlocked":      {cause.RemovedLock},
+	"stranger":           {cause.Conflict},
+	"forged claim":       {cause.Conflict},
+}
+
+// fitsFault reports whether a cause fits a kind of fault. A move by the ranking may come at any time, and the
+// departure before a vacancy has the cause.
+func fitsFault(c cause.Cause, kind string) bool {
+	return c == cause.Ranking || c == cause.Vacant || slices.Contains(causesOf[kind], c)
 }

@@ -34,6 +34,7 @@ func (c *cluster) run(rounds [][]fault) {
 	}
 	close(judged)
 	judging.Wait()
+	c.judgeHistory()
 	c.stop()
 }
 
