@@ -134,6 +134,10 @@ func TestMergeWithTwoClocks(t *testing.T) {
 			[]entry{gave(0, "h1", "", cause.Stop), got(4000, "h1", "h2", cause.Stop)},
 			[]string{"0 [10.0.0.1] h1> stop (told) ", "4000 [10.0.0.1] >h2 vacant (it had no owner since h1 left (stop)) "},
 		},
+		"nor a short one": {
+			[]entry{gave(0, "h1", "", cause.LostLink), got(400, "h1", "h2", cause.LostLink)},
+			[]string{"400 [10.0.0.1] h1>h2 lost-link (told) "},
+		},
 		"the indexes give the order": {
 			[]entry{got(5000, "", "h1", cause.Vacant).atIndex(7), gave(6000, "h1", "h2", cause.Drain), got(2000, "h1", "h2", cause.Drain).atIndex(9)},
 			[]string{"5000 [10.0.0.1] >h1 vacant (found) ", "5001 [10.0.0.1] h1>h2 drain (told) "},

@@ -7,8 +7,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
-// LongestMove is the longest time without an owner that still counts as one move. After a longer one, or one that
-// nobody has measured, the departure and the acquisition are two events.
+// LongestMove is the longest time without an owner that still counts as one move. After a longer one, the
+// departure and the acquisition are two events.
 const LongestMove = 3 * time.Second
 
 // between returns the events between a tenure and the next one, without their address. complete has the nodes whose
@@ -72,7 +72,11 @@ func join(departure, acquisition *entry, e Event) []Event {
 		e.Down = acquisition.Free
 	}
 	direct := departure.To == e.To || departure.Rival != "" || !departure.Time.Before(acquisition.Time)
-	if !direct && (e.Down == nil || e.Down.Duration() > LongestMove) {
+	long := e.Down.Duration() > LongestMove
+	if e.Down == nil { // both forms are true, so two clocks may choose between them
+		long = acquisition.Time.After(departure.Time.Add(LongestMove))
+	}
+	if long && !direct {
 		gone := departure.event()
 		gone.To, gone.departure = "", false
 		e.From, e.Cause, e.Detail = "", cause.Vacant, fmt.Sprintf("it had no owner since %s left (%s)", departure.From, departure.Cause)
