@@ -246,6 +246,9 @@ func (j *judge) explain(addr netip.Addr, a *judged) {
 	if j.c.base.MaxARPRate > 0 && a.Settled(now) && (j.c.vipOf(addr).PreemptDelay > 0 || len(j.c.groupOf(addr)) > 1) {
 		j.charge(addr, availability.Handover, 0) // under the cap the record of an own move follows the unbind
 	}
+	if j.c.followsGroup(addr, a.owner) {
+		j.charge(addr, availability.Handover, availability.MovesAlone)
+	}
 	if !a.gaveWay && j.c.outages.of(a.owner).outage.GivesWay(now) && j.c.failsOver(addr) && slices.ContainsFunc(j.c.hosts, j.c.reachesConsul) {
 		a.gaveWay = true
 		j.charge(addr, availability.Handover, availability.MovesAlone)

@@ -108,6 +108,15 @@ func (c *cluster) canStandIn(h *host, addr netip.Addr) bool {
 	return c.outages.inEffect(addr) && c.outages.knows(h) && c.hasWitness(h) && !c.healthUnknown(h)
 }
 
+// followsGroup reports whether an address may leave an owner without Consul for the host of its group's first address.
+// No record shows that move.
+func (c *cluster) followsGroup(addr netip.Addr, owner *host) bool {
+	first := c.groupOf(addr)[0]
+	leader, now := c.ownerOf(first), c.ownerOf(addr)
+	apart := first != addr && owner != nil && leader != nil && leader != owner
+	return apart && (now == nil || now == leader) && c.failsOver(addr) && !c.reachesConsul(owner)
+}
+
 // healthUnknown reports a limit: a service may have changed since the Consul agent that checks it has stopped.
 func (c *cluster) healthUnknown(h *host) bool {
 	runs, _ := h.consul.Runs()
