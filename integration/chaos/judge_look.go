@@ -150,6 +150,7 @@ func (j *judge) lookAt(now time.Duration, i int) (err error) {
 	if now >= max(a.sharedUntil, a.movedAt+pauseShows) {
 		a.previous = ""
 	}
+	a.gaveWay = a.gaveWay && j.processes[a.owner].outage.GivesWay(now)
 	if j.last.shared[i] {
 		a.sharedUntil = now + pauseShows
 	}

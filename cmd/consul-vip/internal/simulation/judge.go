@@ -234,7 +234,7 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	if down && a.checked && j.c.lineChanges() {
 		j.charge(addr, availability.DeadHost, 0)
 	}
-	a.gaveWay = a.gaveWay && !moved
+	a.gaveWay = a.gaveWay && !moved && j.c.outages.of(a.owner).outage.GivesWay(now)
 	a.down, a.owner, j.pending = down, cmp.Or(j.c.ownerOf(addr), a.owner), j.pending || down
 	return a.Look(now, sight, a.settings)
 }
