@@ -71,6 +71,7 @@ var mishaps = []mishap{
 		s.Await(scene.Ended(s.InstanceOn(owner)))
 	}},
 	{"dead-host", "did not answer", func(s *historyScene, owner, _ *lab.Host) {
+		s.OwnerHeard()
 		s.NoError(s.InstanceOn(owner).Kill())
 		s.Faults.Unplug(owner, "eth0")
 		s.TakenOver(owner)
@@ -105,8 +106,10 @@ func TestHistory(t *testing.T) {
 	}
 	s.Regexp(`(?s)\nlab +1 +\d+ .*\nlab +`+s.VIP.String()+` +`+s.service+` +held +`+owner.Name, s.CLI.Succeed(reader, "pools"))
 	follow := s.Launch(reader, "history", lab.Command{Args: []string{s.ConsulVIP, "history", "-follow", "-prefix=" + s.Name}})
+	var began time.Time
 	for _, m := range mishaps {
-		began := time.Now()
+		s.Await(s.journalled(owner, began))
+		began = time.Now()
 		m.do(s, owner, other)
 		s.AwaitWithin(2*scene.Soon, historyHas(s.Scene, reader, began, owner, m))
 		s.standBy(owner)
@@ -125,6 +128,7 @@ func TestHistory(t *testing.T) {
 	for _, m := range mishaps {
 		s.Regexp(m.cause+" .*"+m.detail, table)
 	}
+	s.Regexp(`dead-host +[\d.]+m?s `, table, "the new owner has measured how long the address was down")
 }
 
 // standBy starts an instance on a host unless one runs, and waits until it is fit and can take the address.
@@ -141,6 +145,32 @@ func (s *historyScene) standBy(h *lab.Host) {
 		}
 		return nil
 	}))
+}
+
+// journalled is met when the owner's journal has an acquisition since a time. An agent that ends before it has written
+// that leaves no trace of the move.
+func (s *historyScene) journalled(owner *lab.Host, since time.Time) scene.Condition {
+	return scene.Expect(owner.Name+" to write its journal", func() error {
+		pair, _, err := s.Cluster.Of(owner).API.KV().Get(s.Name+".history/"+owner.Name, nil)
+		if err != nil || pair == nil {
+			return fmt.Errorf("no journal: %v", err)
+		}
+		var journal struct {
+			Entries []struct {
+				Kind string
+				Time time.Time
+			}
+		}
+		if err := json.Unmarshal(pair.Value, &journal); err != nil {
+			return err
+		}
+		for _, e := range journal.Entries {
+			if e.Kind == "acquired" && e.Time.After(since) {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s", pair.Value)
+	})
 }
 
 // historyHas is met when a host has left the address since a time, because of a mishap.
