@@ -92,7 +92,7 @@ func simulateMutant(t *testing.T, m mutation, faults, shrink string) (output str
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, replace, 0o600))
 	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=0", "-overlay", overlay, "-run", "TestSimulate", ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", dir,
-		"-with", rareOptions[m.name], "-half", "", "-find", m.want, "-history", "-enough", "1", "-shrink", shrink)
+		"-with", rareOptions[m.name], "-half", "", "-find", m.want, "-enough", "1", "-shrink", shrink)
 	run.Env = append(os.Environ(), "GOGC=800") // for the compiler, which takes most of the time
 	b, err := run.CombinedOutput()
 	require.NotContains(t, string(b), "build failed")

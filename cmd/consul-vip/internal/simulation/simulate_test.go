@@ -30,7 +30,6 @@ var (
 	with    = flag.String("with", "", "run only clusters that have these `options`, such as failover,cap")
 	half    = flag.String("half", "failover", "without -with, every other cluster has these `options`; empty: as they are drawn")
 	find    = flag.String("find", "", "report only the violations that match this `regexp`")
-	reviews = flag.Bool("history", false, "also judge the history at the end of each cluster")
 	shrinks = flag.Duration("shrink", 30*time.Second, "`time` to look for a few of the faults that are enough for a violation")
 	enough  = flag.Int("enough", 3, "start no cluster after this `number` of violations")
 	lasts   = flag.Duration("for", 24*time.Hour, "start no cluster after this `time`")
@@ -176,10 +175,7 @@ func run(t *testing.T, seed uint64, chosen []int, ended func(*cluster)) (c *clus
 	defer close(over)
 	go watch(seed, &running, over)
 	synctest.Test(t, func(*testing.T) {
-		c = newCluster(seed)
-		if *reviews {
-			c.withChronicle()
-		}
+		c = newCluster(seed).withChronicle()
 		running.Store(c)
 		c.run(choose(c.drawRounds(seed, perCluster), chosen))
 		ended(c)
