@@ -230,7 +230,7 @@ func (c *cluster) endings(v config.VIP) []ending {
 		{"the loss of the carrier", availability.DeadLink, linkDown, link.CarrierDebounce + atOnce},
 		{"a stall of the switch", availability.DeadLink, switchStalls, 5*sec + c.capDelay()}, // three silent rounds, and the rest of one
 	}
-	if c.net.segment.noise == 0 {
+	if c.net.segment.noise == 0 && c.net.segment.suppression != dropsProbes { // else the owner may not hear it
 		all = append(all, ending{"a claim", availability.LockLost, strangerArrives, atOnce})
 	}
 	if v.WhenNoneFit == config.NoneFitRelease && slices.Contains(v.Require, web.Name) {
