@@ -43,8 +43,8 @@ func Merge(journals []Journal, keys *state.State) []Event {
 				e.shift = before.Sub(e.Time) + time.Millisecond
 				e.Time = e.Time.Add(e.shift)
 			}
+			m.collect(addr, m.afterOutage(e, before))
 			before = e.Time
-			m.collect(addr, m.afterOutage(e))
 		}
 	}
 	for i := range m.events {
@@ -129,15 +129,16 @@ func holds(keys *state.State, addr, node string) bool {
 	return l.Session != "" && l.Record.Node == node
 }
 
-// afterOutage corrects the cause of an owner that left no word, if it or its successor had lost Consul.
-func (m *merger) afterOutage(e Event) Event {
+// afterOutage corrects the cause of an owner that left no word, if it or its successor had lost Consul. since is
+// the time of the address's previous event: the owner has outlived an outage that was over by then.
+func (m *merger) afterOutage(e Event, since time.Time) Event {
 	if e.Detail != detailCrashed && e.Detail != detailRestarted && e.Detail != reasonCrashed {
 		return e
 	}
 	for _, o := range m.outages {
 		restarted := o.From == e.From && o.AtStart
 		long := (o.From == e.From || o.From == e.To) && o.Until.Sub(o.Time) >= shortestOutage
-		if (restarted || long) && !o.Time.After(e.Time) && e.Time.Sub(o.Until) <= aftermath {
+		if (restarted || long) && o.Until.After(since) && !o.Time.After(e.Time) && e.Time.Sub(o.Until) <= aftermath {
 			e.Cause, e.Detail = cause.Outage, "its process ended while Consul did not answer"
 		}
 	}

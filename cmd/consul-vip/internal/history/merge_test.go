@@ -105,6 +105,10 @@ func TestMerge(t *testing.T) {
 		"the successor saw it":   {[]entry{away("h2", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},
 		"an outage long before":  {[]entry{away("h2", 0, 40000, false), orphaned(99000)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"another host's outage":  {[]entry{away("h3", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
+		"an outage before the tenure": {
+			[]entry{away("h2", 0, 40000, false), got(41000, "h3", "h1", cause.Stop), orphaned(50000)},
+			[]string{"41000 [10.0.0.1] h3>h1 stop (found) ", "50000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"},
+		},
 		"a command": {
 			[]entry{got(0, "h1", "h2", cause.Requested), got(900, "h2", "h1", cause.Requested), {Kind: command, Time: at(60), From: "h1", To: "h2", Detail: "ann@h9"}},
 			[]string{"0 [10.0.0.1] h1>h2 requested (found, by ann@h9) ", "900 [10.0.0.1] h2>h1 requested (found) "},
