@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -27,8 +28,8 @@ func (v *VIP) Run(ctx context.Context) error {
 }
 
 // contend holds the lock again and again, and calls run for each tenure.
-func (v *VIP) contend(ctx context.Context, run func(context.Context, *tenure) outcome) error {
-	defer func() { v.endKeeper(context.Cause(ctx)) }()
+func (v *VIP) contend(ctx context.Context, run func(context.Context, *tenure) outcome) (err error) {
+	defer func() { v.endKeeper(cmp.Or(err, context.Cause(ctx))) }()
 	if v.handover != nil {
 		defer v.deputy.run(ctx)()
 	}
