@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +47,7 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	defer cancel()
 	proved := make(chan bool, 1)
 	needless := d.stillDead(previous) || time.Since(d.standby.provedAt) < proofLasts
-	proving.Go(func() { proved <- needless || d.prove(ctx, keys, previous) })
+	proving.Go(func() { proved <- needless || d.prove(ctx, keys, previous.node) })
 
 	loss := d.standby.loss
 	d.standby.ownBid = &own
@@ -77,15 +78,18 @@ func (d *Deputy) stillDead(previous station) bool {
 	return s.Dead == previous.node && time.Now().Before(s.DeadUntil)
 }
 
-// prove reports whether the previous owner has released the address. Its silence counts only if a witness answers.
-func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, previous station) bool {
+// prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.
+func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, nodes ...string) bool {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
 	here, _ := d.link.State()
 	family := announcer.Of(d.addr)
+	var owners []announcer.Host
+	for _, node := range slices.Compact(nodes) {
+		owners = append(owners, peer.AskedAt(here.Member(keys, node, family), d.signalsFrom(node)))
+	}
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
-		Addr: d.addr, Source: d.source(), Timeout: bidTimeout,
-		Owners: []announcer.Host{peer.AskedAt(here.Member(keys, previous.node, family), d.signalsFrom(previous.node))}, Witnesses: here.Witnesses(keys, family, ""),
+		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: here.Witnesses(keys, family, ""),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
 }

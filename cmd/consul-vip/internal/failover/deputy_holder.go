@@ -67,7 +67,8 @@ func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s St
 func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
-	if !d.prove(ctx, keys, d.staleLock.owner) {
+	holder := keys.Locks[d.name].Record.Node // it may serve, although a stand-in has stopped
+	if !d.prove(ctx, keys, d.staleLock.owner.node, holder) {
 		return
 	}
 	reason := errSilent

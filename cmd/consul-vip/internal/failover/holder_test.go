@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
 )
@@ -18,6 +19,20 @@ func TestFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
 		r.pass(announcer.WitnessedSilence)
 		assert.Equal(t, errStopped, r.seen().freed)
 		assert.Empty(t, r.seen().sent, "it has Consul, so it does not bid")
+	})
+}
+
+// After a split the holder may serve beside a stand-in, and the answer to one poll may be lost.
+func TestAsksTheHolderWhenAStandInHasStopped(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering = nil })
+		r.hear(h3, signal{kind: kindServing, value: 1})
+		r.hear(h3, signal{kind: kindStopped})
+		r.pass(sec)
+		asked := r.seen().asked
+		require.Len(t, asked, 2)
+		assert.True(t, asked[0].Has(macOf(h3)))
+		assert.True(t, asked[1].Has(macOf(h1)))
 	})
 }
 

@@ -88,7 +88,8 @@ type world struct {
 
 	sent      []sentSignal
 	polls     int
-	freed     error // why the lock was
+	freed     error            // why the lock was
+	asked     []announcer.Host // by the latest proof
 	stoodIn   []Loss
 	gaveWay   string // the reason
 	planned   bool
@@ -363,9 +364,10 @@ func (s *segment) answer() {
 }
 
 // Prove takes as long as a silence with a witness does, and never ends without a witness.
-func (s *segment) Prove(ctx context.Context, _ announcer.ProofConfig) (announcer.Proof, error) {
+func (s *segment) Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error) {
 	proved := time.After(announcer.WitnessedSilence + s.r.seen().proofIsLate)
 	s.r.with(func() {
+		s.r.asked = c.Owners
 		if s.r.noWitness {
 			proved = nil
 		}
