@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -181,5 +182,16 @@ func TestFreeLeavesTheHolderInTheRecord(t *testing.T) {
 		assert.Equal(t, assert.AnError.Error(), got.Previous.Reason)
 		assert.Equal(t, "h1", got.Previous.Unheard.Node)
 		<-c.owner.result
+	})
+}
+
+// The holder's signal that it has stopped may be handled after the write that takes the lock back from a dead successor.
+func TestFreeLeavesALockThatWasTakenBack(t *testing.T) {
+	trio(t, func(c *cluster) {
+		holder := c.h1.session("h1")
+		c.h1.consul.Put(lockKey, `{"state":"handover","from":"h1","node":"h1","session":"`+holder+`"}`, holder)
+		synctest.Wait()
+		c.h3.process.Free(c.h3.t.Context(), vip, c.h1.consul.Get(lockKey).ModifyIndex, assert.AnError)
+		assert.Equal(t, holder, c.h1.consul.Get(lockKey).Session)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // Free releases a lock in the place of a holder that no longer serves but cannot reach Consul, unless the key has changed
@@ -16,6 +17,9 @@ func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason err
 	}
 	l := v.Locks[name]
 	if l.Index != index || l.Session == "" || l.Record.Session != l.Session {
+		return
+	}
+	if r := l.Record; r.State == state.RecordHandover && r.From == r.Node { // the holder has written that after it stopped
 		return
 	}
 	record := l.Record.Orphaned()
