@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -13,13 +14,15 @@ import (
 
 // address is one address of the host, as the kernel lists it.
 type address struct {
-	index     int          // of the interface
-	prefix    netip.Prefix // the local address, not masked
-	subnet    netip.Prefix // masked; of a point-to-point address, the peer's subnet
-	tag       Tag          // 0: none
-	permanent bool         // it has no lifetime, so this package did not bind it
-	secondary bool         // IPv4: another address of its subnet is the primary one; IPv6: temporary (RFC 8981)
-	tentative bool         // IPv6: duplicate address detection has not ended, or has failed
+	index     int           // of the interface
+	prefix    netip.Prefix  // the local address, not masked
+	subnet    netip.Prefix  // masked; of a point-to-point address, the peer's subnet
+	tag       Tag           // 0: none
+	untagged  bool          // the kernel has not stored the tag
+	lifetime  time.Duration // what is left of it, at least
+	permanent bool          // it has no lifetime, so this package did not bind it
+	secondary bool          // IPv4: another address of its subnet is the primary one; IPv6: temporary (RFC 8981)
+	tentative bool          // IPv6: duplicate address detection has not ended, or has failed
 }
 
 // floating reports whether the address has one of this package's tags.
@@ -77,7 +80,7 @@ func (h *Host) dumpAddresses(family int, part []byte) ([]address, error) {
 // not store tags.
 func (h *Host) withTag(a address) address {
 	if a.tag == 0 && !a.permanent && h.ours.has(a.index, a.prefix) {
-		a.tag = h.tag
+		a.tag, a.untagged = h.tag, true
 	}
 	return a
 }
@@ -101,6 +104,8 @@ func parseAddress(m []byte) (address, error) {
 			local, _ = netip.AddrFromSlice(value)
 		case unix.IFA_ADDRESS:
 			peer, _ = netip.AddrFromSlice(value)
+		case unix.IFA_CACHEINFO:
+			a.lifetime = leastLifetime(value)
 		case ifaProto:
 			if len(value) == 1 {
 				a.tag = Tag(value[0])
