@@ -32,6 +32,8 @@ type Contender struct {
 	dead       string        // Dead of the wanted lock
 	group      groupState    // during a hold
 
+	resting bool // see setResting; owned by the tenure
+
 	// Owned by the goroutine of Hold.
 	written  mark          // our last write to the key
 	stranger sighting      // the latest stranger in the lock's record
@@ -65,6 +67,7 @@ func (c *Contender) Close() {
 	c.process.contenders.change(func(all *contenders) {
 		if all.byName[c.name] == c {
 			delete(all.byName, c.name)
+			delete(all.inherited, c.name)
 		}
 		all.wrote(c.written)
 		all.markDead(c, "")
@@ -132,9 +135,11 @@ func (c *Contender) setHeld(held bool) {
 		c.held, c.group = held, groupState{}
 		if held {
 			c.holdOffEnd = 0
+			delete(c.process.contenders.inherited, c.name)
 			c.process.contenders.held++
 		} else {
 			c.process.contenders.held--
+			c.process.contenders.wakeRest()
 		}
 	})
 }
@@ -163,12 +168,21 @@ func (c *Contender) heldOffUntil() time.Duration {
 	return c.holdOffEnd
 }
 
+// unable is why this process must not take the lock now, whatever the keys say; nil: it may.
+func (c *Contender) unable(lock *Lock) error {
+	if c.process.contenders.restarting.Load() {
+		return errRestarting
+	}
+	return lock.ineligible()
+}
+
 // listing returns what the member key should say about the lock. The caller holds the mutex of contenders.
 func (c *Contender) listing() listing {
 	lock, _ := c.wanted.Get()
 	l := listing{group: lock.Group, service: lock.Service, strict: lock.Strict, failover: lock.Failover, failoverOff: lock.FailoverOff}
-	if !c.held && (lock.ineligible() != nil || c.holdOffEnd != 0) {
-		l.ineligible = reasonOf(lock.ineligible())
+	_, inherited := c.process.contenders.inherited[c.name]
+	if why := c.unable(lock); !c.held && !inherited && (why != nil || c.holdOffEnd != 0) {
+		l.ineligible = reasonOf(why)
 		return l
 	}
 	l.contends, l.priority, l.unfit = true, lock.Priority, reasonOf(lock.Unfit)

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -15,7 +16,8 @@ import (
 
 // contenders are the locks that this process holds or contends for. It is safe for concurrent use.
 type contenders struct {
-	changes latest.Latest[struct{}] // set after every change that may concern the member key
+	changes    latest.Latest[struct{}] // set after every change that may concern the member key
+	restarting atomic.Bool             // see Rest
 
 	mu             sync.Mutex // guards all following fields, and some of each Contender
 	byName         map[string]*Contender
@@ -28,6 +30,11 @@ type contenders struct {
 	owner          state.Owner // see Describe
 	offset         int         // of all priorities
 	leaving        bool        // see Leave
+
+	inherited  map[string]inheritance // by name, until its hold begins
+	unsettled  bool                   // see Settle
+	resting    int                    // how many holds have nothing under way
+	bequeathed bool                   // see Bequeath
 }
 
 // change calls f under the mutex, and wakes publishMember.
@@ -120,7 +127,7 @@ func (a *contenders) giveUpRelease(now time.Duration) {
 func (a *contenders) beginOrphan(s *state.State, name string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.byName[name] != nil || !a.written.shownBy(s) {
+	if a.byName[name] != nil || a.unsettled || !a.written.shownBy(s) {
 		return false
 	}
 	a.orphans[name] = true
@@ -144,6 +151,20 @@ func (a *contenders) caughtUp(v observed, name string) (caughtUp, mustReread boo
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return !a.orphans[name] && a.written.shownBy(v.State), v.proved < a.releaseGivenUp
+}
+
+// inheritanceOf returns a lock of the previous process whose hold has not begun.
+func (a *contenders) inheritanceOf(name string) (from inheritance, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	from, ok = a.inherited[name]
+	return from, ok
+}
+
+func (a *contenders) awaitsSettle() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.unsettled
 }
 
 // isDead reports whether a session is the Dead of any lock.
@@ -232,6 +253,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	m = state.Member{
 		VIPs: make(map[string]int, len(a.byName)), Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
 		Groups: map[string][]string{}, Services: map[string][]string{}, Failover: []string{}, Owner: a.owner, Taken: a.setback.taken,
+		Restarts: a.bequeathed,
 	}
 	for name, c := range a.byName {
 		c.listing().addTo(&m, name, a.offset)

@@ -20,6 +20,9 @@
 // Keeper creates a new one. Before each, it reads the node name again, and destroys the sessions
 // of this machine's previous process, but never those of another machine with the same name.
 //
+// After [Keeper.Adopt], the first session may be that of the previous process, whose locks are then inherited.
+// [Keeper.Rest] and [Keeper.Bequeath] prepare a process for that.
+//
 // Three answers prove three different things:
 //
 //   - A refresh of the check proves only that the local agent is alive.
@@ -31,8 +34,9 @@
 //
 // # Writes
 //
-// Every hold begins with a write of its own. A lock that was transferred to us is held at
-// once, and the write follows. Each later write is conditional on the one before, and at most
+// Every hold begins with a write of its own, unless it continues one of the previous process.
+// A lock that was transferred to us is held at once,
+// and the write follows. Each later write is conditional on the one before, and at most
 // one is in flight, so a late request of an earlier hold cannot change the record.
 //
 // A write whose answer is lost may have been committed, so the key is read consistently before

@@ -28,6 +28,10 @@ type Held struct {
 	Answered bool
 	// Committed is how long the write that acquired the lock took; 0: the lock was transferred to this process.
 	Committed time.Duration
+	// Inherited says that this machine's previous process held the lock: see [Legacy]. Continued says that its takeover was
+	// complete too, and that the record stays. The function may then go on serving an address that has been bound ever since.
+	// In any other inherited hold it must return without serving.
+	Inherited, Continued bool
 
 	// Set before the function of the hold runs, never changed afterwards.
 	contender *Contender
@@ -57,6 +61,9 @@ type committedKeep struct {
 func (h *Held) Bound(took time.Duration) {
 	h.once.Do(func() {
 		h.moved = h.Previous.MovedFrom(h.TookFrom, took)
+		if h.Continued {
+			h.moved = h.Previous.Moved
+		}
 		close(h.bound)
 	})
 }

@@ -87,8 +87,12 @@ type Keeper struct {
 	contenders contenders
 	pauses     gaps // in which this process did not run
 	contact    contact
-	reread     latest.Wake  // makes the watch read all keys consistently
-	asked      atomic.Int64 // when askLeader last set reread
+	legacy     latest.Latest[*Legacy] // set by runSessions, once
+	settled    latest.Wake            // set by Settle
+	reread     latest.Wake            // makes the watch read all keys consistently
+	asked      atomic.Int64           // when askLeader last set reread
+
+	served func(name string, r state.Record) bool // see Adopt; nil: no session is adopted
 
 	// Owned by runSessions, which changes them only between two sessions.
 	check       ttlCheck
@@ -100,17 +104,19 @@ type Keeper struct {
 // New returns a Keeper that does nothing before Run.
 func New(cfg Config) *Keeper {
 	k := &Keeper{
-		cfg:    cfg,
-		log:    cfg.Logger,
-		consul: cfg.Client,
-		keys:   state.NewKeys(cfg.Prefix),
-		reread: latest.NewWake(),
-		now:    cfg.Now,
+		cfg:     cfg,
+		log:     cfg.Logger,
+		consul:  cfg.Client,
+		keys:    state.NewKeys(cfg.Prefix),
+		reread:  latest.NewWake(),
+		settled: latest.NewWake(),
+		now:     cfg.Now,
 	}
 	if k.now == nil {
 		k.now = newBootClock().now
 	}
 	k.contenders.byName, k.contenders.dead, k.contenders.orphans = map[string]*Contender{}, map[string]int{}, map[string]bool{}
+	k.contenders.inherited = map[string]inheritance{}
 	k.check.process = k
 	k.acl = consul.NewACLChecker(cfg.Client, cfg.Logger, cfg.Permissions(""))
 	return k

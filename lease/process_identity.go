@@ -75,11 +75,8 @@ func (k *Keeper) evictPrevious(ctx context.Context) error {
 	if k.evicted {
 		return nil
 	}
-	switch other, err := k.consul.Namesake(ctx, k.agent); {
-	case err != nil:
+	if err := k.checkNamesake(ctx); err != nil {
 		return err
-	case other.IsValid():
-		return fmt.Errorf("%w: Consul's node %q is another machine, at %s; give this one a node name of its own", ErrNodeTaken, k.agent.NodeName, other)
 	}
 	s, err := k.consul.List(ctx, k.keys)
 	if err != nil {
@@ -94,20 +91,37 @@ func (k *Keeper) evictPrevious(ctx context.Context) error {
 	return nil
 }
 
+// checkNamesake returns ErrNodeTaken if Consul knows another machine by the local agent's node name.
+func (k *Keeper) checkNamesake(ctx context.Context) error {
+	other, err := k.consul.Namesake(ctx, k.agent)
+	if err == nil && other.IsValid() {
+		return fmt.Errorf("%w: Consul's node %q is another machine, at %s; give this one a node name of its own", ErrNodeTaken, k.agent.NodeName, other)
+	}
+	return err
+}
+
 // evict ends a session that has this instance's name, if it is of this machine. m is the member with that name.
 func (k *Keeper) evict(ctx context.Context, id string, m state.Member) error {
-	previous, err := k.consul.Session(ctx, id)
-	switch {
-	case err != nil || previous.Name != sessionName:
+	previous, err := k.ownSession(ctx, id, m)
+	if err != nil || previous.Name != sessionName {
 		return err
-	case id == k.lastSession: // the agent may have another name or ID by now
-	case previous.Node != k.agent.NodeName:
-		return fmt.Errorf("%w: %q is in use by a member on Consul's node %q", ErrNodeTaken, k.Node(), previous.Node)
-	case id == m.Session && m.Agent.Differs(k.agent.Identity()):
-		return fmt.Errorf("%w: %q is in use by a member whose Consul agent is at %s, with the node ID %s", errOtherMachine, k.Node(), m.Agent.Address, m.Agent.ID)
 	}
 	k.log.Info("destroying the session of a previous process", "session", id)
 	return k.consul.DestroySession(ctx, id)
+}
+
+// ownSession reads a session that has this instance's name. It returns an error if an instance on another machine has it.
+func (k *Keeper) ownSession(ctx context.Context, id string, m state.Member) (consul.Session, error) {
+	previous, err := k.consul.Session(ctx, id)
+	switch {
+	case err != nil || previous.Name != sessionName:
+	case id == k.lastSession: // the agent may have another name or ID by now
+	case previous.Node != k.agent.NodeName:
+		err = fmt.Errorf("%w: %q is in use by a member on Consul's node %q", ErrNodeTaken, k.Node(), previous.Node)
+	case id == m.Session && m.Agent.Differs(k.agent.Identity()):
+		err = fmt.Errorf("%w: %q is in use by a member whose Consul agent is at %s, with the node ID %s", errOtherMachine, k.Node(), m.Agent.Address, m.Agent.ID)
+	}
+	return previous, err
 }
 
 // nameWait is the wait for the end of another machine's session with this node's name.

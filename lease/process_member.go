@@ -40,12 +40,16 @@ func (k *Keeper) Leave() {
 // it deletes the key instead.
 func (k *Keeper) publishMember(s *session) {
 	var (
-		written  mark // our last write
+		written  = s.enrolled // our last write
 		pause    consul.Backoff
 		failures = failurelog.New(k.log, "registering as a member")
 	)
 	for s.ctx.Err() == nil {
 		v, seen := k.latest.Get()
+		if v.State != nil && s.adoptedByOther(v.Members[k.Node()]) {
+			s.lose(errAdoptedByOther)
+			return
+		}
 		setback := k.setbackLeft()
 		entry, leaving, wantedChanged := k.entry(s)
 		if v.State != nil && written.shownBy(v.State) && !leaving && v.MayBeDead(k.Node()) {
@@ -53,7 +57,7 @@ func (k *Keeper) publishMember(s *session) {
 			k.setBack(errors.New("others take this host for dead"))
 			entry, leaving, wantedChanged = k.entry(s)
 		}
-		if v.State == nil || !written.shownBy(v.State) || upToDate(v.Members[k.Node()], entry, leaving) {
+		if v.State == nil || !written.shownBy(v.State) || upToDate(v.Members[k.Node()], entry, leaving) || (!leaving && k.contenders.awaitsSettle()) {
 			k.awaitChange(s, seen, wantedChanged, setback)
 			continue
 		}
@@ -102,7 +106,7 @@ func (k *Keeper) awaitChange(s *session, seen, wantedChanged <-chan struct{}, se
 func (k *Keeper) entry(s *session) (m state.Member, leaving bool, wantedChanged <-chan struct{}) {
 	m, leaving, wantedChanged = k.contenders.member()
 	m.Node, m.Session, m.Version = k.Node(), s.id, k.cfg.Version
-	m.Agent, m.Moves = k.agent.Identity(), true
+	m.Agent, m.Moves, m.Adoptions = k.agent.Identity(), true, s.adoptions
 	return m, leaving, wantedChanged
 }
 

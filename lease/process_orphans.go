@@ -18,7 +18,7 @@ const orphanInterval = time.Second
 // releaseOrphans releases the locks of session s for which this process does not contend. Such a lock was transferred
 // to it just after it had stopped contending, or Consul did not confirm its acquisition.
 func (k *Keeper) releaseOrphans(s *session) {
-	for consul.Sleep(s.ctx, latest.Period(time.Now(), orphanInterval)) {
+	for k.awaitOrphans(s) {
 		v, _ := k.latest.Get()
 		if v.State == nil {
 			continue
@@ -42,6 +42,16 @@ func (k *Keeper) releaseOrphans(s *session) {
 			k.log.Debug("could not release every orphaned lock", "error", err)
 		}
 	}
+}
+
+// awaitOrphans returns true when it is time to look for orphans, and false when s ends.
+func (k *Keeper) awaitOrphans(s *session) bool {
+	select {
+	case <-time.After(latest.Period(time.Now(), orphanInterval)):
+	case <-k.settled:
+	case <-s.ctx.Done():
+	}
+	return s.ctx.Err() == nil
 }
 
 func (k *Keeper) releaseOrphan(s *session, history uint64, name string, l state.Lock) error {

@@ -36,8 +36,14 @@ const (
 func (k *Keeper) runSessions(ctx context.Context) error {
 	var last *session
 	defer func() { k.cleanUp(last) }()
-	for ctx.Err() == nil {
-		s, err := k.establish(ctx)
+	if k.served != nil {
+		last = k.adopt(ctx)
+	}
+	for s := last; ctx.Err() == nil; s = nil {
+		var err error
+		if s == nil {
+			s, err = k.establish(ctx)
+		}
 		if s != nil {
 			last = s
 		}

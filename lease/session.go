@@ -29,6 +29,10 @@ type session struct {
 	lose context.CancelCauseFunc
 	ttl  time.Duration
 
+	// Of a session that was adopted.
+	adoptions []int64 // for the member key
+	enrolled  mark    // the write that has counted the adoption
+
 	// Times on the Keeper's clock.
 	created      time.Duration // when the request to create it was sent
 	settledAt    atomic.Int64  // a time.Duration: until then free locks are left alone

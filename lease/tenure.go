@@ -84,6 +84,7 @@ func (t *tenure) run(stop context.Context) {
 	var settle <-chan time.Time
 	for h.run.Err() == nil {
 		stack.Borrow(t.step)
+		h.contender.setResting(t.settled && !t.writing && !t.prepared && h.run.Err() == nil)
 		select {
 		case <-t.stateChanged:
 		case <-h.contender.news:
@@ -113,6 +114,7 @@ func (t *tenure) run(stop context.Context) {
 
 // close waits for the write under way.
 func (t *tenure) close() {
+	t.h.contender.setResting(false)
 	t.pending.timer.Stop()
 	t.stopTimer.Stop()
 	t.seenTimer.Stop()
@@ -186,7 +188,8 @@ func (t *tenure) write(v observed, lock *Lock) {
 			t.pending.timer.Reset(retryDelay)
 		}
 	}
-	leaving := t.stopping() || (served && t.pending.due)
+	stays := h.process.contenders.restarting.Load() && !t.prepared // the next process transfers the lock
+	leaving := t.stopping() || (served && t.pending.due && !stays)
 	if !leaving {
 		t.undoPrepare(lock)
 	}

@@ -70,6 +70,9 @@ func (w *waiter) step(ctx context.Context) (*tenure, time.Duration) {
 	s, sessionChanged := w.process.session.Get()
 	lock, wantedChanged := w.wanted.Get()
 	w.stateChanged, w.sessionChanged, w.wantedChanged = stateChanged, sessionChanged, wantedChanged
+	if t := w.inherit(lock); t != nil {
+		return t, retryNow
+	}
 	if v.State == nil || s == nil || s.ctx.Err() != nil || !w.written.shownBy(v.State) {
 		return nil, idleRecheck
 	}
@@ -100,7 +103,7 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 	}
 	heldOff := w.holdOffLeft()
 	w.logHolder(l)
-	if lock.ineligible() == nil { // otherwise the caller has logged it, perhaps once for many locks
+	if w.unable(lock) == nil { // otherwise the caller has logged it, perhaps once for many locks
 		w.logIneligible(ineligible, heldOff)
 	}
 	w.contested = w.stranger.see(l.Record.Contested, w.process.now())
@@ -135,7 +138,7 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 
 // ineligibleFor is why this process must not take the lock now, or nil if it may.
 func (w *waiter) ineligibleFor(s *state.State, lock *Lock) error {
-	if err := lock.ineligible(); err != nil || lock.Serving {
+	if err := w.unable(lock); err != nil || lock.Serving {
 		return err
 	}
 	return s.Ineligible(w.name, w.process.Node())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"io"
 	"os"
@@ -35,6 +36,9 @@ func (c *agentCommand) Help() string {
   SIGHUP reloads the configuration and applies the changes. SIGUSR1 raises the
   priority of every address on this node by one step, SIGUSR2 lowers it by one
   step, until the agent stops.
+
+  With RESTART_KILL_SIGNAL=SIGINT in the environment, SIGINT announces a restart:
+  the agent exits with 0, and leaves its addresses bound for the next process.
 
   Exit codes: 0 stopped, 1 failure, 2 usage, 3 configuration, 4 lock, session
   or address lost, 5 address conflict.`, fs)
@@ -84,7 +88,18 @@ func (c *agentCommand) Run(args []string) int {
 		return report(stderr, err)
 	}
 	defer journal.Close()
-	return serve(*files, caught, agent.Options{
+	ctx, restart, stop, err := untilStopOrRestart(os.Getenv(restartVariable))
+	if err != nil {
+		return report(stderr, err)
+	}
+	defer stop()
+	exit := func() {
+		closeLog()
+		os.Exit(exitCode(nil))
+	}
+	return serve(ctx, *files, caught, agent.Options{
+		Restart:     restart,
+		Exit:        exit,
 		Config:      cfg,
 		Client:      client,
 		Services:    services,
@@ -104,9 +119,7 @@ func addressesInEnvironment() bool {
 
 // serve runs the agent until a signal or a failure ends it, and returns the exit
 // code. It passes the caught signals on to the agent; SIGHUP reads files again.
-func serve(files []string, caught signals, o agent.Options) int {
-	ctx, stop := untilStopSignal()
-	defer stop()
+func serve(ctx context.Context, files []string, caught signals, o agent.Options) int {
 	o.Logger.Info("consul-vip started", "version", o.Version, "vips", len(o.Config.VIPs))
 	logWarnings(o.Logger, o.Config.Warnings)
 	go doctor.Warn(ctx, o.Config, o.Client.KnownAgent, o.Logger) // not joined: a script's file system may hang

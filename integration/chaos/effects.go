@@ -33,7 +33,7 @@ type effect struct {
 // measures for how long each host is without Consul.
 var effects = map[Kind]effect{
 	Stop:      {cause: availability.Handover, scope: ofHost, disables: true},
-	Interrupt: {cause: availability.Handover, scope: ofHost, disables: true},
+	Interrupt: {cause: availability.DeadProcess, scope: ofHost, disables: true},
 	Drain:     {cause: availability.Handover, scope: ofHost, disables: true},
 	Pin:       {cause: availability.Handover, scope: itsAddress},
 	Release:   {cause: availability.Handover, scope: itsAddress},

@@ -16,7 +16,7 @@ const (
 )
 
 // ownerFaults are the faults after which another host must serve, also in an outage.
-var ownerFaults = []Kind{HostDeath, HostDeath, Stop, Crash, Freeze, Carrier, HostStall, ServiceDown}
+var ownerFaults = []Kind{HostDeath, HostDeath, Stop, Interrupt, Crash, Freeze, Carrier, HostStall, ServiceDown}
 
 // failsOver reports whether an address moves without Consul. Under the cap it is only kept.
 func (o options) failsOver(i int) bool { return o.failover && keeps(i) && o.maxARPRate == 0 }

@@ -206,6 +206,7 @@ func (l *chaosLab) newNode(m *machine) (*node, error) {
 		return nil, err
 	}
 	command := l.AgentCommand(file)
+	command.Env = append(command.Env, "RESTART_KILL_SIGNAL=SIGINT")
 	switch group, err := lab.NewCgroup(lab.AnyCPU); {
 	case err == nil:
 		l.groups = append(l.groups, group)

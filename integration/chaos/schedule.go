@@ -17,7 +17,7 @@ type Kind string
 // The kinds of faults.
 const (
 	Stop             Kind = "stop"              // SIGTERM, restarted
-	Interrupt        Kind = "interrupt"         // SIGINT, restarted
+	Interrupt        Kind = "interrupt"         // SIGINT as the signal of a planned restart, which leaves the addresses to the next process
 	Crash            Kind = "crash"             // SIGKILL, restarted
 	Freeze           Kind = "freeze"            // SIGSTOP, then SIGCONT
 	HostDeath        Kind = "host death"        // all its processes killed and all cables out, then back

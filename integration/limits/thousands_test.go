@@ -2,6 +2,7 @@ package limits
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ const (
 var forMany = scene.Config{SessionTTL: scene.DefaultSessionTTL, DeadMan: scene.ByDefault.DeadMan, Consul: scene.ByDefault.Consul}
 
 // TestThousandsOfAddresses starts three instances at once with many addresses. All come
-// up, however long it takes, and no process ends. The observer can ask for each address only
+// up, however long it takes, and no process ends. One is killed, and the next one adopts its share. The observer can ask for each address only
 // rarely, but it also asks whenever a host begins to announce one, as a second owner would.
 func TestThousandsOfAddresses(t *testing.T) {
 	n := scene.NumberOf(t, addressesEnv, 1000)
@@ -35,7 +36,14 @@ func TestThousandsOfAddresses(t *testing.T) {
 		}
 		s.AwaitWithin(scene.Soon+time.Duration(n)*eachUp, allUp(s, procs))
 		t.Logf("%d addresses up after %v: %v", n, time.Since(began), spread(s))
+		replaced := time.Now()
+		hosts := s.Addresses.Hosts()
+		s.NoError(procs[0].Kill())
+		procs[0] = s.Start(procs[0].Host, forMany)
 		stayUp(s, procs)
+		if !maps.Equal(hosts, s.Addresses.Hosts()) {
+			s.Missed("a new process to adopt its addresses", replaced, replaced.Add(scene.DefaultCheckTTL))
+		}
 		for _, vip := range s.VIPs {
 			s.NotEmpty(s.Wire.Announced(vip), "announcements of %s that the observer has heard", vip)
 		}

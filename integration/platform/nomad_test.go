@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -200,12 +201,28 @@ func (s *jobScene) foreignClaim(*testing.T) {
 	s.restarted(owner, before, 5)
 }
 
+// killed kills the owner's task. Nomad starts it again, and it adopts the address.
 func (s *jobScene) killed(*testing.T) {
 	owner := s.ready()
 	before, session := s.allocation(owner), s.Store.Session()
+	events := s.Addresses.Monitor(owner)
 	s.operate("alloc", "signal", "-s=SIGKILL", before.ID)
-	s.OwnedAnew(session)
+	killed := time.Now()
 	s.restarted(owner, before, 137)
+	s.Await(scene.Expect("the new task to adopt the session, or to have another", func() error {
+		key, err := s.Store.Read(scene.MemberKey(owner))
+		if err == nil && (key == nil || key.Session == "" || (key.Session == session && !bytes.Contains(key.Value, []byte(`"adoptions"`)))) {
+			return errors.New("neither")
+		}
+		return err
+	}))
+	s.T.Logf("the new task had a session %v after the kill", time.Since(killed))
+	if s.Store.Get(scene.MemberKey(owner)).Session != session {
+		s.Missed("the task to be started again, and to adopt its address", killed, killed.Add(scene.DefaultCheckTTL))
+	}
+	s.Pass(scene.Calm)
+	s.Equal(session, s.Store.Session())
+	s.Holds(scene.Removed(events, s.VIP, false))
 }
 
 // nodeDrain drains the owner's node. Nomad 1.11.2 does not start the job by itself

@@ -12,8 +12,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
-// TestPackage installs the package on two hosts, upgrades it and removes it. The address is always
-// handed over.
+// TestPackage installs the package on two hosts, upgrades it and removes it. The address stays in the upgrade,
+// and is handed over in the removal.
 func TestPackage(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
@@ -24,10 +24,11 @@ func TestPackage(t *testing.T) {
 	dpkg(b1, "--install", "/consul-vip.deb")
 	s.Equal("enabled", strings.TrimSpace(b1.Does("systemctl", "is-enabled", scene.Unit)))
 	s.Holds(shows(b1, "ActiveState", "inactive"))
-	writeEtc(b1, s.HCL(scene.Config{}))
+	hcl := s.HCL(scene.ByDefault)
+	writeEtc(b1, hcl)
 	b1.Does("systemctl", "start", scene.Unit)
 	s.Await(s.OwnedBy(b1.Host))
-	writeEtc(b2, s.HCL(scene.Config{}))
+	writeEtc(b2, hcl)
 	dpkg(b2, "--install", "/consul-vip.deb") // starts with the configuration that is there
 	s.Await(s.Store.MemberOn(b2.Host))
 
@@ -37,16 +38,18 @@ func TestPackage(t *testing.T) {
 	s.Owns(b1.Host)
 	s.Equal(old, b1.MainPID(), "the process")
 
-	writeEtc(b1, s.HCL(scene.Config{}))
+	writeEtc(b1, hcl)
+	session := s.Store.Session()
 	dpkg(b1, "--install", "/consul-vip.deb")
+	s.Await(b1.Logs("address adopted"))
+	s.NotEqual(old, b1.MainPID(), "the process")
+	s.Equal(session, s.Store.Session())
+	s.Traffic.Seen(b1.Host)
+	dpkg(b1, "--remove", "consul-vip")
 	s.Await(s.OwnedBy(b2.Host))
 	s.Await(b1.Logs("lock transferred"))
-	s.Await(s.Store.MemberOn(b1.Host))
-	dpkg(b2, "--remove", "consul-vip")
-	s.Await(s.OwnedBy(b1.Host))
-	s.Await(b2.Logs("lock transferred"))
-	dpkg(b2, "--purge", "consul-vip")
-	s.Empty(b2.Does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
+	dpkg(b1, "--purge", "consul-vip")
+	s.Empty(b1.Does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
 }
 
 // TestPackageOverARelease installs the package over that of the last release on two hosts, each while it

@@ -131,7 +131,8 @@ func stopsSlowly(b *scene.System) {
 	)
 	b.Configure(b.Scene.HCL(scene.Config{}) + serving + slow)
 	dropIn(b, "TimeoutStopSec=3")
-	b.Does("systemctl", "restart", scene.Unit)
+	b.Does("systemctl", "stop", scene.Unit) // a restart would adopt the address, without a hook
+	b.Does("systemctl", "start", scene.Unit)
 	b.Scene.Await(b.Scene.OwnedBy(b.Host))
 	b.Scene.Await(b.Logs("hook=serving")) // the kernel has the address sooner, and until acquired a stop runs no pre_release
 	began := time.Now()

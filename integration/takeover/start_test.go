@@ -44,8 +44,8 @@ func TestStart(t *testing.T) {
 	})
 }
 
-// TestLeftover starts an instance where a killed one has left its address. The
-// long lifetime keeps the kernel from removing the address first.
+// TestLeftover starts an instance where a killed one has left its address. It has another session_ttl, so it cannot
+// adopt that. The long lifetime keeps the kernel from removing the address first.
 func TestLeftover(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
@@ -56,6 +56,7 @@ func TestLeftover(t *testing.T) {
 	s.NoError(killed.Kill())
 	s.Holds(s.Addresses.AllOn(h1, s.VIP))
 
+	c.SessionTTL = scene.SessionTTL + time.Second
 	p := s.Start(h1, c)
 	s.Await(scene.Logs(p, "removed an address left by a previous process", 1))
 	s.Await(scene.Removed(events, s.VIP, true))

@@ -18,6 +18,7 @@ const (
 	Requested   Cause = "requested"
 	Drain       Cause = "drain"
 	Stop        Cause = "stop"
+	Restart     Cause = "restart"
 	DeadProcess Cause = "dead-process"
 	DeadHost    Cause = "dead-host"
 	LostLink    Cause = "lost-link"
@@ -35,7 +36,7 @@ const (
 
 // Planned reports whether an operator or the configuration has wanted the move.
 func (c Cause) Planned() bool {
-	return c == Requested || c == Drain || c == Stop || c == Ranking || c == Reload || c == Vacant
+	return c == Requested || c == Drain || c == Stop || c == Restart || c == Ranking || c == Reload || c == Vacant
 }
 
 // Errorf is [fmt.Errorf] for an error with the cause c, which hides the causes of the errors that it wraps.

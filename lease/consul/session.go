@@ -103,6 +103,9 @@ func (c *Client) DestroySession(ctx context.Context, id string) error {
 type Session struct {
 	Name string
 	Node string // of Consul's, on which it was created
+	// TTL and Check are as given to [Client.CreateSession].
+	TTL   time.Duration
+	Check string
 }
 
 // Session reads a session. One that does not exist is the zero Session.
@@ -116,5 +119,10 @@ func (c *Client) Session(ctx context.Context, id string) (Session, error) {
 	case entry == nil:
 		return Session{}, nil
 	}
-	return Session{entry.Name, entry.Node}, nil
+	s := Session{Name: entry.Name, Node: entry.Node}
+	s.TTL, _ = time.ParseDuration(entry.TTL) // empty if it has none
+	if len(entry.ServiceChecks) > 0 {
+		s.Check = entry.ServiceChecks[0].ID
+	}
+	return s, nil
 }

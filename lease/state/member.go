@@ -46,6 +46,10 @@ type Member struct {
 	Taken int `json:"taken,omitempty"`
 	// Moves says that it understands [RequestTo]. Version 0.2.0 does not.
 	Moves bool `json:"moves,omitempty"`
+	// Adoptions are the times at which a new process has continued the session lately, in milliseconds since the boot.
+	// Restarts says that the process is about to end for a planned restart, and leaves nothing unfinished.
+	Adoptions []int64 `json:"adoptions,omitempty"`
+	Restarts  bool    `json:"restarts,omitempty"`
 	// Agent is the Consul agent that it uses.
 	Agent ConsulAgent `json:"consul_agent,omitzero"`
 	// Owner is what the instance wants the others to know about itself: all other
@@ -79,7 +83,7 @@ type Former struct {
 type plainMember Member
 
 // memberFields are the names of a Member's own fields.
-var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "services", "strict", "failover", "failover_off", "version", "taken", "moves"}
+var memberFields = []string{"node", "session", "consul_agent", "vips", "ineligible", "unfit", "failing", "groups", "services", "strict", "failover", "failover_off", "version", "taken", "moves", "adoptions", "restarts"}
 
 // MarshalJSON implements [encoding/json.Marshaler].
 func (m Member) MarshalJSON() ([]byte, error) {
@@ -99,6 +103,7 @@ func (m *Member) UnmarshalJSON(object []byte) (err error) {
 // Same reports whether two entries say the same.
 func (m Member) Same(o Member) bool {
 	return m.Session == o.Session && m.Agent == o.Agent && m.Taken == o.Taken && maps.Equal(m.VIPs, o.VIPs) &&
+		m.Restarts == o.Restarts && slices.Equal(m.Adoptions, o.Adoptions) &&
 		maps.EqualFunc(m.Ineligible, o.Ineligible, slices.Equal) &&
 		maps.EqualFunc(m.Unfit, o.Unfit, slices.Equal) && maps.EqualFunc(m.Groups, o.Groups, slices.Equal) &&
 		maps.EqualFunc(m.Failing, o.Failing, slices.Equal) && maps.EqualFunc(m.Services, o.Services, slices.Equal) &&

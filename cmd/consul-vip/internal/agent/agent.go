@@ -10,6 +10,8 @@
 // reload or because the host's interfaces have changed, ends before its replacement starts, so the process
 // never holds an address twice. A shutdown first leaves the members, so that nobody transfers a lock here,
 // then ends the VIPs, and the background goroutines last.
+//
+// A start may find addresses of the previous process (adopt.go), and a planned restart leaves its own to the next (restart.go).
 package agent
 
 import (
@@ -67,6 +69,11 @@ type Options struct {
 	Reload   <-chan *config.Config
 	Refused  <-chan error
 	Priority <-chan int
+
+	// Restart says that a new process is about to replace this one. Unless the agent has to stop as usual, it then calls
+	// Exit, which must end the process at once, and leaves its addresses and its session to the next one. May be nil.
+	Restart <-chan struct{}
+	Exit    func()
 }
 
 // Run contends for every configured VIP until ctx ends, and then releases them
@@ -129,6 +136,9 @@ func RunOn(ctx context.Context, o Options, m Machine) error {
 	switch {
 	case ctx.Err() != nil:
 		o.Logger.Info("stopped", "reason", context.Cause(ctx))
+		return nil
+	case errors.Is(err, errRestart):
+		o.Logger.Info("stopped", "reason", err)
 		return nil
 	case errors.As(err, &conflict) && conflict.Quit:
 		return nil
@@ -193,6 +203,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	empty.VIPs, empty.Pools = nil, nil
 	a := &agent{
 		parts: p, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
+		restartReady: make(chan error, 1), endHistory: func() {},
 		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
 	}
 	a.locating = failurelog.New(a.log, "finding the interfaces")
@@ -226,6 +237,15 @@ func newAgent(m Machine, o Options, p parts) *agent {
 type hostKernel struct{ *netif.Host }
 
 func (k hostKernel) Interfaces() (Interfaces, error) { return k.Host.Interfaces() }
+
+func (k hostKernel) Leftovers() (map[Place]Leftover, error) {
+	listed, err := k.Host.Leftovers()
+	found := make(map[Place]Leftover, len(listed))
+	for _, l := range listed {
+		found[Place{l.Index, l.Prefix}] = Leftover{l.Address, l.Lifetime}
+	}
+	return found, err
+}
 
 func (k hostKernel) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (vip.Address, error) {
 	a, err := k.Host.Bind(ifindex, p, lifetime)

@@ -72,6 +72,14 @@ type fakeHost struct {
 	contact   lease.Contact
 	manager   daemon.ServiceManager
 
+	leftovers   map[Place]Leftover
+	legacy      latest.Latest[*lease.Legacy]
+	adopts      bool // Adopt was called
+	settled     atomic.Bool
+	restart     chan struct{}
+	holds       int
+	bequeathErr error
+
 	onPrioritize func()           // runs in the loop
 	onSet        func(lease.Lock) // runs whenever a lock is to be contended for in another way; may be nil
 }
@@ -82,6 +90,7 @@ var errNoLink = errors.New("no such interface")
 func (h *fakeHost) assemble(cfg *config.Config) Options {
 	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
 	o := Options{Config: cfg, Services: h.services, Version: "1.2.3", Logger: h.logger, Reload: h.reload, Refused: h.refused, Priority: h.priority}
+	o.Restart, o.Exit = h.restart, func() { h.record("exit") }
 	m := Machine{Host: h, Manager: h.manager, Loops: liveness.New()}
 	h.agent = newAgent(m, o, parts{h, &h.hooks, h.open, status.NewMetrics(o.Version), new(announcer.Tally), new(announcer.Sent), new(consul.Failures), newARPCap(o.Config)})
 	return o
@@ -149,6 +158,8 @@ func (h *fakeHost) Locate(addr netip.Addr, name string, _ netif.Place) (netif.Pl
 	ifi, err := h.Find(addr, name)
 	return netif.Place{Interface: ifi}, err
 }
+
+func (h *fakeHost) Leftovers() (map[Place]Leftover, error) { return h.leftovers, nil }
 
 func (h *fakeHost) Clear(addrs []netip.Addr) ([]netip.Prefix, error) {
 	for _, addr := range addrs {
@@ -286,6 +297,19 @@ func (h *fakeHost) Prioritize(delta int) int {
 		h.onPrioritize()
 	}
 	return delta
+}
+
+func (h *fakeHost) Adopt(func(string, leasestate.Record) bool) { h.adopts = true }
+
+func (h *fakeHost) Legacy() (*lease.Legacy, <-chan struct{}) { return h.legacy.Get() }
+
+func (h *fakeHost) Settle() { h.settled.Store(true) }
+
+func (h *fakeHost) Rest(context.Context) int { return h.holds }
+
+func (h *fakeHost) Bequeath(_ context.Context, finished bool) error {
+	h.record(fmt.Sprint("bequeath, finished: ", finished))
+	return h.bequeathErr
 }
 
 func (h *fakeHost) Leave() { h.record("leave") }

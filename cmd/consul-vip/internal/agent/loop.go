@@ -32,6 +32,11 @@ type member interface {
 	Run(ctx context.Context) error
 	Prioritize(delta int) (offset int)
 	Leave()
+	Adopt(served func(name string, r leasestate.Record) bool)
+	Legacy() (*lease.Legacy, <-chan struct{})
+	Settle()
+	Rest(ctx context.Context) (held int)
+	Bequeath(ctx context.Context, finished bool) error
 	// Describe says what the other members read about this host.
 	Describe(owner leasestate.Owner)
 	hostwatch.Cluster
@@ -50,6 +55,7 @@ type Interfaces interface {
 type Host interface {
 	vip.Kernel
 	Interfaces() (Interfaces, error)
+	Leftovers() (map[Place]Leftover, error)
 	Clear(addrs []netip.Addr) ([]netip.Prefix, error)
 	Watch(ctx context.Context, events chan<- netif.Event) error
 	Identity(ifindex int) (netif.Identity, error)
@@ -62,10 +68,11 @@ type agent struct {
 	log     hclog.Logger
 	machine Machine
 	parts
-	reporter   *reporter
-	env        vip.Env
-	background *background
-	ended      chan end // receives the end of each VIP
+	reporter     *reporter
+	env          vip.Env
+	background   *background
+	ended        chan end   // receives the end of each VIP
+	restartReady chan error // receives the result of prepareRestart
 
 	reloaded, stopping latest.Wake // for the service manager
 
@@ -81,6 +88,9 @@ type agent struct {
 	noLink    *link.Link // without an interface, for addresses with bind = false
 	hosts     *hostwatch.Watcher
 	prober    *hostwatch.Prober
+
+	estate     estate
+	endHistory func() // writes the rest of the history
 
 	relocateDue <-chan time.Time // nil unless the interfaces may have changed
 	locating    *failurelog.Log
@@ -121,6 +131,9 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	defer a.background.stop()
 	defer close(a.reporter.ended)
 
+	if err := a.openEstate(o.Config); err != nil {
+		return err
+	}
 	p := newPlan(a.cfg, o.Config)
 	found, err := a.prepare(p)
 	if err != nil {
@@ -177,6 +190,7 @@ const loopWatchdog = 20 * time.Second
 // has ended.
 func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) (reason error) {
 	stopped, reload, refused, priority, polled := ctx.Done(), o.Reload, o.Refused, o.Priority, a.pools.polled
+	restart, restartReady := o.Restart, a.restartReady
 	alive := a.machine.Loops.Add("agent")
 	defer alive.End()
 	tick := time.NewTicker(loopWatchdog / 4)
@@ -190,6 +204,13 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-tick.C: // shows that the loop turns
 		case <-stopped:
 			err = cause.Stop.Wrap(context.Cause(ctx))
+		case <-a.estate.afterwards(restart):
+			restart, reload, err = nil, nil, a.beginRestart()
+		case failed := <-restartReady:
+			err = a.finishRestart(failed, o.Exit)
+		case <-a.estate.known:
+			a.estate.known = nil
+			a.settleEstate(false)
 		case err = <-a.background.failed:
 			err = a.onFailed(err)
 		case e := <-a.ended:
@@ -221,10 +242,12 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.onServiceStates()
 		case <-polled:
 			a.onPolled()
+			a.settleEstate(true)
 		case to := <-a.reporter.requests:
 			to <- a.inspect()
 		case cfg := <-reload:
 			a.onReloaded(a.reload(cfg))
+			a.settleEstate(false)
 		case err := <-refused:
 			a.onReloaded(err)
 		case delta := <-priority:
@@ -234,6 +257,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.stopping.Set()
 			reason = err
 			stopped, reload, refused, priority, polled = nil, nil, nil, nil, nil
+			restart, restartReady = nil, nil
 			a.endAll(cause.Failure.Default(err))
 		}
 	}
@@ -269,6 +293,7 @@ func (a *agent) start(p placement) {
 	v := vip.New(p.cfg, p.link, p.foreign, a.env)
 	ctx, stop := context.WithCancelCause(a.background.ctx)
 	v.Require(a.fitness(&p.cfg))
+	a.inherit(v, p)
 	addr := p.cfg.Addr()
 	a.slots[addr] = &slot{vip: v, last: p.last, stop: stop}
 	go func() { a.ended <- end{addr, v.Run(ctx)} }()
@@ -343,5 +368,6 @@ type hookRunner interface {
 	Set(hooks []config.Hook, vips []config.VIP)
 	Runs() map[string]hook.Runs
 	Longest() time.Duration
+	AwaitIdle(ctx context.Context) bool
 	Run(ctx context.Context) error
 }

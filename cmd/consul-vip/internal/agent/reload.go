@@ -215,18 +215,18 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 			return prepared{}, err
 		}
 	}
-	foreign, err := a.clearLeftovers(p.added)
+	foreign, err := a.clearLeftovers(p.added, sites)
 	return prepared{l, sites, foreign}, err
 }
 
-// clearLeftovers removes new addresses that a previous process left bound. The
+// clearLeftovers removes new addresses that a previous process left bound, unless their VIPs may adopt them. The
 // instance lock rules out that another running process has bound them. Addresses
 // that this process has bound itself are not touched. It returns the addresses that
 // another program has bound.
-func (a *agent) clearLeftovers(added []config.VIP) (foreign map[netip.Addr]error, err error) {
+func (a *agent) clearLeftovers(added []config.VIP, sites map[netip.Addr]site) (foreign map[netip.Addr]error, err error) {
 	var addrs []netip.Addr
 	for _, v := range added {
-		if a.slots[v.Addr()] == nil && !v.Unbound {
+		if a.slots[v.Addr()] == nil && !v.Unbound && a.estate.leftover(v, sites[v.Addr()]) == nil {
 			addrs = append(addrs, v.Zoned())
 		}
 	}

@@ -69,7 +69,12 @@ func (a *agent) startReporting(o Options) {
 	r, m := a.reporter, a.machine
 	if o.History != nil {
 		a.env.Recorder = history.NewRecorder(o.History, o.Config.Consul.Prefix, a.member, a.log.Named("history"))
-		a.background.run(a.env.Recorder.Run)
+		written := make(chan struct{})
+		stop := a.background.run(func(ctx context.Context) {
+			defer close(written)
+			a.env.Recorder.Run(ctx)
+		})
+		a.endHistory = func() { stop(); <-written }
 	}
 	a.background.run(func(ctx context.Context) {
 		m.Manager.Report(ctx, daemon.Service{

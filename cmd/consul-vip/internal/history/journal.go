@@ -50,6 +50,7 @@ type kind string
 
 const (
 	acquired kind = "acquired" // To has bound the addresses
+	adopted  kind = "adopted"  // a new process on To has gone on serving them
 	left     kind = "left"     // From has unbound them
 	outage   kind = "outage"   // Consul did not answer From between Time and Until
 	command  kind = "command"  // the operator in Detail has moved addresses between From and To

@@ -75,7 +75,7 @@ type eventKey struct {
 
 func (m *merger) add(e *entry) {
 	switch e.Kind {
-	case acquired, left:
+	case acquired, left, adopted:
 		for i, addr := range e.Addresses {
 			m.tenuresOf(addr).add(e, e.index(i))
 		}

@@ -96,6 +96,18 @@ func (r *Recorder) Acquired(a Acquisition) {
 	r.add(l, p)
 }
 
+// Adopted records that this process has gone on serving an address of the previous one, which has ended as planned or died.
+func (r *Recorder) Adopted(addr netip.Addr, planned bool) {
+	detail := "its process died, and the next one adopted it"
+	if planned {
+		detail = "its process was restarted, and nothing moved"
+	}
+	if r != nil {
+		node := r.member.Node()
+		r.add(likeness{kind: adopted, from: node, to: node, cause: cause.Restart, detail: detail}, particulars{addr: addr, down: milliseconds(0)})
+	}
+}
+
 // StoodIn records that this member has taken an address over without its lock. downSince is zero if unknown.
 func (r *Recorder) StoodIn(addr netip.Addr, from string, why cause.Cause, downSince time.Time) {
 	if r != nil {

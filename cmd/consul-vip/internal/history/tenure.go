@@ -155,5 +155,7 @@ func (t *tenure) supersedes(before *tenure, rival string) bool {
 	return t.at.Before(before.end.Time) || (t.node == rival && !t.kept())
 }
 
-// kept reports whether the node has only got the lock of an address that it served.
-func (t *tenure) kept() bool { return t.begin != nil && t.begin.Detail == detailKept }
+// kept reports whether the node has only got the lock of an address that it served, or a new process for it.
+func (t *tenure) kept() bool {
+	return t.begin != nil && (t.begin.Detail == detailKept || t.begin.Kind == adopted)
+}

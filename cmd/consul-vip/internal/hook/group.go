@@ -130,6 +130,8 @@ func (g *group) onEvent(e Event) {
 		}
 	case e.Still:
 		g.onStayed(e)
+	case e.Done && g.arriving == nil:
+		g.acquired = g.served()
 	case e.Kind == config.HookAcquired:
 		g.onArrived(e)
 	default:

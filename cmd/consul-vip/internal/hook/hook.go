@@ -48,6 +48,9 @@ type Event struct {
 	// PreviousNode is the previous owner, or empty if there was none or it is unknown.
 	PreviousNode string
 
+	// Done marks an acquired event whose hooks the previous process has run. It only makes the address count as served.
+	Done bool
+
 	// Insist retries a failed hook with exponential backoff, until it succeeds, the address is about to leave, or
 	// the tenure changes. A change of the tenure also kills a running hook, which could otherwise take the address
 	// from the next owner.
@@ -90,6 +93,7 @@ type Runner struct {
 	program    Program
 	programSem chan struct{} // semaphore of maxPrograms
 	posted     latest.Wake
+	finished   latest.Latest[struct{}] // set when a worker has run out of jobs
 
 	mu     sync.Mutex // guards all following fields
 	hooks  []config.Hook
@@ -180,7 +184,9 @@ func (r *Runner) Post(e Event) {
 	if !r.accept(e) {
 		return
 	}
-	r.enqueue(&job{Event: e})
+	if !e.Done {
+		r.enqueue(&job{Event: e})
+	}
 	if g := r.groups[e.Address]; g != nil && e.category() != leaving {
 		g.onEvent(e)
 	}
@@ -342,7 +348,9 @@ func (r *Runner) setKill(q *queue, kill context.CancelCauseFunc) {
 func (r *Runner) next(q *queue, keepQueue bool) *job {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(q.jobs) == 0 {
+	q.running = len(q.jobs) > 0
+	if !q.running {
+		r.finished.Set(struct{}{})
 		if !keepQueue {
 			delete(r.queues, q.subject)
 		}

@@ -218,6 +218,7 @@ type queue struct {
 	subject subject
 	posted  latest.Wake // set after a job was added
 	working bool        // it has a worker
+	running bool        // its worker runs a job, other than a retry
 	jobs    []*job      // at most one of each category, in the order of the events
 	// kill cancels the running job if it has Insist set, and is nil otherwise.
 	kill context.CancelCauseFunc

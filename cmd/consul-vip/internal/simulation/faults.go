@@ -268,6 +268,7 @@ var kinds []kind
 
 func init() {
 	kinds = append(kinds, processFaults...)
+	kinds = append(kinds, restartFaults...)
 	kinds = append(kinds, networkFaults...)
 	kinds = append(kinds, silenceFaults...)
 	kinds = append(kinds, pingFaults...)

@@ -35,11 +35,13 @@ type diary struct {
 	running map[string]bool             // by address
 	last    map[string]config.HookEvent // by address: the last event of a tenure
 	fitness map[string]config.HookEvent // by address: the last event of its fitness
+
+	inherited map[string]bool // by address: see inherit
 }
 
 func newDiary(p *process, seed uint64) *diary {
 	return &diary{
-		p: p, rand: rand.New(rand.NewPCG(seed, 9)),
+		p: p, rand: rand.New(rand.NewPCG(seed, 9)), inherited: map[string]bool{},
 		running: map[string]bool{}, last: map[string]config.HookEvent{}, fitness: map[string]config.HookEvent{},
 	}
 }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ type host struct {
 	config    *config.Config // with them
 	reloaded  time.Duration  // when the configuration was written last
 	process   *process       // nil: none runs
+	previous  *process       // the latest, also if it has ended
 	wanted    bool           // the scheduler starts an instance
 	starting  *time.Timer
 	started   int
@@ -72,12 +74,17 @@ type process struct {
 	refused  chan error
 	hangup   latest.Wake
 	priority chan int
+	restart  latest.Wake
 	offset   int // of all priorities
 	began    time.Duration
 	stopped  time.Duration // when it was told to stop; 0: it was not
 	killed   bool
 	hindered bool // it was paused, or its kernel was slow
 	done     chan struct{}
+
+	restarts  bool          // it was told of a planned restart
+	deaf      bool          // it is not told to read its configuration again
+	nextAfter time.Duration // when the scheduler starts the next one; 0: after its usual back-off
 }
 
 // now is the host's boot-time clock.
@@ -92,12 +99,15 @@ func (h *host) start() {
 	h.started++
 	p := &process{
 		host: h, name: fmt.Sprintf("%s/%d", h.name, h.started), gate: newGate(),
-		reload: make(chan *config.Config), refused: make(chan error), hangup: latest.NewWake(), priority: make(chan int), done: make(chan struct{}),
+		reload: make(chan *config.Config), refused: make(chan error), hangup: latest.NewWake(), restart: latest.NewWake(), priority: make(chan int), done: make(chan struct{}),
 		began: h.cluster.log.elapsed(), loops: liveness.New(),
 	}
 	p.machine = newMachine(h.kernel, p.gate)
 	p.diary = newDiary(p, uint64(h.started))
-	h.process = p
+	if h.previous != nil {
+		p.diary.inherit(h.previous)
+	}
+	h.process, h.previous = p, p
 	var ctx context.Context
 	ctx, p.stop = context.WithCancelCause(context.Background())
 	h.cluster.log.add(p.name, "started")
@@ -118,9 +128,11 @@ func (p *process) reloads() {
 			return
 		}
 		p.host.cluster.mu.Lock()
-		cfg := p.host.config
+		cfg, deaf := p.host.config, p.deaf
 		p.host.cluster.mu.Unlock()
-		send(p, p.reload, p.host.withPools(cfg))
+		if !deaf {
+			send(p, p.reload, p.host.withPools(cfg))
+		}
 	}
 }
 
@@ -139,6 +151,8 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 		Reload:    p.reload,
 		Refused:   p.refused,
 		Priority:  p.priority,
+		Restart:   p.restart,
+		Exit:      p.exit,
 	}, agent.Machine{Host: p.machine, OpenWire: p.machine.openWire, Program: p.diary.run, Now: p.now, Loops: p.loops})
 	p.stop(nil)
 	close(p.done)
@@ -184,12 +198,12 @@ func (h *host) ended(p *process, err error) {
 		h.process = nil
 	}
 	if h.wanted && h.process == nil && !h.powerless {
-		h.startLater()
+		h.startLater(p.nextAfter)
 	}
 }
 
-// startLater starts the next instance after the scheduler's back-off.
-func (h *host) startLater() {
+// startLater starts the next instance after the scheduler's back-off, or after a time that is not 0.
+func (h *host) startLater(after time.Duration) {
 	pause := h.cluster.between(500*time.Millisecond, 4*time.Second)
 	if h.cluster.chance(0.1) {
 		pause *= 6
@@ -197,7 +211,7 @@ func (h *host) startLater() {
 	if h.cluster.calm {
 		pause = time.Second
 	}
-	h.starting = time.AfterFunc(pause, func() {
+	h.starting = time.AfterFunc(cmp.Or(after, pause), func() {
 		h.cluster.mu.Lock()
 		defer h.cluster.mu.Unlock()
 		if h.wanted {
@@ -220,9 +234,9 @@ func (h *host) ensure() {
 
 // terminate sends SIGTERM to the instance.
 func (h *host) terminate() {
-	if p := h.process; p != nil && p.stopped == 0 {
+	if p := h.process; p != nil {
 		h.cluster.log.add(p.name, "SIGTERM")
-		p.stopped = h.cluster.log.elapsed()
+		p.stopped = cmp.Or(p.stopped, h.cluster.log.elapsed())
 		p.stop(errTerminated)
 	}
 }

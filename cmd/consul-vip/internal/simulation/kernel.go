@@ -67,10 +67,11 @@ func (o ownAddrs) has(addr netip.Addr) bool {
 
 // address is a floating address of a host.
 type address struct {
-	ours    bool          // it has our tag and a lifetime
-	added   time.Duration // since the start
-	until   time.Duration // since the start: when the kernel removes it
-	expires *time.Timer   // nil if it has no lifetime
+	ours      bool          // it has our tag and a lifetime
+	added     time.Duration // since the start
+	until     time.Duration // since the start: when the kernel removes it
+	overstays time.Duration // how long after the end of its lifetime that is
+	expires   *time.Timer   // nil if it has no lifetime
 
 	unlocked  time.Duration // since the start: since when its lock belongs to somebody else; 0: it does not
 	keptUntil time.Duration // since the start: until then its process may have on_outage = "keep" for it
@@ -128,14 +129,15 @@ func (k *kernel) set(addr netip.Addr, lifetime time.Duration) (added bool) {
 	if lifetime > k.net.longestLifetime {
 		k.net.client.violated("%s has %s for %s, beyond every hold deadline", k.name, addr, lifetime)
 	}
-	lifetime = lifetime.Truncate(time.Second) + k.net.between(0, latestRemoval)
+	overstays := k.net.between(0, latestRemoval)
+	lifetime = lifetime.Truncate(time.Second) + overstays
 	a := k.addresses[addr]
 	added = a == nil
 	if added {
 		a = &address{added: k.net.log.elapsed()}
 		k.addresses[addr] = a
 	}
-	a.ours = true
+	a.ours, a.overstays = true, overstays
 	a.until = k.net.log.elapsed() + lifetime
 	if a.expires == nil {
 		a.expires = time.AfterFunc(lifetime, func() { k.expire(addr, a) })

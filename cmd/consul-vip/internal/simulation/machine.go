@@ -162,6 +162,22 @@ func (m *machine) Identity(int) (id netif.Identity, err error) {
 	return id, err
 }
 
+// Leftovers implements agent.Host. Like Linux, it tells lifetimes in whole seconds.
+func (m *machine) Leftovers() (found map[agent.Place]agent.Leftover, err error) {
+	found = map[agent.Place]agent.Leftover{}
+	err = m.call(func() error {
+		for addr, a := range m.addresses {
+			if a.ours {
+				left := max(a.until-a.overstays-m.net.log.elapsed(), 0).Truncate(time.Second)
+				place := agent.Place{Index: m.ifindex, Prefix: netip.PrefixFrom(addr, addr.BitLen())}
+				found[place] = agent.Leftover{Address: &bound{machine: m, ifindex: m.ifindex, addr: addr}, Lifetime: left}
+			}
+		}
+		return nil
+	})
+	return found, err
+}
+
 // Clear implements agent.Host.
 func (m *machine) Clear(addrs []netip.Addr) (cleared []netip.Prefix, err error) {
 	err = m.call(func() error {
@@ -302,6 +318,7 @@ func (b *bound) Extend(lifetime time.Duration) (extended bool, err error) {
 		extended = b.machine.addresses[b.addr] != nil
 		if extended {
 			b.machine.set(b.addr, lifetime)
+			b.machine.serves[b.addr] = true
 		}
 	})
 	return extended, err

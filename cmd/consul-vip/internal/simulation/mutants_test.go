@@ -285,7 +285,7 @@ var reloadMutations = []mutation{
 	{
 		"a reload removes an address that is being released as a leftover",
 		"cmd/consul-vip/internal/agent/reload.go",
-		"if a.slots[v.Addr()] == nil && !v.Unbound {", "if !v.Unbound {",
+		"if a.slots[v.Addr()] == nil && !v.Unbound &&", "if !v.Unbound &&",
 		"clears", "reconfigured|refused|move|pause",
 	},
 }

@@ -201,6 +201,7 @@ func (c *cluster) wrongHooks(addr netip.Addr, owner *host) string {
 			continue
 		}
 		acquired, fitness := h.process.diary.latest(addr)
+		acquired = acquired || (h == owner && h.process.diary.adopted(addr))
 		switch {
 		case acquired != (h == owner):
 			return fmt.Sprintf("the hooks of %s know that it has %s: %t", h.name, addr, acquired)

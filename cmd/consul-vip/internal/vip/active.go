@@ -67,12 +67,16 @@ func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f f
 	}
 	a.hold.Bound(p.untilBound())
 	v.waiting.begin("")
-	if v.env.MaxARPRate > 0 && !t.tenure.resumed {
+	if v.env.MaxARPRate > 0 && !t.tenure.resumed && !t.tenure.adopted {
 		v.waiting.begin(waitAnnouncement)
 	}
 	a.announcements = a.startAnnouncements(ctx)
-	v.state.enter(stateActive, "address bound", "interface", v.Link().Name)
-	v.events.acquired(t.tenure, f, "address bound")
+	reason := "address bound"
+	if t.tenure.adopted {
+		reason = "address adopted"
+	}
+	v.state.enter(stateActive, reason, "interface", v.Link().Name)
+	v.events.acquired(t.tenure, f, reason)
 	return a
 }
 
@@ -218,12 +222,15 @@ func (a *active) startAnnouncements(ctx context.Context) *announcements {
 	ctx, cancel := context.WithCancel(ctx)
 	n := &announcements{cancel: cancel, restart: latest.NewWake()}
 	n.done.Go(func() {
+		if a.tenure.adopted { // nobody has listened for claims meanwhile
+			_ = v.Link().Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
+		}
 		err := v.segment.announce(ctx, a.mayAnnounce, n.restart)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, announcer.ErrClosed) { // the link reports a closed wire
 			v.log.Error("announcing failed", "error", err)
 		}
 	})
-	if v.resets.enabled() {
+	if v.resets.enabled() && !a.tenure.adopted {
 		n.done.Go(func() { v.resets.promptClients(ctx) })
 	}
 	return n

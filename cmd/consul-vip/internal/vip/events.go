@@ -52,6 +52,10 @@ func (e *events) event(kind config.HookEvent, reason string) hook.Event {
 
 // acquired reports the beginning of a tenure. If the address was kept, no hook runs.
 func (e *events) acquired(t *tenure, f freed, reason string) {
+	if t.adopted {
+		e.adopted(t.planned)
+		return
+	}
 	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.gone}
 	a.Silent = len(f.silent) > len(t.previous.Silent)
 	counted := status.Acquired
@@ -71,6 +75,15 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 	e.transitions[counted].Add(1)
 	event := e.event(config.HookAcquired, reason)
 	event.PreviousNode = t.previousNode()
+	e.post(event)
+}
+
+// adopted reports that this process serves an address of the previous one. The acquired hooks run again unless they are
+// known to have finished. With bind = false they always do, because only their success shows that the address is served.
+func (e *events) adopted(planned bool) {
+	e.recorder.Adopted(e.config().Addr(), planned)
+	event := e.event(config.HookAcquired, "address adopted")
+	event.PreviousNode, event.Done = event.Node, planned && !e.config().Unbound
 	e.post(event)
 }
 

@@ -59,9 +59,13 @@ type takeover struct {
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
 func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
+	phases := newPhases(t.tenure)
+	if t.tenure.adopted {
+		return t.continueServing(ctx, phases), outcome{}
+	}
 	f, b := t.resume(t.vip.deputy.mode())
 	t.vip.state.enter(stateAcquired, "lock acquired", t.tenure.fields()...)
-	phases := newPhases(t.tenure)
+	phases.lap()
 	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
 	listener := t.vip.Link().Wire.Listen(t.vip.Config().Addr())
 	for b == nil && !o.done() {
@@ -78,6 +82,14 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 		return nil, o
 	}
 	return activate(ctx, t, b, listener, f, phases), o
+}
+
+// continueServing makes an adopted address active. The owners that were silent for the previous process may still return.
+func (t *takeover) continueServing(ctx context.Context, p *phases) *active {
+	v, silent := t.vip, t.tenure.previous.Silent
+	p.once.Do(func() {}) // nothing was taken over
+	f := freed{since: time.Now(), silent: v.segment.hostsOf(silent), unanswered: append(slices.Clip(silent), leasestate.Before{})}
+	return activate(ctx, t, v.heir.leftover.Swap(nil), v.Link().Wire.Listen(v.Config().Addr()), f, p)
 }
 
 // awaitConsul waits until Consul confirms the lock. Meanwhile the deputy may bid.

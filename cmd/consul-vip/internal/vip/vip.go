@@ -7,6 +7,8 @@
 //
 // The address gets into the kernel only through [binding.put], which demands a permit: the lock, a kept hold or a bid.
 //
+// The first tenure may be the previous process's. It then goes on with the address that it finds bound, or ends: see [VIP.adopt].
+//
 // With on_outage = "keep", a tenure that an outage ends passes its binding to a keeper. That goroutine serves
 // beside the next Hold, and Run joins it before the next tenure or its own end. A keeper starts and joins two more:
 // one probes for rivals, and one waits for ready. The takeover, the active tenure and the keeper use the same parts of
@@ -58,6 +60,7 @@ type VIP struct {
 	events  events
 	deputy  deputy
 	waiting waiting
+	heir    heir
 
 	// Set by the agent's loop.
 	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change

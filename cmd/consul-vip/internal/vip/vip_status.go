@@ -1,6 +1,8 @@
 package vip
 
 import (
+	"cmp"
+
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/internal/printable"
 )
@@ -36,6 +38,9 @@ func (v *VIP) Status() status.Address {
 	}
 	if t := v.tenure.Load(); t != nil {
 		s.HoldLeft = status.Left(t.hold.Remaining())
+		if t.adopted && s.State == string(stateActive) {
+			s.Since = cmp.Or(t.previous.Since, s.Since)
+		}
 	}
 	if b := v.binding.Load(); b != nil && b.inKernel() {
 		s.Keeping, s.LifetimeLeft = v.Keeping(), status.Left(b.expiry()-b.now())

@@ -1,0 +1,141 @@
+package simulation
+
+import (
+	"errors"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+// restartFaults replace a process by one that may adopt its addresses. At worst it cannot, as after a kill.
+var restartFaults = []kind{
+	{name: "restart", weight: 8, begin: atOwner(restart), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess, bearable: forEver},
+	{name: "killed and started at once", weight: 6, begin: atOwner(killAndStart), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess, sparesOwners: true},
+	{name: "restart that comes late", weight: 2, shortest: sec, longest: 15 * sec, begin: forLong(restart), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess, sparesOwners: true},
+	{name: "restart in a handover", weight: 4, begin: restartInHandover, cause: availability.Handover},
+	{name: "crash loop", weight: 1, begin: atOwner(crashLoop), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess},
+	{name: "restart with another configuration", weight: 3, shortest: sec, longest: 10 * sec, begin: atOwner(restartReconfigured), cause: availability.DeadProcess},
+}
+
+// atOwner aims a fault at the owner of its address in half of all cases.
+func atOwner(begin func(*cluster, fault) func()) func(*cluster, fault) func() {
+	return func(c *cluster, f fault) func() {
+		f.host = c.indexOf(c.hostOrOwner(f))
+		return begin(c, f)
+	}
+}
+
+// restart is "systemctl restart".
+func restart(c *cluster, f fault) func() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.at(f).process; p != nil && p.stopped == 0 {
+		c.log.add(p.name, "SIGINT")
+		p.restarts, p.stopped, p.nextAfter = true, c.log.elapsed(), pick(f.rand(), 10*ms, 50*ms, 200*ms)
+		p.restart.Set()
+	}
+	return nil
+}
+
+// exit ends the process for a restart.
+func (p *process) exit() {
+	if p.gate.pass() != nil {
+		return
+	}
+	p.host.cluster.mu.Lock()
+	defer p.host.cluster.mu.Unlock()
+	p.host.cluster.log.add(p.name, "exits for a restart")
+	p.stop(errKilled)
+	p.gate.kill()
+}
+
+// killAndStart is a crash under a supervisor that hardly waits.
+func killAndStart(c *cluster, f fault) func() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.at(f).process; p != nil {
+		p.nextAfter = pick(f.rand(), ms, 100*ms, sec)
+	}
+	c.at(f).kill()
+	return nil
+}
+
+// restartInHandover asks the owner of an address to release it, and replaces its process or the successor's, just before or
+// just after the lock has changed.
+func restartInHandover(c *cluster, f fault) func() {
+	addr, draw := c.addrs[f.addr], f.rand()
+	owner, key := c.ownerOf(addr), c.keys.Lock(addr.String())
+	if owner == nil {
+		return nil
+	}
+	moved := c.ledger.changes.watch(func(change simconsul.Change) bool { return change.Key == key })
+	defer moved.stop()
+	defer c.written(c.keys.Release(addr.String()), owner.name)()
+	moved.await(pick(draw, 0, 2*ms, sec, sec))
+	time.Sleep(pick(draw, 0, 0, ms, 5*ms, 60*ms))
+	if successor := c.named(c.ledger.lock(key).Record.Node); successor != nil && draw.IntN(2) == 0 {
+		owner = successor
+	}
+	f.host = c.indexOf(owner)
+	c.judge.then(f, availability.DeadProcess, owner)
+	return pick(draw, restart, killAndStart)(c, f)
+}
+
+// crashLoop kills a host's process every two seconds, until it has lost its session.
+func crashLoop(c *cluster, f fault) func() {
+	const limit = 30 * sec
+	h := c.at(f)
+	session := func() string { return c.ledger.lock(c.keys.Member(h.name)).Session }
+	first := session()
+	for began := time.Now(); first != "" && session() == first; time.Sleep(2 * sec) {
+		if time.Since(began) > limit {
+			if c.alone.Load() {
+				c.violate("%s keeps crashing, and has kept its session for %s", h.name, limit)
+			}
+			break
+		}
+		c.judge.then(f, availability.DeadProcess, h)
+		killAndStart(c, f)
+	}
+	return nil
+}
+
+// restartReconfigured changes the configuration after the process has last read it.
+func restartReconfigured(c *cluster, f fault) func() {
+	c.mu.Lock()
+	if p := c.at(f).process; p != nil {
+		p.deaf = true
+	}
+	c.mu.Unlock()
+	defer restart(c, f)
+	return reconfigureAddress(c, f)
+}
+
+// adoptedTooLate reports whether a process has adopted a session whose check had just expired. The servers learn of that a
+// moment after the local agent.
+func (c *cluster) adoptedTooLate(e exit) bool {
+	return errors.Is(e.err, lease.ErrSessionLost) && e.at-e.process.began < sec+4*c.nuisances.consulDelay()
+}
+
+// inherit notes what the hooks of the host's previous processes were told, as far as a planned restart passes that on.
+func (d *diary) inherit(from *process) {
+	from.diary.mu.Lock()
+	defer from.diary.mu.Unlock()
+	for addr, acquired := range from.diary.inherited {
+		d.inherited[addr] = acquired
+	}
+	for addr, event := range from.diary.last {
+		d.inherited[addr] = from.restarts && event == config.HookAcquired
+	}
+}
+
+// adopted reports whether the hooks of an earlier process have acquired an address, and none has run since.
+func (d *diary) adopted(addr netip.Addr) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.last[addr.String()] == "" && d.inherited[addr.String()]
+}

@@ -1,0 +1,138 @@
+package simulation
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// replace ends a host's process, and waits until the next one has run for a while.
+func (s script) replace(h *host, end func(*cluster, fault) func()) {
+	end(s.cluster, s.on(h))
+	time.Sleep(4 * sec)
+}
+
+// toldHooks returns the last event of the first address's tenure that the hooks of the host's present process have got.
+func (s script) toldHooks(h *host) config.HookEvent {
+	s.mu.Lock()
+	d := h.process.diary
+	s.mu.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.last[s.addr.String()]
+}
+
+// watchAll returns a function that asserts that no address has moved or been down from now on.
+func (s script) watchAll() (assertStill func()) {
+	before, gaps := s.moves(), []func() time.Duration{}
+	for _, addr := range s.addrs {
+		gaps = append(gaps, s.watchGap(addr))
+	}
+	return func() {
+		assert.Equal(s.t, before, s.moves())
+		for i, gap := range gaps {
+			assert.Zero(s.t, gap(), s.addrs[i])
+		}
+	}
+}
+
+// TestRestartsMoveNothing restarts each host in turn, and then kills each.
+func TestRestartsMoveNothing(t *testing.T) {
+	for name, change := range map[string]func(*config.Config){
+		"plain":    func(*config.Config) {},
+		"failover": func(c *config.Config) { *c = shippedFailover() },
+		"the cap":  func(c *config.Config) { c.MaxARPRate = config.MinARPRate },
+		"no check": func(c *config.Config) { c.Consul.CheckTTL = 0 },
+		"strict":   func(c *config.Config) { c.VIPs[0].Takeover = config.TakeoverStrict },
+		"a group that prefers a host": func(c *config.Config) {
+			c.VIPs = plainConfig(3).VIPs
+			for i := range c.VIPs {
+				c.VIPs[i].Group, c.VIPs[i].DeadMan, c.VIPs[i].PreemptDelay = "all", 7*sec, 3*sec
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVariants(t, 2, func(t *testing.T, seed uint64) {
+				cfg := shippedConfig()
+				change(&cfg)
+				s := newScript(t, seed, cfg, 3)
+				s.perform(func() {
+					defer s.watchAll()()
+					for _, end := range []func(*cluster, fault) func(){restart, killAndStart} {
+						for _, h := range s.hosts {
+							s.replace(h, end)
+						}
+					}
+				})
+			})
+		})
+	}
+}
+
+func TestHooksOfARestart(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := shippedConfig()
+		cfg.Hooks = hooks
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			owner := s.owner()
+			for range 2 * 4 { // planned restarts are no crash loop
+				s.replace(owner, restart)
+				assert.Empty(t, s.toldHooks(owner))
+			}
+			s.replace(owner, killAndStart)
+			assert.Equal(t, config.HookAcquired, s.toldHooks(owner), "nobody knows whether they had finished")
+			assert.Equal(t, owner, s.owner())
+		})
+	})
+}
+
+func TestCrashLoopMovesTheAddress(t *testing.T) {
+	inVariants(t, 3, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 3)
+		s.perform(func() {
+			owner, began, gap := s.owner(), time.Now(), s.watchGap(s.addr)
+			for time.Since(began) < 30*sec && !slices.Contains(s.standbysOf(owner), s.owner()) {
+				killAndStart(s.cluster, fault{host: s.indexOf(owner), draw: seed})
+				time.Sleep(2 * sec)
+			}
+			assert.Contains(t, s.standbysOf(owner), s.owner())
+			assert.Less(t, gap(), sec)
+		})
+	})
+}
+
+func (s script) standbysOf(owner *host) []*host {
+	return s.hostsWhere(func(h *host) bool { return h != owner })
+}
+
+// TestRestartWithAnotherConfiguration removes one of the owner's two addresses.
+func TestRestartWithAnotherConfiguration(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(4)
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			owner := s.owner()
+			own := slices.DeleteFunc(slices.Clone(s.addrs), func(a netip.Addr) bool { return s.ownerOf(a) != owner })
+			if !assert.Len(t, own, 2) {
+				return
+			}
+			stays, leaves := s.watchGap(own[0]), s.watchGap(own[1])
+			s.mu.Lock()
+			owner.process.deaf = true
+			s.mu.Unlock()
+			defer s.reconfigure(owner, func(cfg *config.Config) { s.removeVIP(cfg, own[1]) })()
+			restart(s.cluster, s.on(owner))
+			assert.True(t, eventually(sec, func() bool { return s.ownerOf(own[1]) == s.standbysOf(owner)[0] }), "it has not left at once")
+			time.Sleep(10 * sec)
+			assert.Equal(t, owner, s.ownerOf(own[0]))
+			assert.Zero(t, stays())
+			assert.Less(t, leaves(), 300*ms)
+		})
+	})
+}

@@ -1,0 +1,109 @@
+package vip
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+// Why an address of the previous process leaves.
+var (
+	errNotAdopted   = cause.DeadProcess.Errorf("its process has ended, and the next one could not adopt it")
+	errReconfigured = cause.Reload.Errorf("its process was restarted, and the next one could not adopt it")
+)
+
+// A Leftover is an address that the previous process has left in the kernel, with the interface and prefix that it should have.
+type Leftover struct {
+	Address Address
+	Until   time.Duration        // its lifetime lasts at least until then
+	Now     func() time.Duration // the clock of Until, and of all holds
+}
+
+// heir is what a VIP has of the previous process.
+type heir struct {
+	legacy   func() (*lease.Legacy, <-chan struct{}) // nil if the VIP has started later than the process
+	leftover atomic.Pointer[binding]                 // nil unless the address is bound, and neither adopted nor dropped yet
+}
+
+// Inherit lets the VIP adopt what the previous process has left. leftover may be nil. Call it before Run.
+func (v *VIP) Inherit(legacy func() (*lease.Legacy, <-chan struct{}), leftover *Leftover) {
+	v.heir.legacy = legacy
+	if leftover != nil {
+		b := v.newBinding(leftover.Now)
+		b.address = leftover.Address
+		b.until.Store(int64(leftover.Until))
+		v.heir.leftover.Store(b)
+	}
+}
+
+// awaitLegacy leaves the address as it is, like a crash, until it is known whether this process has its lock.
+func (v *VIP) awaitLegacy(ctx context.Context) {
+	if v.heir.legacy == nil {
+		return
+	}
+	legacy, known := v.heir.legacy()
+	if legacy == nil {
+		select {
+		case <-known:
+			legacy, _ = v.heir.legacy()
+		case <-ctx.Done():
+			return
+		}
+	}
+	held := legacy.Locks[v.state.vip]
+	if held && legacy.Adopted {
+		return
+	}
+	_ = v.dropLeftover() // it has logged a failure, and every proof of release fails meanwhile
+	if held && legacy.Planned {
+		v.events.left(outcome{how: leftToOther}, lease.End{Reason: errReconfigured}, unbinding{lapsed: true})
+	}
+}
+
+// planned reports whether the previous process has ended for a restart, with all its hooks finished.
+func (h *heir) planned() bool {
+	if h.legacy == nil {
+		return false
+	}
+	legacy, _ := h.legacy()
+	return legacy != nil && legacy.Planned
+}
+
+// adopt begins an inherited hold. If the previous process served the address as this one would, and the kernel has had it
+// ever since, it extends the lifetime and the tenure goes on. Any other inherited hold ends without a bind, because a
+// write of the previous process may still be on its way, and say that the address is free.
+func (v *VIP) adopt(ctx context.Context, t *tenure, continued bool) outcome {
+	t.adopted, t.planned = continued && v.Config().Unbound, v.heir.planned()
+	if b := v.heir.leftover.Load(); continued && b != nil {
+		r := b.put(heirPermit{lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: func() bool { return false }}})
+		t.adopted = r.request == requestExtend && r.refused == nil && r.removal == notRemoved
+	}
+	if t.adopted {
+		return outcome{}
+	}
+	o := outcome{how: leftToOther, err: errNotAdopted, unclean: v.dropLeftover() != nil}
+	if t.planned {
+		o.err = errReconfigured
+		v.events.left(o, lease.End{Reason: o.err}, unbinding{lapsed: true})
+	}
+	return o
+}
+
+// dropLeftover unbinds the address of the previous process, unless it was adopted.
+func (v *VIP) dropLeftover() error {
+	b := v.heir.leftover.Load()
+	if b == nil {
+		return nil
+	}
+	defer v.heir.leftover.Store(nil) // only now may the deputy bid
+	err := b.unbind()
+	if err != nil {
+		v.logUnbind(err, nil, nil)
+	} else {
+		v.log.Warn("removed an address left by a previous process")
+	}
+	return err
+}

@@ -1,0 +1,105 @@
+package platform
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// TestRestartMovesNothing restarts the shipped unit on both hosts and kills the owner's agent, under a connection to each
+// address of a dual-stack group.
+func TestRestartMovesNothing(t *testing.T) {
+	t.Parallel()
+	scene.NeedsSystemd(t)
+	s := scene.NewDual(t, scene.SharedLab(t))
+	const hook = "hook \"diary\" {\non = [\"acquired\", \"pre_release\", \"released\", \"lost\"]\ncommand = [\"true\"]\n}\n"
+	hcl := s.Head(scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: scene.ByDefault.Consul}) + hook + "group \"both\" {\n"
+	for _, vip := range s.VIPs {
+		hcl += scene.Block(vip)
+	}
+	owner := s.BootShipped(s.Servers[0], hcl+"}\n")
+	s.Await(s.Addresses.AllOn(owner.Host, s.VIPs...))
+	standby := s.BootShipped(s.Servers[1], hcl+"}\n")
+	s.Await(s.Store.AllContend(standby.Host))
+	s.Settled()
+	hooks := func(event string) int { return strings.Count(owner.Journal("debug"), "a hook has run: event="+event) }
+	s.Await(scene.Expect("the acquired hooks", func() error { return counted(hooks("acquired"), len(s.VIPs)) }))
+	s.RestartClient()
+	s.Await(s.OwnedBy(owner.Host))
+	talk, events := converse(s, owner.Host), s.Addresses.Monitor(owner.Host)
+	pair, record := s.Store.LockOf(s.VIP)
+	stays := func(adoptions int) {
+		t.Helper()
+		s.Await(scene.Expect("the adoption", func() error {
+			return counted(strings.Count(owner.Journal("debug"), `reason="address adopted"`), adoptions*len(s.VIPs))
+		}))
+		talk()
+		now, r := s.Store.LockOf(s.VIP)
+		s.Equal([]any{pair.Session, pair.LockIndex, record.Since}, []any{now.Session, now.LockIndex, r.Since}, "the lock")
+	}
+
+	owner.Does("systemctl", "restart", scene.Unit)
+	standby.Does("systemctl", "restart", scene.Unit)
+	stays(1)
+	s.Equal(len(s.VIPs), hooks(""), "hooks that have run")
+	s.Contains(owner.Does("consul-vip", "status", "-local", "-json"), record.Since.Format(`"since": "2006-01-02T15:04:05Z"`))
+	s.Await(scene.Expect("the history to show the restart", func() error {
+		return counted(strings.Count(s.CLI.Succeed(standby.Host, "history"), "nothing moved"), 1)
+	}))
+
+	owner.Does("systemctl", "kill", "--signal=KILL", scene.Unit)
+	stays(2)
+	s.Await(scene.Expect("the acquired hooks again", func() error { return counted(hooks("acquired"), 2*len(s.VIPs)) }))
+	for _, vip := range s.VIPs {
+		s.Holds(scene.Removed(events, vip, false))
+	}
+	s.Traffic.Seen(owner.Host)
+	s.Traffic.NoLongGap()
+	t.Log("before the stop:", s.Pinger.Report())
+
+	owner.Does("systemctl", "stop", scene.Unit)
+	s.Await(s.Addresses.AllOn(standby.Host, s.VIPs...))
+	s.Await(scene.Expect("the released hooks", func() error { return counted(hooks("released"), len(s.VIPs)) }))
+}
+
+func counted(n, want int) error {
+	if n < want {
+		return fmt.Errorf("%d of %d", n, want)
+	}
+	return nil
+}
+
+// converse connects the client to each address, at a server on a host. The function that it returns sends a byte over each
+// connection.
+func converse(s *scene.Scene, h *lab.Host) (talk func()) {
+	s.T.Helper()
+	l, err := h.Listen("tcp", ":0")
+	s.NoError(err)
+	defer l.Close()
+	var pairs [][2]net.Conn
+	for _, vip := range s.VIPs {
+		client, err := s.Client.Dial(s.T.Context(), "tcp", netip.AddrPortFrom(vip, l.Addr().(*net.TCPAddr).AddrPort().Port()).String())
+		s.NoError(err)
+		server, err := l.Accept()
+		s.NoError(err)
+		s.T.Cleanup(func() { client.Close(); server.Close() })
+		pairs = append(pairs, [2]net.Conn{client, server})
+	}
+	return func() {
+		s.T.Helper()
+		for _, p := range pairs {
+			_, err := p[0].Write([]byte{1})
+			s.NoError(err)
+			s.NoError(p[1].SetReadDeadline(time.Now().Add(scene.Soon)))
+			_, err = io.ReadFull(p[1], make([]byte, 1))
+			s.NoError(err, "the connection to %s", p[0].RemoteAddr())
+		}
+	}
+}

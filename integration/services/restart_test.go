@@ -1,0 +1,34 @@
+package services
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// TestRestartWithAPool restarts the owner of a service's address under the cap. The new process learns only from its first
+// poll that it wants the address.
+func TestRestartWithAPool(t *testing.T) {
+	t.Parallel()
+	s := scene.New(t)
+	h1, h2 := s.Servers[0], s.Servers[1]
+	c := scene.ByDefault
+	c.SessionTTL, c.Env = scene.DefaultSessionTTL, append([]string{"RESTART_KILL_SIGNAL=SIGINT"}, scene.Capped.Env...)
+	s.Services.Register(h1, "web", api.HealthPassing, scene.AddressTag(s.VIP))
+	s.Services.Register(h2, "web", api.HealthPassing, scene.AddressTag(s.VIP))
+	old := s.Services.StartPool(h1, c)
+	s.Await(s.OwnedBy(h1))
+	s.Services.StartPool(h2, c)
+	s.Await(s.Store.MemberOn(h2))
+	tenure := s.Tenure(old)
+
+	s.Signal(old, syscall.SIGINT)
+	s.Exits(old, 0, scene.Soon)
+	tenure.Process = s.Services.StartPool(h1, c)
+	s.Await(scene.Tells(tenure.Process, "address adopted"))
+	s.Pass(2 * scene.Calm)
+	tenure.Unbroken()
+}

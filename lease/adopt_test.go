@@ -1,0 +1,180 @@
+package lease
+
+import (
+	"cmp"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// estate is what a previous process has left in Consul, and on the host.
+type estate struct {
+	member  state.Member
+	record  state.Record
+	ttl     time.Duration
+	expired bool // its address has left the kernel
+}
+
+// succeeding runs test with a Keeper that follows a process which has died. It has found out what that has left.
+func succeeding(t *testing.T, change func(*estate), test func(b *instance, legacy *Legacy, session string)) {
+	t.Helper()
+	watched(t, func(t *testing.T) {
+		b := &instance{t: t, consul: simconsul.New(t), start: time.Now().Add(-time.Hour), contenders: map[string]*Contender{}}
+		client, closeClient := b.consul.Client(consul.Transport)
+		defer closeClient()
+		c := consul.New(client, nil)
+		b.process = New(Config{
+			Client: c, Prefix: "p", Service: "s", Node: "h1", SessionTTL: ttl, CheckTTL: 3 * time.Second, Version: "v",
+			Logger: hclog.NewNullLogger(), Now: func() time.Duration { return time.Since(b.start) },
+		})
+		e := estate{ttl: ttl, record: state.Record{State: state.RecordHeld, Node: "h1", Owner: ours.Owner, Since: wallClock(), Moved: &state.Moved{From: "h2"}}}
+		if change != nil {
+			change(&e)
+		}
+		require.NoError(t, c.Register(t.Context(), consul.Service{ID: "s-h1", Name: "s", TTL: 3 * time.Second}))
+		sleep(time.Second)
+		session, err := c.CreateSession(t.Context(), sessionName, "s-h1", e.ttl)
+		require.NoError(t, err)
+		e.member.Node, e.member.Session, e.member.VIPs, e.record.Session = "h1", session, map[string]int{vip: 100}, cmp.Or(e.record.Session, session)
+		_, err = c.Commit(t.Context(), consul.Enroll("p/.members/h1", e.member.Encode(), session), consul.Acquire(lockKey, e.record.Encode(), session))
+		require.NoError(t, err)
+
+		b.process.Adopt(func(string, state.Record) bool { return !e.expired })
+		_, known := b.process.Legacy()
+		defer b.runKeeper()()
+		receive(t, known, "the legacy")
+		legacy, _ := b.process.Legacy()
+		test(b, legacy, session)
+		require.NoError(t, b.stop())
+	})
+}
+
+func (b *instance) ownKey() state.Member {
+	s, _ := b.process.State()
+	return s.Members["h1"]
+}
+
+func TestAdoption(t *testing.T) {
+	succeeding(t, nil, func(b *instance, legacy *Legacy, session string) {
+		require.Equal(t, &Legacy{Locks: map[string]bool{vip: true}, Adopted: true}, legacy)
+		before := b.consul.Get(lockKey)
+		unchecked := ours
+		unchecked.Ineligible = errRestarting // for any reason
+		h := b.holdLock(unchecked)
+		held := h.acquired()
+		require.True(t, held.Inherited && held.Continued && held.Certain())
+		b.process.Settle()
+		sleep(5 * ttl)
+		require.Equal(t, before, b.consul.Get(lockKey), "the lock was written")
+		require.Equal(t, session, b.ownKey().Session)
+		require.Len(t, b.ownKey().Adoptions, 1)
+
+		moved := ours
+		moved.Owner = `{"interface":"eth0","mac":"02:00:00:00:00:02"}`
+		b.contender(moved)
+		sleep(time.Second)
+		was := state.ParseRecord(before.Value)
+		require.Equal(t, []any{moved.Owner, was.Since, was.Moved}, []any{b.record().Owner, b.record().Since, b.record().Moved})
+		h.stops("done")
+	})
+}
+
+// minuteOf returns n adoptions in the minute before the start of a test.
+func minuteOf(n int) (times []int64) {
+	for i := range n {
+		times = append(times, (time.Hour - 50*time.Second + time.Duration(i)*time.Second).Milliseconds())
+	}
+	return times
+}
+
+func TestWhichSessionIsAdopted(t *testing.T) {
+	for name, test := range map[string]struct {
+		change  func(*estate)
+		adopted bool
+	}{
+		"nothing is served":        {func(e *estate) { e.expired = true }, false},
+		"another TTL":              {func(e *estate) { e.ttl = 2 * ttl }, false},
+		"the last crash allowed":   {func(e *estate) { e.member.Adoptions = minuteOf(maxCrashes - 1) }, true},
+		"one more":                 {func(e *estate) { e.member.Adoptions = minuteOf(maxCrashes) }, false},
+		"crashes of long ago":      {func(e *estate) { e.member.Adoptions = []int64{1, 2, 3, 4, 5} }, true},
+		"a restart after too many": {func(e *estate) { e.member.Adoptions, e.member.Restarts = minuteOf(maxCrashes), true }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			succeeding(t, test.change, func(b *instance, legacy *Legacy, session string) {
+				require.Equal(t, test.adopted, legacy.Adopted)
+				require.Equal(t, map[string]bool{vip: true}, legacy.Locks)
+				sleep(time.Second)
+				require.Equal(t, test.adopted, b.consul.Get(lockKey).Session == session)
+				require.False(t, b.ownKey().Restarts, "the next crash would pass for a planned restart")
+			})
+		})
+	}
+}
+
+func TestInheritedLockThatIsNotContinued(t *testing.T) {
+	for name, change := range map[string]func(*estate){
+		"a handover":       func(e *estate) { e.record.State, e.record.From = state.RecordHandover, "h2" },
+		"a takeover":       func(e *estate) { e.record.Before = []state.Before{{Node: "h2"}} },
+		"bind was false":   func(e *estate) { e.record.Unbound = true },
+		"another service":  func(e *estate) { e.record.Service = "web" },
+		"another's record": func(e *estate) { e.record.Session = "other" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			succeeding(t, change, func(b *instance, _ *Legacy, _ string) {
+				h := b.hold()
+				held := h.acquired()
+				require.True(t, held.Inherited)
+				require.False(t, held.Continued)
+				h.release("done")
+			})
+		})
+	}
+}
+
+func TestUnwantedLockIsReleasedWhenSettled(t *testing.T) {
+	succeeding(t, nil, func(b *instance, _ *Legacy, session string) {
+		sleep(3 * time.Second)
+		require.Equal(t, session, b.consul.Get(lockKey).Session, "a pool may still ask for it")
+		require.Contains(t, b.ownKey().VIPs, vip)
+		b.process.Settle()
+		sleep(100 * time.Millisecond)
+		require.Empty(t, b.consul.Get(lockKey).Session)
+		require.Equal(t, state.RecordHeld, b.record().State, "the next owner must probe")
+		require.Empty(t, b.ownKey().VIPs)
+	})
+}
+
+func TestSecondAdopterEndsTheSession(t *testing.T) {
+	succeeding(t, nil, func(b *instance, _ *Legacy, session string) {
+		h := b.hold()
+		h.acquired()
+		b.process.Settle()
+		sleep(time.Second)
+		m := b.ownKey()
+		m.Adoptions = adoptionsAfter(m, b.process.Now())
+		_, err := b.process.commit(b.t.Context(), consul.Enroll("p/.members/h1", m.Encode(), session))
+		require.NoError(t, err)
+		require.ErrorIs(t, h.ends(SessionLost), errAdoptedByOther)
+	})
+}
+
+func TestBequeath(t *testing.T) {
+	bubbleWith(t, func(c *Config) { c.Node = "h1" }, func(b *instance) {
+		h := b.hold()
+		h.acquired()
+		b.contender(Lock{Name: "10.77.0.101"})
+		require.Equal(t, 1, b.process.Rest(b.t.Context()))
+		require.NoError(t, b.process.Bequeath(b.t.Context(), true))
+		m := b.ownKey()
+		require.True(t, m.Restarts)
+		require.Equal(t, map[string]int{vip: 100}, m.VIPs, "no other lock may be handed to it")
+		require.Empty(t, b.record().Before, "the next process could not continue the hold")
+		h.stops("done")
+	})
+}

@@ -1,0 +1,205 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// adoptTime is how long a new process tries to adopt a session. With the default check_ttl, little is left of one by then.
+	adoptTime = 3 * time.Second
+	// A session is adopted after at most maxCrashes crashes within crashWindow. Otherwise a process that keeps crashing
+	// would keep its locks for ever.
+	maxCrashes  = 4
+	crashWindow = time.Minute
+)
+
+// Why a session is not adopted.
+var (
+	errNothingServed = errors.New("this host serves none of its addresses any more")
+	errOtherSession  = errors.New("consul.session_ttl, consul.check_ttl or consul.service has changed")
+	errCrashLoop     = errors.New("the process keeps crashing")
+)
+
+// errAdoptedByOther ends a session that a second process with this name has taken for its predecessor's.
+var errAdoptedByOther = cause.RemovedLock.Errorf("%w: another process has adopted it", ErrSessionLost)
+
+// Legacy is what this machine's previous process has left in Consul. It is immutable.
+type Legacy struct {
+	// Locks are those that it held.
+	Locks map[string]bool
+	// Adopted says that this process continues its session. The first Hold of each of the Locks then begins at once: see
+	// [Held].Inherited.
+	Adopted bool
+	// Planned says that it has called [Keeper.Bequeath], and left nothing unfinished.
+	Planned bool
+}
+
+// inheritance is a lock that the previous process held, as a consistent read has shown it.
+type inheritance struct {
+	session *session
+	keys    observed
+}
+
+// Adopt makes Run continue the session of this machine's previous process, if served is true for one of its locks. Call
+// it before Run, and only if that process has ended. Call [Keeper.Settle] afterwards.
+func (k *Keeper) Adopt(served func(name string, r state.Record) bool) { k.served = served }
+
+// Legacy returns the result of Adopt, which takes 3 s at most. Until then it returns nil, and a channel that closes then.
+func (k *Keeper) Legacy() (*Legacy, <-chan struct{}) { return k.legacy.Get() }
+
+// Settle says that every lock of the [Legacy] that is still wanted has a Contender. The others are released. Until then
+// the member key stays as the previous process wrote it, so that no member sees half a configuration.
+func (k *Keeper) Settle() {
+	defer k.settled.Set()
+	k.contenders.change(func(a *contenders) {
+		a.unsettled = false
+		for name := range a.inherited {
+			if a.byName[name] == nil {
+				delete(a.inherited, name)
+			}
+		}
+	})
+}
+
+// adopt returns the previous process's session, or nil. Either way it publishes the Legacy.
+func (k *Keeper) adopt(ctx context.Context) *session {
+	ctx, cancel := context.WithTimeout(ctx, adoptTime)
+	defer cancel()
+	legacy := &Legacy{}
+	defer k.legacy.Set(legacy)
+	for {
+		s, refused, err := k.tryAdopt(ctx, legacy)
+		switch {
+		case s != nil:
+			k.log.Info("adopted the session of the previous process", "session", s.id, "node", k.Node(), "locks", len(legacy.Locks), "planned", legacy.Planned)
+			return s
+		case err == nil && refused == nil:
+			return nil
+		case refused != nil, !unanswered(err), !consul.Sleep(ctx, createPause):
+			if legacy.Locks != nil { // otherwise there may have been none
+				k.log.Warn("not adopting the session of the previous process", "reason", errors.Join(refused, err))
+			}
+			return nil
+		}
+	}
+}
+
+// tryAdopt fills in legacy. It returns the session, or why it is refused, or the error of a request, or nothing if the
+// previous process has left no lock.
+func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (s *session, refused, err error) {
+	if err := k.identify(ctx); err != nil {
+		return nil, nil, err
+	}
+	v, err := k.readKeys(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	m, served := v.Members[k.Node()], false
+	locks := map[string]bool{}
+	for name, l := range v.Locks {
+		if m.Session != "" && l.Session == m.Session {
+			locks[name], served = true, served || k.served(name, l.Record)
+		}
+	}
+	if len(locks) == 0 {
+		return nil, nil, nil
+	}
+	previous, err := k.previousSession(ctx, m)
+	if errors.Is(err, ErrNodeTaken) || errors.Is(err, errOtherMachine) || (err == nil && previous.Name != sessionName) {
+		return nil, nil, nil // it is not this machine's, which establish reports
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	legacy.Locks, legacy.Planned = locks, legacy.Planned || m.Restarts
+	adoptions := adoptionsAfter(m, k.now())
+	switch {
+	case !served:
+		return nil, errNothingServed, nil
+	case previous.TTL != k.cfg.SessionTTL || previous.Check != k.check.id:
+		return nil, errOtherSession, nil
+	case len(adoptions) > maxCrashes:
+		return nil, errCrashLoop, nil
+	}
+	m.Adoptions, m.Restarts, m.Version, m.Moves = adoptions, false, k.cfg.Version, true
+	s, err = k.continueSession(ctx, m)
+	if err != nil {
+		return nil, nil, err
+	}
+	legacy.Adopted = true
+	k.contenders.change(func(a *contenders) {
+		a.unsettled = true
+		for name := range locks {
+			a.inherited[name] = inheritance{s, v}
+		}
+	})
+	return s, nil, nil
+}
+
+// readKeys returns the latest State once a consistent read of this process has been answered.
+func (k *Keeper) readKeys(ctx context.Context) (observed, error) {
+	for {
+		v, changed := k.latest.Get()
+		if v.State != nil { // the watch begins with such a read
+			return v, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return v, context.Cause(ctx)
+		}
+	}
+}
+
+// previousSession reads the session of the member key m, after the checks that precede its destruction too.
+func (k *Keeper) previousSession(ctx context.Context, m state.Member) (consul.Session, error) {
+	if err := k.checkNamesake(ctx); err != nil {
+		return consul.Session{}, err
+	}
+	return k.ownSession(ctx, m.Session, m)
+}
+
+// adoptionsAfter returns [state.Member].Adoptions after one more at the time now. A planned restart clears the count.
+func adoptionsAfter(m state.Member, now time.Duration) []int64 {
+	recent := slices.DeleteFunc(slices.Clone(m.Adoptions), func(at int64) bool {
+		age := now - time.Duration(at)*time.Millisecond
+		return m.Restarts || age < 0 || age > crashWindow
+	})
+	return append(recent, now.Milliseconds())
+}
+
+// continueSession writes the member key m, which counts this adoption, before it does anything that prolongs the session.
+func (k *Keeper) continueSession(ctx context.Context, m state.Member) (*session, error) {
+	index, err := k.commit(ctx, consul.Enroll(k.keys.Member(k.Node()), m.Encode(), m.Session))
+	if err != nil {
+		return nil, err
+	}
+	if k.check.id != "" {
+		if err := k.check.register(ctx); err != nil {
+			return nil, err
+		}
+		defer k.check.passMeanwhile(ctx)()
+	}
+	sent, _ := k.readClock()
+	if err := k.consul.RenewSession(ctx, m.Session); err != nil {
+		return nil, err
+	}
+	v, _ := k.latest.Get()
+	s := newSession(m.Session, k.cfg.SessionTTL, sent)
+	s.adoptions, s.enrolled = m.Adoptions, mark{v.History, index}
+	return s, nil
+}
+
+// adoptedByOther reports whether the member key m shows that another process has adopted s after this one. Two live
+// processes with one name can meet that way if they run in different network namespaces.
+func (s *session) adoptedByOther(m state.Member) bool {
+	latest := func(times []int64) int64 { return slices.Max(append([]int64{0}, times...)) }
+	return m.Session == s.id && latest(m.Adoptions) > latest(s.adoptions)
+}

@@ -1,0 +1,80 @@
+package lease
+
+import (
+	"context"
+	"errors"
+)
+
+// errRestarting is why a process that is about to be replaced takes no further lock.
+var errRestarting = errors.New("its process restarts")
+
+// Rest prepares this process for being replaced by one that adopts its session: from now on it takes no lock, and begins
+// no transfer. It returns once no takeover or handover is under way, or ctx ends, with the number of locks that it holds.
+func (k *Keeper) Rest(ctx context.Context) (held int) {
+	a := &k.contenders
+	a.change(func(a *contenders) {
+		a.restarting.Store(true)
+		a.wakeAll()
+	})
+	for {
+		_, changed := a.changes.Get()
+		a.mu.Lock()
+		held = a.held + len(a.inherited)
+		rests := a.resting == held
+		a.mu.Unlock()
+		if rests {
+			return held
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return held
+		}
+	}
+}
+
+// Bequeath follows Rest. It returns nil once the member key shows that this process takes no further lock, so that the
+// process may end without stopping the Keeper. finished becomes [Legacy].Planned. The error is the cause of ctx.
+func (k *Keeper) Bequeath(ctx context.Context, finished bool) error {
+	k.contenders.change(func(a *contenders) { a.bequeathed = finished })
+	since := k.now()
+	for {
+		v, changed := k.latest.Get()
+		if s, _ := k.session.Get(); s != nil && v.State != nil {
+			entry, _, _ := k.contenders.member()
+			m := v.Members[k.Node()]
+			if m.Session == s.id && m.Restarts == finished && len(m.VIPs) == len(entry.VIPs) && k.Answers(ctx, since) {
+				return nil
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// setResting records whether the lock is held and served, with nothing under way.
+func (c *Contender) setResting(resting bool) {
+	if resting == c.resting {
+		return
+	}
+	c.resting = resting
+	a := &c.process.contenders
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if resting {
+		a.resting++
+	} else {
+		a.resting--
+	}
+	a.wakeRest()
+}
+
+// wakeRest tells Rest, if it runs, that the count of the holds has changed.
+func (a *contenders) wakeRest() {
+	if a.restarting.Load() {
+		a.changes.Set(struct{}{})
+	}
+}
