@@ -164,13 +164,13 @@ func TestSecondAdopterEndsTheSession(t *testing.T) {
 	})
 }
 
-func TestBequeath(t *testing.T) {
+func TestAnnounceRestart(t *testing.T) {
 	bubbleWith(t, func(c *Config) { c.Node = "h1" }, func(b *instance) {
 		h := b.hold()
 		h.acquired()
 		b.contender(Lock{Name: "10.77.0.101"})
 		require.Equal(t, 1, b.process.Rest(b.t.Context()))
-		require.NoError(t, b.process.Bequeath(b.t.Context(), true))
+		require.NoError(t, b.process.AnnounceRestart(b.t.Context(), true))
 		m := b.ownKey()
 		require.True(t, m.Restarts)
 		require.Equal(t, map[string]int{vip: 100}, m.VIPs, "no other lock may be handed to it")

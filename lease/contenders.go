@@ -31,10 +31,10 @@ type contenders struct {
 	offset         int         // of all priorities
 	leaving        bool        // see Leave
 
-	inherited  map[string]inheritance // by name, until its hold begins
-	unsettled  bool                   // see Settle
-	resting    int                    // how many holds have nothing under way
-	bequeathed bool                   // see Bequeath
+	inherited map[string]inheritance // by name, until its hold begins
+	unsettled bool                   // see Settle
+	resting   int                    // how many holds have nothing under way
+	finished  bool                   // see AnnounceRestart
 }
 
 // change calls f under the mutex, and wakes publishMember.
@@ -253,7 +253,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	m = state.Member{
 		VIPs: make(map[string]int, len(a.byName)), Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
 		Groups: map[string][]string{}, Services: map[string][]string{}, Failover: []string{}, Owner: a.owner, Taken: a.setback.taken,
-		Restarts: a.bequeathed,
+		Restarts: a.finished,
 	}
 	for name, c := range a.byName {
 		c.listing().addTo(&m, name, a.offset)

@@ -21,7 +21,7 @@
 // of this machine's previous process, but never those of another machine with the same name.
 //
 // After [Keeper.Adopt], the first session may be that of the previous process, whose locks are then inherited.
-// [Keeper.Rest] and [Keeper.Bequeath] prepare a process for that.
+// [Keeper.Rest] and [Keeper.AnnounceRestart] prepare a process for that.
 //
 // Three answers prove three different things:
 //

@@ -27,7 +27,7 @@ var (
 	errCrashLoop     = errors.New("the process keeps crashing")
 )
 
-// errAdoptedByOther ends a session that a second process with this name has taken for its predecessor's.
+// errAdoptedByOther ends a session that a second process with this name has taken for that of its previous process.
 var errAdoptedByOther = cause.RemovedLock.Errorf("%w: another process has adopted it", ErrSessionLost)
 
 // Legacy is what this machine's previous process has left in Consul. It is immutable.
@@ -37,7 +37,7 @@ type Legacy struct {
 	// Adopted says that this process continues its session. The first Hold of each of the Locks then begins at once: see
 	// [Held].Inherited.
 	Adopted bool
-	// Planned says that it has called [Keeper.Bequeath], and left nothing unfinished.
+	// Planned says that it has called [Keeper.AnnounceRestart], and left nothing unfinished.
 	Planned bool
 }
 

@@ -78,7 +78,7 @@ type fakeHost struct {
 	settled     atomic.Bool
 	restart     chan struct{}
 	holds       int
-	bequeathErr error
+	announceErr error
 
 	onPrioritize func()           // runs in the loop
 	onSet        func(lease.Lock) // runs whenever a lock is to be contended for in another way; may be nil
@@ -307,9 +307,9 @@ func (h *fakeHost) Settle() { h.settled.Store(true) }
 
 func (h *fakeHost) Rest(context.Context) int { return h.holds }
 
-func (h *fakeHost) Bequeath(_ context.Context, finished bool) error {
-	h.record(fmt.Sprint("bequeath, finished: ", finished))
-	return h.bequeathErr
+func (h *fakeHost) AnnounceRestart(_ context.Context, finished bool) error {
+	h.record(fmt.Sprint("announce the restart, finished: ", finished))
+	return h.announceErr
 }
 
 func (h *fakeHost) Leave() { h.record("leave") }

@@ -36,7 +36,7 @@ type member interface {
 	Legacy() (*lease.Legacy, <-chan struct{})
 	Settle()
 	Rest(ctx context.Context) (held int)
-	Bequeath(ctx context.Context, finished bool) error
+	AnnounceRestart(ctx context.Context, finished bool) error
 	// Describe says what the other members read about this host.
 	Describe(owner leasestate.Owner)
 	hostwatch.Cluster

@@ -62,7 +62,7 @@ func (a *agent) prepareRestart(ctx context.Context) error {
 	finished := finishing.Err() == nil && a.hooks.AwaitIdle(finishing)
 	telling, cancel := context.WithTimeoutCause(ctx, restartStep, errors.New("no answer from Consul"))
 	defer cancel()
-	return a.member.Bequeath(telling, finished)
+	return a.member.AnnounceRestart(telling, finished)
 }
 
 // finishRestart ends the process without releasing anything, unless prepareRestart has failed. Its goroutines are not

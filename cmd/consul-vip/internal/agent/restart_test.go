@@ -29,11 +29,11 @@ func TestRestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFakeHost(t, oneAddress(), func(h *fakeHost) {
-				h.restart, h.holds, h.bequeathErr = make(chan struct{}), test.holds, test.err
+				h.restart, h.holds, h.announceErr = make(chan struct{}), test.holds, test.err
 			}, func(h *fakeHost) {
 				calls := h.since(func() { close(h.restart) })
 				if test.exits {
-					require.Equal(t, []string{"bequeath, finished: true", "exit"}, calls[:2], "it must exit before it releases anything")
+					require.Equal(t, []string{"announce the restart, finished: true", "exit"}, calls[:2], "it must exit before it releases anything")
 				} else {
 					require.NotContains(t, calls, "exit")
 					require.Contains(t, calls, "leave")

@@ -108,7 +108,7 @@ func crashLoop(c *cluster, f fault) func() {
 func restartReconfigured(c *cluster, f fault) func() {
 	c.mu.Lock()
 	if p := c.at(f).process; p != nil {
-		p.deaf = true
+		p.noReload = true
 	}
 	c.mu.Unlock()
 	defer restart(c, f)

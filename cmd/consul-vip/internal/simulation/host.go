@@ -83,7 +83,7 @@ type process struct {
 	done     chan struct{}
 
 	restarts  bool          // it was told of a planned restart
-	deaf      bool          // it is not told to read its configuration again
+	noReload  bool          // it is not told to read its configuration again
 	nextAfter time.Duration // when the scheduler starts the next one; 0: after its usual back-off
 }
 
@@ -128,9 +128,9 @@ func (p *process) reloads() {
 			return
 		}
 		p.host.cluster.mu.Lock()
-		cfg, deaf := p.host.config, p.deaf
+		cfg, noReload := p.host.config, p.noReload
 		p.host.cluster.mu.Unlock()
-		if !deaf {
+		if !noReload {
 			send(p, p.reload, p.host.withPools(cfg))
 		}
 	}

@@ -124,7 +124,7 @@ func TestRestartWithAnotherConfiguration(t *testing.T) {
 			}
 			stays, leaves := s.watchGap(own[0]), s.watchGap(own[1])
 			s.mu.Lock()
-			owner.process.deaf = true
+			owner.process.noReload = true
 			s.mu.Unlock()
 			defer s.reconfigure(owner, func(cfg *config.Config) { s.removeVIP(cfg, own[1]) })()
 			restart(s.cluster, s.on(owner))

@@ -22,33 +22,33 @@ type Leftover struct {
 	Now     func() time.Duration // the clock of Until, and of all holds
 }
 
-// heir is what a VIP has of the previous process.
-type heir struct {
+// inheritance is what a VIP has of the previous process.
+type inheritance struct {
 	legacy   func() (*lease.Legacy, <-chan struct{}) // nil if the VIP has started later than the process
 	leftover atomic.Pointer[binding]                 // nil unless the address is bound, and neither adopted nor dropped yet
 }
 
 // Inherit lets the VIP adopt what the previous process has left. leftover may be nil. Call it before Run.
 func (v *VIP) Inherit(legacy func() (*lease.Legacy, <-chan struct{}), leftover *Leftover) {
-	v.heir.legacy = legacy
+	v.inherited.legacy = legacy
 	if leftover != nil {
 		b := v.newBinding(leftover.Now)
 		b.address = leftover.Address
 		b.until.Store(int64(leftover.Until))
-		v.heir.leftover.Store(b)
+		v.inherited.leftover.Store(b)
 	}
 }
 
 // awaitLegacy leaves the address as it is, like a crash, until it is known whether this process has its lock.
 func (v *VIP) awaitLegacy(ctx context.Context) {
-	if v.heir.legacy == nil {
+	if v.inherited.legacy == nil {
 		return
 	}
-	legacy, known := v.heir.legacy()
+	legacy, known := v.inherited.legacy()
 	if legacy == nil {
 		select {
 		case <-known:
-			legacy, _ = v.heir.legacy()
+			legacy, _ = v.inherited.legacy()
 		case <-ctx.Done():
 			return
 		}
@@ -64,7 +64,7 @@ func (v *VIP) awaitLegacy(ctx context.Context) {
 }
 
 // planned reports whether the previous process has ended for a restart, with all its hooks finished.
-func (h *heir) planned() bool {
+func (h *inheritance) planned() bool {
 	if h.legacy == nil {
 		return false
 	}
@@ -76,9 +76,9 @@ func (h *heir) planned() bool {
 // ever since, it extends the lifetime and the tenure goes on. Any other inherited hold ends without a bind, because a
 // write of the previous process may still be on its way, and say that the address is free.
 func (v *VIP) adopt(ctx context.Context, t *tenure, continued bool) outcome {
-	t.adopted, t.planned = continued && v.Config().Unbound, v.heir.planned()
-	if b := v.heir.leftover.Load(); continued && b != nil {
-		r := b.put(heirPermit{lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: func() bool { return false }}})
+	t.adopted, t.planned = continued && v.Config().Unbound, v.inherited.planned()
+	if b := v.inherited.leftover.Load(); continued && b != nil {
+		r := b.put(adoptionPermit{lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: func() bool { return false }}})
 		t.adopted = r.request == requestExtend && r.refused == nil && r.removal == notRemoved
 	}
 	if t.adopted {
@@ -94,11 +94,11 @@ func (v *VIP) adopt(ctx context.Context, t *tenure, continued bool) outcome {
 
 // dropLeftover unbinds the address of the previous process, unless it was adopted.
 func (v *VIP) dropLeftover() error {
-	b := v.heir.leftover.Load()
+	b := v.inherited.leftover.Load()
 	if b == nil {
 		return nil
 	}
-	defer v.heir.leftover.Store(nil) // only now may the deputy bid
+	defer v.inherited.leftover.Store(nil) // only now may the deputy bid
 	err := b.unbind()
 	if err != nil {
 		v.logUnbind(err, nil, nil)

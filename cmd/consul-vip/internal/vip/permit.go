@@ -92,13 +92,13 @@ func (p bidPermit) before() (change, time.Duration) {
 
 func (p bidPermit) after(change) bool { return p.valid() }
 
-// heirPermit is the permit of a new process for its predecessor's address. It allows only an extension, because only an
+// adoptionPermit is the permit of a new process for the address of the previous one. It allows only an extension, because only an
 // address that has answered all along shows that no other host can have bound it.
-type heirPermit struct{ lock lockPermit }
+type adoptionPermit struct{ lock lockPermit }
 
-func (p heirPermit) before() (change, time.Duration) {
+func (p adoptionPermit) before() (change, time.Duration) {
 	allowed, lifetime := p.lock.before()
 	return min(allowed, extension), lifetime
 }
 
-func (p heirPermit) after(c change) bool { return c == extension && p.lock.after(c) }
+func (p adoptionPermit) after(c change) bool { return c == extension && p.lock.after(c) }

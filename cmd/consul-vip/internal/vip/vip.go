@@ -54,13 +54,13 @@ type VIP struct {
 	log       hclog.Logger // each line has the address and the current state
 	contender Contender
 
-	state   stateLog
-	segment segment
-	fitness fitness
-	events  events
-	deputy  deputy
-	waiting waiting
-	heir    heir
+	state     stateLog
+	segment   segment
+	fitness   fitness
+	events    events
+	deputy    deputy
+	waiting   waiting
+	inherited inheritance
 
 	// Set by the agent's loop.
 	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change

@@ -33,10 +33,10 @@ func (k *Keeper) Rest(ctx context.Context) (held int) {
 	}
 }
 
-// Bequeath follows Rest. It returns nil once the member key shows that this process takes no further lock, so that the
+// AnnounceRestart follows Rest. It returns nil once the member key shows that this process takes no further lock, so that the
 // process may end without stopping the Keeper. finished becomes [Legacy].Planned. The error is the cause of ctx.
-func (k *Keeper) Bequeath(ctx context.Context, finished bool) error {
-	k.contenders.change(func(a *contenders) { a.bequeathed = finished })
+func (k *Keeper) AnnounceRestart(ctx context.Context, finished bool) error {
+	k.contenders.change(func(a *contenders) { a.finished = finished })
 	since := k.now()
 	for {
 		v, changed := k.latest.Get()
