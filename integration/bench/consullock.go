@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -18,6 +19,8 @@ func (consulLock) name() string      { return "consul lock" }
 func (consulLock) needsConsul() bool { return true }
 func (consulLock) killsAll() bool    { return false }
 func (consulLock) elects() bool      { return false }
+
+func (consulLock) restartSignal() os.Signal { return syscall.SIGTERM }
 
 // lockScript binds the address, announces it every five seconds, and removes it when
 // it gets a signal to end. It also ends when the benchmark has ended: if its "consul

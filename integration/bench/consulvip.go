@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -13,18 +15,15 @@ import (
 // consulVIP is the program of this repository, in its default configuration except for
 // what the fields say.
 type consulVIP struct {
-	hostCheck string  // the content of the block; "": the default
-	ipv6      bool    // the addresses are IPv6 ones
-	onOutage  string  // "": the default
-	release   release // zero: the binary of the command line
+	hostCheck string // the content of the block; "": the default
+	ipv6      bool   // the addresses are IPv6 ones
+	onOutage  string // "": the default
 }
 
 func (c consulVIP) name() string {
 	switch c {
 	case quickCheck:
 		return "consul-vip 5ms"
-	case lastRelease, olderRelease:
-		return "consul-vip " + c.release.version
 	case keeping, failingOver:
 		return "consul-vip " + c.onOutage
 	case overIPv6:
@@ -36,8 +35,7 @@ func (consulVIP) needsConsul() bool { return true }
 func (consulVIP) killsAll() bool    { return true }
 func (consulVIP) elects() bool      { return false }
 
-// released reports whether it is an earlier version.
-func (c consulVIP) released() bool { return c.release != release{} }
+func (consulVIP) restartSignal() os.Signal { return syscall.SIGINT }
 
 func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	// The benchmark reads the log, so it is JSON.
@@ -65,20 +63,18 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	}
 	text = append(text, blocks...)
 	file, err := h.WriteFile("consul-vip.hcl", text)
-	return c.agent(e.bench, file), err
-}
-
-func (c consulVIP) serve(b *bench, h *lab.Host, _ int, addrs []netip.Addr) (lab.Command, error) {
-	file, err := h.WriteFile(scaleFile, []byte(scaleHCL(addrs)))
-	return c.agent(b, file), err
-}
-
-// agent returns how to run the binary with a configuration file.
-func (c consulVIP) agent(b *bench, file string) lab.Command {
-	if c.released() {
-		return lab.Programs{ConsulVIP: b.programs.releases[c.release]}.AgentCommand(file)
+	if err != nil {
+		return lab.Command{}, err
 	}
-	return b.provided.AgentCommand(file)
+	// The variables are those of the shipped unit. No trial finds the saved file of another.
+	command, state := e.provided.AgentCommand(file), filepath.Join(h.Dir, e.id())
+	command.Env = append(command.Env, "RESTART_KILL_SIGNAL=SIGINT", "STATE_DIRECTORY="+state)
+	return command, os.MkdirAll(state, 0o700)
+}
+
+func (consulVIP) serve(b *bench, h *lab.Host, _ int, addrs []netip.Addr) (lab.Command, error) {
+	file, err := h.WriteFile(scaleFile, []byte(scaleHCL(addrs)))
+	return b.provided.AgentCommand(file), err
 }
 
 // ready looks at the logged state, and at the key by which others know the member.

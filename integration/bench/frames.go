@@ -56,36 +56,38 @@ func (c *frameCount) result() *frameRates {
 	return &rates
 }
 
-// framesRow is a row of the table of frames: a rate in the runs of some scenarios.
-type framesRow struct {
-	name string
-	of   []scenario
-	rate func(*frameRates) int
+// phase is a column of the table of frames.
+type phase struct {
+	title string
+	rate  func(*frameRates) int
 }
 
-func (r framesRow) String() string { return r.name }
+func (p phase) name() string { return p.title }
+
+var phases = []phase{
+	{"start", func(r *frameRates) int { return r.start }},
+	{"at rest", func(r *frameRates) int { return r.idle }},
+	{"worst failure", func(r *frameRates) int { return r.failure }},
+	{"pings at rest", func(r *frameRates) int { return r.idlePings }},
+}
+
+// framesRow is a row of that table.
+type framesRow struct{ peer }
+
+func (r framesRow) String() string { return r.name() }
 
 // framesTable returns the table of the frames a second.
 func (rs results) framesTable() string {
-	single := slices.DeleteFunc(slices.Clone(scenarios), func(sc scenario) bool { return sc.group || sc.many })
-	rows := []framesRow{
-		{"start", single, func(r *frameRates) int { return r.start }},
-		{"idle", single, func(r *frameRates) int { return r.idle }},
-		{"idle, pings", single, func(r *frameRates) int { return r.idlePings }},
-	}
-	for _, sc := range scenarios {
-		rows = append(rows, framesRow{sc.name, []scenario{sc}, func(r *frameRates) int { return r.failure }})
-	}
-	return grid(rows, peers, rs.framesCell)
+	return grid([]framesRow{{standard}, {failingOver}, {quickCheck}, {fastestVRRP}}, phases, rs.framesCell)
 }
 
-// framesCell returns the highest rate of a row in all runs of a peer.
-func (rs results) framesCell(row framesRow, p peer) string {
+// framesCell returns the highest rate of a phase in all runs of a peer with one address.
+func (rs results) framesCell(row framesRow, p phase) string {
 	var rates []int
-	for _, sc := range row.of {
-		for _, r := range rs.of(p, sc.name) {
-			if r.frames != nil {
-				rates = append(rates, row.rate(r.frames))
+	for _, sc := range scenarios {
+		for _, r := range rs.of(row.peer, sc.name) {
+			if r.frames != nil && !sc.group && !sc.many {
+				rates = append(rates, p.rate(r.frames))
 			}
 		}
 	}

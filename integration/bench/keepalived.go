@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -18,6 +20,8 @@ func (k keepalived) name() string    { return fmt.Sprintf("keepalived %v", k.adv
 func (keepalived) needsConsul() bool { return false }
 func (keepalived) killsAll() bool    { return true }
 func (keepalived) elects() bool      { return true }
+
+func (keepalived) restartSignal() os.Signal { return syscall.SIGTERM }
 
 func (k keepalived) command(e *entry, h *lab.Host, rank int) (lab.Command, error) {
 	return k.daemon(e.bench, h, e.id(), k.config(h, rank, e.number, e.addrs))

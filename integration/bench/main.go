@@ -4,8 +4,9 @@
 // costs on a host, and what many addresses cost.
 //
 // Progress goes to standard error, the report in Markdown to standard output and to
-// the file that -out names. It exits with 0 if every repetition could be measured,
-// with 1 if not, and with 130 if it was interrupted, whatever the figures are.
+// the file that -out names, and its summary to the file that -readme names. It exits with 0
+// if every repetition could be measured, with 1 if not,
+// and with 130 if it was interrupted, whatever the figures are.
 package main
 
 import (
@@ -30,6 +31,7 @@ type options struct {
 	only     *regexp.Regexp
 	sections sectionList // none: all
 	out      string
+	readme   string
 	logs     string
 }
 
@@ -48,9 +50,10 @@ func parse() (o options, err error) {
 	flag.IntVar(&o.n, "n", 5, "repetitions of the main failures; the others have half as many, or one")
 	flag.IntVar(&o.stops, "stops", 3, "repetitions of the planned stop with thousands of addresses")
 	flag.DurationVar(&o.limit, "limit", 0, "count what is not measured after this `time` as failed, and write the report (default: no limit)")
-	only := flag.String("only", "", "run only what this regular `expression` matches, in \"PROGRAM/FAILURE\" such as \"consul-vip/planned stop\",\n\"consul-vip/at rest\", \"consul-vip/packets\", \"consul-vip/pools\", \"consul-vip/scale 1000 idle\" or\n\"consul-vip 0.3.0/scale 5000 stop\"")
+	only := flag.String("only", "", "run only what this regular `expression` matches, in \"PROGRAM/FAILURE\" such as \"consul-vip/planned stop\",\n\"consul-vip/at rest\", \"consul-vip/packets\", \"consul-vip/pools\", \"consul-vip/scale 1000 idle\" or\n\"consul-vip/scale 5000 stop\"")
 	flag.Var(&o.sections, "sections", "run only these sections of the page, a `list` out of "+sectionList(sections).String())
 	flag.StringVar(&o.out, "out", "", "write the report to this `file` too; with -sections, rewrite only those in the file")
+	flag.StringVar(&o.readme, "readme", "", "rewrite the table of failover times in this `file` from the page that -out names")
 	flag.StringVar(&o.logs, "logs", "", "keep all logs and configurations in this new `directory`")
 	flag.Parse()
 	o.only, err = regexp.Compile(*only)
@@ -63,6 +66,8 @@ func parse() (o options, err error) {
 		return o, errors.New("-limit must not be negative")
 	case o.rewrites() && *only != "":
 		return o, errors.New("-sections with -out rewrites whole sections, so it excludes -only")
+	case o.readme != "" && o.out == "":
+		return o, errors.New("-readme needs -out")
 	case len(o.measured()) == 0:
 		return o, fmt.Errorf("-only: %q matches nothing", *only)
 	case flag.NArg() > 0:
@@ -86,14 +91,6 @@ func run(ctx context.Context, o options) (err error) {
 	p, err := findPrograms()
 	if err != nil {
 		return err
-	}
-	for measured := range o.measured() {
-		if c, ours := measured.(consulVIP); ours && c.released() {
-			p.releases[c.release], err = c.release.build(ctx)
-			if err != nil {
-				return err
-			}
-		}
 	}
 	if err := o.makeLogs(); err != nil {
 		return err
@@ -150,7 +147,7 @@ func (o *options) makeLogs() (err error) {
 	return os.Mkdir(o.logs, 0o755)
 }
 
-// publish prints the report and writes it to the file, if there is to be one.
+// publish prints the report and writes the files that the command line names.
 func publish(m machine, o options, found findings) error {
 	text := report(m, o, found)
 	fmt.Print(text)
@@ -163,6 +160,11 @@ func publish(m machine, o options, found findings) error {
 	}
 	if o.out != "" {
 		if err := os.WriteFile(o.out, []byte(text), 0o644); err != nil {
+			return err
+		}
+	}
+	if o.readme != "" {
+		if err := rewriteReadme(o.readme, text); err != nil {
 			return err
 		}
 	}

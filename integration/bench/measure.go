@@ -23,6 +23,7 @@ type result struct {
 
 	next      string        // the host that answered the client then, "" if no other did
 	takenOver time.Duration // from the failure to that answer, for the last address
+	returned  bool          // the old owner gave the last answer after that
 
 	reaction time.Duration // consul-vip: from a foreign frame until the address was unbound
 }
@@ -35,6 +36,9 @@ func (r result) String() string {
 	moved := "stays on " + r.owner
 	if r.next != "" {
 		moved = fmt.Sprintf("from %s to %s after %s ms", r.owner, r.next, ms(r.takenOver))
+	}
+	if r.returned {
+		moved += ", and back"
 	}
 	text := fmt.Sprintf("%s; longest gap %s ms (%d lost), two owners %s ms", moved, ms(r.gap), r.lost, ms(r.double))
 	if r.open {
@@ -74,7 +78,12 @@ func (rs results) of(p peer, scenario string) []result { return measured(rs[key{
 
 // measured returns the repetitions that could be measured.
 func measured(cell []result) []result {
-	return slices.DeleteFunc(slices.Clone(cell), func(r result) bool { return r.err != nil })
+	return where(cell, func(r result) bool { return r.err == nil })
+}
+
+// where returns the repetitions for which a condition holds.
+func where(cell []result, holds func(result) bool) []result {
+	return slices.DeleteFunc(slices.Clone(cell), func(r result) bool { return !holds(r) })
 }
 
 // longestAfter returns the longest of the gaps that ended after the failure.
@@ -117,11 +126,14 @@ func spread[T time.Duration | float64](values []T, format func(T) string) string
 
 // spreadOf returns the spread of a value of each repetition, in milliseconds.
 func spreadOf(cell []result, value func(result) time.Duration) string {
-	var values []time.Duration
+	return spread(valuesOf(cell, value), ms)
+}
+
+func valuesOf(cell []result, value func(result) time.Duration) (values []time.Duration) {
 	for _, r := range cell {
 		values = append(values, value(r))
 	}
-	return spread(values, ms)
+	return values
 }
 
 func gapOf(r result) time.Duration       { return r.gap }

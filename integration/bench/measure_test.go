@@ -90,7 +90,7 @@ func TestResultInOneLine(t *testing.T) {
 // TestAddSeveralAddresses has the longest gap and the latest takeover of all addresses
 // count.
 func TestAddSeveralAddresses(t *testing.T) {
-	failure, owner := time.Unix(1000, 0), &lab.Host{Name: "h1"}
+	failure, owner := time.Unix(1000, 0), "h1"
 	at := func(ms int) time.Time { return failure.Add(time.Duration(ms) * time.Millisecond) }
 	seen := func(host string, from, to int) lab.Report {
 		return lab.Report{
@@ -111,4 +111,28 @@ func TestAddSeveralAddresses(t *testing.T) {
 	require.True(t, r.open)
 	r.add(seen("h3", 5, 50), false, owner, failure)
 	require.Empty(t, r.next)
+}
+
+func TestAddSeesAReturn(t *testing.T) {
+	failure := time.Unix(1000, 0)
+	reign := func(host string, from, to time.Duration) lab.Reign {
+		return lab.Reign{Host: host, First: failure.Add(from * time.Second), Last: failure.Add(to * time.Second)}
+	}
+	reigns := []lab.Reign{reign("h1", -3, 0), reign("h2", 1, 4), reign("h1", 4, 9)}
+	for n, want := range map[int]bool{1: false, 2: false, 3: true} {
+		var r result
+		r.add(lab.Report{Owned: reigns[:n]}, false, "h1", failure)
+		require.Equal(t, want, r.returned, "after %d owners", n)
+	}
+}
+
+// TestAddAfterAPowerCut counts the gap from the start of the daemons, and takes the same host for a new owner.
+func TestAddAfterAPowerCut(t *testing.T) {
+	start := time.Unix(1000, 0)
+	var r result
+	r.add(lab.Report{
+		Gaps:  []lab.Gap{{From: start.Add(-powerOff), To: start.Add(time.Second), Lost: 4000}},
+		Owned: []lab.Reign{{Host: "h1", First: start.Add(-time.Minute), Last: start.Add(2 * time.Second)}},
+	}, false, "", start)
+	require.Equal(t, "1000", gapCell(scenario{}, []result{r}))
 }

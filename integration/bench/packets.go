@@ -54,17 +54,12 @@ func (c packetCase) String() string {
 	return c.peer.name()
 }
 
-// packetPlan returns the cases that the command line names.
-func (o options) packetPlan() (cases []packetCase) {
-	for _, p := range []scalePeer{standard, lastRelease, olderRelease} {
-		if o.wants(hostSection) && o.selects(p, packetsName) {
-			cases = append(cases, packetCase{p})
-		}
-	}
-	if cases == nil {
+// packetPlan returns the cases, if the command line names the measurement.
+func (o options) packetPlan() []packetCase {
+	if !o.wants(hostSection) || !o.selects(standard, packetsName) {
 		return nil
 	}
-	return append(cases, packetCase{})
+	return []packetCase{{standard}, {}}
 }
 
 // packetRun is one run for one family.
@@ -154,11 +149,11 @@ func (c packetCosts) part() string {
 
 const packetsText = `The table shows how much longer, in percent, a small UDP packet takes to a host with an agent than to a host without one.
 The time runs from the sender's system call to the receiving socket; without an agent it is %.1f µs for IPv4 and %.1f µs
-for IPv6. The agents have one address of each family, the segment has a gateway, and the figures are of the host that pays most.
+for IPv6. The agents have one address of each family, and the figures are of the host that pays most.
 
 A client sends %d packets to each of four hosts in random order, %d times in a run. A run's figure is the median ratio
-of the times, divided by the same ratio just before the agents started. The last row shows the error of the method. It cannot see what
-all hosts of the machine pay alike: while any socket asks for time stamps, the kernel reads the clock for every packet.
+of the times, divided by the same ratio just before the agents started. The last row shows the error of the method, which
+cannot see a cost that all hosts of the machine share.
 
 `
 

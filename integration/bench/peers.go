@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -15,6 +16,8 @@ type peer interface {
 	// killsAll reports whether SIGKILL goes to all its processes on the host, and not
 	// to the daemon alone.
 	killsAll() bool
+	// restartSignal is the signal by which its unit for systemd ends it in a restart.
+	restartSignal() os.Signal
 	// elects reports whether the rank decides which host is the owner, so that all
 	// hosts may start at once. Otherwise the host that starts first is the owner.
 	elects() bool
@@ -26,9 +29,6 @@ type peer interface {
 	ready(e *entry, p *lab.Process, rank int) error
 }
 
-// release is an earlier version of consul-vip.
-type release struct{ version, commit string }
-
 var (
 	standard    = consulVIP{}
 	quickCheck  = consulVIP{hostCheck: `interval = "5ms"  misses = 3`} // the shortest that the configuration allows
@@ -36,14 +36,10 @@ var (
 	failingOver = consulVIP{onOutage: "failover"}
 	overIPv6    = consulVIP{ipv6: true}
 
-	lastRelease = consulVIP{release: release{"0.3.0", "bc33410"}}
-	// olderRelease is the reference where lastRelease was worse.
-	olderRelease = consulVIP{release: release{"0.2.0", "6525974"}}
-
 	defaultVRRP = keepalived{advert: time.Second}
 	matchedVRRP = keepalived{advert: 60 * time.Millisecond} // notices a dead host as soon as standard does
 	fastestVRRP = keepalived{advert: 10 * time.Millisecond}
 )
 
 // peers are all of them, in the order of the tables.
-var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, lastRelease, olderRelease, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}
+var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}

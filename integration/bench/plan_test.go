@@ -30,10 +30,10 @@ func planned(o options) map[key]int {
 
 func TestPlan(t *testing.T) {
 	require.Equal(t, map[key]int{
-		{"consul-vip", hostDeath}: 5, {"consul-vip 0.3.0", hostDeath}: 3, {"consul lock", hostDeath}: 1,
-	}, planned(only("^(consul-vip( 0.3.0)?|consul lock)/host death$")))
+		{"consul-vip", powerLoss}: 5, {"consul-vip IPv6", powerLoss}: 3, {"consul lock", powerLoss}: 1,
+	}, planned(only("^(consul-vip( IPv6)?|consul lock)/power loss$")))
 	require.Empty(t, only("nothing").measured())
-	require.Equal(t, map[peer]bool{lastRelease: true}, only("0.3.0/at rest").measured())
+	require.Equal(t, map[peer]bool{matchedVRRP: true}, only("60ms/at rest").measured())
 	require.Equal(t, map[peer]bool{standard: true}, only("pools").measured())
 	require.Len(t, everything.measured(), len(peers))
 }
@@ -56,7 +56,7 @@ func TestEverythingFailsWhenTheTimeIsOver(t *testing.T) {
 	}
 	require.Equal(t, want, found.failed())
 	page := report(machine{}, everything, found)
-	require.Contains(t, page, "| SIGKILL | 5 failed |")
-	require.Contains(t, page, "| SIGTERM: all have moved, s | 3 failed |")
+	require.Contains(t, page, "| process killed | 5 failed |")
+	require.Contains(t, page, "| planned stop: all have moved, s | 3 failed |")
 	require.Contains(t, page, "The measurement failed.")
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -142,18 +141,17 @@ func (c poolCosts) section() string {
 	if len(c.blocks) == 0 {
 		return ""
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, poolSection.heading()+poolsText, poolServices, poolIdle/time.Second)
-	for i, name := range []string{"consul-vip", "its Consul agent"} {
-		fmt.Fprintf(&b, "| CPU of %s | %.2f %% of a core | %.2f %% |\n", name, c.blocks[i], c.pool[i])
-	}
-	fmt.Fprintf(&b, "| from healthy to bound, ms | %s | %s (%d) |\n", notMeasured, spread(c.waits, ms), len(c.waits))
-	return b.String()
+	return poolSection.heading() + fmt.Sprintf(poolsText, poolServices, poolIdle/time.Second,
+		c.blocks[0], c.pool[0], c.blocks[1], c.pool[1], spread(c.waits, ms), len(c.waits))
 }
 
 const poolsText = `
 One host has %d services, each with a tag and a check, and owns their addresses. The CPU is measured once, for %d s at rest.
 
-| | in vip blocks | from a pool |
+| CPU, %% | in vip blocks | from a pool |
 | --- | --- | --- |
+| consul-vip | %.2f | %.2f |
+| its Consul agent | %.2f | %.2f |
+
+A pool bound the address of a service %s ms after the service became healthy (%d).
 `

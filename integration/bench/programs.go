@@ -19,13 +19,12 @@ import (
 type programs struct {
 	keepalived string
 	arping     string
-	releases   map[release]string // those that are measured
 }
 
 // findPrograms looks for the programs. The error says how to install those that are
 // missing.
 func findPrograms() (programs, error) {
-	p := programs{releases: make(map[release]string)}
+	var p programs
 	var missing []string
 	for _, need := range []struct {
 		path       *string
@@ -43,21 +42,6 @@ func findPrograms() (programs, error) {
 		return p, fmt.Errorf("programs to compare with are missing; on Debian: sudo apt-get install --no-install-recommends %s", strings.Join(missing, " "))
 	}
 	return p, nil
-}
-
-// build returns the path of the release's binary.
-func (r release) build(ctx context.Context) (string, error) {
-	root, err := lab.ModuleRoot()
-	if err != nil {
-		return "", err
-	}
-	build := exec.CommandContext(ctx, "sh", filepath.Join(root, "internal", "compat", "build.sh"), r.commit)
-	build.Stderr = os.Stderr
-	path, err := build.Output()
-	if err != nil {
-		return "", fmt.Errorf("building consul-vip %s, which needs a clone with commit %s: %w", r.version, r.commit, err)
-	}
-	return strings.TrimSpace(string(path)), nil
 }
 
 // find returns the path of a program, or "". It also looks into the directories for

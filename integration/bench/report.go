@@ -9,8 +9,8 @@ import (
 
 // report returns the complete page in Markdown.
 func report(m machine, o options, found findings) string {
-	return intro + conditions(m, o) + found.failures.section() + found.hostSection() + found.scale.section() +
-		found.pools.section() + methodSection()
+	return intro + found.failures.section() + found.hostSection() + found.scale.section() + found.pools.section() +
+		labSection.heading() + labText + conditions(m, o)
 }
 
 // hostSection returns the section on what an agent costs its host.
@@ -22,23 +22,18 @@ func (f findings) hostSection() string {
 	return hostSection.heading() + parts
 }
 
-// methodSection returns the last section.
-func methodSection() string {
-	last, older := lastRelease.release, olderRelease.release
-	return fmt.Sprintf(method, longWatch/time.Second, last.version, older.version, last.commit, older.commit)
-}
-
 // section returns the section of the failures.
 func (rs results) section() string {
 	if len(rs) == 0 {
 		return ""
 	}
-	lingering := slices.DeleteFunc(slices.Clone(scenarios), func(sc scenario) bool { return sc.watch != longWatch && sc.name != plannedStop })
-	return failuresSection.heading() + failuresText +
-		part("Longest time without an answer", fmt.Sprintf(gapText, bound/time.Second), rs.table(scenarios, gapCell)) + rs.reaction() +
-		part("Time with two owners", "", rs.doubles()) +
-		part("Time until another host answers", takenText, rs.table(lingering, takenCell)) +
-		part("Frames a second", framesText, rs.framesTable())
+	text := failuresSection.heading() + fmt.Sprintf(failuresText, bound/time.Second) + rs.doubles()
+	for _, c := range comparisons {
+		text += part(c.title, c.text, rs.table(c))
+	}
+	return text + part("Other cases", "", rs.others()) + rs.reaction() +
+		part("Frames a second", framesText, rs.framesTable()) +
+		part("How the failures are measured", fmt.Sprintf(methodText, longWatch/time.Second), rs.actions())
 }
 
 // part returns a part of a section, or "" if its figures were not measured.
@@ -58,36 +53,28 @@ func (rs results) reaction() string {
 	return fmt.Sprintf(reactionText, spreadOf(cell, reactionOf))
 }
 
-// doubles counts the runs in which consul-vip had two owners, and adds the table of the
-// failures after which any peer had.
+// doubles says in how many runs consul-vip had two owners.
 func (rs results) doubles() string {
-	double, runs := 0, 0
+	var runs []result
 	for _, p := range peers {
-		if c, ours := p.(consulVIP); !ours || c.released() {
-			continue
-		}
-		for _, sc := range scenarios {
-			for _, r := range rs.of(p, sc.name) {
-				runs++
-				if r.double > 0 {
-					double++
-				}
+		if _, ours := p.(consulVIP); ours {
+			for _, sc := range scenarios {
+				runs = append(runs, rs.of(p, sc.name)...)
 			}
 		}
 	}
-	text := fmt.Sprintf(doubleText, double, runs)
-	troubled := slices.DeleteFunc(slices.Clone(scenarios), func(sc scenario) bool { return !rs.troubled(sc) })
-	if table := rs.table(troubled, doubleCell); table != "" {
-		text += troubledText + table
-	}
-	return text
+	return fmt.Sprintf(doubleText, len(where(runs, func(r result) bool { return r.double > 0 })), len(runs))
 }
 
-// troubled reports whether any peer had two owners after a failure, or left the address bound.
-func (rs results) troubled(sc scenario) bool {
-	return slices.ContainsFunc(peers, func(p peer) bool {
-		return slices.ContainsFunc(rs.of(p, sc.name), func(r result) bool { return r.double > 0 || r.left })
-	})
+// actions returns the table that explains the failures of the run.
+func (rs results) actions() (rows string) {
+	for _, sc := range scenarios {
+		ran := slices.ContainsFunc(peers, func(p peer) bool { return rs.cell(sc, p) != notMeasured })
+		if ran && sc.action != "" {
+			rows += fmt.Sprintf("| %s | %s |\n", sc, sc.action)
+		}
+	}
+	return below("| failure | what happens |\n| --- | --- |\n", rows)
 }
 
 // conditions returns the table of what the figures were measured with.

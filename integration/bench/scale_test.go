@@ -23,8 +23,8 @@ func TestScaleSection(t *testing.T) {
 	for _, row := range []string{
 		"| consul-vip, 1,000 addresses | 39.6 (1) | 2.00 (1) | 700 (1) | 1.5 (1) |\n",
 		"| cold start: all addresses are up, s | 1.5 / 3.0 (3) |\n",
-		"| SIGTERM: all have moved, s | 0.50 (1, and 1 failed) |\n",
-		"| host death: its addresses have moved, s | 1 failed |\n",
+		"| planned stop: all have moved, s | 0.50 (1, and 1 failed) |\n",
+		"| power loss: its addresses have moved, s | 1 failed |\n",
 	} {
 		require.Contains(t, rs.section(), row)
 	}

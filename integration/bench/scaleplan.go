@@ -23,13 +23,10 @@ type scaleCase struct {
 }
 
 // restCases are those with one address, in the order of the table.
-var restCases = []scaleCase{{standard, 1}, {lastRelease, 1}, {defaultVRRP, 1}, {matchedVRRP, 1}}
+var restCases = []scaleCase{{standard, 1}, {defaultVRRP, 1}, {matchedVRRP, 1}}
 
 // scaleCases are the others, in the order of the runs and of the tables.
-var scaleCases = []scaleCase{
-	{standard, 1000}, {lastRelease, 1000}, {defaultVRRP, 1000},
-	{standard, 5000}, {lastRelease, 5000},
-}
+var scaleCases = []scaleCase{{standard, 1000}, {defaultVRRP, 1000}, {standard, 5000}}
 
 // moves reports whether the case has takeovers too, and not only an idle cluster.
 func (c scaleCase) moves() bool { return c.size > 1 && c.peer.needsConsul() }

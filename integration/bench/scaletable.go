@@ -19,11 +19,11 @@ var (
 	idleWakeUps = figure{"wake-ups a second", 0}
 	leaderCPU   = figure{"CPU of Consul's leader, %", 1}
 	allUp       = figure{"cold start: all addresses are up, s", 1}
-	share       = figure{"SIGTERM: addresses of the host", 0}
-	stopped     = figure{"SIGTERM: all have moved, s", 2}
-	stoppedGap  = figure{"SIGTERM: longest gap of a client, ms", 0}
-	died        = figure{"host death: its addresses have moved, s", 2}
-	reloaded    = figure{"SIGHUP that adds one address, ms", 0}
+	share       = figure{"planned stop: addresses of the host", 0}
+	stopped     = figure{"planned stop: all have moved, s", 2}
+	stoppedGap  = figure{"planned stop: longest gap of a client, ms", 0}
+	died        = figure{"power loss: its addresses have moved, s", 2}
+	reloaded    = figure{"reload that adds one address, ms", 0}
 )
 
 func (f figure) format(value float64) string { return fmt.Sprintf("%.*f", f.decimals, value) }
@@ -138,7 +138,7 @@ the addresses over the hosts. keepalived has them all in one VRRP instance on on
 
 `
 
-const movesText = `The host that fails is not Consul's leader. SIGTERM comes %d s after all addresses are up, and clients query %d of
+const movesText = `The host that fails is not Consul's leader. The stop comes %d s after all addresses are up, and clients query %d of
 the host's addresses every 10 ms.
 
 `

@@ -18,8 +18,9 @@ var (
 	hostSection     = section{"host", "Cost on a host"}
 	scaleSection    = section{"scale", "Thousands of addresses"}
 	poolSection     = section{"pool", "Cost of a pool"}
+	labSection      = section{title: "The lab"}
 
-	// sections are in the order of the page.
+	// sections are those with figures, in the order of the page.
 	sections = []section{failuresSection, hostSection, scaleSection, poolSection}
 )
 
@@ -77,5 +78,5 @@ func rewrite(old string, m machine, o options, found findings) string {
 			page += s.in(old)
 		}
 	}
-	return page + methodSection()
+	return page + labSection.in(old)
 }

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // notMeasured is the text of an empty cell.
 const notMeasured = "–"
+
+func isMeasured(cell string) bool { return cell != notMeasured }
 
 // grid returns a table in Markdown without its empty rows and columns, or "" if all are empty.
 func grid[R fmt.Stringer, C interface{ name() string }](rows []R, columns []C, cell func(R, C) string) string {
@@ -28,20 +31,67 @@ func grid[R fmt.Stringer, C interface{ name() string }](rows []R, columns []C, c
 		for _, c := range columns {
 			cells = append(cells, cell(r, c))
 		}
-		if slices.ContainsFunc(cells, func(text string) bool { return text != notMeasured }) {
+		if slices.ContainsFunc(cells, isMeasured) {
 			fmt.Fprintf(&b, "| %s | %s |\n", r, strings.Join(cells, " | "))
 		}
 	}
 	return b.String()
 }
 
-// table returns a table with a row for each of these failures and a column for every peer.
-// cell returns the text of a cell for the repetitions that could be measured.
-func (rs results) table(rows []scenario, cell func(scenario, []result) string) string {
-	return grid(rows, peers, func(sc scenario, p peer) string {
-		good := rs.of(p, sc.name)
-		return counted(len(good), len(rs[key{p.name(), sc.name}])-len(good), func() string { return cell(sc, good) })
-	})
+// comparison is a table with a row for each of some failures, and a column for each of some peers.
+type comparison struct {
+	title, text string
+	rows        []string // names of scenarios
+	columns     []peer
+}
+
+// comparisons are the tables that help to choose.
+var comparisons = []comparison{
+	{
+		"When the owner fails", "",
+		[]string{plannedStop, agentRestart, processKilled, powerLoss, carrierLoss, foreignClaim},
+		[]peer{standard, failingOver, defaultVRRP, fastestVRRP, consulLock{}},
+	},
+	{
+		"When Consul fails", outageText,
+		[]string{leaderLoss, lossInOutage, minuteOutage, powerCut},
+		[]peer{standard, keeping, failingOver, defaultVRRP, fastestVRRP},
+	},
+}
+
+// table returns a comparison in Markdown.
+func (rs results) table(c comparison) string {
+	rows := slices.DeleteFunc(slices.Clone(scenarios), func(sc scenario) bool { return !slices.Contains(c.rows, sc.name) })
+	return grid(rows, c.columns, rs.cell)
+}
+
+// others returns a table with a row for each cell that no comparison has, or "" if there is none.
+func (rs results) others() (rows string) {
+	for _, sc := range scenarios {
+		for _, p := range peers {
+			compared := slices.ContainsFunc(comparisons, func(c comparison) bool {
+				return slices.Contains(c.rows, sc.name) && slices.Contains(c.columns, p)
+			})
+			if cell := rs.cell(sc, p); !compared && cell != notMeasured {
+				rows += fmt.Sprintf("| %s | %s | %s |\n", sc, p.name(), cell)
+			}
+		}
+	}
+	return below("| failure | program | time without an answer |\n| --- | --- | --- |\n", rows)
+}
+
+// below returns the rows of a table below its head, or "" if there are none.
+func below(head, rows string) string {
+	if rows == "" {
+		return ""
+	}
+	return head + rows
+}
+
+// cell returns what the repetitions of a failure have shown of a peer.
+func (rs results) cell(sc scenario, p peer) string {
+	good := rs.of(p, sc.name)
+	return counted(len(good), len(rs[key{p.name(), sc.name}])-len(good), func() string { return gapCell(sc, good) })
 }
 
 // counted returns a cell: its figures, if there are any, and of how many runs they are.
@@ -57,59 +107,56 @@ func counted(good, failed int, figures func() string) string {
 	return fmt.Sprintf("%s (%d)", figures(), good)
 }
 
-// gapCell is the client's longest gap in milliseconds.
+// gapCell is the client's longest gap in milliseconds, and what else the client or the observer saw.
 func gapCell(sc scenario, cell []result) string {
-	stayed, open := 0, 0
-	for _, r := range cell {
-		if r.next == "" {
-			stayed++
-		}
-		if r.open {
-			open++
-		}
-	}
 	text := spreadOf(cell, gapOf)
-	if open > 0 {
+	switch open := len(where(cell, func(r result) bool { return r.open })); {
+	case open == len(cell):
+		return "no answer"
+	case open > 0:
 		text = "> " + text
 	}
-	switch {
-	case sc.mayStay && stayed > 0:
-		text += ", " + inSome(stayed, len(cell), "stays")
-	case stayed > 0:
-		text += ", " + inSome(stayed, len(cell), "not taken over")
-	}
-	return text
-}
-
-// doubleCell is the time with two owners in milliseconds. It is a lower limit if the old
-// owner still had the address at the end. An old owner without a cable has it unheard.
-func doubleCell(_ scenario, cell []result) string {
-	text := spreadOf(cell, doubleOf)
-	switch {
-	case slices.ContainsFunc(cell, func(r result) bool { return r.left && r.double > 0 }):
-		return "> " + text
-	case slices.ContainsFunc(cell, func(r result) bool { return r.left }):
-		return text + ", still bound"
-	}
-	return text
-}
-
-// takenCell is the time until another host answered, in milliseconds.
-func takenCell(_ scenario, cell []result) string {
-	var moved []result
+	var notes []string
 	for _, r := range cell {
-		if r.next != "" {
-			moved = append(moved, r)
+		notes = append(notes, r.note(sc))
+	}
+	for _, note := range slices.Compact(slices.Sorted(slices.Values(notes))) {
+		runs := where(cell, func(r result) bool { return r.note(sc) == note })
+		switch note {
+		case "":
+			continue
+		case twoOwnersFor:
+			note = fmt.Sprintf(note, spreadOf(runs, doubleOf))
+		case movesAfter:
+			note = fmt.Sprintf(note, median(valuesOf(runs, takenOverOf)).Seconds())
 		}
-	}
-	if len(moved) == 0 {
-		return "never"
-	}
-	text := spreadOf(moved, takenOverOf)
-	if never := len(cell) - len(moved); never > 0 {
-		text += ", " + inSome(never, len(cell), "never")
+		text += ", " + inSome(len(runs), len(cell), note)
 	}
 	return text
+}
+
+// The notes that have a figure.
+const twoOwnersFor, movesAfter = "two owners for %s ms", "moves after %.1f s"
+
+// note returns what the gap does not tell of a repetition, or "".
+func (r result) note(sc scenario) string {
+	switch {
+	case r.double > 0 && r.left:
+		return "two owners"
+	case r.double > 0:
+		return twoOwnersFor
+	case r.next == "" && sc.mayStay:
+		return "stays"
+	case r.next == "":
+		return "not taken over"
+	case r.returned:
+		return "moves and returns"
+	case sc.mayStay:
+		return "moves"
+	case r.takenOver > r.gap+time.Second:
+		return movesAfter
+	}
+	return ""
 }
 
 // inSome returns a text that holds in n of all repetitions.

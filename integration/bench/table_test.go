@@ -11,11 +11,9 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-const hostDeath, carrierLoss = "host death", "carrier loss"
-
 var (
-	ordinary = scenario{name: "SIGKILL"}
-	foreign  = scenario{name: "foreign claim", mayStay: true}
+	ordinary = scenario{name: processKilled}
+	foreign  = scenario{name: foreignClaim, mayStay: true}
 )
 
 // with returns the results with one of them changed.
@@ -27,18 +25,21 @@ func with(cell []result, n int, change func(*result)) []result {
 func TestCells(t *testing.T) {
 	stays := func(r *result) { r.next = "" }
 	for name, tt := range map[string]struct{ want, got string }{
-		"gap":                    {"2.0 / 9.0", gapCell(ordinary, gaps(1, 2, 9))},
-		"gap, always the same":   {"2.0", gapCell(ordinary, gaps(2, 2))},
-		"gap without an end":     {"> 2.0 / 9.0", gapCell(ordinary, with(gaps(1, 2, 9), 2, func(r *result) { r.open = true }))},
-		"gap, once no takeover":  {"2.0, not taken over in 1 of 2", gapCell(ordinary, with(gaps(2, 2), 1, stays))},
-		"gap, never a takeover":  {"2.0, not taken over", gapCell(ordinary, with(gaps(2), 0, stays))},
-		"gap, allowed to stay":   {"2.0, stays", gapCell(foreign, with(gaps(2), 0, stays))},
-		"two owners, ended":      {"10", doubleCell(ordinary, with(gaps(1), 0, func(r *result) { r.double = 10 * time.Millisecond }))},
-		"two owners, going on":   {"> 10", doubleCell(ordinary, with(gaps(1), 0, func(r *result) { r.double, r.left = 10*time.Millisecond, true }))},
-		"left, but no two":       {"0, still bound", doubleCell(ordinary, with(gaps(1), 0, func(r *result) { r.left = true }))},
-		"taken over":             {"8.0", takenCell(ordinary, with(gaps(1), 0, func(r *result) { r.takenOver = 8 * time.Millisecond }))},
-		"never taken over":       {"never", takenCell(ordinary, with(gaps(1), 0, stays))},
-		"taken over, but not by": {"8.0, never in 1 of 2", takenCell(ordinary, with(with(gaps(1, 1), 0, stays), 1, func(r *result) { r.takenOver = 8 * time.Millisecond }))},
+		"gap":                   {"2.0 / 9.0", gapCell(ordinary, gaps(1, 2, 9))},
+		"gap, always the same":  {"2.0", gapCell(ordinary, gaps(2, 2))},
+		"gap without an end":    {"> 2.0 / 9.0", gapCell(ordinary, with(gaps(1, 2, 9), 2, func(r *result) { r.open = true }))},
+		"gap, once no takeover": {"2.0, not taken over in 1 of 2", gapCell(ordinary, with(gaps(2, 2), 1, stays))},
+		"gap, never a takeover": {"2.0, not taken over", gapCell(ordinary, with(gaps(2), 0, stays))},
+		"gap, allowed to stay":  {"2.0, stays", gapCell(foreign, with(gaps(2), 0, stays))},
+		"gap, allowed to move":  {"2.0, moves", gapCell(foreign, gaps(2))},
+		"gap, stays once":       {"2.0, moves in 2 of 3, stays in 1 of 3", gapCell(foreign, with(gaps(2, 2, 2), 0, stays))},
+		"there and back":        {"2.0, moves and returns", gapCell(foreign, with(gaps(2), 0, func(r *result) { r.returned = true }))},
+		"two owners, ended":     {"1.0, two owners for 10 ms", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.double = 10 * time.Millisecond }))},
+		"two owners, going on":  {"1.0, two owners", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.double, r.left = 10*time.Millisecond, true }))},
+		"left, but no two":      {"1.0", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.left = true }))},
+		"taken over at once":    {"1.0", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.takenOver = 8 * time.Millisecond }))},
+		"taken over late":       {"1.0, moves after 7.0 s", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.takenOver = 7 * time.Second }))},
+		"never answered":        {"no answer", gapCell(ordinary, with(gaps(55000), 0, func(r *result) { r.next, r.open = "", true }))},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, tt.want, tt.got) })
 	}
@@ -50,30 +51,38 @@ func TestTable(t *testing.T) {
 		{"consul-vip", plannedStop}:    gaps(1, 2, 3),
 		{"keepalived 1s", plannedStop}: append(gaps(600), broken),
 		{"consul lock", plannedStop}:   {broken},
-		{"consul-vip", "SIGKILL"}:      gaps(7),
-	}.table(scenarios, gapCell)
+		{"consul-vip", processKilled}:  gaps(7),
+	}.table(comparisons[0])
 	require.Equal(t, `| | consul-vip | keepalived 1s | consul lock |
 | --- | --- | --- | --- |
 | planned stop | 2.0 / 3.0 (3) | 600 (1, and 1 failed) | 1 failed |
-| SIGKILL | 7.0 (1) | – | – |
+| process killed | 7.0 (1) | – | – |
 `, got)
-	require.Empty(t, results{}.table(scenarios, gapCell))
+	require.Empty(t, results{}.table(comparisons[0]))
+}
+
+func TestOthers(t *testing.T) {
+	require.Equal(t, `| failure | program | time without an answer |
+| --- | --- | --- |
+| power loss | consul-vip 5ms | 25 (1) |
+| service dies | consul-vip | 1.0 (1) |
+`, results{
+		{"consul-vip", powerLoss}:      gaps(220), // in a comparison
+		{"consul-vip 5ms", powerLoss}:  gaps(25),
+		{"consul-vip", "service dies"}: gaps(1),
+	}.others())
+	require.Empty(t, results{}.others())
 }
 
 func TestDoubles(t *testing.T) {
 	double := func(r *result) { r.double = lab.ObserveInterval }
 	got := results{
-		{"consul-vip", plannedStop}:       gaps(1, 2),
-		{"consul-vip 0.2.0", plannedStop}: gaps(1),
-		{"consul-vip", carrierLoss}:       gaps(220),
-		{"consul lock", carrierLoss}:      with(gaps(1), 0, func(r *result) { r.left = true }),
-		{"consul-vip IPv6", "SIGKILL"}:    with(gaps(9), 0, double),
-		{"consul lock", "SIGKILL"}:        with(gaps(0), 0, double),
+		{"consul-vip", plannedStop}:        gaps(1, 2),
+		{"consul-vip", carrierLoss}:        gaps(220),
+		{"consul-vip IPv6", processKilled}: with(gaps(9), 0, double),
+		{"consul lock", processKilled}:     with(gaps(0), 0, double),
 	}.doubles()
 	require.Contains(t, got, "consul-vip had two owners in 1 of 4 runs.")
-	require.Contains(t, got, "| SIGKILL | – | 10 (1) | 10 (1) |\n| carrier loss | 0 (1) | – | 0, still bound (1) |\n")
-	require.NotContains(t, got, plannedStop)
-	require.NotContains(t, results{{"consul-vip", plannedStop}: gaps(1)}.doubles(), "|")
 }
 
 // TestWholePage fills every cell of the plan. The other programs always have two owners.
@@ -103,9 +112,10 @@ func TestWholePage(t *testing.T) {
 	require.Zero(t, found.failed())
 	require.Contains(t, page, "| consul-vip | consul-vip 1.2.3 |")
 	require.Contains(t, page, "bin/consul-vip -n 5 -stops 3`")
-	require.Contains(t, page, "unbound the address 2000 / 3000 ms after")
+	require.Contains(t, page, "unbound the address in 2000 / 3000 ms")
 	require.Contains(t, page, "\n## Thousands of addresses\n", "other pages link to it")
+	require.LessOrEqual(t, strings.Count(page, "| "+notMeasured), 1, "the plan fills the tables")
 	require.NotContains(t, page, "failed")
 	require.NotContains(t, page, "%!", "a format without its argument")
-	require.Less(t, len(strings.Fields(page)), 3300)
+	require.Less(t, len(strings.Fields(page)), 2200)
 }

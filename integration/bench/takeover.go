@@ -30,10 +30,18 @@ func (e *entry) await(ctx context.Context) error {
 	if err := lab.Sleep(ctx, max(after, e.scenario.watch-time.Since(e.at))); err != nil {
 		return err
 	}
-	if e.scenario.watch < longWatch {
+	if e.scenario.watch != longWatch {
 		return nil
 	}
 	return e.awaitUnbound(ctx, taken.Add(longWatch))
+}
+
+// previous returns the name of the host whose answers are no takeover, or "".
+func (e *entry) previous() string {
+	if e.scenario.allGone {
+		return ""
+	}
+	return e.owner.Name
 }
 
 // takenOver returns an error unless the takeover of every address is complete, as the
@@ -45,7 +53,7 @@ func (e *entry) takenOver() error {
 			return errors.New("no host answers the client")
 		case e.scenario.mayStay && time.Since(e.at) < e.scenario.watch:
 			return errors.New("the owner may still react")
-		case !e.scenario.mayStay && by == e.owner.Name:
+		case !e.scenario.mayStay && by == e.previous():
 			return errors.New("the old owner still answers")
 		}
 	}
@@ -79,11 +87,11 @@ func (e *entry) collect(ctx context.Context) (r result, err error) {
 	}
 	e.clients.Stop()
 	for i, c := range e.clients.All {
-		r.add(c.Report(), unanswered[i], e.owner, e.at)
+		r.add(c.Report(), unanswered[i], e.previous(), e.at)
 	}
 	e.clients = nil
 	r.double = time.Duration(doublesAfter(e.wire.Doubles(), e.at)) * e.scenario.observeInterval()
-	if !e.scenario.hostGone && (r.next != "" || !e.scenario.mayStay) {
+	if !e.scenario.hostGone && !r.returned && (r.next != "" || !e.scenario.mayStay) {
 		left, err := e.boundOn(ctx, e.owner)
 		if err != nil {
 			return r, err
@@ -96,21 +104,25 @@ func (e *entry) collect(ctx context.Context) (r result, err error) {
 
 // add adds what the client of one address saw. Of several addresses, the longest gap and
 // the latest takeover count.
-func (r *result) add(seen lab.Report, unanswered bool, owner *lab.Host, failure time.Time) {
+func (r *result) add(seen lab.Report, unanswered bool, previous string, failure time.Time) {
 	gap := longestAfter(seen.Gaps, failure)
 	first := r.clients == 0
 	r.clients++
 	r.open = r.open || unanswered && gap.Lost > 0 && gap == seen.Gaps[len(seen.Gaps)-1]
+	if gap.Lost > 0 && gap.From.Before(failure) {
+		gap.From = failure // the hosts were off before
+	}
 	if first || gap.Length() > r.gap {
 		r.gap, r.lost = gap.Length(), gap.Lost
 	}
 	next, taken := "", time.Duration(0)
 	for _, reign := range seen.Owned {
-		if next == "" && reign.Host != owner.Name && reign.Last.After(failure) {
+		if next == "" && reign.Host != previous && reign.Last.After(failure) {
 			next, taken = reign.Host, max(0, reign.First.Sub(failure))
 		}
 	}
 	if first || next == "" || r.next != "" && taken > r.takenOver {
 		r.next, r.takenOver = next, taken
+		r.returned = next != "" && seen.Owned[len(seen.Owned)-1].Host == previous
 	}
 }

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestReadmeHasTheFiguresOfThePage(t *testing.T) {
+	page, err := os.ReadFile("../../docs/benchmarks.md")
+	require.NoError(t, err)
+	readme, err := os.ReadFile("../../README.md")
+	require.NoError(t, err)
+	require.Equal(t, summary(string(page)), string(summaryTable.Find(readme)), "make bench writes both")
+}
+
+func TestRewriteReadme(t *testing.T) {
+	page := report(machine{}, everything, findings{failures: results{
+		{"consul-vip", agentRestart}:      {{}},
+		{"consul-vip", powerLoss}:         gaps(210, 220, 290),
+		{"consul-vip 5ms", powerLoss}:     gaps(25),
+		{"keepalived 1s", powerLoss}:      append(gaps(3600), result{err: errNotDone}),
+		{"consul-vip", carrierLoss}:       gaps(225),
+		{"consul-vip", powerCut}:          {{open: true}},
+		{"consul-vip failover", powerCut}: gaps(11000),
+	}})
+	file := filepath.Join(t.TempDir(), "README.md")
+	require.NoError(t, os.WriteFile(file, []byte("before\n\n| failure | consul-vip |\n| --- | --- |\n| old | 1 |\n\n| after |\n"), 0o644))
+	require.NoError(t, rewriteReadme(file, page))
+	got, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, "before\n\n"+summaryHead+`| restart of the agent | 0, stays | – | – | – | – |
+| power loss | 220, or 25 if [tuned](docs/configuration.md#host_check--) | – | 3600 | – | – |
+| power cut, Consul stays down | no answer | 11000 | – | – | – |
+
+| after |
+`, string(got))
+
+	require.NoError(t, os.WriteFile(file, []byte("no table\n"), 0o644))
+	require.ErrorContains(t, rewriteReadme(file, page), "has no table of failover times")
+}
