@@ -21,6 +21,8 @@ const (
 	holderValid    = 3 * holderQuiet / 4
 	// suspectProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
 	suspectProbes = 100
+	// answerWindow is how long the holder listens after its last signal, as long as a proof does after a probe.
+	answerWindow = 10 * time.Millisecond
 )
 
 // A Clearance is the time in which the holder of the lock may take the address over: no member serves it without the lock,
@@ -90,9 +92,18 @@ func (c *Clearance) Close() {
 	c.claims.Close()
 }
 
-// findStandIn probes for another member that serves the address. owner is zero if only that member's kernel answers.
-// The answer may be a switch's. Then the next call sends no broadcast, and gets none.
+// findStandIn looks for another member that serves the address. owner is zero if only that member's kernel answers.
 func (c *Clearance) findStandIn() (owner station, served bool) {
+	began := time.Now()
+	owner, served = c.probe()
+	if served && c.messenger.suspect != nil && !c.messenger.suspectedAt.Before(began) {
+		return c.probe() // a switch may have answered, and now gets no broadcast
+	}
+	return owner, served
+}
+
+// probe signals until a member answers for the address, or enough signals are unanswered.
+func (c *Clearance) probe() (owner station, served bool) {
 	d, began, needed := c.deputy, time.Now(), holderProbes
 	known, suspected := d.activeStandIn()
 	suspected = suspected && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the deputy may lag
@@ -101,7 +112,11 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 	}
 	for sent := 0; sent < needed && !served && c.Context.Err() == nil; sent++ {
 		continues, err := c.signalHolding()
-		time.Sleep(holderSpacing)
+		wait := holderSpacing
+		if sent == needed-1 {
+			wait = answerWindow
+		}
+		time.Sleep(wait)
 		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid
 			sent = 0
 		}

@@ -42,13 +42,13 @@ func TestClearanceKeepsBiddersQuiet(t *testing.T) {
 		began := time.Now()
 		c := <-r.awaitClearance(false)
 		require.NotNil(t, c)
-		assert.Less(t, time.Since(began), 10*ms)
+		assert.Less(t, time.Since(began), holderProbes*holderSpacing+answerWindow)
 		assert.GreaterOrEqual(t, len(r.signals(kindHolding)), holderProbes)
 		r.pass(10 * sec)
 		assert.True(t, c.Valid())
 		sent := r.signals(kindHolding)
 		for i := range sent[1:] {
-			assert.LessOrEqual(t, sent[i+1].at.Sub(sent[i].at), holderInterval+holderSpacing)
+			assert.LessOrEqual(t, sent[i+1].at.Sub(sent[i].at), holderInterval+answerWindow)
 		}
 		c.Close()
 		assert.False(t, c.Valid())
@@ -143,7 +143,7 @@ func TestClearanceIsQuickAfterStopped(t *testing.T) {
 		r.pass(sec + holderInterval/2)
 		r.with(func() { r.answering, r.reply, r.signalQueues = nil, nil, r.signalQueues[1:] })
 		r.hear(h3, signal{kind: kindStopped})
-		r.pass(2 * holderProbes * holderSpacing)
+		r.pass(holderProbes*holderSpacing + answerWindow)
 		assert.Len(t, result, 1)
 	})
 }
@@ -158,4 +158,23 @@ func TestClearanceInAHandoverFromAKeeper(t *testing.T) {
 			assert.Len(t, result, cleared)
 		})
 	}
+}
+
+// Only the kernel of a member answers, and so late that a proof would just count it.
+func TestClearanceAwaitsLateAnswers(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering, r.answerTakes = []byte{h3}, answerWindow-ms })
+		result := r.awaitClearance(false)
+		r.pass(sec)
+		assert.Empty(t, result)
+	})
+}
+
+func TestClearanceIsQuickBehindASwitchThatAnswers(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering, r.remembered = nil, h3 })
+		result := r.awaitClearance(false)
+		r.pass(2 * answerWindow)
+		assert.Len(t, result, 1)
+	})
 }

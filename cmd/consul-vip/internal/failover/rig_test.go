@@ -80,6 +80,8 @@ type world struct {
 	noWitness   bool
 	proofIsLate time.Duration // as on a host that is short of CPU
 	answering   []byte        // the other hosts whose kernels have the address
+	answerTakes time.Duration // until their answers arrive
+	remembered  byte          // the host in whose name the switch answers broadcasts; 0: none
 	reply       *signal       // of h3, to each signal of the holder
 	suspended   time.Duration
 
@@ -194,9 +196,9 @@ func (r *rig) keepHearing(from byte, s signal, every, lasts time.Duration) {
 }
 
 // claim delivers a claim. r.mu is locked.
-func (r *rig) claim(from byte) {
+func (r *rig) claim(from byte, indirect bool) {
 	for _, q := range r.claimQueues {
-		offerTo(q, announcer.Claim{MAC: macOf(from), Received: time.Now()})
+		offerTo(q, announcer.Claim{MAC: macOf(from), Received: time.Now(), Indirect: indirect})
 	}
 }
 
@@ -354,13 +356,23 @@ func (s *segment) SendSignal(_ context.Context, _ netip.Addr, sig announcer.Sign
 	return nil
 }
 
-// answer lets the kernels that have the address answer a probe.
+// answer lets the switch and the kernels that have the address answer a broadcast.
 func (s *segment) answer() {
-	s.r.with(func() {
-		for _, n := range s.r.answering {
-			s.r.claim(n)
-		}
-	})
+	deliver := func() {
+		s.r.with(func() {
+			if s.r.remembered != 0 {
+				s.r.claim(s.r.remembered, true)
+			}
+			for _, n := range s.r.answering {
+				s.r.claim(n, false)
+			}
+		})
+	}
+	if takes := s.r.seen().answerTakes; takes > 0 {
+		time.AfterFunc(takes, deliver)
+		return
+	}
+	deliver()
 }
 
 // Prove takes as long as a silence with a witness does, and never ends without a witness.
