@@ -53,7 +53,9 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	d.standby.ownBid = &own
 	defer func() { d.standby.ownBid = nil }()
 	lastSent, won := d.repeatBid(ctx, own, proved)
-	valid := func() bool { return d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin }
+	valid := func() bool { // the link may have become a dead end while the proof waited for a witness
+		return d.address.Standing().Able && d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin
+	}
 	switch {
 	case won && d.address.StandIn(loss, valid):
 		d.generation++

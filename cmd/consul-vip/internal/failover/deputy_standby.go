@@ -89,7 +89,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	if wait := max(time.Until(due), time.Until(d.standby.quietUntil)); wait > 0 {
 		return min(wait, interval)
 	}
-	own := signal{kind: kindBid, unfit: !fit, value: uint32(keys.Index)}
+	own := signal{kind: kindBid, unfit: !fit || group == groupElsewhere, value: uint32(keys.Index)}
 	if d.standby.loss.Cause == Unanswered {
 		if d.standby.vetoesUntil.IsZero() {
 			_ = d.messenger.send(ctx, own)
@@ -147,7 +147,7 @@ func (d *Deputy) mayBid(keys *leasestate.State, s Standing) bool {
 func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) {
 	keys, _ := d.cluster.locks.State()
 	fit, group, _ := d.inGroup(keys, s)
-	self := d.self(*cmp.Or(d.standby.ownBid, &signal{unfit: !fit})) // both bidders must compare the same two signals
+	self := d.self(*cmp.Or(d.standby.ownBid, &signal{unfit: !fit || group == groupElsewhere})) // both bidders must compare the same two signals
 	_, holder := keys.Owner(d.name)
 	d.staleLock.noteSignal(from, holder, keys.Locks[d.name].Index, d.cluster.period())
 	switch from.said.kind {

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -223,5 +224,37 @@ func TestRetryWithASlowProof(t *testing.T) {
 		r.set(func() { r.noWitness, r.proofIsLate = false, sec })
 		assert.Less(t, r.untilBound(time.Minute), interval/2+bidTimeout)
 		assert.Len(t, r.signals(kindBid), bids+bidProbes)
+	})
+}
+
+// The link becomes a dead end while the proof waits for a witness, which then returns.
+func TestBidEndsWithoutABindIfTheHostIsUnable(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.ownerDies()
+		r.pass(10 * ms)
+		require.NotEmpty(t, r.signals(kindBid))
+		r.set(func() { r.standing.Able = false })
+		r.pass(5 * sec)
+		assert.Empty(t, r.seen().stoodIn)
+	})
+}
+
+// h3 has the first address of the group, and its bid for this one is slow. The lower MAC must not win.
+func TestBidYieldsToTheHostOfTheGroup(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		const first = "10.77.0.99"
+		grouped := func(m *leasestate.Member) {
+			m.VIPs[first], m.Groups = m.VIPs[vip], map[string][]string{"web": {first, vip}}
+		}
+		r.keys.Set(keysOf(heldBy("h1"), member(h1, grouped), member(h2, grouped), member(h3, grouped)))
+		r.outage()
+		other := NewDeputy(r.deputy.cluster, r, netip.MustParseAddr(first), r.deputy.link, r.deputy.log)
+		defer r.deputy.cluster.join(other)()
+		other.otherOwner.Store(&station{mac: macOf(h3), node: "h3", at: time.Now()})
+		r.ownerDies()
+		r.keepHearing(h3, signal{kind: kindBid, value: 100}, bidSpacing, sec)
+		assert.False(t, r.bound())
+		assert.Less(t, r.untilBound(sec), bidderQuiet+oneBid, "h3 has given up")
 	})
 }
