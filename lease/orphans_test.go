@@ -87,11 +87,16 @@ func TestKeysOfFormerMembersAreRemoved(t *testing.T) {
 			b.consul.Destroy(enroll(i))
 		}
 		enroll(200)
+		late := enroll(201)
 		h := b.hold()
 		h.acquired()
 		sleep(formerAfter - settleLimit)
 		assert.NotNil(t, b.consul.Get(key(0)), "it may be starting again")
-		sleep(formerAfter + 2*settleLimit)
+		sleep(settleLimit + time.Second)
+		b.consul.Destroy(late)
+		sleep(formerAfter - time.Second)
+		assert.NotNil(t, b.consul.Get(key(201)), "it may have lost Consul only for a moment")
+		sleep(settleLimit)
 		for i := range 200 {
 			assert.Nil(t, b.consul.Get(key(i)))
 		}

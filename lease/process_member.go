@@ -124,18 +124,19 @@ func (k *Keeper) deleteMember(s *session) []consul.Op {
 	return []consul.Op{consul.HeldBy(key, s.id), consul.Delete(key)}
 }
 
-// formerAfter is the earliest time in a session at which the keys of former members are deleted. A restarted member has
-// its key again by then. A random delay of the same length is added, so that members that start together do not all try.
+// formerAfter is how long the key of a former member must be without a session before it is deleted. A member that has
+// restarted or lost Consul for a moment is back by then. A random delay of the same length comes first, so that members
+// that start together do not all try.
 const formerAfter = time.Minute
 
 // removeFormer deletes the member keys that have no session. They would pile up where dead hosts are replaced under new
 // names, and every member reads all of them at each change of a lock.
 func (k *Keeper) removeFormer(s *session) {
-	if !consul.Sleep(s.ctx, formerAfter+rand.N(formerAfter)) {
+	if !consul.Sleep(s.ctx, rand.N(formerAfter)) {
 		return
 	}
 	v, _ := k.latest.Get()
-	if v.State == nil {
+	if v.State == nil || !consul.Sleep(s.ctx, formerAfter) {
 		return
 	}
 	var g errgroup.Group

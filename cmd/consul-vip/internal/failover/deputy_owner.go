@@ -121,6 +121,7 @@ func (d *Deputy) onOffer(ctx context.Context, s Standing, from station) {
 	fit, group, node := d.inGroup(keys, s)
 	switch {
 	case forbidden(keys, d.name, from.node) != nil:
+	case from.node == "" && !d.noConsul: // the members have forgotten that host, so it may not bid
 	case !fit:
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrUnfit), true)
 	case group == groupElsewhere && node == from.node:

@@ -148,3 +148,18 @@ func TestStoppedIsSentTwice(t *testing.T) {
 		assert.Len(t, r.signals(kindStopped), 2)
 	})
 }
+
+// With Consul the owner knows all members. Without it, the host may have joined since.
+func TestOfferOfAnUnknownHost(t *testing.T) {
+	for _, withConsul := range []bool{true, false} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.owns(true)
+			if !withConsul {
+				r.outage()
+			}
+			r.set(func() { r.standing.Fit = false })
+			r.hear(outsider, signal{kind: kindOffer})
+			assert.Equal(t, withConsul, r.bound())
+		})
+	}
+}
