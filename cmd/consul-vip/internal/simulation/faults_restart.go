@@ -111,8 +111,9 @@ func restartReconfigured(c *cluster, f fault) func() {
 		p.noReload = true
 	}
 	c.mu.Unlock()
-	defer restart(c, f)
-	return reconfigureAddress(c, f)
+	undo := reconfigureAddress(c, f)
+	restart(c, f)
+	return undo
 }
 
 // adoptedTooLate reports whether a process has adopted a session whose check had just expired. The servers learn of that a
