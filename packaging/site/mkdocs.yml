@@ -42,6 +42,7 @@ nav:
       - Reset connections: connections.md
       - Monitoring: telemetry.md
       - Daily work: operating.md
+      - Restarts and reboots: restarts.md
       - Troubleshooting: troubleshooting.md
       - Upgrade: upgrade.md
   - Reference:
