@@ -59,6 +59,7 @@ var badSources = []struct {
 	{"node name with slash", atTop(`node_name = "rack/h1"`), "1:13", "is not a node name"},
 	{"node name that is a dash", atTop(`node_name = "-"`), "1:13", "at least one letter or digit"},
 	{"node name that is a path", atTop(`node_name = ".."`), "1:13", "is not a node name"},
+	{"data_dir relative", atTop(`data_dir = "state"`), "1:12", "is not the absolute path of a directory"},
 	{"socket relative", atTop(`socket = "agent.sock"`), "1:10", "is not the absolute path of a socket"},
 	{"socket that is a directory", atTop(`socket = "/run/consul-vip/"`), "1:10", "is not the absolute path of a socket"},
 	{"socket with a zero byte", atTop(`socket = "/run/\u0000"`), "1:10", "is not the absolute path of a socket"},

@@ -53,6 +53,7 @@ func (c *checker) config(body hcl.Body) *Config {
 		LogJSON:    value(c, raw.LogJSON, false, unchecked[bool]),
 		NodeName:   value(c, raw.NodeName, "", nodeName),
 		Socket:     value(c, raw.Socket, DefaultSocket, socketPath),
+		DataDir:    value(c, raw.DataDir, "", dataDir),
 		MaxARPRate: value(c, raw.MaxARPRate, 0, arpRate),
 		Consul:     single(c, "consul", raw.Consul, rawConsul.at, c.consul),
 	}

@@ -52,6 +52,9 @@ type Config struct {
 	// Socket is the absolute path of the socket at which the instance tells its status.
 	// Empty: there is none.
 	Socket string
+	// DataDir is the absolute path of the directory in which the instance saves what it needs for a start without
+	// Consul. Empty: the one that systemd names, if any.
+	DataDir string
 	// MaxARPRate is the most ARP frames, and the most frames of neighbor discovery, that a host's
 	// port may send in a second: [MinARPRate] to 10,000, or 0 for no limit.
 	MaxARPRate int

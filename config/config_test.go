@@ -72,8 +72,10 @@ var goodSources = []struct {
 		log_json  = true
 		node_name = "h1.example.com"
 		socket    = "/run/vips//h1.sock"
+		data_dir  = "/var/lib/vips/"
 		vip "10.77.0.100" {}`, func(c *config.Config) {
 		c.LogLevel, c.LogJSON, c.NodeName, c.Socket = hclog.Trace, true, "h1.example.com", "/run/vips/h1.sock"
+		c.DataDir = "/var/lib/vips"
 	}},
 	{"the longest socket", `
 		socket = "/` + strings.Repeat("s", 106) + `"

@@ -13,6 +13,7 @@ type (
 		LogJSON    *hcl.Attribute `hcl:"log_json"`
 		NodeName   *hcl.Attribute `hcl:"node_name"`
 		Socket     *hcl.Attribute `hcl:"socket"`
+		DataDir    *hcl.Attribute `hcl:"data_dir"`
 		MaxARPRate *hcl.Attribute `hcl:"max_arp_rate"`
 		Consul     []rawConsul    `hcl:"consul,block"`
 		HTTP       []rawHTTP      `hcl:"http,block"`

@@ -89,6 +89,13 @@ func socketPath(s string) (string, string) {
 	return filepath.Clean(s), ""
 }
 
+func dataDir(s string) (string, string) {
+	if !filepath.IsAbs(s) || strings.ContainsFunc(s, unicode.IsControl) {
+		return "", fmt.Sprintf("%q is not the absolute path of a directory, such as \"/var/lib/consul-vip\".", s)
+	}
+	return filepath.Clean(s), ""
+}
+
 func filename(s string) (string, string) {
 	if strings.TrimSpace(s) == "" {
 		return "", "The file name is empty. Remove the key to use CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE."

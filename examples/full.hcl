@@ -25,6 +25,11 @@ node_name = null
 # The agent creates its directory. "" turns it off. Each agent on a host needs its own.
 socket = "/run/consul-vip/agent.sock"
 
+# Where the agent saves what it needs to start while Consul is down, if an address has
+# on_outage = "keep" or "failover". The default is $STATE_DIRECTORY, which the systemd unit
+# sets. The agent creates the directory. Each agent on a host needs its own.
+data_dir = null
+
 # The most ARP frames a second that this host's switch port may send, and as many of
 # neighbor discovery: 15 to 10000, or 0 for no limit. Set the limit of the switch's ARP
 # inspection here, on all members. Takeovers then take seconds.

@@ -1,16 +1,19 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/daemon"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/doctor"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/saved"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/operator"
@@ -101,6 +104,7 @@ func (c *agentCommand) Run(args []string) int {
 		Restart:     restart,
 		Exit:        exit,
 		Config:      cfg,
+		Disk:        diskOf(cfg, os.Getenv("STATE_DIRECTORY")),
 		Client:      client,
 		Services:    services,
 		Discovery:   services,
@@ -115,6 +119,15 @@ func (c *agentCommand) Run(args []string) int {
 // addressesInEnvironment reports whether a configuration needs no file.
 func addressesInEnvironment() bool {
 	return config.Getenv(config.VIPsVariable) != "" || config.Getenv(config.PoolVariable) != ""
+}
+
+// diskOf returns where the state is saved, or nil. systemd lists the unit's state directories with colons.
+func diskOf(cfg *config.Config, stateDirectories string) saved.Disk {
+	first, _, _ := strings.Cut(stateDirectories, ":")
+	if dir := cmp.Or(cfg.DataDir, first); dir != "" {
+		return saved.Directory(dir)
+	}
+	return nil
 }
 
 // serve runs the agent until a signal or a failure ends it, and returns the exit

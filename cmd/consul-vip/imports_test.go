@@ -16,13 +16,13 @@ const (
 	inCmd  = "cmd/consul-vip/internal/"
 	public = " config announcer netif lease lease/state lease/consul lease/operator"
 	// Every other package may import the leaves.
-	leaves = "internal/cause internal/clock internal/failurelog internal/latest internal/liveness internal/printable internal/setting internal/stack internal/textfile"
+	leaves = "internal/cause internal/clock internal/crashloop internal/failurelog internal/latest internal/liveness internal/printable internal/setting internal/stack internal/textfile"
 )
 
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
-	"cmd/consul-vip": "agent vip history status daemon peer announce probe doctor drift keepalived" + public,
-	"agent":          "vip failover reset history hostwatch link peer status status/page daemon discovery drift health hook command" + public,
+	"cmd/consul-vip": "agent vip history status daemon peer announce probe doctor drift keepalived saved" + public,
+	"agent":          "vip failover reset history hostwatch link peer status status/page daemon discovery drift health hook command saved" + public,
 	"vip":            "failover reset history hostwatch link peer status hook" + public,
 	"history":        "lease lease/state lease/consul",
 	"failover":       "link peer announcer lease/state",
@@ -36,6 +36,7 @@ var arrows = map[string]string{
 	"probe":          "peer" + public,
 	"doctor":         "history peer daemon command drift health status" + public,
 	"drift":          "peer config lease/state",
+	"saved":          "discovery health lease/state",
 	"discovery":      "peer config lease/state lease/consul",
 	"health":         "command config lease/consul",
 	"hook":           "command config",

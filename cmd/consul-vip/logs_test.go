@@ -21,7 +21,7 @@ import (
 // loggers are the packages whose lines the agent logs.
 var loggers = []string{
 	".", "internal/agent", "internal/vip", "internal/link", "internal/hostwatch", "internal/health", "internal/hook", "internal/daemon",
-	"internal/failover", "internal/history", "internal/status", "internal/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
+	"internal/failover", "internal/history", "internal/saved", "internal/status", "internal/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 
 // TestLogLinesAreDocumented holds docs/logs.md against the source.

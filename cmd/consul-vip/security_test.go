@@ -64,6 +64,7 @@ func TestFilesAndPrograms(t *testing.T) {
 		"cmd/consul-vip/internal/doctor/readhost.go",
 		"cmd/consul-vip/internal/doctor/readsystemd.go",
 		"cmd/consul-vip/internal/keepalived/include.go",
+		"cmd/consul-vip/internal/saved/disk.go",
 		"cmd/consul-vip/internal/status/socket.go",
 		"config/directory.go",
 		"config/load.go",

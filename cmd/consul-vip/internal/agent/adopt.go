@@ -8,6 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hook"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/saved"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -31,6 +32,7 @@ type estate struct {
 	open      bool
 	known     <-chan struct{} // closes when the legacy is known; nil afterwards
 	leftovers map[Place]*vip.Leftover
+	recalled  chan struct{}       // see [vip.Leftover]
 	started   map[netip.Addr]bool // it has had a VIP
 }
 
@@ -46,10 +48,10 @@ func (a *agent) openEstate(cfg *config.Config) error {
 	if len(found) == 0 && !unbound {
 		return nil
 	}
-	a.estate = estate{open: true, leftovers: map[Place]*vip.Leftover{}, started: map[netip.Addr]bool{}}
+	a.estate = estate{open: true, leftovers: map[Place]*vip.Leftover{}, recalled: make(chan struct{}), started: map[netip.Addr]bool{}}
 	bound := map[string]bool{}
 	for place, l := range found {
-		a.estate.leftovers[place] = &vip.Leftover{Address: l.Address, Until: began + l.Lifetime, Now: a.member.Now}
+		a.estate.leftovers[place] = &vip.Leftover{Address: l.Address, Until: began + l.Lifetime, Now: a.member.Now, Recalled: a.estate.recalled}
 		bound[place.Prefix.Addr().String()] = true
 	}
 	a.member.Adopt(func(name string, r leasestate.Record) bool { return bound[name] || r.Unbound })
@@ -81,22 +83,45 @@ func (a *agent) inherit(v *vip.VIP, p placement) {
 	}
 }
 
-// settleEstate removes the addresses of the previous process that have no VIP. Only its locks tell which they are,
-// because all agents share the tag. With pools it waits for a poll, since only that starts their VIPs.
+// recallEstate tells the VIPs what the saved state says about the addresses of the previous process.
+func (a *agent) recallEstate(s *saved.State, now saved.Boot) {
+	if len(a.estate.leftovers) == 0 {
+		return
+	}
+	refused := s.CannotKeep(now)
+	if refused != nil {
+		a.log.Warn("not keeping the addresses of the previous process", "reason", refused)
+	}
+	for place, l := range a.estate.leftovers {
+		l.MayKeep, l.Planned = refused == nil, slices.Contains(s.Left, place.Prefix.Addr())
+	}
+	close(a.estate.recalled)
+}
+
+// settleEstate removes the addresses of the previous process that have no VIP. Only its locks or its file tell which they
+// are, because all agents share the tag. With pools it waits for a poll, since only that starts their VIPs.
 func (a *agent) settleEstate(polled bool) {
 	e := &a.estate
 	if !e.open || e.known != nil || (len(a.cfg.Pools) > 0 && !polled) {
 		return
 	}
 	legacy, _ := a.member.Legacy()
+	planned := map[string]bool{} // has each address of the previous process
+	for name := range legacy.Locks {
+		planned[name] = legacy.Planned
+	}
 	for place, l := range e.leftovers {
-		if addr := place.Prefix.Addr(); legacy.Locks[addr.String()] && !e.started[addr] {
+		addr := place.Prefix.Addr()
+		if l.Planned {
+			planned[addr.String()] = true
+		}
+		if _, own := planned[addr.String()]; own && !e.started[addr] {
 			a.removeLeftover(addr, l)
 		}
 	}
-	for name := range legacy.Locks {
+	for name := range planned {
 		addr, err := netip.ParseAddr(name)
-		if err == nil && !e.started[addr] && legacy.Planned {
+		if err == nil && !e.started[addr] && planned[name] {
 			a.env.Recorder.Left(history.Departure{Addr: addr, Reason: errRemoved})
 			a.hooks.Post(hook.Event{Kind: config.HookReleased, Address: addr, Node: a.member.Node(), Reason: errRemoved.Error()})
 		}

@@ -12,6 +12,7 @@
 // then ends the VIPs, and the background goroutines last.
 //
 // A start may find addresses of the previous process (adopt.go), and a planned restart leaves its own to the next (restart.go).
+// A process that starts without Consul goes by what the previous one has saved (memory.go).
 package agent
 
 import (
@@ -35,6 +36,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/hostwatch"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/reset"
+	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/saved"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
@@ -58,6 +60,8 @@ type Options struct {
 	Holders status.Holders
 	// History keeps the history of moves. It may be nil.
 	History history.Store
+	// Disk has the saved state. It may be nil.
+	Disk saved.Disk
 	// ServicesACL logs which permissions the token of Services lacks. May be nil.
 	ServicesACL *consul.ACLChecker
 	Version     string
@@ -201,8 +205,13 @@ type parts struct {
 func newAgent(m Machine, o Options, p parts) *agent {
 	empty := *o.Config
 	empty.VIPs, empty.Pools = nil, nil
+	remembered := &memory{member: p.member, disk: o.Disk, read: make(chan recollection, 1)}
+	if o.Disk != nil {
+		remembered.saver = saved.NewSaver(o.Disk, o.Logger)
+	}
+	p.member = remembered
 	a := &agent{
-		parts: p, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
+		parts: p, memory: remembered, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
 		restartReady: make(chan error, 1), endHistory: func() {},
 		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
 	}
@@ -223,7 +232,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
 	}
 	a.pools = pools{
-		consul: o.Discovery, polled: latest.NewWake(),
+		consul: o.Discovery, poll: new(latest.Latest[discovery.Poll]), polled: latest.NewWake(),
 		reading: failurelog.New(a.log, "reading the services"), applying: failurelog.New(a.log, "following the services"),
 	}
 	a.env = vip.NewEnv(m.Host, p.member, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)

@@ -68,6 +68,7 @@ type agent struct {
 	log     hclog.Logger
 	machine Machine
 	parts
+	memory       *memory // the member of parts
 	reporter     *reporter
 	env          vip.Env
 	background   *background
@@ -143,6 +144,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
 	}
 	a.background.spawn(a.member.Run)
+	a.startMemory(o.Config)
 	a.background.spawn(a.hooks.Run)
 	a.background.run(a.prober.Run)
 	if o.ServicesACL != nil {
@@ -166,6 +168,7 @@ func (a *agent) onServiceStates() {
 			s.vip.Require(a.fitness(s.vip.Config()))
 		}
 	}
+	a.remember()
 }
 
 // fitness returns why this host is not fit for an address, and why that is not known yet. Each may be nil.
@@ -211,6 +214,9 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-a.estate.known:
 			a.estate.known = nil
 			a.settleEstate(false)
+		case r := <-a.memory.read:
+			a.recall(r)
+			keys, keysChanged = a.followKeys(keys)
 		case err = <-a.background.failed:
 			err = a.onFailed(err)
 		case e := <-a.ended:
@@ -271,6 +277,7 @@ func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, ch
 		a.hosts.Invalidate()
 		a.env.Waits.Invalidate()
 		a.arpCap.follow(keys, a.member.Node(), a.log)
+		a.remember()
 	}
 	return keys, changed
 }

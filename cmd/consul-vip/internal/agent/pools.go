@@ -22,9 +22,9 @@ const maxIgnored = 20
 // poll. The loop owns it.
 type pools struct {
 	consul discovery.Agent
-	stop   context.CancelFunc            // of the watch; nil unless it runs
-	poll   latest.Latest[discovery.Poll] // set by the watch
-	polled latest.Wake                   // set by the watch after poll
+	stop   context.CancelFunc             // of the watch; nil unless it runs
+	poll   *latest.Latest[discovery.Poll] // set by the watch
+	polled latest.Wake                    // set by the watch after poll
 
 	decision          discovery.Decision // as applied
 	published         peer.Pools
@@ -36,16 +36,32 @@ type pools struct {
 func (p *pools) watch(wanted bool, b *background) {
 	switch {
 	case wanted && p.stop == nil:
-		p.stop = b.run(func(ctx context.Context) {
-			discovery.Watch(ctx, p.consul, func(poll discovery.Poll) {
-				p.poll.Set(poll)
-				p.polled.Set()
-			})
-		})
+		p.start(nil, b)
 	case !wanted && p.stop != nil:
 		p.stop()
 		p.stop = nil
 		p.poll.Set(discovery.Poll{})
+	}
+}
+
+func (p *pools) start(known []discovery.Instance, b *background) {
+	polls := new(latest.Latest[discovery.Poll]) // an earlier watch may still report
+	polls.Set(discovery.Poll{Instances: known})
+	p.poll = polls
+	p.stop = b.run(func(ctx context.Context) {
+		discovery.Watch(ctx, p.consul, known, func(poll discovery.Poll) {
+			polls.Set(poll)
+			p.polled.Set()
+		})
+	})
+}
+
+// recall goes on from the instances that the previous process knew, unless the Consul agent has answered.
+func (p *pools) recall(known []discovery.Instance, b *background) {
+	poll, _ := p.poll.Get()
+	if answered := len(poll.Instances) > 0 || (poll.Instances != nil && poll.Err == nil); !answered {
+		p.stop()
+		p.start(known, b)
 	}
 }
 
@@ -54,6 +70,7 @@ func (a *agent) onPolled() {
 	poll, _ := a.pools.poll.Get()
 	a.pools.reading.Record(poll.Err)
 	a.pools.applying.Record(a.followServices())
+	a.remember()
 }
 
 func (a *agent) followServices() error {

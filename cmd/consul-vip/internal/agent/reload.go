@@ -93,6 +93,7 @@ func needRestart(from, to *config.Config) (differ []string) {
 		{"log_json", from.LogJSON == to.LogJSON},
 		{"node_name", from.NodeName == to.NodeName},
 		{"socket", from.Socket == to.Socket},
+		{"data_dir", from.DataDir == to.DataDir},
 		{"max_arp_rate", from.MaxARPRate == to.MaxARPRate},
 		{"http", slices.Equal(from.HTTP, to.HTTP)},
 		{"consul.address", a.Address == b.Address},

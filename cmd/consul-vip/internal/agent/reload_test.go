@@ -52,7 +52,7 @@ func TestPlan(t *testing.T) {
 func TestPlanCoversEveryKey(t *testing.T) {
 	from := fixture.Config(t, "", "10.0.0.1")
 	restarts := map[string]string{
-		"LogJSON": "log_json", "NodeName": "node_name", "Socket": "socket", "HTTP": "http", "MaxARPRate": "max_arp_rate",
+		"LogJSON": "log_json", "NodeName": "node_name", "Socket": "socket", "DataDir": "data_dir", "HTTP": "http", "MaxARPRate": "max_arp_rate",
 		"Consul.Address": "consul.address", "Consul.TokenFile": "consul.token_file", "Consul.Prefix": "consul.prefix",
 		"Consul.Service": "consul.service", "Consul.SessionTTL": "consul.session_ttl", "Consul.CheckTTL": "consul.check_ttl",
 	}

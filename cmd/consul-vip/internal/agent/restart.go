@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/internal/cause"
 )
 
-// restartStep limits each of two waits before a restart: for moves that are under way, and for Consul.
+// restartStep limits each wait before a restart: for moves that are under way, for Consul, and for the disk.
 const restartStep = time.Second
 
 // errRestart is why a process stops that was told to restart, and cannot leave its addresses to the next one.
@@ -19,50 +21,69 @@ var errRestart = cause.Stop.Errorf("stopped for a restart")
 // beginRestart starts to prepare a tidy crash, whose result goes to restartReady. It returns an error if the process has
 // to stop as usual.
 func (a *agent) beginRestart() error {
-	if err := a.adoptable(); err != nil {
+	var vips []*vip.VIP
+	for _, s := range a.slots {
+		vips = append(vips, s.vip)
+	}
+	if err := a.checkTags(vips); err != nil {
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 	a.stopping.Set()
-	a.background.run(func(ctx context.Context) { a.restartReady <- a.prepareRestart(ctx) })
+	a.background.run(func(ctx context.Context) { a.restartReady <- a.prepareRestart(ctx, vips) })
 	return nil
 }
 
-// adoptable returns why the next process could not adopt the addresses that this one serves, or nil.
-func (a *agent) adoptable() error {
-	var serving []*vip.VIP
-	for _, s := range a.slots {
-		if s.vip.Serving() {
-			serving = append(serving, s.vip)
-		}
-	}
+// checkTags returns why the next process could not find the addresses that this one serves, or nil.
+func (a *agent) checkTags(vips []*vip.VIP) error {
+	vips = serving(vips)
 	found, err := a.machine.Host.Leftovers()
 	if err != nil {
 		return err
 	}
-	for _, v := range serving {
+	for _, v := range vips {
 		_, tagged := found[Place{v.Link().Index, v.Config().Prefix}]
-		switch {
-		case v.Keeping():
-			return errors.New("an address is served without its lock")
-		case !tagged && !v.Config().Unbound && v.Serving():
+		if !tagged && !v.Config().Unbound && v.Serving() {
 			return errors.New("the kernel does not tag addresses, as before Linux 5.18")
 		}
 	}
 	return nil
 }
 
+func serving(vips []*vip.VIP) []*vip.VIP {
+	return slices.DeleteFunc(slices.Clone(vips), func(v *vip.VIP) bool { return !v.Serving() })
+}
+
 // prepareRestart lets moves and hooks finish, while the addresses are served as usual. If they take too long, the next
-// process runs the acquired hooks again, as after a crash.
-func (a *agent) prepareRestart(ctx context.Context) error {
+// process runs the acquired hooks again, as after a crash. It leaves word in Consul, or else in the saved state.
+func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP) error {
 	finishing, cancel := context.WithTimeout(ctx, restartStep+2*a.hooks.Longest())
 	defer cancel()
-	if a.member.Rest(finishing) == 0 {
+	if a.member.Rest(finishing) == 0 && len(serving(vips)) == 0 {
 		return errors.New("this host has no address")
 	}
+	vips = serving(vips)
 	finished := finishing.Err() == nil && a.hooks.AwaitIdle(finishing)
 	telling, cancel := context.WithTimeoutCause(ctx, restartStep, errors.New("no answer from Consul"))
 	defer cancel()
-	return a.member.AnnounceRestart(telling, finished)
+	unanswered := a.member.AnnounceRestart(telling, finished)
+	switch {
+	case unanswered == nil && slices.ContainsFunc(vips, (*vip.VIP).Keeping):
+		return errors.New("an address is served without its lock")
+	case !slices.ContainsFunc(vips, func(v *vip.VIP) bool { return v.Config().KeepOnOutage }):
+		return unanswered
+	}
+	var left []netip.Addr
+	for _, v := range vips {
+		if finished {
+			left = append(left, v.Config().Addr())
+		}
+	}
+	saving, cancel := context.WithTimeoutCause(ctx, restartStep, errors.New("the disk is too slow"))
+	defer cancel()
+	if err := a.memory.announceRestart(saving, left); err != nil && unanswered != nil {
+		return fmt.Errorf("%w, and the state cannot be saved: %w", unanswered, err)
+	}
+	return nil
 }
 
 // finishRestart ends the process without releasing anything, unless prepareRestart has failed. Its goroutines are not

@@ -55,7 +55,7 @@ func (s *serviceChecks) update(to *config.Config) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if s.running[name] == nil {
-			s.running[name] = s.start(wanted[name])
+			s.running[name] = s.start(wanted[name], health.State{})
 		}
 	}
 	// Without its permission a check never gets a result, and a pool sees no tag.
@@ -65,15 +65,43 @@ func (s *serviceChecks) update(to *config.Config) {
 	}
 }
 
-func (s *serviceChecks) start(cfg config.Check) *serviceCheck {
+// start starts a check, which goes on from a state if that is known.
+func (s *serviceChecks) start(cfg config.Check, from health.State) *serviceCheck {
 	c := &serviceCheck{cfg: cfg, since: time.Now()}
+	c.state.Set(from)
+	report := func(state health.State) {
+		c.state.Set(state)
+		s.changed.Set()
+	}
 	c.stop = s.background.run(func(ctx context.Context) {
-		health.Check(ctx, cfg, s.consul, func(state health.State) {
-			c.state.Set(state)
-			s.changed.Set()
-		})
+		if from.Known {
+			health.Resume(ctx, cfg, s.consul, from, report)
+		} else {
+			health.Check(ctx, cfg, s.consul, report)
+		}
 	})
 	return c
+}
+
+// fromConsul returns the results of the checks that ask the Consul agent. A new process cannot repeat those without it.
+func (s *serviceChecks) fromConsul() map[string]health.State {
+	results := map[string]health.State{}
+	for name, c := range s.running {
+		if state, _ := c.state.Get(); state.Known && c.cfg.Service != "" {
+			results[name] = state
+		}
+	}
+	return results
+}
+
+// recall lets those of them that have no result go on from that of the previous process.
+func (s *serviceChecks) recall(results map[string]health.State) {
+	for name, c := range s.running {
+		if state, _ := c.state.Get(); !state.Known && c.cfg.Service != "" && results[name].Known {
+			c.stop()
+			s.running[name] = s.start(c.cfg, results[name])
+		}
+	}
 }
 
 // logChanges logs the checks whose state has changed.

@@ -35,14 +35,18 @@ type Agent interface {
 
 // Poll is the result of reading the agent once.
 type Poll struct {
-	// Instances are ordered by age, the oldest first. An error removes none.
+	// Instances are ordered by age, the oldest first. An error removes none. They are nil only before the first poll.
 	Instances []Instance
 	Err       error
 }
 
-// Watch polls the agent until ctx ends, and reports after each poll. report must not block.
-func Watch(ctx context.Context, agent Agent, report func(Poll)) {
+// Watch polls the agent until ctx ends, and reports after each poll. report must not block. known are the instances that
+// a previous process has seen before the agent stopped answering.
+func Watch(ctx context.Context, agent Agent, known []Instance, report func(Poll)) {
 	w := watcher{agent: agent}
+	for _, i := range known {
+		w.known = append(w.known, &tracked{Instance: i, restarted: true})
+	}
 	for {
 		pause, err := w.poll(ctx)
 		if ctx.Err() != nil {

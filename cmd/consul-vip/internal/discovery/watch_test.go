@@ -94,7 +94,7 @@ func watching(t *testing.T, test func(t *testing.T, a *fakeAgent)) {
 		a.register("web", "", "http", tag)
 		a.register("web-sidecar-proxy", api.ServiceKindConnectProxy, "http", tag)
 		a.register("db", "", "consul-vip")
-		go Watch(t.Context(), a, func(p Poll) { a.last = p })
+		go Watch(t.Context(), a, nil, func(p Poll) { a.last = p })
 		assert.Equal(t, map[string]Health{"web": Unknown}, a.after(0, nothing), "its checks may not be registered yet")
 		assert.Equal(t, healthy, a.after(confirmDelay, nothing))
 		assert.Equal(t, []string{tag}, a.last.Instances[0].Tags)

@@ -41,6 +41,7 @@ type Cluster struct {
 	bidSlots     *semaphore.Weighted // bidFrames
 	lastCheck    chan leaderCheck    // holds its one value, unless a deputy is asking Consul
 	lossExpected atomic.Bool         // until a standby has asked Consul
+	savedKeys    atomic.Pointer[leasestate.State]
 
 	mu       sync.Mutex // guards the following field
 	deputies map[string]*Deputy
@@ -91,6 +92,12 @@ func (c *Cluster) ExpectLoss() {
 		d.Wake()
 	}
 }
+
+// Recall says that [Locks].State is about to return keys that a previous process has saved.
+func (c *Cluster) Recall(keys *leasestate.State) { c.savedKeys.Store(keys) }
+
+// recalled reports whether keys are those of Recall, so that Consul has never answered this process.
+func (c *Cluster) recalled(keys *leasestate.State) bool { return keys == c.savedKeys.Load() }
 
 // Now reads a clock that counts a suspend.
 func (c *Cluster) Now() time.Duration { return c.locks.Now() }

@@ -94,9 +94,11 @@ func forbidden(keys *leasestate.State, name, node string) error {
 	return keys.Ineligible(name, node)
 }
 
-// vetoes reports whether these keys are newer than those of a bidder, and forbid its bid.
+// vetoes reports whether these keys are newer than those of a bidder, and forbid its bid. A host that has been off for
+// long may be forgotten, or the mode may have ended. The holder of the lock would then not look for it.
 func vetoes(keys *leasestate.State, name string, bidder station) bool {
-	return int32(uint32(keys.Index)-bidder.said.value) > 0 && forbidden(keys, name, bidder.node) != nil
+	newer := int32(uint32(keys.Index)-bidder.said.value) > 0
+	return newer && (bidder.node == "" || keys.NoFailover(name) != nil || forbidden(keys, name, bidder.node) != nil)
 }
 
 // groupPlace says where the group of an address is served. A group follows its first address.

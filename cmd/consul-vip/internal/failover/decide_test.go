@@ -103,9 +103,12 @@ func TestVetoes(t *testing.T) {
 		"consul lock":            {keysOf(consulLock()), 50, true},
 		"the bidder knows more":  {keysOf(pinTo(leasestate.Nobody)), 101, false},
 		"the index has wrapped":  {keysOf(pinTo(leasestate.Nobody)), 1<<32 - 5, true},
+		"the mode has ended":     {keysOf(&api.KVPair{Key: ".members/h1", Session: "s", Value: []byte(`{"vips":{"` + vip + `":1}}`)}), 50, true},
 	} {
 		assert.Equal(t, tt.want, vetoes(tt.keys, vip, host(2, signal{kind: kindBid, value: tt.bidder})), name)
 	}
+	assert.True(t, vetoes(keysOf(), vip, station{said: signal{kind: kindBid, value: 50}}), "a forgotten host")
+	assert.False(t, vetoes(keysOf(), vip, station{said: signal{kind: kindBid, value: 101}}), "a host that has joined since")
 }
 
 func TestBidDelay(t *testing.T) {

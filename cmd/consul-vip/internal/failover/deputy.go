@@ -94,6 +94,7 @@ type Deputy struct {
 	signals     link.SignalListener
 	claims      link.Listener
 	noConsul    bool    // Consul did not answer at the last step
+	seenServed  bool    // this process has known a host to serve the address
 	generation  uint32  // the highest that any owner has signalled; each takeover without the lock raises it
 	ownerSignal station // the latest that says serving or stopped
 	standby     standbyState
@@ -189,6 +190,7 @@ func (d *Deputy) step(ctx context.Context, failing bool) time.Duration {
 	if s.Since != d.owner.since {
 		d.owner = ownerState{since: s.Since, generation: d.generation}
 	}
+	d.seenServed = d.seenServed || s.serves() || d.otherOwner.Load() != nil
 	switch {
 	case !d.On():
 		d.noConsul, d.standby = false, standbyState{quietUntil: d.standby.quietUntil}
@@ -212,19 +214,28 @@ func (d *Deputy) lacksConsul(ctx context.Context, doubt bool) bool {
 // onSignal handles a signal in whichever role this host has.
 func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	from := d.identifySignal(h)
-	if time.Since(from.at) > maxAge || from.said.kind == kindPoll || !d.On() {
+	keys, _ := d.cluster.locks.State()
+	if time.Since(from.at) > maxAge || from.said.kind == kindPoll || keys == nil {
 		return
 	}
-	keys, _ := d.cluster.locks.State()
+	if from.said.kind == kindBid && vetoes(keys, d.name, from) {
+		veto := signal{kind: kindVeto, value: macSuffix(from.mac)}
+		_ = d.messenger.send(ctx, veto)
+		if from.node == "" { // it is no recipient, and the switch may drop the broadcast
+			_ = d.link.Wire.SendSignalTo(ctx, d.addr, veto.encode(), from.mac)
+		}
+		return
+	}
+	if !d.On() {
+		return
+	}
 	delete(d.standby.gone, from.node)
-	switch {
-	case from.said.kind == kindBid && vetoes(keys, d.name, from):
-		_ = d.messenger.send(ctx, signal{kind: kindVeto, value: macSuffix(from.mac)})
-	case from.said.kind == kindServing:
+	switch from.said.kind {
+	case kindServing:
 		d.generation = max(d.generation, from.said.value)
 		d.otherOwner.Store(&from)
 		d.ownerSignal = from
-	case from.said.kind == kindStopped:
+	case kindStopped:
 		d.ownerSignal = from
 	}
 	if s := d.address.Standing(); s.serves() {

@@ -15,6 +15,9 @@ const (
 	// holderQuiet is how long nobody bids after a signal of the lock's holder, and bidderQuiet after a better bid.
 	holderQuiet = time.Second
 	bidderQuiet = 100 * time.Millisecond
+	// bootSilence is how long an address must be silent before a host bids that knows only saved keys. After a power cut,
+	// that gives hosts with newer keys the time to start, and Consul the time to elect a leader.
+	bootSilence = 10 * time.Second
 )
 
 // standbyState is what a host knows while it does not serve the address.
@@ -67,7 +70,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		d.standby.noteLoss(Loss{From: s.Dead, Cause: HostDead, Since: s.DeadSince})
 	}
 	expected := d.cluster.lossExpected.Swap(false)
-	if !d.lacksConsul(ctx, failing || expected || d.standby.loss.Cause != "") {
+	if !d.lacksConsul(ctx, failing || expected || d.standby.loss.Cause != "" || d.cluster.recalled(keys)) {
 		d.standby = standbyState{lastVerdict: d.standby.lastVerdict, quietUntil: d.standby.quietUntil}
 		d.setWatched("")
 		wait := d.stepStaleLock(ctx, keys, s, owner.at)
@@ -80,12 +83,19 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	if d.standby.loss.Cause == "" {
 		return d.poll(ctx, owner)
 	}
+	silent := d.standby.lossSeenAt
+	if d.cluster.recalled(keys) && !d.seenServed {
+		silent = silent.Add(bootSilence)
+	}
+	if wait := time.Until(silent); wait > 0 {
+		return min(wait, d.pollAgain(ctx))
+	}
 	if !d.mayBid(keys, s) {
 		return interval
 	}
 	fit, group, _ := d.inGroup(keys, s)
 	ahead := keys.Ahead(d.name, d.cluster.locks.Node(), func(node string) bool { return d.standby.gone[node] })
-	due := d.standby.lossSeenAt.Add(bidDelay(ahead, len(keys.Members), fit, group))
+	due := silent.Add(bidDelay(ahead, len(keys.Members), fit, group))
 	if wait := max(time.Until(due), time.Until(d.standby.quietUntil)); wait > 0 {
 		return min(wait, interval)
 	}
@@ -136,6 +146,15 @@ func (d *Deputy) poll(ctx context.Context, owner station) time.Duration {
 	}
 	d.standby.noteLoss(Loss{From: owner.node, Cause: Unanswered, Since: d.standby.polledAt})
 	return 0
+}
+
+// pollAgain probes a silent address once in each period, and returns the time until the next probe.
+func (d *Deputy) pollAgain(ctx context.Context) time.Duration {
+	if time.Since(d.standby.polledAt) >= d.cluster.period() {
+		_ = d.messenger.send(ctx, signal{kind: kindPoll})
+		d.standby.polledAt = time.Now()
+	}
+	return time.Until(d.standby.polledAt.Add(d.cluster.period()))
 }
 
 // mayBid reports whether this host may bind the address, as far as it knows.

@@ -49,8 +49,19 @@ var errTimeout = errors.New("timed out")
 // Check runs a check once per interval until ctx ends. It calls report with an unfit state at
 // the start, and then after every change. report must not block.
 func Check(ctx context.Context, c config.Check, s Services, report func(State)) {
-	run, t := newChecker(c, s), &tally{rise: c.Rise, fall: c.Fall}
-	last, reported := State{Reason: "it has not run yet"}, time.Now()
+	follow(ctx, c, newChecker(c, s), State{Reason: "it has not run yet"}, report)
+}
+
+// Resume is [Check] for a service of Consul's whose state a previous process knew before the Consul agent stopped answering.
+func Resume(ctx context.Context, c config.Check, s Services, known State, report func(State)) {
+	follow(ctx, c, (&consulService{agent: s, name: c.Service, fit: known.Fit, restarted: true}).check, known, report)
+}
+
+func follow(ctx context.Context, c config.Check, run checker, last State, report func(State)) {
+	t, reported := &tally{rise: c.Rise, fall: c.Fall, fit: last.Fit}, time.Now()
+	if last.Known {
+		t.runs = c.Rise
+	}
 	report(last)
 	reason := last.Reason // the latest, which may not be reported yet
 	next := time.NewTimer(0)

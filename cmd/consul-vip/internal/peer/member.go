@@ -90,6 +90,18 @@ func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
 	return ""
 }
 
+// MACsOf returns the MACs that a member or a former one has published.
+func MACsOf(s *leasestate.State, node string) (macs []net.HardwareAddr) {
+	d := descriptionOf(s, node)
+	if f, former := s.Former[node]; former {
+		_ = f.Member.Owner.Decode(&d)
+	}
+	for _, link := range d.Links {
+		macs = append(macs, ParseMACs(link.MACs)...)
+	}
+	return macs
+}
+
 // Local is this host as its peers see it on one segment.
 type Local struct {
 	MAC      net.HardwareAddr // of the interface

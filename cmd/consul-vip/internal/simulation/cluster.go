@@ -8,8 +8,8 @@
 //   - The judge of safety is in invariants.go, client.go, take.go and keepers.go. wanted.go says where configurations,
 //     services and operators want each address in the end.
 //   - The judge of availability is in judge*.go, and that of history in history*.go.
-//   - host.go is a machine with its process and its scheduler. machine.go, socket.go, events.go and service.go are what
-//     a process sees of it, and gate.go stops the process.
+//   - host.go is a machine with its process and its scheduler. machine.go, socket.go, events.go, disk.go and service.go
+//     are what a process sees of it, and gate.go stops the process.
 //   - kernel.go, gateway.go, segment.go, suppression.go, delivery.go and frame.go are the network, and sight.go is what
 //     a host hears of another one.
 //   - log.go keeps what happened, stats.go counts, and shrink.go leaves out faults that a violation does not need.

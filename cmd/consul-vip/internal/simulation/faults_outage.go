@@ -13,7 +13,7 @@ import (
 // keepingKinds returns the faults that concern on_outage = "keep".
 func keepingKinds() []kind {
 	all := []kind{{name: "on_outage reconfigured", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: reconfigureKeeping, cause: availability.Handover, followed: true}}
-	for _, k := range slices.Concat(outageKinds, failoverKinds, partialKinds) {
+	for _, k := range slices.Concat(outageKinds, failoverKinds, partialKinds, savedKinds) {
 		k.outage, k.late, k.exits = true, true, []int{exitLost, exitConflict}
 		all = append(all, k)
 	}

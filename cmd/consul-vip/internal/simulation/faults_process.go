@@ -154,7 +154,7 @@ func (c *cluster) powerOff(h *host) (boot func()) {
 		h.consul.Start()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		h.powerless = false
+		h.powerless, h.booted = false, c.log.elapsed()
 		h.ensure()
 	}
 }

@@ -49,7 +49,11 @@ type host struct {
 	wanted    bool           // the scheduler starts an instance
 	starting  *time.Timer
 	started   int
-	behind    time.Duration     // the boot-time clock: pauses that no clock of the guest counted
+	behind    time.Duration // the boot-time clock: pauses that no clock of the guest counted
+	suspended time.Duration // in all
+	drive     drive
+	forgot    time.Duration     // when a process last started without a current file
+	booted    time.Duration     // when its power returned last
 	standing  bool              // the whole machine stands still
 	dead      map[string]string // by service: why it is not fit; empty: it is
 	broken    string            // a service that never works; empty: none
@@ -107,6 +111,9 @@ func (h *host) start() {
 	if h.previous != nil {
 		p.diary.inherit(h.previous)
 	}
+	if !h.drive.current {
+		h.forgot = p.began
+	}
 	h.process, h.previous = p, p
 	var ctx context.Context
 	ctx, p.stop = context.WithCancelCause(context.Background())
@@ -146,6 +153,7 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 		History:   consul.New(p.host.consul.Client(wrap), nil),
 		Services:  services{p},
 		Discovery: services{p},
+		Disk:      disk{p},
 		Version:   "simulated",
 		Logger:    log,
 		Reload:    p.reload,
@@ -287,6 +295,8 @@ func (h *host) standStill(lifetimes, bootTime bool) (wake func()) {
 		h.standing = false
 		if !bootTime {
 			h.behind += h.cluster.log.elapsed() - since
+		} else if lifetimes {
+			h.suspended += h.cluster.log.elapsed() - since
 		}
 		if p != nil {
 			p.gate.resume()

@@ -23,6 +23,9 @@ const (
 	// stopWithin is how long a stop may take: 4 s, what a late timer adds, the hooks before the
 	// release, and twice as long for those after it.
 	stopWithin = 4*time.Second + 100*time.Millisecond + 3*hookTimeout
+
+	// prepareWithin is how long a restart may wait for moves, hooks and Consul, before it turns into a stop.
+	prepareWithin = 2*time.Second + 2*hookTimeout
 )
 
 // violations are the invariants that did not hold. They are safe for concurrent use.
@@ -260,7 +263,11 @@ func (c *cluster) exited(p *process, code int, err error) {
 	now := c.log.elapsed()
 	c.exits = append(c.exits, exit{now, p, code, err})
 	c.judgeConflict(p, err)
-	if code == exitStopped && p.stopped != 0 && !p.hindered && now-p.stopped > stopWithin {
+	limit := stopWithin
+	if p.restarts {
+		limit += prepareWithin
+	}
+	if code == exitStopped && p.stopped != 0 && !p.hindered && now-p.stopped > limit {
 		c.violate("%s took %s to stop", p.name, now-p.stopped)
 	}
 }

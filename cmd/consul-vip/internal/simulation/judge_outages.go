@@ -26,6 +26,7 @@ type contact struct {
 	process  *process
 	away     time.Duration // when that process was last seen without Consul, or as no member
 	informed time.Duration // it knows the keys of this time; 0: of none
+	saved    time.Duration // the same for an earlier process
 	outage   availability.Outage
 }
 
@@ -44,7 +45,7 @@ func (o *outages) follow(c *cluster) {
 		reloaded = max(reloaded, h.reloaded)
 		c.mu.Unlock()
 		if p != t.process {
-			t.process, t.informed, t.away = p, 0, now
+			t.process, t.informed, t.saved, t.away = p, 0, max(t.informed, t.saved), now
 		}
 		if !reaches {
 			t.outage.Note(now)
@@ -95,11 +96,23 @@ func (o *outages) inEffect(addr netip.Addr) bool {
 	return o.effect[addr]
 }
 
-// knows reports whether a host's process has read the keys since operators last changed anything.
+// informed returns of which time a host's process knows the keys, from Consul or from its file; 0: of none.
+func (o *outages) informed(h *host) time.Duration {
+	t := o.of(h)
+	h.cluster.mu.Lock()
+	defer h.cluster.mu.Unlock()
+	if t.informed == 0 && t.saved > h.forgot && t.process != nil && h.cluster.log.elapsed()-t.process.began >= servesAfterBoot-sec {
+		return t.saved
+	}
+	return t.informed
+}
+
+// knows reports whether a host's process has the keys since operators last changed anything.
 func (o *outages) knows(h *host) bool {
+	informed := o.informed(h)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.hosts[h].informed > o.changed
+	return informed > o.changed
 }
 
 // canStandIn reports whether a host must take an address over without Consul: it knows the keys and its services'
@@ -117,13 +130,14 @@ func (c *cluster) followsGroup(addr netip.Addr, owner *host) bool {
 	return apart && (now == nil || now == leader) && c.failsOver(addr) && !c.reachesConsul(owner)
 }
 
-// healthUnknown reports a limit: a service may have changed since the Consul agent that checks it has stopped.
+// healthUnknown reports a limit: a service may have changed since the Consul agent that checks it has stopped, or the
+// host has booted without that agent.
 func (c *cluster) healthUnknown(h *host) bool {
 	runs, _ := h.consul.Runs()
-	informed := c.outages.of(h).informed
+	informed := c.outages.informed(h)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !runs && (c.served > informed || h.reloaded > informed)
+	return !runs && max(c.served, h.reloaded, h.booted) > informed
 }
 
 // needsNoConsul reports whether an outage must not end any process.

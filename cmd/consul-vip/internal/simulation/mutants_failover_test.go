@@ -12,7 +12,7 @@ var failoverMutations = []mutation{
 	{
 		"a bidder ignores a veto",
 		failoverDir + "decide.go",
-		"return int32(uint32(keys.Index)-bidder.said.value) > 0 &&", "return false &&",
+		"return newer &&", "return false && newer &&",
 		"has brought up", "long outage for a standby",
 	},
 	{

@@ -1,5 +1,7 @@
 package simulation
 
+const forgetsAtBoot = "a boot makes the saved state useless"
+
 // restartMutations are mistakes of a process that follows another.
 var restartMutations = []mutation{
 	{
@@ -25,5 +27,17 @@ var restartMutations = []mutation{
 		"lease/process_adopt.go",
 		"case len(adoptions) > maxCrashes:", "case false:",
 		"keeps crashing", "^crash loop$",
+	},
+	{
+		"a process without Consul keeps no address of the previous one",
+		"cmd/consul-vip/internal/agent/adopt.go",
+		"l.MayKeep, l.Planned = refused == nil,", "l.MayKeep, l.Planned = false,",
+		"at a restart in an outage", "^long outage and restarts$",
+	},
+	{
+		forgetsAtBoot,
+		"cmd/consul-vip/internal/saved/state.go",
+		"s.Boot, s.Checks,", "s.Node = `?`\n\t\ts.Boot, s.Checks,",
+		"after a power cut", "^long outage after a power cut$",
 	},
 }

@@ -155,7 +155,7 @@ var serviceMutations = []mutation{
 	{
 		"the loop does not hear of a check",
 		"cmd/consul-vip/internal/agent/servicecheck.go",
-		"			s.changed.Set()\n", "",
+		"		s.changed.Set()\n", "",
 		"fit|contends for|know of", "service|move|pause",
 	},
 	{

@@ -20,17 +20,24 @@ type Leftover struct {
 	Address Address
 	Until   time.Duration        // its lifetime lasts at least until then
 	Now     func() time.Duration // the clock of Until, and of all holds
+
+	// Recalled closes if the process starts without Consul. The saved state has then set the following fields.
+	Recalled <-chan struct{}
+	MayKeep  bool // the address has answered all along, and the process is in no crash loop
+	Planned  bool // the previous process has left it for a restart, with its hooks finished
 }
 
 // inheritance is what a VIP has of the previous process.
 type inheritance struct {
 	legacy   func() (*lease.Legacy, <-chan struct{}) // nil if the VIP has started later than the process
 	leftover atomic.Pointer[binding]                 // nil unless the address is bound, and neither adopted nor dropped yet
+	found    *Leftover                               // as given; may be nil
+	kept     bool                                    // a keeper has adopted it
 }
 
 // Inherit lets the VIP adopt what the previous process has left. leftover may be nil. Call it before Run.
 func (v *VIP) Inherit(legacy func() (*lease.Legacy, <-chan struct{}), leftover *Leftover) {
-	v.inherited.legacy = legacy
+	v.inherited.legacy, v.inherited.found = legacy, leftover
 	if leftover != nil {
 		b := v.newBinding(leftover.Now)
 		b.address = leftover.Address
@@ -39,16 +46,26 @@ func (v *VIP) Inherit(legacy func() (*lease.Legacy, <-chan struct{}), leftover *
 	}
 }
 
-// awaitLegacy leaves the address as it is, like a crash, until it is known whether this process has its lock.
+// awaitLegacy leaves the address as it is, like a crash, until it is known whether this process has its lock, or may keep
+// it without Consul.
 func (v *VIP) awaitLegacy(ctx context.Context) {
 	if v.inherited.legacy == nil {
 		return
 	}
+	var recalled <-chan struct{}
+	if v.inherited.found != nil {
+		recalled = v.inherited.found.Recalled
+	}
 	legacy, known := v.inherited.legacy()
-	if legacy == nil {
+	planned := false
+	for ; legacy == nil || isClosed(recalled); legacy, known = v.inherited.legacy() {
 		select {
 		case <-known:
-			legacy, _ = v.inherited.legacy()
+		case <-recalled:
+			if v.inherited.found.MayKeep && v.keepLeftover() {
+				return
+			}
+			recalled, planned = nil, v.inherited.found.Planned
 		case <-ctx.Done():
 			return
 		}
@@ -58,9 +75,44 @@ func (v *VIP) awaitLegacy(ctx context.Context) {
 		return
 	}
 	_ = v.dropLeftover() // it has logged a failure, and every proof of release fails meanwhile
-	if held && legacy.Planned {
+	if planned || (held && legacy.Planned) {
 		v.events.left(outcome{how: leftToOther}, lease.End{Reason: errReconfigured}, unbinding{lapsed: true})
 	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// keepLeftover starts a keeper for the address of the previous process, if that one could have kept it by the same keys.
+// It reports whether it has.
+func (v *VIP) keepLeftover() bool {
+	v.deputy.mayBind <- struct{}{}
+	defer func() { <-v.deputy.mayBind }()
+	keys, _ := v.env.locks.State()
+	k := &keeper{vip: v, binding: v.inherited.leftover.Load(), adopted: true}
+	record := keys.Locks[v.state.vip].Record
+	for _, b := range record.PreviousOwners().All() {
+		if b.Node == v.env.locks.Node() && k.nonce == "" {
+			k.nonce, k.rivals.silent = b.Keep, record.Silent
+		}
+	}
+	if k.check(v.deputy.mode(), keys).done() || k.refresh().done() {
+		return false
+	}
+	v.binding.Store(k.binding)
+	v.state.enter(stateKeeping, "address adopted")
+	v.log.Warn("keeping the address without its lock, because Consul does not answer")
+	v.events.adopted(v.inherited.found.Planned)
+	v.startKeeper(k, v.Link().Wire.Listen(v.Config().Addr()))
+	v.inherited.kept = true
+	v.inherited.leftover.Store(nil)
+	return true
 }
 
 // planned reports whether the previous process has ended for a restart, with all its hooks finished.
@@ -76,6 +128,12 @@ func (h *inheritance) planned() bool {
 // ever since, it extends the lifetime and the tenure goes on. Any other inherited hold ends without a bind, because a
 // write of the previous process may still be on its way, and say that the address is free.
 func (v *VIP) adopt(ctx context.Context, t *tenure, continued bool) outcome {
+	switch {
+	case v.inherited.kept && continued: // the tenure takes the address from the keeper, as after any outage
+		return outcome{}
+	case v.inherited.kept:
+		return outcome{how: leftToOther, err: errNotAdopted, unclean: true}
+	}
 	t.adopted, t.planned = continued && v.Config().Unbound, v.inherited.planned()
 	if b := v.inherited.leftover.Load(); continued && b != nil {
 		r := b.put(adoptionPermit{lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: func() bool { return false }}})

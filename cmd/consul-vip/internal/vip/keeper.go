@@ -33,7 +33,8 @@ type keeper struct {
 	// Set before it starts, never changed.
 	vip      *VIP
 	binding  *binding
-	lastHold hold   // nil for a stand-in
+	lastHold hold   // nil for a stand-in, and if adopted
+	adopted  bool   // the previous process has served the address
 	nonce    string // by which the lock's record names this keeper; empty if none does
 	cancel   context.CancelCauseFunc
 
@@ -41,7 +42,7 @@ type keeper struct {
 	done   sync.WaitGroup
 }
 
-func (k *keeper) standsIn() bool { return k.lastHold == nil }
+func (k *keeper) standsIn() bool { return k.lastHold == nil && !k.adopted }
 
 // run serves until the address must go, or ctx ends.
 func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
@@ -111,7 +112,7 @@ func (k *keeper) check(mode outageMode, keys *leasestate.State) outcome {
 		return outcome{}
 	case k.nonce == "":
 		return outcome{how: cannotKeep, err: errNoFailover}
-	case !k.lastHold.ShowsKeeps(keys): // they are older than this keeper's record
+	case !k.adopted && !k.lastHold.ShowsKeeps(keys): // they are older than this keeper's record
 		return outcome{}
 	}
 	l, listed := keys.Locks[k.vip.Config().Addr().String()]

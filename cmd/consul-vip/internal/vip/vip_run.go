@@ -113,7 +113,7 @@ func (v *VIP) startKeeper(k *keeper, listener link.Listener) {
 	ctx, k.cancel = context.WithCancelCause(context.Background())
 	v.keeper = k
 	v.keepNonce.Store(&k.nonce)
-	if k.standsIn() {
+	if k.lastHold == nil {
 		v.deputy.afterBind()
 	}
 	v.Update()
