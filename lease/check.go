@@ -68,6 +68,25 @@ func (c *ttlCheck) register(ctx context.Context) error {
 	return client.PassCheck(ctx, c.id, firstCheckTimeout)
 }
 
+// resume is register for the check of a previous process. It returns errCheckExpired if it comes too late: the servers may
+// not have ended the session yet, but will. A registration restarts the TTL and keeps the status, so a check that passes
+// afterwards has not expired.
+func (c *ttlCheck) resume(ctx context.Context) error {
+	client := c.process.consul
+	c.registered = true
+	if err := client.Register(ctx, c.service()); err != nil {
+		return err
+	}
+	critical, err := client.CriticalChecks(ctx)
+	if err != nil {
+		return err
+	}
+	if _, expired := critical[c.id]; expired {
+		return errCheckExpired
+	}
+	return client.PassCheck(ctx, c.id, firstCheckTimeout)
+}
+
 func (c *ttlCheck) deregister(ctx context.Context) error {
 	if !c.registered {
 		return nil

@@ -20,11 +20,17 @@ const (
 	crashWindow = time.Minute
 )
 
-// Why a session is not adopted.
-var (
-	errNothingServed = errors.New("this host serves none of its addresses any more")
-	errOtherSession  = errors.New("consul.session_ttl, consul.check_ttl or consul.service has changed")
-	errCrashLoop     = errors.New("the process keeps crashing")
+// A refusal is why a session is not adopted. Another try would not help.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+const (
+	errNoLegacy      refusal = "the previous process has left no lock"
+	errNothingServed refusal = "this host serves none of its addresses any more"
+	errOtherSession  refusal = "consul.session_ttl, consul.check_ttl or consul.service has changed"
+	errCrashLoop     refusal = "the process keeps crashing"
+	errCheckExpired  refusal = "its check has expired"
 )
 
 // errAdoptedByOther ends a session that a second process with this name has taken for that of its previous process.
@@ -75,31 +81,28 @@ func (k *Keeper) adopt(ctx context.Context) *session {
 	legacy := &Legacy{}
 	defer k.legacy.Set(legacy)
 	for {
-		s, refused, err := k.tryAdopt(ctx, legacy)
-		switch {
-		case s != nil:
+		s, err := k.tryAdopt(ctx, legacy)
+		if err == nil {
 			k.log.Info("adopted the session of the previous process", "session", s.id, "node", k.Node(), "locks", len(legacy.Locks), "planned", legacy.Planned)
 			return s
-		case err == nil && refused == nil:
-			return nil
-		case refused != nil, !unanswered(err), !consul.Sleep(ctx, createPause):
+		}
+		if _, refused := errors.AsType[refusal](err); refused || !unanswered(err) || !consul.Sleep(ctx, createPause) {
 			if legacy.Locks != nil { // otherwise there may have been none
-				k.log.Warn("not adopting the session of the previous process", "reason", errors.Join(refused, err))
+				k.log.Warn("not adopting the session of the previous process", "reason", err)
 			}
 			return nil
 		}
 	}
 }
 
-// tryAdopt fills in legacy. It returns the session, or why it is refused, or the error of a request, or nothing if the
-// previous process has left no lock.
-func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (s *session, refused, err error) {
+// tryAdopt fills in legacy. The error is a refusal, or that of a request.
+func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (*session, error) {
 	if err := k.identify(ctx); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	v, err := k.readKeys(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	m, served := v.Members[k.Node()], false
 	locks := map[string]bool{}
@@ -109,29 +112,29 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (s *session, refu
 		}
 	}
 	if len(locks) == 0 {
-		return nil, nil, nil
+		return nil, errNoLegacy
 	}
 	previous, err := k.previousSession(ctx, m)
 	if errors.Is(err, ErrNodeTaken) || errors.Is(err, errOtherMachine) || (err == nil && previous.Name != sessionName) {
-		return nil, nil, nil // it is not this machine's, which establish reports
+		return nil, errNoLegacy // it is not this machine's, which establish reports
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	legacy.Locks, legacy.Planned = locks, legacy.Planned || m.Restarts
 	adoptions := adoptionsAfter(m, k.now())
 	switch {
 	case !served:
-		return nil, errNothingServed, nil
+		return nil, errNothingServed
 	case previous.TTL != k.cfg.SessionTTL || previous.Check != k.check.id:
-		return nil, errOtherSession, nil
+		return nil, errOtherSession
 	case len(adoptions) > maxCrashes:
-		return nil, errCrashLoop, nil
+		return nil, errCrashLoop
 	}
 	m.Adoptions, m.Restarts, m.Version, m.Moves = adoptions, false, k.cfg.Version, true
-	s, err = k.continueSession(ctx, m)
+	s, err := k.continueSession(ctx, m)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	legacy.Adopted = true
 	k.contenders.change(func(a *contenders) {
@@ -140,7 +143,7 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (s *session, refu
 			a.inherited[name] = inheritance{s, v}
 		}
 	})
-	return s, nil, nil
+	return s, nil
 }
 
 // readKeys returns the latest State once a consistent read of this process has been answered.
@@ -182,7 +185,7 @@ func (k *Keeper) continueSession(ctx context.Context, m state.Member) (*session,
 		return nil, err
 	}
 	if k.check.id != "" {
-		if err := k.check.register(ctx); err != nil {
+		if err := k.check.resume(ctx); err != nil {
 			return nil, err
 		}
 		defer k.check.passMeanwhile(ctx)()

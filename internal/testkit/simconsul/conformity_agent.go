@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -22,6 +23,13 @@ func (c *conversation) register(ttl, status string) {
 func (c *conversation) refresh(status string) *reply {
 	c.Helper()
 	return c.put("/agent/check/update/%s", fmt.Sprintf(`{"Status":%q,"Output":"alive"}`, status))
+}
+
+// critical returns the agent's critical checks.
+func (c *conversation) critical() (checks map[string]any) {
+	c.Helper()
+	c.get("/agent/checks?filter=" + url.QueryEscape(criticalFilter)).decode(&checks)
+	return checks
 }
 
 // sessionWithCheck creates a session with the service's check as soon as the catalog has
@@ -79,6 +87,8 @@ func ttlRunsOut(c *conversation) {
 	c.register("2s", api.HealthPassing)
 	id := c.sessionWithCheck()
 	c.refresh(api.HealthPassing).is(200, "")
+	time.Sleep(500 * time.Millisecond)
+	c.register("2s", api.HealthPassing) // restarts the TTL
 	refreshed := time.Now()
 	c.gone(id)
 	assert.GreaterOrEqual(c, time.Since(refreshed), 1900*time.Millisecond)
@@ -93,9 +103,11 @@ func registeredAnew(c *conversation) {
 	time.Sleep(time.Second)
 	c.put("/session/create", body).is(500, "Check '%s' is in critical state")
 	c.register("30s", api.HealthPassing)
+	assert.Contains(c, c.critical(), c.Prefix)
 	time.Sleep(time.Second)
 	c.put("/session/create", body).is(500, "Check '%s' is in critical state")
 	c.refresh(api.HealthPassing).is(200, "")
+	assert.NotContains(c, c.critical(), c.Prefix)
 	time.Sleep(time.Second)
 	var created struct{ ID string }
 	c.put("/session/create", body).decode(&created)

@@ -138,6 +138,28 @@ func (a *Agent) serviceDeregister(ctx context.Context, r *run, id string, q Requ
 	})
 }
 
+// criticalFilter is the only filter of the agent's checks that is simulated.
+const criticalFilter = "Status != passing and Status != warning"
+
+func (a *Agent) criticalChecks(ctx context.Context, r *run, _ string, q Request) *answer {
+	if q.Query.Get("filter") != criticalFilter {
+		return plain(http.StatusNotImplemented, "this filter is not simulated")
+	}
+	found := map[string]any{}
+	done := a.locally(ctx, r, func() error {
+		for id, k := range r.checks {
+			if !k.deleted && k.status == api.HealthCritical {
+				found[id] = map[string]string{"ServiceID": k.service, "Type": "ttl"}
+			}
+		}
+		return a.c.unknown(q.Token)
+	})
+	if done == nil || done.status != http.StatusOK {
+		return done
+	}
+	return ok200(found)
+}
+
 func (a *Agent) checkPass(ctx context.Context, r *run, id string, q Request) *answer {
 	return a.refresh(ctx, r, id, api.HealthPassing, q)
 }

@@ -1,14 +1,12 @@
 package simulation
 
 import (
-	"errors"
 	"net/netip"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease"
 )
 
 // restartFaults replace a process by one that may adopt its addresses. At worst it cannot, as after a kill.
@@ -114,12 +112,6 @@ func restartReconfigured(c *cluster, f fault) func() {
 	undo := reconfigureAddress(c, f)
 	restart(c, f)
 	return undo
-}
-
-// adoptedTooLate reports whether a process has adopted a session whose check had just expired. The servers learn of that a
-// moment after the local agent.
-func (c *cluster) adoptedTooLate(e exit) bool {
-	return errors.Is(e.err, lease.ErrSessionLost) && e.at-e.process.began < sec+4*c.nuisances.consulDelay()
 }
 
 // inherit notes what the hooks of the host's previous processes were told, as far as a planned restart passes that on.

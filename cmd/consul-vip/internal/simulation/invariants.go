@@ -289,7 +289,6 @@ func (c *cluster) checkExits(round []fault) (unasked int) {
 		switch {
 		case e.code == exitStopped && e.process.stopped != 0, e.code == exitKilled:
 			continue
-		case c.adoptedTooLate(e):
 		case !slices.Contains(allowed, e.code):
 			c.violate("%s ended with %d, which no recent fault explains: %v", e.process.name, e.code, e.err)
 		}

@@ -29,7 +29,8 @@ type kernel struct {
 	mac  mac
 	own  ownAddrs
 
-	spareMAC mac // of the idle member of a bond; zero: the interface is no bond
+	spareMAC mac  // of the idle member of a bond; zero: the interface is no bond
+	tagless  bool // it stores no tags of addresses, like Linux before 5.18
 
 	on        bool // the host is powered
 	boots     int  // how often it was

@@ -3,12 +3,15 @@ package simulation
 import (
 	"net/netip"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // replace ends a host's process, and waits until the next one has run for a while.
@@ -103,6 +106,51 @@ func TestCrashLoopMovesTheAddress(t *testing.T) {
 			}
 			assert.Contains(t, s.standbysOf(owner), s.owner())
 			assert.Less(t, gap(), sec)
+		})
+	})
+}
+
+// TestRestartAsTheCheckExpires has the next process reach the check just after it has expired, while the servers still know
+// the session. The process must start as a standby, and not exit.
+func TestRestartAsTheCheckExpires(t *testing.T) {
+	inVariants(t, 4, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 2)
+		s.perform(func() {
+			owner := s.owner()
+			var expires atomic.Pointer[time.Time]
+			owner.setFate(func(r simconsul.Request) (fate simconsul.Fate) {
+				switch {
+				case strings.HasPrefix(r.Path, "/v1/agent/check/update/"):
+					expires.Store(new(time.Now().Add(s.base.Consul.CheckTTL)))
+				case r.Path == "/v1/agent/service/register" && time.Until(*expires.Load()) < 2*sec:
+					fate.Delay = time.Until(*expires.Load()) + ms
+				}
+				return fate
+			})
+			defer owner.setFate(nil)
+			time.Sleep(sec)
+			s.mu.Lock()
+			owner.process.nextAfter = s.base.Consul.CheckTTL - 1200*ms
+			owner.kill()
+			s.mu.Unlock()
+			time.Sleep(10 * sec)
+			assert.True(t, s.ownerHoldsLock())
+		})
+	})
+}
+
+// TestRestartWithoutTags has Linux before 5.18, where a new process cannot tell which addresses are the agents'.
+func TestRestartWithoutTags(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 2)
+		for _, h := range s.hosts {
+			h.kernel.tagless = true
+		}
+		s.perform(func() {
+			owner, gap := s.owner(), s.watchGap(s.addr)
+			s.replace(owner, restart)
+			assert.Equal(t, s.standbysOf(owner)[0], s.owner())
+			assert.Less(t, gap(), 50*ms, "it was no handover")
 		})
 	})
 }
