@@ -91,7 +91,12 @@ func (c *agentCommand) Run(args []string) int {
 		return report(stderr, err)
 	}
 	defer journal.Close()
-	ctx, restart, stop, err := untilStopOrRestart(os.Getenv(restartVariable))
+	ctx, restart, stop, err := untilStopOrRestart(os.Getenv(restartVariable), func() error {
+		if next, err := config.Load(os.Environ(), *files...); err == nil { // a newer version may know more keys
+			return sessionChange(cfg, next)
+		}
+		return nil
+	})
 	if err != nil {
 		return report(stderr, err)
 	}

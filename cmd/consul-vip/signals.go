@@ -110,25 +110,6 @@ func priorityStep(sig os.Signal) int {
 	return 1
 }
 
-// restartVariable names the signal by which the supervisor announces a restart. That is SIGINT, which stops an agent
-// without the variable, and every older one: so a unit may send it to any version. Older versions refuse an unknown
-// variable with the prefix of the settings.
-const restartVariable = "RESTART_KILL_SIGNAL"
-
-// untilStopOrRestart is untilStopSignal for the agent, given the value of restartVariable. restart closes at that signal.
-func untilStopOrRestart(name string) (ctx context.Context, restart <-chan struct{}, stop func(), err error) {
-	switch name {
-	case "":
-		ctx, stop = untilStopSignal()
-		return ctx, nil, stop, nil
-	case "SIGINT":
-		ctx, stop := untilSignal(unix.SIGTERM)
-		restarting, stopRestarting := untilSignal(unix.SIGINT)
-		return ctx, restarting.Done(), func() { stop(); stopRestarting() }, nil
-	}
-	return nil, nil, nil, usageError(fmt.Sprintf("%s is %q, but can only be SIGINT", restartVariable, name))
-}
-
 // untilStopSignal returns a context that ends with SIGTERM or SIGINT and names
 // the signal in its cause. Call stop to free its goroutine, which it waits for;
 // it also ends the context. After a signal the process is about to exit, and a second one

@@ -6,15 +6,17 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
 // TestRestartMovesNothing restarts the shipped unit on both hosts and kills the owner's agent, under a connection to each
-// address of a dual-stack group.
+// address of a dual-stack group. A restart with another session_ttl is a handover.
 func TestRestartMovesNothing(t *testing.T) {
 	t.Parallel()
 	scene.NeedsSystemd(t)
@@ -64,9 +66,60 @@ func TestRestartMovesNothing(t *testing.T) {
 	s.Traffic.NoLongGap()
 	t.Log("before the stop:", s.Pinger.Report())
 
-	owner.Does("systemctl", "stop", scene.Unit)
-	s.Await(s.Addresses.AllOn(standby.Host, s.VIPs...))
+	owner.Configure(strings.Replace(hcl, `session_ttl = "30s"`, `session_ttl = "31s"`, 1) + "}\n")
+	restartHandsOver(owner, standby, "consul.session_ttl has changed")
 	s.Await(scene.Expect("the released hooks", func() error { return counted(hooks("released"), len(s.VIPs)) }))
+}
+
+// restartHandsOver restarts an owner that cannot leave its addresses to the next process, for a reason.
+func restartHandsOver(owner, standby *scene.System, reason string) {
+	s := owner.Scene
+	s.T.Helper()
+	owner.Does("systemctl", "restart", scene.Unit)
+	s.Await(s.Addresses.AllOn(standby.Host, s.VIPs...))
+	s.Await(s.Store.AllContend(owner.Host))
+	s.Await(owner.Logs("stopped: reason="))
+	s.Regexp("lock transferred: .*"+reason, owner.Journal("debug"))
+}
+
+// TestRestartBesideARelease restarts and kills the owner beside a member of 0.4.0, which sees no new owner. Then a process
+// of 0.4.0 follows a restart. It adopts nothing, and no two hosts answer.
+func TestRestartBesideARelease(t *testing.T) {
+	t.Parallel()
+	old := scene.ReleasedBinary(t, releases.Commit("0.4.0"))
+	s := scene.NewDual(t, scene.SharedLab(t))
+	h1, h2 := s.Servers[0], s.Servers[1]
+	c := scene.ByDefault
+	c.SessionTTL, c.VIP = scene.DefaultSessionTTL, `on_outage = "failover"`
+	start := func(h *lab.Host, binary string) *lab.Process {
+		return s.StartAs(h, lab.Command{Args: []string{binary, "agent", "-config=" + s.Configure(h, s.HCL(c))}, Env: []string{scene.Restartable}})
+	}
+	owner := start(h1, s.ConsulVIP)
+	s.Await(s.Addresses.AllOn(h1, s.VIPs...))
+	start(h2, old)
+	s.Await(s.Store.AllContend(h2))
+	s.Settled()
+	s.RestartClient()
+	tenure := s.Tenure(owner)
+	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
+		s.Signal(tenure.Process, signal)
+		s.Await(scene.Ended(tenure.Process))
+		tenure.Process = start(h1, s.ConsulVIP)
+		s.Await(scene.InState(tenure.Process, "active"))
+		s.Pass(scene.Calm)
+		tenure.Unbroken()
+	}
+	t.Log("two adoptions:", s.Pinger.Report())
+
+	session := s.Store.Session()
+	s.Signal(tenure.Process, syscall.SIGINT)
+	s.Exits(tenure.Process, 0, scene.Soon)
+	older := start(h1, old)
+	s.Await(scene.Mentions(older, "removed an address left by a previous process"))
+	s.OwnedAnew(session)
+	s.Settled()
+	s.Running(older, s.InstanceOn(h2))
+	t.Log("an older successor:", s.Pinger.Report())
 }
 
 func counted(n, want int) error {

@@ -26,7 +26,7 @@ const sooner = "[Service]\nWatchdogSec=4\n"
 func boot(s *scene.Scene, h *lab.Host, secrets string) *scene.System {
 	s.T.Helper()
 	b := &scene.System{Scene: s, Host: h, Dir: filepath.Join(h.Dir, "etc")}
-	b.Configure(s.HCL(scene.Config{}))
+	b.Configure(s.HCL(scene.ByDefault))
 	file, err := filepath.Abs(scene.UnitFile)
 	s.NoError(err)
 	quick, err := h.WriteFile("quick.conf", []byte(sooner))
@@ -110,6 +110,7 @@ func TestSystemd(t *testing.T) {
 	b2 := boot(s.Scene, s.Servers[1], secrets)
 	s.Await(s.Store.MemberOn(b2.Host))
 	reloads(b1)
+	getsNewToken(s, b1, filepath.Join(secrets, "token"))
 	restarts(b1, "KILL")
 	restarts(b1, "STOP")
 	owner, other := b1, b2
@@ -126,15 +127,33 @@ func TestSystemd(t *testing.T) {
 	other.Does("systemctl", "poweroff")
 	s.Await(s.OwnedBy(owner.Host))
 
-	bootWithoutCredentials(s.Scene, s.Servers[2], secrets)
-	s.Await(s.Store.MemberOn(s.Servers[2]))
+	old := bootWithoutCredentials(s.Scene, s.Servers[2], secrets)
+	s.Await(s.Store.MemberOn(old.Host))
+	owner.Does("systemctl", "stop", scene.Unit)
+	s.Await(s.OwnedBy(old.Host))
+	owner.Does("systemctl", "start", scene.Unit)
+	s.Await(s.Store.MemberOn(owner.Host))
+	restartHandsOver(old, owner, "stopped by signal: terminated")
+}
+
+// getsNewToken restarts the owner with another token, which systemd passes on only at a start. Nothing moves.
+func getsNewToken(s *scene.Access, b *scene.System, file string) {
+	s.T.Helper()
+	_, token := s.Grant(scene.Example(s.T.T, "acl-policy.hcl"))
+	s.NoError(os.WriteFile(file, []byte(token.SecretID), 0o600)) // in place, because the file is mounted
+	session, events := s.Store.Session(), s.Addresses.Monitor(b.Host)
+	b.Does("systemctl", "restart", scene.Unit)
+	s.Await(b.Logs("address adopted"))
+	s.Equal(token.SecretID, b.Does("cat", "/proc/"+b.MainPID()+"/root/run/credentials/"+scene.Unit+"/token"), "the token of the new process")
+	s.Equal(session, s.Store.Session())
+	s.Holds(scene.Removed(events, s.VIP, false))
 }
 
 // after239 finds the settings of the unit that came after systemd 239, which ignores them.
-var after239 = regexp.MustCompile(`(?m)^(ExecCondition|ProtectClock|ProtectHostname|ProtectKernelLogs|ProtectProc|RestrictSUIDSGID)=.*\n`)
+var after239 = regexp.MustCompile(`(?m)^(ExecCondition|ProtectClock|ProtectHostname|ProtectKernelLogs|ProtectProc|RestartKillSignal|RestrictSUIDSGID)=.*\n`)
 
 // bootWithoutCredentials boots a host with the unit as RHEL 8 reads it, and passes the secrets as the manual says for that.
-func bootWithoutCredentials(s *scene.Scene, h *lab.Host, secrets string) {
+func bootWithoutCredentials(s *scene.Scene, h *lab.Host, secrets string) *scene.System {
 	s.T.Helper()
 	b := &scene.System{Scene: s, Host: h}
 	b.Boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/run/secrets": secrets})
@@ -153,6 +172,7 @@ func bootWithoutCredentials(s *scene.Scene, h *lab.Host, secrets string) {
 	for _, secret := range []string{"/etc/consul-vip.token", "/etc/consul-vip-tls/client-key.pem"} {
 		fails(b, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "cat", secret)
 	}
+	return b
 }
 
 // waiting finds the status of an agent that waits for Consul.
@@ -207,7 +227,9 @@ func reloads(b *scene.System) {
 	b.Configure(`vip "nowhere" {}`)
 	fails(b, "systemctl", "reload", scene.Unit)
 	b.Scene.Owns(b.Host)
-	b.Configure(b.Scene.HCL(scene.Config{VIP: "priority = 50"}))
+	c := scene.ByDefault
+	c.VIP = "priority = 50"
+	b.Configure(b.Scene.HCL(c))
 	b.Does("systemctl", "reload", scene.Unit)
 	b.Scene.Await(b.Logs("configuration reloaded"))
 	b.Scene.Owns(b.Host)

@@ -89,6 +89,9 @@ func GroupBlock(name, lines string, vips ...netip.Addr) string {
 	return text + "}\n"
 }
 
+// Restartable is the variable of the shipped unit that makes SIGINT a planned restart.
+const Restartable = "RESTART_KILL_SIGNAL=SIGINT"
+
 // KeepLine makes the owner of an address keep it while Consul is away.
 const KeepLine = `on_outage = "keep"`
 
