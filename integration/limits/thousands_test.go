@@ -2,8 +2,9 @@ package limits
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,11 +21,12 @@ const (
 
 // forMany is the configuration of the tests with a thousand addresses: an operator's. Their start keeps both processors
 // busy for seconds, and beside other labs the short times of the other tests would end the sessions.
-var forMany = scene.Config{SessionTTL: scene.DefaultSessionTTL, DeadMan: scene.ByDefault.DeadMan, Consul: scene.ByDefault.Consul}
+var forMany = scene.Config{SessionTTL: scene.DefaultSessionTTL, DeadMan: scene.ByDefault.DeadMan, Consul: scene.ByDefault.Consul, Env: []string{scene.Restartable}}
 
 // TestThousandsOfAddresses starts three instances at once with many addresses. All come
-// up, however long it takes, and no process ends. One is killed, and the next one adopts its share. The observer can ask for each address only
-// rarely, but it also asks whenever a host begins to announce one, as a second owner would.
+// up, however long it takes, and no process ends. Then one is restarted and one is killed, and the next processes adopt
+// their shares. The observer can ask for each address only rarely, but it also asks whenever a host begins to announce
+// one, as a second owner would.
 func TestThousandsOfAddresses(t *testing.T) {
 	n := scene.NumberOf(t, addressesEnv, 1000)
 	scene.Tries(t, func(t *testing.T) {
@@ -36,18 +38,37 @@ func TestThousandsOfAddresses(t *testing.T) {
 		}
 		s.AwaitWithin(scene.Soon+time.Duration(n)*eachUp, allUp(s, procs))
 		t.Logf("%d addresses up after %v: %v", n, time.Since(began), spread(s))
-		replaced := time.Now()
-		hosts := s.Addresses.Hosts()
-		s.NoError(procs[0].Kill())
-		procs[0] = s.Start(procs[0].Host, forMany)
+		procs[0] = adopts(s, procs[0], syscall.SIGINT)
+		procs[1] = adopts(s, procs[1], syscall.SIGKILL)
 		stayUp(s, procs)
-		if !maps.Equal(hosts, s.Addresses.Hosts()) {
-			s.Missed("a new process to adopt its addresses", replaced, replaced.Add(scene.DefaultCheckTTL))
-		}
 		for _, vip := range s.VIPs {
 			s.NotEmpty(s.Wire.Announced(vip), "announcements of %s that the observer has heard", vip)
 		}
 	})
+}
+
+// adopts ends a process by a signal, and returns the next one, which must have adopted every address of the host.
+func adopts(s *scene.Scene, old *lab.Process, signal syscall.Signal) *lab.Process {
+	s.T.Helper()
+	share := 0
+	for _, h := range s.Addresses.Hosts() {
+		if h == old.Host {
+			share++
+		}
+	}
+	began := time.Now()
+	s.Signal(old, signal)
+	s.Await(scene.Ended(old))
+	p := s.Start(old.Host, forMany)
+	adopted := func() int { return strings.Count(p.String(), `"reason":"address adopted"`) }
+	for adopted() < share && time.Since(began) < scene.DefaultCheckTTL {
+		s.Pass(100 * time.Millisecond)
+	}
+	if adopted() < share {
+		s.Missed(fmt.Sprintf("%s to adopt %d addresses, not %d,", p.Host.Name, share, adopted()), began, time.Now())
+	}
+	s.T.Logf("%d addresses adopted %v after the signal %q", share, time.Since(began), signal)
+	return p
 }
 
 // stayUp requires that the instances refresh all addresses: these outlast a lifetime.
