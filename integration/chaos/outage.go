@@ -66,11 +66,11 @@ func (r *run) keepThrough(ctx context.Context, g Group) (noTarget map[int]bool, 
 	faults.Go(func() { noTarget, err = r.allFaults(ctx, g) })
 	_ = lab.Sleep(ctx, movesEnd)
 	owners := make(map[*node]*lab.Process)
-	for _, host := range r.watch.pin(r.keeping()) {
+	for _, host := range r.watch.pin(r.keeping(), "an outage") {
 		n := r.lab.nodeOf(host)
 		owners[n] = n.instance.Running()
 	}
-	defer r.watch.pin(nil)
+	defer r.watch.pin(nil, "")
 	faults.Wait()
 	r.watch.unpin(preempting())
 	err = errors.Join(err, r.settle(ctx))
@@ -92,11 +92,11 @@ func preempting() (addrs []netip.Addr) {
 	return addrs
 }
 
-// pin requires that exactly these addresses stay where they are, and returns their hosts.
-func (w *watch) pin(addrs []netip.Addr) (hosts []string) {
+// pin requires that exactly these addresses stay where they are during an event, and returns their hosts.
+func (w *watch) pin(addrs []netip.Addr, during string) (hosts []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.pinned = make(map[netip.Addr]string)
+	w.pinned, w.pinnedIn = make(map[netip.Addr]string), during
 	for _, vip := range addrs {
 		if bound := w.bound[vip]; len(bound) == 1 {
 			w.pinned[vip] = bound[0]
@@ -117,7 +117,7 @@ func (w *watch) unpin(addrs []netip.Addr) {
 func (w *watch) checkPinned() {
 	for vip, host := range w.pinned {
 		if !slices.Contains(w.bound[vip], host) {
-			w.violated("kept", "%s has left %s in an outage", vip, host)
+			w.violated("kept", "%s has left %s in %s", vip, host, w.pinnedIn)
 			delete(w.pinned, vip)
 		}
 	}

@@ -142,6 +142,8 @@ func (r *run) group(ctx context.Context, g Group) error {
 	switch {
 	case g.outageAlone():
 		play = r.keepThrough
+	case g.promptAlone():
+		play = r.adoptThrough
 	case g.serviceLeavesAlone():
 		play = r.followService
 	}

@@ -176,6 +176,9 @@ func (f Fault) String() string {
 	if f.Kind == Pin {
 		s += " to h" + fmt.Sprint(f.Host+1)
 	}
+	if f.prompt() {
+		s += " with a prompt start"
+	}
 	if f.Lasts > 0 {
 		s += " for " + f.Lasts.String()
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -76,6 +77,26 @@ func TestScheduleWithFailovers(t *testing.T) {
 	require.Equal(t, o.faults, number)
 	require.Greater(t, inOutage, 10)
 	require.Positive(t, leaders)
+}
+
+func TestScheduleWithRestarts(t *testing.T) {
+	o := options{world: lab.Clients, keep: true, seed: 1, faults: 1000}
+	seen := map[string]int{}
+	for _, g := range o.schedule() {
+		first, last := g.Faults[0], g.Faults[len(g.Faults)-1]
+		switch {
+		case !last.prompt():
+		case g.promptAlone():
+			seen["alone"]++
+		case kinds[first.Kind].outage():
+			seen["in an outage"]++
+		case slices.Contains(handovers, first.Kind) && last.VIP == first.VIP && last.After < 20*time.Millisecond:
+			seen["in a handover"]++
+		}
+	}
+	for _, when := range []string{"alone", "in an outage", "in a handover"} {
+		require.Greater(t, seen[when], 3, "prompt restarts %s", when)
+	}
 }
 
 // TestKindsOf has a fault of the addresses' link alone only where Consul has another.

@@ -29,14 +29,15 @@ type watch struct {
 	keeping  []netip.Addr // those with on_outage = "keep"
 	violated reportViolation
 
-	mu      sync.Mutex // guards all following fields
-	answers map[netip.Addr]*answers
-	gaps    []gap                   // that have ended
-	bound   map[netip.Addr][]string // names of the hosts
-	pinned  map[netip.Addr]string   // hosts that an address must not leave
-	consul  consulState
-	known   bool          // consul is up to date
-	used    map[int]usage // by process ID, when the process had first settled
+	mu       sync.Mutex // guards all following fields
+	answers  map[netip.Addr]*answers
+	gaps     []gap                   // that have ended
+	bound    map[netip.Addr][]string // names of the hosts
+	pinned   map[netip.Addr]string   // hosts that an address must not leave
+	pinnedIn string                  // what it must not leave them in
+	consul   consulState
+	known    bool          // consul is up to date
+	used     map[int]usage // by process ID, when the process had first settled
 }
 
 func newWatch(l *chaosLab, g *grace, keeping []netip.Addr, violated reportViolation) *watch {
@@ -252,7 +253,7 @@ func (w *watch) checkUsage() {
 	defer w.mu.Unlock()
 	for _, n := range w.lab.nodes {
 		p := n.instance.Running()
-		if p == nil || len(p.Logged("session created")) == 0 {
+		if p == nil || len(p.Logged("session created"))+len(p.Logged("adopted the session of the previous process")) == 0 {
 			continue // it does not yet use all that it needs
 		}
 		now, err := usageOf(p.PID())
