@@ -100,10 +100,10 @@ func TestWhichSessionIsAdopted(t *testing.T) {
 	}{
 		"nothing is served":        {func(e *estate) { e.expired = true }, false},
 		"another TTL":              {func(e *estate) { e.ttl = 2 * ttl }, false},
-		"the last crash allowed":   {func(e *estate) { e.member.Adoptions = minuteOf(maxCrashes - 1) }, true},
-		"one more":                 {func(e *estate) { e.member.Adoptions = minuteOf(maxCrashes) }, false},
+		"the last crash allowed":   {func(e *estate) { e.member.Adoptions = minuteOf(3) }, true},
+		"one more":                 {func(e *estate) { e.member.Adoptions = minuteOf(4) }, false},
 		"crashes of long ago":      {func(e *estate) { e.member.Adoptions = []int64{1, 2, 3, 4, 5} }, true},
-		"a restart after too many": {func(e *estate) { e.member.Adoptions, e.member.Restarts = minuteOf(maxCrashes), true }, true},
+		"a restart after too many": {func(e *estate) { e.member.Adoptions, e.member.Restarts = minuteOf(4), true }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			succeeding(t, test.change, func(b *instance, legacy *Legacy, session string) {
@@ -157,7 +157,7 @@ func TestSecondAdopterEndsTheSession(t *testing.T) {
 		b.process.Settle()
 		sleep(time.Second)
 		m := b.ownKey()
-		m.Adoptions = adoptionsAfter(m, b.process.Now())
+		m.Adoptions = append(m.Adoptions, b.process.Now().Milliseconds())
 		_, err := b.process.commit(b.t.Context(), consul.Enroll("p/.members/h1", m.Encode(), session))
 		require.NoError(t, err)
 		require.ErrorIs(t, h.ends(SessionLost), errAdoptedByOther)

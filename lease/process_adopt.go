@@ -7,18 +7,13 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/crashloop"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-const (
-	// adoptTime is how long a new process tries to adopt a session. With the default check_ttl, little is left of one by then.
-	adoptTime = 3 * time.Second
-	// A session is adopted after at most maxCrashes crashes within crashWindow. Otherwise a process that keeps crashing
-	// would keep its locks for ever.
-	maxCrashes  = 4
-	crashWindow = time.Minute
-)
+// adoptTime is how long a new process tries to adopt a session. With the default check_ttl, little is left of one by then.
+const adoptTime = 3 * time.Second
 
 // A refusal is why a session is not adopted. Another try would not help.
 type refusal string
@@ -122,13 +117,13 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (*session, error)
 		return nil, err
 	}
 	legacy.Locks, legacy.Planned = locks, legacy.Planned || m.Restarts
-	adoptions := adoptionsAfter(m, k.now())
+	adoptions := crashloop.Add(m.Adoptions, k.now(), m.Restarts)
 	switch {
 	case !served:
 		return nil, errNothingServed
 	case previous.TTL != k.cfg.SessionTTL || previous.Check != k.check.id:
 		return nil, errOtherSession
-	case len(adoptions) > maxCrashes:
+	case crashloop.Is(adoptions):
 		return nil, errCrashLoop
 	}
 	m.Adoptions, m.Restarts, m.Version, m.Moves = adoptions, false, k.cfg.Version, true
@@ -167,15 +162,6 @@ func (k *Keeper) previousSession(ctx context.Context, m state.Member) (consul.Se
 		return consul.Session{}, err
 	}
 	return k.ownSession(ctx, m.Session, m)
-}
-
-// adoptionsAfter returns [state.Member].Adoptions after one more at the time now. A planned restart clears the count.
-func adoptionsAfter(m state.Member, now time.Duration) []int64 {
-	recent := slices.DeleteFunc(slices.Clone(m.Adoptions), func(at int64) bool {
-		age := now - time.Duration(at)*time.Millisecond
-		return m.Restarts || age < 0 || age > crashWindow
-	})
-	return append(recent, now.Milliseconds())
 }
 
 // continueSession writes the member key m, which counts this adoption, before it does anything that prolongs the session.

@@ -25,7 +25,7 @@ var restartMutations = []mutation{
 	{
 		"a process that keeps crashing keeps its session",
 		"lease/process_adopt.go",
-		"case len(adoptions) > maxCrashes:", "case false:",
+		"case crashloop.Is(adoptions):", "case false:",
 		"keeps crashing", "^crash loop$",
 	},
 	{
