@@ -283,6 +283,10 @@ func (j *judge) noteOwnMove(addr netip.Addr, a *judged) {
 	if index == a.ownRecord {
 		return
 	}
+	if j.c.leavesForCoverage(addr) {
+		a.ownRecord = index
+		return
+	}
 	// An attempt at an address that no host can serve changes the shares for a second, and longer if Consul is late.
 	delay := j.c.vipOf(addr).PreemptDelay
 	attempts := j.c.nuisances.has(unservable) && delay > 0 && delay <= sec+2*j.c.nuisances.consulDelay()
@@ -312,7 +316,26 @@ func (j *judge) awaitServed() {
 
 // isOwnMove reports whether an owner has begun to hand an address to a better placed host, or to the rest of its group.
 func isOwnMove(r state.Record) bool {
-	return r.State == state.RecordHandover && (r.Reason == state.ErrPreempted.Error() || r.Reason == state.ErrApart.Error())
+	reasons := []string{state.ErrPreempted.Error(), state.ErrApart.Error(), state.ErrPartial.Error()}
+	return r.State == state.RecordHandover && slices.Contains(reasons, r.Reason)
+}
+
+// leavesForCoverage reports whether an address has just left for a host that can serve more of its group, and had no part
+// of it. That needs a fault. A group that was apart has to gather, whichever reason the record gives.
+func (c *cluster) leavesForCoverage(addr netip.Addr) (leaves bool) {
+	r, group := c.ledger.lock(c.keys.Lock(addr.String())).Record, c.groupOf(addr)
+	partial := r.Reason == state.ErrPartial.Error() || (r.Moved != nil && r.Moved.Reason == state.ErrPartial.Error())
+	to := c.named(r.Node)
+	if !partial || to == nil {
+		return partial
+	}
+	c.locked(func() {
+		leaves = !slices.ContainsFunc(group, func(other netip.Addr) bool {
+			a := to.kernel.addresses[other]
+			return a != nil && c.log.elapsed()-a.added > 2*settleStep // else it came with this move
+		})
+	})
+	return leaves
 }
 
 // every calls do at an interval until stop closes.
