@@ -184,6 +184,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		}
 	case kindHolding, kindGiveWay:
 		d.standby.quietUntil, d.standby.vetoed = from.at.Add(holderQuiet), false
+		d.messenger.holder = from.mac
 	case kindBid:
 		if outbids(from, self) {
 			d.standby.quietUntil = later(d.standby.quietUntil, from.at.Add(bidderQuiet))

@@ -21,6 +21,7 @@ const suspectTime = 10 * time.Second
 type messenger struct {
 	deputy *Deputy
 	sentAt time.Time
+	holder net.HardwareAddr // has signalled last that it has the lock; it may have joined since the keys were read
 
 	suspect     net.HardwareAddr // has answered a probe, but no request since; nil: none
 	suspectedAt time.Time
@@ -68,6 +69,7 @@ func (m *messenger) recipients() []net.HardwareAddr {
 	if owner := d.otherOwner.Load(); owner != nil { // the keys may be older than its MAC
 		add(owner.mac)
 	}
+	add(m.holder)
 	add(m.suspect)
 	return macs
 }

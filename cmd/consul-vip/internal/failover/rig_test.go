@@ -82,6 +82,7 @@ type world struct {
 	answering   []byte        // the other hosts whose kernels have the address
 	answerTakes time.Duration // until their answers arrive
 	remembered  byte          // the host in whose name the switch answers broadcasts; 0: none
+	dropping    bool          // the switch drops broadcasts
 	reply       *signal       // of h3, to each signal of the holder
 	suspended   time.Duration
 
@@ -356,8 +357,21 @@ func (s *segment) SendSignal(_ context.Context, _ netip.Addr, sig announcer.Sign
 	return nil
 }
 
+// SendSignalTo matters only where the broadcast has not arrived.
+func (s *segment) SendSignalTo(_ context.Context, _ netip.Addr, _ announcer.Signal, to net.HardwareAddr) error {
+	s.r.with(func() {
+		if n := to[len(to)-1]; s.r.dropping && slices.Contains(s.r.answering, n) {
+			s.r.claim(n, false)
+		}
+	})
+	return nil
+}
+
 // answer lets the switch and the kernels that have the address answer a broadcast.
 func (s *segment) answer() {
+	if s.r.seen().dropping {
+		return
+	}
 	deliver := func() {
 		s.r.with(func() {
 			if s.r.remembered != 0 {

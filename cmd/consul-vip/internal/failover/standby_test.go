@@ -258,3 +258,17 @@ func TestBidYieldsToTheHostOfTheGroup(t *testing.T) {
 		assert.Less(t, r.untilBound(sec), bidderQuiet+oneBid, "h3 has given up")
 	})
 }
+
+// A host joins while this one has no Consul, and takes the address over. It knows this host, but no broadcast reaches it.
+func TestAsksAHolderThatHasJoinedSince(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.dropping = true })
+		r.outage()
+		r.hear(outsider, signal{kind: kindHolding})
+		r.set(func() { r.answering = []byte{outsider} })
+		r.pass(time.Minute)
+		assert.False(t, r.bound())
+		r.set(func() { r.answering = nil })
+		assert.Less(t, r.untilBound(time.Minute), 2*sec)
+	})
+}
