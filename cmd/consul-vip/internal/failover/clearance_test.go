@@ -128,12 +128,14 @@ func TestNoClearanceWithoutConsul(t *testing.T) {
 
 // A member that has just signalled may be slow to answer, so its silence must last longer.
 func TestClearanceAfterAStandIn(t *testing.T) {
-	inRig(t, func(t *testing.T, r *rig) {
-		r.set(func() { r.answering = nil })
-		r.hear(h3, signal{kind: kindServing, value: 1})
-		require.NotNil(t, <-r.awaitClearance(false))
-		assert.GreaterOrEqual(t, len(r.signals(kindHolding)), suspectProbes)
-	})
+	for _, mode := range []bool{true, false} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.set(func() { r.answering, r.standing.Mode = nil, mode })
+			r.hear(h3, signal{kind: kindServing, value: 1})
+			require.NotNil(t, <-r.awaitClearance(false))
+			assert.GreaterOrEqual(t, len(r.signals(kindHolding)), suspectProbes, "this host has the mode: %t", mode)
+		})
+	}
 }
 
 // The deputy may read the signal later than the clearance does.

@@ -226,9 +226,6 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 		}
 		return
 	}
-	if !d.On() {
-		return
-	}
 	delete(d.standby.gone, from.node)
 	switch from.said.kind {
 	case kindServing:
@@ -238,9 +235,11 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	case kindStopped:
 		d.ownerSignal = from
 	}
-	if s := d.address.Standing(); s.serves() {
+	switch s := d.address.Standing(); {
+	case !d.On(): // a member without Consul may not know that yet, so a clearance still needs its signals
+	case s.serves():
 		d.onOwnerSignal(ctx, s, from)
-	} else {
+	default:
 		d.onStandbySignal(ctx, s, from)
 	}
 }
