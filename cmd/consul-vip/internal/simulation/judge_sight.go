@@ -150,10 +150,11 @@ func (c *cluster) canServe(h *host, addr netip.Addr) bool {
 	return c.couldServe(h, addr) && (c.reachesConsul(h) || c.canStandIn(h, addr)) && !c.backsOff(h)
 }
 
-// works reports whether a host's process runs, is not stopping, and has a kernel and a link that work.
+// works reports whether a host's process runs, is not stopping, and has a kernel and a link that work. A new process
+// counts after one look of the judge, which would otherwise miss a quick restart of the only host that may serve.
 func (c *cluster) works(h *host) bool {
 	c.mu.Lock()
-	runs := h.runs() && h.process.stopped == 0 && h.process.gate.ctx.Err() == nil
+	runs := h.runs() && h.process.stopped == 0 && h.process.gate.ctx.Err() == nil && c.log.elapsed()-h.process.began > settleStep
 	c.mu.Unlock()
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
