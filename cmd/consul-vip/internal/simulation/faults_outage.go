@@ -225,7 +225,7 @@ type ending struct {
 func (c *cluster) endings(v config.VIP) []ending {
 	all := []ending{
 		{"SIGTERM", availability.Handover, terminate, atOnce + hookTimeout},
-		{"SIGKILL", availability.DeadProcess, kill, v.DeadMan + latestRemoval},
+		{"SIGKILL", availability.DeadProcess, forLong(kill), v.DeadMan + latestRemoval}, // a new process would adopt it
 		{"a pause", availability.DeadProcess, pause, v.DeadMan + latestRemoval},
 		{"the loss of the carrier", availability.DeadLink, linkDown, link.CarrierDebounce + atOnce},
 		{"a stall of the switch", availability.DeadLink, switchStalls, 5*sec + c.capDelay()}, // three silent rounds, and the rest of one
