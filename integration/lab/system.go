@@ -44,7 +44,8 @@ exec systemd-nspawn --boot --quiet --directory="$root" --volatile=overlay --regi
 const bootTarget = "[Unit]\nRequires=basic.target\nAfter=basic.target\nWants=%s\n"
 
 // Boot boots systemd on the host, with these units enabled. It sees the given files and
-// directories, by their paths there, but cannot change them. It needs the machine's own root.
+// directories, by their paths there, and can change only those whose path ends with a slash. It needs the
+// machine's own root.
 func (h *Host) Boot(ctx context.Context, files map[string]string, enabled ...string) (*System, error) {
 	s := &System{host: h, group: newGroupName()}
 	target, err := h.WriteFile(s.group+".target", fmt.Appendf(nil, bootTarget, strings.Join(enabled, " ")))
@@ -56,7 +57,11 @@ func (h *Host) Boot(ctx context.Context, files map[string]string, enabled ...str
 		"sh", "-c", bootScript, "sh", s.group, filepath.Join(h.Dir, s.group),
 		"--bind-ro=" + target + ":/etc/systemd/system/lab.target"}
 	for there, here := range files {
-		args = append(args, "--bind-ro="+here+":"+there)
+		option := "--bind-ro="
+		if strings.HasSuffix(there, "/") {
+			option = "--bind="
+		}
+		args = append(args, option+here+":"+there)
 	}
 	s.Process, err = h.Start(Command{Args: args, Env: []string{"TOPS=" + strings.Join(cgroupTops, " ")}})
 	if err != nil {

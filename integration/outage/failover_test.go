@@ -122,7 +122,7 @@ func lastHook(h *lab.Host, event string) scene.Condition {
 func TestFailoverDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	cluster := lab.Clients.Cluster()
-	cluster.Hosts = 5 // four are used up: a process that starts during an outage only waits
+	cluster.Hosts = 5 // four are used up: a stopped or killed process is not started again
 	s := scene.NewDual(t, scene.OwnLab(t, cluster))
 	startFailover(s, func(h *lab.Host) string { return failoverGroup(s, h) }, s.Servers...)
 	h1 := s.Servers[0]

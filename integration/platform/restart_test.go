@@ -78,8 +78,8 @@ func restartHandsOver(owner, standby *scene.System, reason string) {
 	owner.Does("systemctl", "restart", scene.Unit)
 	s.Await(s.Addresses.AllOn(standby.Host, s.VIPs...))
 	s.Await(s.Store.AllContend(owner.Host))
-	s.Await(owner.Logs("stopped: reason="))
-	s.Regexp("lock transferred: .*"+reason, owner.Journal("debug"))
+	s.Await(owner.Logs("lock transferred"))
+	s.Regexp("lock transferred.*"+reason, owner.Journal("debug"))
 }
 
 // TestRestartBesideARelease restarts and kills the owner beside a member of 0.4.0, which sees no new owner. Then a process

@@ -24,14 +24,19 @@ type System struct {
 	Dir   string // of the configuration
 }
 
-// BootShipped boots a host that runs the unit exactly as it is shipped, with a configuration.
+// BootShipped boots a host that runs the unit exactly as it is shipped, with a configuration. The unit's state
+// directory outlasts the boot.
 func (s *Scene) BootShipped(h *lab.Host, hcl string) *System {
 	s.T.Helper()
 	b := &System{Scene: s, Host: h, Dir: filepath.Join(h.Dir, s.Name)}
 	b.Configure(hcl)
 	file, err := filepath.Abs(UnitFile)
 	s.NoError(err)
-	b.Boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.Dir, "/etc/systemd/system/" + Unit: file}, Unit)
+	disk := b.Dir + "-disk"
+	s.NoError(os.MkdirAll(disk, 0o700))
+	b.Boot(map[string]string{
+		"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.Dir, "/etc/systemd/system/" + Unit: file, "/var/lib/private/": disk,
+	}, Unit)
 	return b
 }
 
