@@ -12,6 +12,10 @@ services:
       CONSUL_VIP_VIPS: 10.77.0.100
       # CONSUL_VIP_VIP_PRIORITY: 10
       # CONSUL_HTTP_TOKEN_FILE: /run/secrets/consul-token
+      CONSUL_VIP_DATA_DIR: /var/lib/consul-vip
+    # With on_outage = "keep" or "failover", the agent saves there what a start without Consul needs.
+    volumes:
+      - state:/var/lib/consul-vip
     # The addresses move between the networks of the hosts.
     network_mode: host
     # Docker gives added capabilities to root only. So the container runs as root, with no
@@ -22,3 +26,5 @@ services:
     restart: always
     # It hands over its addresses and exits within 4 seconds.
     stop_grace_period: 10s
+volumes:
+  state: {}

@@ -214,6 +214,9 @@ job "consul-vip" {
           log_level = "${var.log_level}"
           log_json  = true
 
+          # For a start without Consul. The directory outlives the task, but not the allocation.
+          data_dir = "{{ env "NOMAD_ALLOC_DIR" }}/data"
+
           consul {
             prefix = "${var.prefix}"
           }

@@ -83,8 +83,9 @@ func TestJobs(t *testing.T) {
 			require.Len(t, cfg.VIPs, 2)
 			require.Equal(t, 100, cfg.VIPs[1].Priority)
 			require.Equal(t, config.DefaultPrefix, cfg.Consul.Prefix)
-			cfg = j.configure(t, map[string]string{"meta.vip_priority": "10"})
+			cfg = j.configure(t, map[string]string{"meta.vip_priority": "10", "NOMAD_ALLOC_DIR": "/alloc"})
 			require.Equal(t, 10, cfg.VIPs[1].Priority)
+			require.Equal(t, "/alloc/data", cfg.DataDir, "it must outlive the task")
 		})
 	}
 }

@@ -34,13 +34,14 @@ func compose(s *scene.Scene, h *lab.Host) *container {
     image: %s
     environment:
       CONSUL_VIP_VIPS: %q
+      CONSUL_VIP_VIP_ON_OUTAGE: keep
       CONSUL_VIP_CONSUL_PREFIX: %s
       CONSUL_VIP_CONSUL_SERVICE: %s
 `, image, s.VIP, s.Name, s.Name))
 	s.NoError(err)
 	c := &container{s, engine, []string{"--file=" + example, "--file=" + own}}
 	s.T.Cleanup(func() {
-		_, err := c.compose(context.Background(), "down")
+		_, err := c.compose(context.Background(), "down", "--volumes")
 		s.NoError(err)
 	})
 	s.Logs = append(s.Logs, func() string {
@@ -105,6 +106,11 @@ func TestDocker(t *testing.T) {
 	c1.does("kill", "-s", "HUP")
 	s.Await(c1.logs("configuration reloaded"))
 	s.Owns(h1)
+
+	s.Retry("finding the saved state in the volume", func() error {
+		_, err := c1.engine.Run(t.Context(), lab.Command{Args: []string{"test", "-s", c1.shows("{{(index .Mounts 0).Source}}") + "/state.json"}})
+		return err
+	})
 
 	c1.does("stop")
 	s.Equal("exited 0", c1.shows("{{.State.Status}} {{.State.ExitCode}}"))

@@ -21,7 +21,7 @@ import (
 func TestNomadDocker(t *testing.T) {
 	s := newJobScene(t, "consul-vip.nomad.hcl", netip.MustParseAddr("10.77.2.6"))
 	_, image := docker(s.Scene, s.Servers[0])
-	s.vars = []string{"-var=image=" + image, "-var=prefix=" + s.Name, fmt.Sprintf("-var=vips=[%q]", s.VIP)}
+	s.vars = []string{"-var=image=" + image, "-var=prefix=" + s.Name, fmt.Sprintf("-var=vips=[%q]", s.VIP), "-var=on_outage=keep"}
 	s.each("a capability is not allowed", s.capabilityNotAllowed)
 	s.submit()
 	s.ready()
@@ -29,6 +29,12 @@ func TestNomadDocker(t *testing.T) {
 	s.each("status in a container", func(t *testing.T) {
 		out := s.operate("alloc", "exec", "-job", job, "/consul-vip", "status", "-prefix="+s.Name)
 		require.Contains(t, out, s.VIP.String())
+	})
+	s.each("it saves its state", func(*testing.T) {
+		s.Retry("reading the saved state", func() error {
+			_, err := s.nomad.Run(s.T.Context(), "alloc", "fs", s.allocation(s.Servers[0]).ID, "alloc/data/state.json")
+			return err
+		})
 	})
 	s.each("its allocation is stopped", s.allocStop)
 	s.each("exit 4", s.sessionDestroyed)
