@@ -11,7 +11,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/peer"
-	"github.com/consul-vip/consul-vip/internal/clock"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -117,12 +116,18 @@ var errNewWitness = errors.New("a member has joined")
 
 // awaitNewWitness returns errNewWitness if a member joins while the proof waits for a witness, or nil when ctx ends.
 func (t *takeover) awaitNewWitness(ctx context.Context, had announcer.Witnesses) error {
-	for clock.Sleep(ctx, waitInterval) {
+	poll := time.NewTicker(waitInterval) // not a timer for each poll: a cold start has thousands of proofs
+	defer poll.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-poll.C:
+		}
 		if t.vip.waiting.holder() == waitWitness && len(t.vip.segment.witnesses("").Others) > len(had.Others) {
 			return errNewWitness
 		}
 	}
-	return nil
 }
 
 // keepers returns those of the previous owners, other than this host, that may keep the address.

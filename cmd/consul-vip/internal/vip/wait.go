@@ -47,12 +47,16 @@ const (
 	longWait = time.Second
 	// waitInterval is how often the waits are checked while there are any.
 	waitInterval = 250 * time.Millisecond
+	// intervalPerAddress lengthens that interval for thousands of addresses. A check visits them all, and they wait
+	// when the CPU is scarce, as in a cold start.
+	intervalPerAddress = 400 * time.Microsecond
 )
 
 // Waits reports the addresses that wait for long. Its timer runs only after a change, and while an address waits.
 type Waits struct {
-	timer *time.Timer
-	armed atomic.Bool
+	timer     *time.Timer
+	armed     atomic.Bool
+	addresses atomic.Int64 // at the latest check
 }
 
 func newWaits() *Waits {
@@ -64,7 +68,7 @@ func newWaits() *Waits {
 // Invalidate schedules a check, because a wait may have begun. Any goroutine may call it.
 func (w *Waits) Invalidate() {
 	if !w.armed.Swap(true) {
-		w.timer.Reset(waitInterval)
+		w.timer.Reset(max(waitInterval, time.Duration(w.addresses.Load())*intervalPerAddress))
 	}
 }
 
@@ -75,7 +79,9 @@ func (w *Waits) Due() <-chan time.Time { return w.timer.C }
 // Only the loop calls it.
 func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 	w.armed.Store(false)
+	var addresses int64
 	for v := range vips {
+		addresses++
 		reason := v.waitsFor(connected)
 		if reason != "" {
 			w.Invalidate()
@@ -84,6 +90,7 @@ func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 			v.log.Info("the address is waiting", "reason", string(reason), "waited", printable.Duration(lasted))
 		}
 	}
+	w.addresses.Store(addresses)
 }
 
 // proofWait converts the wait of a proof against these previous owners.

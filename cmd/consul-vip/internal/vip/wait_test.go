@@ -97,6 +97,24 @@ func TestALongWaitOfTheHolderIsLoggedOnceAndShown(t *testing.T) {
 	}
 }
 
+func TestThousandsOfWaitsAreCheckedLessOften(t *testing.T) {
+	for addresses, want := range map[int]time.Duration{1: waitInterval, 500: waitInterval, 5000: 2 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			f.serve(t, free, func(stop stopper) {
+				f.checkWaits(time.Minute)
+				waits := f.vip.env.Waits
+				waits.Check(slices.Values(slices.Repeat([]*VIP{f.vip}, addresses)), true)
+				waits.Invalidate()
+				began := time.Now()
+				<-waits.Due()
+				assert.Equal(t, want, time.Since(began), "%d addresses", addresses)
+				stop(stopped)
+			})
+		})
+	}
+}
+
 func TestAnUnboundAddressWaitsForItsHooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
