@@ -80,7 +80,7 @@ var scenarios = []scenario{
 		name: agentRestart, watch: restartWatch, mayStay: true, cause: restart,
 		action: "As in `systemctl restart`, a new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as from " +
 			"[its unit](../examples/consul-vip.service), and the others get SIGTERM. The run lasts 10 s.",
-		lineups: []lineup{some(standard), some(failingOver), some(defaultVRRP, fastestVRRP, consulLock{})},
+		lineups: []lineup{some(standard), once(failingOver), once(defaultVRRP, fastestVRRP, consulLock{})},
 	},
 	{
 		name: processKilled, watch: longWatch, cause: kill,
@@ -127,7 +127,7 @@ var scenarios = []scenario{
 		name: powerCut, watch: shortWatch, hostGone: true, allGone: true, cause: cutPower,
 		action: "All hosts and Consul's servers lose power, but not the gateway. The hosts return without Consul, and the time counts " +
 			"from the start of their daemons. consul-vip has a `data_dir`.",
-		lineups: []lineup{some(failingOver), some(defaultVRRP, fastestVRRP), slow(standard), slow(keeping)},
+		lineups: []lineup{some(failingOver), once(defaultVRRP, fastestVRRP), slow(standard), slow(keeping)},
 	},
 	{
 		name: "cut-off from Consul", watch: longWatch, cause: cutOff,
