@@ -15,13 +15,14 @@ type Outage struct{ began, seen time.Duration }
 
 // Note notes that the host lacks Consul now.
 func (o *Outage) Note(now time.Duration) {
-	if !o.felt(now) {
+	if !o.Felt(now) {
 		o.began = now
 	}
 	o.seen = now
 }
 
-func (o Outage) felt(now time.Duration) bool { return o.seen != 0 && now-o.seen <= rejoins }
+// Felt reports whether the host lacks Consul, or may still be without a session.
+func (o Outage) Felt(now time.Duration) bool { return o.seen != 0 && now-o.seen <= rejoins }
 
 // GivesWay reports whether the outage has lasted so long that the host must give way.
-func (o Outage) GivesWay(now time.Duration) bool { return o.felt(now) && now-o.began >= givesWayAfter }
+func (o Outage) GivesWay(now time.Duration) bool { return o.Felt(now) && now-o.began >= givesWayAfter }

@@ -207,6 +207,9 @@ func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) err
 	sight, limited := j.c.sightOf(addr, a.right, blocker)
 	down, moved := !sight.Served && sight.Servable, moves != a.moves
 	j.noteOwnMove(addr, a)
+	if j.c.outages.takeExpiry(j.c.keys.Lock(addr.String())) && !j.c.vipOf(addr).KeepOnOutage {
+		j.charge(addr, availability.LockLost, availability.MovesAlone)
+	}
 	if moved || (!sight.Served && !a.down) {
 		j.explain(addr, a)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // learns is how long a process needs Consul to learn of the other members, and of a change of the keys.
@@ -18,6 +19,7 @@ type outages struct {
 	mu      sync.Mutex // guards all following fields
 	hosts   map[*host]contact
 	effect  map[netip.Addr]bool // failover is in effect, and all hosts know that
+	expired map[string]bool     // the locks whose sessions a late report of a check has ended, until the judge asks
 	changed time.Duration       // when an operator last changed a key or a configuration
 }
 
@@ -31,7 +33,7 @@ type contact struct {
 }
 
 func newOutages() *outages {
-	return &outages{hosts: map[*host]contact{}, effect: map[netip.Addr]bool{}}
+	return &outages{hosts: map[*host]contact{}, effect: map[netip.Addr]bool{}, expired: map[string]bool{}}
 }
 
 // follow looks at the hosts.
@@ -81,6 +83,23 @@ func (o *outages) noteKey(c *cluster, key string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.changed = c.log.elapsed()
+}
+
+// noteExpiry notes a limit: a holder's check has expired during an outage, and Consul reports that just afterwards.
+func (o *outages) noteExpiry(c *cluster, change simconsul.Change, holder string) {
+	if strings.Contains(change.Reason, "-"+holder+" is critical") && o.of(c.named(holder)).outage.Felt(c.log.elapsed()) {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.expired[change.Key] = true
+	}
+}
+
+// takeExpiry reports whether that has happened to a lock since the last call.
+func (o *outages) takeExpiry(key string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	defer delete(o.expired, key)
+	return o.expired[key]
 }
 
 func (o *outages) of(h *host) contact {

@@ -67,6 +67,7 @@ func (c *cluster) changed(change simconsul.Change, before, after state.Record) {
 	c.noteMember(change)
 	c.judgeCauses(change, after)
 	c.outages.noteKey(c, change.Key)
+	c.outages.noteExpiry(c, change, before.Node)
 	i := slices.IndexFunc(c.base.VIPs, func(v config.VIP) bool { return c.keys.Lock(v.Addr().String()) == change.Key })
 	if i < 0 || change.Old == nil || change.New == nil {
 		return
