@@ -77,6 +77,10 @@ func (l *chaosLab) applyTo(ctx context.Context, f Fault, n *node) error {
 
 // applyToInstance does a fault that is a signal to the instance of a node.
 func (l *chaosLab) applyToInstance(ctx context.Context, f Fault, n *node) error {
+	if f.State != "" {
+		n.saved.spoil(f.State)
+		defer n.saved.spoil("") // there may have been no process
+	}
 	switch f.Kind {
 	case Stop:
 		return n.instance.restart(ctx, syscall.SIGTERM, f.Restart)

@@ -27,6 +27,9 @@ func (l *chaosLab) supervise(n *node, violated reportViolation) (err error) {
 			pid, output, reason := e.Process.PID(), e.Process.String(), loggedReason(e.Process.Entries())
 			l.journal.note(source, "%d exited with %d: %s", pid, e.Code, reason)
 			problems := checkExit(e, output)
+			if err := n.saved.between(); err != nil {
+				problems = append(problems, err.Error())
+			}
 			if e.Code == exitConflict {
 				problems = append(problems, l.foreign.exited(output)...)
 			}

@@ -72,6 +72,7 @@ type node struct {
 	*machine
 	command  lab.Command
 	instance instance
+	saved    savedState
 
 	onOutage   string
 	maxARPRate int
@@ -206,7 +207,8 @@ func (l *chaosLab) newNode(m *machine) (*node, error) {
 		return nil, err
 	}
 	command := l.AgentCommand(file)
-	command.Env = append(command.Env, "RESTART_KILL_SIGNAL=SIGINT")
+	n.saved.dir = n.Dir
+	command.Env = append(command.Env, "RESTART_KILL_SIGNAL=SIGINT", "STATE_DIRECTORY="+n.saved.dir) // as in the shipped unit
 	switch group, err := lab.NewCgroup(lab.AnyCPU); {
 	case err == nil:
 		l.groups = append(l.groups, group)

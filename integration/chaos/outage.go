@@ -50,14 +50,14 @@ func (l *chaosLab) downIn(f Fault) (harms []*refcount) {
 	return harms
 }
 
-// outageAlone reports whether a group has a long outage, and harms nothing but Consul.
+// outageAlone reports whether a group has a long outage, and harms nothing else that a kept address needs.
 func (g Group) outageAlone() bool {
 	return slices.ContainsFunc(g.Faults, func(f Fault) bool { return kinds[f.Kind].outage() }) &&
-		!slices.ContainsFunc(g.Faults, func(f Fault) bool { return kinds[f.Kind].target != consul })
+		!slices.ContainsFunc(g.Faults, func(f Fault) bool { return kinds[f.Kind].target != consul && (!f.prompt() || f.State != "") })
 }
 
 // keepThrough is allFaults for an outage alone. Kept addresses must stay on their hosts until all has settled, and
-// the processes of those hosts must not end.
+// the processes of those hosts must not end by themselves.
 func (r *run) keepThrough(ctx context.Context, g Group) (noTarget map[int]bool, err error) {
 	if err := r.settle(ctx); err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (r *run) keepThrough(ctx context.Context, g Group) (noTarget map[int]bool, 
 	r.watch.unpin(preempting())
 	err = errors.Join(err, r.settle(ctx))
 	for n, p := range owners {
-		if n.instance.Running() != p {
+		if n.instance.Running() != p && !slices.ContainsFunc(g.Faults, Fault.prompt) {
 			r.violated("kept", "the process on %s has ended in an outage", n.Name)
 		}
 	}

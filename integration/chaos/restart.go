@@ -23,7 +23,8 @@ var (
 // prompt reports whether a fault is a restart that must move nothing.
 func (f Fault) prompt() bool { return slices.Contains(restarts, f.Kind) && f.Restart <= promptly }
 
-// withRestarts adds a restart to half of the handovers and outages that come alone, and makes most restarts prompt.
+// withRestarts adds a restart to half of the handovers and outages that come alone. It makes most restarts prompt, and
+// spoils the saved state in a third of them.
 func (o options) withRestarts(groups []Group) []Group {
 	s := &scheduler{kinds: restarts, r: rand.New(rand.NewPCG(o.seed, 3))}
 	for i := range groups {
@@ -39,8 +40,15 @@ func (o options) withRestarts(groups []Group) []Group {
 			g.Faults = append(g.Faults, added)
 		}
 		for j := range g.Faults {
-			if f := &g.Faults[j]; slices.Contains(restarts, f.Kind) && s.r.IntN(3) > 0 {
+			f := &g.Faults[j]
+			if !slices.Contains(restarts, f.Kind) {
+				continue
+			}
+			if s.r.IntN(3) > 0 {
 				f.Restart = s.between(0, promptly)
+			}
+			if o.keep && s.r.IntN(3) == 0 {
+				f.State = spoilages[s.r.IntN(len(spoilages))]
 			}
 		}
 	}

@@ -152,6 +152,8 @@ type Fault struct {
 	Lasts time.Duration
 	// Restart is how long the scheduler waits before it starts a process again.
 	Restart time.Duration
+	// State is what happens to the saved state meanwhile.
+	State spoilage
 	// Other selects the second of two variants: a forged reply instead of a request, a
 	// lower priority instead of a higher one.
 	Other bool
@@ -178,6 +180,9 @@ func (f Fault) String() string {
 	}
 	if f.prompt() {
 		s += " with a prompt start"
+	}
+	if f.State != "" {
+		s += fmt.Sprintf(" (saved state %s)", f.State)
 	}
 	if f.Lasts > 0 {
 		s += " for " + f.Lasts.String()

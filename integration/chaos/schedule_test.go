@@ -80,10 +80,13 @@ func TestScheduleWithFailovers(t *testing.T) {
 }
 
 func TestScheduleWithRestarts(t *testing.T) {
-	o := options{world: lab.Clients, keep: true, seed: 1, faults: 1000}
+	o := options{world: lab.Clients, keep: true, seed: 1, faults: 2000}
 	seen := map[string]int{}
 	for _, g := range o.schedule() {
 		first, last := g.Faults[0], g.Faults[len(g.Faults)-1]
+		if kinds[first.Kind].outage() {
+			seen[string(last.State)]++
+		}
 		switch {
 		case !last.prompt():
 		case g.promptAlone():
@@ -96,6 +99,9 @@ func TestScheduleWithRestarts(t *testing.T) {
 	}
 	for _, when := range []string{"alone", "in an outage", "in a handover"} {
 		require.Greater(t, seen[when], 3, "prompt restarts %s", when)
+	}
+	for _, how := range spoilages {
+		require.Positive(t, seen[string(how)], "%s states in an outage", how)
 	}
 }
 
