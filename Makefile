@@ -232,7 +232,7 @@ install: $(BIN) ## install the binary, the systemd unit, the manual, the complet
 	install -D -m 644 packaging/completions/consul-vip.bash '$(INSTALL_TO)/share/bash-completion/completions/consul-vip'
 	install -D -m 644 -t '$(INSTALL_TO)/share/fish/vendor_completions.d' packaging/completions/consul-vip.fish
 	install -D -m 644 -t '$(INSTALL_TO)/share/zsh/site-functions' packaging/completions/_consul-vip
-	install -D -m 644 -t '$(INSTALL_TO)/share/doc/consul-vip/examples' examples/*.hcl examples/*.conf
+	install -D -m 644 -t '$(INSTALL_TO)/share/doc/consul-vip/examples' examples/*.hcl examples/*.conf examples/*.sh
 	@echo 'To run the service, write /etc/consul-vip/*.hcl, then: systemctl daemon-reload && systemctl enable --now consul-vip'
 
 deps: ## install the Debian packages that the tests need

@@ -29,8 +29,8 @@ type tree struct {
 }
 
 // examples match the files that show how to use the program.
-var examples = []string{"examples/*.hcl", "examples/*.conf", "examples/*.yml", "examples/*.json", "examples/cloud/*", "nomad/*.hcl",
-	"packaging/pack/*.hcl", "packaging/pack/templates/*"}
+var examples = []string{"examples/*.hcl", "examples/*.conf", "examples/*.yml", "examples/*.json", "examples/*.sh", "examples/cloud/*",
+	"nomad/*.hcl", "packaging/pack/*.hcl", "packaging/pack/templates/*"}
 
 // add adds a file.
 func (t *tree) add(name string, mode fs.FileMode, data []byte) {
