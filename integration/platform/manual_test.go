@@ -17,10 +17,18 @@ type codeBlock struct{ language, text string }
 
 var fenced = regexp.MustCompile("(?s)```(\\w+)\n(.*?)\n```")
 
-// codeBlocks returns the blocks of a page below docs that name their language.
+// codeBlocks returns the blocks of a page below docs that name their language. With "PAGE#HEADING" it returns those
+// of one section, up to the next heading of the second level.
 func codeBlocks(t *testing.T, name string) (blocks []codeBlock) {
 	t.Helper()
-	for _, found := range fenced.FindAllStringSubmatch(scene.ReadFile(t, "../..", "docs", name), -1) {
+	file, heading, isSection := strings.Cut(name, "#")
+	text := scene.ReadFile(t, "../..", "docs", file)
+	if isSection {
+		_, rest, found := strings.Cut(text, "## "+heading+"\n")
+		require.True(t, found, "%s lacks the heading %q", file, heading)
+		text, _, _ = strings.Cut(rest, "\n## ")
+	}
+	for _, found := range fenced.FindAllStringSubmatch(text, -1) {
 		blocks = append(blocks, codeBlock{found[1], found[2]})
 	}
 	return blocks

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
 // keepalivedConfig is what the load balancers have before the recipe, but for the priority.
@@ -40,9 +41,7 @@ func TestRecipeHAProxy(t *testing.T) {
 	r.writes("/etc/consul-vip/vip.hcl")
 	r.writes("/etc/systemd/system/consul-vip.service.d/site.conf")
 	r.runs("consul-vip validate", h1, h2)
-	r.runs("systemctl disable --now keepalived", h2)
-	r.sees("consul-vip members", `(?m)^h2 +alive +\S+ +no[ -]*$`, h2)
-	r.moves("the switch from keepalived", web, r.byCommand("consul-vip unpin"))
+	r.migrates(h1, h2, web)
 	r.sees("consul-vip doctor", `10.77.0.100 +held .* h1:100 h2:100`, h1, h2)
 	p := r.addsAlerts(r.bootInstalled(r.Observer), "web")
 
@@ -57,4 +56,18 @@ func TestRecipeHAProxy(t *testing.T) {
 
 	dead, _ := r.moves("a power cut", web, r.cutsPower)
 	r.Await(p.fires("ConsulVIPInstanceDown", dead.Host.Name))
+}
+
+// migrates follows docs/keepalived.md while keepalived has the address on the owner. No agent may have to start twice.
+func (r *recipe) migrates(owner, standby *scene.System, v visitor) {
+	r.T.Helper()
+	defer r.follows("keepalived.md#Migrate without downtime")()
+	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
+	r.runs("systemctl disable --now keepalived", standby)
+	r.sees("consul-vip members", `(?m)^h2 +alive +\S+ +no[ -]*$`, standby)
+	r.moves("the switch from keepalived", v, r.byCommand("consul-vip unpin"))
+	r.env = nil
+	for _, b := range r.systems {
+		r.Equal("NRestarts=0\n", b.Does("systemctl", "show", "--property=NRestarts", scene.Unit), "on %s", b.Host.Name)
+	}
 }

@@ -137,9 +137,18 @@ func (r *recipe) sees(begins, want string, on ...*scene.System) {
 	}
 }
 
+// follows turns to a section of another page, until the returned function is called.
+func (r *recipe) follows(section string) (back func()) {
+	r.T.Helper()
+	page := r.page
+	r.page = openPage(r.T.T, section)
+	return func() { r.page = page }
+}
+
 // createsTokens creates the policy and a token for each host. Nothing later has Consul's management token.
 func (r *recipe) createsTokens() {
 	r.T.Helper()
+	defer r.follows("consul.md#Tokens")()
 	r.env = []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}
 	r.sees("consul acl policy create", `Name: +consul-vip`, r.systems[0])
 	r.sees("install -m 600", `^$`, r.systems...)
@@ -162,9 +171,15 @@ var alertDelay = regexp.MustCompile(`(?m)^( +for:) \w+$`)
 // intervals and the delays of the alerts are shorter than the page has them.
 func (r *recipe) addsAlerts(b *scene.System, cluster string) *prometheus {
 	r.T.Helper()
+	defer r.follows("telemetry.md#Fixed targets")()
 	const config = "/etc/prometheus/prometheus.yml"
+	settings, target, _ := strings.Cut(r.page.file(config), "static_configs:\n")
+	settings += "static_configs:\n"
+	for _, h := range r.Servers {
+		settings += strings.NewReplacer("10.77.0.11", h.ConsulAddr.String(), "h1", h.Name, "web", cluster).Replace(target)
+	}
 	write(b, "/etc/prometheus/consul-vip.rules.yml", alertDelay.ReplaceAllString(scene.Example(r.T.T, "alerts.yml"), "$1 2s"))
-	write(b, config, strings.ReplaceAll(r.page.file(config), "_interval: 15s", "_interval: 1s"))
+	write(b, config, strings.ReplaceAll(settings, "_interval: 15s", "_interval: 1s"))
 	r.runs("promtool check config", b)
 	p := prometheusOn(r.Scene, b.Host, cluster)
 	r.AwaitWithin(2*scene.Soon, p.says(`count by (instance) (consul_vip_members{cluster=%q})`, r.onEveryHost(1)))
