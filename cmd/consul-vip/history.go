@@ -33,6 +33,7 @@ func (c *historyCommand) Help() string {
     requested     an operator has moved, released or pinned the address
     drain         the owner was drained
     stop          the owner's agent was stopped
+    restart       the owner's agent was restarted, and nothing moved
     dead-process  the owner's agent was killed or frozen, and its host answered
     dead-host     the owner's host did not answer
     lost-link     the owner's link went down, or led nowhere
@@ -43,6 +44,7 @@ func (c *historyCommand) Help() string {
     outage        Consul did not answer
     ranking       a better placed member or the address's group took it
     reload        the configuration has changed
+    failure       the kernel refused a request, or the agent failed
     vacant        the address had no owner
     unknown       no member knows
 
