@@ -207,8 +207,7 @@ groups:
           description: >-
             The agent of {{ $labels.cluster }} on {{ $labels.instance }} serves {{ $labels.vip }}
             without its lock, because Consul does not answer. If that host fails now, the address
-            goes down, unless on_outage is "failover". Bring Consul back, and do not restart
-            consul-vip meanwhile.
+            goes down, unless on_outage is "failover". Bring Consul back.
 
       - alert: ConsulVIPConsulErrors
         expr: sum by (cluster, instance) (increase(consul_vip_consul_errors_total[5m])) > 0

@@ -137,7 +137,7 @@ func (l *link) parseAttr(typ uint16, value []byte) {
 		l.mtu = int(attrUint32(value))
 	case unix.IFLA_ADDRESS:
 		l.mac = value
-	case unix.IFLA_PERM_ADDRESS:
+	case unix.IFLA_PERM_ADDRESS: // since Linux 5.6
 		l.permanent = value
 	case unix.IFLA_MASTER:
 		l.master = int(attrUint32(value))

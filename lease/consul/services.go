@@ -25,8 +25,9 @@ type CriticalCheck struct {
 	Interval  string // between its runs, such as "10s"; empty for a TTL check, and before Consul 1.10
 }
 
-// LocalServices returns the services of the local agent by their IDs. The agent also answers without a quorum,
-// but has no blocking query for them. It leaves out those that the token may not read: see [Client.Registered].
+// LocalServices returns the services of the local agent by their IDs. The agent has no blocking query for them. It
+// leaves out those that the token may not read: see [Client.Registered]. It also answers without a quorum, but once a
+// check has changed, each attempt to report that holds the answer up for about 7 s.
 func (c *Client) LocalServices(ctx context.Context) (services map[string]LocalService, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
