@@ -90,13 +90,19 @@ func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
 	return ""
 }
 
+// lastDescriptionOf returns the description of a member or a former one.
+func lastDescriptionOf(s *leasestate.State, node string) (d Description) {
+	f, former := s.Former[node]
+	if !former {
+		return descriptionOf(s, node)
+	}
+	_ = f.Member.Owner.Decode(&d)
+	return d
+}
+
 // MACsOf returns the MACs that a member or a former one has published.
 func MACsOf(s *leasestate.State, node string) (macs []net.HardwareAddr) {
-	d := descriptionOf(s, node)
-	if f, former := s.Former[node]; former {
-		_ = f.Member.Owner.Decode(&d)
-	}
-	for _, link := range d.Links {
+	for _, link := range lastDescriptionOf(s, node).Links {
 		macs = append(macs, ParseMACs(link.MACs)...)
 	}
 	return macs
@@ -109,12 +115,13 @@ type Local struct {
 	Named    []netip.Addr // the witnesses that the configuration names for the link's addresses
 }
 
-// Member returns the host of a member on this segment, or the zero Host if it has published none.
+// Member returns the host of a member on this segment, or the zero Host if it has published none. A former member counts
+// too, because it may serve without Consul.
 func (l Local) Member(s *leasestate.State, node string, f announcer.Family) announcer.Host {
 	if s == nil {
 		return announcer.Host{}
 	}
-	return descriptionOf(s, node).on(l.Identity, f)
+	return lastDescriptionOf(s, node).on(l.Identity, f)
 }
 
 // AskedAt returns a host with mac as the one to ask, if that is one of its MACs.

@@ -52,5 +52,6 @@ func TestFormerMembers(t *testing.T) {
 	}}
 	want := []announcer.Host{{Addr: netip.MustParseAddr("10.77.0.12"), MACs: ParseMACs([]string{"02:00:00:00:00:12"})}}
 	require.Equal(t, want, here.Former(keys, announcer.IPv4))
+	require.Equal(t, want[0], here.Member(keys, "a neighbour", announcer.IPv4), "it may stand in, and must be checked")
 	require.Empty(t, here.Former(nil, announcer.IPv4))
 }
