@@ -252,6 +252,9 @@ func (j *judge) explain(addr netip.Addr, a *judged) {
 	if j.c.followsGroup(addr, a.owner) {
 		j.charge(addr, availability.Handover, availability.MovesAlone)
 	}
+	if j.c.returnsToHolder(addr) {
+		j.charge(addr, availability.Handover, availability.MovesAlone)
+	}
 	if !a.gaveWay && j.c.outages.of(a.owner).outage.GivesWay(now) && j.c.failsOver(addr) && slices.ContainsFunc(j.c.hosts, j.c.reachesConsul) {
 		a.gaveWay = true
 		j.charge(addr, availability.Handover, availability.MovesAlone)

@@ -149,6 +149,20 @@ func (c *cluster) followsGroup(addr netip.Addr, owner *host) bool {
 	return apart && (now == nil || now == leader) && c.failsOver(addr) && !c.reachesConsul(owner)
 }
 
+// returnsToHolder reports a limit: a host that was taken for dead has just returned with its lock, and outlasted a stand-in.
+func (c *cluster) returnsToHolder(addr netip.Addr) (returns bool) {
+	lock, owner := c.ledger.lock(c.keys.Lock(addr.String())), c.ownerOf(addr)
+	if owner == nil || lock.Session == "" || lock.Record.Node != owner.name || lock.Record.Since == nil || !c.failsOver(addr) {
+		return false
+	}
+	held := lock.Record.Since.Sub(c.log.start) + time.Second // it is rounded down
+	c.locked(func() {
+		o := c.net.client.ended[addr]
+		returns = o != nil && held < o.since && c.log.elapsed()-o.until <= outcomeAfter+settleStep
+	})
+	return returns
+}
+
 // healthUnknown reports a limit: a service may have changed since the Consul agent that checks it has stopped, or the
 // host has booted without that agent.
 func (c *cluster) healthUnknown(h *host) bool {
