@@ -13,6 +13,8 @@ import (
 const (
 	// aftermath is how long after an outage Consul may take to free the locks of an owner that has exited during it.
 	aftermath = 30 * time.Second
+	// agentStart is how long a Consul agent may be silent only because it starts with its host.
+	agentStart = time.Second
 	// commandSkew is how far the end of a command may be from its moves, by the clocks of two hosts.
 	commandSkew = 15 * time.Second
 )
@@ -136,7 +138,7 @@ func (m *merger) afterOutage(e Event, since time.Time) Event {
 		return e
 	}
 	for _, o := range m.outages {
-		restarted := o.From == e.From && o.AtStart
+		restarted := o.From == e.From && o.AtStart && o.Until.Sub(o.Time) > agentStart
 		long := (o.From == e.From || o.From == e.To) && o.Until.Sub(o.Time) >= shortestOutage
 		if (restarted || long) && o.Until.After(since) && !o.Time.After(e.Time) && e.Time.Sub(o.Until) <= aftermath {
 			e.Cause, e.Detail = cause.Outage, "its process ended while Consul did not answer"

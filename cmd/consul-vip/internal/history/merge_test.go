@@ -102,6 +102,7 @@ func TestMerge(t *testing.T) {
 			[]string{"5 [10.0.0.2 10.0.0.10] h1>h2 stop (told) 5ms", "7 [10.0.0.3] h1>h3 stop (told) 7ms"},
 		},
 		"restarted in an outage": {[]entry{away("h1", 0, 4000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},
+		"a quick boot":           {[]entry{away("h1", 5870, 6000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"the successor saw it":   {[]entry{away("h2", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},
 		"an outage long before":  {[]entry{away("h2", 0, 40000, false), orphaned(99000)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"another host's outage":  {[]entry{away("h3", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
