@@ -13,8 +13,8 @@ import (
 const (
 	// aftermath is how long after an outage Consul may take to free the locks of an owner that has exited during it.
 	aftermath = 30 * time.Second
-	// agentStart is how long a Consul agent may be silent only because it starts with its host.
-	agentStart = time.Second
+	// agentStart is how long a Consul agent may take to start with its host, and to find a server.
+	agentStart = 3 * time.Second
 	// commandSkew is how far the end of a command may be from its moves, by the clocks of two hosts.
 	commandSkew = 15 * time.Second
 )
