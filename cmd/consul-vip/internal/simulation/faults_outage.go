@@ -170,7 +170,7 @@ func outageForOwner(c *cluster, f fault) func() {
 		time.Sleep(resumesWithin)
 	}
 	c.awaitMove(t)
-	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
+	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return h != t.host && c.canServe(h, addr) })
 	c.expect(!t.lasts() || !wanted, "%s does not give way to the member that has the lock of %s", t.host.name, addr)
 	limit := givesWayWithin + c.capDelay()
 	if t.vip.PreemptDelay > 0 { // a handover may have followed, whose successor waits for its watch
@@ -311,7 +311,7 @@ func outageAndSplit(c *cluster, f fault) func() {
 	if !forAll && c.failsOver(addr) { // a holder that has not bound the address waits for the host that serves it
 		time.Sleep(resumesWithin)
 	}
-	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
+	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return h != t.host && c.canServe(h, addr) })
 	c.expect(forAll || !t.lasts() || !wanted, "%s keeps %s beside the member that has the lock", t.host.name, addr)
 	return nil
 }
