@@ -61,7 +61,7 @@ func (c *cluster) tracks() map[string]*track {
 		}
 	})
 	for _, f := range slices.Concat(c.rounds...) {
-		if f.kind.name == "address reconfigured" { // with bind = false, no kernel shows its owner
+		if f.kind.name == "address reconfigured" || f.kind.name == "restart with another configuration" { // with bind = false, no kernel shows its owner
 			delete(tracks, c.addrs[f.addr].String())
 		}
 	}
