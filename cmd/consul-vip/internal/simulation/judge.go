@@ -255,7 +255,8 @@ func (j *judge) explain(addr netip.Addr, a *judged) {
 	if j.c.returnsToHolder(addr) {
 		j.charge(addr, availability.Handover, availability.MovesAlone)
 	}
-	if !a.gaveWay && j.c.outages.of(a.owner).outage.GivesWay(now) && j.c.failsOver(addr) && slices.ContainsFunc(j.c.hosts, j.c.reachesConsul) {
+	waited := j.c.failsOver(addr) || (j.c.vipOf(addr).KeepOnOutage && a.Settled(now)) // for a keeper, after a severe outage
+	if !a.gaveWay && waited && j.c.outages.of(a.owner).outage.GivesWay(now) && slices.ContainsFunc(j.c.hosts, j.c.reachesConsul) {
 		a.gaveWay = true
 		j.charge(addr, availability.Handover, availability.MovesAlone)
 	}
