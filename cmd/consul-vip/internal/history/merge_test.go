@@ -163,6 +163,8 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 	const takenOver = "9000 [10.0.0.1] h1>h2 dead-host (" + detailStoodIn + ") "
 	doubtful := got(31000, "h2", "h2", cause.Conflict)
 	doubtful.Doubtful = true
+	afterAHandover := got(2000, "h3", "h2", cause.DeadProcess).saying(detailStoodIn)
+	afterAHandover.Doubtful = true
 	for name, tt := range map[string]struct {
 		entries []entry
 		holder  string // of the lock; empty: there are no keys
@@ -170,6 +172,9 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 	}{
 		"a holder met a stranger": {[]entry{gave(500, "h1", "", cause.Conflict), doubtful}, "", []string{
 			"500 [10.0.0.1] h1> conflict (told) ", "31000 [10.0.0.1] >h2 vacant (it had no owner since h1 left (conflict)) ",
+		}},
+		"a successor died before it bound": {[]entry{gave(500, "h1", "h3", cause.Stop), afterAHandover}, "", []string{
+			"2000 [10.0.0.1] h1>h2 stop (told) ",
 		}},
 		"the later of two owners yields": {[]entry{stoodIn, gave(20000, "h2", "", cause.Outage).yieldsTo("h1"), gave(30000, "h1", "", cause.Stop)}, "", []string{
 			takenOver, "20000 [10.0.0.1] h2>h1 outage (told) 0s", "30000 [10.0.0.1] h1> stop (told) ",

@@ -46,8 +46,8 @@ func (t *tenure) wasLastBefore(next *tenure, wouldShow bool) bool {
 	switch found := next.begin; {
 	case t.node == "":
 		return false
-	case next.standIn: // it has the name from the wire
-		return found.From == "" && t.end != nil
+	case next.standIn: // it has the name from the wire, unless it is in doubt
+		return (found.From == "" || found.Doubtful) && t.end != nil
 	default:
 		return wouldShow || found.Doubtful || t.standIn || (found.From == "" && t.end != nil)
 	}

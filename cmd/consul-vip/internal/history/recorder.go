@@ -108,10 +108,12 @@ func (r *Recorder) Adopted(addr netip.Addr, planned bool) {
 	}
 }
 
-// StoodIn records that this member has taken an address over without its lock. downSince is zero if unknown.
-func (r *Recorder) StoodIn(addr netip.Addr, from string, why cause.Cause, downSince time.Time) {
+// StoodIn records that this member has taken an address over without its lock. record is the lock's, as far as this
+// member knows it. downSince is zero if unknown.
+func (r *Recorder) StoodIn(addr netip.Addr, from string, record state.Record, why cause.Cause, downSince time.Time) {
 	if r != nil {
 		l := likeness{kind: acquired, from: from, to: r.member.Node(), cause: why, detail: detailStoodIn}
+		l.doubtful = record.Node == from && (record.State == state.RecordHandover || mayNotHaveServed(record))
 		r.add(l, particulars{addr: addr, down: since(downSince, time.Now())})
 	}
 }

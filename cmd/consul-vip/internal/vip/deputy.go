@@ -180,7 +180,8 @@ func (d *deputy) StandIn(l failover.Loss, valid func() bool) bool {
 		v.binding.Store(b)
 		v.state.enter(stateStandingIn, string(l.Cause), "previous_owner", l.From)
 		v.log.Warn("serving the address without its lock, because Consul does not answer")
-		v.events.stoodIn(l)
+		keys, _ := v.env.locks.State()
+		v.events.stoodIn(l, keys.Locks[v.state.vip].Record)
 		v.startKeeper(&keeper{vip: v, binding: b}, listener)
 		return true
 	}

@@ -88,7 +88,7 @@ func (e *events) adopted(planned bool) {
 }
 
 // stoodIn reports that this host has bound the address without the lock.
-func (e *events) stoodIn(l failover.Loss) {
+func (e *events) stoodIn(l failover.Loss, record leasestate.Record) {
 	why, counted := cause.DeadProcess, status.Acquired
 	switch l.Cause {
 	case failover.Unanswered:
@@ -98,7 +98,7 @@ func (e *events) stoodIn(l failover.Loss) {
 	case failover.Stopped:
 		why = cause.Outage // the previous owner knows better
 	}
-	e.recorder.StoodIn(e.config().Addr(), l.From, why, l.Since)
+	e.recorder.StoodIn(e.config().Addr(), l.From, record, why, l.Since)
 	e.transitions[counted].Add(1)
 	event := e.event(config.HookAcquired, "address bound without the lock")
 	event.PreviousNode = l.From
