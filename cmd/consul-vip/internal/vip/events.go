@@ -57,7 +57,7 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 		return
 	}
 	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.gone}
-	a.Silent = len(f.silent) > len(t.previous.Silent)
+	a.Silent = f.previousSilent(t)
 	counted := status.Acquired
 	switch {
 	case t.victim != nil:
@@ -139,11 +139,17 @@ func (e *events) rival(reason error) string {
 	if r, ok := errors.AsType[*failover.RivalError](reason); ok {
 		return r.Node
 	}
-	if c, ok := errors.AsType[*ConflictError](reason); ok && e.config().KeepOnOutage {
-		keys, _ := e.locks.State()
-		return peer.MemberWith(keys, c.MAC)
+	c, ok := errors.AsType[*ConflictError](reason)
+	keys, _ := e.locks.State()
+	if !ok || keys == nil || c.Addr != e.config().Addr() || !e.config().KeepOnOutage {
+		return ""
 	}
-	return ""
+	node := peer.MemberWith(keys, c.MAC)
+	m, member := keys.Members[node]
+	if _, contends := m.VIPs[c.Addr.String()]; member && !contends { // another program of its host has the address
+		return ""
+	}
+	return node
 }
 
 // prepare runs the pre_release hooks while the address is still served.

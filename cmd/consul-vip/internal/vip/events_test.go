@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/link"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
@@ -102,4 +103,26 @@ func TestUnboundTenure(t *testing.T) {
 		assert.NoError(t, f.contender.last().Failing)
 		assert.Equal(t, []string{"lost 10.0.0.1 : session lost"}, f.hooks.Texts())
 	})
+}
+
+// The history says that an address stays with a rival, so only a member's agent is one, and only for that address.
+func TestRival(t *testing.T) {
+	f := newFakeVIP(func(c *config.VIP) { c.KeepOnOutage = true })
+	withMembers(f)
+	own := &ConflictError{Addr: f.vip.Config().Addr(), MAC: memberMAC}
+	m := f.keys.Members["h3"]
+	m.VIPs = map[string]int{own.Addr.String(): 100}
+	f.keys.Members["h3"] = m
+	assert.Equal(t, "h3", f.vip.events.rival(own))
+	m.VIPs[own.Addr.Next().String()] = 100
+	assert.Empty(t, f.vip.events.rival(&ConflictError{Addr: own.Addr.Next(), MAC: memberMAC}), "the process exits because of another address")
+	delete(m.VIPs, own.Addr.String())
+	assert.Empty(t, f.vip.events.rival(own), "another program has bound it there")
+}
+
+func TestAnOwnerThatHasReleasedIsNotSilent(t *testing.T) {
+	f := freed{silent: []announcer.Host{{}}}
+	assert.True(t, f.previousSilent(&tenure{}))
+	f.gone = time.Now()
+	assert.False(t, f.previousSilent(&tenure{}))
 }

@@ -49,6 +49,12 @@ type freed struct {
 	unanswered []leasestate.Before
 }
 
+// previousSilent reports whether the previous owner's host seems to be dead. After its release, the proof may still end by
+// the silence of a stranger.
+func (f freed) previousSilent(t *tenure) bool {
+	return len(f.silent) > len(t.previous.Silent) && f.gone.IsZero()
+}
+
 // takeover is a tenure until its address is bound. It belongs to the goroutine of Run.
 type takeover struct {
 	vip       *VIP
