@@ -132,14 +132,14 @@ func holds(keys *state.State, addr, node string) bool {
 }
 
 // afterOutage corrects the cause of an owner that left no word, if it or its successor had lost Consul. since is
-// the time of the address's previous event: the owner has outlived an outage that was over by then.
+// the time of the address's previous event: only the part of an outage after that can have ended the owner's session.
 func (m *merger) afterOutage(e Event, since time.Time) Event {
 	if e.Detail != detailCrashed && e.Detail != detailRestarted && e.Detail != reasonCrashed {
 		return e
 	}
 	for _, o := range m.outages {
 		restarted := o.From == e.From && o.AtStart && o.Until.Sub(o.Time) > agentStart
-		long := (o.From == e.From || o.From == e.To) && o.Until.Sub(o.Time) >= shortestOutage
+		long := (o.From == e.From || o.From == e.To) && min(o.Until.Sub(o.Time), o.Until.Sub(since)) >= shortestOutage
 		if (restarted || long) && o.Until.After(since) && !o.Time.After(e.Time) && e.Time.Sub(o.Until) <= aftermath {
 			e.Cause, e.Detail = cause.Outage, "its process ended while Consul did not answer"
 		}

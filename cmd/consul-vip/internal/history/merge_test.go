@@ -106,6 +106,10 @@ func TestMerge(t *testing.T) {
 		"the successor saw it":   {[]entry{away("h2", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},
 		"an outage long before":  {[]entry{away("h2", 0, 40000, false), orphaned(99000)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"another host's outage":  {[]entry{away("h3", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
+		"the successor was back a second later": {
+			[]entry{away("h2", 0, 42000, false), got(41000, "h3", "h1", cause.Stop), orphaned(50000)},
+			[]string{"41000 [10.0.0.1] h3>h1 stop (found) ", "50000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"},
+		},
 		"an outage before the tenure": {
 			[]entry{away("h2", 0, 40000, false), got(41000, "h3", "h1", cause.Stop), orphaned(50000)},
 			[]string{"41000 [10.0.0.1] h3>h1 stop (found) ", "50000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"},
