@@ -7,6 +7,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/cause"
 	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // Why an address of the previous process leaves.
@@ -76,8 +77,19 @@ func (v *VIP) awaitLegacy(ctx context.Context) {
 	}
 	_ = v.dropLeftover() // it has logged a failure, and every proof of release fails meanwhile
 	if planned || (held && legacy.Planned) {
-		v.events.left(outcome{how: leftToOther}, lease.End{Reason: errReconfigured}, unbinding{lapsed: true})
+		v.reportNotAdopted()
 	}
+}
+
+// reportNotAdopted reports the end of a tenure that the previous process has left for a restart. There was none if the lock
+// reached that process only as it ended.
+func (v *VIP) reportNotAdopted() {
+	if keys, _ := v.env.locks.State(); keys != nil && v.inherited.found == nil {
+		if r := keys.Locks[v.state.vip].Record; r.State == leasestate.RecordHandover && r.Node == v.env.locks.Node() {
+			return
+		}
+	}
+	v.events.left(outcome{how: leftToOther}, lease.End{Reason: errReconfigured}, unbinding{lapsed: true})
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -145,7 +157,7 @@ func (v *VIP) adopt(ctx context.Context, t *tenure, continued bool) outcome {
 	o := outcome{how: leftToOther, err: errNotAdopted, unclean: v.dropLeftover() != nil}
 	if t.planned {
 		o.err = errReconfigured
-		v.events.left(o, lease.End{Reason: o.err}, unbinding{lapsed: true})
+		v.reportNotAdopted()
 	}
 	return o
 }

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // A new process only extends. Whatever else it finds ends the hold, and it binds nothing.
@@ -39,6 +42,20 @@ func TestAdopt(t *testing.T) {
 				}
 				assert.NotContains(t, f.recorded()[1:], "bind")
 			})
+		})
+	}
+}
+
+// The released hooks run for an address that a restart ends, unless its lock arrived too late for a bind.
+func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
+	for recorded, hooks := range map[leasestate.RecordState]int{leasestate.RecordHeld: 1, leasestate.RecordHandover: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			record := leasestate.Record{State: recorded, Node: f.vip.env.locks.Node()}
+			f.keys = &leasestate.State{Locks: map[string]leasestate.Lock{f.vip.state.vip: {Session: "s", Record: record}}}
+			f.vip.Inherit(func() (*lease.Legacy, <-chan struct{}) { return &lease.Legacy{Planned: true}, nil }, nil)
+			assert.True(t, f.vip.adopt(t.Context(), &tenure{hold: f}, false).done())
+			assert.Len(t, f.hooks.Texts(), hooks, recorded)
 		})
 	}
 }
