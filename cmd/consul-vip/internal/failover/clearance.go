@@ -35,6 +35,7 @@ type Clearance struct {
 	messenger messenger
 	previous  []announcer.Host // the previous owners; the takeover waits for their release itself
 	handover  bool             // the previous owner has transferred the lock
+	found     station          // the latest member that was found to serve; its further signals may get lost
 	stopped   station          // the latest member that has signalled that it has stopped
 	signals   link.SignalListener
 	claims    link.Listener
@@ -60,6 +61,9 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 		if !served && c.Context.Err() == nil {
 			c.running.Go(c.repeat)
 			return c
+		}
+		if owner.mac != nil {
+			c.found = owner
 		}
 		waits()
 		d.address.ServedBy(owner.node)
@@ -162,7 +166,7 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	d := c.deputy
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
-	if last, ok := d.activeStandIn(); ok && slices.Equal(last.mac, mac) {
+	if last, _ := d.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
 		return !previous || !c.handover // a keeper that hands over has got the lock back since its signal
 	}
 	return !previous && d.identify(mac).node != ""

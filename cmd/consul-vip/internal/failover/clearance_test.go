@@ -180,3 +180,14 @@ func TestClearanceIsQuickBehindASwitchThatAnswers(t *testing.T) {
 		assert.Len(t, result, 1)
 	})
 }
+
+// The previous owner has no Consul, and its latest signals are lost. Its kernel still answers.
+func TestClearanceRemembersTheOwnerThatItHasFound(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.hear(h1, signal{kind: kindServing})
+		r.pass(2*interval - holderInterval/2)
+		result := r.awaitClearance(false)
+		r.pass(sec)
+		assert.Empty(t, result)
+	})
+}

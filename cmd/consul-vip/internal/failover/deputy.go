@@ -262,8 +262,8 @@ func (d *Deputy) onClaim(ctx context.Context, c announcer.Claim) {
 		}
 		return
 	}
-	if s := d.otherOwner.Load(); s != nil && slices.Equal(s.mac, c.MAC) && c.Received.Sub(s.at) < d.cluster.period() {
-		from.said = s.said
+	if s := d.ownerSignal; s.said.kind == kindServing && slices.Equal(s.mac, c.MAC) && c.Received.Sub(s.at) < 2*d.cluster.period() {
+		from.said = s.said // one signal may get lost
 	}
 	if c.Received.After(d.standby.loss.Since) {
 		d.otherOwner.Store(&from)
