@@ -185,6 +185,15 @@ func (l *ledger) contested(key string) bool {
 	return l.locks[key].Record.Contested != nil || time.Since(l.strangers[key]) < strangerMemory
 }
 
+// leftAlone reports whether the members back off from an address that a stranger had. They count from when they see the
+// record, which an outage may delay, and a watch by up to a second.
+func (l *ledger) leftAlone(key string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.locks[key].Record
+	return l.locks[key].Session == "" && r.State == state.RecordContested && time.Since(l.strangers[key]) < r.Contested.Backoff()+time.Second
+}
+
 // ownMove returns the index of the latest move of a lock that the members have decided by themselves, or 0.
 func (l *ledger) ownMove(key string) uint64 {
 	l.mu.Lock()

@@ -76,7 +76,7 @@ func (c *cluster) limitOf(addr netip.Addr, owners []*kernel) limit {
 		return needsConsul
 	case broken:
 		return brokenSegment
-	case isLeftAlone(lock):
+	case c.ledger.leftAlone(c.keys.Lock(addr.String())):
 		return backOff
 	case c.proofLacksRouter(lock), !c.alone.Load() && c.routerSilent():
 		return silentWitness
@@ -84,11 +84,6 @@ func (c *cluster) limitOf(addr netip.Addr, owners []*kernel) limit {
 		return unawareOwner
 	}
 	return noLimit
-}
-
-// isLeftAlone reports whether the members back off from an address that a stranger had. At is rounded down.
-func isLeftAlone(l state.Lock) bool {
-	return l.Session == "" && l.Record.State == state.RecordContested && time.Since(*l.Record.At) < l.Record.Contested.Backoff()+time.Second
 }
 
 // gatewayExpires is how long before an owner the gateway must have died for the members to count as witnesses. It has to
