@@ -60,9 +60,12 @@ func (n *network) drawSegment(draw *rand.Rand) {
 func (n *network) chatter() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	other := newOwnAddrs(253)
+	from, other := mac{2, 0, 0, 0, 0xff, 4}, newOwnAddrs(253)
 	for _, addr := range []netip.Addr{other.v4, other.v6} {
-		n.segment.transmit(probe(mac{2, 0, 0, 0, 0xff, 4}, addr))
+		n.segment.transmit(probe(from, addr))
+	}
+	if n.segment.suppression == dropsProbes {
+		n.segment.transmit(newARP(from, everybody, opRequest, other.v4, newOwnAddrs(254).v4))
 	}
 }
 
