@@ -49,7 +49,8 @@ type fakeHost struct {
 	priority chan int
 	events   chan netif.Event
 	stop     context.CancelCauseFunc
-	deadEnd  atomic.Bool // nobody answers
+	deadEnd  atomic.Bool   // nobody answers
+	hearsIn  time.Duration // how long it takes to ask
 	result   chan error
 
 	home       string                    // the interface whose subnet has all addresses
@@ -208,7 +209,7 @@ func (h *fakeHost) Identity(ifindex int) (netif.Identity, error) {
 
 func (h *fakeHost) open(ifi *net.Interface) link.Wire {
 	h.record("open " + ifi.Name)
-	return &fixture.Wire{Checks: &h.checks, DeadEnd: &h.deadEnd, OnRun: func(ctx context.Context) error {
+	return &fixture.Wire{Checks: &h.checks, DeadEnd: &h.deadEnd, HearsIn: h.hearsIn, OnRun: func(ctx context.Context) error {
 		var gone chan struct{}
 		if ifi.Name == "eth1" {
 			gone = h.gone

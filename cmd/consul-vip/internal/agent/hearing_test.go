@@ -51,6 +51,23 @@ func TestHearing(t *testing.T) {
 	})
 }
 
+// Under max_arp_rate the requests of one round may wait for many seconds.
+func TestHearingInSlowRounds(t *testing.T) {
+	const round = 10 * time.Second
+	capped := func(h *fakeHost) {
+		onSegment(h)
+		h.hearsIn = round - hearingInterval
+		h.deadEnd.Store(true)
+	}
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), capped, func(h *fakeHost) {
+		l := h.agent.links.All()[0]
+		time.Sleep(deadEndAfter*round + hearingInterval)
+		require.NoError(t, l.DeadEnd(true), "a standby gives up first")
+		time.Sleep(2 * round)
+		require.ErrorIs(t, l.DeadEnd(true), link.ErrDeadEnd)
+	})
+}
+
 // Without a gateway, all other hosts may have died: an owner keeps its addresses.
 func TestHearingWithoutAGateway(t *testing.T) {
 	alone := func(h *fakeHost) {

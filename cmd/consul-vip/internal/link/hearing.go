@@ -20,6 +20,8 @@ const (
 	// After ownerAfter silent rounds it is one for this host's own addresses too. By then Consul has removed a
 	// member whose host has died, so the owner cannot hand over to it.
 	ownerAfter = 12
+	// Under max_arp_rate a round may take many seconds. One more than deadEndAfter is then enough, after this long.
+	ownerAfterSlowRounds = 2 * ownerAfter * hearingInterval
 )
 
 // ErrDeadEnd means that a link is up but leads nowhere: a switch may block the port, and a bridge stays up
@@ -29,17 +31,18 @@ var ErrDeadEnd = cause.LostLink.Errorf("it hears neither the gateway nor another
 // followHearing detects whether l is a dead end, until ctx ends.
 func (s *Set) followHearing(ctx context.Context, l *Link) {
 	silent, heard := 0, deadEndAfter // consecutive rounds
-	deadEnd := false
+	deadEnd, heardAt := false, time.Now()
 	for ctx.Err() == nil {
 		keys, _ := s.Keys()
 		hears, conclusive := l.hears(ctx, keys)
 		if hears {
-			silent, heard = 0, heard+1
+			silent, heard, heardAt = 0, heard+1, time.Now()
 		} else {
 			silent, heard = silent+1, 0
 		}
 		deadEnd = silent >= deadEndAfter || (deadEnd && heard < deadEndAfter)
-		if ctx.Err() == nil && l.SetDeadEnd(conclusive && silent >= ownerAfter, deadEnd) {
+		long := silent >= ownerAfter || (silent > deadEndAfter && time.Since(heardAt) >= ownerAfterSlowRounds)
+		if ctx.Err() == nil && l.SetDeadEnd(conclusive && long, deadEnd) {
 			s.hearing.Set()
 		}
 		clock.Sleep(ctx, hearingInterval)
