@@ -56,9 +56,9 @@ func adopts(s *scene.Scene, old *lab.Process, signal syscall.Signal) *lab.Proces
 			share++
 		}
 	}
-	began := time.Now()
 	s.Signal(old, signal)
 	s.Await(scene.Ended(old))
+	began := time.Now() // the check has been refreshed until now
 	p := s.Start(old.Host, forMany)
 	adopted := func() int { return strings.Count(p.String(), `"reason":"address adopted"`) }
 	for adopted() < share && time.Since(began) < scene.DefaultCheckTTL {
@@ -67,7 +67,7 @@ func adopts(s *scene.Scene, old *lab.Process, signal syscall.Signal) *lab.Proces
 	if adopted() < share {
 		s.Missed(fmt.Sprintf("%s to adopt %d addresses, not %d,", p.Host.Name, share, adopted()), began, time.Now())
 	}
-	s.T.Logf("%d addresses adopted %v after the signal %q", share, time.Since(began), signal)
+	s.T.Logf("%d addresses adopted %v after the end by the signal %q", share, time.Since(began), signal)
 	return p
 }
 

@@ -14,6 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
+// solitary are the tests that run after all others, because the program needs the processors to meet its deadlines.
+var solitary = []string{"TestThousandsOfAddresses"}
+
 // lab runs the tests below integration. Most of their time they wait, and many disturb a whole
 // lab, so several processes with labs of their own divide them.
 func (s *suite) lab(ctx context.Context) {
@@ -27,7 +30,14 @@ func (s *suite) lab(ctx context.Context) {
 		!s.step("compiling the lab's tests", bin.compile(ctx, s.rooms)) {
 		return
 	}
-	tests := s.labTests(ctx, bin)
+	var tests, last []labTest
+	for _, t := range s.labTests(ctx, bin) {
+		if slices.Contains(solitary, t.name) {
+			last = append(last, t)
+		} else {
+			tests = append(tests, t)
+		}
+	}
 	var running sync.WaitGroup
 	running.Go(func() {
 		var labs errgroup.Group
@@ -48,6 +58,9 @@ func (s *suite) lab(ctx context.Context) {
 		s.test("tests of the lab's tools", bin.goIn(ctx, "", append([]string{"test", "-json", "-count=1", "-p", "1"}, packages...)...))
 	}
 	running.Wait()
+	for _, t := range last {
+		s.test(t.name, bin.run(ctx, batch{t}))
+	}
 }
 
 // labTests lists the tests that are to run, by room.
