@@ -25,6 +25,7 @@ import (
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/status"
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/vip"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/clock"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease"
@@ -80,6 +81,7 @@ type fakeHost struct {
 	restart     chan struct{}
 	holds       int
 	announceErr error
+	announcesIn time.Duration
 
 	onPrioritize func()           // runs in the loop
 	onSet        func(lease.Lock) // runs whenever a lock is to be contended for in another way; may be nil
@@ -308,8 +310,11 @@ func (h *fakeHost) Settle() { h.settled.Store(true) }
 
 func (h *fakeHost) Rest(context.Context) int { return h.holds }
 
-func (h *fakeHost) AnnounceRestart(_ context.Context, finished bool) error {
+func (h *fakeHost) AnnounceRestart(ctx context.Context, finished bool) error {
 	h.record(fmt.Sprint("announce the restart, finished: ", finished))
+	if h.announcesIn > 0 && !clock.Sleep(ctx, h.announcesIn) {
+		return context.Cause(ctx)
+	}
 	return h.announceErr
 }
 

@@ -15,6 +15,10 @@ import (
 // restartStep limits each wait before a restart: for moves that are under way, for Consul, and for the disk.
 const restartStep = time.Second
 
+// restartStepPerAddress is added for each address, because the keys are written and read as a whole. The addresses are
+// served meanwhile, and giving up would move them all.
+const restartStepPerAddress = 10 * time.Millisecond
+
 // errRestart is why a process stops that was told to restart, and cannot leave its addresses to the next one.
 var errRestart = cause.Stop.Errorf("stopped for a restart")
 
@@ -56,14 +60,15 @@ func serving(vips []*vip.VIP) []*vip.VIP {
 // prepareRestart lets moves and hooks finish, while the addresses are served as usual. If they take too long, the next
 // process runs the acquired hooks again, as after a crash. It leaves word in Consul, or else in the saved state.
 func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP) error {
-	finishing, cancel := context.WithTimeout(ctx, restartStep+2*a.hooks.Longest())
+	step := restartStep + time.Duration(len(vips))*restartStepPerAddress
+	finishing, cancel := context.WithTimeout(ctx, step+2*a.hooks.Longest())
 	defer cancel()
 	if a.member.Rest(finishing) == 0 && len(serving(vips)) == 0 {
 		return errors.New("this host has no address")
 	}
 	vips = serving(vips)
 	finished := finishing.Err() == nil && a.hooks.AwaitIdle(finishing)
-	telling, cancel := context.WithTimeoutCause(ctx, restartStep, errors.New("no answer from Consul"))
+	telling, cancel := context.WithTimeoutCause(ctx, step, errors.New("no answer from Consul"))
 	defer cancel()
 	unanswered := a.member.AnnounceRestart(telling, finished)
 	switch {
@@ -78,7 +83,7 @@ func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP) error {
 			left = append(left, v.Config().Addr())
 		}
 	}
-	saving, cancel := context.WithTimeoutCause(ctx, restartStep, errors.New("the disk is too slow"))
+	saving, cancel := context.WithTimeoutCause(ctx, step, errors.New("the disk is too slow"))
 	defer cancel()
 	if err := a.memory.announceRestart(saving, left); err != nil && unanswered != nil {
 		return fmt.Errorf("%w, and the state cannot be saved: %w", unanswered, err)

@@ -43,6 +43,22 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+// Consul takes seconds to show a member key with hundreds of addresses if the machines are busy.
+func TestRestartWithManyAddresses(t *testing.T) {
+	cfg := &config.Config{}
+	for addr := netip.MustParseAddr("10.0.0.1"); len(cfg.VIPs) < 300; addr = addr.Next() {
+		cfg.VIPs = append(cfg.VIPs, config.VIP{Prefix: netip.PrefixFrom(addr, 32), DeadMan: 7 * time.Second})
+	}
+	runFakeHost(t, cfg, func(h *fakeHost) {
+		h.restart, h.holds, h.announcesIn = make(chan struct{}), 100, 3*time.Second
+	}, func(h *fakeHost) {
+		require.Contains(t, h.since(func() {
+			close(h.restart)
+			time.Sleep(h.announcesIn)
+		}), "exit")
+	})
+}
+
 // leftAddress is an address of a previous process.
 type leftAddress struct {
 	vip.Address
