@@ -124,7 +124,7 @@ func (d *Deputy) onOffer(ctx context.Context, s Standing, from station) {
 	case from.node == "" && !d.noConsul: // the members have forgotten that host, so it may not bid
 	case !fit:
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrUnfit), true)
-	case group == groupElsewhere && node == from.node:
+	case group == groupElsewhere && node == from.node && (s.Keeping || d.lacksConsul(ctx, true)): // else the lock goes there directly
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrApart), true)
 	}
 }

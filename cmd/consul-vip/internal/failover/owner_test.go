@@ -1,10 +1,13 @@
 package failover
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
@@ -159,6 +162,35 @@ func TestOfferOfAnUnknownHost(t *testing.T) {
 			}
 			r.set(func() { r.standing.Fit = false })
 			r.hear(outsider, signal{kind: kindOffer})
+			assert.Equal(t, withConsul, r.bound())
+		})
+	}
+}
+
+// unserved is an address that this host could serve.
+type unserved struct{ Address }
+
+func (unserved) Standing() Standing { return Standing{Mode: true, Able: true, Fit: true} }
+
+// h3 has the first address of the group. A holder that gave way would pass its lock to the best placed member, which
+// need not be h3.
+func TestOfferOfTheHostOfTheGroup(t *testing.T) {
+	for _, withConsul := range []bool{true, false} {
+		inRig(t, func(t *testing.T, r *rig) {
+			const first = "10.77.0.99"
+			grouped := func(m *leasestate.Member) {
+				m.VIPs[first], m.Groups = m.VIPs[vip], map[string][]string{"web": {first, vip}}
+			}
+			r.owns(true)
+			r.keys.Set(keysOf(heldBy("h2"), member(h1, grouped), member(h2, grouped), member(h3, grouped)))
+			if !withConsul {
+				r.outage()
+			}
+			other := NewDeputy(r.deputy.cluster, unserved{r}, netip.MustParseAddr(first), r.deputy.link, r.deputy.log)
+			defer r.deputy.cluster.join(other)()
+			other.otherOwner.Store(&station{mac: macOf(h3), node: "h3", at: time.Now()})
+			r.hear(h3, signal{kind: kindOffer})
+			r.pass(sec / 2)
 			assert.Equal(t, withConsul, r.bound())
 		})
 	}
