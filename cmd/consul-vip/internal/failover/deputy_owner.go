@@ -124,7 +124,13 @@ func (d *Deputy) onOffer(ctx context.Context, s Standing, from station) {
 	case from.node == "" && !d.noConsul: // the members have forgotten that host, so it may not bid
 	case !fit:
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrUnfit), true)
-	case group == groupElsewhere && node == from.node && (s.Keeping || d.lacksConsul(ctx, true)): // else the lock goes there directly
+	case group == groupElsewhere && node == from.node && d.gathersWithoutLock(ctx, s):
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrApart), true)
 	}
+}
+
+// gathersWithoutLock reports whether this host must unbind for its group to gather. A holder that has Consul transfers the
+// lock there instead. One that has only just got its lock has Consul, whatever the last question to the leader has shown.
+func (d *Deputy) gathersWithoutLock(ctx context.Context, s Standing) bool {
+	return s.Keeping || (time.Since(s.Since) > 2*interval && d.lacksConsul(ctx, true))
 }

@@ -175,7 +175,11 @@ func (unserved) Standing() Standing { return Standing{Mode: true, Able: true, Fi
 // h3 has the first address of the group. A holder that gave way would pass its lock to the best placed member, which
 // need not be h3.
 func TestOfferOfTheHostOfTheGroup(t *testing.T) {
-	for _, withConsul := range []bool{true, false} {
+	for name, tt := range map[string]struct{ outage, justBound, stays bool }{
+		"with Consul":       {stays: true},
+		"without Consul":    {outage: true},
+		"the lock is fresh": {outage: true, justBound: true, stays: true},
+	} {
 		inRig(t, func(t *testing.T, r *rig) {
 			const first = "10.77.0.99"
 			grouped := func(m *leasestate.Member) {
@@ -183,15 +187,19 @@ func TestOfferOfTheHostOfTheGroup(t *testing.T) {
 			}
 			r.owns(true)
 			r.keys.Set(keysOf(heldBy("h2"), member(h1, grouped), member(h2, grouped), member(h3, grouped)))
-			if !withConsul {
+			r.pass(2 * sec)
+			if tt.outage {
 				r.outage()
+			}
+			if tt.justBound {
+				r.set(func() { r.standing.Since = time.Now() })
 			}
 			other := NewDeputy(r.deputy.cluster, unserved{r}, netip.MustParseAddr(first), r.deputy.link, r.deputy.log)
 			defer r.deputy.cluster.join(other)()
 			other.otherOwner.Store(&station{mac: macOf(h3), node: "h3", at: time.Now()})
 			r.hear(h3, signal{kind: kindOffer})
 			r.pass(sec / 2)
-			assert.Equal(t, withConsul, r.bound())
+			assert.Equal(t, tt.stays, r.bound(), name)
 		})
 	}
 }
