@@ -101,6 +101,10 @@ func TestMerge(t *testing.T) {
 			[]entry{gave(0, "h1", "", cause.Stop, "10.0.0.2", "10.0.0.3", "10.0.0.10"), got(5, "h1", "h2", cause.Stop, "10.0.0.10", "10.0.0.2").free(5), got(7, "h1", "h3", cause.Stop, "10.0.0.3").free(7)},
 			[]string{"5 [10.0.0.2 10.0.0.10] h1>h2 stop (told) 5ms", "7 [10.0.0.3] h1>h3 stop (told) 7ms"},
 		},
+		"a stand-in between two addresses of one entry": {
+			[]entry{got(0, "h1", "h2", cause.DeadProcess, "10.0.0.1", "10.0.0.2"), got(20, "h1", "h3", cause.DeadProcess).saying(detailStoodIn), gave(21, "h3", "", cause.Ranking)},
+			[]string{"0 [10.0.0.2] h1>h2 dead-process (found) ", "20 [10.0.0.1] h1>h3 dead-process (" + detailStoodIn + ") ", "21 [10.0.0.1] h3>h2 ranking (told) "},
+		},
 		"restarted in an outage": {[]entry{away("h1", 0, 4000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},
 		"a quick boot":           {[]entry{away("h1", 5870, 6000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"the successor saw it":   {[]entry{away("h2", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},

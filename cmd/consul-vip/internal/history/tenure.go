@@ -29,7 +29,17 @@ func (t *tenure) precedes(o *tenure) bool {
 	if t.index != 0 && o.index != 0 && t.index != o.index && t.at.Sub(o.at).Abs() < longestSkew {
 		return t.index < o.index
 	}
-	return t.at.Before(o.at)
+	return t.interrupts(o) || (t.at.Before(o.at) && !o.interrupts(t))
+}
+
+// interrupts reports whether t is a stand-in that came and went while the addresses of o's entry were still arriving. An
+// entry has the time of its first address, so o seems to have begun before t.
+func (t *tenure) interrupts(o *tenure) bool {
+	if !t.standIn || t.end == nil || t.end.Rival != "" || t.begin == nil || t.begin.From == o.node || o.begin == nil || o.kept() {
+		return false
+	}
+	arriving := min(time.Duration(len(o.begin.Addresses)-1)*together, longestBatch)
+	return t.end.Time.Sub(o.at) < arriving && (o.end == nil || o.end.Time.After(t.end.Time))
 }
 
 // tenures are those of one address by node, each node's in the order of its journal.
