@@ -44,55 +44,60 @@ func TestRestartsInAnOutage(t *testing.T) {
 	for mode, line := range map[string]string{"keep": scene.KeepLine, "failover": failoverLine} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			s := scene.NewDual(t, scene.OwnLab(t, lab.Clients.Cluster()))
-			h1 := s.Servers[0]
-			hcl := s.Head(scene.ByDefault) + fmt.Sprintf("group \"both\" {\n%s\n%s%s}\n", line, scene.Block(s.VIPs[0]), scene.Block(s.VIPs[1]))
-			start := func(h *lab.Host) *lab.Process {
-				return s.StartFrom(h, s.Configure(h, observed(s, h)+hcl), scene.Restartable, "CONSUL_VIP_DATA_DIR="+h.Dir)
-			}
-			for _, h := range s.Servers {
-				start(h)
-				s.Await(s.Addresses.AllOn(h1, s.VIPs...))
-			}
-			knowEachOther(s)
-			for _, h := range s.Servers {
-				s.Await(saved(h, func() ([]byte, error) { return os.ReadFile(filepath.Join(h.Dir, "state.json")) }, memberKeys(s)...))
-			}
-			s.RestartClient()
-			s.Await(s.ServesAll(h1))
-			events := s.Addresses.Monitor(h1)
-			revive := s.Faults.KillConsul(s.ConsulServers...)
-
-			replace := func(h *lab.Host, signal syscall.Signal) {
-				s.Signal(s.InstanceOn(h), signal)
-				s.Await(scene.Ended(s.InstanceOn(h)))
-				s.Await(scene.Logs(start(h), fromSavedState, 1))
-			}
-			for _, h := range s.Servers {
-				replace(h, syscall.SIGINT)
-			}
-			replace(h1, syscall.SIGKILL)
-			s.Await(scene.InState(s.InstanceOn(h1), "keeping"))
-			s.OwnerHeard()
-			for _, vip := range s.VIPs {
-				s.Holds(scene.Removed(events, vip, false))
-			}
-			t.Log("the restarts:", s.Pinger.Report())
-			s.Equal([]string{h1.Name}, s.Pinger.Report().Hosts(), "owners seen by the client")
-
-			owner := h1
-			if mode == "failover" {
-				owner = failsOver(s, "the owner's death", h1, s.Faults.PowerOff)
-				standsIn(s, owner)
-			}
-			getsTheLock(s, owner, func() {
-				if owner != h1 {
-					s.Faults.PowerOn(h1)
-				}
-				revive()
-			})
+			scene.Tries(t, func(t *testing.T) { restartsInAnOutage(t, line) })
 		})
 	}
+}
+
+func restartsInAnOutage(t *testing.T, line string) {
+	s := scene.NewDual(t, scene.OwnLab(t, lab.Clients.Cluster()))
+	h1 := s.Servers[0]
+	hcl := s.Head(scene.ByDefault) + fmt.Sprintf("group \"both\" {\n%s\n%s%s}\n", line, scene.Block(s.VIPs[0]), scene.Block(s.VIPs[1]))
+	start := func(h *lab.Host) *lab.Process {
+		return s.StartFrom(h, s.Configure(h, observed(s, h)+hcl), scene.Restartable, "CONSUL_VIP_DATA_DIR="+h.Dir)
+	}
+	for _, h := range s.Servers {
+		start(h)
+		s.Await(s.Addresses.AllOn(h1, s.VIPs...))
+	}
+	knowEachOther(s)
+	for _, h := range s.Servers {
+		s.Await(saved(h, func() ([]byte, error) { return os.ReadFile(filepath.Join(h.Dir, "state.json")) }, memberKeys(s)...))
+	}
+	s.RestartClient()
+	s.Await(s.ServesAll(h1))
+	events := s.Addresses.Monitor(h1)
+	revive := s.Faults.KillConsul(s.ConsulServers...)
+
+	replaceOwner := func(signal syscall.Signal) {
+		s.Holds(scene.Logs(s.Replace(s.InstanceOn(h1), signal, func() *lab.Process { return start(h1) }), fromSavedState, 1))
+	}
+	replaceOwner(syscall.SIGINT)
+	for _, h := range s.Servers[1:] {
+		s.Signal(s.InstanceOn(h), syscall.SIGINT)
+		s.Await(scene.Ended(s.InstanceOn(h)))
+		s.Await(scene.Logs(start(h), fromSavedState, 1))
+	}
+	replaceOwner(syscall.SIGKILL)
+	s.Await(scene.InState(s.InstanceOn(h1), "keeping"))
+	s.OwnerHeard()
+	for _, vip := range s.VIPs {
+		s.Holds(scene.Removed(events, vip, false))
+	}
+	t.Log("the restarts:", s.Pinger.Report())
+	s.Equal([]string{h1.Name}, s.Pinger.Report().Hosts(), "owners seen by the client")
+
+	owner := h1
+	if line == failoverLine {
+		owner = failsOver(s, "the owner's death", h1, s.Faults.PowerOff)
+		standsIn(s, owner)
+	}
+	getsTheLock(s, owner, func() {
+		if owner != h1 {
+			s.Faults.PowerOn(h1)
+		}
+		revive()
+	})
 }
 
 // site is a scene with failover whose hosts run the shipped unit.
@@ -179,9 +184,13 @@ func TestConsulLeavesHostByHost(t *testing.T) {
 // TestPowerCut has all hosts lose their power, which are also Consul's servers. Two boot again without Consul. One of them
 // serves the first address, and neither serves the second one, which an operator has taken down.
 func TestPowerCut(t *testing.T) {
-	const servesWithin = 15 * time.Second
 	t.Parallel()
 	scene.NeedsSystemd(t)
+	scene.Tries(t, powerCut)
+}
+
+func powerCut(t *testing.T) {
+	const servesWithin = 15 * time.Second
 	s := bootSite(scene.NewDual(t, scene.OwnLab(t, lab.ClusterConfig{Gateway: true})))
 	parked, back := s.VIPs[1], s.Servers[1:]
 	s.CLI.Succeed(back[0], "release", "-hold", parked.String())
@@ -206,8 +215,7 @@ func TestPowerCut(t *testing.T) {
 
 	s.RestartClient()
 	events := s.Addresses.Monitor(owner)
-	s.systems[owner].Does("systemctl", "restart", scene.Unit)
-	s.Await(s.systems[owner].Logs("address adopted"))
+	s.Adopts(s.systems[owner].Restart, s.systems[owner].Logs("address adopted"))
 	for _, h := range s.Servers {
 		s.Faults.PowerOn(h)
 	}

@@ -17,6 +17,10 @@ import (
 func TestPackage(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
+	scene.Tries(t, installsAndRemoves)
+}
+
+func installsAndRemoves(t *testing.T) {
 	debs := map[string]string{"/consul-vip.deb": releaseFile(t, "*.deb")}
 	s := scene.New(t)
 	b1, b2 := bootDebian(s, s.Servers[0], debs), bootDebian(s, s.Servers[1], debs)
@@ -40,8 +44,7 @@ func TestPackage(t *testing.T) {
 
 	writeEtc(b1, hcl)
 	session := s.Store.Session()
-	dpkg(b1, "--install", "/consul-vip.deb")
-	s.Await(b1.Logs("address adopted"))
+	s.Adopts(func() { dpkg(b1, "--install", "/consul-vip.deb") }, b1.Logs("address adopted"))
 	s.NotEqual(old, b1.MainPID(), "the process")
 	s.Equal(session, s.Store.Session())
 	s.Traffic.Seen(b1.Host)

@@ -20,6 +20,10 @@ import (
 func TestRestartMovesNothing(t *testing.T) {
 	t.Parallel()
 	scene.NeedsSystemd(t)
+	scene.Tries(t, restartMovesNothing)
+}
+
+func restartMovesNothing(t *testing.T) {
 	s := scene.NewDual(t, scene.SharedLab(t))
 	const hook = "hook \"diary\" {\non = [\"acquired\", \"pre_release\", \"released\", \"lost\"]\ncommand = [\"true\"]\n}\n"
 	hcl := s.Head(scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: scene.ByDefault.Consul}) + hook + "group \"both\" {\n"
@@ -37,9 +41,9 @@ func TestRestartMovesNothing(t *testing.T) {
 	s.Await(s.OwnedBy(owner.Host))
 	talk, events := converse(s, owner.Host), s.Addresses.Monitor(owner.Host)
 	pair, record := s.Store.LockOf(s.VIP)
-	stays := func(adoptions int) {
+	stays := func(adoptions int, replace func()) {
 		t.Helper()
-		s.Await(scene.Expect("the adoption", func() error {
+		s.Adopts(replace, scene.Expect("the adoption", func() error {
 			return counted(strings.Count(owner.Journal("debug"), `reason="address adopted"`), adoptions*len(s.VIPs))
 		}))
 		talk()
@@ -47,17 +51,17 @@ func TestRestartMovesNothing(t *testing.T) {
 		s.Equal([]any{pair.Session, pair.LockIndex, record.Since}, []any{now.Session, now.LockIndex, r.Since}, "the lock")
 	}
 
-	owner.Does("systemctl", "restart", scene.Unit)
-	standby.Does("systemctl", "restart", scene.Unit)
-	stays(1)
+	stays(1, func() {
+		owner.Restart()
+		standby.Restart()
+	})
 	s.Equal(len(s.VIPs), hooks(""), "hooks that have run")
 	s.Contains(owner.Does("consul-vip", "status", "-local", "-json"), record.Since.Format(`"since": "2006-01-02T15:04:05Z"`))
 	s.Await(scene.Expect("the history to show the restart", func() error {
 		return counted(strings.Count(s.CLI.Succeed(standby.Host, "history"), "nothing moved"), 1)
 	}))
 
-	owner.Does("systemctl", "kill", "--signal=KILL", scene.Unit)
-	stays(2)
+	stays(2, func() { owner.Does("systemctl", "kill", "--signal=KILL", scene.Unit) })
 	s.Await(scene.Expect("the acquired hooks again", func() error { return counted(hooks("acquired"), 2*len(s.VIPs)) }))
 	for _, vip := range s.VIPs {
 		s.Holds(scene.Removed(events, vip, false))
@@ -75,7 +79,7 @@ func TestRestartMovesNothing(t *testing.T) {
 func restartHandsOver(owner, standby *scene.System, reason string) {
 	s := owner.Scene
 	s.T.Helper()
-	owner.Does("systemctl", "restart", scene.Unit)
+	owner.Restart()
 	s.Await(s.Addresses.AllOn(standby.Host, s.VIPs...))
 	s.Await(s.Store.AllContend(owner.Host))
 	s.Await(owner.Logs("lock transferred"))
@@ -86,6 +90,10 @@ func restartHandsOver(owner, standby *scene.System, reason string) {
 // of 0.4.0 follows a restart. It adopts nothing, and no two hosts answer.
 func TestRestartBesideARelease(t *testing.T) {
 	t.Parallel()
+	scene.Tries(t, restartBesideARelease)
+}
+
+func restartBesideARelease(t *testing.T) {
 	old := scene.ReleasedBinary(t, releases.Commit("0.4.0"))
 	s := scene.NewDual(t, scene.SharedLab(t))
 	h1, h2 := s.Servers[0], s.Servers[1]
@@ -102,10 +110,7 @@ func TestRestartBesideARelease(t *testing.T) {
 	s.RestartClient()
 	tenure := s.Tenure(owner)
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
-		s.Signal(tenure.Process, signal)
-		s.Await(scene.Ended(tenure.Process))
-		tenure.Process = start(h1, s.ConsulVIP)
-		s.Await(scene.InState(tenure.Process, "active"))
+		tenure.Process = s.Replace(tenure.Process, signal, func() *lab.Process { return start(h1, s.ConsulVIP) })
 		s.Pass(scene.Calm)
 		tenure.Unbroken()
 	}

@@ -98,6 +98,10 @@ func shows(b *scene.System, property, value string) scene.Condition {
 func TestSystemd(t *testing.T) {
 	t.Parallel()
 	scene.NeedsSystemd(t)
+	scene.Tries(t, underSystemd)
+}
+
+func underSystemd(t *testing.T) {
 	secrets := t.TempDir()
 	certs, err := lab.NewCertificates(secrets)
 	require.NoError(t, err)
@@ -142,8 +146,7 @@ func getsNewToken(s *scene.Access, b *scene.System, file string) {
 	_, token := s.Grant(scene.Example(s.T.T, "acl-policy.hcl"))
 	s.NoError(os.WriteFile(file, []byte(token.SecretID), 0o600)) // in place, because the file is mounted
 	session, events := s.Store.Session(), s.Addresses.Monitor(b.Host)
-	b.Does("systemctl", "restart", scene.Unit)
-	s.Await(b.Logs("address adopted"))
+	s.Adopts(b.Restart, b.Logs("address adopted"))
 	s.Equal(token.SecretID, b.Does("cat", "/proc/"+b.MainPID()+"/root/run/credentials/"+scene.Unit+"/token"), "the token of the new process")
 	s.Equal(session, s.Store.Session())
 	s.Holds(scene.Removed(events, s.VIP, false))

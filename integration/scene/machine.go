@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -75,6 +76,32 @@ func Tries(t *testing.T, test func(t *testing.T)) {
 func RunTries(t *testing.T, name string, test func(t *testing.T)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) { Tries(t, test) })
+}
+
+// Adopts runs replace, which has a new process follow an old one, and requires the sign of an adoption. The new process
+// has only until the old one's check expires, so the test needs [Tries].
+func (c *Checks) Adopts(replace func(), adopted Condition) {
+	c.T.Helper()
+	began := time.Now()
+	replace()
+	allowed := max(time.Since(began), DefaultCheckTTL)
+	for seen := adopted.Seen(); seen != nil; seen = adopted.Seen() {
+		if Ran(began, time.Now()) > allowed+Soon {
+			c.Missed(fmt.Sprintf("%s (saw %v)", adopted.Expected, seen), began, began.Add(allowed))
+		}
+		time.Sleep(pollPause(time.Since(began)))
+	}
+}
+
+// Replace ends an owner's process by a signal, and returns the next one once that has adopted: see [Checks.Adopts].
+func (s *Scene) Replace(old *lab.Process, signal syscall.Signal, start func() *lab.Process) (next *lab.Process) {
+	s.T.Helper()
+	s.Adopts(func() {
+		s.Signal(old, signal)
+		s.Await(Ended(old))
+		next = start()
+	}, Expect("the adoption", func() error { return Tells(next, "address adopted").Seen() }))
+	return next
 }
 
 // handoverWaits are the warnings of each side of a handover, in all releases, and how long it has waited before.

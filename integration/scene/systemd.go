@@ -1,6 +1,7 @@
 package scene
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -46,8 +47,22 @@ func (b *System) Boot(files map[string]string, enabled ...string) {
 	var err error
 	b.System, err = b.Host.Boot(b.Scene.T.Context(), files, enabled...)
 	b.Scene.NoError(err)
-	b.Scene.T.Cleanup(func() { b.Scene.NoError(b.Close()) })
+	b.Scene.T.Cleanup(func() {
+		if b.Scene.T.Failed() {
+			b.reportJournal()
+		}
+		b.Scene.NoError(b.Close())
+	})
 	b.Scene.LogOf("systemd", b.Process)
+}
+
+// reportJournal adds the unit's journal to the report. It ends with the system, which may have lost its power already.
+func (b *System) reportJournal() {
+	ctx, cancel := context.WithTimeout(context.Background(), Soon)
+	defer cancel()
+	if journal, err := b.Run(ctx, "journalctl", "--output=short-precise", "--unit="+Unit); err == nil {
+		b.Scene.Logs = append(b.Scene.Logs, func() string { return "journal on " + b.Host.Name + ":\n" + journal })
+	}
 }
 
 // Configure writes the configuration. The log is text, as by default.
@@ -64,6 +79,12 @@ func (b *System) Does(args ...string) string {
 	out, err := b.Run(b.Scene.T.Context(), args...)
 	b.Scene.NoError(err)
 	return out
+}
+
+// Restart restarts the unit.
+func (b *System) Restart() {
+	b.Scene.T.Helper()
+	b.Does("systemctl", "restart", Unit)
 }
 
 // MainPID is the process of the unit, as the system counts.

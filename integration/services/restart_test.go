@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
@@ -13,6 +14,10 @@ import (
 // poll that it wants the address.
 func TestRestartWithAPool(t *testing.T) {
 	t.Parallel()
+	scene.Tries(t, restartWithAPool)
+}
+
+func restartWithAPool(t *testing.T) {
 	s := scene.New(t)
 	h1, h2 := s.Servers[0], s.Servers[1]
 	c := scene.ByDefault
@@ -25,10 +30,8 @@ func TestRestartWithAPool(t *testing.T) {
 	s.Await(s.Store.MemberOn(h2))
 	tenure := s.Tenure(old)
 
-	s.Signal(old, syscall.SIGINT)
+	tenure.Process = s.Replace(old, syscall.SIGINT, func() *lab.Process { return s.Services.StartPool(h1, c) })
 	s.Exits(old, 0, scene.Soon)
-	tenure.Process = s.Services.StartPool(h1, c)
-	s.Await(scene.Tells(tenure.Process, "address adopted"))
 	s.Pass(2 * scene.Calm)
 	tenure.Unbroken()
 }
