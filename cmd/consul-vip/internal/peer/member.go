@@ -80,10 +80,8 @@ func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
 			return node
 		}
 	}
-	for node, f := range s.Former {
-		var d Description
-		_ = f.Member.Owner.Decode(&d)
-		if d.has(mac) {
+	for node := range s.Former {
+		if lastDescriptionOf(s, node).has(mac) {
 			return node
 		}
 	}
@@ -153,9 +151,8 @@ func (l Local) Former(s *leasestate.State, f announcer.Family) (hosts []announce
 	if s == nil {
 		return nil
 	}
-	for _, former := range s.Former {
-		var d Description
-		_ = former.Member.Owner.Decode(&d)
+	for node := range s.Former {
+		d := lastDescriptionOf(s, node)
 		if h := d.on(l.Identity, f); h.Addr.IsValid() && !d.has(l.MAC) {
 			hosts = append(hosts, h)
 		}
@@ -184,9 +181,7 @@ func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.Hard
 		add(descriptionOf(s, i.Node))
 	}
 	for _, node := range slices.Sorted(maps.Keys(s.Former)) {
-		var d Description
-		_ = s.Former[node].Member.Owner.Decode(&d)
-		add(d)
+		add(lastDescriptionOf(s, node))
 	}
 	return macs
 }
