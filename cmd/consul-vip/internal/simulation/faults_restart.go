@@ -75,7 +75,7 @@ func restartInHandover(c *cluster, f fault) func() {
 	defer c.written(c.keys.Release(addr.String()), owner.name)()
 	moved.await(pick(draw, 0, 2*ms, sec, sec))
 	time.Sleep(pick(draw, 0, 0, ms, 5*ms, 60*ms))
-	if successor := c.named(c.ledger.lock(key).Record.Node); successor != nil && draw.IntN(2) == 0 {
+	if successor := c.named(c.ledger.lock(key).Record.Node); successor != nil && draw.IntN(2) == 0 && successor != c.gone {
 		owner = successor
 	}
 	f.host = c.indexOf(owner)
