@@ -1,7 +1,7 @@
 # Runs consul-vip on every client of the cluster, in a container. Build the image by `make release`
 # or from the Dockerfile, and push it to your own registry.
 #
-#   nomad job run -var image=registry.example.com/consul-vip:0.4.0 \
+#   nomad job run -var image=registry.example.com/consul-vip:0.5.0 \
 #     -var 'vips=["10.77.0.100"]' consul-vip.nomad.hcl
 #
 # The Docker plugin of each client must allow the last two of these capabilities. The others are
