@@ -28,6 +28,7 @@ func restartWithAPool(t *testing.T) {
 	s.Await(s.OwnedBy(h1))
 	s.Services.StartPool(h2, c)
 	s.Await(s.Store.MemberOn(h2))
+	s.RestartClient()
 	tenure := s.Tenure(old)
 
 	tenure.Process = s.Replace(old, syscall.SIGINT, func() *lab.Process { return s.Services.StartPool(h1, c) })
