@@ -195,3 +195,13 @@ func TestFreeLeavesALockThatWasTakenBack(t *testing.T) {
 		assert.Equal(t, holder, c.h1.consul.Get(lockKey).Session)
 	})
 }
+
+// A member that is cut off finds every address silent, and its write may arrive when the line is back.
+func TestFreeNeedsALivingSession(t *testing.T) {
+	trio(t, func(c *cluster) {
+		before := c.h1.consul.Get(lockKey)
+		c.h1.consul.Destroy(c.h1.session("h3"))
+		c.h3.process.Free(c.h3.t.Context(), vip, before.ModifyIndex, assert.AnError)
+		assert.Equal(t, before.Session, c.h1.consul.Get(lockKey).Session)
+	})
+}

@@ -4,15 +4,20 @@ import (
 	"context"
 
 	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // Free releases a lock in the place of a holder that no longer serves but cannot reach Consul, unless the key has changed
 // since index. The record still names the holder, so the next owner needs a proof of release. It also marks the holder as
 // unheard, because its member key is out of date too. Free makes one attempt, and logs a success.
+//
+// Like a steal, the write needs this process's session. A member that is cut off hears no holder, and its write may arrive
+// when the line is back.
 func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason error) {
 	v, _ := k.State()
-	if v == nil {
+	own, _ := k.session.Get()
+	if v == nil || own == nil {
 		return
 	}
 	l := v.Locks[name]
@@ -25,7 +30,8 @@ func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason err
 	record := l.Record.Orphaned()
 	record.At, record.Unheard = wallClock(), v.Unheard(record.Node)
 	record.Reason, record.Cause = reason.Error(), string(cause.Of(reason))
-	if _, err := k.commit(ctx, k.moveLock(name, index, l.Session, "", record)...); err != nil {
+	ops := append(k.moveLock(name, index, l.Session, "", record), consul.HeldBy(k.keys.Member(k.Node()), own.id))
+	if _, err := k.commit(ctx, ops...); err != nil {
 		k.log.Debug("lock not freed", "vip", name, "error", err)
 		return
 	}
