@@ -57,7 +57,7 @@ func (k *heldKey) lost(l state.Lock) End {
 	switch {
 	case stolen && l.Record.Session != k.session.id:
 		return End{Kind: Taken, Reason: cause.DeadHost.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)}
-	case k.underWay != nil && l.Session == k.underWay.Handover.Session:
+	case k.underWay != nil && l.Session == k.underWay.Handover.Session && !foundOrphaned(l.Record):
 		return *k.underWay
 	case l.Record.State == state.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
 		return End{Kind: Transferred, Reason: cause.Cause(l.Record.Cause).Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
@@ -77,6 +77,11 @@ func (k *heldKey) lost(l state.Lock) End {
 	lock, _ := k.wanted.Get()
 	end.Outage = lock.Failover && len(l.Record.Before) > 0 && k.process.recentOutage()
 	return end
+}
+
+// foundOrphaned reports whether the holder in a record got the lock because a session had ended, and not by a transfer.
+func foundOrphaned(r state.Record) bool {
+	return r.Moved != nil && r.Moved.Cause == string(cause.DeadProcess)
 }
 
 // checkSeen ends the hold if no State has shown the lock for the session's TTL, and otherwise returns when to check

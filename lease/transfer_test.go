@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -373,4 +375,18 @@ func TestNodesThatStartTogetherSettleTogether(t *testing.T) {
 	s.settledAt.Store(int64(4500 * time.Millisecond))
 	s.settle(alone, both, 4400*time.Millisecond)
 	assert.Equal(t, settleLimit, s.settled())
+}
+
+// The successor of a transfer under way may get the lock as a free one, and then waits for no handover.
+func TestALockOfAnEndedSessionWasNotTransferred(t *testing.T) {
+	bubble(t, func(b *instance) {
+		b.holdLock(ours).acquired()
+		transfer := transferredBy(state.Record{Node: "h2", Session: "other"}, state.ErrRequested)
+		k := heldKey{process: b.process, session: &session{id: "own"}, wanted: new(latest.Latest[*Lock]), underWay: &transfer}
+		k.wanted.Set(new(ours))
+		for why, want := range map[cause.Cause]Kind{cause.Requested: Transferred, cause.DeadProcess: LockLost} {
+			record := state.Record{State: state.RecordHeld, Node: "h2", Session: "other", Moved: &state.Moved{From: "h1", Cause: string(why)}}
+			assert.Equal(t, want, k.lost(state.Lock{Session: "other", Index: 7, Record: record}).Kind, why)
+		}
+	})
 }
