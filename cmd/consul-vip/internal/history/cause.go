@@ -174,8 +174,8 @@ func mayNotHaveServed(r state.Record) bool {
 		return len(r.Before) > 0 || (r.Reason != "" && r.At == nil && r.TookFrom == "")
 	case state.RecordReleased: // its key was deleted
 		return r.At == nil
-	case state.RecordHandover:
-		return r.Reason == state.ErrServed.Error()
+	case state.RecordHandover: // a member that returns a lock writes the time, and one that only forwards it leaves From
+		return r.Reason == state.ErrServed.Error() || (r.Hops > 0 && r.At != nil)
 	}
 	return false
 }

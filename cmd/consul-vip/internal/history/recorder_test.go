@@ -93,6 +93,13 @@ func TestAnAddressKeepsItsOrder(t *testing.T) {
 	})
 }
 
+func TestAMemberThatReturnsALockHasNotServed(t *testing.T) {
+	returned := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1, At: new(time.Now())}
+	forwarded := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1}
+	assert.True(t, Acquisition{Previous: returned}.entry("h1").doubtful)
+	assert.False(t, Acquisition{Previous: forwarded}.entry("h1").doubtful, "it still names the owner")
+}
+
 // The time in a record is that of another host's clock.
 func TestDownIsNotTakenFromARecord(t *testing.T) {
 	recording(t, func(t *testing.T, r *rig) {
