@@ -75,6 +75,10 @@ func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
 	if (!c.net.hasGateway() && len(c.hosts) < 3) || (c.base.MaxARPRate > 0 && slowPings) {
 		return 0
 	}
+	// Without a gateway, the members ask for each other once a second, and such a switch answers in a silent host's name.
+	if !c.net.hasGateway() && c.net.segment.suppression == answersProbes && time.Duration(check.Misses)*check.Interval >= sec {
+		return 0
+	}
 	if owner := c.named(record.Node); owner != nil && c.net.everMissed(owner.kernel) {
 		check.Misses *= mostDoubled
 	}

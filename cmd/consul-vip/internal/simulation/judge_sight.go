@@ -78,7 +78,7 @@ func (c *cluster) limitOf(addr netip.Addr, owners []*kernel) limit {
 		return brokenSegment
 	case c.ledger.leftAlone(c.keys.Lock(addr.String())):
 		return backOff
-	case c.proofLacksRouter(lock), !c.alone.Load() && c.routerSilent():
+	case c.proofLacksRouter(lock), c.lastMemberLacksWitness(lock), !c.alone.Load() && c.routerSilent():
 		return silentWitness
 	case c.ownerUnaware(lock), slices.ContainsFunc(owners, func(k *kernel) bool { return c.healthUnknown(c.named(k.name)) }):
 		return unawareOwner
@@ -107,6 +107,16 @@ func (c *cluster) proofLacksRouter(lock state.Lock) (lacks bool) {
 	c.locked(func() { lacks = c.net.router == first.kernel.own && !first.kernel.listening() })
 	return lacks && lock.Session != "" && lock.Record.Node != first.name && len(before) > 0 &&
 		!slices.ContainsFunc(before, func(b state.Before) bool { return b.Node == first.name })
+}
+
+// lastMemberLacksWitness reports a limit: the only member needs a proof for an unknown owner, and the gateway has died.
+func (c *cluster) lastMemberLacksWitness(lock state.Lock) bool {
+	otherMember := func(h *host) bool {
+		pair := c.consul.Get(c.keys.Member(h.name))
+		return h.name != lock.Record.Node && pair != nil && pair.Session != ""
+	}
+	return c.nuisances.has(deadGateway) && !slices.ContainsFunc(c.hosts, otherMember) &&
+		slices.ContainsFunc(lock.Record.Before, func(b state.Before) bool { return b.Node == "" })
 }
 
 // ownerUnaware reports two limits, in which an owner holds the lock without serving: its kernel carries out no requests,
