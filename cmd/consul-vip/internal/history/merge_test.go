@@ -173,6 +173,8 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 	doubtful.Doubtful = true
 	afterAHandover := got(2000, "h3", "h2", cause.DeadProcess).saying(detailStoodIn)
 	afterAHandover.Doubtful = true
+	returned := got(600, "h2", "h1", cause.Outage)
+	returned.Doubtful = true
 	for name, tt := range map[string]struct {
 		entries []entry
 		holder  string // of the lock; empty: there are no keys
@@ -183,6 +185,9 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 		}},
 		"a successor died before it bound": {[]entry{gave(500, "h1", "h3", cause.Stop), afterAHandover}, "", []string{
 			"2000 [10.0.0.1] h1>h2 stop (told) ",
+		}},
+		"a keeper gives way to a holder that never binds": {[]entry{gave(500, "h1", "", cause.Outage).yieldsTo("h2"), returned}, "", []string{
+			"600 [10.0.0.1] h1>h1 outage (told) ",
 		}},
 		"the later of two owners yields": {[]entry{stoodIn, gave(20000, "h2", "", cause.Outage).yieldsTo("h1"), gave(30000, "h1", "", cause.Stop)}, "", []string{
 			takenOver, "20000 [10.0.0.1] h2>h1 outage (told) 0s", "30000 [10.0.0.1] h1> stop (told) ",

@@ -147,12 +147,14 @@ func withSurvivors(ordered []*tenure, server string) (all []*tenure) {
 		if s := latest[server]; last && node == "" && s != nil && s.end == nil {
 			node = server
 		}
-		if node == "" || (!last && ordered[i+1].supersedes(t, node)) {
+		s := latest[node]
+		served := s != nil && (s.end == nil || s.end.Time.After(t.end.Time))
+		if node == "" || (!last && (ordered[i+1].supersedes(t, node) || (!served && ordered[i+1].doubts(node)))) {
 			continue
 		}
 		begin := &entry{Kind: acquired, Time: t.end.Time, From: t.node, To: node, Cause: t.end.Cause, Detail: t.end.Detail, Down: milliseconds(0)}
 		survivor := &tenure{node: node, begin: begin}
-		if s := latest[node]; s != nil && (s.end == nil || s.end.Time.After(t.end.Time)) {
+		if served {
 			survivor.end, survivor.standIn, s.end = s.end, s.standIn, nil
 		}
 		all, latest[node] = append(all, survivor), survivor
@@ -163,6 +165,11 @@ func withSurvivors(ordered []*tenure, server string) (all []*tenure) {
 // supersedes reports whether t is the owner already when the tenure before it ends in favor of a rival.
 func (t *tenure) supersedes(before *tenure, rival string) bool {
 	return t.at.Before(before.end.Time) || (t.node == rival && !t.kept())
+}
+
+// doubts reports whether t has found a node in the lock that may never have bound the address.
+func (t *tenure) doubts(node string) bool {
+	return t.begin != nil && t.begin.Doubtful && t.begin.From == node
 }
 
 // kept reports whether the node has only got the lock of an address that it served, or a new process for it.
