@@ -91,6 +91,18 @@ func TestAServingProcessTakesTheLockFirst(t *testing.T) {
 	}
 }
 
+func TestWhoGetsTheLockOfAnUnboundHolder(t *testing.T) {
+	bubble(t, func(b *instance) {
+		b.holdLock(ours).acquired()
+		v := observed{State: &state.State{Members: map[string]state.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
+		for reason, want := range map[string]bool{state.ErrServed.Error(): false, "its successor h3 did not answer": true} {
+			h := &Held{process: b.process, Previous: state.Record{State: state.RecordHandover, From: "h1", Hops: 1, Reason: reason}}
+			_, transfers := (&tenure{h: h}).server(v, &Lock{Name: vip, ServedBy: "h2"})
+			assert.Equal(t, want, transfers, reason)
+		}
+	})
+}
+
 func TestAnUnboundHolderTransfersToTheNodeThatServes(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Put(lockKey, `{"state":"held","node":"h3"}`, "")

@@ -42,7 +42,8 @@ func (t *tenure) successor(v observed) (to state.Candidate, ok bool) {
 // server is the member of [Lock].ServedBy, if the lock should go there. One that has sent it back does not get it again.
 func (t *tenure) server(v observed, lock *Lock) (to state.Candidate, ok bool) {
 	node, previous := t.h.process.Node(), t.h.Previous
-	if lock.ServedBy == "" || lock.ServedBy == node || v.State == nil || t.h.isBound() || (previous.Hops > 0 && previous.From == node) {
+	sentBack := previous.Hops > 0 && previous.From == node && previous.Reason == state.ErrServed.Error()
+	if lock.ServedBy == "" || lock.ServedBy == node || v.State == nil || t.h.isBound() || sentBack {
 		return state.Candidate{}, false
 	}
 	m := v.Members[lock.ServedBy]
