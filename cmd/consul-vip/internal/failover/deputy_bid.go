@@ -82,6 +82,11 @@ func (d *Deputy) stillDead(previous station) bool {
 
 // prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.
 func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, nodes ...string) bool {
+	return d.proveAtLeast(ctx, keys, announcer.ProvedByWitness, nodes...)
+}
+
+// proveAtLeast is prove with the weakest proof that counts.
+func (d *Deputy) proveAtLeast(ctx context.Context, keys *leasestate.State, weakest announcer.ProofBy, nodes ...string) bool {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
 	here, _ := d.link.State()
@@ -93,7 +98,7 @@ func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, nodes ...str
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
 		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: here.Witnesses(keys, family, ""),
 	})
-	return err == nil && proof.By != announcer.ProvedBySilence
+	return err == nil && proof.By <= weakest
 }
 
 // canProve reports whether a proof could end: this host knows the owner's own address on the segment, or a witness.

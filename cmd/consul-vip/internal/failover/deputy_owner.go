@@ -122,7 +122,7 @@ func (d *Deputy) onOffer(ctx context.Context, s Standing, from station) {
 	switch {
 	case forbidden(keys, d.name, from.node) != nil:
 	case from.node == "" && !d.noConsul: // the members have forgotten that host, so it may not bid
-	case !fit:
+	case !fit && (s.Keeping || d.lacksConsul(ctx, true)): // a holder that has Consul transfers the lock instead
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrUnfit), true)
 	case group == groupElsewhere && node == from.node && d.gathersWithoutLock(ctx, s):
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrApart), true)

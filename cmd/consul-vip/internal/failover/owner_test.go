@@ -71,6 +71,17 @@ func TestOwnerReceives(t *testing.T) {
 	}
 }
 
+// One refused request makes an owner signal, and a standby offers if it is not fit. With Consul, the ranking decides that.
+func TestAHolderWithConsulTakesNoOffer(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(true)
+		r.set(func() { r.standing.Fit = false })
+		r.hear(h3, signal{kind: kindOffer})
+		r.pass(sec)
+		assert.True(t, r.bound())
+	})
+}
+
 func TestHolderTellsARivalToGiveWay(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(true)
