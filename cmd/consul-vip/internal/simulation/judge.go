@@ -294,9 +294,10 @@ func (j *judge) noteOwnMove(addr netip.Addr, a *judged) {
 		a.ownRecord = index
 		return
 	}
-	// An attempt at an address that no host can serve changes the shares for a second, and longer if Consul is late.
+	// An attempt at an address that no host can serve changes the shares for a second, and longer under the cap or if
+	// Consul is late.
 	delay := j.c.vipOf(addr).PreemptDelay
-	attempts := j.c.nuisances.has(unservable) && delay > 0 && delay <= sec+2*j.c.nuisances.consulDelay()
+	attempts := j.c.nuisances.has(unservable) && delay > 0 && (j.c.base.MaxARPRate > 0 || delay <= sec+2*j.c.nuisances.consulDelay())
 	a.ownRecord, a.ownMoves = index, a.ownMoves+1
 	if a.ownMoves <= len(j.c.hosts) || attempts {
 		for _, other := range j.c.groupOf(addr) {
