@@ -303,6 +303,10 @@ func (j *judge) noteOwnMove(addr netip.Addr, a *judged) {
 		for _, other := range j.c.groupOf(addr) {
 			o := j.cases[other]
 			o.ownBegan = j.c.log.elapsed()
+			if o.checked && !o.Settled(o.ownBegan) { // the ranking changes just as a host falls silent
+				o.settings.HostCheck = 0
+				o.Disturb(o.ownBegan, availability.DeadLink, o.settings, 0)
+			}
 			if other == addr {
 				j.charge(addr, availability.TakeBack, availability.MovesAlone)
 			} else if o.Settled(o.ownBegan) {
