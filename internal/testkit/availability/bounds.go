@@ -94,7 +94,8 @@ var table = [...]struct {
 		func(s Settings) time.Duration { return s.handover() + s.takeover() }},
 	FailedCheck: {"a failed check", "`fall` x `interval` + `timeout` + a handover",
 		func(s Settings) time.Duration { return s.Check + s.handover() }},
-	LockLost: {"a removed lock or session, or one foreign claim", "a takeover", Settings.takeover},
+	LockLost: {"a removed lock or session, or one foreign claim", "a takeover", // the owner must see it first
+		func(s Settings) time.Duration { return 2*s.Consul + s.takeover() }},
 	DeadProcess: {"a killed or frozen process", "the longer of `check_ttl` and `dead_man` + 1.1 s, + a takeover",
 		func(s Settings) time.Duration { return max(s.sessionEnd(), s.DeadMan+kernel) + s.takeover() }},
 	DeadHost: {"a dead host", "`interval` x `misses` + 1 s; without a host check 10 s + a takeover",
