@@ -82,11 +82,6 @@ func (d *Deputy) stillDead(previous station) bool {
 
 // prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.
 func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, nodes ...string) bool {
-	return d.proveAtLeast(ctx, keys, announcer.ProvedByWitness, nodes...)
-}
-
-// proveAtLeast is prove with the weakest proof that counts.
-func (d *Deputy) proveAtLeast(ctx context.Context, keys *leasestate.State, weakest announcer.ProofBy, nodes ...string) bool {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
 	here, _ := d.link.State()
@@ -98,7 +93,7 @@ func (d *Deputy) proveAtLeast(ctx context.Context, keys *leasestate.State, weake
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
 		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: here.Witnesses(keys, family, ""),
 	})
-	return err == nil && proof.By <= weakest
+	return err == nil && proof.By != announcer.ProvedBySilence
 }
 
 // canProve reports whether a proof could end: this host knows the owner's own address on the segment, or a witness.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/cause"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -69,16 +68,14 @@ func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
 	holder := keys.Locks[d.name].Record.Node // it may serve, although a stand-in has stopped
-	owner, reason, weakest := d.staleLock.owner, errSilent, announcer.ProvedByWitness
-	switch {
-	case owner.said.kind == kindStopped:
+	if !d.prove(ctx, keys, d.staleLock.owner.node, holder) {
+		return
+	}
+	reason := errSilent
+	if d.staleLock.owner.said.kind == kindStopped {
 		reason = errStopped
-	case owner.node == holder: // it may have Consul again, and only the host check says for how long a host may be silent
-		weakest = announcer.ProvedByAnswer
 	}
-	if d.proveAtLeast(ctx, keys, weakest, owner.node, holder) {
-		d.cluster.locks.Free(ctx, d.name, d.staleLock.index, reason)
-	}
+	d.cluster.locks.Free(ctx, d.name, d.staleLock.index, reason)
 }
 
 // freeStoppedHolder frees the lock for a stand-in that has Consul, if the holder is the member that had stopped. The bid has

@@ -93,19 +93,9 @@ func TestFreesTheLockOfAKilledOwnerWithoutConsul(t *testing.T) {
 		assert.Zero(t, r.seen().polls)
 		r.pass(deadMan + sec)
 		assert.NoError(t, r.seen().freed)
-		r.set(func() { r.answering, r.hostAnswers = nil, true })
+		r.set(func() { r.answering = nil })
 		r.pass(sec + answerTime + announcer.WitnessedSilence)
 		assert.Equal(t, errSilent, r.seen().freed)
-	})
-}
-
-// The owner may have Consul again, and a host check that bears a longer silence.
-func TestLeavesASilentHostToTheHostCheck(t *testing.T) {
-	inRig(t, func(t *testing.T, r *rig) {
-		r.hear(h1, signal{kind: kindServing})
-		r.set(func() { r.answering = nil })
-		r.pass(time.Minute)
-		assert.NoError(t, r.seen().freed)
 	})
 }
 

@@ -78,7 +78,6 @@ type world struct {
 	reserved    bool          // by a takeover with the lock
 	bindTakes   time.Duration // in the kernel
 	noWitness   bool
-	hostAnswers bool          // in a proof, for its own address
 	proofIsLate time.Duration // as on a host that is short of CPU
 	answering   []byte        // the other hosts whose kernels have the address
 	answerTakes time.Duration // until their answers arrive
@@ -401,9 +400,6 @@ func (s *segment) Prove(ctx context.Context, c announcer.ProofConfig) (announcer
 	})
 	select {
 	case <-proved:
-		if s.r.seen().hostAnswers {
-			return announcer.Proof{By: announcer.ProvedByAnswer}, nil
-		}
 		return announcer.Proof{By: announcer.ProvedByWitness}, nil
 	case <-ctx.Done():
 		return announcer.Proof{}, ctx.Err()

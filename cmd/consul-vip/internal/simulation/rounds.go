@@ -56,7 +56,7 @@ func (c *cluster) start() {
 func (c *cluster) play(round []fault) {
 	switch c.theme {
 	case bearableFaults:
-		time.Sleep(recovers) // two that are short need not be, one after the other
+		time.Sleep(c.betweenShortFaults()) // two that are short need not be, one after the other
 	case singleFaults, outageFaults:
 		c.alone.Store(c.awaitQuiet())
 		c.checkExits(nil) // a hold may end by its deadline after the last round has settled
@@ -69,6 +69,18 @@ func (c *cluster) play(round []fault) {
 	}
 	c.settle(round, before)
 	c.alone.Store(false)
+}
+
+// betweenShortFaults returns how long a short fault has an effect. With failover, standbys poll an owner that has lacked
+// Consul. They then notice a silence that a slow host check would let pass: see "Needless moves" in failures.md.
+func (c *cluster) betweenShortFaults() time.Duration {
+	pause := recovers
+	for _, v := range c.base.VIPs {
+		if v.FailoverOnOutage {
+			pause = max(pause, v.DeadMan+5*sec)
+		}
+	}
+	return pause
 }
 
 // awaitQuiet waits until earlier faults have no effect any more, and reports whether that is so. It does not wait for
