@@ -107,12 +107,15 @@ func decode(data []byte) (*State, error) {
 	case f.Version < 1 || f.Node == "" || f.Node != printable.Line(f.Node):
 		return nil, errors.New("it is damaged: it has no version or no node")
 	}
-	list := leasestate.List{Index: f.Index, Filtered: f.Filtered}
+	names, list := leasestate.NewKeys(f.Prefix), leasestate.List{Index: f.Index, Filtered: f.Filtered}
 	for _, k := range f.Keys {
+		if !strings.HasPrefix(k.Key, names.Folder()) {
+			return nil, fmt.Errorf("it is damaged: the key %q is outside its prefix", k.Key)
+		}
 		list.Pairs = append(list.Pairs, &api.KVPair{Key: k.Key, Value: []byte(k.Value), Session: k.Session, ModifyIndex: k.Index})
 	}
 	s := &State{
-		Knowledge: Knowledge{Node: f.Node, Keys: leasestate.Next(nil, leasestate.NewKeys(f.Prefix), list), Checks: map[string]health.State{}},
+		Knowledge: Knowledge{Node: f.Node, Keys: leasestate.Next(nil, names, list), Checks: map[string]health.State{}},
 		Prefix:    f.Prefix, Written: f.Written, Boot: Boot{f.Boot, time.Duration(f.Suspended) * time.Millisecond},
 		Adoptions: f.Adoptions, Left: f.Left,
 	}

@@ -154,7 +154,8 @@ func TestUselessFiles(t *testing.T) {
 		"damaged: unexpected end":      {file: good[:len(good)/2]},
 		"no version or no node":        {file: "{}"},
 		"format 2 of a later release":  {file: `{"version":2,"keys":{}}`},
-		`of the prefix "other"`:        {file: strings.Replace(good, `"prefix": "consul-vip"`, `"prefix": "other"`, 1)},
+		`of the prefix "other"`:        {file: strings.ReplaceAll(good, `"consul-vip`, `"other`)},
+		"outside its prefix":           {file: strings.Replace(good, `"prefix": "consul-vip"`, `"prefix": "other"`, 1)},
 		"over a week old":              {file: good, age: maxAge + time.Second},
 		"cannot be rewritten: no room": {file: good, refusal: errors.New("no room")},
 	} {
