@@ -53,7 +53,7 @@ const (
 	gaveWay                // another member has the lock, and waits for the released frame
 	leftToOther            // another member is to serve it, and Consul cannot transfer the lock
 	notCleared             // the takeover has no clearance: a member may serve without the lock, or Consul is lost
-	mayBeBack              // the victim answers again, or the host check has not missed it lately
+	mayBeBack              // a silent owner was heard again, or the host check has not missed the victim lately
 )
 
 // outcome is how a step ended. The zero outcome means that it continues.

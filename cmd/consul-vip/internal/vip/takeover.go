@@ -61,6 +61,7 @@ type takeover struct {
 	tenure    *tenure
 	hold      hold                // of the tenure
 	clearance *failover.Clearance // nil unless the mode needs one
+	silence   *silence            // of the latest proof; nil before the first
 }
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
@@ -171,7 +172,7 @@ func (t *takeover) noMemberBids() bool {
 	return !t.vip.deputy.mode().needsClearance
 }
 
-// bindWhenFree binds the address once no previous owner has it. If a dead host answers before the bind, it needs a proof.
+// bindWhenFree binds the address once no previous owner has it. If a silent host is heard before the bind, it needs a new proof.
 func (t *takeover) bindWhenFree(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
 	for {
 		f, o = t.awaitFree(ctx)

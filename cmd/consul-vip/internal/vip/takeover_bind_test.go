@@ -207,3 +207,42 @@ func TestEventsOfTheKernel(t *testing.T) {
 	assert.True(t, v.news.take(mayBeRemoved))
 	assert.True(t, v.news.take(mayBeForeign))
 }
+
+// A split heals while the holder waits for Consul, after a proof that ended by the owner's silence.
+func TestASilentOwnerIsHeardBeforeTheBind(t *testing.T) {
+	for name, test := range map[string]struct {
+		by     announcer.ProofBy
+		waits  time.Duration
+		heard  bool
+		proofs int
+	}{
+		"heard":                    {announcer.ProvedByWitness, 2 * time.Second, true, 2},
+		"still silent":             {announcer.ProvedByWitness, 2 * time.Second, false, 1},
+		"it had answered":          {announcer.ProvedByAnswer, 2 * time.Second, true, 1},
+		"Consul answers very soon": {announcer.ProvedByWitness, time.Millisecond, true, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, proofs := newFakeVIP(nil), 0
+				f.Proof.By = test.by
+				f.blind.Store(true)
+				f.OnProve = func(announcer.ProofConfig) error {
+					proofs++
+					return nil
+				}
+				f.onConfirm = func() {
+					time.Sleep(test.waits)
+					if test.heard {
+						f.HeardAt = time.Now()
+					}
+				}
+				f.serve(t, crashed, func(stop stopper) {
+					time.Sleep(5 * time.Second)
+					stop(stopped)
+				})
+				assert.Equal(t, test.proofs, proofs)
+				assert.Contains(t, f.recorded(), "bind")
+			})
+		})
+	}
+}

@@ -250,6 +250,4 @@ func (n *victim) unheard(wire link.Wire) bool {
 }
 
 // heard reports whether the victim has sent a frame since it counted as dead.
-func (n *victim) heard(wire link.Wire) bool {
-	return slices.ContainsFunc(n.host.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, n.dead.Since) })
-}
+func (n *victim) heard(wire link.Wire) bool { return heardSince(wire, n.host, n.dead.Since) }
