@@ -122,15 +122,15 @@ func (d *Deputy) onOffer(ctx context.Context, s Standing, from station) {
 	switch {
 	case forbidden(keys, d.name, from.node) != nil:
 	case from.node == "" && !d.noConsul: // the members have forgotten that host, so it may not bid
-	case !fit && (s.Keeping || d.lacksConsul(ctx, true)): // a holder that has Consul transfers the lock instead
+	case !fit && d.cannotTransfer(ctx, s):
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrUnfit), true)
-	case group == groupElsewhere && node == from.node && d.gathersWithoutLock(ctx, s):
+	case group == groupElsewhere && node == from.node && d.cannotTransfer(ctx, s):
 		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrApart), true)
 	}
 }
 
-// gathersWithoutLock reports whether this host must unbind for its group to gather. A holder that has Consul transfers the
-// lock there instead. One that has only just got its lock has Consul, whatever the last question to the leader has shown.
-func (d *Deputy) gathersWithoutLock(ctx context.Context, s Standing) bool {
+// cannotTransfer reports whether the address can move only if this host unbinds it, because it lacks the lock or Consul.
+// A holder that has only just got its lock has Consul, whatever the last question to the leader has shown.
+func (d *Deputy) cannotTransfer(ctx context.Context, s Standing) bool {
 	return s.Keeping || (time.Since(s.Since) > 2*interval && d.lacksConsul(ctx, true))
 }

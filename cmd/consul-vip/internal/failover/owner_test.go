@@ -82,6 +82,20 @@ func TestAHolderWithConsulTakesNoOffer(t *testing.T) {
 	})
 }
 
+// The last question to the leader is older than the write that has just acquired the lock.
+func TestAHolderWithAFreshLockTakesNoOffer(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(true)
+		r.outage()
+		r.set(func() { r.standing.Fit, r.standing.Since = false, time.Now() })
+		r.hear(h3, signal{kind: kindOffer})
+		r.pass(3 * sec)
+		assert.Empty(t, r.seen().gaveWay)
+		r.hear(h3, signal{kind: kindOffer})
+		assert.Contains(t, r.seen().gaveWay, "left to h3", "Consul is still missing")
+	})
+}
+
 func TestHolderTellsARivalToGiveWay(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(true)
