@@ -3,6 +3,7 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"time"
 )
 
 // Allocation is a job's instance on one node, as Nomad's API describes it.
@@ -19,10 +20,11 @@ type Allocation struct {
 
 // TaskState is the state of an allocation's task.
 type TaskState struct {
-	State    string // pending, running or dead
-	Failed   bool
-	Restarts int
-	Events   []TaskEvent // the latest ten, in order
+	State     string // pending, running or dead
+	Failed    bool
+	Restarts  int
+	StartedAt time.Time   // of the latest start
+	Events    []TaskEvent // the latest ten, in order
 }
 
 // TaskEvent is one event in a task's life.

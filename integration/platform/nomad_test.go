@@ -202,7 +202,19 @@ func (s *jobScene) foreignClaim(*testing.T) {
 }
 
 // killed kills the owner's task. Nomad starts it again, and it adopts the address.
-func (s *jobScene) killed(*testing.T) {
+func (s *jobScene) killed(whole *testing.T) {
+	defer func() { s.T.T = whole }()
+	scene.Tries(whole, func(t *testing.T) {
+		s.T.T = t
+		s.killedOnce()
+	})
+}
+
+// restartWithin is how soon after a kill a new task must start to have half a second before the old one's check can
+// expire. On a busy machine, Docker alone can take that long.
+const restartWithin = 3 * time.Second
+
+func (s *jobScene) killedOnce() {
 	owner := s.ready()
 	before, session := s.allocation(owner), s.Store.Session()
 	events := s.Addresses.Monitor(owner)
@@ -216,8 +228,12 @@ func (s *jobScene) killed(*testing.T) {
 		}
 		return err
 	}))
-	s.T.Logf("the new task had a session %v after the kill", time.Since(killed))
+	started := s.allocation(owner).TaskStates[job].StartedAt
+	s.T.Logf("the new task started %v after the kill, and had a session after %v", started.Sub(killed), time.Since(killed))
 	if s.Store.Get(scene.MemberKey(owner)).Session != session {
+		if took := started.Sub(killed); took > restartWithin {
+			s.StartedLate(took, restartWithin)
+		}
 		s.Missed("the task to be started again, and to adopt its address", killed, killed.Add(scene.DefaultCheckTTL))
 	}
 	s.Pass(scene.Calm)

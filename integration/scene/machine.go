@@ -31,7 +31,7 @@ func Ran(from, to time.Time) time.Duration { return to.Sub(from) - stalls.Stalle
 // Missed ends a test in which something has not happened in the time that the program allows for it. If the machine
 // was late in that time, the test is skipped, and [Tries] repeats it. Otherwise the program was late, and the test fails.
 //
-// No test may repeat, skip or accept less because of lateness in any other way.
+// No test may repeat, skip or accept less because of the program's lateness in any other way.
 func (c *Checks) Missed(expected string, from, to time.Time) {
 	c.T.Helper()
 	c.MissedInSteps(expected, from, to, 0)
@@ -47,6 +47,13 @@ func (c *Checks) MissedInSteps(expected string, from, to time.Time, step time.Du
 	}
 	excusedTests.Store(c.T.T, true)
 	c.T.Skip(report)
+}
+
+// StartedLate skips a test whose supervisor has taken too long to start the program, and [Tries] repeats it.
+func (c *Checks) StartedLate(took, allowed time.Duration) {
+	c.T.Helper()
+	excusedTests.Store(c.T.T, true)
+	c.T.Skipf("expected the supervisor to start the program within %v, saw it take %v", allowed, took.Round(time.Millisecond))
 }
 
 // excuses reports whether the machine has stalled for enough of a time to be the cause of a miss.
