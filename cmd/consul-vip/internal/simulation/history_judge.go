@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/cmd/consul-vip/internal/history"
+	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -16,7 +18,7 @@ const batchSpan = 2 * sec
 // judgeHistory checks at the end of a cluster that `consul-vip history` says nothing false. It may lack what no agent
 // could know, so the more faults have met, the less is judged:
 //
-//   - Always, each new owner has had the address, and the last event names the host that has it.
+//   - Always, each new owner has had the address or is about to bind it, and the last event names the host that has it.
 //   - If the faults came one at a time, the owners are a subsequence of the real ones.
 //   - The first move after a simple fault has the real previous owner, a cause that fits, and the real downtime.
 func (c *cluster) judgeHistory() {
@@ -27,7 +29,7 @@ func (c *cluster) judgeHistory() {
 	time.Sleep(recovers) // the journals get written
 	events, tracks := c.events(), c.tracks()
 	for _, e := range events {
-		if err := judgeEvent(e, e.Time.Sub(c.log.start), tracks); err != nil {
+		if err := c.judgeEvent(e, e.Time.Sub(c.log.start), tracks); err != nil {
 			c.violate("the history of %v says at %s %q to %q, %s (%s), down %q, but %v",
 				e.Addresses, e.Time.Sub(c.log.start), e.From, e.To, e.Cause, e.Detail, history.DownText(e.Down), err)
 			return
@@ -48,16 +50,24 @@ func (c *cluster) events() []history.Event {
 	for i, pair := range pairs {
 		_ = json.Unmarshal(pair.Value, &journals[i]) // judgeCauses has checked it
 	}
-	return history.Merge(journals, state.New(c.keys, c.consul.List(c.keys.Folder()), 0))
+	return history.Merge(journals, c.currentKeys())
+}
+
+func (c *cluster) currentKeys() *state.State {
+	return state.New(c.keys, c.consul.List(c.keys.Folder()), 0)
 }
 
 // tracks returns what has happened so far to each address that is judged.
 func (c *cluster) tracks() map[string]*track {
-	tracks := map[string]*track{}
+	tracks, keys := map[string]*track{}, c.currentKeys()
 	ordered := !slices.ContainsFunc(c.rounds, func(round []fault) bool { return len(round) > 1 })
 	c.locked(func() {
 		for _, addr := range c.addrs {
-			tracks[addr.String()] = &track{periods: slices.Concat([]period{{}}, c.net.client.chronicle.periods[addr]), ordered: ordered}
+			t := &track{periods: slices.Concat([]period{{}}, c.net.client.chronicle.periods[addr]), ordered: ordered}
+			if l := keys.Locks[addr.String()]; l.Session != "" && len(t.periods[len(t.periods)-1].bound) == 0 {
+				t.proving = l.Record.Node
+			}
+			tracks[addr.String()] = t
 		}
 	})
 	for _, f := range slices.Concat(c.rounds...) {
@@ -69,7 +79,7 @@ func (c *cluster) tracks() map[string]*track {
 }
 
 // judgeEvent returns what is false about the next event, or nil.
-func judgeEvent(e history.Event, at time.Duration, tracks map[string]*track) error {
+func (c *cluster) judgeEvent(e history.Event, at time.Duration, tracks map[string]*track) error {
 	var longest time.Duration
 	measured := e.Down != nil
 	for _, addr := range e.Addresses {
@@ -85,6 +95,7 @@ func judgeEvent(e history.Event, at time.Duration, tracks map[string]*track) err
 		switch {
 		case seen.fault == "":
 			measured = false
+		case e.Cause == cause.Outage && fitsFault(cause.DeadProcess, seen.fault) && c.followsOutage(seen.round):
 		case !fitsFault(e.Cause, seen.fault):
 			return fmt.Errorf("the fault was %q", seen.fault)
 		case e.From != "" && seen.from != "" && e.From != seen.from:
@@ -92,10 +103,20 @@ func judgeEvent(e history.Event, at time.Duration, tracks map[string]*track) err
 		}
 		longest = max(longest, seen.down)
 	}
-	if measured && (e.Down.Duration()-longest).Abs() > max(sec, longest/5) {
+	if measured && !c.fitsWait(e.Down.Duration(), longest) {
 		return fmt.Errorf("the client has waited %s", longest)
 	}
 	return nil
+}
+
+// followsOutage reports whether the round before a round took Consul away. A dead agent may then count as its victim.
+func (c *cluster) followsOutage(round int) bool {
+	return round > 0 && slices.ContainsFunc(c.rounds[round-1], func(f fault) bool { return f.kind.cause == availability.NoConsul })
+}
+
+// fitsWait reports whether DOWN agrees with the client. A switch that answers in the owner's place hides a part of the wait.
+func (c *cluster) fitsWait(down, waited time.Duration) bool {
+	return (down-waited).Abs() <= max(sec, waited/5) || (down < waited && c.net.segment.suppression == answersProbes)
 }
 
 // track follows the events of one address through its periods.
@@ -104,6 +125,7 @@ type track struct {
 	ordered bool   // the events must pass the periods in their order
 	passed  int    // the earliest period that the next event may mean
 	owner   string // as of the last event
+	proving string // the host that has the lock at the end, and has not bound the address yet
 }
 
 // follow reports whether the address has been where the next event says.
@@ -117,13 +139,14 @@ func (t *track) follow(e history.Event, at time.Duration) bool {
 			return true
 		}
 	}
-	return false
+	return e.To != "" && e.To == t.proving && t.periods[len(t.periods)-1].since <= at+batchSpan
 }
 
 // sighting is what the client saw of an event at one address. It is zero unless the event means one change, which a
 // simple fault has caused.
 type sighting struct {
 	fault string
+	round int           // of the fault
 	from  string        // that answered last
 	down  time.Duration // before the new owner's bind
 }
@@ -134,7 +157,8 @@ func (t *track) sight(e history.Event, at time.Duration) sighting {
 		return sighting{}
 	}
 	if e.To == "" {
-		return sighting{fault: t.periods[t.change(e.From, false, at)].fault}
+		unbind := t.periods[t.change(e.From, false, at)]
+		return sighting{fault: unbind.fault, round: unbind.round}
 	}
 	bind := t.change(e.To, true, at)
 	if bind == 0 || len(t.periods[bind].answering) != 1 || len(t.periods[bind-1].answering) > 0 {
@@ -147,7 +171,7 @@ func (t *track) sight(e history.Event, at time.Duration) sighting {
 	if gap == 0 || t.periods[gap].fault != t.periods[bind].fault || len(t.periods[gap-1].answering) != 1 {
 		return sighting{}
 	}
-	return sighting{t.periods[bind].fault, t.periods[gap-1].answering[0], t.periods[bind].since - t.periods[gap].since}
+	return sighting{t.periods[bind].fault, t.periods[bind].round, t.periods[gap-1].answering[0], t.periods[bind].since - t.periods[gap].since}
 }
 
 // change returns the only period around a time that begins with a node's bind, or with its unbind, or else 0.
