@@ -18,7 +18,8 @@ type estate struct {
 	member  state.Member
 	record  state.Record
 	ttl     time.Duration
-	expired bool // its address has left the kernel
+	expired bool   // its address has left the kernel
+	beside  string // the key of a lock that another member holds, if any
 }
 
 // succeeding runs test with a Keeper that follows a process which has died. It has found out what that has left.
@@ -44,6 +45,12 @@ func succeeding(t *testing.T, change func(*estate), test func(b *instance, legac
 		e.member.Node, e.member.Session, e.member.VIPs, e.record.Session = "h1", session, map[string]int{vip: 100}, cmp.Or(e.record.Session, session)
 		_, err = c.Commit(t.Context(), consul.Enroll("p/.members/h1", e.member.Encode(), session), consul.Acquire(lockKey, e.record.Encode(), session))
 		require.NoError(t, err)
+		if e.beside != "" {
+			other, err := c.CreateSession(t.Context(), sessionName, "", e.ttl)
+			require.NoError(t, err)
+			_, err = c.Commit(t.Context(), consul.Acquire(e.beside, state.Record{State: state.RecordHeld, Node: "h2", Session: other}.Encode(), other))
+			require.NoError(t, err)
+		}
 
 		b.process.Adopt(func(string, state.Record) bool { return !e.expired })
 		_, known := b.process.Legacy()
@@ -82,6 +89,12 @@ func TestAdoption(t *testing.T) {
 		was := state.ParseRecord(before.Value)
 		require.Equal(t, []any{moved.Owner, was.Since, was.Moved}, []any{b.record().Owner, b.record().Since, b.record().Moved})
 		h.stops("done")
+	})
+}
+
+func TestLocksOfOtherMembersAreNotInherited(t *testing.T) {
+	succeeding(t, func(e *estate) { e.beside = "p/10.77.0.199/.lock" }, func(_ *instance, legacy *Legacy, _ string) {
+		require.Equal(t, map[string]bool{vip: true}, legacy.Locks)
 	})
 }
 

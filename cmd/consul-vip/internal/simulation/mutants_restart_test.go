@@ -8,7 +8,7 @@ var restartMutations = []mutation{
 		"a new process inherits the locks of other members",
 		"lease/process_adopt.go",
 		`if m.Session != "" && l.Session == m.Session {`, `if m.Session != "" && l.Session != "" {`,
-		"which no recent fault explains", "^restart$|^killed and",
+		"could not adopt it.* did not go there|which no recent fault explains", "^restart$|^killed and",
 	},
 	{
 		"a new process continues no hold",
