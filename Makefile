@@ -122,7 +122,7 @@ programs: consul nomad traefik prometheus build # all that runs in the lab
 	@for commit in $(RELEASES); do ! git cat-file -e $$commit 2>/dev/null || sh internal/compat/build.sh $$commit || exit 1; done
 
 # The simulation needs all processors, so it comes first. The mutants get the time that the labs leave.
-soak: soak-simulate ## run soak-simulate, then mutations beside soak-lab and soak-chaos; takes almost two hours on two cores
+soak: soak-simulate ## run soak-simulate, then mutations beside soak-lab and soak-chaos; takes two and a half hours on two cores
 	printf '%s\n' 'chrt --idle 0 $(MAKE) mutations' '$(MAKE) --keep-going soak-lab soak-chaos' | xargs -P 2 -L 1 env
 
 soak-simulate: ## inject 200,000 faults in virtual time; SEED=n FAULTS=n
