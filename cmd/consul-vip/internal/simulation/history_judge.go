@@ -95,8 +95,7 @@ func (c *cluster) judgeEvent(e history.Event, at time.Duration, tracks map[strin
 		switch {
 		case seen.fault == "":
 			measured = false
-		case e.Cause == cause.Outage && fitsFault(cause.DeadProcess, seen.fault) && c.followsOutage(seen.round):
-		case !fitsFault(e.Cause, seen.fault):
+		case !fitsFault(e.Cause, seen.fault) && !c.mayReadAsOutage(e, seen):
 			return fmt.Errorf("the fault was %q", seen.fault)
 		case e.From != "" && seen.from != "" && e.From != seen.from:
 			return fmt.Errorf("%s came from %s", addr, seen.from)
@@ -109,9 +108,12 @@ func (c *cluster) judgeEvent(e history.Event, at time.Duration, tracks map[strin
 	return nil
 }
 
-// followsOutage reports whether the round before a round took Consul away. A dead agent may then count as its victim.
-func (c *cluster) followsOutage(round int) bool {
-	return round > 0 && slices.ContainsFunc(c.rounds[round-1], func(f fault) bool { return f.kind.cause == availability.NoConsul })
+// mayReadAsOutage reports whether an event blames an outage for an agent that died in the round after one.
+func (c *cluster) mayReadAsOutage(e history.Event, seen sighting) bool {
+	if e.Cause != cause.Outage || !fitsFault(cause.DeadProcess, seen.fault) || seen.round == 0 {
+		return false
+	}
+	return slices.ContainsFunc(c.rounds[seen.round-1], func(f fault) bool { return f.kind.cause == availability.NoConsul })
 }
 
 // fitsWait reports whether DOWN agrees with the client. A switch that answers in the owner's place hides a part of the wait.
