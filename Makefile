@@ -7,8 +7,8 @@ COMMIT  := $(shell git describe --always --dirty=.dirty --exclude='*' 2>/dev/nul
 VERSION := $(shell cat VERSION)$(COMMIT:%=+%)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
-# The packages outside integration: their tests need neither a lab nor Consul.
-UNIT := $(shell go list ./... 2>/dev/null | grep -v /integration)
+# The packages whose tests need neither a lab nor Consul.
+UNIT := $(shell go list ./... 2>/dev/null | awk '!/\/integration/ || /\/simulation/')
 # Those that only run other programs gain nothing from the race detector.
 RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging,$(UNIT))
 # The packages below integration that have tests which need no lab.
@@ -106,7 +106,7 @@ lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, s
 test: deps suite ## run all tests; install or build what is missing
 	@$(SUITE) site unit lab
 
-unit: deps suite ## run the tests outside integration
+unit: deps suite ## run the tests that need no lab
 	@$(SUITE) unit
 
 integration: deps suite ## run the tests with Consul and Nomad in network namespaces; AREA=outage, RUN=regexp, LABS=n side by side
@@ -155,7 +155,7 @@ WORLD ?=
 IN_WORLD = $(if $(WORLD),-world $(WORLD))
 
 SEED ?= 1
-SIMULATION := ./cmd/consul-vip/internal/simulation
+SIMULATION := ./integration/simulation
 simulate: ## inject random faults into clusters in virtual time; SEED=n FAULTS=n, or ONLY=n INJECT=n,n repeats some faults of one cluster
 	go test -c -o bin/simulation $(SIMULATION)
 ifdef ONLY
@@ -195,8 +195,8 @@ bench: consul build ## compare with keepalived and consul lock for about half an
 	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),45m) $(if $(SECTIONS),-sections $(SECTIONS)) -out docs/benchmarks.md -readme README.md
 
 docs: ## write what is made from the program: docs/metrics.md, the table of bounds, the manual and the shell completion
-	go test -count=1 ./cmd/consul-vip/internal/status -run TestDocumentation -update
-	go test -count=1 ./cmd/consul-vip -run TestPackaging -update
+	go test -count=1 ./internal/report/status -run TestDocumentation -update
+	go test -count=1 ./internal/cli -run TestPackaging -update
 	go test -count=1 ./internal/testkit/availability -run TestDocumentation -update
 
 screenshot: deps consul build ## write the picture of the status page in docs
@@ -213,7 +213,7 @@ release: ## build the release of this commit in dist: archives, packages, image,
 
 compat: ## compare the Go API, the command line, the routes, the metrics, the JSON and the configuration with the last release
 	go test -count=1 ./internal/compat
-	go test -count=1 -run '^TestReleased' ./config ./cmd/consul-vip
+	go test -count=1 -run '^TestReleased' ./config ./internal/cli
 
 PREFIX ?= /usr/local
 INSTALL_TO = $(DESTDIR)$(PREFIX)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/socket"
-	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
 )
 
 // A Claim is a frame in which another station says that an address is its own.

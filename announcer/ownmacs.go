@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
-	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
 )
 
 // ownCacheTime is how long mayBeOwn trusts an answer of Options.Own.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
-	"github.com/consul-vip/consul-vip/internal/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
 )
 
 // The ranks of frames that wait for the pacer; the lowest goes first. Announcements count upwards from normalRank, so

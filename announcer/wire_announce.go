@@ -13,8 +13,8 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
-	"github.com/consul-vip/consul-vip/internal/latest"
-	"github.com/consul-vip/consul-vip/internal/stack"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/stack"
 )
 
 // An Announcement says which address to announce, and how often.

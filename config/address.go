@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 // ParseAddress parses a floating address as a vip block names it: an IPv4 or IPv6 unicast

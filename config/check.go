@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 // checker turns raw values into checked ones and collects the problems.

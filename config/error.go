@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
 const (

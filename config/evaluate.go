@@ -10,7 +10,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 // longestNumber limits a string that stands for a number. Parsing it takes quadratic time.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/textfile"
+	"github.com/consul-vip/consul-vip/internal/lib/textfile"
 )
 
 // padding matches the comments that fill a line, and the space that aligns the rest.

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"github.com/consul-vip/consul-vip/config/internal/bounded"
-	"github.com/consul-vip/consul-vip/internal/textfile"
+	"github.com/consul-vip/consul-vip/internal/lib/textfile"
 )
 
 // maxSize limits the bytes of all files together. 50,000 addresses with every key have 20 MB.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/clock"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
 )
 
 // Every look at the clock lies between two at the kernel's, and none before the one before.

@@ -3,7 +3,7 @@ package lease
 import (
 	"fmt"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 

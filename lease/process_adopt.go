@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
-	"github.com/consul-vip/consul-vip/internal/crashloop"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/crashloop"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/state"
 )

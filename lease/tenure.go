@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/failurelog"
-	"github.com/consul-vip/consul-vip/internal/stack"
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/stack"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 

@@ -13,43 +13,43 @@ import (
 
 const (
 	module = "github.com/consul-vip/consul-vip/"
-	inCmd  = "cmd/consul-vip/internal/"
 	public = " config announcer netif lease lease/state lease/consul lease/operator"
 	// Every other package may import the leaves.
-	leaves = "internal/cause internal/clock internal/crashloop internal/failurelog internal/latest internal/liveness internal/printable internal/setting internal/stack internal/textfile"
+	leaves = "lib/cause lib/clock lib/crashloop lib/failurelog lib/latest lib/liveness lib/printable lib/setting lib/stack lib/textfile"
 )
 
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
-	"cmd/consul-vip": "agent vip history status daemon peer announce probe doctor drift keepalived saved" + public,
-	"agent":          "vip failover reset history hostwatch link peer status status/page daemon discovery drift health hook command saved" + public,
-	"vip":            "failover reset history hostwatch link peer status hook" + public,
-	"history":        "lease lease/state lease/consul",
-	"failover":       "link peer announcer lease/state",
-	"hostwatch":      "link peer status" + public,
-	"link":           "peer announcer netif lease/state",
-	"peer":           "announcer netif lease/state",
-	"status":         "peer" + public,
-	"status/page":    "history status peer" + public,
-	"daemon":         "lease/consul",
-	"announce":       "daemon config announcer netif",
-	"probe":          "peer" + public,
-	"doctor":         "history peer daemon command drift health status" + public,
-	"drift":          "peer config lease/state",
-	"saved":          "discovery health lease/state",
-	"discovery":      "peer config lease/state lease/consul",
-	"health":         "command config lease/consul",
-	"hook":           "command config",
-	"command":        "",
-	"reset":          "netif",
-	"keepalived":     "config",
-	"config":         "config/internal/bounded",
-	"announcer":      "announcer/internal/frame announcer/internal/pace announcer/internal/socket",
-	"netif":          "",
-	"lease":          "lease/state lease/consul",
-	"lease/operator": "lease/state lease/consul",
-	"lease/consul":   "lease/state",
-	"lease/state":    "",
+	"cmd/consul-vip":     "cli",
+	"cli":                "agent agent/vip report/history report/status system/daemon report/peer cli/announce cli/probe cli/doctor report/drift cli/keepalived agent/saved" + public,
+	"agent":              "agent/vip agent/failover agent/reset report/history agent/hostwatch agent/link report/peer report/status report/status/page system/daemon agent/discovery report/drift system/health agent/hook system/command agent/saved" + public,
+	"agent/vip":          "agent/failover agent/reset report/history agent/hostwatch agent/link report/peer report/status agent/hook" + public,
+	"report/history":     "lease lease/state lease/consul",
+	"agent/failover":     "agent/link report/peer announcer lease/state",
+	"agent/hostwatch":    "agent/link report/peer report/status" + public,
+	"agent/link":         "report/peer announcer netif lease/state",
+	"report/peer":        "announcer netif lease/state",
+	"report/status":      "report/peer" + public,
+	"report/status/page": "report/history report/status report/peer" + public,
+	"system/daemon":      "lease/consul",
+	"cli/announce":       "system/daemon config announcer netif",
+	"cli/probe":          "report/peer" + public,
+	"cli/doctor":         "report/history report/peer system/daemon system/command report/drift system/health report/status" + public,
+	"report/drift":       "report/peer config lease/state",
+	"agent/saved":        "agent/discovery system/health lease/state",
+	"agent/discovery":    "report/peer config lease/state lease/consul",
+	"system/health":      "system/command config lease/consul",
+	"agent/hook":         "system/command config",
+	"system/command":     "",
+	"agent/reset":        "netif",
+	"cli/keepalived":     "config",
+	"config":             "config/internal/bounded",
+	"announcer":          "announcer/internal/frame announcer/internal/pace announcer/internal/socket",
+	"netif":              "",
+	"lease":              "lease/state lease/consul",
+	"lease/operator":     "lease/state lease/consul",
+	"lease/consul":       "lease/state",
+	"lease/state":        "",
 
 	"config/internal/bounded":   "",
 	"announcer/internal/frame":  "",
@@ -64,7 +64,7 @@ func TestImports(t *testing.T) {
 	require.NoError(t, err)
 	ours := func(path string) (string, bool) {
 		path, ok := strings.CutPrefix(path, module)
-		return strings.TrimPrefix(path, inCmd), ok
+		return strings.TrimPrefix(path, "internal/"), ok
 	}
 	var found []string
 	for line := range strings.Lines(string(out)) {

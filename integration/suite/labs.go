@@ -54,7 +54,7 @@ func (s *suite) lab(ctx context.Context) {
 	})
 	if s.tools {
 		packages := s.list("go list", bin.goIn(ctx, "", "list", "-e", "./..."))
-		packages = slices.DeleteFunc(packages, func(p string) bool { return slices.Contains(s.rooms, path.Base(p)) })
+		packages = slices.DeleteFunc(packages, func(p string) bool { return !needsLab(p) || slices.Contains(s.rooms, path.Base(p)) })
 		s.test("tests of the lab's tools", bin.goIn(ctx, "", append([]string{"test", "-json", "-count=1", "-p", "1"}, packages...)...))
 	}
 	running.Wait()

@@ -35,7 +35,7 @@ func (s *suite) unit(ctx context.Context) {
 	// Many tests wait for a shell or the kernel, so more run at a time than there are processors.
 	atATime := strconv.Itoa(runtime.NumCPU() + 1)
 	packages := s.list("go list", command(ctx, "go", "list", "-e", "./..."))
-	packages = slices.DeleteFunc(packages, func(p string) bool { return strings.Contains(p, "/integration") })
+	packages = slices.DeleteFunc(packages, needsLab)
 	test := []string{"test", "-json", "-count=1", "-p", atATime}
 	if len(s.race) > 0 {
 		// On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
@@ -45,6 +45,11 @@ func (s *suite) unit(ctx context.Context) {
 	}
 	s.test("unit tests", command(ctx, "go", slices.Concat(test, packages)...))
 	s.test("tests of the release", command(ctx, "go", "-C", "internal/release", "test", "-json", "-count=1", "./..."))
+}
+
+// needsLab reports whether a package's tests belong to the part lab. The simulation has no real hosts.
+func needsLab(pkg string) bool {
+	return strings.Contains(pkg, "/integration") && !strings.Contains(pkg, "/simulation")
 }
 
 // command returns a command that is interrupted, with all its children, when ctx ends.

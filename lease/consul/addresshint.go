@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 // withAddressHint adds to the errors of base what is probably wrong with Consul's address, if

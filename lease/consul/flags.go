@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/internal/latest"
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 // defaultAddress is the agent of this host. Its name, localhost, would need an

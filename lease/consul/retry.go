@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/clock"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
 )
 
 const (

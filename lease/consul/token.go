@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/internal/latest"
-	"github.com/consul-vip/consul-vip/internal/setting"
-	"github.com/consul-vip/consul-vip/internal/textfile"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/textfile"
 )
 
 // tokenFile sends requests with the ACL token that is in a file at the time, so

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
 // Reasons why a member may not have a lock, or should give it up.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
 // The states of a lock as seen from outside.

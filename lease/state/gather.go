@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
 // gatherDelay is how long a group stays apart before it gathers. Its locks move one by one, so it is

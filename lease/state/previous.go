@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
 // PreviousOwners are the hosts whose kernels may still have an address. An entry without a

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
-	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
 // RecordState says what a lock's record claims about the last holder.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/consul-vip/consul-vip/internal/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
 // ErrServiceLeft is the reason for a release after which any service may have the lock.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/consul-vip/consul-vip/internal/printable"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
 // Nobody is the value of a pin with which no node may hold the lock.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/consul-vip/consul-vip/internal/printable"
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 // Stray is a key that somebody has probably typed by hand, and that has no effect.

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 // The limits. docs/configuration.md lists them.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/consul-vip/consul-vip/internal/setting"
+	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
 const notUTF8 = "The text here is not UTF-8; it may be Latin-1 or Windows-1252. Save the file as UTF-8."

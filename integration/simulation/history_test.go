@@ -1,0 +1,66 @@
+package simulation
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/internal/report/history"
+)
+
+// historyMutations are mistakes of the history.
+var historyMutations = []mutation{
+	{
+		"the history counts the wait for a dead process's kernel as downtime",
+		"internal/agent/vip/takeover_prove.go",
+		"	if proof.Answered {\n		f.gone = proof.Since", "	if proof.Answered {\n		f.gone = began",
+		"the history of .* but the client has waited", "^kill( for long)?$",
+	},
+	{
+		"the history reverses the order of the owners",
+		"internal/report/history/tenure.go",
+		"return t.index < o.index", "return t.index > o.index",
+		"the history of ", "^move$",
+	},
+}
+
+// watchHistory returns a function that tells the events from now on, when their journals are written.
+func (s script) watchHistory() func() []string {
+	since := time.Now()
+	return func() (lines []string) {
+		time.Sleep(resumesWithin + recovers)
+		for _, e := range (history.Filter{Since: since}).Apply(s.events()) {
+			lines = append(lines, fmt.Sprintf("%s>%s %s", e.From, e.To, e.Cause))
+		}
+		return lines
+	}
+}
+
+// TestHistoryOfAnOutage lets the owner fail while no host has Consul. Its stand-in gets the lock afterwards.
+func TestHistoryOfAnOutage(t *testing.T) {
+	for want, fail := range map[string]func(script, *host) (undo func()){
+		"failed-check": func(_ script, h *host) func() { return h.killService(web.Service) },
+		"dead-process": func(s script, h *host) func() { return pause(s.cluster, s.on(h)) },
+		"dead-host":    func(s script, h *host) func() { return hypervisor(s.cluster, s.on(h)) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			inVariants(t, 2, func(t *testing.T, seed uint64) {
+				s := newScript(t, seed, checkedFailover(), 3)
+				s.perform(func() {
+					events, first := s.watchHistory(), s.owner()
+					reconnect := cutOff(s.hosts...)
+					time.Sleep(time.Duration(5+35*seed) * sec) // before and after the hold's end
+					undo := fail(s, first)
+					time.Sleep(15 * sec)
+					undo()
+					time.Sleep(5 * sec)
+					reconnect()
+					got, last := events(), s.owner().name
+					assert.Equal(t, []string{first.name + ">" + last + " " + want, last + ">" + last + " outage"}, got)
+				})
+			})
+		})
+	}
+}

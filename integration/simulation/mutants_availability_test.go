@@ -1,0 +1,28 @@
+package simulation
+
+const stopsEarly = "an owner that may keep stops before its deadline if no witness answers"
+
+// rareOptions are the options that a mistake needs, by its name, if only one cluster in hundreds has them.
+var rareOptions = map[string]string{stopsEarly: "two hosts,no gateway,keep", forgetsAtBoot: "failover"}
+
+// availabilityMutations are mistakes that cause no second owner. They only leave an address down.
+var availabilityMutations = []mutation{
+	{
+		"the watchdog counts a keeper's address as working",
+		"internal/agent/vip/vip_run.go",
+		"	defer v.alive.Wait()\n", "	defer func() {\nif !v.Keeping() {\nv.alive.Wait()\n}\n}()\n",
+		"counts as stuck", "long outage$",
+	},
+	{
+		"a conflict in an outage ends the process, with the addresses that it keeps",
+		"internal/agent/vip/vip_run.go",
+		"end.Outage = t.hold.Outage() || t.hold.Remaining() <= 0", "_ = t",
+		"although its owner may keep it|in an outage", "long outage and a fault of an address",
+	},
+	{
+		stopsEarly,
+		"internal/agent/vip/active.go",
+		"		a.followKeep(v.deputy.mode())\n", "a.followKeep(v.deputy.mode())\nif err := v.fitness.cannotKeep(); err != nil && a.ready.nonce != \"\" && a.hold.Outage() {\nreturn outcome{how: cannotKeep, err: err}\n}\n",
+		"although its owner may keep it", "^(crash without a quorum|move|pause)$",
+	},
+}

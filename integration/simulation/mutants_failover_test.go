@@ -1,0 +1,36 @@
+package simulation
+
+const failoverDir = "internal/agent/failover/"
+
+var failoverMutations = []mutation{
+	{
+		"the holder of the lock overlooks a member that stands in",
+		failoverDir + "clearance.go",
+		"owner, served = c.readFrames(began, true)", "_ = began",
+		"two hosts answer", "long outage and owners",
+	},
+	{
+		"a bidder ignores a veto",
+		failoverDir + "decide.go",
+		"return newer &&", "return false && newer &&",
+		"has brought up", "long outage for a standby",
+	},
+	{
+		"of two owners both stay",
+		failoverDir + "decide.go",
+		"return cmp.Or(cmp.Compare(b.said.value, a.said.value), bytes.Compare(a.mac, b.mac)) < 0", "return cmp.Compare(0, 1) < 0",
+		"two hosts answer|not one owner", "long outage and (owners|a split)",
+	},
+	{
+		"a standby without Consul only checks the host",
+		failoverDir + "deputy_standby.go",
+		"	d.standby.noteLoss(Loss{From: owner.node, Cause: Unanswered, Since: d.standby.polledAt})\n	return 0", "	return interval",
+		"is down", "long outage and owners",
+	},
+	{
+		"an unfit owner ignores an offer",
+		failoverDir + "deputy_owner.go",
+		"		d.onOffer(ctx, s, from)\n", "",
+		"is down", "long outage and owners",
+	},
+}

@@ -1,0 +1,69 @@
+package simulation
+
+// keepMutations are mistakes of on_outage = "keep".
+var keepMutations = []mutation{
+	{
+		"a keeper does not obey ready",
+		"internal/agent/vip/keeper.go",
+		"ready := watchReady(v.handover, k.nonce)", `ready := watchReady(v.handover, "")`,
+		"does not give way", "long outage for",
+	},
+	{
+		"a keeper sends released before it unbinds",
+		"internal/agent/vip/keeper.go",
+		"	failed := k.binding.unbind()\n", "	v.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	failed := k.binding.unbind()\n",
+		"two hosts answer", "long outage for",
+	},
+	{
+		"two keepers never meet",
+		"internal/agent/vip/keeper.go",
+		"	defer k.startProbing(v.deputy.mode(), renewed)()\n", "",
+		"has not one owner|although frames have arrived", "long outage and a split",
+	},
+	{
+		"the keeper with the smaller MAC never yields",
+		"internal/agent/vip/rivals.go",
+		"return r.last.Sub(r.first) < rivalYields", "return true",
+		"beside the member that has the lock|has not one owner|although frames have arrived", "long outage and a split",
+	},
+	{
+		"a keeper serves without a witness",
+		"internal/agent/vip/fitness.go",
+		"return f.link.DeadEnd(false)", "return nil",
+		"after a stall of the switch", "long outage and an event",
+	},
+	{
+		"a keeper does not extend the lifetime",
+		"internal/agent/vip/keeper.go",
+		"time.NewTicker(refreshInterval)", "time.NewTicker(time.Hour)",
+		"in an outage", "long outage$",
+	},
+	{
+		"a free lock is left to a keeper whose address does not answer",
+		"lease/waiter_keeper.go",
+		"hostDead || (lock.OwnerServes != nil && !lock.OwnerServes(ctx, r))", "hostDead && ctx == nil",
+		"is down", "^(crash without a quorum|move|pause)$",
+	},
+	{
+		"members do not leave a free lock to its keeper",
+		"lease/waiter_keeper.go",
+		"return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+aftermath)", "return 0",
+		"after an outage", "long outage$",
+	},
+}
+
+// successorMutations are mistakes of a handover to a dead host.
+var successorMutations = []mutation{
+	{
+		"a lock stays with a successor that is dead",
+		"lease/tenure_serve.go",
+		"if left.SuccessorSilent && left.clean()", "if false && left.clean()",
+		"was dead when|a host that has just died", "successor dead|move|pause",
+	},
+	{
+		"a lock is not taken back while the watch is late",
+		"lease/heldkey_write.go",
+		"case !k.written.shownBy(v):", "case false:",
+		"was dead when|is down", "successor dead|move|pause",
+	},
+}

@@ -1,0 +1,43 @@
+package simulation
+
+const forgetsAtBoot = "a boot makes the saved state useless"
+
+// restartMutations are mistakes of a process that follows another.
+var restartMutations = []mutation{
+	{
+		"a new process inherits the locks of other members",
+		"lease/process_adopt.go",
+		`if m.Session != "" && l.Session == m.Session {`, `if m.Session != "" && l.Session != "" {`,
+		"could not adopt it.* did not go there|which no recent fault explains", "^restart$|^killed and",
+	},
+	{
+		"a new process continues no hold",
+		"lease/waiter_inherit.go",
+		"if continues(l, lock) {", "if !continues(l, lock) {",
+		"moved because of a short fault", "^restart$",
+	},
+	{
+		"a crash counts as a planned restart",
+		"lease/process_adopt.go",
+		"legacy.Planned || m.Restarts", "true",
+		"the hooks of .* know that it has", "^killed and",
+	},
+	{
+		"a process that keeps crashing keeps its session",
+		"lease/process_adopt.go",
+		"case crashloop.Is(adoptions):", "case false:",
+		"keeps crashing", "^crash loop$",
+	},
+	{
+		"a process without Consul keeps no address of the previous one",
+		"internal/agent/adopt.go",
+		"l.MayKeep, l.Planned = refused == nil,", "l.MayKeep, l.Planned = false,",
+		"at a restart in an outage", "^long outage and restarts$",
+	},
+	{
+		forgetsAtBoot,
+		"internal/agent/saved/state.go",
+		"s.Boot, s.Checks,", "s.Node = `?`\n\t\ts.Boot, s.Checks,",
+		"after a power cut", "^long outage after a power cut$",
+	},
+}

@@ -1,0 +1,65 @@
+package agent
+
+import (
+	"bytes"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+func TestSenders(t *testing.T) {
+	lock := func(node, session string, unbound bool) leasestate.Lock {
+		return leasestate.Lock{Session: session, Record: leasestate.Record{Node: node, Session: session, Unbound: unbound}}
+	}
+	hosts, holders := senders(&leasestate.State{
+		Members: map[string]leasestate.Member{"h3": {}, "h2": {}, "h5": {}},
+		Former:  map[string]leasestate.Former{"h4": {}},
+		Locks: map[string]leasestate.Lock{
+			"a": lock("h3", "s3", false), "b": lock("h3", "s3", false), "of an owner that stops": lock("h1", "s1", false),
+			"free": lock("h6", "", false), "unbound": lock("h2", "s2", true), "of consul lock": {Session: "other"},
+		},
+	})
+	assert.Equal(t, []string{"h1", "h2", "h3", "h5"}, hosts)
+	assert.Equal(t, []string{"h1", "h3"}, holders)
+}
+
+func TestTheLogSaysWhatTheCapCosts(t *testing.T) {
+	var out bytes.Buffer
+	cfg := fixture.Config(t, "", "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5", "fd00::1")
+	cfg.MaxARPRate = 15
+	logWorstCases(hclog.New(&hclog.LoggerOptions{Output: &out}), cfg)
+	assert.Contains(t, out.String(), "frames_per_second=4 proof_of_each_address=9.5s proof_of_all=47.3s announcement_of_all=1.05s")
+	assert.Contains(t, out.String(), "address_gone_within=8s taken_over_within=55.46s")
+}
+
+// Four hosts probe in rotation under a cap of 15, and three do not.
+func TestAFormerMemberCountsOnlyForAWhile(t *testing.T) {
+	members := func(sessionOfH4 string) *leasestate.State {
+		return fixture.KeysWith(map[string][2]string{
+			"p/.members/h1": {"{}", "s1"}, "p/.members/h2": {"{}", "s2"}, "p/.members/h3": {"{}", "s3"}, "p/.members/h4": {"{}", sessionOfH4},
+		})
+	}
+	cfg := fixture.Config(t, "", "10.0.0.1")
+	cfg.MaxARPRate = 15
+	runFakeHost(t, cfg, nil, func(h *fakeHost) {
+		rotatesAfter := func(d time.Duration) bool {
+			time.Sleep(d)
+			synctest.Wait()
+			return h.agent.arpCap.rotates
+		}
+		h.keys.Set(members(""))
+		assert.False(t, rotatesAfter(0), "it had left before this process began")
+		h.keys.Set(members("s4"))
+		assert.True(t, rotatesAfter(time.Hour))
+		h.keys.Set(members(""))
+		assert.True(t, rotatesAfter(cfg.Consul.SessionTTL-time.Second), "it may not know that its session has ended")
+		h.keys.Set(members("")) // orders the read above before the loop's next write
+		assert.False(t, rotatesAfter(2*time.Second))
+	})
+}

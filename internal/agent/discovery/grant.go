@@ -1,0 +1,165 @@
+package discovery
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// linger is how long a host goes on serving an address after its service has failed or left, unless a fit member
+// takes it. A job with one instance may be being replaced.
+const linger = 10 * time.Second
+
+// ErrUnhealthy is why a host is not fit for an address while no instance that asks for it is healthy.
+var ErrUnhealthy = cause.FailedCheck.Errorf("its service is not healthy")
+
+// Situation is all that a decision depends on.
+type Situation struct {
+	Config    *config.Config // its VIPs with a service do not count
+	Instances []Instance
+	Keys      *leasestate.State // nil before the first: then nothing is granted
+	Node      string
+	Now       time.Time
+	// Serving reports whether this host serves an address.
+	Serving func(netip.Addr) bool
+	// Unusable returns why this host's network rules an address of a pool out, or nil.
+	Unusable func(netip.Addr, *config.Pool) error
+}
+
+// Grant is an address for which this host contends on behalf of a service.
+type Grant struct {
+	Addr          netip.Addr
+	Pool, Service string
+	Group         string
+	Health        Health    // of the best instance that asks for it
+	Detail        string    // of that instance
+	Left          bool      // no instance asks for it any more
+	Lingers       bool      // this host may serve it although it is not fit, unless a fit member takes it
+	lost          time.Time // when it ceased to be healthy, or zero if it is, or never was
+}
+
+// VIP returns the configuration of the address. Its pool must be in cfg.
+func (g Grant) VIP(cfg *config.Config) config.VIP {
+	v := cfg.PoolOf(g.Addr).Template
+	v.Prefix, v.Pool, v.Service, v.Group = netip.PrefixFrom(g.Addr, g.Addr.BitLen()), g.Pool, g.Service, g.Group
+	if g.Lingers {
+		v.WhenNoneFit = config.NoneFitKeep
+	}
+	return v
+}
+
+// Unfit returns why other members should serve the address, or nil.
+func (g Grant) Unfit() error {
+	switch {
+	case g.Left:
+		return leasestate.ErrServiceLeft
+	case g.Health >= Unknown:
+		return nil
+	case g.Detail == "":
+		return ErrUnhealthy
+	}
+	return fmt.Errorf("%w: %s", ErrUnhealthy, g.Detail)
+}
+
+// Decision is which tags count on this host. It is immutable. The zero Decision is the one before the first.
+type Decision struct {
+	Grants  []Grant // ordered by address
+	Ignored Ignored // ordered by service and tag
+	ended   map[netip.Addr]error
+	vacant  map[string]time.Time
+}
+
+// WhyEnded returns why an address of the decision before is not granted to the same service any more.
+func (d Decision) WhyEnded(addr netip.Addr) error { return cmp.Or(d.ended[addr], errOutside) }
+
+// Grant returns the grant of an address, and whether there is one.
+func (d Decision) Grant(addr netip.Addr) (Grant, bool) {
+	i, found := slices.BinarySearchFunc(d.Grants, addr, func(g Grant, addr netip.Addr) int { return g.Addr.Compare(addr) })
+	if !found {
+		return Grant{}, false
+	}
+	return d.Grants[i], true
+}
+
+// Next returns the decision that follows d in a situation.
+func (d Decision) Next(s Situation) Decision {
+	if s.Keys == nil || len(s.Config.Pools) == 0 {
+		return Decision{}
+	}
+	next := Decision{ended: map[netip.Addr]error{}, vacant: vacancies(s.Keys, d.vacant, s.Now)}
+	o := newOwnership(s, d.Grants, next.vacant)
+	grants := o.asked(&next.Ignored)
+	for _, before := range d.Grants {
+		if g, err := o.follow(before, grants[before.Addr]); err != nil {
+			next.ended[before.Addr] = err
+		} else {
+			grants[g.Addr] = g
+		}
+	}
+	for _, g := range grants {
+		next.Grants = append(next.Grants, g)
+	}
+	slices.SortFunc(next.Grants, func(a, b Grant) int { return a.Addr.Compare(b.Addr) })
+	slices.SortFunc(next.Ignored, compareIgnored)
+	next.Ignored = slices.Compact(next.Ignored)
+	return next
+}
+
+// asked returns the addresses that the instances ask for and may have, and adds their other tags to ignored.
+func (o *ownership) asked(ignored *Ignored) map[netip.Addr]Grant {
+	grants := make(map[netip.Addr]Grant, len(o.services))
+	for i := range o.Instances {
+		requests := slices.DeleteFunc(requestsOf(&o.Instances[i], o.Config, ignored), func(r request) bool {
+			err := o.grant(r.addr, r.Service, r.pool)
+			if err != nil {
+				ignored.add(r.Service, r.tag, err)
+			}
+			return err != nil
+		})
+		group := groupOf(requests)
+		for _, r := range requests {
+			g := grants[r.addr]
+			g.Addr, g.Pool, g.Service, g.Group = r.addr, r.pool.Name, r.Service, cmp.Or(g.Group, group)
+			if r.Health >= g.Health {
+				g.Health, g.Detail = r.Health, r.Detail
+				g.Lingers = r.Health == Unchecked && o.servedLast(r.addr, r.Service)
+			}
+			grants[r.addr] = g
+		}
+	}
+	return grants
+}
+
+// follow returns the grant that follows an earlier one, or why that ends. g is the present request for the
+// address, or the zero Grant.
+func (o *ownership) follow(before, g Grant) (Grant, error) {
+	if g.Health == Healthy && g.Service == before.Service {
+		return g, nil
+	}
+	if g.Service != before.Service {
+		pool, err := poolFor(o.Config, before.Addr, before.Service)
+		if err == nil {
+			err = o.grant(before.Addr, before.Service, pool)
+		}
+		if err != nil {
+			return Grant{}, err
+		}
+		g = Grant{Addr: before.Addr, Pool: pool.Name, Service: before.Service, Group: before.Group, Left: true}
+	}
+	g.Health = Unhealthy // also if a new instance is unknown: an owner must not seem fit meanwhile
+	g.lost = before.lost
+	if before.Health == Healthy || (g.Left && !before.Lingers) {
+		g.lost = o.Now
+	}
+	g.Lingers = g.Lingers || (o.Now.Sub(g.lost) < linger && o.Serving(g.Addr))
+	if g.Left && !g.Lingers {
+		return Grant{}, leasestate.ErrServiceLeft
+	}
+	return g, nil
+}

@@ -1,0 +1,217 @@
+package failover
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+)
+
+const (
+	// The holder of a lock sends holderProbes signals, holderSpacing apart, before it takes over. It repeats one every
+	// holderInterval, well within holderQuiet, and relies on the last one for holderValid.
+	holderProbes   = 6
+	holderSpacing  = time.Millisecond
+	holderInterval = 200 * time.Millisecond
+	holderValid    = 3 * holderQuiet / 4
+	// suspectProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
+	suspectProbes = 100
+	// answerWindow is how long the holder listens after its last signal, as long as a proof does after a probe.
+	answerWindow = 10 * time.Millisecond
+)
+
+// A Clearance is the time in which the holder of the lock may take the address over: no member serves it without the lock,
+// none bids, and Consul answers.
+type Clearance struct {
+	// Context ends with the clearance.
+	Context context.Context
+
+	deputy    *Deputy
+	messenger messenger
+	previous  []announcer.Host // the previous owners; the takeover waits for their release itself
+	handover  bool             // the previous owner has transferred the lock
+	found     station          // the latest member that was found to serve; its further signals may get lost
+	stopped   station          // the latest member that has signalled that it has stopped
+	signals   link.SignalListener
+	claims    link.Listener
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
+
+	mu          sync.Mutex // guards the following field
+	signalledAt time.Duration
+}
+
+// AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
+// serves, it has the lock transferred there, or else asks that member to give way. waits is called if that takes time.
+// It returns nil if ctx ends, or Consul does not answer. Close the Clearance.
+func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, handover bool, waits func()) *Clearance {
+	c := &Clearance{
+		deputy: d, messenger: messenger{deputy: d}, previous: previous, handover: handover,
+		signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr),
+	}
+	c.Context, c.cancel = context.WithCancel(ctx)
+	defer d.address.ServedBy("")
+	for began := time.Now(); ; {
+		owner, served := c.findStandIn()
+		if !served && c.Context.Err() == nil {
+			c.running.Go(c.repeat)
+			return c
+		}
+		if owner.mac != nil {
+			c.found = owner
+		}
+		waits()
+		d.address.ServedBy(owner.node)
+		if !c.lockConfirmed() {
+			c.Close()
+			return nil
+		}
+		keys, _ := d.cluster.locks.State()
+		fit := d.address.Standing().Fit
+		if time.Since(began) > rejoinTime(owner, fit, forbidden(keys, d.name, owner.node) != nil) {
+			_ = c.messenger.send(c.Context, signal{kind: kindGiveWay})
+		}
+		c.awaitStopped()
+	}
+}
+
+// Valid reports whether the other members still refrain from bidding.
+func (c *Clearance) Valid() bool {
+	now := c.deputy.cluster.locks.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.Context.Err() == nil && now-c.signalledAt < holderValid
+}
+
+// Close ends the clearance.
+func (c *Clearance) Close() {
+	c.cancel()
+	c.running.Wait()
+	c.signals.Close()
+	c.claims.Close()
+}
+
+// findStandIn looks for another member that serves the address. owner is zero if only that member's kernel answers.
+func (c *Clearance) findStandIn() (owner station, served bool) {
+	began := time.Now()
+	owner, served = c.probe()
+	if served && c.messenger.suspect != nil && !c.messenger.suspectedAt.Before(began) {
+		return c.probe() // a switch may have answered, and now gets no broadcast
+	}
+	return owner, served
+}
+
+// probe signals until a member answers for the address, or enough signals are unanswered.
+func (c *Clearance) probe() (owner station, served bool) {
+	d, began, needed := c.deputy, time.Now(), holderProbes
+	known, suspected := d.activeStandIn()
+	suspected = suspected && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the deputy may lag
+	if suspected {
+		needed = suspectProbes
+	}
+	for sent := 0; sent < needed && !served && c.Context.Err() == nil; sent++ {
+		continues, err := c.signalHolding()
+		wait := holderSpacing
+		if sent == needed-1 {
+			wait = answerWindow
+		}
+		time.Sleep(wait)
+		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid
+			sent = 0
+		}
+		owner, served = c.readFrames(began, true)
+		served = served || (suspected && err != nil)
+	}
+	if served && owner.node == "" {
+		owner = known
+	}
+	return owner, served
+}
+
+// signalHolding sends a signal. continues is false if the previous one had expired, so that others may have bid.
+func (c *Clearance) signalHolding() (continues bool, err error) {
+	continues = c.Valid()
+	now := c.deputy.cluster.locks.Now()
+	err = c.messenger.send(c.Context, signal{kind: kindHolding})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.signalledAt = now
+	return continues, err
+}
+
+// readFrames reads the frames that have arrived, and reports whether a member has served the address since a time.
+// indirect says whether answers count that may be a switch's.
+func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, served bool) {
+	for {
+		select {
+		case h := <-c.signals.C():
+			if from := c.deputy.identifySignal(h); from.said.kind == kindServing && !from.at.Before(since) {
+				return from, true
+			}
+		case claim := <-c.claims.Claims():
+			c.messenger.noteClaim(c.Context, claim)
+			served = served || ((indirect || !claim.Indirect) && !claim.Received.Before(since) && c.isUnexpected(claim.MAC))
+		default:
+			return station{}, served
+		}
+	}
+}
+
+// isUnexpected reports whether a MAC is that of a member that serves without the lock, or is no previous owner.
+func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
+	d := c.deputy
+	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
+	if last, _ := d.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
+		return !previous || !c.handover // a keeper that hands over has got the lock back since its signal
+	}
+	return !previous && d.identify(mac).node != ""
+}
+
+// awaitStopped waits for holderInterval, or until a member signals that it has stopped.
+func (c *Clearance) awaitStopped() {
+	for over := time.After(holderInterval); ; {
+		select {
+		case h := <-c.signals.C():
+			if from := c.deputy.identifySignal(h); from.said.kind == kindStopped {
+				c.stopped = from
+				return
+			}
+		case <-over:
+			return
+		case <-c.Context.Done():
+			return
+		}
+	}
+}
+
+// repeat keeps the other members from bidding, and ends the clearance if one of them serves or Consul stops answering.
+func (c *Clearance) repeat() {
+	defer c.cancel()
+	locks, since := c.deputy.cluster.locks, time.Now()
+	expired, cancel := context.WithCancel(c.Context)
+	cancel() // so Answers never blocks; the next round sees the answer
+	for asked := locks.Now(); clock.Sleep(c.Context, holderInterval); {
+		_, served := c.readFrames(since, false) // a switch may answer the broadcasts of the proof
+		if continues, _ := c.signalHolding(); served || !continues {
+			return
+		}
+		switch now := locks.Now(); {
+		case now < asked:
+		case locks.Answers(expired, asked):
+			asked = now.Truncate(interval) + interval // aligned, so that all addresses share one request
+		case now > asked+interval:
+			return
+		}
+	}
+}
+
+func (c *Clearance) lockConfirmed() bool {
+	ctx, cancel := context.WithTimeout(c.Context, interval)
+	defer cancel()
+	return c.deputy.address.Confirm(ctx)
+}

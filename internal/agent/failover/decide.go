@@ -1,0 +1,166 @@
+package failover
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// outbids reports whether bidder a wins against bidder b. MACs break the tie, because both sides know them, whatever
+// their keys say.
+func outbids(a, b station) bool {
+	if a.said.unfit != b.said.unfit {
+		return b.said.unfit
+	}
+	return bytes.Compare(a.mac, b.mac) < 0
+}
+
+// A contest is what an owner knows when another member serves the address too.
+type contest struct {
+	self, rival station // with their latest signals
+	forbidden   bool    // the keys do not allow the rival to have the address
+	keptConsul  bool    // this host has held the lock all along, and the rival has lost its session
+	confirmed   bool    // Consul has just confirmed this host's lock
+}
+
+// A verdict is what an owner does in a contest.
+type verdict int
+
+const (
+	yields   verdict = iota // it unbinds the address
+	stays                   // the rival comes to the opposite verdict by itself
+	commands                // it stays, and must tell the rival to give way
+)
+
+// verdict decides by fitness, then by the lock, and then by the generations. Two owners must not both command without a
+// confirmed lock, or both would obey.
+func (c contest) verdict() verdict {
+	self, rival := c.self.said, c.rival.said
+	switch {
+	case self.unfit && !rival.unfit && !(c.forbidden && c.confirmed):
+		return yields
+	case c.confirmed:
+		return commands
+	case rival.kind == kindGiveWay:
+		return yields
+	case rival.unfit && !self.unfit, c.keptConsul:
+		return commands
+	case outlasts(c.self, c.rival):
+		return stays
+	}
+	return yields
+}
+
+// RivalError is why an owner yields to another host that serves the address too.
+type RivalError struct {
+	Node string // empty unless the keys know the host
+	Err  error
+}
+
+func (e *RivalError) Error() string { return e.Err.Error() }
+func (e *RivalError) Unwrap() error { return e.Err }
+
+// reason says why this host yields.
+func (c contest) reason() error {
+	err := cause.Outage.Errorf("%s serves the address too, and stays", c.rival.name())
+	switch {
+	case c.self.said.unfit && !c.rival.said.unfit:
+		err = fmt.Errorf("left to %s: %w", c.rival.name(), leasestate.ErrUnfit)
+	case c.rival.said.kind == kindGiveWay:
+		err = cause.Outage.Errorf("%s has the lock", c.rival.name())
+	}
+	return &RivalError{Node: c.rival.node, Err: err}
+}
+
+// outlasts reports whether owner a stays and owner b unbinds, if nothing else decides. The later takeover wins, because
+// clients have heard it last.
+func outlasts(a, b station) bool {
+	return cmp.Or(cmp.Compare(b.said.value, a.said.value), bytes.Compare(a.mac, b.mac)) < 0
+}
+
+// errLocked is why no member may have an address whose lock `consul lock` holds.
+var errLocked = cause.RemovedLock.Errorf("another program holds the lock")
+
+// forbidden returns why the keys do not allow a node to bind an address, or nil.
+func forbidden(keys *leasestate.State, name, node string) error {
+	if status, _ := keys.Owner(name); status == leasestate.StatusForeign {
+		return errLocked
+	}
+	return keys.Ineligible(name, node)
+}
+
+// vetoes reports whether these keys are newer than those of a bidder, and forbid its bid. A host that has been off for
+// long may be forgotten, or the mode may have ended. The holder of the lock would then not look for it.
+func vetoes(keys *leasestate.State, name string, bidder station) bool {
+	newer := int32(uint32(keys.Index)-bidder.said.value) > 0
+	return newer && (bidder.node == "" || keys.NoFailover(name) != nil || forbidden(keys, name, bidder.node) != nil)
+}
+
+// groupPlace says where the group of an address is served. A group follows its first address.
+type groupPlace int
+
+const (
+	groupUndecided groupPlace = iota // there is no group, this is its first address, or no host wants to go on serving that
+	groupHere                        // this host serves the first address
+	groupElsewhere                   // another member does, and is fit
+)
+
+const (
+	// positionDelay is the wait for each member that is better placed, as for a free lock.
+	positionDelay = 100 * time.Millisecond
+	// vetoTime is the wait for a veto if nothing says why the address is down: an operator may have taken it down.
+	vetoTime = 250 * time.Millisecond
+)
+
+// bidDelay returns how long a host waits before it bids. ahead is how many of the members rank before it.
+func bidDelay(ahead, members int, fit bool, group groupPlace) time.Duration {
+	switch {
+	case !fit:
+		ahead += 2 * members
+	case group == groupHere:
+		ahead = 0
+	case group == groupElsewhere:
+		ahead += members
+	}
+	return time.Duration(ahead) * positionDelay
+}
+
+// rejoinTime returns how long the holder of a lock waits for a stand-in to create a session, to which it can transfer the
+// lock. A fit holder waits less for an unfit stand-in, whose service may be down. An unfit holder never displaces a fit
+// stand-in, unless the keys forbid that one.
+func rejoinTime(owner station, fit, forbidden bool) time.Duration {
+	switch {
+	case owner.said.unfit && fit:
+		return time.Second
+	case !owner.said.unfit && !fit && !forbidden:
+		return math.MaxInt64
+	}
+	return 15 * time.Second
+}
+
+// transferTime is how long a new holder of the lock may take to find the stand-in and to transfer the lock to it.
+const transferTime = 3 * time.Second
+
+// superseded returns why a keeper must unbind, or nil. since is the index that the lock had when the keeping began, and
+// unchanged is how long Consul has shown the lock's current index.
+//
+// If the index is still the same, the holder is gone, and Consul ends its session within twice the TTL. A newer holder
+// whose record still names previous owners has not bound the address: it waits for the keeper to get a session, and tells
+// it when to give way. Any other cannot hear the keeper, and serves the address too.
+func superseded(keys *leasestate.State, name, node string, since uint64, unchanged, ttl time.Duration) error {
+	status, owner := keys.Owner(name)
+	switch l := keys.Locks[name]; {
+	case status == leasestate.StatusForeign:
+		return errLocked
+	case l.Session == "" || owner == node:
+		return nil
+	case unchanged > 2*ttl+transferTime, l.Index != since && len(l.Record.Before) == 0 && unchanged > transferTime:
+		return cause.Outage.Errorf("%s has the lock, and does not transfer it", owner)
+	}
+	return nil
+}

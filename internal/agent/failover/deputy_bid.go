@@ -1,0 +1,151 @@
+package failover
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// A bid is at least bidProbes signals, bidSpacing apart. They take longer than bindWithin, so a later bidder is still
+	// probing when an earlier one has bound the address.
+	bidProbes  = 10
+	bidSpacing = 3 * time.Millisecond
+	bindWithin = 20 * time.Millisecond
+	// After a gap of bidPause between two signals, the count starts again: other bidders have stopped waiting.
+	bidPause = 100 * time.Millisecond
+	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
+	// a proof pauses after a few lost answers.
+	bidTimeout = 1250 * time.Millisecond
+	// After such a bid the proof runs alone, until it succeeds. The pauses between these proofs grow to longestRetry.
+	longestRetry = 4 * time.Second
+	// proofLasts is how long after such a proof a bid may begin without another one.
+	proofLasts = 50 * time.Millisecond
+)
+
+// runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
+func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous station, own signal) {
+	release, ok := d.address.Reserve()
+	if !ok {
+		d.standby.quietUntil = time.Now().Add(bidderQuiet)
+		return
+	}
+	defer release()
+	frames := int64(min(d.messenger.frames(), bidFrames))
+	if d.cluster.bidSlots.Acquire(ctx, frames) != nil {
+		return
+	}
+	defer d.cluster.bidSlots.Release(frames)
+	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
+	var proving sync.WaitGroup
+	defer proving.Wait()
+	defer cancel()
+	proved := make(chan bool, 1)
+	needless := d.stillDead(previous) || time.Since(d.standby.provedAt) < proofLasts
+	proving.Go(func() { proved <- needless || d.prove(ctx, keys, previous.node) })
+
+	loss := d.standby.loss
+	d.standby.ownBid = &own
+	defer func() { d.standby.ownBid = nil }()
+	lastSent, won := d.repeatBid(ctx, own, proved)
+	valid := func() bool { // the link may have become a dead end while the proof waited for a witness
+		return d.address.Standing().Able && d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin
+	}
+	switch {
+	case won && d.address.StandIn(loss, valid):
+		d.generation++
+		d.otherOwner.Store(nil)
+		d.owner = ownerState{since: d.address.Standing().Since, generation: d.generation, lockless: true, firstIndex: keys.Locks[d.name].Index}
+	case won: // the bind was too slow; pause, or this host's bids would keep the others from bidding
+		d.standby.backoff = min(max(2*d.standby.backoff, bindWithin), 2*interval)
+		d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(d.standby.backoff))
+	case d.standby.vetoed, ctx.Err() == context.Canceled:
+	case d.standby.loss.Cause != "" && !time.Now().Before(d.standby.quietUntil):
+		if d.standby.unwitnessed == 0 {
+			d.log.Warn("not taking over without Consul, because no witness answers")
+		}
+		d.standby.awaitWitness()
+	}
+}
+
+// stillDead reports whether the host check has just found the previous owner silent while a witness answered. That is as
+// good as a proof.
+func (d *Deputy) stillDead(previous station) bool {
+	s := d.address.Standing()
+	return s.Dead == previous.node && time.Now().Before(s.DeadUntil)
+}
+
+// prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.
+func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, nodes ...string) bool {
+	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
+	defer cancel()
+	here, _ := d.link.State()
+	family := announcer.Of(d.addr)
+	var owners []announcer.Host
+	for _, node := range slices.Compact(nodes) {
+		owners = append(owners, peer.AskedAt(here.Member(keys, node, family), d.signalsFrom(node)))
+	}
+	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
+		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: here.Witnesses(keys, family, ""),
+	})
+	return err == nil && proof.By != announcer.ProvedBySilence
+}
+
+// canProve reports whether a proof could end: this host knows the owner's own address on the segment, or a witness.
+func (d *Deputy) canProve(keys *leasestate.State, owner station) bool {
+	here, _ := d.link.State()
+	family := announcer.Of(d.addr)
+	return here.Member(keys, owner.node, family).Addr.IsValid() || !here.Witnesses(keys, family, "").None()
+}
+
+// repeatBid repeats a bid until it has been heard often enough and the proof is complete. It returns when the last signal
+// was sent, and false as soon as the bid is lost.
+func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (lastSent time.Duration, won bool) {
+	for sent := 0; proved != nil || sent < bidProbes; sent++ {
+		now := d.cluster.locks.Now()
+		if now-lastSent > bidPause {
+			sent = 0
+		}
+		lastSent = now
+		if d.messenger.send(ctx, s) != nil {
+			return 0, false
+		}
+		select {
+		case ok := <-proved:
+			proved = nil
+			if !ok {
+				d.bidStands(ctx) // notes a claim that has ended the proof
+				return 0, false
+			}
+		default:
+		}
+		time.Sleep(bidSpacing)
+		if !d.bidStands(ctx) {
+			return 0, false
+		}
+	}
+	return lastSent, true
+}
+
+// bidStands handles all frames that have arrived, and reports whether the bid still stands.
+func (d *Deputy) bidStands(ctx context.Context) bool {
+	read := d.link.Wire.CatchUp(ctx, d.addr)
+	for {
+		select {
+		case h := <-d.signals.C():
+			d.onSignal(ctx, h)
+		case c := <-d.claims.Claims():
+			d.onClaim(ctx, c)
+		default:
+			if !read {
+				d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(bindWithin))
+			}
+			return ctx.Err() == nil && d.standby.loss.Cause != "" && !d.standby.vetoed && time.Now().After(d.standby.quietUntil)
+		}
+	}
+}

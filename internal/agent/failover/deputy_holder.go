@@ -1,0 +1,93 @@
+package failover
+
+import (
+	"context"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// writeTime is how long a holder that has stopped serving has to tell Consul, before a standby does so in its place.
+const writeTime = 250 * time.Millisecond
+
+// Why a standby frees a lock.
+var (
+	errStopped = cause.Outage.Errorf("it has stopped serving, and did not reach Consul")
+	errSilent  = cause.DeadProcess.Errorf("the address has gone, and its owner did not reach Consul")
+)
+
+// staleLock is a lock that may outlast the serving of its address, because the owner cannot write to Consul. If gossip
+// still works, the session lasts for twice its TTL. So a standby that has Consul watches the address, and frees the lock.
+type staleLock struct {
+	index    uint64  // of the lock at the owner's signal; 0: there is no such lock
+	owner    station // with its last signal
+	due      time.Time
+	polledAt time.Time // zero unless a poll awaits its answer
+}
+
+// noteSignal begins or ends the watch. The signal proves nothing, since anybody can forge it.
+func (l *staleLock) noteSignal(from station, holder string, index uint64, period time.Duration) {
+	switch {
+	case from.node == "":
+	case from.said.kind == kindServing:
+		*l = staleLock{index: index, owner: from, due: from.at.Add(period + answerTime)}
+	case from.said.kind == kindStopped && (from.node == holder || (from.node == l.owner.node && index == l.index)):
+		*l = staleLock{index: index, owner: from, due: from.at.Add(writeTime - answerTime)}
+	case from.said.kind == kindHolding: // the holder has Consul
+		*l = staleLock{}
+	}
+}
+
+// stepStaleLock polls the address until the kernel of a killed owner would have removed it, or the lock changes. answered
+// is when the address was last heard.
+func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s Standing, answered time.Time) time.Duration {
+	l, lock, period := &d.staleLock, keys.Locks[d.name], d.cluster.period()
+	othersHold := lock.Session != "" && lock.Record.Node != d.cluster.locks.Node()
+	if !othersHold || lock.Index != l.index || time.Since(l.owner.at) > s.DeadMan+4*period {
+		*l = staleLock{}
+		return idle
+	}
+	switch {
+	case time.Now().Before(l.due):
+	case l.polledAt.IsZero():
+		l.polledAt, l.due = time.Now(), time.Now().Add(answerTime)
+		_ = d.messenger.send(ctx, signal{kind: kindPoll})
+	default:
+		if answered.Before(l.polledAt) && d.mayBid(keys, s) {
+			d.freeLock(ctx, keys)
+		}
+		l.polledAt, l.due = time.Time{}, l.polledAt.Add(period)
+	}
+	return time.Until(l.due)
+}
+
+// freeLock frees the lock after a proof, so that a standby whose own link has failed disturbs no owner. The next holder
+// needs its own proof and the clearance, as after any lost session.
+func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
+	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
+	defer cancel()
+	holder := keys.Locks[d.name].Record.Node // it may serve, although a stand-in has stopped
+	if !d.prove(ctx, keys, d.staleLock.owner.node, holder) {
+		return
+	}
+	reason := errSilent
+	if d.staleLock.owner.said.kind == kindStopped {
+		reason = errStopped
+	}
+	d.cluster.locks.Free(ctx, d.name, d.staleLock.index, reason)
+}
+
+// freeStoppedHolder frees the lock for a stand-in that has Consul, if the holder is the member that had stopped. The bid has
+// proved the release.
+func (d *Deputy) freeStoppedHolder(ctx context.Context) {
+	keys, _ := d.cluster.locks.State()
+	l := d.staleLock
+	_, holder := keys.Owner(d.name)
+	if l.owner.said.kind != kindStopped || l.owner.node != holder || keys.Locks[d.name].Index != l.index || time.Since(l.owner.at) < writeTime {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	d.cluster.locks.Free(ctx, d.name, l.index, errStopped)
+}

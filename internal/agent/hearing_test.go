@@ -1,0 +1,99 @@
+package agent
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// A host that hears nobody for a while leaves its place to others, and is behind them for a while after
+// it hears them again. Its own addresses it keeps from that moment on.
+func TestHearing(t *testing.T) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), onSegment, func(h *fakeHost) {
+		unfit := func() error {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			return h.contenders["10.0.0.1"].lock.Unfit
+		}
+		hear := func(others bool) { h.deadEnd.Store(!others) }
+		l := h.agent.links.All()[0]
+		time.Sleep(time.Minute + hearingInterval/2) // between two looks
+		require.NoError(t, unfit())
+		hear(false)
+		time.Sleep((deadEndAfter - 1) * hearingInterval)
+		require.NoError(t, unfit(), "a moment is none")
+		time.Sleep(2 * hearingInterval)
+		synctest.Wait()
+		require.ErrorIs(t, unfit(), link.ErrDeadEnd)
+		require.NoError(t, l.DeadEnd(true), "the others may have died")
+		time.Sleep(ownerAfter * hearingInterval)
+		require.ErrorIs(t, l.DeadEnd(true), link.ErrDeadEnd)
+		require.Len(t, h.logged("this host hears neither the gateway nor another member, others go first", "interface"), 1)
+
+		before, _ := l.State()
+		hear(true)
+		time.Sleep(hearingInterval)
+		synctest.Wait()
+		assert.NoError(t, l.DeadEnd(true), "an owner stays")
+		assert.ErrorIs(t, unfit(), link.ErrDeadEnd, "a standby does not take its address")
+		time.Sleep(deadEndAfter * hearingInterval)
+		synctest.Wait()
+		require.NoError(t, unfit())
+		after, _ := l.State()
+		require.Equal(t, before.Renewed+1, after.Renewed, "its addresses are announced again")
+	})
+}
+
+// Under max_arp_rate the requests of one round may wait for many seconds.
+func TestHearingInSlowRounds(t *testing.T) {
+	const round = 10 * time.Second
+	capped := func(h *fakeHost) {
+		onSegment(h)
+		h.hearsIn = round - hearingInterval
+		h.deadEnd.Store(true)
+	}
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), capped, func(h *fakeHost) {
+		l := h.agent.links.All()[0]
+		time.Sleep(deadEndAfter*round + hearingInterval)
+		require.NoError(t, l.DeadEnd(true), "a standby gives up first")
+		time.Sleep(2 * round)
+		require.ErrorIs(t, l.DeadEnd(true), link.ErrDeadEnd)
+	})
+}
+
+// Without a gateway, all other hosts may have died: an owner keeps its addresses.
+func TestHearingWithoutAGateway(t *testing.T) {
+	alone := func(h *fakeHost) {
+		h.identity = map[int]netif.Identity{7: {Addrs: fixture.Prefixes("10.0.0.11/24")}}
+		h.deadEnd.Store(true)
+	}
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), alone, func(h *fakeHost) {
+		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5), nil)
+		time.Sleep(time.Hour)
+		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
+		require.ErrorIs(t, h.agent.links.All()[0].DeadEnd(false), link.ErrDeadEnd)
+	})
+}
+
+// Where nobody could answer, silence says nothing.
+func TestHearingWithoutWitnesses(t *testing.T) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+		h.deadEnd.Store(true)
+		time.Sleep(time.Minute)
+		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
+	})
+}
+
+// The timing that package link promises.
+const (
+	hearingInterval = time.Second
+	deadEndAfter    = 3
+	ownerAfter      = 12
+)

@@ -1,0 +1,181 @@
+package hook
+
+import (
+	"context"
+	"net/netip"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/system/command"
+)
+
+var (
+	web     = []config.VIP{{Prefix: vips[0].Prefix, Group: "web", Require: []string{"up"}}, {Prefix: vips[1].Prefix, Group: "web", Require: []string{"up"}}}
+	forWeb  = config.Hook{Name: "web", On: all, Command: []string{"web"}, Timeout: 5 * time.Second, Groups: []string{"web"}}
+	slowOne = config.Hook{Name: "slow", On: []config.HookEvent{config.HookPreRelease}, Command: []string{"slow"}, Timeout: 9 * time.Second, VIPs: []netip.Addr{vip}}
+)
+
+const bothAddrs = " web 10.77.0.100 fd77::100"
+
+// grouped runs test with the group "web" of vip and vip2. The program "slow" takes 3 s.
+func grouped(t *testing.T, hooks []config.Hook, test func(r *run)) {
+	synctest.Test(t, func(*testing.T) {
+		r := &run{}
+		r.Runner = New(hclog.NewNullLogger(), func(_ context.Context, args, env []string) command.Result {
+			r.mu.Lock()
+			r.ran = append(r.ran, strings.Join([]string{value(env, "EVENT"), value(env, "ADDRESS") + value(env, "GROUP"), value(env, "ADDRESSES")}, " "))
+			r.mu.Unlock()
+			if args[0] == "slow" {
+				time.Sleep(3 * time.Second)
+			}
+			return command.Result{}
+		})
+		r.Set(hooks, web)
+		ctx, cancel := context.WithCancel(context.Background())
+		var running sync.WaitGroup
+		running.Go(func() { _ = r.Run(ctx) })
+		test(r)
+		cancel()
+		running.Wait()
+	})
+}
+
+// each posts an event for the addresses, and returns what has run.
+func (r *run) each(kind config.HookEvent, addrs ...netip.Addr) []string {
+	for _, addr := range addrs {
+		r.Post(Event{Kind: kind, Address: addr})
+	}
+	return r.log()
+}
+
+// prepare awaits pre_release for the addresses at once, and returns how long each has waited.
+func (r *run) prepare(addrs ...netip.Addr) []time.Duration {
+	began, took := time.Now(), make([]time.Duration, len(addrs))
+	var all sync.WaitGroup
+	for i, addr := range addrs {
+		all.Go(func() {
+			r.Await(context.Background(), Event{Kind: config.HookPreRelease, Address: addr})
+			took[i] = time.Since(began)
+		})
+	}
+	all.Wait()
+	return took
+}
+
+func TestHooksRunOnceForAGroup(t *testing.T) {
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		assert.Equal(t, []string{"fit" + bothAddrs}, r.each(config.HookFit, vip, vip2))
+		assert.Empty(t, r.each(config.HookAcquired, vip2))
+		assert.Equal(t, []string{"acquired" + bothAddrs}, r.each(config.HookAcquired, vip))
+		time.Sleep(time.Minute)
+		assert.Equal(t, []string{"unfit" + bothAddrs}, r.each(config.HookUnfit, vip, vip2))
+
+		assert.Equal(t, []time.Duration{0, 0}, r.prepare(vip, vip2))
+		assert.Equal(t, []string{"pre_release" + bothAddrs}, r.log())
+		r.Post(Event{Kind: config.HookAcquired, Address: vip, Still: true})
+		r.Post(Event{Kind: config.HookAcquired, Address: vip2, Still: true})
+		assert.Equal(t, []string{"acquired" + bothAddrs}, r.log())
+
+		assert.Empty(t, r.each(config.HookReleased, vip))
+		assert.Equal(t, []string{"released" + bothAddrs}, r.each(config.HookReleased, vip2))
+	})
+}
+
+func TestGroupWithoutOneAddress(t *testing.T) {
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		assert.Empty(t, r.each(config.HookAcquired, vip))
+		assert.Empty(t, r.each(config.HookReleased, vip), "it has passed through")
+		time.Sleep(time.Minute)
+		assert.Empty(t, r.each(config.HookAcquired, vip))
+		time.Sleep(arrivalWait)
+		assert.Equal(t, []string{"acquired web 10.77.0.100"}, r.log())
+		assert.Equal(t, []string{"acquired" + bothAddrs}, r.each(config.HookAcquired, vip2))
+
+		assert.Equal(t, []time.Duration{departureWait}, r.prepare(vip2))
+		assert.Empty(t, r.each(config.HookReleased, vip2), "the group stays")
+	})
+}
+
+func TestGroupThatFollowsALostAddressIsLost(t *testing.T) {
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		r.each(config.HookAcquired, vip, vip2)
+		assert.Empty(t, r.each(config.HookLost, vip2))
+		assert.Equal(t, []time.Duration{0}, r.prepare(vip))
+		assert.Equal(t, []string{"pre_release web 10.77.0.100", "lost" + bothAddrs}, r.each(config.HookReleased, vip))
+		r.each(config.HookAcquired, vip, vip2)
+		assert.Equal(t, []string{"released" + bothAddrs}, r.each(config.HookReleased, vip, vip2))
+	})
+}
+
+func TestGroupWaitsForTheHookOfOneAddress(t *testing.T) {
+	grouped(t, []config.Hook{slowOne}, func(r *run) {
+		r.each(config.HookAcquired, vip, vip2)
+		assert.Equal(t, slowOne.Timeout+departureWait, r.Timeout(config.HookPreRelease, vip2))
+		assert.Equal(t, []time.Duration{3 * time.Second, 3 * time.Second}, r.prepare(vip, vip2))
+		assert.Equal(t, []string{"pre_release 10.77.0.100- -"}, r.log())
+		r.Set(nil, web)
+		assert.Zero(t, r.Timeout(config.HookPreRelease, vip2))
+	})
+}
+
+func TestGroupAndReloads(t *testing.T) {
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		r.each(config.HookAcquired, vip, vip2)
+		r.Set(nil, nil)
+		assert.Equal(t, []string{"released" + bothAddrs}, r.each(config.HookReleased, vip, vip2), "a removed group keeps its hooks")
+
+		r.Set(nil, vips)
+		r.each(config.HookAcquired, vip, vip2)
+		r.Set([]config.Hook{forWeb}, web)
+		assert.Empty(t, r.log(), "a reload is no event")
+
+		r.Set([]config.Hook{forWeb}, slices.Clone(web[:1]))
+		assert.Empty(t, r.each(config.HookReleased, vip2))
+		assert.Len(t, r.each(config.HookReleased, vip), 1)
+		assert.Equal(t, []string{"acquired web 10.77.0.100"}, r.each(config.HookAcquired, vip), "nothing is missing")
+	})
+}
+
+// A group's events hold the mutex that every address needs, so each must not walk the whole group.
+func TestWorkForAGroupIsLinear(t *testing.T) {
+	const size = 2000
+	var large []config.VIP
+	var addrs []netip.Addr
+	for addr := vip; len(addrs) < size; addr = addr.Next() {
+		large, addrs = append(large, config.VIP{Prefix: netip.PrefixFrom(addr, 32), Group: "web"}), append(addrs, addr)
+	}
+	hooks := []config.Hook{forWeb}
+	grouped(t, hooks, func(r *run) {
+		r.Set(hooks, large)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		assert.Equal(t, []string{"acquired web " + joinAddrs(addrs)}, r.each(config.HookAcquired, addrs...))
+		r.prepare(addrs...)
+		assert.Equal(t, []string{"pre_release web " + joinAddrs(addrs)}, r.log())
+		r.Set(hooks, nil)
+		assert.Equal(t, []string{"released web " + joinAddrs(addrs)}, r.each(config.HookReleased, addrs...))
+		runtime.ReadMemStats(&after)
+		assert.Less(t, (after.TotalAlloc-before.TotalAlloc)/size, uint64(20_000), "allocated bytes for each address")
+	})
+}
+
+func TestContestRepeatsAcquiredOnceForAGroup(t *testing.T) {
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		r.each(config.HookAcquired, vip, vip2)
+		for range 2 {
+			time.Sleep(time.Minute)
+			r.Post(Event{Kind: config.HookAcquired, Address: vip, Still: true, Contested: true})
+			r.Post(Event{Kind: config.HookAcquired, Address: vip2, Still: true, Contested: true})
+			assert.Equal(t, []string{"acquired" + bothAddrs}, r.log())
+		}
+	})
+}

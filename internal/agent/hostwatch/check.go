@@ -1,0 +1,241 @@
+package hostwatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// hostKey names a check: one for each host, link and setting.
+type hostKey struct {
+	node  string
+	link  *link.Link // a reload may close an interface and open it anew
+	addr  netip.Addr // the host's own
+	macs  string     // the host's, in the order of probing
+	from  netip.Addr // our own
+	check config.HostCheck
+	// factor multiplies the configured misses after a wrong verdict.
+	factor int
+}
+
+// misses is how many intervals in a row the host may miss.
+func (k hostKey) misses() int { return k.check.Misses * k.factor }
+
+// host is the host as the wire knows it.
+func (k hostKey) host() announcer.Host {
+	return announcer.Host{Addr: k.addr, MACs: peer.ParseMACs(strings.Fields(k.macs))}
+}
+
+// hostCheck is a check of a host that owns addresses for which this host is in line.
+type hostCheck struct {
+	// Set when it starts, never changed.
+	key  hostKey
+	stop context.CancelFunc
+
+	state  latest.Latest[announcer.HostState] // set by the check's goroutine
+	silent latest.Latest[time.Time]           // when its latest miss expires; set by the check's goroutine
+	needed atomic.Bool                        // a VIP waits for another miss; cleared by the check's goroutine
+	missed atomic.Int64                       // intervals in a row; set by the check's goroutine
+	addrs  atomic.Pointer[[]netip.Addr]       // that the host owns, those of the check's family first; set by the loop
+
+	// Owned by the loop.
+	owned map[netip.Addr]*ownerSeen
+	dead  time.Time // when it counted as dead, or zero
+	since time.Time // when the check began or the host was heard again; of a dead host, when it was heard last
+}
+
+// ownerKey returns the key, without settings, for a lock's owner. It is zero for this host or one it cannot check.
+// mac is the one to ask, or nil for the first.
+func ownerKey(r leasestate.Record, mac net.HardwareAddr, keys *leasestate.State, l *link.Link) hostKey {
+	here, _ := l.State()
+	host := peer.AskedAt(checkedHost(r, keys, here.Local), mac)
+	source := here.Identity.Source(host.Addr)
+	if !host.Addr.IsValid() || len(host.MACs) == 0 || !source.IsValid() || host.Has(here.MAC) {
+		return hostKey{}
+	}
+	return hostKey{node: r.Node, link: l, addr: host.Addr, macs: strings.Join(peer.FormatMACs(host.MACs), " "), from: source}
+}
+
+// checkedHost returns the host to probe for a lock's owner. An owner of both families is checked once, by ARP, if
+// it has its own IPv4 address.
+func checkedHost(r leasestate.Record, keys *leasestate.State, here peer.Local) announcer.Host {
+	host := peer.DecodeOwner(r.Owner).Station()
+	other := here.Member(keys, r.Node, announcer.IPv4)
+	if r.State == leasestate.RecordUnknown { // no record describes it
+		host = here.Member(keys, r.Node, announcer.IPv6)
+		if other.Addr.IsValid() {
+			return other
+		}
+	}
+	if host.Addr.Is6() && len(host.MACs) > 0 && other.Has(host.MACs[0]) && here.Identity.Source(other.Addr).IsValid() {
+		host.Addr = other.Addr
+	}
+	return host
+}
+
+// startHostCheck starts to check the host that owns these addresses.
+func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *hostCheck {
+	c := &hostCheck{key: key, since: time.Now()}
+	w.running[key] = c
+	c.own(owned)
+	missed := w.missedOf(key.node)
+	c.stop = w.spawn(func(ctx context.Context) error {
+		if err := key.link.Use(key.addr); err != nil {
+			return err
+		}
+		err := c.key.link.Wire.CheckHost(ctx, announcer.HostCheckConfig{
+			Host: key.host(), Source: key.from,
+			Interval: key.check.Interval, Misses: key.misses(),
+			Canary:    func() announcer.Canary { return w.canary(c) },
+			Witnesses: func() announcer.Witnesses { return w.witnessesOf(c) },
+			Missed:    &c.missed, AllMissed: missed, Halfway: w.Halfway, Silent: c.onMiss, Needed: c.needsMiss,
+		}, func(s announcer.HostState) {
+			if !s.Dead {
+				c.silent.Set(time.Time{})
+			}
+			c.state.Set(s)
+			w.changed.Set()
+		})
+		if errors.Is(err, announcer.ErrClosed) {
+			return nil // the link reports a failure of its wire
+		}
+		return err
+	})
+	if !w.alone[key.link] && w.witnessesOf(c).None() {
+		w.alone[key.link] = true
+		w.log.Warn("host check without effect: no witness, neither a gateway nor a third member, can prove that this host is heard",
+			"interface", c.key.link.Name, "node", key.node)
+	}
+	return c
+}
+
+// The misses of a dead host continue unasked for as long as its addresses usually need until they are bound. A VIP that
+// has to request a miss waits an interval for it.
+const (
+	stealTime       = 8 * time.Millisecond
+	stealPerAddress = time.Millisecond
+)
+
+// needsMiss reports whether a VIP needs another miss of the dead host, or soon will.
+func (c *hostCheck) needsMiss(deadFor time.Duration) bool {
+	return c.needed.Load() || deadFor < stealTime+time.Duration(len(*c.addrs.Load()))*stealPerAddress
+}
+
+// onMiss publishes until when the latest miss of the dead host counts.
+func (c *hostCheck) onMiss(until time.Time) {
+	c.needed.Store(false)
+	c.silent.Set(until)
+}
+
+// maxMissSeries limits the nodes with a miss counter, unless more are checked at once. Each is a metric series,
+// and hosts may be replaced under new names.
+const maxMissSeries = 100
+
+// missedOf returns the count of all intervals that a node has missed.
+func (w *Watcher) missedOf(node string) *atomic.Uint64 {
+	if n := w.missed[node]; n != nil {
+		return n
+	}
+	if len(w.missed) >= maxMissSeries {
+		checked := map[string]bool{}
+		for key := range w.running {
+			checked[key.node] = true
+		}
+		maps.DeleteFunc(w.missed, func(node string, _ *atomic.Uint64) bool { return !checked[node] })
+	}
+	w.missed[node] = new(atomic.Uint64)
+	return w.missed[node]
+}
+
+// witnessesOf returns the hosts whose answers prove that only the checked host is silent.
+func (w *Watcher) witnessesOf(c *hostCheck) announcer.Witnesses {
+	keys, _ := w.cluster.State()
+	here, _ := c.key.link.State()
+	return here.Witnesses(keys, announcer.Of(c.key.addr), c.key.node)
+}
+
+// canary returns an address that the host owns right now; it may have handed one over since the last
+// update. Each miss uses another one, because a host that lacks one may still serve the others.
+func (w *Watcher) canary(c *hostCheck) announcer.Canary {
+	keys, _ := w.cluster.State()
+	here, _ := c.key.link.State()
+	addrs, first := *c.addrs.Load(), int(max(c.missed.Load()-1, 0))
+	for i := range addrs {
+		addr := addrs[(first+i)%len(addrs)]
+		r := keys.Locks[addr.String()].Record
+		if r.Node == c.key.node && (r.State == leasestate.RecordHeld || r.State == leasestate.RecordHandover) {
+			return announcer.Canary{Addr: addr, Source: here.Identity.Source(addr)}
+		}
+	}
+	if state, _ := c.state.Get(); state.Dead && len(addrs) > 0 {
+		return announcer.Canary{Addr: addrs[0], Source: here.Identity.Source(addrs[0])}
+	}
+	return announcer.Canary{}
+}
+
+// own replaces the addresses that the host owns.
+func (c *hostCheck) own(owned map[netip.Addr]*ownerSeen) {
+	other := func(addr netip.Addr) int {
+		if announcer.Of(addr) == announcer.Of(c.key.addr) {
+			return 0
+		}
+		return 1
+	}
+	addrs := slices.SortedFunc(maps.Keys(owned), func(a, b netip.Addr) int {
+		return cmp.Or(other(a)-other(b), a.Compare(b))
+	})
+	if state, _ := c.state.Get(); !state.Dead {
+		c.addrs.Store(&addrs)
+	}
+	c.owned = owned
+}
+
+// Status describes the checks that run, in order.
+func (w *Watcher) Status() []status.HostCheck {
+	all := []status.HostCheck{}
+	for _, key := range slices.SortedFunc(maps.Keys(w.running), func(a, b hostKey) int {
+		return cmp.Or(cmp.Compare(a.node, b.node), a.addr.Compare(b.addr),
+			cmp.Compare(a.link.Name, b.link.Name), cmp.Compare(a.check.Interval, b.check.Interval))
+	}) {
+		c := w.running[key]
+		s := status.HostCheck{
+			Node: key.node, Host: key.addr.String(), Interface: key.link.Name, Addresses: []string{},
+			State: status.HostAlive, Since: c.since, Missed: int(c.missed.Load()), Misses: key.misses(),
+		}
+		for _, addr := range slices.SortedFunc(maps.Keys(c.owned), netip.Addr.Compare) {
+			s.Addresses = append(s.Addresses, addr.String())
+		}
+		switch state, _ := c.state.Get(); {
+		case state.Dead:
+			s.State, s.Since = status.HostDead, state.Since
+		case state.Heard == 0:
+			s.State = status.HostUnknown
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// Misses returns the intervals that each node has missed in total.
+func (w *Watcher) Misses() map[string]uint64 {
+	misses := map[string]uint64{}
+	for node, n := range w.missed {
+		misses[node] = n.Load()
+	}
+	return misses
+}

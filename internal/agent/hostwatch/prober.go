@@ -1,0 +1,204 @@
+package hostwatch
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// trialDelay keeps a trial apart from the frames of the takeover before it.
+	trialDelay = 2 * time.Second
+	// trialPause keeps the port of an owner that two members try within the ARP rate of an idle cluster.
+	trialPause = time.Second
+	// trialRepeat is how often an owner is tried until it answers both kinds of probe.
+	trialRepeat = time.Minute
+	// maxDropped limits the findings, which are part of the member key.
+	maxDropped = 5
+)
+
+// Prober finds a network that drops probes, before a takeover relies on them. It tries each owner once for each link and
+// family, one at a time. The agent's loop calls [Prober.Update], and one goroutine calls [Prober.Run].
+type Prober struct {
+	cluster   Cluster
+	addresses iter.Seq[Address]
+	log       hclog.Logger
+
+	targets latest.Latest[map[trialKey]target]
+	dropped latest.Latest[[]peer.Probes]
+
+	// Owned by Run.
+	trials map[trialKey]*trial
+	warned map[warning]bool
+}
+
+// trialKey names an owner's process, as seen from an interface.
+type trialKey struct {
+	ifname        string
+	family        announcer.Family
+	node, session string
+}
+
+// target is an owner to try.
+type target struct {
+	wire  link.Wire
+	trial announcer.Trial
+}
+
+// trial is what is known about an owner.
+type trial struct {
+	due   time.Time // zero once it has answered both kinds of probe
+	found peer.Probes
+}
+
+// warning is what is logged once.
+type warning struct {
+	ifname string
+	family announcer.Family
+	kinds  string
+}
+
+// NewProber returns a Prober for the addresses.
+func NewProber(c Cluster, addresses iter.Seq[Address], log hclog.Logger) *Prober {
+	return &Prober{cluster: c, addresses: addresses, log: log, trials: map[trialKey]*trial{}, warned: map[warning]bool{}}
+}
+
+// Dropped returns the first few current owners that answer pings but no probes, and a channel that closes at a change.
+func (p *Prober) Dropped() ([]peer.Probes, <-chan struct{}) { return p.dropped.Get() }
+
+// Update chooses the owners to try. Only the first two in line for an owner's lowest address try it, so that its port's
+// ARP rate does not grow with the cluster.
+func (p *Prober) Update() {
+	keys, _ := p.cluster.State()
+	if keys == nil {
+		return
+	}
+	targets := map[trialKey]target{}
+	for key, v := range p.lowestAddresses(keys) {
+		addr := v.Config.Addr()
+		here, _ := v.Link.State()
+		position, candidate := p.cluster.InLine(keys, addr.String())
+		t, possible := here.Trial(keys, addr)
+		if possible && candidate && position < checkersPerHost && v.Eligible && here.Up {
+			t.Pause = trialPause
+			targets[key] = target{v.Link.Wire, t}
+		}
+	}
+	p.targets.Set(targets)
+}
+
+// lowestAddresses returns one address of each owner. An address with takeover = "strict" does not rely on probes.
+func (p *Prober) lowestAddresses(keys *leasestate.State) map[trialKey]Address {
+	lowest := map[trialKey]Address{}
+	for v := range p.addresses {
+		addr := v.Config.Addr()
+		lock := keys.Locks[addr.String()]
+		if v.Config.Unbound || v.Config.Takeover == config.TakeoverStrict || lock.Session == "" {
+			continue
+		}
+		key := trialKey{v.Link.Name, announcer.Of(addr), lock.Record.Node, lock.Session}
+		other, found := lowest[key]
+		if !found || addr.Less(other.Config.Addr()) {
+			lowest[key] = v
+		}
+	}
+	return lowest
+}
+
+// Run tries the owners until ctx ends.
+func (p *Prober) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		targets, changed := p.targets.Get()
+		p.follow(targets)
+		p.publish()
+		var due <-chan time.Time
+		key, at := p.next(targets)
+		if !at.IsZero() {
+			due = time.After(time.Until(at))
+		}
+		select {
+		case <-due:
+			p.try(ctx, key, targets[key])
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// follow schedules the new targets and forgets those that are gone. An owner that has answered is remembered for as long
+// as it is a member, so that a move back to it costs no frames.
+func (p *Prober) follow(targets map[trialKey]target) {
+	keys, _ := p.cluster.State()
+	maps.DeleteFunc(p.trials, func(key trialKey, t *trial) bool {
+		_, wanted := targets[key]
+		return !wanted && (!t.due.IsZero() || keys == nil || keys.Members[key.node].Session != key.session)
+	})
+	for key := range targets {
+		if p.trials[key] == nil {
+			p.trials[key] = &trial{due: time.Now().Add(trialDelay)}
+		}
+	}
+}
+
+// next returns the trial that is due first. The time is zero if there is none.
+func (p *Prober) next(targets map[trialKey]target) (first trialKey, at time.Time) {
+	for _, key := range slices.SortedFunc(maps.Keys(targets), trialKey.compare) {
+		due := p.trials[key].due
+		if !due.IsZero() && (at.IsZero() || due.Before(at)) {
+			first, at = key, due
+		}
+	}
+	return first, at
+}
+
+func (k trialKey) compare(other trialKey) int {
+	return cmp.Or(cmp.Compare(k.ifname, other.ifname), cmp.Compare(k.family, other.family), cmp.Compare(k.node, other.node))
+}
+
+// try runs one trial. One without a result changes no finding.
+func (p *Prober) try(ctx context.Context, key trialKey, to target) {
+	passages, _ := to.wire.TryProbes(ctx, to.trial) // an error leaves a passage unknown, and the link reports it
+	t := p.trials[key]
+	t.due = time.Now().Add(trialRepeat)
+	found := peer.Probes{Owner: key.node, Interface: key.ifname, VIP: to.trial.Addr}.With(passages)
+	log := p.log.With("node", key.node, "interface", key.ifname, "address", found.VIP.String())
+	switch {
+	case len(found.Dropped) > 0:
+		t.found = found
+		w := warning{key.ifname, key.family, found.Kinds()}
+		if !p.warned[w] {
+			p.warned[w] = true
+			log.Warn("the network drops probes: an owner answers pings, but no probe", "dropped", found.Kinds(), "cost", found.Cost())
+		}
+	case passages.Broadcast == announcer.PassageOpen:
+		*t = trial{}
+		log.Debug("an owner answers probes")
+	}
+}
+
+// publish publishes the findings if they have changed.
+func (p *Prober) publish() {
+	var dropped []peer.Probes
+	for _, key := range slices.SortedFunc(maps.Keys(p.trials), trialKey.compare) {
+		found := p.trials[key].found
+		if len(found.Dropped) > 0 && len(dropped) < maxDropped {
+			dropped = append(dropped, found)
+		}
+	}
+	before, _ := p.dropped.Get()
+	if !slices.EqualFunc(before, dropped, func(a, b peer.Probes) bool { return a.Fault() == b.Fault() }) {
+		p.dropped.Set(dropped)
+	}
+}

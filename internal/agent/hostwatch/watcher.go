@@ -1,0 +1,367 @@
+// Package hostwatch finds out which owners' hosts are dead, sooner than Consul does.
+//
+// The first two members in line for an address probe its owner's host. The wire only suspects; Consul
+// decides, when the VIP steals the lock. A host that was silent so briefly that more misses would have spared it
+// may miss more from then on.
+//
+// The agent's loop owns the [Watcher], and passes the [Verdicts] to the VIPs in the same iteration. Each
+// check is a goroutine that runs until the Watcher no longer needs it.
+package hostwatch
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// lineDebounce batches changes before the checks are updated, which is costly with thousands of addresses.
+	lineDebounce = 250 * time.Millisecond
+	// lineRefresh is the longest time between two updates: doubled misses expire.
+	lineRefresh = time.Minute
+	// checkersPerHost is how many members in line for an address check its owner's host.
+	checkersPerHost = 2
+
+	// awaitedFor is how long a dead host is still checked after it has lost its addresses. It may return with them.
+	awaitedFor = 10 * time.Second
+
+	// After a wrong verdict a host's miss limit doubles for doubledFor, up to maxMissFactor times the configured one.
+	doubledFor    = 24 * time.Hour
+	maxMissFactor = 4
+)
+
+// Dead is an owner whose host does not answer on the wire. Its lock may be stolen.
+type Dead struct {
+	Node      string
+	Session   string    // the owner's
+	Since     time.Time // when the host was last heard
+	Found     time.Time // when it counted as dead
+	Overtaken bool      // see lease.Lock.Overtaken
+
+	Silent *latest.Latest[time.Time] // when the latest miss expires
+
+	needed *atomic.Bool
+}
+
+// RequestMiss asks for another miss, which sets Silent. A miss costs ARP frames, so a dead host gets few unasked.
+func (d *Dead) RequestMiss() {
+	if d.needed != nil {
+		d.needed.Store(true)
+	}
+}
+
+// Address is a floating address that this host contends for.
+type Address struct {
+	Config   *config.VIP
+	Link     *link.Link
+	Eligible bool
+	// Server is the member that has the address while Consul cannot say so, or empty. Every member checks its host.
+	Server string
+	// ServerMAC is the MAC that it uses, which the keys may not list first; nil: unknown.
+	ServerMAC net.HardwareAddr
+}
+
+// watched reports whether the configuration allows frames to other hosts for the address.
+func (a Address) watched() bool {
+	return a.Config.Takeover != config.TakeoverStrict && a.Config.HostCheck.Misses > 0
+}
+
+// owner returns the record of the host that has the address. It has no session if there is none to check.
+func (a Address) owner(keys *leasestate.State) leasestate.Record {
+	l := keys.Locks[a.Config.Addr().String()]
+	locked := l.Session != "" && l.Record.Session == l.Session
+	switch {
+	case locked && l.Record.State == leasestate.RecordHeld && (a.Server == "" || a.Server == l.Record.Node):
+		return l.Record
+	case a.Server != "":
+		return leasestate.Record{Node: a.Server, Session: cmp.Or(keys.Members[a.Server].Session, a.Server)}
+	case locked && l.Record.State == leasestate.RecordHandover: // which describes the previous owner's host
+		return leasestate.Record{Node: l.Record.Node, Session: l.Session}
+	}
+	return leasestate.Record{}
+}
+
+// Verdicts are the results of the checks, for the VIPs.
+type Verdicts struct {
+	Dead    map[netip.Addr]*Dead // nil for an address whose owner lives or is not watched
+	HeardOn []*link.Link         // where a host that counted as dead answers again
+}
+
+// Cluster is the members and their locks: *lease.Keeper.
+type Cluster interface {
+	State() (*leasestate.State, <-chan struct{})
+	// InLine returns how many members would steal a lock before this one, or false if it is no candidate.
+	InLine(s *leasestate.State, name string) (position int, ok bool)
+}
+
+// Watcher runs the host checks. It belongs to one goroutine.
+type Watcher struct {
+	// Halfway is [announcer.HostCheckConfig].Halfway for all checks. Set it before the first update.
+	Halfway func()
+
+	cluster   Cluster
+	addresses iter.Seq[Address]
+	spawn     func(func(context.Context) error) (stop context.CancelFunc)
+	log       hclog.Logger
+
+	running map[hostKey]*hostCheck
+	owners  map[netip.Addr]*ownerSeen
+	doubled map[doubledKey]doubled
+	missed  map[string]*atomic.Uint64 // by node
+	alone   map[*link.Link]bool       // the lack of a witness was logged
+	changed latest.Wake               // set by a check's goroutine after its state has changed
+	stale   atomic.Bool               // set with changed by Rewatch
+	due     <-chan time.Time
+	dueAt   time.Time
+}
+
+// New returns a Watcher for the addresses. spawn starts a goroutine, whose error is a failure of the agent.
+func New(c Cluster, addresses iter.Seq[Address], spawn func(func(context.Context) error) context.CancelFunc, log hclog.Logger) *Watcher {
+	return &Watcher{
+		cluster: c, addresses: addresses, spawn: spawn, log: log, changed: latest.NewWake(),
+		running: map[hostKey]*hostCheck{}, owners: map[netip.Addr]*ownerSeen{},
+		doubled: map[doubledKey]doubled{}, missed: map[string]*atomic.Uint64{}, alone: map[*link.Link]bool{},
+	}
+}
+
+// Invalidate schedules an update, because the keys, the links or the addresses have changed.
+func (w *Watcher) Invalidate() { w.updateSoon(lineDebounce) }
+
+// Rewatch is Invalidate for any goroutine.
+func (w *Watcher) Rewatch() {
+	w.stale.Store(true)
+	w.changed.Set()
+}
+
+// Forget drops what is known about an address whose VIP has ended.
+func (w *Watcher) Forget(addr netip.Addr) { delete(w.owners, addr) }
+
+// UpdateDue fires when [Watcher.Update] has to be called.
+func (w *Watcher) UpdateDue() <-chan time.Time { return w.due }
+
+// JudgeDue fires when [Watcher.Judge] has to be called.
+func (w *Watcher) JudgeDue() <-chan struct{} { return w.changed }
+
+// Update starts and stops checks to match the latest state of the keys.
+func (w *Watcher) Update() Verdicts {
+	out := Verdicts{Dead: map[netip.Addr]*Dead{}}
+	w.updateHostChecks(&out)
+	return out
+}
+
+// Judge evaluates the checks after a host has died or was heard again.
+func (w *Watcher) Judge() Verdicts {
+	out := Verdicts{Dead: map[netip.Addr]*Dead{}}
+	if w.stale.Swap(false) {
+		w.Invalidate()
+	}
+	for _, c := range w.running {
+		if state, _ := c.state.Get(); state.Dead && c.dead.IsZero() {
+			w.updateHostChecks(&out) // the host may have published another MAC a moment ago
+			break
+		}
+	}
+	for _, c := range w.running {
+		w.judge(c, &out)
+	}
+	return out
+}
+
+// updateSoon schedules an update, unless one is due earlier.
+func (w *Watcher) updateSoon(after time.Duration) {
+	if at := time.Now().Add(after); w.due == nil || at.Before(w.dueAt) {
+		w.due, w.dueAt = time.After(after), at
+	}
+}
+
+// updateHostChecks starts and stops checks to match the latest state of the keys.
+func (w *Watcher) updateHostChecks(out *Verdicts) {
+	w.due = nil
+	keys, _ := w.cluster.State()
+	wanted, known := map[hostKey]map[netip.Addr]*ownerSeen{}, map[ownerOn]hostKey{}
+	maps.DeleteFunc(w.alone, func(l *link.Link, _ bool) bool { return l.Closed() })
+	for v := range w.addresses {
+		addr := v.Config.Addr()
+		if w.owners[addr] == nil {
+			w.owners[addr] = &ownerSeen{}
+		}
+		if keys != nil {
+			w.owners[addr].see(v.owner(keys).Session)
+		}
+		key, ok := w.toCheck(v, keys, known)
+		if !ok {
+			out.Dead[addr] = nil
+			continue
+		}
+		if wanted[key] == nil {
+			wanted[key] = map[netip.Addr]*ownerSeen{}
+		}
+		wanted[key][addr] = w.owners[addr]
+	}
+	for key, owned := range wanted {
+		c := w.running[key]
+		if c == nil {
+			c = w.startHostCheck(key, owned)
+		} else {
+			c.own(owned)
+		}
+		w.judge(c, out)
+	}
+	for key, c := range w.running {
+		if wanted[key] != nil {
+			continue
+		}
+		c.owned = nil
+		if left := awaitedFor - time.Since(c.dead); !c.dead.IsZero() && left > 0 && !key.link.Closed() {
+			w.updateSoon(left) // it may be heard again
+			continue
+		}
+		c.stop()
+		delete(w.running, key)
+	}
+	w.updateSoon(lineRefresh)
+}
+
+// ownerSeen is the session that holds the lock of an address, and since when.
+type ownerSeen struct {
+	session string
+	since   time.Time
+
+	first     bool      // this host is first in line behind it
+	overtaken time.Time // when it lost the first place, or zero
+}
+
+func (o *ownerSeen) see(session string) {
+	if o.session != session {
+		*o = ownerSeen{session: session, since: time.Now()}
+	}
+}
+
+// place notes this host's position in the line behind the owner.
+func (o *ownerSeen) place(position int) {
+	switch {
+	case position == 0:
+		o.first, o.overtaken = true, time.Time{}
+	case o.first:
+		o.first, o.overtaken = false, time.Now()
+	}
+}
+
+// ownerOn is an owner as its locks describe it, seen from a link. Most of its locks say the same.
+type ownerOn struct {
+	node  string
+	owner leasestate.Owner
+	mac   string
+	link  *link.Link
+}
+
+// toCheck returns the host to check for an address, if this host is first or second in line for it and the
+// record names the owner's MAC and own address. known caches the keys of owners.
+func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]hostKey) (key hostKey, ok bool) {
+	cfg := v.Config
+	if keys == nil || !v.watched() || !v.Eligible {
+		return hostKey{}, false
+	}
+	r := v.owner(keys)
+	if r.Session == "" {
+		return hostKey{}, false
+	}
+	on := ownerOn{r.Node, r.Owner, string(v.ServerMAC), v.Link}
+	key, ok = known[on]
+	if !ok {
+		key = ownerKey(r, v.ServerMAC, keys, v.Link)
+		known[on] = key
+	}
+	if key == (hostKey{}) {
+		return hostKey{}, false
+	}
+	position, candidate := w.cluster.InLine(keys, cfg.Addr().String())
+	if candidate {
+		w.owners[cfg.Addr()].place(position)
+	}
+	if v.Server == "" && (!candidate || position >= checkersPerHost) {
+		return hostKey{}, false
+	}
+	key.check, key.factor = cfg.HostCheck, w.doubledMisses(r.Node, v.Link.Index)
+	return key, true
+}
+
+// judge decides which addresses of a host may be stolen. The host must have answered, since it became
+// their owner, for as long as it has now been silent.
+func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
+	state, _ := c.state.Get()
+	switch {
+	case state.Dead && c.dead.IsZero():
+		c.dead, c.since = time.Now(), state.Since
+		w.updateSoon(awaitedFor)
+		w.log.Warn("a host does not answer on the wire", "node", c.key.node, "interface", c.key.link.Name,
+			"misses", c.key.misses(), "silent_for", printable.Duration(c.dead.Sub(state.Since)), "addresses", len(c.owned))
+	case !state.Dead && !c.dead.IsZero():
+		w.onHeardAgain(c)
+		out.HeardOn = append(out.HeardOn, c.key.link)
+	}
+	// A check that began after this has not heard the host often enough.
+	inTime := state.Since.Add(-c.key.check.Interval * time.Duration(c.key.misses()))
+	for addr, seen := range c.owned {
+		if w.owners[addr] != seen {
+			continue // its VIP has ended
+		}
+		if !state.Dead || seen.since.After(inTime) {
+			out.Dead[addr] = nil
+			continue
+		}
+		// A member that comes into line begins its check up to lineDebounce later.
+		overtaken := seen.overtaken.After(inTime.Add(-lineDebounce))
+		out.Dead[addr] = &Dead{Node: c.key.node, Session: seen.session, Since: state.Since, Found: c.dead, Overtaken: overtaken, Silent: &c.silent, needed: &c.needed}
+	}
+}
+
+// doubledKey identifies a host on a link that was wrongly counted as dead.
+type doubledKey struct {
+	node string
+	link int
+}
+
+type doubled struct {
+	times int
+	until time.Time
+}
+
+// onHeardAgain handles an answer from a host that counted as dead. The verdict was wrong only if the highest miss limit
+// would have spared the host. After a longer silence, as of a pulled cable, more misses would only delay the next failover.
+func (w *Watcher) onHeardAgain(c *hostCheck) {
+	away, silent := time.Since(c.dead), time.Since(c.since)
+	c.dead, c.since = time.Time{}, time.Now()
+	log := w.log.With("node", c.key.node, "interface", c.key.link.Name)
+	log.Info("the host answers on the wire again", "after", printable.Duration(away))
+	if silent >= c.key.check.Interval*time.Duration(c.key.check.Misses*maxMissFactor) {
+		return
+	}
+	key := doubledKey{c.key.node, c.key.link.Index}
+	d := doubled{min(2*w.doubledMisses(key.node, key.link), maxMissFactor), time.Now().Add(doubledFor)}
+	w.doubled[key] = d
+	w.updateSoon(lineDebounce)
+	log.Warn("the host was not dead: it may miss more from now on", "times", d.times, "for", doubledFor.String())
+}
+
+// doubledMisses returns the factor for a host's configured miss limit.
+func (w *Watcher) doubledMisses(node string, link int) int {
+	d, ok := w.doubled[doubledKey{node, link}]
+	if !ok || time.Now().After(d.until) {
+		return 1
+	}
+	return d.times
+}

@@ -1,0 +1,268 @@
+package link
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+)
+
+// wires holds an interface's wire for each family in use. It is safe for concurrent use.
+type wires struct {
+	open func(announcer.Family) (*announcer.Wire, error)
+	used latest.Wake // set after a family was used for the first time
+
+	mu  sync.Mutex // guards all following fields
+	of  map[announcer.Family]*announcer.Wire
+	mac net.HardwareAddr // the last one set, or nil if the wires use the interface's
+}
+
+// NewWire returns a Wire that opens the wire of a family when an address first uses it.
+func NewWire(open func(announcer.Family) (*announcer.Wire, error)) Wire {
+	return &wires{open: open, used: latest.NewWake(), of: map[announcer.Family]*announcer.Wire{}}
+}
+
+// Use opens the wire of an address, if necessary. Call it before any other method for that address.
+func (w *wires) Use(addr netip.Addr) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f := announcer.Of(addr)
+	if w.of[f] != nil {
+		return nil
+	}
+	opened, err := w.open(f)
+	if err != nil {
+		return err
+	}
+	if w.mac != nil {
+		opened.SetHardwareAddr(w.mac)
+	}
+	w.of[f] = opened
+	if ipv4, ipv6 := w.of[announcer.IPv4], w.of[announcer.IPv6]; ipv4 != nil && ipv6 != nil {
+		_ = ipv6.ReceivePingsFor(ipv4) // it only saves time: after an error, each wire receives its own
+	}
+	w.used.Set()
+	return nil
+}
+
+// wire returns the wire of an address.
+func (w *wires) wire(addr netip.Addr) *announcer.Wire {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.of[announcer.Of(addr)]
+}
+
+// Uses reports whether an address of a family uses the interface.
+func (w *wires) Uses(f announcer.Family) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.of[f] != nil
+}
+
+// all returns the wires that are open.
+func (w *wires) all() (all []*announcer.Wire) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, f := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
+		if w.of[f] != nil {
+			all = append(all, w.of[f])
+		}
+	}
+	return all
+}
+
+// Run runs the wires until ctx ends or one of them fails. Call it once.
+func (w *wires) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		for started := map[*announcer.Wire]bool{}; ; {
+			for _, one := range w.all() {
+				if !started[one] {
+					started[one] = true
+					g.Go(func() error { return one.Run(ctx) })
+				}
+			}
+			select {
+			case <-w.used:
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	})
+	return g.Wait()
+}
+
+// SetHardwareAddr is [announcer.Wire.SetHardwareAddr] for all wires.
+func (w *wires) SetHardwareAddr(mac net.HardwareAddr) {
+	w.mu.Lock()
+	w.mac = mac
+	w.mu.Unlock()
+	for _, one := range w.all() {
+		one.SetHardwareAddr(mac)
+	}
+}
+
+// LastHeard is [announcer.Wire.LastHeard] for all wires.
+func (w *wires) LastHeard() (last time.Time) {
+	for _, one := range w.all() {
+		if at := one.LastHeard(); at.After(last) {
+			last = at
+		}
+	}
+	return last
+}
+
+// HeardSince is [announcer.Wire.HeardSince] for all wires.
+func (w *wires) HeardSince(mac net.HardwareAddr, t time.Time) bool {
+	return slices.ContainsFunc(w.all(), func(one *announcer.Wire) bool { return one.HeardSince(mac, t) })
+}
+
+// The remaining methods forward to the wire of their address's family.
+
+func (w *wires) Listen(addr netip.Addr) Listener   { return w.wire(addr).Listen(addr) }
+func (w *wires) Handover(addr netip.Addr) Handover { return w.wire(addr).Handover(addr) }
+
+func (w *wires) Announce(ctx context.Context, a announcer.Announcement, again <-chan struct{}) error {
+	return w.wire(a.Addr).Announce(ctx, a, again)
+}
+
+func (w *wires) Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error) {
+	c.Others = w.all
+	return w.wire(c.Addr).Prove(ctx, c)
+}
+
+func (w *wires) Probe(ctx context.Context, addr netip.Addr) error {
+	return w.wire(addr).Probe(ctx, addr)
+}
+
+func (w *wires) Signals(addr netip.Addr) SignalListener { return w.wire(addr).Signals(addr) }
+
+func (w *wires) SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error {
+	return w.wire(addr).SendSignal(ctx, addr, s)
+}
+
+func (w *wires) SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error {
+	return w.wire(addr).SendSignalTo(ctx, addr, s, to)
+}
+
+func (w *wires) Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error {
+	return w.wire(addr).Request(ctx, addr, source, to)
+}
+
+// CatchUp is [announcer.Wire.CatchUp] for the wire of an address.
+func (w *wires) CatchUp(ctx context.Context, addr netip.Addr) bool { return w.wire(addr).CatchUp(ctx) }
+
+func (w *wires) SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error {
+	return w.wire(addr).SendReady(ctx, addr, owner, n)
+}
+
+func (w *wires) SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error {
+	return w.wire(addr).SendReleased(ctx, addr, successor, n)
+}
+
+// CheckHost is [announcer.Wire.CheckHost]. The canary may be of the other family.
+func (w *wires) CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error {
+	find := c.Canary
+	c.Canary = func() announcer.Canary {
+		canary := find()
+		canary.Wire = w.wire(canary.Addr)
+		return canary
+	}
+	c.Others = w.all // includes the check's own wire, which is harmless
+	return w.wire(c.Host.Addr).CheckHost(ctx, c, changed)
+}
+
+func (w *wires) TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error) {
+	return w.wire(t.Addr).TryProbes(ctx, t)
+}
+
+// Meet is [announcer.Wire.Meet]. It returns at once if the host's family is not in use.
+func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
+	wire := w.wire(host)
+	if wire == nil {
+		return nil
+	}
+	return wire.Meet(ctx, source, host)
+}
+
+func (w *wires) Witnessed(ctx context.Context, source netip.Addr, ws announcer.Witnesses) bool {
+	return w.wire(source).Witnessed(ctx, source, ws)
+}
+
+func (w *wires) Hears(ctx context.Context, source netip.Addr, ws announcer.Witnesses) bool {
+	return w.wire(source).Hears(ctx, source, ws)
+}
+
+func (w *wires) Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool {
+	return w.wire(source).Answers(ctx, source, h)
+}
+
+func (w *wires) Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool {
+	return w.wire(source).Unanswered(ctx, source, h)
+}
+
+// Met is [announcer.Wire.Met].
+func (w *wires) Met(host netip.Addr) bool {
+	wire := w.wire(host)
+	return wire != nil && wire.Met(host)
+}
+
+// Listener delivers claims of an address: *announcer.Listener.
+type Listener interface {
+	Claims() <-chan announcer.Claim
+	Close()
+}
+
+// SignalListener delivers the signals about an address: *announcer.SignalListener.
+type SignalListener interface {
+	C() <-chan announcer.ReceivedSignal
+	Close()
+}
+
+// Handover receives the frames of a handover: *announcer.Handover.
+type Handover interface {
+	AwaitReady(ctx context.Context, n announcer.Nonce, timeout time.Duration) bool
+	AwaitReleased(ctx context.Context, owner net.HardwareAddr, n announcer.Nonce, timeout time.Duration) bool
+	AwaitRecentReady(ctx context.Context, n announcer.Nonce) bool
+	LastProbed() time.Time
+	Close()
+}
+
+// Wire is the network segment behind an interface; see [announcer.Wire] for its methods.
+type Wire interface {
+	Run(ctx context.Context) error
+	Use(addr netip.Addr) error // comes before anything else about an address
+	Uses(f announcer.Family) bool
+	SetHardwareAddr(mac net.HardwareAddr)
+
+	Announce(ctx context.Context, a announcer.Announcement, restart <-chan struct{}) error
+	Listen(addr netip.Addr) Listener
+	Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error)
+	Probe(ctx context.Context, addr netip.Addr) error
+	Handover(addr netip.Addr) Handover
+	SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error
+	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error
+	Signals(addr netip.Addr) SignalListener
+	SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error
+	SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error
+	Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error
+	CatchUp(ctx context.Context, addr netip.Addr) bool
+
+	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
+	TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error)
+	Meet(ctx context.Context, source, host netip.Addr) error
+	Met(host netip.Addr) bool
+	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
+	Hears(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
+	Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool
+	Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool
+	HeardSince(mac net.HardwareAddr, t time.Time) bool
+	LastHeard() time.Time
+}

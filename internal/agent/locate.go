@@ -1,0 +1,215 @@
+package agent
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+const (
+	// relocateDelay gathers the events of one reconfiguration, and limits how often a busy host's interfaces are
+	// listed.
+	relocateDelay = 50 * time.Millisecond
+	// relocateRetry is the pause after a failure that no event will follow, such as a lack of descriptors.
+	relocateRetry = time.Second
+)
+
+// site is the link that an address belongs on.
+type site struct {
+	link *link.Link
+	last netif.Place // where it was found last, also while its link is missing
+}
+
+// locator finds the sites of addresses among the interfaces of one moment.
+type locator struct {
+	*agent
+	has     Interfaces
+	missing map[string]*link.Link // by reason
+}
+
+func (a *agent) newLocator() (locator, error) {
+	has, err := a.machine.Host.Interfaces()
+	return locator{a, has, map[string]*link.Link{}}, err
+}
+
+// locate returns the site of an address that was at another one, or at none, and opens its link if necessary. If
+// there is no interface, or its wire cannot be opened, the link is a missing one. Only the latter is an error.
+func (l locator) locate(v config.VIP, was site) (site, error) {
+	if v.Unbound {
+		return site{link: l.noLink}, nil
+	}
+	place, err := l.has.Locate(v.Addr(), v.Interface, was.last)
+	if err != nil {
+		return l.without(v, was, err), nil
+	}
+	if was.link != nil && was.link.Is(place.Interface) {
+		return site{was.link, place}, nil
+	}
+	on, opened, err := l.links.Open(place.Interface, v.Addr())
+	if err != nil {
+		return l.without(v, was, fmt.Errorf("%s: %w", place.Interface.Name, err)), err
+	}
+	if opened {
+		l.onLinksChanged(on)
+	}
+	return site{on, place}, nil
+}
+
+// without returns the site of an address that has no link, for a reason.
+func (l locator) without(v config.VIP, was site, reason error) site {
+	text := reason.Error()
+	if was.link != nil && was.link.Missing != nil && was.link.Missing.Error() == text {
+		return was
+	}
+	if l.missing[text] == nil {
+		l.missing[text] = link.NewMissing(v.Interface, cause.LostLink.Wrap(reason))
+	}
+	return site{l.missing[text], was.last}
+}
+
+// locateNew returns the site of an address that is new, or names another interface. With required, a missing
+// interface is an error.
+func (l locator) locateNew(v config.VIP, required bool) (site, error) {
+	s, err := l.locate(v, site{})
+	if err == nil && required && s.link.Missing != nil {
+		_, err = l.has.Find(v.Addr(), v.Interface) // its error lists what the host has
+	}
+	if err != nil {
+		return site{}, fmt.Errorf("vip %s: %w", v.Addr(), err)
+	}
+	return s, nil
+}
+
+// findPools returns an error if a pool names an interface that does not exist, unless it did so before.
+func (l locator) findPools(pools []config.Pool) error {
+	for _, p := range pools {
+		name := p.Template.Interface
+		if name == "" || slices.ContainsFunc(l.cfg.Pools, func(o config.Pool) bool { return o.Name == p.Name && o.Template.Interface == name }) {
+			continue
+		}
+		if _, err := l.has.Find(p.Addresses[0].First, name); err != nil {
+			return fmt.Errorf("pool %s: %w", p.Name, err)
+		}
+	}
+	return nil
+}
+
+// locateAsked returns the site of a new address from a pool. If its link cannot be opened, relocate tries again.
+func (l locator) locateAsked(v config.VIP) site {
+	s, err := l.locate(v, site{})
+	if err != nil {
+		l.relocateAfter(relocateRetry)
+	}
+	return s
+}
+
+// locateChanged returns the site of a changed address. It is another one only if the configuration names another
+// interface, or changes bind.
+func (l locator) locateChanged(c change) (site, error) {
+	if c.from.Interface != c.to.Interface || c.from.Unbound != c.to.Unbound {
+		return l.locateNew(c.to, true)
+	}
+	return l.slots[c.to.Addr()].wanted().site, nil
+}
+
+// logMissing logs each new reason for which addresses have no link, once for all of them.
+func (l locator) logMissing() {
+	for _, missing := range l.missing {
+		n := 0
+		for _, s := range l.slots {
+			if p := s.wanted(); p != nil && p.link == missing {
+				n++
+			}
+		}
+		l.log.Warn("not eligible", "interface", missing.Name, "reason", missing.Missing, "addresses", n)
+	}
+}
+
+// relocateAfter schedules relocate, unless it is scheduled.
+func (a *agent) relocateAfter(d time.Duration) {
+	if a.relocateDue == nil {
+		a.relocateDue = time.After(d)
+	}
+}
+
+// relocate finds the interface of each address again, after links or the host's own addresses have changed. A VIP
+// never changes its link: it releases the address and is replaced, as in a reload.
+func (a *agent) relocate() {
+	a.relocateDue, a.pools.network = nil, nil
+	l, failed := a.newLocator()
+	if failed == nil {
+		failed = l.relocateAll()
+	}
+	a.locating.Record(failed)
+	if failed != nil {
+		a.relocateAfter(relocateRetry)
+	}
+}
+
+func (l locator) relocateAll() (failed error) {
+	arrived := map[*link.Link]int{}
+	for _, s := range l.slots {
+		p := s.wanted()
+		if p == nil {
+			continue
+		}
+		to, err := l.locate(p.cfg, p.site)
+		if err != nil {
+			failed = err
+		}
+		if to.link != p.link && to.link.Missing == nil {
+			arrived[to.link]++
+		}
+		s.moveTo(to)
+	}
+	for on, n := range arrived {
+		l.log.Info("found the interface", "interface", on.Name, "addresses", n)
+	}
+	l.logMissing()
+	l.closeUnusedLinks()
+	l.nameWitnesses()
+	return failed
+}
+
+// forgetSubnets lets addresses without an interface take one with a wider subnet than they had, as a start would.
+// That needs an operator's reload.
+func (a *agent) forgetSubnets() {
+	for _, s := range a.slots {
+		if p := s.wanted(); p != nil && p.link.Missing != nil {
+			p.last.Subnet = netip.Prefix{}
+			s.moveTo(p.site)
+			a.relocateAfter(relocateDelay)
+		}
+	}
+}
+
+// wanted returns what is to run in the slot: the next VIP, the present one, or nil for none.
+func (s *slot) wanted() *placement {
+	if s.ending {
+		return s.next
+	}
+	return &placement{cfg: *s.vip.Config(), site: site{s.vip.Link(), s.last}}
+}
+
+// moveTo changes the site of what is wanted. On another link it needs another VIP.
+func (s *slot) moveTo(to site) {
+	switch {
+	case s.ending:
+		s.next.site = to
+	case to.link == s.vip.Link():
+		s.last = to.last
+	default:
+		reason := to.link.Missing
+		if reason == nil {
+			reason = cause.LostLink.Errorf("its interface is now %s", to.link.Name)
+		}
+		s.end(reason)
+		s.next = &placement{cfg: *s.vip.Config(), site: to}
+	}
+}

@@ -1,0 +1,380 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/discovery"
+	"github.com/consul-vip/consul-vip/internal/agent/failover"
+	"github.com/consul-vip/consul-vip/internal/agent/hook"
+	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/agent/vip"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// member is this process in the cluster, which holds its locks: *lease.Keeper.
+type member interface {
+	vip.Locks
+	Run(ctx context.Context) error
+	Prioritize(delta int) (offset int)
+	Leave()
+	Adopt(served func(name string, r leasestate.Record) bool)
+	Legacy() (*lease.Legacy, <-chan struct{})
+	Settle()
+	Rest(ctx context.Context) (held int)
+	AnnounceRestart(ctx context.Context, finished bool) error
+	// Describe says what the other members read about this host.
+	Describe(owner leasestate.Owner)
+	hostwatch.Cluster
+	failover.Locks
+	// Contact is what is known of Consul and the session.
+	Contact() lease.Contact
+}
+
+// Interfaces are those that the host has at a moment: *netif.Interfaces.
+type Interfaces interface {
+	Find(addr netip.Addr, name string) (*net.Interface, error)
+	Locate(addr netip.Addr, name string, last netif.Place) (netif.Place, error)
+}
+
+// Host is the interfaces and addresses of a machine: *netif.Host, adapted by hostKernel.
+type Host interface {
+	vip.Kernel
+	Interfaces() (Interfaces, error)
+	Leftovers() (map[Place]Leftover, error)
+	Clear(addrs []netip.Addr) ([]netip.Prefix, error)
+	Watch(ctx context.Context, events chan<- netif.Event) error
+	Identity(ifindex int) (netif.Identity, error)
+	Router(name string) bool
+}
+
+// agent runs the VIPs and what they depend on.
+type agent struct {
+	// Set by newAgent, never changed.
+	log     hclog.Logger
+	machine Machine
+	parts
+	memory       *memory // the member of parts
+	reporter     *reporter
+	env          vip.Env
+	background   *background
+	ended        chan end   // receives the end of each VIP
+	restartReady chan error // receives the result of prepareRestart
+
+	reloaded, stopping latest.Wake // for the service manager
+
+	// Owned by the loop.
+	cfg       *config.Config       // as applied
+	slots     map[netip.Addr]*slot // one per address that runs
+	services  serviceChecks
+	pools     pools
+	settings  settings
+	reloads   status.Runs
+	reloadErr error // of the latest reload
+	links     *link.Set
+	noLink    *link.Link // without an interface, for addresses with bind = false
+	hosts     *hostwatch.Watcher
+	prober    *hostwatch.Prober
+
+	estate     estate
+	endHistory func() // writes the rest of the history
+
+	relocateDue <-chan time.Time // nil unless the interfaces may have changed
+	locating    *failurelog.Log
+}
+
+// slot is an address's place in the loop: the VIP that runs, and what replaces it.
+type slot struct {
+	vip    *vip.VIP
+	last   netif.Place // of the VIP's site
+	stop   context.CancelCauseFunc
+	ending bool       // end was called
+	next   *placement // starts when vip has ended; may be nil
+}
+
+// end tells the VIP to end.
+func (s *slot) end(reason error) {
+	s.ending = true
+	s.stop(reason)
+}
+
+// placement is a VIP's configuration and the link it belongs on.
+type placement struct {
+	cfg config.VIP
+	site
+	foreign error // another program has bound the address; may be nil
+}
+
+// end is the end of a VIP.
+type end struct {
+	addr netip.Addr
+	err  error
+}
+
+// run runs the configured VIPs until ctx ends or one of them fails. The background
+// goroutines end only after the last VIP, which needs them to release its address.
+// It returns why it ended.
+func (a *agent) run(ctx context.Context, o Options) error {
+	defer a.background.stop()
+	defer close(a.reporter.ended)
+
+	if err := a.openEstate(o.Config); err != nil {
+		return err
+	}
+	p := newPlan(a.cfg, o.Config)
+	found, err := a.prepare(p)
+	if err != nil {
+		return err
+	}
+	if n := len(found.foreign); n > 0 && n == len(p.added) && len(p.cfg.Pools) == 0 {
+		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
+	}
+	a.background.spawn(a.member.Run)
+	a.startMemory(o.Config)
+	a.background.spawn(a.hooks.Run)
+	a.background.run(a.prober.Run)
+	if o.ServicesACL != nil {
+		a.background.spawn(o.ServicesACL.Run)
+	}
+	events := make(chan netif.Event)
+	a.background.spawn(func(ctx context.Context) error { return a.machine.Host.Watch(ctx, events) })
+	a.startReporting(o)
+	a.publishSettings(p.cfg)
+	a.apply(p, found)
+	logWorstCases(a.log, a.cfg)
+
+	return a.loop(ctx, o, events)
+}
+
+// onServiceStates passes the states of the checks to the addresses that require them.
+func (a *agent) onServiceStates() {
+	a.services.logChanges()
+	for _, s := range a.slots {
+		if !s.ending { // its checks and its grant may be gone
+			s.vip.Require(a.fitness(s.vip.Config()))
+		}
+	}
+	a.remember()
+}
+
+// fitness returns why this host is not fit for an address, and why that is not known yet. Each may be nil.
+func (a *agent) fitness(v *config.VIP) (unfit, unknown error) {
+	unfit, unknown = a.services.fitness(v.Require)
+	if v.Service == "" {
+		return unfit, unknown
+	}
+	g, _ := a.pools.decision.Grant(v.Addr())
+	if g.Health == discovery.Unknown {
+		return unfit, vip.ErrNotChecked
+	}
+	return cmp.Or(g.Unfit(), unfit), unknown
+}
+
+// loopWatchdog is how long the loop may take from one event to the next. It never waits for
+// anything but the kernel.
+const loopWatchdog = 20 * time.Second
+
+// loop handles events, reloads and priority steps until ctx ends or something
+// fails. Then it ends all VIPs, and returns the first reason after the last VIP
+// has ended.
+func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) (reason error) {
+	stopped, reload, refused, priority, polled := ctx.Done(), o.Reload, o.Refused, o.Priority, a.pools.polled
+	restart, restartReady := o.Restart, a.restartReady
+	alive := a.machine.Loops.Add("agent")
+	defer alive.End()
+	tick := time.NewTicker(loopWatchdog / 4)
+	defer tick.Stop()
+	keys, keysChanged := a.followKeys(nil)
+	_, probed := a.prober.Dropped()
+	for reason == nil || len(a.slots) > 0 {
+		var err error
+		alive.Turn(loopWatchdog)
+		select {
+		case <-tick.C: // shows that the loop turns
+		case <-stopped:
+			err = cause.Stop.Wrap(context.Cause(ctx))
+		case <-a.estate.afterwards(restart):
+			restart, reload, err = nil, nil, a.beginRestart()
+		case failed := <-restartReady:
+			err = a.finishRestart(failed, o.Exit)
+		case <-a.estate.known:
+			a.estate.known = nil
+			a.settleEstate(false)
+		case r := <-a.memory.read:
+			a.recall(r)
+			keys, keysChanged = a.followKeys(keys)
+		case err = <-a.background.failed:
+			err = a.onFailed(err)
+		case e := <-a.ended:
+			err = a.onEnded(e)
+		case e := <-events:
+			a.dispatch(e)
+		case <-a.links.DebounceDue():
+			a.onLinksChanged(a.links.Debounce()...)
+		case <-a.relocateDue:
+			a.relocate()
+		case <-keysChanged:
+			keys, keysChanged = a.followKeys(keys)
+		case <-a.hosts.UpdateDue():
+			a.onVerdicts(a.hosts.Update())
+			a.prober.Update()
+		case <-probed:
+			_, probed = a.prober.Dropped()
+			a.describe()
+		case <-a.hosts.JudgeDue():
+			a.onVerdicts(a.hosts.Judge())
+		case <-a.links.DeadEndsDue():
+			a.links.DeadEnds()
+			a.updateLocks()
+		case <-a.env.Waits.Due():
+			a.checkWaits()
+		case <-a.arpCap.due:
+			a.arpCap.follow(keys, a.member.Node(), a.log)
+		case <-a.services.changed:
+			a.onServiceStates()
+		case <-polled:
+			a.onPolled()
+			a.settleEstate(true)
+		case to := <-a.reporter.requests:
+			to <- a.inspect()
+		case cfg := <-reload:
+			a.onReloaded(a.reload(cfg))
+			a.settleEstate(false)
+		case err := <-refused:
+			a.onReloaded(err)
+		case delta := <-priority:
+			a.member.Prioritize(delta)
+		}
+		if err != nil && reason == nil {
+			a.stopping.Set()
+			reason = err
+			stopped, reload, refused, priority, polled = nil, nil, nil, nil, nil
+			restart, restartReady = nil, nil
+			a.endAll(cause.Failure.Default(err))
+		}
+	}
+	return reason
+}
+
+// followKeys returns the latest keys, and passes them on if they differ from before.
+func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, changed <-chan struct{}) {
+	keys, changed = a.member.State()
+	if keys != before {
+		a.hosts.Invalidate()
+		a.env.Waits.Invalidate()
+		a.arpCap.follow(keys, a.member.Node(), a.log)
+		a.remember()
+	}
+	return keys, changed
+}
+
+// checkWaits reports the addresses that wait for long.
+func (a *agent) checkWaits() {
+	contact := a.member.Contact()
+	a.env.Waits.Check(func(yield func(*vip.VIP) bool) {
+		for _, s := range a.slots {
+			if !yield(s.vip) {
+				return
+			}
+		}
+	}, contact.Session != "" && contact.Err == nil)
+}
+
+// start runs a VIP whose address has no slot. Its goroutine ends by reporting to
+// the loop, which does not return before it has received every report.
+func (a *agent) start(p placement) {
+	v := vip.New(p.cfg, p.link, p.foreign, a.env)
+	ctx, stop := context.WithCancelCause(a.background.ctx)
+	v.Require(a.fitness(&p.cfg))
+	a.inherit(v, p)
+	addr := p.cfg.Addr()
+	a.slots[addr] = &slot{vip: v, last: p.last, stop: stop}
+	go func() { a.ended <- end{addr, v.Run(ctx)} }()
+}
+
+// endAll ends the VIPs. Leave comes first, so that no other member transfers a
+// lock to this one any more.
+func (a *agent) endAll(reason error) {
+	a.member.Leave()
+	for addr := range a.slots {
+		a.end(addr, reason)
+	}
+}
+
+// end ends the VIP of an address and starts nothing in its place.
+func (a *agent) end(addr netip.Addr, reason error) {
+	s := a.slots[addr]
+	s.next = nil
+	s.end(reason)
+}
+
+// onEnded clears the slot of a VIP that has ended and starts what replaces it. It
+// returns the VIP's error if nobody had told it to end.
+func (a *agent) onEnded(e end) error {
+	s := a.slots[e.addr]
+	s.stop(nil)
+	s.vip.Close()
+	delete(a.slots, e.addr)
+	a.hosts.Forget(e.addr)
+	if s.next != nil {
+		a.start(*s.next)
+	}
+	a.closeIfUnused(s.vip.Link())
+	if s.ending {
+		return nil
+	}
+	return e.err
+}
+
+// dispatch passes an event of the kernel to the links and VIPs it concerns.
+func (a *agent) dispatch(e netif.Event) {
+	switch e := e.(type) {
+	case netif.LinkChanged:
+		a.onLinksChanged(a.links.Report(e)...)
+		a.relocateAfter(relocateDelay)
+	case netif.IdentityChanged:
+		a.onLinksChanged(a.links.Identify(e.Index)...)
+		a.relocateAfter(relocateDelay)
+	case netif.AddressRemoved:
+		if s, ok := a.slots[e.Addr]; ok {
+			s.vip.OnRemoved(e.Index)
+		}
+	case netif.AddressForeign:
+		if s, ok := a.slots[e.Addr]; ok {
+			s.vip.OnForeign()
+		}
+	case netif.Resync:
+		for _, s := range a.slots {
+			s.vip.OnRemoved(s.vip.Link().Index)
+		}
+	}
+}
+
+// leaseMember adapts a lease.Keeper to member: its Contend returns the interface.
+type leaseMember struct{ *lease.Keeper }
+
+func (m leaseMember) Contend(lock lease.Lock) vip.Contender { return m.Keeper.Contend(lock) }
+
+// hookRunner runs hooks for all addresses: *hook.Runner.
+type hookRunner interface {
+	vip.Hooks
+	Set(hooks []config.Hook, vips []config.VIP)
+	Runs() map[string]hook.Runs
+	Longest() time.Duration
+	AwaitIdle(ctx context.Context) bool
+	Run(ctx context.Context) error
+}

@@ -1,0 +1,153 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/saved"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// recallAfter is how long a new process waits for Consul before it turns to the saved state. It waits less if that would
+// take more than half of the lifetime that an address of the previous process has left.
+const recallAfter = time.Second
+
+var errNoDataDir = errors.New("data_dir is not set")
+
+// memory is a member that knows what the previous process has saved, until Consul answers. Package lease never sees that,
+// so no lock depends on it. It is safe for concurrent use.
+type memory struct {
+	member
+	disk     saved.Disk   // may be nil
+	saver    *saved.Saver // nil if there is no disk
+	read     chan recollection
+	recalled atomic.Pointer[saved.State]
+}
+
+// recollection is the saved state, or why there is none.
+type recollection struct {
+	state *saved.State
+	err   error
+}
+
+// State returns the latest keys, which may be the saved ones.
+func (m *memory) State() (*leasestate.State, <-chan struct{}) {
+	keys, changed := m.member.State()
+	if s := m.recalled.Load(); keys == nil && s != nil {
+		keys = s.Keys
+	}
+	return keys, changed
+}
+
+// Node returns this instance's name, which may be the saved one.
+func (m *memory) Node() string {
+	if s := m.recalled.Load(); s != nil {
+		return cmp.Or(m.member.Node(), s.Node)
+	}
+	return m.member.Node()
+}
+
+// announceRestart notes in the file that the process ends for a planned restart.
+func (m *memory) announceRestart(ctx context.Context, left []netip.Addr) error {
+	if m.saver == nil {
+		return errNoDataDir
+	}
+	return m.saver.AnnounceRestart(ctx, left)
+}
+
+// keepsAny reports whether any address is to outlast an outage. Only then is a state saved.
+func keepsAny(cfg *config.Config) bool {
+	return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }) ||
+		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.KeepOnOutage })
+}
+
+// startMemory starts the saver. If the configuration needs the saved state, the loop receives it after recallAfter.
+func (a *agent) startMemory(cfg *config.Config) {
+	m := a.memory
+	if m.saver != nil {
+		at := saved.Start{Prefix: cfg.Consul.Prefix, Uptime: m.Now(), Leftovers: len(a.estate.leftovers) > 0}
+		a.background.run(func(ctx context.Context) { m.saver.Run(ctx, at) })
+	}
+	if !keepsAny(cfg) {
+		return
+	}
+	wait := recallAfter
+	for _, l := range a.estate.leftovers {
+		if left := l.Until - m.Now(); left > 0 {
+			wait = min(wait, left/2)
+		}
+	}
+	a.background.run(func(ctx context.Context) {
+		r := recollection{err: errNoDataDir}
+		if clock.Sleep(ctx, wait) && m.saver != nil {
+			r.state, r.err = m.saver.Previous(ctx)
+		}
+		m.read <- r
+	})
+}
+
+// recall turns to the saved state, unless Consul has answered.
+func (a *agent) recall(r recollection) {
+	if keys, _ := a.memory.State(); keys != nil {
+		return
+	}
+	if r.err == nil {
+		r.err = a.checkOwn(r.state)
+	}
+	if r.err != nil {
+		a.log.Warn("no saved state to start from, waiting for Consul", "reason", r.err)
+		return
+	}
+	a.log.Warn("starting from the saved state, because Consul does not answer", "age", time.Since(r.state.Written).Round(time.Second).String())
+	a.env.Failover.Recall(r.state.Keys)
+	a.memory.recalled.Store(r.state)
+	a.services.recall(r.state.Checks)
+	a.onServiceStates()
+	a.recallEstate(r.state, a.memory.disk.Boot())
+	if len(a.cfg.Pools) > 0 {
+		a.pools.recall(r.state.Instances, a.background)
+		a.onPolled()
+		a.settleEstate(true)
+	}
+	a.updateLocks()
+}
+
+// checkOwn returns an error if a saved state is another host's, as in the copy of a virtual machine.
+func (a *agent) checkOwn(s *saved.State) error {
+	if node := a.member.Node(); node != "" && node != s.Node {
+		return fmt.Errorf("it is of the node %q", s.Node)
+	}
+	own := func(mac net.HardwareAddr) bool {
+		own, _ := a.machine.Host.Own(mac) // without the kernel's answer it is not known to be
+		return own
+	}
+	if !slices.ContainsFunc(peer.MACsOf(s.Keys, s.Node), own) {
+		return errors.New("it is of a machine with other MACs")
+	}
+	return nil
+}
+
+// remember passes what this process knows to the saver, once the keys describe this host.
+func (a *agent) remember() {
+	keys, _ := a.member.State()
+	if a.memory.saver == nil || keys == nil || !keepsAny(a.cfg) {
+		return
+	}
+	node := a.member.Node()
+	_, member := keys.Members[node]
+	_, former := keys.Former[node]
+	if member || former {
+		poll, _ := a.pools.poll.Get()
+		a.memory.saver.Set(saved.Knowledge{Node: node, Keys: keys, Checks: a.services.fromConsul(), Instances: poll.Instances})
+	}
+}

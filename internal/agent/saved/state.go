@@ -1,0 +1,99 @@
+// Package saved keeps what an agent knows in a file, so that its next process can do without Consul. docs/keys.md has
+// the format.
+//
+// The file is a cache. No argument for one owner depends on what it says, and an agent without it waits for Consul.
+// [Saver.Run] starts one goroutine, which does all reading and writing.
+package saved
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/agent/discovery"
+	"github.com/consul-vip/consul-vip/internal/lib/crashloop"
+	"github.com/consul-vip/consul-vip/internal/system/health"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// maxAge is the age at which a file says too little about the cluster.
+const maxAge = 7 * 24 * time.Hour
+
+// Knowledge is what a process has learned from Consul and its checks. It is immutable.
+type Knowledge struct {
+	Node string
+	Keys *leasestate.State
+	// The health of this host's services counts only until the next boot.
+	Checks    map[string]health.State // those that ask the Consul agent and have a result, by name
+	Instances []discovery.Instance
+}
+
+// State is the content of the file.
+type State struct {
+	Knowledge
+	Prefix  string
+	Written time.Time
+	Boot    Boot
+	// Adoptions are the starts that have found addresses in the kernel lately: see package crashloop.
+	Adoptions []int64
+	// Left are the addresses that a planned restart has left bound, with their hooks finished.
+	Left []netip.Addr
+}
+
+// Boot is the life of a kernel so far.
+type Boot struct {
+	ID        string
+	Suspended time.Duration // in all
+}
+
+// suspendError is more than the error of Boot.Suspended, and less than any suspend.
+const suspendError = 10 * time.Millisecond
+
+// A Start is the situation in which a process reads the file.
+type Start struct {
+	Prefix    string
+	Uptime    time.Duration
+	Leftovers bool // the kernel has addresses of the previous process
+}
+
+// Why the addresses of the previous process cannot be kept.
+var (
+	errSuspended = errors.New("the machine was suspended")
+	errCrashLoop = errors.New("the process keeps crashing")
+)
+
+// check returns why a file is of no use at a start, or nil. A time in the future is no reason: a host without a battery
+// forgets the date in a power cut.
+func (s *State) check(at Start, now time.Time) error {
+	switch {
+	case s.Prefix != at.Prefix:
+		return fmt.Errorf("it is of the prefix %q", s.Prefix)
+	case now.Sub(s.Written) > maxAge:
+		return errors.New("it is over a week old")
+	}
+	return nil
+}
+
+// after returns what is still true at a start, and counts that start.
+func (s State) after(at Start, boot Boot) *State {
+	if s.Boot.ID != boot.ID {
+		s.Boot, s.Checks, s.Instances, s.Adoptions, s.Left = boot, nil, nil, nil, nil
+	}
+	if at.Leftovers {
+		s.Adoptions = crashloop.Add(s.Adoptions, at.Uptime, len(s.Left) > 0)
+	}
+	return &s
+}
+
+// CannotKeep returns why a process must not go on serving the addresses that it has found in the kernel, or nil. A
+// suspended kernel does not answer, and does not count down their lifetimes.
+func (s *State) CannotKeep(now Boot) error {
+	switch {
+	case (now.Suspended - s.Boot.Suspended).Abs() > suspendError:
+		return errSuspended
+	case crashloop.Is(s.Adoptions):
+		return errCrashLoop
+	}
+	return nil
+}

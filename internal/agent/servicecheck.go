@@ -1,0 +1,151 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/vip"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/internal/system/health"
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+// serviceChecks runs each check that an address requires once, for all addresses. The loop owns it.
+type serviceChecks struct {
+	log        hclog.Logger
+	background *background
+	consul     health.Services    // may be nil
+	acl        *consul.ACLChecker // of the token for consul; may be nil
+
+	running map[string]*serviceCheck // by name
+	needed  []consul.Permission      // what acl looks for
+	changed latest.Wake              // set by a check's goroutine after its state has changed
+}
+
+// serviceCheck is a running check of a service on this host.
+type serviceCheck struct {
+	cfg   config.Check
+	stop  context.CancelFunc
+	state latest.Latest[health.State] // set by the check's goroutine
+
+	logged health.State
+	since  time.Time // when logged last changed
+}
+
+// update starts and stops checks to match a configuration.
+func (s *serviceChecks) update(to *config.Config) {
+	wanted := map[string]config.Check{}
+	for _, c := range to.Required() {
+		wanted[c.Name] = c
+	}
+	for name, c := range s.running {
+		if cfg, ok := wanted[name]; !ok || !reflect.DeepEqual(cfg, c.cfg) {
+			c.stop()
+			delete(s.running, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if s.running[name] == nil {
+			s.running[name] = s.start(wanted[name], health.State{})
+		}
+	}
+	// Without its permission a check never gets a result, and a pool sees no tag.
+	if needed := consul.ReadServices(to.ReadServices()); s.acl != nil && !slices.Equal(needed, s.needed) {
+		s.needed = needed
+		s.acl.Check(needed)
+	}
+}
+
+// start starts a check, which goes on from a state if that is known.
+func (s *serviceChecks) start(cfg config.Check, from health.State) *serviceCheck {
+	c := &serviceCheck{cfg: cfg, since: time.Now()}
+	c.state.Set(from)
+	report := func(state health.State) {
+		c.state.Set(state)
+		s.changed.Set()
+	}
+	c.stop = s.background.run(func(ctx context.Context) {
+		if from.Known {
+			health.Resume(ctx, cfg, s.consul, from, report)
+		} else {
+			health.Check(ctx, cfg, s.consul, report)
+		}
+	})
+	return c
+}
+
+// fromConsul returns the results of the checks that ask the Consul agent. A new process cannot repeat those without it.
+func (s *serviceChecks) fromConsul() map[string]health.State {
+	results := map[string]health.State{}
+	for name, c := range s.running {
+		if state, _ := c.state.Get(); state.Known && c.cfg.Service != "" {
+			results[name] = state
+		}
+	}
+	return results
+}
+
+// recall lets those of them that have no result go on from that of the previous process.
+func (s *serviceChecks) recall(results map[string]health.State) {
+	for name, c := range s.running {
+		if state, _ := c.state.Get(); !state.Known && c.cfg.Service != "" && results[name].Known {
+			c.stop()
+			s.running[name] = s.start(c.cfg, results[name])
+		}
+	}
+}
+
+// logChanges logs the checks whose state has changed.
+func (s *serviceChecks) logChanges() {
+	for name, c := range s.running {
+		state, _ := c.state.Get()
+		if state.Same(c.logged) {
+			continue
+		}
+		c.logged, c.since = state, time.Now()
+		switch {
+		case state.Fit:
+			s.log.Info("a service is fit", "check", name)
+		case state.Known:
+			s.log.Warn("a service is not fit", "check", name, "reason", state.Reason)
+		}
+	}
+}
+
+// fitness returns why one of the required checks fails, and why one has no result yet. Each may be nil.
+func (s *serviceChecks) fitness(required []string) (unfit, unknown error) {
+	for _, name := range required {
+		var state health.State
+		if c := s.running[name]; c != nil { // else the address is about to end
+			state, _ = c.state.Get()
+		}
+		switch {
+		case state.Fit:
+		case !state.Known:
+			unknown = fmt.Errorf("check %s: %w", name, vip.ErrNotChecked)
+		case unfit == nil:
+			unfit = cause.FailedCheck.Errorf("check %s: %s", name, state.Reason)
+		}
+	}
+	return unfit, unknown
+}
+
+// status describes the running checks, ordered by name.
+func (s *serviceChecks) status() []status.Check {
+	all := []status.Check{}
+	for _, name := range slices.Sorted(maps.Keys(s.running)) {
+		c := s.running[name]
+		state, _ := c.state.Get()
+		all = append(all, status.Check{Name: name, Fit: state.Fit, Known: state.Known, Flapping: state.Flapping, Reason: state.Reason, Since: c.since})
+	}
+	return all
+}

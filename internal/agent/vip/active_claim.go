@@ -1,0 +1,127 @@
+package vip
+
+import (
+	"context"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// defendInterval limits how often this host answers claims.
+	defendInterval = time.Second
+
+	// confirmTimeout is how long Consul has to confirm the lock before a claim counts as a conflict.
+	confirmTimeout = time.Second
+	// defendWithin is the maximum age of the confirmation that allows a defense: the next owner announces the
+	// address as soon as it has the lock.
+	defendWithin = 250 * time.Millisecond
+)
+
+// handleClaim applies on_conflict to another station's claim, once it has ruled out the harmless senders: a previous
+// owner that is late or has returned, a member that stands in, and the next owner.
+func (a *active) handleClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome {
+	if a.previous.outdated(claim) || mode.settles(claim) {
+		return outcome{}
+	}
+	if a.previous.mayReturn(claim.MAC) {
+		return a.onReturned(ctx, claim)
+	}
+	if o := a.ruleOutNextOwner(ctx, claim); o.done() {
+		return o
+	}
+	if a.previous.returnsLate(claim.MAC) {
+		return a.onReturned(ctx, claim)
+	}
+	a.vip.events.conflicts.Add(1)
+	policy := a.vip.Config().OnConflict
+	switch policy {
+	case config.ConflictLog:
+	case config.ConflictDefend:
+		err := a.confirm(ctx, defendWithin)
+		switch {
+		case ctx.Err() != nil:
+			return outcome{how: holdEnded}
+		case err != nil:
+			return a.yieldTo(claim)
+		}
+		a.announcements.restart.Set()
+	default:
+		return a.yieldTo(claim)
+	}
+	a.hold.Tolerated(claim.MAC.String())
+	a.lastTolerated = a.hold.Now()
+	a.vip.log.Warn("address conflict", "mac", claim.MAC.String(), "on_conflict", string(policy))
+	a.pauseClaims()
+	return outcome{}
+}
+
+// onReturned announces the address so that a returning previous owner notices, unless the lock is lost.
+func (a *active) onReturned(ctx context.Context, claim announcer.Claim) outcome {
+	_ = a.confirm(ctx, 0) // without an answer, assume that the lock is ours
+	if ctx.Err() != nil {
+		return outcome{how: holdEnded}
+	}
+	a.vip.log.Info("a previous owner is back, announcing the address", "mac", claim.MAC.String())
+	a.announcements.restart.Set()
+	a.pauseClaims()
+	return outcome{}
+}
+
+// pauseClaims suspends the handling of claims. The listener keeps the latest claim until the pause ends.
+func (a *active) pauseClaims() { a.claims, a.resumeClaims = nil, time.After(defendInterval) }
+
+// ruleOutNextOwner unbinds the address at once if the claim may come from the next owner, and confirms the lock. A member
+// steals the lock before it claims the address, so after a member's claim the wait for Consul has no timeout.
+func (a *active) ruleOutNextOwner(ctx context.Context, claim announcer.Claim) outcome {
+	keys, _ := a.vip.env.locks.State()
+	node := peer.MemberWith(keys, claim.MAC)
+	certain := a.hold.Certain() && a.binding.inKernel()
+	if certain && node == "" {
+		return outcome{}
+	}
+	began := a.hold.Now()
+	o := a.unbindUntilConfirmed("another station claims the address")
+	switch {
+	case o.done():
+		return o
+	case node != "":
+		a.vip.alive.Wait()
+		_ = a.hold.Confirm(ctx, began) // it fails only if ctx ends
+	default:
+		_ = a.confirm(ctx, longestGap) // without an answer it is a conflict
+	}
+	if ctx.Err() != nil {
+		return outcome{how: holdEnded}
+	}
+	a.bindQueue = a.vip.env.bindSem
+	return outcome{}
+}
+
+// confirm confirms the lock with Consul, unless the last confirmation is newer than within.
+func (a *active) confirm(ctx context.Context, within time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	return a.hold.Confirm(ctx, a.hold.Now()-within)
+}
+
+// yieldTo is the outcome of a claim that ends the tenure. A stranger's first claim ends the process, unless on_conflict
+// is "contend". Its next claim within ten minutes ends only this tenure, so that the other addresses do not move again.
+func (a *active) yieldTo(claim announcer.Claim) outcome {
+	if known := a.tenure.stranger; known != nil && known.MAC == claim.MAC.String() {
+		return a.tenure.stillContested(claim)
+	}
+	policy := a.vip.Config().OnConflict
+	o := outcome{
+		how:       conflict,
+		err:       &ConflictError{Addr: claim.Addr, MAC: claim.MAC, Received: claim.Received, Quit: policy == config.ConflictQuit},
+		contested: &leasestate.Contested{MAC: claim.MAC.String()},
+	}
+	if policy == config.ConflictContend {
+		o.how = contested
+	}
+	return o
+}

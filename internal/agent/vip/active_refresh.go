@@ -1,0 +1,163 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// errInterrupted ends a tenure whose address was away. Only a new takeover finds out whether a member has stood in.
+var errInterrupted = cause.DeadProcess.Errorf("the address has left the kernel, and another member may serve it without the lock")
+
+// removalReasons are for the log of an owner.
+var removalReasons = map[removal]string{
+	lifetimeEnded: "its lifetime has ended while the lock is not certain",
+	foundMissing:  "it is missing while the lock is not certain",
+	permitEnded:   "the lock was not certain when the kernel had it",
+}
+
+// refreshOrQueue extends the address's lifetime, or queues an unbound address for the bind semaphore.
+func (a *active) refreshOrQueue(ctx context.Context, mode outageMode) outcome {
+	if a.binding.address == nil {
+		a.bindQueue = a.vip.env.bindSem
+		return outcome{}
+	}
+	return a.refresh(ctx, mode)
+}
+
+// refresh extends the address's lifetime or binds the address again, as far as the lock permits.
+func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
+	if mode.needsClearance && !a.binding.inKernel() {
+		return outcome{how: cannotKeep, err: errInterrupted}
+	}
+	if o := a.checkLapse(ctx); o.done() {
+		return o
+	}
+	began := a.hold.Now()
+	r := a.binding.put(lockPermit{
+		ctx: ctx, hold: a.hold, deadMan: a.vip.Config().DeadMan, outlastsHold: mode.outlasts(a.hold),
+		mayAdd: func() bool { return !mode.needsClearance && !a.awaitsConfirmation() },
+	})
+	if errors.Is(r.retry, netif.ErrIPv6Disabled) && r.removal == notRemoved {
+		return a.onIPv6Disabled(began, r.retry)
+	}
+	a.ipv6Wait = ipv6Wait{}
+	if r.retry != nil {
+		a.vip.log.Warn("could not extend the lifetime, trying again", "error", r.retry)
+	}
+	switch {
+	case r.refused != nil:
+		return a.vip.fitness.refused(r.refused)
+	case r.change == addition && mode.needsClearance:
+		return outcome{how: cannotKeep, err: errInterrupted}
+	case r.removal != notRemoved:
+		return a.onUnbound(removalReasons[r.removal], r.stuck)
+	case r.missing && r.change == restoration && !a.binding.address.RemovedByUs():
+		return a.onRemovedByOther(began)
+	case r.missing, r.request == requestBind:
+		a.vip.waiting.end(waitConfirmation)
+		a.vip.log.Info("bound the address again")
+		a.announcements.restart.Set()
+	}
+	return outcome{}
+}
+
+// checkLapse confirms the lock if the lifetime has ended although this process was running, as after a slow kernel
+// request. If both Consul and this kernel were silent, another host may have the lock and the address.
+func (a *active) checkLapse(ctx context.Context) outcome {
+	lapsed := a.binding.address != nil && !a.binding.inKernel()
+	if !lapsed || !a.hold.Certain() || a.hold.Remaining() < time.Second {
+		return outcome{}
+	}
+	if a.confirm(ctx, a.hold.Now()-a.binding.expiry()) == nil {
+		return outcome{}
+	}
+	a.unconfirmedSince = a.hold.Now()
+	return a.unbindUntilConfirmed("its lifetime has ended, and Consul does not answer")
+}
+
+// unbindUntilConfirmed unbinds the address, and the tenure goes on. A later refresh binds it again.
+func (a *active) unbindUntilConfirmed(reason string) outcome {
+	if a.binding.address == nil {
+		return outcome{}
+	}
+	return a.onUnbound(reason, a.binding.unbind())
+}
+
+// onUnbound takes the result of an unbind that does not end the tenure, unless it has failed.
+func (a *active) onUnbound(reason string, err error) outcome {
+	if err != nil {
+		return outcome{how: failed, err: cause.Failure.Wrap(err), unclean: true}
+	}
+	a.vip.waiting.begin(waitConfirmation)
+	a.vip.log.Warn("unbound the address until Consul confirms the lock", "reason", reason)
+	return outcome{}
+}
+
+// onRemovedByOther handles a refresh that has restored the address after another program removed it.
+func (a *active) onRemovedByOther(now time.Duration) outcome {
+	a.announcements.restart.Set()
+	if !a.reconfigurations.add(now) {
+		a.vip.log.Info("bound the address again")
+		return outcome{}
+	}
+	a.vip.events.rebinds.Add(1)
+	if a.reconfigurations.tooMany() {
+		return outcome{how: addressLost,
+			err: fmt.Errorf("%w: it was removed %d times within %s", ErrAddressLost, rebindLimit, rebindWindow)}
+	}
+	a.vip.log.Warn("another program removed the address, bound it again", "times", a.reconfigurations.count())
+	return outcome{}
+}
+
+// onIPv6Disabled handles a refresh that could not restore the address, perhaps in the middle of a reconfiguration.
+func (a *active) onIPv6Disabled(now time.Duration, err error) outcome {
+	if a.ipv6Wait.again(now) {
+		return outcome{}
+	}
+	return a.vip.fitness.refused(err)
+}
+
+// checkIsolation unbinds the address if neither the wire nor Consul answers. Another host may have stolen the
+// lock, and both would answer once the partition heals. The address is bound again if Consul confirms the lock.
+// Silence on a segment without witnesses proves nothing.
+func (a *active) checkIsolation(ctx context.Context, mode outageMode) outcome {
+	s := &a.vip.segment
+	if a.binding.address == nil || !s.link.HeardNobody() {
+		return outcome{}
+	}
+	if mode.outlasts(a.hold) && s.link.DeadEnd(false) == nil {
+		return outcome{} // the address would stay down for the whole outage, so wait as long as a keeper does
+	}
+	source, w := s.source(), s.witnesses("")
+	if !source.IsValid() || w.None() {
+		return outcome{}
+	}
+	if s.link.Wire.Witnessed(ctx, source, w) || a.confirm(ctx, 0) == nil || ctx.Err() != nil {
+		return outcome{}
+	}
+	if !s.link.HeardNobody() {
+		return outcome{} // the wire has returned during the wait for Consul, and would bring a successor's claim
+	}
+	a.unconfirmedSince = a.hold.Now()
+	return a.unbindUntilConfirmed("this host hears nobody on the wire, and Consul does not answer")
+}
+
+// awaitsConfirmation reports whether the lock is still unconfirmed since a.unconfirmedSince. If so, it requests a
+// confirmation, whose answer wakes run.
+func (a *active) awaitsConfirmation() bool {
+	if a.unconfirmedSince == 0 {
+		return false
+	}
+	withoutWaiting, cancel := context.WithCancel(context.Background())
+	cancel()
+	if a.hold.Confirm(withoutWaiting, a.unconfirmedSince) != nil {
+		return true
+	}
+	a.unconfirmedSince = 0
+	return false
+}

@@ -1,0 +1,198 @@
+package vip
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+func TestLifetimeEndsBeforeTheHoldDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.deadline.Store(int64(7500 * time.Millisecond))
+		f.serve(t, free, func(stop stopper) {
+			time.Sleep(7500 * time.Millisecond)
+			synctest.Wait()
+			assert.False(t, f.Announcement().MayAnnounce())
+			stop(lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost})
+		})
+		s := time.Second
+		assert.Equal(t, []time.Duration{5 * s, 5 * s, 5 * s, 4 * s, 3 * s, 2 * s, 1 * s}, f.refreshes())
+	})
+}
+
+// After a pause an address that is still there is extended until the hold deadline,
+// as long as Consul does not answer.
+func TestExtendedWhileNotCertain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.silent.Store(true)
+		f.serve(t, free, func(stop stopper) {
+			time.Sleep(time.Millisecond)
+			f.pause(2 * time.Second)
+			time.Sleep(20 * time.Second)
+			synctest.Wait()
+			assert.Len(t, f.refreshes(), 21)
+			assert.Equal(t, []string{"bind", "bound", "announce"}, f.recorded())
+			stop(stopped)
+		})
+	})
+}
+
+// While the lock is not certain nothing is added to the kernel.
+func TestNothingIsAddedWhileNotCertain(t *testing.T) {
+	for name, test := range map[string]func(f *fakeVIP){
+		"the lifetime has ended in a pause": func(f *fakeVIP) {
+			f.pause(6 * time.Second)
+			f.missing = true
+		},
+		"another program has removed it": func(f *fakeVIP) {
+			f.pause(2 * time.Second)
+			f.missing = true
+		},
+		"the lifetime ends during the act": func(f *fakeVIP) {
+			f.pause(2 * time.Second)
+			f.onRefresh = func() {
+				f.asleep.Add(int64(4 * time.Second))
+				f.onRefresh = nil
+			}
+		},
+		"paused during the act, which adds it": func(f *fakeVIP) {
+			f.missing = true
+			f.onRefresh = func() {
+				f.pause(2 * time.Second)
+				f.onRefresh = nil
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				f.serve(t, free, func(stop stopper) {
+					time.Sleep(time.Millisecond)
+					f.mu.Lock()
+					test(f)
+					f.mu.Unlock()
+					time.Sleep(3 * time.Second)
+					synctest.Wait()
+					assert.Equal(t, []string{"bind", "bound", "announce", "unbind"}, f.recorded())
+					assert.False(t, f.Announcement().MayAnnounce())
+					f.confirm()
+					synctest.Wait()
+					assert.Equal(t, []string{"bind", "bound", "announce", "unbind", "bind", "announce again"}, f.recorded(),
+						"as soon as the lock is certain")
+					assert.True(t, f.Announcement().MayAnnounce())
+					assert.Empty(t, fixture.Logged(f.log.String(), "another program removed the address, bound it again", "times"))
+					stop(stopped)
+				})
+			})
+		})
+	}
+}
+
+// A kernel that answers after the address's lifetime has ended ends nothing, and is no
+// other program.
+func TestSlowKernelWhileActive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.serve(t, free, func(stop stopper) {
+			f.mu.Lock()
+			f.onRefresh = func() { time.Sleep(7 * time.Second) }
+			f.mu.Unlock()
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			assert.Greater(t, f.lapses, rebindLimit)
+			assert.NotContains(t, f.recorded(), "unbind")
+			assert.NotContains(t, f.log.String(), "another program")
+			stop(stopped)
+			time.Sleep(7 * time.Second)
+		})
+	})
+}
+
+// The lifetime ends although the process runs: a question to the kernel was held up. If Consul is silent,
+// another host may have the address by then.
+func TestALapsedAddressIsBoundWhenConsulHasConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.serve(t, free, func(stop stopper) {
+			f.silent.Store(true)
+			f.onConfirm = func() { f.uncertain.Store(true) } // until Consul answers
+			f.asleep.Add(int64(4100 * time.Millisecond))     // the first refresh comes 0.1 s late
+			f.mu.Lock()
+			f.missing = true
+			f.mu.Unlock()
+			time.Sleep(10 * time.Second)
+			synctest.Wait()
+			assert.Len(t, f.refreshes(), 1, "nothing is added")
+			assert.False(t, f.Announcement().MayAnnounce())
+			f.silent.Store(false)
+			f.confirm()
+			synctest.Wait()
+			assert.Len(t, f.refreshes(), 2)
+			assert.True(t, f.Announcement().MayAnnounce())
+			stop(stopped)
+		})
+	})
+}
+
+func TestRemovedAddressIsBoundAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.serve(t, free, func(stop stopper) {
+			began := time.Now()
+			f.remove()
+			synctest.Wait()
+			assert.Zero(t, time.Since(began))
+			assert.Equal(t, []string{"bind", "bound", "announce", "announce again"}, f.recorded())
+			f.vip.news.set(mayBeRemoved) // after our own Unbind or a Resync: the address is there
+			synctest.Wait()
+			assert.Equal(t, []string{"bind", "bound", "announce", "announce again"}, f.recorded())
+			stop(stopped)
+		})
+	})
+}
+
+func TestRepeatedlyRemovedAddressIsLost(t *testing.T) {
+	for pause, lost := range map[time.Duration]bool{10 * time.Second: true, 20 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			o := f.serve(t, free, func(stop stopper) {
+				for range rebindLimit {
+					time.Sleep(pause)
+					f.remove()
+					synctest.Wait()
+				}
+				if !lost {
+					stop(stopped)
+				}
+			})
+			if lost {
+				assert.Equal(t, addressLost, o.how)
+				require.ErrorIs(t, o.err, ErrAddressLost)
+			}
+		})
+	}
+}
+
+// The kernel has no memory for one answer.
+func TestRefreshWithoutMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		o := f.serve(t, free, func(stop stopper) {
+			f.mu.Lock()
+			f.refreshErr = unix.ENOBUFS
+			f.mu.Unlock()
+			time.Sleep(3 * time.Second)
+			stop(stopped)
+		})
+		assert.Equal(t, holdEnded, o.how)
+	})
+}

@@ -1,0 +1,97 @@
+package vip
+
+import (
+	"context"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// longestTransfer is far more than the time from writing a handover's record to the release.
+const longestTransfer = time.Minute
+
+// passToKeeper passes the address to a keeper if an outage has ended the hold and the mode allows that. It reports
+// whether it has.
+func (a *active) passToKeeper(o outcome, mode outageMode) bool {
+	if o.how != holdEnded || !a.hold.Ended().Outage || !mode.outlasts(a.hold) || !a.binding.inKernel() {
+		return false
+	}
+	v := a.vip
+	listener := v.Link().Wire.Listen(v.Config().Addr())
+	a.announcements.stop()
+	v.state.enter(stateKeeping, a.hold.Ended().Reason.Error())
+	v.log.Warn("keeping the address without its lock, because Consul does not answer")
+	v.startKeeper(&keeper{vip: v, binding: a.binding, lastHold: a.hold, nonce: mode.nonce(a.hold), rivals: rivals{silent: a.hold.StillSilent()}}, listener)
+	return true
+}
+
+// release stops announcing and unbinds the address, because of o. In a handover of a bound address it first waits
+// for the successor's ready, which minimizes the time without an owner.
+func (a *active) release(ctx context.Context, o outcome) outcome {
+	v, end := a.vip, lease.End{Reason: o.err}
+	var record leasestate.Record // of the handover
+	if o.how == holdEnded {
+		end = a.hold.Ended()
+		if end.Handover != nil {
+			record = *end.Handover
+		}
+	}
+	// A record with At is written after the unbind, and replaces ready and released.
+	handover := end.Kind == lease.Transferred && record.At == nil
+	v.deputy.beforeUnbind()
+	a.announcements.stop()
+	ready := !handover || a.binding.address == nil || a.awaitReady(ctx, record)
+	v.alive.Turn(activeWatchdog)
+	if !ready {
+		v.log.Warn("no ready from the successor, releasing anyway")
+		o.successorSilent = v.segment.successorSilent(context.WithoutCancel(ctx), record)
+	}
+	resetter := v.resets.prepare()
+	lapsed := !a.binding.inKernel()
+	failed := a.binding.unbind()
+	fields := o.conflictFields(time.Now())
+	if handover && failed == nil && !a.omitsStranger(record) {
+		v.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))
+	}
+	if failed == nil && !(handover && ready) && end.Kind != lease.Released { // else a successor follows, or none should
+		v.deputy.mode().signalStopped()
+	}
+	if o.how == gaveWay && failed == nil {
+		a.answerReady(ctx)
+	}
+	v.events.left(o, end, unbinding{paused: !a.hold.Certain(), lapsed: lapsed})
+	v.fitness.served(a.hold.Now() - a.began)
+	if o.how == foreign {
+		v.fitness.recheckForeign() // the address that was removed may have been that program's
+	}
+	v.state.enter(stateReleasing, end.Reason.Error())
+	resetter.start(failed != nil)
+	v.logConflict(o)
+	v.logUnbind(failed, end.Reason, fields)
+	o.unclean = o.unclean || failed != nil
+	return o
+}
+
+// awaitReady reports whether the successor in a handover's record sends ready in time.
+func (a *active) awaitReady(ctx context.Context, record leasestate.Record) bool {
+	v := a.vip
+	v.alive.Wait() // a successor that makes progress with other addresses may take any time
+	return v.env.handovers.awaitReady(context.WithoutCancel(ctx), v.handover, v.segment.readyNonce(record), readyTimeout+v.segment.listTime())
+}
+
+// omitsStranger reports whether a stranger's claim has arrived after the record of a handover was made. The successor
+// then gets no released frame, so that it probes.
+func (a *active) omitsStranger(record leasestate.Record) bool {
+	return record.Contested == nil && a.lastTolerated != 0 && a.hold.Now()-a.lastTolerated < longestTransfer
+}
+
+// answerReady sends released to the member that has the lock. If Consul answers, the hold then ends for Consul's reason,
+// which decides whether the process exits.
+func (a *active) answerReady(ctx context.Context) {
+	a.vip.segment.sendGaveWay(a.ready.nonce)
+	if !a.hold.Outage() {
+		_ = a.confirm(ctx, 0)
+	}
+}

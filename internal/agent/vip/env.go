@@ -1,0 +1,80 @@
+package vip
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/time/rate"
+
+	"github.com/consul-vip/consul-vip/internal/agent/failover"
+	"github.com/consul-vip/consul-vip/internal/lib/liveness"
+	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Locks are the locks of a cluster: *lease.Keeper, which the agent adapts.
+type Locks interface {
+	Contend(lock lease.Lock) Contender
+	// State returns the latest keys, or nil before the first, and a channel that closes at the next change.
+	State() (*leasestate.State, <-chan struct{})
+	// Node is this agent's node name, empty before it is known.
+	Node() string
+}
+
+// Contender contends for one lock: *lease.Contender.
+type Contender interface {
+	Set(lock lease.Lock)
+	Hold(ctx context.Context, fn func(context.Context, *lease.Held) lease.Left) lease.End
+	Waiting() string
+	Close()
+}
+
+// Kernel binds addresses to interfaces: *netif.Host. Foreign returns a *netif.ForeignError if another program has
+// bound the address.
+type Kernel interface {
+	Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (Address, error)
+	Foreign(addr netip.Addr) error
+	Own(mac net.HardwareAddr) (bool, error)
+}
+
+// Env is what the VIPs of a process share.
+type Env struct {
+	MaxARPRate  int // 0 if frames need not wait
+	Waits       *Waits
+	Recorder    *history.Recorder // may be nil
+	Failover    *failover.Cluster // nil if on_outage = "failover" acts as "keep"
+	Connections Connections       // nil if this host cannot reset any
+
+	kernel      Kernel
+	locks       Locks
+	hooks       Hooks
+	process     peer.Owner // the part of a lock's record that is the same for all addresses
+	sessionTTL  time.Duration
+	log         hclog.Logger
+	loops       *liveness.Loops // may be nil
+	metrics     *status.Metrics
+	transitions *status.History
+	bindSem     semaphore
+	handovers   *handovers
+	resetPace   *rate.Limiter // paces the batches of resets under max_arp_rate
+	keepable    *atomic.Int64 // counts the addresses that may be kept: the process outlives an outage for them
+
+	awaitingMiss *atomic.Int64 // counts the takeovers that wait for a miss of the host check
+}
+
+// NewEnv returns the environment for the VIPs of a process.
+func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logger, loops *liveness.Loops, m *status.Metrics, transitions *status.History) Env {
+	return Env{
+		kernel: k, locks: l, hooks: h, process: peer.ProcessOwner(), sessionTTL: sessionTTL,
+		log: log, loops: loops, metrics: m, transitions: transitions,
+		Waits: newWaits(), resetPace: rate.NewLimiter(1, 1),
+		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64), awaitingMiss: new(atomic.Int64),
+	}
+}

@@ -1,0 +1,220 @@
+package vip
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/failover"
+	"github.com/consul-vip/consul-vip/internal/agent/hook"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Hooks runs the programs of the operator: *hook.Runner.
+type Hooks interface {
+	Post(e hook.Event)
+	Await(ctx context.Context, e hook.Event)
+	Timeout(kind config.HookEvent, addr netip.Addr) time.Duration
+}
+
+// events reports what happens to an address: to the hooks, the metrics and the history. It is safe for concurrent use.
+type events struct {
+	config   func() *config.VIP
+	link     *link.Link
+	locks    Locks
+	hooks    Hooks
+	recorder *history.Recorder // may be nil
+	fitness  *fitness
+	waiting  *waiting
+	changed  func() // called when hookError changes
+
+	transitions        [status.Reasons]atomic.Uint64
+	conflicts, rebinds atomic.Uint64
+	lastHookError      atomic.Pointer[error]
+	lastFitness        config.HookEvent // fit or unfit; owned by the loop
+}
+
+// event returns a hook event for this address.
+func (e *events) event(kind config.HookEvent, reason string) hook.Event {
+	return hook.Event{Kind: kind, Address: e.config().Addr(), Node: e.locks.Node(), Reason: reason, Interface: e.link.Name}
+}
+
+// acquired reports the beginning of a tenure. If the address was kept, no hook runs.
+func (e *events) acquired(t *tenure, f freed, reason string) {
+	if t.adopted {
+		e.adopted(t.planned)
+		return
+	}
+	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.gone}
+	a.Silent = f.previousSilent(t)
+	counted := status.Acquired
+	switch {
+	case t.victim != nil:
+		counted, a.Silent = status.TookFromDead, true
+		if f.gone.IsZero() && !t.victim.dead.Since.IsZero() && !t.victim.heard(e.link.Wire) {
+			a.DownSince = t.victim.dead.Since
+		}
+	case t.previous.State == leasestate.RecordHandover:
+		counted = status.Transferred
+	}
+	e.recorder.Acquired(a)
+	if t.resumed {
+		return
+	}
+	e.transitions[counted].Add(1)
+	event := e.event(config.HookAcquired, reason)
+	event.PreviousNode = t.previousNode()
+	e.post(event)
+}
+
+// adopted reports that this process serves an address of the previous one. The acquired hooks run again unless they are
+// known to have finished. With bind = false they always do, because only their success shows that the address is served.
+func (e *events) adopted(planned bool) {
+	e.recorder.Adopted(e.config().Addr(), planned)
+	event := e.event(config.HookAcquired, "address adopted")
+	event.PreviousNode, event.Done = event.Node, planned && !e.config().Unbound
+	e.post(event)
+}
+
+// stoodIn reports that this host has bound the address without the lock.
+func (e *events) stoodIn(l failover.Loss, record leasestate.Record) {
+	why, counted := cause.DeadProcess, status.Acquired
+	switch l.Cause {
+	case failover.Unanswered:
+		l.Since = time.Time{} // the address had gone before this host asked
+	case failover.HostDead:
+		why, counted = cause.DeadHost, status.TookFromDead
+	case failover.Stopped:
+		why = cause.Outage // the previous owner knows better
+	}
+	e.recorder.StoodIn(e.config().Addr(), l.From, record, why, l.Since)
+	e.transitions[counted].Add(1)
+	event := e.event(config.HookAcquired, "address bound without the lock")
+	event.PreviousNode = l.From
+	e.post(event)
+}
+
+// unbinding is the state of an owner just before it unbinds the address.
+type unbinding struct {
+	paused bool // the process was paused since Consul last confirmed its lock, or since a keeper last refreshed the address
+	lapsed bool // the address is not in the kernel any more
+}
+
+// left reports that the address has gone.
+func (e *events) left(o outcome, end lease.End, u unbinding) {
+	here, _ := e.link.State()
+	d := history.Departure{
+		Addr: e.config().Addr(), Reason: end.Reason, Rival: e.rival(end.Reason),
+		LinkDown: !here.Up, Paused: u.paused, Lapsed: u.lapsed, Outage: end.Outage,
+	}
+	_, d.Unfit = e.fitness.unfit()
+	if end.Handover != nil {
+		d.To = end.Handover.Node
+	}
+	e.recorder.Left(d)
+	kind, counted := config.HookLost, status.Lost
+	switch {
+	case o.how == conflict, o.how == contested:
+		kind, counted = config.HookConflict, status.Conflict
+	case o.how == leftToOther, o.how == holdEnded && end.Kind != lease.LockLost && end.Kind != lease.SessionLost && end.Kind != lease.Taken:
+		kind, counted = config.HookReleased, status.Released
+	}
+	e.transitions[counted].Add(1)
+	e.post(e.event(kind, end.Reason.Error()))
+}
+
+// rival returns the member to which an owner has yielded because both served the address, or an empty string.
+func (e *events) rival(reason error) string {
+	if r, ok := errors.AsType[*failover.RivalError](reason); ok {
+		return r.Node
+	}
+	c, ok := errors.AsType[*ConflictError](reason)
+	keys, _ := e.locks.State()
+	if !ok || keys == nil || c.Addr != e.config().Addr() || !e.config().KeepOnOutage {
+		return ""
+	}
+	node := peer.MemberWith(keys, c.MAC)
+	m, member := keys.Members[node]
+	if _, contends := m.VIPs[c.Addr.String()]; member && !contends { // another program of its host has the address
+		return ""
+	}
+	return node
+}
+
+// prepare runs the pre_release hooks while the address is still served.
+func (e *events) prepare(ctx context.Context, reason error) {
+	e.hooks.Await(ctx, e.event(config.HookPreRelease, reason.Error()))
+}
+
+// stayed runs the acquired hooks again after a transfer was prepared but did not happen. The goroutine of Run may
+// release the address concurrently.
+func (e *events) stayed() {
+	event := e.event(config.HookAcquired, "it was not given away after all")
+	event.Still = true
+	e.post(event)
+}
+
+// outlasted runs the acquired hooks again after another member has served the address too.
+func (e *events) outlasted(rival string) {
+	event := e.event(config.HookAcquired, "it was not given away, although "+rival+" served it too")
+	event.Still, event.Contested = true, true
+	e.post(event)
+}
+
+// checksChanged runs the fit or unfit hooks if the results of the required checks differ from the last ones.
+func (e *events) checksChanged(unfit, unknown error) {
+	kind, reason := config.HookFit, "all checks succeed"
+	if unfit != nil {
+		kind, reason = config.HookUnfit, unfit.Error()
+	}
+	switch {
+	case !e.config().Checked():
+		e.lastFitness = ""
+	case unknown == nil && kind != e.lastFitness:
+		e.lastFitness = kind
+		e.hooks.Post(e.event(kind, reason))
+	}
+}
+
+// post runs the hooks for an address that has come or gone. With bind = false, the address is served only once the
+// acquired hooks succeed. So they are retried until then, and the member key shows their failure.
+func (e *events) post(event hook.Event) {
+	switch {
+	case !e.config().Unbound:
+	case event.Kind == config.HookAcquired:
+		if !event.Still && e.hooks.Timeout(event.Kind, event.Address) > 0 {
+			e.waiting.begin(waitHooks)
+		}
+		event.Insist, event.Report = true, func(err error) {
+			e.setHookError(err)
+			if err == nil {
+				e.waiting.end(waitHooks)
+			}
+		}
+	default:
+		e.waiting.end(waitHooks)
+		e.setHookError(nil)
+		event.Report = func(error) { e.setHookError(nil) } // an acquired hook that was still running may have failed since
+	}
+	e.hooks.Post(event)
+}
+
+// hookError returns why the acquired hooks of an address with bind = false fail, or nil.
+func (e *events) hookError() error { return *cmp.Or(e.lastHookError.Load(), new(error)) }
+
+func (e *events) setHookError(err error) {
+	if before := cmp.Or(e.lastHookError.Swap(&err), new(error)); printable.Error(*before) != printable.Error(err) {
+		e.changed()
+	}
+}

@@ -1,0 +1,128 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+func TestHooksOfATenure(t *testing.T) {
+	conflicting := func(c *config.VIP) { c.OnConflict = config.ConflictExit }
+	for name, test := range map[string]struct {
+		tenure tenure
+		end    func(f *fakeVIP, stop stopper)
+		want   []string
+	}{
+		"stopped": {free, func(_ *fakeVIP, stop stopper) { stop(stopped) },
+			[]string{"acquired 10.77.0.100 eth0: address bound", "released 10.77.0.100 eth0: " + stopped.Reason.Error()}},
+		"transferred": {free, func(_ *fakeVIP, stop stopper) { stop(lease.End{Kind: lease.Transferred, Reason: errTest}) },
+			[]string{"acquired 10.77.0.100 eth0: address bound", "released 10.77.0.100 eth0: ended by a test"}},
+		"lock lost": {free, func(_ *fakeVIP, stop stopper) { stop(lease.End{Kind: lease.LockLost, Reason: lease.ErrLockLost}) },
+			[]string{"acquired 10.77.0.100 eth0: address bound", "lost 10.77.0.100 eth0: lock lost"}},
+		"session lost": {free, func(_ *fakeVIP, stop stopper) { stop(lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}) },
+			[]string{"acquired 10.77.0.100 eth0: address bound", "lost 10.77.0.100 eth0: session lost"}},
+		"link down": {free, func(f *fakeVIP, _ stopper) {
+			f.vip.Link().Update(netif.LinkChanged{Index: 7})
+			time.Sleep(link.CarrierDebounce)
+			f.vip.Link().Debounce()
+		}, []string{"acquired 10.77.0.100 eth0: address bound", "lost 10.77.0.100 eth0: the link is down"}},
+		"conflict": {free, func(f *fakeVIP, _ stopper) { f.claim(strangerMAC) },
+			[]string{"acquired 10.77.0.100 eth0: address bound", "conflict 10.77.0.100 eth0: address conflict: 02:00:00:00:00:09 claims 10.77.0.100"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(conflicting)
+				f.serve(t, test.tenure, func(stop stopper) { test.end(f, stop) })
+				assert.Equal(t, test.want, f.hooks.Texts())
+			})
+		})
+	}
+}
+
+// An address that was never bound here was never acquired.
+func TestNoHooksBeforeTheAddressIsBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.foreignErr = &netif.ForeignError{Addr: f.vip.Config().Addr(), Interface: "lo"}
+		f.serve(t, free, endsByItself)
+		assert.Empty(t, f.hooks.Take())
+	})
+}
+
+func TestPreviousNode(t *testing.T) {
+	for name, test := range map[string]struct {
+		tenure tenure
+		want   string
+	}{
+		"unknown":     {tenure{}, ""},
+		"transferred": {tenure{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
+		"released":    {tenure{previous: leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}}, "h2"},
+		"taken":       {tenure{previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
+	} {
+		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.tenure.previousNode()) })
+	}
+}
+
+// An address with bind = false is served by hooks, which must succeed.
+func TestUnboundTenure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(context.Background())
+		f := newFakeVIP(nil)
+		v := New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.env)
+		f.end = lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}
+		ended := make(chan outcome, 1)
+		go func() { ended <- v.runUnbound(ctx, &tenure{hold: f}) }()
+		synctest.Wait()
+		assert.Equal(t, []string{"bound"}, f.recorded(), "it can be transferred at once")
+		events := f.hooks.Take()
+		require.Len(t, events, 1)
+		assert.Equal(t, config.HookAcquired, events[0].Kind)
+		assert.Empty(t, events[0].Interface)
+		assert.Equal(t, "h1", events[0].Node)
+		assert.True(t, events[0].Insist)
+		for _, failing := range []error{errors.New("hook attach: status 429"), nil, errors.New("hook attach: status 500")} {
+			events[0].Report(failing)
+			assert.Equal(t, failing, f.contender.last().Failing)
+		}
+		cancel()
+		assert.Equal(t, outcome{how: holdEnded}, <-ended)
+		assert.NoError(t, f.contender.last().Failing)
+		assert.Equal(t, []string{"lost 10.0.0.1 : session lost"}, f.hooks.Texts())
+	})
+}
+
+// The history says that an address stays with a rival, so only a member's agent is one, and only for that address.
+func TestRival(t *testing.T) {
+	f := newFakeVIP(func(c *config.VIP) { c.KeepOnOutage = true })
+	withMembers(f)
+	own := &ConflictError{Addr: f.vip.Config().Addr(), MAC: memberMAC}
+	m := f.keys.Members["h3"]
+	m.VIPs = map[string]int{own.Addr.String(): 100}
+	f.keys.Members["h3"] = m
+	assert.Equal(t, "h3", f.vip.events.rival(own))
+	m.VIPs[own.Addr.Next().String()] = 100
+	assert.Empty(t, f.vip.events.rival(&ConflictError{Addr: own.Addr.Next(), MAC: memberMAC}), "the process exits because of another address")
+	delete(m.VIPs, own.Addr.String())
+	assert.Empty(t, f.vip.events.rival(own), "another program has bound it there")
+}
+
+func TestAnOwnerThatHasReleasedIsNotSilent(t *testing.T) {
+	f := freed{silent: []announcer.Host{{}}}
+	assert.True(t, f.previousSilent(&tenure{}))
+	f.gone = time.Now()
+	assert.False(t, f.previousSilent(&tenure{}))
+}

@@ -1,0 +1,233 @@
+package vip
+
+import (
+	"cmp"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// After a failure, this host is ineligible for shortestBackOff. Each further failure doubles that, up to
+// longestBackOff; a minute of service resets it.
+const (
+	shortestBackOff = time.Second
+	longestBackOff  = time.Minute
+)
+
+// ErrNotChecked means that a required check has no result yet.
+var ErrNotChecked = errors.New("the check has not run yet")
+
+// fitness knows why this host cannot serve an address, or should not. It is safe for concurrent use.
+type fitness struct {
+	config    func() *config.VIP
+	link      *link.Link
+	log       hclog.Logger
+	kernel    Kernel
+	holdsLock func() bool
+	changed   func() // called after each change
+
+	mu           sync.Mutex // guards all following fields
+	foreign      error      // another program of this host has bound the address
+	failingCheck error      // a service that the address requires is not fit
+	unknown      error      // a required check has no result yet
+	lastError    error      // the reason for the back-off; nil when that has ended
+	backOff      time.Duration
+	backOffTimer *time.Timer
+	backOffEnd   time.Time
+}
+
+// unable returns why the host could not serve the address now, or nil.
+func (f *fitness) unable() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return cmp.Or(f.link.Unusable(), f.foreign, f.lastError, f.unknown)
+}
+
+// ineligible is unable, and also returns a failing check if when_none_fit = "release" rules this host out.
+func (f *fitness) ineligible() error {
+	why := f.unable()
+	if ineligible, unfit := f.unfit(); why == nil && ineligible {
+		return unfit
+	}
+	return why
+}
+
+// unfit returns why other hosts should serve the address rather than this one, or nil, and whether that
+// makes this host ineligible.
+func (f *fitness) unfit() (ineligible bool, reason error) {
+	reason, _ = f.checks()
+	if reason == nil {
+		if deadEnd := f.link.DeadEnd(f.holdsLock()); deadEnd != nil {
+			return false, deadEnd
+		}
+	}
+	return f.config().WhenNoneFit == config.NoneFitRelease, reason
+}
+
+// cannotKeep returns why this host must not serve the address without Consul, or nil.
+func (f *fitness) cannotKeep() error {
+	if err := f.link.Unusable(); err != nil {
+		return err
+	}
+	if ineligible, unfit := f.unfit(); ineligible && unfit != nil {
+		return unfit
+	}
+	return f.link.DeadEnd(false)
+}
+
+// checks returns why a required check fails, and why one has no result yet. Each may be nil.
+func (f *fitness) checks() (unfit, unknown error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.failingCheck, f.unknown
+}
+
+// setChecks sets the results of the required checks.
+func (f *fitness) setChecks(unfit, unknown error) {
+	f.mu.Lock()
+	same := printable.Error(f.failingCheck) == printable.Error(unfit) && printable.Error(f.unknown) == printable.Error(unknown)
+	f.failingCheck, f.unknown = unfit, unknown
+	f.mu.Unlock()
+	if !same {
+		f.changed()
+	}
+}
+
+// isForeign reports whether another program is known to have bound the address.
+func (f *fitness) isForeign() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.foreign != nil
+}
+
+// setForeign notes that another program has bound the address, or with nil that none has.
+func (f *fitness) setForeign(err error) {
+	f.mu.Lock()
+	same := (f.foreign == nil) == (err == nil)
+	f.foreign = err
+	f.mu.Unlock()
+	if same {
+		return
+	}
+	f.changed()
+	if err != nil {
+		f.log.Error("another program of this host has bound the address", "error", err)
+	} else {
+		f.log.Info("eligible again")
+	}
+}
+
+// recheckForeign reads from the kernel whether another program has bound the address. With bind = false that is no fault.
+func (f *fitness) recheckForeign() {
+	if f.config().Unbound {
+		return
+	}
+	if err := f.kernel.Foreign(f.config().Zoned()); err == nil || errors.Is(err, netif.ErrForeign) {
+		f.setForeign(err)
+	}
+}
+
+// boundByOther is the outcome when another program has bound the address. This host still answers for it, and is
+// not eligible until that program removes it.
+func (f *fitness) boundByOther(err error) outcome {
+	f.setForeign(err)
+	return outcome{how: foreign, err: cause.Conflict.Wrap(err), unclean: true}
+}
+
+// refused is the outcome of a failed bind or refresh.
+func (f *fitness) refused(err error) outcome {
+	switch {
+	case errors.Is(err, netif.ErrForeign):
+		return f.boundByOther(err)
+	case errors.Is(err, netif.ErrIPv6Disabled):
+		return f.leaveToOthers("the interface takes no IPv6 address", err)
+	case errors.Is(err, netif.ErrNoInterface):
+		return f.interfaceGone()
+	}
+	return outcome{how: failed, err: cause.Failure.Wrap(err)}
+}
+
+// proofFailed is the outcome of a failed proof. If no frame can be sent although the link is up, this host backs off.
+// Otherwise it might rank first, and acquire the lock again and again.
+func (f *fitness) proofFailed(err error) outcome {
+	switch {
+	case errors.Is(err, announcer.ErrNotSent):
+		return f.leaveToOthers("no frame can be sent", err)
+	case errors.Is(err, announcer.ErrClosed): // any other failure of the wire ends the process
+		return f.interfaceGone()
+	}
+	return outcome{how: failed, err: cause.Failure.Wrap(err)}
+}
+
+// interfaceGone is the outcome if the kernel or the wire reports a deleted interface before the link does. The
+// back-off lasts until the agent has replaced this VIP.
+func (f *fitness) interfaceGone() outcome {
+	f.startBackOff(announcer.ErrInterfaceGone)
+	return outcome{how: linkDown, err: cause.LostLink.Wrap(announcer.ErrInterfaceGone)}
+}
+
+// leaveToOthers starts a back-off after a failure that affects only this address.
+func (f *fitness) leaveToOthers(reason string, err error) outcome {
+	backOff := f.startBackOff(err)
+	f.log.Warn(reason+", leaving the address to others", "for", backOff.String(), "error", err)
+	return outcome{how: unable, err: cause.LostLink.Wrap(err)}
+}
+
+// startBackOff makes this host ineligible for a back-off, and returns its length.
+func (f *fitness) startBackOff(reason error) time.Duration {
+	f.mu.Lock()
+	f.backOff = min(max(2*f.backOff, shortestBackOff), longestBackOff)
+	backOff := f.backOff
+	f.lastError = reason
+	if f.backOffTimer != nil {
+		f.backOffTimer.Stop()
+	}
+	f.backOffTimer, f.backOffEnd = time.AfterFunc(backOff, f.endBackOff), time.Now().Add(backOff)
+	f.mu.Unlock()
+	f.changed()
+	return backOff
+}
+
+func (f *fitness) endBackOff() {
+	f.mu.Lock()
+	f.lastError = nil
+	f.mu.Unlock()
+	f.changed()
+}
+
+// backOffLeft returns the remaining back-off after a failure.
+func (f *fitness) backOffLeft() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.lastError == nil {
+		return 0
+	}
+	return max(time.Until(f.backOffEnd), 0)
+}
+
+// served resets the back-off if the address was served for long enough.
+func (f *fitness) served(d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if d >= longestBackOff {
+		f.backOff = 0
+	}
+}
+
+// close stops the timer. If it has fired already, changed may still be called.
+func (f *fitness) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.backOffTimer != nil {
+		f.backOffTimer.Stop()
+	}
+}

@@ -1,0 +1,71 @@
+package vip
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// An owner that may keep its address never stops by a deadline. So a member that gets the lock sends it ready, and
+// the owner gives way as in a handover.
+
+// readyInterval is how often the lock's holder repeats ready. An owner ignores a ready that is older.
+const readyInterval = time.Second
+
+var errGaveWay = cause.RemovedLock.Errorf("a member that has the lock is ready")
+
+// keepNonces returns the nonces of ready and released for a tenure. They differ because the lock may have several
+// holders in a row, and none of them must mistake the ready of another for released.
+func keepNonces(keep string) (ready, released announcer.Nonce) {
+	ready = peer.Nonce(leasestate.Record{Nonce: keep})
+	for i, b := range ready {
+		released[i] = ^b
+	}
+	return ready, released
+}
+
+// mayKeep reports whether mac belongs to one of the previous owners that may keep the address.
+func mayKeep(before []leasestate.Before, mac net.HardwareAddr) bool {
+	return slices.ContainsFunc(before, func(b leasestate.Before) bool {
+		return b.Keep != "" && peer.DecodeOwner(b.Owner).Station().Has(mac)
+	})
+}
+
+// readyWatch is a goroutine that waits for a ready with the nonce of a kept hold. The zero value waits for nothing.
+type readyWatch struct {
+	nonce  string
+	heard  chan struct{} // closes at the ready
+	cancel context.CancelFunc
+	done   *sync.WaitGroup
+}
+
+// watchReady starts the goroutine, unless the nonce is empty. Nobody else may wait on handover until stop is called.
+func watchReady(handover link.Handover, nonce string) readyWatch {
+	if nonce == "" {
+		return readyWatch{}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	w := readyWatch{nonce, make(chan struct{}), cancel, new(sync.WaitGroup)}
+	ready, _ := keepNonces(nonce)
+	w.done.Go(func() {
+		if handover.AwaitRecentReady(ctx, ready) {
+			close(w.heard)
+		}
+	})
+	return w
+}
+
+func (w readyWatch) stop() {
+	if w.cancel != nil {
+		w.cancel()
+		w.done.Wait()
+	}
+}

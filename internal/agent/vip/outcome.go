@@ -1,0 +1,103 @@
+package vip
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// ErrAddressLost says that another program of this host keeps removing a VIP.
+var ErrAddressLost = cause.Conflict.Errorf("address lost")
+
+// ErrConflict says that another station claims a VIP.
+var ErrConflict = cause.Conflict.Errorf("address conflict")
+
+// ConflictError is an ErrConflict with its details.
+type ConflictError struct {
+	Addr netip.Addr
+	MAC  net.HardwareAddr // of the other station
+	// Received is when the kernel received the claim, or zero if the station answered a probe.
+	Received time.Time
+	// Quit says that the process is configured to end as if it were stopped.
+	Quit bool
+}
+
+func (e *ConflictError) Error() string {
+	return fmt.Sprintf("%v: %s claims %s", ErrConflict, e.MAC, e.Addr)
+}
+
+// Unwrap returns ErrConflict.
+func (e *ConflictError) Unwrap() error { return ErrConflict }
+
+// how says how a step in the life of a VIP ended.
+type how int
+
+const (
+	running     how = iota // it has not ended
+	holdEnded              // the hold has ended; lease.End says why
+	linkDown               // the link is down
+	unable                 // no frame can be sent although the link is up, or it takes no IPv6 address
+	foreign                // another program of this host has bound the address
+	conflict               // a stranger has the address, and on_conflict ends the process
+	contested              // a stranger has the address, and the process continues
+	addressLost            // another program keeps removing the address
+	failed                 // the kernel or the wire refused something
+	kept                   // the hold has ended, and a keeper serves the address
+	cannotKeep             // the address cannot be served without Consul
+	gaveWay                // another member has the lock, and waits for the released frame
+	leftToOther            // another member is to serve it, and Consul cannot transfer the lock
+	notCleared             // the takeover has no clearance: a member may serve without the lock, or Consul is lost
+	mayBeBack              // a silent owner was heard again, or the host check has not missed the victim lately
+)
+
+// outcome is how a step ended. The zero outcome means that it continues.
+type outcome struct {
+	how       how
+	err       error                 // nil if the step continues or the hold has ended
+	contested *leasestate.Contested // the stranger, for the lock's record
+	unclean   bool                  // this host may still answer for the address
+
+	successorSilent bool // the lock was transferred to a host that does not answer
+}
+
+// done reports whether the step has ended.
+func (o outcome) done() bool { return o.how != running }
+
+// left converts the outcome for package lease.
+func (o outcome) left() lease.Left {
+	return lease.Left{Reason: o.err, Unclean: o.unclean, Contested: o.contested, SuccessorSilent: o.successorSilent}
+}
+
+// conflictFields returns the time from the claim to the unbind as a log field.
+func (o outcome) conflictFields(unbound time.Time) []any {
+	var e *ConflictError
+	if !errors.As(o.err, &e) || e.Received.IsZero() {
+		return nil
+	}
+	return []any{"reaction", unbound.Sub(e.Received).String()}
+}
+
+// logConflict logs the stranger in o, if there is one.
+func (v *VIP) logConflict(o outcome, fields ...any) {
+	switch o.how {
+	case conflict:
+		v.log.Error("address conflict", append(fields, "mac", o.contested.MAC, "on_conflict", string(v.Config().OnConflict))...)
+	case contested:
+		v.log.Error("address contested", append(fields, "mac", o.contested.MAC, "tries", o.contested.Tries)...)
+	}
+}
+
+// logUnbind logs the result of the final unbind.
+func (v *VIP) logUnbind(failed, reason error, fields []any) {
+	if failed != nil {
+		v.log.Error("could not unbind the address, its lifetime ends", "error", failed, "within", v.Config().DeadMan.String())
+		return
+	}
+	v.log.Info("released the address", append(fields, "reason", reason.Error())...)
+}

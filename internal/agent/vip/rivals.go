@@ -1,0 +1,54 @@
+package vip
+
+import (
+	"bytes"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// rivalInterval is how often a keeper probes its own address, so that two keepers meet when a split heals.
+	rivalInterval = time.Second
+	// rivalYields is the time in which the keeper with the greater MAC has probed, heard an answer and unbound.
+	rivalYields = rivalInterval * 3 / 2
+)
+
+// rivals are the other members that serve a kept address, because they got it while the segment was split. It is
+// safe for concurrent use.
+type rivals struct {
+	silent []leasestate.Before // previous owners that may keep, and are no members any more
+
+	mu          sync.Mutex // guards all following fields
+	first, last time.Time  // of the current series of claims
+}
+
+// outlasts reports whether the keeper with the MAC own continues in spite of a claim. The smaller MAC waits for the
+// greater one to yield, but not for a host that has the lock, whose claims go on.
+func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *leasestate.State) bool {
+	known := peer.MemberWith(keys, claim.MAC) != "" || mayKeep(r.silent, claim.MAC)
+	if !known || bytes.Compare(own, claim.MAC) > 0 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if claim.Received.Sub(r.last) > rivalInterval+rivalYields {
+		r.first = claim.Received
+	}
+	r.last = claim.Received
+	return r.last.Sub(r.first) < rivalYields
+}
+
+// lastHeard returns when a rival was last heard, given the time of another host's last probe.
+func (r *rivals) lastHeard(probed time.Time) time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if probed.After(r.last) {
+		return probed
+	}
+	return r.last
+}

@@ -1,0 +1,352 @@
+package vip
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/failover"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// readyTries is how often the successor sends ready before it probes: a frame may get lost.
+	readyTries = 3
+	// releasedTimeout limits the owner's sending of released, and the successor's wait for it after each ready.
+	releasedTimeout = 50 * time.Millisecond
+
+	// unknownTTL is the minimum TTL that is assumed for a previous owner whose record has none.
+	unknownTTL = 30 * time.Second
+)
+
+// missTimeout is how long a takeover waits for the host check's next miss before it starts a proof. Starting sooner would
+// gain nothing: what delays a miss, such as late timers or a silent witness, also delays a proof.
+const missTimeout = time.Second
+
+// cappedMissTimeout replaces missTimeout under max_arp_rate, where the frames of a miss wait behind the announcements
+// of the victim's addresses.
+const cappedMissTimeout = 6 * time.Second
+
+// proofCost extends the timeout for each takeover that waits already. Hundreds of proofs at once would make all timers late, and
+// the host check does not count a miss with a late timer.
+const proofCost = 4 * time.Millisecond
+
+// freed says since when no other kernel is known to have the address. Older claims are a previous owner's.
+type freed struct {
+	since time.Time
+	// gone is when this host saw a previous owner let the address go; zero if it did not.
+	gone time.Time
+	// silent are the previous owners that never answered. One may return with the address until its lifetime ends.
+	silent []announcer.Host
+	// unanswered are the same owners as a record names them.
+	unanswered []leasestate.Before
+}
+
+// previousSilent reports whether the previous owner's host seems to be dead. After its release, the proof may still end by
+// the silence of a stranger.
+func (f freed) previousSilent(t *tenure) bool {
+	return len(f.silent) > len(t.previous.Silent) && f.gone.IsZero()
+}
+
+// takeover is a tenure until its address is bound. It belongs to the goroutine of Run.
+type takeover struct {
+	vip       *VIP
+	tenure    *tenure
+	hold      hold                // of the tenure
+	clearance *failover.Clearance // nil unless the mode needs one
+	silence   *silence            // of the latest proof; nil before the first
+}
+
+// run makes the address active, unless the outcome says why not. The caller closes its listener.
+func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
+	phases := newPhases(t.tenure)
+	if t.tenure.adopted {
+		return t.continueServing(ctx, phases), outcome{}
+	}
+	f, b := t.resume(t.vip.deputy.mode())
+	t.vip.state.enter(stateAcquired, "lock acquired", t.tenure.fields()...)
+	phases.lap()
+	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
+	listener := t.vip.Link().Wire.Listen(t.vip.Config().Addr())
+	for b == nil && !o.done() {
+		f, b, o = t.obtain(ctx, phases)
+		if o.how == notCleared {
+			o = t.awaitConsul(ctx)
+			if !o.done() {
+				f, b = t.resume(t.vip.deputy.mode())
+			}
+		}
+	}
+	if b == nil {
+		listener.Close()
+		return nil, o
+	}
+	return activate(ctx, t, b, listener, f, phases), o
+}
+
+// continueServing makes an adopted address active. The owners that were silent for the previous process may still return.
+func (t *takeover) continueServing(ctx context.Context, p *phases) *active {
+	v, silent := t.vip, t.tenure.previous.Silent
+	p.once.Do(func() {}) // nothing was taken over
+	f := freed{since: time.Now(), silent: v.segment.hostsOf(silent), unanswered: append(slices.Clip(silent), leasestate.Before{})}
+	return activate(ctx, t, v.inherited.leftover.Swap(nil), v.Link().Wire.Listen(v.Config().Addr()), f, p)
+}
+
+// awaitConsul waits until Consul confirms the lock. Meanwhile the deputy may bid.
+func (t *takeover) awaitConsul(ctx context.Context) outcome {
+	<-t.vip.deputy.mayBind
+	defer func() { t.vip.deputy.mayBind <- struct{}{} }()
+	t.vip.waiting.begin(waitConfirmation)
+	if t.hold.Confirm(ctx, t.hold.Now()) != nil {
+		return outcome{how: holdEnded}
+	}
+	return outcome{}
+}
+
+// resume ends the keeper. It returns the kept address if no other host can have bound it: nobody else held the lock, or
+// failover made each holder probe before it bound.
+func (t *takeover) resume(mode outageMode) (f freed, b *binding) {
+	k, record := t.vip.keeper, t.tenure.previous
+	ownRecord := k != nil && k.nonce != "" && record.State == leasestate.RecordHeld && record.Keep == k.nonce
+	if !ownRecord && !mode.failsOver() {
+		return f, t.vip.endKeeper(errOtherTenure)
+	}
+	f.since, f.unanswered = time.Now(), record.PreviousOwners().Without(t.vip.env.locks.Node()).All()
+	b = t.vip.endKeeper(errResumed)
+	t.tenure.resumed = b != nil
+	return f, b
+}
+
+// obtain binds the address once no other kernel has it.
+func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
+	v, handedOver := t.vip, t.tenure.handedOver()
+	if handedOver {
+		confirm := func() {
+			if !v.deputy.mode().failsOver() { // a wait for Consul would keep the deputy from bidding
+				t.confirmEarly(ctx)
+			}
+		}
+		defer v.env.handovers.from(t.tenure.previous.From).begin(ctx, handoverStall+v.segment.listTime(), confirm)()
+	}
+	t.clearance = nil
+	if v.deputy.protocol.Load() == nil {
+		v.deputy.update()
+	}
+	protocol := v.deputy.protocol.Load()
+	if protocol == nil || !v.deputy.mode().needsClearance {
+		return t.bindWhenFree(ctx, phases)
+	}
+	t.clearance = failover.AwaitClearance(ctx, protocol, v.segment.hostsOf(t.tenure.before), handedOver, func() { v.waiting.begin(waitMember) })
+	if t.clearance == nil {
+		return f, nil, outcome{how: notCleared}
+	}
+	defer t.clearance.Close()
+	if handedOver {
+		t.confirmEarly(t.clearance.Context)
+	}
+	f, b, o = t.bindWhenFree(t.clearance.Context, phases)
+	if o.how == holdEnded {
+		o.how = notCleared
+	}
+	return f, b, o
+}
+
+// confirmEarly confirms the lock while the previous owner still serves, so that the bind need not wait for Consul.
+func (t *takeover) confirmEarly(ctx context.Context) {
+	_ = t.hold.Confirm(ctx, t.hold.Now()-longestGap/2) // it fails only if ctx ends
+}
+
+// noMemberBids reports whether no other member can be about to bind the address without the lock. The permit asks at each
+// of its checks, because the mode may have changed during the proof.
+func (t *takeover) noMemberBids() bool {
+	if t.clearance != nil {
+		return t.clearance.Valid()
+	}
+	return !t.vip.deputy.mode().needsClearance
+}
+
+// bindWhenFree binds the address once no previous owner has it. If a silent host is heard before the bind, it needs a new proof.
+func (t *takeover) bindWhenFree(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
+	for {
+		f, o = t.awaitFree(ctx)
+		if o.done() {
+			return f, b, o
+		}
+		phases.endProve()
+		t.vip.resets.stop()
+		b, o = t.bind(ctx)
+		if o.how != mayBeBack {
+			phases.endBind()
+			return f, b, o
+		}
+	}
+}
+
+// awaitFree returns when no previous owner's kernel has the address any more. It does the waiting, and
+// [tenure.decide] makes the decisions.
+func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
+	began := time.Now()
+	f.since = began
+	if o := t.awaitLink(ctx); o.done() {
+		return f, o
+	}
+	usable, stop := t.whileUsable(ctx)
+	defer stop()
+	release := notReleased
+	switch {
+	case len(t.tenure.previous.Silent) > 0 && t.releasedBeforeReady(usable):
+		release = releasedEarly
+	case t.tenure.handedOver() && t.exchangeReady(usable):
+		f.since, f.gone, release = time.Now(), time.Now(), releasedOnReady
+	}
+	d := t.tenure.decide(release)
+	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
+		d = t.awaitTTL(usable, d, t.tenure.ttlBegan(began))
+		f.since = time.Now()
+	}
+	switch victim := t.tenure.victim; {
+	case d.needs == needNothing:
+		victim.requireProof() // or the bind would wait for a miss, again and again
+	case d.needs == needMiss && t.awaitMiss(usable):
+		f.silent, f.unanswered = []announcer.Host{victim.host}, d.probed
+	default:
+		victim.requireProof()
+		gone := f.gone
+		f, o = t.prove(usable, d.probed)
+		f.gone = cmp.Or(f.gone, gone)
+	}
+	f.silent, f.unanswered = append(f.silent, t.vip.segment.hostsOf(d.silent)...), slices.Concat(f.unanswered, d.silent)
+	switch {
+	case ctx.Err() != nil:
+		o = outcome{how: holdEnded}
+	case usable.Err() != nil:
+		o = outcome{how: linkDown, err: link.ErrDown}
+	}
+	return f, o
+}
+
+// awaitLink waits until the link is up, for [link.CarrierDebounce] at most.
+func (t *takeover) awaitLink(ctx context.Context) outcome {
+	for {
+		state, changed := t.vip.Link().State()
+		switch {
+		case !state.Usable:
+			return outcome{how: linkDown, err: link.ErrDown}
+		case state.Up:
+			return outcome{}
+		}
+		t.vip.waiting.begin(waitLink)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return outcome{how: holdEnded}
+		}
+	}
+}
+
+// whileUsable returns a context that also ends when the link becomes unusable. Call stop to join its goroutine.
+func (t *takeover) whileUsable(ctx context.Context) (usable context.Context, stop func()) {
+	usable, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		state, changed := t.vip.Link().State()
+		for ; state.Usable && usable.Err() == nil; state, changed = t.vip.Link().State() {
+			select {
+			case <-changed:
+			case <-usable.Done():
+			}
+		}
+		cancel()
+	})
+	return usable, func() {
+		cancel()
+		watching.Wait()
+	}
+}
+
+// releasedBeforeReady reports whether the previous owner has unbound the address without waiting for ready.
+func (t *takeover) releasedBeforeReady(ctx context.Context) bool {
+	return t.tenure.previous.Stopped() || t.tenure.handedOver() && t.awaitReleased(ctx, 0)
+}
+
+// awaitReleased reports whether the released frame of the handover arrives within the timeout, or has arrived already.
+func (t *takeover) awaitReleased(ctx context.Context, timeout time.Duration) bool {
+	return t.vip.handover.AwaitReleased(ctx, t.tenure.owner.InterfaceMAC(), peer.Nonce(t.tenure.previous), timeout)
+}
+
+// exchangeReady sends ready and reports whether the owner has answered with released.
+func (t *takeover) exchangeReady(ctx context.Context) bool {
+	owner, nonce := t.tenure.owner.InterfaceMAC(), peer.Nonce(t.tenure.previous)
+	t.vip.waiting.begin(waitReleased)
+	for range readyTries {
+		t.vip.segment.sendReady(ctx, owner, nonce)
+		if t.awaitReleased(ctx, releasedTimeout) {
+			t.vip.env.handovers.from(t.tenure.previous.From).released.note()
+			return true
+		}
+		if ctx.Err() != nil {
+			return false
+		}
+	}
+	t.vip.log.Warn("no release from the previous owner, probing", "from", t.tenure.previous.From)
+	return false
+}
+
+// awaitTTL waits for the previous owners' TTLs, because probes do not cross a network partition. A released frame
+// ends the wait for its sender. It returns what is left to do.
+func (t *takeover) awaitTTL(ctx context.Context, d decision, began time.Time) decision {
+	left := func() time.Duration { return t.ttlOf(d.owners) - time.Since(began) }
+	if left() > 0 {
+		t.vip.waiting.begin(waitTTL)
+		t.vip.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
+	}
+	if t.tenure.awaitsReleased(d.owners) && t.awaitReleased(ctx, left()) {
+		t.vip.log.Info("the previous owner has released the address", "from", t.tenure.previous.From)
+		d = t.tenure.decide(releasedOnReady)
+	}
+	if len(d.owners) > 0 {
+		clock.Sleep(ctx, left())
+	}
+	return d
+}
+
+// ttlOf returns how long any of the previous owners may keep answering.
+func (t *takeover) ttlOf(before []leasestate.Before) (longest time.Duration) {
+	for _, b := range before {
+		longest = max(longest, b.OwnerTTL(max(unknownTTL, t.vip.env.sessionTTL)))
+	}
+	return longest
+}
+
+// awaitMiss is [victim.stillDead], but waits for the next miss if the latest one is old because Consul or this process was
+// slow. That is cheaper than a proof: one miss counts for all addresses of the host.
+func (t *takeover) awaitMiss(ctx context.Context) bool {
+	t.vip.waiting.begin(waitMiss)
+	n, timeout := t.tenure.victim, missTimeout
+	if t.vip.env.MaxARPRate > 0 {
+		timeout = cappedMissTimeout
+	}
+	ahead := t.vip.env.awaitingMiss.Add(1) - 1
+	defer t.vip.env.awaitingMiss.Add(-1)
+	ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(ahead)*proofCost)
+	defer cancel()
+	for ctx.Err() == nil && n.unheard(t.vip.Link().Wire) {
+		_, missed := n.dead.Silent.Get()
+		if n.stillDead(t.vip.Link().Wire) {
+			return true
+		}
+		n.dead.RequestMiss()
+		select {
+		case <-missed:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}

@@ -1,0 +1,150 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// longestGap is the longest time between two clock readings of a process that runs normally. A kernel
+// request that takes longer counts as a pause.
+const longestGap = lease.LongestGap
+
+// concurrentBinds limits concurrent binds, so that each takes less than longestGap even in a slow kernel.
+const concurrentBinds = 32
+
+// bind binds the address while the lock is certain. It confirms the lock after the wait for the semaphore. If the
+// kernel is too slow, it unbinds and retries with twice the limit.
+func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
+	t.vip.waiting.begin(waitKernel)
+	defer t.vip.env.bindSem.acquire(ctx)()
+	for limit := longestGap; b == nil && !o.done(); limit *= 2 {
+		t.vip.waiting.begin(waitConfirmation)
+		if left := kernelLifetime(t.vip.Config().DeadMan, t.hold); left < time.Second {
+			clock.Sleep(ctx, max(t.hold.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
+		}
+		if ctx.Err() != nil || t.confirmForBind(ctx) != nil {
+			return nil, outcome{how: holdEnded}
+		}
+		b, o = t.bindOnce(ctx, limit)
+	}
+	return b, o
+}
+
+// maxConfirmations limits how often probes that keep arriving delay a bind. One confirmation rules out the next holder.
+const maxConfirmations = 3
+
+// confirmForBind makes sure that Consul has confirmed the lock lately, and after the last probe of another host. If this
+// host has lost the lock unseen, that probe was the next holder's, which has found the address free.
+func (t *takeover) confirmForBind(ctx context.Context) error {
+	probed := t.vip.handover.LastProbed()
+	for range maxConfirmations {
+		if err := t.hold.Confirm(ctx, t.hold.Now()-min(time.Since(probed), longestGap)); err != nil {
+			return err
+		}
+		last := t.vip.handover.LastProbed()
+		if !last.After(probed) {
+			break
+		}
+		probed = last
+	}
+	return nil
+}
+
+// bindOnce binds the address, and the kernel has a limit of time for that. It returns neither a binding nor an outcome
+// if another try may succeed.
+func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding, outcome) {
+	v, began := t.vip, t.hold.Now()
+	permit := lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: t.noMemberBids, addBy: began + limit}
+	switch allowed, _ := permit.before(); {
+	case allowed < restoration: // the lock is in doubt
+		return nil, outcome{}
+	case allowed < addition:
+		return nil, outcome{how: notCleared}
+	case t.tenure.victim.mayBeBack(v.Link().Wire), t.silence.broken(v.Link().Wire):
+		return nil, outcome{how: mayBeBack}
+	}
+	v.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
+	v.waiting.begin(waitKernel)
+	v.alive.Turn(activeWatchdog)
+	defer v.alive.Wait()
+	b := v.newBinding(t.hold.Now)
+	switch r := b.put(permit); {
+	case errors.Is(r.refused, netif.ErrForeign):
+		defer v.fitness.recheckForeign()
+		return nil, v.fitness.boundByOther(r.refused)
+	case r.refused != nil:
+		return nil, v.fitness.refused(r.refused)
+	case r.removal != notRemoved:
+		v.log.Warn("unbinding the address, the kernel took too long", "took", (t.hold.Now() - began).String())
+		if r.stuck != nil {
+			return nil, outcome{how: failed, err: cause.Failure.Wrap(r.stuck), unclean: true}
+		}
+	case r.change == addition:
+		return b, outcome{}
+	}
+	return nil, outcome{}
+}
+
+// phases times a takeover. The goroutine of Run ends each phase but the last, which the announcer ends.
+type phases struct {
+	detect time.Duration // since the dead host's last answer, or 0 if the lock was free
+	commit time.Duration // the write that acquired the lock, or 0 if it was transferred
+	prove  time.Duration
+	bind   time.Duration
+	last   time.Time // the end of the latest phase
+
+	once sync.Once
+}
+
+func newPhases(t *tenure) *phases {
+	p := &phases{commit: t.commit, last: time.Now()}
+	if t.victim != nil && t.victim.sure {
+		p.detect = t.victim.dead.Found.Sub(t.victim.dead.Since)
+	}
+	return p
+}
+
+// endProve ends the phase in which the previous owners are awaited.
+func (p *phases) endProve() { p.prove += p.lap() }
+
+// endBind ends the phase in which the address is bound.
+func (p *phases) endBind() { p.bind = p.lap() }
+
+// untilBound is how long everything took until the address was bound.
+func (p *phases) untilBound() time.Duration { return p.detect + p.commit + p.prove + p.bind }
+
+// finish ends the last phase at the first announcement, and reports all phases.
+func (p *phases) finish(log hclog.Logger, m *status.Metrics) {
+	p.once.Do(func() {
+		announce := p.lap()
+		log.Info("taken over", "detect", printable.Duration(p.detect), "commit", printable.Duration(p.commit),
+			"prove", printable.Duration(p.prove), "bind", printable.Duration(p.bind), "announce", printable.Duration(announce))
+		if p.detect > 0 {
+			m.TookOver(status.Detect, p.detect)
+		}
+		if p.commit > 0 {
+			m.TookOver(status.Acquire, p.commit)
+		}
+		m.TookOver(status.Prove, p.prove)
+		m.TookOver(status.Bind, p.bind)
+		m.TookOver(status.Announce, announce)
+	})
+}
+
+func (p *phases) lap() time.Duration {
+	now := time.Now()
+	took := now.Sub(p.last)
+	p.last = now
+	return took
+}

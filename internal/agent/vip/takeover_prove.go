@@ -1,0 +1,195 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// whileProving is a timeout that does not end before the proof.
+const whileProving time.Duration = math.MaxInt64
+
+// prove returns when all previous owners have released the address, by a proof on the wire or by their released frames.
+// A station that still answers after their TTLs is a stranger, unless it may keep the address. A known stranger counts at
+// its first answer.
+func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f freed, o outcome) {
+	began := time.Now()
+	took := func() string { return time.Since(began).Round(10 * time.Microsecond).String() }
+	var proof announcer.Proof
+	for left, proved := before, false; !proved; {
+		var released []leasestate.Before
+		var inUse *announcer.InUseError
+		var err error
+		proof, released, err = t.probe(ctx, left)
+		switch {
+		case ctx.Err() != nil:
+			return f, outcome{how: holdEnded}
+		case err == nil:
+			proved = true
+		case len(released) > 0:
+			t.vip.log.Info("the previous owner has released the address", "from", released[0].Node)
+			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
+			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.tenure.stranger == nil
+			f.gone = proof.Since
+		case errors.Is(err, errNewWitness):
+		case !errors.As(err, &inUse):
+			return f, t.vip.fitness.proofFailed(err)
+		case mayKeep(t.keepers(left), inUse.MAC):
+			t.vip.log.Warn("the previous owner keeps the address and does not give way", "mac", inUse.MAC.String())
+		default:
+			o = t.tenure.stillContested(announcer.Claim{Addr: t.vip.Config().Addr(), MAC: inUse.MAC})
+			t.vip.logConflict(o, "probed_for", took())
+			return f, o
+		}
+	}
+	f.since = proof.Since
+	if proof.Answered {
+		f.gone = proof.Since
+	}
+	if proof.By != announcer.ProvedByAnswer {
+		f.silent, f.unanswered = t.vip.segment.hostsOf(before), before
+	}
+	t.silence = &silence{hosts: f.silent, ended: time.Now(), repeated: t.silence != nil}
+	// A held record does not list an unknown host that was silent in its owner's proof, so assume that there was one.
+	f.unanswered = leasestate.PreviousOwners{Unproved: f.unanswered, Silent: []leasestate.Before{{}}}.All()
+	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
+	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
+	t.vip.waiting.begin(waitConfirmation)
+	if t.hold.ConfirmIfBlind(ctx) != nil {
+		return f, outcome{how: holdEnded}
+	}
+	return f, outcome{}
+}
+
+// oldSilence is the age from which a proof by silence is checked before the bind. Of several previous owners one may
+// have answered, and its frames should not cost a takeover that did not wait a second proof.
+const oldSilence = 100 * time.Millisecond
+
+// silence is what a proof rests on if previous owners did not answer. A split may heal while the bind waits for Consul.
+type silence struct {
+	hosts    []announcer.Host
+	ended    time.Time // of the proof
+	repeated bool      // a host that is heard but never answers must not prevent the bind
+}
+
+// broken reports whether one of the hosts has been heard since the proof, so that it must be repeated. s may be nil.
+func (s *silence) broken(wire link.Wire) bool {
+	if s == nil || s.repeated || time.Since(s.ended) < oldSilence {
+		return false
+	}
+	return slices.ContainsFunc(s.hosts, func(h announcer.Host) bool { return heardSince(wire, h, s.ended) })
+}
+
+// heardSince reports whether a host has sent a frame after t.
+func heardSince(wire link.Wire, h announcer.Host, t time.Time) bool {
+	return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, t) })
+}
+
+// probe runs one proof on the wire. A released frame interrupts it: the late one of a handover, or that of a keeper
+// which gives way. released are the owners that have sent one.
+func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof announcer.Proof, released []leasestate.Before, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	interrupt := func() { cancel(nil) }
+	var listening sync.WaitGroup
+	var handedOver bool
+	var gaveWay string
+	if t.tenure.awaitsReleased(before) {
+		listening.Go(func() {
+			handedOver = t.awaitReleased(ctx, whileProving)
+			if handedOver {
+				interrupt()
+			}
+		})
+	}
+	if keepers := t.keepers(before); len(keepers) > 0 {
+		listening.Go(func() {
+			gaveWay = t.askToGiveWay(ctx, keepers)
+			interrupt()
+		})
+	}
+	c := announcer.ProofConfig{
+		Addr: t.vip.Config().Addr(), Source: t.vip.segment.source(), Owners: t.vip.segment.hostsOf(before), Witnesses: t.vip.segment.witnesses(""),
+		Timeout: t.ttlOf(before), Waiting: func(w announcer.ProofWait) { t.vip.waiting.begin(proofWait(w, before)) },
+	}
+	if mac := t.tenure.strangerMAC(before); mac != nil {
+		c.Strangers = []net.HardwareAddr{mac}
+		// After a first claim the record is that of an owner that served, whose proof has found all unknown hosts silent.
+		c.Recheck = t.tenure.previous.State == leasestate.RecordContested && t.tenure.stranger.Tries == 0
+	}
+	listening.Go(func() { cancel(t.awaitNewWitness(ctx, c.Witnesses)) })
+	proof, err = t.vip.Link().Wire.Prove(ctx, c)
+	interrupt()
+	listening.Wait()
+	for _, b := range before {
+		if (handedOver && b.Node == t.tenure.previous.From) || (gaveWay != "" && b.Keep == gaveWay) {
+			released = append(released, b)
+		}
+	}
+	return proof, released, err
+}
+
+// errNewWitness ends a proof, so that the next one has another witness.
+var errNewWitness = errors.New("a member has joined")
+
+// awaitNewWitness returns errNewWitness if a member joins while the proof waits for a witness, or nil when ctx ends.
+func (t *takeover) awaitNewWitness(ctx context.Context, had announcer.Witnesses) error {
+	poll := time.NewTicker(waitInterval) // not a timer for each poll: a cold start has thousands of proofs
+	defer poll.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-poll.C:
+		}
+		if t.vip.waiting.holder() == waitWitness && len(t.vip.segment.witnesses("").Others) > len(had.Others) {
+			return errNewWitness
+		}
+	}
+}
+
+// keepers returns those of the previous owners, other than this host, that may keep the address.
+func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {
+	return slices.DeleteFunc(slices.Clone(before), func(b leasestate.Before) bool { return b.Keep == "" || b.Node == t.vip.env.locks.Node() })
+}
+
+// askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only while the address answers
+// the proof. Under max_arp_rate even the first ready waits for such an answer, because it uses up a frame that the proof
+// needs. It returns the nonce of the first owner that answers with released, or an empty string when ctx ends.
+func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before) string {
+	addr := t.vip.Config().Addr()
+	frames, answers := t.vip.Link().Wire.Handover(addr), t.vip.Link().Wire.Listen(addr) // the VIP's own are in use by the proof
+	defer frames.Close()
+	defer answers.Close()
+	for ask := t.vip.env.MaxARPRate == 0; ctx.Err() == nil; {
+		for _, b := range keepers {
+			mac := peer.DecodeOwner(b.Owner).InterfaceMAC()
+			ready, released := keepNonces(b.Keep)
+			if ask {
+				// The owner must not unbind an address that this host could not bind.
+				if t.hold.Confirm(ctx, t.hold.Now()-longestGap/2) != nil {
+					return ""
+				}
+				t.vip.segment.sendReady(ctx, mac, ready)
+			}
+			if frames.AwaitReleased(ctx, mac, released, readyInterval/time.Duration(len(keepers))) {
+				return b.Keep
+			}
+		}
+		select {
+		case <-answers.Claims():
+			ask = t.vip.waiting.holder() == waitKeeper
+		default:
+			ask = false
+		}
+	}
+	return ""
+}

@@ -1,0 +1,330 @@
+package vip
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+var (
+	memberMAC = net.HardwareAddr{2, 0, 0, 0, 0, 0x33} // of h3
+	victimMAC = net.HardwareAddr{2, 0, 0, 0, 0, 2}    // of h2
+)
+
+// takenFromH2 returns the facts of a lock that was taken from h2, which was heard last
+// a second before.
+func takenFromH2(f *fakeVIP) tenure {
+	t := crashed
+	t.victim = &victim{
+		node: "h2", host: announcer.Host{MACs: []net.HardwareAddr{victimMAC}}, sure: true,
+		dead: hostwatch.Dead{Session: "s2", Since: time.Now().Add(-time.Second), Found: time.Now(), Silent: new(latest.Latest[time.Time])},
+	}
+	missesNow(t.victim)
+	return t
+}
+
+// missLasts is how long a miss of the host check counts in these tests.
+const missLasts = 50 * time.Millisecond
+
+// missesNow lets the host check miss the host.
+func missesNow(v *victim) { v.dead.Silent.Set(time.Now().Add(missLasts)) }
+
+// An address that was taken from a dead host is bound at once, unless anything is open.
+func TestTakenFromADeadHost(t *testing.T) {
+	proof := "prove 02:00:00:00:00:02 for 15s"
+	for name, test := range map[string]struct {
+		change func(*fakeVIP, *victim)
+		calls  []string
+	}{
+		"certainly dead":     {func(*fakeVIP, *victim) {}, nil},
+		"not sure":           {func(_ *fakeVIP, v *victim) { v.sure = false }, []string{proof}},
+		"heard meanwhile":    {func(f *fakeVIP, _ *victim) { f.HeardAt = time.Now() }, []string{proof}},
+		"heard, then bound":  {func(f *fakeVIP, _ *victim) { f.onConfirm = func() { f.HeardAt = time.Now() } }, []string{"confirm", proof}},
+		"heard before death": {func(f *fakeVIP, v *victim) { f.HeardAt = v.dead.Since }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				facts := takenFromH2(f)
+				if name == "heard, then bound" {
+					f.uncertain.Store(true)
+				}
+				test.change(f, facts.victim)
+				assert.Equal(t, holdEnded, f.serve(t, facts, stopAtOnce).how)
+				assert.Equal(t, with(test.calls, bindsAndReleases), f.recorded())
+			})
+		})
+	}
+}
+
+// A host that comes back says nothing by itself. Silence counts only while the host check asks it, which
+// it does not while this process is paused.
+func TestPausedDuringATake(t *testing.T) {
+	const pause = 230 * time.Millisecond
+	proof := "prove 02:00:00:00:00:02 for 15s"
+	for name, test := range map[string]struct {
+		then  func(*fakeVIP, *victim)
+		calls []string
+	}{
+		"missed again": {func(_ *fakeVIP, v *victim) { missesNow(v) }, nil},
+		"back":         {func(f *fakeVIP, v *victim) { f.HeardAt = time.Now(); v.dead.Silent.Set(time.Time{}) }, []string{proof}},
+		"no miss":      {func(*fakeVIP, *victim) { time.Sleep(missTimeout) }, []string{proof}},
+	} {
+		for moment, paused := range map[string]func(*fakeVIP) (calls []string){
+			"with the write": func(*fakeVIP) []string {
+				time.Sleep(pause)
+				return nil
+			},
+			"before binding": func(f *fakeVIP) []string {
+				f.uncertain.Store(true)
+				f.onConfirm = func() { time.Sleep(pause) }
+				return []string{"confirm"}
+			},
+		} {
+			t.Run(moment+"/"+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := newFakeVIP(nil)
+					facts := takenFromH2(f)
+					before := paused(f)
+					f.serve(t, facts, func(stop stopper) {
+						time.Sleep(2 * pause)
+						synctest.Wait()
+						assert.Equal(t, before, f.recorded(), "nothing is bound yet")
+						test.then(f, facts.victim)
+						synctest.Wait()
+						stop(stopped)
+					})
+					assert.Equal(t, slices.Concat(before, test.calls, bindsAndReleases), f.recorded())
+				})
+			})
+		}
+	}
+}
+
+// The steals of hundreds of locks make timers late, and so delay the next miss.
+func TestManyTakeoversOutwaitALateMiss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		victim := takenFromH2(f).victim
+		time.Sleep(2 * missLasts)
+		const takeovers = 800
+		var gaveUp atomic.Int64
+		var ended sync.WaitGroup
+		for range takeovers {
+			ended.Go(func() {
+				if !(&takeover{vip: f.vip, tenure: &tenure{victim: victim}}).awaitMiss(t.Context()) {
+					gaveUp.Add(1)
+				}
+			})
+		}
+		time.Sleep(missTimeout + 200*time.Millisecond)
+		missesNow(victim)
+		ended.Wait()
+		assert.Positive(t, gaveUp.Load(), "no miss may ever come")
+		assert.Less(t, gaveUp.Load(), int64(takeovers/10))
+	})
+}
+
+func TestWhomALockWasTakenFrom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.vip.SetDead(&hostwatch.Dead{Session: "s2"})
+		assert.Equal(t, "s2", f.contender.last().Dead)
+		held := &lease.Held{Previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2", Session: "s2"}, TookFrom: "h2", Answered: true, Before: crashed.before}
+		stolen := func() *victim { return victimOf(held, fixture.OwnerHost, f.vip.dead.Load()) }
+		assert.True(t, stolen().sure)
+		assert.False(t, victimOf(held, peer.Owner{}, f.vip.dead.Load()).sure, "a successor has not described its host")
+		held.Before = []leasestate.Before{h2, h3}
+		assert.False(t, stolen().sure, "somebody else was before")
+		held.Before, held.Answered = crashed.before, false
+		assert.False(t, stolen().sure, "another try may have been answered")
+		held.Answered, held.Previous.Session = true, "s3"
+		assert.False(t, stolen().sure, "the host of another session is dead")
+		f.vip.SetDead(nil)
+		assert.Empty(t, f.contender.last().Dead)
+	})
+}
+
+// A previous owner that was only silent is back, and claims the address until it hears
+// the new owner.
+func TestAPreviousOwnerIsBack(t *testing.T) {
+	for name, facts := range map[string]func(*fakeVIP) tenure{
+		"taken from it":     takenFromH2,
+		"silence was proof": func(f *fakeVIP) tenure { f.Proof.By = announcer.ProvedByWitness; return crashed },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				f.serve(t, facts(f), func(stop stopper) {
+					before := len(f.recorded())
+					f.claim(victimMAC)
+					assert.Equal(t, []string{"confirm", "announce again"}, f.recorded()[before:])
+					f.vip.OnHostHeard()
+					synctest.Wait()
+					assert.Equal(t, []string{"announce again"}, f.recorded()[before+2:])
+					stop(stopped)
+				})
+			})
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				o := f.serve(t, facts(f), func(stopper) {
+					time.Sleep(f.vip.Config().DeadMan + time.Second)
+					f.vip.OnHostHeard()
+					synctest.Wait()
+					assert.NotContains(t, f.recorded(), "announce again")
+					f.claim(victimMAC)
+					assert.Contains(t, f.recorded(), "announce again", "its machine may have been paused, and the lifetime with it")
+					time.Sleep(f.vip.Config().DeadMan + time.Second)
+					f.claim(victimMAC)
+				})
+				assert.Equal(t, conflict, o.how, "its lifetime has ended by then")
+			})
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				o := f.serve(t, facts(f), func(stopper) {
+					f.lost.Store(true)
+					f.claim(victimMAC)
+				})
+				assert.Equal(t, holdEnded, o.how, "the lock is its own again")
+				assert.NotContains(t, f.recorded(), "announce again")
+			})
+		})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		o := f.serve(t, crashed, func(stopper) { f.claim(victimMAC) })
+		assert.Equal(t, conflict, o.how, "it has proved its release")
+	})
+}
+
+var memberGateway = netip.MustParseAddr("10.0.0.254")
+
+// withMembers lets Consul show the member h3 and its MAC.
+func withMembers(f *fakeVIP) { f.keys = fixture.OwnedBy(fixture.OwnerHost, "s2", 5) }
+
+// onMembersSegment gives this host an address beside the member h3, and a gateway.
+func onMembersSegment(f *fakeVIP) {
+	withMembers(f)
+	f.vip.Link().SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: memberGateway})
+}
+
+// A claim of a member is one of the next owner, or a conflict, and only Consul knows.
+func TestClaimOfAMember(t *testing.T) {
+	for name, test := range map[string]struct {
+		lost   bool
+		policy config.OnConflict
+		want   how
+	}{
+		"lock taken":         {true, config.ConflictExit, holdEnded},
+		"lock held":          {false, config.ConflictExit, conflict},
+		"lock held, defend":  {false, config.ConflictDefend, holdEnded},
+		"lock taken, defend": {true, config.ConflictDefend, holdEnded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(func(c *config.VIP) { c.OnConflict = test.policy })
+				withMembers(f)
+				f.lost.Store(test.lost)
+				o := f.serve(t, free, func(stop stopper) {
+					time.Sleep(time.Second)
+					f.claim(memberMAC)
+					assert.Equal(t, []string{"bind", "bound", "announce", "unbind", "confirm"}, f.recorded()[:5])
+					if test.want == holdEnded && !test.lost {
+						assert.Contains(t, f.recorded()[5:], "bind", "it is still ours")
+						stop(stopped)
+					}
+				})
+				assert.Equal(t, test.want, o.how)
+			})
+		})
+	}
+	t.Run("Consul silent", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			withMembers(f)
+			f.silent.Store(true)
+			o := f.serve(t, free, func(stop stopper) {
+				f.claim(memberMAC)
+				time.Sleep(10 * confirmTimeout)
+				assert.Equal(t, "confirm", f.recorded()[len(f.recorded())-1], "unbound until Consul answers")
+				stop(lease.End{Kind: lease.Taken, Reason: errTest})
+			})
+			assert.Equal(t, holdEnded, o.how)
+			require.NoError(t, f.vip.exit(lease.End{Kind: lease.Taken, Reason: errTest}, o), "no exit")
+		})
+	})
+}
+
+// A broadcast may overtake an answer of the owner that hands over.
+func TestAnswerAfterReleased(t *testing.T) {
+	for late, want := range map[time.Duration]how{lateAnswer - 1: holdEnded, lateAnswer: conflict} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			f.ReleasedAt = time.Now()
+			o := f.serve(t, transferred, func(stop stopper) {
+				time.Sleep(late)
+				f.claim(victimMAC)
+				if want == holdEnded {
+					stop(stopped)
+				}
+			})
+			assert.Equal(t, want, o.how)
+		})
+	}
+}
+
+// An owner that hears nobody gives the address up until Consul confirms the lock.
+func TestIsolation(t *testing.T) {
+	run := func(prepare func(*fakeVIP), want []string) {
+		t.Helper()
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			onMembersSegment(f)
+			prepare(f)
+			f.serve(t, free, func(stop stopper) {
+				time.Sleep(refreshInterval + confirmTimeout + time.Millisecond)
+				synctest.Wait()
+				got := f.recorded()[3:]
+				assert.Equal(t, want, got[:min(len(got), len(want))])
+				assert.Equal(t, slices.Contains(want, "unbind"), slices.Contains(got, "unbind"))
+				f.silent.Store(false)
+				f.confirm()
+				time.Sleep(2 * refreshInterval)
+				synctest.Wait()
+				assert.NotContains(t, f.recorded()[len(f.recorded())-1], "unbind", "bound again")
+				stop(stopped)
+			})
+		})
+	}
+	run(func(f *fakeVIP) { f.silent.Store(true) }, []string{"ask the witnesses", "confirm", "unbind"})
+	run(func(f *fakeVIP) { f.silent.Store(true); f.WitnessAnswers = true }, []string{"ask the witnesses"})
+	run(func(*fakeVIP) {}, []string{"ask the witnesses", "confirm"})
+	run(func(f *fakeVIP) { f.silent.Store(true); f.HeardAt = time.Now().Add(time.Hour) }, []string{})
+	run(func(f *fakeVIP) { // the wire returns while the owner waits for Consul
+		f.silent.Store(true)
+		returns := time.Now().Add(refreshInterval + confirmTimeout/2)
+		f.OnLastHeard = func() {
+			if time.Now().After(returns) {
+				f.HeardAt = time.Now()
+			}
+		}
+	}, []string{"ask the witnesses", "confirm"})
+}

@@ -1,0 +1,257 @@
+// Package vip runs one floating address on this host, from standby to release.
+//
+// [VIP.Run] is a loop around lease's Hold, in one goroutine that the agent starts and joins. Each tenure is
+// a straight line, so that the unbind always precedes the release of the lock:
+//
+//	standby -> acquired (type takeover) -> active -> releasing (type active) -> standby
+//
+// The address gets into the kernel only through [binding.put], which demands a permit: the lock, a kept hold or a bid.
+//
+// The first tenure may be the previous process's. It then goes on with the address that it finds bound, or ends: see [VIP.adopt].
+//
+// With on_outage = "keep", a tenure that an outage ends passes its binding to a keeper. That goroutine serves
+// beside the next Hold, and Run joins it before the next tenure or its own end. A keeper starts and joins two more:
+// one probes for rivals, and one waits for ready. The takeover, the active tenure and the keeper use the same parts of
+// the VIP: segment for the other hosts, fitness for this one, and events for hooks, metrics and history.
+//
+// With reset_connections, each release starts a resetter. Run joins it before the next bind or its own end. Each bind
+// starts a goroutine that prompts this host's own clients, and that ends with the announcements.
+//
+// With on_outage = "failover", Run also starts and joins a deputy, which may bind the address without the lock and
+// start a keeper for it. The deputy and a tenure exclude each other by a semaphore.
+//
+// A tenure runs its takeover on a borrowed stack (see package stack), and starts and joins these goroutines:
+//
+//   - One ends the takeover when the link goes down.
+//   - During a proof, one listens for a late released frame, one asks keepers to give way, and one looks for new witnesses.
+//   - The announcer stops before the unbind.
+//   - With on_outage = "keep", one waits for ready.
+//
+// The agent's loop calls the other exported methods, which never wait for Run. Hooks are posted without
+// blocking, after the kernel and the wire; only pre_release is awaited, by lease before a transfer.
+package vip
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/liveness"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+// VIP is one floating address on this node.
+type VIP struct {
+	// Set by New, never changed.
+	env       Env
+	log       hclog.Logger // each line has the address and the current state
+	contender Contender
+
+	state     stateLog
+	segment   segment
+	fitness   fitness
+	events    events
+	deputy    deputy
+	waiting   waiting
+	inherited inheritance
+
+	// Set by the agent's loop.
+	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change
+	dead     atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched
+	news     news                           // for the goroutine that serves the address
+	keepable bool                           // the address counts in Env.keepable
+
+	// Written by the goroutine that serves the address, read by any.
+	tenure    atomic.Pointer[tenure]  // nil unless the lock is held
+	binding   atomic.Pointer[binding] // the latest; nil until the address was bound
+	keepNonce atomic.Pointer[string]  // the keeper's; nil unless the address is served without the lock
+
+	// Owned by the goroutine of Run.
+	alive    *liveness.Loop // its watchdog
+	handover link.Handover  // nil if the address is never bound
+
+	// Owned by the holder of deputy.mayBind.
+	keeper *keeper // nil unless one was started and not joined yet
+	resets resets
+
+	mu        sync.Mutex // held during contender.Set, so that the newest description wins; guards the following field
+	withdrawn bool       // Close was called
+}
+
+// New contends for the lock of an address until [VIP.Close]. foreign is nil unless another program has bound the
+// address, which makes this host ineligible.
+func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
+	v := &VIP{env: env, waiting: waiting{all: env.Waits}, news: news{wake: latest.NewWake()}}
+	v.settings.Store(&cfg)
+	v.log = env.log.With("vip", cfg.Addr().String(), "state", &v.state)
+	v.state = stateLog{vip: cfg.Addr().String(), log: v.log, history: env.transitions, waits: env.Waits}
+	v.segment = segment{config: v.Config, link: l, log: v.log, locks: env.locks, kernel: env.kernel, capped: env.MaxARPRate > 0}
+	v.fitness = fitness{config: v.Config, link: l, log: v.log, kernel: env.kernel, holdsLock: v.holdsLock, changed: v.Update, foreign: foreign}
+	v.events = events{
+		config: v.Config, link: l, locks: env.locks, hooks: env.hooks, recorder: env.Recorder,
+		fitness: &v.fitness, waiting: &v.waiting, changed: v.Update,
+	}
+	v.resets = resets{
+		config: v.Config, link: l, log: v.log, locks: env.locks, kernel: env.kernel, hooks: env.hooks,
+		connections: env.Connections, maxARPRate: env.MaxARPRate, pace: env.resetPace,
+	}
+	v.deputy = deputy{vip: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1), reannounce: latest.NewWake()}
+	if cfg.Checked() {
+		v.fitness.unknown = ErrNotChecked
+	}
+	v.setKeepable(cfg.KeepOnOutage)
+	if foreign != nil {
+		v.log.Error("another program of this host has bound the address", "error", foreign)
+	}
+	v.contender = env.locks.Contend(v.lock())
+	return v
+}
+
+// Close ends the contention. Call it after Run has returned.
+func (v *VIP) Close() {
+	v.setKeepable(false)
+	v.fitness.close()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.withdrawn = true
+	v.contender.Close()
+}
+
+// Config returns the current configuration.
+func (v *VIP) Config() *config.VIP { return v.settings.Load() }
+
+func (v *VIP) holdsLock() bool { return v.tenure.Load() != nil }
+
+// newBinding returns the address's binding, which is not in the kernel yet. now is a clock that counts a suspend.
+func (v *VIP) newBinding(now func() time.Duration) *binding {
+	return &binding{kernel: v.env.kernel, ifindex: v.Link().Index, prefix: v.Config().Prefix, now: now}
+}
+
+// Link returns the link that the address belongs on.
+func (v *VIP) Link() *link.Link { return v.segment.link }
+
+// Change replaces the configuration by one with the same prefix and interface, and sets the results of its checks.
+// Both change in one step. Otherwise a new when_none_fit could release the address because of a check that is no longer
+// required. Only the loop calls it.
+func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
+	before := v.Config()
+	v.settings.Store(&cfg)
+	v.setKeepable(cfg.KeepOnOutage)
+	v.Require(unfit, unknown)
+	if cfg.Priority != before.Priority || cfg.PreemptDelay != before.PreemptDelay || cfg.WhenNoneFit != before.WhenNoneFit ||
+		cfg.KeepOnOutage != before.KeepOnOutage || cfg.FailoverOnOutage != before.FailoverOnOutage ||
+		cfg.Takeover != before.Takeover || cfg.Group != before.Group {
+		v.Update()
+	}
+}
+
+// setKeepable counts this address among those for which the process outlives an outage. A standby counts too: a
+// new process would not know of the outage, and would acquire the locks of addresses that other hosts keep.
+func (v *VIP) setKeepable(may bool) {
+	switch {
+	case may && !v.keepable:
+		v.env.keepable.Add(1)
+	case v.keepable && !may:
+		v.env.keepable.Add(-1)
+	}
+	v.keepable = may
+}
+
+// Require sets the results of the required checks, and runs the fit or unfit hooks. Only the loop calls it.
+func (v *VIP) Require(unfit, unknown error) {
+	v.fitness.setChecks(unfit, unknown)
+	v.events.checksChanged(unfit, unknown)
+}
+
+// SetDead reports that the owner's host is dead, or with nil that it is not. Only the loop calls it.
+func (v *VIP) SetDead(d *hostwatch.Dead) {
+	before := v.dead.Swap(d)
+	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.Overtaken != d.Overtaken)) {
+		v.Update()
+		v.env.Waits.Invalidate()
+	}
+}
+
+// Watched returns the member that serves the address without the keys showing it, or an empty string. mac is the one
+// that it uses, or nil.
+func (v *VIP) Watched() (node string, mac net.HardwareAddr) {
+	if d := v.deputy.protocol.Load(); d != nil {
+		return d.Watched()
+	}
+	return "", nil
+}
+
+// OnHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
+func (v *VIP) OnHostHeard() { v.news.set(hostHeard) }
+
+// OnRemoved reports that the kernel has removed the address from an interface. Only the loop calls it.
+func (v *VIP) OnRemoved(ifindex int) {
+	if v.Link().Index == ifindex {
+		v.news.set(mayBeRemoved)
+	}
+	if v.fitness.isForeign() {
+		v.fitness.recheckForeign()
+	}
+}
+
+// OnForeign reports that another program has bound the address. An owner then reads the kernel itself, and a
+// takeover finds out when its bind fails. Only the loop calls it.
+func (v *VIP) OnForeign() {
+	v.news.set(mayBeForeign)
+	if v.state.is(stateStandby) {
+		v.fitness.recheckForeign()
+	}
+}
+
+// Update passes the current description of the lock to the contender. Any goroutine may call it; it never blocks.
+func (v *VIP) Update() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !v.withdrawn {
+		v.contender.Set(v.lock())
+	}
+	v.news.wake.Set()
+	v.deputy.update()
+}
+
+// lock describes the lock to contend for, from the current configuration, link, fitness and hooks.
+func (v *VIP) lock() lease.Lock {
+	cfg := v.Config()
+	here, _ := v.Link().State()
+	l := lease.Lock{
+		Name:         cfg.Addr().String(),
+		Priority:     cfg.Priority,
+		Group:        cfg.Group,
+		Service:      cfg.Service,
+		PreemptDelay: cfg.PreemptDelay,
+		Owner:        v.env.process.On(v.Link().Name, here.Local, cfg.Addr()).Encode(),
+		Ineligible:   v.Ineligible(),
+		LinkDown:     !here.Usable,
+		Failing:      v.events.hookError(),
+		Logger:       v.log.Named("lease"),
+		Unbound:      cfg.Unbound,
+		Keep:         cfg.KeepOnOutage,
+		Strict:       cfg.Takeover == config.TakeoverStrict,
+		Kept:         v.events.stayed, // also without pre_release hooks, which a reload may have just removed
+	}
+	l.OwnerServes, l.MemberAnswers = v.segment.ownerServes, v.segment.memberAnswers
+	if nonce := v.keepNonce.Load(); nonce != nil {
+		l.Keeping = *nonce
+	}
+	v.deputy.describe(&l)
+	if d := v.dead.Load(); d != nil {
+		l.Dead, l.Overtaken = d.Session, d.Overtaken
+	}
+	l.UnfitIneligible, l.Unfit = v.fitness.unfit()
+	if timeout := v.env.hooks.Timeout(config.HookPreRelease, cfg.Addr()); timeout > 0 {
+		l.Prepare, l.PrepareTimeout = v.events.prepare, timeout
+	}
+	return l
+}

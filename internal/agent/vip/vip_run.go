@@ -1,0 +1,179 @@
+package vip
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/stack"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+// Run runs the address until ctx ends, and then returns nil. An error ends the process.
+func (v *VIP) Run(ctx context.Context) error {
+	v.alive = v.env.loops.Add("vip " + v.Config().Addr().String())
+	defer v.alive.End()
+	defer v.resets.drainAtEnd(ctx)()
+	switch missing := v.Link().Missing; {
+	case v.Config().Unbound:
+		return v.contend(ctx, v.runUnbound)
+	case missing != nil: // this host is ineligible, but must pass on a lock that is transferred to it
+		return v.contend(ctx, func(context.Context, *tenure) outcome { return outcome{how: linkDown, err: missing} })
+	}
+	v.handover = v.Link().Wire.Handover(v.Config().Addr())
+	defer v.handover.Close()
+	return v.contend(ctx, v.runTenure)
+}
+
+// contend holds the lock again and again, and calls run for each tenure.
+func (v *VIP) contend(ctx context.Context, run func(context.Context, *tenure) outcome) (err error) {
+	defer func() { v.endKeeper(cmp.Or(err, context.Cause(ctx))) }()
+	defer func() { _ = v.dropLeftover() }()
+	if v.handover != nil {
+		defer v.deputy.run(ctx)()
+	}
+	stack.Borrow(func() { v.state.enter(stateStandby, "started") })
+	v.awaitLegacy(ctx)
+	for {
+		var t *tenure
+		var own outcome
+		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
+			t = newTenure(held, v.dead.Load())
+			if held.Inherited {
+				own = v.adopt(ctx, t, held.Continued)
+			}
+			if !own.done() {
+				own = run(ctx, t)
+			}
+			return own.left()
+		})
+		switch end.Kind {
+		case lease.Stopped:
+			return nil
+		case lease.SteppedDown: // Hold has tried to release the lock until it succeeded or the session ended
+			end.Outage = t.hold.Outage() || t.hold.Remaining() <= 0
+		}
+		if t != nil && v.deputy.mode().failsOver() && (own.how == cannotKeep || !t.hold.Certain()) {
+			end.Outage = true // this host may have slept through an outage, in which another member stood in
+		}
+		if err := v.exit(end, own); err != nil {
+			return err
+		}
+		v.Update() // a silent link becomes a dead end sooner for a standby than for an owner
+		if own.how != kept && !v.Keeping() {
+			v.state.enter(stateStandby, end.Reason.Error())
+		}
+	}
+}
+
+// runTenure runs one tenure. It returns after the unbind, and only then is the lock released. In a handover the lock
+// is transferred first, and the released frame follows the unbind.
+func (v *VIP) runTenure(ctx context.Context, t *tenure) outcome {
+	v.tenure.Store(t)
+	defer v.tenure.Store(nil)
+	defer v.waiting.begin("")
+	v.deputy.mayBind <- struct{}{}
+	defer func() { <-v.deputy.mayBind }()
+	var a *active
+	var o outcome
+	stack.Borrow(func() { a, o = (&takeover{vip: v, tenure: t, hold: t.hold}).run(ctx) })
+	if o.done() {
+		return o
+	}
+	defer a.listener.Close()
+	defer v.alive.Wait()
+	o = a.run(ctx)
+	if a.passToKeeper(o, v.deputy.mode()) {
+		return outcome{how: kept, unclean: true}
+	}
+	return a.release(ctx, o)
+}
+
+// runUnbound is runTenure for bind = false: hooks attach the address, for example through a cloud API. No kernel
+// should have it, so there is no proof. The record says so, for a later owner that binds it.
+func (v *VIP) runUnbound(ctx context.Context, t *tenure) outcome {
+	v.tenure.Store(t)
+	defer v.tenure.Store(nil)
+	v.state.enter(stateAcquired, "lock acquired", t.fields()...)
+	t.hold.Bound(t.commit)
+	v.state.enter(stateActive, "lock held")
+	v.events.acquired(t, freed{}, "lock acquired")
+	<-ctx.Done()
+	end, o := t.hold.Ended(), outcome{how: holdEnded}
+	v.state.enter(stateReleasing, end.Reason.Error())
+	v.events.left(o, end, unbinding{paused: !t.hold.Certain()})
+	return o
+}
+
+// startKeeper starts the goroutine of a keeper, which closes the listener.
+func (v *VIP) startKeeper(k *keeper, listener link.Listener) {
+	var ctx context.Context
+	ctx, k.cancel = context.WithCancelCause(context.Background())
+	v.keeper = k
+	v.keepNonce.Store(&k.nonce)
+	if k.lastHold == nil {
+		v.deputy.afterBind()
+	}
+	v.Update()
+	k.done.Go(func() {
+		defer listener.Close()
+		if o := k.run(ctx, listener); !errors.Is(o.err, errResumed) {
+			k.prepareStop(o, v.deputy.mode())
+			k.release(o)
+		}
+	})
+}
+
+// endKeeper ends and joins the keeper, if there is one. After errResumed it returns the binding, if the address is still bound.
+func (v *VIP) endKeeper(reason error) *binding {
+	k := v.keeper
+	if k == nil {
+		return nil
+	}
+	k.cancel(reason)
+	k.done.Wait()
+	v.keeper = nil
+	if k.binding.expiry() == 0 {
+		return nil
+	}
+	return k.binding
+}
+
+// exit returns the error that ends the process after a hold, or nil to return to standby. own is the tenure's outcome.
+func (v *VIP) exit(end lease.End, own outcome) error {
+	err := v.exitBecause(end, own)
+	if err != nil {
+		v.log.Error("exiting because of this address", "reason", err)
+	}
+	return err
+}
+
+func (v *VIP) exitBecause(end lease.End, own outcome) error {
+	if end.Outage && (own.how == kept || v.env.keepable.Load() > 0) {
+		return nil // an exit would take the kept addresses along, and no other host could serve them
+	}
+	switch end.Kind {
+	case lease.SessionLost:
+		return end.Reason
+	case lease.LockLost:
+		return v.exitOnLoss(end.Reason)
+	case lease.SteppedDown:
+		switch own.how {
+		case addressLost:
+			return v.exitOnLoss(own.err)
+		case conflict, failed:
+			return own.err
+		}
+	}
+	return nil
+}
+
+// exitOnLoss returns reason unless on_loss keeps the process.
+func (v *VIP) exitOnLoss(reason error) error {
+	if v.Config().OnLoss == config.LossContend {
+		return nil
+	}
+	return reason
+}

@@ -1,0 +1,92 @@
+package vip
+
+import (
+	"cmp"
+
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+)
+
+// Serving reports whether this host serves the address at this moment.
+func (v *VIP) Serving() bool {
+	if v.Config().Unbound {
+		return v.state.is(stateActive)
+	}
+	b := v.binding.Load()
+	return b != nil && b.inKernel()
+}
+
+// Keeping reports whether this host serves the address without its lock.
+func (v *VIP) Keeping() bool { return v.keepNonce.Load() != nil }
+
+// Ineligible returns why this host could not serve the address now, or nil.
+func (v *VIP) Ineligible() error { return v.fitness.unable() }
+
+// Status describes the address on this host. Any goroutine may call it.
+func (v *VIP) Status() status.Address {
+	cfg := v.Config()
+	s := status.Address{
+		VIP: cfg.Addr().String(), Group: cfg.Group, Service: cfg.Service, Pool: cfg.Pool,
+		Interface: v.Link().Name, Require: cfg.Require, Failing: printable.Error(v.events.hookError()), Serving: v.Serving(),
+		Announcements: v.segment.announcements.Load(), Conflicts: v.events.conflicts.Load(), Rebinds: v.events.rebinds.Load(),
+	}
+	for reason := range s.Transitions {
+		s.Transitions[reason] = v.events.transitions[reason].Load()
+	}
+	if last := v.state.last.Load(); last != nil {
+		s.State, s.Since, s.Reason = last.To, &last.Time, last.Reason
+	}
+	if t := v.tenure.Load(); t != nil {
+		s.HoldLeft = status.Left(t.hold.Remaining())
+		if t.adopted && s.State == string(stateActive) {
+			s.Since = cmp.Or(t.previous.Since, s.Since)
+		}
+	}
+	if b := v.binding.Load(); b != nil && b.inKernel() {
+		s.Keeping, s.LifetimeLeft = v.Keeping(), status.Left(b.expiry()-b.now())
+	}
+	if left := v.fitness.backOffLeft(); left > 0 {
+		s.BackoffLeft = status.Left(left)
+	}
+	if w := v.waiting.shown.Load(); w != nil {
+		s.Waiting, s.WaitingSince = string(w.reason), &w.since
+	}
+	v.addFitness(&s)
+	return s
+}
+
+// addFitness adds whether this host can serve the address. It has the same sources as [VIP.lock], so that the
+// status agrees with the member key.
+func (v *VIP) addFitness(s *status.Address) {
+	why := v.fitness.ineligible()
+	_, unfit := v.fitness.unfit()
+	s.Eligible, s.Ineligible = why == nil, printable.Error(why)
+	switch _, unknown := v.fitness.checks(); {
+	case unfit != nil:
+		s.Fitness, s.Unfit = status.NotFit, unfit.Error()
+	case !v.Config().Checked():
+	case unknown != nil:
+		s.Fitness = status.FitnessUnknown
+	default:
+		s.Fitness = status.Fit
+	}
+}
+
+// waitsFor returns what the address waits for at this moment.
+func (v *VIP) waitsFor(connected bool) wait {
+	switch mode := v.deputy.mode(); {
+	case v.Keeping():
+		return ""
+	case v.holdsLock():
+		return v.waiting.holder()
+	case mode.failsOver() && mode.deputy.ServedElsewhere():
+		return ""
+	}
+	s := standby{node: v.env.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.fitness.ineligible() != nil}
+	s.leftAlone = v.contender.Waiting()
+	if d := v.dead.Load(); d != nil {
+		s.dead = d.Session
+	}
+	keys, _ := v.env.locks.State()
+	return s.waitsFor(keys, v.Config().Addr().String())
+}

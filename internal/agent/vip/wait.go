@@ -1,0 +1,202 @@
+package vip
+
+import (
+	"iter"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// wait says why this host does not serve an address that may be down. It is empty if there is nothing to wait for.
+type wait string
+
+// The waits of the lock's holder.
+const (
+	waitLink         wait = "the link is not up"
+	waitReleased     wait = "the previous owner has not sent released"
+	waitTTL          wait = "the previous owner's TTL has not passed"
+	waitMiss         wait = "the host check has not confirmed that the previous owner is dead"
+	waitProof        wait = "the proof of release is not complete"
+	waitWitness      wait = "the previous owner is silent, but no witness answers"
+	waitBudget       wait = "max_arp_rate delays the proof of release"
+	waitRelease      wait = "another host still answers for the address"
+	waitKeeper       wait = "the previous owner keeps the address, and has not given way"
+	waitMember       wait = "another member serves the address without the lock"
+	waitConfirmation wait = "Consul has not confirmed the lock"
+	waitKernel       wait = "the kernel has not bound the address"
+	waitAnnouncement wait = "max_arp_rate delays the first announcement"
+	waitHooks        wait = "the acquired hooks have not succeeded"
+)
+
+// The waits of a standby.
+const (
+	waitConsul     wait = "Consul does not answer, or has created no session"
+	waitDeadOwner  wait = "the owner's host does not answer, but still has the lock"
+	waitSuccessor  wait = "the successor has not taken over"
+	waitBackOff    wait = "the lock is free, and this host backs off after a failure"
+	waitIneligible wait = "the lock is free, and this host is not eligible"
+	waitFreeLock   wait = "the lock is free, and no member has acquired it yet"
+)
+
+const (
+	// longWait is how long a wait lasts before the log and the status show it.
+	longWait = time.Second
+	// waitInterval is how often the waits are checked while there are any.
+	waitInterval = 250 * time.Millisecond
+	// intervalPerAddress lengthens that interval for thousands of addresses. A check visits them all, and they wait
+	// when the CPU is scarce, as in a cold start.
+	intervalPerAddress = 400 * time.Microsecond
+)
+
+// Waits reports the addresses that wait for long. Its timer runs only after a change, and while an address waits.
+type Waits struct {
+	timer     *time.Timer
+	armed     atomic.Bool
+	addresses atomic.Int64 // at the latest check
+}
+
+func newWaits() *Waits {
+	w := &Waits{timer: time.NewTimer(waitInterval)}
+	w.timer.Stop()
+	return w
+}
+
+// Invalidate schedules a check, because a wait may have begun. Any goroutine may call it.
+func (w *Waits) Invalidate() {
+	if !w.armed.Swap(true) {
+		w.timer.Reset(max(waitInterval, time.Duration(w.addresses.Load())*intervalPerAddress))
+	}
+}
+
+// Due fires when [Waits.Check] has to be called.
+func (w *Waits) Due() <-chan time.Time { return w.timer.C }
+
+// Check logs and publishes the long waits. connected says that this process has a session, and that Consul answers.
+// Only the loop calls it.
+func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
+	w.armed.Store(false)
+	var addresses int64
+	for v := range vips {
+		addresses++
+		reason := v.waitsFor(connected)
+		if reason != "" {
+			w.Invalidate()
+		}
+		if lasted, first := v.waiting.note(reason, time.Now()); first {
+			v.log.Info("the address is waiting", "reason", string(reason), "waited", printable.Duration(lasted))
+		}
+	}
+	w.addresses.Store(addresses)
+}
+
+// proofWait converts the wait of a proof against these previous owners.
+func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
+	switch {
+	case w == announcer.WaitsForWitness:
+		return waitWitness
+	case w == announcer.WaitsForBudget:
+		return waitBudget
+	case w != announcer.WaitsForRelease:
+		return waitProof
+	case slices.ContainsFunc(before, func(b leasestate.Before) bool { return b.Keep != "" }):
+		return waitKeeper
+	}
+	return waitRelease
+}
+
+// standby is what a host without the lock knows beside the keys.
+type standby struct {
+	node                            string
+	dead                            string // the session of an owner whose host does not answer
+	leftAlone                       string // why this host does not acquire the free lock: a keeper will, or there was a conflict
+	connected, backsOff, ineligible bool
+}
+
+// waitsFor returns why a lock has no owner that serves, as far as a standby knows. Another holder reports its own waits.
+func (s standby) waitsFor(keys *leasestate.State, name string) wait {
+	if keys == nil {
+		return waitConsul
+	}
+	l := keys.Locks[name]
+	_, owner := keys.Owner(name)
+	switch others := l.Session != "" && owner != s.node; {
+	case keys.Pin(name) == leasestate.Nobody, !keys.LockKnown(name):
+		return ""
+	case others && l.Session == s.dead:
+		return waitDeadOwner
+	case others && l.Record.State == leasestate.RecordHandover && l.Record.From == s.node:
+		return waitSuccessor
+	case others:
+		return ""
+	case !s.connected:
+		return waitConsul
+	case s.leftAlone != "":
+		return wait(s.leftAlone)
+	case s.backsOff:
+		return waitBackOff
+	case s.ineligible || keys.Ineligible(name, s.node) != nil:
+		return waitIneligible
+	}
+	return waitFreeLock
+}
+
+// waiting is the wait of one address.
+type waiting struct {
+	all   *Waits
+	step  atomic.Value              // the wait of the lock's holder
+	shown atomic.Pointer[shownWait] // nil unless the wait is long; set by the loop
+
+	// Owned by the loop.
+	since  time.Time // zero if the address does not wait
+	last   wait      // at the latest check
+	logged []wait    // the reasons that were logged during this wait
+}
+
+// shownWait is a long wait, for the status.
+type shownWait struct {
+	reason wait
+	since  time.Time
+}
+
+// begin notes what the lock's holder waits for from now on.
+func (w *waiting) begin(reason wait) {
+	if w.step.Swap(reason) != reason {
+		w.all.Invalidate()
+	}
+}
+
+// end ends the holder's wait, unless another one has replaced it.
+func (w *waiting) end(reason wait) { w.step.CompareAndSwap(reason, wait("")) }
+
+func (w *waiting) holder() wait {
+	reason, _ := w.step.Load().(wait)
+	return reason
+}
+
+// note takes the result of a check. first reports that the wait is long, and has not had this reason before.
+func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first bool) {
+	brief := reason != w.last && len(w.logged) > 0 // a new step may take only a moment, so wait for the next check
+	w.last = reason
+	switch {
+	case reason == "":
+		w.since, w.logged = time.Time{}, nil
+		w.shown.Store(nil)
+		return 0, false
+	case w.since.IsZero():
+		w.since = now.Add(-waitInterval) // when the check was scheduled
+	}
+	lasted = now.Sub(w.since)
+	if lasted < longWait || brief {
+		return lasted, false
+	}
+	w.shown.Store(&shownWait{reason, w.since})
+	first = !slices.Contains(w.logged, reason)
+	if first {
+		w.logged = append(w.logged, reason)
+	}
+	return lasted, first
+}

@@ -1,0 +1,71 @@
+package agent
+
+import (
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+const (
+	// kernelSlack is how late the kernel may remove an address after its lifetime: it looks at most once a
+	// second, and may have just removed another one.
+	kernelSlack = time.Second
+	// carrierReport is how late the kernel may report a lost carrier.
+	carrierReport = time.Second
+	// checkSlack is how long an ordinary takeover may last after a host check has found
+	// the owner dead.
+	checkSlack = 100 * time.Millisecond
+)
+
+// logWorstCases logs the longest outages that this configuration allows: for each
+// failure, the time until the address has left its owner, and the time until a
+// successor has bound it.
+func logWorstCases(log hclog.Logger, cfg *config.Config) {
+	ttl := cfg.Consul.SessionTTL
+	deadMan, proving, bound := time.Duration(0), announcer.LoneSilence, false
+	checking, slowest := true, time.Duration(0)
+	for _, v := range cfg.Settings() {
+		if v.Unbound { // Consul alone says who has it
+			checking = false
+			continue
+		}
+		deadMan, bound = max(deadMan, v.DeadMan), true
+		if v.Takeover == config.TakeoverStrict {
+			proving = ttl + announcer.LoneSilence
+		}
+		checking = checking && v.Takeover != config.TakeoverStrict && v.HostCheck.Misses > 0
+		slowest = max(slowest, v.HostCheck.Interval*time.Duration(v.HostCheck.Misses))
+	}
+	if cfg.MaxARPRate > 0 && bound {
+		proving, slowest = proving+logCapCost(log, cfg), slowest+cappedCheck
+	}
+	deadMan += kernelSlack
+	detected := cfg.Consul.CheckTTL
+	if detected == 0 {
+		detected = 2 * ttl // Consul ends a session at up to twice its TTL
+	}
+	worst := func(failure string, args ...any) {
+		log.Info("worst case", append([]any{"failure", failure}, args...)...)
+	}
+	if !bound { // where the addresses lead meanwhile is up to the hooks
+		worst("this process is killed or frozen", "taken_over_within", detected.String())
+		worst("this host dies, or cannot reach Consul's servers", "taken_over_within", (2 * ttl).String(), "usually", "some 6s, as Serf notices")
+		return
+	}
+	worst("this process is killed or frozen",
+		"address_gone_within", deadMan.String(), "taken_over_within", (max(detected, deadMan) + proving).String())
+	worst("this node cannot reach Consul's servers",
+		"address_gone_within", (ttl - lease.Margin).String(), "taken_over_within", (2*ttl + proving).String(),
+		"usually", "as soon as it is gone: Serf notices within seconds")
+	usually := "some 6s, as Serf notices"
+	if checking {
+		usually = "within " + (slowest + checkSlack).String() + ", as host_check notices"
+	}
+	worst("this host dies", "taken_over_within", (2*ttl + proving).String(), "usually", usually)
+	worst("the link loses its carrier", "address_gone_within", (carrierReport + link.CarrierDebounce).String())
+}

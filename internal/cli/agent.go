@@ -1,0 +1,162 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/internal/agent/saved"
+	"github.com/consul-vip/consul-vip/internal/cli/doctor"
+	"github.com/consul-vip/consul-vip/internal/system/daemon"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/operator"
+)
+
+type agentCommand struct{ stderr io.Writer }
+
+func (*agentCommand) Synopsis() string { return "Contend for the configured addresses and serve them" }
+
+func (c *agentCommand) Help() string {
+	fs, _, _ := c.flags(nil)
+	return help("agent [-config=FILE|DIR ...] [options]", `
+  Contends for the lock of every configured address. While it holds the lock of
+  an address, it binds and announces that address. It runs until SIGTERM or
+  SIGINT stops it. A lost lock, session or address, or an address conflict, also
+  ends it, and the scheduler must then start it again.
+
+  The CONSUL_VIP_... environment variables set the keys that the files omit:
+  CONSUL_VIP_LOG_LEVEL, CONSUL_VIP_CONSUL_PREFIX, and for every address
+  CONSUL_VIP_VIP_PRIORITY and others. If CONSUL_VIP_VIPS lists addresses, or
+  CONSUL_VIP_POOL ranges that services may ask for, the agent needs no file.
+
+  SIGHUP reloads the configuration and applies the changes. SIGUSR1 raises the
+  priority of every address on this node by one step, SIGUSR2 lowers it by one
+  step, until the agent stops.
+
+  With RESTART_KILL_SIGNAL=SIGINT in the environment, SIGINT announces a restart:
+  the agent exits with 0, and leaves its addresses bound for the next process.
+
+  Exit codes: 0 stopped, 1 failure, 2 usage, 3 configuration, 4 lock, session
+  or address lost, 5 address conflict.`, fs)
+}
+
+func (c *agentCommand) flags(out io.Writer) (*flag.FlagSet, *paths, *consul.Flags) {
+	var (
+		fs    = flagSet("agent", out)
+		files paths
+		flags consul.Flags
+	)
+	fs.Var(&files, "config", "configuration `file`, or a directory with *.hcl files; may be repeated")
+	flags.Register(fs)
+	return fs, &files, &flags
+}
+
+func (c *agentCommand) Run(args []string) int {
+	caught, restore := catchSignals()
+	defer restore()
+	fs, files, flags := c.flags(c.stderr)
+	if err := parse(fs, args); err != nil {
+		return exitCode(err)
+	}
+	if len(*files) == 0 && !addressesInEnvironment() {
+		return report(c.stderr, usageError("agent needs -config=FILE|DIR, or addresses in "+config.VIPsVariable))
+	}
+	if err := noArguments(fs, fs.Args()); err != nil {
+		return report(c.stderr, err)
+	}
+	cfg, err := config.Load(os.Environ(), *files...)
+	if err != nil {
+		return report(c.stderr, err)
+	}
+	log, stderr, closeLog := daemon.OpenLog(c.stderr, cfg.LogLevel, cfg.LogJSON)
+	defer closeLog()
+	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, log)
+	if err != nil {
+		return report(stderr, err)
+	}
+	services, err := flags.ConnectBeside(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
+	if err != nil {
+		return report(stderr, err)
+	}
+	defer services.Close()
+	journal, err := flags.ConnectBeside(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger()) // nothing waits behind it
+	if err != nil {
+		return report(stderr, err)
+	}
+	defer journal.Close()
+	ctx, restart, stop, err := untilStopOrRestart(os.Getenv(restartVariable), func() error {
+		if next, err := config.Load(os.Environ(), *files...); err == nil { // a newer version may know more keys
+			return sessionChange(cfg, next)
+		}
+		return nil
+	})
+	if err != nil {
+		return report(stderr, err)
+	}
+	defer stop()
+	exit := func() {
+		closeLog()
+		os.Exit(exitCode(nil))
+	}
+	return serve(ctx, *files, caught, agent.Options{
+		Restart:     restart,
+		Exit:        exit,
+		Config:      cfg,
+		Disk:        diskOf(cfg, os.Getenv("STATE_DIRECTORY")),
+		Client:      client,
+		Services:    services,
+		Discovery:   services,
+		History:     journal,
+		Holders:     operator.New(services, cfg.Consul.Prefix),
+		ServicesACL: consul.NewACLChecker(services, log.Named("health"), nil),
+		Version:     buildVersion(),
+		Logger:      log,
+	})
+}
+
+// addressesInEnvironment reports whether a configuration needs no file.
+func addressesInEnvironment() bool {
+	return config.Getenv(config.VIPsVariable) != "" || config.Getenv(config.PoolVariable) != ""
+}
+
+// diskOf returns where the state is saved, or nil. systemd lists the unit's state directories with colons.
+func diskOf(cfg *config.Config, stateDirectories string) saved.Disk {
+	first, _, _ := strings.Cut(stateDirectories, ":")
+	if dir := cmp.Or(cfg.DataDir, first); dir != "" {
+		return saved.Directory(dir)
+	}
+	return nil
+}
+
+// serve runs the agent until a signal or a failure ends it, and returns the exit
+// code. It passes the caught signals on to the agent; SIGHUP reads files again.
+func serve(ctx context.Context, files []string, caught signals, o agent.Options) int {
+	o.Logger.Info("consul-vip started", "version", o.Version, "vips", len(o.Config.VIPs))
+	logWarnings(o.Logger, o.Config.Warnings)
+	go doctor.Warn(ctx, o.Config, o.Client.KnownAgent, o.Logger) // not joined: a script's file system may hang
+	go daemon.ReturnMemory(ctx)
+	load := func() (*config.Config, error) {
+		cfg, err := config.Load(os.Environ(), files...)
+		if err == nil {
+			logWarnings(o.Logger, cfg.Warnings)
+		}
+		return cfg, err
+	}
+	reload, refused, stopReload := caught.configs(ctx, load)
+	defer stopReload()
+	priority, stopPriority := caught.priorities(ctx)
+	defer stopPriority()
+	o.Reload, o.Refused, o.Priority = reload, refused, priority
+	err := agent.Run(ctx, o)
+	if err != nil {
+		o.Logger.Error("consul-vip stopped", "reason", err, "exit_code", exitCode(err))
+	}
+	return exitCode(err)
+}

@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/doctor"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/lease/consul"
+)
+
+// packagedConfig is the directory that the systemd unit names.
+const packagedConfig = "/etc/consul-vip"
+
+type doctorCommand struct{ stdout, stderr io.Writer }
+
+type doctorFlags struct {
+	*flag.FlagSet
+	files  paths
+	json   bool
+	consul consul.Flags
+}
+
+func (*doctorCommand) Synopsis() string { return "Check this host and Consul against the requirements" }
+
+func (c *doctorCommand) Help() string {
+	return help("doctor [-config=FILE|DIR ...] [-json] [options]", `
+  Checks what the agent requires of this host and of Consul, and what floating
+  addresses do to Consul and Nomad on this host. For each requirement it prints
+  ok, or what is wrong, what that costs and how to fix it. It works with or
+  without a running agent. It asks that agent for the results of the service
+  checks, or else runs each once. It runs no hook, and changes nothing.
+
+  Without -config it reads /etc/consul-vip. If there is no configuration, it
+  assumes the defaults and the addresses of this host's running agent. Give it
+  the agent's environment and token, because it checks that token's permissions.
+  It finds a Nomad client at port 4646, or by NOMAD_ADDR and NOMAD_TOKEN.
+
+  Exit codes: 0 no problem (there may be warnings), 1 a problem, 2 usage,
+  3 invalid configuration.`, c.flags(nil).FlagSet)
+}
+
+func (*doctorCommand) flags(out io.Writer) *doctorFlags {
+	f := &doctorFlags{FlagSet: flagSet("doctor", out)}
+	f.Var(&f.files, "config", "configuration `file`, or a directory with *.hcl files; may be repeated")
+	f.BoolVar(&f.json, "json", false, "print JSON")
+	f.consul.Register(f.FlagSet)
+	return f
+}
+
+func (c *doctorCommand) Run(args []string) int {
+	f := c.flags(c.stderr)
+	if err := parse(f.FlagSet, args); err != nil {
+		return exitCode(err)
+	}
+	if err := noArguments(f.FlagSet, f.Args()); err != nil {
+		return report(c.stderr, err)
+	}
+	cfg, err := configToExamine(f.files)
+	if err != nil {
+		return report(c.stderr, err)
+	}
+	ctx, stop := untilStopSignal()
+	defer stop()
+	ctx, cancel := withTimeout(ctx, 2*defaultTimeout)
+	defer cancel()
+	facts, err := doctor.Gather(ctx, cfg, &f.consul)
+	if err != nil {
+		return report(c.stderr, err)
+	}
+	findings := doctor.Examine(facts)
+	if f.json {
+		enc := json.NewEncoder(c.stdout)
+		enc.SetIndent("", "  ")
+		enc.SetEscapeHTML(false)
+		err = enc.Encode(findings)
+	} else {
+		printFindings(c.stdout, findings)
+	}
+	return report(c.stderr, cmp.Or(err, problemsIn(findings)))
+}
+
+// configToExamine loads the configuration. If there is none, it returns the defaults without an address.
+func configToExamine(files []string) (*config.Config, error) {
+	if len(files) == 0 && config.HasFiles(packagedConfig) {
+		files = []string{packagedConfig}
+	}
+	if len(files) > 0 || addressesInEnvironment() {
+		return config.Load(os.Environ(), files...)
+	}
+	settings, err := config.LoadConsul(os.Environ())
+	return &config.Config{
+		Consul:    settings,
+		Socket:    cmp.Or(config.Getenv(config.SocketVariable), config.DefaultSocket),
+		HostCheck: config.HostCheck{Interval: config.DefaultHostCheckInterval, Misses: config.DefaultHostCheckMisses},
+	}, err
+}
+
+// printFindings prints a line for each finding, and below it the cost and the fix.
+func printFindings(out io.Writer, findings []doctor.Finding) {
+	for _, f := range findings {
+		fmt.Fprintf(out, "%-8s %-16s %s\n", f.Status, f.Check, printable.Line(f.Found))
+		for _, detail := range [][2]string{{"cost:", f.Cost}, {"fix:", f.Fix}, {"in:", f.Where}} {
+			if detail[1] != "" {
+				fmt.Fprintf(out, "%25s %s\n", detail[0], printable.Line(detail[1]))
+			}
+		}
+	}
+}
+
+// problemsIn returns an error that counts the problems, or nil if there is none.
+func problemsIn(findings []doctor.Finding) error {
+	n := 0
+	for _, f := range findings {
+		if f.Status == doctor.Problem {
+			n++
+		}
+	}
+	switch n {
+	case 0:
+		return nil
+	case 1:
+		return errors.New("found 1 problem")
+	}
+	return fmt.Errorf("found %d problems", n)
+}

@@ -1,0 +1,122 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/system/health"
+)
+
+// Result is the result of a service check on this host.
+type Result struct {
+	Name string
+	health.State
+}
+
+// programs finds the checks and hooks whose programs cannot start.
+func programs(f *Facts) (findings []Finding) {
+	commands := filter(f.Programs, func(p Program) bool { return p.Process == "" })
+	if len(commands) == 0 {
+		return nil
+	}
+	for _, p := range commands {
+		if p.Err != nil {
+			findings = append(findings, Finding{
+				Status: Problem, Found: fmt.Sprintf("%s cannot run: %v", p.Name, p.Err),
+				Cost: "it fails each time", Fix: "install or mend the program, or correct command", Where: "the block " + p.Name,
+			})
+		}
+	}
+	return orOK(findings, "the programs of all checks and hooks exist")
+}
+
+// serviceChecks finds the required checks that fail on this host.
+func serviceChecks(f *Facts) (findings []Finding) {
+	if f.Inferred {
+		return publishedChecks(f)
+	}
+	var fit []string
+	for _, r := range f.Results {
+		switch {
+		case r.Fit:
+			fit = append(fit, r.Name)
+		case r.Known:
+			findings = append(findings, f.failing(r.Name, r.Reason, f.requiring(r.Name)))
+		default:
+			findings = append(findings, skipped("check %q has no result: %s", r.Name, r.Reason)...)
+		}
+	}
+	if len(fit) == 0 {
+		return findings
+	}
+	return orOK(findings, "this host passes %s", list(fit))
+}
+
+// dependents are the addresses that require a check.
+type dependents struct {
+	addrs    []string
+	released bool // all have when_none_fit = "release"
+}
+
+func (f *Facts) requiring(check string) dependents {
+	d := dependents{released: true}
+	for _, v := range f.Config.VIPs {
+		if slices.Contains(v.Require, check) {
+			d.addrs, d.released = append(d.addrs, v.Addr().String()), d.released && v.WhenNoneFit == config.NoneFitRelease
+		}
+	}
+	return d
+}
+
+// checkReason matches a reason in the member key that comes from a check.
+var checkReason = regexp.MustCompile(`^check (\S+): (.*)`)
+
+// publishedChecks is serviceChecks without a configuration: the member key has the first failing check of each address.
+func publishedChecks(f *Facts) (findings []Finding) {
+	m, _ := f.member()
+	add := func(reasons map[string][]string, released bool) {
+		for _, reason := range slices.Sorted(maps.Keys(reasons)) {
+			match := checkReason.FindStringSubmatch(reason)
+			switch {
+			case match == nil:
+			case strings.HasSuffix(reason, "has not run yet"):
+				findings = append(findings, skipped("check %q has no result yet", match[1])...)
+			default:
+				findings = append(findings, f.failing(match[1], match[2], dependents{reasons[reason], released}))
+			}
+		}
+	}
+	add(m.Unfit, false)
+	add(m.Ineligible, true)
+	return findings
+}
+
+// declines matches the reason of a service that answers, and says that it is not the one for the address.
+var declines = regexp.MustCompile(`^(?:status 503|exit status)`)
+
+// failing describes a check that fails on this host. That is intended where an address follows a role, such as a database's
+// primary: the service declines, an unfit host never serves the address, and another member is fit.
+func (f *Facts) failing(check, reason string, d dependents) Finding {
+	finding := Finding{
+		Status: Problem, Found: fmt.Sprintf("check %q fails: %s", check, reason),
+		Cost: fmt.Sprintf("this host is not fit for %s", list(d.addrs)),
+		Fix:  "start the service, or correct the check", Where: fmt.Sprintf("the block check %q", check),
+	}
+	if f.Keys == nil || f.Keys.Filtered {
+		return finding
+	}
+	unserved := slices.ContainsFunc(d.addrs, func(addr string) bool {
+		return !slices.ContainsFunc(f.Keys.Contenders(addr), func(node string) bool { return node != f.node() && !f.Keys.Members[node].IsUnfit(addr) })
+	})
+	switch {
+	case unserved:
+		finding.Cost += ", and no other member is"
+	case d.released && declines.MatchString(reason):
+		finding.Status, finding.Fix, finding.Where = Warning, "nothing, if only one host at a time should pass, as with a database's primary", ""
+	}
+	return finding
+}

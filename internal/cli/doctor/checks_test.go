@@ -1,0 +1,129 @@
+package doctor
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/drift"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/internal/system/health"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+func unfit(number int, reason string) leasestate.Member {
+	m := member(number, vip4)
+	m.Unfit = map[string][]string{}
+	m.MarkUnfit(vip4, reason)
+	return m
+}
+
+func TestServiceChecks(t *testing.T) {
+	fails := func(reason string, noneFit config.WhenNoneFit, other leasestate.Member) func(*Facts) {
+		return func(f *Facts) {
+			f.Config.VIPs[0].Require, f.Config.VIPs[0].WhenNoneFit = []string{"web"}, noneFit
+			f.Results = []Result{{"web", health.State{Known: true, Reason: reason}}}
+			f.join(member(1, vip4), other)
+		}
+	}
+	inferred := func(own leasestate.Member) func(*Facts) {
+		return func(f *Facts) { f.Inferred = true; f.join(own, member(2, vip4)) }
+	}
+	replica, starting := member(1), member(1)
+	replica.Ineligible = map[string][]string{"check db: status 503 Service Unavailable": {vip4}, "the link is down": {"10.0.0.9"}}
+	starting.Ineligible = map[string][]string{"check db: the check has not run yet": {vip4}}
+	const declined = "status 503 Service Unavailable"
+	fit := member(2, vip4)
+	expect(t, "checks", map[string]situation{
+		"passes":           {func(f *Facts) { f.Results = []Result{{"web", health.State{Known: true, Fit: true}}} }, OK, "passes web"},
+		"no result":        {func(f *Facts) { f.Results = []Result{{"web", health.State{Reason: "timed out"}}} }, Skipped, "timed out"},
+		"a wrong port":     {fails("connection refused", config.NoneFitRelease, fit), Problem, `check "web" fails: connection refused`},
+		"down here":        {fails(declined, config.NoneFitKeep, fit), Problem, declined},
+		"down everywhere":  {fails(declined, config.NoneFitRelease, unfit(2, "check web: no")), Problem, declined},
+		"a replica":        {fails(declined, config.NoneFitRelease, fit), Warning, "primary"},
+		"inferred":         {inferred(unfit(1, "check web: connection refused")), Problem, `check "web" fails: connection refused`},
+		"inferred replica": {inferred(replica), Warning, `check "db"`},
+		"inferred start":   {inferred(starting), Skipped, "no result yet"},
+	})
+}
+
+func TestReadResults(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	dir := t.TempDir()
+	src := fmt.Sprintf(`check "open" { tcp = %q }
+check "fails" { command = ["sh", "-c", "echo >>%s/check; echo no disk; exit 1"] }
+check "missing" { command = ["%[2]s/none"] }
+check "service" { service = "web" }
+check "unused" { command = ["touch", "%[2]s/unused"] }
+hook "h" {
+on = ["acquired", "fit", "unfit"]
+command = ["touch", "%[2]s/hook"]
+}`, l.Addr(), dir)
+	f := &Facts{Config: fixture.Config(t, src, vip4+` require = ["open", "fails", "missing", "service"]`)}
+	for i := range f.Config.Checks {
+		f.Config.Checks[i].Timeout = time.Minute
+	}
+	f.Programs = readPrograms(f.Config)
+	f.readResults(t.Context(), nil)
+	assert.Equal(t, []Result{
+		{"open", health.State{Known: true, Fit: true}},
+		{"fails", health.State{Known: true, Reason: "exit status 1: no disk"}},
+		{"missing", health.State{Reason: "its program cannot be run"}},
+		{"service", health.State{Reason: "Consul cannot be asked"}},
+	}, f.Results)
+	assert.Equal(t, `check "missing" cannot run: `+dir+"/none does not exist", programs(f)[0].Found)
+
+	f.Agent = &status.Snapshot{Settings: drift.Private(f.Config), Checks: []status.Check{
+		{Name: "open", Known: true, Reason: "in its sandbox"}, {Name: "fails", Known: true, Fit: true},
+	}}
+	f.readResults(t.Context(), nil)
+	assert.Equal(t, []Result{{"open", health.State{Known: true, Reason: "in its sandbox"}}, {"fails", health.State{Known: true, Fit: true}}}, f.Results[:2])
+	f.Agent.Settings[drift.CheckKey("open")] = "before a change"
+	f.readResults(t.Context(), nil)
+	assert.True(t, f.Results[0].Fit, "the agent runs another check of that name")
+
+	written, err := filepath.Glob(dir + "/*")
+	require.NoError(t, err)
+	assert.Equal(t, []string{dir + "/check"}, written, "no hook has run")
+	runs, err := os.ReadFile(written[0])
+	require.NoError(t, err)
+	assert.Len(t, runs, 1, "runs of the check")
+}
+
+func TestFindProgram(t *testing.T) {
+	file := func(text string, mode os.FileMode) []string {
+		name := filepath.Join(t.TempDir(), "p")
+		require.NoError(t, os.WriteFile(name, []byte(text), mode))
+		return []string{name}
+	}
+	for _, args := range [][]string{{"true"}, {"./relative"}, {"sh", "-c", "/none"}, file("#!/bin/sh -e\n", 0o755), file("#! /usr/bin/env sh\n", 0o755)} {
+		assert.NoError(t, findProgram(args))
+	}
+	for want, args := range map[string][]string{
+		"no-such-program is not in PATH": {"no-such-program"},
+		"/no/such does not exist":        {"/no/such"},
+		"/no/such.sh does not exist":     {"sh", "/no/such.sh"},
+		"p is not executable":            file("#!/bin/sh\n", 0o644),
+		"/ is not executable":            {"/"},
+		"has no #! line":                 file("exit 0\n", 0o755),
+		"end with CRLF":                  file("#!/bin/sh\r\n", 0o755),
+		"but /no/sh does not exist":      file("#!/no/sh\n", 0o755),
+		"but no-python is not in PATH":   file("#!/usr/bin/env no-python\n", 0o755),
+	} {
+		assert.ErrorContains(t, findProgram(args), want)
+	}
+	expect(t, "programs", map[string]situation{"a hook": {func(f *Facts) {
+		f.Config.Hooks = []config.Hook{{Name: "mail", Command: []string{"/no/such"}}}
+		f.Programs = readPrograms(f.Config)
+	}, Problem, `hook "mail" cannot run`}})
+}

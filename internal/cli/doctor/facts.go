@@ -1,0 +1,155 @@
+package doctor
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Facts are all that the checks know.
+type Facts struct {
+	Config *config.Config
+	// Inferred: there is no configuration. Config has the defaults, and the addresses of this node's member key.
+	Inferred bool
+
+	Kernel       string // its release
+	Capabilities error  // those that this process lacks
+	Links        []Link // that have configured addresses, ordered by name
+	Unplaced     []Unplaced
+	Addrs        []netip.Addr     // of all interfaces that are up, except loopback and the floating ones
+	Listeners    []netip.AddrPort // TCP sockets that listen on a floating address
+	UDPSockets   []netip.AddrPort // that are bound and not connected
+	Sysctls      Sysctls
+	Pings        []Pinged
+	Probes       []Probed
+	Programs     []Program // of the checks and hooks
+	Sandbox      *Sandbox  // nil if systemd does not run the agent
+	Results      []Result  // of the required checks
+
+	// Agent is what the running agent tells at its socket, or nil. Its Settings are nil if it is of an older version.
+	Agent *status.Snapshot
+
+	Consul    *consul.Agent // nil if unknown
+	ConsulErr error         // why it is unknown
+	// Advertises: the Consul agent is known to have an advertise_addr.
+	Advertises bool
+	Namesake   netip.Addr // of another machine that is in the catalog under the agent's node name
+	Anonymous  bool       // there is no token
+	Lacking    []consul.Permission
+	NoHistory  bool              // the token may not write the history
+	ACLErr     error             // why Lacking is unknown
+	Keys       *leasestate.State // nil if unknown
+	KeysErr    error
+
+	Nomad    *Nomad // nil if unknown; without addresses if this host has no client
+	NomadErr error
+}
+
+// Link is an interface with the floating addresses that belong on it.
+type Link struct {
+	Name  string
+	Index int
+	Up    bool // with a carrier
+	peer.Local
+	VIPs    []config.VIP
+	Foreign []netip.Addr // those of VIPs that another program has bound on this host
+	// NetworkFile is the file by which systemd-networkd configures it, or empty. Kept says that networkd keeps
+	// the addresses of other programs.
+	NetworkFile string
+	Kept        bool
+	// Profile is the UUID of the connection by which NetworkManager configures it, or empty.
+	Profile string
+}
+
+// Unplaced is an address whose interface was not found.
+type Unplaced struct {
+	Addr netip.Addr
+	Err  error
+}
+
+// Gather reads all facts. A cfg without addresses and pools stands for no configuration. The errors of Consul, Nomad
+// and the agent become facts. The error says that the host cannot be read.
+func Gather(ctx context.Context, cfg *config.Config, flags *consul.Flags) (*Facts, error) {
+	f := &Facts{Config: cfg, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0, Anonymous: flags.Anonymous(cfg.Consul.TokenFile)}
+	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
+	if err == nil {
+		defer client.Close()
+		f.readConsul(ctx, client)
+	} else {
+		f.ConsulErr, f.ACLErr, f.KeysErr = err, err, err
+	}
+	f.readAgent(ctx)
+	if f.Inferred {
+		f.inferAddresses()
+	}
+	f.samplePools()
+	if err := f.readHost(); err != nil {
+		return nil, err
+	}
+	f.readPings(ctx)
+	floating := f.floatingSet()
+	f.Listeners = filter(readSockets("tcp", stateListen), func(l netip.AddrPort) bool { return floating[l.Addr()] })
+	f.UDPSockets, f.Sandbox = readSockets("udp", stateClose), unitSandbox(ctx)
+	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
+	f.readResults(ctx, client)
+	f.readProbes(ctx)
+	return f, nil
+}
+
+// node returns the name of this host's member, or an empty string if it is unknown.
+func (f *Facts) node() string {
+	if f.Config.NodeName == "" && f.Consul != nil {
+		return f.Consul.NodeName
+	}
+	return f.Config.NodeName
+}
+
+// member returns the key of the agent that runs under this host's name.
+func (f *Facts) member() (m leasestate.Member, runs bool) {
+	if f.Keys != nil {
+		m, runs = f.Keys.Members[f.node()]
+	}
+	return m, runs
+}
+
+// floating returns the addresses that this host may bind.
+func (f *Facts) floating() (addrs []netip.Addr) {
+	for _, v := range f.Config.VIPs {
+		if !v.Unbound {
+			addrs = append(addrs, v.Addr())
+		}
+	}
+	return addrs
+}
+
+// floatingSet is floating as a set.
+func (f *Facts) floatingSet() map[netip.Addr]bool {
+	set := map[netip.Addr]bool{}
+	for _, addr := range f.floating() {
+		set[addr] = true
+	}
+	return set
+}
+
+// floating returns the addresses of the link that keep accepts.
+func (l Link) floating(keep func(netip.Addr) bool) (addrs []netip.Addr) {
+	for _, v := range l.VIPs {
+		if keep(v.Addr()) {
+			addrs = append(addrs, v.Addr())
+		}
+	}
+	return addrs
+}
+
+// outside4 reports whether addr is an IPv4 address in none of the link's own subnets.
+func (l Link) outside4(addr netip.Addr) bool {
+	return addr.Is4() && !slices.ContainsFunc(l.Identity.Addrs, func(own netip.Prefix) bool { return own.Contains(addr) })
+}

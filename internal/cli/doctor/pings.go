@@ -1,0 +1,136 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// pingStagger spreads the ARP requests that precede the pings, so that ARP inspection tolerates them.
+const pingStagger = 200 * time.Millisecond
+
+// Pinged is how the gateway or a member answers pings.
+type Pinged struct {
+	Name  string // for people
+	Count announcer.PingCount
+	Err   error // why Count is unknown
+
+	host     announcer.Host
+	floating announcer.Host // an address that it owns, or zero
+}
+
+// readPings pings the gateways and the other members.
+func (f *Facts) readPings(ctx context.Context) {
+	for _, l := range f.Links {
+		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
+			if targets := f.pingTargets(l, family); l.Up && len(targets) > 0 {
+				f.Pings = append(f.Pings, pingAll(ctx, l, family, targets)...)
+			}
+		}
+	}
+}
+
+// pingTargets returns the stations that an agent may ping on a link. It checks the owner of an IPv6 address by IPv4
+// where it can.
+func (f *Facts) pingTargets(l Link, family announcer.Family) (targets []Pinged) {
+	floating := l.floating(func(addr netip.Addr) bool { return announcer.Of(addr) == family })
+	if family == announcer.IPv6 && len(floating) == 0 {
+		return nil
+	}
+	owned := map[string]announcer.Host{} // by the owner's MAC
+	for _, addr := range floating {
+		if f.Keys != nil && f.Keys.Locks[addr.String()].Record.State == leasestate.RecordHeld {
+			owner := peer.DecodeOwner(f.Keys.Locks[addr.String()].Record.Owner)
+			owned[owner.MAC] = announcer.Host{Addr: addr, MACs: owner.Station().MACs}
+		}
+	}
+	w := l.Witnesses(f.Keys, family, f.node())
+	if w.Gateway.Addr.IsValid() {
+		targets = append(targets, Pinged{Name: "the gateway " + w.Gateway.Addr.String(), host: w.Gateway})
+	}
+	for _, h := range w.Others {
+		if len(h.MACs) > 0 {
+			name := fmt.Sprintf("%s at %s", peer.MemberWith(f.Keys, h.MACs[0]), h.Addr)
+			targets = append(targets, Pinged{Name: name, host: h, floating: owned[h.MACs[0].String()]})
+		}
+	}
+	return filter(targets, func(p Pinged) bool { return l.Identity.Source(p.host.Addr).IsValid() })
+}
+
+// openWire opens a wire, and runs it until ctx ends or closeWire is called.
+func openWire(ctx context.Context, l Link, family announcer.Family) (wire *announcer.Wire, closeWire func(), err error) {
+	wire, err = announcer.OpenPinging(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, family, announcer.Options{})
+	if err != nil {
+		return nil, nil, err
+	}
+	var running sync.WaitGroup
+	running.Go(func() { _ = wire.Run(ctx) }) // each caller of the wire gets the error
+	return wire, func() {
+		_ = wire.Close()
+		running.Wait()
+	}, nil
+}
+
+// pingAll fills in the results of targets. It joins its goroutines.
+func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pinged) []Pinged {
+	wire, closeWire, err := openWire(ctx, l, family)
+	if err != nil {
+		return []Pinged{{Name: l.Name, Err: err}}
+	}
+	defer closeWire()
+	var pinging sync.WaitGroup
+	for i := range targets {
+		pinging.Go(func() {
+			p := &targets[i]
+			clock.Sleep(ctx, time.Duration(i)*pingStagger)
+			source := l.Identity.Source(p.host.Addr)
+			p.Count, p.Err = wire.CountPings(ctx, source, p.host)
+			if p.Count.TooFew() || !p.floating.Addr.IsValid() {
+				return
+			}
+			if count, err := wire.CountPings(ctx, source, p.floating); err == nil && count.TooFew() {
+				p.Name, p.Count = fmt.Sprintf("%s, for the floating address %s,", p.Name, p.floating.Addr), count
+			}
+		})
+	}
+	pinging.Wait()
+	return targets
+}
+
+// icmp finds stations that drop or limit pings, so that the agent probes them by ARP.
+func icmp(f *Facts) (findings []Finding) {
+	var answering, silent []string
+	for _, p := range f.Pings {
+		switch {
+		case p.Err != nil:
+			findings = append(findings, skipped("could not ping %s: %v", p.Name, p.Err)...)
+		case p.Count.Sent == 0:
+			silent = append(silent, p.Name)
+		case p.Count.TooFew():
+			findings = append(findings, Finding{
+				Status: Warning,
+				Found:  fmt.Sprintf("%s drops or limits ICMP: it answered %d of %d pings", p.Name, p.Count.Answered, p.Count.Sent),
+				Cost:   "failover works, but by ARP or neighbor discovery at up to 1,000 frames a second, which a switch may punish",
+				Fix:    "accept ICMP and ICMPv6 echo requests from the members without a rate limit",
+				Where:  "the firewall of that machine",
+			})
+		default:
+			answering = append(answering, p.Name)
+		}
+	}
+	if len(silent) > 0 {
+		findings = append(findings, skipped("no answer to ARP or neighbor discovery from %s", list(silent))...)
+	}
+	if len(answering) == 0 {
+		return findings
+	}
+	return orOK(findings, "pings are answered by %s", list(answering))
+}

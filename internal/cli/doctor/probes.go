@@ -1,0 +1,166 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+)
+
+const (
+	// With these pauses doctor sends five probes a second, or fewer than the three that max_arp_rate = 15 leaves to others.
+	probePause       = 100 * time.Millisecond
+	cappedProbePause = 250 * time.Millisecond
+	// probeTimeout is twice as long as it takes to find that both kinds of probe are dropped.
+	probeTimeout = 14 * time.Second
+	// maxProbed is how many owners are tried until one answers pings.
+	maxProbed = 3
+)
+
+// Probed is what became of probes to another member's address.
+type Probed struct {
+	peer.Probes
+	Passages announcer.Passages
+	Err      error // why a passage is unknown; may be nil
+
+	trial announcer.Trial
+}
+
+// readProbes tries the probes to one owner for each link and family. It joins its goroutines.
+func (f *Facts) readProbes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	families := []announcer.Family{announcer.IPv4, announcer.IPv6}
+	found := make([]Probed, len(f.Links)*len(families))
+	var trying sync.WaitGroup
+	for i := range found {
+		l, family := f.Links[i/len(families)], families[i%len(families)]
+		owners := f.otherOwners(l, family)
+		if l.Up && len(owners) > 0 {
+			trying.Go(func() { found[i] = tryProbes(ctx, l, family, owners) })
+		}
+	}
+	trying.Wait()
+	f.Probes = filter(found, func(p Probed) bool { return p.VIP.IsValid() })
+}
+
+// otherOwners returns the first few hosts that own addresses of a link, each with one of them.
+func (f *Facts) otherOwners(l Link, family announcer.Family) (owners []Probed) {
+	if f.Keys == nil {
+		return nil
+	}
+	pause := probePause
+	if f.Config.MaxARPRate > 0 {
+		pause = cappedProbePause
+	}
+	for _, v := range l.VIPs {
+		addr := v.Addr()
+		if announcer.Of(addr) != family || len(owners) == maxProbed {
+			continue
+		}
+		t, possible := peer.Local{MAC: l.MAC, Identity: l.Identity}.Trial(f.Keys, addr)
+		t.Pause = pause
+		node := f.Keys.Locks[addr.String()].Record.Node
+		if possible && !slices.ContainsFunc(owners, func(p Probed) bool { return p.Owner == node }) {
+			owners = append(owners, Probed{Probes: peer.Probes{Owner: node, Interface: l.Name, VIP: addr}, trial: t})
+		}
+	}
+	return owners
+}
+
+// tryProbes returns the result for the first of the owners that answers pings, or else for the last.
+func tryProbes(ctx context.Context, l Link, family announcer.Family, owners []Probed) Probed {
+	wire, closeWire, err := openWire(ctx, l, family)
+	if err != nil {
+		return Probed{Probes: owners[0].Probes, Err: err}
+	}
+	defer closeWire()
+	var p Probed
+	for _, p = range owners {
+		p.Passages, p.Err = wire.TryProbes(ctx, p.trial)
+		if p.Err != nil || p.Passages.Unicast != announcer.PassageUnknown {
+			break
+		}
+	}
+	p.Probes = p.With(p.Passages)
+	return p
+}
+
+// probes finds a network that drops probes.
+func probes(f *Facts) (findings []Finding) {
+	for _, p := range f.Probes {
+		switch {
+		case len(p.Dropped) > 0:
+			findings = append(findings, droppedProbes(p, f.dependingOn(p)))
+		case p.Err != nil:
+			findings = append(findings, skipped("could not probe %s on %s: %v", p.VIP, p.Interface, p.Err)...)
+		case p.Passages.Broadcast == announcer.PassageUnknown:
+			findings = append(findings, skipped("%s answers too few pings for %s to tell whether probes reach it", p.Owner, p.VIP)...)
+		default:
+			findings = append(findings, ok("%s answers unicast and broadcast probes for %s on %s", p.Owner, p.VIP, p.Interface)...)
+		}
+	}
+	return findings
+}
+
+// reliance is what the addresses of one link and family need probes for.
+type reliance struct {
+	proves    bool // a successor binds after a proof of release, without waiting for the previous owner's deadline
+	keeps     bool
+	failsOver bool
+}
+
+func (f *Facts) dependingOn(p Probed) (r reliance) {
+	for _, l := range f.Links {
+		for _, v := range l.VIPs {
+			if l.Name == p.Interface && announcer.Of(v.Addr()) == announcer.Of(p.VIP) {
+				r.proves = r.proves || v.Takeover != config.TakeoverStrict
+				r.keeps = r.keeps || v.KeepOnOutage && !v.FailoverOnOutage
+				r.failsOver = r.failsOver || v.FailoverOnOutage
+			}
+		}
+	}
+	return r
+}
+
+// droppedProbes says what it costs that probes are dropped.
+func droppedProbes(p Probed, r reliance) Finding {
+	finding := Finding{
+		Status: Warning, Found: p.Fault(), Cost: p.Cost(), Fix: "let ARP requests from 0.0.0.0 and their answers pass",
+		Where: fmt.Sprintf("the switches or the hypervisor between this host and %s", p.Owner),
+	}
+	if p.VIP.Is6() {
+		finding.Fix = "let neighbor solicitations for the address and their answers pass, also those from ::"
+	}
+	switch {
+	case p.Passages.Unicast != announcer.PassageDropped:
+		finding.Cost += broadcastCost(r)
+		finding.Fix += "; turn ARP suppression off for the VLAN, because it often withholds the announcements too"
+	case !r.proves:
+		finding.Cost = `takeover = "strict" prevents two owners, but a takeover does not find another machine that has the address`
+	case r.keeps || r.failsOver:
+		finding.Status = Problem
+		finding.Cost += ", also for as long as an outage of Consul lasts"
+	default:
+		finding.Status = Problem
+		finding.Cost += " when an agent is killed, frozen or cut off from Consul"
+		finding.Fix += `, or set takeover = "strict"`
+	}
+	return finding
+}
+
+// broadcastCost is what on_outage adds to the cost of dropped broadcasts. Failover sends its frames to each known MAC too.
+func broadcastCost(r reliance) string {
+	switch {
+	case r.keeps:
+		return ", and two hosts that keep it after a split both serve until Consul is back"
+	case r.failsOver:
+		return "; failover works, but a host without Consul can overlook a member that joins meanwhile"
+	}
+	return ""
+}

@@ -1,0 +1,39 @@
+package doctor
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+)
+
+func TestProbes(t *testing.T) {
+	const open, dropped, unknown = announcer.PassageOpen, announcer.PassageDropped, announcer.PassageUnknown
+	probed := func(unicast, broadcast announcer.Passage, err error, set func(*config.VIP)) func(*Facts) {
+		return func(f *Facts) {
+			l, found := &f.Links[0], announcer.Passages{Unicast: unicast, Broadcast: broadcast}
+			for i := range l.VIPs {
+				set(&l.VIPs[i])
+			}
+			f.Probes = []Probed{{Probes: peer.Probes{Owner: "h2", Interface: l.Name, VIP: l.VIPs[0].Addr()}.With(found), Passages: found, Err: err}}
+		}
+	}
+	plain := func(*config.VIP) {}
+	strict := func(v *config.VIP) { v.Takeover = config.TakeoverStrict }
+	keep := func(v *config.VIP) { v.KeepOnOutage = true }
+	failover := func(v *config.VIP) { v.KeepOnOutage, v.FailoverOnOutage = true, true }
+	expect(t, "probes", map[string]situation{
+		"answered":            {probed(open, open, nil, plain), OK, "h2 answers unicast and broadcast probes"},
+		"both":                {probed(dropped, dropped, nil, plain), Problem, "but no unicast or broadcast probe"},
+		"unicast":             {probed(dropped, open, nil, plain), Problem, "two hosts can have the address when an agent is killed"},
+		"unicast, keep":       {probed(dropped, open, nil, keep), Problem, "as long as an outage"},
+		"unicast, strict":     {probed(dropped, open, nil, strict), Warning, "prevents two owners"},
+		"broadcast":           {probed(open, dropped, nil, plain), Warning, "does not find another machine"},
+		"broadcast, keep":     {probed(open, dropped, nil, keep), Warning, "both serve until Consul is back"},
+		"broadcast, failover": {probed(open, dropped, nil, failover), Warning, "a member that joins"},
+		"no pings":            {probed(unknown, unknown, nil, plain), Skipped, "too few pings"},
+		"no socket":           {probed(unknown, unknown, errors.New("not permitted"), plain), Skipped, "not permitted"},
+	})
+}

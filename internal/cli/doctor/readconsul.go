@@ -1,0 +1,57 @@
+package doctor
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/operator"
+)
+
+// readConsul reads the local agent's settings, the token's permissions and the keys.
+func (f *Facts) readConsul(ctx context.Context, client *consul.Client) {
+	agent, err := client.Agent(ctx)
+	if err == nil {
+		err = client.CheckDatacenter(agent)
+	}
+	f.ConsulErr = err
+	switch {
+	case err == nil:
+		f.Consul, f.Advertises = &agent, agent.Bind.IsUnspecified() && consulAdvertises()
+		f.Namesake, _ = client.Namesake(ctx, agent) // reading the keys reports a failure
+	case !consul.MayLackPermission(err):
+		f.ACLErr, f.KeysErr = err, err
+		return
+	}
+	f.Lacking, f.ACLErr = client.Lacking(ctx, needed(f.Config, agent.NodeName))
+	lacking, _ := client.Lacking(ctx, []consul.Permission{history.Permission(f.Config.Consul.Prefix, "write")}) // it fails as above
+	f.NoHistory = len(lacking) > 0
+	f.Keys, f.KeysErr = operator.New(client, f.Config.Consul.Prefix).State(ctx)
+}
+
+// needed returns the permissions that an agent with this configuration needs on a Consul node.
+func needed(cfg *config.Config, node string) []consul.Permission {
+	c := cfg.Consul
+	all := lease.Config{Prefix: c.Prefix, Service: c.Service, CheckTTL: c.CheckTTL}.Permissions(node)
+	return append(all, consul.ReadServices(cfg.ReadServices())...)
+}
+
+// inferAddresses takes the addresses from the agent that runs on this host. Under Nomad, its configuration
+// is in a directory that an operator has to search for.
+func (f *Facts) inferAddresses() {
+	cfg := *f.Config
+	m, _ := f.member()
+	for _, name := range configured(m) {
+		if addr, err := netip.ParseAddr(name); err == nil {
+			_, failover := slices.BinarySearch(m.Failover, name)
+			cfg.VIPs = append(cfg.VIPs, config.VIP{
+				Prefix: netip.PrefixFrom(addr, addr.BitLen()), HostCheck: cfg.HostCheck, KeepOnOutage: failover, FailoverOnOutage: failover,
+			})
+		}
+	}
+	f.Config = &cfg
+}

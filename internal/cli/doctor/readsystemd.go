@@ -1,0 +1,148 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/system/command"
+	"github.com/consul-vip/consul-vip/internal/system/daemon"
+)
+
+const (
+	systemctlTimeout = 5 * time.Second
+	// maxSearched is how much of a script or of Consul's configuration is searched, in bytes.
+	maxSearched = 64 << 10
+)
+
+// unitSandbox returns the sandbox of the installed unit, or nil if there is none.
+func unitSandbox(ctx context.Context) *Sandbox {
+	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
+	defer cancel()
+	r := command.Run(ctx, []string{"systemctl", "show", "consul-vip.service",
+		"--property=LoadState,User,DynamicUser,ProtectProc,AmbientCapabilities,CapabilityBoundingSet"}, nil)
+	s := parseUnit(r.Output)
+	if s != nil {
+		s.DropIn = installedDropIn()
+	}
+	return s
+}
+
+func installedDropIn() string {
+	program, _ := os.Executable() // PREFIX/bin/consul-vip
+	file := path.Join(program, "../..", dropIn)
+	if _, err := os.Stat(file); err != nil {
+		return ""
+	}
+	return file
+}
+
+// parseUnit reads the output of systemctl show.
+func parseUnit(properties string) *Sandbox {
+	unit := assignments(properties)
+	if unit["LoadState"] != "loaded" {
+		return nil
+	}
+	root := unit["User"] == "root" || unit["User"] == "0" || unit["User"] == "" && unit["DynamicUser"] != "yes"
+	has := func(capability string) bool {
+		in := func(key string) bool { return slices.Contains(strings.Fields(unit[key]), capability) }
+		return in("CapabilityBoundingSet") && (root || in("AmbientCapabilities"))
+	}
+	return &Sandbox{
+		Network: has("cap_net_admin") && has("cap_net_raw"),
+		Sees:    root || unit["ProtectProc"] == "" || unit["ProtectProc"] == "default", // it came with systemd 247
+		Signals: has("cap_kill"),
+	}
+}
+
+// ownSandbox returns the sandbox of this process, or nil unless systemd has started it as another user than root.
+func ownSandbox() *Sandbox {
+	if os.Getenv("INVOCATION_ID") == "" || os.Geteuid() == 0 {
+		return nil
+	}
+	_, hidden := os.ReadFile("/proc/1/comm")
+	return &Sandbox{Network: true, Sees: hidden == nil, Signals: daemon.CheckCapabilities(daemon.Kill) == nil, DropIn: installedDropIn()}
+}
+
+// assignments returns the last value of each key in lines of the form KEY=VALUE.
+func assignments(text string) map[string]string {
+	values := map[string]string{}
+	for line := range strings.Lines(text) {
+		if key, value, found := strings.Cut(line, "="); found {
+			values[strings.TrimSpace(key)] = strings.Trim(value, " \t\r\n\"")
+		}
+	}
+	return values
+}
+
+// readNetworkd returns the file by which systemd-networkd configures an interface, and whether that or a drop-in
+// makes it keep other programs' addresses.
+func readNetworkd(root fs.FS, ifindex int) (file string, kept bool) {
+	read := func(name string) map[string]string {
+		text, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/")) // a missing file sets nothing
+		return assignments(string(text))
+	}
+	file = read(fmt.Sprint("run/systemd/netif/links/", ifindex))["NETWORK_FILE"]
+	if file == "" {
+		return "", false
+	}
+	files := []string{file}
+	for _, dir := range []string{"usr/lib", "run", "etc"} {
+		dropIns, _ := fs.Glob(root, path.Join(dir, "systemd/network", path.Base(file)+".d/*.conf"))
+		files = append(files, dropIns...)
+	}
+	for _, name := range files {
+		if value, set := read(name)["KeepConfiguration"]; set {
+			kept = slices.Contains([]string{"yes", "true", "on", "1"}, value)
+		}
+	}
+	return file, kept
+}
+
+func readPrograms(cfg *config.Config) (programs []Program) {
+	add := func(kind, name string, args []string) {
+		if len(args) == 0 {
+			return
+		}
+		text := strings.Join(args, " ")
+		program, _ := exec.LookPath(args[0])
+		for _, word := range append(strings.Fields(strings.Join(args[1:], " ")), program) {
+			if script := readBeginning(word); strings.HasPrefix(script, "#!") {
+				text += "\n" + script
+			}
+		}
+		programs = append(programs, Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text, Err: findProgram(args)})
+	}
+	for _, c := range cfg.Required() {
+		add("check", c.Name, c.Command)
+		if c.Process != "" {
+			programs = append(programs, Program{Name: fmt.Sprintf("check %q", c.Name), Process: c.Process})
+		}
+	}
+	for _, h := range cfg.Hooks {
+		add("hook", h.Name, h.Command)
+	}
+	return programs
+}
+
+// readBeginning returns the beginning of a regular file, or nothing if it cannot.
+func readBeginning(name string) string {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	file, err := os.Open(name)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	text, _ := io.ReadAll(io.LimitReader(file, maxSearched))
+	return string(text)
+}

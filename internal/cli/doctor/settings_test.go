@@ -1,0 +1,64 @@
+package doctor
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/drift"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const requiresWeb = `require = ["web"]`
+
+// configWith returns a configuration with these lines in the block of vip4.
+func configWith(t *testing.T, lines string) *config.Config {
+	return fixture.Config(t, `check "web" { tcp = "127.0.0.1:80" }`, vip4+" "+lines)
+}
+
+// running returns a member that runs such a configuration.
+func running(t *testing.T, number int, lines string) leasestate.Member {
+	m := member(number, vip4)
+	var err error
+	m.Owner, err = leasestate.NewOwner(peer.Description{Settings: drift.Shared(configWith(t, lines))})
+	require.NoError(t, err)
+	return m
+}
+
+func TestSettings(t *testing.T) {
+	h1, h2 := running(t, 1, requiresWeb), running(t, 2, requiresWeb)
+	beside := func(members ...leasestate.Member) func(*Facts) {
+		return func(f *Facts) { f.Config = configWith(t, requiresWeb); f.join(members...) }
+	}
+	expect(t, "settings", map[string]situation{
+		"no require":       {beside(h1, h2, running(t, 3, "")), Problem, "require differs: [] on h3; [web] on h1, h2\n"},
+		"no host check":    {beside(h1, h2, running(t, 3, requiresWeb+"; host_check { misses = 0 }")), Problem, "host_check.misses differs: 0 on h3; 8 on h1, h2"},
+		"preempt":          {beside(h1, running(t, 3, requiresWeb+"; preempt = true")), Warning, "preempt differs: false on h1; true on h3"},
+		"before the start": {beside(running(t, 2, "")), Problem, "[web] on h1"},
+		"inferred":         {func(f *Facts) { f.Inferred = true; f.join(h1, running(t, 2, "")) }, Problem, "[] on h2"},
+		"meant to differ":  {beside(h1, running(t, 2, requiresWeb+`; priority = 1; interface = "ens3"`)), OK, ""},
+		"an older member":  {beside(h1, h2, member(3, vip4)), OK, ""},
+	})
+}
+
+func TestReload(t *testing.T) {
+	bySocket := func(lines string) func(*Facts) {
+		return func(f *Facts) {
+			f.Config, f.Agent = configWith(t, requiresWeb), &status.Snapshot{Settings: drift.Private(configWith(t, lines))}
+		}
+	}
+	expect(t, "reload", map[string]situation{
+		"the same":     {bySocket(requiresWeb), OK, ""},
+		"a priority":   {bySocket(requiresWeb + "; priority = 5"), Problem, "the running agent of h1 and this configuration differ in priority\n"},
+		"another port": {func(f *Facts) { bySocket(requiresWeb)(f); f.Config.Checks[0].TCP = "127.0.0.1:81" }, Problem, `differ in check "web"`},
+		"no socket":    {func(f *Facts) { f.Config = configWith(t, requiresWeb); f.join(running(t, 1, "")) }, Problem, "differ in require\n"},
+	})
+	f := healthy()
+	f.Agent = new(status.Snapshot)
+	assert.Empty(t, reload(f), "an older agent")
+}

@@ -1,0 +1,197 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/lease/operator"
+)
+
+type drainCommand struct{ stdout, stderr io.Writer }
+
+func (*drainCommand) Synopsis() string { return "Move all addresses off a node" }
+
+func (c *drainCommand) Help() string {
+	f, _ := c.flags(nil)
+	return help("drain [-node=NODE] [-force] [options]", `
+  Makes a node transfer all its addresses to other nodes, and contend for none
+  until "consul-vip undrain". The node keeps an address as long as no other node
+  is eligible and fit for it. The command waits until the node has transferred all
+  other addresses. The node stays drained when its agent restarts, and you can
+  drain a node before its agent starts: the drain is a key, whose value does not
+  matter. This command does the same:
+
+    consul kv put consul-vip/.drain/h1
+
+  Without -node it drains the member that uses the local Consul agent, whatever
+  its name. If consul-vip is stopped and its configuration sets node_name, give
+  that name with -node. A name that differs from a living member's only in letter
+  case or by a domain is refused, unless you add -force.
+
+  It needs write access to that key, and read access to the other keys and,
+  without -node, to the agent.
+
+  Exit codes: 0 the node holds no address any more, 1 it still holds some, or
+  failure, 2 usage. A node that still holds some stays drained.`, f.FlagSet)
+}
+
+func (*drainCommand) flags(out io.Writer) (f nodeFlags, force *bool) {
+	f = newNodeFlags("drain", out)
+	return f, f.Bool("force", false, "drain this name although a member has one like it")
+}
+
+func (c *drainCommand) Run(args []string) int {
+	f, force := c.flags(c.stderr)
+	return f.onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
+		if !*force {
+			if err := refuseLookalike(ctx, o, node); err != nil {
+				return err
+			}
+		}
+		return c.drain(ctx, f, o, node)
+	})
+}
+
+// refuseLookalike returns an error if a name is probably meant for a member that has another. The drain would succeed at
+// once, and the operator reboot a host that still serves.
+func refuseLookalike(ctx context.Context, o *operator.Operator, node string) error {
+	keys, err := o.State(ctx)
+	if err != nil {
+		return err
+	}
+	meant := operator.Lookalikes(keys, node)
+	if len(meant) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing is drained, because there is no member %s; did you mean %s? To drain a host of that name before it joins, add -force",
+		node, strings.Join(meant, " or "))
+}
+
+// drainResult is what drain and undrain print with -json.
+type drainResult struct {
+	Node    string     `json:"node"`
+	Drained bool       `json:"drained"`
+	Moved   []result   `json:"moved"`
+	Kept    []obstacle `json:"kept"`
+}
+
+// drain drains a node and prints the addresses that have moved. The error is not nil if the node still holds
+// an address.
+func (c *drainCommand) drain(ctx context.Context, f nodeFlags, o *operator.Operator, node string) error {
+	drained, err := o.Drain(ctx, node)
+	if err != nil && !errors.Is(err, operator.ErrPending) {
+		return err
+	}
+	defer f.sign(ctx, drained.Moved...)
+	var text strings.Builder
+	r, undo := drainResult{node, true, []result{}, []obstacle{}}, f.hint("undrain", "-node="+node)
+	for _, out := range drained.Moved {
+		r.Moved = append(r.Moved, resultOf(out, ""))
+		fmt.Fprintln(&text, transition(out))
+	}
+	for _, k := range drained.Kept {
+		r.Kept = append(r.Kept, obstacle{k.Why, []string{k.VIP}})
+	}
+	switch {
+	case err != nil:
+		err = fmt.Errorf("%w; it stays drained until %s", err, undo)
+	case len(drained.Kept) > 0:
+		err = fmt.Errorf("%s keeps %s; it transfers each as soon as another node can serve it, until %s", node, kept(drained.Kept), undo)
+	case !drained.Member && !drained.Filtered:
+		notice := io.Writer(&text)
+		if f.json {
+			notice = c.stderr
+		}
+		fmt.Fprintf(notice, "There is no member %s now; there are: %s%s\n", node, cmp.Or(strings.Join(drained.Others, ", "), "none"),
+			operator.DidYouMean(node, drained.Others))
+		fallthrough
+	default:
+		fmt.Fprintf(&text, "%s takes no address until %s\n", node, undo)
+	}
+	return cmp.Or(f.print(c.stdout, r, text.String()), err)
+}
+
+// kept lists the addresses that a node keeps, each with the reason.
+func kept(list []operator.Kept) string {
+	var texts []string
+	for _, k := range list {
+		texts = append(texts, fmt.Sprintf("%s (%s)", k.VIP, k.Why))
+	}
+	return strings.Join(texts, ", ")
+}
+
+type undrainCommand struct{ stdout, stderr io.Writer }
+
+func (*undrainCommand) Synopsis() string { return "Let a node contend for addresses again" }
+
+func (c *undrainCommand) Help() string {
+	return help("undrain [-node=NODE] [options]", `
+  Ends a drain: the node contends for its addresses again. The current owners
+  keep the addresses, unless their configuration sets "preempt". This command
+  does the same:
+
+    consul kv delete consul-vip/.drain/h1
+
+  It needs write access to that key, and read access to the other keys and,
+  without -node, to the agent.
+
+  Exit codes: 0 no longer drained, 1 failure, 2 usage.`, newNodeFlags("undrain", nil).FlagSet)
+}
+
+func (c *undrainCommand) Run(args []string) int {
+	f := newNodeFlags("undrain", c.stderr)
+	return f.onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
+		was, err := o.Undrain(ctx, node)
+		if err != nil {
+			return err
+		}
+		text := node + " may take addresses again"
+		if !was {
+			text = node + " was not drained"
+			if keys, err := o.State(ctx); err == nil {
+				text += operator.DidYouMean(node, slices.AppendSeq(slices.Collect(maps.Keys(keys.Members)), maps.Keys(keys.Drains)))
+			}
+		}
+		return f.print(c.stdout, drainResult{node, false, []result{}, []obstacle{}}, text+"\n")
+	})
+}
+
+// nodeFlags are the flags of a command about a node.
+type nodeFlags struct {
+	*operatorFlags
+	node *string
+}
+
+func newNodeFlags(name string, out io.Writer) nodeFlags {
+	f := newOperatorFlags(name, out).withJSON()
+	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the member that uses the local Consul agent")}
+}
+
+// onNode runs a command for -node, or else for this host's instance, and returns the exit code.
+func (f nodeFlags) onNode(args []string, do func(ctx context.Context, o *operator.Operator, node string) error) int {
+	if err := f.parse(args); err != nil {
+		return exitCode(err)
+	}
+	if err := noArguments(f.FlagSet, f.args); err != nil {
+		return report(f.Output(), fmt.Errorf("%w%s", err, missingFlag("node", f.args[0])))
+	}
+	return report(f.Output(), f.operate(func(ctx context.Context, o *operator.Operator) error {
+		switch node := *f.node; {
+		case strings.Contains(node, "/"): // as in a folder that a shell has completed: no key of ours
+			return usageError(fmt.Sprintf("%q is not a node name", node))
+		case node != "":
+			return do(ctx, o, node)
+		}
+		node, err := o.LocalInstance(ctx)
+		if err != nil {
+			return fmt.Errorf("-node is not set, and this host's member is unknown: %w", err)
+		}
+		return do(ctx, o, node)
+	}))
+}

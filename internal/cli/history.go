@@ -1,0 +1,239 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/operator"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+type historyCommand struct{ screen, stdout, stderr io.Writer }
+
+func (*historyCommand) Synopsis() string { return "Show when and why addresses have moved" }
+
+func (c *historyCommand) Help() string {
+	return help("history [ADDRESS|GROUP] [-since=TIME] [-node=NODE] [-follow] [-json] [options]", `
+  Shows one line for each event, the oldest first: the addresses that moved
+  together, their owners before and after, the cause, how long they were down if
+  a member has measured it, and a detail in words. The causes are:
+
+    requested     an operator has moved, released or pinned the address
+    drain         the owner was drained
+    stop          the owner's agent was stopped
+    restart       the owner's agent was restarted, and nothing moved
+    dead-process  the owner's agent was killed or frozen, and its host answered
+    dead-host     the owner's host did not answer
+    lost-link     the owner's link went down, or led nowhere
+    failed-check  a required check or the service's health check failed
+    service-left  the service that had asked for the address was deregistered
+    conflict      another machine or program had the address
+    removed-lock  somebody deleted the lock or destroyed its session
+    outage        Consul did not answer
+    ranking       a better placed member or the address's group took it
+    reload        the configuration has changed
+    failure       the kernel refused a request, or the agent failed
+    vacant        the address had no owner
+    unknown       no member knows
+
+  Each agent keeps its last 400 entries in the key PREFIX.history/NODE, so the
+  command runs on any host, also after all agents were restarted. It needs read
+  access to these keys and to those below the prefix.
+
+  With -follow it goes on to show new events, a second or more after they happen,
+  until SIGINT or SIGTERM stops it. With -follow and -json each event is one line.
+
+  Exit codes: 0 shown, 1 failure, or the history cannot be read, 2 usage.`, c.flags(nil).FlagSet)
+}
+
+type historyFlags struct {
+	*operatorFlags
+	node   string
+	since  moment
+	follow bool
+}
+
+func (c *historyCommand) flags(out io.Writer) *historyFlags {
+	f := &historyFlags{operatorFlags: newOperatorFlags("history", out).withJSON()}
+	f.StringVar(&f.node, "node", "", "only events in which this `node` lost or got an address")
+	f.Var(&f.since, "since", "only events after this `time`, such as 12h, 3d or 2026-11-22T05:00")
+	f.BoolVar(&f.follow, "follow", false, "keep running and show new events")
+	return f
+}
+
+func (c *historyCommand) Run(args []string) int {
+	f := c.flags(c.stderr)
+	if err := f.parse(args); err != nil {
+		return exitCode(err)
+	}
+	name, err := f.optionalAddress()
+	if err != nil {
+		return report(c.stderr, err)
+	}
+	var (
+		journals []history.Journal
+		filter   history.Filter
+	)
+	p := &eventPrinter{out: c.stdout, json: f.json, follow: f.follow}
+	p.width, _ = terminalSize(c.screen)
+	err = f.operate(func(ctx context.Context, o *operator.Operator) error {
+		keys, err := o.State(ctx)
+		if err != nil {
+			return err
+		}
+		var unread error
+		journals, unread = f.journals(ctx)
+		events := history.Merge(journals, keys)
+		filter, err = f.filter(keys, events, name)
+		if err != nil {
+			return cmp.Or(unread, err)
+		}
+		return cmp.Or(p.print(filter.Apply(events)), unread)
+	})
+	if err == nil && f.follow {
+		err = c.follow(f, journals, filter, p)
+	}
+	return report(c.stderr, err)
+}
+
+// follow shows the events that journals lack, until SIGTERM or SIGINT arrives.
+func (c *historyCommand) follow(f *historyFlags, journals []history.Journal, filter history.Filter, p *eventPrinter) error {
+	ctx, stop := untilStopSignal()
+	defer stop()
+	return each(history.Follow(ctx, f.client, f.prefix, journals), c.stderr, func(events []history.Event) error {
+		return p.print(filter.Apply(events))
+	})
+}
+
+// filter returns what the command line selects. A name that neither the keys nor the events have is an error.
+func (f *historyFlags) filter(keys *state.State, events []history.Event, name string) (history.Filter, error) {
+	filter := history.Filter{Node: f.node, Since: time.Time(f.since)}
+	if name != "" {
+		var unknown error
+		filter.Addresses, unknown = operator.Addresses(keys, name)
+		if unknown != nil && len(history.Filter{Addresses: []string{name}}.Apply(events)) == 0 {
+			return filter, unknown
+		}
+	}
+	nodes := slices.Collect(maps.Keys(keys.Members))
+	for _, e := range events {
+		nodes = append(nodes, e.From, e.To)
+	}
+	if f.node != "" && !slices.Contains(nodes, f.node) {
+		return filter, fmt.Errorf("%s is no member, and in no event%s", f.node, operator.DidYouMean(f.node, nodes))
+	}
+	return filter, nil
+}
+
+// journals reads the history. Consul hides the keys that a token may not read, so an empty list needs a second look.
+func (f *operatorFlags) journals(ctx context.Context) ([]history.Journal, error) {
+	journals, err := history.Read(ctx, f.client, f.prefix)
+	if len(journals) == 0 && (err == nil || consul.MayLackPermission(err)) {
+		if lacking, _ := f.client.Lacking(ctx, []consul.Permission{history.Permission(f.prefix, "read")}); len(lacking) > 0 {
+			err = errors.New(consul.Rules(lacking)[0])
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("only the last move of each address is known: %w", err)
+	}
+	return journals, nil
+}
+
+const eventsHead = timeColumn + "\tADDRESSES\tFROM\tTO\tCAUSE\tDOWN\tDETAIL"
+
+func eventRows(events []history.Event) (rows [][]string) {
+	for _, e := range events {
+		rows = append(rows, []string{
+			e.Time.Local().Format(time.RFC3339), addressesText(e.Addresses), e.From, e.To, string(e.Cause), history.DownText(e.Down), e.Detail,
+		})
+	}
+	return rows
+}
+
+// eventPrinter prints one list of events after another. It is not safe for concurrent use.
+type eventPrinter struct {
+	out          io.Writer
+	width        int
+	json, follow bool
+
+	widest []string // the longest cell of each column so far, so that later rows line up; nil before the head
+}
+
+func (p *eventPrinter) print(events []history.Event) (err error) {
+	switch {
+	case p.json && p.follow:
+		for _, e := range events {
+			err = cmp.Or(err, json.NewEncoder(p.out).Encode(e))
+		}
+	case p.json:
+		err = printJSON(p.out, events)
+	case len(events) > 0:
+		_, err = io.WriteString(p.out, p.text(eventRows(events)))
+	case !p.follow:
+		_, err = fmt.Fprintln(p.out, "No events.")
+	}
+	return err
+}
+
+func (p *eventPrinter) text(rows [][]string) string {
+	first := p.widest == nil
+	if first {
+		p.widest = eventRows([]history.Event{{}})[0]
+	}
+	if first && p.follow { // leave room for what comes later
+		p.widest = eventRows([]history.Event{{Cause: cause.DeadProcess, Down: new(history.Milliseconds(999))}})[0]
+	}
+	for _, row := range rows {
+		for i, cell := range row {
+			if len(cell) > len(p.widest[i]) {
+				p.widest[i] = cell
+			}
+		}
+	}
+	t := newTable(eventsHead, [][]string{p.widest}, p.width)
+	if first {
+		return t.text(rows)
+	}
+	return strings.TrimPrefix(t.text(rows), t.line(t.head))
+}
+
+// moment is the value of a flag: a date, a time, or a duration before now.
+type moment time.Time
+
+func (m moment) String() string {
+	if time.Time(m).IsZero() {
+		return ""
+	}
+	return time.Time(m).Format(time.RFC3339)
+}
+
+func (m *moment) Set(text string) error {
+	var ago seconds
+	if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && strings.HasSuffix(text, "d") {
+		*m = moment(time.Now().AddDate(0, 0, -int(days)))
+		return nil
+	}
+	if ago.Set(text) == nil {
+		*m = moment(time.Now().Add(-time.Duration(ago)))
+		return nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), time.Local); err == nil {
+			*m = moment(t)
+			return nil
+		}
+	}
+	return errors.New("not a time; use a value such as 12h, 3d, 2026-11-22 or 2026-11-22T05:00")
+}

@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/internal/cli/keepalived"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/lib/textfile"
+)
+
+type importCommand struct {
+	stdin          io.Reader
+	stdout, stderr io.Writer
+}
+
+func (*importCommand) Synopsis() string { return "Convert a keepalived configuration" }
+
+func (c *importCommand) Help() string {
+	fs, _ := c.flags(nil)
+	return help("import [-config-id=ID] [-strict] FILE|-", `
+  Reads a keepalived configuration with its includes, from FILE or from standard input,
+  and prints the equivalent consul-vip configuration. Each line that has another effect
+  than under keepalived gets a comment, and a warning on standard error. It changes
+  nothing, and needs neither keepalived nor Consul:
+
+    consul-vip import /etc/keepalived/keepalived.conf > vip.hcl
+    consul-vip validate vip.hcl
+
+  Run it on each host, because priorities differ. docs/keepalived.md describes the
+  migration.
+
+  Exit codes: 0 converted, 1 failure or a warning with -strict, 2 usage, 3 FILE cannot be
+  read or converted.`, fs)
+}
+
+type importOptions struct {
+	id     string
+	strict bool
+}
+
+func (c *importCommand) flags(out io.Writer) (*flag.FlagSet, *importOptions) {
+	fs, o := flagSet("import", out), new(importOptions)
+	fs.StringVar(&o.id, "config-id", "", "read lines that begin with @ as on the host with this `id`, as keepalived -i does (default: this host's name up to the first dot)")
+	fs.BoolVar(&o.strict, "strict", false, "exit with code 1 if there is a warning; the configuration is still printed")
+	return fs, o
+}
+
+func (c *importCommand) Run(args []string) int {
+	fs, o := c.flags(c.stderr)
+	if err := parse(fs, args); err != nil {
+		return exitCode(err)
+	}
+	if fs.NArg() != 1 {
+		return report(c.stderr, usageError("import needs one file, or - for standard input"))
+	}
+	return report(printable.Writer(c.stderr), c.convert(fs.Arg(0), o))
+}
+
+// errImport means that a keepalived configuration cannot be read or converted.
+var errImport = errors.New("cannot import")
+
+// convert prints the configuration for a file, and its warnings.
+func (c *importCommand) convert(name string, o *importOptions) error {
+	source, err := importSource(name, o.id)
+	if err != nil {
+		return err
+	}
+	text, err := c.read(name)
+	if err != nil {
+		return fmt.Errorf("%w %s: %w", errImport, source.Name, err)
+	}
+	result, err := keepalived.Import(string(text), source)
+	if err != nil {
+		return fmt.Errorf("%w %s: %w", errImport, source.Name, err)
+	}
+	if _, err := c.stdout.Write(result.HCL); err != nil {
+		return err
+	}
+	for _, w := range result.Warnings {
+		fmt.Fprintln(c.stderr, w)
+	}
+	if o.strict && len(result.Warnings) > 0 {
+		return errors.New("the result behaves differently than keepalived, which -strict does not allow")
+	}
+	return nil
+}
+
+func (c *importCommand) read(name string) ([]byte, error) {
+	if name == "-" {
+		return textfile.ReadAll(c.stdin, keepalived.MaxSize)
+	}
+	return textfile.Read(name, keepalived.MaxSize)
+}
+
+// importSource describes a file, or "-" for standard input, on this host.
+func importSource(name, id string) (s keepalived.Source, err error) {
+	s = keepalived.Source{Name: filepath.Base(name), ID: id, Root: os.DirFS("/")}
+	if name == "-" {
+		s.Name = "standard input"
+	}
+	if id == "" {
+		host, err := os.Hostname()
+		if err != nil {
+			return s, err
+		}
+		s.ID, _, _ = strings.Cut(host, ".")
+	}
+	s.Dir, err = filepath.Abs(filepath.Dir(name))
+	return s, err
+}

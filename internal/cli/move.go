@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/consul-vip/consul-vip/lease/operator"
+)
+
+type moveCommand struct{ stdout, stderr io.Writer }
+
+func (*moveCommand) Synopsis() string { return "Move an address to another node" }
+
+func (c *moveCommand) Help() string {
+	return help("move ADDRESS [-to=NODE] [-pin=false] [options]", `
+  Moves an address to a node and waits until that node holds it. The owner
+  transfers the address while it still serves it; if the node is the owner, the
+  address stays there. Without -to the address moves to the highest-ranked
+  other node. The rest of its group moves with it, and no other address. ADDRESS
+  may also be the name of a group.
+
+  By default the address is pinned to the node, which switches failover off: no
+  other node acquires it, even if this node dies, until "consul-vip unpin
+  ADDRESS". The pin is the key PREFIX/ADDRESS/pin. This command does the same:
+
+    consul kv put consul-vip/10.77.0.100/pin h2
+
+  With -pin=false failover stays on, even if the command is interrupted. It
+  removes an existing pin, and asks the owner once to transfer the address. With
+  "preempt" the address later returns to a higher-ranked node. This command makes
+  the same request of the owner h1:
+
+    consul kv put consul-vip/10.77.0.100/release "h1 to h2"
+
+  It needs write access to these keys, and read access to the other keys.
+
+  Exit codes: 0 moved, 1 not moved, 2 usage. Nothing is written if the
+  node does not contend for the address or is drained. If the timeout expires, the
+  pin stays, but a request that the owner has not accepted is withdrawn.`, c.flags(nil).FlagSet)
+}
+
+type moveFlags struct {
+	*operatorFlags
+	to  string
+	pin bool
+}
+
+func (c *moveCommand) flags(out io.Writer) *moveFlags {
+	f := &moveFlags{operatorFlags: newOperatorFlags("move", out).withJSON()}
+	f.StringVar(&f.to, "to", "", "`node` to move the address to")
+	f.BoolVar(&f.pin, "pin", true, "pin the address to the node; -pin=false leaves failover on")
+	return f
+}
+
+func (c *moveCommand) Run(args []string) int {
+	f := c.flags(c.stderr)
+	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
+		if f.pin {
+			return c.pin(ctx, f, o, vip)
+		}
+		out, err := o.HandOver(ctx, vip, f.to)
+		if err != nil {
+			return err
+		}
+		return f.done(ctx, c.stdout, out, "", transition(out)+", not pinned")
+	})
+}
+
+// pin is "move" with a pin.
+func (c *moveCommand) pin(ctx context.Context, f *moveFlags, o *operator.Operator, vip string) error {
+	undo := f.hint("unpin", vip)
+	out, err := o.Move(ctx, vip, f.to)
+	switch {
+	case errors.Is(err, operator.ErrPending):
+		return fmt.Errorf("%w; it stays pinned to %s, without failover, until %s", err, out.Node, undo)
+	case err != nil:
+		return err
+	}
+	return f.done(ctx, c.stdout, out, out.Node, fmt.Sprintf("%s, pinned there until %s\n"+
+		"Failover is off: if %s stops or fails, the address stays down. Use -pin=false to move without a pin.", transition(out), undo, out.Node))
+}
+
+type unpinCommand struct{ stdout, stderr io.Writer }
+
+func (*unpinCommand) Synopsis() string { return "Remove the pin of an address" }
+
+func (c *unpinCommand) Help() string {
+	return help("unpin ADDRESS [options]", `
+  Deletes the pin that "move" or "release -hold" has written. The owner keeps the
+  address. If the address has no owner and a node is eligible, the command waits
+  until a node has acquired it. This command does the same:
+
+    consul kv delete consul-vip/10.77.0.100/pin
+
+  ADDRESS may also be the name of a group. For an address of a group, the command
+  unpins the whole group, unless it only ends a "release -hold" of that address.
+
+  It needs write access to these keys, and read access to the other keys.
+
+  Exit codes: 0 no longer pinned, 1 failure, or no node acquired the address in
+  time, 2 usage.`, newOperatorFlags("unpin", nil).withJSON().FlagSet)
+}
+
+func (c *unpinCommand) Run(args []string) int {
+	f := newOperatorFlags("unpin", c.stderr).withJSON()
+	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
+		pin, out, err := o.Unpin(ctx, vip)
+		switch {
+		case err != nil && pin != "":
+			return fmt.Errorf("the address is no longer pinned, but %w", err)
+		case err != nil:
+			return err
+		case pin == "":
+			return f.print(c.stdout, resultOf(out, ""), fmt.Sprintf("%s was not pinned; %s\n", vip, ownership(out)))
+		}
+		return f.done(ctx, c.stdout, out, "", transition(out)+", no longer pinned")
+	})
+}

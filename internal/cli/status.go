@@ -1,0 +1,183 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/lease/operator"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+type statusCommand struct{ screen, stdout, stderr io.Writer }
+
+func (*statusCommand) Synopsis() string { return "Show which node holds each address" }
+
+func (c *statusCommand) Help() string {
+	return help("status [ADDRESS|GROUP] [-json] [-watch | -local] [options]", `
+  Shows for every address below the prefix:
+
+    - its owner: a node (with interface, MAC and start time), another program
+      such as consul lock, or none
+    - the members that contend for it, with their priorities
+    - the reason if no node acquires it
+    - the service that has asked for it, if it is from a pool
+
+  On a terminal the table leaves out columns until it fits. Further tables list
+  the addresses that services have given back in the last day, the tags that
+  nodes ignore, and the probes that the network drops. With -json they go to
+  standard error.
+
+  With an address or a group it tells all about that, in words: the owner, since
+  when and why, who is next, who cannot take it and why, and the last events of
+  "consul-vip history". With -json or -watch it shows only these addresses.
+
+  The command only talks to Consul, so it runs on any host. It needs read access
+  to the keys, and to sessions for the names of other programs' locks.
+
+  With -watch it shows every change as it happens, until SIGINT or SIGTERM stops
+  it. It redraws a table that fits the terminal, and otherwise prints the rows
+  that have changed. With -watch and -json each change is one line.
+
+  With -local it queries this host's agent instead, over the Unix socket that the
+  agent's configuration names. That also works while Consul is down. It shows the
+  state of each address, how long this host may hold it without a response from
+  Consul (HOLD), how long the kernel keeps it without the agent (KERNEL), the
+  service checks, the host checks and the latest transitions. Only root and the
+  agent's user have access. Of the other options only -json and -timeout apply.
+
+  Exit codes: 0 every address has an owner, 1 an address has none, or failure,
+  2 usage. With -watch: 0 stopped. With -local: 0 the agent responded, 1 failure.`, c.flags(nil).FlagSet)
+}
+
+type statusFlags struct {
+	*operatorFlags
+	watch, local bool
+	socket       string
+}
+
+func (c *statusCommand) flags(out io.Writer) *statusFlags {
+	f := &statusFlags{operatorFlags: newOperatorFlags("status", out).withJSON()}
+	f.BoolVar(&f.watch, "watch", false, "keep running and show every change")
+	f.BoolVar(&f.local, "local", false, "query this host's agent instead of Consul")
+	f.StringVar(&f.socket, "socket", cmp.Or(config.Getenv(config.SocketVariable), config.DefaultSocket), "with -local: the `path` of the agent's socket")
+	return f
+}
+
+func (c *statusCommand) Run(args []string) int {
+	f := c.flags(c.stderr)
+	if err := f.parse(args); err != nil {
+		return exitCode(err)
+	}
+	name, err := f.optionalAddress()
+	switch {
+	case err != nil:
+	case f.local && f.watch:
+		err = usageError("-local cannot be combined with -watch; try watch -n1 consul-vip status -local")
+	case f.local && name != "":
+		err = usageError(fmt.Sprintf("-local shows all addresses of this host and takes no arguments, got %q", name))
+	case !f.local && given(f.FlagSet, "socket"):
+		err = usageError("-socket needs -local")
+	case f.local:
+		err = c.local(f)
+	case f.watch:
+		err = c.watch(f, name)
+	case name != "":
+		err = f.operate(func(ctx context.Context, o *operator.Operator) error { return c.describe(ctx, f, o, name) })
+	default:
+		err = f.operate(func(ctx context.Context, o *operator.Operator) error { return c.list(ctx, f, o) })
+	}
+	return report(c.stderr, err)
+}
+
+// list shows all addresses.
+func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Operator) error {
+	keys, err := o.State(ctx)
+	if err != nil {
+		return err
+	}
+	rows, d := operator.Statuses(keys), newDisplay(c.screen, f)
+	o.NameHolders(ctx, rows)
+	d.members = slices.Sorted(maps.Keys(keys.Members))
+	if err := d.show(rows); err != nil {
+		return err
+	}
+	// The JSON is a list of addresses, and has no place for the further tables.
+	s, out := newSheet(c.screen), c.stdout
+	writeUnserved(s, keys)
+	writeDroppedProbes(s, keys)
+	if f.json {
+		out = c.stderr
+	}
+	if s.Len() > 0 {
+		_, err = fmt.Fprintf(out, "\n%s", s)
+	}
+	return cmp.Or(err, ownerless(rows))
+}
+
+// writeDroppedProbes writes the owners that the members have found not to answer probes.
+func writeDroppedProbes(s *sheet, keys *state.State) {
+	var rows [][]string
+	for _, node := range slices.Sorted(maps.Keys(keys.Members)) {
+		for _, p := range peer.DroppedProbes(keys, node) {
+			rows = append(rows, []string{node, p.Fault() + ": " + p.Cost()})
+		}
+	}
+	s.table("NODE\tTHE NETWORK DROPS PROBES", rows)
+}
+
+// watch shows every change of all addresses, or of those with a name, until SIGTERM or SIGINT arrives.
+func (c *statusCommand) watch(f *statusFlags, name string) error {
+	o, err := f.operator()
+	if err != nil {
+		return err
+	}
+	ctx, stop := untilStopSignal()
+	defer stop()
+	d := newDisplay(c.screen, f)
+	return each(o.Follow(ctx), c.stderr, func(rows []operator.Status) error {
+		if name != "" {
+			rows = slices.DeleteFunc(slices.Clone(rows), func(r operator.Status) bool { return r.VIP != name && r.Group != name })
+			if d.shown && reflect.DeepEqual(rows, d.rows) {
+				return nil
+			}
+		}
+		if len(rows) == 0 {
+			if keys, err := o.State(ctx); err == nil {
+				d.members = slices.Sorted(maps.Keys(keys.Members))
+				if _, unknown := operator.Addresses(keys, name); name != "" && unknown != nil && !d.shown {
+					return unknown
+				}
+			}
+		}
+		return d.show(rows)
+	})
+}
+
+// ownerless returns an error that names the addresses without an owner, and those whose
+// owner is not known, or nil.
+func ownerless(rows []operator.Status) error {
+	found := map[string][]string{}
+	for _, row := range rows {
+		found[row.State] = append(found[row.State], row.VIP)
+	}
+	var texts []string
+	if free := found[state.StatusFree]; len(free) > 0 {
+		texts = append(texts, "no owner: "+strings.Join(free, ", "))
+	}
+	if unknown := found[state.StatusUnknown]; len(unknown) > 0 {
+		texts = append(texts, "owner not known: "+strings.Join(unknown, ", "))
+	}
+	if len(texts) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(texts, "; "))
+}

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+type validateCommand struct {
+	stdout, stderr io.Writer
+	packaged       string // the directory to read if there is nothing else
+}
+
+func (*validateCommand) Synopsis() string { return "Check configuration files" }
+
+func (c *validateCommand) Help() string {
+	fs, _ := c.flags(nil)
+	return help("validate [FILE|DIR ...]", `
+  Checks the files together with the CONSUL_VIP_... environment variables,
+  as the agent does when it starts, and prints every problem with its position.
+  Without a file it checks the environment alone if that has addresses, and
+  otherwise reads /etc/consul-vip. It contacts neither Consul nor the network. A
+  needless or unwise setting is a warning, which leaves the configuration valid.
+
+  Exit codes: 0 valid, 2 usage, 3 at least one problem.`, fs)
+}
+
+func (*validateCommand) flags(out io.Writer) (*flag.FlagSet, *paths) {
+	fs, files := flagSet("validate", out), new(paths)
+	fs.Var(files, "config", "a `file` or directory, as for the agent; the same as an argument")
+	return fs, files
+}
+
+func (c *validateCommand) Run(args []string) int {
+	fs, flagged := c.flags(c.stderr)
+	if err := parse(fs, args); err != nil {
+		return exitCode(err)
+	}
+	files := append(*flagged, fs.Args()...)
+	if len(files) == 0 && !addressesInEnvironment() {
+		if _, err := os.Stat(c.packaged); errors.Is(err, os.ErrNotExist) {
+			return report(c.stderr, usageError(fmt.Sprintf("validate needs a file or directory, or addresses in %s; there is no %s", config.VIPsVariable, c.packaged)))
+		}
+		files = []string{c.packaged}
+	}
+	cfg, err := config.Load(os.Environ(), files...)
+	if err != nil {
+		return report(c.stderr, err)
+	}
+	for _, w := range cfg.Warnings {
+		fmt.Fprintln(c.stderr, w)
+	}
+	content := counted(len(cfg.VIPs), "VIP")
+	if len(cfg.Pools) > 0 {
+		content += ", " + counted(len(cfg.Pools), "pool")
+	}
+	fmt.Fprintf(c.stdout, "The configuration is valid: %s.\n", content)
+	return exitOK
+}
+
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// maxLoggedWarnings keeps a template with thousands of addresses from flooding the log.
+const maxLoggedWarnings = 20
+
+// logWarnings logs the first warnings of a configuration; validate prints all.
+func logWarnings(log hclog.Logger, warnings []config.Warning) {
+	for _, w := range warnings[:min(len(warnings), maxLoggedWarnings)] {
+		log.Warn("configuration warning", "position", w.Position, "summary", w.Summary, "detail", w.Detail, "warnings", len(warnings))
+	}
+}

@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+func TestValidateWithoutAnArgument(t *testing.T) {
+	good, bad := t.TempDir(), t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(good, "vip.hcl"), []byte(`vip "10.77.0.100" {}`), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(bad, "vip.hcl"), []byte(`vip "10.77.0" {}`), 0o600))
+	for name, test := range map[string]struct {
+		packaged, vips string
+		code           int
+		says           string
+	}{
+		"the directory":   {good, "", exitOK, "1 VIP."},
+		"a mistake there": {bad, "", exitConfig, bad + "/vip.hcl:1:5"},
+		"the environment": {bad, "10.77.0.1, 10.77.0.2", exitOK, "2 VIPs"},
+		"nothing":         {good + "/none", "", exitUsage, "needs a file or directory, or addresses in CONSUL_VIP_VIPS"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(config.VIPsVariable, test.vips)
+			var out bytes.Buffer
+			assert.Equal(t, test.code, (&validateCommand{&out, &out, test.packaged}).Run(nil), &out)
+			assert.Contains(t, out.String(), test.says)
+		})
+	}
+}

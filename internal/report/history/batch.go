@@ -1,0 +1,80 @@
+package history
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+)
+
+// together is the longest pause between addresses that move together.
+const together = 250 * time.Millisecond
+
+// batch collects entries, one for all addresses that move together. The zero batch is empty.
+type batch struct {
+	entries []pending
+	open    map[likeness]int   // the entry that further addresses may join
+	latest  map[netip.Addr]int // the last entry of each address
+	last    time.Time          // of the last add
+}
+
+// likeness is what the addresses of one entry share.
+type likeness struct {
+	kind     kind
+	from, to string
+	cause    cause.Cause
+	detail   string
+
+	doubtful, prompt bool
+	rival            string
+}
+
+// particulars are what differs between the addresses of one entry.
+type particulars struct {
+	addr       netip.Addr
+	index      uint64
+	down, free *Milliseconds
+}
+
+// pending is an entry that may still grow.
+type pending struct {
+	likeness
+	first, last time.Time
+	addrs       []particulars
+}
+
+// add adds an address at the time now. It never joins an entry ahead of its own previous one.
+func (b *batch) add(l likeness, a particulars, now time.Time) {
+	if b.open == nil {
+		b.open, b.latest = map[likeness]int{}, map[netip.Addr]int{}
+	}
+	i, open := b.open[l]
+	if previous, again := b.latest[a.addr]; !open || (again && previous >= i) ||
+		now.Sub(b.entries[i].last) > together || len(b.entries[i].addrs) == maxAddresses {
+		i, b.entries = len(b.entries), append(b.entries, pending{likeness: l, first: now})
+	}
+	p := &b.entries[i]
+	p.last, p.addrs = now, append(p.addrs, a)
+	b.open[l], b.latest[a.addr], b.last = i, i, now
+}
+
+// finish returns the entries.
+func (b *batch) finish() (entries []entry) {
+	for _, p := range b.entries {
+		e := entry{
+			Kind: p.kind, Time: stamp(p.first), From: p.from, To: p.to, Cause: p.cause, Detail: clip(p.detail),
+			Doubtful: p.doubtful, Prompt: p.prompt, Rival: p.rival,
+		}
+		slices.SortFunc(p.addrs, func(a, b particulars) int { return a.addr.Compare(b.addr) })
+		for _, a := range p.addrs {
+			e.Addresses, e.Indexes = append(e.Addresses, a.addr.String()), append(e.Indexes, a.index)
+			e.Down, e.Free = longer(e.Down, a.down), longer(e.Free, a.free)
+		}
+		if slices.Max(e.Indexes) == 0 {
+			e.Indexes = nil
+		}
+		entries = append(entries, e)
+	}
+	return entries
+}

@@ -1,0 +1,189 @@
+package history
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Reasons that need more than their text.
+const (
+	reasonCrashed = "stopped without releasing it"
+
+	detailCrashed   = "its session ended while its host still answered: the process died, hung or lost its Consul agent"
+	detailRestarted = "this host's previous process ended without releasing it"
+	detailSilent    = "its host did not answer"
+	detailSession   = "its session was destroyed, or the lock was taken off it"
+	detailUnknown   = "no member knows why"
+	detailVacant    = "it had no owner"
+
+	// Merge knows entries by these two, also those of older versions.
+	detailKept    = "kept through an outage of Consul"
+	detailStoodIn = "taken over without the lock, because Consul did not answer"
+)
+
+// olderReasons has the beginnings of the reasons in records without a cause, which versions up to 0.4.0 write.
+var olderReasons = map[cause.Cause][]string{
+	cause.Requested:   {"pinned to", "move requested", "release requested"},
+	cause.Drain:       {"this node is drained"},
+	cause.Stop:        {"stopped by signal"},
+	cause.DeadProcess: {reasonCrashed, "stopped during the handover"},
+	cause.DeadHost:    {detailSilent, "taken over by", "its successor"},
+	cause.LostLink:    {"the link is down", "it hears neither", "the interface is gone", "no such interface", "its interface is now"},
+	cause.FailedCheck: {"the service is not fit", "check ", "its service is not healthy"},
+	cause.ServiceLeft: {"its service has left"},
+	cause.Conflict:    {"address conflict", "address lost"},
+	cause.Outage:      {"session lost: no renewal", "lock lost: its key was not seen", "kept through an outage"},
+	cause.RemovedLock: {"session lost", "lock lost", "its key was deleted", "a member that has the lock is ready"},
+	cause.Ranking:     {"a better placed member", "its group gathers", "that node can serve more"},
+	cause.Reload:      {"removed from the configuration", "it is now for another service", "its interface, bind or prefix length", "the address is in"},
+}
+
+// olderCause returns the cause of the longest beginning that a reason has.
+func olderCause(reason string) cause.Cause {
+	found, longest := cause.Unknown, 0
+	if strings.Contains(reason, "bound by another program") {
+		found = cause.Conflict
+	}
+	for c, beginnings := range olderReasons {
+		for _, begins := range beginnings {
+			if len(begins) > longest && strings.HasPrefix(reason, begins) {
+				found, longest = c, len(begins)
+			}
+		}
+	}
+	return found
+}
+
+// rewordings replace the reasons that make sense only in their owner's log, by their beginnings.
+var rewordings = map[string]string{
+	state.ErrPinned.Error():             "moved with a pin",
+	state.ErrDrained.Error():            "the node is drained",
+	reasonCrashed:                       detailCrashed,
+	"taken over by":                     detailSilent,
+	"session lost: no such session":     detailSession,
+	"lock lost: its key has no session": detailSession,
+}
+
+// howItLeft matches what precedes the reason in the end of a hold.
+var howItLeft = regexp.MustCompile(`^(transferred to \S+|transfer to \S+ not confirmed by Consul|released): `)
+
+// detailOf returns the detail of an event for a reason.
+func detailOf(reason string) string {
+	reason = howItLeft.ReplaceAllString(reason, "")
+	for begins, detail := range rewordings {
+		if strings.HasPrefix(reason, begins) {
+			return detail
+		}
+	}
+	return cmp.Or(reason, detailUnknown)
+}
+
+// explain returns the cause and the detail of a move in a record.
+func explain(m *state.Moved) (cause.Cause, string) {
+	return cmp.Or(cause.Cause(m.Cause), olderCause(howItLeft.ReplaceAllString(m.Reason, ""))), detailOf(m.Reason)
+}
+
+// Departure is what an owner knows when it has unbound an address.
+type Departure struct {
+	Addr   netip.Addr
+	Reason error
+	To     string // the successor, if the lock was transferred
+	Rival  string // a member that serves the address too, and stays
+	Unfit  error  // why this host is not fit for the address, or nil
+
+	LinkDown bool
+	Paused   bool // the process has not run for a while since it last saw its lock
+	Lapsed   bool // the address had left the kernel before
+	Outage   bool // Consul has not answered lately
+}
+
+// entry returns what the departure of a node has in common with others.
+func (d Departure) entry(node string) likeness {
+	why, detail := d.explain()
+	prompt := !d.LinkDown && !d.Paused && !d.Lapsed && !d.Outage && why != cause.LostLink && why != cause.DeadHost
+	return likeness{kind: left, from: node, to: d.To, cause: why, detail: detail, prompt: prompt, rival: d.Rival}
+}
+
+// explain prefers what happened to this host over how it learned that its lock was gone.
+func (d Departure) explain() (cause.Cause, string) {
+	if errors.Is(d.Reason, state.ErrUnfit) && d.Unfit != nil {
+		d.Reason = d.Unfit
+	}
+	why := cmp.Or(cause.Of(d.Reason), cause.Unknown)
+	lost := why == cause.RemovedLock || why == cause.Outage
+	switch {
+	case d.LinkDown && (lost || why == cause.DeadHost):
+		return cause.LostLink, "the link is down"
+	case d.Paused && lost:
+		return cause.DeadProcess, "the process was frozen until its session had ended"
+	case d.Paused && d.Lapsed:
+		return cause.DeadProcess, "the process was frozen until the address had left the kernel"
+	case d.Outage && why == cause.RemovedLock:
+		return cause.Outage, "its session ended while Consul did not answer"
+	}
+	return why, detailOf(printable.Error(d.Reason))
+}
+
+// Acquisition is what an owner knows when it has bound an address.
+type Acquisition struct {
+	Addr     netip.Addr
+	Previous state.Record // that it found in the lock
+	Silent   bool         // the previous owner's host did not answer
+	Resumed  bool         // this host has kept the address through an outage
+	// DownSince is when this host saw the previous owner stop answering for the address. It is zero if it did not.
+	DownSince time.Time
+}
+
+// entry returns what the acquisition by a node has in common with others.
+func (a Acquisition) entry(node string) likeness {
+	l := likeness{kind: acquired, to: node}
+	moved := a.Previous.MovedFrom("", 0)
+	switch {
+	case a.Resumed:
+		l.from, l.cause, l.detail = node, cause.Outage, detailKept
+		return l
+	case moved == nil:
+		l.cause, l.detail = cause.Vacant, detailVacant
+		return l
+	}
+	l.from, l.doubtful = moved.From, mayNotHaveServed(a.Previous)
+	l.cause, l.detail = explain(moved)
+	switch {
+	case l.cause == cause.DeadProcess && moved.From == node: // no host answers its own probes
+		l.detail = detailRestarted
+	case l.cause == cause.DeadProcess && a.Silent:
+		l.cause, l.detail = cause.DeadHost, detailSilent
+	}
+	return l
+}
+
+// mayNotHaveServed reports whether the last holder in a record may have ended during its takeover.
+func mayNotHaveServed(r state.Record) bool {
+	switch r.State {
+	case state.RecordContested:
+		return r.Contested.Tries > 0
+	case state.RecordHeld: // a reason without a time is not the holder's own
+		return len(r.Before) > 0 || (r.Reason != "" && r.At == nil && r.TookFrom == "")
+	case state.RecordReleased: // its key was deleted
+		return r.At == nil
+	case state.RecordHandover: // a member that returns a lock writes the time, and one that only forwards it leaves From
+		return r.Reason == state.ErrServed.Error() || (r.Hops > 0 && r.At != nil)
+	}
+	return false
+}
+
+// since returns the time that has passed, or nil after the zero time.
+func since(t, now time.Time) *Milliseconds {
+	if t.IsZero() {
+		return nil
+	}
+	return milliseconds(now.Sub(t))
+}

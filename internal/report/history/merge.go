@@ -1,0 +1,173 @@
+package history
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// aftermath is how long after an outage Consul may take to free the locks of an owner that has exited during it.
+	aftermath = 30 * time.Second
+	// agentStart is how long a Consul agent may take to start with its host, and to find a server.
+	agentStart = 3 * time.Second
+	// commandSkew is how far the end of a command may be from its moves, by the clocks of two hosts.
+	commandSkew = 15 * time.Second
+)
+
+// Merge returns the events in the journals, the oldest first. keys, which may be nil, add the last move of each
+// address if no journal has it: its owner may be an older version, or lack the permission.
+func Merge(journals []Journal, keys *state.State) []Event {
+	m := merger{byAddress: map[string]tenures{}, complete: map[string]bool{}, index: map[eventKey]int{}, events: []Event{}}
+	for _, j := range journals {
+		for i := range j.Entries {
+			m.add(&j.Entries[i])
+		}
+		if node := j.writer(); node != "" {
+			m.complete[node] = !j.mayBeTrimmed()
+		}
+	}
+	if keys != nil {
+		for name, l := range keys.Locks {
+			if keys.ServedBy(name) != "" {
+				m.tenuresOf(name).addRecord(l)
+			}
+		}
+	}
+	for addr, ts := range m.byAddress {
+		var before time.Time
+		for _, e := range m.eventsOf(ts, addr, keys) {
+			if !before.IsZero() && !e.Time.After(before) { // a clock is behind
+				e.shift = before.Sub(e.Time) + time.Millisecond
+				e.Time = e.Time.Add(e.shift)
+			}
+			m.collect(addr, m.afterOutage(e, before))
+			before = e.Time
+		}
+	}
+	for i := range m.events {
+		slices.SortFunc(m.events[i].Addresses, compareAddresses)
+		m.sign(&m.events[i])
+	}
+	slices.SortFunc(m.events, func(a, b Event) int {
+		return cmp.Or(a.Time.Compare(b.Time), compareAddresses(a.Addresses[0], b.Addresses[0]), cmp.Compare(a.To, b.To))
+	})
+	return m.events
+}
+
+// merger is one Merge under way.
+type merger struct {
+	byAddress         map[string]tenures
+	outages, commands []*entry
+	complete          map[string]bool // the nodes whose journals have dropped nothing
+
+	events []Event
+	index  map[eventKey]int // in events
+}
+
+// eventKey is what the addresses of one event share.
+type eventKey struct {
+	likeness
+	time int64
+}
+
+func (m *merger) add(e *entry) {
+	switch e.Kind {
+	case acquired, left, adopted:
+		for i, addr := range e.Addresses {
+			m.tenuresOf(addr).add(e, e.index(i))
+		}
+	case outage:
+		m.outages = append(m.outages, e)
+	case command:
+		m.commands = append(m.commands, e)
+	}
+}
+
+func (m *merger) tenuresOf(addr string) tenures {
+	if m.byAddress[addr] == nil {
+		m.byAddress[addr] = tenures{}
+	}
+	return m.byAddress[addr]
+}
+
+// collect adds the event of one address to that of the addresses that moved with it.
+func (m *merger) collect(addr string, e Event) {
+	key := eventKey{likeness{from: e.From, to: e.To, cause: e.Cause, detail: e.Detail}, e.Time.UnixMilli()}
+	i, known := m.index[key]
+	if !known {
+		i, m.events = len(m.events), append(m.events, e)
+		m.index[key] = i
+	}
+	m.events[i].Addresses, m.events[i].Down = append(m.events[i].Addresses, addr), longer(m.events[i].Down, e.Down)
+}
+
+// eventsOf returns the events of one address in their order, without the address. keys may be nil.
+func (m *merger) eventsOf(ts tenures, addr string, keys *state.State) (events []Event) {
+	var server string
+	if keys != nil {
+		server = keys.ServedBy(addr)
+	}
+	last := &tenure{}
+	for _, t := range withSurvivors(ts.ordered(), server) {
+		events, last = append(events, between(last, t, m.complete)...), t
+	}
+	if last.end == nil {
+		return events
+	}
+	e := last.end.event()
+	if keys != nil && !holds(keys, addr, e.To) { // the successor has not taken it
+		e.To = ""
+	}
+	return append(events, e)
+}
+
+func holds(keys *state.State, addr, node string) bool {
+	l := keys.Locks[addr]
+	return l.Session != "" && l.Record.Node == node
+}
+
+// afterOutage corrects the cause of an owner that left no word, if it or its successor had lost Consul. since is
+// the time of the address's previous event: only the part of an outage after that can have ended the owner's session.
+func (m *merger) afterOutage(e Event, since time.Time) Event {
+	if e.Detail != detailCrashed && e.Detail != detailRestarted && e.Detail != reasonCrashed {
+		return e
+	}
+	for _, o := range m.outages {
+		restarted := o.From == e.From && o.AtStart && o.Until.Sub(o.Time) > agentStart
+		long := (o.From == e.From || o.From == e.To) && min(o.Until.Sub(o.Time), o.Until.Sub(since)) >= shortestOutage
+		if (restarted || long) && o.Until.After(since) && !o.Time.After(e.Time) && e.Time.Sub(o.Until) <= aftermath {
+			e.Cause, e.Detail = cause.Outage, "its process ended while Consul did not answer"
+		}
+	}
+	return e
+}
+
+// sign adds the operator whose command has caused an event, if that is known.
+func (m *merger) sign(e *Event) {
+	if e.Cause != cause.Requested && e.Cause != cause.Drain && e.Cause != cause.Vacant {
+		return
+	}
+	by, nearest := "", commandSkew
+	for _, c := range m.commands {
+		// After a short hold, the event is that of both commands.
+		matches := (c.From == e.From && c.To == e.To) || (c.From == e.From && c.To == "" && e.Cause == cause.Requested)
+		if apart := c.Time.Sub(e.Time).Abs(); matches && apart < nearest {
+			by, nearest = c.Detail, apart
+		}
+	}
+	if by != "" {
+		e.Detail += ", by " + by
+	}
+}
+
+// compareAddresses orders addresses as numbers, after other text.
+func compareAddresses(a, b string) int {
+	x, _ := netip.ParseAddr(a)
+	y, _ := netip.ParseAddr(b)
+	return cmp.Or(x.Compare(y), cmp.Compare(a, b))
+}

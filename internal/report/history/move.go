@@ -1,0 +1,95 @@
+package history
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+)
+
+// LongestMove is the longest time without an owner that still counts as one move. After a longer one, the
+// departure and the acquisition are two events.
+const LongestMove = 3 * time.Second
+
+// between returns the events between a tenure and the next one, without their address. complete has the nodes whose
+// journals lack no tenure.
+func between(prev, next *tenure, complete map[string]bool) []Event {
+	if next.begin == nil {
+		return prev.leftFor(next.node)
+	}
+	e := next.begin.event()
+	switch {
+	case next.kept() && (prev.node == next.node || prev.node == ""):
+		return []Event{e}
+	case next.kept():
+		e.From, e.Detail, e.Down = prev.node, "both had served it", nil
+		return []Event{e}
+	case e.From == prev.node:
+	case prev.wasLastBefore(next, complete[e.From]):
+		e.From, e.Cause, e.Detail = prev.node, cause.Unknown, detailUnknown
+	case next.begin.Doubtful && e.Cause == cause.Conflict:
+		e.From, e.Cause, e.Detail = "", cause.Vacant, "another machine had it before"
+		return []Event{e}
+	default: // the journals lack a tenure
+		return append(prev.leftFor(e.From), e)
+	}
+	if prev.end == nil {
+		return []Event{e}
+	}
+	return join(prev.end, next.begin, e)
+}
+
+// wasLastBefore reports whether t had the address last, although the next owner has found another name in the lock.
+// A record names the last holder. A stand-in has no lock, and a holder may never bind the address.
+// wouldShow says that the journal of that name would have its tenure.
+func (t *tenure) wasLastBefore(next *tenure, wouldShow bool) bool {
+	switch found := next.begin; {
+	case t.node == "":
+		return false
+	case next.standIn: // it has the name from the wire, unless it is in doubt
+		return (found.From == "" || found.Doubtful) && t.end != nil
+	default:
+		return wouldShow || found.Doubtful || t.standIn || (found.From == "" && t.end != nil)
+	}
+}
+
+// leftFor returns the end of a tenure as an event of its own, if it is known who had the address then. node is the
+// next owner that is known.
+func (t *tenure) leftFor(node string) []Event {
+	if t.end == nil || t.end.Rival != "" || (t.end.To != "" && t.end.To != node) {
+		return nil
+	}
+	return []Event{t.end.event()}
+}
+
+// join returns the events of a departure and the next acquisition. e is what the acquisition tells.
+func join(departure, acquisition *entry, e Event) []Event {
+	switch {
+	case e.Down != nil || !departure.Prompt:
+	case departure.From == acquisition.To: // the only case in which both times are of one clock
+		e.Down = milliseconds(acquisition.Time.Sub(departure.Time))
+	case departure.From == acquisition.From:
+		e.Down = acquisition.Free
+	}
+	direct := departure.To == e.To || departure.Rival != "" || !departure.Time.Before(acquisition.Time)
+	long := e.Down.Duration() > LongestMove
+	if e.Down == nil { // both forms are true, so two clocks may choose between them
+		long = acquisition.Time.After(departure.Time.Add(LongestMove))
+	}
+	if long && !direct {
+		gone := departure.event()
+		gone.To, gone.departure = "", false
+		e.From, e.Cause, e.Detail = "", cause.Vacant, fmt.Sprintf("it had no owner since %s left (%s)", departure.From, departure.Cause)
+		return []Event{gone, e}
+	}
+	// A host that was away cannot know more than those that missed it, unless its own link was down.
+	missed := e.Cause == cause.DeadHost && departure.Cause != cause.LostLink
+	if !missed && (departure.Cause != cause.Unknown || e.Cause == cause.Unknown) {
+		e.Cause, e.Detail = departure.Cause, departure.Detail
+	}
+	return []Event{e}
+}
+
+func (e *entry) event() Event {
+	return Event{Time: e.Time, From: e.From, To: e.To, Cause: e.Cause, Detail: e.Detail, Down: e.Down, departure: e.Kind == left}
+}

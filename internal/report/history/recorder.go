@@ -1,0 +1,264 @@
+package history
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// longestBatch is how long a write waits at most while addresses keep moving. They need Consul more.
+	longestBatch = 5 * time.Second
+	// lastWrite limits the write at the end of the process. The session's end runs beside it, and may take longer.
+	lastWrite = time.Second
+
+	// shortestOutage is the shortest that can end a session, less the timeout of the first request.
+	shortestOutage = 5 * time.Second
+
+	// A member marks its journal as seen and deletes expired ones firstUpkeep after its start, and then daily.
+	firstUpkeep    = 10 * time.Minute
+	upkeepInterval = 24 * time.Hour
+	// retention is how long the journal of a member that has gone stays.
+	retention = 30 * 24 * time.Hour
+)
+
+// Member is this process in the cluster: *lease.Keeper.
+type Member interface {
+	Node() string
+	State() (*state.State, <-chan struct{})
+	Contact() lease.Contact
+}
+
+// Recorder writes the journal of a member. Its methods but Run are safe for concurrent use, never wait for
+// Consul, and do nothing on a nil Recorder.
+type Recorder struct {
+	store   Store
+	prefix  string
+	member  Member
+	log     hclog.Logger
+	started time.Time
+	added   latest.Wake
+
+	mu        sync.Mutex // guards the following fields
+	batch     batch
+	vacancies vacancies
+
+	// Owned by the goroutine of Run.
+	unsaved  []entry
+	outage   time.Time // the end of the last one that was noted
+	denied   bool      // the token lacks the permission, and that was logged
+	failures *failurelog.Log
+}
+
+// NewRecorder returns a Recorder that writes nothing before Run.
+func NewRecorder(s Store, prefix string, m Member, log hclog.Logger) *Recorder {
+	return &Recorder{
+		store: s, prefix: prefix, member: m, log: log, started: time.Now(), added: latest.NewWake(),
+		vacancies: vacancies{}, failures: failurelog.New(log, "writing the history"),
+	}
+}
+
+// Acquired records that this member has bound and announced an address.
+func (r *Recorder) Acquired(a Acquisition) {
+	if r == nil {
+		return
+	}
+	keys, _ := r.member.State()
+	l, contact, now := a.entry(r.member.Node()), r.member.Contact(), time.Now()
+	p := particulars{addr: a.Addr, down: since(a.DownSince, now)}
+	if a.Resumed {
+		p.down = milliseconds(0)
+	}
+	if keys != nil {
+		r.mu.Lock()
+		free := r.vacancies.end(keys, a.Addr, l.from, now)
+		r.mu.Unlock()
+		stillServed := a.Previous.State == state.RecordHandover && a.Previous.At == nil
+		seenLate := contact.LastOutage.Until.After(free.Add(-time.Second))
+		if p.down == nil && !stillServed && !seenLate && !l.doubtful {
+			p.free = since(free, now)
+		}
+		p.index = keys.Locks[a.Addr.String()].Index
+	}
+	r.add(l, p)
+}
+
+// Adopted records that this process has gone on serving an address of the previous one, which has ended as planned or died.
+func (r *Recorder) Adopted(addr netip.Addr, planned bool) {
+	detail := "its process died, and the next one adopted it"
+	if planned {
+		detail = "its process was restarted, and nothing moved"
+	}
+	if r != nil {
+		node := r.member.Node()
+		r.add(likeness{kind: adopted, from: node, to: node, cause: cause.Restart, detail: detail}, particulars{addr: addr, down: milliseconds(0)})
+	}
+}
+
+// StoodIn records that this member has taken an address over without its lock. record is the lock's, as far as this
+// member knows it. downSince is zero if unknown.
+func (r *Recorder) StoodIn(addr netip.Addr, from string, record state.Record, why cause.Cause, downSince time.Time) {
+	if r != nil {
+		l := likeness{kind: acquired, from: from, to: r.member.Node(), cause: why, detail: detailStoodIn}
+		l.doubtful = record.Node == from && (record.State == state.RecordHandover || mayNotHaveServed(record))
+		r.add(l, particulars{addr: addr, down: since(downSince, time.Now())})
+	}
+}
+
+// Left records that this member has unbound an address.
+func (r *Recorder) Left(d Departure) {
+	if r != nil {
+		r.add(d.entry(r.member.Node()), particulars{addr: d.Addr})
+	}
+}
+
+func (r *Recorder) add(l likeness, p particulars) {
+	r.mu.Lock()
+	r.batch.add(l, p, time.Now())
+	r.mu.Unlock()
+	r.added.Set()
+}
+
+// watch follows the keys until ctx ends. It does not wait for the journal's writes, which would delay its clock readings.
+func (r *Recorder) watch(ctx context.Context) {
+	for ctx.Err() == nil {
+		keys, changed := r.member.State()
+		if self := r.member.Node(); keys != nil {
+			r.mu.Lock()
+			r.vacancies.observe(keys, self, time.Now())
+			r.mu.Unlock()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Run writes what is recorded until ctx ends, and the rest within another second.
+func (r *Recorder) Run(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { r.watch(ctx) })
+	upkeep := time.NewTimer(firstUpkeep)
+	defer upkeep.Stop()
+	for keys, changed := r.member.State(); keys == nil && ctx.Err() == nil; keys, changed = r.member.State() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	for pause := (consul.Backoff{}); ctx.Err() == nil; {
+		r.awaitQuiet(ctx)
+		if !r.save(ctx) {
+			pause.Wait(ctx)
+			continue
+		}
+		pause.Reset()
+		select {
+		case <-r.added:
+		case <-upkeep.C:
+			upkeep.Reset(upkeepInterval)
+			r.upkeep(ctx)
+		case <-ctx.Done():
+		}
+	}
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
+	defer cancel()
+	if err := r.write(last); err != nil && !r.denied {
+		r.log.Warn("the last moves are missing from the history", "error", err)
+	}
+}
+
+// awaitQuiet returns when the addresses that move together are complete.
+func (r *Recorder) awaitQuiet(ctx context.Context) {
+	for began := time.Now(); time.Since(began) < longestBatch; {
+		r.mu.Lock()
+		wait := together - time.Since(r.batch.last)
+		r.mu.Unlock()
+		if wait <= 0 || !clock.Sleep(ctx, wait) {
+			return
+		}
+	}
+}
+
+// save writes the journal, and reports whether another try is needless. Without the permission, the next move
+// tries again.
+func (r *Recorder) save(ctx context.Context) (done bool) {
+	err := r.write(ctx)
+	switch {
+	case ctx.Err() != nil:
+	case consul.HTTPStatus(err) != http.StatusForbidden, strings.Contains(err.Error(), "ACL not found"):
+		r.failures.Record(err)
+		return err == nil
+	case !r.denied:
+		r.denied = true
+		r.log.Warn(consul.Rules([]consul.Permission{Permission(r.prefix, "write")})[0] + ", so this node keeps no history")
+	}
+	return true
+}
+
+// write appends all unsaved entries to the journal.
+func (r *Recorder) write(ctx context.Context) error {
+	r.added.Clear()
+	r.mu.Lock()
+	b := r.batch
+	r.batch = batch{}
+	r.mu.Unlock()
+	r.noteOutage()
+	r.unsaved = trim(append(r.unsaved, b.finish()...))
+	if len(r.unsaved) == 0 {
+		return nil
+	}
+	err := appendTo(ctx, r.store, r.key(), r.unsaved)
+	if err == nil {
+		r.unsaved, r.denied = nil, false
+	}
+	return err
+}
+
+func (r *Recorder) key() string { return Folder(r.prefix) + r.member.Node() }
+
+// noteOutage adds an entry for the last outage. An owner that exits during one cannot write why, so its
+// next process and its successor tell.
+func (r *Recorder) noteOutage() {
+	last := r.member.Contact().LastOutage
+	from, until := last.From, last.Until
+	atStart := from.Sub(r.started) < shortestOutage
+	if !until.After(r.outage) || r.member.Node() == "" || (!atStart && until.Sub(from) < shortestOutage) {
+		return
+	}
+	r.outage = until
+	if atStart {
+		from = r.started
+	}
+	r.unsaved = append(r.unsaved, entry{Kind: outage, Time: stamp(from), Until: stamp(until), From: r.member.Node(), AtStart: atStart})
+}
+
+// upkeep marks this member's journal as seen, and deletes those of members that have gone. What fails can wait a day.
+func (r *Recorder) upkeep(ctx context.Context) {
+	if appendTo(ctx, r.store, r.key(), nil) != nil {
+		return
+	}
+	keys, _ := r.member.State()
+	values, _ := r.store.ListValues(ctx, Folder(r.prefix))
+	for _, v := range values {
+		node, seen := strings.TrimPrefix(v.Key, Folder(r.prefix)), decode(v).Seen
+		if _, member := keys.Members[node]; !member && node != commandsJournal && !seen.IsZero() && time.Since(seen) > retention+upkeepInterval {
+			_ = r.store.DeleteUnchanged(ctx, v.Key, v.Index)
+		}
+	}
+}

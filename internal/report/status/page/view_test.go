@@ -1,0 +1,92 @@
+package page
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/lease/operator"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// namer names the holders of all foreign locks, and counts how often.
+type namer struct{ calls int }
+
+func (n *namer) NameHolders(_ context.Context, statuses []operator.Status) {
+	n.calls++
+	for i := range statuses {
+		if statuses[i].State == leasestate.StatusForeign {
+			statuses[i].Node = "h9"
+		}
+	}
+}
+
+// A cluster with an address of every kind.
+func TestClusterView(t *testing.T) {
+	since := time.Date(2026, 11, 22, 5, 11, 37, 0, time.UTC)
+	held := leasestate.Record{
+		State: leasestate.RecordHeld, Node: "h1", Session: "s1", Since: &since, Owner: fixture.OwnerHost.Encode(),
+		Moved: &leasestate.Moved{From: "h2", Reason: "this node is drained", Took: 1.5},
+	}
+	keys := fixture.KeysWith(map[string][2]string{
+		"p/.members/h1":    {`{"node":"h1","vips":{"10.0.0.1":100,"10.0.0.2":100,"10.0.0.4":5}}`, "s1"},
+		"p/.members/h2":    {`{"node":"h2","vips":{"10.0.0.1":100},"ineligible":{"the link is down":["10.0.0.2"]}}`, "s2"},
+		"p/10.0.0.1/.lock": {string(held.Encode()), "s1"},
+		"p/10.0.0.2/.lock": {string(held.Encode()), "s1"},
+		"p/10.0.0.3/.lock": {"", "another"},
+	})
+	n := &namer{}
+	c := &Agent{Source: fixed{status.Snapshot{Keys: keys, Consul: status.Consul{Answers: true}}}, Holders: n}
+	v, err := c.View(t.Context())
+	require.NoError(t, err)
+	addresses, moves := v.Addresses, v.Events
+	h1, h2 := Member{Node: "h1", Priority: 100}, Member{Node: "h2", Priority: 100}
+	want := Address{VIP: "10.0.0.1", State: "held", Node: "h1", Interface: "eth0", MAC: fixture.OwnerHost.MAC, Since: since, Members: []Member{h1, h2}}
+	require.Len(t, addresses, 4)
+	assert.Equal(t, want, addresses[0])
+	want.VIP, want.Members, want.Problem = "10.0.0.2", []Member{h1, {Node: "h2", Ineligible: "the link is down"}}, true
+	want.Note = "no standby; h2 cannot take it: the link is down"
+	assert.Equal(t, want, addresses[1], "nobody else could take it")
+	assert.Equal(t, []any{"foreign", "h9", false}, []any{addresses[2].State, addresses[2].Node, addresses[2].Problem})
+	assert.Equal(t, []any{"free", "", true}, []any{addresses[3].State, addresses[3].Node, addresses[3].Problem})
+	assert.Equal(t, []history.Event{
+		{Time: since, Addresses: []string{"10.0.0.1", "10.0.0.2"}, From: "h2", To: "h1", Cause: cause.Drain, Detail: "the node is drained"},
+	}, moves)
+
+	_, err = c.View(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, 1, n.calls, "the keys have not changed")
+	assert.Empty(t, (&status.Snapshot{Keys: keys}).Cluster(t.Context(), n)[2].Node, "nobody asks a Consul that does not answer")
+
+	v, err = (&Agent{Source: fixed{}}).View(t.Context())
+	require.NoError(t, err)
+	assert.Empty(t, v.Addresses)
+	assert.Empty(t, v.Events)
+	assert.NotNil(t, v.Local.Cluster(t.Context(), nil), "an empty list in JSON")
+}
+
+func TestAProblemHasAText(t *testing.T) {
+	keys := fixture.KeysWith(map[string][2]string{
+		"p/.members/h1":    {`{"node":"h1","vips":{"10.0.0.1":100,"10.0.0.2":100}}`, "s1"},
+		"p/10.0.0.1/.lock": {`{"state":"held","node":"h1","session":"s1"}`, "s1"},
+	})
+	addresses := addressesOf(keys, operator.Statuses(keys))
+	require.Len(t, addresses, 2)
+	for i, note := range []string{"no standby", "no owner"} {
+		assert.True(t, addresses[i].Problem)
+		assert.Equal(t, note, addresses[i].Note)
+	}
+}
+
+// fixed is an agent whose state never changes.
+type fixed struct{ snapshot status.Snapshot }
+
+func (f fixed) Snapshot(context.Context) (*status.Snapshot, error) { return &f.snapshot, nil }
+func (fixed) Ready() error                                         { return nil }

@@ -1,0 +1,173 @@
+// Package command runs programs for a limited time, without a shell.
+package command
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+)
+
+const (
+	// maxOutput is how much of a program's output is kept, in bytes: its beginning.
+	maxOutput = 2 << 10
+	// maxLine is how much of a line is quoted, in bytes.
+	maxLine = 200
+	// drainTime is how long the output of a program is read after its end: a child may
+	// still have it open.
+	drainTime = 100 * time.Millisecond
+	// killTime is how long the kernel may take to kill a program.
+	killTime = 500 * time.Millisecond
+)
+
+// Result is what a program has done.
+type Result struct {
+	// Output is the beginning of what it wrote to its standard output and error, as
+	// [printable.Text].
+	Output string
+	// Err is why it did not succeed: it could not be started, was killed because the context
+	// ended, or its exit code is not 0. Nil: it did.
+	Err error
+	// Left is nil, or closes when a program has ended that could not be killed in time, because it
+	// waits for a disk that does not answer, for example.
+	Left <-chan struct{}
+}
+
+// Run runs a program with its arguments in a session of its own, which is killed
+// when ctx ends, and after the program's end. It returns soon after the end of ctx in any case. It may
+// look for the program in PATH. Env is the program's environment; nil: that of this process.
+func Run(ctx context.Context, args, env []string) Result {
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Env = env
+	cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true}
+	kill := func() error { return killSession(cmd.Process.Pid) }
+	cmd.Cancel = kill
+	cmd.WaitDelay = drainTime
+	out := &beginning{}
+	cmd.Stdout, cmd.Stderr = out, out
+	var err error
+	ended := make(chan struct{})
+	go func() {
+		awaitFile(cmd.Path)
+		running.RLock()
+		err = cmd.Start()
+		if err != nil {
+			running.RUnlock()
+			close(ended)
+			return
+		}
+		err = cmd.Wait()
+		running.RUnlock()
+		_ = kill() // its children; an error says that there is none
+		close(ended)
+		reap(cmd.Process.Pid)
+	}()
+	if !endsWith(ctx, ended) {
+		return Result{Err: fmt.Errorf("%w, and cannot be killed", context.Cause(ctx)), Left: ended}
+	}
+	switch {
+	case cmd.Process == nil:
+		return Result{Err: err}
+	case cmd.ProcessState != nil && cmd.ProcessState.Success():
+		err = nil // a child that outlives it does not matter, also if ctx has ended meanwhile
+	case ctx.Err() != nil:
+		err = fmt.Errorf("killed: %w", context.Cause(ctx))
+	}
+	return Result{Output: strings.TrimSpace(printable.Text(out.buf.String())), Err: err}
+}
+
+// awaitFile waits until the file system of a program answers. While the kernel reads a program to start it,
+// no goroutine of this process can run for long: Go's runtime does not know that the thread waits
+// (rawVforkSyscall in package syscall). An error does not matter, to start the program tells more.
+func awaitFile(path string) {
+	f, err := os.Open(path)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	_, _ = f.Read(make([]byte, os.Getpagesize()))
+}
+
+// killSession kills the processes of a session, first those of the group that began it. Others have a
+// group of their own: timeout(1) makes one for what it runs. An error says that the first has ended.
+func killSession(session int) error {
+	err := unix.Kill(-session, unix.SIGKILL)
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		pid, failed := strconv.Atoi(e.Name())
+		if failed != nil {
+			continue // no process
+		}
+		if of, failed := unix.Getsid(pid); failed == nil && of == session {
+			_ = unix.Kill(pid, unix.SIGKILL)
+		}
+	}
+	return err
+}
+
+// endsWith waits until a program has ended. It returns false if that takes longer than killTime after
+// the end of ctx.
+func endsWith(ctx context.Context, ended <-chan struct{}) bool {
+	select {
+	case <-ended:
+		return true
+	case <-ctx.Done():
+	}
+	select {
+	case <-ended:
+		return true
+	case <-time.After(killTime):
+		return false
+	}
+}
+
+// running is locked for reading by each program that runs.
+var running sync.RWMutex
+
+// reap waits for what a program leaves behind, if this process is the first of a container: nobody else
+// would. First come the killed children of its group. Others have left the group, as those of busybox's
+// timeout(1) do; one that ends later is found after a later program.
+func reap(group int) {
+	for reaped(-group, 0) {
+	}
+	if os.Getpid() != 1 || !running.TryLock() {
+		return // it would take the result of a program that runs
+	}
+	defer running.Unlock()
+	for reaped(-1, unix.WNOHANG) {
+	}
+}
+
+// reaped waits for a child, and reports whether there may be another one.
+func reaped(pid, options int) bool {
+	child, err := unix.Wait4(pid, nil, options, nil)
+	return child > 0 || errors.Is(err, unix.EINTR)
+}
+
+// Reason is the error with the first line of the output; nil if the program succeeded.
+func (r Result) Reason() error {
+	line, _, _ := strings.Cut(r.Output, "\n")
+	line = strings.TrimSpace(line[:min(len(line), maxLine)])
+	if r.Err == nil || line == "" {
+		return r.Err
+	}
+	return fmt.Errorf("%w: %s", r.Err, line)
+}
+
+// beginning keeps the beginning of what is written.
+type beginning struct{ buf bytes.Buffer }
+
+func (b *beginning) Write(p []byte) (int, error) {
+	b.buf.Write(p[:min(len(p), maxOutput-b.buf.Len())])
+	return len(p), nil
+}
