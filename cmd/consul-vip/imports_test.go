@@ -87,3 +87,31 @@ func TestImports(t *testing.T) {
 	}
 	assert.ElementsMatch(t, slices.AppendSeq(strings.Fields(leaves), maps.Keys(arrows)), found)
 }
+
+// levels are the folders from the top down. Those above the public packages are the program.
+var levels = [][]string{
+	{"cmd"},
+	{"cli"},
+	{"agent"},
+	{"report", "system"},
+	{"announcer", "config", "lease", "netif"},
+	{"lib"},
+}
+
+// TestLevels checks that an arrow stays within its folder or leads to a lower level.
+func TestLevels(t *testing.T) {
+	place := func(pkg string) (folder string, level int) {
+		folder, _, _ = strings.Cut(pkg, "/")
+		level = slices.IndexFunc(levels, func(folders []string) bool { return slices.Contains(folders, folder) })
+		require.NotEqual(t, -1, level, "%s has no level", pkg)
+		return folder, level
+	}
+	for pkg, imports := range arrows {
+		folder, level := place(pkg)
+		for imported := range strings.FieldsSeq(imports) {
+			if other, below := place(imported); other != folder {
+				assert.Greater(t, below, level, "%s must not import %s", pkg, imported)
+			}
+		}
+	}
+}
