@@ -25,7 +25,7 @@ func TestFullExampleIsFull(t *testing.T) {
 }
 
 // TestEveryKeyHasAVariable checks that none is forgotten, and that operators can read of
-// all in docs/configuration.md.
+// all in docs/reference/configuration.md.
 func TestEveryKeyHasAVariable(t *testing.T) {
 	var want []string
 	for path := range language() {
@@ -46,7 +46,7 @@ func TestEveryKeyHasAVariable(t *testing.T) {
 	}
 	require.ElementsMatch(t, want, got)
 
-	doc, err := os.ReadFile("../docs/configuration.md")
+	doc, err := os.ReadFile("../docs/reference/configuration.md")
 	require.NoError(t, err)
 	require.Equal(t, rows, regexp.MustCompile("(?m)^\\| `CONSUL_VIP_.*$").FindAllString(string(doc), -1), "the table of variables")
 }

@@ -7,7 +7,7 @@ services:
     image: consul-vip:0.5.0
     command: agent
     environment:
-      # All settings have variables; see docs/configuration.md. For a file instead, mount its
+      # All settings have variables; see docs/reference/configuration.md. For a file instead, mount its
       # directory and set command: agent -config=/etc/consul-vip
       CONSUL_VIP_VIPS: 10.77.0.100
       # CONSUL_VIP_VIP_PRIORITY: 10

@@ -88,7 +88,7 @@ http {
 # 100, while the gateway or another host answers, the address moves without waiting
 # for Consul. With these values that takes a quarter of a second. A host that is paused
 # for longer, such as a virtual machine during a snapshot, loses its addresses.
-# misses = 0 turns the check off. docs/network.md says what it costs your network.
+# misses = 0 turns the check off. docs/reference/network.md says what it costs your network.
 host_check {
   interval = "25ms"
   misses   = 8
@@ -136,7 +136,7 @@ check "traefik" {
 }
 
 # A program that is run when something happens to an address on this host. The hooks of
-# one address run one after the other, in the order of the events. docs/hooks.md has
+# one address run one after the other, in the order of the events. docs/reference/hooks.md has
 # their environment and what happens when one fails or hangs.
 hook "notify" {
   # When to run it:

@@ -1,4 +1,4 @@
-# Publishes the files of a release when its tag is pushed; see docs/releasing.md.
+# Publishes the files of a release when its tag is pushed; see docs/internals/releasing.md.
 name: release
 on:
   push:

@@ -32,7 +32,7 @@ func summary(page string) string {
 			cells = append(cells, medianIn(page, row, p))
 		}
 		if tuned := medianIn(page, row, quickCheck); tuned != notMeasured {
-			cells[0] += fmt.Sprintf(", or %s if [tuned](docs/configuration.md#host_check--)", tuned)
+			cells[0] += fmt.Sprintf(", or %s if [tuned](docs/reference/configuration.md#host_check--)", tuned)
 		}
 		if slices.ContainsFunc(cells, isMeasured) {
 			table += fmt.Sprintf("| %s | %s |\n", row, strings.Join(cells, " | "))

@@ -9,7 +9,7 @@ import (
 )
 
 func TestReadmeHasTheFiguresOfThePage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/benchmarks.md")
+	page, err := os.ReadFile("../../docs/reference/benchmarks.md")
 	require.NoError(t, err)
 	readme, err := os.ReadFile("../../README.md")
 	require.NoError(t, err)
@@ -32,7 +32,7 @@ func TestRewriteReadme(t *testing.T) {
 	got, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.Equal(t, "before\n\n"+summaryHead+`| restart of the agent | 0, stays | – | – | – | – |
-| power loss | 220, or 25 if [tuned](docs/configuration.md#host_check--) | – | 3600 | – | – |
+| power loss | 220, or 25 if [tuned](docs/reference/configuration.md#host_check--) | – | 3600 | – | – |
 | power cut, Consul stays down | no answer | 11000 | – | – | – |
 
 | after |

@@ -21,7 +21,7 @@ do at the end of the run.`
 const doubleText = ` consul-vip had two owners in %d of %d runs.
 `
 
-const outageText = `"keep" and "failover" are values of [` + "`on_outage`" + `](outages.md).
+const outageText = `"keep" and "failover" are values of [` + "`on_outage`" + `](../guides/outages.md).
 
 `
 

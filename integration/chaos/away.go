@@ -20,7 +20,7 @@ const (
 	unawareLimit = orphanLimit + time.Second
 )
 
-// Names of the cases in which two hosts may answer, as docs/failures.md allows it.
+// Names of the cases in which two hosts may answer, as docs/reference/failures.md allows it.
 const (
 	takenWhileAway        = "taken from while away"
 	takenWhileAwayUnaware = "taken from while away, killed or frozen"

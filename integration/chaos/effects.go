@@ -17,7 +17,7 @@ const (
 	everyAddress       // all
 )
 
-// effect is what docs/failures.md allows a kind of fault to do, if nothing else happens.
+// effect is what docs/reference/failures.md allows a kind of fault to do, if nothing else happens.
 type effect struct {
 	cause availability.Cause
 	scope scope

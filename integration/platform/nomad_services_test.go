@@ -1,6 +1,6 @@
 package platform
 
-// What docs/nomad.md says of the checks of the jobs, of canaries, and of when Nomad deregisters a service.
+// What docs/guides/nomad.md says of the checks of the jobs, of canaries, and of when Nomad deregisters a service.
 
 import (
 	"context"

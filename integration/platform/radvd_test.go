@@ -10,13 +10,13 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// TestRadvd follows "Router advertisements" in docs/network.md on two routers. A client learns its default route from
+// TestRadvd follows "Router advertisements" in docs/reference/network.md on two routers. A client learns its default route from
 // radvd, and keeps it whenever radvd stops.
 func TestRadvd(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
 	s := scene.NewWith(t, scene.OwnLab(t, lab.ClusterConfig{Hosts: 2, ClientAgents: true, ConsulNetwork: true}), scene.EveryAddress, netip.MustParseAddr("fe80::1"))
-	r := &recipe{Scene: s, page: openPage(t, "network.md")}
+	r := &recipe{Scene: s, page: openPage(t, "reference/network.md")}
 	remote := netip.MustParseAddr("fd99::1")
 	s.NoError(s.Client.SetSysctl("net/ipv6/conf/eth0/accept_ra", "2"))
 	routes := s.Launch(s.Client, "ip monitor", lab.Command{Args: []string{"ip", "-6", "monitor", "route"}})

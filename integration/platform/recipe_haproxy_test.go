@@ -20,10 +20,10 @@ const keepalivedConfig = `vrrp_instance WEB {
 }
 `
 
-// TestRecipeHAProxy follows docs/recipe-haproxy.md with Debian's HAProxy and keepalived.
+// TestRecipeHAProxy follows docs/recipes/haproxy.md with Debian's HAProxy and keepalived.
 func TestRecipeHAProxy(t *testing.T) {
 	t.Parallel()
-	r := newRecipe(t, "recipe-haproxy.md", lab.ClusterConfig{Hosts: 2, ClientAgents: true})
+	r := newRecipe(t, "recipes/haproxy.md", lab.ClusterConfig{Hosts: 2, ClientAgents: true})
 	h1, h2 := r.systems[0], r.systems[1]
 	web := visitor{r.Client, "http://10.77.0.100/"}
 	for _, app := range r.ConsulServers[:2] {
@@ -58,10 +58,10 @@ func TestRecipeHAProxy(t *testing.T) {
 	r.Await(p.fires("ConsulVIPInstanceDown", dead.Host.Name))
 }
 
-// migrates follows docs/keepalived.md while keepalived has the address on the owner. No agent may have to start twice.
+// migrates follows docs/guides/keepalived.md while keepalived has the address on the owner. No agent may have to start twice.
 func (r *recipe) migrates(owner, standby *scene.System, v visitor) {
 	r.T.Helper()
-	defer r.follows("keepalived.md#Migrate without downtime")()
+	defer r.follows("guides/keepalived.md#Migrate without downtime")()
 	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
 	r.runs("systemctl disable --now keepalived", standby)
 	r.sees("consul-vip members", `(?m)^h2 +alive +\S+ +no[ -]*$`, standby)

@@ -10,11 +10,11 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// TestRecipeRouters follows docs/recipe-routers.md. An inner machine requests a page outside, which only a router
+// TestRecipeRouters follows docs/recipes/routers.md. An inner machine requests a page outside, which only a router
 // with both addresses can bring it.
 func TestRecipeRouters(t *testing.T) {
 	t.Parallel()
-	r := newRecipe(t, "recipe-routers.md", lab.ClusterConfig{Hosts: 2, ClientAgents: true, ConsulNetwork: true})
+	r := newRecipe(t, "recipes/routers.md", lab.ClusterConfig{Hosts: 2, ClientAgents: true, ConsulNetwork: true})
 	inner := r.bootInstalled(r.ConsulServers[2]) // and the server of Prometheus
 	outside := r.wiresRouters(inner.Host)
 

@@ -26,11 +26,11 @@ acl {
 	nomadUnit = "[Service]\nExecStart=/usr/bin/nomad agent -config=/etc/nomad.d -node=%s\nKillMode=process\n"
 )
 
-// TestRecipeServers follows docs/recipe-servers.md. The first host that dies is Consul's leader.
+// TestRecipeServers follows docs/recipes/servers.md. The first host that dies is Consul's leader.
 func TestRecipeServers(t *testing.T) {
 	t.Parallel()
 	scene.NeedsNomad(t)
-	r := newRecipe(t, "recipe-servers.md", lab.ClusterConfig{})
+	r := newRecipe(t, "recipes/servers.md", lab.ClusterConfig{})
 	first := r.systems[0]
 	api := visitor{r.Client, "http://10.77.0.100:4646/v1/status/leader?stale"} // which needs no quorum
 	for _, b := range r.systems {

@@ -148,7 +148,7 @@ func (r *recipe) follows(section string) (back func()) {
 // createsTokens creates the policy and a token for each host. Nothing later has Consul's management token.
 func (r *recipe) createsTokens() {
 	r.T.Helper()
-	defer r.follows("consul.md#Tokens")()
+	defer r.follows("start/consul.md#Tokens")()
 	r.env = []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}
 	r.sees("consul acl policy create", `Name: +consul-vip`, r.systems[0])
 	r.sees("install -m 600", `^$`, r.systems...)
@@ -171,7 +171,7 @@ var alertDelay = regexp.MustCompile(`(?m)^( +for:) \w+$`)
 // intervals and the delays of the alerts are shorter than the page has them.
 func (r *recipe) addsAlerts(b *scene.System, cluster string) *prometheus {
 	r.T.Helper()
-	defer r.follows("telemetry.md#Fixed targets")()
+	defer r.follows("guides/monitoring.md#Fixed targets")()
 	const config = "/etc/prometheus/prometheus.yml"
 	settings, target, _ := strings.Cut(r.page.file(config), "static_configs:\n")
 	settings += "static_configs:\n"

@@ -58,9 +58,9 @@ func accessSettings(s *scene.Scene) string {
 	for _, found := range optional.FindAllStringSubmatch(string(text), -1) {
 		settings += found[1]
 	}
-	page, err := os.ReadFile("../../docs/systemd.md")
+	page, err := os.ReadFile("../../docs/guides/systemd.md")
 	s.NoError(err)
-	s.Contains(string(page), "```ini\n"+settings+"```", "docs/systemd.md")
+	s.Contains(string(page), "```ini\n"+settings+"```", "docs/guides/systemd.md")
 	return settings
 }
 
@@ -164,9 +164,9 @@ func bootWithoutCredentials(s *scene.Scene, h *lab.Host, secrets string) *scene.
 	write(b, "/etc/consul-vip/vip.hcl", s.HCL(scene.Config{}))
 	b.Does("sh", "-ec", "cd /run/secrets; install -m 600 token /etc/consul-vip.token; install -d -m 700 /etc/consul-vip-tls; install -m 600 *.pem /etc/consul-vip-tls")
 
-	blocks := codeBlocks(s.T.T, "systemd.md")
+	blocks := codeBlocks(s.T.T, "guides/systemd.md")
 	from := slices.IndexFunc(blocks, func(c codeBlock) bool { return strings.HasPrefix(c.text, "groupadd") })
-	s.NotEqual(-1, from, "the commands in docs/systemd.md")
+	s.NotEqual(-1, from, "the commands in docs/guides/systemd.md")
 	r := &recipe{Scene: s, page: &manualPage{s.T.T, blocks[from:]}}
 	r.runs("groupadd", b)
 	write(b, "/etc/systemd/system/"+scene.Unit+".d/override.conf", r.page.next("[Service]"))

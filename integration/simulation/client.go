@@ -16,7 +16,7 @@ type client struct {
 	net      *network
 	overlaps map[netip.Addr]*overlap
 	ended    map[netip.Addr]*overlap // the last one of each address
-	count    map[string]int          // of the overlaps that docs/failures.md names, by name
+	count    map[string]int          // of the overlaps that docs/reference/failures.md names, by name
 	longest  map[string]time.Duration
 	violated func(format string, args ...any)
 	judge    func(*overlap)     // what no excuse explains
@@ -171,7 +171,7 @@ func names(kernels []*kernel) string {
 	return strings.Join(names, ", ")
 }
 
-// excuse is a reason for two owners that docs/failures.md, or the design, names.
+// excuse is a reason for two owners that docs/reference/failures.md, or the design, names.
 type excuse struct {
 	name  string
 	host  string        // one of the owners; empty: any

@@ -20,7 +20,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// The exit codes of docs/commands.md, and the ends of a process that has none.
+// The exit codes of docs/reference/commands.md, and the ends of a process that has none.
 const (
 	exitStopped  = 0
 	exitFailure  = 1

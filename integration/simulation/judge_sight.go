@@ -51,7 +51,7 @@ func (c *cluster) withheld(addr netip.Addr) bool {
 	return foreign || c.net.strangers[addr] != nil || remembered.stranger || c.net.segment.stalled
 }
 
-// A limit is a reason in docs/failures.md for which an address may be down although a fit host is on the segment.
+// A limit is a reason in docs/reference/failures.md for which an address may be down although a fit host is on the segment.
 type limit string
 
 const (

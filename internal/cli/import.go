@@ -32,8 +32,8 @@ func (c *importCommand) Help() string {
     consul-vip import /etc/keepalived/keepalived.conf > vip.hcl
     consul-vip validate vip.hcl
 
-  Run it on each host, because priorities differ. docs/keepalived.md describes the
-  migration.
+  Run it on each host, because priorities differ. docs/guides/keepalived.md describes
+  the migration.
 
   Exit codes: 0 converted, 1 failure or a warning with -strict, 2 usage, 3 FILE cannot be
   read or converted.`, fs)

@@ -24,9 +24,9 @@ var loggers = []string{
 	"../agent/failover", "../report/history", "../agent/saved", "../report/status", "../report/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 
-// TestLogLinesAreDocumented holds docs/logs.md against the source.
+// TestLogLinesAreDocumented holds docs/reference/logs.md against the source.
 func TestLogLinesAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/logs.md")
+	doc, err := os.ReadFile("../../docs/reference/logs.md")
 	require.NoError(t, err)
 	var rows []string
 	for _, m := range regexp.MustCompile("(?m)^\\| (?:(?:info|warn|error) \\| )?(`.*?`) \\|").FindAllStringSubmatch(string(doc), -1) {
@@ -41,7 +41,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 	require.Greater(t, len(lines), 50)
 	for _, line := range lines {
 		documented := func(row string) bool { return strings.HasPrefix(line, row) || strings.HasSuffix(row, line) }
-		assert.True(t, slices.ContainsFunc(rows, documented), "docs/logs.md lacks %q", line)
+		assert.True(t, slices.ContainsFunc(rows, documented), "docs/reference/logs.md lacks %q", line)
 	}
 	for _, row := range rows {
 		there := func(line string) bool { return strings.HasPrefix(line, row) || strings.HasSuffix(row, line) }

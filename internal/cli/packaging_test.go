@@ -36,7 +36,7 @@ func TestPackaging(t *testing.T) {
 	require.NoError(t, err)
 	pages := manual.Sources{
 		Commands: commands, Common: consulFlags(),
-		Program: read(t, "../../docs/commands.md"), Configuration: read(t, "../../docs/configuration.md"),
+		Program: read(t, "../../docs/reference/commands.md"), Configuration: read(t, "../../docs/reference/configuration.md"),
 		Examples: []string{read(t, "../../examples/minimal.hcl"), read(t, "../../examples/traefik.hcl")},
 	}.Pages()
 	for dir, want := range map[string]map[string]string{completions: scripts, manuals: pages} {
@@ -54,7 +54,7 @@ func TestPackaging(t *testing.T) {
 
 // TestEveryCommandIsDocumented finds a command that is missing from the tables for people.
 func TestEveryCommandIsDocumented(t *testing.T) {
-	for _, file := range []string{"../../docs/commands.md", "../../README.md"} {
+	for _, file := range []string{"../../docs/reference/commands.md", "../../README.md"} {
 		page := read(t, file)
 		for _, c := range described(t) {
 			require.Regexp(t, "(?m)^\\| .*`(consul-vip )?"+c.Name+"\\b", page, "%s lacks %s", file, c.Name)

@@ -115,7 +115,7 @@ func TestMetrics(t *testing.T) {
 	scraped, err := io.ReadAll(startAgent(t, "", "").get("http", "/metrics").Body)
 	require.NoError(t, err)
 	// This page is generated, and has the metrics that only appear beside other members.
-	page, err := os.ReadFile(filepath.Join(root, "docs", "metrics.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "reference", "metrics.md"))
 	require.NoError(t, err)
 
 	for _, line := range released(t, "metrics.txt") {

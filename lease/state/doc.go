@@ -3,7 +3,7 @@
 //
 // Every instance and every command must reach the same conclusion from the same keys. So
 // everything here is a pure function of the keys: the package has no Consul client, no clock and
-// no goroutine. docs/keys.md describes the keys and their JSON.
+// no goroutine. docs/internals/formats.md describes the keys and their JSON.
 //
 //   - [Keys] names the keys. [Record] and [Member] are the values of two of them.
 //   - [State] is an immutable snapshot of all keys at one index. It reuses the unchanged records

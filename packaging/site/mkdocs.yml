@@ -15,57 +15,57 @@ markdown_extensions: [sane_lists]
 nav:
   - Overview: index.md
   - Start here:
-      - Concepts: concepts.md
-      - How an address moves: moving.md
-      - Comparison: comparison.md
+      - Concepts: start/concepts.md
+      - How an address moves: start/moving.md
+      - Comparison: start/comparison.md
   - Tutorials:
-      - Your first address: tutorials/first-address.md
+      - Your first address: start/first-address.md
       - Under Nomad: tutorials/nomad.md
       - In front of Traefik: tutorials/traefik.md
       - A job asks for its address: tutorials/pool.md
   - Recipes:
-      - Two HAProxy hosts: recipe-haproxy.md
-      - Three servers: recipe-servers.md
-      - Two routers: recipe-routers.md
+      - Two HAProxy hosts: recipes/haproxy.md
+      - Three servers: recipes/servers.md
+      - Two routers: recipes/routers.md
   - Guides:
-      - Install: install.md
-      - Prepare Consul: consul.md
-      - systemd: systemd.md
-      - Nomad: nomad.md
-      - Choose on_outage: outages.md
-      - Follow a service: checks.md
-      - In front of a database: database.md
-      - From keepalived: keepalived.md
-      - Groups: groups.md
-      - Pools: pools.md
-      - Routes: routes.md
-      - Reset connections: connections.md
-      - Monitoring: telemetry.md
-      - Daily work: operating.md
-      - Restarts and reboots: restarts.md
-      - Troubleshooting: troubleshooting.md
-      - Upgrade: upgrade.md
+      - Install: start/install.md
+      - Prepare Consul: start/consul.md
+      - systemd: guides/systemd.md
+      - Nomad: guides/nomad.md
+      - Choose on_outage: guides/outages.md
+      - Follow a service: guides/services.md
+      - In front of a database: guides/database.md
+      - From keepalived: guides/keepalived.md
+      - Groups: guides/groups.md
+      - Pools: guides/pools.md
+      - Routes: guides/routes.md
+      - Reset connections: guides/connections.md
+      - Monitoring: guides/monitoring.md
+      - Daily work: guides/operating.md
+      - Restarts and reboots: guides/restarts.md
+      - Troubleshooting: guides/troubleshooting.md
+      - Upgrade: guides/upgrade.md
   - Reference:
-      - Requirements: requirements.md
-      - Network: network.md
-      - Configuration: configuration.md
-      - Commands: commands.md
-      - doctor: doctor.md
-      - history: history.md
-      - import: import.md
-      - announce and probe: wire.md
-      - Placement: placement.md
-      - Hooks: hooks.md
-      - Failures and limits: failures.md
-      - Benchmarks: benchmarks.md
-      - HTTP endpoints: http.md
-      - Metrics: metrics.md
-      - Alerts: alerts.md
-      - Log lines: logs.md
+      - Requirements: start/requirements.md
+      - Network: reference/network.md
+      - Configuration: reference/configuration.md
+      - Commands: reference/commands.md
+      - doctor: reference/doctor.md
+      - history: reference/history.md
+      - import: guides/import.md
+      - announce and probe: reference/wire.md
+      - Placement: reference/placement.md
+      - Hooks: reference/hooks.md
+      - Failures and limits: reference/failures.md
+      - Benchmarks: reference/benchmarks.md
+      - HTTP endpoints: guides/http.md
+      - Metrics: reference/metrics.md
+      - Alerts: guides/alerts.md
+      - Log lines: reference/logs.md
   - Internals:
-      - Design: design.md
-      - Keys in Consul: keys.md
-      - The life of an address: takeover.md
-      - Go packages: packages.md
-      - Testing: testing.md
-      - Making a release: releasing.md
+      - Design: internals/protocol.md
+      - Keys in Consul: internals/formats.md
+      - The life of an address: internals/takeover.md
+      - Go packages: internals/architecture.md
+      - Testing: internals/testing.md
+      - Making a release: internals/releasing.md

@@ -80,7 +80,7 @@ func TestPut(t *testing.T) {
 	}
 }
 
-// "Why there is one owner" in docs/design.md rests on this.
+// "Why there is one owner" in docs/internals/protocol.md rests on this.
 func TestOnlyPutGivesAnAddressALifetime(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	require.NoError(t, err)

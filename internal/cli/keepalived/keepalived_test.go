@@ -47,7 +47,7 @@ func TestSamples(t *testing.T) {
 
 // TestPage converts the example of the page, which has no comments.
 func TestPage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/keepalived.md")
+	page, err := os.ReadFile("../../../docs/guides/keepalived.md")
 	require.NoError(t, err)
 	_, rest, _ := strings.Cut(string(page), "```\nvrrp_script")
 	theirs, rest, _ := strings.Cut(rest, "```\n")

@@ -27,7 +27,7 @@ var restrictions = []struct {
 	reason   string
 }{
 	{processSearch, hiddenProcesses},
-	{programs("sudo|su|systemctl (?:start|stop|restart|reload)"), "it needs root, but " + runsAsAgent + " (docs/systemd.md)"},
+	{programs("sudo|su|systemctl (?:start|stop|restart|reload)"), "it needs root, but " + runsAsAgent + " (docs/guides/systemd.md)"},
 }
 
 // programs matches a script that calls one of the programs, which are separated by |.

@@ -15,15 +15,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// update writes docs/metrics.md instead of checking it.
-var update = flag.Bool("update", false, "write docs/metrics.md")
+// update writes docs/reference/metrics.md instead of checking it.
+var update = flag.Bool("update", false, "write docs/reference/metrics.md")
 
 const (
-	docs  = "../../../docs/metrics.md"
+	docs  = "../../../docs/reference/metrics.md"
 	intro = `# Metrics
 
 The agent answers ` + "`/metrics`" + ` if it has an [http block](configuration.md#http--). Counters start at 0.
-[Monitoring](telemetry.md#prometheus) says how Prometheus finds the agents, and [Alerts](alerts.md) what to watch.
+[Monitoring](../guides/monitoring.md#prometheus) says how Prometheus finds the agents, and [Alerts](../guides/alerts.md) what to watch.
 ` + "`make docs`" + ` generates this page.
 
 | metric | type | labels | meaning |
@@ -34,7 +34,7 @@ The metrics ` + "`go_*` and `process_*`" + ` are those of Prometheus's Go client
 `
 )
 
-// TestDocumentation holds docs/metrics.md against the registry.
+// TestDocumentation holds docs/reference/metrics.md against the registry.
 func TestDocumentation(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(intro)

@@ -14,7 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-var update = flag.Bool("update", false, "write the table of bounds to docs/failures.md")
+var update = flag.Bool("update", false, "write the table of bounds to docs/reference/failures.md")
 
 // defaults are the settings of three hosts with one address and one check.
 var defaults = func() Settings {
@@ -34,7 +34,7 @@ var defaults = func() Settings {
 
 // TestDocumentation checks that the manual shows the bounds by which the tests judge.
 func TestDocumentation(t *testing.T) {
-	const file, head = "../../../docs/failures.md", "| cause | bound | by default | with `max_arp_rate = 15` |\n"
+	const file, head = "../../../docs/reference/failures.md", "| cause | bound | by default | with `max_arp_rate = 15` |\n"
 	capped := defaults
 	capped.MaxARPRate = config.MinARPRate
 	var b strings.Builder

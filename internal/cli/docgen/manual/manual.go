@@ -1,5 +1,5 @@
 // Package manual writes the manual pages: those of the program and of its commands from their
-// help texts and from docs/commands.md, that of the configuration from docs/configuration.md.
+// help texts and from docs/reference/commands.md, that of the configuration from docs/reference/configuration.md.
 // The program does not contain it.
 package manual
 
@@ -35,8 +35,8 @@ func (n name) reference() text { return text{{bold, n.name}, {roman, fmt.Sprintf
 type Sources struct {
 	Commands      []usage.Command
 	Common        []string // the names of the flags that say how to connect to Consul
-	Program       string   // docs/commands.md
-	Configuration string   // docs/configuration.md
+	Program       string   // docs/reference/commands.md
+	Configuration string   // docs/reference/configuration.md
 	Examples      []string // configurations
 }
 
@@ -78,7 +78,7 @@ func (r *roff) seeAlso(names ...name) string {
 }
 
 // program is the page of the program. The commands are those that there are, with what
-// docs/commands.md says of them below its table.
+// docs/reference/commands.md says of them below its table.
 func (s Sources) program() string {
 	r := begin(program, "floating IP addresses for Consul and Nomad clusters")
 	line := func(rest string) text { return append(text{{bold, program.name}, {roman, " "}}, plain(rest)...) }
@@ -106,7 +106,7 @@ func (s Sources) program() string {
 
 func isTable(b block) bool { _, ok := b.(definitions); return ok }
 
-// command is the page of a command. A section of docs/commands.md that has the command in its
+// command is the page of a command. A section of docs/reference/commands.md that has the command in its
 // title belongs to it.
 func (s Sources) command(c usage.Command) string {
 	r := begin(command(c.Name), strings.ToLower(c.Synopsis[:1])+c.Synopsis[1:])

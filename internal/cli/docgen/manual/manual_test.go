@@ -12,7 +12,7 @@ import (
 const page = `# Commands
 
 It keeps addresses. See
-[configuration.md](configuration.md#top), [examples/full.hcl](../examples/full.hcl) and [all
+[configuration.md](configuration.md#top), [examples/full.hcl](../../examples/full.hcl) and [all
 hooks](hooks.md).
 
 | command | effect |

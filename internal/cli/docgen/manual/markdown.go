@@ -126,5 +126,5 @@ func link(label, target string) text {
 	if page, ok := pages[target]; ok {
 		return page.reference()
 	}
-	return text{{italic, path.Join("docs", target)}}
+	return text{{italic, path.Join("docs/reference", target)}}
 }
