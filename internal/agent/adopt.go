@@ -26,18 +26,18 @@ type Leftover struct {
 	Lifetime time.Duration
 }
 
-// estate is what the previous process has left, from the start until each of its addresses has a VIP or is gone. The
+// adoption tracks what the previous process has left, from the start until each of its addresses has a VIP or is gone. The
 // loop owns it.
-type estate struct {
+type adoption struct {
 	open      bool
-	known     <-chan struct{} // closes when the legacy is known; nil afterwards
+	known     <-chan struct{} // closes when its locks are known; nil afterwards
 	leftovers map[Place]*vip.Leftover
-	recalled  chan struct{}       // see [vip.Leftover]
+	restored  chan struct{}       // see [vip.Leftover]
 	started   map[netip.Addr]bool // it has had a VIP
 }
 
-// openEstate looks for addresses of a previous process, and has the member adopt its session if there may be any.
-func (a *agent) openEstate(cfg *config.Config) error {
+// beginAdoption looks for addresses of a previous process, and has the member adopt its session if there may be any.
+func (a *agent) beginAdoption(cfg *config.Config) error {
 	began := a.member.Now()
 	found, err := a.machine.Host.Leftovers()
 	if err != nil {
@@ -48,86 +48,86 @@ func (a *agent) openEstate(cfg *config.Config) error {
 	if len(found) == 0 && !unbound {
 		return nil
 	}
-	a.estate = estate{open: true, leftovers: map[Place]*vip.Leftover{}, recalled: make(chan struct{}), started: map[netip.Addr]bool{}}
+	a.adoption = adoption{open: true, leftovers: map[Place]*vip.Leftover{}, restored: make(chan struct{}), started: map[netip.Addr]bool{}}
 	bound := map[string]bool{}
 	for place, l := range found {
-		a.estate.leftovers[place] = &vip.Leftover{Address: l.Address, Until: began + l.Lifetime, Now: a.member.Now, Recalled: a.estate.recalled}
+		a.adoption.leftovers[place] = &vip.Leftover{Address: l.Address, Until: began + l.Lifetime, Now: a.member.Now, Recalled: a.adoption.restored}
 		bound[place.Prefix.Addr().String()] = true
 	}
 	a.member.Adopt(func(name string, r leasestate.Record) bool { return bound[name] || r.Unbound })
-	_, a.estate.known = a.member.Legacy()
+	_, a.adoption.known = a.member.Legacy()
 	return nil
 }
 
-// afterwards returns c once the estate is settled, and until then nil.
-func (e *estate) afterwards(c <-chan struct{}) <-chan struct{} {
-	if e.open {
+// after disables c until each address of the previous process is adopted or removed.
+func (ad *adoption) after(c <-chan struct{}) <-chan struct{} {
+	if ad.open {
 		return nil
 	}
 	return c
 }
 
 // leftover returns the address that the previous process has left just where it belongs, or nil.
-func (e *estate) leftover(cfg config.VIP, s site) *vip.Leftover {
-	if cfg.Unbound || s.link.Missing != nil || e.started[cfg.Addr()] {
+func (ad *adoption) leftover(cfg config.VIP, s site) *vip.Leftover {
+	if cfg.Unbound || s.link.Missing != nil || ad.started[cfg.Addr()] {
 		return nil
 	}
-	return e.leftovers[Place{s.link.Index, cfg.Prefix}]
+	return ad.leftovers[Place{s.link.Index, cfg.Prefix}]
 }
 
 // inherit passes to the first VIP of an address what the previous process has left of it.
 func (a *agent) inherit(v *vip.VIP, p placement) {
-	if e := &a.estate; e.open && !e.started[p.cfg.Addr()] {
-		v.Inherit(a.member.Legacy, e.leftover(p.cfg, p.site))
-		e.started[p.cfg.Addr()] = true
+	if ad := &a.adoption; ad.open && !ad.started[p.cfg.Addr()] {
+		v.Inherit(a.member.Legacy, ad.leftover(p.cfg, p.site))
+		ad.started[p.cfg.Addr()] = true
 	}
 }
 
-// recallEstate tells the VIPs what the saved state says about the addresses of the previous process.
-func (a *agent) recallEstate(s *saved.State, now saved.Boot) {
-	if len(a.estate.leftovers) == 0 {
+// restoreLeftovers tells the VIPs what the saved state says about the addresses of the previous process.
+func (a *agent) restoreLeftovers(s *saved.State, now saved.Boot) {
+	if len(a.adoption.leftovers) == 0 {
 		return
 	}
 	refused := s.CannotKeep(now)
 	if refused != nil {
 		a.log.Warn("not keeping the addresses of the previous process", "reason", refused)
 	}
-	for place, l := range a.estate.leftovers {
+	for place, l := range a.adoption.leftovers {
 		l.MayKeep, l.Planned = refused == nil, slices.Contains(s.Left, place.Prefix.Addr())
 	}
-	close(a.estate.recalled)
+	close(a.adoption.restored)
 }
 
-// settleEstate removes the addresses of the previous process that have no VIP. Only its locks or its file tell which they
+// finishAdoption removes the addresses of the previous process that have no VIP. Only its locks or its file tell which they
 // are, because all agents share the tag. With pools it waits for a poll, since only that starts their VIPs.
-func (a *agent) settleEstate(polled bool) {
-	e := &a.estate
-	if !e.open || e.known != nil || (len(a.cfg.Pools) > 0 && !polled) {
+func (a *agent) finishAdoption(polled bool) {
+	ad := &a.adoption
+	if !ad.open || ad.known != nil || (len(a.cfg.Pools) > 0 && !polled) {
 		return
 	}
-	legacy, _ := a.member.Legacy()
+	previous, _ := a.member.Legacy()
 	planned := map[string]bool{} // has each address of the previous process
-	for name := range legacy.Locks {
-		planned[name] = legacy.Planned
+	for name := range previous.Locks {
+		planned[name] = previous.Planned
 	}
-	for place, l := range e.leftovers {
+	for place, l := range ad.leftovers {
 		addr := place.Prefix.Addr()
 		if l.Planned {
 			planned[addr.String()] = true
 		}
-		if _, own := planned[addr.String()]; own && !e.started[addr] {
+		if _, own := planned[addr.String()]; own && !ad.started[addr] {
 			a.removeLeftover(addr, l)
 		}
 	}
 	for name := range planned {
 		addr, err := netip.ParseAddr(name)
-		if err == nil && !e.started[addr] && planned[name] {
+		if err == nil && !ad.started[addr] && planned[name] {
 			a.env.Recorder.Left(history.Departure{Addr: addr, Reason: errRemoved})
 			a.hooks.Post(hook.Event{Kind: config.HookReleased, Address: addr, Node: a.member.Node(), Reason: errRemoved.Error()})
 		}
 	}
 	a.member.Settle()
-	*e = estate{}
+	*ad = adoption{}
 }
 
 func (a *agent) removeLeftover(addr netip.Addr, l *vip.Leftover) {

@@ -12,7 +12,7 @@
 // then ends the VIPs, and the background goroutines last.
 //
 // A start may find addresses of the previous process (adopt.go), and a planned restart leaves its own to the next (restart.go).
-// A process that starts without Consul goes by what the previous one has saved (memory.go).
+// A process that starts without Consul goes by what the previous one has saved (cache.go).
 package agent
 
 import (
@@ -205,13 +205,13 @@ type parts struct {
 func newAgent(m Machine, o Options, p parts) *agent {
 	empty := *o.Config
 	empty.VIPs, empty.Pools = nil, nil
-	remembered := &memory{member: p.member, disk: o.Disk, read: make(chan recollection, 1)}
+	cached := &cachedMember{member: p.member, disk: o.Disk, read: make(chan loadResult, 1)}
 	if o.Disk != nil {
-		remembered.saver = saved.NewSaver(o.Disk, o.Logger)
+		cached.saver = saved.NewSaver(o.Disk, o.Logger)
 	}
-	p.member = remembered
+	p.member = cached
 	a := &agent{
-		parts: p, memory: remembered, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
+		parts: p, cache: cached, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
 		restartReady: make(chan error, 1), endHistory: func() {},
 		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
 	}

@@ -68,7 +68,7 @@ type agent struct {
 	log     hclog.Logger
 	machine Machine
 	parts
-	memory       *memory // the member of parts
+	cache        *cachedMember // the member of parts
 	reporter     *reporter
 	env          vip.Env
 	background   *background
@@ -90,7 +90,7 @@ type agent struct {
 	hosts     *hostwatch.Watcher
 	prober    *hostwatch.Prober
 
-	estate     estate
+	adoption   adoption
 	endHistory func() // writes the rest of the history
 
 	relocateDue <-chan time.Time // nil unless the interfaces may have changed
@@ -132,7 +132,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	defer a.background.stop()
 	defer close(a.reporter.ended)
 
-	if err := a.openEstate(o.Config); err != nil {
+	if err := a.beginAdoption(o.Config); err != nil {
 		return err
 	}
 	p := newPlan(a.cfg, o.Config)
@@ -144,7 +144,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
 	}
 	a.background.spawn(a.member.Run)
-	a.startMemory(o.Config)
+	a.startSaver(o.Config)
 	a.background.spawn(a.hooks.Run)
 	a.background.run(a.prober.Run)
 	if o.ServicesACL != nil {
@@ -168,7 +168,7 @@ func (a *agent) onServiceStates() {
 			s.vip.Require(a.fitness(s.vip.Config()))
 		}
 	}
-	a.remember()
+	a.save()
 }
 
 // fitness returns why this host is not fit for an address, and why that is not known yet. Each may be nil.
@@ -207,15 +207,15 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-tick.C: // shows that the loop turns
 		case <-stopped:
 			err = cause.Stop.Wrap(context.Cause(ctx))
-		case <-a.estate.afterwards(restart):
+		case <-a.adoption.after(restart):
 			restart, reload, err = nil, nil, a.beginRestart()
 		case failed := <-restartReady:
 			err = a.finishRestart(failed, o.Exit)
-		case <-a.estate.known:
-			a.estate.known = nil
-			a.settleEstate(false)
-		case r := <-a.memory.read:
-			a.recall(r)
+		case <-a.adoption.known:
+			a.adoption.known = nil
+			a.finishAdoption(false)
+		case r := <-a.cache.read:
+			a.restore(r)
 			keys, keysChanged = a.followKeys(keys)
 		case err = <-a.background.failed:
 			err = a.onFailed(err)
@@ -248,12 +248,12 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.onServiceStates()
 		case <-polled:
 			a.onPolled()
-			a.settleEstate(true)
+			a.finishAdoption(true)
 		case to := <-a.reporter.requests:
 			to <- a.inspect()
 		case cfg := <-reload:
 			a.onReloaded(a.reload(cfg))
-			a.settleEstate(false)
+			a.finishAdoption(false)
 		case err := <-refused:
 			a.onReloaded(err)
 		case delta := <-priority:
@@ -277,7 +277,7 @@ func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, ch
 		a.hosts.Invalidate()
 		a.env.Waits.Invalidate()
 		a.arpCap.follow(keys, a.member.Node(), a.log)
-		a.remember()
+		a.save()
 	}
 	return keys, changed
 }

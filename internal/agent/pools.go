@@ -56,8 +56,8 @@ func (p *pools) start(known []discovery.Instance, b *background) {
 	})
 }
 
-// recall goes on from the instances that the previous process knew, unless the Consul agent has answered.
-func (p *pools) recall(known []discovery.Instance, b *background) {
+// restore goes on from the instances that the previous process knew, unless the Consul agent has answered.
+func (p *pools) restore(known []discovery.Instance, b *background) {
 	poll, _ := p.poll.Get()
 	if answered := len(poll.Instances) > 0 || (poll.Instances != nil && poll.Err == nil); !answered {
 		p.stop()
@@ -70,7 +70,7 @@ func (a *agent) onPolled() {
 	poll, _ := a.pools.poll.Get()
 	a.pools.reading.Record(poll.Err)
 	a.pools.applying.Record(a.followServices())
-	a.remember()
+	a.save()
 }
 
 func (a *agent) followServices() error {

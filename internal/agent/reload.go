@@ -227,7 +227,7 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 func (a *agent) clearLeftovers(added []config.VIP, sites map[netip.Addr]site) (foreign map[netip.Addr]error, err error) {
 	var addrs []netip.Addr
 	for _, v := range added {
-		if a.slots[v.Addr()] == nil && !v.Unbound && a.estate.leftover(v, sites[v.Addr()]) == nil {
+		if a.slots[v.Addr()] == nil && !v.Unbound && a.adoption.leftover(v, sites[v.Addr()]) == nil {
 			addrs = append(addrs, v.Zoned())
 		}
 	}

@@ -85,7 +85,7 @@ func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP) error {
 	}
 	saving, cancel := context.WithTimeoutCause(ctx, step, errors.New("the disk is too slow"))
 	defer cancel()
-	if err := a.memory.announceRestart(saving, left); err != nil && unanswered != nil {
+	if err := a.cache.announceRestart(saving, left); err != nil && unanswered != nil {
 		return fmt.Errorf("%w, and the state cannot be saved: %w", unanswered, err)
 	}
 	return nil

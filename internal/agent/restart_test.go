@@ -72,7 +72,7 @@ func (a leftAddress) Unbind() error {
 }
 
 // Of three tagged addresses, one is configured, one was the previous process's too, and one is another agent's.
-func TestEstate(t *testing.T) {
+func TestAdoption(t *testing.T) {
 	for name, test := range map[string]struct {
 		legacy lease.Legacy
 		gone   []string

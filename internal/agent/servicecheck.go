@@ -94,8 +94,8 @@ func (s *serviceChecks) fromConsul() map[string]health.State {
 	return results
 }
 
-// recall lets those of them that have no result go on from that of the previous process.
-func (s *serviceChecks) recall(results map[string]health.State) {
+// restore lets those of them that have no result go on from that of the previous process.
+func (s *serviceChecks) restore(results map[string]health.State) {
 	for name, c := range s.running {
 		if state, _ := c.state.Get(); !state.Known && c.cfg.Service != "" && results[name].Known {
 			c.stop()

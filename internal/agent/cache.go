@@ -18,47 +18,47 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// recallAfter is how long a new process waits for Consul before it turns to the saved state. It waits less if that would
+// restoreAfter is how long a new process waits for Consul before it turns to the saved state. It waits less if that would
 // take more than half of the lifetime that an address of the previous process has left.
-const recallAfter = time.Second
+const restoreAfter = time.Second
 
 var errNoDataDir = errors.New("data_dir is not set")
 
-// memory is a member that knows what the previous process has saved, until Consul answers. Package lease never sees that,
+// cachedMember is a member that knows what the previous process has saved, until Consul answers. Package lease never sees that,
 // so no lock depends on it. It is safe for concurrent use.
-type memory struct {
+type cachedMember struct {
 	member
 	disk     saved.Disk   // may be nil
 	saver    *saved.Saver // nil if there is no disk
-	read     chan recollection
-	recalled atomic.Pointer[saved.State]
+	read     chan loadResult
+	restored atomic.Pointer[saved.State]
 }
 
-// recollection is the saved state, or why there is none.
-type recollection struct {
+// loadResult is the saved state, or why there is none.
+type loadResult struct {
 	state *saved.State
 	err   error
 }
 
 // State returns the latest keys, which may be the saved ones.
-func (m *memory) State() (*leasestate.State, <-chan struct{}) {
+func (m *cachedMember) State() (*leasestate.State, <-chan struct{}) {
 	keys, changed := m.member.State()
-	if s := m.recalled.Load(); keys == nil && s != nil {
+	if s := m.restored.Load(); keys == nil && s != nil {
 		keys = s.Keys
 	}
 	return keys, changed
 }
 
 // Node returns this instance's name, which may be the saved one.
-func (m *memory) Node() string {
-	if s := m.recalled.Load(); s != nil {
+func (m *cachedMember) Node() string {
+	if s := m.restored.Load(); s != nil {
 		return cmp.Or(m.member.Node(), s.Node)
 	}
 	return m.member.Node()
 }
 
 // announceRestart notes in the file that the process ends for a planned restart.
-func (m *memory) announceRestart(ctx context.Context, left []netip.Addr) error {
+func (m *cachedMember) announceRestart(ctx context.Context, left []netip.Addr) error {
 	if m.saver == nil {
 		return errNoDataDir
 	}
@@ -71,24 +71,24 @@ func keepsAny(cfg *config.Config) bool {
 		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.KeepOnOutage })
 }
 
-// startMemory starts the saver. If the configuration needs the saved state, the loop receives it after recallAfter.
-func (a *agent) startMemory(cfg *config.Config) {
-	m := a.memory
+// startSaver starts the saver. If the configuration needs the saved state, the loop receives it after restoreAfter.
+func (a *agent) startSaver(cfg *config.Config) {
+	m := a.cache
 	if m.saver != nil {
-		at := saved.Start{Prefix: cfg.Consul.Prefix, Uptime: m.Now(), Leftovers: len(a.estate.leftovers) > 0}
+		at := saved.Start{Prefix: cfg.Consul.Prefix, Uptime: m.Now(), Leftovers: len(a.adoption.leftovers) > 0}
 		a.background.run(func(ctx context.Context) { m.saver.Run(ctx, at) })
 	}
 	if !keepsAny(cfg) {
 		return
 	}
-	wait := recallAfter
-	for _, l := range a.estate.leftovers {
+	wait := restoreAfter
+	for _, l := range a.adoption.leftovers {
 		if left := l.Until - m.Now(); left > 0 {
 			wait = min(wait, left/2)
 		}
 	}
 	a.background.run(func(ctx context.Context) {
-		r := recollection{err: errNoDataDir}
+		r := loadResult{err: errNoDataDir}
 		if clock.Sleep(ctx, wait) && m.saver != nil {
 			r.state, r.err = m.saver.Previous(ctx)
 		}
@@ -96,9 +96,9 @@ func (a *agent) startMemory(cfg *config.Config) {
 	})
 }
 
-// recall turns to the saved state, unless Consul has answered.
-func (a *agent) recall(r recollection) {
-	if keys, _ := a.memory.State(); keys != nil {
+// restore turns to the saved state, unless Consul has answered.
+func (a *agent) restore(r loadResult) {
+	if keys, _ := a.cache.State(); keys != nil {
 		return
 	}
 	if r.err == nil {
@@ -110,14 +110,14 @@ func (a *agent) recall(r recollection) {
 	}
 	a.log.Warn("starting from the saved state, because Consul does not answer", "age", time.Since(r.state.Written).Round(time.Second).String())
 	a.env.Failover.Recall(r.state.Keys)
-	a.memory.recalled.Store(r.state)
-	a.services.recall(r.state.Checks)
+	a.cache.restored.Store(r.state)
+	a.services.restore(r.state.Checks)
 	a.onServiceStates()
-	a.recallEstate(r.state, a.memory.disk.Boot())
+	a.restoreLeftovers(r.state, a.cache.disk.Boot())
 	if len(a.cfg.Pools) > 0 {
-		a.pools.recall(r.state.Instances, a.background)
+		a.pools.restore(r.state.Instances, a.background)
 		a.onPolled()
-		a.settleEstate(true)
+		a.finishAdoption(true)
 	}
 	a.updateLocks()
 }
@@ -137,10 +137,10 @@ func (a *agent) checkOwn(s *saved.State) error {
 	return nil
 }
 
-// remember passes what this process knows to the saver, once the keys describe this host.
-func (a *agent) remember() {
+// save passes what this process knows to the saver, once the keys describe this host.
+func (a *agent) save() {
 	keys, _ := a.member.State()
-	if a.memory.saver == nil || keys == nil || !keepsAny(a.cfg) {
+	if a.cache.saver == nil || keys == nil || !keepsAny(a.cfg) {
 		return
 	}
 	node := a.member.Node()
@@ -148,6 +148,6 @@ func (a *agent) remember() {
 	_, former := keys.Former[node]
 	if member || former {
 		poll, _ := a.pools.poll.Get()
-		a.memory.saver.Set(saved.Knowledge{Node: node, Keys: keys, Checks: a.services.fromConsul(), Instances: poll.Instances})
+		a.cache.saver.Set(saved.Knowledge{Node: node, Keys: keys, Checks: a.services.fromConsul(), Instances: poll.Instances})
 	}
 }
