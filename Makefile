@@ -10,9 +10,9 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 # The packages whose tests need neither a lab nor Consul.
 UNIT := $(shell go list ./... 2>/dev/null | awk '!/\/integration/ || /\/simulation/')
 # Those that only run other programs gain nothing from the race detector.
-RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging,$(UNIT))
+RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging %/replay,$(UNIT))
 # The packages below integration that have tests which need no lab.
-HARNESSES := $(addprefix ./integration/,bench chaos demo lab scene suite)
+HARNESSES := $(addprefix ./integration/,bench chaos demo lab scene simulation/replay suite)
 # Many tests wait for a shell or the kernel, so more run at a time than there are processors.
 AT_A_TIME := -p $(shell expr $$(nproc) + 1)
 
@@ -38,7 +38,7 @@ RETIRED := $(LINTERS)/retired-words
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check ci fuzzable simulate-briefly lint-quickly lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
+.PHONY: help build check ci fuzzable simulate-briefly lint-quickly lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench overlay simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
 help: ## show the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -47,12 +47,13 @@ build: ## build the static binary
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
 
 # Go's cache leaves out each package that a change cannot affect.
-check: lint-quickly ## run the quick linters and the unit tests; needs only Go and a C compiler; required for every commit
+check: lint-quickly overlay ## run the quick linters and the unit tests; needs only Go and a C compiler; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
 	@$(GO_TEST) -race -cpu 1 $(filter-out %/simulation,$(RACE))
 	@echo '== tests of the simulation and of the harnesses'
-	@$(GO_TEST) $(SIMULATION) $(HARNESSES)
+	@$(GO_TEST) $(EXACTLY) -cpu 1 $(SIMULATION)
+	@$(GO_TEST) $(HARNESSES)
 
 # It prints only the packages that ran, and each skipped test with its reason.
 GO_TEST = sh internal/lint/go-test.sh -short $(AT_A_TIME)
@@ -64,9 +65,10 @@ fuzzable:
 	@echo '== the code compiles for make fuzz'
 	go list -export -gcflags=-d=libfuzzer $(UNIT) >/dev/null
 
+# The seed is fixed, and two processes need less than 2 GB.
 simulate-briefly:
 	@echo '== 4,000 faults in virtual time'
-	@$(MAKE) --no-print-directory simulate FAULTS=4000
+	@$(MAKE) --no-print-directory simulate SEED=1 FAULTS=4000 PARTS=2
 
 # The database of known vulnerabilities, or a copy of it: VULNDB=file:///path
 VULNDB ?= https://vuln.go.dev
@@ -125,8 +127,8 @@ programs: consul nomad traefik prometheus build # all that runs in the lab
 soak: soak-simulate ## run soak-simulate, then mutations beside soak-lab and soak-chaos; takes two and a half hours on two cores
 	printf '%s\n' 'chrt --idle 0 $(MAKE) mutations' '$(MAKE) --keep-going soak-lab soak-chaos' | xargs -P 2 -L 1 env
 
-soak-simulate: ## inject 200,000 faults in virtual time; SEED=n FAULTS=n
-	$(MAKE) simulate FAULTS=$(or $(FAULTS),200000)
+soak-simulate: ## inject 200,000 faults in virtual time, from a fresh seed; SEED=n FAULTS=n
+	$(MAKE) simulate SEED=$(if $(filter file,$(origin SEED)),$(shell date +%s),$(SEED)) FAULTS=$(or $(FAULTS),200000)
 
 soak-chaos: lab consul build ## inject 1,000 faults in several labs side by side, in all modes of chaos; SEED=n FAULTS=n
 	go build -o bin/chaos ./integration/chaos
@@ -156,18 +158,28 @@ IN_WORLD = $(if $(WORLD),-world $(WORLD))
 
 SEED ?= 1
 SIMULATION := ./integration/simulation
-simulate: ## inject random faults into clusters in virtual time; SEED=n FAULTS=n, or ONLY=n INJECT=n,n repeats some faults of one cluster
-	go test -c -o bin/simulation $(SIMULATION)
+
+# With this overlay of Go's runtime, a seed repeats exactly. Lint runs vet, which would read all dependencies again here.
+OVERLAY := bin/replay/overlay.json
+EXACTLY := -overlay '$(OVERLAY)' -vet=off
+overlay:
+	@go run $(SIMULATION)/replay bin/replay
+
+# A process for each processor: the goroutines of a cluster gain nothing from a second one.
+PARTS ?= $(shell nproc)
+quoted = '$(subst ','\'',$(value $1))'
+OF_KINDS = -kinds $(call quoted,KINDS) -without $(call quoted,WITHOUT)
+simulate: overlay ## inject random faults into clusters in virtual time; SEED=n FAULTS=n PARTS=n KINDS=regexp WITHOUT=regexp; ONLY=n INJECT=n,n repeats some faults of one cluster
 ifdef ONLY
-	bin/simulation -test.run TestSimulate -only $(ONLY) $(if $(INJECT),-inject $(INJECT))
+	go test $(EXACTLY) -v -cpu 1 -run TestSimulate $(SIMULATION) -args $(OF_KINDS) -only $(ONLY) $(if $(INJECT),-inject $(INJECT) -shrink 0)
 else
-	@# A process for each processor: the goroutines of a cluster gain nothing from a second one.
-	seq 0 $$(($$(nproc) - 1)) | GOMAXPROCS=1 xargs -P 0 -I PART bin/simulation -test.run TestSimulate -test.timeout 3h \
-	  -seed $(SEED) -faults $(or $(FAULTS),20000) -part PART -parts $$(nproc)
+	go test $(EXACTLY) -c -o bin/simulation $(SIMULATION)
+	seq 0 $$(($(PARTS) - 1)) | GOMAXPROCS=1 xargs -P 0 -I PART bin/simulation -test.run TestSimulate -test.timeout 3h \
+	  $(OF_KINDS) -seed $(SEED) -faults $(or $(FAULTS),20000) -part PART -parts $(PARTS)
 endif
 
-mutations: ## break the program on purpose in several ways; the simulation must find each
-	go test -count=1 -timeout 2h -v -run 'TestMutations$$|TestFewFaults' $(SIMULATION) -args -mutations
+mutations: overlay ## break the program on purpose in several ways; the simulation must find each
+	go test $(EXACTLY) -count=1 -timeout 2h -v -run 'TestMutations$$|TestViolationsRepeat' $(SIMULATION) -args -mutations
 
 # By default, Go may spend all of a minute on making one interesting input shorter. A process of
 # one thread for each processor tries half as many inputs again as processes of several threads.

@@ -13,6 +13,7 @@
 //   - kernel.go, gateway.go, segment.go, suppression.go, delivery.go and frame.go are the network, and sight.go is what
 //     a host hears of another one.
 //   - log.go keeps what happened, stats.go counts, and shrink.go leaves out faults that a violation does not need.
+//   - The command in replay makes a seed repeat exactly, and trace.go digests a run to show that.
 package simulation
 
 import (

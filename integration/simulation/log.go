@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,10 +19,11 @@ const journalSize = 6000
 // formatted only if it is read. It is safe for concurrent use.
 type journal struct {
 	start time.Time
+	last  atomic.Int64 // when the latest line was added
 
 	mu     sync.Mutex // guards all following fields
 	added  int
-	last   time.Duration // when the latest line was added
+	trace  trace
 	events ring
 	frames ring
 }
@@ -57,24 +59,30 @@ func newJournal() *journal { return &journal{start: time.Now()} }
 // elapsed is the virtual time since the start.
 func (j *journal) elapsed() time.Duration { return time.Since(j.start) }
 
-// add adds a line. The arguments must not change any more.
+// add adds a line. The arguments must not change any more, nor print as a pointer.
 func (j *journal) add(source, format string, args ...any) {
 	at := j.elapsed()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.added, j.last = j.added+1, at
+	j.added++
+	j.last.Store(int64(at))
 	to := &j.events
 	if source == sourceWire {
 		to = &j.frames
 	}
-	to.add(line{j.added, at, source, format, args})
+	l := line{j.added, at, source, format, args}
+	to.add(l)
+	j.trace.add(l)
 }
 
-// latest is the virtual time of the latest line.
-func (j *journal) latest() time.Duration {
+// latest is the virtual time of the latest line. It takes no mutex, so a caller outside the bubble changes nothing in it.
+func (j *journal) latest() time.Duration { return time.Duration(j.last.Load()) }
+
+// digest is that of all lines, including those that are no longer kept.
+func (j *journal) digest() digest {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.last
+	return j.trace.digest
 }
 
 // String is the log as text, the oldest line first.

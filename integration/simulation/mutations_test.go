@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -59,42 +60,70 @@ func TestMutations(t *testing.T) {
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
-			output, err := simulateMutant(t, m, "4000", "0s")
-			if err == nil { // some mistakes need a configuration that few clusters have
-				output, err = simulateMutant(t, m, "12000", "0s")
-			}
-			require.Error(t, err, "the simulation has not found it")
-			require.Regexp(t, m.want, output)
+			t.Parallel()
+			output := m.find(t, m.overlay(t), "0s")
 			line, _, _ := strings.Cut(output[strings.Index(output, ": seed ")+2:], "\n")
 			t.Log(line)
 		})
 	}
 }
 
-// TestFewFaults expects that the faults of a violation shrink to few.
-func TestFewFaults(t *testing.T) {
-	if !*mutate {
-		t.Skip("takes long: make mutations runs it")
+// TestViolationsRepeat expects that the faults of a violation shrink to few, and that the command which it prints gives
+// the same violation and the same digest at the first try.
+func TestViolationsRepeat(t *testing.T) {
+	if !*mutate || !replays(t) {
+		t.Skip("takes long, and replays exactly: make mutations runs it")
 	}
-	output, err := simulateMutant(t, takeoverMutations[0], "4000", "30s")
-	require.Error(t, err)
-	require.Regexp(t, `: [0-4] faults are enough: make simulate ONLY=\d+ INJECT=`, strings.ReplaceAll(output, "\n                ", ": "))
+	report := regexp.MustCompile(`(?s)(: seed [^\n]+).* [0-4] faults are enough, with the (digest \w+): ([^\n]+)`)
+	for _, m := range []mutation{takeoverMutations[0], takeoverMutations[1], takeoverMutations[3]} {
+		t.Run(m.name, func(t *testing.T) {
+			overlay := m.overlay(t)
+			output := m.find(t, overlay, "10m")
+			match := report.FindStringSubmatch(output)
+			require.NotNil(t, match, "expected at most four faults: %s", output)
+			violation, digest, command := match[1], match[2], match[3]
+			t.Log(command)
+
+			again := exec.CommandContext(t.Context(), "sh", "-c", command+` OVERLAY="$0"`, overlay)
+			again.Dir = root
+			repeated, err := again.CombinedOutput()
+			require.Error(t, err)
+			require.Contains(t, string(repeated), violation)
+			require.Contains(t, string(repeated), digest)
+		})
+	}
 }
 
-// simulateMutant runs the simulation of a changed program, which is not written to the
-// source tree.
-func simulateMutant(t *testing.T, m mutation, faults, shrink string) (output string, err error) {
-	file, text := m.apply(t)
+// overlay returns the overlay for exact replay with the changed file added, which is not written to the source tree.
+func (m mutation) overlay(t *testing.T) string {
 	dir := t.TempDir()
-	mutant, overlay := filepath.Join(dir, "mutant.go"), filepath.Join(dir, "overlay.json")
-	require.NoError(t, os.WriteFile(mutant, []byte(text), 0o600))
-	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{file: mutant}})
+	output, err := exec.CommandContext(t.Context(), "go", "run", "./replay", dir).CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	name := filepath.Join(dir, "overlay.json")
+	index, err := os.ReadFile(name)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(overlay, replace, 0o600))
-	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=0", "-overlay", overlay, "-run", "TestSimulate", ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", dir,
+	var overlay struct{ Replace map[string]string }
+	require.NoError(t, json.Unmarshal(index, &overlay))
+
+	file, text := m.apply(t)
+	overlay.Replace[file] = filepath.Join(dir, "mutant.go")
+	require.NoError(t, os.WriteFile(overlay.Replace[file], []byte(text), 0o600))
+	index, err = json.Marshal(overlay)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(name, index, 0o600))
+	return name
+}
+
+// find simulates the changed program until it shows the mutation's violation, and returns the output.
+func (m mutation) find(t *testing.T, overlay, shrink string) string {
+	const faults = "12000" // some mistakes need a configuration that few clusters have
+	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=0", "-cpu=1", "-overlay", overlay, "-run", "TestSimulate", ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", t.TempDir(),
 		"-with", rareOptions[m.name], "-half", "", "-find", m.want, "-enough", "1", "-shrink", shrink)
 	run.Env = append(os.Environ(), "GOGC=800") // for the compiler, which takes most of the time
 	b, err := run.CombinedOutput()
-	require.NotContains(t, string(b), "build failed")
-	return string(b), err
+	output := string(b)
+	require.NotContains(t, output, "build failed")
+	require.Error(t, err, "the simulation has not found it")
+	require.Regexp(t, m.want, output)
+	return output
 }

@@ -52,7 +52,7 @@ func (n *network) drawSegment(draw *rand.Rand) {
 			n.setFirewall(s.address(), n.drawFirewall(draw))
 		}
 	}
-	n.log.add(sourceWire, "%g of all frames are lost, the router is %v", n.segment.noise, n.router)
+	n.log.add(sourceWire, "%g of all frames are lost, the router is %v", n.segment.noise, n.router.v4)
 }
 
 // chatter sends frames of stations that have nothing to do with the cluster. Without them, the survivor of two hosts

@@ -5,30 +5,13 @@ import (
 	"time"
 )
 
-// mostTries is how often some faults are injected to see whether they fail: the order of
-// goroutines that run at the same instant differs each time.
-const mostTries = 5
-
 // shrink returns a few of the faults with which a cluster fails that failed with all of them:
 // none can be left out, unless the time was over. fails injects some of them once.
 //
 // It is the delta debugging of Zeller and Hildebrandt, "Simplifying and Isolating
 // Failure-Inducing Input", which leaves out ever smaller parts.
 func shrink(faults []int, until time.Time, fails func([]int) bool) []int {
-	tries := 1
-	still := func(faults []int) bool {
-		for range tries {
-			if time.Now().Before(until) && fails(faults) {
-				return true
-			}
-		}
-		return false
-	}
-	for range 2 {
-		if !still(faults) {
-			tries = mostTries
-		}
-	}
+	still := func(faults []int) bool { return time.Now().Before(until) && fails(faults) }
 	if still(nil) {
 		return nil
 	}

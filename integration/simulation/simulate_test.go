@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,10 +38,8 @@ var (
 // perCluster is how many faults one cluster gets.
 const perCluster = 40
 
-// violated counts the clusters with a violation.
-var violated atomic.Int64
-
-// TestSimulate runs as many clusters as the faults need.
+// TestSimulate runs as many clusters as the faults need. It runs one at a time: two that met at a mutex would not
+// repeat exactly.
 func TestSimulate(t *testing.T) {
 	if *out == "" {
 		*out = filepath.Join(os.TempDir(), "consul-vip-simulation")
@@ -57,20 +54,19 @@ func TestSimulate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	debug.SetGCPercent(800) // the heap is small, and almost all of it is garbage
-	began := time.Now()
-	t.Run("cluster", func(t *testing.T) {
-		for _, seed := range seeds(t) {
-			t.Run(fmt.Sprint(seed), func(t *testing.T) {
-				t.Parallel()
-				if violated.Load() >= int64(*enough) || time.Since(began) > *lasts {
-					t.Skip("there are enough violations, or the time is over")
-				}
-				simulate(t, seed, chosen)
-			})
+	began, violated, sum := time.Now(), 0, digest(0)
+	for _, seed := range seeds(t) {
+		if violated >= *enough || time.Since(began) > *lasts {
+			break
 		}
-	})
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { sum += simulate(t, seed, chosen) }) {
+			violated++
+		}
+	}
 	fmt.Printf("in %s:\n%s\n", time.Since(began).Round(time.Millisecond), stats)
+	if replays(t) {
+		fmt.Printf("digest %s, of part %d of %d\n", sum, *part+1, *parts)
+	}
 }
 
 // parseNumbers reads the numbers of faults. Without any, all are meant.
@@ -86,6 +82,13 @@ func parseNumbers(text string) (numbers []int, err error) {
 		numbers = append(numbers, n)
 	}
 	return numbers, nil
+}
+
+func formatNumbers(numbers []int) string {
+	if len(numbers) == 0 {
+		return "0" // no fault has this number
+	}
+	return strings.Trim(strings.ReplaceAll(fmt.Sprint(numbers), " ", ","), "[]")
 }
 
 func allFaults() (numbers []int) {
@@ -134,34 +137,45 @@ func hasOptions(t *testing.T, seed uint64, names []string) (has bool) {
 	return has
 }
 
-// simulate runs one cluster with the faults of these numbers. If it fails, it looks for a few
-// faults that are enough for that.
-func simulate(t *testing.T, seed uint64, chosen []int) {
+// simulate runs one cluster with the faults of these numbers, and reports a violation.
+func simulate(t *testing.T, seed uint64, chosen []int) digest {
 	c := run(t, seed, chosen, stats.add)
-	if !c.failures.any() || !regexp.MustCompile(*find).MatchString(c.failures.String()) {
-		return
+	t.Logf("cluster %d has the digest %s", seed, c.log.digest())
+	switch {
+	case c.failures.any() && regexp.MustCompile(*find).MatchString(c.failures.String()):
+		few := withFewFaults(t, seed, c)
+		t.Errorf("seed %d: %s\n%d faults are enough, with the digest %s: %s\nlog: %s", seed, &few.failures,
+			len(few.injected()), few.log.digest(), repeat(seed, few.injected()), few.write(t, seed))
+	case *only != 0:
+		fmt.Println("log:", c.write(t, seed))
 	}
-	violated.Add(1)
-	last := c
-	few := shrink(c.injected(), time.Now().Add(*shrinks), func(fewer []int) bool {
+	return c.log.digest()
+}
+
+// withFewFaults returns a run of a failed cluster that has the same kind of violation, with as few faults as it finds.
+func withFewFaults(t *testing.T, seed uint64, c *cluster) *cluster {
+	shrink(c.injected(), time.Now().Add(*shrinks), func(fewer []int) bool {
 		again := run(t, seed, fewer, func(*cluster) {})
 		fails := again.failures.kind() == c.failures.kind()
 		if fails {
-			last = again
+			c = again
 		}
 		return fails
 	})
-	t.Errorf("seed %d: %s\n%s\nlog: %s\nlog with these faults: %s", seed, &c.failures, repeat(seed, few),
-		c.write(t, seed, fmt.Sprint(seed)), last.write(t, seed, fmt.Sprintf("%d-few", seed)))
+	return c
 }
 
-// repeat is the command that runs a cluster again.
+// repeat is the command that runs a cluster again. The kinds decide which faults its seed draws.
 func repeat(seed uint64, numbers []int) string {
-	text := strings.Trim(strings.ReplaceAll(fmt.Sprint(numbers), " ", ","), "[]")
-	if len(numbers) == 0 {
-		text = "0" // no fault has this number
+	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+	command := fmt.Sprintf("make simulate ONLY=%d INJECT=%s", seed, formatNumbers(numbers))
+	if *within != "" {
+		command += " KINDS=" + quote(*within)
 	}
-	return fmt.Sprintf("%d faults are enough: make simulate ONLY=%d INJECT=%s", len(numbers), seed, text)
+	if *without != "" {
+		command += " WITHOUT=" + quote(*without)
+	}
+	return command
 }
 
 // stuckAfter is the real time in which virtual time passes, also on a busy machine. If it does
@@ -209,8 +223,8 @@ func stuck(seed uint64, c *cluster) {
 	panic(fmt.Sprintf("seed %d is stuck:\n%s\n%s", seed, c.log, stacks))
 }
 
-// write writes the log of a violation and returns its name.
-func (c *cluster) write(t *testing.T, seed uint64, name string) string {
+// write writes the log of a cluster and returns its name.
+func (c *cluster) write(t *testing.T, seed uint64) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d\n%s\n\n", seed, &c.failures)
 	for i, round := range c.rounds {
@@ -219,7 +233,7 @@ func (c *cluster) write(t *testing.T, seed uint64, name string) string {
 		}
 	}
 	fmt.Fprintf(&b, "\ntheme %d, %d hosts, options %q\n%+v\n\n%s", c.theme, len(c.hosts), c.options(), c.base, c.log)
-	name = filepath.Join(*out, name+".log")
+	name := filepath.Join(*out, fmt.Sprintf("%d.log", seed))
 	if err := os.MkdirAll(*out, 0o755); err != nil {
 		t.Log(err)
 	}

@@ -30,6 +30,8 @@ func (s *suite) site(ctx context.Context) {
 	}
 }
 
+const simulation = module + "integration/simulation"
+
 // unit runs the tests that need no lab.
 func (s *suite) unit(ctx context.Context) {
 	// Many tests wait for a shell or the kernel, so more run at a time than there are processors.
@@ -40,10 +42,14 @@ func (s *suite) unit(ctx context.Context) {
 	if len(s.race) > 0 {
 		// On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
 		s.test("unit tests with the race detector", command(ctx, "go", slices.Concat(test, []string{"-race", "-exec", "env GOMAXPROCS=1"}, s.race)...))
-		// The largest clusters of the simulation run only without it.
-		packages = slices.DeleteFunc(packages, func(p string) bool { return slices.Contains(s.race, p) && !strings.HasSuffix(p, "/simulation") })
 	}
+	// The simulation's largest clusters run only without the race detector, and only there a test repeats exactly.
+	packages = slices.DeleteFunc(packages, func(p string) bool { return slices.Contains(s.race, p) || p == simulation })
 	s.test("unit tests", command(ctx, "go", slices.Concat(test, packages)...))
+	if s.step("make overlay", command(ctx, "make", "--no-print-directory", "overlay")) {
+		exactly := []string{"-overlay", "bin/replay/overlay.json", "-vet=off", "-cpu=1", simulation}
+		s.test("tests of the simulation", command(ctx, "go", slices.Concat(test, exactly)...))
+	}
 	s.test("tests of the release", command(ctx, "go", "-C", "internal/release", "test", "-json", "-count=1", "./..."))
 }
 
