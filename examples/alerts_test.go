@@ -20,14 +20,14 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// Each alert has a test that fires it, and a row in docs/guides/alerts.md.
+// Each alert has a test that fires it, and a row in docs/guides/monitoring.md.
 func TestAlertsAreCovered(t *testing.T) {
 	read := func(file string) string {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		return string(text)
 	}
-	tests, page := read("alerts_test.yml"), read("../docs/guides/alerts.md")
+	tests, page := read("alerts_test.yml"), read("../docs/guides/monitoring.md")
 	alerts := regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(read("alerts.yml"), -1)
 	require.NotEmpty(t, alerts)
 	for _, alert := range alerts {

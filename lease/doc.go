@@ -5,7 +5,7 @@
 // owns the facts of one lock that outlive a hold. [Contender.Hold] waits for the lock (waiter*.go),
 // runs a function while it is held, and then transfers or releases it (tenure*.go). The function
 // sees the lock as a [Held]. The package knows no address and no network interface.
-// docs/internals/protocol.md and docs/internals/takeover.md describe the protocol.
+// docs/internals/protocol.md describes the protocol.
 //
 // Apart from the type Keeper, "keep" and "keeper" refer to serving an address through an outage of
 // Consul: see [Lock].Keep.

@@ -38,7 +38,7 @@ func (s *tutorial) steady(n int) *lab.Host {
 // TestNomadPoolTutorial follows the tutorial with the real Traefik.
 func TestNomadPoolTutorial(t *testing.T) {
 	traefik := scene.Program(t, lab.Traefik)
-	s := newTutorial(t, "pool.md")
+	s := newTutorial(t, "guides/pools.md#Run a job with a tag")
 	s.env = append(s.env, "NOMAD_VAR_traefik="+traefik)
 	s.NoError(os.WriteFile(filepath.Join(s.dir, "traefik.nomad.hcl"), []byte(s.files[0]), 0o644))
 	t.Cleanup(func() { // after a failure

@@ -9,7 +9,7 @@ import (
 
 // TestNomadTutorial follows the tutorial with raw_exec, and then with Docker.
 func TestNomadTutorial(t *testing.T) {
-	s := newTutorial(t, "nomad.md")
+	s := newTutorial(t, "tutorials/nomad.md")
 	s.next("nomad job run")
 	s.Regexp(`10.77.0.100 +held +`+s.ready().Name, s.next("consul-vip status"))
 	s.operate("job", "stop", "-purge", job)

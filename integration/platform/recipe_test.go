@@ -148,7 +148,7 @@ func (r *recipe) follows(section string) (back func()) {
 // createsTokens creates the policy and a token for each host. Nothing later has Consul's management token.
 func (r *recipe) createsTokens() {
 	r.T.Helper()
-	defer r.follows("start/consul.md#Tokens")()
+	defer r.follows("start/install.md#Tokens")()
 	r.env = []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}
 	r.sees("consul acl policy create", `Name: +consul-vip`, r.systems[0])
 	r.sees("install -m 600", `^$`, r.systems...)

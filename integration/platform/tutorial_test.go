@@ -17,7 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// tutorial runs the commands of a page in docs/tutorials, one after the other.
+// tutorial runs the commands of a page or a section of the manual, one after the other.
 type tutorial struct {
 	*jobScene
 	dir      string   // in place of the checkout
@@ -29,7 +29,7 @@ type tutorial struct {
 func newTutorial(t *testing.T, page string) *tutorial {
 	t.Helper()
 	s := &tutorial{jobScene: newJobScene(t, "consul-vip-raw-exec.nomad.hcl", netip.MustParseAddr("10.77.0.100")), dir: t.TempDir()}
-	for _, block := range codeBlocks(t, "tutorials/"+page) {
+	for _, block := range codeBlocks(t, page) {
 		if block.language == "hcl" {
 			s.files = append(s.files, block.text)
 		} else {

@@ -72,7 +72,7 @@ func (c *cluster) play(round []fault) {
 }
 
 // betweenShortFaults returns how long a short fault has an effect. With failover, standbys poll an owner that has lacked
-// Consul. They then notice a silence that a slow host check would let pass: see "Needless moves" in failures.md.
+// Consul. They then notice a silence that a slow host check would let pass: see docs/internals/rare-cases.md#needless-moves.
 func (c *cluster) betweenShortFaults() time.Duration {
 	pause := recovers
 	for _, v := range c.base.VIPs {

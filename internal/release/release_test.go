@@ -87,10 +87,10 @@ func copyOfRepository(t *testing.T) string {
 	return dir
 }
 
-// TestFiles compares the names of the files with those that docs/internals/releasing.md promises.
+// TestFiles compares the names of the files with those that docs/internals/testing.md promises.
 func TestFiles(t *testing.T) {
 	r := trial(t, root)
-	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "releasing.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "testing.md"))
 	require.NoError(t, err)
 	for name := range buildOnce(t) {
 		require.Contains(t, string(page), "`"+strings.ReplaceAll(name, r.version, "VERSION")+"`")

@@ -51,7 +51,7 @@ type Record struct {
 	// A RecordHeld that is left of an unfinished handover has only a Reason.
 	At     *time.Time `json:"at,omitempty"`
 	Reason string     `json:"reason,omitempty"`
-	// Cause is Reason for programs: a word of docs/reference/history.md. Older agents write none.
+	// Cause is Reason for programs: a word of docs/reference/commands.md#causes-of-moves. Older agents write none.
 	Cause string `json:"cause,omitempty"`
 	// Before are the owners before this one whose kernel may still have the address.
 	// An owner clears it after it has bound the address itself.

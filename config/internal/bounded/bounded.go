@@ -17,7 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
-// The limits. docs/reference/configuration.md lists them.
+// The limits, to which docs/reference/configuration.md#limits refers.
 const (
 	// maxTokens applies to all files together. 50,000 addresses with every key have 5 million.
 	maxTokens = 6_000_000

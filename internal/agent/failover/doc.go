@@ -1,5 +1,5 @@
 // Package failover orders the owners of an address on the wire while Consul cannot: on_outage = "failover".
-// docs/internals/protocol.md has the rules, and why they leave one owner.
+// docs/internals/failover.md has the rules, and why they leave one owner.
 //
 // Each such address has a [Deputy], whose goroutine the VIP starts and joins. While Consul answers, the deputy only
 // listens. Without Consul it has one of two roles:

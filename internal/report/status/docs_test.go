@@ -23,7 +23,7 @@ const (
 	intro = `# Metrics
 
 The agent answers ` + "`/metrics`" + ` if it has an [http block](configuration.md#http--). Counters start at 0.
-[Monitoring](../guides/monitoring.md#prometheus) says how Prometheus finds the agents, and [Alerts](../guides/alerts.md) what to watch.
+[Monitoring](../guides/monitoring.md#prometheus) says how Prometheus finds the agents, and [Alerts](../guides/monitoring.md#alerts) what to watch.
 ` + "`make docs`" + ` generates this page.
 
 | metric | type | labels | meaning |
