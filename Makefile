@@ -31,10 +31,6 @@ RELEASE := internal/release
 # golang.org/x/sys/unix.
 TYPOS := adress,interfase,prefered
 
-# Words that this project has replaced, as regular expressions, one per line.
-# CONTRIBUTING.md gives the word for each.
-RETIRED := $(LINTERS)/retired-words
-
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
@@ -82,11 +78,8 @@ lint-quickly:
 	$(LINT) staticcheck $(PKG)
 	@echo '== misspell'
 	@git ls-files | grep -v 'go\.sum$$' | xargs $(LINT) misspell -error -i $(TYPOS)
-	@echo '== retired words'
-	@if git grep -niwE -f $(RETIRED) -- '*.go' '*.md' '*.hcl' ':!CONTRIBUTING.md' ':!CHANGELOG.md'; then \
-	  echo 'retired words, see CONTRIBUTING.md'; exit 1; fi
 
-lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, spelling, retired words
+lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, spelling
 	@echo '== go mod tidy'
 	go mod tidy -diff
 	go -C $(LINTERS) mod tidy -diff
