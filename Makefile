@@ -172,7 +172,7 @@ else
 endif
 
 mutations: overlay ## break the program on purpose in several ways; the simulation must find each
-	go test $(EXACTLY) -count=1 -timeout 2h -v -run 'TestMutations$$|TestViolationsRepeat' $(SIMULATION) -args -mutations
+	go test $(EXACTLY) -count=1 -timeout 2h -v -run 'TestMutations$$|TestFewFaults|TestViolationsRepeat' $(SIMULATION) -args -mutations
 
 # By default, Go may spend all of a minute on making one interesting input shorter. A process of
 # one thread for each processor tries half as many inputs again as processes of several threads.

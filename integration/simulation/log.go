@@ -15,7 +15,7 @@ import (
 // about frames if its host checks are fast.
 const journalSize = 6000
 
-// journal keeps the latest lines about everything that happens in a cluster. A line is
+// journal keeps the latest lines about everything that happens in a cluster. A frame is
 // formatted only if it is read. It is safe for concurrent use.
 type journal struct {
 	start time.Time

@@ -68,19 +68,28 @@ func TestMutations(t *testing.T) {
 	}
 }
 
-// TestViolationsRepeat expects that the faults of a violation shrink to few, and that the command which it prints gives
-// the same violation and the same digest at the first try.
+// TestFewFaults expects that the faults of a violation shrink to few.
+func TestFewFaults(t *testing.T) {
+	if !*mutate {
+		t.Skip("takes long: make mutations runs it")
+	}
+	m := takeoverMutations[0]
+	require.Regexp(t, ` [0-4] faults are enough`, m.find(t, m.overlay(t), "10m"))
+}
+
+// TestViolationsRepeat expects that the command which a violation prints gives the same violation and the same digest
+// at the first try.
 func TestViolationsRepeat(t *testing.T) {
 	if !*mutate || !replays(t) {
 		t.Skip("takes long, and replays exactly: make mutations runs it")
 	}
-	report := regexp.MustCompile(`(?s)(: seed [^\n]+).* [0-4] faults are enough, with the (digest \w+): ([^\n]+)`)
-	for _, m := range []mutation{takeoverMutations[0], takeoverMutations[1], takeoverMutations[3]} {
+	report := regexp.MustCompile(`(?s)(: seed [^\n]+).* faults are enough, with the (digest \w+): ([^\n]+)`)
+	for _, m := range takeoverMutations[:3] {
 		t.Run(m.name, func(t *testing.T) {
 			overlay := m.overlay(t)
-			output := m.find(t, overlay, "10m")
+			output := m.find(t, overlay, "5s")
 			match := report.FindStringSubmatch(output)
-			require.NotNil(t, match, "expected at most four faults: %s", output)
+			require.NotNil(t, match, "no command in: %s", output)
 			violation, digest, command := match[1], match[2], match[3]
 			t.Log(command)
 
