@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,13 +14,12 @@ import (
 type client struct {
 	net      *network
 	overlaps map[netip.Addr]*overlap
-	ended    map[netip.Addr]*overlap // the last one of each address
-	count    map[string]int          // of the overlaps that docs/reference/failures.md names, by name
-	longest  map[string]time.Duration
+	ended    map[netip.Addr]*overlap  // the last one of each address
+	longest  map[string]time.Duration // of the overlaps, by their excuse
 	violated func(format string, args ...any)
-	judge    func(*overlap)     // what no excuse explains
-	moves    map[netip.Addr]int // how often an address got another owner
-	last     map[netip.Addr]string
+	judge    func(*overlap)               // what no excuse explains
+	trails   map[netip.Addr][]string      // the owners of each address, one after the other
+	claimed  map[netip.Addr]time.Duration // when a machine other than its owner last claimed it
 	movedAt  map[netip.Addr]time.Duration
 	gaps     gaps
 
@@ -34,7 +32,7 @@ type overlap struct {
 	owners []*kernel
 	since  time.Duration
 	until  time.Duration
-	excuse *excuse
+	grant  *grant
 	timer  *time.Timer
 
 	overdue bool          // it has outlasted its excuse, and one owner keeps the address
@@ -42,8 +40,8 @@ type overlap struct {
 }
 
 func newClient(n *network) *client {
-	return &client{net: n, overlaps: map[netip.Addr]*overlap{}, ended: map[netip.Addr]*overlap{}, count: map[string]int{}, longest: map[string]time.Duration{},
-		moves: map[netip.Addr]int{}, last: map[netip.Addr]string{}, movedAt: map[netip.Addr]time.Duration{}, gaps: newGaps()}
+	return &client{net: n, overlaps: map[netip.Addr]*overlap{}, ended: map[netip.Addr]*overlap{}, longest: map[string]time.Duration{},
+		trails: map[netip.Addr][]string{}, claimed: map[netip.Addr]time.Duration{}, movedAt: map[netip.Addr]time.Duration{}, gaps: newGaps()}
 }
 
 // owners returns the hosts that answer for an address.
@@ -77,11 +75,12 @@ func (c *client) look(addr netip.Addr) {
 	owners := c.owners(addr)
 	c.chronicle.note(c.net, addr)
 	c.gaps.note(addr, len(owners) > 0, c.net.log.elapsed())
-	if len(owners) == 1 && c.last[addr] != owners[0].name {
+	c.noteClaims(addr)
+	if trail := c.trails[addr]; len(owners) == 1 && (len(trail) == 0 || trail[len(trail)-1] != owners[0].name) {
 		c.noteMove(addr, owners[0])
 	}
 	if c.net.strangers[addr] != nil && len(owners) > 0 {
-		c.count["stranger"]++
+		c.net.needs.note(excuseNamed(besideStranger), addr)
 	}
 	before := c.overlaps[addr]
 	switch {
@@ -89,6 +88,13 @@ func (c *client) look(addr netip.Addr) {
 		c.end(before)
 	case before == nil && len(owners) >= 2:
 		c.begin(&overlap{addr: addr, owners: owners, since: c.net.log.elapsed()})
+	}
+}
+
+// noteClaims notes whether a machine other than its owner has an address.
+func (c *client) noteClaims(addr netip.Addr) {
+	if c.overlaps[addr] != nil || c.net.hasClaimant(addr) {
+		c.claimed[addr] = c.net.log.elapsed()
 	}
 }
 
@@ -110,29 +116,32 @@ func (c *client) noteMove(addr netip.Addr, to *kernel) {
 	if returned && (o.until == 0 || now-o.until < outcomeAfter) {
 		return
 	}
-	c.last[addr], c.movedAt[addr] = to.name, now
-	c.moves[addr]++
+	c.trails[addr], c.movedAt[addr] = append(c.trails[addr], to.name), now
 }
 
 func (c *client) begin(o *overlap) {
 	c.overlaps[o.addr] = o
 	c.net.log.add("client", "two owners of %s: %s", o.addr, names(o.owners))
 	c.judge(o)
-	o.excuse = c.net.excused(o)
-	if last := c.ended[o.addr]; o.excuse == nil && last != nil && (o.continues(last) || o.reappears(last)) {
-		o.excuse = last.excuse
+	o.grant = c.net.grantFor(o)
+	if last := c.ended[o.addr]; o.grant == nil && last != nil && (o.continues(last) || o.reappears(last)) {
+		o.grant = last.grant
 	}
-	if o.excuse == nil {
+	if o.grant == nil {
 		c.violated("two hosts answer for %s: %s", o.addr, names(o.owners))
 		return
 	}
-	c.count[o.excuse.name]++
-	o.timer = time.AfterFunc(o.excuse.limit, func() {
+	c.net.needs.note(o.grant.excuse, o.addr)
+	o.timer = time.AfterFunc(o.grant.limit, func() {
 		c.net.mu.Lock()
 		defer c.net.mu.Unlock()
-		o.overdue = o.hasKeeper(c.net.log.elapsed())
-		if c.overlaps[o.addr] == o && !o.overdue {
-			c.violated("two hosts answer for %s for %s: %s; excuse: %s", o.addr, o.excuse.limit, names(o.owners), o.excuse.name)
+		switch {
+		case c.overlaps[o.addr] != o:
+		case o.hasKeeper(c.net.log.elapsed()):
+			o.overdue = true
+			c.net.needs.note(excuseNamed(keepersApart), o.addr)
+		default:
+			c.violated("two hosts answer for %s for %s: %s; excuse: %s", o.addr, o.grant.limit, names(o.owners), o.grant.excuse.name)
 		}
 	})
 }
@@ -146,8 +155,8 @@ func (c *client) end(o *overlap) {
 	if o.timer != nil {
 		o.timer.Stop()
 	}
-	if o.excuse != nil {
-		c.longest[o.excuse.name] = max(c.longest[o.excuse.name], lasted)
+	if o.grant != nil {
+		c.longest[o.grant.excuse.name] = max(c.longest[o.grant.excuse.name], lasted)
 	}
 }
 
@@ -159,7 +168,7 @@ func (o *overlap) continues(last *overlap) bool {
 // reappears reports whether the client had only lost sight of two owners, whose excuse still lasts.
 func (o *overlap) reappears(last *overlap) bool {
 	boundAnew := func(k *kernel) bool { a := k.addresses[o.addr]; return a == nil || a.added > last.since }
-	return last.excuse != nil && o.since-last.since < last.excuse.limit &&
+	return last.grant != nil && o.since-last.since < last.grant.limit &&
 		slices.Equal(o.owners, last.owners) && !slices.ContainsFunc(o.owners, boundAnew)
 }
 
@@ -170,69 +179,3 @@ func names(kernels []*kernel) string {
 	}
 	return strings.Join(names, ", ")
 }
-
-// excuse is a reason for two owners that docs/reference/failures.md, or the design, names.
-type excuse struct {
-	name  string
-	host  string        // one of the owners; empty: any
-	addr  netip.Addr    // invalid: any
-	limit time.Duration // how long the two may last
-	after time.Duration // how long it counts after its end: a takeover may have begun before
-
-	since, until time.Duration
-	lasting      bool // until is not known yet
-}
-
-// undoTime is how long an act that came too late may last before it is undone.
-const undoTime = 20 * time.Millisecond
-
-// excuse begins an excuse. The function that it returns ends it. Call both with the
-// mutex held.
-func (n *network) excuse(e excuse) (end func()) {
-	e.since, e.lasting = n.log.elapsed(), true
-	n.excuses = append(n.excuses, &e)
-	return func() { e.until, e.lasting = n.log.elapsed(), false }
-}
-
-// lateRequest is the name of an excuse: the process cannot have looked at the clock in
-// between.
-const lateRequest = "late request"
-
-// requestIsLate reports whether the request that the kernel carries out now is late.
-func (n *network) requestIsLate(k *kernel) bool {
-	return slices.ContainsFunc(n.excuses, func(e *excuse) bool {
-		return e.name == lateRequest && e.host == k.name && e.until == n.log.elapsed()
-	})
-}
-
-// excused returns the excuse for an overlap, or nil.
-func (n *network) excused(o *overlap) *excuse {
-	now := n.log.elapsed()
-	var rest []*excuse
-	var found *excuse
-	for _, e := range n.excuses {
-		if !e.lasting && e.until+e.after < now {
-			continue
-		}
-		rest = append(rest, e)
-		if e.explains(o) && (found == nil || e.limit > found.limit || e.limit == found.limit && e.addr.IsValid()) {
-			found = e
-		}
-	}
-	n.excuses = rest
-	return found
-}
-
-func (e *excuse) explains(o *overlap) bool {
-	if e.addr.IsValid() && e.addr != o.addr {
-		return false
-	}
-	for _, k := range o.owners {
-		if e.host == "" || e.host == k.name {
-			return true
-		}
-	}
-	return false
-}
-
-func (e *excuse) String() string { return fmt.Sprintf("%s %s %s", e.name, e.host, e.addr) }

@@ -8,6 +8,8 @@
 //   - The judge of safety is in invariants.go, client.go, take.go and keepers.go. wanted.go says where configurations,
 //     services and operators want each address in the end.
 //   - The judge of availability is in judge*.go, and that of history in history*.go.
+//   - excuses.go is the table of all that the judges allow beyond the bounds. Its conditions are in excuses_*.go, and go
+//     by what handicaps.go, ledger.go and grants.go have seen.
 //   - host.go is a machine with its process and its scheduler. machine.go, socket.go, events.go, disk.go and service.go
 //     are what a process sees of it, and gate.go stops the process.
 //   - kernel.go, gateway.go, segment.go, suppression.go, delivery.go and frame.go are the network, and sight.go is what
@@ -55,6 +57,7 @@ type cluster struct {
 
 	// Owned by the goroutine of run.
 	rounds     [][]fault    // that were injected
+	played     []span       // of each of them
 	pairs      api.KVPairs  // as they were read last; Consul replaces a pair that changes
 	state      *state.State // of pairs
 	recent     []past
@@ -98,7 +101,12 @@ func (c *cluster) felt(round []fault) []fault {
 }
 
 // feltFor is how long a fault may have an effect that comes late.
-func (c *cluster) feltFor() time.Duration { return c.base.Consul.SessionTTL + 5*time.Second }
+func (c *cluster) feltFor() time.Duration { return c.base.Consul.SessionTTL + feltBeyondTTL }
+
+const feltBeyondTTL = 5 * time.Second
+
+// A span is a stretch of virtual time.
+type span struct{ from, until time.Duration }
 
 // past is a fault, and when everything was as it should be after it.
 type past struct {
@@ -152,11 +160,12 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 		c.tolerate()
 	}
 	c.net.ports = ports{limit: base.MaxARPRate, second: map[portFamily][]time.Duration{}}
+	c.net.sessionTTL = c.base.Consul.SessionTTL
 	c.net.longestLifetime = c.base.Consul.SessionTTL - lease.Margin
 	for _, v := range c.base.VIPs {
 		c.addrs = append(c.addrs, v.Addr())
 	}
-	c.ledger = &ledger{log: log, judge: c.changed, locks: map[string]state.Lock{}, ownMoves: map[string]uint64{}, strangers: map[string]time.Time{}}
+	c.ledger = newLedger(log, c.changed)
 	c.judge, c.outages = newJudge(c), newOutages()
 	c.consul = simconsul.NewCluster(simconsul.Config{
 		Rand:    rand.New(rand.NewPCG(seed, 3)),
@@ -166,6 +175,7 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 		RefusesColons: seed%2 == 0,
 	})
 	c.consul.SetToken(token, simconsul.FullToken())
+	c.consul.SetToken("", simconsul.FullToken()) // for "consul lock"
 	for i := range hosts {
 		c.hosts = append(c.hosts, c.newHost(i, draw))
 	}

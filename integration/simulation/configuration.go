@@ -112,6 +112,7 @@ func (c *cluster) reconfigure(h *host, apply change) (undo func()) {
 func (c *cluster) reload(h *host) {
 	c.mu.Lock()
 	h.config = h.written()
+	c.locked(func() { c.net.client.chronicle.noteConfig(h.config) })
 	h.reloaded = c.log.elapsed()
 	p := h.process
 	c.mu.Unlock()

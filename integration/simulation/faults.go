@@ -33,12 +33,14 @@ type kind struct {
 	// begin makes the fault, and returns what ends it; nil: it ends by itself.
 	begin func(c *cluster, f fault) (end func())
 	// cause decides the bound. With sparesOwners, an owner that it does not end must go on while no other host can
-	// serve. While a fault blocks, the addresses that it affects need not be served, and may move.
+	// serve. While a fault blocks, the addresses that it affects have the excuse that names its kind.
 	cause        availability.Cause
 	sparesOwners bool
 	blocks       bool
 	// aims returns the only host that it concerns; nil: it may concern all.
 	aims func(*cluster, fault) *host
+	// pair: it concerns the fault's peer too.
+	pair bool
 	// exits are the exit codes that it explains.
 	exits []int
 	// machine: it concerns a whole machine, which has one of these at a time.

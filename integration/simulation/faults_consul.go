@@ -19,7 +19,7 @@ var consulFaults = []kind{
 	{name: "agent left", weight: 2, shortest: 100 * ms, longest: 10 * sec, begin: agentLeft, aims: (*cluster).at, cause: availability.NoConsul, exits: []int{exitLost}},
 	{name: "agent frozen", weight: 4, shortest: 100 * ms, longest: 20 * sec, begin: agentFrozen, aims: (*cluster).at, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanCheck, exits: []int{exitLost}},
 	{name: "agent cut off", weight: 5, shortest: 100 * ms, longest: 40 * sec, begin: agentCut, aims: (*cluster).at, cause: availability.NoConsul, sparesOwners: true, bearable: shorterThanSession, exits: []int{exitLost}},
-	{name: "requests lost or late", weight: 8, shortest: 500 * ms, longest: 20 * sec, begin: requestsLost, cause: availability.NoConsul, blocks: true, exits: []int{exitLost}},
+	{name: "requests lost or late", weight: 8, shortest: 500 * ms, longest: 20 * sec, begin: requestsLost, aims: (*cluster).hostOrAll, cause: availability.NoConsul, blocks: true, exits: []int{exitLost}},
 	{name: "session destroyed", weight: 4, begin: sessionDestroyed, cause: availability.LockLost, exits: []int{exitLost}},
 	{name: "key deleted", weight: 4, begin: keyDeleted, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
 	{name: "key overwritten", weight: 4, begin: keyOverwritten, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
@@ -86,8 +86,8 @@ func requestsLost(c *cluster, f fault) func() {
 		return drawFate(draw, bad)
 	}
 	hosts := c.hosts
-	if f.draw%3 != 0 {
-		hosts = []*host{c.at(f)}
+	if h := c.hostOrAll(f); h != nil {
+		hosts = []*host{h}
 	}
 	for _, h := range hosts {
 		h.setFate(fate)
@@ -97,6 +97,14 @@ func requestsLost(c *cluster, f fault) func() {
 			h.setFate(nil)
 		}
 	}
+}
+
+// hostOrAll returns the fault's host, or in a third of all cases nil.
+func (c *cluster) hostOrAll(f fault) *host {
+	if f.draw%3 == 0 {
+		return nil
+	}
+	return c.at(f)
 }
 
 func drawFate(draw *rand.Rand, bad float64) (fate simconsul.Fate) {

@@ -71,7 +71,7 @@ func foreignAddress(c *cluster, f fault) func() {
 	k, addr := c.at(f).kernel, c.addrs[f.addr]
 	var end func()
 	c.locked(func() {
-		end = c.net.excuse(excuse{name: "bound by another program", host: k.name, addr: addr, limit: time.Hour})
+		end = c.net.grant(boundByOther, grant{host: k.name, addr: addr})
 		if k.on {
 			k.bindForeign(addr)
 		}

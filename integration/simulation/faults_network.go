@@ -12,32 +12,22 @@ var networkFaults = []kind{
 	{name: "link flaps", weight: 3, shortest: 500 * ms, longest: 8 * sec, begin: linkFlaps, cause: availability.DeadLink, aims: (*cluster).at, exits: []int{exitConflict}},
 	{name: "loss", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: loss, cause: availability.DeadLink, blocks: true, bearable: shorterThanDead, exits: []int{exitConflict}},
 	{name: "disorder", weight: 4, shortest: 500 * ms, longest: 20 * sec, begin: disorder, cause: availability.Harmless, bearable: shorterThanDead, exits: []int{exitConflict}},
-	{name: "one-way cut", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: oneWayCut, cause: availability.DeadLink, blocks: true, bearable: shorterThanDead, exits: []int{exitConflict}},
+	{name: "one-way cut", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: oneWayCut, aims: (*cluster).at, pair: true, cause: availability.DeadLink, blocks: true, bearable: shorterThanDead, exits: []int{exitConflict}},
 	{name: "split", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: split, cause: availability.DeadLink, blocks: true, bearable: shorterThanDead, exits: []int{exitConflict}},
 	{name: "stranger", weight: 4, shortest: 500 * ms, longest: 40 * sec, begin: strangerArrives, cause: availability.LockLost, blocks: true, exits: []int{exitConflict}, address: true, ends: 1},
 	{name: "mute stranger", weight: 2, shortest: 500 * ms, longest: 40 * sec, begin: muteStranger, cause: availability.LockLost, blocks: true, exits: []int{exitConflict}, address: true, ends: 1},
 	{name: "forged claim", weight: 4, begin: forgedClaim, cause: availability.LockLost, exits: []int{exitConflict}, address: true, ends: 1},
-	{name: "forged signals", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: forgedSignals, cause: availability.LockLost, blocks: true},
+	{name: "forged signals", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: forgedSignals, cause: availability.LockLost, blocks: true, address: true},
 	{name: "stray probes", weight: 3, shortest: 100 * ms, longest: 2 * sec, begin: strayProbes, cause: availability.Handover, address: true},
 	{name: "frames refused", weight: 4, shortest: 100 * ms, longest: 15 * sec, begin: framesRefused, cause: availability.DeadLink, blocks: true, aims: (*cluster).at, bearable: shorterThanDead},
 	{name: "frames filtered", weight: 2, shortest: 100 * ms, longest: 15 * sec, begin: framesFiltered, aims: (*cluster).at, cause: availability.DeadLink, bearable: shorterThanDead, exits: []int{exitConflict}},
-}
-
-// unheard is how long two hosts may answer if they cannot hear each other: until the
-// old owner's hold deadline and the end of the address's lifetime after it. They hear
-// each other at the next announcement.
-func (c *cluster) unheard() time.Duration { return c.base.Consul.SessionTTL + latestRemoval + sec }
-
-// excuseHost begins an excuse for two owners of which one is a host.
-func (c *cluster) excuseHost(name, host string) (end func()) {
-	return c.net.excuse(excuse{name: name, host: host, limit: c.unheard(), after: 2 * sec})
 }
 
 func linkDown(c *cluster, f fault) (up func()) {
 	k := c.at(f).kernel
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost("layer 2 split", k.name)
+		end = c.excuseHost(hostCutOff, k.name)
 		k.setCarrier(false)
 	})
 	return func() {
@@ -63,7 +53,7 @@ func linkFlaps(c *cluster, f fault) func() {
 func loss(c *cluster, f fault) func() {
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost("frames lost", "")
+		end = c.excuseHost(framesLost, "")
 		c.net.segment.loss = 0.02 + 0.6*f.rand().Float64()
 		c.net.look()
 	})
@@ -91,7 +81,7 @@ func oneWayCut(c *cluster, f fault) func() {
 	way := [2]mac{c.at(f).kernel.mac, c.hosts[f.peer].kernel.mac}
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost("layer 2 split", c.at(f).name)
+		end = c.excuseHost(splitSegment, c.at(f).name)
 		c.net.segment.cut[way]++
 		c.net.look()
 	})
@@ -108,10 +98,10 @@ func split(c *cluster, f fault) func() {
 	draw := f.rand()
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost("layer 2 split", "")
 		for _, k := range c.net.kernels {
 			c.net.segment.sides[k.mac] = draw.IntN(2) == 0
 		}
+		end = c.excuseSplit()
 		c.net.look()
 	})
 	return func() {
@@ -143,6 +133,7 @@ func forgedClaim(c *cluster, f fault) func() {
 	if f.draw%2 == 0 {
 		to = c.at(f).kernel.mac
 	}
+	c.locked(func() { c.net.client.claimed[c.addrs[f.addr]] = c.log.elapsed() })
 	c.net.segment.forge(c.addrs[f.addr], to)
 	return nil
 }
@@ -165,18 +156,10 @@ func strayProbes(c *cluster, f fault) func() {
 	return unpin
 }
 
-func framesRefused(c *cluster, f fault) func() {
-	end := setEgress(c, f, egressRefuse, "")
-	return func() {
-		end()
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.at(f).refused = c.log.elapsed()
-	}
-}
+func framesRefused(c *cluster, f fault) func() { return setEgress(c, f, egressRefuse, "") }
 
 func framesFiltered(c *cluster, f fault) func() {
-	return setEgress(c, f, egressDrop, "answers filtered")
+	return setEgress(c, f, egressDrop, hostCutOff)
 }
 
 func setEgress(c *cluster, f fault, e egress, excuse string) func() {

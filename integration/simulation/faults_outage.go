@@ -7,7 +7,6 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // keepingKinds returns the faults that concern on_outage = "keep".
@@ -272,7 +271,7 @@ func outageAndAddress(c *cluster, f fault) func() {
 	await, draw := c.outage(f, f.lasts), f.rand()
 	time.Sleep(time.Duration(draw.Int64N(int64(keepsAfter))))
 	c.judge.revoke(c.groupOf(c.addrs[f.addr])...)
-	c.judge.add(hit{fault: f.number, name: f.kind.name, cause: availability.LockLost, blocks: true, addrs: c.groupOf(c.addrs[f.addr]), exits: true})
+	c.judge.add(hit{fault: f.number, cause: availability.LockLost, blocks: true, waiver: waiverOf(f.kind), addrs: c.groupOf(c.addrs[f.addr]), exits: true})
 	end := pick(draw, forgedClaim, strangerArrives)(c, f)
 	await()
 	return end
@@ -304,8 +303,7 @@ func outageAndSplit(c *cluster, f fault) func() {
 	c.expect(eventually(c.rivalsMeetWithin(), one), "%s has not one owner %s after a split has healed", addr, c.rivalsMeetWithin())
 	time.Sleep(rivalsMeet)
 	// An owner that has Consul may be preempted meanwhile, and under max_arp_rate its successor needs seconds.
-	moved := c.ledger.lock(c.keys.Lock(addr.String())).Record.Moved
-	preempted := !forAll && moved != nil && moved.Reason == state.ErrPreempted.Error()
+	preempted := !forAll && t.vip.PreemptDelay > 0 && eventually(givesWayWithin+c.nuisances.consulDelay()+c.capDelay(), one)
 	gathered := t.vip.Group != "" && eventually(givesWayWithin, one)
 	c.expect(one() || preempted || gathered, "both owners of %s have yielded after a split has healed", addr)
 	if !forAll && c.failsOver(addr) { // a holder that has not bound the address waits for the host that serves it
@@ -320,8 +318,8 @@ func outageAndSplit(c *cluster, f fault) func() {
 func (c *cluster) splitOff(k *kernel) (heal func()) {
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost("layer 2 split", "")
 		c.net.segment.sides[k.mac], c.net.segment.sides[c.net.gateway.mac] = true, true
+		end = c.excuseSplit()
 		c.net.look()
 	})
 	return func() {

@@ -125,13 +125,13 @@ type rooms struct {
 func (c *cluster) cutLine(r rooms) (heal func()) {
 	var endExcuse func()
 	c.locked(func() {
-		endExcuse = c.excuseHost("layer 2 split", "")
 		for _, h := range r.far {
 			c.net.segment.sides[h.kernel.mac] = true
 		}
 		if r.farGateway && c.net.gateway != nil {
 			c.net.segment.sides[c.net.gateway.mac] = true
 		}
+		endExcuse = c.excuseSplit()
 		c.net.look()
 	})
 	reconnect := cutOff(r.far...)

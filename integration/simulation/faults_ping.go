@@ -14,7 +14,7 @@ var pingFaults = []kind{
 	{name: "pings filtered", weight: 5, shortest: 500 * ms, longest: 40 * sec, begin: pingsFiltered, cause: availability.Harmless, bearable: forEver},
 	{name: "pings filtered in a proof", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: pingsFilteredInProof, cause: availability.DeadProcess},
 	{name: "ARP policed", weight: 4, shortest: 500 * ms, longest: 10 * sec, begin: arpPoliced, cause: availability.DeadLink, blocks: true, exits: []int{exitConflict}},
-	{name: "ARP dropped in a proof", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: arpDroppedInProof, cause: availability.DeadProcess, blocks: true, exits: []int{exitConflict}},
+	{name: "ARP dropped in a proof", weight: 4, shortest: 2 * sec, longest: 10 * sec, begin: arpDroppedInProof, aims: (*cluster).ownerAt, cause: availability.DeadProcess, blocks: true, exits: []int{exitConflict}},
 }
 
 // filterPings gives stations a firewall. A host whose ARP is dropped gets none: nobody could tell it from a dead one.
@@ -69,7 +69,7 @@ func arpPoliced(c *cluster, f fault) func() {
 	end, unfilter := func() {}, func() {}
 	c.locked(func() {
 		if !c.net.hasGateway() {
-			end = c.excuseHost("switch stalled", "")
+			end = c.excuseHost(stallWithoutWitness, "")
 		}
 		c.net.segment.policer = rate.NewLimiter(rate.Limit(limit), limit)
 	})

@@ -25,6 +25,9 @@ var processFaults = []kind{
 // at returns the fault's host.
 func (c *cluster) at(f fault) *host { return c.hosts[f.host] }
 
+// ownerAt returns the owner of the fault's address, or nil.
+func (c *cluster) ownerAt(f fault) *host { return c.ownerOf(c.addrs[f.addr]) }
+
 func terminate(c *cluster, f fault) func() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,7 +87,7 @@ func (c *cluster) removedInPause(k *kernel) (ends func()) {
 		now := c.log.elapsed()
 		for addr, a := range had {
 			if now-began <= lease.LongestGap && k.addresses[addr] == nil && now < a.until {
-				c.net.excuse(excuse{name: "removed in a short pause", host: k.name, addr: addr, limit: undoTime, after: undoTime})()
+				c.net.grant(removedInShortPause, grant{host: k.name, addr: addr, after: undoTime})()
 			}
 		}
 	}
@@ -96,7 +99,7 @@ func (c *cluster) removedInPause(k *kernel) (ends func()) {
 // ends.
 const afterStandstill = 7 * time.Second
 
-func standStill(c *cluster, f fault, name string, lifetimes, bootTime bool) func() {
+func standStill(c *cluster, f fault, lifetimes, bootTime bool) func() {
 	h := c.at(f)
 	c.mu.Lock()
 	if h.powerless {
@@ -108,7 +111,7 @@ func standStill(c *cluster, f fault, name string, lifetimes, bootTime bool) func
 	}
 	c.mu.Unlock()
 	c.net.mu.Lock()
-	end := c.net.excuse(excuse{name: name, host: h.name, limit: afterStandstill, after: afterStandstill})
+	end := c.net.grant(stoodStill, grant{host: h.name, after: afterStandstill})
 	c.net.mu.Unlock()
 	wake := h.standStill(lifetimes, bootTime)
 	return func() {
@@ -119,13 +122,13 @@ func standStill(c *cluster, f fault, name string, lifetimes, bootTime bool) func
 	}
 }
 
-func suspend(c *cluster, f fault) func() { return standStill(c, f, "machine suspended", true, true) }
+func suspend(c *cluster, f fault) func() { return standStill(c, f, true, true) }
 
 func hypervisor(c *cluster, f fault) func() {
-	return standStill(c, f, "virtual machine paused", true, false)
+	return standStill(c, f, true, false)
 }
 
-func stall(c *cluster, f fault) func() { return standStill(c, f, "machine stalled", false, true) }
+func stall(c *cluster, f fault) func() { return standStill(c, f, false, true) }
 
 func crash(c *cluster, f fault) func() { return c.powerOff(c.hostOrOwner(f)) }
 

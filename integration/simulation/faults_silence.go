@@ -34,7 +34,7 @@ func hostStalls(c *cluster, f fault) func() {
 	h, alone := c.at(f), f.draw%2 == 0
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost("host stalled", h.name)
+		end = c.excuseHost(hostCutOff, h.name)
 		h.kernel.stall()
 	})
 	if !alone {
@@ -57,7 +57,7 @@ func switchStalls(c *cluster, _ fault) func() {
 	end := func() {}
 	c.locked(func() {
 		if !c.net.hasGateway() {
-			end = c.excuseHost("switch stalled", "")
+			end = c.excuseHost(stallWithoutWitness, "")
 		}
 		c.net.segment.stalled = true
 		c.net.look()
@@ -85,7 +85,7 @@ func (c *cluster) stallUntilTaken(owner *host, f fault) bool {
 	c.judge.then(f, availability.DeadLink, owner)
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost("host stalled", owner.name)
+		end = c.excuseHost(hostCutOff, owner.name)
 		owner.kernel.stall()
 	})
 	_, ok := taken.await(f.lasts)

@@ -38,8 +38,8 @@ var causesOf = map[string][]cause.Cause{
 	"terminate for long": {cause.Stop},
 	"kill":               {cause.DeadProcess},
 	"kill for long":      {cause.DeadProcess},
-	"pause":              {cause.DeadProcess, cause.Outage},   // its requests time out
-	"crash":              {cause.DeadHost, cause.DeadProcess}, // without a host check, the host may have booted
+	"pause":              {cause.DeadProcess},
+	"crash":              {cause.DeadHost},
 	"link down":          {cause.LostLink, cause.DeadHost},
 	"interface deleted":  {cause.LostLink, cause.DeadHost},
 	"move":               {cause.Requested},
@@ -56,8 +56,7 @@ var causesOf = map[string][]cause.Cause{
 	"forged claim":       {cause.Conflict},
 }
 
-// fitsFault reports whether a cause fits a kind of fault. A move by the ranking may come at any time, and the
-// departure before a vacancy has the cause.
+// fitsFault reports whether a cause fits a kind of fault. The departure before a vacancy has the cause.
 func fitsFault(c cause.Cause, kind string) bool {
-	return c == cause.Ranking || c == cause.Vacant || slices.Contains(causesOf[kind], c)
+	return c == cause.Vacant || slices.Contains(causesOf[kind], c)
 }

@@ -4,22 +4,29 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // chronicle is what has really happened to each address, for the judge of history. The network's mutex guards it.
 type chronicle struct {
 	periods map[netip.Addr][]period
-	moved   map[netip.Addr]*fault // the last one under which an address was bound
-	alone   func() (*fault, int)  // the one that is under way and its round, if no other one is felt
+	faults  map[netip.Addr]loneFault // that is under way, until the address is bound anew
+	unseen  map[netip.Addr]bool      // a host has had bind = false for it, so that no kernel has shown its owner
+}
+
+// A loneFault is a simple fault that came alone. The zero value is none.
+type loneFault struct {
+	kind  string
+	began time.Duration
 }
 
 // period is a time in which the same hosts have an address. It lasts until the next one begins.
 type period struct {
 	since     time.Duration
-	bound     []string // the hosts whose agents have bound it
-	answering []string // those of them that the client hears
-	fault     string   // the kind of the fault that began it, if that came alone and had not moved the address yet
-	round     int      // of that fault
+	bound     []string  // the hosts whose agents have bound it
+	answering []string  // those of them that the client hears
+	fault     loneFault // that began it
 }
 
 // note begins a period if an address has other hosts than before.
@@ -40,27 +47,40 @@ func (c *chronicle) note(n *network, addr netip.Addr) {
 	if last := len(all) - 1; last >= 0 && slices.Equal(all[last].bound, p.bound) && slices.Equal(all[last].answering, p.answering) {
 		return
 	}
-	if f, round := c.alone(); f != nil && causesOf[f.kind.name] != nil && c.moved[addr] != f {
-		p.fault, p.round = f.kind.name, round
-		if len(all) == 0 || len(p.bound) > len(all[len(all)-1].bound) {
-			c.moved[addr] = f
-		}
+	p.fault = c.faults[addr]
+	if len(all) == 0 || len(p.bound) > len(all[len(all)-1].bound) {
+		delete(c.faults, addr)
 	}
 	c.periods[addr] = append(all, p)
 }
 
 // withChronicle makes the cluster judge its history at the end.
 func (c *cluster) withChronicle() *cluster {
-	c.net.client.chronicle = &chronicle{periods: map[netip.Addr][]period{}, moved: map[netip.Addr]*fault{}, alone: c.loneFault}
+	c.net.client.chronicle = &chronicle{periods: map[netip.Addr][]period{}, faults: map[netip.Addr]loneFault{}, unseen: map[netip.Addr]bool{}}
 	return c
 }
 
-// loneFault returns the fault that is under way if nothing else misleads the agents or delays what they learn, or nil.
-func (c *cluster) loneFault() (f *fault, round int) {
-	hindered := c.nuisances.consulDelay() > 0 || c.nuisances.has(deadMember) || c.net.segment.noise > 0 || c.base.MaxARPRate > 0
-	if hindered || !c.alone.Load() { // it is set after the round has been added
-		return nil, 0
+// attribute puts the next move of each address down to a fault that comes alone, unless a back-off may cause it.
+func (c *cluster) attribute(f fault) {
+	for _, addr := range c.addrs {
+		if chronicle := c.net.client.chronicle; chronicle != nil && causesOf[f.kind.name] != nil && !c.recovering(addr) {
+			c.locked(func() { chronicle.faults[addr] = loneFault{f.kind.name, c.log.elapsed()} })
+		}
 	}
-	round = len(c.rounds) - 1
-	return &c.rounds[round][0], round
+}
+
+// endFault ends that.
+func (c *chronicle) endFault() {
+	if c != nil {
+		clear(c.faults)
+	}
+}
+
+// noteConfig notes the addresses that a host does not bind.
+func (c *chronicle) noteConfig(cfg *config.Config) {
+	for _, v := range cfg.VIPs {
+		if c != nil && v.Unbound {
+			c.unseen[v.Addr()] = true
+		}
+	}
 }

@@ -58,7 +58,7 @@ type host struct {
 	dead      map[string]string // by service: why it is not fit; empty: it is
 	broken    string            // a service that never works; empty: none
 	powerless bool
-	refused   time.Duration // when its frames were refused last; 0: never
+	handicaps handicaps
 	left      time.Duration // when it has gone for good; 0: it has not
 
 	intruders, hidden, reloading int // faults of its services that are under way
@@ -119,7 +119,7 @@ func (h *host) start() {
 	ctx, p.stop = context.WithCancelCause(context.Background())
 	h.cluster.log.add(p.name, "started")
 	if segment := h.cluster.net.segment; segment.stalled { // it meets no witness, so silence proves something to it
-		segment.awaited = append(segment.awaited, h.cluster.excuseHost("started in a stall", h.name))
+		segment.awaited = append(segment.awaited, h.cluster.excuseHost(startedInStall, h.name))
 	}
 	cfg := h.config
 	h.cluster.processes.Go(p.reloads)

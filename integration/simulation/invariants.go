@@ -2,15 +2,11 @@ package simulation
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 const (
@@ -76,36 +72,12 @@ func (c *cluster) violate(format string, args ...any) {
 // node that found nobody to ask waits a moment.
 func (c *cluster) settleLimit() time.Duration {
 	limit := 2*c.base.Consul.SessionTTL + 10*time.Second + c.capDelay()
-	if c.contested() {
-		limit += time.Minute
-	}
-	if c.servicesChanged() {
-		limit += time.Minute // one that has changed often is not fit until it has been calm
-	}
 	for _, v := range c.base.VIPs {
 		if v.Takeover == "strict" {
 			return limit + 30*time.Second
 		}
 	}
 	return limit
-}
-
-// contested reports whether an address was contested in the last ten minutes: the next
-// time, its back-off is longer.
-func (c *cluster) contested() bool {
-	for _, addr := range c.addrs {
-		if c.ledger.contested(c.keys.Lock(addr.String())) {
-			return true
-		}
-	}
-	return false
-}
-
-// servicesChanged reports whether the fitness of a service has changed lately.
-func (c *cluster) servicesChanged() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.served != 0 && c.log.elapsed()-c.served < 2*time.Minute
 }
 
 // settle waits until the cluster is as it should be without a fault.
@@ -117,8 +89,9 @@ func (c *cluster) settle(round []fault, before map[netip.Addr]int) {
 // await waits until the cluster is as it should be now.
 func (c *cluster) await(round []fault, before map[netip.Addr]int) {
 	began, since := time.Now(), time.Time{}
+	recovering := map[netip.Addr]bool{}
 	for !c.failures.any() {
-		wrong := c.wrong()
+		wrong := c.wrong(func(netip.Addr) bool { return false })
 		switch {
 		case wrong != "":
 			since = time.Time{}
@@ -130,81 +103,30 @@ func (c *cluster) await(round []fault, before map[netip.Addr]int) {
 			c.checkBearable(round, before, unasked)
 			return
 		}
-		if wrong != "" && time.Since(began) > c.settleLimit() {
-			c.violate("%s after the last fault: %s", c.settleLimit(), wrong)
-			return
+		if wrong != "" {
+			c.checkSettling(time.Since(began), recovering)
 		}
 		c.check()
 		time.Sleep(settleStep)
 	}
 }
 
-// ledger is what Consul's locks say. It is safe for concurrent use.
-type ledger struct {
-	log     *journal
-	changes occasions[simconsul.Change]
-	judge   func(change simconsul.Change, before, after state.Record)
-
-	mu         sync.Mutex // guards all following fields
-	locks      map[string]state.Lock
-	ownMoves   map[string]uint64    // the index of the latest one, by key; see isOwnMove
-	strangers  map[string]time.Time // when a record that names one was last written, by key
-	mostBefore int                  // previous owners in any record so far
-}
-
-// changed is called for each change of a key. Only the keys of locks have records.
-func (l *ledger) changed(change simconsul.Change) {
-	lock, value := state.Lock{Index: change.Index}, ""
-	if change.New != nil {
-		lock.Session, value = change.New.Session, string(change.New.Value)
-		if strings.HasSuffix(change.Key, "/.lock") {
-			lock = state.NewLock(change.New)
-		}
+// checkSettling checks that a cluster may still be unsettled. It adds to the addresses that have waited for a back-off.
+func (c *cluster) checkSettling(waited time.Duration, recovering map[netip.Addr]bool) {
+	shifts := slices.ContainsFunc(c.addrs, c.recovering) // the shares of the hosts
+	for _, addr := range c.addrs {
+		recovering[addr] = recovering[addr] || c.recovering(addr) || (shifts && c.vipOf(addr).PreemptDelay > 0)
 	}
-	l.log.add("consul", "%d %s: session %q, %s (%s)", change.Index, change.Key, lock.Session, value, change.Reason)
-	l.changes.happens(change)
-	l.judge(change, l.lock(change.Key).Record, lock.Record)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.locks[change.Key], l.mostBefore = lock, max(l.mostBefore, len(lock.Record.Before))
-	if isOwnMove(lock.Record) {
-		l.ownMoves[change.Key] = change.Index
+	over := waited - c.settleLimit()
+	if over <= 0 {
+		return
 	}
-	if lock.Record.Contested != nil {
-		l.strangers[change.Key] = time.Now()
+	excused := func(addr netip.Addr) bool {
+		return c.excusedBy(settlesLate, addr, recovering[addr] && over <= excuseNamed(settlesLate).bound.lasts)
 	}
-}
-
-// strangerMemory is how long the members remember a stranger, also if its record is deleted.
-const strangerMemory = 10 * time.Minute
-
-// contested reports whether the record of a lock names a stranger, or a member may still remember one.
-func (l *ledger) contested(key string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.locks[key].Record.Contested != nil || time.Since(l.strangers[key]) < strangerMemory
-}
-
-// leftAlone reports whether the members back off from an address that a stranger had. They count from when they see the
-// record, which an outage may delay, and a watch by up to a second.
-func (l *ledger) leftAlone(key string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	r := l.locks[key].Record
-	return l.locks[key].Session == "" && r.State == state.RecordContested && time.Since(l.strangers[key]) < r.Contested.Backoff()+time.Second
-}
-
-// ownMove returns the index of the latest move of a lock that the members have decided by themselves, or 0.
-func (l *ledger) ownMove(key string) uint64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.ownMoves[key]
-}
-
-func (l *ledger) lock(key string) state.Lock {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.locks[key]
+	if wrong := c.wrong(excused); wrong != "" {
+		c.violate("%s after the last fault: %s", waited, wrong)
+	}
 }
 
 // check checks what must hold at any time.
@@ -276,7 +198,7 @@ func (c *cluster) exited(p *process, code int, err error) {
 	if p.restarts {
 		limit += prepareWithin
 	}
-	if code == exitStopped && p.stopped != 0 && !p.hindered && now-p.stopped > limit {
+	if code == exitStopped && p.stopped != 0 && now-p.stopped > limit && !c.excusedBy(hinderedStop, netip.Addr{}, p.hindered) {
 		c.violate("%s took %s to stop", p.name, now-p.stopped)
 	}
 }
@@ -354,7 +276,11 @@ func (c *cluster) checkBearable(round []fault, before map[netip.Addr]int, exits 
 func (c *cluster) moves() map[netip.Addr]int {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	return maps.Clone(c.net.client.moves)
+	moves := map[netip.Addr]int{}
+	for addr, trail := range c.net.client.trails {
+		moves[addr] = len(trail)
+	}
+	return moves
 }
 
 // checkStopped checks that nothing is left of stopped instances.

@@ -1,14 +1,12 @@
 package simulation
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // judge checks that every address is served when it can be, and moves only for a cause. Faults report their causes to
@@ -25,34 +23,34 @@ type judge struct {
 
 // judged is what the judge remembers of an address.
 type judged struct {
-	availability.Judge
+	panel
 	settings availability.Settings // as of the latest cause
 	moves    int
 	down     bool
 	checked  bool          // the bound relies on the host check
 	owner    *host         // that answered last
-	gaveWay  bool          // that host's outage has explained a move
-	waiver   limit         // of the latest call of Waive
-	excused  map[int]limit // the faults that have needed an excuse, by number
+	fitOwner *host         // the same, unless it has served as an unfit host because no other could
+	served   time.Duration // when it was served last
 	right    *right        // nil: no owner is owed the address
 
-	// Moves that the members decide by themselves: see isOwnMove.
-	ownMoves  int           // since the latest cause
-	ownRecord uint64        // the index of the last one's record
-	ownBegan  time.Duration // when the last one of its group began, or 0
+	granted   map[*excuse]int // how often since the latest fault
+	explained []*excuse       // granted since it has left its last owner
+	excused   map[int]bool    // the faults that have had an excuse, by number
+	ranked    time.Duration   // when the ranking last began to move its group
+	rankedBy  *excuse         // for that move; nil: there was none
 }
 
 func newJudge(c *cluster) *judge {
 	j := &judge{c: c, cases: map[netip.Addr]*judged{}}
 	for _, addr := range c.addrs {
-		j.cases[addr] = &judged{excused: map[int]limit{}}
+		j.cases[addr] = &judged{granted: map[*excuse]int{}, excused: map[int]bool{}}
 	}
 	return j
 }
 
 // upheaval notes that the members change without a fault, as at the start.
 func (j *judge) upheaval() {
-	j.add(hit{name: "the start", cause: availability.NoConsul, blocks: true, ending: true})
+	j.add(hit{cause: availability.NoConsul, blocks: true, ending: true})
 	j.finish(0)
 }
 
@@ -143,9 +141,10 @@ func (j *judge) forget(but ...*hit) {
 	defer j.mu.Unlock()
 	j.hits = but
 	for addr, a := range j.cases {
-		a.Forget()
-		if a.ownBegan != 0 { // that move may still be under way
-			a.Disturb(a.ownBegan, availability.TakeBack, j.c.settings(addr, availability.TakeBack), availability.MovesAlone)
+		a.tell(nil, func(one *availability.Judge, _ *excuse) { one.Forget() })
+		if e := a.rankedBy; e != nil { // that move may still be under way
+			s := j.c.settings(addr, e.bound.adds)
+			a.tell(e, func(one *availability.Judge, _ *excuse) { one.Disturb(a.ranked, e.bound.adds, s, e.bound.moves) })
 		}
 		for _, h := range but {
 			delete(h.struck, addr)
@@ -171,9 +170,11 @@ func (j *judge) run(stop <-chan struct{}) {
 		j.c.outages.follow(j.c)
 		j.expire()
 		j.noteLeader()
-		moves, recovering := j.c.moves(), j.c.recovering()
+		for _, h := range j.c.hosts {
+			h.followHandicaps()
+		}
 		for _, addr := range j.c.addrs {
-			if err := j.look(addr, j.cases[addr], moves[addr], recovering); err != nil && !j.c.failures.any() {
+			if err := j.look(addr, j.cases[addr]); err != nil && !j.c.failures.any() {
 				j.c.violate("%s %v", addr, err)
 			}
 		}
@@ -192,128 +193,68 @@ func (j *judge) noteLeader() {
 		}
 		j.charge(addr, availability.Return, availability.MovesAlone)
 		if j.c.hasOrphanedSession() { // it may hold the lock or be handed it, as after a kill
-			j.charge(addr, availability.DeadProcess, 0)
+			j.grant(addr, excuseNamed(orphanedSession))
 		}
 	}
 	j.led = now
 }
 
-func (j *judge) look(addr netip.Addr, a *judged, moves int, recovering bool) error {
-	now := j.c.log.elapsed()
+// look judges what has happened to an address since the last look.
+func (j *judge) look(addr netip.Addr, a *judged) error {
 	if a.right != nil && !a.right.holds(j.c, a.settings) {
 		a.right = nil
 	}
-	blocker := j.blocker(addr)
-	sight, limited := j.c.sightOf(addr, a.right, blocker)
-	down, moved := !sight.Served && sight.Servable, moves != a.moves
-	j.noteOwnMove(addr, a)
-	if j.c.outages.takeExpiry(j.c.keys.Lock(addr.String())) && !j.c.vipOf(addr).KeepOnOutage {
-		j.charge(addr, availability.LockLost, availability.MovesAlone)
-	}
-	if moved || (!sight.Served && !a.down) {
-		j.explain(addr, a)
-	}
-	j.spread(addr)
-	if blocker != noLimit || recovering { // a back-off may end at any moment
-		a.waiver = cmp.Or(blocker, backOff)
-		a.Waive(now, availability.Handover, a.settings.Bound(availability.Handover))
-	}
-	if limited != noLimit {
-		j.noteExcuse(addr, a, limited)
-	}
-	for ; a.moves < moves; a.moves++ {
-		waived, err := a.Moved(now)
-		if err != nil {
+	v := j.viewOf(addr)
+	moves := j.noteCauses(addr, a, v)
+	j.waive(addr)
+	for range moves {
+		if err := j.decide(addr, func(one *availability.Judge, _ *excuse) error { _, err := one.Moved(v.at); return err }); err != nil {
 			return err
 		}
-		if waived {
-			j.noteExcuse(addr, a, a.waiver)
-		}
 	}
-	cause, at, bound := a.Excused()
-	if a.down && sight.Served {
-		stats.served(cause, now-at, bound)
+	if len(v.excuses) > 0 {
+		a.offer(v.excuses...)
+		j.noteExcused(addr)
 	}
-	if down && a.checked && j.c.lineChanges() {
-		j.charge(addr, availability.DeadHost, 0)
+	a.remember(v)
+	if a.down {
+		j.pending = true
+		j.doubtHostCheck(addr, changingLine, availability.DeadHost)
 	}
-	a.gaveWay = a.gaveWay && !moved && j.c.outages.of(a.owner).outage.GivesWay(now)
-	a.down, a.owner, j.pending = down, cmp.Or(j.c.ownerOf(addr), a.owner), j.pending || down
-	return a.Look(now, sight, a.settings)
+	return j.decide(addr, func(one *availability.Judge, rejects *excuse) error {
+		return one.Look(v.at, v.sight(rejects), a.settings)
+	})
 }
 
-// explain looks for a cause that no fault has announced, when an address has just moved or gone down.
-func (j *judge) explain(addr netip.Addr, a *judged) {
-	now := j.c.log.elapsed()
-	j.noteBystander(addr)
-	if j.c.base.MaxARPRate > 0 && a.Settled(now) && (j.c.vipOf(addr).PreemptDelay > 0 || len(j.c.groupOf(addr)) > 1) {
-		j.charge(addr, availability.Handover, 0) // under the cap the record of an own move follows the unbind
+// noteCauses charges an address with the causes that have come up since the last look, and returns how often it has moved.
+func (j *judge) noteCauses(addr netip.Addr, a *judged, v view) (moves int) {
+	j.explainTransfers(addr)
+	if j.c.outages.takeExpiry(j.c.lockOf(addr)) && !j.c.vipOf(addr).KeepOnOutage {
+		j.grant(addr, excuseNamed(expiredCheck))
 	}
-	if j.c.followsGroup(addr, a.owner) {
-		j.charge(addr, availability.Handover, availability.MovesAlone)
+	arrivals := v.trail[a.moves:]
+	for _, name := range arrivals {
+		j.explain(addr, a.owner, j.c.named(name))
+		a.owner, a.explained = j.c.named(name), nil
 	}
-	if j.c.returnsToHolder(addr) {
-		j.charge(addr, availability.Handover, availability.MovesAlone)
+	a.moves = len(v.trail)
+	if !v.sight(nil).Served && !a.down {
+		j.explain(addr, a.owner, nil)
 	}
-	waited := j.c.failsOver(addr) || (j.c.vipOf(addr).KeepOnOutage && a.Settled(now)) // for a keeper, after a severe outage
-	if !a.gaveWay && waited && j.c.outages.of(a.owner).outage.GivesWay(now) && slices.ContainsFunc(j.c.hosts, j.c.reachesConsul) {
-		a.gaveWay = true
-		j.charge(addr, availability.Handover, availability.MovesAlone)
-	}
+	j.spread(addr)
+	return len(arrivals)
 }
 
-// noteExcuse notes that only a limit of the product allows what an address does, for the faults that affect it:
-// those that last, and those whose bounds do.
-func (j *judge) noteExcuse(addr netip.Addr, a *judged, l limit) {
-	for _, h := range j.hits {
-		lasts := h.over == 0 && (h.onlyConsul() || h.struck[addr] && (h.blocks || j.c.concerns(h, addr)))
-		if lasts || j.c.log.elapsed() < h.until[addr] {
-			a.excused[h.fault] = cmp.Or(a.excused[h.fault], l)
-		}
+// remember keeps what later looks need of this one.
+func (a *judged) remember(v view) {
+	sight := v.sight(nil)
+	if sight.Served {
+		a.served, a.fitOwner, a.explained = v.at, v.fitOwner, nil
 	}
-}
-
-// needed returns a limit that a fault has needed as an excuse for one of some addresses.
-func (j *judge) needed(f fault, addrs []netip.Addr) (l limit) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, addr := range addrs {
-		l = cmp.Or(l, j.cases[addr].excused[f.number], j.cases[addr].excused[-f.number])
+	if cause, at, bound := a.Excused(); a.down && sight.Served {
+		stats.served(cause, v.at-at, bound)
 	}
-	return l
-}
-
-// noteOwnMove counts a move that the members decide by themselves as a cause. It may come long after a fault, but each
-// one brings an address to a better host, so there are fewer than hosts.
-func (j *judge) noteOwnMove(addr netip.Addr, a *judged) {
-	index := j.c.ledger.ownMove(j.c.keys.Lock(addr.String()))
-	if index == a.ownRecord {
-		return
-	}
-	if j.c.leavesForCoverage(addr) {
-		a.ownRecord = index
-		return
-	}
-	// An attempt at an address that no host can serve changes the shares for a second, and longer under the cap or if
-	// Consul is late.
-	delay := j.c.vipOf(addr).PreemptDelay
-	attempts := j.c.nuisances.has(unservable) && delay > 0 && (j.c.base.MaxARPRate > 0 || delay <= sec+2*j.c.nuisances.consulDelay())
-	a.ownRecord, a.ownMoves = index, a.ownMoves+1
-	if a.ownMoves <= len(j.c.hosts) || attempts {
-		for _, other := range j.c.groupOf(addr) {
-			o := j.cases[other]
-			o.ownBegan = j.c.log.elapsed()
-			if o.checked && !o.Settled(o.ownBegan) { // the ranking changes just as a host falls silent
-				o.settings.HostCheck = 0
-				o.Disturb(o.ownBegan, availability.DeadLink, o.settings, 0)
-			}
-			if other == addr {
-				j.charge(addr, availability.TakeBack, availability.MovesAlone)
-			} else if o.Settled(o.ownBegan) {
-				j.charge(other, availability.TakeBack, 0)
-			}
-		}
-	}
+	a.down = !sight.Served && sight.Servable
 }
 
 // awaitServed waits until every address is served that can be. A fault that lasts so long cannot hide a late takeover.
@@ -324,30 +265,6 @@ func (j *judge) awaitServed() {
 		pending = j.pending
 		j.mu.Unlock()
 	}
-}
-
-// isOwnMove reports whether an owner has begun to hand an address to a better placed host, or to the rest of its group.
-func isOwnMove(r state.Record) bool {
-	reasons := []string{state.ErrPreempted.Error(), state.ErrApart.Error(), state.ErrPartial.Error()}
-	return r.State == state.RecordHandover && slices.Contains(reasons, r.Reason)
-}
-
-// leavesForCoverage reports whether an address has just left for a host that can serve more of its group, and had no part
-// of it. That needs a fault. A group that was apart has to gather, whichever reason the record gives.
-func (c *cluster) leavesForCoverage(addr netip.Addr) (leaves bool) {
-	r, group := c.ledger.lock(c.keys.Lock(addr.String())).Record, c.groupOf(addr)
-	partial := r.Reason == state.ErrPartial.Error() || (r.Moved != nil && r.Moved.Reason == state.ErrPartial.Error())
-	to := c.named(r.Node)
-	if !partial || to == nil {
-		return partial
-	}
-	c.locked(func() {
-		leaves = !slices.ContainsFunc(group, func(other netip.Addr) bool {
-			a := to.kernel.addresses[other]
-			return a != nil && c.log.elapsed()-a.added > 2*settleStep // else it came with this move
-		})
-	})
-	return leaves
 }
 
 // every calls do at an interval until stop closes.

@@ -11,14 +11,16 @@ import (
 // A hit is a cause that may affect addresses: the beginning of a fault, a step of it, or its end. The judge's mutex
 // guards it.
 type hit struct {
-	fault  int    // its number; 0: the start of the cluster, or a nuisance
-	name   string // of its kind, if it blocks
+	fault  int // its number; 0: the start of the cluster, or a nuisance
 	cause  availability.Cause
 	ending bool
-	blocks bool          // while it lasts, the addresses that it affects need not be served
-	host   *host         // nil: it concerns all hosts
-	addrs  []netip.Addr  // nil: it concerns all addresses
-	exits  bool          // a process may exit because of these addresses, and hand its others over
+	blocks bool         // while it lasts, the addresses that it affects need not be served
+	waiver *excuse      // for that
+	host   *host        // nil: it concerns all hosts
+	peer   *host        // that it concerns too, or nil
+	addrs  []netip.Addr // nil: it concerns all addresses
+	exits  bool         // a process may exit because of these addresses, and hand its others over
+	began  time.Duration
 	over   time.Duration // when the fault has ended; 0: it lasts
 
 	charged map[netip.Addr]bool // whose bounds include it, since they were last settled
@@ -29,7 +31,7 @@ type hit struct {
 
 // hitOf returns the beginning of a fault.
 func (c *cluster) hitOf(f fault) hit {
-	h := hit{fault: f.number, name: f.kind.name, cause: f.kind.cause, blocks: f.kind.blocks, exits: len(f.kind.exits) > 0}
+	h := hit{fault: f.number, cause: f.kind.cause, blocks: f.kind.blocks, exits: len(f.kind.exits) > 0}
 	switch {
 	case f.kind.scripted():
 		h.cause, h.blocks = availability.NoConsul, true
@@ -37,6 +39,12 @@ func (c *cluster) hitOf(f fault) hit {
 		h.addrs = c.groupOf(c.addrs[f.addr])
 	case f.kind.aims != nil:
 		h.host = f.kind.aims(c, f)
+	}
+	if f.kind.pair {
+		h.peer = c.hosts[f.peer]
+	}
+	if h.blocks {
+		h.waiver = waiverOf(f.kind)
 	}
 	return h
 }
@@ -67,7 +75,9 @@ func (j *judge) affects(h *hit, addr netip.Addr, settled bool) bool {
 }
 
 // concerns reports whether a hit is aimed at all hosts, or at one that has an address.
-func (c *cluster) concerns(h *hit, addr netip.Addr) bool { return h.host == nil || c.has(h.host, addr) }
+func (c *cluster) concerns(h *hit, addr netip.Addr) bool {
+	return h.host == nil || c.has(h.host, addr) || (h.peer != nil && c.has(h.peer, addr))
+}
 
 // has reports whether a host has an address, its lock, or those of its group.
 func (c *cluster) has(h *host, addr netip.Addr) bool {
@@ -82,12 +92,14 @@ func (j *judge) add(h hit) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	h.charged, h.struck, h.until = map[netip.Addr]bool{}, map[netip.Addr]bool{}, map[netip.Addr]time.Duration{}
+	h.began = j.c.log.elapsed()
+	for _, addr := range j.c.addrs {
+		j.explainTransfers(addr) // before the fault changes what explains them
+	}
 	j.hits = append(j.hits, &h)
 	for addr, a := range j.cases {
-		a.ownMoves = 0
-		if a.checked && !a.Settled(j.c.log.elapsed()) && j.crowded(addr) { // the host check may give no verdict now
-			j.charge(addr, availability.DeadLink, 0)
-		}
+		clear(a.granted)
+		j.doubtHostCheck(addr, overlappingFaults, availability.DeadLink)
 		j.spread(addr)
 	}
 }
@@ -117,8 +129,7 @@ func (j *judge) spread(addr netip.Addr) {
 
 func (j *judge) chargeHit(addr netip.Addr, h *hit) {
 	cause, moves := h.cause, availability.MovesAlone
-	unfit := slices.ContainsFunc(j.c.hosts, func(o *host) bool { return !o.fitFor(addr) || j.c.heardNobody(o) })
-	if j.crowded(addr) || unfit { // an unfit host may serve until a fit one is back
+	if j.crowded(addr) {
 		moves = availability.MovesAmongOthers
 	} else if h.ending && cause == availability.Return {
 		moves = 0
@@ -126,21 +137,32 @@ func (j *judge) chargeHit(addr netip.Addr, h *hit) {
 	if h.onlyConsul() && j.c.outages.inEffect(addr) { // a move that is under way begins again, on the wire
 		cause, moves = availability.LockLost, 0
 	}
-	j.charge(addr, cause, moves)
-	if h.blocks && h.ending {
-		j.charge(addr, availability.Return, moves)
+	if h.blocks && h.ending { // the bound of its cause counts from its end
+		j.chargeFor(h.waiver, addr, cause, moves)
+		cause = availability.Return
 	}
+	j.charge(addr, cause, moves)
 }
 
 // charge adds a cause to the bound of an address.
 func (j *judge) charge(addr netip.Addr, cause availability.Cause, moves int) {
-	a, now := j.cases[addr], j.c.log.elapsed()
+	j.chargeFor(nil, addr, cause, moves)
+}
+
+// chargeFor is charge on behalf of an excuse, which may be nil.
+func (j *judge) chargeFor(e *excuse, addr netip.Addr, cause availability.Cause, moves int) {
+	a, s := j.cases[addr], j.situation(addr)
 	a.settings = j.c.settings(addr, cause)
 	if j.crowded(addr) {
-		a.settings.HostCheck, a.settings.Proofs = 0, j.c.settings(addr, availability.Return).Proofs
+		a.settings.Proofs = j.c.settings(addr, availability.Return).Proofs
 	}
-	a.checked = a.settings.HostCheck > 0 && (cause == availability.DeadHost || cause == availability.DeadLink)
-	a.Disturb(now, cause, a.settings, moves)
+	checked := a.settings.HostCheck > 0 && (cause == availability.DeadHost || cause == availability.DeadLink)
+	slow := excusesWhere(func(e *excuse) bool { return checked && e.slow != nil && e.slow(s) })
+	a.checked = checked && slowed(a.settings, slow, nil).HostCheck > 0
+	a.offer(slow...)
+	a.tell(e, func(one *availability.Judge, rejects *excuse) {
+		one.Disturb(s.now, cause, slowed(a.settings, slow, rejects), moves)
+	})
 }
 
 // crowded reports whether several faults are felt. With failover, an outage of Consul is not among them.
@@ -156,26 +178,6 @@ func (j *judge) crowded(addr netip.Addr) bool {
 		}
 	}
 	return false
-}
-
-// blocker returns the limit of a fault under way during which an address need not be served.
-func (j *judge) blocker(addr netip.Addr) limit {
-	for _, h := range j.hits {
-		if h.blocks && h.over == 0 && !h.ending && h.struck[addr] {
-			return limit("during " + h.name)
-		}
-	}
-	return noLimit
-}
-
-// noteBystander explains that an address has just moved or gone down by a process that exits because of another one.
-func (j *judge) noteBystander(addr netip.Addr) {
-	for _, h := range j.hits {
-		if h.addrs != nil && h.exits && !h.charged[addr] && !slices.Contains(h.addrs, addr) && !h.ending {
-			h.charged[addr] = true
-			j.charge(addr, availability.Handover, availability.MovesAmongOthers)
-		}
-	}
 }
 
 // finish notes that a fault is over.

@@ -30,6 +30,7 @@ type contact struct {
 	informed time.Duration // it knows the keys of this time; 0: of none
 	saved    time.Duration // the same for an earlier process
 	outage   availability.Outage
+	lacks    []time.Duration // each look at which the host had no Consul, or an erratic one
 }
 
 func newOutages() *outages {
@@ -51,6 +52,9 @@ func (o *outages) follow(c *cluster) {
 		}
 		if !reaches {
 			t.outage.Note(now)
+		}
+		if !reaches || c.lateRequests() {
+			t.lacks = append(t.lacks, now)
 		}
 		if !reaches || !runs || pair == nil || pair.Session == "" || c.lateRequests() {
 			t.away = now
@@ -108,6 +112,11 @@ func (o *outages) of(h *host) contact {
 	return o.hosts[h]
 }
 
+// lacked reports whether a host has lacked Consul between two times.
+func (o *outages) lacked(h *host, from, until time.Duration) bool {
+	return slices.ContainsFunc(o.of(h).lacks, func(at time.Duration) bool { return from <= at && at < until })
+}
+
 // inEffect reports whether an address must do without Consul.
 func (o *outages) inEffect(addr netip.Addr) bool {
 	o.mu.Lock()
@@ -138,29 +147,6 @@ func (o *outages) knows(h *host) bool {
 // health, and has a witness.
 func (c *cluster) canStandIn(h *host, addr netip.Addr) bool {
 	return c.outages.inEffect(addr) && c.outages.knows(h) && c.hasWitness(h) && !c.healthUnknown(h)
-}
-
-// followsGroup reports whether an address may leave an owner without Consul for the host of its group's first address.
-// No record shows that move.
-func (c *cluster) followsGroup(addr netip.Addr, owner *host) bool {
-	first := c.groupOf(addr)[0]
-	leader, now := c.ownerOf(first), c.ownerOf(addr)
-	apart := first != addr && owner != nil && leader != nil && leader != owner
-	return apart && (now == nil || now == leader) && c.failsOver(addr) && !c.reachesConsul(owner)
-}
-
-// returnsToHolder reports a limit: a host that was taken for dead has just returned with its lock, and outlasted a stand-in.
-func (c *cluster) returnsToHolder(addr netip.Addr) (returns bool) {
-	lock, owner := c.ledger.lock(c.keys.Lock(addr.String())), c.ownerOf(addr)
-	if owner == nil || lock.Session == "" || lock.Record.Node != owner.name || lock.Record.Since == nil || !c.failsOver(addr) {
-		return false
-	}
-	held := lock.Record.Since.Sub(c.log.start) + time.Second // it is rounded down
-	c.locked(func() {
-		o := c.net.client.ended[addr]
-		returns = o != nil && held < o.since && c.log.elapsed()-o.until <= outcomeAfter+settleStep
-	})
-	return returns
 }
 
 // healthUnknown reports a limit: a service may have changed since the Consul agent that checks it has stopped, or the

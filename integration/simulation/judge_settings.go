@@ -9,12 +9,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
-const (
-	// mostDoubled is by how much a host may miss more that was found dead wrongly.
-	mostDoubled = 4
-	// poolPoll is how long the agent takes to notice that a service has failed or left: two polls.
-	poolPoll = time.Second
-)
+// poolPoll is how long the agent takes to notice that a service has failed or left: two polls.
+const poolPoll = time.Second
 
 // settings returns what the bounds of an address depend on now.
 func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availability.Settings {
@@ -25,7 +21,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 		MaxARPRate: c.base.MaxARPRate, Proofs: len(c.addrs) + len(c.nuisances.addresses(&c.base)),
 		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(),
 	}
-	s.Contested = c.ledger.contested(c.keys.Lock(addr.String()))
+	s.Contested = c.contested(addr)
 	s.Failover = v.FailoverOnOutage && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })
 	if len(c.base.Hooks) > 0 {
 		s.Hook = hookTimeout
@@ -61,37 +57,15 @@ func (c *cluster) checkTime(v config.VIP) (d time.Duration) {
 	return d
 }
 
-// hostCheck returns how long the host check of an address takes, or 0 if it may give no verdict: without a witness,
-// for a contested address, under the cap without fast pings, or while the line changes.
+// hostCheck returns how long the host check of an address takes, or 0 if it has no effect: without a witness, or under
+// the cap without fast pings.
 func (c *cluster) hostCheck(addr netip.Addr) time.Duration {
 	check := c.vipOf(addr).HostCheck
-	record := c.ledger.lock(c.keys.Lock(addr.String())).Record
-	if record.Contested != nil || c.lineChanges() {
-		return 0
-	}
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	slowPings := check.Interval > config.DefaultHostCheckInterval || c.net.filtersPings()
 	if (!c.net.hasGateway() && len(c.hosts) < 3) || (c.base.MaxARPRate > 0 && slowPings) {
 		return 0
 	}
-	// Without a gateway, the members ask for each other once a second, and such a switch answers in a silent host's name.
-	if !c.net.hasGateway() && c.net.segment.suppression == answersProbes && time.Duration(check.Misses)*check.Interval >= sec {
-		return 0
-	}
-	if owner := c.named(record.Node); owner != nil && c.net.everMissed(owner.kernel) {
-		check.Misses *= mostDoubled
-	}
 	return time.Duration(check.Misses) * check.Interval
-}
-
-// lineChanges reports whether an address that keeps failing may have just brought other members into line, which have
-// not heard the owner yet. With three hosts, both standbys always check it.
-func (c *cluster) lineChanges() (changes bool) {
-	if len(c.hosts) > 3 && (c.nuisances.has(unservable) || c.nuisances.has(strangersTag)) {
-		c.locked(func() {
-			changes = slices.ContainsFunc(c.hosts, c.wroteLately)
-		})
-	}
-	return changes
 }

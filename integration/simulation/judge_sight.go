@@ -1,34 +1,80 @@
 package simulation
 
 import (
-	"bytes"
-	"cmp"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// sightOf says whether an address is served and can be. It asks the simulated world, and not the agents. If a host could
-// serve it and need not, it also returns the limit that allows that. ofFault is that of a fault under way.
-func (c *cluster) sightOf(addr netip.Addr, r *right, ofFault limit) (s availability.Sight, l limit) {
-	var owners []*kernel
-	c.locked(func() { owners = c.net.client.owners(addr) })
-	if slices.ContainsFunc(owners, func(k *kernel) bool { return c.named(k.name).fitFor(addr) }) {
-		return availability.Sight{Served: true}, noLimit
-	}
-	possible := !c.withheld(addr) && slices.ContainsFunc(c.hosts, func(h *host) bool { return c.couldServe(h, addr) })
-	if possible {
-		l = cmp.Or(c.limitOf(addr, owners), ofFault)
-	}
-	servable := possible && l == noLimit
-	owed := r != nil && !servable
-	return availability.Sight{Served: len(owners) > 0 && !servable && !owed, Unfit: true, Servable: servable, Owed: owed}, l
+// A view is what is true of an address at one look. It comes from the simulated world, and not from the agents.
+type view struct {
+	at       time.Duration
+	trail    []string  // all its owners so far
+	answered bool      // by any host
+	fitOwner *host     // that answers, or nil
+	possible bool      // no fit host answers, but one could
+	excuses  []*excuse // for that
+	owed     bool      // to an owner that has a right to it
 }
+
+func (j *judge) viewOf(addr netip.Addr) view {
+	c, s, owners := j.c, j.situation(addr), j.c.ownersOf(addr)
+	v := view{at: s.now, answered: len(owners) > 0, owed: s.past.right != nil}
+	c.locked(func() {
+		v.trail = c.net.client.trails[addr]
+		c.net.client.noteClaims(addr)
+	})
+	if i := slices.IndexFunc(owners, func(h *host) bool { return h.fitFor(addr) }); i >= 0 {
+		v.fitOwner = owners[i]
+		return v
+	}
+	v.possible = !c.withheld(addr) && s.anyHost(func(h *host) bool { return c.couldServe(h, addr) })
+	if v.possible {
+		v.excuses = append(j.waivers(addr), excusesWhere(func(e *excuse) bool { return e.down != nil && e.down(s) })...)
+	}
+	return v
+}
+
+// sight returns the view of a judge that rejects an excuse, which may be nil.
+func (v view) sight(rejects *excuse) availability.Sight {
+	if v.fitOwner != nil {
+		return availability.Sight{Served: true}
+	}
+	servable := v.possible && !slices.ContainsFunc(v.excuses, func(e *excuse) bool { return e != rejects })
+	owed := v.owed && !servable
+	return availability.Sight{Served: v.answered && !servable && !owed, Unfit: true, Servable: servable, Owed: owed}
+}
+
+// ownersOf returns the hosts that answer for an address.
+func (c *cluster) ownersOf(addr netip.Addr) (owners []*host) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	for _, k := range c.net.client.owners(addr) {
+		owners = append(owners, c.named(k.name))
+	}
+	return owners
+}
+
+func (c *cluster) lockOf(addr netip.Addr) string { return c.keys.Lock(addr.String()) }
+
+// holderOf returns the host that holds the lock of an address, or nil.
+func (c *cluster) holderOf(addr netip.Addr) *host {
+	return c.named(c.ledger.custodyOf(c.lockOf(addr)).holder)
+}
+
+// had reports whether a node has had an address or its lock since some time.
+func (c *cluster) had(node string, addr netip.Addr, since time.Duration) (bound bool) {
+	c.locked(func() {
+		k := c.named(node).kernel
+		bound = k.addresses[addr] != nil || k.removed[addr] >= max(since, 1)
+	})
+	return bound || c.ledger.held(c.lockOf(addr), node, since)
+}
+
+// isMember reports whether a session holds a host's member key.
+func (c *cluster) isMember(h *host) bool { return c.ledger.lock(c.keys.Member(h.name)).Session != "" }
 
 // fitFor reports whether the host is configured with an address, and its services work.
 func (h *host) fitFor(addr netip.Addr) bool {
@@ -46,44 +92,7 @@ func (c *cluster) withheld(addr netip.Addr) bool {
 	}
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	foreign := slices.ContainsFunc(c.net.kernels, func(k *kernel) bool { a := k.addresses[addr]; return a != nil && !a.ours })
-	remembered, _ := c.net.segment.lookUp(addr)
-	return foreign || c.net.strangers[addr] != nil || remembered.stranger || c.net.segment.stalled
-}
-
-// A limit is a reason in docs/reference/failures.md for which an address may be down although a fit host is on the segment.
-type limit string
-
-const (
-	noLimit       limit = ""
-	needsConsul   limit = "no fit host has Consul or may stand in"
-	backOff       limit = "a back-off"
-	silentWitness limit = "the gateway is silent too"
-	unawareOwner  limit = "the owner cannot tell that it does not serve"
-	brokenSegment limit = "the segment is split, or drops frames"
-)
-
-// limitOf returns the limit that applies to an address that is not served.
-func (c *cluster) limitOf(addr netip.Addr, owners []*kernel) limit {
-	lock := c.ledger.lock(c.keys.Lock(addr.String()))
-	var broken bool
-	c.locked(func() { broken = !c.net.segment.whole() || len(c.net.segment.arpless) > 0 })
-	switch {
-	case !slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) }):
-		if c.recovering() {
-			return backOff
-		}
-		return needsConsul
-	case broken:
-		return brokenSegment
-	case c.ledger.leftAlone(c.keys.Lock(addr.String())):
-		return backOff
-	case c.proofLacksRouter(lock), c.lastMemberLacksWitness(lock), !c.alone.Load() && c.routerSilent():
-		return silentWitness
-	case c.ownerUnaware(lock), slices.ContainsFunc(owners, func(k *kernel) bool { return c.healthUnknown(c.named(k.name)) }):
-		return unawareOwner
-	}
-	return noLimit
+	return c.net.hasClaimant(addr) || c.net.segment.stalled
 }
 
 // gatewayExpires is how long before an owner the gateway must have died for the members to count as witnesses. It has to
@@ -100,59 +109,31 @@ func (c *cluster) routerSilent() (silent bool) {
 	return silent
 }
 
-// proofLacksRouter reports a limit: the host that is the gateway has died, and the holder of a lock waits for it as the
-// witness of another host's silence.
-func (c *cluster) proofLacksRouter(lock state.Lock) (lacks bool) {
-	first, before := c.hosts[0], lock.Record.Before
-	c.locked(func() { lacks = c.net.router == first.kernel.own && !first.kernel.listening() })
-	return lacks && lock.Session != "" && lock.Record.Node != first.name && len(before) > 0 &&
-		!slices.ContainsFunc(before, func(b state.Before) bool { return b.Node == first.name })
-}
-
-// lastMemberLacksWitness reports a limit: the only member needs a proof for an unknown owner, and the gateway has died.
-func (c *cluster) lastMemberLacksWitness(lock state.Lock) bool {
-	otherMember := func(h *host) bool {
-		pair := c.consul.Get(c.keys.Member(h.name))
-		return h.name != lock.Record.Node && pair != nil && pair.Session != ""
-	}
-	return c.nuisances.has(deadGateway) && !slices.ContainsFunc(c.hosts, otherMember) &&
-		slices.ContainsFunc(lock.Record.Before, func(b state.Before) bool { return b.Node == "" })
-}
-
-// ownerUnaware reports two limits, in which an owner holds the lock without serving: its kernel carries out no requests,
-// or its link leads nowhere, which it cannot tell from the death of all others without a gateway if there are two hosts.
-func (c *cluster) ownerUnaware(lock state.Lock) bool {
-	owner := c.named(lock.Record.Node)
-	if owner == nil || lock.Session == "" || !c.reachesConsul(owner) {
-		return false
-	}
-	c.net.mu.Lock()
-	defer c.net.mu.Unlock()
-	k := owner.kernel
-	return k.held != nil || k.slow > 0 || (len(c.hosts) == 2 && !c.net.hasGateway() && (k.stalled || k.egress == egressDrop))
-}
-
 // hasOrphanedSession reports whether Consul has the session of a member on whose living host no process runs.
 func (c *cluster) hasOrphanedSession() bool {
 	idle := c.hostsWhere(func(h *host) bool { return h.process == nil && !h.powerless })
-	return slices.ContainsFunc(idle, func(h *host) bool {
-		pair := c.consul.Get(c.keys.Member(h.name))
-		return pair != nil && pair.Session != ""
-	})
+	return slices.ContainsFunc(idle, c.isMember)
 }
 
-// couldServe reports whether a host is fit and eligible for an address, and reaches the segment.
-func (c *cluster) couldServe(h *host, addr netip.Addr) bool {
+// mayKeep reports whether a host reaches the segment, and no operator wants an address elsewhere.
+func (c *cluster) mayKeep(h *host, addr netip.Addr) bool {
 	pin := c.pinOf(addr)
-	if (pin != "" && pin != h.name) || c.consul.Get(c.keys.Drain(h.name)) != nil {
-		return false
-	}
-	return h.fitFor(addr) && c.works(h) && !c.holdsOff(h, addr)
+	return (pin == "" || pin == h.name) && c.consul.Get(c.keys.Drain(h.name)) == nil && c.works(h)
 }
 
-// canServe reports whether such a host also reaches a Consul that commits or may stand in, and does not back off.
+// couldServe reports whether such a host is fit too.
+func (c *cluster) couldServe(h *host, addr netip.Addr) bool {
+	return h.fitFor(addr) && c.mayKeep(h, addr)
+}
+
+// mayTake reports whether such a host also reaches a Consul that commits, or may stand in.
+func (c *cluster) mayTake(h *host, addr netip.Addr) bool {
+	return c.couldServe(h, addr) && (c.reachesConsul(h) || c.canStandIn(h, addr))
+}
+
+// canServe reports whether such a host also has no reason to wait.
 func (c *cluster) canServe(h *host, addr netip.Addr) bool {
-	return c.couldServe(h, addr) && (c.reachesConsul(h) || c.canStandIn(h, addr)) && !c.backsOff(h)
+	return c.mayTake(h, addr) && !h.backsOff(addr) && !h.holdsOff(addr)
 }
 
 // works reports whether a host's process runs, is not stopping, and has a kernel and a link that work. A new process
@@ -169,37 +150,6 @@ func (c *cluster) works(h *host) bool {
 
 func (c *cluster) reachesConsul(h *host) bool { return c.consul.Leader() && h.consul.Connected() }
 
-// longestBackOff is how long a host stays ineligible after it could not send.
-const longestBackOff = time.Minute
-
-// backsOff reports whether a host waits before it serves again: it could not send, or its check has flapped.
-func (c *cluster) backsOff(h *host) bool {
-	c.mu.Lock()
-	refused := h.refused != 0 && c.log.elapsed() < h.refused+longestBackOff
-	c.mu.Unlock()
-	pair := c.consul.Get(c.keys.Member(h.name))
-	return refused || (pair != nil && bytes.Contains(pair.Value, []byte("it has changed more than")))
-}
-
-// heardNobody reports whether a host publishes that it is unfit because its link seems to lead nowhere.
-func (c *cluster) heardNobody(h *host) bool {
-	pair := c.consul.Get(c.keys.Member(h.name))
-	return pair != nil && bytes.Contains(pair.Value, []byte(link.ErrDeadEnd.Error()))
-}
-
-// holdOff is how long a host leaves a lock to others that an operator has had it release.
-const holdOff = 10 * time.Second
-
-// holdsOff reports whether a host does that for an address. The time in the record is rounded down.
-func (c *cluster) holdsOff(h *host, addr netip.Addr) bool {
-	r := c.ledger.lock(c.keys.Lock(addr.String())).Record
-	requested := r.State == state.RecordReleased && r.Node == h.name && strings.HasSuffix(r.Reason, state.ErrRequested.Error())
-	return requested && time.Since(*r.At) < holdOff+time.Second
-}
-
-// recovering reports whether any host backs off.
-func (c *cluster) recovering() bool { return slices.ContainsFunc(c.hosts, c.backsOff) }
-
 // A right is the claim of an owner to which nothing has happened: while no other host can serve the address, it must
 // go on, also if it is drained, and without Consul for as long as its settings allow.
 type right struct {
@@ -211,7 +161,7 @@ type right struct {
 // rightTo returns the right of an address's owner, or nil if it has no fit one.
 func (c *cluster) rightTo(addr netip.Addr) *right {
 	t, ok := c.tenureOf(c.vipOf(addr))
-	if !ok || t.process == nil || !t.host.fitFor(addr) || c.backsOff(t.host) {
+	if !ok || t.process == nil || !t.host.fitFor(addr) || t.host.backsOff(addr) {
 		return nil
 	}
 	return &right{tenure: t, reached: c.log.elapsed()}

@@ -47,6 +47,9 @@ type kernel struct {
 	sockets   map[*socket]bool
 	events    map[*eventQueue]bool
 	changed   time.Duration // when the carrier changed last
+
+	refused map[netip.Addr]time.Duration // when a frame about an address could not be sent
+	removed map[netip.Addr]time.Duration // when an address was removed last
 }
 
 // ownAddrs are the addresses that belong to a machine.
@@ -89,7 +92,8 @@ type standstill struct {
 
 func newKernel(n *network, name string, m mac, own ownAddrs) *kernel {
 	k := &kernel{net: n, name: name, mac: m, own: own, on: true, ifindex: 2, carrier: true, addresses: map[netip.Addr]*address{},
-		sockets: map[*socket]bool{}, events: map[*eventQueue]bool{}}
+		sockets: map[*socket]bool{}, events: map[*eventQueue]bool{},
+		refused: map[netip.Addr]time.Duration{}, removed: map[netip.Addr]time.Duration{}}
 	n.kernels = append(n.kernels, k)
 	n.segment.stations = append(n.segment.stations, k)
 	return k
@@ -101,6 +105,9 @@ func (k *kernel) address() mac { return k.mac }
 func (k *kernel) listening() bool {
 	return k.on && !k.absent && k.carrier && !k.stalled && k.still == nil
 }
+
+// reachable reports whether the kernel gets frames, and its answers leave the host.
+func (k *kernel) reachable() bool { return k.listening() && k.egress != egressDrop }
 
 // receive implements station: the kernel answers for its addresses, and every packet
 // socket gets a copy.
@@ -173,6 +180,7 @@ func (k *kernel) remove(addr netip.Addr, reason string) {
 		a.expires.Stop()
 	}
 	delete(k.addresses, addr)
+	k.removed[addr] = k.net.log.elapsed()
 	k.net.log.add(k.name, "kernel: %s removed, %s", addr, reason)
 	k.report(event{removed: addr, index: k.ifindex})
 	k.net.client.look(addr)

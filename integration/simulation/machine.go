@@ -75,7 +75,7 @@ func (m *machine) takeEffect(began time.Duration, do func() error) error {
 		return errKilled
 	}
 	if m.net.log.elapsed()-began > request {
-		m.net.excuse(excuse{name: lateRequest, host: m.name, limit: undoTime + 2*m.slow})()
+		m.net.grant(lateRequest, grant{host: m.name, extra: 2 * m.slow})()
 	}
 	return do()
 }
@@ -170,7 +170,7 @@ func (m *machine) Leftovers() (found map[agent.Place]agent.Leftover, err error) 
 			if a.ours && !m.tagless {
 				left := max(a.until-a.overstays-m.net.log.elapsed(), 0).Truncate(time.Second)
 				place := agent.Place{Index: m.ifindex, Prefix: netip.PrefixFrom(addr, addr.BitLen())}
-				found[place] = agent.Leftover{Address: &bound{machine: m, ifindex: m.ifindex, addr: addr}, Lifetime: left}
+				found[place] = agent.Leftover{Address: &boundAddress{machine: m, ifindex: m.ifindex, addr: addr}, Lifetime: left}
 			}
 		}
 		return nil
@@ -229,7 +229,7 @@ func (m *machine) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (vip
 	if err != nil {
 		return nil, err
 	}
-	return &bound{machine: m, ifindex: ifindex, addr: addr}, nil
+	return &boundAddress{machine: m, ifindex: ifindex, addr: addr}, nil
 }
 
 // Watch implements agent.Host.
@@ -290,8 +290,8 @@ func (m *machine) take() (events []netif.Event) {
 	return events
 }
 
-// bound is an address that a process has bound.
-type bound struct {
+// boundAddress is an address that a process has bound.
+type boundAddress struct {
 	machine *machine
 	ifindex int
 	addr    netip.Addr
@@ -300,20 +300,20 @@ type bound struct {
 	unbound bool
 }
 
-func (b *bound) isUnbound() bool {
+func (b *boundAddress) isUnbound() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.unbound
 }
 
 // Refresh implements vip.Address.
-func (b *bound) Refresh(lifetime time.Duration) (restored bool, err error) {
+func (b *boundAddress) Refresh(lifetime time.Duration) (restored bool, err error) {
 	err = b.renew(lifetime, func() { restored = b.machine.set(b.addr, lifetime) })
 	return restored, err
 }
 
 // Extend implements vip.Address.
-func (b *bound) Extend(lifetime time.Duration) (extended bool, err error) {
+func (b *boundAddress) Extend(lifetime time.Duration) (extended bool, err error) {
 	err = b.renew(lifetime, func() {
 		extended = b.machine.addresses[b.addr] != nil
 		if extended {
@@ -325,7 +325,7 @@ func (b *bound) Extend(lifetime time.Duration) (extended bool, err error) {
 }
 
 // renew has the kernel act on an address that is to get a new lifetime.
-func (b *bound) renew(lifetime time.Duration, act func()) error {
+func (b *boundAddress) renew(lifetime time.Duration, act func()) error {
 	return b.machine.call(func() error {
 		switch {
 		case b.isUnbound():
@@ -341,10 +341,10 @@ func (b *bound) renew(lifetime time.Duration, act func()) error {
 }
 
 // RemovedByUs implements vip.Address.
-func (b *bound) RemovedByUs() bool { return false }
+func (b *boundAddress) RemovedByUs() bool { return false }
 
 // Taken implements vip.Address.
-func (b *bound) Taken() error {
+func (b *boundAddress) Taken() error {
 	return b.machine.call(func() error {
 		if a := b.machine.addresses[b.addr]; a != nil && !a.ours {
 			return &netif.ForeignError{Addr: b.addr, Interface: ifname}
@@ -354,7 +354,7 @@ func (b *bound) Taken() error {
 }
 
 // Unbind implements vip.Address.
-func (b *bound) Unbind() error {
+func (b *boundAddress) Unbind() error {
 	b.mu.Lock()
 	b.unbound = true
 	b.mu.Unlock()

@@ -8,6 +8,12 @@ var rareOptions = map[string]string{stopsEarly: "two hosts,no gateway,keep", for
 // availabilityMutations are mistakes that cause no second owner. They only leave an address down.
 var availabilityMutations = []mutation{
 	{
+		"a check says that it flaps after one failure",
+		"internal/system/health/tally.go",
+		"flapThreshold = 6", "flapThreshold = 2",
+		"is down|has moved|says that it is fit|contends for", "^service dies$",
+	},
+	{
 		"the watchdog counts a keeper's address as working",
 		"internal/agent/vip/vip_run.go",
 		"	defer v.alive.Wait()\n", "	defer func() {\nif !v.Keeping() {\nv.alive.Wait()\n}\n}()\n",

@@ -14,6 +14,8 @@ type network struct {
 	sent occasions[*frame]
 	// longestLifetime is how long a kernel may have an address that no process refreshes.
 	longestLifetime time.Duration
+	sessionTTL      time.Duration
+	needs           *needs
 
 	mu         sync.Mutex // guards all following fields and everything in them
 	rand       *rand.Rand
@@ -27,13 +29,14 @@ type network struct {
 	client     *client
 	ports      ports
 	sights     map[[2]*kernel]sight // by observer and host
-	excuses    []*excuse
+	grants     []*grant
 }
 
 func newNetwork(log *journal, seed uint64) *network {
 	n := &network{log: log, rand: rand.New(rand.NewPCG(seed, 1)), strangers: map[netip.Addr]*stranger{}, firewalls: map[mac]*firewall{}, sights: map[[2]*kernel]sight{}}
 	n.segment = newSegment(n)
 	n.client = newClient(n)
+	n.needs = newNeeds(log)
 	return n
 }
 

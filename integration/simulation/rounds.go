@@ -30,7 +30,9 @@ func (c *cluster) run(rounds [][]fault) {
 			break
 		}
 		c.rounds = append(c.rounds, round)
+		c.net.needs.nextRound()
 		c.play(round)
+		c.played = append(c.played, span{c.roundBegan, c.log.elapsed()})
 	}
 	close(judged)
 	judging.Wait()
@@ -58,7 +60,8 @@ func (c *cluster) play(round []fault) {
 	case bearableFaults:
 		time.Sleep(c.betweenShortFaults()) // two that are short need not be, one after the other
 	case singleFaults, outageFaults:
-		c.alone.Store(c.awaitQuiet())
+		c.awaitQuiet()
+		c.alone.Store(true)
 		c.checkExits(nil) // a hold may end by its deadline after the last round has settled
 	}
 	before := c.moves()
@@ -69,6 +72,7 @@ func (c *cluster) play(round []fault) {
 	}
 	c.settle(round, before)
 	c.alone.Store(false)
+	c.locked(c.net.client.chronicle.endFault)
 }
 
 // betweenShortFaults returns how long a short fault has an effect. With failover, standbys poll an owner that has lacked
@@ -83,16 +87,14 @@ func (c *cluster) betweenShortFaults() time.Duration {
 	return pause
 }
 
-// awaitQuiet waits until earlier faults have no effect any more, and reports whether that is so. It does not wait for
-// a back-off.
-func (c *cluster) awaitQuiet() bool {
+// awaitQuiet waits until earlier faults have no effect any more. It does not wait for a back-off.
+func (c *cluster) awaitQuiet() {
 	for before := map[netip.Addr]int(nil); !maps.Equal(before, c.moves()) && !c.failures.any(); {
 		before = c.moves()
 		time.Sleep(c.feltFor())
 		c.judge.awaitServed()
 	}
 	c.judge.forget()
-	return !c.recovering()
 }
 
 // inject begins and ends the faults of a round.
@@ -126,6 +128,9 @@ func (c *cluster) suffer(f fault) {
 	if f.kind.late && f.kind.blocks {
 		c.erratic.Add(1)
 		defer c.erratic.Add(-1)
+	}
+	if c.alone.Load() {
+		c.attribute(f)
 	}
 	undo, began := c.judge.begin(f)
 	if undo != nil {

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -62,4 +63,20 @@ func (n *network) seemsDead(observer, k *kernel) bool {
 func (n *network) hears(observer, k *kernel) bool {
 	answers := !k.mute || len(k.addresses) > 0 // a host check also asks for the addresses that a host owns
 	return answers && k.listening() && k.egress != egressDrop && n.segment.exchange(observer.mac, k.mac)
+}
+
+// hasClaimant reports whether another program or machine has an address, or the switch still answers for such a machine.
+func (n *network) hasClaimant(addr netip.Addr) bool {
+	foreign := slices.ContainsFunc(n.kernels, func(k *kernel) bool { a := k.addresses[addr]; return a != nil && !a.ours })
+	remembered, _ := n.segment.lookUp(addr)
+	return foreign || n.strangers[addr] != nil || remembered.stranger
+}
+
+// witnessed reports whether a host is sure to get answers from the gateway or from another host's own address.
+func (n *network) witnessed(k *kernel) bool {
+	if !k.reachable() || k.egress != egressSent || n.segment.loss > 0 || n.segment.policer != nil {
+		return false
+	}
+	return (n.gateway != nil && n.gateway.on && n.segment.exchange(k.mac, n.gateway.mac)) ||
+		slices.ContainsFunc(n.kernels, func(other *kernel) bool { return other != k && !other.mute && n.hears(k, other) })
 }

@@ -113,15 +113,14 @@ func (s *socket) Send(o announcer.Outbound) error {
 		return syscall.ENODEV
 	case m.boots != m.boot || !m.carrier:
 		return syscall.ENETDOWN
-	case m.egress == egressRefuse:
-		return syscall.ENOBUFS
 	}
 	decode := m.net.segment.decode
 	if s.pings {
 		decode = m.net.segment.decodePing
 	}
 	f := decode(m.mac, mac(o.To), o.Payload)
-	if f.target == unservableAddr {
+	if m.egress == egressRefuse || f.target == unservableAddr {
+		m.refused[f.sender], m.refused[f.target] = m.net.log.elapsed(), m.net.log.elapsed()
 		return syscall.ENOBUFS
 	}
 	m.net.checkSender(m.kernel, f)

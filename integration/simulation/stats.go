@@ -13,19 +13,18 @@ import (
 
 // statistics are counted over all clusters of a run. They are safe for concurrent use.
 type statistics struct {
-	mu       sync.Mutex // guards all following fields
-	faults   map[string]int
-	overlaps map[string]int
-	longest  map[string]time.Duration
-	virtual  time.Duration
-	moves    int
+	mu      sync.Mutex // guards all following fields
+	faults  map[string]int
+	needed  map[string]int           // by excuse
+	longest map[string]time.Duration // of two owners, by excuse
+	virtual time.Duration
+	moves   int
 
 	taken    int // locks of hosts that did not answer
 	gaps     map[availability.Cause]closest
 	meetings meetings
 
 	judged, judgedFailover availability.Share
-	excuses                map[limit]int // faults
 }
 
 // closest counts the times in which an address was down, and has the one that came closest to its bound.
@@ -34,8 +33,8 @@ type closest struct {
 	after, bound time.Duration
 }
 
-var stats = &statistics{faults: map[string]int{}, overlaps: map[string]int{}, longest: map[string]time.Duration{},
-	gaps: map[availability.Cause]closest{}, meetings: meetings{}, excuses: map[limit]int{}}
+var stats = &statistics{faults: map[string]int{}, needed: map[string]int{}, longest: map[string]time.Duration{},
+	gaps: map[availability.Cause]closest{}, meetings: meetings{}}
 
 // took counts a lock that was taken from a host that did not answer.
 func (s *statistics) took() {
@@ -64,23 +63,21 @@ func (s *statistics) add(c *cluster) {
 	s.meetings.add(c)
 	for _, f := range slices.Concat(c.rounds...) {
 		s.faults[f.kind.name]++
-		excuse := c.judge.needed(f, c.addrs)
-		s.excuses[excuse]++
-		s.judged.Add(excuse != noLimit)
+		s.judged.Add(c.judge.excused(f, c.addrs))
 		if failingOver := c.failingOver(); len(failingOver) > 0 {
-			s.judgedFailover.Add(c.judge.needed(f, failingOver) != noLimit)
+			s.judgedFailover.Add(c.judge.excused(f, failingOver))
 		}
 	}
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	for name, n := range c.net.client.count {
-		s.overlaps[name] += n
+	for _, e := range excuses {
+		s.needed[e.name] += c.net.needs.of(e.name)
 	}
 	for name, d := range c.net.client.longest {
 		s.longest[name] = max(s.longest[name], d)
 	}
-	for _, n := range c.net.client.moves {
-		s.moves += n
+	for _, trail := range c.net.client.trails {
+		s.moves += len(trail)
 	}
 }
 
@@ -96,20 +93,19 @@ func (s *statistics) String() string {
 	}
 	fmt.Fprintf(&b, "%d faults in %s of virtual time; addresses moved %d times\n", total, s.virtual.Round(time.Second), s.moves)
 	fmt.Fprintf(&b, "judged without an excuse: %s; with failover: %s\n", s.judged, s.judgedFailover)
-	for _, l := range slices.Sorted(maps.Keys(s.excuses)) {
-		if l != noLimit {
-			fmt.Fprintf(&b, "  %6d excused: %s\n", s.excuses[l], l)
-		}
-	}
 	fmt.Fprintf(&b, "%d locks taken from hosts that did not answer\n", s.taken)
 	b.WriteString("addresses that were down although they could be served, and the time closest to its bound:\n")
 	for _, cause := range slices.Sorted(maps.Keys(s.gaps)) {
 		g := s.gaps[cause]
 		fmt.Fprintf(&b, "  %6d after %s: %s of %s\n", g.count, cause, g.after.Round(time.Millisecond), g.bound)
 	}
-	b.WriteString("two answers to one question, by the limit that allows them:\n")
-	for _, name := range slices.Sorted(maps.Keys(s.overlaps)) {
-		fmt.Fprintf(&b, "  %6d %s, the longest %s\n", s.overlaps[name], name, s.longest[name].Round(time.Microsecond))
+	b.WriteString("how often each excuse was needed:\n")
+	for _, e := range excuses {
+		fmt.Fprintf(&b, "  %6d %s", s.needed[e.name], e.name)
+		if d, ok := s.longest[e.name]; ok {
+			fmt.Fprintf(&b, "; two owners for up to %s", d.Round(time.Microsecond))
+		}
+		b.WriteString("\n")
 	}
 	return b.String() + s.meetings.String()
 }

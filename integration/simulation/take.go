@@ -103,7 +103,7 @@ func (c *cluster) changed(change simconsul.Change, before, after state.Record) {
 func (c *cluster) took(t *take, by string) {
 	c.judgeTake(t, by)
 	t.wrote = c.nuisances.has(lateWatch) && c.wroteLately(t.victim)
-	t.end = c.net.excuse(excuse{name: "taken from while away", host: t.victim.name, addr: t.vip.Addr(), limit: c.unheard()})
+	t.end = c.net.grant(takenWhileAway, grant{host: t.victim.name, addr: t.vip.Addr()})
 	c.takes.felt = append(c.takes.felt, t)
 	c.takes.last[t.vip.Addr()], c.takes.victims[t.from] = t, t.at
 	stats.took()
@@ -115,15 +115,17 @@ func (c *cluster) judgeTake(t *take, by string) {
 	last := c.takes.last[addr]
 	setBack, isVictim := c.takes.victims[by]
 	unaware := slices.ContainsFunc(c.takes.felt, func(o *take) bool { return o.from == by })
+	excused := func() bool {
+		return c.excusedBy(muteVictim, addr, c.silent(t)) || c.excusedBy(lateWrite, addr, c.late())
+	}
 	switch {
 	case t.vip.Takeover == config.TakeoverStrict:
 		c.violate("%s has taken %s, which is strict, from %s", successor, addr, victim)
-	case c.late(), c.silent(t):
-	case !c.net.missed(t.successor.kernel, t.victim.kernel, missedBefore):
+	case !c.net.missed(t.successor.kernel, t.victim.kernel, missedBefore) && !excused():
 		c.violate("%s has taken %s from %s, which it could hear", successor, addr, victim)
-	case last != nil && t.at-last.at < safeFor:
+	case last != nil && t.at-last.at < safeFor && !excused():
 		c.violate("%s has taken %s from %s, which had taken it %s before", successor, addr, victim, t.at-last.at)
-	case isVictim && !unaware && t.at-setBack > hearsWithin && t.at-setBack < setBackFor && !c.takes.behind[successor]:
+	case isVictim && !unaware && t.at-setBack > hearsWithin && t.at-setBack < setBackFor && !c.takes.behind[successor] && !excused():
 		c.violate("%s has taken %s %s after a lock was taken from it, and does not rank last", successor, addr, t.at-setBack)
 	}
 }
@@ -158,10 +160,10 @@ func (c *cluster) servesAlready(node string, v config.VIP) bool {
 }
 
 // judgeContested checks that its successor does not count a victim as a stranger as long
-// as its kernel may have the address. If frames get lost, the victim may seem to have let it go.
+// as its kernel may have the address.
 func (c *cluster) judgeContested(v config.VIP, before, after state.Record) {
 	t := c.takes.last[v.Addr()]
-	if t == nil || after.Contested == nil || before.Contested != nil || c.log.elapsed()-t.at > v.DeadMan || c.net.segment.loss > 0 {
+	if t == nil || after.Contested == nil || before.Contested != nil || c.log.elapsed()-t.at > v.DeadMan {
 		return
 	}
 	if before.Since != nil && time.Since(*before.Since) > v.DeadMan+sec {
@@ -169,7 +171,8 @@ func (c *cluster) judgeContested(v config.VIP, before, after state.Record) {
 	}
 	isNew := after.Contested.At.After(c.log.start.Add(t.at).Truncate(time.Second).Add(-1))
 	a := t.victim.kernel.addresses[v.Addr()]
-	if isNew && after.Contested.MAC == t.victim.kernel.mac.String() && (a == nil || a.ours) {
+	if isNew && after.Contested.MAC == t.victim.kernel.mac.String() && (a == nil || a.ours) &&
+		!c.excusedBy(victimAsStranger, v.Addr(), c.net.segment.loss > 0) {
 		c.violate("%s, from which %s was taken, counts as a stranger", t.victim.name, v.Addr())
 	}
 }
@@ -213,14 +216,14 @@ func (c *cluster) wroteLately(h *host) bool {
 // judgeTransfer checks that no lock is transferred to a host that has just counted as
 // dead, and has not been heard since. A process that has started since then has never heard it.
 func (c *cluster) judgeTransfer(v config.VIP, after state.Record) {
-	if after.State != state.RecordHandover || c.late() {
+	if after.State != state.RecordHandover {
 		return
 	}
 	owner := c.named(after.From)
 	for _, t := range c.takes.felt {
 		silent := t.back == 0 && !t.wrote && !t.victim.kernel.listening()
 		knows := owner != nil && owner.process != nil && owner.process.began < t.at
-		if t.victim.name == after.Node && silent && knows && c.log.elapsed()-t.at > knownWithin {
+		if t.victim.name == after.Node && silent && knows && c.log.elapsed()-t.at > knownWithin && !c.excusedBy(lateWrite, v.Addr(), c.late()) {
 			c.violate("%s was transferred to %s, whose host is dead", v.Addr(), after.Node)
 		}
 	}
@@ -259,7 +262,7 @@ func (c *cluster) judgeBind(o *overlap) {
 		}
 		back := now - max(s.unheard, s.last) // while frames got lost, it may have heard nothing
 		heard := s.heard && !s.dead && back > 2*t.vip.HostCheck.Interval+undoTime && c.net.segment.noise == 0
-		if heard && !c.net.requestIsLate(successor) {
+		if heard && !c.excusedBy(lateRequest, o.addr, c.net.requestIsLate(successor)) {
 			c.violate("%s has bound %s, and has heard %s for %s, from which it was taken", successor.name, o.addr, victim.name, back)
 		}
 	}

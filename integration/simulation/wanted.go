@@ -9,20 +9,20 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// wrong says what is not as configurations, services and operators want it, or nothing.
-func (c *cluster) wrong() string {
+// wrong says what is not as configurations, services and operators want it, or nothing. It leaves out excused addresses.
+func (c *cluster) wrong(excused func(netip.Addr) bool) string {
 	keys := c.readKeys()
 	for _, h := range c.hosts {
 		m, wrong := c.member(h, keys)
 		if wrong == "" {
-			wrong = c.wrongMember(h, m)
+			wrong = c.wrongMember(h, m, excused)
 		}
 		if wrong != "" {
 			return wrong
 		}
 	}
 	for _, addr := range c.addrs {
-		if wrong := c.wrongOwner(addr, keys.Members); wrong != "" {
+		if wrong := c.wrongOwner(addr, keys.Members); wrong != "" && !excused(addr) {
 			return wrong
 		}
 	}
@@ -58,7 +58,7 @@ func (c *cluster) member(h *host, keys *state.State) (m state.Member, wrong stri
 }
 
 // wrongMember says what is wrong with what a host tells the others of itself, or nothing.
-func (c *cluster) wrongMember(h *host, m state.Member) string {
+func (c *cluster) wrongMember(h *host, m state.Member, excused func(netip.Addr) bool) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, v := range h.config.VIPs {
@@ -70,12 +70,12 @@ func (c *cluster) wrongMember(h *host, m state.Member) string {
 		priority, _ := m.Priority(name)
 		wanted := min(max(v.Priority+h.process.offset, 0), state.MaxPriority)
 		switch {
-		case contends != (may || holds):
+		case contends != (may || holds) && !excused(v.Addr()):
 			return fmt.Sprintf("%s contends for %s: %t, and may: %t", h.name, name, contends, may)
 		case !contends:
 		case priority != wanted:
 			return fmt.Sprintf("%s has priority %d for %s, not %d", h.name, priority, name, wanted)
-		case m.IsUnfit(name) == fit:
+		case m.IsUnfit(name) == fit && !excused(v.Addr()):
 			return fmt.Sprintf("%s says that it is fit for %s: %t", h.name, name, !fit)
 		}
 	}
@@ -177,14 +177,12 @@ func (c *cluster) wrongRank(addr netip.Addr, owner *host, w wanted, members map[
 	c.mu.Lock()
 	v, _ := owner.vip(addr)
 	c.mu.Unlock()
-	if v.Group != "" && c.nuisances.has(unservable) {
-		return "" // each attempt at that address changes the ranking, and restarts the delay
-	}
 	if c.theme != followedFaults || v.PreemptDelay == 0 || !slices.Contains(w.willing, owner) || members[owner.name].VIPs[addr.String()] > state.MaxPriority {
 		return ""
 	}
 	for _, h := range w.willing {
-		if name := addr.String(); members[h.name].VIPs[name] < members[owner.name].VIPs[name] {
+		better := members[h.name].VIPs[addr.String()] < members[owner.name].VIPs[addr.String()]
+		if better && !c.excusedBy(groupNotPreempted, addr, v.Group != "" && c.nuisances.has(unservable)) {
 			return fmt.Sprintf("%s has %s, and %s is better placed", owner.name, addr, h.name)
 		}
 	}

@@ -58,6 +58,9 @@ func (j *Judge) Disturb(now time.Duration, c Cause, s Settings, moves int) {
 	j.extend(now, c, min(max(j.deadline-now, 0)+s.Bound(c), max(s.Ceiling(), s.Bound(c))))
 }
 
+// Allow lets the causes so far explain more moves. It adds no time.
+func (j *Judge) Allow(moves int) { j.moves += moves }
+
 // Waive lets the address be down for d from now on, and move any number of times. It is for the limits of the product.
 // It adds nothing up, so it may be called for as long as a limit applies.
 func (j *Judge) Waive(now time.Duration, c Cause, d time.Duration) {

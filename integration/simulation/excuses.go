@@ -1,0 +1,386 @@
+package simulation
+
+import (
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
+
+// excuses is all that the judges allow beyond the bounds of package availability. A new row is a new limit of the product:
+// it needs a place in the manual and a scripted test. A row that 100,000 faults never need goes, unless such a test shows it.
+//
+// A condition asks the injected faults, the kernels, the segment and who holds a lock. Nothing that an agent says of
+// itself is enough for an excuse.
+var excuses = []*excuse{
+	// Safety: two hosts answer.
+	{
+		name:   splitSegment,
+		when:   "frames do not pass between two sides, or did not 2 s ago",
+		covers: "those with an owner on each side", bound: untilDeadline, manual: "docs/reference/failures.md#network-partition",
+	},
+	{
+		name:   hostCutOff,
+		when:   "a host has no carrier or its frames are dropped, or that was so 2 s ago",
+		covers: "those of that host", bound: untilDeadline, manual: "docs/reference/failures.md#a-host-that-was-taken-for-dead-returns",
+	},
+	{
+		name:   framesLost,
+		when:   "the segment loses up to 62 % of all frames, or did 2 s ago",
+		covers: "all", bound: untilDeadline, manual: "docs/internals/rare-cases.md#lost-answers",
+	},
+	{
+		name:   stallWithoutWitness,
+		when:   "the switch passes no ARP, and there is no gateway",
+		covers: "all", bound: untilDeadline, manual: "docs/reference/failures.md#no-witness",
+	},
+	{
+		name:   startedInStall,
+		when:   "a process starts while the switch stalls, so no witness has ever answered it",
+		covers: "those of that host", bound: untilDeadline, manual: "docs/reference/failures.md#no-witness",
+	},
+	{
+		name:   takenWhileAway,
+		when:   "a silent host's lock was stolen, and the host has not been back for 2 s",
+		covers: "that address on that host", bound: untilDeadline, manual: "docs/reference/failures.md#a-host-that-was-taken-for-dead-returns",
+	},
+	{
+		name:   stoodStill,
+		when:   "a machine has just woken from a suspend, a pause or a stall",
+		covers: "those of that host", bound: bound{lasts: afterStandstill}, manual: "docs/reference/failures.md#a-suspended-machine-wakes",
+	},
+	{
+		name:   lateRequest,
+		when:   "a kernel carries out a request late; two more requests to it come on top of the bound",
+		covers: "those of that host", bound: bound{lasts: undoTime}, manual: "docs/internals/rare-cases.md#a-late-kernel",
+	},
+	{
+		name:   removedInShortPause,
+		when:   "another program removes an address in a pause that is too short to notice",
+		covers: "that address on that host", bound: bound{lasts: undoTime}, manual: "docs/internals/rare-cases.md#a-pause-with-an-unlock-and-a-removal",
+	},
+	{
+		name:   boundByOther,
+		when:   "another program has bound an address",
+		covers: "that address on that host", bound: bound{lasts: time.Hour}, manual: "docs/reference/failures.md#another-machine-has-the-address",
+	},
+	{
+		name:   besideStranger,
+		when:   "a machine outside the cluster has an address",
+		covers: "that address", bound: whileItLasts, manual: "docs/reference/failures.md#another-machine-has-the-address",
+	},
+	{
+		name:   keepersApart,
+		when:   "two owners have outlasted their excuse, and cannot hear each other",
+		covers: "those with keep or failover", bound: bound{lasts: rivalsMeet}, manual: "docs/reference/failures.md#network-partition",
+	},
+
+	// Safety: steals, transfers and stops.
+	{
+		name:   lateWrite,
+		when:   "Consul may commit a steal or a transfer long after it was decided",
+		covers: "that address", bound: bound{lasts: feltBeyondTTL, plusTTL: true}, manual: needlessMoves,
+	},
+	{
+		name:   muteVictim,
+		when:   "a host answers neither for its own address nor for one whose lock it holds",
+		covers: "those of that host", bound: whileItLasts, manual: "docs/internals/rare-cases.md#a-host-without-an-address-of-its-own",
+	},
+	{
+		name:   victimAsStranger,
+		when:   "frames get lost, so that the victim of a steal may seem to have unbound the address",
+		covers: "that address", bound: whileItLasts, manual: needlessMoves,
+	},
+	{
+		name:   hinderedStop,
+		when:   "a process that stops was paused, or its kernel was slow",
+		covers: "none", bound: whileItLasts, manual: "docs/internals/rare-cases.md#a-late-kernel",
+	},
+
+	// Availability: an address is down, or moves, during a fault.
+	{
+		name: "broken segment", during: []string{"loss", "one-way cut", "split", "ARP policed", "ARP dropped in a proof", "long outage and a split", "long outage of the line between two rooms"},
+		when:   "the segment is split, or drops many frames or all ARP",
+		covers: "those of the hosts concerned, and those on their way", bound: anyMoves, manual: noBounds,
+	},
+	{
+		name: "erratic Consul", during: []string{"requests lost or late", "list filtered", "snapshot restored"},
+		when:   "Consul loses requests, hides keys, or goes back to a snapshot",
+		covers: "those of the hosts concerned, and those on their way", bound: anyMoves, manual: "docs/internals/rare-cases.md#no-owner",
+	},
+	{
+		name: "failing kernel", during: []string{"slow kernel", "kernel held up", "frames refused"},
+		when:   "a kernel is slow, carries out no requests, or refuses frames",
+		covers: "those of that host, and those on their way", bound: anyMoves, manual: "docs/internals/rare-cases.md#no-owner",
+	},
+	{
+		name: "other claimant", during: []string{"stranger", "mute stranger", "foreign address", "long outage and a fault of an address"},
+		when:   "another machine or program has an address",
+		covers: "its group", bound: anyMoves, manual: noBounds,
+	},
+	{
+		name: "foreign lock", during: []string{"consul lock"},
+		when:   "another program contends for a lock",
+		covers: "its group", bound: anyMoves, manual: noBounds,
+	},
+	{
+		name: "forged signals", during: []string{"forged signals"},
+		when:   "another machine forges signals for an address",
+		covers: "its group", bound: anyMoves, manual: noBounds,
+	},
+	{
+		name: "power cut", during: []string{"long outage after a power cut"},
+		when:   "all hosts boot without Consul; the fault checks servesAfterBoot itself",
+		covers: "all", bound: anyMoves, manual: "docs/guides/outages.md#starting-without-consul",
+	},
+
+	// Availability: an address is down. Its bounds count from the end of the excuse.
+	{
+		name: "no Consul", down: situation.lacksConsul,
+		when:   "no fit host has Consul or may stand in",
+		covers: "those for which that is so", bound: whileItLasts, manual: noBounds,
+	},
+	{
+		name: "flapping check", down: situation.waitsForCalm,
+		when:   "a host's service has changed six times in a minute",
+		covers: "those that require it, if no other host can serve them", bound: bound{lasts: flapWindow}, manual: noBounds,
+	},
+	{
+		name: "refused frames", down: situation.waitsToSend,
+		when:   "a host's kernel has refused a frame for an address",
+		covers: "that address, if no other host can serve it", bound: bound{lasts: longestBackOff}, manual: noBounds,
+	},
+	{
+		name: "hold-off", down: situation.waitsAfterRelease,
+		when:   "an operator has asked a host to release an address",
+		covers: "its group, if no other host can serve it", bound: bound{lasts: holdOff}, manual: "docs/reference/placement.md#pins-drains-and-releases",
+	},
+	{
+		name: "contested address", down: situation.leftAlone,
+		when:   "another machine has claimed an address, and the lock is free",
+		covers: "that address", bound: bound{lasts: contestedFor}, manual: noBounds,
+	},
+	{
+		name: "silent gateway", down: situation.lacksGateway,
+		when:   "the gateway is silent",
+		covers: "those that a silent host may have, or that need a bid", bound: whileItLasts, manual: noBounds,
+	},
+	{
+		name: "last member", down: situation.lastMemberLacksWitness,
+		when:   "the gateway is dead, and one member is left",
+		covers: "those whose record was erased", bound: whileItLasts, manual: "docs/internals/rare-cases.md#no-owner",
+	},
+	{
+		name: "unnoticed dead end", down: situation.deadEndUnnoticed,
+		when:   "a host's link leads nowhere, and there are two hosts and no gateway",
+		covers: "those whose lock it holds", bound: whileItLasts, manual: noBounds,
+	},
+	{
+		name: "unnoticed failure", down: situation.failureUnnoticed,
+		when:   "a service fails while the Consul agent that checks it is down",
+		covers: "those of that host that require it", bound: whileItLasts, manual: noBounds,
+	},
+	{
+		name:   orphanedSession,
+		when:   "Consul returns with the session of a process that has exited",
+		covers: "those whose hold the outage may have ended", bound: bound{adds: availability.DeadProcess}, manual: lateTakeovers,
+	},
+
+	// Availability: the host check is slow, or gives no verdict.
+	{
+		name: overlappingFaults, slow: situation.amongFaults,
+		when:   "another fault is felt when a host falls silent",
+		covers: "those of a silent host", bound: noVerdict, manual: "docs/reference/failures.md#slow-failovers",
+	},
+	{
+		name: changingLine, slow: situation.lineChanges,
+		when:   "there are more than three hosts, and attempts at an address that always fails have just changed the ranking",
+		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
+	},
+	{
+		name: movingByRank, slow: situation.movesByRank,
+		when:   "the ranking moves an address just as a host falls silent",
+		covers: "its group", bound: noVerdict, manual: lateTakeovers,
+	},
+	{
+		name: "recent stranger", slow: situation.hadStranger,
+		when:   "another machine has claimed an address in the last ten minutes",
+		covers: "that address", bound: noVerdict, manual: lateTakeovers,
+	},
+	{
+		name: "answering switch", slow: situation.switchAnswers,
+		when:   "there is no gateway, the switch answers for hosts, and the host check takes a second or more",
+		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
+	},
+	{
+		name: "silent before", slow: situation.missedBefore,
+		when:   "a host that falls silent has seemed dead before",
+		covers: "those of that host", bound: bound{misses: 4}, manual: "docs/reference/network.md#virtual-machines-and-link-flaps",
+	},
+
+	// Availability: an address moves without a fault of its own.
+	{
+		name: "preemption", transfer: situation.preempted,
+		when:   "the successor's priority is as good as the owner's, or better",
+		covers: "those with preempt", bound: oneTransfer, manual: "docs/reference/placement.md#priorities",
+	},
+	{
+		name: "gathering", transfer: situation.gathers,
+		when:   "the successor holds another lock of the group",
+		covers: "that group", bound: oneTransfer, manual: "docs/guides/groups.md#how-a-group-fails-over",
+	},
+	{
+		name: "shifting shares", transfer: situation.sharesShift,
+		when:   "attempts at an address that no host can bind outlast preempt_delay",
+		covers: "those with preempt", bound: bound{adds: availability.TakeBack, moves: 1, endless: true}, manual: needlessMoves,
+	},
+	{
+		name: "capped transfer", leaves: situation.awaitsTransfer,
+		when:   "under max_arp_rate, a healthy owner unbinds before it transfers the lock",
+		covers: "those with preempt or a group", bound: bound{adds: availability.Handover, endless: true}, manual: "docs/reference/network.md#what-the-cap-costs",
+	},
+	{
+		name: "bystander", leaves: situation.bystander,
+		when:   "a fault of one address may end the process that holds its lock",
+		covers: "those of that host", bound: oneHandover, manual: "docs/reference/configuration.md#conflicts",
+	},
+	{
+		name: "following the group", leaves: situation.followsGroup,
+		when:   "an owner has no Consul, and another host has its group's first address",
+		covers: "the rest of that group, with failover", bound: oneHandover, manual: "docs/guides/outages.md#during-an-outage",
+	},
+	{
+		name: "giving way", leaves: situation.givesWay,
+		when:   "an owner has lacked Consul for 15 s, and another host has Consul",
+		covers: "those of that host with keep or failover", bound: oneHandover, manual: "docs/guides/outages.md#during-an-outage",
+	},
+	{
+		name: "back to the holder", leaves: situation.returnsToHolder,
+		when:   "a host that was taken for dead returns with its lock",
+		covers: "those of that host with failover", bound: oneHandover, manual: needlessMoves,
+	},
+	{
+		name: "end of a back-off", leaves: situation.backOffEnds,
+		when:   "an owner should not have an address, and a host's back-off from it may have ended",
+		covers: "its group", bound: oneHandover, manual: noBounds,
+	},
+	{
+		name: "unfit stopgap", leaves: situation.wasStopgap,
+		when:   "an unfit host has served while no fit one could",
+		covers: "those of that host", bound: bound{moves: 1}, manual: "docs/reference/placement.md#checks",
+	},
+	{
+		name: "heard nobody", leaves: situation.heardNobody,
+		when:   "a host that works has just been without a witness for 2 s",
+		covers: "those of that host", bound: bound{moves: 1}, manual: needlessMoves,
+	},
+	{
+		name:   expiredCheck,
+		when:   "Consul learns just after an outage that a holder's check has expired",
+		covers: "those of that host without keep", bound: bound{adds: availability.LockLost, moves: 1}, manual: needlessMoves,
+	},
+
+	// Availability: an address is not where it belongs after the last fault.
+	{
+		name:   settlesLate,
+		when:   "a host backs off from an address, or all do",
+		covers: "its group, and those with preempt", bound: bound{lasts: longestBackOff}, manual: noBounds,
+	},
+	{
+		name:   groupNotPreempted,
+		when:   "attempts at an address that no host can bind keep restarting preempt_delay",
+		covers: "groups with preempt", bound: whileItLasts, manual: needlessMoves,
+	},
+
+	// History.
+	{
+		name: "history: still proving", entry: falsehood.namesProver,
+		when:   "the last event names a host that holds the lock and has not bound the address",
+		covers: "that address", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: death after an outage", entry: falsehood.diedAfterOutage,
+		when:   "the cause is outage for an agent that died after one",
+		covers: "those of that host", bound: bound{lasts: blamesOutageFor}, manual: gapsInHistory,
+	},
+	{
+		name: "history: frozen agent", entry: falsehood.frozen,
+		when:   "the cause is outage for an agent whose requests timed out in a pause",
+		covers: "those of that host", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: quick boot", entry: falsehood.booted,
+		when:   "the cause is dead-process for a host that lost its power, and may have booted",
+		covers: "those of that host", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: ranking first", entry: falsehood.ranked,
+		when:   "the cause is ranking, which may move an address during any fault",
+		covers: "those with preempt or a group", bound: whileItLasts, manual: "docs/reference/commands.md#causes-of-moves",
+	},
+	{
+		name: "history: answering switch", entry: falsehood.hiddenBySwitch,
+		when:   "DOWN is too short, and the switch answers in the owner's place",
+		covers: "all", bound: whileItLasts, manual: "docs/reference/commands.md#history",
+	},
+	{
+		name: "history: hindered agents", entry: falsehood.hindered,
+		when:   "the cause, FROM or DOWN is wrong with a slow Consul, lost frames, a dead member or max_arp_rate",
+		covers: "all", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: order", entry: falsehood.amongFaults,
+		when:   "owners are out of order, and faults have overlapped",
+		covers: "those that moved then", bound: bound{lasts: feltBeyondTTL, plusTTL: true}, manual: gapsInHistory,
+	},
+	{
+		name: "history: snapshot", entry: falsehood.restored,
+		when:   "a restored snapshot has brought back older journals",
+		covers: "those that moved before", bound: bound{lasts: feltBeyondTTL, plusTTL: true}, manual: gapsInHistory,
+	},
+}
+
+// The bounds that several rows have.
+var (
+	whileItLasts = bound{}
+	// untilDeadline is the old owner's hold deadline, the end of the address's lifetime, and the next announcement.
+	untilDeadline = bound{lasts: latestRemoval + sec, plusTTL: true}
+	anyMoves      = bound{adds: availability.Handover, endless: true}
+	oneHandover   = bound{adds: availability.Handover, moves: 1}
+	oneTransfer   = bound{adds: availability.TakeBack, moves: 1}
+	noVerdict     = bound{misses: 0}
+)
+
+// The places in the manual that several rows have.
+const (
+	noBounds      = "docs/reference/failures.md#when-the-bounds-do-not-apply"
+	lateTakeovers = "docs/internals/rare-cases.md#late-takeovers"
+	needlessMoves = "docs/internals/rare-cases.md#needless-moves"
+	gapsInHistory = "docs/internals/rare-cases.md#gaps-in-the-history"
+)
+
+// The rows that a fault or a check names.
+const (
+	splitSegment        = "layer 2 split"
+	hostCutOff          = "host cut off"
+	framesLost          = "frames lost"
+	stallWithoutWitness = "stall without a witness"
+	startedInStall      = "started in a stall"
+	takenWhileAway      = "taken from while away"
+	stoodStill          = "machine stood still"
+	lateRequest         = "late request"
+	removedInShortPause = "removed in a short pause"
+	boundByOther        = "bound by another program"
+	besideStranger      = "beside a stranger"
+	keepersApart        = "keepers apart"
+	lateWrite           = "late write"
+	muteVictim          = "mute victim"
+	victimAsStranger    = "victim taken for a stranger"
+	hinderedStop        = "hindered stop"
+	orphanedSession     = "orphaned session"
+	overlappingFaults   = "overlapping faults"
+	changingLine        = "changing line"
+	movingByRank        = "silent during a move"
+	expiredCheck        = "expired check"
+	settlesLate         = "settling after a back-off"
+	groupNotPreempted   = "group not preempted"
+)

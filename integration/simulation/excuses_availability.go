@@ -1,0 +1,181 @@
+package simulation
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// A situation is what the conditions of the excuses for availability see of one address. The judge's mutex is held.
+type situation struct {
+	*cluster
+	addr     netip.Addr
+	past     *judged
+	now      time.Duration
+	from, to *host // of a move or a transfer; to is nil while the address is down
+}
+
+func (s situation) anyHost(is func(*host) bool) bool { return slices.ContainsFunc(s.hosts, is) }
+
+// The address is down.
+
+func (s situation) lacksConsul() bool {
+	return !s.anyHost(func(h *host) bool { return s.mayTake(h, s.addr) })
+}
+
+func (s situation) waitsForCalm() bool      { return s.waitsFor((*host).flaps) }
+func (s situation) waitsToSend() bool       { return s.waitsFor((*host).couldNotSend) }
+func (s situation) waitsAfterRelease() bool { return s.waitsFor((*host).holdsOff) }
+
+// waitsFor reports whether no host can serve the address, and one could but for a handicap.
+func (s situation) waitsFor(handicap func(*host, netip.Addr) bool) bool {
+	return s.anyHost(func(h *host) bool { return handicap(h, s.addr) && s.mayTake(h, s.addr) }) &&
+		!s.anyHost(func(h *host) bool { return s.canServe(h, s.addr) })
+}
+
+func (s situation) leftAlone() bool { return s.allBackOff(s.addr) }
+
+// lacksGateway does not hold if the gateway is a host, and its death is the only fault: the members are witnesses of that.
+func (s situation) lacksGateway() bool {
+	if !s.routerSilent() {
+		return false
+	}
+	alone := s.alone.Load()
+	needsBid := !s.anyHost(func(h *host) bool { return s.canServe(h, s.addr) && s.reachesConsul(h) })
+	return (needsBid && !alone) || slices.ContainsFunc(s.net.kernels, func(k *kernel) (silent bool) {
+		s.locked(func() { silent = (!k.reachable() || k.mute) && !(alone && k.own == s.net.router) })
+		return silent && (s.erased() || s.had(k.name, s.addr, s.past.served-s.feltFor()))
+	})
+}
+
+// erased reports whether the lock has lost its record since about when the address was last served. Any host may have it then.
+func (s situation) erased() bool {
+	at := s.ledger.custodyOf(s.lockOf(s.addr)).erased
+	return at != 0 && at > s.past.served-s.feltFor()
+}
+
+func (s situation) lastMemberLacksWitness() bool {
+	holder := s.holderOf(s.addr)
+	return s.nuisances.has(deadGateway) && s.erased() && !s.anyHost(func(h *host) bool { return h != holder && s.isMember(h) })
+}
+
+func (s situation) deadEndUnnoticed() (unnoticed bool) {
+	if h := s.holderOf(s.addr); h != nil && len(s.hosts) == 2 && s.reachesConsul(h) {
+		s.locked(func() { unnoticed = !s.net.hasGateway() && (h.kernel.stalled || h.kernel.egress == egressDrop) })
+	}
+	return unnoticed
+}
+
+func (s situation) failureUnnoticed() bool {
+	return slices.ContainsFunc(s.ownersOf(s.addr), s.healthUnknown)
+}
+
+// The host check is slow.
+
+func (s situation) amongFaults() bool { return s.judge.crowded(s.addr) }
+
+// lineChanges reports whether other members may have just come into line, which have not heard the owner yet. With three
+// hosts, both standbys always check it.
+func (s situation) lineChanges() (changes bool) {
+	if len(s.hosts) > 3 && (s.nuisances.has(unservable) || s.nuisances.has(strangersTag)) {
+		s.locked(func() { changes = s.anyHost(s.wroteLately) })
+	}
+	return changes
+}
+
+func (s situation) movesByRank() bool { return s.past.ranked == s.now }
+
+func (s situation) hadStranger() bool { return s.contested(s.addr) }
+
+// switchAnswers holds because members without a gateway ask for each other once a second.
+func (s situation) switchAnswers() (answers bool) {
+	s.locked(func() { answers = !s.net.hasGateway() && s.net.segment.suppression == answersProbes })
+	return answers && s.hostCheck(s.addr) >= sec
+}
+
+func (s situation) missedBefore() (missed bool) {
+	if h := s.named(s.ledger.lock(s.lockOf(s.addr)).Record.Node); h != nil {
+		s.locked(func() { missed = s.net.everMissed(h.kernel) })
+	}
+	return missed
+}
+
+// The lock is transferred.
+
+func (s situation) preempted() bool {
+	from, to := s.from.placement(s.addr), s.to.placement(s.addr)
+	return from.PreemptDelay > 0 && to.Priority <= from.Priority
+}
+
+// placement returns a host's configuration of an address, with the priority that an operator's signals have left.
+func (h *host) placement(addr netip.Addr) config.VIP {
+	h.cluster.mu.Lock()
+	defer h.cluster.mu.Unlock()
+	v, _ := h.vip(addr)
+	if h.previous != nil {
+		v.Priority += h.previous.offset
+	}
+	return v
+}
+
+func (s situation) gathers() bool {
+	others := slices.DeleteFunc(s.groupOf(s.addr), func(other netip.Addr) bool { return other == s.addr })
+	late := settleStep + s.nuisances.consulDelay() // the owner's keys may be that old
+	return slices.ContainsFunc(others, func(other netip.Addr) bool { return s.had(s.to.name, other, s.now-late) })
+}
+
+// sharesShift holds if an attempt lasts long enough. It takes a second, and longer under the cap or if Consul is late.
+func (s situation) sharesShift() bool {
+	outlasts := s.base.MaxARPRate > 0 || s.from.placement(s.addr).PreemptDelay <= sec+2*s.nuisances.consulDelay()
+	return s.nuisances.has(unservable) && outlasts && s.preempted()
+}
+
+// The address leaves a host.
+
+func (s situation) awaitsTransfer() bool {
+	ranked := s.from.placement(s.addr).PreemptDelay > 0 || len(s.groupOf(s.addr)) > 1
+	return s.base.MaxARPRate > 0 && ranked && s.past.Settled(s.now)
+}
+
+func (s situation) bystander() bool {
+	return slices.ContainsFunc(s.judge.hits, func(h *hit) bool {
+		held := func(addr netip.Addr) bool { return s.had(s.from.name, addr, h.began) }
+		return h.exits && !h.ending && !slices.Contains(h.addrs, s.addr) && slices.ContainsFunc(h.addrs, held)
+	})
+}
+
+func (s situation) followsGroup() bool {
+	first := s.groupOf(s.addr)[0]
+	leader := s.ownerOf(first)
+	apart := first != s.addr && leader != nil && leader != s.from
+	return apart && (s.to == nil || s.to == leader) && s.failsOver(s.addr) && !s.reachesConsul(s.from)
+}
+
+func (s situation) givesWay() bool {
+	waited := s.failsOver(s.addr) || (s.vipOf(s.addr).KeepOnOutage && s.past.Settled(s.now)) // for a keeper, after a severe outage
+	return waited && s.outages.of(s.from).outage.GivesWay(s.now) && s.anyHost(s.reachesConsul)
+}
+
+func (s situation) returnsToHolder() (returns bool) {
+	if s.to == nil || s.to != s.holderOf(s.addr) || !s.failsOver(s.addr) {
+		return false
+	}
+	held := s.ledger.custodyOf(s.lockOf(s.addr)).since
+	s.locked(func() {
+		o := s.net.client.ended[s.addr]
+		returns = o != nil && held < o.since && s.now-o.until <= outcomeAfter+settleStep
+	})
+	return returns
+}
+
+func (s situation) backOffEnds() bool {
+	return slices.ContainsFunc(s.groupOf(s.addr), func(addr netip.Addr) bool {
+		return s.from.backsOff(addr) || (s.anyBacksOff(addr) && !s.couldServe(s.from, addr))
+	})
+}
+
+func (s situation) wasStopgap() bool { return s.from != s.past.fitOwner && !s.from.fitFor(s.addr) }
+
+func (s situation) heardNobody() bool { return s.works(s.from) && s.from.lackedWitness() }

@@ -1,0 +1,89 @@
+package simulation
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/report/history"
+)
+
+// A falsehood is something false that the history says about an address.
+type falsehood struct {
+	*cluster
+	about aspect
+	truth string
+	track *track
+	event history.Event // zero if the last event is missing
+	at    time.Duration
+	seen  sighting
+}
+
+// An aspect is what is false.
+type aspect int
+
+const (
+	falseOwner aspect = iota
+	falseOrder
+	falseEnd
+	falseCause
+	falseFrom
+	shortDown
+	longDown
+)
+
+// blamesOutageFor is how long after an outage the death of an agent may be put down to it.
+const blamesOutageFor = 30 * time.Second
+
+func (f falsehood) namesProver() bool {
+	last, holder := f.track.last(), f.holderOf(f.track.addr)
+	proves := holder != nil && holder.name == f.event.To && len(last.bound) == 0
+	return (f.about == falseOwner || f.about == falseOrder) && proves && last.since <= f.at+batchSpan
+}
+
+func (f falsehood) blames(c cause.Cause) bool { return f.about == falseCause && f.event.Cause == c }
+
+func (f falsehood) diedAfterOutage() bool {
+	died := f.seen.fault.began
+	return f.blames(cause.Outage) && fitsFault(cause.DeadProcess, f.seen.fault.kind) &&
+		f.outages.lacked(f.named(cmp.Or(f.seen.from, f.event.From)), died-blamesOutageFor, died)
+}
+
+func (f falsehood) frozen() bool { return f.blames(cause.Outage) && f.seen.fault.kind == "pause" }
+
+func (f falsehood) booted() bool { return f.blames(cause.DeadProcess) && f.seen.fault.kind == "crash" }
+
+func (f falsehood) ranked() bool {
+	v := f.vipOf(f.track.addr)
+	return f.blames(cause.Ranking) && (v.PreemptDelay > 0 || v.Group != "")
+}
+
+func (f falsehood) hiddenBySwitch() bool {
+	return f.about == shortDown && f.net.segment.suppression == answersProbes
+}
+
+func (f falsehood) hindered() bool {
+	hindered := f.nuisances.consulDelay() > 0 || f.nuisances.has(deadMember) || f.net.segment.noise > 0 || f.base.MaxARPRate > 0
+	return f.about >= falseCause && hindered
+}
+
+func (f falsehood) amongFaults() bool {
+	return f.about == falseOrder && f.anyRound(func(round []fault, s span) bool { return len(round) > 1 && s.from <= f.at+batchSpan })
+}
+
+func (f falsehood) restored() bool {
+	return f.anyRound(func(round []fault, _ span) bool {
+		return slices.ContainsFunc(round, func(one fault) bool { return one.kind.name == "snapshot restored" })
+	})
+}
+
+// anyRound reports whether a round fits that was still felt at the time of the falsehood, or came later.
+func (f falsehood) anyRound(fits func([]fault, span) bool) bool {
+	for i, s := range f.played {
+		if f.at <= s.until+f.feltFor() && fits(f.rounds[i], s) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,72 @@
+package simulation
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// A grant is a time in which a fault lets an excuse for two owners apply. The network's mutex guards it.
+type grant struct {
+	host  string        // one of the owners; empty: any
+	addr  netip.Addr    // invalid: any
+	sides map[mac]bool  // of a split, which must separate the owners; nil: there is none
+	after time.Duration // how long it counts after its end: a takeover may have begun before
+	extra time.Duration // beyond the excuse's bound
+
+	excuse  *excuse
+	limit   time.Duration // how long the two may last
+	until   time.Duration
+	lasting bool // until is not known yet
+}
+
+const (
+	// undoTime is how long an act that came too late may last before it is undone.
+	undoTime = 20 * time.Millisecond
+	// bindsWithin is how long after frames arrive again a host may bind because of the silence before.
+	bindsWithin = 2 * time.Second
+)
+
+// grant begins a grant of an excuse. The function that it returns ends it. Call both with the mutex held.
+func (n *network) grant(name string, g grant) (end func()) {
+	g.excuse, g.lasting = excuseNamed(name), true
+	g.limit = g.excuse.bound.duration(n.sessionTTL) + g.extra
+	n.grants = append(n.grants, &g)
+	return func() { g.until, g.lasting = n.log.elapsed(), false }
+}
+
+// excuseHost grants an excuse to two owners of which one is a host, or without a name to any.
+func (c *cluster) excuseHost(name, host string) (end func()) {
+	return c.net.grant(name, grant{host: host, after: bindsWithin})
+}
+
+// excuseSplit grants an excuse to two owners that the present split separates.
+func (c *cluster) excuseSplit() (end func()) {
+	return c.net.grant(splitSegment, grant{sides: maps.Clone(c.net.segment.sides), after: bindsWithin})
+}
+
+// requestIsLate reports whether the request that the kernel carries out now is late. The process cannot have looked at
+// the clock in between.
+func (n *network) requestIsLate(k *kernel) bool {
+	return slices.ContainsFunc(n.grants, func(g *grant) bool {
+		return g.excuse.name == lateRequest && g.host == k.name && g.until == n.log.elapsed()
+	})
+}
+
+// grantFor returns the longest grant that covers two owners, or nil.
+func (n *network) grantFor(o *overlap) (found *grant) {
+	n.grants = slices.DeleteFunc(n.grants, func(g *grant) bool { return !g.lasting && g.until+g.after < n.log.elapsed() })
+	for _, g := range n.grants {
+		if g.covers(o) && (found == nil || g.limit > found.limit || g.limit == found.limit && g.addr.IsValid()) {
+			found = g
+		}
+	}
+	return found
+}
+
+func (g *grant) covers(o *overlap) bool {
+	isHost := func(k *kernel) bool { return g.host == "" || g.host == k.name }
+	isApart := func(k *kernel) bool { return g.sides == nil || g.sides[k.mac] != g.sides[o.owners[0].mac] }
+	return (!g.addr.IsValid() || g.addr == o.addr) && slices.ContainsFunc(o.owners, isHost) && slices.ContainsFunc(o.owners, isApart)
+}

@@ -1,0 +1,107 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
+)
+
+// A showing is a script that needs an excuse, in a cluster with cheapConfig.
+type showing struct {
+	excuse  string
+	hosts   int
+	prepare func(script) // before the start; may be nil
+	faults  func(s script, owner *host)
+}
+
+// outlasts is longer than the bounds of a few faults.
+const outlasts = 45 * sec
+
+func withoutGateway(s script) { s.net.gateway.on, s.net.gateway, s.net.router = false, nil, ownAddrs{} }
+
+func withFailover(s script) {
+	s.base.VIPs[0].KeepOnOutage, s.base.VIPs[0].FailoverOnOutage = true, true
+}
+
+// showings are limits that random faults seldom or never reach, mostly because those end too soon.
+var showings = []showing{
+	{stallWithoutWitness, 2, withoutGateway, func(s script, owner *host) {
+		defer s.begin("kill for long", owner)()
+		s.suffers("stall of the switch", owner, 3900*ms)
+	}},
+	{startedInStall, 2, func(s script) { s.base.VIPs[0].DeadMan = 8 * sec }, func(s script, owner *host) {
+		defer s.begin("stall of the switch", owner)()
+		s.suffers("killed and started at once", s.otherThan(owner), 0)
+		s.suffers("kill for long", owner, 5*sec)
+	}},
+	{hinderedStop, 2, nil, func(s script, owner *host) {
+		defer s.begin("pause", owner)()
+		s.suffers("terminate", owner, 6*sec)
+	}},
+	{"broken segment", 3, nil, func(s script, owner *host) {
+		defer s.begin("ARP policed", owner)()
+		s.locked(func() { s.net.segment.policer.SetBurst(0) })
+		s.suffers("crash", owner, outlasts)
+	}},
+	{"erratic Consul", 2, nil, func(s script, owner *host) { s.suffers("list filtered", owner, outlasts) }},
+	{"failing kernel", 2, nil, func(s script, owner *host) { s.suffers("kernel held up", owner, 15*sec) }},
+	{"foreign lock", 2, nil, func(s script, owner *host) {
+		end := releaseAndHold(s.cluster, s.on(owner))
+		defer s.begin("consul lock", owner)()
+		time.Sleep(5 * sec)
+		end()
+		time.Sleep(outlasts)
+	}},
+	{"refused frames", 2, nil, func(s script, owner *host) {
+		defer s.begin("kill for long", owner)()
+		s.suffers("frames refused", s.otherThan(owner), 80*sec)
+		time.Sleep(longestBackOff)
+	}},
+	{"hold-off", 2, nil, func(s script, owner *host) {
+		defer s.begin("terminate for long", s.otherThan(owner))()
+		s.awaitQuiet()
+		s.suffers("release", owner, 15*sec)
+	}},
+	{"silent gateway", 2, nil, func(s script, owner *host) {
+		defer s.begin("router down", owner)()
+		s.suffers("crash", owner, outlasts)
+	}},
+	{"last member", 2, func(s script) { s.nuisances, s.base.VIPs[0].OnLoss = nuisances{deadGateway}, config.LossContend }, func(s script, owner *host) {
+		defer s.begin("terminate for long", s.otherThan(owner))()
+		s.awaitQuiet()
+		s.suffers("key deleted", owner, outlasts)
+	}},
+	{"unnoticed dead end", 2, withoutGateway, func(s script, owner *host) { s.suffers("frames filtered", owner, outlasts) }},
+	{"unnoticed failure", 3, withFailover, func(s script, owner *host) {
+		defer s.begin("agent killed", owner)()
+		s.judge.then(fault{}, availability.FailedCheck, owner)
+		defer owner.killService(web.Service)()
+		time.Sleep(outlasts)
+	}},
+	{"silent before", 2, nil, func(s script, owner *host) {
+		for range 5 {
+			s.suffers("frames filtered", s.owner(), 3*sec)
+			s.awaitQuiet()
+		}
+	}},
+}
+
+// TestLimits shows that the product really has some limits. If it has lost one, remove the excuse.
+func TestLimits(t *testing.T) {
+	for _, c := range showings {
+		t.Run(c.excuse, func(t *testing.T) {
+			inVariants(t, 1, func(t *testing.T, seed uint64) {
+				s := newScript(t, seed, cheapConfig(1), c.hosts)
+				if c.prepare != nil {
+					c.prepare(s)
+				}
+				require.Empty(t, s.judged(func() { c.faults(s, s.owner()) }))
+				require.Positive(t, s.net.needs.of(c.excuse), "it has needed %v", s.net.needs.count)
+			})
+		})
+	}
+}
