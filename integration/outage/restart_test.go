@@ -14,6 +14,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
 const fromSavedState = "starting from the saved state, because Consul does not answer"
@@ -38,23 +39,32 @@ func memberKeys(s *scene.Scene) (keys []string) {
 }
 
 // TestRestartsInAnOutage restarts every agent while all of Consul's servers are down, and kills the owner's. Nothing moves.
-// With failover, the owner then loses its power.
+// With failover, the owner then loses its power. The agents of a release leave their saved files to this version.
 func TestRestartsInAnOutage(t *testing.T) {
 	t.Parallel()
 	for mode, line := range map[string]string{"keep": scene.KeepLine, "failover": failoverLine} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			scene.Tries(t, func(t *testing.T) { restartsInAnOutage(t, line) })
+			scene.Tries(t, func(t *testing.T) { restartsInAnOutage(t, line, scene.Binary()) })
 		})
 	}
+	t.Run("from 0.5.0", func(t *testing.T) {
+		t.Parallel()
+		old := scene.ReleasedBinary(t, releases.Commit("0.5.0"))
+		scene.Tries(t, func(t *testing.T) { restartsInAnOutage(t, failoverLine, old) })
+	})
 }
 
-func restartsInAnOutage(t *testing.T, line string) {
+// restartsInAnOutage begins with the agents of a binary.
+func restartsInAnOutage(t *testing.T, line, binary string) {
 	s := scene.NewDual(t, scene.OwnLab(t, lab.Clients.Cluster()))
 	h1 := s.Servers[0]
 	hcl := s.Head(scene.ByDefault) + fmt.Sprintf("group \"both\" {\n%s\n%s%s}\n", line, scene.Block(s.VIPs[0]), scene.Block(s.VIPs[1]))
 	start := func(h *lab.Host) *lab.Process {
-		return s.StartFrom(h, s.Configure(h, observed(s, h)+hcl), scene.Restartable, "CONSUL_VIP_DATA_DIR="+h.Dir)
+		return s.StartAs(h, lab.Command{
+			Args: []string{binary, "agent", "-config=" + s.Configure(h, observed(s, h)+hcl)},
+			Env:  []string{scene.Restartable, "CONSUL_VIP_DATA_DIR=" + h.Dir},
+		})
 	}
 	for _, h := range s.Servers {
 		start(h)
@@ -69,6 +79,7 @@ func restartsInAnOutage(t *testing.T, line string) {
 	events := s.Addresses.Monitor(h1)
 	revive := s.Faults.KillConsul(s.ConsulServers...)
 
+	binary = s.ConsulVIP
 	replaceOwner := func(signal syscall.Signal) {
 		s.Holds(scene.Logs(s.Replace(s.InstanceOn(h1), signal, func() *lab.Process { return start(h1) }), fromSavedState, 1))
 	}

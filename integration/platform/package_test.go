@@ -55,47 +55,51 @@ func installsAndRemoves(t *testing.T) {
 	s.Empty(b1.Does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
 }
 
-// TestPackageOverARelease installs the package over that of the last release on two hosts, each while it
-// serves the address. The operator's files stay, and the address is handed over in both directions.
+// TestPackageOverARelease installs the package over that of the last release on the owner, and then on the
+// standby. The operator's files stay, and so does the address.
 func TestPackageOverARelease(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
+	scene.Tries(t, installsOverARelease)
+}
+
+func installsOverARelease(t *testing.T) {
 	old := releases.Last().Version
 	debs := map[string]string{"/old.deb": scene.ReleasedFile(t, releases.Commit(old), "deb"), "/new.deb": releaseFile(t, "*.deb")}
 	s := scene.New(t)
 	b1, b2 := bootDebian(s, s.Servers[0], debs), bootDebian(s, s.Servers[1], debs)
 	for _, b := range []*scene.System{b1, b2} {
 		dpkg(b, "--install", "/old.deb")
-		writeEtc(b, s.HCL(scene.Config{}))
+		writeEtc(b, s.HCL(scene.ByDefault))
 		b.Does("sh", "-c", fmt.Sprintf("echo CONSUL_VIP_VIP_PRIORITY=%d >>/etc/default/consul-vip", editedPriority))
 		b.Does("systemctl", "start", scene.Unit)
 		runs(b, old)
 		s.Await(s.OwnedBy(b1.Host))
 	}
-	upgrades(b1, b2)
-	upgrades(b2, b1)
+	s.RestartClient()
+	s.Await(s.OwnedBy(b1.Host))
+	session := s.Store.Session()
+	s.Adopts(func() { upgrades(b1) }, b1.Logs("address adopted"))
+	upgrades(b2)
+	s.Equal(session, s.Store.Session())
+	s.Traffic.Seen(b1.Host)
+	s.Traffic.NoLongGap()
 }
 
 // editedPriority is set in the file that the package installs and the operator edits.
 const editedPriority = 7
 
-// upgrades installs /new.deb on the owner, which must hand the address to the standby.
-func upgrades(b *scene.System, standby *scene.System) {
+// upgrades installs /new.deb, which must replace the process.
+func upgrades(b *scene.System) {
 	s := b.Scene
 	s.T.Helper()
 	files := func() string { return b.Does("grep", "-r", "", "/etc/consul-vip", "/etc/default/consul-vip") }
-	before := files()
-	s.RestartClient()
-	s.Await(s.OwnedBy(b.Host))
-
+	before, process := files(), b.MainPID()
 	dpkg(b, "--install", "/new.deb")
 	runs(b, strings.TrimSpace(scene.ReadFile(s.T.T, "../..", "VERSION")))
-	s.Await(s.OwnedBy(standby.Host))
-	s.Await(b.Logs("lock transferred"))
+	s.NotEqual(process, b.MainPID(), "the process")
 	s.Equal(before, files(), "the configuration")
 	s.Holds(shows(b, "NeedDaemonReload", "no"))
-	s.T.Logf("upgrade of %s: %v", b.Host.Name, s.Pinger.Report())
-	s.Traffic.NoLongGap()
 }
 
 // runs requires that the unit is enabled, and that its process has this version and the edited priority.

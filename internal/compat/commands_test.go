@@ -21,7 +21,7 @@ var commands = map[string]string{
 		"-ip=x -jitter=1s -jitter=1 -log-json -log-level=info -mac=x -once -remove-pre-existing-ip -target=x -unmanaged-ip " +
 		"-wait=1s -wait=1 -watch=no -watch-delay=1s -watch-delay=1 -watch-immediately",
 	"doctor":   consulFlags + " -config=x -json",
-	"drain":    operatorFlags + " -node=x",
+	"drain":    operatorFlags + " -node=x -force",
 	"history":  operatorFlags + " -follow -node=x -since=1h",
 	"import":   "-config-id=x -strict",
 	"members":  operatorFlags,
@@ -51,7 +51,7 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// TestExitCodes has the codes that need no cluster. TestReleasedExitCodes in package main has
+// TestExitCodes has the codes that need no cluster. TestReleasedExitCodes in package cli has
 // the others.
 func TestExitCodes(t *testing.T) {
 	good, bad := writeConfig(t, `vip "10.77.0.100" {}`), writeConfig(t, `vip "x" {}`)

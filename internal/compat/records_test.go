@@ -21,14 +21,14 @@ const owner = state.Owner(`{"interface":"eth0"}`)
 var (
 	since = time.Date(2026, 12, 1, 10, 0, 0, 0, time.UTC)
 	at    = since.Add(time.Hour)
-	moved = &state.Moved{From: "h3", Reason: "drained", Took: 1.5}
+	moved = &state.Moved{From: "h3", Reason: "drained", Cause: "drain", Took: 1.5}
 )
 
 func TestLockRecord(t *testing.T) {
 	record := state.Record{
 		State: state.RecordHandover, From: "h1", Node: "h2", Owner: owner, Since: &since, Session: "s", TTL: "30s",
 		Version: "0.2.0", At: &at, Reason: "stopped", Hops: 2, Nonce: "n", TookFrom: "h4", Unbound: true, Moved: moved,
-		Keep: "k", Service: "web",
+		Keep: "k", Cause: "stop", Service: "web",
 		Before:    []state.Before{{Node: "h5", Owner: owner, TTL: "10s", Keep: "k5", Lapsed: true}},
 		Silent:    []state.Before{{Node: "h6", Owner: owner, TTL: "20s"}},
 		Contested: &state.Contested{MAC: "02:00:00:00:00:01", By: "h7", Tries: 3, Since: since, At: at},
@@ -49,6 +49,8 @@ func TestMemberKey(t *testing.T) {
 		Strict:      []string{"10.77.0.100"},
 		Failover:    []string{"10.77.0.101"},
 		FailoverOff: "no witness",
+		Adoptions:   []int64{59000},
+		Restarts:    true,
 		Moves:       true,
 		Agent:       state.ConsulAgent{Node: "h1", ID: "i", Address: "10.77.0.11:8301"},
 	}

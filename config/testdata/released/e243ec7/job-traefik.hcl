@@ -1,0 +1,34 @@
+log_level = "info"
+log_json  = true
+
+# For a start without Consul. The directory outlives the task, but not the allocation.
+data_dir = "/alloc/data"
+
+consul {
+  prefix = "consul-vip"
+}
+
+http {
+  address = env("NOMAD_ADDR_http")
+}
+
+# As this host's Consul agent says, on which Nomad registers Traefik.
+check "traefik" {
+  service = "traefik"
+}
+
+          vip "10.77.0.100" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority      = 100
+  on_outage     = "failover"
+  require       = ["traefik"]
+  when_none_fit = "keep"
+}
+          vip "10.77.0.101" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority      = 100
+  on_outage     = "failover"
+  require       = ["traefik"]
+  when_none_fit = "keep"
+}
+          
