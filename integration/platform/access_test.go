@@ -34,6 +34,7 @@ func TestAccess(t *testing.T) {
 	run("rule withdrawn", testRuleWithdrawn)
 	run("rule for a check", testRuleForACheck)
 	run("binding rule", testBindingRule)
+	run("no token", testNoToken)
 	run("unknown token", testUnknownToken)
 	run("token replaced", testTokenReplaced)
 	run("client certificate", func(t *testing.T, s *scene.Access) { testClientCertificate(t, s, certs) })
@@ -92,6 +93,17 @@ func testShippedPolicies(t *testing.T, s *scene.Access) {
 	for _, p := range s.Instances {
 		s.Empty(rules(p))
 		s.Zero(scene.Mentioned(p, "ACL token"), "log lines about the token")
+	}
+}
+
+// testNoToken requires that the log asks for a token, and not for rules of a policy that the agent does not have.
+func testNoToken(_ *testing.T, s *scene.Access) {
+	emptyFile, _ := s.WithTokenFile("")
+	for i, c := range []scene.Config{{}, emptyFile} {
+		p := s.Start(s.Servers[i], c)
+		s.Await(scene.Mentions(p, "the agent has no ACL token"))
+		s.Stop(p)
+		s.Empty(rules(p))
 	}
 }
 

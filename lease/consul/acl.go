@@ -58,6 +58,20 @@ func (c *Client) Lacking(ctx context.Context, permissions []Permission) ([]Permi
 	return c.denies(ctx, lacking)
 }
 
+// anonymousAccessor identifies the token that Consul uses for a request without one.
+const anonymousAccessor = "00000000-0000-0000-0000-000000000002"
+
+// anonymous reports whether requests carry no token, and the local agent has no default token for them.
+func (c *Client) anonymous(ctx context.Context) bool {
+	if !c.noToken || (c.tokenFile != nil && c.tokenFile.current() != "") {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	self, _, err := c.api.ACL().TokenReadSelf(query(ctx))
+	return err != nil || self.AccessorID == anonymousAccessor
+}
+
 // denies returns those of permissions that the local agent denies.
 func (c *Client) denies(ctx context.Context, permissions []Permission) (denied []Permission, err error) {
 	for some := range slices.Chunk(permissions, maxQuestions) {

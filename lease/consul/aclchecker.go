@@ -84,6 +84,8 @@ func (a *ACLChecker) check(ctx context.Context, refused error) {
 	lacking, err := a.client.Lacking(ctx, needed)
 	a.again = errors.Is(err, errNoServer)
 	switch {
+	case len(lacking) > 0 && a.client.anonymous(ctx):
+		a.log([]string{"Consul has ACLs, and the agent has no ACL token: set consul.token_file, CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN"})
 	case err == nil:
 		a.log(Rules(lacking))
 	case errors.Is(err, ErrUnknownToken):

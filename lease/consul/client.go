@@ -47,6 +47,8 @@ type Client struct {
 	tenancy      tenancy
 	datacenter   string      // empty: the local agent's
 	tokenChanged latest.Wake // nil where the token never changes
+	tokenFile    *tokenFile  // may be nil
+	noToken      bool        // is given, unless tokenFile has one
 }
 
 // New returns a Client that uses client, whose transport should be limited to

@@ -64,8 +64,8 @@ func (f *Flags) ConnectBeside(address, tokenFile string, log hclog.Logger) (*Cli
 	return f.connect(address, tokenFile, 1, log)
 }
 
-func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) (*Client, error) {
-	c := f.config(address, tokenFile)
+func (f *Flags) connect(address, tokenPath string, conns int, log hclog.Logger) (*Client, error) {
+	c := f.config(address, tokenPath)
 	if err := checkToken(c.Token); err != nil && c.TokenFile == "" {
 		return nil, fmt.Errorf("the ACL token in -token or %s %w", api.HTTPTokenEnvName, err)
 	}
@@ -94,12 +94,13 @@ func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) 
 	failures := new(Failures)
 	c.HttpClient = &http.Client{Transport: Transport(failures.counting(withAddressHint(c.Transport, typed)))}
 	var tokenChanged latest.Wake
+	var file *tokenFile
 	if c.TokenFile != "" {
 		t, err := newTokenFile(c.TokenFile, c.HttpClient.Transport, log)
 		if err != nil {
 			return nil, err
 		}
-		c.HttpClient.Transport, tokenChanged = t, t.changed
+		c.HttpClient.Transport, tokenChanged, file = t, t.changed, t
 	}
 	client, err := api.NewClient(c)
 	if err != nil {
@@ -107,6 +108,7 @@ func (f *Flags) connect(address, tokenFile string, conns int, log hclog.Logger) 
 	}
 	connected := New(client, tokenChanged)
 	connected.datacenter, connected.Failures = c.Datacenter, failures
+	connected.tokenFile, connected.noToken = file, c.Token == ""
 	connected.tenancy = tenancy{c.Namespace, c.Partition}
 	connected.writer.tenancy = connected.tenancy
 	return connected, nil
