@@ -21,7 +21,7 @@ const (
 // arrows lists every package of the binary but the leaves, and what each may import.
 var arrows = map[string]string{
 	"cmd/consul-vip":     "cli",
-	"cli":                "agent agent/vip report/history report/status system/daemon report/peer cli/announce cli/probe cli/doctor report/drift cli/keepalived agent/saved" + public,
+	"cli":                "agent agent/vip report/history report/status system/daemon system/nomad report/peer cli/announce cli/probe cli/doctor report/drift cli/keepalived agent/saved" + public,
 	"agent":              "agent/vip agent/failover agent/reset report/history agent/hostwatch agent/link report/peer report/status report/status/page system/daemon agent/discovery report/drift system/health agent/hook system/command agent/saved" + public,
 	"agent/vip":          "agent/failover agent/reset report/history agent/hostwatch agent/link report/peer report/status agent/hook" + public,
 	"report/history":     "lease lease/state lease/consul",
@@ -34,12 +34,13 @@ var arrows = map[string]string{
 	"system/daemon":      "lease/consul",
 	"cli/announce":       "system/daemon config announcer netif",
 	"cli/probe":          "report/peer" + public,
-	"cli/doctor":         "report/history report/peer system/daemon system/command report/drift system/health report/status" + public,
+	"cli/doctor":         "report/history report/peer system/daemon system/command system/nomad report/drift system/health report/status" + public,
 	"report/drift":       "report/peer config lease/state",
 	"agent/saved":        "agent/discovery system/health lease/state",
 	"agent/discovery":    "report/peer config lease/state lease/consul",
 	"system/health":      "system/command config lease/consul",
 	"agent/hook":         "system/command config",
+	"system/nomad":       "",
 	"system/command":     "",
 	"agent/reset":        "netif",
 	"cli/keepalived":     "config",

@@ -15,6 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/saved"
 	"github.com/consul-vip/consul-vip/internal/cli/doctor"
 	"github.com/consul-vip/consul-vip/internal/system/daemon"
+	"github.com/consul-vip/consul-vip/internal/system/nomad"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/operator"
 )
@@ -42,6 +43,7 @@ func (c *agentCommand) Help() string {
 
   With RESTART_KILL_SIGNAL=SIGINT in the environment, SIGINT announces a restart:
   the agent exits with 0, and leaves its addresses bound for the next process.
+  With ASK_NOMAD_KILL_SIGNAL=SIGINT it does so only if Nomad starts the task again.
 
   Exit codes: 0 stopped, 1 failure, 2 usage, 3 configuration, 4 lock, session
   or address lost, 5 address conflict.`, fs)
@@ -91,16 +93,20 @@ func (c *agentCommand) Run(args []string) int {
 		return report(stderr, err)
 	}
 	defer journal.Close()
-	ctx, restart, stop, err := untilStopOrRestart(os.Getenv(restartVariable), func() error {
+	sigint, err := interruptOf(os.Getenv)
+	if err != nil {
+		return report(stderr, err)
+	}
+	ctx, restart, stop := sigint.untilStopOrRestart(func() error {
 		if next, err := config.Load(os.Environ(), *files...); err == nil { // a newer version may know more keys
 			return sessionChange(cfg, next)
 		}
 		return nil
 	})
-	if err != nil {
-		return report(stderr, err)
-	}
 	defer stop()
+	if sigint == interruptAsksNomad {
+		go nomad.Check(ctx, log) // not joined: it only logs
+	}
 	exit := func() {
 		closeLog()
 		os.Exit(exitCode(nil))

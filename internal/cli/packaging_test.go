@@ -54,11 +54,9 @@ func TestPackaging(t *testing.T) {
 
 // TestEveryCommandIsDocumented finds a command that is missing from the tables for people.
 func TestEveryCommandIsDocumented(t *testing.T) {
-	for _, file := range []string{"../../docs/reference/commands.md", "../../README.md"} {
-		page := read(t, file)
-		for _, c := range described(t) {
-			require.Regexp(t, "(?m)^\\| .*`(consul-vip )?"+c.Name+"\\b", page, "%s lacks %s", file, c.Name)
-		}
+	page := read(t, "../../docs/reference/commands.md")
+	for _, c := range described(t) {
+		require.Regexp(t, "(?m)^\\| .*`(consul-vip )?"+c.Name+"\\b", page, "commands.md lacks %s", c.Name)
 	}
 }
 

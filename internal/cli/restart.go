@@ -7,30 +7,71 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
 
-// restartVariable names the signal by which the supervisor announces a restart. That is SIGINT, which stops an agent
-// without the variable, and every older one: so a unit may send it to any version. Older versions refuse an unknown
-// variable with the prefix of the settings.
-const restartVariable = "RESTART_KILL_SIGNAL"
+// By these variables a supervisor says what SIGINT means. It stops an agent that does not know the variable, so a unit or
+// a job may send it to any version. Older versions would refuse a variable with the prefix of the settings.
+const (
+	restartVariable  = "RESTART_KILL_SIGNAL"   // the signal announces a restart
+	askNomadVariable = "ASK_NOMAD_KILL_SIGNAL" // Nomad knows whether it does
+)
 
-// untilStopOrRestart is untilStopSignal for the agent, given the value of restartVariable. At that signal restart closes,
-// unless obstacle returns an error, which ends ctx instead. obstacle is not joined: it reads files, which may hang.
-func untilStopOrRestart(name string, obstacle func() error) (ctx context.Context, restart <-chan struct{}, stop func(), err error) {
-	if name == "" {
-		ctx, stop = untilStopSignal()
-		return ctx, nil, stop, nil
+// interrupt is the meaning of SIGINT.
+type interrupt int
+
+const (
+	interruptStops interrupt = iota
+	interruptRestarts
+	interruptAsksNomad
+)
+
+func interruptOf(getenv func(string) string) (interrupt, error) {
+	for _, variable := range []string{restartVariable, askNomadVariable} {
+		if name := getenv(variable); name != "" && name != "SIGINT" {
+			return interruptStops, usageError(fmt.Sprintf("%s is %q, but can only be SIGINT", variable, name))
+		}
 	}
-	if name != "SIGINT" {
-		return nil, nil, nil, usageError(fmt.Sprintf("%s is %q, but can only be SIGINT", restartVariable, name))
+	switch {
+	case getenv(askNomadVariable) != "":
+		return interruptAsksNomad, nil
+	case getenv(restartVariable) != "":
+		return interruptRestarts, nil
+	}
+	return interruptStops, nil
+}
+
+// stopReason returns why a SIGINT that may announce a restart is a stop all the same, or nil. When in doubt it is a stop,
+// which costs a handover, whereas a restart that never comes costs a crash.
+func (i interrupt) stopReason(ctx context.Context, signal error, obstacle func() error) error {
+	if i == interruptAsksNomad {
+		switch restarts, err := nomad.Restarts(ctx); {
+		case err != nil:
+			return fmt.Errorf("%w, and Nomad could not be asked why: %w", signal, err)
+		case !restarts:
+			return signal
+		}
+	}
+	if err := obstacle(); err != nil {
+		return fmt.Errorf("stopped for a restart: %w", err)
+	}
+	return nil
+}
+
+// untilStopOrRestart is untilStopSignal for the agent. At a SIGINT that announces a restart, restart closes, unless
+// obstacle returns an error, which ends ctx instead. obstacle is not joined: it reads files, which may hang.
+func (i interrupt) untilStopOrRestart(obstacle func() error) (ctx context.Context, restart <-chan struct{}, stop func()) {
+	if i == interruptStops {
+		ctx, stop = untilStopSignal()
+		return ctx, nil, stop
 	}
 	terminated, stopTerminated := untilSignal(unix.SIGTERM)
 	interrupted, stopInterrupted := untilSignal(unix.SIGINT)
 	ctx, cancel := context.WithCancelCause(terminated)
 	announced := make(chan struct{})
 	ignore := context.AfterFunc(interrupted, func() {
-		if err := obstacle(); err != nil {
-			cancel(fmt.Errorf("stopped for a restart: %w", err))
+		if reason := i.stopReason(ctx, context.Cause(interrupted), obstacle); reason != nil {
+			cancel(reason)
 			return
 		}
 		close(announced)
@@ -39,7 +80,7 @@ func untilStopOrRestart(name string, obstacle func() error) (ctx context.Context
 		ignore()
 		stopTerminated()
 		stopInterrupted()
-	}, nil
+	}
 }
 
 // sessionChange returns an error if a process with the configuration next could not continue the session of one with cfg.

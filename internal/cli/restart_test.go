@@ -30,7 +30,26 @@ func TestSessionChange(t *testing.T) {
 	assert.NoError(t, sessionChange(&running, &next), "without a check, the session does not depend on the service")
 }
 
-func TestOnlySIGINTAnnouncesARestart(t *testing.T) {
-	_, _, _, err := untilStopOrRestart("SIGUSR1", nil)
-	assert.EqualError(t, err, `RESTART_KILL_SIGNAL is "SIGUSR1", but can only be SIGINT`)
+func TestMeaningOfSIGINT(t *testing.T) {
+	for _, tt := range []struct {
+		restart, ask string
+		want         interrupt
+		refusal      string
+	}{
+		{want: interruptStops},
+		{restart: "SIGINT", want: interruptRestarts},
+		{ask: "SIGINT", want: interruptAsksNomad},
+		{restart: "SIGINT", ask: "SIGINT", want: interruptAsksNomad},
+		{restart: "SIGUSR1", refusal: `RESTART_KILL_SIGNAL is "SIGUSR1", but can only be SIGINT`},
+		{ask: "SIGTERM", refusal: `ASK_NOMAD_KILL_SIGNAL is "SIGTERM", but can only be SIGINT`},
+	} {
+		env := map[string]string{restartVariable: tt.restart, askNomadVariable: tt.ask}
+		got, err := interruptOf(func(name string) string { return env[name] })
+		if tt.refusal != "" {
+			assert.EqualError(t, err, tt.refusal)
+			continue
+		}
+		assert.NoError(t, err)
+		assert.Equal(t, tt.want, got, "%v", env)
+	}
 }

@@ -68,6 +68,7 @@ func TestFilesAndPrograms(t *testing.T) {
 		"internal/report/status/socket.go",
 		"internal/system/command/command.go",
 		"internal/system/daemon/holders.go",
+		"internal/system/nomad/task.go",
 		"lease/consul/tls.go",
 		"lease/consul/token.go",
 		"netif/router.go",

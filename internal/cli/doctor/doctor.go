@@ -61,7 +61,7 @@ var checks = []check{
 	{"outage", ofKeys(outage), ""},
 	{"failover", ofKeys(failover), ""},
 	{"pools", ofKeys(pools), ""},
-	{"nomad", nomad, ""},
+	{"nomad", nomadAddresses, ""},
 }
 
 // Status is the result of a check.

@@ -17,10 +17,10 @@ type NomadAddr struct {
 	Device, Network string
 }
 
-// nomad finds floating addresses that Nomad gives, or would give, to allocations. A client reads the addresses of
+// nomadAddresses finds floating addresses that Nomad gives, or would give, to allocations. A client reads the addresses of
 // its interface at its start, and a port gets the first on which it is free. Linux lists IPv4 before IPv6, IPv4
 // addresses from the oldest and IPv6 addresses from the newest. No setting excludes one from the default network.
-func nomad(f *Facts) []Finding {
+func nomadAddresses(f *Facts) []Finding {
 	switch {
 	case f.NomadErr != nil:
 		return skipped("%v; set NOMAD_ADDR, NOMAD_TOKEN and NOMAD_CACERT as for the nomad command", f.NomadErr)

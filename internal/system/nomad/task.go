@@ -1,0 +1,134 @@
+package nomad
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/internal/lib/textfile"
+)
+
+const (
+	// askTimeout keeps the delay of a handover below half a second.
+	askTimeout = 450 * time.Millisecond
+	// checkTimeout limits the trial at the start, for which nothing waits.
+	checkTimeout = 3 * time.Second
+	// maxIdentity bounds the file of the workload identity, in bytes. It takes about a kilobyte.
+	maxIdentity = 64 << 10
+)
+
+// allocation is what Nomad's servers want of an allocation.
+type allocation struct {
+	DesiredStatus     string
+	DesiredTransition struct{ Migrate bool } // by a drain, or by `nomad alloc stop`
+	NextAllocation    string                 // that of a system job is on the same host
+}
+
+// restarts reports whether a task that gets its kill signal is followed by another one.
+func (a allocation) restarts() bool {
+	return !a.DesiredTransition.Migrate && (a.DesiredStatus == "run" || a.NextAllocation != "")
+}
+
+// Restarts asks Nomad whether it starts this process's task again, in this allocation or in the next one. Nomad has the
+// same signal for an update, a restart and a stop. Restarts returns within half a second.
+func Restarts(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	a, err := askTaskAPI(ctx)
+	if err != nil {
+		a, err = askHTTP(ctx)
+	}
+	return err == nil && a.restarts(), err
+}
+
+// Check tries both ways of [Restarts], and logs what is missing before it matters.
+func Check(ctx context.Context, log hclog.Logger) {
+	trial, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	_, byTaskAPI := askTaskAPI(trial)
+	_, byHTTP := askHTTP(trial)
+	switch {
+	case byHTTP == nil, ctx.Err() != nil:
+	case byTaskAPI == nil: // older servers refuse the identity of an allocation that they are stopping
+		log.Info("only Nomad's Task API answers, which is enough from Nomad 1.6.4 on", "older_nomad_needs", missing(byHTTP), "error", byHTTP)
+	default:
+		needs := missing(byHTTP)
+		if denied(byTaskAPI) {
+			needs = "a policy with read-job for this job, or " + needs
+		}
+		log.Warn("cannot ask Nomad, so an update or a restart of the job will move the addresses", "needs", needs, "task_api", byTaskAPI, "error", byHTTP)
+	}
+}
+
+// missing names what would cure an error of askHTTP.
+func missing(err error) string {
+	status, _ := errors.AsType[statusError](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	switch {
+	case denied(err):
+		return "NOMAD_ADDR and a NOMAD_TOKEN with read-job"
+	case errors.Is(err, context.DeadlineExceeded), status.code >= http.StatusInternalServerError:
+		return "an answer of Nomad's servers"
+	case NobodyListens(err):
+		return "the address of a Nomad agent in NOMAD_ADDR"
+	case untrusted:
+		return "Nomad's CA in NOMAD_CACERT, and an address of its certificate in NOMAD_ADDR"
+	}
+	// A TLS server refuses plain HTTP, or a client without a certificate, in too many ways to tell them apart.
+	return "NOMAD_ADDR, and with TLS https:// there, NOMAD_CACERT, NOMAD_CLIENT_CERT and NOMAD_CLIENT_KEY"
+}
+
+// denied reports whether a token may not read the allocation. Nomad then pretends that there is none, with status 500.
+func denied(err error) bool {
+	status, _ := errors.AsType[statusError](err)
+	return status.code == http.StatusForbidden || strings.Contains(status.text, "Unknown allocation")
+}
+
+// askTaskAPI asks at the socket that Nomad gives each task. It needs no certificates, but the task's identity.
+func askTaskAPI(ctx context.Context) (allocation, error) {
+	secrets := os.Getenv("NOMAD_SECRETS_DIR")
+	if secrets == "" {
+		return allocation{}, errors.New("NOMAD_SECRETS_DIR is not set")
+	}
+	identity, err := textfile.Read(filepath.Join(secrets, "nomad_token"), maxIdentity)
+	if err != nil {
+		return allocation{}, fmt.Errorf("the task needs identity { file = true }: %w", err)
+	}
+	socket := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(secrets, "api.sock"))
+	}}
+	return API{Address: "http://localhost", token: strings.TrimSpace(string(identity)), transport: socket}.ownAllocation(ctx)
+}
+
+// askHTTP asks the first agent that listens.
+func askHTTP(ctx context.Context) (a allocation, err error) {
+	host, _ := netip.ParseAddr(os.Getenv("NOMAD_IP_http")) // the shipped jobs have such a port
+	apis, err := Find([]netip.Addr{host})
+	for _, api := range apis {
+		a, err = api.ownAllocation(ctx)
+		if !NobodyListens(err) {
+			break
+		}
+	}
+	return a, err
+}
+
+func (a API) ownAllocation(ctx context.Context) (own allocation, err error) {
+	id := os.Getenv("NOMAD_ALLOC_ID")
+	if id == "" {
+		return own, errors.New("NOMAD_ALLOC_ID is not set")
+	}
+	err = a.Get(ctx, "/v1/allocation/"+url.PathEscape(id), &own)
+	return own, err
+}

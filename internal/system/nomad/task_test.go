@@ -1,0 +1,117 @@
+package nomad
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The tests in integration/platform ask a real Nomad.
+
+// answers returns an agent that shows the allocation to a token.
+func answers(token, allocation string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/allocation/a1" || r.Header.Get("X-Nomad-Token") != token {
+			http.Error(w, `rpc error: Unknown allocation "a1"`, http.StatusInternalServerError)
+			return
+		}
+		_, _ = io.WriteString(w, allocation)
+	}
+}
+
+func fails(status int) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }
+}
+
+// asTask gives the test the environment of a task, with agents at its socket and at NOMAD_ADDR.
+func asTask(t *testing.T, taskAPI http.Handler, agent *httptest.Server) {
+	t.Helper()
+	t.Chdir(t.TempDir()) // the path of a socket must be short
+	require.NoError(t, os.WriteFile("nomad_token", []byte("identity"), 0o600))
+	l, err := net.Listen("unix", "api.sock")
+	require.NoError(t, err)
+	socket := &httptest.Server{Listener: l, Config: &http.Server{Handler: taskAPI}}
+	socket.Start()
+	t.Cleanup(socket.Close)
+	t.Cleanup(agent.Close)
+	for name, value := range map[string]string{"ALLOC_ID": "a1", "SECRETS_DIR": ".", "ADDR": agent.URL, "TOKEN": "token", "SKIP_VERIFY": ""} {
+		t.Setenv("NOMAD_"+name, value)
+	}
+}
+
+func TestWhatIsARestart(t *testing.T) {
+	for name, tt := range map[string]struct {
+		allocation string
+		restarts   bool
+	}{
+		"restart":              {`{"DesiredStatus":"run","DesiredTransition":{"Migrate":null}}`, true},
+		"update":               {`{"DesiredStatus":"stop","NextAllocation":"a2"}`, true},
+		"job stop":             {`{"DesiredStatus":"stop"}`, false},
+		"preemption":           {`{"DesiredStatus":"evict"}`, false},
+		"drain":                {`{"DesiredStatus":"stop","DesiredTransition":{"Migrate":true}}`, false},
+		"alloc stop, and eval": {`{"DesiredStatus":"stop","DesiredTransition":{"Migrate":true},"NextAllocation":"a2"}`, false},
+		"no allocation":        {`{}`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			asTask(t, answers("identity", tt.allocation), httptest.NewServer(answers("token", tt.allocation)))
+			for _, ask := range []func(context.Context) (allocation, error){askTaskAPI, askHTTP} {
+				a, err := ask(t.Context())
+				require.NoError(t, err)
+				assert.Equal(t, tt.restarts, a.restarts())
+			}
+		})
+	}
+}
+
+func TestNoAnswerIsNoRestart(t *testing.T) {
+	hangs := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	asTask(t, hangs, httptest.NewServer(hangs))
+	restarts, err := Restarts(t.Context())
+	assert.ErrorIs(t, err, context.DeadlineExceeded)
+	assert.False(t, restarts)
+}
+
+func TestCheckSaysWhatIsMissing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		taskAPI, agent http.Handler
+		start          func(http.Handler) *httptest.Server
+		logs           string
+	}{
+		"nothing":       {fails(403), answers("token", "{}"), httptest.NewServer, `^$`},
+		"only a token":  {answers("identity", "{}"), fails(403), httptest.NewServer, `INFO.*1\.6\.4.*NOMAD_TOKEN with read-job`},
+		"a permission":  {answers("other", ""), answers("other", ""), httptest.NewServer, `WARN.*a policy with read-job for this job, or NOMAD_ADDR and a NOMAD_TOKEN`},
+		"a server":      {fails(500), fails(500), httptest.NewServer, `WARN.*needs="an answer of Nomad's servers"`},
+		"https":         {fails(500), fails(400), httptest.NewServer, `WARN.*with TLS https://`},
+		"a certificate": {fails(500), answers("token", "{}"), httptest.NewTLSServer, `WARN.*Nomad's CA in NOMAD_CACERT`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			asTask(t, tt.taskAPI, tt.start(tt.agent))
+			var log strings.Builder
+			Check(t.Context(), hclog.New(&hclog.LoggerOptions{Output: &log}))
+			assert.Regexp(t, tt.logs, log.String())
+		})
+	}
+}
+
+func TestOnlyANamedAddressGetsTheToken(t *testing.T) {
+	t.Setenv("NOMAD_ADDR", "")
+	t.Setenv("NOMAD_TOKEN", "token")
+	apis, err := Find([]netip.Addr{{}, netip.MustParseAddr("fe80::1"), netip.MustParseAddr("fd77::11")})
+	require.NoError(t, err)
+	var addresses []string
+	for _, api := range apis {
+		addresses = append(addresses, api.Address)
+		assert.Empty(t, api.token)
+	}
+	assert.Equal(t, []string{"http://127.0.0.1:4646", "http://[fd77::11]:4646"}, addresses)
+}
