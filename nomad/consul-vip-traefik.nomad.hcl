@@ -1,7 +1,8 @@
 # Runs Traefik and consul-vip on every client of the cluster. A floating address is only where
 # Traefik is healthy:
 #
-#   nomad job run -var 'vips=["10.77.0.100"]' consul-vip-traefik.nomad.hcl
+#   echo 'vips = ["10.77.0.100"]' > vip.vars.hcl
+#   nomad job run -var-file=vip.vars.hcl consul-vip-traefik.nomad.hcl
 #
 # The two are groups of their own: an update or a restart of one does not touch the other. If
 # Traefik has a job already, leave the group "traefik" out, and copy the service and
@@ -37,24 +38,57 @@ variable "vips" {
   type        = list(string)
   description = "The floating addresses. A prefix length may follow, /32 is the default. Without any, and without a pool, 10.77.0.100."
   default     = []
+
+  # Nomad refuses a typing error, which would end every agent. A value with "{" is a template.
+  validation {
+    error_message = "Each entry of vips must be one host address, such as 10.77.0.100, 10.77.0.100/24 or fd77::100."
+    condition = !contains([for v in [for v in var.vips : trimspace(v) if v == replace(v, "{", "")] : (
+      can(cidrhost(regex_replace(v, "^([^/]*)(/255(\\.(0|128|192|224|24[08]|25[245])){3})?$", "$1/32"), 0)) &&
+      v == regex_replace(v, "^(0|127|22[4-9]|23\\d)\\.|/[0-7]$|(^|[./])0\\d+([./]|$)|\\.(0|255)/24$", "")
+    )], false)
+  }
+
+  validation {
+    error_message = "An address stands twice in vips."
+    condition     = length(keys({ for v in var.vips : regex_replace(trimspace(v), "/[0-9.]+$", "") => v... })) == length(var.vips)
+  }
 }
 
 variable "pool" {
   type        = list(string)
   description = "The addresses, ranges and CIDR blocks that services may ask for by a tag."
   default     = []
+
+  validation {
+    error_message = "Each entry of pool must be an address, a rising range such as 10.77.0.110-10.77.0.150, or a block such as 10.77.0.128/28."
+    condition = !contains([for v in [for v in var.pool : trimspace(v) if v == replace(v, "{", "")] : try(
+      cidrhost(v, 0) == cidrhost(regex_replace(v, "/.*", v == replace(v, ":", "") ? "/32" : "/128"), 0),
+      can([for end in split("-", v) : cidrhost("${trimspace(end)}/32", 0)]) && length(split("-", v)) <= 2 &&
+      try(format("%03d%03d%03d%03d", split(".", trimspace(split("-", v)[0]))...) <= format("%03d%03d%03d%03d", split(".", trimspace(split("-", v)[1]))...), true),
+    )], false)
+  }
 }
 
 variable "on_outage" {
   type        = string
   description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
   default     = "release"
+
+  validation {
+    error_message = "The value of on_outage must be release, keep or failover."
+    condition     = contains(["release", "keep", "failover"], var.on_outage) || var.on_outage != replace(var.on_outage, "{", "")
+  }
 }
 
 variable "when_none_fit" {
   type        = string
   description = "If Traefik is healthy nowhere: keep the address where it is, or release it."
   default     = "keep"
+
+  validation {
+    error_message = "The value of when_none_fit must be keep or release."
+    condition     = contains(["keep", "release"], var.when_none_fit) || var.when_none_fit != replace(var.when_none_fit, "{", "")
+  }
 }
 
 variable "traefik" {
@@ -90,6 +124,11 @@ variable "log_level" {
   type        = string
   description = "trace, debug, info, warn or error."
   default     = "info"
+
+  validation {
+    error_message = "The value of log_level must be trace, debug, info, warn or error."
+    condition     = contains(["trace", "debug", "info", "warn", "error"], var.log_level) || var.log_level != replace(var.log_level, "{", "")
+  }
 }
 
 job "consul-vip" {
@@ -109,6 +148,9 @@ job "consul-vip" {
     min_healthy_time = "5s"
     stagger          = "30s"
     auto_revert      = true
+
+    # With a deadline, Nomad 1.11 and later would revert a good update while a client is disconnected.
+    progress_deadline = "0s"
   }
 
   group "traefik" {
@@ -174,6 +216,9 @@ job "consul-vip" {
     # at once. Before Nomad 1.8, replace the line with: max_client_disconnect = "1h"
     disconnect { lost_after = "1h" }
 
+    # The next allocation gets the agent's saved state, for an update while Consul is down.
+    ephemeral_disk { sticky = true }
+
     # A port of the host for metrics, health and the status page. Consul's catalog tells
     # Prometheus where it is.
     network {
@@ -192,6 +237,13 @@ job "consul-vip" {
 
     task "consul-vip" {
       driver = "raw_exec"
+
+      # Nomad has one signal for an update, a restart and a stop. The agent asks Nomad which it is,
+      # and leaves its addresses bound if another task follows. With Nomad's ACLs, the task's
+      # identity needs a policy with read-job.
+      kill_signal = "SIGINT"
+      env         = { ASK_NOMAD_KILL_SIGNAL = "SIGINT" }
+      identity { file = true }
 
       # The agent transfers its addresses and exits within 4 seconds, and needs longer for hundreds.
       # Above 2000 addresses, raise max_kill_timeout of the clients, which is 30s by default.
@@ -214,7 +266,7 @@ job "consul-vip" {
           log_level = "${var.log_level}"
           log_json  = true
 
-          # For a start without Consul. The directory outlives the task, but not the allocation.
+          # For a start without Consul.
           data_dir = "{{ env "NOMAD_ALLOC_DIR" }}/data"
 
           consul {

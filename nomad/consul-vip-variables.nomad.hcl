@@ -11,12 +11,26 @@
 # needs a permission. The token needs the rules of acl-policy.hcl, which is among
 # consul-vip's examples. If Consul has no ACLs, leave the token out.
 #
+# Add this to the configuration of each client. Otherwise Nomad 1.9.7 and later end all agents for
+# good when Nomad's servers have been down for five minutes.
+#
+#   client {
+#     template {
+#       nomad_retry { attempts = 0 }
+#     }
+#   }
+#
 # This job uses the driver raw_exec. With Docker the blocks "template" are the same.
 
 variable "on_outage" {
   type        = string
   description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
   default     = "release"
+
+  validation {
+    error_message = "The value of on_outage must be release, keep or failover."
+    condition     = contains(["release", "keep", "failover"], var.on_outage) || var.on_outage != replace(var.on_outage, "{", "")
+  }
 }
 
 variable "binary" {
@@ -35,6 +49,11 @@ variable "log_level" {
   type        = string
   description = "trace, debug, info, warn or error."
   default     = "info"
+
+  validation {
+    error_message = "The value of log_level must be trace, debug, info, warn or error."
+    condition     = contains(["trace", "debug", "info", "warn", "error"], var.log_level) || var.log_level != replace(var.log_level, "{", "")
+  }
 }
 
 job "consul-vip" {
@@ -54,12 +73,18 @@ job "consul-vip" {
     min_healthy_time = "5s"
     stagger          = "15s"
     auto_revert      = true
+
+    # With a deadline, Nomad 1.11 and later would revert a good update while a client is disconnected.
+    progress_deadline = "0s"
   }
 
   group "consul-vip" {
     # Do not replace the agent when its client has missed heartbeats: that can happen to all clients
     # at once. Before Nomad 1.8, replace the line with: max_client_disconnect = "1h"
     disconnect { lost_after = "1h" }
+
+    # The next allocation gets the agent's saved state, for an update while Consul is down.
+    ephemeral_disk { sticky = true }
 
     # A port of the host for metrics, health and the status page. Consul's catalog tells
     # Prometheus where it is.
@@ -79,6 +104,13 @@ job "consul-vip" {
 
     task "consul-vip" {
       driver = "raw_exec"
+
+      # Nomad has one signal for an update, a restart and a stop. The agent asks Nomad which it is,
+      # and leaves its addresses bound if another task follows. With Nomad's ACLs, the task's
+      # identity needs a policy with read-job.
+      kill_signal = "SIGINT"
+      env         = { ASK_NOMAD_KILL_SIGNAL = "SIGINT" }
+      identity { file = true }
 
       # The agent transfers its addresses and exits within 4 seconds. Add a second for each 100
       # addresses. Above 30s, raise max_kill_timeout of the clients too.
@@ -103,7 +135,7 @@ job "consul-vip" {
           log_level = "${var.log_level}"
           log_json  = true
 
-          # For a start without Consul. The directory outlives the task, but not the allocation.
+          # For a start without Consul.
           data_dir = "{{ env "NOMAD_ALLOC_DIR" }}/data"
 
           consul {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -75,7 +76,7 @@ func TestJobs(t *testing.T) {
 			require.GreaterOrEqual(t, duration(t, j, task, "kill_timeout"), 5*time.Second)
 			require.GreaterOrEqual(t, get[int](t, j, block(t, task, "resources"), "memory"), 41, "for two addresses")
 			args := get[[]string](t, j, block(t, task, "config"), "args")
-			require.Equal(t, []string{"agent", "-config=local/consul-vip.hcl"}, args)
+			require.Equal(t, []string{"agent", "-config=local/consul-vip.hcl"}, args[:2])
 
 			require.Equal(t, "signal", get[string](t, j, j.template(t), "change_mode"))
 			require.Equal(t, "SIGHUP", get[string](t, j, j.template(t), "change_signal"))
@@ -107,6 +108,49 @@ func TestJobsCheckReadiness(t *testing.T) {
 		require.Empty(t, check.Blocks, "%s: no check_restart", file)
 		labelled(t, block(t, j.group(t), "network"), "port", "http")
 		require.Len(t, j.configure(t, nil).HTTP, 1, file)
+	}
+}
+
+// An update must move nothing, also without Consul, and a disconnected client must not get it reverted.
+func TestJobsLetTheAgentAskNomad(t *testing.T) {
+	for file := range drivers {
+		j := load(t, file)
+		task := j.task(t)
+		require.Equal(t, "SIGINT", get[string](t, j, task, "kill_signal"), file)
+		require.Equal(t, map[string]string{"ASK_NOMAD_KILL_SIGNAL": "SIGINT"}, get[map[string]string](t, j, task, "env"), file)
+		require.True(t, get[bool](t, j, blocks(task, "identity")[0].Body, "file"), file)
+		require.True(t, get[bool](t, j, block(t, j.group(t), "ephemeral_disk"), "sticky"), file)
+		require.Zero(t, duration(t, j, block(t, j.job(t), "update"), "progress_deadline"), file)
+	}
+}
+
+// A real Nomad tries the validations of one job, in integration/platform. All others must have the same.
+func TestValidationsAreAlike(t *testing.T) {
+	validations := func(file, name string) []string {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		variable := regexp.MustCompile(`(?ms)^variable "` + name + `" .*?^}`).Find(text)
+		return regexp.MustCompile(`(?ms)^  validation .*?^  }`).FindAllString(string(variable), -1)
+	}
+	for _, name := range []string{"vips", "pool", "on_outage", "log_level"} {
+		want := validations("consul-vip-raw-exec.nomad.hcl", name)
+		require.NotEmpty(t, want, name)
+		require.Equal(t, want, validations("../packaging/pack/templates/consul-vip.nomad.tpl", name), "the pack")
+		for file := range drivers {
+			if file != "consul-vip-variables.nomad.hcl" || (name != "vips" && name != "pool") {
+				require.Equal(t, want, validations(file, name), file)
+			}
+		}
+	}
+}
+
+// With config, the job must add no address, and set no key that config may have too.
+func TestOwnConfig(t *testing.T) {
+	for _, file := range []string{"consul-vip.nomad.hcl", "consul-vip-raw-exec.nomad.hcl"} {
+		j := load(t, file)
+		j.set("vips", cty.ListValEmpty(cty.String))
+		j.set("config", cty.StringVal(`vip "10.77.0.1" {}`))
+		require.Equal(t, `http { address = env("NOMAD_ADDR_http") }`, strings.Join(strings.Fields(get[string](t, j, j.template(t), "data")), " "), file)
 	}
 }
 
@@ -208,7 +252,7 @@ func TestTokenFile(t *testing.T) {
 		require.Equal(t, "/secrets/consul_token", cfg.Consul.TokenFile, file)
 	}
 	identity := load(t, "consul-vip-identity.nomad.hcl")
-	require.Equal(t, "consul_default", get[string](t, identity, block(t, identity.task(t), "identity"), "name"))
+	require.Equal(t, "consul_default", get[string](t, identity, blocks(identity.task(t), "identity")[1].Body, "name"))
 }
 
 // jobFile is a parsed job file and the scope in which Nomad evaluates it.
@@ -242,7 +286,10 @@ func load(t *testing.T, path string) *jobFile {
 			"var":            cty.ObjectVal(vars),
 			"NOMAD_TASK_DIR": cty.StringVal("local"),
 		},
-		Functions: map[string]function.Function{"ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "length": stdlib.LengthFunc, "jsonencode": stdlib.JSONEncodeFunc},
+		Functions: map[string]function.Function{
+			"ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "length": stdlib.LengthFunc, "jsonencode": stdlib.JSONEncodeFunc,
+			"merge": stdlib.MergeFunc, "split": stdlib.SplitFunc,
+		},
 	}}
 }
 
@@ -251,6 +298,20 @@ func (j *jobFile) set(name string, value cty.Value) {
 	vars := j.eval.Variables["var"].AsValueMap()
 	vars[name] = value
 	j.eval.Variables["var"] = cty.ObjectVal(vars)
+}
+
+// evaluateLocals gives the locals the values that follow from the variables.
+func (j *jobFile) evaluateLocals(t *testing.T) {
+	t.Helper()
+	locals := map[string]cty.Value{}
+	for _, b := range blocks(j.body, "locals") {
+		for name, attr := range b.Body.Attributes {
+			value, diags := attr.Expr.Value(j.eval)
+			require.False(t, diags.HasErrors(), "%v", diags)
+			locals[name] = value
+		}
+	}
+	j.eval.Variables["local"] = cty.ObjectVal(locals)
 }
 
 func (j *jobFile) job(t *testing.T) *hclsyntax.Body { return block(t, j.body, "job") }
@@ -353,6 +414,7 @@ func only(t *testing.T, body *hclsyntax.Body, kind string, wanted func(*hclsynta
 func get[T any](t *testing.T, j *jobFile, body *hclsyntax.Body, name string) T {
 	t.Helper()
 	require.Contains(t, body.Attributes, name)
+	j.evaluateLocals(t)
 	var v T
 	diags := gohcl.DecodeExpression(body.Attributes[name].Expr, j.eval, &v)
 	require.False(t, diags.HasErrors(), "%v", diags)

@@ -45,7 +45,7 @@ func openPage(t *testing.T, name string) *manualPage {
 	t.Helper()
 	p := &manualPage{t, codeBlocks(t, name)}
 	t.Cleanup(func() {
-		if !t.Failed() {
+		if !t.Failed() && !t.Skipped() {
 			require.Empty(t, p.blocks, "blocks of %s that were not used", name)
 		}
 	})

@@ -36,20 +36,23 @@ func TestNomadDocker(t *testing.T) {
 			return err
 		})
 	})
+	tries(s.Scene, "the job is updated", func() {
+		s.tasks().stays(s.ready(), func() { s.rollsOut("-var=log_level=debug", `-var=config=vip "10.77.2.7" {}`) })
+	})
 	s.each("its allocation is stopped", s.allocStop)
 	s.each("exit 4", s.sessionDestroyed)
-	s.each("killed", s.killed)
+	tries(s.Scene, "killed", s.killed)
 }
 
 // capabilityNotAllowed has the job ask for one capability more than the clients allow, as they do
-// without allow_caps. The tutorial quotes what Nomad says then.
+// without allow_caps. The guide quotes what Nomad says then.
 func (s *jobScene) capabilityNotAllowed(t *testing.T) {
 	const says = "driver does not allow the following capabilities: "
 	text, err := os.ReadFile(s.file)
 	require.NoError(t, err)
-	tutorial, err := os.ReadFile(filepath.Join(shippedJobs(t), "..", "docs", "tutorials", "nomad.md"))
+	guide, err := os.ReadFile(filepath.Join(shippedJobs(t), "..", "docs", nomadGuide))
 	require.NoError(t, err)
-	require.Contains(t, string(tutorial), says+"net_admin, net_raw")
+	require.Contains(t, string(guide), says+"net_admin, net_raw")
 
 	changed := filepath.Join(t.TempDir(), "job.nomad.hcl")
 	capabilities := regexp.MustCompile(`cap_add\s*= \[`)

@@ -33,16 +33,23 @@ func TestMissedHeartbeats(t *testing.T) {
 	s.each("the job is updated", s.update)
 }
 
-// runsOwnJob submits the job for raw_exec in a lab and a Nomad cluster of the test's own.
+// runsOwnJob submits the job of ownJob.
 func runsOwnJob(t *testing.T) *jobScene {
 	t.Helper()
+	s := ownJob(t, lab.ClusterConfig{})
+	s.submit("-detach")
+	return s
+}
+
+// ownJob prepares the job for raw_exec in a lab and a Nomad cluster of the test's own.
+func ownJob(t *testing.T, c lab.ClusterConfig) *jobScene {
+	t.Helper()
 	scene.NeedsNomad(t)
-	w := scene.OwnLab(t, lab.ClusterConfig{})
-	file := filepath.Join(jobFiles(t), "consul-vip-raw-exec.nomad.hcl")
+	w := scene.OwnLab(t, c)
+	file := filepath.Join(jobFiles(t), rawExecJob)
 	nomad := ownNomad(t, lab.NomadConfig{}, w.Servers...)
 	s := withJob(scene.NewIn(t, w), nomad, file)
 	s.vars = append(s.vars, fmt.Sprintf("-var=vips=[%q]", s.VIP))
-	s.submit("-detach")
 	return s
 }
 

@@ -27,6 +27,8 @@ const (
 	agents = "consul-vip"
 )
 
+const rawExecJob = "consul-vip-raw-exec.nomad.hcl"
+
 // sharedNomad is a Nomad cluster on the hosts of the shared lab. Docker runs there.
 var sharedNomad = sync.OnceValues(func() (*lab.NomadCluster, error) {
 	w, err := scene.StartShared(lab.ServersOnHosts)
@@ -52,6 +54,8 @@ type jobScene struct {
 	nomad *lab.NomadCluster
 	file  string
 	vars  []string // for every run of the job
+
+	revision int // makes each rollsOut a new version
 }
 
 // newJobScene prepares a scene with these addresses; no job runs yet.

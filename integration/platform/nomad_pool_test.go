@@ -48,7 +48,8 @@ func TestNomadPoolTutorial(t *testing.T) {
 		s.Await(traefikScene{s.jobScene}.portFree(h, 80))
 	}
 
-	s.next("nomad job run -var 'pool=")
+	s.next("echo 'pool")
+	s.next("nomad job run -var-file")
 	s.Holds(s.Addresses.Unbound())
 	s.next("nomad job run traefik")
 	s.steady(2)

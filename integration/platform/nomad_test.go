@@ -41,7 +41,7 @@ func TestJobFiles(t *testing.T) {
 }
 
 func TestNomad(t *testing.T) {
-	s := newJobScene(t, "consul-vip-raw-exec.nomad.hcl", netip.MustParseAddr("10.77.2.1"))
+	s := newJobScene(t, rawExecJob, netip.MustParseAddr("10.77.2.1"))
 	s.vars = append(s.vars, fmt.Sprintf("-var=vips=[%q]", s.VIP))
 	s.prefer(s.Servers[2])
 	s.submit()
@@ -52,7 +52,7 @@ func TestNomad(t *testing.T) {
 	s.each("the job is updated", s.update)
 	s.each("exit 4", s.sessionDestroyed)
 	s.each("exit 5", s.foreignClaim)
-	s.each("killed", s.killed)
+	tries(s.Scene, "killed", s.killed)
 	s.each("its node is drained", s.nodeDrain)
 }
 
@@ -201,20 +201,12 @@ func (s *jobScene) foreignClaim(*testing.T) {
 	s.restarted(owner, before, 5)
 }
 
-// killed kills the owner's task. Nomad starts it again, and it adopts the address.
-func (s *jobScene) killed(whole *testing.T) {
-	defer func() { s.T.T = whole }()
-	scene.Tries(whole, func(t *testing.T) {
-		s.T.T = t
-		s.killedOnce()
-	})
-}
-
 // restartWithin is how soon after a kill a new task must start to have half a second before the old one's check can
 // expire. On a busy machine, Docker alone can take that long.
 const restartWithin = 3 * time.Second
 
-func (s *jobScene) killedOnce() {
+// killed kills the owner's task. Nomad starts it again, and it adopts the address.
+func (s *jobScene) killed() {
 	owner := s.ready()
 	before, session := s.allocation(owner), s.Store.Session()
 	events := s.Addresses.Monitor(owner)

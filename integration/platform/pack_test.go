@@ -3,6 +3,7 @@ package platform
 // The Nomad Pack in packaging/pack must give the same job as nomad/consul-vip.nomad.hcl.
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -10,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"text/template"
@@ -25,7 +25,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// values are variables of the pack or of a job file: strings, lists and booleans.
+// values are variables of the pack or of a job file: strings, lists, maps and booleans.
 type values map[string]any
 
 // TestPack has Nomad parse the job of the pack and the job file, with the same variables.
@@ -41,7 +41,8 @@ func TestPack(t *testing.T) {
 		"variables of both": {set: values{"image": "consul-vip:2", "vips": []any{"10.77.0.1", "fd77::1/64"}, "prefix": "edge", "log_level": "debug"}},
 		"failover":          {set: values{"image": "consul-vip:1", "vips": []any{"10.77.0.1"}, "pool": []any{"10.77.0.100"}, "on_outage": "failover"}},
 		"a pool":            {set: values{"image": "consul-vip:1", "pool": []any{"10.77.0.100-10.77.0.150", "fd77::100/120"}}},
-		"many addresses":    {set: values{"image": "consul-vip:1", "vips": slices.Repeat([]any{"10.77.0.1"}, 100)}},
+		"config and env":    {set: values{"image": "consul-vip:1", "config": ownConfig, "env": values{"CONSUL_HTTP_TOKEN": `a"b\`, "X": "<&>"}}},
+		"many addresses":    {set: values{"image": "consul-vip:1", "vips": scene.Addrs(1, 1, 100)}},
 		"variables of the pack": {
 			set: values{"image": "consul-vip:1", "interface": "eth1", "job_name": "edge", "datacenters": []any{"dc1", "dc2"}, "node_pool": "metal"},
 			edits: []string{
@@ -72,7 +73,7 @@ func TestPackDisconnect(t *testing.T) {
 func TestPackVariables(t *testing.T) {
 	t.Parallel()
 	scene.HasNomad(t)
-	variables := regexp.MustCompile(`(?ms)^variable .*?^}$`).FindAllString(scene.ReadFile(t, jobFiles(t), "consul-vip.nomad.hcl"), -1)
+	variables := regexp.MustCompile(`(?ms)^variable .*?^}?$`).FindAllString(scene.ReadFile(t, jobFiles(t), "consul-vip.nomad.hcl"), -1)
 	require.NotEmpty(t, variables)
 	for _, variable := range variables {
 		require.Contains(t, scene.ReadFile(t, packDir(t), "variables.hcl"), variable)
@@ -99,6 +100,7 @@ func renderPack(t *testing.T, set values) string {
 			}
 			return value, nil
 		},
+		"b64enc": func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) },
 		"toJson": func(v any) (string, error) {
 			text, err := json.Marshal(v)
 			return string(text), err
@@ -136,6 +138,14 @@ func packDefaults(t *testing.T) values {
 // are ignored.
 func parseJob(t *testing.T, file string, set values) string {
 	t.Helper()
+	job, err := tryJob(t, file, set)
+	require.NoError(t, err)
+	return job
+}
+
+// tryJob is parseJob for a job that Nomad may refuse.
+func tryJob(t *testing.T, file string, set values) (string, error) {
+	t.Helper()
 	nomad, err := lab.Nomad.Find()
 	require.NoError(t, err)
 	args := []string{"job", "run", "-output", "-hcl2-strict=false"}
@@ -154,6 +164,8 @@ func parseJob(t *testing.T, file string, set values) string {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	job, err := cmd.Output()
-	require.NoError(t, err, "%s", &stderr)
-	return string(job)
+	if err != nil {
+		return "", fmt.Errorf("%w: %s", err, &stderr)
+	}
+	return string(job), nil
 }

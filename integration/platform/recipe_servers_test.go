@@ -1,16 +1,14 @@
 package platform
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// The Nomad cluster that the hosts have before the recipe.
-const (
-	nomadServers = `
+// nomadServers is the cluster that the hosts have before the recipe.
+const nomadServers = `
 server {
   enabled          = true
   bootstrap_expect = 3
@@ -23,8 +21,6 @@ acl {
   enabled = true
 }
 `
-	nomadUnit = "[Service]\nExecStart=/usr/bin/nomad agent -config=/etc/nomad.d -node=%s\nKillMode=process\n"
-)
 
 // TestRecipeServers follows docs/recipes/servers.md. The first host that dies is Consul's leader.
 func TestRecipeServers(t *testing.T) {
@@ -34,16 +30,15 @@ func TestRecipeServers(t *testing.T) {
 	first := r.systems[0]
 	api := visitor{r.Client, "http://10.77.0.100:4646/v1/status/leader?stale"} // which needs no quorum
 	for _, b := range r.systems {
-		write(b, "/etc/nomad.d/cluster.hcl", lab.NomadSettings("/var/lib/nomad", "enabled = true")+nomadServers)
-		write(b, "/etc/systemd/system/nomad.service", fmt.Sprintf(nomadUnit, b.Host.Name))
+		r.installsNomad(b, "", nomadServers)
 	}
 
 	r.createsTokens()
 	r.writes("/etc/nomad.d/consul-vip.hcl")
 	r.runs("systemctl restart nomad", r.systems...)
 	r.logsInToNomad(first)
-	write(first, "consul-vip.nomad.hcl", adapted(t, r.page.file("consul-vip.nomad.hcl")))
-	r.runs("nomad job run", first)
+	write(first, "vip.vars.hcl", r.page.file("vip.vars.hcl"))
+	r.runs("echo 'namespace", first)
 	r.sees("consul-vip doctor", `10.77.0.100 +held .* h1:100 h2:100 h3:100`, r.systems...)
 	p := r.addsAlerts(r.bootInstalled(r.Observer), "servers")
 
@@ -61,13 +56,4 @@ func TestRecipeServers(t *testing.T) {
 	r.Faults.PowerOn(second.Host)
 	r.AwaitWithin(2*scene.Soon, r.OwnedBy(last.Host))
 	r.Await(p.says(`ALERTS{cluster=%q, alertname="ConsulVIPKeeping"}`, nil))
-}
-
-// logsInToNomad bootstraps Nomad's ACLs, gives the operator the token, and waits until all clients are ready.
-func (r *recipe) logsInToNomad(b *scene.System) {
-	r.T.Helper()
-	r.env = []string{"NOMAD_TOKEN=" + scene.ManagementToken}
-	bootstrap := `echo $NOMAD_TOKEN | nomad acl bootstrap - || nomad acl token self`
-	r.AwaitWithin(2*scene.Soon, r.prints(b, bootstrap, "management"))
-	r.AwaitWithin(2*scene.Soon, r.prints(b, "nomad node status", `(?s)( ready\n.*){3}`))
 }

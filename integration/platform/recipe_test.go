@@ -32,11 +32,19 @@ type recipe struct {
 // newRecipe starts a lab whose Consul agents have the page's first file, and boots its hosts.
 func newRecipe(t *testing.T, name string, c lab.ClusterConfig) *recipe {
 	t.Helper()
-	needsDebian(t)
-	r := &recipe{page: openPage(t, name)}
-	settings := r.page.file("/etc/consul.d/consul-vip.hcl")
-	c.Token, c.Gateway = scene.ManagementToken, true
+	page := openPage(t, name)
+	settings := page.file("/etc/consul.d/consul-vip.hcl")
+	c.Token = scene.ManagementToken
 	c.Settings = func(h *lab.Host) string { return withOwnAddress(settings, h) }
+	return bootRecipe(t, page, c)
+}
+
+// bootRecipe starts a lab with a gateway, and boots its hosts.
+func bootRecipe(t *testing.T, page *manualPage, c lab.ClusterConfig) *recipe {
+	t.Helper()
+	needsDebian(t)
+	r := &recipe{page: page}
+	c.Gateway = true
 	r.Scene = scene.NewWith(t, scene.OwnLab(t, c), scene.EveryAddress, netip.MustParseAddr("10.77.0.100"))
 	r.Name = "consul-vip"
 	for _, h := range r.Servers {
@@ -112,9 +120,16 @@ func (r *recipe) runs(begins string, on ...*scene.System) {
 	r.T.Helper()
 	commands := r.page.next(begins)
 	for _, b := range on {
-		out, err := r.shell(b, commands)
-		r.NoError(err, "on %s: %s", b.Host.Name, out)
+		r.does(b, commands)
 	}
+}
+
+// does runs commands that must succeed.
+func (r *recipe) does(b *scene.System, commands string) string {
+	r.T.Helper()
+	out, err := r.shell(b, commands)
+	r.NoError(err, "on %s: %s", b.Host.Name, out)
+	return out
 }
 
 // prints is met when commands succeed and their output matches an expression.

@@ -5,5 +5,5 @@ app {
 pack {
   name        = "consul_vip" # nomad-pack allows no hyphen
   description = "Runs consul-vip, which keeps floating IP addresses, on every client of the cluster."
-  version     = "1.0.0" # of the pack, not of consul-vip
+  version     = "1.1.0" # of the pack, not of consul-vip
 }

@@ -5,7 +5,7 @@ variable "image" {
 
 variable "vips" {
   type        = list(string)
-  description = "The floating addresses. A prefix length may follow, /32 is the default. Without any, and without a pool, 10.77.0.100."
+  description = "The floating addresses. A prefix length may follow, /32 is the default. Without vips, pool and config, 10.77.0.100."
   default     = []
 }
 
@@ -31,6 +31,18 @@ variable "log_level" {
   type        = string
   description = "trace, debug, info, warn or error."
   default     = "info"
+}
+
+variable "config" {
+  type        = string
+  description = "Your own configuration of consul-vip, in HCL. The agent reads it unchanged, beside vips and pool."
+  default     = ""
+}
+
+variable "env" {
+  type        = map(string)
+  description = "The agent's environment, for example the addresses, tokens and certificates for Consul and Nomad."
+  default     = {}
 }
 
 # The job file has no variables for these settings, because it can be edited.

@@ -1,0 +1,133 @@
+package platform
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+const nomadGuide = "guides/nomad.md"
+
+// secureNomad denies everything without a token, and speaks HTTPS with those only that show a certificate.
+const secureNomad = `
+acl {
+  enabled = true
+}
+tls {
+  http                = true
+  verify_https_client = true
+  ca_file             = "/etc/nomad-tls/ca.pem"
+  cert_file           = "/etc/nomad-tls/server.pem"
+  key_file            = "/etc/nomad-tls/server-key.pem"
+}
+`
+
+// TestNomadGuide follows the guide in a cluster whose Consul and Nomad have ACLs and TLS. It adds the lines for an older
+// Nomad only later, so that both ways to Nomad are used.
+func TestNomadGuide(t *testing.T) {
+	t.Parallel()
+	r := newSecureCluster(t)
+	first, tasks := r.systems[0], r.tasks()
+	r.runs("echo 'namespace", first)
+	variables := r.page.file("vip.vars.hcl")
+	secret := regexp.MustCompile(`Secret ID += (\S+)`).FindStringSubmatch(r.does(first, r.page.next("nomad acl token create")))
+	r.Len(secret, 2, "the token")
+	forOlder := strings.Replace(r.page.next("NOMAD_ADDR"), "SECRET_ID", secret[1], 1)
+	run := r.page.next("job=")
+	update := func(variables string) {
+		write(first, "vip.vars.hcl", variables)
+		r.does(first, run)
+	}
+
+	write(first, "vip.vars.hcl", strings.Replace(variables, "require", "requires", 1))
+	_, err := r.shell(first, run)
+	r.ErrorContains(err, "requires")
+	r.Contains(r.does(first, "nomad job status"), "No running jobs")
+
+	update(variables)
+	r.allContend()
+	r.sees("nomad alloc exec", `10.77.0.100 +held .* h1:100 h2:100 h3:100`, first)
+	r.sees("nomad service info", `(?s)(10\.77\.0\.1\d:\d+.*){3}`, first)
+	r.sees("nomad alloc logs", `only Nomad's Task API answers.*NOMAD_CACERT`, first)
+	restart := r.page.next("nomad job restart")
+	tries(r.Scene, "job restart", func() { tasks.stays(r.allContend(), func() { r.does(first, restart) }) })
+
+	if scene.Older(scene.VersionOf(t, lab.Nomad), "1.6.4") {
+		variables = strings.Replace(variables, "env = {\n", "env = {\n"+forOlder, 1)
+		tasks.handsOver(r.allContend(), taskUnasked, func() { r.replacesAll(func() { update(variables) }) })
+	}
+	tries(r.Scene, "an update", func() {
+		variables = strings.Replace(variables, "\nEOT", fmt.Sprintf("\nvip %q {}\nEOT", scene.IPv4.Next()), 1)
+		tasks.stays(r.allContend(), func() { r.replacesAll(func() { update(variables) }) })
+	})
+
+	r.does(first, "nomad acl policy delete consul-vip")
+	owner := r.allContend()
+	_, record := r.Store.LockOf(r.VIP)
+	began := tasks.handsOver(owner, taskUnasked, func() { r.does(first, "nomad alloc restart "+record.AllocID) })
+	r.Await(tasks.logs(owner, began, cannotAsk, "a policy with read-job"))
+}
+
+// newSecureCluster starts the cluster that the guide assumes, and does the guide's first step.
+func newSecureCluster(t *testing.T) *recipe {
+	t.Helper()
+	scene.NeedsNomad(t)
+	dir := t.TempDir()
+	certs, err := lab.NewCertificates(dir)
+	require.NoError(t, err)
+	r := bootRecipe(t, openPage(t, nomadGuide+"#Set up a cluster"), lab.ClusterConfig{Token: scene.ManagementToken, TLS: certs})
+	files, err := os.ReadDir(dir)
+	r.NoError(err)
+	for _, b := range r.systems {
+		for _, file := range files {
+			write(b, "/etc/nomad-tls/"+file.Name(), scene.ReadFile(t, dir, file.Name()))
+		}
+		b.Does("cp", "-r", "/etc/nomad-tls", "/etc/consul-vip-tls")
+		r.serveHTTP(b.Host, ":8080", func(http.ResponseWriter, *http.Request) {})
+	}
+	r.createsTokens()
+	r.writes("/etc/nomad.d/consul-vip.hcl")
+	r.startsNomad(secureNomad)
+	r.env = []string{
+		"NOMAD_ADDR=https://127.0.0.1:4646", "NOMAD_CACERT=/etc/nomad-tls/ca.pem",
+		"NOMAD_CLIENT_CERT=/etc/nomad-tls/client.pem", "NOMAD_CLIENT_KEY=/etc/nomad-tls/client-key.pem",
+	}
+	r.logsInToNomad(r.systems[0])
+	return r
+}
+
+// TestNomadGuideDocker follows the guide's section on Docker.
+func TestNomadGuideDocker(t *testing.T) {
+	s := newTutorial(t, nomadGuide+"#Docker")
+	engine, _ := docker(s.Scene, s.Servers[0])
+	archive := releaseFile(t, "*-image.tar")
+	s.NoError(os.Symlink(archive, filepath.Join(s.dir, filepath.Base(archive))))
+	s.env = append(s.env, "DOCKER_HOST=unix://"+engine.Socket)
+	image := regexp.MustCompile(`Loaded image: (\S+)`).FindStringSubmatch(s.next("docker load"))
+	s.Len(image, 2, "the name of the image")
+	s.next("printf", "IMAGE", image[1])
+	s.next("nomad job run")
+	// The container does not get the scene's prefix from the environment.
+	s.Regexp(`10.77.0.100 +held +`+s.ready().Name, s.next("nomad alloc exec", "status", "status -prefix="+s.Name))
+	s.Empty(s.commands, "commands of the guide that were not run")
+}
+
+// replacesAll waits until an update has started a task on every host.
+func (r *recipe) replacesAll(update func()) {
+	r.T.Helper()
+	began := time.Now()
+	update()
+	for _, h := range r.Servers {
+		r.Await(r.tasks().logs(h, began, taskStarted))
+	}
+}
