@@ -5,21 +5,22 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // summaryHead begins the README's table. Its columns are summaryColumns.
-const summaryHead = "| failure | consul-vip | with `on_outage = \"failover\"` | keepalived, 1 s adverts | keepalived, 10 ms adverts | `consul lock` |\n" +
-	"| --- | --- | --- | --- | --- | --- |\n"
+const summaryHead = "| failure | consul-vip | with `on_outage = \"failover\"` | keepalived, 1 s adverts | keepalived, 10 ms adverts |\n" +
+	"| --- | --- | --- | --- | --- |\n"
 
 var (
-	summaryColumns = []peer{standard, failingOver, defaultVRRP, fastestVRRP, consulLock{}}
-	summaryRows    = []string{plannedStop, agentRestart, processKilled, powerLoss, leaderLoss, lossInOutage, powerCut}
+	summaryColumns = []peer{standard, failingOver, defaultVRRP, fastestVRRP}
+	summaryRows    = []string{plannedStop, processKilled, powerLoss, leaderLoss, lossInOutage}
 
 	// summaryTable matches the README's table.
 	summaryTable = regexp.MustCompile(`(?m)^\| failure \| consul-vip \|.*\n(\|.*\n)*`)
-	// details matches what the README leaves out of a cell: a maximum, and the number of runs.
-	details = regexp.MustCompile(` / [\d.]+| \(\d.*\)$`)
+	// leadingMedian matches the figure with which a cell of the page begins, in milliseconds.
+	leadingMedian = regexp.MustCompile(`^[\d.]+`)
 )
 
 // summary returns the README's table. It takes the figures from the page and not from a run, so
@@ -29,10 +30,7 @@ func summary(page string) string {
 	for _, row := range summaryRows {
 		var cells []string
 		for _, p := range summaryColumns {
-			cells = append(cells, medianIn(page, row, p))
-		}
-		if tuned := medianIn(page, row, quickCheck); tuned != notMeasured {
-			cells[0] += fmt.Sprintf(", or %s if [tuned](docs/reference/configuration.md#host_check--)", tuned)
+			cells = append(cells, plain(cellIn(page, row, p)))
 		}
 		if slices.ContainsFunc(cells, isMeasured) {
 			table += fmt.Sprintf("| %s | %s |\n", row, strings.Join(cells, " | "))
@@ -41,17 +39,31 @@ func summary(page string) string {
 	return table
 }
 
-// medianIn returns the page's cell of a failure and a peer, without its details.
-func medianIn(page, failure string, p peer) string {
+// plain returns what matters most in a cell of the page, in a form that needs no legend.
+func plain(cell string) string {
+	ms, err := strconv.ParseFloat(leadingMedian.FindString(cell), 64)
+	switch {
+	case strings.Contains(cell, "two owners"):
+		return "two owners"
+	case strings.HasPrefix(cell, "no answer"):
+		return "stays down"
+	case err != nil:
+		return cell
+	case ms >= 1000:
+		return fmt.Sprintf("%.1f s", ms/1000)
+	}
+	return fmt.Sprintf("%g ms", ms)
+}
+
+// cellIn returns the page's cell of a failure and a peer.
+func cellIn(page, failure string, p peer) string {
 	for table := range strings.SplitSeq(failuresSection.in(page), "\n\n") {
 		rows := strings.Split(table, "\n")
 		for _, row := range rows {
 			cells := strings.Split(row, "|")
 			for i := 2; i < len(cells)-1 && strings.TrimSpace(cells[1]) == failure; i++ {
-				// A comparison names the peer above the cell, and the other cases name it to the left.
-				above, left := strings.Split(rows[0], "|")[i], cells[i-1]
-				if strings.TrimSpace(above) == p.name() || strings.TrimSpace(left) == p.name() {
-					return details.ReplaceAllString(strings.TrimSpace(cells[i]), "")
+				if above := strings.Split(rows[0], "|")[i]; strings.TrimSpace(above) == p.name() {
+					return strings.TrimSpace(cells[i])
 				}
 			}
 		}

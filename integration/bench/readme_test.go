@@ -18,22 +18,21 @@ func TestReadmeHasTheFiguresOfThePage(t *testing.T) {
 
 func TestRewriteReadme(t *testing.T) {
 	page := report(machine{}, everything, findings{failures: results{
-		{"consul-vip", agentRestart}:      {{}},
-		{"consul-vip", powerLoss}:         gaps(210, 220, 290),
-		{"consul-vip 5ms", powerLoss}:     gaps(25),
-		{"keepalived 1s", powerLoss}:      append(gaps(3600), result{err: errNotDone}),
-		{"consul-vip", carrierLoss}:       gaps(225),
-		{"consul-vip", powerCut}:          {{open: true}},
-		{"consul-vip failover", powerCut}: gaps(11000),
+		{"consul-vip", agentRestart}:          {{}},
+		{"consul-vip", powerLoss}:             gaps(210, 220, 290),
+		{"consul-vip 5ms", powerLoss}:         gaps(25),
+		{"keepalived 1s", powerLoss}:          append(gaps(3600), result{err: errNotDone}),
+		{"consul-vip", carrierLoss}:           gaps(225),
+		{"consul-vip", lossInOutage}:          {{open: true}},
+		{"consul-vip failover", lossInOutage}: gaps(11000),
 	}})
 	file := filepath.Join(t.TempDir(), "README.md")
 	require.NoError(t, os.WriteFile(file, []byte("before\n\n| failure | consul-vip |\n| --- | --- |\n| old | 1 |\n\n| after |\n"), 0o644))
 	require.NoError(t, rewriteReadme(file, page))
 	got, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, "before\n\n"+summaryHead+`| restart of the agent | 0, stays | – | – | – | – |
-| power loss | 220, or 25 if [tuned](docs/reference/configuration.md#host_check--) | – | 3600 | – | – |
-| power cut, Consul stays down | no answer | 11000 | – | – | – |
+	require.Equal(t, "before\n\n"+summaryHead+`| power loss | 220 ms | – | 3.6 s | – |
+| power loss while Consul is down | stays down | 11.0 s | – | – |
 
 | after |
 `, string(got))
