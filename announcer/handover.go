@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // maxFrameAge is how old a ready or released frame may be. The frame can arrive

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
-	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // suspectKind says why a station may have the address, and so what clears it.

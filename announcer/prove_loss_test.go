@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
-	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // A window counts as soon as all its frames are read, but not if that takes too long.

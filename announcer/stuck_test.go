@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/lib/liveness"
+	"github.com/consul-vip/consul-vip/internal/liveness"
 )
 
 // The reader may wait for frames for ever, but not for this host.

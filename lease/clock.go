@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
-	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
 // wallClock is the current time as records show it: in UTC, to the second.

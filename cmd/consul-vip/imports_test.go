@@ -15,7 +15,7 @@ const (
 	module = "github.com/consul-vip/consul-vip/"
 	public = " config announcer netif lease lease/state lease/consul lease/operator"
 	// Every other package may import the leaves.
-	leaves = "lib/cause lib/clock lib/crashloop lib/failurelog lib/latest lib/liveness lib/printable lib/setting lib/stack lib/textfile"
+	leaves = "lib/cause lib/clock lib/crashloop lib/failurelog latest liveness lib/printable lib/setting lib/stack lib/textfile"
 )
 
 // arrows lists every package of the binary but the leaves, and what each may import.
@@ -96,7 +96,7 @@ var levels = [][]string{
 	{"agent"},
 	{"report", "system"},
 	{"announcer", "config", "lease", "netif"},
-	{"lib"},
+	{"lib", "latest", "liveness"},
 }
 
 // TestLevels checks that an arrow stays within its folder or leads to a lower level.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
-	"github.com/consul-vip/consul-vip/internal/lib/liveness"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/report/status/page"

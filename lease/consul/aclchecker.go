@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // checkPause is the least time between two checks of the ACL token's permissions.

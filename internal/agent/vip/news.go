@@ -3,7 +3,7 @@ package vip
 import (
 	"sync/atomic"
 
-	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // news is what has happened to an address since the goroutine that serves it last woke. All kinds share one channel, because each

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/lib/liveness"
+	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/lease/operator"
 )
 
