@@ -67,8 +67,10 @@ func TestNomadGuide(t *testing.T) {
 		tasks.handsOver(r.allContend(), taskUnasked, func() { r.replacesAll(func() { update(variables) }) })
 	}
 	tries(r.Scene, "an update", func() {
-		variables = strings.Replace(variables, "\nEOT", fmt.Sprintf("\nvip %q {}\nEOT", scene.IPv4.Next()), 1)
+		second := scene.IPv4.Next()
+		variables = strings.Replace(variables, "\nEOT", fmt.Sprintf("\nvip %q {}\nEOT", second), 1)
 		tasks.stays(r.allContend(), func() { r.replacesAll(func() { update(variables) }) })
+		r.Await(r.Store.MemberWith(r.Owner(), second, 100))
 	})
 
 	r.does(first, "nomad acl policy delete consul-vip")

@@ -35,9 +35,11 @@ func TestNomadUpdates(t *testing.T) {
 	s.Equal(ownConfig, s.operate("alloc", "fs", s.allocation(s.ready()).ID, job+"/local/config.hcl"))
 
 	tries(s.Scene, "a second address and a new binary", func() {
+		second := scene.IPv4.Next()
 		s.staysWithoutHooks(func(*lab.Host) {
-			s.rollsOut(fmt.Sprintf("-var=vips=[%q, %q]", s.VIP, scene.IPv4.Next()), "-var=binary="+s.wrapped(""))
+			s.rollsOut(fmt.Sprintf("-var=vips=[%q, %q]", s.VIP, second), "-var=binary="+s.wrapped(""))
 		})
+		s.Await(s.Store.MemberWith(s.Owner(), second, 100))
 	})
 	tries(s.Scene, "alloc restart", func() { s.staysWithoutHooks(s.restartAllocation) })
 	tries(s.Scene, "another session_ttl", func() {
