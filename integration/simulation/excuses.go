@@ -323,9 +323,19 @@ var excuses = []*excuse{
 		covers: "all", bound: whileItLasts, manual: "docs/reference/commands.md#history",
 	},
 	{
-		name: "history: hindered agents", entry: falsehood.hindered,
-		when:   "the cause, FROM or DOWN is wrong with a slow Consul, lost frames, a dead member or max_arp_rate",
-		covers: "all", bound: whileItLasts, manual: gapsInHistory,
+		name: "history: capped proof", entry: falsehood.hiddenByCap,
+		when:   "DOWN is too short, and max_arp_rate has stretched the proof",
+		covers: "that address", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: slow Consul", entry: falsehood.hiddenByConsul,
+		when:   "DOWN is too short, and Consul answers late",
+		covers: "that address", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: refused request", entry: falsehood.afterRefusal,
+		when:   "the cause is outage for a removed session, and Consul refuses a request now and then",
+		covers: "those of that session", bound: whileItLasts, manual: gapsInHistory,
 	},
 	{
 		name: "history: order", entry: falsehood.amongFaults,

@@ -63,9 +63,14 @@ func (f falsehood) hiddenBySwitch() bool {
 	return f.about == shortDown && f.net.segment.suppression == answersProbes
 }
 
-func (f falsehood) hindered() bool {
-	hindered := f.nuisances.consulDelay() > 0 || f.nuisances.has(deadMember) || f.net.segment.noise > 0 || f.base.MaxARPRate > 0
-	return f.about >= falseCause && hindered
+func (f falsehood) hiddenByCap() bool { return f.about == shortDown && f.base.MaxARPRate > 0 }
+
+func (f falsehood) hiddenByConsul() bool {
+	return f.about == shortDown && f.nuisances.consulDelay() > 0
+}
+
+func (f falsehood) afterRefusal() bool {
+	return f.blames(cause.Outage) && f.seen.fault.kind == "session destroyed" && f.nuisances.has(refusals)
 }
 
 func (f falsehood) amongFaults() bool {

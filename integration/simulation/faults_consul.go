@@ -51,7 +51,7 @@ func serversStopped(c *cluster, f fault) func() {
 func agentKilled(c *cluster, f fault) func() {
 	a := c.at(f).consul
 	a.Kill()
-	if f.draw%10 == 0 {
+	if f.draw%10 == 0 && c.theme != bearableFaults { // it may then remove the check, which ends the session
 		a.LoseState()
 	}
 	return a.Start

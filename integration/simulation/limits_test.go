@@ -56,6 +56,13 @@ var showings = []showing{
 		end()
 		time.Sleep(outlasts)
 	}},
+	{"forged signals", 3, withFailover, func(s script, owner *host) {
+		defer cutOff(s.hosts...)()
+		time.Sleep(keepsAfter)
+		defer s.begin("crash", owner)()
+		defer s.begin("forged signals", owner)()
+		forgedSignals(s.cluster, fault{lasts: outlasts})
+	}},
 	{"refused frames", 2, nil, func(s script, owner *host) {
 		defer s.begin("kill for long", owner)()
 		s.suffers("frames refused", s.otherThan(owner), 80*sec)
