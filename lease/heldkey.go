@@ -69,7 +69,7 @@ func (k *heldKey) lost(l state.Lock) End {
 		return lost("its key was overwritten")
 	case l.Session == "":
 		end := lost("its key has no session")
-		end.Outage = k.process.recentOutage()
+		end.Outage = l.Record.Node != "" && k.process.recentOutage() // the end of a session leaves the record
 		return end
 	}
 	// With Failover, a holder that has not bound the address waits for the host that serves it, and returns the lock.

@@ -2,11 +2,13 @@ package simulation
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 )
 
@@ -59,6 +61,26 @@ func TestHistoryOfAnOutage(t *testing.T) {
 					reconnect()
 					got, last := events(), s.owner().name
 					assert.Equal(t, []string{first.name + ">" + last + " " + want, last + ">" + last + " outage"}, got)
+				})
+			})
+		})
+	}
+}
+
+// TestHistoryOfARemovedLock removes a keeper's lock just after a request has failed. No outage erases a record.
+func TestHistoryOfARemovedLock(t *testing.T) {
+	for name, remove := range map[string]func(*cluster, fault) func(){"unlocked": keyUnlocked, "deleted": keyDeleted, "overwritten": keyOverwritten} {
+		t.Run(name, func(t *testing.T) {
+			inVariants(t, 2, func(t *testing.T, seed uint64) {
+				cfg := cheapConfig(1)
+				cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage, cfg.VIPs[0].OnLoss = true, seed == 1, config.LossContend
+				s := newScript(t, seed, cfg, 2)
+				s.perform(func() {
+					events := s.watchHistory()
+					s.owner().killConsulAgent()()
+					time.Sleep(3 * sec)
+					remove(s.cluster, fault{})
+					assert.Regexp(t, `^h.>h. removed-lock$`, strings.Join(events(), ", "))
 				})
 			})
 		})
