@@ -113,8 +113,8 @@ var excuses = []*excuse{
 		covers: "those of that host, and those on their way", bound: anyMoves, manual: "docs/internals/rare-cases.md#no-owner",
 	},
 	{
-		name: "other claimant", during: []string{"stranger", "mute stranger", "foreign address", "long outage and a fault of an address"},
-		when:   "another machine or program has an address",
+		name: "foreign address", during: []string{"foreign address"},
+		when:   "another program binds an address",
 		covers: "its group", bound: anyMoves, manual: noBounds,
 	},
 	{
@@ -126,11 +126,6 @@ var excuses = []*excuse{
 		name: "forged signals", during: []string{"forged signals"},
 		when:   "another machine forges signals for an address",
 		covers: "its group", bound: anyMoves, manual: noBounds,
-	},
-	{
-		name: "power cut", during: []string{"long outage after a power cut"},
-		when:   "all hosts boot without Consul; the fault checks servesAfterBoot itself",
-		covers: "all", bound: anyMoves, manual: "docs/guides/outages.md#starting-without-consul",
 	},
 
 	// Availability: an address is down. Its bounds count from the end of the excuse.

@@ -271,7 +271,7 @@ func outageAndAddress(c *cluster, f fault) func() {
 	await, draw := c.outage(f, f.lasts), f.rand()
 	time.Sleep(time.Duration(draw.Int64N(int64(keepsAfter))))
 	c.judge.revoke(c.groupOf(c.addrs[f.addr])...)
-	c.judge.add(hit{fault: f.number, cause: availability.LockLost, blocks: true, waiver: waiverOf(f.kind), addrs: c.groupOf(c.addrs[f.addr]), exits: true})
+	c.judge.add(hit{fault: f.number, cause: availability.LockLost, addrs: c.groupOf(c.addrs[f.addr]), exits: true})
 	end := pick(draw, forgedClaim, strangerArrives)(c, f)
 	await()
 	return end

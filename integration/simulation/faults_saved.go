@@ -13,7 +13,7 @@ var savedKinds = []kind{
 	{name: "long outage and restarts", weight: 3, begin: outageAndRestarts, cause: availability.NoConsul},
 	{name: "long outage and spoiled files", weight: 2, begin: outageAndSpoiledFiles, cause: availability.NoConsul},
 	{name: "long outage that spreads", weight: 1, begin: outageThatSpreads, cause: availability.NoConsul, machine: true},
-	{name: "long outage after a power cut", weight: 2, begin: powerCut, cause: availability.NoConsul, machine: true, blocks: true},
+	{name: "long outage after a power cut", weight: 2, begin: powerCut, cause: availability.NoConsul, machine: true},
 }
 
 // servesAfterBoot is how long after its start a process without Consul may take to serve a silent address.
@@ -141,6 +141,7 @@ func powerCut(c *cluster, f fault) func() {
 	var boots []func()
 	c.consul.StopServers(time.Hour)
 	for _, h := range c.hosts {
+		c.judge.then(f, availability.DeadHost, h)
 		boots = append(boots, c.powerOff(h))
 	}
 	time.Sleep(pick(draw, 2*sec, 20*sec))
@@ -154,6 +155,7 @@ func powerCut(c *cluster, f fault) func() {
 		owed := slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
 		c.expect(!owed || c.ownerOf(addr) != nil, "nobody serves %s %s after a power cut", addr, servesAfterBoot)
 	}
+	c.judge.then(f, availability.Return, nil)
 	c.consul.StopServers(sec)
 	time.Sleep(pick(draw, 0, 5*sec))
 	for _, i := range order[early:] {

@@ -60,7 +60,7 @@ func (h *host) followHandicaps() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.locked(func() {
-		if c.net.witnessed(h.kernel) {
+		if h.witnessed() {
 			h.handicaps.heard = now
 		} else if now-h.handicaps.heard >= deafAfter {
 			h.handicaps.lonely = now
@@ -75,6 +75,17 @@ func (h *host) followHandicaps() {
 	for _, name := range []string{web.Service, store.Service} {
 		h.handicaps.services[name] = h.handicaps.services[name].after(now, h.failure(name) != "")
 	}
+}
+
+// witnessed reports whether the host is sure to get answers from the gateway, or from another member's own address. Call
+// it with the network's mutex held.
+func (h *host) witnessed() bool {
+	n, k := h.cluster.net, h.kernel
+	if !k.listening() || k.egress != egressSent || n.segment.loss > 0 || n.segment.policer != nil {
+		return false
+	}
+	return (n.gateway != nil && n.gateway.on && n.segment.exchange(k.mac, n.gateway.mac)) ||
+		slices.ContainsFunc(h.cluster.hosts, func(o *host) bool { return o != h && !o.kernel.mute && n.hears(k, o.kernel) })
 }
 
 // flaps reports whether a check may flap that the host requires for an address.

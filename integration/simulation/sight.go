@@ -71,12 +71,3 @@ func (n *network) hasClaimant(addr netip.Addr) bool {
 	remembered, _ := n.segment.lookUp(addr)
 	return foreign || n.strangers[addr] != nil || remembered.stranger
 }
-
-// witnessed reports whether a host is sure to get answers from the gateway or from another host's own address.
-func (n *network) witnessed(k *kernel) bool {
-	if !k.reachable() || k.egress != egressSent || n.segment.loss > 0 || n.segment.policer != nil {
-		return false
-	}
-	return (n.gateway != nil && n.gateway.on && n.segment.exchange(k.mac, n.gateway.mac)) ||
-		slices.ContainsFunc(n.kernels, func(other *kernel) bool { return other != k && !other.mute && n.hears(k, other) })
-}
