@@ -235,7 +235,7 @@ var excuses = []*excuse{
 	},
 	{
 		name: "bystander", leaves: situation.bystander,
-		when:   "a fault of one address may end the process that holds its lock",
+		when:   "a host has just lost another address by a fault, for which its process may exit",
 		covers: "those of that host", bound: oneHandover, manual: "docs/reference/configuration.md#conflicts",
 	},
 	{
@@ -290,7 +290,7 @@ var excuses = []*excuse{
 	{
 		name: "history: still proving", entry: falsehood.namesProver,
 		when:   "the last event names a host that holds the lock and has not bound the address",
-		covers: "that address", bound: whileItLasts, manual: gapsInHistory,
+		covers: "that address", bound: bound{lasts: journalDelay}, manual: gapsInHistory,
 	},
 	{
 		name: "history: death after an outage", entry: falsehood.diedAfterOutage,

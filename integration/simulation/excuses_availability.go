@@ -141,8 +141,10 @@ func (s situation) awaitsTransfer() bool {
 
 func (s situation) bystander() bool {
 	return slices.ContainsFunc(s.judge.hits, func(h *hit) bool {
-		held := func(addr netip.Addr) bool { return s.had(s.from.name, addr, h.began) }
-		return h.exits && !h.ending && !slices.Contains(h.addrs, s.addr) && slices.ContainsFunc(h.addrs, held)
+		lost := func(addr netip.Addr) bool {
+			return s.had(s.from.name, addr, max(h.began, s.now-stopWithin)) && s.ownerOf(addr) != s.from
+		}
+		return h.exits && !h.ending && !slices.Contains(h.addrs, s.addr) && slices.ContainsFunc(h.addrs, lost)
 	})
 }
 

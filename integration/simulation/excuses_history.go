@@ -33,13 +33,17 @@ const (
 	longDown
 )
 
-// blamesOutageFor is how long after an outage the death of an agent may be put down to it.
-const blamesOutageFor = 30 * time.Second
+const (
+	// blamesOutageFor is how long after an outage the death of an agent may be put down to it.
+	blamesOutageFor = 30 * time.Second
+	// journalDelay is how long after a bind the new owner has written its entry.
+	journalDelay = 300 * time.Millisecond
+)
 
 func (f falsehood) namesProver() bool {
-	last, holder := f.track.last(), f.holderOf(f.track.addr)
-	proves := holder != nil && holder.name == f.event.To && len(last.bound) == 0
-	return (f.about == falseOwner || f.about == falseOrder) && proves && last.since <= f.at+batchSpan
+	last, lock := f.track.last(), f.ledger.custodyOf(f.lockOf(f.track.addr))
+	unwritten := len(last.bound) == 0 || f.lately(last.since, journalDelay)
+	return (f.about == falseOwner || f.about == falseOrder) && unwritten && lock.holder == f.event.To && lock.since <= f.at+batchSpan
 }
 
 func (f falsehood) blames(c cause.Cause) bool { return f.about == falseCause && f.event.Cause == c }

@@ -38,6 +38,24 @@ var showings = []showing{
 		s.suffers("killed and started at once", s.otherThan(owner), 0)
 		s.suffers("kill for long", owner, 5*sec)
 	}},
+	{lateRequest, 2, nil, func(s script, owner *host) {
+		defer s.begin("kernel held up", owner)()
+		time.Sleep(2 * sec) // a refresh waits
+		s.suffers("key deleted", owner, 10*sec)
+	}},
+	{removedInShortPause, 2, nil, func(s script, owner *host) {
+		owner.consul.Cut(false) // so that the refresh comes before the news
+		defer owner.consul.Heal()
+		resume := s.begin("pause", owner)
+		s.locked(func() { owner.kernel.remove(s.addr, "by another program") })
+		s.suffers("lock unlocked", owner, 700*ms)
+		resume()
+		time.Sleep(sec)
+	}},
+	{muteVictim, 2, func(s script) { s.base.Consul.CheckTTL = 0 }, func(s script, owner *host) {
+		defer s.begin("own address changed", owner)()
+		s.suffers("kill for long", owner, 15*sec)
+	}},
 	{hinderedStop, 2, nil, func(s script, owner *host) {
 		defer s.begin("pause", owner)()
 		s.suffers("terminate", owner, 6*sec)
