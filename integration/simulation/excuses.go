@@ -184,7 +184,7 @@ var excuses = []*excuse{
 	{
 		name: overlappingFaults, slow: situation.amongFaults,
 		when:   "another fault is felt when a host falls silent",
-		covers: "those of a silent host", bound: noVerdict, manual: "docs/reference/failures.md#slow-failovers",
+		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
 	},
 	{
 		name: changingLine, slow: situation.lineChanges,

@@ -40,8 +40,9 @@ var showings = []showing{
 	}},
 	{lateRequest, 2, nil, func(s script, owner *host) {
 		defer s.begin("kernel held up", owner)()
-		time.Sleep(2 * sec) // a refresh waits
-		s.suffers("key deleted", owner, 10*sec)
+		s.locked(func() { owner.kernel.remove(s.addr, "by another program") })
+		time.Sleep(100 * ms) // the request that adds it again waits
+		s.suffers("key deleted", owner, 2*sec)
 	}},
 	{removedInShortPause, 2, nil, func(s script, owner *host) {
 		owner.consul.Cut(false) // so that the refresh comes before the news
