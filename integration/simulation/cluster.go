@@ -57,7 +57,6 @@ type cluster struct {
 
 	// Owned by the goroutine of run.
 	rounds     [][]fault    // that were injected
-	played     []span       // of each of them
 	pairs      api.KVPairs  // as they were read last; Consul replaces a pair that changes
 	state      *state.State // of pairs
 	recent     []past
@@ -104,9 +103,6 @@ func (c *cluster) felt(round []fault) []fault {
 func (c *cluster) feltFor() time.Duration { return c.base.Consul.SessionTTL + feltBeyondTTL }
 
 const feltBeyondTTL = 5 * time.Second
-
-// A span is a stretch of virtual time.
-type span struct{ from, until time.Duration }
 
 // past is a fault, and when everything was as it should be after it.
 type past struct {

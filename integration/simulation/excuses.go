@@ -86,11 +86,6 @@ var excuses = []*excuse{
 		covers: "those of that host", bound: whileItLasts, manual: "docs/internals/rare-cases.md#a-host-without-an-address-of-its-own",
 	},
 	{
-		name:   victimAsStranger,
-		when:   "frames get lost, so that the victim of a steal may seem to have unbound the address",
-		covers: "that address", bound: whileItLasts, manual: needlessMoves,
-	},
-	{
 		name:   hinderedStop,
 		when:   "a process that stops was paused, or its kernel was slow",
 		covers: "none", bound: whileItLasts, manual: "docs/internals/rare-cases.md#a-late-kernel",
@@ -174,32 +169,12 @@ var excuses = []*excuse{
 		when:   "a service fails while the Consul agent that checks it is down",
 		covers: "those of that host that require it", bound: whileItLasts, manual: noBounds,
 	},
-	{
-		name:   orphanedSession,
-		when:   "Consul returns with the session of a process that has exited",
-		covers: "those whose hold the outage may have ended", bound: bound{adds: availability.DeadProcess}, manual: lateTakeovers,
-	},
 
 	// Availability: the host check is slow, or gives no verdict.
 	{
 		name: overlappingFaults, slow: situation.amongFaults,
 		when:   "another fault is felt when a host falls silent",
 		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
-	},
-	{
-		name: changingLine, slow: situation.lineChanges,
-		when:   "there are more than three hosts, and attempts at an address that always fails have just changed the ranking",
-		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
-	},
-	{
-		name: movingByRank, slow: situation.movesByRank,
-		when:   "the ranking moves an address just as a host falls silent",
-		covers: "its group", bound: noVerdict, manual: lateTakeovers,
-	},
-	{
-		name: "recent stranger", slow: situation.hadStranger,
-		when:   "another machine has claimed an address in the last ten minutes",
-		covers: "that address", bound: noVerdict, manual: lateTakeovers,
 	},
 	{
 		name: "answering switch", slow: situation.switchAnswers,
@@ -227,11 +202,6 @@ var excuses = []*excuse{
 		name: "shifting shares", transfer: situation.sharesShift,
 		when:   "attempts at an address that no host can bind outlast preempt_delay",
 		covers: "those with preempt", bound: bound{adds: availability.TakeBack, moves: 1, endless: true}, manual: needlessMoves,
-	},
-	{
-		name: "capped transfer", leaves: situation.awaitsTransfer,
-		when:   "under max_arp_rate, a healthy owner unbinds before it transfers the lock",
-		covers: "those with preempt or a group", bound: bound{adds: availability.Handover, endless: true}, manual: "docs/reference/network.md#what-the-cap-costs",
 	},
 	{
 		name: "bystander", leaves: situation.bystander,
@@ -298,11 +268,6 @@ var excuses = []*excuse{
 		covers: "those of that host", bound: bound{lasts: blamesOutageFor}, manual: gapsInHistory,
 	},
 	{
-		name: "history: frozen agent", entry: falsehood.frozen,
-		when:   "the cause is outage for an agent whose requests timed out in a pause",
-		covers: "those of that host", bound: whileItLasts, manual: gapsInHistory,
-	},
-	{
 		name: "history: quick boot", entry: falsehood.booted,
 		when:   "the cause is dead-process for a host that lost its power, and may have booted",
 		covers: "those of that host", bound: whileItLasts, manual: gapsInHistory,
@@ -323,24 +288,9 @@ var excuses = []*excuse{
 		covers: "that address", bound: whileItLasts, manual: gapsInHistory,
 	},
 	{
-		name: "history: slow Consul", entry: falsehood.hiddenByConsul,
-		when:   "DOWN is too short, and Consul answers late",
-		covers: "that address", bound: whileItLasts, manual: gapsInHistory,
-	},
-	{
 		name: "history: refused request", entry: falsehood.afterRefusal,
 		when:   "the cause is outage for a removed session, and Consul refuses a request now and then",
 		covers: "those of that session", bound: whileItLasts, manual: gapsInHistory,
-	},
-	{
-		name: "history: order", entry: falsehood.amongFaults,
-		when:   "owners are out of order, and faults have overlapped",
-		covers: "those that moved then", bound: bound{lasts: feltBeyondTTL, plusTTL: true}, manual: gapsInHistory,
-	},
-	{
-		name: "history: snapshot", entry: falsehood.restored,
-		when:   "a restored snapshot has brought back older journals",
-		covers: "those that moved before", bound: bound{lasts: feltBeyondTTL, plusTTL: true}, manual: gapsInHistory,
 	},
 }
 
@@ -379,12 +329,8 @@ const (
 	keepersApart        = "keepers apart"
 	lateWrite           = "late write"
 	muteVictim          = "mute victim"
-	victimAsStranger    = "victim taken for a stranger"
 	hinderedStop        = "hindered stop"
-	orphanedSession     = "orphaned session"
 	overlappingFaults   = "overlapping faults"
-	changingLine        = "changing line"
-	movingByRank        = "silent during a move"
 	expiredCheck        = "expired check"
 	settlesLate         = "settling after a back-off"
 	groupNotPreempted   = "group not preempted"

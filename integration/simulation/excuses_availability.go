@@ -76,19 +76,6 @@ func (s situation) failureUnnoticed() bool {
 
 func (s situation) amongFaults() bool { return s.judge.crowded(s.addr) }
 
-// lineChanges reports whether other members may have just come into line, which have not heard the owner yet. With three
-// hosts, both standbys always check it.
-func (s situation) lineChanges() (changes bool) {
-	if len(s.hosts) > 3 && (s.nuisances.has(unservable) || s.nuisances.has(strangersTag)) {
-		s.locked(func() { changes = s.anyHost(s.wroteLately) })
-	}
-	return changes
-}
-
-func (s situation) movesByRank() bool { return s.past.ranked == s.now }
-
-func (s situation) hadStranger() bool { return s.contested(s.addr) }
-
 // switchAnswers holds because members without a gateway ask for each other once a second.
 func (s situation) switchAnswers() (answers bool) {
 	s.locked(func() { answers = !s.net.hasGateway() && s.net.segment.suppression == answersProbes })
@@ -133,11 +120,6 @@ func (s situation) sharesShift() bool {
 }
 
 // The address leaves a host.
-
-func (s situation) awaitsTransfer() bool {
-	ranked := s.from.placement(s.addr).PreemptDelay > 0 || len(s.groupOf(s.addr)) > 1
-	return s.base.MaxARPRate > 0 && ranked && s.past.Settled(s.now)
-}
 
 func (s situation) bystander() bool {
 	return slices.ContainsFunc(s.judge.hits, func(h *hit) bool {

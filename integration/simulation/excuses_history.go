@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
@@ -15,7 +14,7 @@ type falsehood struct {
 	about aspect
 	truth string
 	track *track
-	event history.Event // zero if the last event is missing
+	event history.Event
 	at    time.Duration
 	seen  sighting
 }
@@ -25,8 +24,6 @@ type aspect int
 
 const (
 	falseOwner aspect = iota
-	falseOrder
-	falseEnd
 	falseCause
 	falseFrom
 	shortDown
@@ -43,7 +40,7 @@ const (
 func (f falsehood) namesProver() bool {
 	last, lock := f.track.last(), f.ledger.custodyOf(f.lockOf(f.track.addr))
 	unwritten := len(last.bound) == 0 || f.lately(last.since, journalDelay)
-	return (f.about == falseOwner || f.about == falseOrder) && unwritten && lock.holder == f.event.To && lock.since <= f.at+batchSpan
+	return f.about == falseOwner && unwritten && lock.holder == f.event.To && lock.since <= f.at+batchSpan
 }
 
 func (f falsehood) blames(c cause.Cause) bool { return f.about == falseCause && f.event.Cause == c }
@@ -53,8 +50,6 @@ func (f falsehood) diedAfterOutage() bool {
 	return f.blames(cause.Outage) && fitsFault(cause.DeadProcess, f.seen.fault.kind) &&
 		f.outages.lacked(f.named(cmp.Or(f.seen.from, f.event.From)), died-blamesOutageFor, died)
 }
-
-func (f falsehood) frozen() bool { return f.blames(cause.Outage) && f.seen.fault.kind == "pause" }
 
 func (f falsehood) booted() bool { return f.blames(cause.DeadProcess) && f.seen.fault.kind == "crash" }
 
@@ -69,30 +64,6 @@ func (f falsehood) hiddenBySwitch() bool {
 
 func (f falsehood) hiddenByCap() bool { return f.about == shortDown && f.base.MaxARPRate > 0 }
 
-func (f falsehood) hiddenByConsul() bool {
-	return f.about == shortDown && f.nuisances.consulDelay() > 0
-}
-
 func (f falsehood) afterRefusal() bool {
 	return f.blames(cause.Outage) && f.seen.fault.kind == "session destroyed" && f.nuisances.has(refusals)
-}
-
-func (f falsehood) amongFaults() bool {
-	return f.about == falseOrder && f.anyRound(func(round []fault, s span) bool { return len(round) > 1 && s.from <= f.at+batchSpan })
-}
-
-func (f falsehood) restored() bool {
-	return f.anyRound(func(round []fault, _ span) bool {
-		return slices.ContainsFunc(round, func(one fault) bool { return one.kind.name == "snapshot restored" })
-	})
-}
-
-// anyRound reports whether a round fits that was still felt at the time of the falsehood, or came later.
-func (f falsehood) anyRound(fits func([]fault, span) bool) bool {
-	for i, s := range f.played {
-		if f.at <= s.until+f.feltFor() && fits(f.rounds[i], s) {
-			return true
-		}
-	}
-	return false
 }

@@ -36,8 +36,7 @@ func (c *cluster) judgeHistory() {
 	}
 	for addr, t := range tracks {
 		now := t.last()
-		f := falsehood{cluster: c, about: falseEnd, track: t, at: now.since}
-		if c.log.elapsed()-now.since >= recovers && len(now.bound) == 1 && t.owner != now.bound[0] && !f.excused() {
+		if c.log.elapsed()-now.since >= recovers && len(now.bound) == 1 && t.owner != now.bound[0] {
 			c.violate("the history of %s ends with %q, but %s has it", addr, t.owner, now.bound[0])
 		}
 	}
@@ -85,10 +84,8 @@ func (c *cluster) falsehoods(e history.Event, tracks map[string]*track) (found [
 			continue
 		}
 		f.seen = f.track.sight(e, f.at)
-		if went, inOrder := f.track.follow(e, f.at); !went {
+		if !f.track.follow(e, f.at) {
 			add(falseOwner, "%s did not go there", addr)
-		} else if !inOrder {
-			add(falseOrder, "%s did not go there then", addr)
 		}
 		if f.seen.fault.kind == "" {
 			continue
@@ -124,15 +121,15 @@ type track struct {
 
 func (t *track) last() period { return t.periods[len(t.periods)-1] }
 
-// follow reports whether the address has been where the next event says, and whether it has since the event before.
-func (t *track) follow(e history.Event, at time.Duration) (went, inOrder bool) {
+// follow reports whether the address has been where the next event says, since the event before.
+func (t *track) follow(e history.Event, at time.Duration) bool {
 	t.owner = e.To
 	fits := func(p period) bool {
 		return p.since <= at+batchSpan && (slices.Contains(p.bound, e.To) || (e.To == "" && len(p.answering) != 1))
 	}
 	i := slices.IndexFunc(t.periods[t.passed:], fits)
 	t.passed += max(i, 0)
-	return slices.ContainsFunc(t.periods, fits), i >= 0
+	return i >= 0
 }
 
 // sighting is what the client saw of an event at one address. It is zero unless the event means one change, which a

@@ -192,9 +192,6 @@ func (j *judge) noteLeader() {
 			continue
 		}
 		j.charge(addr, availability.Return, availability.MovesAlone)
-		if j.c.hasOrphanedSession() { // it may hold the lock or be handed it, as after a kill
-			j.grant(addr, excuseNamed(orphanedSession))
-		}
 	}
 	j.led = now
 }
@@ -217,10 +214,7 @@ func (j *judge) look(addr netip.Addr, a *judged) error {
 		j.noteExcused(addr)
 	}
 	a.remember(v)
-	if a.down {
-		j.pending = true
-		j.doubtHostCheck(addr, changingLine, availability.DeadHost)
-	}
+	j.pending = j.pending || a.down
 	return j.decide(addr, func(one *availability.Judge, rejects *excuse) error {
 		return one.Look(v.at, v.sight(rejects), a.settings)
 	})

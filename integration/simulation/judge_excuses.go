@@ -70,20 +70,11 @@ func (j *judge) grantTransfer(addr netip.Addr, e *excuse) {
 	for _, one := range j.c.groupOf(addr) {
 		a := j.cases[one]
 		a.ranked, a.rankedBy = j.c.log.elapsed(), e
-		j.doubtHostCheck(one, movingByRank, availability.DeadLink)
 		if one == addr {
 			j.grant(addr, e)
 		} else if a.Settled(a.ranked) {
 			j.chargeFor(e, one, e.bound.adds, 0)
 		}
-	}
-}
-
-// doubtHostCheck charges a cause anew if the bound relies on the host check, and an excuse for that has come up since.
-func (j *judge) doubtHostCheck(addr netip.Addr, name string, cause availability.Cause) {
-	s := j.situation(addr)
-	if e := excuseNamed(name); s.past.checked && !s.past.Settled(s.now) && e.slow(s) {
-		j.chargeFor(e, addr, cause, 0)
 	}
 }
 

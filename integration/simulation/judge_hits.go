@@ -99,7 +99,9 @@ func (j *judge) add(h hit) {
 	j.hits = append(j.hits, &h)
 	for addr, a := range j.cases {
 		clear(a.granted)
-		j.doubtHostCheck(addr, overlappingFaults, availability.DeadLink)
+		if a.checked && !a.Settled(h.began) && j.crowded(addr) { // the host check may give no verdict now
+			j.chargeFor(excuseNamed(overlappingFaults), addr, availability.DeadLink, 0)
+		}
 		j.spread(addr)
 	}
 }

@@ -109,12 +109,6 @@ func (c *cluster) routerSilent() (silent bool) {
 	return silent
 }
 
-// hasOrphanedSession reports whether Consul has the session of a member on whose living host no process runs.
-func (c *cluster) hasOrphanedSession() bool {
-	idle := c.hostsWhere(func(h *host) bool { return h.process == nil && !h.powerless })
-	return slices.ContainsFunc(idle, c.isMember)
-}
-
 // mayKeep reports whether a host reaches the segment, and no operator wants an address elsewhere.
 func (c *cluster) mayKeep(h *host, addr netip.Addr) bool {
 	pin := c.pinOf(addr)

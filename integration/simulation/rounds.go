@@ -32,7 +32,6 @@ func (c *cluster) run(rounds [][]fault) {
 		c.rounds = append(c.rounds, round)
 		c.net.needs.nextRound()
 		c.play(round)
-		c.played = append(c.played, span{c.roundBegan, c.log.elapsed()})
 	}
 	close(judged)
 	judging.Wait()

@@ -171,8 +171,7 @@ func (c *cluster) judgeContested(v config.VIP, before, after state.Record) {
 	}
 	isNew := after.Contested.At.After(c.log.start.Add(t.at).Truncate(time.Second).Add(-1))
 	a := t.victim.kernel.addresses[v.Addr()]
-	if isNew && after.Contested.MAC == t.victim.kernel.mac.String() && (a == nil || a.ours) &&
-		!c.excusedBy(victimAsStranger, v.Addr(), c.net.segment.loss > 0) {
+	if isNew && after.Contested.MAC == t.victim.kernel.mac.String() && (a == nil || a.ours) {
 		c.violate("%s, from which %s was taken, counts as a stranger", t.victim.name, v.Addr())
 	}
 }
