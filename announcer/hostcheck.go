@@ -15,6 +15,9 @@ const (
 	// intervals get longer.
 	checkRate = 1000
 
+	// relaxation is how many times longer the intervals of a relaxed check are.
+	relaxation = 3
+
 	// missLasts is for how many intervals a miss counts, from when the host was last asked. The next miss is known
 	// after one and a half.
 	missLasts = 2
@@ -168,8 +171,19 @@ func (h *hostCheck) backlogged() bool {
 
 // length returns the length of an interval, which is longer than configured if there are many checks.
 func (h *hostCheck) length() time.Duration {
-	return max(h.config.Interval, time.Duration(h.wire.checkLoad.Load())*time.Second/checkRate)
+	return time.Duration(h.stretch()) * max(h.config.Interval, time.Duration(h.wire.checkLoad.Load())*time.Second/checkRate/relaxation)
 }
+
+// stretch returns how many ordinary intervals one of this check lasts.
+func (h *hostCheck) stretch() int {
+	if h.config.Relaxed != nil && h.config.Relaxed() && !h.state.Dead {
+		return relaxation
+	}
+	return 1
+}
+
+// established reports whether the host's silence means anything. One that has hardly been heard may never answer.
+func (h *hostCheck) established() bool { return h.config.Presumed || h.state.Heard >= h.config.Misses }
 
 // begin begins an interval. All checks with one length end theirs together, so that they wake the process once.
 func (h *hostCheck) begin(res pace.Reservation) *interval {
@@ -191,6 +205,7 @@ func (h *hostCheck) begin(res pace.Reservation) *interval {
 
 // setLoad sets how many frames per interval this check sends.
 func (h *hostCheck) setLoad(frames int) {
+	frames *= relaxation / h.stretch()
 	h.wire.checkLoad.Add(int64(frames - h.load))
 	h.load = frames
 }
@@ -311,7 +326,7 @@ func (h *hostCheck) countMissed(iv *interval) {
 	if h.config.AllMissed != nil {
 		h.config.AllMissed.Add(1)
 	}
-	dies := !h.state.Dead && missed >= h.config.Misses && h.state.Heard >= h.config.Misses && !h.cutOff()
+	dies := !h.state.Dead && missed >= h.config.Misses && h.established() && !h.cutOff()
 	if dies {
 		h.silence.dead = time.Now()
 	}

@@ -60,7 +60,7 @@ func (h *hostCheck) facts(pinged bool) hostFacts {
 	c := h.config
 	return hostFacts{
 		misses:      c.Misses,
-		established: h.state.Heard >= c.Misses,
+		established: h.established(),
 		drops:       !pinged,
 		doubted:     h.state.Since.Sub(h.neighbor.pinged().answered) > 2*c.Interval,
 		needed:      h.state.Dead && (c.Needed == nil || c.Needed(time.Since(h.silence.dead))),

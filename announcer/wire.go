@@ -86,7 +86,7 @@ type Wire struct {
 	neighbors *neighbors
 	prover    *prover
 	probes    *probeListeners
-	checkLoad atomic.Int64 // frames per interval of all host checks
+	checkLoad atomic.Int64 // frames per relaxed interval of all host checks
 	router    func() bool
 	log       hclog.Logger
 }

@@ -16,6 +16,13 @@ type HostCheckConfig struct {
 	Interval time.Duration // between two requests, more than 0
 	Misses   int           // intervals in a row without an answer after which the host is dead, more than 0
 
+	// Presumed says that the host is known to answer as a rule, so that it can be dead before it has been heard.
+	Presumed bool
+
+	// Relaxed reports whether the verdict may take three times as long. The intervals are then that much longer, until the
+	// host is dead. It must not block. Nil: never.
+	Relaxed func() bool
+
 	// Canary returns one of the floating addresses of the host, or the zero Canary. From
 	// the first miss on the host is also probed for it: a host that no longer has its
 	// own address may still serve. It must not block. Nil: there is none.

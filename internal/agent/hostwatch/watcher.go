@@ -45,11 +45,11 @@ const (
 
 // Dead is an owner whose host does not answer on the wire. Its lock may be stolen.
 type Dead struct {
-	Node      string
-	Session   string    // the owner's
-	Since     time.Time // when the host was last heard
-	Found     time.Time // when it counted as dead
-	Overtaken bool      // see lease.Lock.Overtaken
+	Node    string
+	Session string    // the owner's
+	Since   time.Time // when the host was last heard
+	Found   time.Time // when it counted as dead
+	StepsIn bool      // see lease.Lock.Overtaken
 
 	Silent *latest.Latest[time.Time] // when the latest miss expires
 
@@ -325,7 +325,7 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 		}
 		// A member that comes into line begins its check up to lineDebounce later.
 		overtaken := seen.overtaken.After(inTime.Add(-lineDebounce))
-		out.Dead[addr] = &Dead{Node: c.key.node, Session: seen.session, Since: state.Since, Found: c.dead, Overtaken: overtaken, Silent: &c.silent, needed: &c.needed}
+		out.Dead[addr] = &Dead{Node: c.key.node, Session: seen.session, Since: state.Since, Found: c.dead, StepsIn: overtaken, Silent: &c.silent, needed: &c.needed}
 	}
 }
 

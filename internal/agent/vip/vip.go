@@ -173,7 +173,7 @@ func (v *VIP) Require(unfit, unknown error) {
 // SetDead reports that the owner's host is dead, or with nil that it is not. Only the loop calls it.
 func (v *VIP) SetDead(d *hostwatch.Dead) {
 	before := v.dead.Swap(d)
-	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.Overtaken != d.Overtaken)) {
+	if (before == nil) != (d == nil) || (d != nil && (before.Session != d.Session || before.StepsIn != d.StepsIn)) {
 		v.Update()
 		v.env.Waits.Invalidate()
 	}
@@ -247,7 +247,7 @@ func (v *VIP) lock() lease.Lock {
 	}
 	v.deputy.describe(&l)
 	if d := v.dead.Load(); d != nil {
-		l.Dead, l.Overtaken = d.Session, d.Overtaken
+		l.Dead, l.Overtaken = d.Session, d.StepsIn
 	}
 	l.UnfitIneligible, l.Unfit = v.fitness.unfit()
 	if timeout := v.env.hooks.Timeout(config.HookPreRelease, cfg.Addr()); timeout > 0 {
