@@ -11,6 +11,7 @@ type delivery struct {
 	number int
 	frame  *frame
 	to     station
+	queued bool // it has passed the switch, and waits at the receiver's port
 }
 
 // deliveries is a heap, the first to arrive first.
@@ -34,6 +35,16 @@ func (d *deliveries) Pop() any {
 	return popped
 }
 
+// schedule puts a frame on its way.
+func (s *segment) schedule(d delivery) {
+	s.sent++
+	d.number = s.sent
+	heap.Push(&s.underWay, d)
+	if s.underWay[0].number == s.sent {
+		s.next.Reset(time.Until(d.at))
+	}
+}
+
 // deliver delivers frames until stop closes. One goroutine does that for all of them: to
 // start one for each would be much of the work of the simulation.
 func (s *segment) deliver(stop <-chan struct{}) {
@@ -54,7 +65,12 @@ func (s *segment) deliverDue() {
 	now := time.Now()
 	for len(s.underWay) > 0 && !s.underWay[0].at.After(now) {
 		d := heap.Pop(&s.underWay).(delivery)
-		if d.to.listening() && s.connected(d.frame.from, d.to.address()) {
+		switch to := d.to.address(); {
+		case !d.to.listening(), !d.queued && !s.connected(d.frame.from, to):
+		case !d.queued && s.slow[to] != nil:
+			d.at, d.queued = s.slow[to].in.pass(now), true
+			s.schedule(d)
+		default:
 			d.to.receive(d.frame)
 		}
 	}

@@ -16,21 +16,16 @@ const ipv4Header = 20
 // isPing reports whether the frame is an ICMP echo request or reply.
 func (f *frame) isPing() bool { return f.operation == opPing || f.operation == opPingReply }
 
-// decodePing decodes a ping of a process. Pings between two addresses differ only in their sequence numbers, so the
-// first stands for all.
-func (s *segment) decodePing(from, to mac, payload []byte) *frame {
+// decodePing decodes a ping of a process.
+func decodePing(from, to mac, payload []byte) *frame {
 	family, header, size := announcer.IPv4, ipv4Header, 4
 	if payload[0]>>4 == 6 {
 		family, header, size = announcer.IPv6, ipv6Header, 16
 	}
-	key := encoded{from, to, string(payload[:header])}
-	if s.known[key] == nil {
-		f := &frame{from: from, to: to, family: family, operation: opPing, senderMAC: from, payload: payload}
-		f.sender, _ = netip.AddrFromSlice(payload[header-2*size : header-size])
-		f.target, _ = netip.AddrFromSlice(payload[header-size : header])
-		s.known[key] = f
-	}
-	return s.known[key]
+	f := &frame{from: from, to: to, family: family, operation: opPing, senderMAC: from, payload: payload}
+	f.sender, _ = netip.AddrFromSlice(payload[header-2*size : header-size])
+	f.target, _ = netip.AddrFromSlice(payload[header-size : header])
+	return f
 }
 
 // pingReply swaps the addresses of a ping and changes its type. Only the type changes a checksum (RFC 1624).

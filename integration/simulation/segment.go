@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"container/heap"
 	"net/netip"
 	"time"
 
@@ -45,6 +44,8 @@ type segment struct {
 	arpless   map[mac]bool  // stations whose answers to these are dropped
 	awaited   []func()      // called when the stall ends
 
+	slow map[mac]*slowPort
+
 	arrival map[flow]time.Time // of the last frame
 	known   map[encoded]*frame // that were sent before
 
@@ -75,7 +76,7 @@ func (s *segment) decode(from, to mac, payload []byte) *frame {
 type flow struct{ from, to, receiver mac }
 
 func newSegment(n *network) *segment {
-	return &segment{net: n, cut: map[[2]mac]int{}, sides: map[mac]bool{}, arpless: map[mac]bool{}, arrival: map[flow]time.Time{}, known: map[encoded]*frame{}, next: time.NewTimer(time.Hour)}
+	return &segment{net: n, cut: map[[2]mac]int{}, sides: map[mac]bool{}, arpless: map[mac]bool{}, slow: map[mac]*slowPort{}, arrival: map[flow]time.Time{}, known: map[encoded]*frame{}, next: time.NewTimer(time.Hour)}
 }
 
 // transmit sends a frame to its receivers.
@@ -108,22 +109,18 @@ func (s *segment) transmit(f *frame) {
 
 // deliverLater delivers a frame after all frames before it in its flow.
 func (s *segment) deliverLater(f *frame, to station) {
-	now, own, destination := time.Now(), to.address(), f.to
+	own, destination := to.address(), f.to
 	if destination.isGroup() {
 		destination = everybody
 	}
-	at := now.Add(s.net.between(minLatency, maxLatency) + s.net.between(0, s.delay))
+	at := s.leaves(f.from).Add(s.net.between(minLatency, maxLatency) + s.net.between(0, s.delay))
 	for _, flow := range []flow{{f.from, own, own}, {f.from, everybody, own}} {
 		if last := s.arrival[flow]; !at.After(last) && (flow.to == destination || s.delay == 0) {
 			at = last.Add(time.Microsecond)
 		}
 	}
 	s.arrival[flow{f.from, destination, own}] = at
-	s.sent++
-	heap.Push(&s.underWay, delivery{at, s.sent, f, to})
-	if s.underWay[0].number == s.sent {
-		s.next.Reset(at.Sub(now))
-	}
+	s.schedule(delivery{at: at, frame: f, to: to})
 }
 
 // connected reports whether frames from one station reach another.

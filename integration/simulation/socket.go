@@ -116,7 +116,7 @@ func (s *socket) Send(o announcer.Outbound) error {
 	}
 	decode := m.net.segment.decode
 	if s.pings {
-		decode = m.net.segment.decodePing
+		decode = decodePing
 	}
 	f := decode(m.mac, mac(o.To), o.Payload)
 	if m.egress == egressRefuse || f.target == unservableAddr {
