@@ -46,6 +46,7 @@ type receiver struct {
 
 	listeners subscribers[*Listener]
 	heard     heard
+	requests  requests
 	began     time.Time
 	readUntil atomic.Int64 // when the last dispatched frame of sock was received, as time since began
 
@@ -114,11 +115,15 @@ func (r *receiver) pollPings() {
 	r.flooded.Store(left == 0)
 }
 
-// dispatchPing delivers the answer to a ping. Another host's ping only shows that its sender lives.
+// dispatchPing delivers the answer to a ping. Another host's ping shows that its sender lives, and reaches this host.
 func (r *receiver) dispatchPing(in Inbound) (isPing bool) {
 	p, isPing := frame.DecodePing(in.Payload)
-	if isPing && !in.Elsewhere && r.hear(in.From, in.Received) && p.Reply {
+	switch {
+	case !isPing, in.Elsewhere, !r.hear(in.From, in.Received):
+	case p.Reply:
 		r.deliverPing(p, in)
+	default:
+		r.requests.add(in.From, in.Received)
 	}
 	return isPing
 }

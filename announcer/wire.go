@@ -57,6 +57,10 @@ type Options struct {
 	// ping is sent.
 	Pings Socket
 
+	// Unicasts opens a Counter for [Wire.ShowLife]. [OpenPinging] sets it to that of the kernel, for which ShowLife must run
+	// in the interface's network namespace. May be nil.
+	Unicasts func() (Counter, error)
+
 	// Loop shows a watchdog that the goroutine that receives frames is not stuck. Run ends it. May be nil.
 	Loop *liveness.Loop
 
@@ -88,6 +92,7 @@ type Wire struct {
 	probes    *probeListeners
 	checkLoad atomic.Int64 // frames per relaxed interval of all host checks
 	router    func() bool
+	unicasts  func() (Counter, error)
 	log       hclog.Logger
 }
 
@@ -119,6 +124,7 @@ func open(ifi *net.Interface, f Family, o Options, t frame.Traffic, withPings bo
 
 // OpenPinging is [Open] with a packet socket as [Options.Pings].
 func OpenPinging(ifi *net.Interface, f Family, o Options) (w *Wire, err error) {
+	o.Unicasts = func() (Counter, error) { return socket.OpenCounter(ifi.Index) }
 	if both := f.protocol().Both; both.Filter != nil { // each socket costs every packet of the interface some time
 		return open(ifi, f, o, both, true)
 	}
@@ -173,7 +179,8 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 	r.deliverPing = ns.deliverPing
 	w := &Wire{
 		family: f, own: own, sender: s, receiver: r, neighbors: ns, prover: newProver(ns), router: o.Router, log: o.Logger,
-		probes: &probeListeners{own: own, failures: failurelog.New(o.Logger, "joining the group of an address")},
+		probes:   &probeListeners{own: own, failures: failurelog.New(o.Logger, "joining the group of an address")},
+		unicasts: o.Unicasts,
 	}
 	w.SetHardwareAddr(mac)
 	return w
@@ -196,6 +203,7 @@ func (w *Wire) Run(ctx context.Context) error {
 		return w.receiver.readFrames(ctx, func(m message) {
 			w.probes.deliver(m)
 			w.neighbors.deliver(m)
+			w.receiver.requests.deliver(m)
 		})
 	})
 	if w.sender.canPing() {

@@ -39,6 +39,7 @@ type kernel struct {
 	carrier   bool
 	stalled   bool // frames are dropped in both directions, although there is a carrier
 	egress    egress
+	traffic   traffic
 	mute      bool          // it does not answer for its own addresses
 	still     *standstill   // the whole machine stands still; nil: it runs
 	held      chan struct{} // requests wait until it closes; nil: they do not
@@ -112,6 +113,9 @@ func (k *kernel) reachable() bool { return k.listening() && k.egress != egressDr
 // receive implements station: the kernel answers for its addresses, and every packet
 // socket gets a copy.
 func (k *kernel) receive(f *frame) {
+	if k.net.chance(k.traffic.loss) {
+		return
+	}
 	if f.senderMAC != k.mac && k.has(f.target) && k.net.asks(k.mac, f) && k.egress != egressDrop {
 		k.net.segment.transmit(f.answerBy(k.mac))
 	}

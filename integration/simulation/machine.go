@@ -373,6 +373,6 @@ func (m *machine) openWire(ifi *net.Interface, f announcer.Family, o announcer.O
 	if m.gate.ctx.Err() != nil {
 		return nil, errKilled
 	}
-	o.Pings = newSocket(m, ifi.Index, f, true)
+	o.Pings, o.Unicasts = newSocket(m, ifi.Index, f, true), m.openCounter
 	return announcer.New(newSocket(m, ifi.Index, f, false), ifi.HardwareAddr, f, o), nil
 }

@@ -62,7 +62,12 @@ func attachFilter(fd int, wanted ...frame.Traffic) error {
 			program = append(program, i)
 		}
 	}
-	raw, err := bpf.Assemble(append(program, drop))
+	return attach(fd, append(program, drop))
+}
+
+// attach sets the filter of a socket.
+func attach(fd int, program []bpf.Instruction) error {
+	raw, err := bpf.Assemble(program)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,121 @@
+package announcer
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
+)
+
+const (
+	// A port counts as busy if busyPackets arrive in signPause. A full port of 10 Mbit/s carries twice as many.
+	signPause   = 40 * time.Millisecond
+	busyPackets = 15
+
+	// signsLinger is how long the signs go on after the last missing request. A flood lets some requests through.
+	signsLinger = time.Second
+
+	// lostAfter is how long a checker's requests may be missing. After that the cause is no flood: the checker has ended,
+	// or its path is broken, as by a bond that has lost a leg. Then the host check has to move the addresses.
+	lostAfter = 5 * time.Second
+)
+
+// requests remembers when each station has last asked this host for a sign of life. Other frames do not count, because
+// the kernel does not answer them. The zero value is ready to use. It is safe for concurrent use.
+type requests struct {
+	heard
+	own atomic.Pointer[[]netip.Addr] // nil: only pings are remembered
+}
+
+// deliver records a message if it is a request for an address of this host.
+func (r *requests) deliver(m message) {
+	if own := r.own.Load(); own != nil && !m.Reply && IsStation(m.MAC) && slices.Contains(*own, m.Target) {
+		r.add(m.MAC, m.received)
+	}
+}
+
+// lifeSigns is one call of ShowLife, whose goroutine owns it.
+type lifeSigns struct {
+	wire     *Wire
+	checked  func() Checked
+	alarm    alarm
+	failures *failurelog.Log
+	closing  sync.WaitGroup // counters, which may take longer to close than a checker waits
+
+	until time.Time // a busy port causes signs until then
+}
+
+func newLifeSigns(w *Wire, checked func() Checked) *lifeSigns {
+	return &lifeSigns{wire: w, checked: checked, alarm: newAlarm(w.sender.sock), failures: failurelog.New(w.log, "counting packets")}
+}
+
+// run wakes only when a request would be overdue, and counts packets only while one is.
+func (l *lifeSigns) run(ctx context.Context) {
+	defer l.closing.Wait()
+	defer l.alarm.Close()
+	defer context.AfterFunc(ctx, l.alarm.Wake)()
+	for next := time.Now().Add(signPause); l.sleepUntil(ctx, next); { // the checkers of a new owner begin at the same time
+		next = l.readRequests()
+		if time.Now().Before(l.until) {
+			l.sendWhileMissing(ctx)
+		}
+	}
+}
+
+// sleepUntil reports false if ctx has ended.
+func (l *lifeSigns) sleepUntil(ctx context.Context, end time.Time) bool {
+	if ctx.Err() == nil {
+		l.alarm.SleepUntil(end)
+	}
+	return ctx.Err() == nil
+}
+
+// readRequests extends l.until if a request is missing. It returns the earliest time at which another one can be.
+func (l *lifeSigns) readRequests() (next time.Time) {
+	checked, r := l.checked(), l.wire.receiver
+	r.requests.own.Store(&checked.Own)
+	r.pollPings()
+	now, wait := time.Now(), pollPause
+	for _, c := range checked.By {
+		if c.Overdue == 0 {
+			continue
+		}
+		silent := now.Sub(r.requests.from(c.Host.MACs...))
+		if silent < c.Overdue {
+			wait = min(wait, c.Overdue-silent)
+			continue
+		}
+		wait = min(wait, c.Overdue)
+		l.until = later(l.until, now.Add(min(signsLinger, lostAfter-silent)))
+	}
+	return now.Add(wait)
+}
+
+// sendWhileMissing sends a sign after each signPause in which the port was busy, until l.until.
+//
+// A sign is a ping, which agents of all releases take for life. ARP would exceed a switch's limit, and an echo reply would
+// tell the checker that it is heard.
+func (l *lifeSigns) sendWhileMissing(ctx context.Context) {
+	counter, err := l.wire.unicasts()
+	l.failures.Record(err)
+	if err != nil {
+		return
+	}
+	defer l.closing.Go(func() { _ = counter.Close() })
+	for logged := false; time.Now().Before(l.until) && l.sleepUntil(ctx, time.Now().Add(signPause)); l.readRequests() {
+		if counter.Take() < busyPackets {
+			continue
+		}
+		for _, c := range l.checked().By {
+			l.wire.sender.ping(c.Host.MACs[0], c.Source, c.Host.Addr)
+		}
+		if !logged {
+			logged = true
+			l.wire.log.Info("a standby's host check does not arrive on this busy port, sending signs of life")
+		}
+	}
+}
