@@ -74,7 +74,7 @@ type Lock struct {
 	Dead string
 	// Overtaken says, with Dead, that this process was first in line when that host fell silent, or just before. The
 	// member that is first now may never have heard the host, and then cannot find it dead. So this process steals the
-	// lock unless that member does so soon.
+	// lock unless that member does so soon. Set it too if the hosts of all members ahead are dead.
 	Overtaken bool
 	// Logger receives what is logged about the lock; nil: the Keeper's own.
 	Logger hclog.Logger

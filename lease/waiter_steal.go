@@ -78,7 +78,7 @@ func (w *waiter) best(v *state.State, s *session, l state.Lock) bool {
 	return ok && to.Session == s.id
 }
 
-// stepsIn reports whether this process was overtaken in line, and has waited for the member ahead as for a free lock.
+// stepsIn reports whether the members ahead may be unable to steal the lock, and this process has waited as for a free lock.
 func (w *waiter) stepsIn(v *state.State, lock *Lock, now time.Duration) bool {
 	if !lock.Overtaken || now-w.attempt.found < w.perPosition(positionDelay) {
 		return false

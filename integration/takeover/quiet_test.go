@@ -87,7 +87,7 @@ func stolenFromDead(s *scene.Scene) {
 // hostsEnv is the number of hosts in TestQuietWireOfManyHosts.
 const hostsEnv = "INTEGRATION_HOSTS"
 
-// TestQuietWireOfManyHosts expects that more members add no ARP, and that only two of them ping all the time.
+// TestQuietWireOfManyHosts expects that more members add no ARP, and that only a dozen of them ping all the time.
 func TestQuietWireOfManyHosts(t *testing.T) {
 	cluster := lab.Clients.Cluster()
 	cluster.Hosts = scene.NumberOf(t, hostsEnv, lab.MaxHosts)
@@ -103,5 +103,5 @@ func TestQuietWireOfManyHosts(t *testing.T) {
 			watchers = append(watchers, fmt.Sprintf("%s: %d", h.Name, pings))
 		}
 	}
-	s.Len(watchers, 2, "hosts with more than two pings a second")
+	s.Len(watchers, min(12, len(s.Servers)-1), "hosts with more than two pings a second")
 }

@@ -223,6 +223,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	})
 	a.hosts = hostwatch.New(p.member, a.watched, a.background.spawn, a.log)
 	a.prober = hostwatch.NewProber(p.member, a.watched, a.log)
+	a.beacon = hostwatch.NewBeacon(a.watched, a.background.spawn)
 	a.reporter = &reporter{
 		parts: p, loops: m.Loops, version: o.Version, started: time.Now(),
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),
@@ -237,7 +238,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	}
 	a.env = vip.NewEnv(m.Host, p.member, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
 	a.env.Failover = failover.NewCluster(p.member, empty.Consul.SessionTTL, a.hosts.Rewatch)
-	a.hosts.Halfway = a.env.Failover.ExpectLoss
+	a.hosts.Halfway, a.hosts.Capped = a.env.Failover.ExpectLoss, empty.MaxARPRate > 0
 	a.env.MaxARPRate, a.env.Connections = empty.MaxARPRate, m.Connections
 	return a
 }

@@ -43,7 +43,7 @@ func (a *agent) watched(yield func(hostwatch.Address) bool) {
 		if s.vip.Link().Missing != nil {
 			continue
 		}
-		address := hostwatch.Address{Config: s.vip.Config(), Link: s.vip.Link(), Eligible: s.vip.Ineligible() == nil}
+		address := hostwatch.Address{Config: s.vip.Config(), Link: s.vip.Link(), Eligible: s.vip.Ineligible() == nil, Keeping: s.vip.Keeping()}
 		address.Server, address.ServerMAC = s.vip.Watched()
 		if !yield(address) {
 			return

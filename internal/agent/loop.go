@@ -89,6 +89,7 @@ type agent struct {
 	noLink    *link.Link // without an interface, for addresses with bind = false
 	hosts     *hostwatch.Watcher
 	prober    *hostwatch.Prober
+	beacon    *hostwatch.Beacon
 
 	adoption   adoption
 	endHistory func() // writes the rest of the history
@@ -232,6 +233,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-a.hosts.UpdateDue():
 			a.onVerdicts(a.hosts.Update())
 			a.prober.Update()
+			a.beacon.Update(keys, a.member.Node())
 		case <-probed:
 			_, probed = a.prober.Dropped()
 			a.describe()

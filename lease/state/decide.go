@@ -146,7 +146,7 @@ func (s *State) Requested(name, node string, request ReleaseRequest) Transfer {
 			return Transfer{To: to, Reason: ErrRequested, Request: request.Index}
 		}
 	}
-	for to := range s.line(name, node) {
+	for to := range s.Line(name, node) {
 		if request.Node == RequestTo(node, to.Node) && !s.lessFit(name, to.Node, node) {
 			return Transfer{To: to, Reason: ErrMoved, Request: request.Index}
 		}

@@ -56,7 +56,7 @@ func (s *State) failoverRemark(lock string) string {
 // a steal, so the lock's holder is not in line. For a node that is not in line, all members count.
 func (s *State) Ahead(lock, node string, gone func(node string) bool) (ahead int) {
 	_, holder := s.Owner(lock)
-	for c := range s.line(lock, holder) {
+	for c := range s.Line(lock, holder) {
 		if c.Node == node {
 			break
 		}

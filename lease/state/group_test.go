@@ -142,7 +142,7 @@ func TestLineForALockOfAGroup(t *testing.T) {
 		"another lock for nobody":     {keys{"a/pin": "-"}, "c", "h1 h2 h3"},
 	} {
 		var got []string
-		for c := range merged(trio, test.keys).state().line(test.lock, "") {
+		for c := range merged(trio, test.keys).state().Line(test.lock, "") {
 			got = append(got, c.Node)
 		}
 		assert.Equal(t, test.want, strings.Join(got, " "), name)

@@ -261,7 +261,7 @@ func (s *State) Successor(name, without string) (to Candidate, ok bool) {
 
 // Survivor is [State.Successor], except that it skips candidates whose sessions are dead.
 func (s *State) Survivor(name, without string, dead func(session string) bool) (to Candidate, ok bool) {
-	for c := range s.line(name, without) {
+	for c := range s.Line(name, without) {
 		if !dead(c.Session) {
 			return c, true
 		}
@@ -272,7 +272,7 @@ func (s *State) Survivor(name, without string, dead func(session string) bool) (
 // InLine returns how many candidates for a lock come before the member with a session
 // if the lock leaves node. It returns false if that member is not a candidate.
 func (s *State) InLine(name, node, session string) (position int, ok bool) {
-	for c := range s.line(name, node) {
+	for c := range s.Line(name, node) {
 		if c.Session == session {
 			return position, true
 		}
@@ -281,9 +281,9 @@ func (s *State) InLine(name, node, session string) (position int, ok bool) {
 	return 0, false
 }
 
-// line yields the candidates that may have a lock if it leaves the node without, the
+// Line yields the candidates that may have a lock if it leaves the node without, the
 // best placed first.
-func (s *State) line(name, without string) iter.Seq[Candidate] {
+func (s *State) Line(name, without string) iter.Seq[Candidate] {
 	pin := s.Pin(name)
 	return func(yield func(Candidate) bool) {
 		for _, c := range s.rankingsOf(name).successors(without).of(name) {

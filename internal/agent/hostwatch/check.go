@@ -41,22 +41,25 @@ func (k hostKey) host() announcer.Host {
 	return announcer.Host{Addr: k.addr, MACs: peer.ParseMACs(strings.Fields(k.macs))}
 }
 
-// hostCheck is a check of a host that owns addresses for which this host is in line.
+// hostCheck is a check of a host that owns addresses for which this host is in line, or of a member ahead in that line.
 type hostCheck struct {
 	// Set when it starts, never changed.
-	key  hostKey
-	stop context.CancelFunc
+	key      hostKey
+	stop     context.CancelFunc
+	presumed bool // it began when the host may have been dead already
 
-	state  latest.Latest[announcer.HostState] // set by the check's goroutine
-	silent latest.Latest[time.Time]           // when its latest miss expires; set by the check's goroutine
-	needed atomic.Bool                        // a VIP waits for another miss; cleared by the check's goroutine
-	missed atomic.Int64                       // intervals in a row; set by the check's goroutine
-	addrs  atomic.Pointer[[]netip.Addr]       // that the host owns, those of the check's family first; set by the loop
+	state   latest.Latest[announcer.HostState] // set by the check's goroutine
+	silent  latest.Latest[time.Time]           // when its latest miss expires; set by the check's goroutine
+	needed  atomic.Bool                        // a VIP waits for another miss; cleared by the check's goroutine
+	missed  atomic.Int64                       // intervals in a row; set by the check's goroutine
+	addrs   atomic.Pointer[[]netip.Addr]       // that the host owns, those of the check's family first; set by the loop
+	relaxed atomic.Bool                        // this host is no close checker; set by the loop
 
 	// Owned by the loop.
 	owned map[netip.Addr]*ownerSeen
 	dead  time.Time // when it counted as dead, or zero
 	since time.Time // when the check began or the host was heard again; of a dead host, when it was heard last
+	used  bool      // of a member ahead: a verdict depends on it
 }
 
 // ownerKey returns the key, without settings, for a lock's owner. It is zero for this host or one it cannot check.
@@ -88,22 +91,35 @@ func checkedHost(r leasestate.Record, keys *leasestate.State, here peer.Local) a
 	return host
 }
 
-// startHostCheck starts to check the host that owns these addresses.
-func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *hostCheck {
-	c := &hostCheck{key: key, since: time.Now()}
-	w.running[key] = c
-	c.own(owned)
-	missed := w.missedOf(key.node)
+// checkOwner starts or updates the check of an owner's host.
+func (w *Watcher) checkOwner(key hostKey, s *stake) {
+	c := cmp.Or(w.running[key], &hostCheck{key: key, since: time.Now()})
+	c.own(s.owned)
+	c.relaxed.Store(!s.close)
+	if c.stop == nil {
+		w.running[key] = c
+		w.start(c)
+	}
+}
+
+// start starts the goroutine of a check.
+func (w *Watcher) start(c *hostCheck) {
+	key, missed := c.key, w.missedOf(c.key.node)
+	halfway := func() {
+		if w.Halfway != nil && !c.relaxed.Load() {
+			w.Halfway()
+		}
+	}
 	c.stop = w.spawn(func(ctx context.Context) error {
 		if err := key.link.Use(key.addr); err != nil {
 			return err
 		}
 		err := c.key.link.Wire.CheckHost(ctx, announcer.HostCheckConfig{
 			Host: key.host(), Source: key.from,
-			Interval: key.check.Interval, Misses: key.misses(),
+			Interval: key.check.Interval, Misses: key.misses(), Presumed: c.presumed, Relaxed: c.relaxed.Load,
 			Canary:    func() announcer.Canary { return w.canary(c) },
 			Witnesses: func() announcer.Witnesses { return w.witnessesOf(c) },
-			Missed:    &c.missed, AllMissed: missed, Halfway: w.Halfway, Silent: c.onMiss, Needed: c.needsMiss,
+			Missed:    &c.missed, AllMissed: missed, Halfway: halfway, Silent: c.onMiss, Needed: c.needsMiss,
 		}, func(s announcer.HostState) {
 			if !s.Dead {
 				c.silent.Set(time.Time{})
@@ -121,7 +137,6 @@ func (w *Watcher) startHostCheck(key hostKey, owned map[netip.Addr]*ownerSeen) *
 		w.log.Warn("host check without effect: no witness, neither a gateway nor a third member, can prove that this host is heard",
 			"interface", c.key.link.Name, "node", key.node)
 	}
-	return c
 }
 
 // The misses of a dead host continue unasked for as long as its addresses usually need until they are bound. A VIP that

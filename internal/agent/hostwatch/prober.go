@@ -91,7 +91,7 @@ func (p *Prober) Update() {
 		here, _ := v.Link.State()
 		position, candidate := p.cluster.InLine(keys, addr.String())
 		t, possible := here.Trial(keys, addr)
-		if possible && candidate && position < checkersPerHost && v.Eligible && here.Up {
+		if possible && candidate && position < closeCheckers && v.Eligible && here.Up {
 			t.Pause = trialPause
 			targets[key] = target{v.Link.Wire, t}
 		}

@@ -1,11 +1,11 @@
 // Package hostwatch finds out which owners' hosts are dead, sooner than Consul does.
 //
-// The first two members in line for an address probe its owner's host. The wire only suspects; Consul
-// decides, when the VIP steals the lock. A host that was silent so briefly that more misses would have spared it
-// may miss more from then on.
+// The first members in line for an address probe its owner's host. The wire only suspects; Consul decides, when the
+// VIP steals the lock. A member steps in for those ahead of it only if their hosts are dead too (line.go). A host that
+// was silent so briefly that more misses would have spared it may miss more from then on.
 //
 // The agent's loop owns the [Watcher], and passes the [Verdicts] to the VIPs in the same iteration. Each
-// check is a goroutine that runs until the Watcher no longer needs it.
+// check is a goroutine that runs until the Watcher no longer needs it. An owner's [Beacon] has one for each wire.
 package hostwatch
 
 import (
@@ -32,8 +32,6 @@ const (
 	lineDebounce = 250 * time.Millisecond
 	// lineRefresh is the longest time between two updates: doubled misses expire.
 	lineRefresh = time.Minute
-	// checkersPerHost is how many members in line for an address check its owner's host.
-	checkersPerHost = 2
 
 	// awaitedFor is how long a dead host is still checked after it has lost its addresses. It may return with them.
 	awaitedFor = 10 * time.Second
@@ -49,7 +47,7 @@ type Dead struct {
 	Session string    // the owner's
 	Since   time.Time // when the host was last heard
 	Found   time.Time // when it counted as dead
-	StepsIn bool      // see lease.Lock.Overtaken
+	StepsIn bool      // the members ahead in line may be unable to steal the lock: lease.Lock.Overtaken
 
 	Silent *latest.Latest[time.Time] // when the latest miss expires
 
@@ -68,6 +66,7 @@ type Address struct {
 	Config   *config.VIP
 	Link     *link.Link
 	Eligible bool
+	Keeping  bool // this host serves it without the lock
 	// Server is the member that has the address while Consul cannot say so, or empty. Every member checks its host.
 	Server string
 	// ServerMAC is the MAC that it uses, which the keys may not list first; nil: unknown.
@@ -109,15 +108,18 @@ type Cluster interface {
 
 // Watcher runs the host checks. It belongs to one goroutine.
 type Watcher struct {
-	// Halfway is [announcer.HostCheckConfig].Halfway for all checks. Set it before the first update.
+	// Halfway is [announcer.HostCheckConfig].Halfway for the checks that are not relaxed, and Capped says that max_arp_rate
+	// is set. Set both before the first update.
 	Halfway func()
+	Capped  bool
 
 	cluster   Cluster
 	addresses iter.Seq[Address]
 	spawn     func(func(context.Context) error) (stop context.CancelFunc)
 	log       hclog.Logger
 
-	running map[hostKey]*hostCheck
+	running map[hostKey]*hostCheck // of owners
+	ahead   map[hostKey]*hostCheck // of the members ahead in line behind a dead owner
 	owners  map[netip.Addr]*ownerSeen
 	doubled map[doubledKey]doubled
 	missed  map[string]*atomic.Uint64 // by node
@@ -132,7 +134,7 @@ type Watcher struct {
 func New(c Cluster, addresses iter.Seq[Address], spawn func(func(context.Context) error) context.CancelFunc, log hclog.Logger) *Watcher {
 	return &Watcher{
 		cluster: c, addresses: addresses, spawn: spawn, log: log, changed: latest.NewWake(),
-		running: map[hostKey]*hostCheck{}, owners: map[netip.Addr]*ownerSeen{},
+		running: map[hostKey]*hostCheck{}, ahead: map[hostKey]*hostCheck{}, owners: map[netip.Addr]*ownerSeen{},
 		doubled: map[doubledKey]doubled{}, missed: map[string]*atomic.Uint64{}, alone: map[*link.Link]bool{},
 	}
 }
@@ -159,6 +161,7 @@ func (w *Watcher) JudgeDue() <-chan struct{} { return w.changed }
 func (w *Watcher) Update() Verdicts {
 	out := Verdicts{Dead: map[netip.Addr]*Dead{}}
 	w.updateHostChecks(&out)
+	w.judgeAll(&out)
 	return out
 }
 
@@ -174,10 +177,15 @@ func (w *Watcher) Judge() Verdicts {
 			break
 		}
 	}
-	for _, c := range w.running {
-		w.judge(c, &out)
-	}
+	w.judgeAll(&out)
 	return out
+}
+
+func (w *Watcher) judgeAll(out *Verdicts) {
+	for _, c := range w.running {
+		w.judge(c, out)
+	}
+	w.endUnusedAhead()
 }
 
 // updateSoon schedules an update, unless one is due earlier.
@@ -191,7 +199,7 @@ func (w *Watcher) updateSoon(after time.Duration) {
 func (w *Watcher) updateHostChecks(out *Verdicts) {
 	w.due = nil
 	keys, _ := w.cluster.State()
-	wanted, known := map[hostKey]map[netip.Addr]*ownerSeen{}, map[ownerOn]hostKey{}
+	wanted, known := map[hostKey]*stake{}, map[ownerOn]hostKey{}
 	maps.DeleteFunc(w.alone, func(l *link.Link, _ bool) bool { return l.Closed() })
 	for v := range w.addresses {
 		addr := v.Config.Addr()
@@ -201,24 +209,19 @@ func (w *Watcher) updateHostChecks(out *Verdicts) {
 		if keys != nil {
 			w.owners[addr].see(v.owner(keys).Session)
 		}
+		out.Dead[addr] = nil
 		key, ok := w.toCheck(v, keys, known)
 		if !ok {
-			out.Dead[addr] = nil
 			continue
 		}
 		if wanted[key] == nil {
-			wanted[key] = map[netip.Addr]*ownerSeen{}
+			wanted[key] = &stake{owned: map[netip.Addr]*ownerSeen{}}
 		}
-		wanted[key][addr] = w.owners[addr]
+		wanted[key].add(addr, w.owners[addr], w.checkers())
 	}
-	for key, owned := range wanted {
-		c := w.running[key]
-		if c == nil {
-			c = w.startHostCheck(key, owned)
-		} else {
-			c.own(owned)
-		}
-		w.judge(c, out)
+	maps.DeleteFunc(wanted, func(_ hostKey, s *stake) bool { return !s.needsCheck() })
+	for key, s := range wanted {
+		w.checkOwner(key, s)
 	}
 	for key, c := range w.running {
 		if wanted[key] != nil {
@@ -240,6 +243,7 @@ type ownerSeen struct {
 	session string
 	since   time.Time
 
+	position  int       // of this host in the line behind it; 0 while bids take the place of the line
 	first     bool      // this host is first in line behind it
 	overtaken time.Time // when it lost the first place, or zero
 }
@@ -252,6 +256,7 @@ func (o *ownerSeen) see(session string) {
 
 // place notes this host's position in the line behind the owner.
 func (o *ownerSeen) place(position int) {
+	o.position = position
 	switch {
 	case position == 0:
 		o.first, o.overtaken = true, time.Time{}
@@ -268,7 +273,7 @@ type ownerOn struct {
 	link  *link.Link
 }
 
-// toCheck returns the host to check for an address, if this host is first or second in line for it and the
+// toCheck returns the host to check for an address, if this host is in line for it and the
 // record names the owner's MAC and own address. known caches the keys of owners.
 func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]hostKey) (key hostKey, ok bool) {
 	cfg := v.Config
@@ -292,7 +297,10 @@ func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]h
 	if candidate {
 		w.owners[cfg.Addr()].place(position)
 	}
-	if v.Server == "" && (!candidate || position >= checkersPerHost) {
+	switch {
+	case v.Server != "":
+		w.owners[cfg.Addr()].position = 0
+	case !candidate:
 		return hostKey{}, false
 	}
 	key.check, key.factor = cfg.HostCheck, w.doubledMisses(r.Node, v.Link.Index)
@@ -319,13 +327,17 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 		if w.owners[addr] != seen {
 			continue // its VIP has ended
 		}
+		out.Dead[addr] = nil
 		if !state.Dead || seen.since.After(inTime) {
-			out.Dead[addr] = nil
 			continue
+		}
+		next := seen.position > 0 && w.allAheadDead(c.key, addr, seen.session)
+		if seen.position >= closeCheckers && !next {
+			continue // a verdict would let this host bid as soon as Consul is slow
 		}
 		// A member that comes into line begins its check up to lineDebounce later.
 		overtaken := seen.overtaken.After(inTime.Add(-lineDebounce))
-		out.Dead[addr] = &Dead{Node: c.key.node, Session: seen.session, Since: state.Since, Found: c.dead, StepsIn: overtaken, Silent: &c.silent, needed: &c.needed}
+		out.Dead[addr] = &Dead{Node: c.key.node, Session: seen.session, Since: state.Since, Found: c.dead, StepsIn: next || overtaken, Silent: &c.silent, needed: &c.needed}
 	}
 }
 

@@ -126,7 +126,7 @@ func (h *host) dead(vip string) string { return cmp.Or(h.verdict(vip), &Dead{}).
 
 func (h *host) logged(message, key string) []any { return fixture.Logged(h.log.String(), message, key) }
 
-func TestTheFirstTwoInLineCheckAHost(t *testing.T) {
+func TestTheFirstDozenInLineCheckAHost(t *testing.T) {
 	const vip = "10.0.0.1"
 	noAddress, ours := fixture.OwnerHost, fixture.OwnerHost
 	noAddress.Host, ours.MAC = "", "02:00:00:00:00:07"
@@ -138,7 +138,8 @@ func TestTheFirstTwoInLineCheckAHost(t *testing.T) {
 	}{
 		"first":                   {"", fixture.OwnerHost, map[string]int{vip: 0}, 1},
 		"second":                  {"", fixture.OwnerHost, map[string]int{vip: 1}, 1},
-		"third":                   {"", fixture.OwnerHost, map[string]int{vip: 2}, 0},
+		"twelfth":                 {"", fixture.OwnerHost, map[string]int{vip: 11}, 1},
+		"thirteenth":              {"", fixture.OwnerHost, map[string]int{vip: 12}, 0},
 		"no candidate":            {"", fixture.OwnerHost, nil, 0},
 		"strict":                  {`takeover = "strict"`, fixture.OwnerHost, map[string]int{vip: 0}, 0},
 		"off":                     {"host_check { misses = 0 }", fixture.OwnerHost, map[string]int{vip: 0}, 0},

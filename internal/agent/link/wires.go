@@ -179,6 +179,10 @@ func (w *wires) CheckHost(ctx context.Context, c announcer.HostCheckConfig, chan
 	return w.wire(c.Host.Addr).CheckHost(ctx, c, changed)
 }
 
+func (w *wires) ShowLife(ctx context.Context, source netip.Addr, checked func() announcer.Checked) {
+	w.wire(source).ShowLife(ctx, checked)
+}
+
 func (w *wires) TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error) {
 	return w.wire(t.Addr).TryProbes(ctx, t)
 }
@@ -256,6 +260,7 @@ type Wire interface {
 	CatchUp(ctx context.Context, addr netip.Addr) bool
 
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
+	ShowLife(ctx context.Context, source netip.Addr, checked func() announcer.Checked)
 	TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error)
 	Meet(ctx context.Context, source, host netip.Addr) error
 	Met(host netip.Addr) bool

@@ -1,0 +1,90 @@
+package simulation
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// load sends the owner a multiple of its port's rate, with a queue that fills at once.
+func (l lineup) load(times float64, queue time.Duration) (end func()) {
+	set := func(times float64, queue time.Duration) {
+		l.locked(func() {
+			l.holder.kernel.traffic.set(times * fullPort)
+			l.net.segment.setLag(l.holder.kernel.mac, lag{in: queue})
+		})
+	}
+	set(times, queue)
+	return func() { set(0, 0) }
+}
+
+// replacedAfter returns how long it takes until the first standby has stolen the lock, or the limit. It must then
+// serve soon: a victim that signals its release costs a proof.
+func (l lineup) replacedAfter(limit time.Duration) time.Duration {
+	began := time.Now()
+	for l.ledger.lock(l.keys.Lock(l.addr.String())).Record.Node != l.line[0].name && time.Since(began) < limit {
+		time.Sleep(ms)
+	}
+	took := time.Since(began)
+	assert.True(l.t, eventually(150*ms, func() bool { return l.owner() == l.line[0] }), "the first standby does not serve")
+	return took
+}
+
+func TestAFloodedOwnerIsNotTakenForDead(t *testing.T) {
+	for times, queue := range map[float64]time.Duration{1: 300 * ms, 2: 30 * ms, 5: 300 * ms, 10: 30 * ms} {
+		t.Run(fmt.Sprintf("%g times the rate, queue of %s", times, queue), func(t *testing.T) {
+			test := func(t *testing.T, l lineup) {
+				defer l.load(times, queue)()
+				l.stays(20 * sec)
+				assert.Zero(t, l.verdicts())
+			}
+			inEachLineup(t, 4, test)
+			t.Run("capped", func(t *testing.T) { lineupSetting{maxARPRate: config.MinARPRate}.run(t, 3, test) })
+		})
+	}
+}
+
+func TestAFloodedKeeperIsNotTakenForDead(t *testing.T) {
+	lineupSetting{failover: true}.run(t, 4, func(t *testing.T, l lineup) {
+		l.consul.StopServers(time.Minute)
+		time.Sleep(10 * sec)
+		defer l.load(10, 30*ms)()
+		l.stays(40 * sec)
+		assert.Zero(t, l.verdicts())
+	})
+}
+
+func TestAFloodedOwnerDies(t *testing.T) {
+	inEachLineup(t, 3, func(t *testing.T, l lineup) {
+		defer l.load(10, 30*ms)()
+		l.stays(2 * sec)
+		dieTogether(0, 300*ms)(t, l)
+	})
+}
+
+func TestADeafOwnerIsReplacedAsFastAsADeadOne(t *testing.T) {
+	inEachLineup(t, 3, func(t *testing.T, l lineup) {
+		defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac)()
+		assert.Less(t, l.replacedAfter(sec), 300*ms)
+	})
+}
+
+// The leg that is left carries clients, and the second standby.
+func TestSignsOfLifeDoNotShieldABrokenBond(t *testing.T) {
+	inEachLineup(t, 3, func(t *testing.T, l lineup) {
+		defer l.load(1, 0)()
+		defer l.separate(l.holder, l.line[0].kernel.mac)()
+		assert.InDelta(t, 5.25, l.replacedAfter(10*sec).Seconds(), 0.25)
+	})
+}
+
+func TestABusyOwnerWhoseChecksArriveSendsNoSigns(t *testing.T) {
+	inEachLineup(t, 4, func(t *testing.T, l lineup) {
+		defer l.load(1, 0)()
+		assert.Less(t, l.pingsIn(3*sec, func(f *frame) bool { return f.from == l.holder.kernel.mac }), 20, "only its witnesses get a few")
+	})
+}

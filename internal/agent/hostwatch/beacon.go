@@ -1,0 +1,118 @@
+package hostwatch
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// Beacon is the owner's side of the host check. It tells the wires which members check this host, so that they can show
+// that it lives while its port is flooded. It belongs to the agent's loop.
+type Beacon struct {
+	addresses iter.Seq[Address]
+	spawn     func(func(context.Context) error) (stop context.CancelFunc)
+	running   map[wireKey]*showing
+}
+
+// wireKey names the wire of a family on a link.
+type wireKey struct {
+	link   *link.Link
+	family announcer.Family
+}
+
+// showing is a goroutine that runs [announcer.Wire.ShowLife].
+type showing struct {
+	stop    context.CancelFunc
+	checked atomic.Pointer[announcer.Checked]
+}
+
+// NewBeacon returns a Beacon for the addresses. spawn starts a goroutine, whose error is a failure of the agent.
+func NewBeacon(addresses iter.Seq[Address], spawn func(func(context.Context) error) context.CancelFunc) *Beacon {
+	return &Beacon{addresses: addresses, spawn: spawn, running: map[wireKey]*showing{}}
+}
+
+// Update follows the keys, which may be nil. node is this member.
+func (b *Beacon) Update(keys *leasestate.State, node string) {
+	wanted := map[wireKey][]announcer.Checker{}
+	for l, members := range b.checkers(keys, node) {
+		for _, member := range slices.Sorted(maps.Keys(members)) {
+			// Two hosts check each other in the same family.
+			if key := ownerKey(leasestate.Record{Node: member}, nil, keys, l); key != (hostKey{}) {
+				on := wireKey{l, announcer.Of(key.addr)}
+				wanted[on] = append(wanted[on], announcer.Checker{Host: key.host(), Source: key.from, Overdue: members[member]})
+			}
+		}
+	}
+	for on, s := range b.running {
+		if wanted[on] == nil {
+			s.stop()
+			delete(b.running, on)
+		}
+	}
+	for on, checkers := range wanted {
+		b.show(on, checkers)
+	}
+}
+
+// checkers returns the members that may check this host on each link, with their [announcer.Checker].Overdue.
+func (b *Beacon) checkers(keys *leasestate.State, node string) map[*link.Link]map[string]time.Duration {
+	if keys == nil {
+		return nil
+	}
+	all := map[*link.Link]map[string]time.Duration{}
+	for v := range b.addresses {
+		name := v.Config.Addr().String()
+		if _, owner := keys.Owner(name); !v.watched() || (owner != node && !v.Keeping) {
+			continue
+		}
+		if all[v.Link] == nil {
+			all[v.Link] = map[string]time.Duration{}
+		}
+		members, due := all[v.Link], overdue(v.Config.HostCheck)
+		for position, member := range slices.Collect(keys.Line(name, node)) {
+			switch before := members[member.Node]; {
+			case position < closeCheckers, v.Keeping: // without Consul, all members check closely
+				members[member.Node] = min(cmp.Or(before, due), due)
+			case position < maxCheckers: // an older agent does not check from there, so nothing is expected
+				members[member.Node] = before
+			}
+		}
+	}
+	return all
+}
+
+// overdue returns after how long a checker's next request counts as missing: halfway to its verdict.
+func overdue(c config.HostCheck) time.Duration { return c.Interval * time.Duration(max(c.Misses/2, 2)) }
+
+// show passes the checkers to the goroutine of a wire, which it starts if necessary.
+func (b *Beacon) show(on wireKey, checkers []announcer.Checker) {
+	here, _ := on.link.State()
+	checked := &announcer.Checked{By: checkers, Own: []netip.Addr{here.Identity.LinkLocal}}
+	for _, own := range here.Identity.Addrs {
+		checked.Own = append(checked.Own, own.Addr())
+	}
+	s := cmp.Or(b.running[on], &showing{})
+	s.checked.Store(checked)
+	if s.stop != nil {
+		return
+	}
+	b.running[on] = s
+	s.stop = b.spawn(func(ctx context.Context) error {
+		source := checkers[0].Source
+		if err := on.link.Use(source); err != nil {
+			return err
+		}
+		on.link.Wire.ShowLife(ctx, source, func() announcer.Checked { return *s.checked.Load() })
+		return nil
+	})
+}
