@@ -37,6 +37,9 @@ const (
 	lossInOutage  = "power loss while Consul is down"
 	minuteOutage  = "Consul is down for a minute"
 	powerCut      = "power cut, Consul stays down"
+	busyPort      = "power loss, busy ports"
+	slowGateway   = "power loss, slow gateway"
+	flooded       = "flood"
 )
 
 // scenario is a failure of the host that owns the address.
@@ -128,6 +131,21 @@ var scenarios = []scenario{
 		action: "All hosts and Consul's servers lose power, but not the gateway. The hosts return without Consul, and the time counts " +
 			"from the start of their daemons. consul-vip has a `data_dir`.",
 		lineups: []lineup{some(failingOver), once(defaultVRRP, fastestVRRP), slow(standard), slow(keeping)},
+	},
+	{
+		name: busyPort, watch: shortWatch, hostGone: true, cause: killHostBesideTransfers,
+		action:  "A TCP transfer fills each standby's port, which has 10 Mbit/s and a queue of 30 ms.",
+		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP), once(fastestVRRP)},
+	},
+	{
+		name: slowGateway, watch: shortWatch, hostGone: true, cause: killHostBesideSlowGateway,
+		action:  "The gateway answers after 120 ms.",
+		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP, fastestVRRP)},
+	},
+	{
+		name: flooded, watch: shortWatch, mayStay: true, cause: flood,
+		action:  "Each host's port has 10 Mbit/s and a queue of 30 ms. For 5 s, datagrams for the address arrive at ten times that rate.",
+		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP), once(fastestVRRP)},
 	},
 	{
 		name: "cut-off from Consul", watch: longWatch, cause: cutOff,

@@ -57,6 +57,11 @@ var comparisons = []comparison{
 		[]string{leaderLoss, lossInOutage, minuteOutage, powerCut},
 		[]peer{standard, keeping, failingOver, defaultVRRP, fastestVRRP},
 	},
+	{
+		"When the network is busy", "",
+		[]string{busyPort, slowGateway, flooded},
+		[]peer{standard, failingOver, defaultVRRP, fastestVRRP},
+	},
 }
 
 // table returns a comparison in Markdown.

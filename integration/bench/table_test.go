@@ -117,5 +117,5 @@ func TestWholePage(t *testing.T) {
 	require.LessOrEqual(t, strings.Count(page, "| "+notMeasured), 1, "the plan fills the tables")
 	require.NotContains(t, page, "failed")
 	require.NotContains(t, page, "%!", "a format without its argument")
-	require.Less(t, len(strings.Fields(page)), 2200)
+	require.Less(t, len(strings.Fields(page)), 2400)
 }

@@ -49,7 +49,7 @@ takeover, or up to %d s after it if the previous owner keeps the address.
 const labText = `
 Three hosts, a client and an observer are network namespaces on one machine, joined by a bridge.
 A frame takes microseconds and a write to Consul about a millisecond, so add the latency of a real
-network. No frames are lost. Consul's ` + "`raft_multiplier`" + ` is 1, unless a failure says otherwise.
+network. No frames are lost and Consul's ` + "`raft_multiplier`" + ` is 1, unless a failure says otherwise.
 
 - **consul-vip** has a JSON log and otherwise the defaults. "5ms" adds ` + "`host_check` with `interval = \"5ms\"` and\n  `misses = 3`" + `.
 - **keepalived** is Debian's, with adverts every 1 s (VRRP version 2), or every 60 or 10 ms (version 3), and
