@@ -56,17 +56,24 @@
 // The owner's kernel answers in order, and Ethernet keeps the order. So the second row
 // is true unless the answer for the address got lost; as many such rounds in a row are
 // needed as make that improbable on this link. Silence takes [WitnessedSilence], or
-// [LoneSilence] if there is no witness.
+// [LoneSilence] if there is no witness. It also lasts twice the owner's round trip, or
+// [UnmeasuredSilence] if no host check measures that.
 //
 // A round ends when all frames of its window have been read. It is void if the reader is
-// 20 ms behind or a timer is late, because a paused machine may lose frames. With a
-// witness a late round counts half: on a host that is short of CPU, nearly all are late.
+// 20 ms behind. Without a witness it is also void if a timer is late, because a paused
+// machine may lose frames.
 //
 // # Host check
 //
 // [Wire.CheckHost] sends a request once per interval, and tells after several missed
-// intervals in a row that the host is dead. An interval counts as missed only if a
-// witness has answered in it and this process was on time.
+// intervals in a row that the host is dead. Each miss needs an answer of a witness.
+//
+// # Order
+//
+// A witness is asked right behind the silent host, so both wait in the same queues of
+// this host. Its answer may therefore take up to a second, while further rounds go out.
+// Each answer confirms one round: one that confirmed all earlier rounds would make a
+// verdict of a switch's blackout.
 //
 // # Pings
 //

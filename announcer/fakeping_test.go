@@ -79,7 +79,7 @@ func (p *pingSocket) Send(o Outbound) error {
 		}
 		if reached && has {
 			time.AfterFunc(20*time.Microsecond, func() {
-				p.in <- Inbound{From: s.mac, Payload: frame.Ping{Source: m.Destination, Destination: m.Source, Reply: true}.Encode(0), Received: time.Now()}
+				p.in <- Inbound{From: s.mac, Payload: frame.Ping{Source: m.Destination, Destination: m.Source, Reply: true}.Encode(frame.PingSequence(o.Payload)), Received: time.Now()}
 			})
 		}
 	}

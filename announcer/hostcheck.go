@@ -18,8 +18,8 @@ const (
 	// relaxation is how many times longer the intervals of a relaxed check are.
 	relaxation = 3
 
-	// missLasts is for how many intervals a miss counts, from when the host was last asked. The next miss is known
-	// after one and a half.
+	// missLasts is for how many intervals a miss counts, from the witness's answer. The next miss is known after one
+	// and a half.
 	missLasts = 2
 
 	// splitTime is the time within which hosts seem to fall silent together if a segment splits. Each is pinged three
@@ -42,19 +42,18 @@ type hostCheck struct {
 	refreshed time.Time // when the witnesses were last pinged while the host answered
 	halfway   time.Time // when the silence had reached half of the misses
 	load      int       // this check's part of Wire.checkLoad
-	behind    bool      // the last interval has lasted into the first half of the next
 	canary    Canary    // its Wire is not nil
 	listener  *Listener // to the canary; nil: none
 }
 
-// An interval begins with a ping or a request. If that has no answer by the middle, a follow-up asks again.
+// An interval begins with a ping or a request. After one without an answer, a follow-up goes right behind that.
 type interval struct {
 	began  time.Time
 	length time.Duration
 	res    pace.Reservation
-	again  time.Time // when the host was asked again, right before the witness
-	heard  bool      // the host has answered
-	void   bool      // it cannot be a miss
+	heard  bool // the host has answered
+	unsent bool // a request or a probe
+	missed bool
 
 	followUp followUp
 	usedARP  bool // in the follow-up
@@ -106,7 +105,7 @@ func (h *hostCheck) reserve(ctx context.Context) (pace.Reservation, error) {
 
 // needsARP reports whether the next interval of a silent host is worth frames of the budget.
 func (h *hostCheck) needsARP() bool {
-	if !h.wire.sender.canPing() || h.neighbor.pinged().drops || h.silence.intervals == 0 {
+	if !h.wire.sender.canPing() || h.neighbor.pinged().drops || h.silence.intervals <= 1 {
 		return false
 	}
 	host := h.facts(true)
@@ -114,54 +113,67 @@ func (h *hostCheck) needsARP() bool {
 	return (!h.state.Dead || host.needed) && (next == hostByARP || next == byARP)
 }
 
-// once runs one interval.
+// once runs one interval. While the host answers, the check wakes only at its end.
 func (h *hostCheck) once(ctx context.Context, iv *interval) error {
-	asked, pinged := time.Now(), h.wire.neighbors.ping(h.neighbor)
-	if !pinged {
-		if err := h.request(ctx, iv); err != nil {
-			return err
+	pinged, err := h.ask(ctx, iv)
+	if err != nil {
+		return err
+	}
+	asked := pinged || !iv.unsent
+	if h.state.Dead { // the answer to a ping wakes nobody, and the caller must announce soon
+		h.awaitAnswer(ctx, iv, iv.began.Add(minRound))
+	}
+	for _, part := range []time.Duration{iv.length / 2, iv.length} {
+		if h.silence.intervals > 0 {
+			h.awaitAnswer(ctx, iv, iv.began.Add(part))
+		}
+		if h.silence.intervals > 0 && asked && !iv.missed {
+			h.judge(ctx, iv)
 		}
 	}
-	sent := !iv.void
-	if err := h.awaitFirstAnswer(ctx, iv, pinged); err != nil {
-		return err
+	if h.silence.intervals == 0 {
+		h.awaitTick(ctx, iv)
 	}
-	h.sampler.count(asked, sent) // before the host is asked again
-	if err := h.askAgain(ctx, iv, pinged); err != nil {
-		return err
-	}
-	if err := h.awaitEnd(ctx, iv, iv.length); err != nil {
-		return err
-	}
-	if iv.heard {
-		h.countHeard()
+	h.sampler.count(iv.began, asked)
+	if !iv.heard {
+		h.silence.add(iv.began, iv.usedARP, iv.missed && (h.state.Dead || h.silence.missed < h.config.Misses))
 		return nil
 	}
-	if h.backlogged() { // as a rule, one frame is just being read
-		if err := h.awaitEnd(ctx, iv, iv.length+iv.length/8); err != nil {
-			return err
-		}
-	}
-	backlogged := h.backlogged()
-	h.hear(iv) // after a pause of the process, an answer and the end are seen at once
-	switch {
-	case iv.heard:
-		h.countHeard()
-	case !iv.void && !backlogged && h.witnessed(iv):
-		h.countMissed(iv)
-	default:
-		h.silence.add(iv.began, iv.usedARP, false)
-	}
-	return nil
+	h.countHeard()
+	return h.refreshWitnesses(ctx, iv)
 }
 
-// witnessed reports whether a witness confirms the host's silence in an interval. A switch may drop ARP and pass
-// pings, so only ARP vouches for ARP.
-func (h *hostCheck) witnessed(iv *interval) bool {
-	if iv.followUp == byARP {
-		return h.witnesses.answered(iv.again)
+// judge counts a miss if a witness has given another answer, and the host none. The witness was asked behind the host, so
+// it does not matter how long both have waited in this host's queues, or how late this process is.
+func (h *hostCheck) judge(ctx context.Context, iv *interval) {
+	at, ok := h.witnessed()
+	if !ok {
+		return
 	}
-	return iv.followUp != noFollowUp && !h.silence.deciding(h.config.Misses) && h.witnesses.seen(iv.again)
+	if h.silence.missed+1 >= h.config.Misses { // the host may be a little slower than the witness
+		h.awaitAnswer(ctx, iv, at.Add(h.config.Interval/2))
+	}
+	if h.backlogged() { // as a rule, one frame is just being read
+		h.awaitAnswer(ctx, iv, time.Now().Add(iv.length/8))
+	}
+	backlogged := h.backlogged()
+	h.hear(iv)
+	if !iv.heard && !backlogged && ctx.Err() == nil {
+		iv.missed, h.silence.witnessed = true, at
+		h.countMissed(at)
+	}
+}
+
+// witnessed returns when a witness gave an answer that no miss has used. A switch may drop ARP and pass pings, so only ARP
+// vouches for ARP.
+func (h *hostCheck) witnessed() (at time.Time, ok bool) {
+	s := &h.silence
+	at = h.witnesses.lastReply().at
+	if at.After(s.witnessed) && s.byARP.close(at) {
+		return at, true
+	}
+	at = h.witnesses.lastSeen()
+	return at, at.After(s.witnessed) && !s.deciding(h.config.Misses)
 }
 
 // backlogged reports whether an answer of the host may wait unread.
@@ -185,22 +197,19 @@ func (h *hostCheck) stretch() int {
 // established reports whether the host's silence means anything. One that has hardly been heard may never answer.
 func (h *hostCheck) established() bool { return h.config.Presumed || h.state.Heard >= h.config.Misses }
 
-// begin begins an interval. All checks with one length end theirs together, so that they wake the process once.
+// begin begins an interval. A silence is noticed only after a whole one, so the first follow-up takes half as long.
 func (h *hostCheck) begin(res pace.Reservation) *interval {
 	frames := 1
 	if h.silence.missed > 0 {
-		frames = 4 // also the host again, a witness and the canary
+		frames = 4 // also a request, a witness and the canary
 	}
 	h.setLoad(frames)
-	length, now := h.length(), time.Now()
-	if h.behind {
-		h.behind, now = false, now.Add(-length/2)
+	iv := &interval{began: time.Now(), length: h.length(), res: res}
+	if h.silence.intervals == 1 {
+		iv.length /= 2
+		h.silence.witnessed = iv.began.Add(-1)
 	}
-	late := time.Duration(now.UnixNano()) % length
-	if late > length/4 {
-		late -= length
-	}
-	return &interval{began: now, length: length - late, res: res}
+	return iv
 }
 
 // setLoad sets how many frames per interval this check sends.
@@ -210,50 +219,23 @@ func (h *hostCheck) setLoad(frames int) {
 	h.load = frames
 }
 
-// awaitFirstAnswer waits until the follow-up is due, which is in the middle of the interval.
-//
-// While a host answers pings, the check sleeps to the end instead, and so wakes once for each interval. If the answer is
-// missing then, the follow-up takes the first half of the next interval, which is left with its second half. So the
-// verdict comes at the same time, after as many follow-ups.
-func (h *hostCheck) awaitFirstAnswer(ctx context.Context, iv *interval, pinged bool) error {
-	switch {
-	case pinged && h.state.Dead: // the answer to a ping wakes nobody, and the caller must announce soon
-		if err := h.awaitAnswer(ctx, iv, min(minRound, iv.length/2)); err != nil {
-			return err
-		}
-	case pinged && h.silence.intervals == 0 && h.config.Misses > 1:
-		if err := h.awaitAnswer(ctx, iv, iv.length); err != nil || iv.heard {
-			return err
-		}
-		end := iv.began.Add(iv.length)
-		iv.length = min(iv.length, h.length())
-		iv.began, h.behind = end.Add(-iv.length/2), true
-		return nil
+// awaitAnswer waits until the host is heard, or until a time.
+func (h *hostCheck) awaitAnswer(ctx context.Context, iv *interval, until time.Time) {
+	for over := false; !iv.heard && !over && ctx.Err() == nil; h.hear(iv) {
+		h.alarm.SleepUntil(until)
+		over = !time.Now().Before(until)
 	}
-	return h.awaitAnswer(ctx, iv, iv.length/2)
 }
 
-// awaitAnswer waits until the host is heard, or the interval has lasted for d.
-func (h *hostCheck) awaitAnswer(ctx context.Context, iv *interval, d time.Duration) error {
-	for end, over := iv.began.Add(d), false; !iv.heard && !over && ctx.Err() == nil; h.hear(iv) {
-		h.alarm.SleepUntil(end)
-		late := time.Since(end)
-		over, iv.void = late >= 0, iv.void || late >= iv.length/4
-	}
-	return context.Cause(ctx)
-}
-
-// awaitEnd waits until the interval has lasted for d.
-func (h *hostCheck) awaitEnd(ctx context.Context, iv *interval, d time.Duration) error {
-	end := iv.began.Add(d)
-	if err := h.awaitAnswer(ctx, iv, d); err != nil || !time.Now().Before(end) {
-		return err
-	}
+// awaitTick ends an interval together with those of all checks of its length, so that they wake the process once.
+func (h *hostCheck) awaitTick(ctx context.Context, iv *interval) {
+	length := h.length()
+	earliest := iv.began.Add(length / 4)
+	end := earliest.Add(length - time.Duration(earliest.UnixNano())%length)
 	for time.Now().Before(end) && ctx.Err() == nil {
 		h.alarm.SleepUntil(end)
 	}
 	h.hear(iv)
-	return context.Cause(ctx)
 }
 
 // listenTo makes the host's claims of the canary wake the check.
@@ -313,12 +295,15 @@ func (h *hostCheck) countHeard() {
 	}
 }
 
-// countMissed counts a missed interval.
-func (h *hostCheck) countMissed(iv *interval) {
+// countMissed counts a miss, whose witness has answered at a time.
+func (h *hostCheck) countMissed(at time.Time) {
 	missed := h.silence.missed + 1
 	h.setMissed(missed)
+	if missed == 1 {
+		h.silence.firstMiss = at
+	}
 	if missed == (h.config.Misses+1)/2 {
-		h.halfway = iv.began
+		h.halfway = at
 		if h.config.Halfway != nil {
 			h.config.Halfway()
 		}
@@ -326,13 +311,14 @@ func (h *hostCheck) countMissed(iv *interval) {
 	if h.config.AllMissed != nil {
 		h.config.AllMissed.Add(1)
 	}
-	dies := !h.state.Dead && missed >= h.config.Misses && h.established() && !h.cutOff()
+	roundTrip, _ := h.neighbor.roundTrip() // after a blackout, a near witness is back that much sooner
+	outwaited := time.Since(h.silence.firstMiss) > roundTrip
+	dies := !h.state.Dead && missed >= h.config.Misses && outwaited && h.established() && !h.cutOff()
 	if dies {
 		h.silence.dead = time.Now()
 	}
-	h.silence.add(iv.began, iv.usedARP, dies || h.state.Dead || missed < h.config.Misses)
 	if (dies || h.state.Dead) && h.config.Silent != nil {
-		h.config.Silent(iv.again.Add(missLasts * max(iv.length, h.config.Interval)))
+		h.config.Silent(at.Add(missLasts * h.length()))
 	}
 	if dies {
 		h.state.Dead = true

@@ -14,78 +14,66 @@ import (
 // refreshPause is how often a host check pings some witnesses, to know which of them answered before a silence.
 const refreshPause = 500 * time.Millisecond
 
-// askAgain sends the frames of the second half of an interval.
-func (h *hostCheck) askAgain(ctx context.Context, iv *interval, pinged bool) error {
-	unread := pinged && !iv.heard && h.silence.intervals == 0 && !h.wire.receiver.pingsIdle()
-	if !iv.heard {
-		h.hear(iv) // the reader may have caught up since
+// ask sends the frames of an interval, and reports whether the host is watched by ping.
+//
+// A switch that limits the rate of ARP could drop each request to the host, and pass a later one to the witness. So the
+// witness is asked right behind the host.
+func (h *hostCheck) ask(ctx context.Context, iv *interval) (pinged bool, err error) {
+	unread := h.silence.intervals == 1 && !h.wire.receiver.pingsIdle() // then the silence is not worth any ARP yet
+	pinged = h.wire.neighbors.ping(h.neighbor)
+	if h.silence.intervals > 0 {
+		iv.followUp = h.silence.next(h.facts(pinged), iv.began)
 	}
-	if iv.heard {
-		return h.refreshWitnesses(ctx, iv)
+	if unread && pinged {
+		iv.followUp = min(iv.followUp, byPing)
 	}
-	if pinged && (iv.void || unread) {
-		return nil // it cannot be a miss, so it is not worth any ARP
+	iv.usedARP = iv.followUp > byPing
+	if iv.usedARP || !pinged {
+		err = h.request(ctx, iv)
 	}
-	iv.followUp = h.silence.next(h.facts(pinged), iv.began)
-	if iv.followUp == noFollowUp {
-		return nil
+	if err != nil || iv.followUp == noFollowUp {
+		return pinged, err
 	}
 	h.findWitnesses()
-	// A switch that limits the rate of ARP could drop each request to the host, and pass the later one to
-	// the witness. So the host is asked again, and the witness right behind it.
-	iv.again = time.Now()
-	h.wire.neighbors.ping(h.neighbor)
-	iv.usedARP = iv.followUp != byPing
-	if iv.usedARP {
-		if err := h.request(ctx, iv); err != nil {
-			return err
+	if iv.followUp == byARP || !h.witnesses.ping() {
+		iv.usedARP = true
+		if err := h.witnesses.ask(ctx, iv.res, iv.began); err != nil {
+			return pinged, err
 		}
 	}
-	awaited := iv.followUp != byARP && h.witnesses.ping()
-	if !awaited {
-		if err := h.askWitness(ctx, iv); err != nil {
-			return err
-		}
+	err = h.askAround(ctx, iv)
+	if iv.followUp == byARP && !iv.unsent {
+		h.silence.byARP.add(iv.began)
 	}
-	if err := h.askAround(ctx, iv); err != nil || !awaited {
-		return err
-	}
-	if err := h.awaitAnswer(ctx, iv, iv.length*3/4); err != nil || iv.heard || iv.void || h.witnesses.seen(iv.again) {
-		return err
-	}
-	return h.askWitness(ctx, iv) // it may limit pings
+	return pinged, err
 }
 
 func (h *hostCheck) facts(pinged bool) hostFacts {
 	c := h.config
+	roundTrip, _ := h.neighbor.roundTrip() // a queue of this host delays the caller too
 	return hostFacts{
 		misses:      c.Misses,
 		established: h.established(),
+		capped:      h.wire.sender.budget.Limited(),
 		drops:       !pinged,
 		doubted:     h.state.Since.Sub(h.neighbor.pinged().answered) > 2*c.Interval,
-		needed:      h.state.Dead && (c.Needed == nil || c.Needed(time.Since(h.silence.dead))),
+		needed:      h.state.Dead && (c.Needed == nil || c.Needed(max(time.Since(h.silence.dead)-2*roundTrip, 0))),
 	}
 }
 
 // request asks the host by ARP.
 func (h *hostCheck) request(ctx context.Context, iv *interval) error {
 	_, err := h.wire.neighbors.request(ctx, iv.res, h.neighbor, urgentRank)
-	return iv.voidIfTransient(err)
+	return iv.noteUnsent(err)
 }
 
-// voidIfTransient makes the interval void if a frame was not sent, and returns any other error.
-func (iv *interval) voidIfTransient(err error) error {
+// noteUnsent notes that a frame was not sent, and returns any other error.
+func (iv *interval) noteUnsent(err error) error {
 	if transient(err) {
-		iv.void = true
+		iv.unsent = true
 		return nil
 	}
 	return err
-}
-
-// askWitness asks a witness by ARP.
-func (h *hostCheck) askWitness(ctx context.Context, iv *interval) error {
-	iv.usedARP = true
-	return h.witnesses.ask(ctx, iv.res, iv.again)
 }
 
 // findWitnesses reads the witnesses again.
@@ -120,8 +108,11 @@ func (h *hostCheck) askAround(ctx context.Context, iv *interval) error {
 	if missed == 0 {
 		return nil
 	}
-	if past := missed - (h.config.Misses+1)/2; past >= 0 && !h.state.Dead && h.cutOff() {
-		byARP, err := h.witnesses.refresh(ctx, iv.res, h.halfway, h.witnesses.someMembers(past)...)
+	// Behind a queue the misses lag behind the intervals, and so will the members' answers.
+	half := (h.config.Misses + 1) / 2
+	if h.silence.intervals > half && !h.state.Dead && (missed < half || h.cutOff()) {
+		byARP, err := h.witnesses.refresh(ctx, iv.res, iv.began, h.witnesses.someMembers(h.silence.batch)...)
+		h.silence.batch++
 		if err != nil {
 			return err
 		}
@@ -156,7 +147,7 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 		return w.sender.protocol.Probe(to, own, canary.Source, canary.Addr, netip.Addr{})
 	}
 	if w.sender.budget != h.wire.sender.budget { // each family has its own
-		return iv.voidIfTransient(w.sender.sendOne(ctx, pace.CheckLane, encode))
+		return iv.noteUnsent(w.sender.sendOne(ctx, pace.CheckLane, encode))
 	}
-	return iv.voidIfTransient(w.sender.send(ctx, iv.res, normalRank, encode))
+	return iv.noteUnsent(w.sender.send(ctx, iv.res, normalRank, encode))
 }

@@ -36,7 +36,7 @@ func TestAHostCheckAtRestWakesOncePerInterval(t *testing.T) {
 
 // The first missing answer is noticed half an interval later than a check that never rests would.
 func TestRestDoesNotDelayTheVerdict(t *testing.T) {
-	for _, misses := range []int{1, 2, 3, 4, checkMisses} {
+	for _, misses := range []int{2, 3, 4, checkMisses} {
 		inPingScene(t, func(t *testing.T, s pingScene) {
 			told, stop := s.watch(t, func(c *HostCheckConfig) { c.Misses, c.Witnesses = misses, checkConfig().Witnesses })
 			defer stop()

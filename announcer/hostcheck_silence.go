@@ -15,7 +15,7 @@ const (
 	deadPause = time.Second
 )
 
-// A followUp is what a host check does halfway through an interval without an answer.
+// A followUp is what a host check does after an interval without an answer.
 type followUp int
 
 const (
@@ -27,10 +27,14 @@ const (
 
 // silence is what a host check has tried since it heard its host last.
 type silence struct {
-	intervals int       // that have ended
-	missed    int       // of these
-	wasted    int       // of those since the last useful miss, those that used ARP
-	asked     time.Time // when the last one that used ARP began
+	intervals int        // that have ended
+	missed    int        // of these
+	wasted    int        // of those since the last useful miss, those that used ARP
+	asked     time.Time  // when the last one that used ARP began
+	batch     int        // of the members to ask next
+	byARP     openRounds // the follow-ups that can decide
+	witnessed time.Time  // a witness's answer counts only if it is later
+	firstMiss time.Time
 	dead      time.Time // when the host counted as dead, or zero
 }
 
@@ -38,6 +42,7 @@ type silence struct {
 type hostFacts struct {
 	misses      int  // after which the host is dead
 	established bool // it has been heard often enough to die
+	capped      bool // ARP costs frames of a budget
 	drops       bool // it is not watched by ping
 	doubted     bool // its last sign of life was no answer to a ping
 	needed      bool // it is dead, and the caller needs another miss
@@ -53,13 +58,15 @@ func (s silence) next(host hostFacts, now time.Time) followUp {
 		return noFollowUp
 	case s.wasted >= maxWasted && !rested:
 		return noFollowUp
-	case !host.established && (s.intervals == 0 || rested):
+	case !host.established && (s.intervals == 1 || rested):
 		return hostByARP
 	case !host.established:
 		return noFollowUp
-	case s.deciding(host.misses):
+	case host.capped && now.Sub(s.byARP.last()) < maxAnswer/2: // its answer would grow old in the wait for frames
+		return noFollowUp
+	case s.deciding(host.misses), !host.capped && s.intervals > host.misses-decidingMisses: // the misses may be on their way
 		return byARP
-	case s.intervals == 0:
+	case s.intervals == 1:
 		return hostByARP
 	case host.doubted, rested:
 		return byARP

@@ -77,6 +77,7 @@ func (s *scene) check(t *testing.T, c HostCheckConfig) (told *states, stop func(
 	return told, func() {
 		cancel()
 		require.NoError(t, <-ended)
+		time.Sleep(s.peer.delay) // an answer under way
 	}
 }
 
@@ -273,7 +274,7 @@ func TestCheckHostFrames(t *testing.T) {
 		s.peer.die(true)
 		sock.forget()
 		intervals(20)
-		require.Len(t, sock.sentTo(peerMAC, peerAddr), 39)
+		require.Len(t, sock.sentTo(peerMAC, peerAddr), 20)
 		require.Len(t, sock.sentTo(peerMAC, vip), 18, "from the first miss on")
 		require.Len(t, append(sock.sentTo(broadcast, gatewayAddr), sock.sentTo(gatewayMAC, gatewayAddr)...), 19)
 	})
@@ -316,18 +317,6 @@ func TestCheckHostWhileFramesAreRead(t *testing.T) {
 		})
 		intervals(checkMisses * 5 / 4)
 		require.True(t, told.all()[len(told.all())-1].Dead)
-	})
-}
-
-// A late timer makes an interval void.
-func TestCheckHostLateTimer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newHostCheck(New(newFakeSocket(), ourMAC, IPv4, Options{}), checkConfig(), nil)
-		for late, void := range map[time.Duration]bool{0: false, checkInterval/4 - 1: false, checkInterval / 4: true, time.Hour: true} {
-			iv := &interval{began: time.Now().Add(-checkInterval - late), length: checkInterval}
-			require.NoError(t, h.awaitEnd(t.Context(), iv, checkInterval))
-			require.Equal(t, void, iv.void, late)
-		}
 	})
 }
 

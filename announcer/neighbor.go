@@ -33,12 +33,10 @@ type request struct {
 	heard chan struct{} // closed by the reader at the first answer
 
 	// Set before sent is closed, then constant.
-	at  time.Time
-	err error // why it was not sent
+	at         time.Time
+	err        error // why it was not sent
+	behindPing bool  // it followed a ping at once
 }
-
-// over reports whether the request was answered or its window has ended.
-func (r *request) over(now time.Time) bool { return r.answered() || now.Sub(r.at) >= answerWindow }
 
 func (r *request) answered() bool {
 	select {
@@ -49,6 +47,13 @@ func (r *request) answered() bool {
 	}
 }
 
+// A reply is the answer to a request.
+type reply struct {
+	at    time.Time // when it was received
+	asked time.Time // its request was sent then or later; zero: none was open
+	mac   net.HardwareAddr
+}
+
 // A neighbor is what this host knows about another one that it asks from one source address.
 //
 // Callers share requests as transactions share a group commit: all that come while one request is under way share the
@@ -56,8 +61,7 @@ func (r *request) answered() bool {
 // has processed all of that.
 //
 // An answer belongs to the oldest request that has none. If a frame got lost, it really answers a later request, which
-// proves no less. If it comes after its window, it may be taken for the answer to the next request; the host still sent
-// it after its answers to all frames before the earlier one.
+// proves no less.
 type neighbor struct {
 	host    Host
 	source  netip.Addr
@@ -70,12 +74,13 @@ type neighbor struct {
 	underWay    []*request // have no answer, oldest first
 	last        *request   // that was sent
 	next        *request   // not sent yet
-	answered    time.Time  // when the last answer to a request was received
-	answeredBy  net.HardwareAddr
-	silentSince time.Time // the first of the regular requests without an answer; zero: the host has answered
+	reply       reply      // the last one
+	silentSince time.Time  // the first of the regular requests without an answer; zero: the host has answered
 	pings       pingHistory
+	stopwatch   stopwatch
 	distrusted  time.Time      // when distrust was last called
 	watchers    map[alarm]bool // woken after every answer to a request
+	unwatched   time.Time      // when one of them last stopped
 }
 
 // accepts reports whether an answer from mac is one of the host.
@@ -103,8 +108,8 @@ func (n *neighbor) begin() (to net.HardwareAddr) {
 	switch {
 	case len(n.host.MACs) > 0:
 		to = n.host.MACs[0]
-	case n.answeredBy != nil && (n.last == nil || n.last.answered() || !n.last.over(now)):
-		to = n.answeredBy
+	case n.reply.mac != nil && (!n.unanswered() || now.Sub(n.last.at) < answerWindow):
+		to = n.reply.mac
 	default:
 		to = frame.Broadcast
 	}
@@ -112,8 +117,8 @@ func (n *neighbor) begin() (to net.HardwareAddr) {
 		n.silentSince = now
 	}
 	n.last, n.next = n.next, nil
-	n.last.at = now
-	n.expire() // a host that never answers may be asked for weeks
+	n.last.at, n.last.behindPing = now, now.Sub(n.pings.sent) < answerWindow
+	n.expire(now) // a host that never answers may be asked for weeks
 	n.underWay = append(n.underWay, n.last)
 	return to
 }
@@ -136,37 +141,42 @@ func (n *neighbor) abandon(r *request, err error) {
 func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.answered, n.answeredBy = at, mac
-	n.expire()
+	n.reply = reply{at: at, mac: mac}
+	n.expire(at)
 	if len(n.underWay) > 0 {
-		close(n.underWay[0].heard)
-		n.underWay = slices.Delete(n.underWay, 0, 1)
+		r := n.underWay[0]
+		close(r.heard)
+		n.reply.asked, n.underWay = r.at, slices.Delete(n.underWay, 0, 1)
+		n.pings.arpAnswered = n.pings.arpAnswered || r.behindPing && at.Sub(n.pings.answered) > requestSpacing
 	}
-	n.pings.arpAnswered = n.pings.arpAnswered || !at.Before(n.pings.sent) && at.Sub(n.pings.sent) < answerWindow
 	n.silentSince = time.Time{}
 	for w := range n.watchers {
 		w.Wake()
 	}
 }
 
-// expire removes the requests whose window has ended. n.mu is locked.
-func (n *neighbor) expire() {
-	now := time.Now()
-	n.underWay = slices.DeleteFunc(n.underWay, func(r *request) bool { return r.over(now) })
+// expire removes the requests that count as lost. n.mu is locked.
+func (n *neighbor) expire(now time.Time) {
+	n.underWay = slices.DeleteFunc(n.underWay, func(r *request) bool { return now.Sub(r.at) >= maxAnswer })
 }
 
-// lastAnswer returns when the last answer to a request was received, and its MAC.
-func (n *neighbor) lastAnswer() (time.Time, net.HardwareAddr) {
+// unanswered reports whether no answer has arrived since the last request. n.mu is locked.
+func (n *neighbor) unanswered() bool {
+	return n.last != nil && !n.last.answered() && n.reply.at.Before(n.last.at)
+}
+
+// lastReply returns the last answer to a request.
+func (n *neighbor) lastReply() reply {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.answered, n.answeredBy
+	return n.reply
 }
 
 // lastSeen returns when the last answer to a request or a ping was received.
 func (n *neighbor) lastSeen() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return later(n.answered, n.pings.answered)
+	return later(n.reply.at, n.pings.answered)
 }
 
 // lastAsked returns when the last request was sent, or the zero Time.
@@ -211,12 +221,11 @@ func (n *neighbor) trusted() bool {
 	return time.Since(n.distrusted) >= distrustFor
 }
 
-// waiting reports whether an answer may still come, or a request is about to be sent.
+// waiting reports whether a request is about to be sent, or one is in its window.
 func (n *neighbor) waiting() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.expire()
-	return n.next != nil || len(n.underWay) > 0
+	return n.next != nil || n.unanswered() && time.Since(n.last.at) < answerWindow
 }
 
 // checked reports whether a host check watches the host.
@@ -224,6 +233,11 @@ func (n *neighbor) checked() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.watchers) > 0
+}
+
+// checkedLately is checked, or was a moment ago: a check ends when its host loses the lock. n.mu is locked.
+func (n *neighbor) checkedLately() bool {
+	return len(n.watchers) > 0 || time.Since(n.unwatched) < maxAnswer
 }
 
 // unused reports whether nobody has asked the host for ten minutes, so that no caller can still have n.
@@ -241,13 +255,14 @@ func (n *neighbor) unused(now time.Time) bool {
 func (n *neighbor) watch(w alarm) (stop func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.watchers == nil {
-		n.watchers = map[alarm]bool{}
+	if !n.checkedLately() {
+		n.watchers, n.stopwatch = map[alarm]bool{}, stopwatch{}
 	}
 	n.watchers[w] = true
 	return func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		delete(n.watchers, w)
+		n.unwatched = time.Now()
 	}
 }

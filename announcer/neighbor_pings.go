@@ -23,7 +23,7 @@ const (
 type pingHistory struct {
 	sent        time.Time // the last ping
 	answered    time.Time // when the last answer was received
-	arpAnswered bool      // right after the last ping
+	arpAnswered bool      // since the last ping, and not right after the answer to an earlier one
 
 	overtaken uint16    // one bit for each of the last 16 pings that were answered or overtaken
 	streak    int       // answered pings since the last one that was overtaken
@@ -53,7 +53,7 @@ func (p *pingHistory) settle(now time.Time) {
 
 // beginPing returns the MAC to send a ping to, or nil if none should be sent. Callers share a ping that is under
 // way. unread says that the answer to the last ping may wait in the socket.
-func (n *neighbor) beginPing(unread bool) (to net.HardwareAddr, underWay bool) {
+func (n *neighbor) beginPing(sequence uint16, unread bool) (to net.HardwareAddr, underWay bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now, p := time.Now(), &n.pings
@@ -65,22 +65,24 @@ func (n *neighbor) beginPing(unread bool) (to net.HardwareAddr, underWay bool) {
 	if now.Before(p.paused) {
 		return nil, false
 	}
-	to = n.answeredBy
+	to = n.reply.mac
 	if len(n.host.MACs) > 0 {
 		to = n.host.MACs[0]
 	}
 	if to != nil {
 		p.sent = now
+		n.stopwatch.start(sequence, now)
 	}
 	return to, false
 }
 
 // answerPing records the answer to a ping.
-func (n *neighbor) answerPing(mac net.HardwareAddr, at time.Time) {
+func (n *neighbor) answerPing(mac net.HardwareAddr, sequence uint16, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.accepts(mac) {
 		n.pings.answered, n.silentSince = at, time.Time{}
+		n.stopwatch.stop(sequence, at)
 	}
 }
 
@@ -89,4 +91,11 @@ func (n *neighbor) pinged() pingHistory {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.pings
+}
+
+// roundTrip returns how long the host's last answers to pings took. It is current while a host check pings the host.
+func (n *neighbor) roundTrip() (d time.Duration, current bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.stopwatch.roundTrip, n.checkedLately() && !n.pings.drops && !n.stopwatch.measured.IsZero()
 }

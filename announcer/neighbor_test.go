@@ -50,16 +50,14 @@ func TestRequestShared(t *testing.T) {
 			require.Equal(t, peerMAC, f.to)
 			require.Equal(t, source, f.SenderIP)
 		}
-		at, mac := n.lastAnswer()
-		require.Equal(t, time.Now(), at)
-		require.Equal(t, peerMAC, mac)
+		require.Equal(t, reply{at: time.Now(), asked: start.Add(time.Millisecond), mac: peerMAC}, n.lastReply())
 		require.Equal(t, peerMAC, w.neighbors.lastMAC(peerAddr))
 		require.False(t, n.waiting())
 	})
 }
 
 // A silent host delays the next request by 2 ms only. An answer belongs to the oldest
-// request without one whose window is not over.
+// request without one that is younger than a second.
 func TestRequestUnanswered(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		n := w.neighbors.of(peerHost, source)
@@ -81,8 +79,9 @@ func TestRequestUnanswered(t *testing.T) {
 		for _, e := range requests {
 			require.False(t, e.answered(), "not from the host")
 		}
+		time.Sleep(time.Until(start.Add(maxAnswer)))
 		answer(peerMAC)
-		require.False(t, requests[0].answered(), "its window is over")
+		require.False(t, requests[0].answered(), "it counts as lost")
 		require.True(t, requests[1].answered())
 		require.False(t, requests[2].answered())
 		time.Sleep(answerWindow)
@@ -102,7 +101,7 @@ func TestRequestsToSilentHost(t *testing.T) {
 		cancel()
 		require.NoError(t, <-ended)
 		require.Greater(t, len(sock.frames()), 1000)
-		require.LessOrEqual(t, len(w.neighbors.of(peerHost, source).underWay), int(answerWindow/requestSpacing))
+		require.LessOrEqual(t, len(w.neighbors.of(peerHost, source).underWay), int(maxAnswer/checkInterval))
 	})
 }
 

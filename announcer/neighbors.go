@@ -14,6 +14,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
 // errAbandoned means that the caller that was to send a shared request ended first.
@@ -33,9 +34,10 @@ type neighbors struct {
 	log      hclog.Logger
 
 	losses   losses
-	measured atomic.Int64         // hosts whose loss MeasureLoss measures
-	pingers  subscribers[*pinger] // count the answers to pings for floating addresses
-	dropping sync.Map             // the addresses of the hosts that were logged for dropping pings
+	answered latest.Latest[struct{}] // set after each answer to a request
+	measured atomic.Int64            // hosts whose loss MeasureLoss measures
+	pingers  subscribers[*pinger]    // count the answers to pings for floating addresses
+	dropping sync.Map                // the addresses of the hosts that were logged for dropping pings
 
 	mu     sync.RWMutex // guards all following fields
 	byAddr map[neighborAddr][]*neighbor
@@ -73,6 +75,20 @@ func (ns *neighbors) lastMAC(addr netip.Addr) net.HardwareAddr {
 	return ns.macs[addr.Unmap()]
 }
 
+// roundTrips returns the current round trips to the hosts that match.
+func (ns *neighbors) roundTrips(matches func(Host) bool) (all []time.Duration) {
+	ns.mu.RLock()
+	defer ns.mu.RUnlock()
+	for _, some := range ns.byAddr {
+		for _, n := range some {
+			if d, current := n.roundTrip(); current && matches(n.host) {
+				all = append(all, d)
+			}
+		}
+	}
+	return all
+}
+
 // deliver records a message if it answers a request. Only a reply to an address of this host does, because only that
 // proves that the other host hears this one.
 func (ns *neighbors) deliver(m message) {
@@ -85,6 +101,7 @@ func (ns *neighbors) deliver(m message) {
 		if n.accepts(m.MAC) {
 			ns.macs[m.Sender] = m.MAC
 			n.answer(m.MAC, m.received)
+			ns.answered.Set(struct{}{})
 		}
 	}
 }
@@ -94,7 +111,7 @@ func (ns *neighbors) deliverPing(p frame.Ping, in Inbound) {
 	ns.mu.RLock()
 	defer ns.mu.RUnlock()
 	for _, n := range ns.byAddr[neighborAddr{p.Source, p.Destination}] {
-		n.answerPing(in.From, in.Received)
+		n.answerPing(in.From, frame.PingSequence(in.Payload), in.Received)
 	}
 	for _, g := range ns.pingers.of(p.Source) {
 		g.answer(in.From)
@@ -157,10 +174,10 @@ func (ns *neighbors) ping(n *neighbor) (enough bool) {
 	if !ns.sender.canPing() {
 		return false
 	}
-	before := ns.pingHistory(n)
-	to, underWay := n.beginPing(before.unanswered() && !ns.receiver.pingsIdle())
+	before, sequence := ns.pingHistory(n), ns.sender.nextSequence()
+	to, underWay := n.beginPing(sequence, before.unanswered() && !ns.receiver.pingsIdle())
 	if to != nil {
-		ns.sender.ping(to, n.source, n.host.Addr)
+		ns.sender.pingWith(sequence, to, n.source, n.host.Addr)
 	}
 	drops := n.pinged().drops
 	if drops && !before.drops {
@@ -178,10 +195,11 @@ func (ns *neighbors) pingHistory(n *neighbor) pingHistory {
 	return n.pinged()
 }
 
-// pingAgain is ping, but one is not enough either if the previous ping had no answer.
+// pingAgain is ping, but one is not enough either if the answer to the previous ping is overdue.
 func (ns *neighbors) pingAgain(n *neighbor) (enough bool) {
 	last := ns.pingHistory(n)
-	missing := last.unanswered() && time.Since(last.sent) >= requestSpacing
+	roundTrip, _ := n.roundTrip()
+	missing := last.unanswered() && time.Since(last.sent) >= roundTrip+requestSpacing
 	return ns.ping(n) && !missing
 }
 

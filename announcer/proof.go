@@ -24,6 +24,7 @@ const (
 type proof struct {
 	*prover
 	config   ProofConfig
+	began    time.Time
 	deadline time.Time     // from then on an answer is an InUseError
 	added    latest.Wake   // set by the reader after it has added a suspect
 	done     chan struct{} // closed when all are cleared

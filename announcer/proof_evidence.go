@@ -6,14 +6,10 @@ const (
 	loneWindows      = 16
 	strangerWindows  = 2
 
-	// lateWindows with a witness count as one that was on time. On a host that is short of CPU, nearly all
-	// timers are late, and a proof has to end there too. A pause swallows the answers of one window.
-	lateWindows = 2
-
-	// WitnessedSilence is how long a host must be silent while a witness answers.
+	// WitnessedSilence is how long a host must be silent at least, while a witness answers.
 	WitnessedSilence = witnessedWindows * answerWindow
 
-	// LoneSilence is how long a host must be silent if there is no witness.
+	// LoneSilence is how long a host must be silent at least, if there is no witness.
 	LoneSilence = loneWindows * answerWindow
 )
 
@@ -21,19 +17,18 @@ const (
 type finding int
 
 const (
-	void          finding = iota // nothing: a frame was not sent or not read, no witness answered, or a timer was late
-	owned                        // it has the address
-	released                     // it answered for its own address, but not for this one
-	witnessed                    // it was silent while a witness answered
-	witnessedLate                // the same, but a timer was late: a paused machine may have lost the answer
-	alone                        // it was silent, and there is no witness
+	void      finding = iota // nothing: a frame was not sent or not read, or no witness answered
+	owned                    // it has the address
+	released                 // it answered for its own address, but not for this one
+	witnessed                // it was silent while a witness answered
+	alone                    // it was silent, and there is no witness
 
 	pending // not known yet
 )
 
 // evidence counts the findings of the rounds since the station last had the address.
 type evidence struct {
-	released, witnessed, late, silent int
+	released, witnessed, silent int
 }
 
 // add counts one finding. Silence between two answers of the host does not break their series: if
@@ -47,8 +42,6 @@ func (e *evidence) add(f finding) {
 	case witnessed:
 		e.witnessed++
 		e.silent++
-	case witnessedLate:
-		e.late++
 	case alone:
 		e.silent++
 	}
@@ -58,9 +51,9 @@ func (e *evidence) add(f finding) {
 func (e evidence) refutedBy(f finding) int {
 	switch f {
 	case owned:
-		return e.released + e.silent + e.late
+		return e.released + e.silent
 	case released:
-		return e.silent + e.late
+		return e.silent
 	}
 	return 0
 }
@@ -71,7 +64,7 @@ func (e evidence) proves(rounds int) (ProofBy, bool) {
 	switch {
 	case e.released >= rounds:
 		return ProvedByAnswer, true
-	case e.witnessed+e.late/lateWindows >= witnessedWindows:
+	case e.witnessed >= witnessedWindows:
 		return ProvedByWitness, true
 	case e.silent >= loneWindows:
 		return ProvedBySilence, true

@@ -5,10 +5,6 @@ import (
 	"time"
 )
 
-// maxUnansweredRounds is how many rounds a second a silent host gets from a Wire that pings. Eight are a proof, unless
-// timers are late or the witness is silent too.
-const maxUnansweredRounds = 10
-
 // cappedStrangerPause is the time between two rounds under a budget, while a station that is no known owner answers for
 // the address. It will hardly let go, and other proofs need the frames.
 const cappedStrangerPause = 2 * time.Second
@@ -37,7 +33,7 @@ func (p *proof) follow(ctx context.Context, s *suspect) error {
 		if err := p.count(s, f); err != nil {
 			return err
 		}
-		if by, ok := p.proves(s); ok && p.clear(s, by) {
+		if by, ok := p.proves(s); ok && (by == ProvedByAnswer || !time.Now().Before(p.outwaited(s))) && p.clear(s, by) {
 			if finished, err := p.awaitOthers(ctx, s); finished || err != nil {
 				return err
 			}
@@ -57,6 +53,7 @@ func (p *proof) follow(ctx context.Context, s *suspect) error {
 // count counts the finding of a round. It returns an InUseError if s has had the
 // address for too long.
 func (p *proof) count(s *suspect, f finding) error {
+	p.noteRound(s)
 	refuted := s.evidence.refutedBy(f)
 	s.lost += refuted
 	s.evidence.add(f)
@@ -66,7 +63,7 @@ func (p *proof) count(s *suspect, f finding) error {
 	if f != void {
 		p.setHas(s, f == owned)
 	}
-	unwitnessed := f == void && s.witnesses.exist() && !s.witnesses.answered(s.round)
+	unwitnessed := f == void && s.witnesses.exist() && !s.vouched
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if f == owned && s.neighbor != nil && refuted > 1 && !p.broadcasting(time.Now()) {
@@ -106,7 +103,7 @@ func (p *proof) setHas(s *suspect, has bool) {
 	}
 }
 
-// proves reports whether the rounds so far prove that s does not have the address.
+// proves reports whether the rounds so far are enough to prove that s does not have the address.
 func (p *proof) proves(s *suspect) (ProofBy, bool) {
 	switch p.kindOf(s) {
 	case stranger:
@@ -137,7 +134,7 @@ func (p *proof) awaitOthers(ctx context.Context, s *suspect) (finished bool, err
 		cleared := s.cleared
 		p.mu.Unlock()
 		if !cleared {
-			s.evidence = evidence{}
+			s.evidence, s.unwitnessed, s.unreleased = evidence{}, nil, nil
 			return false, nil
 		}
 		select {
@@ -168,24 +165,4 @@ func (p *proof) pause(ctx context.Context, s *suspect) error {
 		return err
 	}
 	return sleepUntil(ctx, s.round.Add(p.ownedSpacing()), released)
-}
-
-// throttle limits the ARP for a silent host that is the only suspect; the silence of several must be simultaneous.
-func (p *proof) throttle(ctx context.Context, s *suspect) error {
-	p.mu.Lock()
-	only := len(p.suspects) == 1
-	p.mu.Unlock()
-	if !s.silent || !only || s.pinger == nil || s.neighbor == nil || !s.witnesses.exist() {
-		s.unanswered = 0
-		return nil
-	}
-	s.unanswered++
-	if s.unanswered == 1 {
-		s.throttledUntil = s.round.Add(time.Second)
-	}
-	if s.unanswered < maxUnansweredRounds {
-		return nil
-	}
-	s.unanswered = 0
-	return sleepUntil(ctx, s.throttledUntil, s.news)
 }

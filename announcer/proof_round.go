@@ -51,30 +51,57 @@ func (p *proof) limitedRound(ctx context.Context, s *suspect) (finding, error) {
 		return void, err
 	}
 	defer res.Release()
-	p.receiver.pollPings()
-	pingAnswers := s.pinger.count()
+	if !s.silent { // else an answer since the last round may be a late one
+		p.receiver.pollPings()
+		s.ended, s.pingAnswers = time.Now(), s.pinger.count()
+	}
 	f, err := p.round(ctx, res, s)
 	p.receiver.pollPings()
 	s.silent = f != owned && f != released
-	if s.silent && p.livesOn(s, pingAnswers) {
-		f, s.evidence = void, evidence{released: s.evidence.released} // or windows with a lost ping would add up
+	if s.silent {
+		f = p.afterSilence(s, f)
+	}
+	if !s.silent || f == owned {
+		s.unwitnessed, s.unreleased = nil, nil
 	}
 	return f, err
 }
 
-// livesOn reports whether a host that was silent in its round has answered a ping or another caller meanwhile. Then
-// something drops ARP, and the silence proves nothing until the address must have expired. answers is the count of its
-// pinger before the round.
-func (p *proof) livesOn(s *suspect, answers int64) bool {
-	if s.neighbor == nil || !time.Now().Before(p.deadline) {
-		return false
+// afterSilence returns the finding of a round that had no answer of its own, given what else the host has answered.
+//
+// A late answer for its own address counts for the oldest open round. Any other answer shows that the host is slow, or
+// that something drops ARP. Then its silence proves nothing until the address must have expired.
+func (p *proof) afterSilence(s *suspect, f finding) finding {
+	since, ended, pingAnswers := p.countsFrom(s), s.ended, s.pingAnswers
+	s.ended, s.pingAnswers = time.Now(), s.pinger.count()
+	if s.neighbor == nil {
+		return f
 	}
-	return s.pinger.count() > answers || s.neighbor.lastSeen().After(s.round)
+	r := s.neighbor.lastReply() // first, because an answer for the address arrives before it
+	livesOn := s.pingAnswers > pingAnswers || s.neighbor.lastSeen().After(ended)
+	switch {
+	case p.hasAnswered(s):
+		return owned
+	case !r.at.Before(since) && s.unreleased.close(r.asked):
+		return released
+	case !r.at.Before(ended), livesOn && s.ended.Before(p.deadline):
+		s.evidence = evidence{released: s.evidence.released} // or windows with a lost ping would add up
+		return void
+	}
+	return f
+}
+
+// countsFrom returns from when on an answer counts in the current round. Under a budget, a late one arrives between two.
+func (p *proof) countsFrom(s *suspect) time.Time {
+	if p.sender.budget.Limited() {
+		return s.ended
+	}
+	return s.round
 }
 
 // round probes s once.
 func (p *proof) round(ctx context.Context, res pace.Reservation, s *suspect) (finding, error) {
-	s.round = time.Now()
+	s.round, s.vouched = time.Now(), false
 	if d := p.blocked(s); d > 0 {
 		return void, sleep(ctx, d)
 	}
@@ -102,6 +129,7 @@ func (p *proof) round(ctx context.Context, res pace.Reservation, s *suspect) (fi
 	r, err := p.neighbors.request(ctx, res, s.neighbor, normalRank)
 	switch {
 	case err == nil:
+		s.unreleased.add(r.at)
 		return p.window(ctx, res, s, r, r.at)
 	case transient(err):
 		return void, nil
@@ -217,6 +245,7 @@ func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r 
 	}
 	kind := p.kindOf(s)
 	if kind != stranger {
+		s.unwitnessed.add(at)
 		if err := s.witnesses.ask(ctx, res, at); err != nil {
 			return void, err
 		}
@@ -229,6 +258,8 @@ func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r 
 	if err != nil {
 		return void, err
 	}
+	witness := s.witnesses.lastReply()
+	s.vouched = !witness.at.Before(p.countsFrom(s)) && s.unwitnessed.close(witness.asked)
 	switch {
 	// After a pause of the process, an answer that came in time and the end of the
 	// window are seen at once.
@@ -236,15 +267,11 @@ func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r 
 		return owned, nil
 	case !read:
 		return void, nil
-	case late && kind != stranger && s.witnesses.answered(at):
-		return witnessedLate, nil
+	case s.vouched:
+		return witnessed, nil
 	case late:
 		return void, nil
-	case kind == stranger:
-		return alone, nil
-	case s.witnesses.answered(at):
-		return witnessed, nil
-	case !s.witnesses.exist(), !time.Now().Before(p.deadline):
+	case kind == stranger, !s.witnesses.exist(), !time.Now().Before(p.deadline):
 		return alone, nil
 	}
 	return void, nil

@@ -21,10 +21,11 @@ const (
 
 // A suspect is a station that may have the address. Each has a goroutine.
 type suspect struct {
-	host     Host        // without the MACs of this host; without any, the station is unknown
-	neighbor *neighbor   // nil: it cannot be asked for its own address
-	pinger   *pinger     // nil: it is not pinged
-	news     latest.Wake // set after every answer, and when it is no longer cleared
+	host     Host          // without the MACs of this host; without any, the station is unknown
+	neighbor *neighbor     // nil: it cannot be asked for its own address
+	pinger   *pinger       // nil: it is not pinged
+	patience time.Duration // how long it must be silent at least
+	news     latest.Wake   // set after every answer, and when it is no longer cleared
 
 	// Guarded by proof.mu.
 	kind      suspectKind
@@ -42,12 +43,19 @@ type suspect struct {
 	seen           int              // how many of the answers it has processed
 	answeredBy     net.HardwareAddr // the MAC of the last of these; nil: none
 	has            bool             // the address
-	silent         bool             // in its last round
+	silent         bool             // in the window of its last round
+	vouched        bool             // a witness has answered in that window
+	silentSince    time.Time        // the first of the silent rounds in evidence
+	drowned        bool             // it has sent other frames ever since
+	unwitnessed    openRounds       // that await the answer of a witness
+	unreleased     openRounds       // that await its answer for its own address
 	evidence       evidence
 	rounds         int
 	probes         int       // in the last round; 0 counts as 1
 	lost           int       // rounds in which a frame turned out to be lost
 	round          time.Time // when the last one began
+	ended          time.Time // the last one
+	pingAnswers    int64     // the count of its pinger then
 	ticket         uint64    // its place in the queue of the budget, kept while its rounds add evidence; 0: none
 	sinceBroadcast int       // rounds; 0: there was no broadcast since it last had the address
 	unanswered     int       // silent rounds in a row that throttle has counted
@@ -80,6 +88,11 @@ func (s *suspect) broadcastTarget() net.HardwareAddr {
 }
 
 func (s *suspect) unknown() bool { return len(s.host.MACs) == 0 }
+
+// answeredSince reports whether s has answered a request for its own address after t.
+func (s *suspect) answeredSince(t time.Time) bool {
+	return s.neighbor != nil && s.neighbor.lastReply().at.After(t)
+}
 
 // nextFrames estimates the frames of the next round. A round that needs more is void if the budget has none left.
 func (s *suspect) nextFrames() int {

@@ -23,11 +23,20 @@ func (w *Wire) knowNoLoss(mac net.HardwareAddr) {
 	}
 }
 
+// knowRoundTrip makes the Wire know the round trip to mac, as a host check does until it ends.
+func (w *Wire) knowRoundTrip(mac net.HardwareAddr, d time.Duration) (end func()) {
+	n := w.neighbors.of(Host{MACs: []net.HardwareAddr{mac}}, source)
+	end = n.watch(newAlarm(nil))
+	n.stopwatch = stopwatch{roundTrip: d, measured: time.Now()}
+	return end
+}
+
 // A proving scene: what the stations of the segment do, and what comes of it.
 type scene struct {
 	peer, third, gateway *station
 	sock                 *fakeSocket
 	wire                 *Wire
+	endCheck             func() // that measures the round trip to the peer
 }
 
 func (s *scene) after(d time.Duration, f func()) { time.AfterFunc(d, f) }
@@ -42,6 +51,8 @@ func arrange(t *testing.T, w *Wire, sock *fakeSocket) *scene {
 	sock.connect(t, s.peer, s.third, s.gateway)
 	w.knowNoLoss(peerMAC)
 	w.knowNoLoss(thirdMAC)
+	s.endCheck = w.knowRoundTrip(peerMAC, 0)
+	w.knowRoundTrip(thirdMAC, 0)
 	return s
 }
 

@@ -25,6 +25,7 @@ func TestProveGatewayFallsSilent(t *testing.T) {
 		require.Equal(t, time.Second+LoneSilence-answerWindow, time.Since(start))
 
 		// It answers again meanwhile.
+		time.Sleep(maxAnswer) // or its answers would go to the requests of the last proof
 		start = time.Now()
 		s.after(305*time.Millisecond, func() { s.gateway.die(false) })
 		require.Equal(t, ProvedByWitness, s.prove(t, c).By)
@@ -63,7 +64,7 @@ func TestProveMisledWhileLate(t *testing.T) {
 	})
 }
 
-// On a host that is short of CPU, every window ends late. With a witness, twice as many are a proof.
+// On a host that is short of CPU, every window ends late. With a witness, that does not matter.
 func TestProveWhileAlwaysLate(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(*scene)
@@ -79,7 +80,7 @@ func TestProveWhileAlwaysLate(t *testing.T) {
 				if f.to.String() == peerMAC.String() {
 					probes++
 				}
-				s.peer.die(probes%(2*(witnessedWindows+2)) != 1) // two frames a round
+				s.peer.die(probes%(2*witnessedWindows) != 1) // two frames a round
 				answer(f)
 			}
 		}, false},
@@ -100,7 +101,7 @@ func TestProveWhileAlwaysLate(t *testing.T) {
 				}
 				require.NoError(t, err)
 				require.Equal(t, ProvedByWitness, proof.By)
-				require.Equal(t, lateWindows*witnessedWindows, proof.Rounds)
+				require.Equal(t, witnessedWindows, proof.Rounds)
 			})
 		})
 	}
@@ -177,6 +178,7 @@ func TestProveWithoutAMemberThatWasAway(t *testing.T) {
 				s.third.die(true)
 				time.Sleep(test.away)
 				s.peer.die(true)
+				time.Sleep(minRound) // its last answer
 				proof := peerConfig()
 				proof.Witnesses.Others, proof.Timeout = []Host{thirdHost}, time.Minute
 				began := time.Now()

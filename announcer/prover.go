@@ -44,11 +44,16 @@ func newProver(ns *neighbors) *prover {
 func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	began := time.Now()
 	p := &proof{
-		prover: pr, config: c, deadline: began.Add(c.Timeout),
+		prover: pr, config: c, began: began, deadline: began.Add(c.Timeout),
 		suspects: pr.suspectsOf(c), added: latest.NewWake(), done: make(chan struct{}),
 	}
 	p.reportWait()
 	pr.receiver.pollPings() // earlier answers do not count
+	for _, s := range p.suspects {
+		if s.kind == owner {
+			s.patience = p.patience(s.host)
+		}
+	}
 	defer pr.receiver.onClaim(c.Addr, p.recordClaim).Close()
 	if err := p.run(ctx); err != nil {
 		return Proof{}, err

@@ -16,7 +16,7 @@ import (
 // The ranks of frames that wait for the pacer; the lowest goes first. Announcements count upwards from normalRank, so
 // the first frame of every address goes before the second of any.
 const (
-	urgentRank = -1 // requests, which are few, and whose window counts only if the answer comes in it
+	urgentRank = -1 // requests, which are few, and for whose answers rounds wait
 	normalRank = 0
 	ownedRank  = 1 << 10 // probes of an owner that still answers
 )
@@ -116,7 +116,14 @@ func (s *sender) canPing() bool { return s.pings != nil }
 // ping sends one ping. It skips the pacer and the budget, because switches limit ARP and not pings; its callers keep
 // their own rates. A ping that cannot be sent is like one that got lost: the caller turns to ARP.
 func (s *sender) ping(to net.HardwareAddr, source, addr netip.Addr) {
-	payload := frame.Ping{Source: source, Destination: addr}.Encode(uint16(s.sequence.Add(1)))
+	s.pingWith(s.nextSequence(), to, source, addr)
+}
+
+func (s *sender) nextSequence() uint16 { return uint16(s.sequence.Add(1)) }
+
+// pingWith is ping with a number from nextSequence.
+func (s *sender) pingWith(sequence uint16, to net.HardwareAddr, source, addr netip.Addr) {
+	payload := frame.Ping{Source: source, Destination: addr}.Encode(sequence)
 	if s.pings.Send(Outbound{To: to, Payload: payload}) == nil {
 		s.sent.add(pingFrame)
 	}

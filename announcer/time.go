@@ -9,11 +9,15 @@ import (
 )
 
 const (
-	// answerWindow is how long an answer may take. A kernel answers within a millisecond. RFC 5227, section 1.1,
-	// waits 1 to 2 s, too long for a failover.
+	// answerWindow is how long a round waits for its answer before the next one begins. An idle kernel answers within a
+	// millisecond. RFC 5227, section 1.1, waits 1 to 2 s, too long for a failover.
 	answerWindow = 10 * time.Millisecond
 
-	// maxLate is how late the timer of a window may be. A later one suggests a paused machine, which may lose frames.
+	// maxAnswer is how long an answer may take on a busy network. After that its request counts as lost.
+	maxAnswer = time.Second
+
+	// maxLate is how late the timer of a window without a witness may be. A later one suggests a paused machine, which may
+	// lose frames.
 	maxLate = answerWindow / 2
 )
 

@@ -32,8 +32,8 @@ type HostCheckConfig struct {
 	// of them shows as well that it lives. It must not block. Nil: there are none.
 	Others func() []*Wire
 
-	// Witnesses returns the witnesses. An interval counts as missed only if one of them
-	// has answered in it. Hosts with a MAC of Host do not count. It must not block.
+	// Witnesses returns the witnesses. An interval counts as missed only if an answer of
+	// one arrives in it. Hosts with a MAC of Host do not count. It must not block.
 	Witnesses func() Witnesses
 
 	// Missed is set to the number of intervals in a row that were missed, and AllMissed counts
@@ -90,10 +90,10 @@ type HostState struct {
 // heard again, and when it has been heard c.Misses times, before which it cannot be
 // dead. changed is called in the goroutine of the caller and must not block.
 //
-// An interval is missed if nothing was received from the host in it but a witness has
-// answered. It is void if no witness has answered either, if a timer of this process was late by a
-// quarter of the interval, if a frame was not sent, or if frames wait unread. Void
-// intervals neither count nor break a series.
+// An interval is missed if nothing was received from the host in it but another answer of a
+// witness has arrived, which may be up to a second late. Before a verdict the host gets half an
+// interval more. An interval is void without such an answer, if the host could not be asked, or
+// if frames wait unread. Void intervals neither count nor break a series.
 //
 // A Wire with [Options.Pings] pings instead, as long as the host answers pings. Only ARP can count the last three
 // misses, and those of a dead host.

@@ -121,10 +121,9 @@ func (w *Wire) CountPings(ctx context.Context, source netip.Addr, h Host) (count
 		if err := sleepUntil(ctx, time.Now().Add(10*answerWindow), r.heard); err != nil {
 			return count, err
 		}
-		at, _ := n.lastAnswer()
-		answered = !at.Before(r.at)
+		answered = !n.lastReply().at.Before(r.at)
 	}
-	_, mac := n.lastAnswer()
+	mac := n.lastReply().mac
 	g := &pinger{host: h}
 	w.receiver.pollPings() // earlier answers do not count
 	w.neighbors.pingers.add(n.host.Addr, g, nil)

@@ -55,8 +55,9 @@ type ProofConfig struct {
 // one of unknown loss.
 //
 // The silence of an owner proves nothing unless a witness answers meanwhile. Then it
-// takes eight windows of 10 ms, and sixteen if there is no witness. A window that ends
-// late counts half with a witness, and not at all without. A witness that
+// takes eight windows of 10 ms, and sixteen if there is no witness. Answers may be up to a second
+// late, and each counts for one window. The silence also lasts twice the round trip that [Wire.CheckHost]
+// measures to the owner by ping, or else [UnmeasuredSilence]. A witness that
 // should answer but does not makes all silence void until c.Timeout; after that the
 // owner's kernel should have removed the address, and silence counts as without witness.
 // One that had long been silent when the owner was still heard need not answer, not even the gateway.

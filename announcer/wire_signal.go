@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,6 +68,23 @@ func (w *Wire) Signals(addr netip.Addr) *SignalListener {
 func (w *Wire) CatchUp(ctx context.Context) bool {
 	read, _ := w.receiver.awaitRead(ctx, time.Now())
 	return read
+}
+
+// Flushed reports whether a station has answered a request that was sent at t or later. Then all frames from before t have
+// left this host's queue, and all that waited for this host at that moment have arrived. Otherwise it asks two of the
+// stations, without waiting for them or for a budget: call it again every few milliseconds. Members count as a gateway does,
+// because the queues are the same. The result is true if there is nobody to ask.
+func (w *Wire) Flushed(ctx context.Context, source netip.Addr, stations Witnesses, t time.Time) bool {
+	ws := w.neighbors.witnesses(stations, source)
+	ws.gateways = ws.metGateways()
+	all := ws.all()
+	if len(all) == 0 || slices.ContainsFunc(all, func(n *neighbor) bool { return !n.lastReply().asked.Before(t) }) {
+		return true
+	}
+	first := 2 * int(max(time.Since(t), 0)/answerWindow)
+	some := slices.Compact([]*neighbor{all[first%len(all)], all[(first+1)%len(all)]})
+	_ = w.neighbors.requestAll(ctx, w.sender.budget.NoFrames(), urgentRank, some...) // the caller notices the end of ctx or of the Wire
+	return false
 }
 
 // A SignalListener receives the signals about one address. Create it with [Wire.Signals] and close it after use. It is

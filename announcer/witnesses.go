@@ -143,30 +143,42 @@ func (ws *witnesses) counting() []*neighbor {
 func (ws *witnesses) ping() (expected bool) {
 	counting := ws.counting()
 	for _, n := range counting[:min(len(counting), maxAsked)] {
-		expected = ws.neighbors.ping(n) || expected
+		expected = ws.neighbors.pingAgain(n) || expected
 	}
 	return expected
 }
 
-// seen reports whether a witness has answered a request or a ping since t. That shows that this host is heard, but not
-// that its ARP is.
-func (ws *witnesses) seen(t time.Time) bool {
-	return ws.answered(t) || slices.ContainsFunc(ws.counting(), func(n *neighbor) bool { return !n.lastSeen().Before(t) })
+// lastSeen returns when a witness last answered a request or a ping. That shows that this host is heard, but not that its
+// ARP is.
+func (ws *witnesses) lastSeen() time.Time {
+	last := ws.lastReply().at
+	for _, n := range ws.counting() {
+		last = later(last, n.lastSeen())
+	}
+	return last
 }
 
-// answered reports whether a witness has answered a request since t.
-func (ws *witnesses) answered(t time.Time) bool {
-	answered := func(n *neighbor) bool {
-		at, mac := n.lastAnswer()
-		return !at.Before(t) && !ws.exclude(mac)
+// lastReply returns the last answer of a witness to a request. Members do not replace a gateway that is only slow.
+func (ws *witnesses) lastReply() (last reply) {
+	all := ws.gateways
+	if len(ws.presentGateways()) == 0 {
+		all = ws.all()
 	}
-	return slices.ContainsFunc(ws.gateways, answered) || len(ws.presentGateways()) == 0 && slices.ContainsFunc(ws.others, answered)
+	for _, n := range all {
+		if r := n.lastReply(); r.at.After(last.at) && !ws.exclude(r.mac) {
+			last = r
+		}
+	}
+	return last
 }
+
+// answered reports whether a witness's answer to a request has arrived since t.
+func (ws *witnesses) answered(t time.Time) bool { return !ws.lastReply().at.Before(t) }
 
 // ask sends requests to one gateway and, unless a gateway counts and answers, to one member. It sends none if a witness
-// has answered since t, nor to a witness for whose answer another caller waits.
+// has answered a request of t or later, nor to a witness for whose answer another caller waits.
 func (ws *witnesses) ask(ctx context.Context, res pace.Reservation, t time.Time) error {
-	if ws.answered(t) {
+	if !ws.lastReply().asked.Before(t) {
 		return nil
 	}
 	gateways, members := ws.toAsk()
@@ -244,8 +256,7 @@ func (c *witnessCursor) answered(hosts []*neighbor) bool {
 	if len(hosts) == 0 {
 		return false
 	}
-	at, _ := hosts[c.index%len(hosts)].lastAnswer()
-	return !at.Before(c.asked)
+	return !hosts[c.index%len(hosts)].lastReply().at.Before(c.asked)
 }
 
 // anySeenAfter reports whether one of the hosts has answered a request or a ping after t.

@@ -13,7 +13,7 @@ import (
 )
 
 // TestBidWithLostAnswers loses so many of the witness's answers that the proof of a bid has to pause. The same bid goes on
-// after the pause: it neither drops the rounds that it has, nor blames the witness.
+// when the witness answers again, and does not blame it.
 func TestBidWithLostAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := plainConfig(1)
@@ -39,7 +39,7 @@ func TestBidWithLostAnswers(t *testing.T) {
 
 			began := time.Now()
 			c.locked(func() { c.net.gateway.on = false })
-			time.Sleep(announcer.WitnessedSilence / 2)
+			time.Sleep(announcer.WitnessedSilence * 2)
 			c.locked(func() { c.net.gateway.on = true })
 			for c.ownerOf(addr) == nil && time.Since(began) < 3*sec {
 				time.Sleep(ms)
@@ -49,8 +49,7 @@ func TestBidWithLostAnswers(t *testing.T) {
 		}}
 		c.run([][]fault{{{number: 1, kind: &crashes}}})
 		require.Empty(t, c.failures.String())
-		assert.Greater(t, took, sec-announcer.WitnessedSilence, "the proof has not paused")
-		assert.Less(t, took, sec+announcer.WitnessedSilence)
+		assert.InDelta(t, 2*announcer.WitnessedSilence+announcer.UnmeasuredSilence, took, float64(announcer.WitnessedSilence))
 		assert.False(t, strings.Contains(c.log.String(), "no witness answers"), "the log blames the witness")
 	})
 }

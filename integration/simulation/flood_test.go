@@ -23,14 +23,14 @@ func (l lineup) load(times float64, queue time.Duration) (end func()) {
 }
 
 // replacedAfter returns how long it takes until the first standby has stolen the lock, or the limit. It must then
-// serve soon: a victim that signals its release costs a proof.
+// serve soon: a victim that signals its release costs a proof, which lasts while the victim sends as a drowned one would.
 func (l lineup) replacedAfter(limit time.Duration) time.Duration {
 	began := time.Now()
 	for l.ledger.lock(l.keys.Lock(l.addr.String())).Record.Node != l.line[0].name && time.Since(began) < limit {
 		time.Sleep(ms)
 	}
 	took := time.Since(began)
-	assert.True(l.t, eventually(150*ms, func() bool { return l.owner() == l.line[0] }), "the first standby does not serve")
+	assert.True(l.t, eventually(200*ms, func() bool { return l.owner() == l.line[0] }), "the first standby does not serve")
 	return took
 }
 

@@ -23,6 +23,7 @@ type lineup struct {
 // A lineupSetting is what a lineup's cluster is like.
 type lineupSetting struct {
 	ipv6, failover, dropsPings bool
+	noHostCheck                bool
 	maxARPRate                 int
 }
 
@@ -44,6 +45,9 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 		}
 		if o.ipv6 {
 			cfg.VIPs[0].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
+		}
+		if o.noHostCheck {
+			cfg.VIPs[0].HostCheck.Misses = 0
 		}
 		cfg.MaxARPRate = o.maxARPRate
 		s := newScript(t, seed, cfg, hosts)

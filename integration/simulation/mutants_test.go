@@ -47,7 +47,7 @@ var takeoverMutations = []mutation{
 	{
 		"silence is a proof although no witness answers",
 		"announcer/proof_round.go",
-		"case s.witnesses.answered(at):", "case true:",
+		"case s.vouched:", "case true:",
 		"two hosts answer", "^(stall in a proof|move|pause)$",
 	},
 	{
@@ -59,7 +59,7 @@ var takeoverMutations = []mutation{
 	{
 		"a host is dead although no witness answers",
 		"announcer/hostcheck.go",
-		"!backlogged && h.witnessed(iv):", "!backlogged:\nh.witnesses = &witnesses{}",
+		"at, ok := h.witnessed()", "at, ok := iv.began, true\nh.witnesses = &witnesses{}",
 		"which it could hear|moved because of a short fault", "^(stall of the switch|frames filtered|move|pause)$",
 	},
 	{
@@ -70,20 +70,20 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a missing ping is a miss that decides",
-		"announcer/hostcheck.go",
-		"if err := h.askAgain(ctx, iv, pinged); ", "h.findWitnesses()\niv.followUp, iv.again = byARP, time.Now()\nif err := h.askWitness(ctx, iv); ",
+		"announcer/hostcheck_followup.go",
+		"	if iv.usedARP || !pinged {", "	h.config.Canary = nil\nif false {",
 		"which it could hear|moved because of a short fault", "^(pings filtered|move|pause)$",
 	},
 	{
 		"a witness that answers pings vouches for ARP",
 		"announcer/hostcheck.go",
-		"return h.witnesses.answered(iv.again)", "h.witnesses.ping()\nreturn h.witnesses.seen(iv.began.Add(-iv.length))",
+		"return at, at.After(s.witnessed) && !s.deciding(h.config.Misses)", "h.witnesses.ping()\nreturn at, at.After(s.witnessed)",
 		"which it could hear", "^(ARP policed|move|pause)$",
 	},
 	{
 		"silence is a proof although the address answers pings",
 		"announcer/proof_round.go",
-		"s.silent && p.livesOn(s, pingAnswers)", "false && p.livesOn(s, pingAnswers)",
+		"livesOn && s.ended", "false && livesOn && s.ended",
 		"two hosts answer", "^(ARP dropped in a proof|move|pause)$",
 	},
 	{

@@ -27,7 +27,7 @@ const (
 // successor has bound it.
 func logWorstCases(log hclog.Logger, cfg *config.Config) {
 	ttl := cfg.Consul.SessionTTL
-	deadMan, proving, bound := time.Duration(0), announcer.LoneSilence, false
+	deadMan, proving, bound := time.Duration(0), announcer.UnmeasuredSilence, false
 	checking, slowest := true, time.Duration(0)
 	for _, v := range cfg.Settings() {
 		if v.Unbound { // Consul alone says who has it
@@ -36,7 +36,7 @@ func logWorstCases(log hclog.Logger, cfg *config.Config) {
 		}
 		deadMan, bound = max(deadMan, v.DeadMan), true
 		if v.Takeover == config.TakeoverStrict {
-			proving = ttl + announcer.LoneSilence
+			proving = ttl + announcer.UnmeasuredSilence
 		}
 		checking = checking && v.Takeover != config.TakeoverStrict && v.HostCheck.Misses > 0
 		slowest = max(slowest, v.HostCheck.Interval*time.Duration(v.HostCheck.Misses))

@@ -123,6 +123,14 @@ func DecodePing(packet []byte) (m Ping, ok bool) {
 	return m, true
 }
 
+// PingSequence returns the sequence number of a packet that DecodePing accepts.
+func PingSequence(packet []byte) uint16 {
+	if IsIPv4(packet) {
+		return binary.BigEndian.Uint16(packet[ipv4HeaderLen+6:])
+	}
+	return binary.BigEndian.Uint16(packet[ipv6HeaderLen+6:])
+}
+
 // checksum returns the Internet checksum (RFC 1071) of parts, of which only the last may have an odd length. It is 0
 // if they contain their correct checksum.
 func checksum(parts ...[]byte) uint16 {

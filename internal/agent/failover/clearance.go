@@ -23,6 +23,8 @@ const (
 	suspectProbes = 100
 	// answerWindow is how long the holder listens after its last signal, as long as a proof does after a probe.
 	answerWindow = 10 * time.Millisecond
+	// flushTimeout is how long the holder goes on if no station answers. All may be dead.
+	flushTimeout = announcer.UnmeasuredSilence
 )
 
 // A Clearance is the time in which the holder of the lock may take the address over: no member serves it without the lock,
@@ -106,26 +108,37 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 	return owner, served
 }
 
-// probe signals until a member answers for the address, or enough signals are unanswered.
+// probe signals until a member answers for the address, or enough signals are unanswered and no bid goes on.
 func (c *Clearance) probe() (owner station, served bool) {
 	d, began, needed := c.deputy, time.Now(), holderProbes
 	known, suspected := d.activeStandIn()
 	suspected = suspected && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the deputy may lag
+	stations := d.witnesses()
 	if suspected {
 		needed = suspectProbes
-	}
-	for sent := 0; sent < needed && !served && c.Context.Err() == nil; sent++ {
-		continues, err := c.signalHolding()
-		wait := holderSpacing
-		if sent == needed-1 {
-			wait = answerWindow
+		if h := d.hostOf(known); h.Addr.IsValid() { // its queues count too
+			stations = announcer.Witnesses{Others: []announcer.Host{h}}
 		}
-		time.Sleep(wait)
+	}
+	var signalled time.Time
+	for sent, done := 1, false; !done && !served && c.Context.Err() == nil; sent++ {
+		continues, err := c.signalHolding()
+		if sent == needed {
+			signalled = time.Now()
+			d.flushed(c.Context, stations, signalled)
+		}
+		if sent < needed {
+			time.Sleep(holderSpacing)
+		} else {
+			time.Sleep(answerWindow)
+			done = time.Since(signalled) > flushTimeout || d.flushed(c.Context, stations, signalled)
+		}
+		read := time.Now()
 		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid
-			sent = 0
+			sent, done = 1, false
 		}
 		owner, served = c.readFrames(began, true)
-		served = served || (suspected && err != nil)
+		done, served = done && d.bids.endedBy(read), served || (suspected && err != nil)
 	}
 	if served && owner.node == "" {
 		owner = known
@@ -150,7 +163,9 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 	for {
 		select {
 		case h := <-c.signals.C():
-			if from := c.deputy.identifySignal(h); from.said.kind == kindServing && !from.at.Before(since) {
+			from := c.deputy.identifySignal(h)
+			c.deputy.bids.note(from)
+			if from.said.kind == kindServing && !from.at.Before(since) {
 				return from, true
 			}
 		case claim := <-c.claims.Claims():

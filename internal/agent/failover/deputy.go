@@ -87,6 +87,7 @@ type Deputy struct {
 	changed latest.Wake // set when the Standing changes
 
 	otherOwner atomic.Pointer[station] // another host that serves the address; set by Run; nil: none is known
+	bids       otherBids               // noted by Run and by a Clearance
 	checked    atomic.Pointer[station] // see Watched; set by Run
 
 	// Owned by the goroutine of Run.
@@ -218,6 +219,7 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	if time.Since(from.at) > maxAge || from.said.kind == kindPoll || keys == nil {
 		return
 	}
+	d.bids.note(from)
 	if from.said.kind == kindBid && vetoes(keys, d.name, from) {
 		veto := signal{kind: kindVeto, value: macSuffix(from.mac)}
 		_ = d.messenger.send(ctx, veto)

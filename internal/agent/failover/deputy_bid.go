@@ -20,8 +20,8 @@ const (
 	// After a gap of bidPause between two signals, the count starts again: other bidders have stopped waiting.
 	bidPause = 100 * time.Millisecond
 	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
-	// a proof pauses after a few lost answers.
-	bidTimeout = 1250 * time.Millisecond
+	// a proof pauses after some lost answers, and the silence after that.
+	bidTimeout = 1200*time.Millisecond + announcer.UnmeasuredSilence
 	// After such a bid the proof runs alone, until it succeeds. The pauses between these proofs grow to longestRetry.
 	longestRetry = 4 * time.Second
 	// proofLasts is how long after such a proof a bid may begin without another one.
@@ -52,7 +52,7 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	loss := d.standby.loss
 	d.standby.ownBid = &own
 	defer func() { d.standby.ownBid = nil }()
-	lastSent, won := d.repeatBid(ctx, own, proved)
+	lastSent, won := d.repeatBid(ctx, own, previous, proved)
 	valid := func() bool { // the link may have become a dead end while the proof waited for a witness
 		return d.address.Standing().Able && d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin
 	}
@@ -91,7 +91,7 @@ func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, nodes ...str
 		owners = append(owners, peer.AskedAt(here.Member(keys, node, family), d.signalsFrom(node)))
 	}
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
-		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: here.Witnesses(keys, family, ""),
+		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: d.witnesses(),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
 }
@@ -103,17 +103,24 @@ func (d *Deputy) canProve(keys *leasestate.State, owner station) bool {
 	return here.Member(keys, owner.node, family).Addr.IsValid() || !here.Witnesses(keys, family, "").None()
 }
 
-// repeatBid repeats a bid until it has been heard often enough and the proof is complete. It returns when the last signal
-// was sent, and false as soon as the bid is lost.
-func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (lastSent time.Duration, won bool) {
-	for sent := 0; proved != nil || sent < bidProbes; sent++ {
+// repeatBid repeats a bid until it has been heard often enough, no other bid goes on, and the proof is complete. It returns
+// when the last signal was sent, and false as soon as the bid is lost.
+func (d *Deputy) repeatBid(ctx context.Context, s signal, previous station, proved <-chan bool) (lastSent time.Duration, won bool) {
+	stations := d.witnesses()
+	stations.Others = append(stations.Others, d.hostOf(previous)) // it may have left, and be the only one to answer
+	var signalled time.Time
+	for sent := 1; !won; sent++ {
 		now := d.cluster.locks.Now()
 		if now-lastSent > bidPause {
-			sent = 0
+			sent = 1
 		}
 		lastSent = now
 		if d.messenger.send(ctx, s) != nil {
 			return 0, false
+		}
+		if sent == bidProbes {
+			signalled = time.Now()
+			d.flushed(ctx, stations, signalled)
 		}
 		select {
 		case ok := <-proved:
@@ -125,9 +132,11 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, proved <-chan bool) (l
 		default:
 		}
 		time.Sleep(bidSpacing)
+		flushed, read := sent >= bidProbes && d.flushed(ctx, stations, signalled), time.Now()
 		if !d.bidStands(ctx) {
 			return 0, false
 		}
+		won = proved == nil && flushed && d.bids.endedBy(read)
 	}
 	return lastSent, true
 }

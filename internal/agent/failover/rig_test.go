@@ -78,6 +78,8 @@ type world struct {
 	reserved    bool          // by a takeover with the lock
 	bindTakes   time.Duration // in the kernel
 	noWitness   bool
+	queue       time.Duration // how long a station's answer takes
+	flushedBy   announcer.Witnesses
 	proofIsLate time.Duration // as on a host that is short of CPU
 	answering   []byte        // the other hosts whose kernels have the address
 	answerTakes time.Duration // until their answers arrive
@@ -387,6 +389,11 @@ func (s *segment) answer() {
 		return
 	}
 	deliver()
+}
+
+func (s *segment) Flushed(_ context.Context, _ netip.Addr, by announcer.Witnesses, t time.Time) bool {
+	s.r.with(func() { s.r.flushedBy = by })
+	return time.Since(t) >= s.r.seen().queue
 }
 
 // Prove takes as long as a silence with a witness does, and never ends without a witness.

@@ -159,6 +159,10 @@ func (w *wires) Request(ctx context.Context, addr, source netip.Addr, to net.Har
 // CatchUp is [announcer.Wire.CatchUp] for the wire of an address.
 func (w *wires) CatchUp(ctx context.Context, addr netip.Addr) bool { return w.wire(addr).CatchUp(ctx) }
 
+func (w *wires) Flushed(ctx context.Context, source netip.Addr, ws announcer.Witnesses, t time.Time) bool {
+	return w.wire(source).Flushed(ctx, source, ws, t)
+}
+
 func (w *wires) SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error {
 	return w.wire(addr).SendReady(ctx, addr, owner, n)
 }
@@ -258,6 +262,7 @@ type Wire interface {
 	SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error
 	Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error
 	CatchUp(ctx context.Context, addr netip.Addr) bool
+	Flushed(ctx context.Context, source netip.Addr, w announcer.Witnesses, t time.Time) bool
 
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
 	ShowLife(ctx context.Context, source netip.Addr, checked func() announcer.Checked)

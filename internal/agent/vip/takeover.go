@@ -26,16 +26,16 @@ const (
 	unknownTTL = 30 * time.Second
 )
 
-// missTimeout is how long a takeover waits for the host check's next miss before it starts a proof. Starting sooner would
-// gain nothing: what delays a miss, such as late timers or a silent witness, also delays a proof.
-const missTimeout = time.Second
+// missTimeout is how long a takeover waits for the host check's next miss before it starts a proof. A process that is short
+// of CPU may find each miss expired.
+const missTimeout = 300 * time.Millisecond
 
 // cappedMissTimeout replaces missTimeout under max_arp_rate, where the frames of a miss wait behind the announcements
 // of the victim's addresses.
 const cappedMissTimeout = 6 * time.Second
 
 // proofCost extends the timeout for each takeover that waits already. Hundreds of proofs at once would make all timers late, and
-// the host check does not count a miss with a late timer.
+// the misses would expire unused.
 const proofCost = 4 * time.Millisecond
 
 // freed says since when no other kernel is known to have the address. Older claims are a previous owner's.

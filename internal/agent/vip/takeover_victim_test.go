@@ -78,7 +78,7 @@ func TestTakenFromADeadHost(t *testing.T) {
 // A host that comes back says nothing by itself. Silence counts only while the host check asks it, which
 // it does not while this process is paused.
 func TestPausedDuringATake(t *testing.T) {
-	const pause = 230 * time.Millisecond
+	const pause = missTimeout * 2 / 5
 	proof := "prove 02:00:00:00:00:02 for 15s"
 	for name, test := range map[string]struct {
 		then  func(*fakeVIP, *victim)

@@ -1,0 +1,105 @@
+package announcer
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+const (
+	// UnmeasuredSilence is how long a previous owner must be silent if no host check measures its round trip. A witness's
+	// answer says nothing about the path to the owner.
+	UnmeasuredSilence = 500 * time.Millisecond
+
+	// maxPatience is below maxSilence, or two slow suspects would outdate each other's silence for ever.
+	maxPatience = maxSilence * 9 / 10
+
+	// maxUnansweredRounds is how many rounds without evidence a silent host gets in a second, from a Wire that pings.
+	maxUnansweredRounds = 10
+)
+
+// patience returns how long a host must be silent, whatever the number of rounds: twice its round trip. An unknown host
+// may be any of those that are measured.
+func (p *proof) patience(h Host) time.Duration {
+	unknown := len(h.MACs) == 0
+	matches := func(o Host) bool { return unknown || h.Has(o.MACs[0]) }
+	trips := p.neighbors.roundTrips(matches)
+	if p.config.Others != nil { // a host of both families is checked in one
+		for _, w := range p.config.Others() {
+			trips = append(trips, w.neighbors.roundTrips(matches)...)
+		}
+	}
+	switch {
+	case len(trips) > 0:
+		return min(2*slices.Max(trips), maxPatience)
+	case unknown:
+		return 0
+	}
+	return UnmeasuredSilence
+}
+
+// outwaited returns when the silence of s will have lasted long enough. If a host falls silent during the proof, its queue
+// may have filled since it was measured.
+func (p *proof) outwaited(s *suspect) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s.neighbor != nil && (p.inUse && s.answers > 0 || s.neighbor.lastSeen().After(p.began) || s.drowned) {
+		return s.silentSince.Add(max(s.patience, UnmeasuredSilence))
+	}
+	return s.silentSince.Add(s.patience)
+}
+
+// noteRound records when the silence of s begins, and whether s sends frames all through it. A host does so if a flood
+// drowns most of the probes. Call it before the round is counted.
+func (p *proof) noteRound(s *suspect) {
+	if s.evidence.silent == 0 {
+		s.silentSince, s.drowned = s.round, s.neighbor != nil
+	}
+	s.drowned = s.drowned && time.Since(p.receiver.heard.from(s.host.MACs...)) < signPause*3/2
+}
+
+// throttle limits the ARP for a silent host. After enough rounds, only one more follows at the end of the silence. Rounds
+// in vain are limited only for a single suspect, because the silence of several must be simultaneous.
+func (p *proof) throttle(ctx context.Context, s *suspect) error {
+	p.mu.Lock()
+	only := len(p.suspects) == 1
+	p.mu.Unlock()
+	_, enough := p.proves(s)
+	switch slow := s.answeredSince(later(p.began, time.Now().Add(-maxAnswer))); {
+	case !s.silent, slow, enough && s.drowned:
+	case enough:
+		return p.rest(ctx, s, p.outwaited(s).Add(-answerWindow), false)
+	case only && s.pinger != nil && s.neighbor != nil && s.witnesses.exist():
+		s.unanswered++
+		if s.unanswered == 1 {
+			s.throttledUntil = s.round.Add(time.Second)
+		}
+		if s.unanswered < maxUnansweredRounds+min(s.evidence.witnessed, witnessedWindows) {
+			return nil
+		}
+		s.unanswered = 0
+		return p.rest(ctx, s, s.throttledUntil, !s.vouched)
+	}
+	s.unanswered = 0
+	return nil
+}
+
+// rest sends nothing until a time, or until a late answer of s arrives, or of a witness if that is awaited.
+func (p *proof) rest(ctx context.Context, s *suspect, until time.Time, awaitsWitness bool) error {
+	s.unreleased = nil // they may be lost, and the host may answer other callers meanwhile
+	for began, over := time.Now(), time.After(time.Until(until)); ; {
+		_, answered := p.neighbors.answered.Get()
+		if s.answeredSince(began) || awaitsWitness && s.witnesses.answered(began) {
+			return nil
+		}
+		select {
+		case <-answered:
+		case <-s.news:
+			return nil
+		case <-over:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}

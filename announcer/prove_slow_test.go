@@ -1,0 +1,166 @@
+package announcer
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// meanwhile calls f at an interval until stop is called, which also waits for the answers under way.
+func meanwhile(t *testing.T, every time.Duration, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		for sleep(ctx, every) == nil {
+			f(ctx)
+		}
+	}()
+	return func() {
+		cancel()
+		time.Sleep(2 * maxAnswer)
+	}
+}
+
+// askedByOthers sends requests to some hosts, as the proofs of other addresses do.
+func (s *scene) askedByOthers(t *testing.T, hosts ...Host) (stop func()) {
+	return meanwhile(t, 2*requestSpacing, func(ctx context.Context) {
+		for _, h := range hosts {
+			_, _ = s.wire.neighbors.requestOne(ctx, s.wire.neighbors.of(h, source), normalRank)
+		}
+	})
+}
+
+func TestASlowWitnessCostsOneRoundTrip(t *testing.T) {
+	for _, delay := range []time.Duration{15, 55, 125, 605} {
+		inPingScene(t, func(t *testing.T, s pingScene) {
+			defer time.Sleep(maxAnswer)
+			s.peer.die(true)
+			s.gateway.delay = delay * time.Millisecond
+			proof := s.prove(t, peerConfig())
+			require.Equal(t, ProvedByWitness, proof.By)
+			require.InDelta(t, s.gateway.delay+WitnessedSilence, proof.Took, float64(2*answerWindow))
+		})
+	}
+}
+
+func TestHowLongASilenceLasts(t *testing.T) {
+	const far = 150 * time.Millisecond
+	for name, tt := range map[string]struct {
+		arrange func(pingScene, *ProofConfig)
+		took    time.Duration
+	}{
+		"near":                     {func(pingScene, *ProofConfig) {}, WitnessedSilence},
+		"far":                      {func(s pingScene, _ *ProofConfig) { s.wire.knowRoundTrip(peerMAC, far) }, 2 * far},
+		"the check has just ended": {func(s pingScene, _ *ProofConfig) { s.endCheck() }, WitnessedSilence},
+		"unmeasured":               {func(s pingScene, _ *ProofConfig) { s.endCheck(); time.Sleep(maxAnswer) }, UnmeasuredSilence},
+		"unknown, and a member is far": {func(s pingScene, c *ProofConfig) {
+			s.wire.knowRoundTrip(thirdMAC, far)
+			c.Owners = nil
+		}, 2 * far},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPingScene(t, func(t *testing.T, s pingScene) {
+				c := peerConfig()
+				s.peer.die(true)
+				tt.arrange(s, &c)
+				proof := s.prove(t, c)
+				require.Equal(t, tt.took, proof.Took)
+				require.LessOrEqual(t, proof.Rounds, witnessedWindows+1, "the wait costs no ARP")
+				require.Equal(t, answerWindow, time.Since(proof.Since), "the last probe is fresh")
+			})
+		})
+	}
+}
+
+// In each case the owner has the address all along, and pings show nothing.
+func TestASlowOwnerIsNotSilent(t *testing.T) {
+	const queue = 300 * time.Millisecond
+	tests := map[string]func(*testing.T, pingScene) (end func()){
+		"this host's queue has just filled with the requests of others": func(t *testing.T, s pingScene) func() {
+			s.peer.delay, s.gateway.delay = queue, queue
+			defer time.Sleep(queue)
+			return s.askedByOthers(t, gatewayHost)
+		},
+		"it answers the earlier requests of others": func(t *testing.T, s pingScene) func() {
+			s.peer.delay = queue
+			defer time.Sleep(queue)
+			return s.askedByOthers(t, peerHost)
+		},
+		"it pauses during the proof": func(_ *testing.T, s pingScene) func() {
+			s.after(queue, func() { s.peer.die(true) })
+			s.after(2*queue, func() { s.peer.die(false) })
+			return func() {}
+		},
+		"it is drowned, and only sends": func(t *testing.T, s pingScene) func() {
+			s.peer.die(true)
+			s.after(queue, func() { s.peer.die(false) })
+			defer time.Sleep(2 * signPause)
+			return meanwhile(t, signPause, func(context.Context) { s.sock.announce(peerAddr, peerMAC) })
+		},
+	}
+	for _, delay := range []time.Duration{0, queue} {
+		tests[fmt.Sprint("others ask first after a blackout, ", delay)] = func(t *testing.T, s pingScene) func() {
+			stop := make(chan func(), 1)
+			s.wire.knowRoundTrip(peerMAC, delay)
+			s.peer.delay = delay
+			s.peer.die(true)
+			s.gateway.die(true)
+			s.after(queue, func() {
+				s.peer.die(false)
+				s.gateway.die(false)
+				stop <- s.askedByOthers(t, peerHost, gatewayHost)
+			})
+			return func() { (<-stop)() }
+		}
+	}
+	for name, begin := range tests {
+		t.Run(name, func(t *testing.T) {
+			inPingScene(t, func(t *testing.T, s pingScene) {
+				s.pings.filter(s.peer, dropAll)
+				s.peer.set(vip, true)
+				defer begin(t, s)()
+				proof, err := s.wire.Prove(t.Context(), peerConfig())
+				require.ErrorAs(t, err, new(*InUseError), "%+v", proof)
+			})
+		})
+	}
+}
+
+func TestFlushed(t *testing.T) {
+	const queue = 150 * time.Millisecond
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.gateway.delay = queue
+		defer s.askedByOthers(t, gatewayHost)()
+		time.Sleep(queue)
+		takes := func(ws Witnesses) time.Duration {
+			began := time.Now()
+			for !s.wire.Flushed(t.Context(), source, ws, began) && time.Since(began) < time.Second {
+				time.Sleep(minRound)
+			}
+			return time.Since(began)
+		}
+		require.InDelta(t, queue, takes(Witnesses{Gateway: gatewayHost}), float64(answerWindow), "earlier requests do not count")
+		s.peer.die(true)
+		require.Less(t, takes(Witnesses{Gateway: gatewayHost, Others: []Host{peerHost, thirdHost}}), 2*answerWindow, "any station will do")
+		require.GreaterOrEqual(t, takes(Witnesses{Others: []Host{peerHost}}), time.Second)
+		require.Zero(t, takes(Witnesses{Gateway: Host{Addr: otherVIP}}), "it has never answered")
+	})
+}
+
+func TestStopwatch(t *testing.T) {
+	var s stopwatch
+	began := time.Now()
+	at := func(ms time.Duration) time.Time { return began.Add(ms * time.Millisecond) }
+	s.start(1, at(0))
+	s.start(2, at(25))
+	s.start(3, at(150))
+	s.stop(9, at(160))
+	require.Zero(t, s.measured, "another program's ping")
+	s.stop(2, at(175))
+	require.Equal(t, 150*time.Millisecond, s.roundTrip, "the first one was lost")
+	s.stop(3, at(195))
+	require.Equal(t, 140*time.Millisecond, s.roundTrip, "it falls slowly")
+	require.Empty(t, s.open)
+}

@@ -1,0 +1,170 @@
+package simulation
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// inEachFamily runs a script with an IPv4 and an IPv6 address.
+func (o lineupSetting) inEachFamily(t *testing.T, hosts int, test func(*testing.T, lineup)) {
+	t.Run("IPv4", func(t *testing.T) { o.run(t, hosts, test) })
+	o.ipv6 = true
+	t.Run("IPv6", func(t *testing.T) { o.run(t, hosts, test) })
+}
+
+func (s script) slowDown(station mac, l lag) (end func()) {
+	s.locked(func() { s.net.segment.setLag(station, l) })
+	return func() { s.locked(func() { s.net.segment.setLag(station, lag{}) }) }
+}
+
+// starve lets a host's process run for 3 ms in every 100.
+func (s script) starve(h *host) (end func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gate, done := h.process.gate, make(chan struct{})
+	go func() {
+		for {
+			gate.pause()
+			time.Sleep(97 * ms)
+			gate.resume()
+			select {
+			case <-done:
+				return
+			case <-time.After(3 * ms):
+			}
+		}
+	}()
+	return func() { done <- struct{}{} }
+}
+
+// neverTwo waits, and expects that no two hosts have the address meanwhile, whatever the judges would excuse.
+func (s script) neverTwo(d time.Duration) {
+	most := 0
+	for until := time.Now().Add(d); time.Now().Before(until); time.Sleep(2 * ms) {
+		s.locked(func() { most = max(most, len(s.net.client.owners(s.addr))) })
+	}
+	assert.LessOrEqual(s.t, most, 1, "owners")
+}
+
+// replacedWithin cuts the owner's power, and expects one move in time.
+func (s script) replacedWithin(bound time.Duration) (boot func()) {
+	moves, gap := s.watchMoves(), s.watchGap(s.addr)
+	boot = s.powerOff(s.owner())
+	s.neverTwo(bound + sec)
+	assert.Less(s.t, gap(), bound)
+	assert.Equal(s.t, 1, moves())
+	s.t.Log("gap:", gap())
+	return boot
+}
+
+func slowGateway(d time.Duration) func(lineup) func() {
+	return func(l lineup) func() { return l.slowDown(l.net.gateway.mac, lag{out: d}) }
+}
+
+func slowStandby(by lag) func(lineup) func() {
+	return func(l lineup) func() { return l.slowDown(l.line[0].kernel.mac, by) }
+}
+
+func TestBusyPowerLoss(t *testing.T) {
+	for name, tt := range map[string]struct {
+		hosts     int
+		condition func(lineup) (end func())
+		bound     time.Duration
+	}{
+		"idle":                    {3, slowGateway(0), 300 * ms},
+		"gateway after 20 ms":     {3, slowGateway(20 * ms), 500 * ms},
+		"gateway after 120 ms":    {3, slowGateway(120 * ms), 600 * ms},
+		"only a gateway, 120 ms":  {2, slowGateway(120 * ms), 600 * ms},
+		"standby sends, 30 ms":    {3, slowStandby(lag{out: 30 * ms}), 600 * ms},
+		"standby fetches, 30 ms":  {3, slowStandby(lag{in: 30 * ms}), 600 * ms},
+		"standby sends, 150 ms":   {2, slowStandby(lag{out: 150 * ms}), sec},
+		"standby fetches, 150 ms": {2, slowStandby(lag{in: 150 * ms}), sec},
+		"standby starves":         {2, func(l lineup) func() { return l.starve(l.line[0]) }, 3 * sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inEachLineup(t, tt.hosts, func(_ *testing.T, l lineup) {
+				defer tt.condition(l)()
+				time.Sleep(3 * sec)
+				l.replacedWithin(tt.bound)()
+			})
+		})
+	}
+}
+
+// The bound is that of the manual for an idle network. The judges count the frames.
+func TestBusyPowerLossUnderACap(t *testing.T) {
+	for name, condition := range map[string]func(lineup) func(){"gateway": slowGateway(120 * ms), "standby": slowStandby(lag{in: 150 * ms})} {
+		t.Run(name, func(t *testing.T) {
+			lineupSetting{maxARPRate: config.MinARPRate}.inEachFamily(t, 3, func(_ *testing.T, l lineup) {
+				defer condition(l)()
+				time.Sleep(10 * sec)
+				l.replacedWithin(5 * sec)()
+			})
+		})
+	}
+}
+
+// The gateway is near, and answers long before the kernel of the killed owner does.
+func TestBusyOwnerIsKilled(t *testing.T) {
+	for name, setting := range map[string]lineupSetting{
+		"measured": {}, "misses = 0": {noHostCheck: true}, "no pings": {dropsPings: true}, "failover": {noHostCheck: true, failover: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			setting.inEachFamily(t, 3, func(t *testing.T, l lineup) {
+				defer l.slowDown(l.holder.kernel.mac, lag{out: 60 * ms, in: 60 * ms})()
+				time.Sleep(sec)
+				gap := l.watchGap(l.addr)
+				defer forLong(kill)(l.cluster, l.on(l.holder))()
+				l.neverTwo(10 * sec)
+				assert.Less(t, gap(), sec)
+				t.Log("gap:", gap())
+			})
+		})
+	}
+}
+
+// A switch drops everything, and the owner's port returns 60 ms after the others.
+func TestBusyBlackout(t *testing.T) {
+	for _, gateway := range []time.Duration{0, 120 * ms} {
+		t.Run(fmt.Sprint("gateway after ", gateway), func(t *testing.T) {
+			inEachLineup(t, 3, func(t *testing.T, l lineup) {
+				defer slowGateway(gateway)(l)()
+				moves, owner := l.watchMoves(), l.holder
+				for lasts := 100 * ms; lasts < sec; lasts += 93 * ms {
+					l.locked(func() { l.net.segment.stalled, l.net.segment.sides[owner.kernel.mac] = true, true })
+					time.Sleep(lasts)
+					l.locked(func() { l.net.segment.stalled = false })
+					time.Sleep(60 * ms)
+					l.locked(func() { clear(l.net.segment.sides) })
+					l.neverTwo(sec)
+				}
+				assert.Zero(t, moves())
+			})
+		})
+	}
+}
+
+// Consul is down, and two standbys with long queues both find the owner dead. Either may be the first to bid.
+func TestBusyBidders(t *testing.T) {
+	lags := []lag{{}, {out: 150 * ms}, {in: 150 * ms}}
+	for _, first := range lags {
+		for _, second := range lags {
+			t.Run(fmt.Sprint(first.out, first.in, second.out, second.in), func(t *testing.T) {
+				lineupSetting{failover: true}.inEachFamily(t, 3, func(t *testing.T, l lineup) {
+					defer l.slowDown(l.line[0].kernel.mac, first)()
+					defer l.slowDown(l.line[1].kernel.mac, second)()
+					l.consul.StopServers(8 * sec)
+					time.Sleep(3 * sec)
+					defer l.replacedWithin(1200 * ms)()
+					l.neverTwo(15 * sec)
+					assert.True(t, eventually(time.Minute, l.ownerHoldsLock))
+				})
+			})
+		}
+	}
+}

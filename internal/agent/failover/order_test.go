@@ -1,0 +1,61 @@
+package failover
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestABidOutlastsItsQueue(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.set(func() { r.queue = 150 * ms })
+		r.ownerDies()
+		assert.InDelta(t, bidProbes*bidSpacing+150*ms, r.untilBound(sec), float64(2*bidSpacing))
+	})
+}
+
+// The worse bidder has not heard of the better one yet, and may bind the address.
+func TestABidOutlastsAWorseOne(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.ownerDies()
+		r.keepHearing(h3, signal{kind: kindBid, value: 100}, bidSpacing, 300*ms)
+		assert.InDelta(t, bidEnds, r.untilBound(sec), float64(3*bidSpacing))
+	})
+}
+
+func TestAClearanceOutlastsItsQueue(t *testing.T) {
+	for queue, takes := range map[time.Duration]time.Duration{150 * ms: 150 * ms, time.Hour: flushTimeout} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.set(func() { r.queue = queue })
+			began := time.Now()
+			require.NotNil(t, <-r.awaitClearance(false))
+			assert.InDelta(t, takes, time.Since(began), float64(2*answerWindow))
+		})
+	}
+}
+
+func TestAClearanceOutlastsABid(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		cleared := r.awaitClearance(false)
+		r.keepHearing(h3, signal{kind: kindBid, value: 100}, bidSpacing, 300*ms)
+		assert.Empty(t, cleared)
+		r.pass(bidEnds + 2*answerWindow)
+		assert.Len(t, cleared, 1)
+	})
+}
+
+// A near gateway says nothing about the queues of a stand-in.
+func TestAClearanceWaitsForTheStandInItself(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.hear(h3, signal{kind: kindServing})
+		require.NotNil(t, <-r.awaitClearance(false))
+		asked := r.seen().flushedBy
+		assert.Zero(t, asked.Gateway)
+		require.Len(t, asked.Others, 1)
+		assert.True(t, asked.Others[0].Has(macOf(h3)))
+	})
+}
