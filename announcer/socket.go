@@ -61,7 +61,7 @@ type polledSocket interface {
 // kernelPings is the socket for pings of the kernel. Its Receive is never called.
 type kernelPings struct{ packetSocket }
 
-func (s kernelPings) Send(f Outbound) error { return s.SendUnchecked(frame.Frame(f)) }
+func (s kernelPings) Send(f Outbound) error { return s.SendUrgent(frame.Frame(f)) }
 
 func (s kernelPings) poll(b []byte) (Inbound, bool) {
 	in, ok := s.Poll(b)
@@ -70,6 +70,8 @@ func (s kernelPings) poll(b []byte) (Inbound, bool) {
 
 // sharedPings sends pings through the Wire's first socket, whose reader gets the answers. Its Receive is never called.
 type sharedPings struct{ packetSocket }
+
+func (s sharedPings) Send(f Outbound) error { return s.SendUrgent(frame.Frame(f)) }
 
 func openSocket(ifi *net.Interface, t frame.Traffic, open func(*net.Interface, frame.Traffic) (*socket.Packet, error)) (packetSocket, error) {
 	// The MAC of loopback has six bytes, all zero. So has that of a bridge without ports, which may get some.

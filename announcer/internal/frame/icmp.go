@@ -21,6 +21,9 @@ const (
 	// pingHopLimit keeps a host that forwards packets from passing on a ping for an address that it has released.
 	pingHopLimit = 1
 
+	// networkControl is the type of service of a ping: class selector 6 (RFC 4594, section 3.2). Linux copies it to the reply.
+	networkControl = 0xc0
+
 	// pingID and pingData tell these pings from those of other programs, also in a packet capture.
 	pingID   = 0x6376
 	pingData = "consul-vip"
@@ -58,11 +61,13 @@ func (m Ping) Encode(sequence uint16) []byte {
 	body = append(body, pingData...)
 	binary.BigEndian.PutUint16(body[2:], m.checksum(body))
 	if m.Source.Is6() {
-		return ipv6Packet(m.Source, m.Destination, pingHopLimit, body)
+		b := ipv6Packet(m.Source, m.Destination, pingHopLimit, body)
+		b[0] |= networkControl >> 4
+		return b
 	}
 	const dontFragment = 0x40 // so the identification may be zero (RFC 6864, section 4.1)
 	b := make([]byte, ipv4HeaderLen, ipv4HeaderLen+len(body))
-	b[0], b[6], b[8], b[9] = 4<<4|ipv4HeaderLen/4, dontFragment, pingHopLimit, ipv4ICMP
+	b[0], b[1], b[6], b[8], b[9] = 4<<4|ipv4HeaderLen/4, networkControl, dontFragment, pingHopLimit, ipv4ICMP
 	binary.BigEndian.PutUint16(b[2:], uint16(ipv4HeaderLen+len(body)))
 	copy(b[12:], m.Source.AsSlice())
 	copy(b[16:], m.Destination.AsSlice())

@@ -36,6 +36,18 @@ func TestDecodePing(t *testing.T) {
 	}
 }
 
+func TestAPingIsNetworkControl(t *testing.T) {
+	for _, m := range pingSamples() {
+		packet := m.Encode(0x1234)
+		class := packet[1]
+		if m.Source.Is6() {
+			class = packet[0]<<4 | packet[1]>>4
+		}
+		require.EqualValues(t, 0xc0, class, m)
+		require.EqualValues(t, 0x1234, PingSequence(packet), m)
+	}
+}
+
 func TestPingFilter(t *testing.T) {
 	for _, m := range pingSamples() {
 		protocol := ARP

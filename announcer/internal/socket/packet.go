@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -32,6 +33,9 @@ const (
 	// goneInterval is the pause between two checks whether an interface that is down
 	// still exists.
 	goneInterval = 200 * time.Millisecond
+
+	// urgent is TC_PRIO_INTERACTIVE. It has the same band as TC_PRIO_CONTROL, and needs no capability.
+	urgent = 6
 )
 
 // Inbound is a received frame.
@@ -55,6 +59,9 @@ type Packet struct {
 	isTap   bool // it is bound to all protocols
 	closed  atomic.Bool
 	busy    atomic.Bool // a frame is being read, or the last one is not processed yet
+
+	sending  sync.Mutex // guards the following field, until a frame is sent with it
+	priority int
 
 	// The reader goroutine owns all following fields.
 	oob  [64]byte // control messages of the last frame
@@ -199,14 +206,22 @@ func (s *Packet) Send(f frame.Frame) error {
 	if err := s.control(func(fd int) error { return running(fd, s.ifindex) }); err != nil {
 		return err
 	}
-	return s.SendUnchecked(f)
+	return s.send(f, 0)
 }
 
-// SendUnchecked is Send for a frame that may get lost unnoticed.
-func (s *Packet) SendUnchecked(f frame.Frame) error {
+// SendUrgent is Send for a frame that may get lost unnoticed, and may overtake others in the interface's queue. A frame of
+// ARP or neighbor discovery must not: the kernel's last answers for an address would arrive after its release.
+func (s *Packet) SendUrgent(f frame.Frame) error { return s.send(f, urgent) }
+
+func (s *Packet) send(f frame.Frame, priority int) error {
 	to := unix.RawSockaddrLinklayer{Family: unix.AF_PACKET, Protocol: networkOrder(s.traffic.EtherType), Ifindex: int32(s.ifindex), Halen: uint8(len(f.To))}
 	copy(to.Addr[:], f.To)
+	s.sending.Lock()
+	defer s.sending.Unlock()
 	return s.control(func(fd int) error {
+		if priority != s.priority && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, priority) == nil {
+			s.priority = priority
+		}
 		_, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(f.Payload))), uintptr(len(f.Payload)),
 			unix.MSG_DONTWAIT, uintptr(unsafe.Pointer(&to)), unix.SizeofSockaddrLinklayer)
 		if errno != 0 {
