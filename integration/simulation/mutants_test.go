@@ -107,9 +107,9 @@ var takeoverMutations = []mutation{
 	{
 		"an address that was taken is bound unasked",
 		"internal/agent/vip/tenure.go",
-		"func (n *victim) unheard(wire link.Wire) bool {\n\tif n == nil || !n.sure {\n\t\treturn false",
-		"func renew[T any](p **T) { *p = new(T) }\nfunc (n *victim) unheard(wire link.Wire) bool {\n" +
-			"if n != nil {\nrenew(&n.dead.Silent)\nn.dead.Silent.Set(time.Now().Add(time.Hour))\n}\nif true {\nreturn n != nil",
+		"func (n *victim) silence() silence {",
+		"func renew[T any](p **T) { *p = new(T) }\nfunc (n *victim) silence() silence {\n" +
+			"renew(&n.dead.Silent)\nn.dead.Since = time.Now().Add(time.Hour)\nn.dead.Silent.Set(n.dead.Since)",
 		"from which it was taken", "",
 	},
 }

@@ -62,7 +62,7 @@ func (e *events) acquired(t *tenure, f freed, reason string) {
 	switch {
 	case t.victim != nil:
 		counted, a.Silent = status.TookFromDead, true
-		if f.gone.IsZero() && !t.victim.dead.Since.IsZero() && !t.victim.heard(e.link.Wire) {
+		if f.gone.IsZero() && !t.victim.dead.Since.IsZero() && !t.victim.silence().heard(e.link.Wire) {
 			a.DownSince = t.victim.dead.Since
 		}
 	case t.previous.State == leasestate.RecordHandover:

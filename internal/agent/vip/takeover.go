@@ -61,7 +61,8 @@ type takeover struct {
 	tenure    *tenure
 	hold      hold                // of the tenure
 	clearance *failover.Clearance // nil unless the mode needs one
-	silence   *silence            // of the latest proof; nil before the first
+	silence   silence             // on which the next bind rests
+	proofs    int                 // since a station last answered for the address
 }
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
@@ -211,13 +212,13 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 		d = t.awaitTTL(usable, d, t.tenure.ttlBegan(began))
 		f.since = time.Now()
 	}
+	t.silence = silence{}
 	switch victim := t.tenure.victim; {
 	case d.needs == needNothing:
-		victim.requireProof() // or the bind would wait for a miss, again and again
-	case d.needs == needMiss && t.awaitMiss(usable):
-		f.silent, f.unanswered = []announcer.Host{victim.host}, d.probed
+	case d.needs == needMiss && victim.sure && t.proofs == 0 && t.awaitMiss(usable):
+		t.silence = victim.silence()
+		f.silent, f.unanswered = t.silence.hosts, d.probed
 	default:
-		victim.requireProof()
 		gone := f.gone
 		f, o = t.prove(usable, d.probed)
 		f.gone = cmp.Or(f.gone, gone)
@@ -325,11 +326,11 @@ func (t *takeover) ttlOf(before []leasestate.Before) (longest time.Duration) {
 	return longest
 }
 
-// awaitMiss is [victim.stillDead], but waits for the next miss if the latest one is old because Consul or this process was
-// slow. That is cheaper than a proof: one miss counts for all addresses of the host.
+// awaitMiss reports whether the victim is still silent. It waits for the next miss if the latest one is old, because
+// Consul or this process was slow. That is cheaper than a proof: one miss counts for all addresses of the host.
 func (t *takeover) awaitMiss(ctx context.Context) bool {
 	t.vip.waiting.begin(waitMiss)
-	n, timeout := t.tenure.victim, missTimeout
+	s, timeout := t.tenure.victim.silence(), missTimeout
 	if t.vip.env.MaxARPRate > 0 {
 		timeout = cappedMissTimeout
 	}
@@ -337,12 +338,12 @@ func (t *takeover) awaitMiss(ctx context.Context) bool {
 	defer t.vip.env.awaitingMiss.Add(-1)
 	ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(ahead)*proofCost)
 	defer cancel()
-	for ctx.Err() == nil && n.unheard(t.vip.Link().Wire) {
-		_, missed := n.dead.Silent.Get()
-		if n.stillDead(t.vip.Link().Wire) {
+	for ctx.Err() == nil && !s.heard(t.vip.Link().Wire) {
+		_, missed := s.verdict.Silent.Get()
+		if !s.broken(t.vip.Link().Wire) {
 			return true
 		}
-		n.dead.RequestMiss()
+		s.verdict.RequestMiss()
 		select {
 		case <-missed:
 		case <-ctx.Done():

@@ -71,7 +71,7 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 		return nil, outcome{}
 	case allowed < addition:
 		return nil, outcome{how: notCleared}
-	case t.tenure.victim.mayBeBack(v.Link().Wire), t.silence.broken(v.Link().Wire):
+	case t.silence.broken(v.Link().Wire):
 		return nil, outcome{how: mayBeBack}
 	}
 	v.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing

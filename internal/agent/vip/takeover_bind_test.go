@@ -213,31 +213,33 @@ func TestASilentOwnerIsHeardBeforeTheBind(t *testing.T) {
 	for name, test := range map[string]struct {
 		by     announcer.ProofBy
 		waits  time.Duration
-		heard  bool
+		heard  int // after so many proofs
 		proofs int
 	}{
-		"heard":                    {announcer.ProvedByWitness, 2 * time.Second, true, 2},
-		"still silent":             {announcer.ProvedByWitness, 2 * time.Second, false, 1},
-		"it had answered":          {announcer.ProvedByAnswer, 2 * time.Second, true, 1},
-		"Consul answers very soon": {announcer.ProvedByWitness, time.Millisecond, true, 1},
+		"heard":                    {announcer.ProvedByWitness, 2 * time.Second, 1, 2},
+		"a second partition":       {announcer.ProvedByWitness, 2 * time.Second, 2, 3},
+		"it never answers":         {announcer.ProvedByWitness, time.Second, 100, maxUnansweredProofs},
+		"still silent":             {announcer.ProvedByWitness, 2 * time.Second, 0, 1},
+		"it had answered":          {announcer.ProvedByAnswer, 2 * time.Second, 1, 1},
+		"Consul answers very soon": {announcer.ProvedByWitness, time.Millisecond, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, proofs := newFakeVIP(nil), 0
 				f.Proof.By = test.by
-				f.blind.Store(true)
 				f.OnProve = func(announcer.ProofConfig) error {
 					proofs++
+					f.blind.Store(true)
 					return nil
 				}
 				f.onConfirm = func() {
 					time.Sleep(test.waits)
-					if test.heard {
+					if proofs <= test.heard {
 						f.HeardAt = time.Now()
 					}
 				}
 				f.serve(t, crashed, func(stop stopper) {
-					time.Sleep(5 * time.Second)
+					time.Sleep(8 * time.Second)
 					stop(stopped)
 				})
 				assert.Equal(t, test.proofs, proofs)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -53,12 +52,15 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 	}
 	f.since = proof.Since
 	if proof.Answered {
-		f.gone = proof.Since
+		f.gone, t.proofs = proof.Since, 0
 	}
 	if proof.By != announcer.ProvedByAnswer {
 		f.silent, f.unanswered = t.vip.segment.hostsOf(before), before
 	}
-	t.silence = &silence{hosts: f.silent, ended: time.Now(), repeated: t.silence != nil}
+	t.proofs++
+	if t.proofs < maxUnansweredProofs {
+		t.silence = silence{hosts: f.silent, since: time.Now()}
+	}
 	// A held record does not list an unknown host that was silent in its owner's proof, so assume that there was one.
 	f.unanswered = leasestate.PreviousOwners{Unproved: f.unanswered, Silent: []leasestate.Before{{}}}.All()
 	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
@@ -70,29 +72,9 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 	return f, outcome{}
 }
 
-// oldSilence is the age from which a proof by silence is checked before the bind. Of several previous owners one may
-// have answered, and its frames should not cost a takeover that did not wait a second proof.
-const oldSilence = 100 * time.Millisecond
-
-// silence is what a proof rests on if previous owners did not answer. A split may heal while the bind waits for Consul.
-type silence struct {
-	hosts    []announcer.Host
-	ended    time.Time // of the proof
-	repeated bool      // a host that is heard but never answers must not prevent the bind
-}
-
-// broken reports whether one of the hosts has been heard since the proof, so that it must be repeated. s may be nil.
-func (s *silence) broken(wire link.Wire) bool {
-	if s == nil || s.repeated || time.Since(s.ended) < oldSilence {
-		return false
-	}
-	return slices.ContainsFunc(s.hosts, func(h announcer.Host) bool { return heardSince(wire, h, s.ended) })
-}
-
-// heardSince reports whether a host has sent a frame after t.
-func heardSince(wire link.Wire, h announcer.Host, t time.Time) bool {
-	return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, t) })
-}
+// maxUnansweredProofs is how many proofs in a row may find nobody with the address, before the last one counts whatever is
+// heard after it. A host that sends but never answers must not prevent the bind.
+const maxUnansweredProofs = 3
 
 // probe runs one proof on the wire. A released frame interrupts it: the late one of a handover, or that of a keeper
 // which gives way. released are the owners that have sent one.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
-	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -222,32 +221,7 @@ func victimOf(held *lease.Held, owner peer.Owner, d *hostwatch.Dead) *victim {
 	return n
 }
 
-// requireProof records that a miss of the host check is no longer enough. n may be nil.
-func (n *victim) requireProof() {
-	if n != nil {
-		n.sure = false
-	}
+// silence returns the verdict of the host check.
+func (n *victim) silence() silence {
+	return silence{hosts: []announcer.Host{n.host}, since: n.dead.Since, verdict: &n.dead}
 }
-
-// mayBeBack reports whether the takeover relies on a miss of the host check that no longer holds. n may be nil.
-func (n *victim) mayBeBack(wire link.Wire) bool { return n != nil && n.sure && !n.stillDead(wire) }
-
-// stillDead reports whether the victim is unheard and its latest miss is recent. Then no proof is needed.
-func (n *victim) stillDead(wire link.Wire) bool {
-	if !n.unheard(wire) {
-		return false
-	}
-	until, _ := n.dead.Silent.Get()
-	return !time.Now().After(until)
-}
-
-// unheard reports whether the victim was the only previous owner and has sent no frame since it counted as dead.
-func (n *victim) unheard(wire link.Wire) bool {
-	if n == nil || !n.sure {
-		return false
-	}
-	return !n.heard(wire)
-}
-
-// heard reports whether the victim has sent a frame since it counted as dead.
-func (n *victim) heard(wire link.Wire) bool { return heardSince(wire, n.host, n.dead.Since) }

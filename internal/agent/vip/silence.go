@@ -1,0 +1,40 @@
+package vip
+
+import (
+	"net"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+)
+
+// oldSilence is the age from which a proof by silence is checked before the bind. Of several previous owners one may
+// have answered, and its frames should not cost a takeover that did not wait a second proof.
+const oldSilence = 100 * time.Millisecond
+
+// silence is what a takeover rests on if previous owners do not answer: a verdict of the host check, or a proof. The bind
+// checks it again, because a partition may heal during a wait for Consul. The zero value is never broken.
+type silence struct {
+	hosts   []announcer.Host
+	since   time.Time
+	verdict *hostwatch.Dead // nil for a proof
+}
+
+// heard reports whether one of the hosts has sent a frame since.
+func (s silence) heard(wire link.Wire) bool {
+	return slices.ContainsFunc(s.hosts, func(h announcer.Host) bool {
+		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, s.since) })
+	})
+}
+
+// broken reports whether one of the hosts may be back. A verdict holds only while its latest miss is recent.
+func (s silence) broken(wire link.Wire) bool {
+	if s.verdict == nil {
+		return time.Since(s.since) >= oldSilence && s.heard(wire)
+	}
+	heard := s.heard(wire)
+	until, _ := s.verdict.Silent.Get()
+	return heard || time.Now().After(until)
+}
