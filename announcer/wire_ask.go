@@ -114,6 +114,12 @@ func (w *Wire) Answers(ctx context.Context, source netip.Addr, h Host) bool {
 		return true
 	}
 	answered := func(since time.Time) bool { return !hosts[0].lastSeen().Before(since) }
+	if w.sender.budget.Limited() { // ARP may get no frame in time, so one lost ping must not decide
+		if heard, _ := w.neighbors.ask(ctx, hosts, false, answered); heard {
+			return true
+		}
+	}
 	_, sent := w.neighbors.ask(ctx, hosts, true, answered)
-	return answered(began) || (!sent && ctx.Err() == nil)
+	w.receiver.pollPings() // a late answer
+	return answered(began) || (!sent && (ctx.Err() == nil || hosts[0].pinged().drops))
 }

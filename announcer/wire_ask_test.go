@@ -1,6 +1,8 @@
 package announcer
 
 import (
+	"context"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -19,4 +21,29 @@ func TestAnswers(t *testing.T) {
 		sock.failWith(unix.ENOBUFS)
 		require.True(t, w.Answers(t.Context(), source, peerHost), "no frame can be sent")
 	})
+}
+
+// A new share allows no request for longer than the caller waits.
+func TestAnswersWithoutAFrameOfTheBudget(t *testing.T) {
+	for name, tt := range map[string]struct {
+		arrange func(pingScene)
+		answers bool
+	}{
+		"dead": {func(s pingScene) { s.peer.die(true) }, false},
+		"a ping gets lost": {func(s pingScene) {
+			began := time.Now()
+			s.pings.filter(s.peer, func(netip.Addr, bool) bool { return time.Now().After(began) })
+		}, true},
+		"known to drop pings": {func(s pingScene) {
+			s.pings.filter(s.peer, dropAll)
+			s.wire.neighbors.of(peerHost, source).pings.drops = true
+		}, true},
+	} {
+		inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+			tt.arrange(s)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			require.Equal(t, tt.answers, s.wire.Answers(ctx, source, peerHost), name)
+		})
+	}
 }

@@ -87,9 +87,12 @@ func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
 	return !source.IsValid() || s.link.Wire.Answers(ctx, source, owner)
 }
 
-// memberAnswers reports whether a member's host answers for its own address. It is true if silence would prove nothing.
+// memberAnswers reports whether a member's host answers for its own address, or sends any other frame meanwhile. It is true
+// if silence would prove nothing. Under max_arp_rate, the wait for a witness may leave no time to ask.
 func (s *segment) memberAnswers(ctx context.Context, node string) bool {
-	return !s.canJudge(ctx, node) || s.link.Wire.Answers(ctx, s.source(), s.memberHost(node))
+	host := s.memberHost(node)
+	meanwhile := silence{hosts: []announcer.Host{host}, since: time.Now()}
+	return !s.canJudge(ctx, node) || ctx.Err() != nil || s.link.Wire.Answers(ctx, s.source(), host) || meanwhile.heard(s.link.Wire)
 }
 
 // successorSilent reports whether the successor has neither written the lock's record nor answers on the wire.
