@@ -169,6 +169,7 @@ func (h *hostCheck) judge(ctx context.Context, iv *interval) {
 func (h *hostCheck) witnessed() (at time.Time, ok bool) {
 	s := &h.silence
 	at = h.witnesses.lastReply().at
+	s.byARP.expire(at)
 	if at.After(s.witnessed) && s.byARP.close(at) {
 		return at, true
 	}

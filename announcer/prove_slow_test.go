@@ -3,9 +3,11 @@ package announcer
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -163,4 +165,26 @@ func TestStopwatch(t *testing.T) {
 	s.stop(3, at(195))
 	require.Equal(t, 140*time.Millisecond, s.roundTrip, "it falls slowly")
 	require.Empty(t, s.open)
+}
+
+// The rounds of each proof are seconds apart, and the latest answer is one to another proof.
+func TestCappedProofsWithLateAnswers(t *testing.T) {
+	for dead, by := range map[bool]ProofBy{false: ProvedByAnswer, true: ProvedByWitness} {
+		inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+			defer time.Sleep(maxAnswer)
+			s.peer.die(dead)
+			s.peer.delay, s.gateway.delay = 25*time.Millisecond, 25*time.Millisecond
+			ctx, cancel := context.WithTimeout(t.Context(), 2*threeHosts.ProofTime(3))
+			defer cancel()
+			var proofs sync.WaitGroup
+			for i := range 3 {
+				proofs.Go(func() {
+					proof, err := s.proveOf(ctx, nthVIP(i), peerHost)
+					assert.NoError(t, err)
+					assert.Equal(t, by, proof.By)
+				})
+			}
+			proofs.Wait()
+		})
+	}
 }

@@ -7,15 +7,20 @@ import (
 
 // openRounds holds when the rounds began that still need an answer, oldest first.
 //
-// An answer may come many rounds late, and closes only one. Its owner asks for at most one in each further round. ARP does
+// An answer may come many rounds late, and closes only one. The caller closes at most one in each further round. ARP does
 // not say which request it answers, so after a blackout the answers to other callers would otherwise close all the
 // rounds that were lost.
 type openRounds []time.Time
 
-// add opens a round. The one before it stays open even if a budget has put more than maxAnswer between them.
+// add opens a round. The one before it stays open, however long the caller had to wait for its turn in between.
 func (o *openRounds) add(at time.Time) {
-	last := o.last()
-	*o = append(slices.DeleteFunc(*o, func(t time.Time) bool { return last.Sub(t) >= maxAnswer }), at)
+	o.expire(o.last())
+	*o = append(*o, at)
+}
+
+// expire drops the rounds for which an answer at t would be too late.
+func (o *openRounds) expire(t time.Time) {
+	*o = slices.DeleteFunc(*o, func(at time.Time) bool { return t.Sub(at) >= maxAnswer })
 }
 
 // last returns when the latest open round began, or the zero Time.
@@ -26,9 +31,11 @@ func (o *openRounds) last() (at time.Time) {
 	return at
 }
 
-// close closes the oldest round that began within maxAnswer before t, and reports whether there is one.
+// close closes the oldest round if it had begun by t, and reports whether it had.
 func (o *openRounds) close(t time.Time) bool {
-	i := slices.IndexFunc(*o, func(at time.Time) bool { return !at.After(t) && t.Sub(at) < maxAnswer })
-	*o = (*o)[i+1:]
-	return i >= 0
+	if len(*o) == 0 || (*o)[0].After(t) {
+		return false
+	}
+	*o = (*o)[1:]
+	return true
 }
