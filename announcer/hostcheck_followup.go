@@ -96,6 +96,7 @@ func (h *hostCheck) refreshWitnesses(ctx context.Context, iv *interval) error {
 	}
 	h.refreshed = now
 	h.findWitnesses()
+	h.witnesses.warnIfSlow()
 	hosts := append(h.witnesses.metGateways(), h.witnesses.someMembers(0)...)
 	_, err := h.witnesses.refresh(ctx, iv.res, now.Add(-refreshPause/2), hosts...) // another check may have pinged them
 	return err

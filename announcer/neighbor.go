@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
@@ -69,6 +70,8 @@ type neighbor struct {
 
 	// released is set whenever the host turns out to have released an address. Others may have expired with that one.
 	released latest.Latest[struct{}]
+
+	loggedSlow atomic.Bool // as a witness
 
 	mu          sync.Mutex // guards all following fields
 	underWay    []*request // have no answer, oldest first

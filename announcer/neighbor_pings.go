@@ -76,6 +76,14 @@ func (n *neighbor) beginPing(sequence uint16, unread bool) (to net.HardwareAddr,
 	return to, false
 }
 
+// timePing starts the stopwatch for a ping that does not count in the history, and returns its sequence number.
+func (n *neighbor) timePing(sequence uint16) uint16 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.stopwatch.start(sequence, time.Now())
+	return sequence
+}
+
 // answerPing records the answer to a ping.
 func (n *neighbor) answerPing(mac net.HardwareAddr, sequence uint16, at time.Time) {
 	n.mu.Lock()

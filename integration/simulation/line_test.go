@@ -159,3 +159,15 @@ func TestOnlyADozenCheckAnOwner(t *testing.T) {
 		assert.InDelta(t, 2*closely+10*closely/3, pings, 10)
 	})
 }
+
+func TestEachCheckerWarnsOnceOfASlowWitness(t *testing.T) {
+	lineupSetting{}.run(t, 3, func(t *testing.T, l lineup) {
+		warningsWith := func(roundTrip time.Duration) int {
+			l.locked(func() { l.net.segment.setLag(l.net.gateway.mac, lag{in: roundTrip}) })
+			l.stays(8 * sec)
+			return strings.Count(l.log.String(), "the witness answers too slowly")
+		}
+		assert.Equal(t, []int{0, 2, 2, 4}, []int{warningsWith(900 * ms), warningsWith(1200 * ms), warningsWith(0), warningsWith(3 * sec)})
+		warningsWith(0)
+	})
+}

@@ -36,6 +36,7 @@ var checks = []check{
 	{"udp", udp, ""},
 	{"witness", witness, ""},
 	{"icmp", icmp, ""},
+	{"latency", latency, ""},
 	{"probes", probes, ""},
 	{"networkd", networkd, ""},
 	{"networkmanager", networkManager, ""},

@@ -146,14 +146,11 @@ func listeners(f *Facts) []Finding {
 // witness checks that the host check can work. Of the other members, one is the host that is being checked.
 func witness(f *Facts) (findings []Finding) {
 	for _, l := range f.Links {
-		for _, v := range l.VIPs {
-			l.Named = slices.Concat(l.Named, v.Witnesses)
-		}
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
 			if !slices.ContainsFunc(l.VIPs, func(v config.VIP) bool { return v.HostCheck.Misses > 0 && announcer.Of(v.Addr()) == family }) {
 				continue
 			}
-			switch w := l.Witnesses(f.Keys, family, f.node()); {
+			switch w := f.witnessesOn(l, family); {
 			case w.Gateway.Addr.IsValid():
 				findings = append(findings, ok("the gateway %s on %s", w.Gateway.Addr, l.Name)...)
 			case len(w.Named) > 0:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,12 +18,15 @@ import (
 // pingStagger spreads the ARP requests that precede the pings, so that ARP inspection tolerates them.
 const pingStagger = 200 * time.Millisecond
 
-// Pinged is how the gateway or a member answers pings.
+// Pinged is how a witness answers pings.
 type Pinged struct {
-	Name  string // for people
-	Count announcer.PingCount
-	Err   error // why Count is unknown
+	Name      string // for people
+	Count     announcer.PingCount
+	RoundTrip time.Duration
+	Err       error // why Count is unknown
 
+	wire     string // the interface and the family
+	gateway  bool   // or a named witness
 	host     announcer.Host
 	floating announcer.Host // an address that it owns, or zero
 }
@@ -52,9 +56,12 @@ func (f *Facts) pingTargets(l Link, family announcer.Family) (targets []Pinged) 
 			owned[owner.MAC] = announcer.Host{Addr: addr, MACs: owner.Station().MACs}
 		}
 	}
-	w := l.Witnesses(f.Keys, family, f.node())
+	w := f.witnessesOn(l, family)
 	if w.Gateway.Addr.IsValid() {
-		targets = append(targets, Pinged{Name: "the gateway " + w.Gateway.Addr.String(), host: w.Gateway})
+		targets = append(targets, Pinged{Name: "the gateway " + w.Gateway.Addr.String(), host: w.Gateway, gateway: true})
+	}
+	for _, h := range w.Named {
+		targets = append(targets, Pinged{Name: "the witness " + h.Addr.String(), host: h, gateway: true})
 	}
 	for _, h := range w.Others {
 		if len(h.MACs) > 0 {
@@ -63,6 +70,14 @@ func (f *Facts) pingTargets(l Link, family announcer.Family) (targets []Pinged) 
 		}
 	}
 	return filter(targets, func(p Pinged) bool { return l.Identity.Source(p.host.Addr).IsValid() })
+}
+
+// witnessesOn returns the witnesses of a link, with those that its addresses name.
+func (f *Facts) witnessesOn(l Link, family announcer.Family) announcer.Witnesses {
+	for _, v := range l.VIPs {
+		l.Named = slices.Concat(l.Named, v.Witnesses)
+	}
+	return l.Witnesses(f.Keys, family, f.node())
 }
 
 // openWire opens a wire, and runs it until ctx ends or closeWire is called.
@@ -92,7 +107,8 @@ func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pin
 			p := &targets[i]
 			clock.Sleep(ctx, time.Duration(i)*pingStagger)
 			source := l.Identity.Source(p.host.Addr)
-			p.Count, p.Err = wire.CountPings(ctx, source, p.host)
+			p.wire = fmt.Sprintf("%s (%s)", l.Name, family)
+			p.Count, p.RoundTrip, p.Err = wire.TimePings(ctx, source, p.host)
 			if p.Count.TooFew() || !p.floating.Addr.IsValid() {
 				return
 			}
