@@ -75,6 +75,7 @@ func (h *hostCheck) run(ctx context.Context) error {
 	defer h.listenTo(Canary{Wire: h.wire})
 	defer h.setLoad(0)
 	for {
+		h.pauseIfDeaf(ctx)
 		res, err := h.reserve(ctx)
 		if err == nil {
 			err = h.once(ctx, h.begin(res))
@@ -84,6 +85,13 @@ func (h *hostCheck) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// pauseIfDeaf holds a relaxed check back while the checkers of this host may be about to find it deaf.
+func (h *hostCheck) pauseIfDeaf(ctx context.Context) {
+	for r := h.wire.receiver; h.stretch() > 1 && r.requests.justStopped() && ctx.Err() == nil; r.pollPings() {
+		h.alarm.SleepUntil(time.Now().Add(h.config.Interval))
 	}
 }
 

@@ -2,7 +2,6 @@ package announcer
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,14 +27,31 @@ const (
 // the kernel does not answer them. The zero value is ready to use. It is safe for concurrent use.
 type requests struct {
 	heard
-	own atomic.Pointer[[]netip.Addr] // nil: only pings are remembered
+	checked atomic.Pointer[Checked] // nil: nobody checks this host, and only pings are remembered
 }
 
 // deliver records a message if it is a request for an address of this host.
 func (r *requests) deliver(m message) {
-	if own := r.own.Load(); own != nil && !m.Reply && IsStation(m.MAC) && slices.Contains(*own, m.Target) {
+	if c := r.checked.Load(); c != nil && !m.Reply && IsStation(m.MAC) && slices.Contains(c.Own, m.Target) {
 		r.add(m.MAC, m.received)
 	}
+}
+
+// justStopped reports whether the requests of all checkers have stopped so recently that their verdicts are still to come.
+// This host may then be deaf, and any frame that it sends would keep its addresses from moving.
+func (r *requests) justStopped() (stopped bool) {
+	checked := r.checked.Load()
+	if checked == nil {
+		return false
+	}
+	for _, c := range checked.By {
+		silent := time.Since(r.from(c.Host.MACs...))
+		if silent < c.Overdue/2 {
+			return false
+		}
+		stopped = stopped || silent < 4*c.Overdue // a verdict takes twice Overdue from this host's last frame, and then comes the steal
+	}
+	return stopped
 }
 
 // lifeSigns is one call of ShowLife, whose goroutine owns it.
@@ -56,6 +72,7 @@ func newLifeSigns(w *Wire, checked func() Checked) *lifeSigns {
 // run wakes only when a request would be overdue, and counts packets only while one is.
 func (l *lifeSigns) run(ctx context.Context) {
 	defer l.closing.Wait()
+	defer l.wire.receiver.requests.checked.Store(nil)
 	defer l.alarm.Close()
 	defer context.AfterFunc(ctx, l.alarm.Wake)()
 	for next := time.Now().Add(signPause); l.sleepUntil(ctx, next); { // the checkers of a new owner begin at the same time
@@ -77,7 +94,7 @@ func (l *lifeSigns) sleepUntil(ctx context.Context, end time.Time) bool {
 // readRequests extends l.until if a request is missing. It returns the earliest time at which another one can be.
 func (l *lifeSigns) readRequests() (next time.Time) {
 	checked, r := l.checked(), l.wire.receiver
-	r.requests.own.Store(&checked.Own)
+	r.requests.checked.Store(&checked)
 	r.pollPings()
 	now, wait := time.Now(), pollPause
 	for _, c := range checked.By {

@@ -17,8 +17,8 @@ type Counter interface {
 type Checker struct {
 	Host   Host       // with Addr and at least one MAC
 	Source netip.Addr // an address of this host on the segment
-	// Overdue is how long after one of its requests the next one counts as missing. With 0 none is expected, and the
-	// host only gets the signs that others cause.
+	// Overdue is how long after one of its requests the next one counts as missing: half the time to its verdict. With 0
+	// none is expected, and the host only gets the signs that others cause.
 	Overdue time.Duration
 }
 

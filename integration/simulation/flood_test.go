@@ -88,3 +88,23 @@ func TestABusyOwnerWhoseChecksArriveSendsNoSigns(t *testing.T) {
 		assert.Less(t, l.pingsIn(3*sec, func(f *frame) bool { return f.from == l.holder.kernel.mac }), 20, "only its witnesses get a few")
 	})
 }
+
+// The deaf host is third in line for the address of its own first standby, and its pings would pass for signs of life.
+func TestADeafOwnerThatChecksItsStandby(t *testing.T) {
+	inVariants(t, 6, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, plainConfig(2), 4)
+		for i, h := range s.hosts {
+			cfg := plainConfig(2)
+			cfg.VIPs[0].Priority, cfg.VIPs[1].Priority = 100+i, 100+(i+3)%4
+			cfg.VIPs[0].PreemptDelay, cfg.VIPs[1].PreemptDelay = sec, sec
+			h.original, h.config = &cfg, &cfg
+		}
+		s.perform(func() {
+			time.Sleep(time.Duration(seed) * 13 * ms) // within a relaxed interval
+			l := lineup{s, s.hosts[0], s.hosts[1:]}
+			assert.True(t, s.owner() == l.holder && s.ownerOf(s.addrs[1]) == l.line[0], "the owners")
+			defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac, l.line[2].kernel.mac)()
+			assert.Less(t, l.replacedAfter(sec), 300*ms)
+		})
+	})
+}
