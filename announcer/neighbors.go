@@ -14,7 +14,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
-	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // errAbandoned means that the caller that was to send a shared request ended first.
