@@ -51,10 +51,11 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 
 	loss := d.standby.loss
 	d.standby.ownBid = &own
-	defer func() { d.standby.ownBid = nil }()
+	defer func() { d.standby.ownBid, d.standby.binding = nil, false }()
 	lastSent, won := d.repeatBid(ctx, own, previous, proved)
 	valid := func() bool { // the link may have become a dead end while the proof waited for a witness
-		return d.address.Standing().Able && d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin
+		d.standby.binding = d.address.Standing().Able && d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin
+		return d.standby.binding
 	}
 	switch {
 	case won && d.address.StandIn(loss, valid):

@@ -33,6 +33,7 @@ type standbyState struct {
 	vetoesUntil time.Time     // no bid before then, unless the cause of the loss becomes known
 	vetoed      bool          // no bid until Consul answers, or a member serves
 	ownBid      *signal       // while it is being sent
+	binding     bool          // that bid is won, so the kernel answers one that begins now
 	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
 	provedAt    time.Time     // when a proof without a bid last succeeded
 }
@@ -186,7 +187,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		d.standby.quietUntil, d.standby.vetoed = from.at.Add(holderQuiet), false
 		d.messenger.holder = from.mac
 	case kindBid:
-		if outbids(from, self) {
+		if outbids(from, self) && !d.standby.binding {
 			d.standby.quietUntil = later(d.standby.quietUntil, from.at.Add(bidderQuiet))
 		}
 	case kindVeto:

@@ -59,3 +59,18 @@ func TestAClearanceWaitsForTheStandInItself(t *testing.T) {
 		assert.True(t, asked.Others[0].Has(macOf(h3)))
 	})
 }
+
+// The better bidder has only begun, and gets the kernel's answer. An unbind would cost a second takeover.
+func TestABetterBidDuringTheBindIsTooLate(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.set(func() { r.bindTakes = 10 * ms })
+		r.ownerDies()
+		for sent := -1; sent < len(r.signals(kindBid)); r.pass(bidSpacing + ms) {
+			sent = len(r.signals(kindBid))
+		}
+		require.False(t, r.bound())
+		r.hear(h1, signal{kind: kindBid, value: 100})
+		assert.LessOrEqual(t, r.untilBound(sec), 10*ms)
+	})
+}
