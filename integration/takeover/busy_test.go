@@ -1,0 +1,101 @@
+package takeover
+
+import (
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
+)
+
+const (
+	takenForDead = "a host does not answer on the wire"
+	signsOfLife  = "sending signs of life"
+)
+
+// patient keeps the session of a dead host for long, so that only the host check can move its address.
+var patient = scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: `  check_ttl = "15s"`, DeadMan: 20 * time.Second}
+
+// lineUp starts an owner on the first host, and standbys that rank in the order of the others.
+func lineUp(s *scene.Scene, c scene.Config, hosts ...*lab.Host) {
+	s.T.Helper()
+	s.StartOn(c, hosts[0])
+	s.StartInLine(c, hosts[1:]...)
+}
+
+// patientLab starts a lab in which Serf takes a minute to notice a dead host.
+func patientLab(t *testing.T, hosts int) *lab.Lab {
+	cluster := lab.Clients.Cluster()
+	cluster.Hosts, cluster.SlowSerf = hosts, true
+	return scene.OwnLab(t, cluster)
+}
+
+// stolenBy requires that the host check moves the address from a dead host to another one.
+func stolenBy(s *scene.Scene, victim, next *lab.Host) {
+	s.T.Helper()
+	s.Await(s.ServesAll(next))
+	s.Await(noted(s, next, noteOf(victim), true))
+}
+
+// TestStandbysDieWithTheOwner ends three of five hosts at once, as the failure of one hypervisor does.
+func TestStandbysDieWithTheOwner(t *testing.T) {
+	s := scene.NewIn(t, patientLab(t, 5))
+	lineUp(s, patient, s.Servers...)
+	s.OwnerHeard()
+	for _, i := range []int{2, 1, 0} {
+		s.Faults.PowerOff(s.Servers[i])
+	}
+	stolenBy(s, s.Servers[0], s.Servers[3])
+	s.Traffic.Seen(s.Servers[0], s.Servers[3])
+}
+
+// TestFloodedOwner sends the address ten times what its owner's port can carry. No standby takes the owner for dead,
+// not even one of the release that knows no signs of life.
+func TestFloodedOwner(t *testing.T) {
+	old := scene.ReleasedBinary(t, releases.Commit("0.5.0"))
+	scene.Tries(t, func(t *testing.T) {
+		s := scene.NewWithClients(t)
+		procs := s.StartOn(patient, s.Servers[:2]...)
+		h := s.Servers[2]
+		procs = append(procs, s.StartAs(h, lab.Command{Args: []string{old, "agent", "-config=" + s.Configure(h, s.HCL(patient))}}))
+		s.Await(s.Store.MemberOn(h))
+		s.OwnerHeard()
+		stop := s.Faults.Flood(procs[0].Host, 10, 300*time.Millisecond)
+		s.Await(scene.Mentions(procs[0], signsOfLife))
+		s.Pass(3 * time.Second)
+		stop()
+		for _, p := range procs[1:] {
+			for _, verdict := range scene.Logged(p, takenForDead) {
+				s.Excused = func(lab.Double) bool { return true } // the test fails, or is repeated
+				s.Missed("a sign of life", verdict.Time().Add(-8*hostCheckInterval), verdict.Time())
+			}
+		}
+		s.Owns(procs[0].Host)
+	})
+}
+
+// TestHostDeathOnABusyNetwork ends the owner while the gateway is far away, and a transfer fills the only standby's port.
+func TestHostDeathOnABusyNetwork(t *testing.T) {
+	s := scene.NewDual(t, patientLab(t, 2))
+	owner, standby := s.Servers[0], s.Servers[1]
+	s.Faults.Delay(s.Gateway, 120*time.Millisecond)
+	lineUp(s, scene.ByDefault, owner, standby)
+	s.Settled()
+	s.Faults.FillPort(standby, 150*time.Millisecond)
+	s.OwnerHeard()
+	s.Faults.PowerOff(owner)
+	stolenBy(s, owner, standby)
+}
+
+// TestSlowWitness expects that the log and doctor name a gateway that is too slow, and do not mistake it for a filter.
+func TestSlowWitness(t *testing.T) {
+	s := scene.NewWithClients(t)
+	procs := s.StartAll(patient)
+	s.Faults.Delay(s.Gateway, 1300*time.Millisecond)
+	s.Await(scene.Tells(procs[1], "answers too slowly", s.Gateway.Addr.String()))
+	findings := s.CLI.Doctor(procs[1].Host)
+	s.Contains(s.CLI.Found(findings, "latency", "warning").Found, s.Gateway.Addr.String())
+	s.CLI.Found(findings, "icmp", "ok")
+	s.Owns(procs[0].Host)
+}
