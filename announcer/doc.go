@@ -67,6 +67,7 @@
 //
 // [Wire.CheckHost] sends a request once per interval, and tells after several missed
 // intervals in a row that the host is dead. Each miss needs an answer of a witness.
+// A flood may drop all of these requests, so the checked host runs [Wire.ShowLife].
 //
 // # Order
 //
@@ -109,4 +110,5 @@
 // All methods may be called from any goroutine, and run in the caller's. Those that wait for a
 // frame say so. [Wire.Prove] starts one goroutine for each station that may have the address, and
 // joins them. [Wire.Announce] sends each announcement on a borrowed stack, so that its caller's stays small.
+// [Wire.ShowLife] closes each [Counter] in a goroutine, and joins them.
 package announcer
