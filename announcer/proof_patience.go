@@ -55,7 +55,7 @@ func (p *proof) noteRound(s *suspect) {
 	if s.evidence.silent == 0 {
 		s.silentSince, s.drowned = s.round, s.neighbor != nil
 	}
-	s.drowned = s.drowned && time.Since(p.receiver.heard.from(s.host.MACs...)) < signPause*3/2
+	s.drowned = s.drowned && time.Since(s.witnesses.lastHeard(s.host)) < signPause*3/2
 }
 
 // throttle limits the ARP for a silent host. After enough rounds, only one more follows at the end of the silence. Rounds

@@ -119,13 +119,19 @@ func (ws *witnesses) silentAlong(n *neighbor) []*neighbor {
 
 // heardAlong returns when a host was last heard, and whether that was about as long as a witness, or longer.
 func (ws *witnesses) heardAlong(h Host, n *neighbor) (heard time.Time, along bool) {
+	heard = ws.lastHeard(h)
+	return heard, !heard.IsZero() && heard.After(n.lastSeen().Add(-heardAlong))
+}
+
+// lastHeard returns when the last frame of a host was received, in either family.
+func (ws *witnesses) lastHeard(h Host) (heard time.Time) {
 	heard = ws.neighbors.receiver.heard.from(h.MACs...)
 	if ws.otherWires != nil {
 		for _, w := range ws.otherWires() {
 			heard = later(heard, w.receiver.heard.from(h.MACs...))
 		}
 	}
-	return heard, !heard.IsZero() && heard.After(n.lastSeen().Add(-heardAlong))
+	return heard
 }
 
 // counting returns the witnesses whose answers are awaited.

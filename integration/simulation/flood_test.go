@@ -108,3 +108,29 @@ func TestADeafOwnerThatChecksItsStandby(t *testing.T) {
 		})
 	})
 }
+
+// The successor gets the lock, and hardly any of its probes reaches the owner. The judges look for two owners.
+func TestAFloodedOwnerLosesItsSession(t *testing.T) {
+	for _, times := range []float64{2, 10} {
+		t.Run(fmt.Sprint(times, " times the rate"), func(t *testing.T) {
+			inEachLineup(t, 3, func(_ *testing.T, l lineup) {
+				defer l.load(times, 30*ms)()
+				time.Sleep(sec)
+				defer cutOff(l.holder)()
+				time.Sleep(12 * sec)
+				l.powerOff(l.holder)() // its agent would exit when it reaches Consul again
+			})
+		})
+	}
+}
+
+// The flooded host may be Consul's leader.
+func TestAFloodedOwnerKeepsItsAddressThroughAnElection(t *testing.T) {
+	for _, times := range []float64{2, 10} {
+		lineupSetting{failover: true}.run(t, 3, func(_ *testing.T, l lineup) {
+			defer l.load(times, 30*ms)()
+			l.consul.StopServers(12 * sec)
+			l.stays(20 * sec)
+		})
+	}
+}
