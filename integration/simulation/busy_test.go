@@ -24,22 +24,9 @@ func (s script) slowDown(station mac, l lag) (end func()) {
 
 // starve lets a host's process run for 3 ms in every 100.
 func (s script) starve(h *host) (end func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	gate, done := h.process.gate, make(chan struct{})
-	go func() {
-		for {
-			gate.pause()
-			time.Sleep(97 * ms)
-			gate.resume()
-			select {
-			case <-done:
-				return
-			case <-time.After(3 * ms):
-			}
-		}
-	}()
-	return func() { done <- struct{}{} }
+	starved := strain{host: h, late: 100*ms - timeSlice}
+	s.tighten(starved)
+	return func() { s.relieve(starved) }
 }
 
 // neverTwo waits, and expects that no two hosts have the address meanwhile, whatever the judges would excuse.

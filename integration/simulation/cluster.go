@@ -4,7 +4,7 @@
 // at every step.
 //
 //   - cluster.go assembles a cluster, and rounds.go runs it. configuration.go, options.go and nuisances.go draw what it
-//     is like, and faults.go what breaks it. Each faults_*.go has some kinds.
+//     is like, and faults.go what breaks it. Each faults_*.go has some kinds, and strains.go makes stations slow.
 //   - The judge of safety is in invariants.go, client.go, take.go and keepers.go. wanted.go says where configurations,
 //     services and operators want each address in the end.
 //   - The judge of availability is in judge*.go, and that of history in history*.go.
@@ -49,7 +49,8 @@ type cluster struct {
 	base      config.Config // of every host, but for the priorities
 	theme     theme
 	nuisances nuisances
-	gone      *host // a member that dies or leaves for good, and is not among hosts; nil: none
+	strains   []strain // of the nuisances
+	gone      *host    // a member that dies or leaves for good, and is not among hosts; nil: none
 
 	ledger  *ledger
 	judge   *judge
@@ -131,6 +132,7 @@ func newCluster(seed uint64) *cluster {
 	hosts := pick(draw, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 7)
 	c := newClusterOf(seed, draw, base, hosts)
 	c.nuisances = drawNuisances(seed, c.theme)
+	c.strains = c.drawStrains(rand.New(rand.NewPCG(seed, 51)))
 	if c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
 		c.gone = c.newHost(hosts, draw)
 	}

@@ -41,6 +41,8 @@ type kind struct {
 	aims func(*cluster, fault) *host
 	// pair: it concerns the fault's peer too.
 	pair bool
+	// strain returns how it makes a station slow; nil: it does not.
+	strain func(*cluster, fault) strain
 	// exits are the exit codes that it explains.
 	exits []int
 	// machine: it concerns a whole machine, which has one of these at a time.
@@ -274,6 +276,7 @@ func init() {
 	kinds = append(kinds, networkFaults...)
 	kinds = append(kinds, silenceFaults...)
 	kinds = append(kinds, pingFaults...)
+	kinds = append(kinds, busyFaults...)
 	kinds = append(kinds, kernelFaults...)
 	for _, k := range consulFaults {
 		k.late = true

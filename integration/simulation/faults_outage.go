@@ -171,7 +171,7 @@ func outageForOwner(c *cluster, f fault) func() {
 	c.awaitMove(t)
 	wanted := slices.ContainsFunc(c.hosts, func(h *host) bool { return h != t.host && c.canServe(h, addr) })
 	c.expect(!t.lasts() || !wanted, "%s does not give way to the member that has the lock of %s", t.host.name, addr)
-	limit := givesWayWithin + c.capDelay()
+	limit := givesWayWithin + c.capDelay() + c.net.slowness().Proof()
 	if t.vip.PreemptDelay > 0 { // a handover may have followed, whose successor waits for its watch
 		limit += c.nuisances.consulDelay()
 	}
@@ -227,7 +227,7 @@ func (c *cluster) endings(v config.VIP) []ending {
 		{"SIGKILL", availability.DeadProcess, forLong(kill), v.DeadMan + latestRemoval}, // a new process would adopt it
 		{"a pause", availability.DeadProcess, pause, v.DeadMan + latestRemoval},
 		{"the loss of the carrier", availability.DeadLink, linkDown, link.CarrierDebounce + atOnce},
-		{"a stall of the switch", availability.DeadLink, switchStalls, 5*sec + c.capDelay()}, // three silent rounds, and the rest of one
+		{"a stall of the switch", availability.DeadLink, switchStalls, 5*sec + c.capDelay() + c.net.slowness().Hearing(4)}, // three silent rounds, and the rest of one
 	}
 	if c.net.segment.noise == 0 && c.net.segment.suppression != dropsProbes { // else the owner may not hear it
 		all = append(all, ending{"a claim", availability.LockLost, strangerArrives, atOnce})
@@ -250,6 +250,7 @@ func outageAndEvent(c *cluster, f fault) func() {
 		return nil
 	}
 	e := pick(f.rand(), c.endings(t.vip)...)
+	e.within += c.net.slowness().Exchange()
 	defer cutOff(c.hosts...)()
 	time.Sleep(f.lasts)
 	if c.theme != outageFaults {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"sync"
+	"time"
 )
 
 // errKilled is what a killed process hears from everything outside.
@@ -15,16 +16,17 @@ var errKilled = errors.New("simulation: the process was killed")
 // goroutines stops at its next look outside. A process that was killed never gets
 // through again.
 type gate struct {
-	ctx  context.Context // ends when the process is killed
-	kill context.CancelFunc
+	ctx       context.Context // ends when the process is killed
+	kill      context.CancelFunc
+	processor *processor
 
 	mu     sync.Mutex    // guards all following fields
 	closed chan struct{} // closed when the gate opens; nil while it is open
 	pauses int           // that have begun and not ended
 }
 
-func newGate() *gate {
-	g := &gate{}
+func newGate(p *processor) *gate {
+	g := &gate{processor: p}
 	g.ctx, g.kill = context.WithCancel(context.Background())
 	return g
 }
@@ -55,9 +57,12 @@ func (g *gate) isClosed() bool {
 	return g.closed != nil
 }
 
-// pass waits while the gate is closed. The error is errKilled.
+// pass waits while the gate is closed, or the processor is busy. The error is errKilled.
 func (g *gate) pass() error {
 	for {
+		if g.ctx.Err() == nil {
+			time.Sleep(g.processor.wait())
+		}
 		g.mu.Lock()
 		closed := g.closed
 		g.mu.Unlock()

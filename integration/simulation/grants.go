@@ -31,7 +31,7 @@ const (
 // grant begins a grant of an excuse. The function that it returns ends it. Call both with the mutex held.
 func (n *network) grant(name string, g grant) (end func()) {
 	g.excuse, g.lasting = excuseNamed(name), true
-	g.limit = g.excuse.bound.duration(n.sessionTTL) + g.extra
+	g.limit = g.excuse.bound.duration(n.sessionTTL) + g.extra + 2*n.slowness().Late
 	n.grants = append(n.grants, &g)
 	return func() { g.until, g.lasting = n.log.elapsed(), false }
 }

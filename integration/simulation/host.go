@@ -35,10 +35,11 @@ var errTerminated = errors.New("stopped by signal: terminated")
 // host is one machine of the cluster: a kernel, a Consul agent and a scheduler that
 // keeps an instance running. The cluster's mutex guards it.
 type host struct {
-	cluster *cluster
-	name    string
-	kernel  *kernel
-	consul  *simconsul.Agent
+	cluster   *cluster
+	name      string
+	kernel    *kernel
+	processor processor
+	consul    *simconsul.Agent
 
 	original  *config.Config
 	changes   []*change      // of the original that are in force
@@ -102,7 +103,7 @@ func (h *host) now() time.Duration {
 func (h *host) start() {
 	h.started++
 	p := &process{
-		host: h, name: fmt.Sprintf("%s/%d", h.name, h.started), gate: newGate(),
+		host: h, name: fmt.Sprintf("%s/%d", h.name, h.started), gate: newGate(&h.processor),
 		reload: make(chan *config.Config), refused: make(chan error), hangup: latest.NewWake(), restart: latest.NewWake(), priority: make(chan int), done: make(chan struct{}),
 		began: h.cluster.log.elapsed(), loops: liveness.New(),
 	}

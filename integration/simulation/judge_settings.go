@@ -19,7 +19,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 		SessionTTL: c.base.Consul.SessionTTL, CheckTTL: c.base.Consul.CheckTTL, DeadMan: v.DeadMan,
 		HostCheck: c.hostCheck(addr), Check: c.checkTime(v), Strict: v.Takeover == config.TakeoverStrict, Members: c.members(),
 		MaxARPRate: c.base.MaxARPRate, Proofs: len(c.addrs) + len(c.nuisances.addresses(&c.base)),
-		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(),
+		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(), Slow: c.net.slowness(),
 	}
 	s.Contested = c.contested(addr)
 	s.Failover = v.FailoverOnOutage && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })

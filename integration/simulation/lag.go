@@ -6,6 +6,8 @@ import "time"
 // station has both. A transfer that fills the queue of its port causes one.
 type lag struct{ out, in time.Duration }
 
+func (l lag) roundTrip() time.Duration { return l.out + l.in }
+
 // slowPort is the port of a station that has had a lag.
 type slowPort struct{ out, in queue }
 
@@ -30,6 +32,14 @@ func (s *segment) setLag(station mac, l lag) {
 	}
 	s.slow[station].out.wait, s.slow[station].in.wait = l.out, l.in
 	s.net.log.add(sourceWire, "the frames of %s wait %s, and those for it %s", station, l.out, l.in)
+}
+
+// addLag adds to the lag of a station.
+func (s *segment) addLag(station mac, l lag) {
+	if p := s.slow[station]; p != nil {
+		l = lag{l.out + p.out.wait, l.in + p.in.wait}
+	}
+	s.setLag(station, l)
 }
 
 // leaves returns when a frame that a station sends now reaches the switch.

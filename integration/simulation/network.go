@@ -5,13 +5,17 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // network is the segment, the kernels on it, the strangers and the client.
 type network struct {
 	log  *journal
 	sent occasions[*frame]
+	slow atomic.Pointer[availability.Slowness]
 	// longestLifetime is how long a kernel may have an address that no process refreshes.
 	longestLifetime time.Duration
 	sessionTTL      time.Duration
@@ -34,6 +38,7 @@ type network struct {
 
 func newNetwork(log *journal, seed uint64) *network {
 	n := &network{log: log, rand: rand.New(rand.NewPCG(seed, 1)), strangers: map[netip.Addr]*stranger{}, firewalls: map[mac]*firewall{}, sights: map[[2]*kernel]sight{}}
+	n.slow.Store(&availability.Slowness{})
 	n.segment = newSegment(n)
 	n.client = newClient(n)
 	n.needs = newNeeds(log)

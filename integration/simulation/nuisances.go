@@ -26,9 +26,14 @@ const (
 	strangersTag    nuisance = "a tag names a stranger's address"
 	noCheckOutput   nuisance = "Consul discards the output of checks"
 	onlyOneHostFits nuisance = "a service works on one host only"
+	gatewayIsSlow   nuisance = "the gateway is slow"
+	distantHosts    nuisance = "the hosts are far apart"
+	fullQueue       nuisance = "a queue is full"
+	starvedHost     nuisance = "a host starves"
 )
 
-var allNuisances = []nuisance{deadGateway, deadMember, leftMember, refusals, lateWatch, unservable, strangersTag, noCheckOutput, onlyOneHostFits}
+var allNuisances = []nuisance{deadGateway, deadMember, leftMember, refusals, lateWatch, unservable, strangersTag, noCheckOutput, onlyOneHostFits,
+	gatewayIsSlow, distantHosts, fullQueue, starvedHost}
 
 const (
 	refusalInterval = 9 * time.Second
@@ -106,6 +111,10 @@ func isNuisance(addr netip.Addr) bool { return addr == unservableAddr || addr ==
 
 // prepareNuisances makes those that are there before the agents start.
 func (c *cluster) prepareNuisances() {
+	c.expectStrains(nil)
+	for _, s := range c.strains {
+		c.addStrain(s)
+	}
 	if c.nuisances.has(strangersTag) {
 		(&stranger{net: c.net, mac: mac{2, 0, 0, 0, 0xff, 3}, addr: strangersAddr, mute: true}).arrive()
 	}

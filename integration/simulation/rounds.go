@@ -63,6 +63,7 @@ func (c *cluster) play(round []fault) {
 		c.alone.Store(true)
 		c.checkExits(nil) // a hold may end by its deadline after the last round has settled
 	}
+	c.expectStrains(round)
 	before := c.moves()
 	if c.theme == followedFaults {
 		c.follow(round)

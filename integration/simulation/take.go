@@ -260,7 +260,7 @@ func (c *cluster) judgeBind(o *overlap) {
 			continue
 		}
 		back := now - max(s.unheard, s.last) // while frames got lost, it may have heard nothing
-		heard := s.heard && !s.dead && back > 2*t.vip.HostCheck.Interval+undoTime && c.net.segment.noise == 0
+		heard := s.heard && !s.dead && back > 2*t.vip.HostCheck.Interval+undoTime+c.net.slowness().Exchange() && c.net.segment.noise == 0
 		if heard && !c.excusedBy(lateRequest, o.addr, c.net.requestIsLate(successor)) {
 			c.violate("%s has bound %s, and has heard %s for %s, from which it was taken", successor.name, o.addr, victim.name, back)
 		}

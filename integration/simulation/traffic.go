@@ -15,11 +15,20 @@ type traffic struct {
 	since  time.Time
 	before float64 // packets until since
 	loss   float64 // the share of all frames for the host for which the port has no room
+
+	transfers int
 }
 
 // set sets how many packets a second are sent to the host. Beyond fullPort, the port drops frames.
 func (t *traffic) set(rate float64) {
 	*t = traffic{rate: min(rate, fullPort), since: time.Now(), before: t.packets(), loss: 1 - fullPort/max(rate, fullPort)}
+}
+
+// addTransfers begins transfers to the host, or ends some. Together they fill its port, and no more.
+func (t *traffic) addTransfers(n int) {
+	n += t.transfers
+	t.set(float64(min(n, 1) * fullPort))
+	t.transfers = n
 }
 
 func (t *traffic) packets() float64 { return t.before + t.rate*time.Since(t.since).Seconds() }

@@ -65,7 +65,30 @@ type Settings struct {
 	Lossy bool
 	// Consul is how late Consul's answers may be, also by a request that must be repeated.
 	Consul time.Duration
+	Slow   Slowness
 }
+
+// Slowness is what a busy network and busy processors add. It is zero where all is idle.
+type Slowness struct {
+	// RoundTrip is the longest between two stations, and Late how long a process may wait for a processor each time.
+	RoundTrip, Late time.Duration
+}
+
+// Exchange returns how much later a process has the answer to a request.
+func (s Slowness) Exchange() time.Duration { return s.RoundTrip + 2*s.Late }
+
+// Proof returns what a proof or a host check takes longer. It waits for a witness, and twice for the owner. Its rounds
+// overlap on the wire, but each one waits for the processor.
+func (s Slowness) Proof() time.Duration { return 3*s.RoundTrip + proofRounds*s.Late }
+
+// Hearing returns how much longer a link takes to ask its witnesses in vain, some times and in both families.
+func (s Slowness) Hearing(times int) time.Duration {
+	const windows = 22 // of a process that is late in each
+	return time.Duration(2*times) * (s.RoundTrip + windows*s.Late)
+}
+
+// proofRounds is how many rounds a proof has without a witness.
+const proofRounds = 18
 
 // Bound returns the longest time from a cause until a client gets answers again.
 func (s Settings) Bound(c Cause) time.Duration { return table[c].bound(s) }
@@ -101,7 +124,7 @@ var table = [...]struct {
 	DeadHost: {"a dead host", "`interval` x `misses` + 1 s; without a host check 10 s + a takeover",
 		func(s Settings) time.Duration { return s.hostCheckOr(serf) }},
 	DeadLink: {"a link that leads nowhere", "as a dead host; without a host check 15 s + a takeover",
-		func(s Settings) time.Duration { return s.hostCheckOr(deadEnd) }},
+		func(s Settings) time.Duration { return s.hostCheckOr(deadEnd + s.Slow.Hearing(12)) }},
 	NoConsul: {"an owner without Consul", "2 x `session_ttl` + a takeover",
 		func(s Settings) time.Duration { return 2*s.SessionTTL + s.takeover() }},
 	Return: {"the return of Consul, or of the only host that may serve", "7 s + a takeover",
@@ -110,7 +133,7 @@ var table = [...]struct {
 
 // handover is the bound of a planned move. Sometimes a takeover follows.
 func (s Settings) handover() time.Duration {
-	d := s.Hook + ready + proof + 2*s.Consul + s.cappedAnnouncements()
+	d := s.Hook + ready + proof + s.Slow.Proof() + 2*s.Consul + s.cappedAnnouncements()
 	if s.Lossy || s.Failover || s.Contested {
 		d += s.takeover()
 	}
@@ -119,12 +142,12 @@ func (s Settings) handover() time.Duration {
 
 // takeover is the time from a free lock to a bound address.
 func (s Settings) takeover() time.Duration {
-	d := time.Duration(s.Members)*ranking + proof + 2*s.Consul + s.cappedProofs()
+	d := time.Duration(s.Members)*ranking + proof + s.Slow.Proof() + 2*s.Consul + s.cappedProofs()
 	if s.Lossy {
 		d += silentPause
 	}
 	if s.Failover {
-		d += standIn
+		d += standIn + s.Slow.Proof()
 	}
 	if s.Strict {
 		d += max(s.SessionTTL, unknownTTL)
@@ -139,7 +162,7 @@ func (s Settings) cappedProofs() time.Duration {
 	}
 	rounds := 11
 	if s.NoWitness {
-		rounds = 18
+		rounds = proofRounds
 	}
 	if s.Lossy {
 		rounds *= 3
@@ -180,7 +203,7 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 	if s.HostCheck == 0 || s.Strict || s.rotates() {
 		return other
 	}
-	d := s.HostCheck + 2*proof + 2*s.Consul
+	d := s.HostCheck + 2*(proof+s.Slow.Proof()) + 2*s.Consul
 	if s.Lossy { // an interval in which the witness is not heard is void
 		d += s.HostCheck
 	}
@@ -197,5 +220,5 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 // may be an interval old, the hold deadline has a margin, and a lifetime is whole seconds. The last answer of the watch
 // may be as old as a blocking query lasts.
 func (s Settings) WithoutConsul() time.Duration {
-	return s.SessionTTL - max(min(s.SessionTTL/6, retry)+2*time.Second, query) - 2*s.Consul
+	return s.SessionTTL - max(min(s.SessionTTL/6, retry)+2*time.Second, query) - 2*(s.Consul+s.Slow.Late)
 }
