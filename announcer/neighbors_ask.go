@@ -49,7 +49,34 @@ func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, a
 			silent++ // else an answer may wait unread
 		}
 	}
-	return false, sent
+	return awaitSlow(ctx, hosts, answeredNow), sent
+}
+
+// awaitSlow waits for the answers to a window that has ended, for as long as the slowest of the hosts last took.
+func awaitSlow(ctx context.Context, hosts []*neighbor, answered func() bool) bool {
+	var slowest time.Duration
+	for _, n := range hosts {
+		slowest = max(slowest, n.answerTime())
+	}
+	for until := time.Now().Add(min(slowest, maxAnswer) - answerWindow); time.Now().Before(until); {
+		if sleep(ctx, answerWindow) != nil {
+			return false
+		}
+		if answered() {
+			return true
+		}
+	}
+	return false
+}
+
+// answerTime returns how long the host last took to answer. Without pings, a lost request makes that seem longer.
+func (n *neighbor) answerTime() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if (n.pings.drops || n.stopwatch.measured.IsZero()) && !n.reply.asked.IsZero() {
+		return n.reply.at.Sub(n.reply.asked)
+	}
+	return n.stopwatch.roundTrip
 }
 
 // askOnce sends a request to each host. It returns when it began to send, and whether any request was sent.

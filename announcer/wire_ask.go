@@ -52,8 +52,8 @@ func (w *Wire) Meet(ctx context.Context, source, host netip.Addr) error {
 func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != nil }
 
 // Witnessed reports whether this host hears any other station. It asks the witnesses, and waits 70 ms at most, or longer
-// if this process is late or was paused. Unlike in a proof, every station counts. With a budget it only pings, because
-// its caller cannot wait for frames.
+// if they are known to be slow or this process is late. Unlike in a proof, every station counts. With a budget it only
+// pings, because its caller cannot wait for frames.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
 	w.receiver.pollPings()
 	hosts, began := w.neighbors.witnesses(ws, source).all(), time.Now()
@@ -74,7 +74,7 @@ func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) b
 			return time.Since(w.LastHeard()) < unwitnessedAfter
 		}
 	}
-	return heardSince(began)
+	return heardSince(began) || awaitSlow(ctx, hosts, func() bool { return heardSince(began) })
 }
 
 // Hears reports whether a witness has answered this host within the last second, or else answers when it is asked as by
@@ -95,8 +95,8 @@ func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool 
 	return true
 }
 
-// Unanswered asks a host for its own address for 50 ms, and reports whether it has sent no frame meanwhile. It is false
-// if the host cannot be asked. No witness is asked, so the result is never a proof of release.
+// Unanswered asks a host for its own address for 50 ms and its last round trip, and reports whether it has sent no frame
+// meanwhile. It is false if the host cannot be asked. No witness is asked, so the result is never a proof of release.
 func (w *Wire) Unanswered(ctx context.Context, source netip.Addr, h Host) bool {
 	heardSince := func(t time.Time) bool { // unlike HeardSince, whatever happens to the frames for other addresses
 		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return w.receiver.heard.maybeSince(mac, t) })
