@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
@@ -189,6 +191,19 @@ func consulLock(c *cluster, f fault) func() {
 	return func() {
 		cancel()
 		<-ended
+		c.awaitForeignLock(c.lockKey(f))
+	}
+}
+
+// awaitForeignLock waits until a lock can be acquired that consul lock could not release, because its host was down.
+func (c *cluster) awaitForeignLock(key string) {
+	pair := c.consul.Get(key)
+	if pair == nil {
+		return
+	}
+	if s, _ := c.consul.Session(pair.Session); s.Name == api.DefaultLockSessionName {
+		eventually(2*s.TTL, func() bool { _, lives := c.consul.Session(s.ID); return !lives })
+		time.Sleep(s.LockDelay)
 	}
 }
 
