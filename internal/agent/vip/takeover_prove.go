@@ -52,7 +52,8 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 	}
 	f.since = proof.Since
 	if proof.Answered {
-		f.gone, t.proofs = proof.Since, 0
+		f.gone = proof.Since
+		t.proofs = 0
 	}
 	if proof.By != announcer.ProvedByAnswer {
 		f.silent, f.unanswered = t.vip.segment.hostsOf(before), before
