@@ -27,7 +27,7 @@ func TestCheckHostInASplit(t *testing.T) {
 				c.Witnesses = func() Witnesses { return Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}} }
 				told, stop := s.check(t, c)
 				time.Sleep(time.Minute + test.at)
-				_, err := w.neighbors.requestOne(t.Context(), w.neighbors.of(thirdHost, source), 0) // as a measurement of the loss does
+				err := w.neighbors.requestOne(t.Context(), w.neighbors.of(thirdHost, source), 0) // as a measurement of the loss does
 				require.NoError(t, err)
 				told.forget()
 				s.third.die(true)

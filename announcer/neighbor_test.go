@@ -33,7 +33,7 @@ func TestRequestShared(t *testing.T) {
 					time.Sleep(time.Millisecond / 2)
 				}
 				called := time.Now()
-				e, err := w.neighbors.requestOne(t.Context(), n, 0)
+				e, err := w.neighbors.request(t.Context(), w.sender.budget.NoFrames(), n, 0)
 				require.NoError(t, err)
 				require.False(t, e.at.Before(called))
 				<-e.heard
@@ -64,7 +64,7 @@ func TestRequestUnanswered(t *testing.T) {
 		start := time.Now()
 		var requests []*request
 		for i := range 6 {
-			e, err := w.neighbors.requestOne(t.Context(), n, 0)
+			e, err := w.neighbors.request(t.Context(), w.sender.budget.NoFrames(), n, 0)
 			require.NoError(t, err)
 			require.Equal(t, time.Duration(i)*requestSpacing, e.at.Sub(start))
 			requests = append(requests, e)
@@ -109,32 +109,32 @@ func TestRequestsToSilentHost(t *testing.T) {
 func TestRequestAbandoned(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		n := w.neighbors.of(peerHost, source)
-		_, err := w.neighbors.requestOne(t.Context(), n, 0)
+		err := w.neighbors.requestOne(t.Context(), n, 0)
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		first := make(chan error, 1)
 		go func() {
-			_, err := w.neighbors.requestOne(ctx, n, 0)
+			err := w.neighbors.requestOne(ctx, n, 0)
 			first <- err
 		}()
 		synctest.Wait()
 		second := make(chan error, 1)
 		go func() {
-			_, err := w.neighbors.requestOne(t.Context(), n, 0)
+			err := w.neighbors.requestOne(t.Context(), n, 0)
 			second <- err
 		}()
 		synctest.Wait()
 		cancel()
 		require.Error(t, <-first)
 		require.ErrorIs(t, <-second, errAbandoned)
-		_, err = w.neighbors.requestOne(t.Context(), n, 0)
+		err = w.neighbors.requestOne(t.Context(), n, 0)
 		require.NoError(t, err, "the next one is sent")
 
 		sock.failWith(unix.ENOBUFS)
-		_, err = w.neighbors.requestOne(t.Context(), n, 0)
+		err = w.neighbors.requestOne(t.Context(), n, 0)
 		require.ErrorIs(t, err, ErrNotSent)
 		sock.failWith(nil)
-		_, err = w.neighbors.requestOne(t.Context(), n, 0)
+		err = w.neighbors.requestOne(t.Context(), n, 0)
 		require.NoError(t, err)
 	})
 }
@@ -147,7 +147,7 @@ func TestChangingNeighbors(t *testing.T) {
 		for i := range byte(100) {
 			w.neighbors.of(Host{Addr: peerAddr, MACs: []net.HardwareAddr{peerMAC, {2, 0, 0, 1, 0, i}}}, source)
 			time.Sleep(time.Minute)
-			_, err := w.neighbors.requestOne(t.Context(), asked, 0)
+			err := w.neighbors.requestOne(t.Context(), asked, 0)
 			require.NoError(t, err)
 		}
 		all := w.neighbors.byAddr[neighborAddr{peerAddr, source}]

@@ -145,14 +145,15 @@ func (ns *neighbors) request(ctx context.Context, res pace.Reservation, n *neigh
 	}
 }
 
-// requestOne is request with a reservation of its own.
-func (ns *neighbors) requestOne(ctx context.Context, n *neighbor, rank int) (*request, error) {
+// requestOne sends a request with a reservation of its own.
+func (ns *neighbors) requestOne(ctx context.Context, n *neighbor, rank int) error {
 	res, err := ns.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: 1})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer res.Release()
-	return ns.request(ctx, res, n, rank)
+	_, err = ns.request(ctx, res, n, rank)
+	return err
 }
 
 // requestAll sends a request to each host for whose answer no other caller waits.

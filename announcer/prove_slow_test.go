@@ -29,7 +29,7 @@ func meanwhile(t *testing.T, every time.Duration, f func(context.Context)) (stop
 func (s *scene) askedByOthers(t *testing.T, hosts ...Host) (stop func()) {
 	return meanwhile(t, 2*requestSpacing, func(ctx context.Context) {
 		for _, h := range hosts {
-			_, _ = s.wire.neighbors.requestOne(ctx, s.wire.neighbors.of(h, source), normalRank)
+			_ = s.wire.neighbors.requestOne(ctx, s.wire.neighbors.of(h, source), normalRank)
 		}
 	})
 }

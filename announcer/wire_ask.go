@@ -38,7 +38,7 @@ func (w *Wire) Meet(ctx context.Context, source, host netip.Addr) error {
 	}
 	n := w.neighbors.of(Host{Addr: host}, source)
 	for pause := answerWindow; !w.Met(host); pause = min(2*pause, maxMeetPause) {
-		if _, err := w.neighbors.requestOne(ctx, n, urgentRank); err != nil && !transient(err) {
+		if err := w.neighbors.requestOne(ctx, n, urgentRank); err != nil && !transient(err) {
 			return err
 		}
 		if err := sleep(ctx, pause); err != nil {

@@ -65,7 +65,7 @@ func (w *Wire) TimePings(ctx context.Context, source netip.Addr, h Host) (count 
 func (w *Wire) resolve(ctx context.Context, n *neighbor) (reply, error) {
 	began := time.Now()
 	for _, timeout := range []time.Duration{10 * answerWindow, countTimeout} {
-		_, err := w.neighbors.requestOne(ctx, n, urgentRank)
+		err := w.neighbors.requestOne(ctx, n, urgentRank)
 		for end := time.Now().Add(timeout); err == nil && time.Now().Before(end); {
 			_, answered := w.neighbors.answered.Get()
 			if r := n.lastReply(); !r.at.Before(began) {

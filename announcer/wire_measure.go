@@ -60,7 +60,7 @@ func (w *Wire) MeasureLoss(ctx context.Context, source netip.Addr, host Host, in
 			continue
 		}
 		asked := time.Now()
-		_, err := w.neighbors.requestOne(ctx, n, normalRank)
+		err := w.neighbors.requestOne(ctx, n, normalRank)
 		if err != nil && !transient(err) {
 			if ctx.Err() != nil {
 				return nil

@@ -171,7 +171,7 @@ func TestProofForAnOwnerThatWasNotHeard(t *testing.T) {
 				s.third.die(tt.both)
 				for range 20 {
 					time.Sleep(time.Second)
-					_, err := s.wire.neighbors.requestOne(t.Context(), s.wire.neighbors.of(gatewayHost, source), normalRank)
+					err := s.wire.neighbors.requestOne(t.Context(), s.wire.neighbors.of(gatewayHost, source), normalRank)
 					require.NoError(t, err)
 				}
 				other := New(nil, ourMAC, IPv6, Options{})

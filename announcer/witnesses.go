@@ -220,7 +220,7 @@ func (ws *witnesses) followGateways(ctx context.Context) {
 	}
 	for _, n := range ws.metGateways() {
 		if time.Since(later(n.lastSeen(), n.lastAsked())) >= gatewayPause && !ws.neighbors.pingAgain(n) {
-			_, _ = ws.neighbors.requestOne(ctx, n, normalRank) // the caller notices the end of ctx or of the Wire
+			_ = ws.neighbors.requestOne(ctx, n, normalRank) // the caller notices the end of ctx or of the Wire
 		}
 	}
 }
