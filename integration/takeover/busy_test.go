@@ -14,7 +14,7 @@ const (
 	signsOfLife  = "sending signs of life"
 )
 
-// patient keeps the session of a dead host for long, so that only the host check can move its address.
+// patient has long timeouts, so that only the host check can move an address.
 var patient = scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: `  check_ttl = "15s"`, DeadMan: 20 * time.Second}
 
 // lineUp starts an owner on the first host, and standbys that rank in the order of the others.
@@ -22,13 +22,6 @@ func lineUp(s *scene.Scene, c scene.Config, hosts ...*lab.Host) {
 	s.T.Helper()
 	s.StartOn(c, hosts[0])
 	s.StartInLine(c, hosts[1:]...)
-}
-
-// patientLab starts a lab in which Serf takes a minute to notice a dead host.
-func patientLab(t *testing.T, hosts int) *lab.Lab {
-	cluster := lab.Clients.Cluster()
-	cluster.Hosts, cluster.SlowSerf = hosts, true
-	return scene.OwnLab(t, cluster)
 }
 
 // stolenBy requires that the host check moves the address from a dead host to another one.
@@ -40,7 +33,9 @@ func stolenBy(s *scene.Scene, victim, next *lab.Host) {
 
 // TestStandbysDieWithTheOwner ends three of five hosts at once, as the failure of one hypervisor does.
 func TestStandbysDieWithTheOwner(t *testing.T) {
-	s := scene.NewIn(t, patientLab(t, 5))
+	cluster := lab.Clients.Cluster()
+	cluster.Hosts, cluster.SlowSerf = 5, true
+	s := scene.NewIn(t, scene.OwnLab(t, cluster))
 	lineUp(s, patient, s.Servers...)
 	s.OwnerHeard()
 	for _, i := range []int{2, 1, 0} {
@@ -77,7 +72,7 @@ func TestFloodedOwner(t *testing.T) {
 
 // TestHostDeathOnABusyNetwork ends the owner while the gateway is far away, and a transfer fills the only standby's port.
 func TestHostDeathOnABusyNetwork(t *testing.T) {
-	s := scene.NewDual(t, patientLab(t, 2))
+	s := scene.NewDual(t, scene.OwnLab(t, lab.Clients.Cluster()))
 	owner, standby := s.Servers[0], s.Servers[1]
 	s.Faults.Delay(s.Gateway, 120*time.Millisecond)
 	lineUp(s, scene.ByDefault, owner, standby)
