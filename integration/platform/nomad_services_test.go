@@ -205,7 +205,7 @@ func TestNomadCanaryBesideTheOwner(t *testing.T) {
 
 // TestNomadReadiness runs a shipped job, and then the same with an agent that cannot reach Consul.
 func TestNomadReadiness(t *testing.T) {
-	s := newJobScene(t, "consul-vip-raw-exec.nomad.hcl", netip.MustParseAddr("10.77.2.9"))
+	s := newJobScene(t, rawExecJob, netip.MustParseAddr("10.77.2.9"))
 	s.vars = append(s.vars, fmt.Sprintf("-var=vips=[%q]", s.VIP))
 	h := s.Servers[0]
 	text := strings.Replace(scene.ReadFile(t, s.file), "  constraint {",
