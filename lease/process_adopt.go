@@ -27,7 +27,6 @@ const (
 	errNoLegacy      refusal = "the previous process has left no lock"
 	errNothingServed refusal = "this host serves none of its addresses any more"
 	errOtherSession  refusal = "consul.session_ttl, consul.check_ttl or consul.service has changed"
-	errCrashLoop     refusal = "the process keeps crashing"
 	errCheckExpired  refusal = "its check has expired"
 )
 
@@ -158,8 +157,9 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (*session, error)
 		return nil, errNothingServed
 	case previous.TTL != k.cfg.SessionTTL || previous.Check != k.check.id:
 		return nil, errOtherSession
-	case crashloop.Is(adoptions):
-		return nil, errCrashLoop
+	}
+	if err := crashloop.Check(adoptions); err != nil {
+		return nil, refusal(err.Error())
 	}
 	m.Adoptions, m.Restarts, m.Version, m.Moves = adoptions, false, k.cfg.Version, true
 	s, err := k.continueSession(ctx, m)

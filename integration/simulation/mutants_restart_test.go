@@ -24,14 +24,14 @@ var restartMutations = []mutation{
 	},
 	{
 		"a process that keeps crashing keeps its session",
-		"lease/process_adopt.go",
-		"case crashloop.Is(adoptions):", "case false:",
+		"internal/lib/crashloop/crashloop.go",
+		"if len(adoptions) > limit {", "if false {",
 		"keeps crashing", "^crash loop$",
 	},
 	{
 		"a process without Consul keeps no address of the previous one",
 		"internal/agent/adopt.go",
-		"l.MayKeep, l.Planned = refused == nil,", "l.MayKeep, l.Planned = false,",
+		"l.MayKeep = refused == nil", "l.MayKeep = false",
 		"at a restart in an outage", "^long outage and restarts$",
 	},
 	{

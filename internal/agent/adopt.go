@@ -78,7 +78,7 @@ func (ad *adoption) leftover(cfg config.VIP, s site) *vip.Leftover {
 // inherit passes to the first VIP of an address what the previous process has left of it.
 func (a *agent) inherit(v *vip.VIP, p placement) {
 	if ad := &a.adoption; ad.open && !ad.started[p.cfg.Addr()] {
-		v.Inherit(a.member.Legacy, ad.leftover(p.cfg, p.site))
+		v.Inherit(a.member.Legacy, a.planned, ad.leftover(p.cfg, p.site))
 		ad.started[p.cfg.Addr()] = true
 	}
 }
@@ -92,8 +92,8 @@ func (a *agent) restoreLeftovers(s *saved.State, now saved.Boot) {
 	if refused != nil {
 		a.log.Warn("not keeping the addresses of the previous process", "reason", refused)
 	}
-	for place, l := range a.adoption.leftovers {
-		l.MayKeep, l.Planned = refused == nil, slices.Contains(s.Left, place.Prefix.Addr())
+	for _, l := range a.adoption.leftovers {
+		l.MayKeep = refused == nil
 	}
 	close(a.adoption.restored)
 }
@@ -106,22 +106,20 @@ func (a *agent) finishAdoption(polled bool) {
 		return
 	}
 	previous, _ := a.member.Legacy()
-	planned := map[string]bool{} // has each address of the previous process
+	own := map[netip.Addr]bool{}
 	for name := range previous.Locks {
-		planned[name] = previous.Planned
+		if addr, err := netip.ParseAddr(name); err == nil {
+			own[addr] = true
+		}
 	}
 	for place, l := range ad.leftovers {
-		addr := place.Prefix.Addr()
-		if l.Planned {
-			planned[addr.String()] = true
-		}
-		if _, own := planned[addr.String()]; own && !ad.started[addr] {
+		if addr := place.Prefix.Addr(); (own[addr] || a.planned(addr)) && !ad.started[addr] {
+			own[addr] = true
 			a.removeLeftover(addr, l)
 		}
 	}
-	for name := range planned {
-		addr, err := netip.ParseAddr(name)
-		if err == nil && !ad.started[addr] && planned[name] {
+	for addr := range own {
+		if !ad.started[addr] && a.planned(addr) {
 			a.env.Recorder.Left(history.Departure{Addr: addr, Reason: errRemoved})
 			a.hooks.Post(hook.Event{Kind: config.HookReleased, Address: addr, Node: a.member.Node(), Reason: errRemoved.Error()})
 		}

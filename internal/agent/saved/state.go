@@ -57,11 +57,7 @@ type Start struct {
 	Leftovers bool // the kernel has addresses of the previous process
 }
 
-// Why the addresses of the previous process cannot be kept.
-var (
-	errSuspended = errors.New("the machine was suspended")
-	errCrashLoop = errors.New("the process keeps crashing")
-)
+var errSuspended = errors.New("the machine was suspended")
 
 // check returns why a file is of no use at a start, or nil. A time in the future is no reason: a host without a battery
 // forgets the date in a power cut.
@@ -89,11 +85,8 @@ func (s State) after(at Start, boot Boot) *State {
 // CannotKeep returns why a process must not go on serving the addresses that it has found in the kernel, or nil. A
 // suspended kernel does not answer, and does not count down their lifetimes.
 func (s *State) CannotKeep(now Boot) error {
-	switch {
-	case (now.Suspended - s.Boot.Suspended).Abs() > suspendError:
+	if (now.Suspended - s.Boot.Suspended).Abs() > suspendError {
 		return errSuspended
-	case crashloop.Is(s.Adoptions):
-		return errCrashLoop
 	}
-	return nil
+	return crashloop.Check(s.Adoptions)
 }

@@ -2,6 +2,7 @@ package vip
 
 import (
 	"context"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -22,23 +23,23 @@ type Leftover struct {
 	Until   time.Duration        // its lifetime lasts at least until then
 	Now     func() time.Duration // the clock of Until, and of all holds
 
-	// Recalled closes if the process starts without Consul. The saved state has then set the following fields.
+	// Recalled closes if the process starts without Consul. The saved state has then set MayKeep.
 	Recalled <-chan struct{}
 	MayKeep  bool // the address has answered all along, and the process is in no crash loop
-	Planned  bool // the previous process has left it for a restart, with its hooks finished
 }
 
 // inheritance is what a VIP has of the previous process.
 type inheritance struct {
 	legacy   func() (*lease.Legacy, <-chan struct{}) // nil if the VIP has started later than the process
+	planned  func(netip.Addr) bool                   // that process has left the address for a restart, with its hooks finished
 	leftover atomic.Pointer[binding]                 // nil unless the address is bound, and neither adopted nor dropped yet
 	found    *Leftover                               // as given; may be nil
 	kept     bool                                    // a keeper has adopted it
 }
 
 // Inherit lets the VIP adopt what the previous process has left. leftover may be nil. Call it before Run.
-func (v *VIP) Inherit(legacy func() (*lease.Legacy, <-chan struct{}), leftover *Leftover) {
-	v.inherited.legacy, v.inherited.found = legacy, leftover
+func (v *VIP) Inherit(legacy func() (*lease.Legacy, <-chan struct{}), planned func(netip.Addr) bool, leftover *Leftover) {
+	v.inherited.legacy, v.inherited.planned, v.inherited.found = legacy, planned, leftover
 	if leftover != nil {
 		b := v.newBinding(leftover.Now)
 		b.address = leftover.Address
@@ -58,7 +59,6 @@ func (v *VIP) awaitLegacy(ctx context.Context) {
 		recalled = v.inherited.found.Recalled
 	}
 	legacy, known := v.inherited.legacy()
-	planned := false
 	for ; legacy == nil || isClosed(recalled); legacy, known = v.inherited.legacy() {
 		select {
 		case <-known:
@@ -66,17 +66,16 @@ func (v *VIP) awaitLegacy(ctx context.Context) {
 			if v.inherited.found.MayKeep && v.keepLeftover() {
 				return
 			}
-			recalled, planned = nil, v.inherited.found.Planned
+			recalled = nil
 		case <-ctx.Done():
 			return
 		}
 	}
-	held := legacy.Locks[v.state.vip]
-	if held && legacy.Adopted {
+	if legacy.Locks[v.state.vip] && legacy.Adopted {
 		return
 	}
 	_ = v.dropLeftover() // it has logged a failure, and every proof of release fails meanwhile
-	if planned || (held && legacy.Planned) {
+	if v.inherited.planned(v.Config().Addr()) {
 		v.reportNotAdopted()
 	}
 }
@@ -120,20 +119,11 @@ func (v *VIP) keepLeftover() bool {
 	v.binding.Store(k.binding)
 	v.state.enter(stateKeeping, "address adopted")
 	v.log.Warn("keeping the address without its lock, because Consul does not answer")
-	v.events.adopted(v.inherited.found.Planned)
+	v.events.adopted(v.inherited.planned(v.Config().Addr()))
 	v.startKeeper(k, v.Link().Wire.Listen(v.Config().Addr()))
 	v.inherited.kept = true
 	v.inherited.leftover.Store(nil)
 	return true
-}
-
-// planned reports whether the previous process has ended for a restart, with all its hooks finished.
-func (h *inheritance) planned() bool {
-	if h.legacy == nil {
-		return false
-	}
-	legacy, _ := h.legacy()
-	return legacy != nil && legacy.Planned
 }
 
 // adopt begins an inherited hold. If the previous process served the address as this one would, and the kernel has had it
@@ -146,7 +136,7 @@ func (v *VIP) adopt(ctx context.Context, t *tenure, continued bool) outcome {
 	case v.inherited.kept:
 		return outcome{how: leftToOther, err: errNotAdopted, unclean: true}
 	}
-	t.adopted, t.planned = continued && v.Config().Unbound, v.inherited.planned()
+	t.adopted, t.planned = continued && v.Config().Unbound, v.inherited.planned(v.Config().Addr())
 	if b := v.inherited.leftover.Load(); continued && b != nil {
 		r := b.put(adoptionPermit{lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: func() bool { return false }}})
 		t.adopted = r.request == requestExtend && r.refused == nil && r.removal == notRemoved

@@ -1,13 +1,13 @@
 package vip
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -28,7 +28,7 @@ func TestAdopt(t *testing.T) {
 				f := newFakeVIP(nil)
 				address, err := f.Bind(7, f.vip.Config().Prefix, 3*time.Second)
 				assert.NoError(t, err)
-				f.vip.Inherit(nil, &Leftover{Address: address, Until: f.Now() + 3*time.Second, Now: f.Now})
+				f.vip.Inherit(nil, func(netip.Addr) bool { return false }, &Leftover{Address: address, Until: f.Now() + 3*time.Second, Now: f.Now})
 				test.change(f)
 				held := &tenure{hold: f}
 				o := f.vip.adopt(t.Context(), held, test.continued)
@@ -53,7 +53,7 @@ func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
 			f := newFakeVIP(nil)
 			record := leasestate.Record{State: recorded, Node: f.vip.env.locks.Node()}
 			f.keys = &leasestate.State{Locks: map[string]leasestate.Lock{f.vip.state.vip: {Session: "s", Record: record}}}
-			f.vip.Inherit(func() (*lease.Legacy, <-chan struct{}) { return &lease.Legacy{Planned: true}, nil }, nil)
+			f.vip.Inherit(nil, func(netip.Addr) bool { return true }, nil)
 			assert.True(t, f.vip.adopt(t.Context(), &tenure{hold: f}, false).done())
 			assert.Len(t, f.hooks.Texts(), hooks, recorded)
 		})

@@ -1,8 +1,10 @@
 // Package crashloop tells when a process has crashed too often to adopt the addresses of the previous one. Otherwise one
-// that keeps crashing would keep them for ever.
+// that keeps crashing would keep them for ever. The count is stored twice: in the member key for hosts without a
+// data_dir, and in the saved state for starts without Consul.
 package crashloop
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
@@ -12,6 +14,9 @@ const (
 	limit  = 4
 	window = time.Minute
 )
+
+// Err is why a process in a crash loop adopts nothing.
+var Err = errors.New("the process keeps crashing")
 
 // Add returns the recent ones of some adoptions, with another one at the time now. Times are milliseconds since the boot.
 // A planned restart clears the count.
@@ -23,5 +28,10 @@ func Add(adoptions []int64, now time.Duration, planned bool) []int64 {
 	return append(recent, now.Milliseconds())
 }
 
-// Is reports whether a result of [Add] is a crash loop.
-func Is(adoptions []int64) bool { return len(adoptions) > limit }
+// Check returns [Err] if a result of [Add] is a crash loop, and otherwise nil.
+func Check(adoptions []int64) error {
+	if len(adoptions) > limit {
+		return Err
+	}
+	return nil
+}
