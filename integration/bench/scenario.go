@@ -82,7 +82,7 @@ var scenarios = []scenario{
 	{
 		name: agentRestart, watch: restartWatch, mayStay: true, cause: restart,
 		action: "As in `systemctl restart`, a new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as from " +
-			"[its unit](../examples/consul-vip.service), and the others get SIGTERM. The run lasts 10 s.",
+			"[its unit](../../examples/consul-vip.service), and the others get SIGTERM. The run lasts 10 s.",
 		lineups: []lineup{some(standard), once(failingOver), once(defaultVRRP, fastestVRRP, consulLock{})},
 	},
 	{
