@@ -101,8 +101,8 @@ func (h *host) placement(addr netip.Addr) config.VIP {
 	h.cluster.mu.Lock()
 	defer h.cluster.mu.Unlock()
 	v, _ := h.vip(addr)
-	if h.previous != nil {
-		v.Priority += h.previous.offset
+	if p := h.latest.Load(); p != nil {
+		v.Priority += p.offset
 	}
 	return v
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -40,13 +41,13 @@ type host struct {
 	kernel    *kernel
 	processor processor
 	consul    *simconsul.Agent
+	latest    atomic.Pointer[process] // also if it has ended; needs no mutex
 
 	original  *config.Config
 	changes   []*change      // of the original that are in force
 	config    *config.Config // with them
 	reloaded  time.Duration  // when the configuration was written last
 	process   *process       // nil: none runs
-	previous  *process       // the latest, also if it has ended
 	wanted    bool           // the scheduler starts an instance
 	starting  *time.Timer
 	started   int
@@ -109,13 +110,13 @@ func (h *host) start() {
 	}
 	p.machine = newMachine(h.kernel, p.gate)
 	p.diary = newDiary(p, uint64(h.started))
-	if h.previous != nil {
-		p.diary.inherit(h.previous)
+	if previous := h.latest.Swap(p); previous != nil {
+		p.diary.inherit(previous)
 	}
 	if !h.drive.current {
 		h.forgot = p.began
 	}
-	h.process, h.previous = p, p
+	h.process = p
 	var ctx context.Context
 	ctx, p.stop = context.WithCancelCause(context.Background())
 	h.cluster.log.add(p.name, "started")

@@ -218,10 +218,13 @@ func (c *cluster) judgeTransfer(v config.VIP, after state.Record) {
 	if after.State != state.RecordHandover {
 		return
 	}
-	owner := c.named(after.From)
+	var owner *process
+	if h := c.named(after.From); h != nil {
+		owner = h.latest.Load()
+	}
 	for _, t := range c.takes.felt {
 		silent := t.back == 0 && !t.wrote && !t.victim.kernel.listening()
-		knows := owner != nil && owner.process != nil && owner.process.began < t.at
+		knows := owner != nil && owner.began < t.at
 		if t.victim.name == after.Node && silent && knows && c.log.elapsed()-t.at > knownWithin && !c.excusedBy(lateWrite, v.Addr(), c.late()) {
 			c.violate("%s was transferred to %s, whose host is dead", v.Addr(), after.Node)
 		}

@@ -374,7 +374,8 @@ func (r *run) token(k *check) string {
 	return ""
 }
 
-// write sends a write to the leader. The caller holds no mutex.
+// write sends a write to the leader. The caller holds no mutex. After an error it must not read what write sets, because
+// the next leader may still call that.
 func (a *Agent) write(ctx context.Context, r *run, write func(*store) bool) error {
 	l, err := a.toLeader(ctx, r, rpcHold)
 	if err != nil {

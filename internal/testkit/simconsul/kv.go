@@ -233,7 +233,9 @@ func (a *Agent) apply(ctx context.Context, r *run, q Request, op api.KVTxnOp, p 
 		}
 		return refusal == ""
 	})
-	err = cmp.Or(err, denial)
+	if err == nil {
+		err = denial
+	}
 	switch {
 	case err != nil:
 		return failure(err)

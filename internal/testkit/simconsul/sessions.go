@@ -111,7 +111,9 @@ func (a *Agent) sessionCreate(ctx context.Context, r *run, _ string, q Request) 
 		refusal = a.c.begin(s, n)
 		return refusal == ""
 	})
-	err = cmp.Or(err, denial)
+	if err == nil {
+		err = denial
+	}
 	switch {
 	case err != nil:
 		return failure(err)
@@ -245,7 +247,9 @@ func (a *Agent) sessionDestroy(ctx context.Context, r *run, id string, q Request
 		s.end(id, "destroyed by "+a.Node, time.Now())
 		return true
 	})
-	err = cmp.Or(err, denial)
+	if err == nil {
+		err = denial
+	}
 	if err != nil {
 		return failure(err)
 	}

@@ -60,7 +60,9 @@ func (a *Agent) txn(ctx context.Context, r *run, _ string, q Request) *answer {
 	} else { // a query, which does not pass Raft
 		err = a.read(ctx, r, query{q.Query.Has("consistent"), 0, func(s *store, _ bool) bool { transact(s); return true }})
 	}
-	err = cmp.Or(err, unknown)
+	if err == nil {
+		err = unknown
+	}
 	switch {
 	case err != nil:
 		return failure(err)
