@@ -44,6 +44,7 @@ type fakeVIP struct {
 	born      time.Time
 	contender *fakeContender
 	hooks     fixture.Hooks
+	keyReads  atomic.Int64
 
 	// The lock.
 	asleep    atomic.Int64 // time that Go's clock has not seen pass
@@ -110,7 +111,10 @@ func (f *fakeVIP) Contend(lock lease.Lock) Contender {
 	return f.contender
 }
 
-func (f *fakeVIP) State() (*leasestate.State, <-chan struct{}) { return f.keys, nil }
+func (f *fakeVIP) State() (*leasestate.State, <-chan struct{}) {
+	f.keyReads.Add(1)
+	return f.keys, nil
+}
 
 func (f *fakeVIP) Node() string { return "h1" }
 

@@ -101,14 +101,24 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	c := announcer.ProofConfig{
 		Addr: t.vip.Config().Addr(), Source: t.vip.segment.source(), Owners: t.vip.segment.hostsOf(before), Witnesses: t.vip.segment.witnesses(""),
-		Timeout: t.ttlOf(before), Waiting: func(w announcer.ProofWait) { t.vip.waiting.begin(proofWait(w, before)) },
+		Timeout: t.ttlOf(before),
+	}
+	looked := time.Now()
+	c.Waiting = func(w announcer.ProofWait) {
+		t.vip.waiting.begin(proofWait(w, before))
+		// Not by a timer: those of a cold start's thousands of proofs would leave no processor for the session.
+		if w == announcer.WaitsForWitness && time.Since(looked) >= waitInterval {
+			looked = time.Now()
+			if len(t.vip.segment.witnesses("").Others) > len(c.Witnesses.Others) {
+				cancel(errNewWitness)
+			}
+		}
 	}
 	if mac := t.tenure.strangerMAC(before); mac != nil {
 		c.Strangers = []net.HardwareAddr{mac}
 		// After a first claim the record is that of an owner that served, whose proof has found all unknown hosts silent.
 		c.Recheck = t.tenure.previous.State == leasestate.RecordContested && t.tenure.stranger.Tries == 0
 	}
-	listening.Go(func() { cancel(t.awaitNewWitness(ctx, c.Witnesses)) })
 	proof, err = t.vip.Link().Wire.Prove(ctx, c)
 	interrupt()
 	listening.Wait()
@@ -122,22 +132,6 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 
 // errNewWitness ends a proof, so that the next one has another witness.
 var errNewWitness = errors.New("a member has joined")
-
-// awaitNewWitness returns errNewWitness if a member joins while the proof waits for a witness, or nil when ctx ends.
-func (t *takeover) awaitNewWitness(ctx context.Context, had announcer.Witnesses) error {
-	poll := time.NewTicker(waitInterval) // not a timer for each poll: a cold start has thousands of proofs
-	defer poll.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-poll.C:
-		}
-		if t.vip.waiting.holder() == waitWitness && len(t.vip.segment.witnesses("").Others) > len(had.Others) {
-			return errNewWitness
-		}
-	}
-}
 
 // keepers returns those of the previous owners, other than this host, that may keep the address.
 func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {

@@ -134,7 +134,10 @@ func TestAProofThatLacksAWitnessAsksANewMember(t *testing.T) {
 			if len(witnesses) == 1 {
 				f.keys = members
 				c.Waiting(announcer.WaitsForWitness)
+				reads := f.keyReads.Load()
 				time.Sleep(time.Second)
+				assert.Equal(t, reads, f.keyReads.Load(), "a proof must cost nothing between its rounds")
+				c.Waiting(announcer.WaitsForWitness)
 			}
 			return nil
 		}
