@@ -28,6 +28,8 @@ func once(p ...peer) lineup   { return lineup{together: p, runs: func(int) int {
 func slow(p ...peer) lineup   { return lineup{together: p, runs: once().runs, slow: true} }
 func slowly(p ...peer) lineup { return lineup{together: p, runs: some().runs, slow: true} }
 
+func oftenSlowly(p ...peer) lineup { return lineup{together: p, runs: often().runs, slow: true} }
+
 // item is a part of the plan: trials of a failure that run one after the other in one lab.
 // Each has the peers that run side by side in it.
 type item struct {

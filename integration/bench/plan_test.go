@@ -38,6 +38,15 @@ func TestPlan(t *testing.T) {
 	require.Len(t, everything.measured(), len(peers))
 }
 
+func TestEachFigureOfTheReadmeHasFiveRuns(t *testing.T) {
+	runs := planned(everything)
+	for _, row := range summaryRows {
+		for _, p := range summaryColumns {
+			require.GreaterOrEqual(t, runs[key{p.name(), row}], 5, "%s: %s", p.name(), row)
+		}
+	}
+}
+
 func TestScalePlan(t *testing.T) {
 	o := only("consul-vip/scale 5000 stop")
 	o.stops = 20

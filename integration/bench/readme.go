@@ -15,7 +15,7 @@ const summaryHead = "| failure | consul-vip | with `on_outage = \"failover\"` | 
 
 var (
 	summaryColumns = []peer{standard, failingOver, defaultVRRP, fastestVRRP}
-	summaryRows    = []string{plannedStop, processKilled, powerLoss, leaderLoss, lossInOutage}
+	summaryRows    = []string{plannedStop, processKilled, powerLoss, busyPort, leaderLoss, lossInOutage}
 
 	// summaryTable matches the README's table.
 	summaryTable = regexp.MustCompile(`(?m)^\| failure \| consul-vip \|.*\n(\|.*\n)*`)

@@ -77,7 +77,7 @@ var scenarios = []scenario{
 	{
 		name: plannedStop, watch: shortWatch, cause: stop,
 		action:  "The owner's daemon gets SIGTERM.",
-		lineups: []lineup{often(standard), some(failingOver), some(overIPv6), some(fastestVRRP), some(defaultVRRP, consulLock{})},
+		lineups: []lineup{often(standard), often(failingOver), some(overIPv6), often(fastestVRRP), often(defaultVRRP, consulLock{})},
 	},
 	{
 		name: agentRestart, watch: restartWatch, mayStay: true, cause: restart,
@@ -88,12 +88,12 @@ var scenarios = []scenario{
 	{
 		name: processKilled, watch: longWatch, cause: kill,
 		action:  "All processes of the owner's daemon get SIGKILL, except the script of `consul lock`. No new one starts.",
-		lineups: []lineup{often(standard), once(failingOver), slow(defaultVRRP, fastestVRRP, consulLock{})},
+		lineups: []lineup{often(standard), often(failingOver), oftenSlowly(defaultVRRP, fastestVRRP), slow(consulLock{})},
 	},
 	{
 		name: powerLoss, watch: shortWatch, hostGone: true, cause: killHost,
 		action:  "All cables of the owner are pulled, and its processes are killed.",
-		lineups: []lineup{often(standard), often(quickCheck), some(failingOver), some(overIPv6), often(fastestVRRP), slow(defaultVRRP, consulLock{})},
+		lineups: []lineup{often(standard), often(quickCheck), often(failingOver), some(overIPv6), often(defaultVRRP, fastestVRRP), slow(consulLock{})},
 	},
 	{
 		name: carrierLoss, watch: longWatch, cause: unplug,
@@ -108,7 +108,7 @@ var scenarios = []scenario{
 	{
 		name: leaderLoss, watch: shortWatch, hostGone: true, ofLeader: true, defaultTiming: true, cause: killHost,
 		action:  "Each host is a Consul server with one cable, and the owner is the leader. Consul has its default `raft_multiplier` of 5.",
-		lineups: []lineup{some(failingOver), once(defaultVRRP, fastestVRRP), slowly(standard), slowly(keeping)},
+		lineups: []lineup{often(failingOver), often(defaultVRRP, fastestVRRP), oftenSlowly(standard), slowly(keeping)},
 	},
 	{
 		name: leaderLoss + ", quick election", watch: shortWatch, hostGone: true, ofLeader: true, cause: killHost,
@@ -118,7 +118,7 @@ var scenarios = []scenario{
 	{
 		name: lossInOutage, watch: shortWatch, hostGone: true, cause: inOutage(killHost),
 		action:  "All three servers are killed 5 s before the failure, and stay down.",
-		lineups: []lineup{some(failingOver), once(defaultVRRP, fastestVRRP), slow(standard), slow(keeping)},
+		lineups: []lineup{often(failingOver), often(defaultVRRP, fastestVRRP), oftenSlowly(standard), slow(keeping)},
 	},
 	{name: "planned stop while Consul is down", watch: shortWatch, cause: inOutage(stop), lineups: []lineup{some(failingOver)}},
 	{
@@ -135,7 +135,7 @@ var scenarios = []scenario{
 	{
 		name: busyPort, watch: shortWatch, hostGone: true, cause: killHostBesideTransfers,
 		action:  "A TCP transfer fills each standby's port, which has 10 Mbit/s and a queue of 30 ms.",
-		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP), once(fastestVRRP)},
+		lineups: []lineup{often(standard), often(failingOver), often(defaultVRRP), often(fastestVRRP)},
 	},
 	{
 		name: slowGateway, watch: shortWatch, hostGone: true, cause: killHostBesideSlowGateway,
