@@ -226,7 +226,7 @@ func powerCut(t *testing.T) {
 
 	s.RestartClient()
 	events := s.Addresses.Monitor(owner)
-	s.Adopts(s.systems[owner].Restart, s.systems[owner].Logs("address adopted"))
+	s.systems[owner].Adopts(s.systems[owner].Restart, s.systems[owner].Logs("address adopted"))
 	for _, h := range s.Servers {
 		s.Faults.PowerOn(h)
 	}

@@ -87,8 +87,8 @@ func (s tasks) stays(owner *lab.Host, event func()) {
 func (s tasks) moved(owner *lab.Host, since time.Time) {
 	s.T.Helper()
 	left, started := s.left(owner, since), s.logged(owner, since, taskStarted)
-	if took := started.Sub(left); took > restartWithin {
-		s.StartedLate(took, restartWithin)
+	if took := started.Sub(left); took > scene.RestartWithin {
+		s.StartedLate(took, scene.RestartWithin)
 	}
 	s.Missed("the new task to adopt the address", left, left.Add(scene.DefaultCheckTTL))
 }

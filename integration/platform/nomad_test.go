@@ -201,10 +201,6 @@ func (s *jobScene) foreignClaim(*testing.T) {
 	s.restarted(owner, before, 5)
 }
 
-// restartWithin is how soon after a kill a new task must start to have half a second before the old one's check can
-// expire. On a busy machine, Docker alone can take that long.
-const restartWithin = 3 * time.Second
-
 // killed kills the owner's task. Nomad starts it again, and it adopts the address.
 func (s *jobScene) killed() {
 	owner := s.ready()
@@ -223,8 +219,8 @@ func (s *jobScene) killed() {
 	started := s.allocation(owner).TaskStates[job].StartedAt
 	s.T.Logf("the new task started %v after the kill, and had a session after %v", started.Sub(killed), time.Since(killed))
 	if s.Store.Get(scene.MemberKey(owner)).Session != session {
-		if took := started.Sub(killed); took > restartWithin {
-			s.StartedLate(took, restartWithin)
+		if took := started.Sub(killed); took > scene.RestartWithin {
+			s.StartedLate(took, scene.RestartWithin)
 		}
 		s.Missed("the task to be started again, and to adopt its address", killed, killed.Add(scene.DefaultCheckTTL))
 	}

@@ -44,7 +44,7 @@ func installsAndRemoves(t *testing.T) {
 
 	writeEtc(b1, hcl)
 	session := s.Store.Session()
-	s.Adopts(func() { dpkg(b1, "--install", "/consul-vip.deb") }, b1.Logs("address adopted"))
+	b1.Adopts(func() { dpkg(b1, "--install", "/consul-vip.deb") }, b1.Logs("address adopted"))
 	s.NotEqual(old, b1.MainPID(), "the process")
 	s.Equal(session, s.Store.Session())
 	s.Traffic.Seen(b1.Host)
@@ -79,7 +79,7 @@ func installsOverARelease(t *testing.T) {
 	s.RestartClient()
 	s.Await(s.OwnedBy(b1.Host))
 	session := s.Store.Session()
-	s.Adopts(func() { upgrades(b1) }, b1.Logs("address adopted"))
+	b1.Adopts(func() { upgrades(b1) }, b1.Logs("address adopted"))
 	upgrades(b2)
 	s.Equal(session, s.Store.Session())
 	s.Traffic.Seen(b1.Host)

@@ -43,7 +43,7 @@ func restartMovesNothing(t *testing.T) {
 	pair, record := s.Store.LockOf(s.VIP)
 	stays := func(adoptions int, replace func()) {
 		t.Helper()
-		s.Adopts(replace, scene.Expect("the adoption", func() error {
+		owner.Adopts(replace, scene.Expect("the adoption", func() error {
 			return counted(strings.Count(owner.Journal("debug"), `reason="address adopted"`), adoptions*len(s.VIPs))
 		}))
 		talk()

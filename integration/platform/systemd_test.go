@@ -146,7 +146,7 @@ func getsNewToken(s *scene.Access, b *scene.System, file string) {
 	_, token := s.Grant(scene.Example(s.T.T, "acl-policy.hcl"))
 	s.NoError(os.WriteFile(file, []byte(token.SecretID), 0o600)) // in place, because the file is mounted
 	session, events := s.Store.Session(), s.Addresses.Monitor(b.Host)
-	s.Adopts(b.Restart, b.Logs("address adopted"))
+	b.Adopts(b.Restart, b.Logs("address adopted"))
 	s.Equal(token.SecretID, b.Does("cat", "/proc/"+b.MainPID()+"/root/run/credentials/"+scene.Unit+"/token"), "the token of the new process")
 	s.Equal(session, s.Store.Session())
 	s.Holds(scene.Removed(events, s.VIP, false))

@@ -49,6 +49,10 @@ func (c *Checks) MissedInSteps(expected string, from, to time.Time, step time.Du
 	c.T.Skip(report)
 }
 
+// RestartWithin is how soon after the end of a process the next one must start to have half a second before the old one's
+// check can expire. On a busy machine, Docker or the unit's sandbox alone can take that long.
+const RestartWithin = 3 * time.Second
+
 // StartedLate skips a test whose supervisor has taken too long to start the program, and [Tries] repeats it.
 func (c *Checks) StartedLate(took, allowed time.Duration) {
 	c.T.Helper()

@@ -3,9 +3,11 @@ package scene
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
@@ -85,6 +87,38 @@ func (b *System) Does(args ...string) string {
 func (b *System) Restart() {
 	b.Scene.T.Helper()
 	b.Does("systemctl", "restart", Unit)
+}
+
+// Adopts is [Checks.Adopts] for the unit. It tells a late systemd from a late program.
+func (b *System) Adopts(replace func(), adopted Condition) {
+	b.Scene.T.Helper()
+	b.Scene.Adopts(replace, Expect(adopted.Expected, func() error {
+		err := adopted.Seen()
+		if err == nil {
+			return nil
+		}
+		took := lastPause(b.Does("journalctl", "--output=short-unix", "--unit="+Unit))
+		if took > RestartWithin {
+			b.Scene.StartedLate(took, RestartWithin)
+		}
+		return fmt.Errorf("a start after %v, the warnings %q and %w", took, b.Journal("warning"), err)
+	}))
+}
+
+// lastPause returns how long after the end of a process systemd has started the latest one, or 0 if none runs.
+func lastPause(journal string) (pause time.Duration) {
+	var ended time.Duration
+	for line := range strings.Lines(journal) {
+		stamp, _, _ := strings.Cut(line, " ")
+		at, _ := time.ParseDuration(stamp + "s") // the lines below have one
+		switch {
+		case strings.Contains(line, "Main process exited"), strings.Contains(line, "Deactivated successfully"):
+			ended, pause = at, 0
+		case strings.Contains(line, "consul-vip started") && ended != 0:
+			pause = at - ended
+		}
+	}
+	return pause
 }
 
 // MainPID is the process of the unit, as the system counts.
