@@ -28,7 +28,7 @@ var availabilityMutations = []mutation{
 	{
 		stopsEarly,
 		"internal/agent/vip/active.go",
-		"		a.followKeep(v.deputy.mode())\n", "a.followKeep(v.deputy.mode())\nif err := v.fitness.cannotKeep(); err != nil && a.ready.nonce != \"\" && a.hold.Outage() {\nreturn outcome{how: cannotKeep, err: err}\n}\n",
+		"	return outcome{}, confirmed\n", "if err := a.vip.fitness.cannotKeep(); err != nil && a.ready.nonce != \"\" && a.hold.Outage() {\nreturn outcome{how: cannotKeep, err: err}, nil\n}\nreturn outcome{}, confirmed\n",
 		"although its owner may keep it", "^(crash without a quorum|move|pause)$",
 	},
 }

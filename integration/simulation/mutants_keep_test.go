@@ -5,19 +5,19 @@ var keepMutations = []mutation{
 	{
 		"a keeper does not obey ready",
 		"internal/agent/vip/keeper.go",
-		"ready := watchReady(v.handover, k.nonce)", `ready := watchReady(v.handover, "")`,
+		"k.ready.watch(k.vip.handover, k.nonce)", `k.ready.watch(k.vip.handover, "")`,
 		"does not give way", "long outage for",
 	},
 	{
 		"a keeper sends released before it unbinds",
 		"internal/agent/vip/keeper.go",
-		"	failed := k.binding.unbind()\n", "	v.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	failed := k.binding.unbind()\n",
+		"	v.deputy.beforeUnbind()\n", "	v.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	v.deputy.beforeUnbind()\n",
 		"two hosts answer", "long outage for",
 	},
 	{
 		"two keepers never meet",
 		"internal/agent/vip/keeper.go",
-		"	defer k.startProbing(v.deputy.mode(), renewed)()\n", "",
+		"	defer k.startSending(ctx, k.lastHold == nil && !k.adopted, k.announce)()\n", "",
 		"has not one owner|although frames have arrived", "long outage and a split",
 	},
 	{
@@ -35,7 +35,7 @@ var keepMutations = []mutation{
 	{
 		"a keeper does not extend the lifetime",
 		"internal/agent/vip/keeper.go",
-		"time.NewTicker(refreshInterval)", "time.NewTicker(time.Hour)",
+		"k.binding.put(keepPermit{k.vip.Config().DeadMan})", "(putResult{})",
 		"in an outage", "long outage$",
 	},
 	{

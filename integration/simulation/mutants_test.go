@@ -11,7 +11,7 @@ var takeoverMutations = []mutation{
 	{
 		"released is sent before the address is unbound",
 		"internal/agent/vip/active_release.go",
-		"	failed := a.binding.unbind()\n", "	if handover {\n\t\tv.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))\n\t}\n\tfailed := a.binding.unbind()\n",
+		"	return a.unbind(", "	if handover {\n\t\tv.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))\n\t}\n\treturn a.unbind(",
 		"two hosts answer", "move|drain|pause",
 	},
 	{
@@ -19,6 +19,12 @@ var takeoverMutations = []mutation{
 		"internal/agent/vip/permit.go",
 		"return min(deadMan, held.Remaining()).Truncate(time.Second)", "return held.Remaining().Truncate(time.Second) + time.Hour",
 		"beyond every hold deadline", "",
+	},
+	{
+		"the lock is released before the unbind",
+		"internal/agent/vip/vip_run.go",
+		"	return a.release(ctx, o)\n", "	go func() {\nlate, cancel := context.WithTimeout(context.Background(), refreshInterval/4)\ndefer cancel()\n<-late.Done()\na.release(ctx, o)\n}()\nreturn o\n",
+		"two hosts answer", "",
 	},
 	{
 		"every conflict ends the process",
@@ -178,8 +184,8 @@ var serviceMutations = []mutation{
 	},
 	{
 		"the hooks are not told that an address is released",
-		"internal/agent/vip/active_release.go",
-		"	v.events.left(o, end, unbinding{paused: !a.hold.Certain(), lapsed: lapsed})\n", "	_ = lapsed\n",
+		"internal/agent/vip/owner.go",
+		"	v.events.left(o, end, u)\n", "",
 		"the hooks of .* know that it has|acquired .* twice", "move|drain|pause",
 	},
 }

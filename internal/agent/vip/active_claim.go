@@ -21,9 +21,9 @@ const (
 	defendWithin = 250 * time.Millisecond
 )
 
-// handleClaim applies on_conflict to another station's claim, once it has ruled out the harmless senders: a previous
+// onClaim applies on_conflict to another station's claim, once it has ruled out the harmless senders: a previous
 // owner that is late or has returned, a member that stands in, and the next owner.
-func (a *active) handleClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome {
+func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome {
 	if a.previous.outdated(claim) || mode.settles(claim) {
 		return outcome{}
 	}
@@ -48,7 +48,7 @@ func (a *active) handleClaim(ctx context.Context, mode outageMode, claim announc
 		case err != nil:
 			return a.yieldTo(claim)
 		}
-		a.announcements.restart.Set()
+		a.vip.reannounce.Set()
 	default:
 		return a.yieldTo(claim)
 	}
@@ -66,13 +66,13 @@ func (a *active) onReturned(ctx context.Context, claim announcer.Claim) outcome 
 		return outcome{how: holdEnded}
 	}
 	a.vip.log.Info("a previous owner is back, announcing the address", "mac", claim.MAC.String())
-	a.announcements.restart.Set()
+	a.vip.reannounce.Set()
 	a.pauseClaims()
 	return outcome{}
 }
 
 // pauseClaims suspends the handling of claims. The listener keeps the latest claim until the pause ends.
-func (a *active) pauseClaims() { a.claims, a.resumeClaims = nil, time.After(defendInterval) }
+func (a *active) pauseClaims() { a.resumeClaims = time.After(defendInterval) }
 
 // ruleOutNextOwner unbinds the address at once if the claim may come from the next owner, and confirms the lock. A member
 // steals the lock before it claims the address, so after a member's claim the wait for Consul has no timeout.
@@ -97,7 +97,7 @@ func (a *active) ruleOutNextOwner(ctx context.Context, claim announcer.Claim) ou
 	if ctx.Err() != nil {
 		return outcome{how: holdEnded}
 	}
-	a.bindQueue = a.vip.env.bindSem
+	a.queueIfUnbound()
 	return outcome{}
 }
 

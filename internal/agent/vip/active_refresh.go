@@ -20,15 +20,6 @@ var removalReasons = map[removal]string{
 	permitEnded:   "the lock was not certain when the kernel had it",
 }
 
-// refreshOrQueue extends the address's lifetime, or queues an unbound address for the bind semaphore.
-func (a *active) refreshOrQueue(ctx context.Context, mode outageMode) outcome {
-	if a.binding.address == nil {
-		a.bindQueue = a.vip.env.bindSem
-		return outcome{}
-	}
-	return a.refresh(ctx, mode)
-}
-
 // refresh extends the address's lifetime or binds the address again, as far as the lock permits.
 func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 	if mode.needsClearance && !a.binding.inKernel() {
@@ -61,7 +52,7 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 	case r.missing, r.request == requestBind:
 		a.vip.waiting.end(waitConfirmation)
 		a.vip.log.Info("bound the address again")
-		a.announcements.restart.Set()
+		a.vip.reannounce.Set()
 	}
 	return outcome{}
 }
@@ -100,7 +91,7 @@ func (a *active) onUnbound(reason string, err error) outcome {
 
 // onRemovedByOther handles a refresh that has restored the address after another program removed it.
 func (a *active) onRemovedByOther(now time.Duration) outcome {
-	a.announcements.restart.Set()
+	a.vip.reannounce.Set()
 	if !a.reconfigurations.add(now) {
 		a.vip.log.Info("bound the address again")
 		return outcome{}
@@ -122,10 +113,10 @@ func (a *active) onIPv6Disabled(now time.Duration, err error) outcome {
 	return a.vip.fitness.refused(err)
 }
 
-// checkIsolation unbinds the address if neither the wire nor Consul answers. Another host may have stolen the
+// onTick unbinds the address if neither the wire nor Consul answers. Another host may have stolen the
 // lock, and both would answer once the partition heals. The address is bound again if Consul confirms the lock.
 // Silence on a segment without witnesses proves nothing.
-func (a *active) checkIsolation(ctx context.Context, mode outageMode) outcome {
+func (a *active) onTick(ctx context.Context, mode outageMode) outcome {
 	s := &a.vip.segment
 	if a.binding.address == nil || !s.link.HeardNobody() {
 		return outcome{}
@@ -148,7 +139,7 @@ func (a *active) checkIsolation(ctx context.Context, mode outageMode) outcome {
 }
 
 // awaitsConfirmation reports whether the lock is still unconfirmed since a.unconfirmedSince. If so, it requests a
-// confirmation, whose answer wakes run.
+// confirmation, whose answer wakes the loop.
 func (a *active) awaitsConfirmation() bool {
 	if a.unconfirmedSince == 0 {
 		return false

@@ -18,12 +18,9 @@ func (a *active) passToKeeper(o outcome, mode outageMode) bool {
 	if o.how != holdEnded || !a.hold.Ended().Outage || !mode.outlasts(a.hold) || !a.binding.inKernel() {
 		return false
 	}
-	v := a.vip
-	listener := v.Link().Wire.Listen(v.Config().Addr())
-	a.announcements.stop()
-	v.state.enter(stateKeeping, a.hold.Ended().Reason.Error())
-	v.log.Warn("keeping the address without its lock, because Consul does not answer")
-	v.startKeeper(&keeper{vip: v, binding: a.binding, lastHold: a.hold, nonce: mode.nonce(a.hold), rivals: rivals{silent: a.hold.StillSilent()}}, listener)
+	k := &keeper{owner: a.vip.newOwner(a.binding, a.vip.listen()), lastHold: a.hold, nonce: mode.nonce(a.hold), rivals: rivals{silent: a.hold.StillSilent()}}
+	a.stopSending()
+	k.keep(a.hold.Ended().Reason.Error())
 	return true
 }
 
@@ -41,37 +38,25 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 	// A record with At is written after the unbind, and replaces ready and released.
 	handover := end.Kind == lease.Transferred && record.At == nil
 	v.deputy.beforeUnbind()
-	a.announcements.stop()
+	a.stopSending()
 	ready := !handover || a.binding.address == nil || a.awaitReady(ctx, record)
 	v.alive.Turn(activeWatchdog)
 	if !ready {
 		v.log.Warn("no ready from the successor, releasing anyway")
 		o.successorSilent = v.segment.successorSilent(context.WithoutCancel(ctx), record)
 	}
-	resetter := v.resets.prepare()
-	lapsed := !a.binding.inKernel()
-	failed := a.binding.unbind()
-	fields := o.conflictFields(time.Now())
-	if handover && failed == nil && !a.omitsStranger(record) {
-		v.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))
-	}
-	if failed == nil && !(handover && ready) && end.Kind != lease.Released { // else a successor follows, or none should
-		v.deputy.mode().signalStopped()
-	}
-	if o.how == gaveWay && failed == nil {
-		a.answerReady(ctx)
-	}
-	v.events.left(o, end, unbinding{paused: !a.hold.Certain(), lapsed: lapsed})
-	v.fitness.served(a.hold.Now() - a.began)
-	if o.how == foreign {
-		v.fitness.recheckForeign() // the address that was removed may have been that program's
-	}
-	v.state.enter(stateReleasing, end.Reason.Error())
-	resetter.start(failed != nil)
-	v.logConflict(o)
-	v.logUnbind(failed, end.Reason, fields)
-	o.unclean = o.unclean || failed != nil
-	return o
+	v.fitness.served(a.hold.Now() - a.previous.boundAt)
+	return a.unbind(o, end, unbinding{paused: !a.hold.Certain(), lapsed: !a.binding.inKernel()}, stateReleasing, func() {
+		if handover && !a.omitsStranger(record) {
+			v.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))
+		}
+		if !(handover && ready) && end.Kind != lease.Released { // else a successor follows, or none should
+			v.deputy.mode().signalStopped()
+		}
+		if o.how == gaveWay {
+			a.answerReady(ctx)
+		}
+	})
 }
 
 // awaitReady reports whether the successor in a handover's record sends ready in time.

@@ -106,21 +106,20 @@ func (v *VIP) keepLeftover() bool {
 	v.deputy.mayBind <- struct{}{}
 	defer func() { <-v.deputy.mayBind }()
 	keys, _ := v.env.locks.State()
-	k := &keeper{vip: v, binding: v.inherited.leftover.Load(), adopted: true}
+	k := &keeper{owner: v.newOwner(v.inherited.leftover.Load(), nil), adopted: true}
 	record := keys.Locks[v.state.vip].Record
 	for _, b := range record.PreviousOwners().All() {
 		if b.Node == v.env.locks.Node() && k.nonce == "" {
 			k.nonce, k.rivals.silent = b.Keep, record.Silent
 		}
 	}
-	if k.check(v.deputy.mode(), keys).done() || k.refresh().done() {
+	if k.check(v.deputy.mode(), keys).done() || k.refresh(context.Background(), v.deputy.mode()).done() {
 		return false
 	}
 	v.binding.Store(k.binding)
-	v.state.enter(stateKeeping, "address adopted")
-	v.log.Warn("keeping the address without its lock, because Consul does not answer")
 	v.events.adopted(v.inherited.planned(v.Config().Addr()))
-	v.startKeeper(k, v.Link().Wire.Listen(v.Config().Addr()))
+	k.listener = v.listen()
+	k.keep("address adopted")
 	v.inherited.kept = true
 	v.inherited.leftover.Store(nil)
 	return true

@@ -9,7 +9,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/failover"
-	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -19,9 +18,7 @@ type deputy struct {
 	vip *VIP
 	// mayBind is held by the one tenure or bid that may bind the address.
 	mayBind semaphore
-	// These two tell the goroutine that serves the address to unbind it, and to announce it again.
-	yield      chan outcome
-	reannounce latest.Wake
+	yield   chan outcome // tells the owner to unbind the address
 
 	protocol atomic.Pointer[failover.Deputy] // nil until it is first needed
 	boundAt  atomic.Pointer[time.Time]       // nil unless this host serves the address, and will go on
@@ -168,7 +165,7 @@ func (d *deputy) Reserve() (release func(), ok bool) {
 func (d *deputy) StandIn(l failover.Loss, valid func() bool) bool {
 	v := d.vip
 	v.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
-	b, listener := v.newBinding(v.env.Failover.Now), v.Link().Wire.Listen(v.Config().Addr())
+	b, listener := v.newBinding(v.env.Failover.Now), v.listen()
 	switch r := b.put(bidPermit{v.Config().DeadMan, valid}); {
 	case r.refused != nil:
 		if v.fitness.refused(r.refused).how == failed {
@@ -182,7 +179,7 @@ func (d *deputy) StandIn(l failover.Loss, valid func() bool) bool {
 		v.log.Warn("serving the address without its lock, because Consul does not answer")
 		keys, _ := v.env.locks.State()
 		v.events.stoodIn(l, keys.Locks[v.state.vip].Record)
-		v.startKeeper(&keeper{vip: v, binding: b}, listener)
+		(&keeper{owner: v.newOwner(b, listener)}).start()
 		return true
 	}
 	listener.Close()
@@ -217,7 +214,7 @@ func (d *deputy) prepare(ctx context.Context, reason error) {
 }
 
 // Announce implements [failover.Address].
-func (d *deputy) Announce() { d.reannounce.Set() }
+func (d *deputy) Announce() { d.vip.reannounce.Set() }
 
 // Stayed implements [failover.Address].
 func (d *deputy) Stayed(rival string) { d.vip.events.outlasted(rival) }

@@ -47,23 +47,27 @@ type readyWatch struct {
 	done   *sync.WaitGroup
 }
 
-// watchReady starts the goroutine, unless the nonce is empty. Nobody else may wait on handover until stop is called.
-func watchReady(handover link.Handover, nonce string) readyWatch {
+// watch waits for this nonce from now on, or for none if it is empty. Nobody else may wait on handover until stop is called.
+func (w *readyWatch) watch(handover link.Handover, nonce string) {
+	if nonce == w.nonce {
+		return
+	}
+	w.stop()
 	if nonce == "" {
-		return readyWatch{}
+		*w = readyWatch{}
+		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	w := readyWatch{nonce, make(chan struct{}), cancel, new(sync.WaitGroup)}
+	*w = readyWatch{nonce, make(chan struct{}), cancel, new(sync.WaitGroup)}
 	ready, _ := keepNonces(nonce)
 	w.done.Go(func() {
 		if handover.AwaitRecentReady(ctx, ready) {
 			close(w.heard)
 		}
 	})
-	return w
 }
 
-func (w readyWatch) stop() {
+func (w *readyWatch) stop() {
 	if w.cancel != nil {
 		w.cancel()
 		w.done.Wait()

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/internal/agent/link"
-	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -26,77 +24,63 @@ var (
 // errResumed ends a keeper without an unbind.
 var errResumed = errors.New("the lock is held again")
 
-// keeper serves an address after its hold has ended because Consul did not answer: on_outage = "keep". It only extends
+// keeper is the role of an owner whose hold has ended because Consul did not answer: on_outage = "keep". It only extends
 // the lifetime, so this kernel has answered all along, and every proof of release fails. With "failover" it also serves
 // an address that the deputy has bound, and the deputy deals with the other members.
 type keeper struct {
-	// Set before it starts, never changed.
-	vip      *VIP
-	binding  *binding
+	owner
 	lastHold hold   // nil for a stand-in, and if adopted
 	adopted  bool   // the previous process has served the address
 	nonce    string // by which the lock's record names this keeper; empty if none does
 	cancel   context.CancelCauseFunc
-
-	rivals rivals
-	done   sync.WaitGroup
+	rivals   rivals
+	done     sync.WaitGroup
 }
 
-func (k *keeper) standsIn() bool { return k.lastHold == nil && !k.adopted }
+// keep starts the keeper of an address that this host serves already.
+func (k *keeper) keep(reason string) {
+	k.vip.state.enter(stateKeeping, reason)
+	k.vip.log.Warn("keeping the address without its lock, because Consul does not answer")
+	k.start()
+}
+
+// start starts the keeper's goroutine, which [VIP.endKeeper] joins.
+func (k *keeper) start() {
+	v := k.vip
+	ctx, cancel := context.WithCancelCause(context.Background())
+	v.keeper, k.cancel = k, cancel
+	v.keepNonce.Store(&k.nonce)
+	if k.lastHold == nil {
+		v.deputy.afterBind()
+	}
+	v.Update()
+	k.done.Go(func() {
+		defer k.listener.Close()
+		if o := k.run(ctx); !errors.Is(o.err, errResumed) {
+			k.release(o)
+		}
+	})
+}
 
 // run serves until the address must go, or ctx ends.
-func (k *keeper) run(ctx context.Context, listener link.Listener) (o outcome) {
-	v := k.vip
-	alive := v.env.loops.Add("keeper " + v.Config().Addr().String())
+func (k *keeper) run(ctx context.Context) outcome {
+	alive := k.vip.env.loops.Add("keeper " + k.vip.state.vip)
 	defer alive.End()
-	ready := watchReady(v.handover, k.nonce)
-	defer ready.stop()
-	renewed := latest.NewWake()
-	defer k.startProbing(v.deputy.mode(), renewed)()
-	last, _ := v.Link().State()
-	tick := time.NewTicker(refreshInterval)
-	defer tick.Stop()
-	for o = k.refresh(); !o.done(); {
-		alive.Turn(activeWatchdog)
-		here, linkChanged := v.Link().State()
-		keys, keysChanged := v.env.locks.State()
-		o = k.check(v.deputy.mode(), keys)
-		if o.done() {
-			break
-		}
-		if here.Up && here.Renewed != last.Renewed {
-			last = here
-			renewed.Set()
-		}
-		select {
-		case <-ctx.Done():
-			o = outcome{how: holdEnded, err: context.Cause(ctx)}
-		case claim := <-listener.Claims():
-			o = k.onClaim(v.deputy.mode(), claim, keys)
-		case <-ready.heard:
-			o = outcome{how: gaveWay, err: errGaveWay}
-		case <-tick.C:
-			o = k.refresh()
-		case <-v.news.wake:
-			o = k.onNews()
-		case o = <-v.deputy.yield:
-		case <-linkChanged:
-		case <-keysChanged:
-		}
+	defer k.startSending(ctx, k.lastHold == nil && !k.adopted, k.announce)()
+	o := k.refresh(ctx, k.vip.deputy.mode())
+	if !o.done() {
+		o = k.serve(ctx, k, alive)
+	}
+	if o.how == holdEnded {
+		o.err = context.Cause(ctx)
 	}
 	return o
 }
 
-func (k *keeper) onNews() outcome {
-	if k.vip.news.take(mayBeForeign) {
-		if err := k.binding.address.Taken(); err != nil {
-			return k.vip.fitness.refused(err)
-		}
-	}
-	if k.vip.news.take(mayBeRemoved) {
-		return k.refresh()
-	}
-	return outcome{}
+func (k *keeper) review(mode outageMode) (outcome, <-chan struct{}) {
+	k.ready.watch(k.vip.handover, k.nonce)
+	keys, changed := k.vip.env.locks.State()
+	return k.check(mode, keys), changed
 }
 
 // check ends the keeper if this host or Consul's latest answer no longer allows it.
@@ -123,7 +107,7 @@ func (k *keeper) check(mode outageMode, keys *leasestate.State) outcome {
 }
 
 // refresh extends the address's lifetime, unless that has ended.
-func (k *keeper) refresh() outcome {
+func (k *keeper) refresh(context.Context, outageMode) outcome {
 	switch r := k.binding.put(keepPermit{k.vip.Config().DeadMan}); {
 	case r.refused != nil:
 		return outcome{how: cannotKeep, err: cause.Failure.Errorf("extending its lifetime: %w", r.refused)}
@@ -136,7 +120,8 @@ func (k *keeper) refresh() outcome {
 }
 
 // onClaim ends the keeper, unless the claim is that of another keeper which has to yield.
-func (k *keeper) onClaim(mode outageMode, claim announcer.Claim, keys *leasestate.State) outcome {
+func (k *keeper) onClaim(_ context.Context, mode outageMode, claim announcer.Claim) outcome {
+	keys, _ := k.vip.env.locks.State()
 	here, _ := k.vip.Link().State()
 	if mode.settles(claim) || k.rivals.outlasts(here.MAC, claim, keys) {
 		return outcome{}
@@ -145,40 +130,31 @@ func (k *keeper) onClaim(mode outageMode, claim announcer.Claim, keys *leasestat
 	return outcome{how: contested, err: &ConflictError{Addr: claim.Addr, MAC: claim.MAC, Received: claim.Received}}
 }
 
-// startProbing starts the goroutines that send the keeper's frames, until stop is called. They announce the address when
-// renewed is set.
-func (k *keeper) startProbing(mode outageMode, renewed latest.Wake) (stop func()) {
-	v := k.vip
-	ctx, cancel := context.WithCancel(context.Background())
-	var sending sync.WaitGroup
-	if k.standsIn() && v.resets.enabled() {
-		sending.Go(func() { v.resets.promptClients(ctx) })
+// announce sends the keeper's frames until ctx ends. With "failover" those are the usual announcements.
+func (k *keeper) announce(ctx context.Context) {
+	v, renewed := k.vip, k.vip.reannounce
+	if v.deputy.mode().failsOver() {
+		var announcing sync.WaitGroup
+		defer announcing.Wait()
+		announcing.Go(func() { _ = v.segment.announce(ctx, k.binding.inKernel, v.reannounce) })
+		renewed = nil
 	}
-	if mode.failsOver() {
-		sending.Go(func() { _ = v.segment.announce(ctx, k.binding.inKernel, v.deputy.reannounce) })
-	}
-	sending.Go(func() { k.probeForRivals(ctx, renewed) })
-	return func() {
-		cancel()
-		sending.Wait()
-	}
+	k.probeForRivals(ctx, renewed)
 }
 
 // probeForRivals probes the kept address until ctx ends, unless the deputy does that. It announces the address once after
-// a rival has fallen silent, for the clients on the rival's side, and after the link was renewed.
-func (k *keeper) probeForRivals(ctx context.Context, renewed latest.Wake) {
+// a rival has fallen silent, for the clients on the rival's side, and after each receive from renewed.
+func (k *keeper) probeForRivals(ctx context.Context, renewed <-chan struct{}) {
 	v := k.vip
 	for announced, due := time.Now(), false; ctx.Err() == nil; {
 		round, over := context.WithTimeout(ctx, rivalInterval)
-		if !v.deputy.mode().failsOver() {
-			heard := k.rivals.lastHeard(v.handover.LastProbed())
-			if due || heard.After(announced) && time.Since(heard) > rivalYields {
-				announced = time.Now()
-				_ = v.segment.announce(round, k.binding.inKernel, renewed) // it ends with the round; the link reports other errors
-			}
+		probes, heard := !v.deputy.mode().failsOver(), k.rivals.lastHeard(v.handover.LastProbed())
+		if due || (probes && heard.After(announced) && time.Since(heard) > rivalYields) {
+			announced = time.Now()
+			_ = v.segment.announce(round, k.binding.inKernel, renewed) // it ends with the round; the link reports other errors
+		}
+		if probes {
 			_ = v.Link().Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
-		} else if due {
-			v.deputy.reannounce.Set()
 		}
 		select {
 		case <-round.Done():
@@ -190,37 +166,23 @@ func (k *keeper) probeForRivals(ctx context.Context, renewed latest.Wake) {
 	}
 }
 
-// isStop reports whether a keeper has ended because its VIP has.
-func isStop(o outcome) bool { return o.how == holdEnded && !errors.Is(o.err, errOtherTenure) }
-
-// prepareStop runs the pre_release hooks if the keeper is stopped and another member can take over.
-func (k *keeper) prepareStop(o outcome, mode outageMode) {
-	if isStop(o) && mode.failsOver() {
-		k.vip.deputy.prepare(context.Background(), o.err)
-	}
-}
-
 // release unbinds the address. The process continues whatever the reason: no other host could take its other addresses.
 func (k *keeper) release(o outcome) {
-	v := k.vip
+	v, end := k.vip, lease.End{Kind: lease.SessionLost, Reason: o.err, Outage: true}
+	if o.how == holdEnded && !errors.Is(o.err, errOtherTenure) { // the VIP has ended
+		end.Kind = lease.Stopped
+		if v.deputy.mode().failsOver() { // another member can take over
+			v.deputy.prepare(context.Background(), o.err)
+		}
+	}
 	v.deputy.beforeUnbind()
-	resetter := v.resets.prepare()
 	lapsed := k.binding.expiry() != 0 && !k.binding.inKernel() // a refresh that has unbound it gives its own reason
-	failed := k.binding.unbind()
-	if failed == nil && o.how == gaveWay {
-		v.segment.sendGaveWay(k.nonce)
-	}
-	if failed == nil {
+	k.unbind(o, end, unbinding{paused: lapsed, lapsed: lapsed}, stateStandby, func() {
+		if o.how == gaveWay {
+			v.segment.sendGaveWay(k.nonce)
+		}
 		v.deputy.mode().signalStopped()
-	}
+	})
 	v.keepNonce.Store(nil)
 	v.Update()
-	end := lease.End{Kind: lease.SessionLost, Reason: o.err, Outage: true}
-	if isStop(o) {
-		end.Kind = lease.Stopped
-	}
-	v.events.left(o, end, unbinding{paused: lapsed, lapsed: lapsed})
-	v.state.enter(stateStandby, o.err.Error())
-	resetter.start(failed != nil)
-	v.logUnbind(failed, o.err, o.conflictFields(time.Now()))
 }

@@ -85,10 +85,11 @@ func (o outcome) conflictFields(unbound time.Time) []any {
 
 // logConflict logs the stranger in o, if there is one.
 func (v *VIP) logConflict(o outcome, fields ...any) {
-	switch o.how {
-	case conflict:
+	switch {
+	case o.contested == nil:
+	case o.how == conflict:
 		v.log.Error("address conflict", append(fields, "mac", o.contested.MAC, "on_conflict", string(v.Config().OnConflict))...)
-	case contested:
+	default:
 		v.log.Error("address contested", append(fields, "mac", o.contested.MAC, "tries", o.contested.Tries)...)
 	}
 }

@@ -74,7 +74,7 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 	f, b := t.resume(t.vip.deputy.mode())
 	t.vip.state.enter(stateAcquired, "lock acquired", t.tenure.fields()...)
 	phases.lap()
-	// The listener keeps every claim from here on; handleClaim ignores those from before the proof.
+	// The listener keeps every claim from here on; onClaim ignores those from before the proof.
 	listener := t.vip.Link().Wire.Listen(t.vip.Config().Addr())
 	for b == nil && !o.done() {
 		f, b, o = t.obtain(ctx, phases)

@@ -6,6 +6,7 @@
 //	standby -> acquired (type takeover) -> active -> releasing (type active) -> standby
 //
 // The address gets into the kernel only through [binding.put], which demands a permit: the lock, a kept hold or a bid.
+// One loop, [owner.serve], serves it from then on. What depends on the permit is in a [role].
 //
 // The first tenure may be the previous process's. It then goes on with the address that it finds bound, or ends: see [VIP.adopt].
 //
@@ -50,9 +51,10 @@ import (
 // VIP is one floating address on this node.
 type VIP struct {
 	// Set by New, never changed.
-	env       Env
-	log       hclog.Logger // each line has the address and the current state
-	contender Contender
+	env        Env
+	log        hclog.Logger // each line has the address and the current state
+	contender  Contender
+	reannounce latest.Wake // begins the announcements anew
 
 	state     stateLog
 	segment   segment
@@ -88,7 +90,7 @@ type VIP struct {
 // New contends for the lock of an address until [VIP.Close]. foreign is nil unless another program has bound the
 // address, which makes this host ineligible.
 func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
-	v := &VIP{env: env, waiting: waiting{all: env.Waits}, news: news{wake: latest.NewWake()}}
+	v := &VIP{env: env, waiting: waiting{all: env.Waits}, news: news{wake: latest.NewWake()}, reannounce: latest.NewWake()}
 	v.settings.Store(&cfg)
 	v.log = env.log.With("vip", cfg.Addr().String(), "state", &v.state)
 	v.state = stateLog{vip: cfg.Addr().String(), log: v.log, history: env.transitions, waits: env.Waits}
@@ -102,7 +104,7 @@ func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
 		config: v.Config, link: l, log: v.log, locks: env.locks, kernel: env.kernel, hooks: env.hooks,
 		connections: env.Connections, maxARPRate: env.MaxARPRate, pace: env.resetPace,
 	}
-	v.deputy = deputy{vip: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1), reannounce: latest.NewWake()}
+	v.deputy = deputy{vip: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1)}
 	if cfg.Checked() {
 		v.fitness.unknown = ErrNotChecked
 	}
@@ -133,6 +135,8 @@ func (v *VIP) holdsLock() bool { return v.tenure.Load() != nil }
 func (v *VIP) newBinding(now func() time.Duration) *binding {
 	return &binding{kernel: v.env.kernel, ifindex: v.Link().Index, prefix: v.Config().Prefix, now: now}
 }
+
+func (v *VIP) listen() link.Listener { return v.Link().Wire.Listen(v.Config().Addr()) }
 
 // Link returns the link that the address belongs on.
 func (v *VIP) Link() *link.Link { return v.segment.link }

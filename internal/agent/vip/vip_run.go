@@ -3,10 +3,8 @@ package vip
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/lib/stack"
 	"github.com/consul-vip/consul-vip/lease"
 )
@@ -84,7 +82,7 @@ func (v *VIP) runTenure(ctx context.Context, t *tenure) outcome {
 	}
 	defer a.listener.Close()
 	defer v.alive.Wait()
-	o = a.run(ctx)
+	o = a.serve(ctx, a, v.alive)
 	if a.passToKeeper(o, v.deputy.mode()) {
 		return outcome{how: kept, unclean: true}
 	}
@@ -105,25 +103,6 @@ func (v *VIP) runUnbound(ctx context.Context, t *tenure) outcome {
 	v.state.enter(stateReleasing, end.Reason.Error())
 	v.events.left(o, end, unbinding{paused: !t.hold.Certain()})
 	return o
-}
-
-// startKeeper starts the goroutine of a keeper, which closes the listener.
-func (v *VIP) startKeeper(k *keeper, listener link.Listener) {
-	var ctx context.Context
-	ctx, k.cancel = context.WithCancelCause(context.Background())
-	v.keeper = k
-	v.keepNonce.Store(&k.nonce)
-	if k.lastHold == nil {
-		v.deputy.afterBind()
-	}
-	v.Update()
-	k.done.Go(func() {
-		defer listener.Close()
-		if o := k.run(ctx, listener); !errors.Is(o.err, errResumed) {
-			k.prepareStop(o, v.deputy.mode())
-			k.release(o)
-		}
-	})
 }
 
 // endKeeper ends and joins the keeper, if there is one. After errResumed it returns the binding, if the address is still bound.

@@ -1,0 +1,189 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+const (
+	refreshInterval = time.Second
+	// activeWatchdog is the watchdog period of a bound address and of its release. An event comes every
+	// refreshInterval, but Consul may take confirmTimeout, and max_arp_rate some seconds.
+	activeWatchdog = 15 * time.Second
+)
+
+// A role is what an owner does differently with each permit. An outcome that is done ends the loop.
+type role interface {
+	// review runs before each wait, which also ends when changed closes.
+	review(mode outageMode) (o outcome, changed <-chan struct{})
+	// onTick runs before each periodic refresh.
+	onTick(ctx context.Context, mode outageMode) outcome
+	// refresh calls [binding.put] with the role's permit.
+	refresh(ctx context.Context, mode outageMode) outcome
+	onClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome
+}
+
+// owner serves a bound address. Each role embeds one, and one goroutine runs both.
+type owner struct {
+	vip      *VIP
+	binding  *binding // unbound while the lock is in doubt
+	listener link.Listener
+
+	bindQueue    semaphore        // bindSem while a bind is queued, or else nil
+	linkRenewals int              // the link's Renewed at the last restart of the announcements
+	resumeClaims <-chan time.Time // nil unless claims are paused; the latest then waits in the listener
+	ready        readyWatch       // if the address may be kept
+	ipv6Wait     ipv6Wait
+}
+
+func (v *VIP) newOwner(b *binding, l link.Listener) owner {
+	here, _ := v.Link().State()
+	return owner{vip: v, binding: b, listener: l, linkRenewals: here.Renewed}
+}
+
+// serve refreshes the address's lifetime and handles claims, link events and kernel events, until the address must go or ctx ends.
+func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome {
+	v := w.vip
+	tick := time.NewTimer(latest.Align(time.Now(), refreshInterval))
+	defer tick.Stop()
+	defer w.ready.stop()
+	for ctx.Err() == nil {
+		alive.Turn(activeWatchdog)
+		here, linkChanged := v.Link().State()
+		o, changed := r.review(v.deputy.mode())
+		switch {
+		case o.done():
+			return o
+		case !here.Usable:
+			return outcome{how: linkDown, err: link.ErrDown}
+		case here.Up && here.Renewed != w.linkRenewals:
+			w.linkRenewals = here.Renewed
+			v.reannounce.Set()
+		}
+		claims := w.listener.Claims()
+		if w.resumeClaims != nil {
+			claims = nil
+		}
+		select {
+		case claim := <-claims:
+			o = r.onClaim(ctx, v.deputy.mode(), claim)
+		case <-w.resumeClaims:
+			w.resumeClaims = nil
+		case <-tick.C:
+			tick.Reset(latest.Align(time.Now(), refreshInterval))
+			o = r.onTick(ctx, v.deputy.mode())
+			if !o.done() {
+				o = w.refreshOrQueue(ctx, r)
+			}
+		case <-w.ipv6Wait.retry:
+			o = w.refreshOrQueue(ctx, r)
+		case <-v.news.wake:
+			o = w.checkForeign() // first, because a refresh would adopt another program's address
+			if !o.done() && v.news.take(mayBeRemoved) {
+				o = w.refreshOrQueue(ctx, r)
+			}
+		case <-changed:
+			w.queueIfUnbound()
+		case w.bindQueue <- struct{}{}:
+			o = r.refresh(ctx, v.deputy.mode())
+			<-w.bindQueue
+			w.bindQueue = nil
+		case <-w.ready.heard:
+			o = outcome{how: gaveWay, err: errGaveWay}
+		case o = <-v.deputy.yield:
+		case <-linkChanged:
+		case <-ctx.Done():
+		}
+		if o.done() {
+			return o
+		}
+	}
+	return outcome{how: holdEnded}
+}
+
+// onTick is the default for a role.
+func (w *owner) onTick(context.Context, outageMode) outcome { return outcome{} }
+
+func (w *owner) refreshOrQueue(ctx context.Context, r role) outcome {
+	if w.queueIfUnbound() {
+		return outcome{}
+	}
+	return r.refresh(ctx, w.vip.deputy.mode())
+}
+
+// queueIfUnbound queues an unbound address for the bind semaphore, and reports whether it has.
+func (w *owner) queueIfUnbound() bool {
+	if w.binding.address == nil {
+		w.bindQueue = w.vip.env.bindSem
+	}
+	return w.binding.address == nil
+}
+
+// checkForeign reads from the kernel whether another program has bound the address, if an event says so. The event may be
+// older than the bind.
+func (w *owner) checkForeign() outcome {
+	if !w.vip.news.take(mayBeForeign) || w.binding.address == nil { // the next bind detects it
+		return outcome{}
+	}
+	err := w.binding.address.Taken()
+	switch {
+	case err == nil:
+		return outcome{}
+	case errors.Is(err, netif.ErrForeign):
+		// Our unbind may remove that program's address too, and the program then adds it again. So back off before
+		// acquiring the lock again.
+		w.vip.fitness.startBackOff(err)
+		return w.vip.fitness.boundByOther(err)
+	}
+	return outcome{how: failed, err: cause.Failure.Wrap(err)}
+}
+
+// startSending runs send, which ends with its context. After stop has returned, no frame leaves this host.
+// If the address has just arrived, reset_connections also prompts this host's own clients.
+func (w *owner) startSending(ctx context.Context, arrived bool, send func(context.Context)) (stop func()) {
+	select {
+	case <-w.vip.reannounce: // meant for an earlier owner
+	default:
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var sending sync.WaitGroup
+	sending.Go(func() { send(ctx) })
+	if arrived && w.vip.resets.enabled() {
+		sending.Go(func() { w.vip.resets.promptClients(ctx) })
+	}
+	return func() {
+		cancel()
+		sending.Wait()
+	}
+}
+
+// unbind removes the address for good, because of o. It calls tellOthers only once the kernel has let go.
+func (w *owner) unbind(o outcome, end lease.End, u unbinding, next state, tellOthers func()) outcome {
+	v := w.vip
+	resetter := v.resets.prepare()
+	failed := w.binding.unbind()
+	fields := o.conflictFields(time.Now())
+	if failed == nil {
+		tellOthers()
+	}
+	v.events.left(o, end, u)
+	if o.how == foreign {
+		v.fitness.recheckForeign() // the address that was removed may have been that program's
+	}
+	v.state.enter(next, end.Reason.Error())
+	resetter.start(failed != nil)
+	v.logConflict(o)
+	v.logUnbind(failed, end.Reason, fields)
+	o.unclean = o.unclean || failed != nil
+	return o
+}
