@@ -41,13 +41,18 @@ type Standing struct {
 	Since   time.Time // when it bound the address; zero unless it serves
 	Keeping bool      // it serves without the lock
 	Able    bool      // it could bind the address
-	Fit     bool
-	DeadMan time.Duration
+	// Unchecked says that it is not able only because a check has no result yet.
+	Unchecked bool
+	Fit       bool
+	DeadMan   time.Duration
 
 	Dead      string    // the node whose host the host check has found dead
 	DeadSince time.Time // when that host was heard last
 	DeadUntil time.Time // until when its latest miss shows that it is silent
 }
+
+// broken reports whether the address is a reason for its group to leave this host.
+func (s Standing) broken() bool { return !s.Able && !s.Unchecked }
 
 func (s Standing) serves() bool { return !s.Since.IsZero() }
 
@@ -318,7 +323,7 @@ func (d *Deputy) signalsFrom(node string) net.HardwareAddr {
 // group is, and with groupElsewhere on which node.
 func (d *Deputy) inGroup(keys *leasestate.State, s Standing) (fit bool, p groupPlace, node string) {
 	group := d.cluster.groupOf(keys, d.name)
-	fit = s.Fit && !slices.ContainsFunc(group, func(o *Deputy) bool { return o != d && !o.address.Standing().Able })
+	fit = s.Fit && !slices.ContainsFunc(group, func(o *Deputy) bool { return o != d && o.address.Standing().broken() })
 	if len(group) == 0 || group[0] == d {
 		return fit, groupUndecided, ""
 	}

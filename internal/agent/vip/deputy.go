@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -125,9 +126,10 @@ func (d *deputy) whyOff() string {
 func (d *deputy) Standing() failover.Standing {
 	v := d.vip
 	_, unfit := v.fitness.unfit()
+	unable := cmp.Or(v.fitness.cannotKeep(), v.fitness.unable())
 	s := failover.Standing{
 		Mode: v.Config().FailoverOnOutage && d.canSignal(), Keeping: v.Keeping(), Fit: unfit == nil, DeadMan: v.Config().DeadMan,
-		Able: v.fitness.unable() == nil && v.fitness.cannotKeep() == nil,
+		Able: unable == nil, Unchecked: errors.Is(unable, ErrNotChecked),
 	}
 	if since := d.boundAt.Load(); since != nil && v.Serving() {
 		s.Since = *since

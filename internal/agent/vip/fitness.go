@@ -45,7 +45,7 @@ type fitness struct {
 	backOffEnd   time.Time
 }
 
-// unable returns why the host could not serve the address now, or nil.
+// unable returns why the host could not serve the address now, or nil. A check without a result is the last reason.
 func (f *fitness) unable() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
