@@ -1,10 +1,13 @@
 package simulation
 
 import (
+	"errors"
+	"math/rand/v2"
 	"net/netip"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
@@ -16,7 +19,10 @@ var restartFaults = []kind{
 	{name: "restart that comes late", weight: 2, shortest: sec, longest: 15 * sec, begin: forLong(restart), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess, sparesOwners: true},
 	{name: "restart in a handover", weight: 4, begin: restartInHandover, cause: availability.Handover},
 	{name: "crash loop", weight: 1, begin: atOwner(crashLoop), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess},
-	{name: "restart with another configuration", weight: 3, shortest: sec, longest: 10 * sec, begin: atOwner(restartReconfigured), cause: availability.DeadProcess},
+	{name: "restart with its service", weight: 3, shortest: 100 * ms, longest: 700 * ms, begin: atOwner(restartWithService), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess, bearable: forEver},
+	{name: "restart that its service does not survive", weight: 2, shortest: 2 * sec, longest: 10 * sec, begin: atOwner(restartWithService), cause: availability.DeadProcess},
+	{name: "restart with an invalid file", weight: 2, shortest: sec, longest: 15 * sec, begin: forLong(restartInvalid), aims: (*cluster).hostOrOwner, cause: availability.Handover},
+	{name: "restart with another configuration", weight: 5, shortest: sec, longest: 10 * sec, begin: atOwner(restartReconfigured), cause: availability.DeadProcess},
 }
 
 // atOwner aims a fault at the owner of its address in half of all cases.
@@ -27,16 +33,43 @@ func atOwner(begin func(*cluster, fault) func()) func(*cluster, fault) func() {
 	}
 }
 
-// restart is "systemctl restart".
+// restart is "systemctl restart", in which the process reads the files of the next one.
 func restart(c *cluster, f fault) func() {
+	return c.interrupt(f, func(p *process) agent.Restart {
+		p.foresaw = p.host.config
+		return agent.Restart{Config: p.host.withPools(p.foresaw)}
+	})
+}
+
+// updateJob is a restart by Nomad, in which it cannot.
+func updateJob(c *cluster, f fault) func() {
+	return c.interrupt(f, func(*process) agent.Restart { return agent.Restart{} })
+}
+
+// restartInvalid is a restart with files that the next process will refuse.
+func restartInvalid(c *cluster, f fault) func() {
+	return c.interrupt(f, func(*process) agent.Restart {
+		return agent.Restart{Obstacle: errors.New("simulated: a brace is missing")}
+	})
+}
+
+// interrupt tells a process of a planned restart. It calls next with the mutex held.
+func (c *cluster) interrupt(f fault, next func(*process) agent.Restart) func() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.at(f).process; p != nil && p.stopped == 0 {
 		c.log.add(p.name, "SIGINT")
 		p.restarts, p.stopped, p.nextAfter = true, c.log.elapsed(), pick(f.rand(), 10*ms, 50*ms, 200*ms)
-		p.restart.Set()
+		p.restart <- next(p)
 	}
 	return nil
+}
+
+// restartWithService restarts a service together with the process.
+func restartWithService(c *cluster, f fault) func() {
+	defer restart(c, f)
+	c.judge.then(f, availability.FailedCheck, c.at(f))
+	return c.at(f).killService(store.Service)
 }
 
 // exit ends the process for a restart.
@@ -102,16 +135,22 @@ func crashLoop(c *cluster, f fault) func() {
 	return nil
 }
 
-// restartReconfigured changes the configuration after the process has last read it.
+// restartReconfigured changes an address, a check or the hooks without a reload.
 func restartReconfigured(c *cluster, f fault) func() {
-	c.mu.Lock()
-	if p := c.at(f).process; p != nil {
-		p.noReload = true
+	draw := rand.New(rand.NewPCG(f.draw, 10))
+	c.at(f).withholdReloads()
+	c.judge.then(f, availability.FailedCheck, c.at(f))
+	defer pick(draw, restart, restart, updateJob)(c, f)
+	return pick(draw, reconfigureAddress, reconfigureAddress, reconfigureAddress, reconfigureChecks, reconfigureHooks)(c, f)
+}
+
+// withholdReloads keeps all changes of the configuration from the host's present process.
+func (h *host) withholdReloads() {
+	h.cluster.mu.Lock()
+	defer h.cluster.mu.Unlock()
+	if h.process != nil {
+		h.process.noReload = true
 	}
-	c.mu.Unlock()
-	undo := reconfigureAddress(c, f)
-	restart(c, f)
-	return undo
 }
 
 // inherit notes what the hooks of the host's previous processes were told, as far as a planned restart passes that on.

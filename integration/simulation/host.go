@@ -80,7 +80,7 @@ type process struct {
 	refused  chan error
 	hangup   latest.Wake
 	priority chan int
-	restart  latest.Wake
+	restart  chan agent.Restart
 	offset   int // of all priorities
 	began    time.Duration
 	stopped  time.Duration // when it was told to stop; 0: it was not
@@ -88,9 +88,10 @@ type process struct {
 	hindered bool // it was paused, or its kernel was slow
 	done     chan struct{}
 
-	restarts  bool          // it was told of a planned restart
-	noReload  bool          // it is not told to read its configuration again
-	nextAfter time.Duration // when the scheduler starts the next one; 0: after its usual back-off
+	restarts  bool           // it was told of a planned restart
+	foresaw   *config.Config // the configuration that it read then; nil: none
+	noReload  bool           // it is not told to read its configuration again
+	nextAfter time.Duration  // when the scheduler starts the next one; 0: after its usual back-off
 }
 
 // now is the host's boot-time clock.
@@ -105,7 +106,7 @@ func (h *host) start() {
 	h.started++
 	p := &process{
 		host: h, name: fmt.Sprintf("%s/%d", h.name, h.started), gate: newGate(&h.processor),
-		reload: make(chan *config.Config), refused: make(chan error), hangup: latest.NewWake(), restart: latest.NewWake(), priority: make(chan int), done: make(chan struct{}),
+		reload: make(chan *config.Config), refused: make(chan error), hangup: latest.NewWake(), restart: make(chan agent.Restart, 1), priority: make(chan int), done: make(chan struct{}),
 		began: h.cluster.log.elapsed(), loops: liveness.New(),
 	}
 	p.machine = newMachine(h.kernel, p.gate)

@@ -21,7 +21,7 @@ const (
 	stopWithin = 4*time.Second + 100*time.Millisecond + 3*hookTimeout
 
 	// prepareWithin is how long a restart may wait for moves, hooks and Consul, before it turns into a stop.
-	prepareWithin = 2*time.Second + 2*hookTimeout
+	prepareWithin = 4*time.Second + 200*time.Millisecond + 2*hookTimeout
 )
 
 // violations are the invariants that did not hold. They are safe for concurrent use.

@@ -159,7 +159,7 @@ func (s script) standbysOf(owner *host) []*host {
 	return s.hostsWhere(func(h *host) bool { return h != owner })
 }
 
-// TestRestartWithAnotherConfiguration removes one of the owner's two addresses.
+// TestRestartWithAnotherConfiguration removes one of the owner's two addresses, which only the new process learns.
 func TestRestartWithAnotherConfiguration(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(4)
@@ -171,11 +171,9 @@ func TestRestartWithAnotherConfiguration(t *testing.T) {
 				return
 			}
 			stays, leaves := s.watchGap(own[0]), s.watchGap(own[1])
-			s.mu.Lock()
-			owner.process.noReload = true
-			s.mu.Unlock()
+			owner.withholdReloads()
 			defer s.reconfigure(owner, func(cfg *config.Config) { s.removeVIP(cfg, own[1]) })()
-			restart(s.cluster, s.on(owner))
+			updateJob(s.cluster, s.on(owner))
 			assert.True(t, eventually(sec, func() bool { return s.ownerOf(own[1]) == s.standbysOf(owner)[0] }), "it has not left at once")
 			time.Sleep(10 * sec)
 			assert.Equal(t, owner, s.ownerOf(own[0]))

@@ -60,7 +60,7 @@ func (a *agent) beginAdoption(cfg *config.Config) error {
 }
 
 // after disables c until each address of the previous process is adopted or removed.
-func (ad *adoption) after(c <-chan struct{}) <-chan struct{} {
+func (ad *adoption) after(c <-chan Restart) <-chan Restart {
 	if ad.open {
 		return nil
 	}

@@ -76,7 +76,7 @@ type Options struct {
 
 	// Restart says that a new process is about to replace this one. Unless the agent has to stop as usual, it then calls
 	// Exit, which must end the process at once, and leaves its addresses and its session to the next one. May be nil.
-	Restart <-chan struct{}
+	Restart <-chan Restart
 	Exit    func()
 }
 
@@ -229,7 +229,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),
 	}
 	a.services = serviceChecks{
-		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL,
+		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL, inherited: a.inheritedResult,
 		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
 	}
 	a.pools = pools{

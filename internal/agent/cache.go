@@ -65,7 +65,7 @@ func (m *cachedMember) announceRestart(ctx context.Context, left []netip.Addr) e
 	return m.saver.AnnounceRestart(ctx, left)
 }
 
-// keepsAny reports whether any address is to outlast an outage. Only then is a state saved.
+// keepsAny reports whether any address is to outlast an outage. Otherwise the state is saved only for a restart.
 func keepsAny(cfg *config.Config) bool {
 	return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }) ||
 		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.KeepOnOutage })
@@ -140,7 +140,7 @@ func (a *agent) checkOwn(s *saved.State) error {
 // save passes what this process knows to the saver, once the keys describe this host.
 func (a *agent) save() {
 	keys, _ := a.member.State()
-	if a.cache.saver == nil || keys == nil || !keepsAny(a.cfg) {
+	if a.cache.saver == nil || keys == nil || !(keepsAny(a.cfg) || a.restarting) {
 		return
 	}
 	node := a.member.Node()
@@ -148,6 +148,7 @@ func (a *agent) save() {
 	_, former := keys.Former[node]
 	if member || former {
 		poll, _ := a.pools.poll.Get()
-		a.cache.saver.Set(saved.Knowledge{Node: node, Keys: keys, Checks: a.services.fromConsul(), Instances: poll.Instances})
+		checks, definitions := a.services.results()
+		a.cache.saver.Set(saved.Knowledge{Node: node, Keys: keys, Checks: checks, Definitions: definitions, Instances: poll.Instances})
 	}
 }

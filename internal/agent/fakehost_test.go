@@ -78,7 +78,7 @@ type fakeHost struct {
 	legacy      latest.Latest[*lease.Legacy]
 	adopts      bool // Adopt was called
 	settled     atomic.Bool
-	restart     chan struct{}
+	restart     chan Restart
 	holds       int
 	announceErr error
 	announcesIn time.Duration

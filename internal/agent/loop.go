@@ -92,6 +92,7 @@ type agent struct {
 	beacon    *hostwatch.Beacon
 
 	adoption   adoption
+	restarting bool   // beginRestart was called
 	endHistory func() // writes the rest of the history
 
 	relocateDue <-chan time.Time // nil unless the interfaces may have changed
@@ -103,8 +104,9 @@ type slot struct {
 	vip    *vip.VIP
 	last   netif.Place // of the VIP's site
 	stop   context.CancelCauseFunc
-	ending bool       // end was called
-	next   *placement // starts when vip has ended; may be nil
+	ending bool          // end was called
+	ended  chan struct{} // closes when vip has ended
+	next   *placement    // starts when vip has ended; may be nil
 }
 
 // end tells the VIP to end.
@@ -208,8 +210,9 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		case <-tick.C: // shows that the loop turns
 		case <-stopped:
 			err = cause.Stop.Wrap(context.Cause(ctx))
-		case <-a.adoption.after(restart):
-			restart, reload, err = nil, nil, a.beginRestart()
+		case r := <-a.adoption.after(restart):
+			restart, reload = nil, nil
+			a.beginRestart(r)
 		case failed := <-restartReady:
 			err = a.finishRestart(failed, o.Exit)
 		case <-a.adoption.known:
@@ -304,7 +307,7 @@ func (a *agent) start(p placement) {
 	v.Require(a.fitness(&p.cfg))
 	a.inherit(v, p)
 	addr := p.cfg.Addr()
-	a.slots[addr] = &slot{vip: v, last: p.last, stop: stop}
+	a.slots[addr] = &slot{vip: v, last: p.last, stop: stop, ended: make(chan struct{})}
 	go func() { a.ended <- end{addr, v.Run(ctx)} }()
 }
 
@@ -330,6 +333,7 @@ func (a *agent) onEnded(e end) error {
 	s := a.slots[e.addr]
 	s.stop(nil)
 	s.vip.Close()
+	close(s.ended)
 	delete(a.slots, e.addr)
 	a.hosts.Forget(e.addr)
 	if s.next != nil {

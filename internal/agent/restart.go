@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,33 +9,75 @@ import (
 	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/system/health"
 )
 
-// restartStep limits each wait before a restart: for moves that are under way, for Consul, and for the disk.
-const restartStep = time.Second
-
-// restartStepPerAddress is added for each address, because the keys are written and read as a whole. The addresses are
-// served meanwhile, and giving up would move them all.
-const restartStepPerAddress = 10 * time.Millisecond
+// The limits of the waits before a restart. The addresses are served meanwhile, and giving up would move them all.
+const (
+	restartStep = time.Second // for moves that are under way, and for the disk
+	// restartStall is for Consul, for which the process that follows a crash waits as long. The checks wait as long for the disk.
+	restartStall = 3 * time.Second
+	// restartPerAddress is added to both, because the keys are written and read as a whole.
+	restartPerAddress = 10 * time.Millisecond
+)
 
 // errRestart is why a process stops that was told to restart, and cannot leave its addresses to the next one.
 var errRestart = cause.Stop.Errorf("stopped for a restart")
 
-// beginRestart starts to prepare a tidy crash, whose result goes to restartReady. It returns an error if the process has
-// to stop as usual.
-func (a *agent) beginRestart() error {
-	var vips []*vip.VIP
-	for _, s := range a.slots {
-		vips = append(vips, s.vip)
-	}
-	if err := a.checkTags(vips); err != nil {
-		return fmt.Errorf("%w: %w", errRestart, err)
-	}
+// A Restart is what is known of the process that is about to replace this one.
+type Restart struct {
+	Config   *config.Config // nil if it is not known
+	Obstacle error          // why that process could adopt nothing; may be nil
+}
+
+// beginRestart starts to prepare a restart. The result goes to restartReady.
+func (a *agent) beginRestart(r Restart) {
 	a.stopping.Set()
-	a.background.run(func(ctx context.Context) { a.restartReady <- a.prepareRestart(ctx, vips) })
-	return nil
+	a.restarting = true
+	a.save()
+	if r.Config != nil {
+		a.endUnadoptable(r.Config)
+	}
+	var staying []*vip.VIP
+	var leaving []chan struct{}
+	for _, s := range a.slots {
+		if s.ending {
+			s.next, leaving = nil, append(leaving, s.ended)
+		} else {
+			staying = append(staying, s.vip)
+		}
+	}
+	obstacle := cmp.Or(r.Obstacle, a.checkTags(staying))
+	a.background.run(func(ctx context.Context) {
+		for _, ended := range leaving {
+			<-ended
+		}
+		a.restartReady <- a.prepareRestart(ctx, staying, obstacle)
+	})
+}
+
+// endUnadoptable hands over the addresses that a reload of next would. Only this process is sure to have their hooks.
+func (a *agent) endUnadoptable(next *config.Config) {
+	d, err := a.decide(next)
+	if err != nil {
+		return // the next process ends them
+	}
+	p := a.planWith(next, d)
+	for _, addr := range p.removed {
+		a.end(addr, errRemoved)
+	}
+	for _, c := range p.changed {
+		switch addr := c.to.Addr(); {
+		case c.to.Service != c.from.Service:
+			a.end(addr, errService)
+		case c.to.Prefix != c.from.Prefix, c.to.Unbound != c.from.Unbound,
+			c.to.Interface != "" && c.to.Interface != a.slots[addr].vip.Link().Name:
+			a.end(addr, errMoved)
+		}
+	}
 }
 
 // checkTags returns why the next process could not find the addresses that this one serves, or nil.
@@ -57,35 +100,52 @@ func serving(vips []*vip.VIP) []*vip.VIP {
 	return slices.DeleteFunc(slices.Clone(vips), func(v *vip.VIP) bool { return !v.Serving() })
 }
 
-// prepareRestart lets moves and hooks finish, while the addresses are served as usual. If they take too long, the next
-// process runs the acquired hooks again, as after a crash. It leaves word in Consul, or else in the saved state.
-func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP) error {
-	step := restartStep + time.Duration(len(vips))*restartStepPerAddress
-	finishing, cancel := context.WithTimeout(ctx, step+2*a.hooks.Longest())
+// prepareRestart leaves word for the next process, in Consul and in the saved state. It returns why this one has to stop as
+// usual, or nil. Even then it saves the state, for the results of the checks.
+func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle error) error {
+	extra := time.Duration(len(vips)) * restartPerAddress
+	save := func(left []netip.Addr) error {
+		ctx, cancel := context.WithTimeoutCause(ctx, restartStep+extra, errors.New("the disk is too slow"))
+		defer cancel()
+		return a.cache.announceRestart(ctx, left)
+	}
+	stop := func(reason error) error {
+		_ = save(nil) // the next process then waits for its own results
+		return reason
+	}
+	if obstacle != nil {
+		return stop(obstacle)
+	}
+
+	// If moves or hooks take too long, the next process runs the acquired hooks again, as after a crash.
+	finishing, cancel := context.WithTimeout(ctx, restartStep+extra+2*a.hooks.Longest())
 	defer cancel()
 	if a.member.Rest(finishing) == 0 && len(serving(vips)) == 0 {
-		return errors.New("this host has no address")
+		return stop(errors.New("this host has no address"))
 	}
-	vips = serving(vips)
 	finished := finishing.Err() == nil && a.hooks.AwaitIdle(finishing)
-	telling, cancel := context.WithTimeoutCause(ctx, step, errors.New("no answer from Consul"))
+
+	patience, keeps := restartStall, slices.ContainsFunc(serving(vips), func(v *vip.VIP) bool { return v.Config().KeepOnOutage })
+	if outage, _ := a.member.Outage(); outage && keeps && a.cache.saver != nil {
+		patience = restartStep // the saved state will do
+	}
+	telling, cancel := context.WithTimeoutCause(ctx, patience+extra, errors.New("no answer from Consul"))
 	defer cancel()
 	unanswered := a.member.AnnounceRestart(telling, finished)
 	switch {
 	case unanswered == nil && slices.ContainsFunc(vips, (*vip.VIP).Keeping):
-		return errors.New("an address is served without its lock")
-	case !slices.ContainsFunc(vips, func(v *vip.VIP) bool { return v.Config().KeepOnOutage }):
-		return unanswered
+		return stop(errors.New("an address is served without its lock"))
+	case unanswered != nil && !keeps:
+		return stop(unanswered)
 	}
+
 	var left []netip.Addr
-	for _, v := range vips {
+	for _, v := range serving(vips) {
 		if finished {
 			left = append(left, v.Config().Addr())
 		}
 	}
-	saving, cancel := context.WithTimeoutCause(ctx, step, errors.New("the disk is too slow"))
-	defer cancel()
-	if err := a.cache.announceRestart(saving, left); err != nil && unanswered != nil {
+	if err := save(left); err != nil && unanswered != nil {
 		return fmt.Errorf("%w, and the state cannot be saved: %w", unanswered, err)
 	}
 	return nil
@@ -111,4 +171,22 @@ func (a *agent) planned(addr netip.Addr) bool {
 	}
 	legacy, _ := a.member.Legacy()
 	return legacy != nil && legacy.Planned && legacy.Locks[addr.String()]
+}
+
+// resultsLast is for how long after a planned restart the results of the previous process's checks count.
+const resultsLast = 15 * time.Second
+
+// inheritedResult returns the result that a check had when the previous process ended for a restart. It is not known if
+// that was long ago, or if the check has changed. Any goroutine may call it.
+func (a *agent) inheritedResult(ctx context.Context, c config.Check) health.State {
+	if a.cache.saver == nil {
+		return health.State{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, restartStall)
+	defer cancel()
+	s, err := a.cache.saver.Previous(ctx)
+	if err != nil || time.Since(s.Restarted).Abs() > resultsLast || s.Definitions[c.Name] != health.Digest(c) {
+		return health.State{}
+	}
+	return s.Checks[c.Name]
 }

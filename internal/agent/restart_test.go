@@ -29,7 +29,7 @@ func TestRestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFakeHost(t, oneAddress(), func(h *fakeHost) {
-				h.restart, h.holds, h.announceErr = make(chan struct{}), test.holds, test.err
+				h.restart, h.holds, h.announceErr = make(chan Restart), test.holds, test.err
 			}, func(h *fakeHost) {
 				calls := h.since(func() { close(h.restart) })
 				if test.exits {
@@ -50,7 +50,7 @@ func TestRestartWithManyAddresses(t *testing.T) {
 		cfg.VIPs = append(cfg.VIPs, config.VIP{Prefix: netip.PrefixFrom(addr, 32), DeadMan: 7 * time.Second})
 	}
 	runFakeHost(t, cfg, func(h *fakeHost) {
-		h.restart, h.holds, h.announcesIn = make(chan struct{}), 100, 3*time.Second
+		h.restart, h.holds, h.announcesIn = make(chan Restart), 100, 5*time.Second
 	}, func(h *fakeHost) {
 		require.Contains(t, h.since(func() {
 			close(h.restart)

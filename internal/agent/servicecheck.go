@@ -25,6 +25,8 @@ type serviceChecks struct {
 	background *background
 	consul     health.Services    // may be nil
 	acl        *consul.ACLChecker // of the token for consul; may be nil
+	// inherited returns the previous process's result of a check. It is nil after the first update.
+	inherited func(context.Context, config.Check) health.State
 
 	running map[string]*serviceCheck // by name
 	needed  []consul.Permission      // what acl looks for
@@ -33,9 +35,10 @@ type serviceChecks struct {
 
 // serviceCheck is a running check of a service on this host.
 type serviceCheck struct {
-	cfg   config.Check
-	stop  context.CancelFunc
-	state latest.Latest[health.State] // set by the check's goroutine
+	cfg    config.Check
+	digest string // of cfg
+	stop   context.CancelFunc
+	state  latest.Latest[health.State] // set by the check's goroutine
 
 	logged health.State
 	since  time.Time // when logged last changed
@@ -58,6 +61,7 @@ func (s *serviceChecks) update(to *config.Config) {
 			s.running[name] = s.start(wanted[name], health.State{})
 		}
 	}
+	s.inherited = nil
 	// Without its permission a check never gets a result, and a pool sees no tag.
 	if needed := consul.ReadServices(to.ReadServices()); s.acl != nil && !slices.Equal(needed, s.needed) {
 		s.needed = needed
@@ -67,34 +71,37 @@ func (s *serviceChecks) update(to *config.Config) {
 
 // start starts a check, which goes on from a state if that is known.
 func (s *serviceChecks) start(cfg config.Check, from health.State) *serviceCheck {
-	c := &serviceCheck{cfg: cfg, since: time.Now()}
+	c, inherited := &serviceCheck{cfg: cfg, digest: health.Digest(cfg), since: time.Now()}, s.inherited
 	c.state.Set(from)
 	report := func(state health.State) {
 		c.state.Set(state)
 		s.changed.Set()
 	}
 	c.stop = s.background.run(func(ctx context.Context) {
-		if from.Known {
+		switch {
+		case from.Known:
 			health.Resume(ctx, cfg, s.consul, from, report)
-		} else {
-			health.Check(ctx, cfg, s.consul, report)
+		case inherited != nil:
+			health.Check(ctx, cfg, s.consul, inherited(ctx, cfg), report)
+		default:
+			health.Check(ctx, cfg, s.consul, health.State{}, report)
 		}
 	})
 	return c
 }
 
-// fromConsul returns the results of the checks that ask the Consul agent. A new process cannot repeat those without it.
-func (s *serviceChecks) fromConsul() map[string]health.State {
-	results := map[string]health.State{}
+// results returns the states and the digests of the checks that have a result, by name.
+func (s *serviceChecks) results() (map[string]health.State, map[string]string) {
+	states, digests := map[string]health.State{}, map[string]string{}
 	for name, c := range s.running {
-		if state, _ := c.state.Get(); state.Known && c.cfg.Service != "" {
-			results[name] = state
+		if state, _ := c.state.Get(); state.Known {
+			states[name], digests[name] = state, c.digest
 		}
 	}
-	return results
+	return states, digests
 }
 
-// restore lets those of them that have no result go on from that of the previous process.
+// restore lets the checks that have no result, because they ask the Consul agent, go on from that of the previous process.
 func (s *serviceChecks) restore(results map[string]health.State) {
 	for name, c := range s.running {
 		if state, _ := c.state.Get(); !state.Known && c.cfg.Service != "" && results[name].Known {

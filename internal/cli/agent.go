@@ -97,11 +97,8 @@ func (c *agentCommand) Run(args []string) int {
 	if err != nil {
 		return report(stderr, err)
 	}
-	ctx, restart, stop := sigint.untilStopOrRestart(func() error {
-		if next, err := config.Load(os.Environ(), *files...); err == nil { // a newer version may know more keys
-			return sessionChange(cfg, next)
-		}
-		return nil
+	ctx, restart, stop := sigint.untilStopOrRestart(func(ctx context.Context) agent.Restart {
+		return nextProcess(ctx, os.Args[0], *files, cfg)
 	})
 	defer stop()
 	if sigint == interruptAsksNomad {

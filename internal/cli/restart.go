@@ -2,11 +2,17 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"os/exec"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent"
+	child "github.com/consul-vip/consul-vip/internal/system/command"
 	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
 
@@ -43,7 +49,7 @@ func interruptOf(getenv func(string) string) (interrupt, error) {
 
 // stopReason returns why a SIGINT that may announce a restart is a stop all the same, or nil. When in doubt it is a stop,
 // which costs a handover, whereas a restart that never comes costs a crash.
-func (i interrupt) stopReason(ctx context.Context, signal error, obstacle func() error) error {
+func (i interrupt) stopReason(ctx context.Context, signal error) error {
 	if i == interruptAsksNomad {
 		switch restarts, err := nomad.Restarts(ctx); {
 		case err != nil:
@@ -52,15 +58,12 @@ func (i interrupt) stopReason(ctx context.Context, signal error, obstacle func()
 			return signal
 		}
 	}
-	if err := obstacle(); err != nil {
-		return fmt.Errorf("stopped for a restart: %w", err)
-	}
 	return nil
 }
 
-// untilStopOrRestart is untilStopSignal for the agent. At a SIGINT that announces a restart, restart closes, unless
-// obstacle returns an error, which ends ctx instead. obstacle is not joined: it reads files, which may hang.
-func (i interrupt) untilStopOrRestart(obstacle func() error) (ctx context.Context, restart <-chan struct{}, stop func()) {
+// untilStopOrRestart is untilStopSignal for the agent. At a SIGINT that announces a restart, restart delivers the
+// result of next. That call is not joined: it reads files, which may hang.
+func (i interrupt) untilStopOrRestart(next func(context.Context) agent.Restart) (ctx context.Context, restart <-chan agent.Restart, stop func()) {
 	if i == interruptStops {
 		ctx, stop = untilStopSignal()
 		return ctx, nil, stop
@@ -68,19 +71,54 @@ func (i interrupt) untilStopOrRestart(obstacle func() error) (ctx context.Contex
 	terminated, stopTerminated := untilSignal(unix.SIGTERM)
 	interrupted, stopInterrupted := untilSignal(unix.SIGINT)
 	ctx, cancel := context.WithCancelCause(terminated)
-	announced := make(chan struct{})
+	announced := make(chan agent.Restart, 1)
 	ignore := context.AfterFunc(interrupted, func() {
-		if reason := i.stopReason(ctx, context.Cause(interrupted), obstacle); reason != nil {
+		if reason := i.stopReason(ctx, context.Cause(interrupted)); reason != nil {
 			cancel(reason)
 			return
 		}
-		close(announced)
+		announced <- next(ctx)
 	})
 	return ctx, announced, func() {
 		ignore()
 		stopTerminated()
 		stopInterrupted()
 	}
+}
+
+// validateTimeout is half of the time that the shipped unit and jobs allow for a stop.
+const validateTimeout = 5 * time.Second
+
+// nextProcess returns what is known of the process that a supervisor would start now, by this program name and with these
+// files, after one with cfg. If another version is installed, that decides whether they are valid: it may know other keys.
+func nextProcess(ctx context.Context, program string, files []string, cfg *config.Config) agent.Restart {
+	next, err := config.Load(os.Environ(), files...)
+	if replaced(program) {
+		ctx, cancel := context.WithTimeout(ctx, validateTimeout)
+		defer cancel()
+		err = child.Run(ctx, append([]string{program, "validate"}, files...), nil).Err
+	}
+	switch {
+	case err != nil:
+		return agent.Restart{Obstacle: errNotValid}
+	case next == nil:
+		return agent.Restart{}
+	}
+	return agent.Restart{Config: next, Obstacle: sessionChange(cfg, next)}
+}
+
+// errNotValid has no details, because it reaches Consul and they may quote a secret. The next process prints them.
+var errNotValid = errors.New("the configuration does not pass consul-vip validate")
+
+// replaced reports whether a program name leads to another file than the one that this process runs.
+func replaced(program string) bool {
+	path, _ := exec.LookPath(program) // Stat then fails too
+	installed, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	running, err := os.Stat("/proc/self/exe")
+	return err != nil || !os.SameFile(installed, running)
 }
 
 // sessionChange returns an error if a process with the configuration next could not continue the session of one with cfg.

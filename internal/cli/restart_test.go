@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 )
 
 func TestSessionChange(t *testing.T) {
@@ -51,5 +55,26 @@ func TestMeaningOfSIGINT(t *testing.T) {
 		}
 		assert.NoError(t, err)
 		assert.Equal(t, tt.want, got, "%v", env)
+	}
+}
+
+func TestNextProcess(t *testing.T) {
+	const valid, unknownKey = `vip "10.0.0.1" {}`, `vip "10.0.0.1" { colour = "red" }`
+	for name, tt := range map[string]struct {
+		program, file string
+		known         bool
+		obstacle      error
+	}{
+		"valid":                         {os.Args[0], valid, true, nil},
+		"invalid":                       {os.Args[0], unknownKey, false, errNotValid},
+		"a newer version knows the key": {"true", unknownKey, false, nil},
+		"an older version refuses it":   {"false", valid, false, errNotValid},
+		"the program has moved":         {"/no/such/program", valid, true, nil},
+	} {
+		file := filepath.Join(t.TempDir(), "vip.hcl")
+		require.NoError(t, os.WriteFile(file, []byte(tt.file), 0o600))
+		r := nextProcess(t.Context(), tt.program, []string{file}, fixture.Config(t, "", "10.0.0.1"))
+		assert.Equal(t, tt.obstacle, r.Obstacle, name)
+		assert.Equal(t, tt.known, r.Config != nil, name)
 	}
 }

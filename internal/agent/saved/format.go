@@ -37,6 +37,9 @@ type file struct {
 	Left      []netip.Addr      `json:"left,omitempty"`
 	Checks    map[string]result `json:"checks,omitempty"`
 	Services  []service         `json:"services,omitempty"`
+
+	Restarted   time.Time         `json:"restarted,omitzero"`
+	Definitions map[string]string `json:"definitions,omitempty"`
 }
 
 // key is a key of Consul's.
@@ -65,6 +68,7 @@ func (s *State) encode() ([]byte, error) {
 		Version: version, Written: s.Written.UTC(), Node: s.Node, Prefix: s.Prefix,
 		Index: s.Keys.Index, Filtered: s.Keys.Filtered, Keys: keysOf(s.Keys, leasestate.NewKeys(s.Prefix)),
 		Boot: s.Boot.ID, Suspended: s.Boot.Suspended.Milliseconds(), Adoptions: s.Adoptions, Left: s.Left, Checks: map[string]result{},
+		Restarted: s.Restarted.UTC(), Definitions: s.Definitions,
 	}
 	for name, c := range s.Checks {
 		f.Checks[name] = result{c.Fit, c.Reason}
@@ -115,9 +119,9 @@ func decode(data []byte) (*State, error) {
 		list.Pairs = append(list.Pairs, &api.KVPair{Key: k.Key, Value: []byte(k.Value), Session: k.Session, ModifyIndex: k.Index})
 	}
 	s := &State{
-		Knowledge: Knowledge{Node: f.Node, Keys: leasestate.Next(nil, names, list), Checks: map[string]health.State{}},
+		Knowledge: Knowledge{Node: f.Node, Keys: leasestate.Next(nil, names, list), Checks: map[string]health.State{}, Definitions: f.Definitions},
 		Prefix:    f.Prefix, Written: f.Written, Boot: Boot{f.Boot, time.Duration(f.Suspended) * time.Millisecond},
-		Adoptions: f.Adoptions, Left: f.Left,
+		Adoptions: f.Adoptions, Left: f.Left, Restarted: f.Restarted,
 	}
 	for name, r := range f.Checks {
 		s.Checks[name] = health.State{Known: true, Fit: r.Fit, Reason: printable.Line(r.Reason)}

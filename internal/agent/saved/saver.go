@@ -60,7 +60,8 @@ func NewSaver(d Disk, log hclog.Logger) *Saver {
 // Set replaces what is to be saved.
 func (s *Saver) Set(k Knowledge) {
 	before, _ := s.known.Get()
-	if k.Keys != before.Keys || k.Node != before.Node || !maps.Equal(k.Checks, before.Checks) || !reflect.DeepEqual(k.Instances, before.Instances) {
+	if k.Keys != before.Keys || k.Node != before.Node || !maps.Equal(k.Checks, before.Checks) ||
+		!maps.Equal(k.Definitions, before.Definitions) || !reflect.DeepEqual(k.Instances, before.Instances) {
 		s.known.Set(k)
 		s.changed.Set()
 	}
@@ -127,7 +128,7 @@ func (s *Saver) load(at Start) (*State, error) {
 	}
 	previous = previous.after(at, s.disk.Boot())
 	counted := *previous
-	counted.Left, s.state.Adoptions = nil, previous.Adoptions
+	counted.Left, counted.Restarted, s.state.Adoptions = nil, time.Time{}, previous.Adoptions
 	if err := s.write(&counted); err != nil {
 		return nil, fmt.Errorf("it cannot be rewritten: %w", err)
 	}
@@ -155,7 +156,7 @@ func (s *Saver) follow(ctx context.Context) {
 				due.Reset(rewrite)
 			}
 		case r := <-s.restarts:
-			s.state.Left = r.left
+			s.state.Left, s.state.Restarted = r.left, time.Now()
 			r.written <- s.save()
 		case <-ctx.Done():
 			if changed == nil || len(changed) > 0 {

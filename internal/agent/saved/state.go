@@ -25,8 +25,9 @@ type Knowledge struct {
 	Node string
 	Keys *leasestate.State
 	// The health of this host's services counts only until the next boot.
-	Checks    map[string]health.State // those that ask the Consul agent and have a result, by name
-	Instances []discovery.Instance
+	Checks      map[string]health.State // those that have a result, by name
+	Definitions map[string]string       // the [health.Digest] of each of them
+	Instances   []discovery.Instance
 }
 
 // State is the content of the file.
@@ -39,6 +40,8 @@ type State struct {
 	Adoptions []int64
 	// Left are the addresses that a planned restart has left bound, with their hooks finished.
 	Left []netip.Addr
+	// Restarted is when the process has ended for a planned restart; zero: it has not.
+	Restarted time.Time
 }
 
 // Boot is the life of a kernel so far.

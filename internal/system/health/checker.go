@@ -26,8 +26,8 @@ type checker func(ctx context.Context) error
 // errNoResult means that a run counts neither as a success nor as a failure.
 var errNoResult = errors.New("no result")
 
-// newChecker returns the checker for a check's target.
-func newChecker(c config.Check, s Services) checker {
+// newChecker returns the checker for a check's target. s is for a service of Consul's.
+func newChecker(c config.Check, s *consulService) checker {
 	switch {
 	case c.HTTP != "":
 		return httpChecker(c)
@@ -40,7 +40,7 @@ func newChecker(c config.Check, s Services) checker {
 	case len(c.Command) > 0:
 		return commandChecker(c.Command)
 	}
-	return (&consulService{agent: s, name: c.Service}).check
+	return s.check
 }
 
 // httpChecker gets a URL. Each run opens a new connection, so a service that accepts no

@@ -8,6 +8,8 @@ package health
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -46,10 +48,16 @@ const reasonInterval = 10 * time.Second
 // errTimeout means that a run took too long.
 var errTimeout = errors.New("timed out")
 
-// Check runs a check once per interval until ctx ends. It calls report with an unfit state at
-// the start, and then after every change. report must not block.
-func Check(ctx context.Context, c config.Check, s Services, report func(State)) {
-	follow(ctx, c, newChecker(c, s), State{Reason: "it has not run yet"}, report)
+// Digest identifies the definition of a check, without showing its secrets.
+func Digest(c config.Check) string {
+	definition, _ := json.Marshal(c) // it has only strings and numbers
+	return fmt.Sprintf("%.8x", sha256.Sum256(definition))
+}
+
+// Check runs a check once per interval until ctx ends. It goes on from last if that is known, and otherwise begins unfit. It
+// calls report at the start, and then after every change. report must not block.
+func Check(ctx context.Context, c config.Check, s Services, last State, report func(State)) {
+	follow(ctx, c, newChecker(c, &consulService{agent: s, name: c.Service, fit: last.Fit}), last, report)
 }
 
 // Resume is [Check] for a service of Consul's whose state a previous process knew before the Consul agent stopped answering.
@@ -61,6 +69,8 @@ func follow(ctx context.Context, c config.Check, run checker, last State, report
 	t, reported := &tally{rise: c.Rise, fall: c.Fall, fit: last.Fit}, time.Now()
 	if last.Known {
 		t.runs = c.Rise
+	} else {
+		last.Reason = "it has not run yet"
 	}
 	report(last)
 	reason := last.Reason // the latest, which may not be reported yet
@@ -97,7 +107,7 @@ func follow(ctx context.Context, c config.Check, run checker, last State, report
 // Once runs a check once, and returns its result. The state is not known if the run has no result, because ctx has ended or
 // the Consul agent does not answer.
 func Once(ctx context.Context, c config.Check, s Services) State {
-	err := runOnce(ctx, c, newChecker(c, s))
+	err := runOnce(ctx, c, newChecker(c, &consulService{agent: s, name: c.Service}))
 	if err == nil {
 		return State{Fit: true, Known: true}
 	}

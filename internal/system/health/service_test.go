@@ -54,7 +54,7 @@ func TestInstancesOfAService(t *testing.T) {
 				var reasons []string
 				agent.Store(c.steps[0].answer)
 				go Check(t.Context(), config.Check{Service: "web", Interval: interval, Timeout: interval / 2, Rise: 1, Fall: 1}, &agent,
-					func(s State) { reasons = append(reasons, s.Reason) })
+					State{}, func(s State) { reasons = append(reasons, s.Reason) })
 				time.Sleep(950 * time.Millisecond) // so that a run falls into the first moment
 				for _, s := range c.steps {
 					agent.Store(s.answer)
