@@ -129,6 +129,7 @@ func TestUnit(t *testing.T) {
 		"Service.WatchdogSec":              "30",
 		"Service.RuntimeDirectory":         filepath.Base(filepath.Dir(config.DefaultSocket)),
 		"Service.RuntimeDirectoryMode":     "0700",
+		"Service.RuntimeDirectoryPreserve": "restart",
 		"Service.StateDirectory":           "consul-vip",
 		"Service.Restart":                  "always",
 		"Service.RestartPreventExitStatus": "3",
