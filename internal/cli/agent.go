@@ -108,7 +108,7 @@ func (c *agentCommand) Run(args []string) int {
 		closeLog()
 		os.Exit(exitCode(nil))
 	}
-	return serve(ctx, *files, caught, agent.Options{
+	return serve(ctx, *files, flags, caught, agent.Options{
 		Restart:     restart,
 		Exit:        exit,
 		Config:      cfg,
@@ -140,17 +140,18 @@ func diskOf(cfg *config.Config, stateDirectories string) saved.Disk {
 
 // serve runs the agent until a signal or a failure ends it, and returns the exit
 // code. It passes the caught signals on to the agent; SIGHUP reads files again.
-func serve(ctx context.Context, files []string, caught signals, o agent.Options) int {
+func serve(ctx context.Context, files []string, flags *consul.Flags, caught signals, o agent.Options) int {
 	o.Logger.Info("consul-vip started", "version", o.Version, "vips", len(o.Config.VIPs))
 	logWarnings(o.Logger, o.Config.Warnings)
 	go doctor.Warn(ctx, o.Config, o.Client.KnownAgent, o.Logger) // not joined: a script's file system may hang
 	go daemon.ReturnMemory(ctx)
 	load := func() (*config.Config, error) {
 		cfg, err := config.Load(os.Environ(), files...)
-		if err == nil {
-			logWarnings(o.Logger, cfg.Warnings)
+		if err != nil {
+			return nil, err
 		}
-		return cfg, err
+		logWarnings(o.Logger, cfg.Warnings)
+		return cfg, flags.CheckCA() // the next start would fail
 	}
 	reload, refused, stopReload := caught.configs(ctx, load)
 	defer stopReload()

@@ -79,6 +79,7 @@ func (f *Flags) connect(address, tokenPath string, conns int, log hclog.Logger) 
 	if err != nil {
 		return nil, fmt.Errorf("setting up TLS to Consul: %w", err)
 	}
+	followCA(c.Transport, c.TLSConfig, log)
 	// One connection for each request under way, as without TLS: a request that hangs
 	// must not take others with it.
 	c.Transport.ForceAttemptHTTP2 = false

@@ -18,6 +18,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -270,6 +271,45 @@ func TestClientCertificateReplaced(t *testing.T) {
 	assert.Equal(t, []string{"first", "second", "second"}, shown)
 }
 
+func TestCAReplaced(t *testing.T) {
+	noEnvironment(t)
+	dir, cas, certs := t.TempDir(), map[string]string{"broken": "-----BEGIN"}, map[string]*tls.Certificate{}
+	for id, name := range map[string]string{"old": "consul", "new": "consul", "misnamed": "other"} {
+		file, key := filepath.Join(dir, id), filepath.Join(dir, "key")
+		writeCertificate(t, file, key, name)
+		cert, err := tls.LoadX509KeyPair(file, key)
+		require.NoError(t, err)
+		certs[id], cas[id] = &cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}))
+	}
+	var shown atomic.Pointer[tls.Certificate]
+	server := httptest.NewUnstartedServer(new(self))
+	server.TLS = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return shown.Load(), nil }}
+	server.Config.SetKeepAlivesEnabled(false)
+	server.StartTLS()
+	defer server.Close()
+	f := Flags{caFile: writeFile(t, filepath.Join(dir, "ca.pem"), cas["old"]), serverName: "consul"}
+	client, err := f.Connect(server.URL, "", hclog.NewNullLogger())
+	require.NoError(t, err)
+	for i, step := range []struct {
+		file, consul string
+		connects     bool
+	}{
+		{"old", "new", false},
+		{"new", "old", true},
+		{"new", "new", true},
+		{"new", "old", false},
+		{"broken", "new", true},
+		{"broken", "old", false},
+		{"misnamed", "misnamed", false},
+	} {
+		writeFile(t, f.caFile, cas[step.file])
+		shown.Store(certs[step.consul])
+		_, err := client.Agent(t.Context())
+		assert.Equal(t, step.connects, err == nil, "step %d: %v", i, err)
+		assert.Equal(t, step.file == "broken", f.CheckCA() != nil, "step %d", i)
+	}
+}
+
 // A connection that the agent accepts and never answers keeps its place for seconds only.
 func TestHandshakeHangs(t *testing.T) {
 	noEnvironment(t)
@@ -309,7 +349,7 @@ func writeCertificate(t *testing.T, cert, key, name string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour)}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotAfter: time.Now().Add(time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
 	require.NoError(t, err)
 	writeFile(t, cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
