@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -140,4 +142,25 @@ func TestDrainBeforehand(t *testing.T) {
 	s.Contains(out, "There is no member h9 now; there are: "+p.Host.Name)
 	s.NotNil(s.Store.Get(scene.DrainKey("h9")))
 	tenure.Unbroken()
+}
+
+// TestDrainOfAnUnknownNode has drain refuse what would let a script reboot the owner.
+func TestDrainOfAnUnknownNode(t *testing.T) {
+	t.Parallel()
+	s := scene.NewIn(t, scene.OwnLab(t, lab.ClusterConfig{Settings: func(*lab.Host) string { return `client_addr = "0.0.0.0"` }}))
+	h1, h2 := s.Servers[0], s.Servers[1]
+	s.StartOn(scene.Config{}, h1)
+	s.Await(s.Store.MemberOn(h1))
+	remote := fmt.Sprintf("-http-addr=%s:%d", h2.Addr, lab.ConsulPort)
+	for _, mistake := range []string{remote, "-node=f7476465", "-node=f7476465-4d6e-c0de-26d0-e383c49be941"} {
+		s.Contains(s.CLI.Fail(h1, "drain", mistake).Stderr, "one of the members: h1.")
+		s.CLI.Succeed(h1, "drain", "-force", mistake)
+	}
+	s.CLI.Succeed(h2, "drain")
+	s.CLI.Succeed(h1, "drain", remote, "-node=h9")
+	s.Retry("registering a node", func() error {
+		_, err := s.ConsulServer.API.Catalog().Register(&api.CatalogRegistration{Node: "cafe0001", Address: h2.Addr.String()}, nil)
+		return err
+	})
+	s.CLI.Succeed(h1, "drain", "-node=cafe0001")
 }

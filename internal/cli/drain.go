@@ -31,8 +31,13 @@ func (c *drainCommand) Help() string {
 
   Without -node it drains the member that uses the local Consul agent, whatever
   its name. If consul-vip is stopped and its configuration sets node_name, give
-  that name with -node. A name that differs from a living member's only in letter
-  case or by a domain is refused, unless you add -force.
+  that name with -node.
+
+  Unless you add -force, it refuses these likely mistakes:
+
+    - a name that differs from a living member's only by case or a domain
+    - Nomad's ID of a node, short or long, that names no node in Consul
+    - no -node, if the Consul agent is on another host that has no member
 
   It needs write access to that key, and read access to the other keys and,
   without -node, to the agent.
@@ -43,14 +48,14 @@ func (c *drainCommand) Help() string {
 
 func (*drainCommand) flags(out io.Writer) (f nodeFlags, force *bool) {
 	f = newNodeFlags("drain", out)
-	return f, f.Bool("force", false, "drain this name although a member has one like it")
+	return f, f.Bool("force", false, "drain this name although it looks like a mistake")
 }
 
 func (c *drainCommand) Run(args []string) int {
 	f, force := c.flags(c.stderr)
 	return f.onNode(args, func(ctx context.Context, o *operator.Operator, node string) error {
 		if !*force {
-			if err := refuseLookalike(ctx, o, node); err != nil {
+			if err := refuseMistake(ctx, o, node); err != nil {
 				return err
 			}
 		}
@@ -58,19 +63,33 @@ func (c *drainCommand) Run(args []string) int {
 	})
 }
 
-// refuseLookalike returns an error if a name is probably meant for a member that has another. The drain would succeed at
+// refuseMistake returns an error if a name is probably meant for a member that has another. The drain would succeed at
 // once, and the operator reboot a host that still serves.
-func refuseLookalike(ctx context.Context, o *operator.Operator, node string) error {
+func refuseMistake(ctx context.Context, o *operator.Operator, node string) error {
 	keys, err := o.State(ctx)
 	if err != nil {
 		return err
 	}
-	meant := operator.Lookalikes(keys, node)
-	if len(meant) == 0 {
+	refuse := func(format string, args ...any) error {
+		return fmt.Errorf("nothing is drained, because %s To drain a host of that name before it joins, add -force", fmt.Sprintf(format, args...))
+	}
+	if meant := operator.Lookalikes(keys, node); len(meant) > 0 {
+		return refuse("there is no member %s; did you mean %s?", node, strings.Join(meant, " or "))
+	}
+	_, member := keys.Members[node]
+	_, former := keys.Former[node]
+	if member || former || keys.Filtered {
 		return nil
 	}
-	return fmt.Errorf("nothing is drained, because there is no member %s; did you mean %s? To drain a host of that name before it joins, add -force",
-		node, strings.Join(meant, " or "))
+	members := cmp.Or(strings.Join(slices.Sorted(maps.Keys(keys.Members)), ", "), "none")
+	if address, remote := o.RemoteAgent(); remote {
+		return refuse("the Consul agent at %s is on another host, %s, which has no member. Give -node one of the members: %s.", address, node, members)
+	}
+	isID, err := o.IsNodeID(ctx, node)
+	if isID {
+		return refuse("%s looks like Nomad's ID of a node, and names no node in Consul. Give -node one of the members: %s.", node, members)
+	}
+	return err
 }
 
 // drainResult is what drain and undrain print with -json.

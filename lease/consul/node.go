@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -43,6 +44,17 @@ func (c *Client) Namesake(ctx context.Context, a Agent) (netip.Addr, error) {
 		return netip.Addr{}, c.failedUnlessHidden(err)
 	}
 	return addr, nil
+}
+
+// HasNode reports whether the catalog has a node of this name, as far as the token may see.
+func (c *Client) HasNode(ctx context.Context, name string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	found, _, err := c.api.Catalog().Node(name, query(ctx))
+	if err != nil || found == nil || found.Node == nil {
+		return false, c.failedUnlessHidden(err)
+	}
+	return strings.EqualFold(found.Node.Node, name), nil // Consul also finds a node by its ID
 }
 
 // failedUnlessHidden wraps the error of a read of the catalog, which a token or a proxy need not allow.

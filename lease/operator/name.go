@@ -1,6 +1,8 @@
 package operator
 
 import (
+	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -66,4 +68,16 @@ func DidYouMean(name string, nodes []string) string {
 		return ""
 	}
 	return "; did you mean " + nearest + "?"
+}
+
+// nodeID matches the ID of a node as Nomad prints it: a UUID, or its first eight digits.
+var nodeID = regexp.MustCompile(`^[[:xdigit:]]{8}((-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12})?$`)
+
+// IsNodeID reports whether a name looks like the ID of a node, and Consul shows no node of that name.
+func (o *Operator) IsNodeID(ctx context.Context, name string) (bool, error) {
+	if !nodeID.MatchString(name) {
+		return false, nil
+	}
+	named, err := o.consul.HasNode(ctx, name)
+	return err == nil && !named, err
 }
