@@ -35,7 +35,7 @@ const (
 	cappedTrialPause = 2 * time.Second
 )
 
-// A Trial asks whether the network carries the probes that a proof relies on.
+// A Trial asks whether the network carries the probes that a proof relies on, or the answers that clients need.
 type Trial struct {
 	Addr   netip.Addr
 	Owner  Host          // has Addr; it needs a MAC
@@ -62,14 +62,9 @@ type Passages struct{ Unicast, Broadcast Passage }
 //
 // The error wraps ErrUnsupportedFamily or ErrNotSent, or is ErrClosed or the cause of ctx.
 func (w *Wire) TryProbes(ctx context.Context, t Trial) (p Passages, err error) {
-	t.Addr, t.Source = t.Addr.Unmap(), t.Source.Unmap()
-	switch {
-	case !w.sender.canPing(), len(t.Owner.MACs) == 0:
-		return p, errors.New("try probes: the wire has no ping socket, or the owner no MAC")
-	case !w.family.has(t.Source), !w.family.has(t.Addr):
-		return p, fmt.Errorf("try probes for %s from %s: %w", t.Addr, t.Source, ErrUnsupportedFamily)
-	case w.sender.budget.Limited():
-		t.Pause = max(t.Pause, cappedTrialPause)
+	t, err = w.checkTrial(t)
+	if err != nil {
+		return p, err
 	}
 	r := &trial{Trial: t, wire: w, pinger: &pinger{host: t.Owner}}
 	w.neighbors.pingers.add(t.Addr, r.pinger, nil)
@@ -79,6 +74,20 @@ func (w *Wire) TryProbes(ctx context.Context, t Trial) (p Passages, err error) {
 		p.Broadcast, err = r.run(ctx, frame.Broadcast)
 	}
 	return p, err
+}
+
+// checkTrial returns a trial as this Wire runs it.
+func (w *Wire) checkTrial(t Trial) (Trial, error) {
+	t.Addr, t.Source = t.Addr.Unmap(), t.Source.Unmap()
+	switch {
+	case !w.sender.canPing(), len(t.Owner.MACs) == 0:
+		return t, errors.New("trial: the wire has no ping socket, or the owner no MAC")
+	case !w.family.has(t.Source), !w.family.has(t.Addr):
+		return t, fmt.Errorf("trial for %s from %s: %w", t.Addr, t.Source, ErrUnsupportedFamily)
+	case w.sender.budget.Limited():
+		t.Pause = max(t.Pause, cappedTrialPause)
+	}
+	return t, nil
 }
 
 // trial is one call of TryProbes.
