@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
 	"syscall"
@@ -36,6 +37,27 @@ func (l *Lab) Lose(ctx context.Context, percent int) error {
 		return err
 	}
 	return l.segment.filter(ctx, fmt.Sprintf(lossRules, strings.Join(ports, ", "), percent))
+}
+
+// sourceRules drop the frames in which a MAC uses one of some addresses as its own.
+const sourceRules = `table bridge sources {
+	chain forward {
+		type filter hook forward priority 0
+		ether saddr %[1]s arp saddr ip %[2]s drop
+		ether saddr %[1]s ip saddr %[2]s drop
+		ether saddr %[1]s ip6 saddr %[3]s drop
+	}
+}
+`
+
+// FilterSources keeps a host from sending from two addresses, as the port security of a hypervisor does.
+func (l *Lab) FilterSources(ctx context.Context, h *Host, ipv4, ipv6 netip.Addr) error {
+	return l.segment.filter(ctx, fmt.Sprintf(sourceRules, h.MAC, ipv4, ipv6))
+}
+
+// AllowSources undoes FilterSources.
+func (l *Lab) AllowSources(ctx context.Context) error {
+	return l.segment.filter(ctx, "table bridge sources\ndelete table bridge sources\n")
 }
 
 // querySeconds is how often a switch that snoops asks hosts which groups they are in, and how

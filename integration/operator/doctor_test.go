@@ -49,7 +49,7 @@ func testDoctorHealthy(s *scene.Scene) {
 	s.Configure(h3, `node_name = "h1"`+"\n"+s.HCL(scene.Config{})+scene.Block(scene.Addr(10, 77, 0, 99))+scene.Block(scene.Addr(10, 9, 0, 1)))
 	all = s.CLI.Doctor(h3)
 	s.CLI.Found(all, "node-name", "problem")
-	s.Contains(s.CLI.Found(all, "members", "problem").Found, "10.77.0.99")
+	s.Contains(s.CLI.Found(all, "reload", "problem").Found, "10.77.0.99")
 	s.Contains(s.CLI.Found(all, "interfaces", "problem").Found, "10.9.0.1")
 	s.Configure(h3, s.Head(scene.Config{})+scene.Block(h3.Addr))
 	s.Contains(s.CLI.Found(s.CLI.Doctor(h3), "addresses", "problem").Found, "is this host's own address")

@@ -27,7 +27,11 @@ func (a *agent) onLinksChanged(changed ...*link.Link) {
 // describe tells the other members about this host.
 func (a *agent) describe() {
 	dropped, _ := a.prober.Dropped()
-	a.member.Describe(a.links.Describe(peer.Description{Pools: a.pools.published, Settings: a.settings.shared, DroppedProbes: dropped}))
+	unreachable, _ := a.prober.Unreachable()
+	a.member.Describe(a.links.Describe(peer.Description{
+		Pools: a.pools.published, Settings: a.settings.shared, OwnSettings: a.settings.own,
+		DroppedProbes: dropped, Unreachable: unreachable, ReloadRefused: a.reloadErr != nil,
+	}))
 }
 
 // updateLocks updates the lock of every VIP.

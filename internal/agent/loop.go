@@ -203,6 +203,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 	defer tick.Stop()
 	keys, keysChanged := a.followKeys(nil)
 	_, probed := a.prober.Dropped()
+	_, reached := a.prober.Unreachable()
 	for reason == nil || len(a.slots) > 0 {
 		var err error
 		alive.Turn(loopWatchdog)
@@ -239,6 +240,9 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 			a.beacon.Update(keys, a.member.Node())
 		case <-probed:
 			_, probed = a.prober.Dropped()
+			a.describe()
+		case <-reached:
+			_, reached = a.prober.Unreachable()
 			a.describe()
 		case <-a.hosts.JudgeDue():
 			a.onVerdicts(a.hosts.Judge())

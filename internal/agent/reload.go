@@ -134,6 +134,7 @@ func (a *agent) onReloaded(err error) {
 	} else {
 		a.reloads.Succeeded++
 	}
+	a.describe()
 	a.reloaded.Set()
 }
 

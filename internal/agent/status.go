@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/agent/saved"
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/internal/liveness"
@@ -44,19 +45,24 @@ type reporter struct {
 
 // inspection is what only the loop knows.
 type inspection struct {
-	status.Snapshot            // without the addresses
-	vips            []*vip.VIP // in no order
+	status.Snapshot              // without the addresses
+	vips            []*vip.VIP   // in no order
+	saver           *saved.Saver // nil if no state is saved
 }
 
 // inspect lists what runs. The requesting goroutine reads the VIPs, so that thousands do not delay the loop.
 func (a *agent) inspect() inspection {
-	i := inspection{status.Snapshot{
+	i := inspection{Snapshot: status.Snapshot{
 		Node: a.cfg.NodeName, Prefix: a.cfg.Consul.Prefix, ReloadFailed: printable.Error(a.reloadErr),
 		Pools: status.PoolsOf(a.cfg), IgnoredTags: a.pools.decision.Ignored,
 		Checks: a.services.status(), HostChecks: a.hosts.Status(), Settings: a.settings.private,
 		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.hosts.Misses()},
-	}, make([]*vip.VIP, 0, len(a.slots))}
+	}, vips: make([]*vip.VIP, 0, len(a.slots))}
 	i.DroppedProbes, _ = a.prober.Dropped()
+	i.Unreachable, _ = a.prober.Unreachable()
+	if keepsAny(a.cfg) {
+		i.saver = a.cache.saver
+	}
 	for _, s := range a.slots {
 		i.vips = append(i.vips, s.vip)
 	}
@@ -123,6 +129,9 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	s.Node, s.Version, s.Started = cmp.Or(contact.Node, s.Node), r.version, r.started
 	s.Consul, s.Hold = status.ConsulOf(contact), contact.Left
 	s.Stuck, s.Transitions = r.stuck(), r.history.List()
+	if i.saver != nil {
+		s.SaveFailed = printable.Error(i.saver.Failure())
+	}
 	s.Keys, _ = r.member.State()
 	s.Addresses = make([]status.Address, 0, len(i.vips))
 	byAddr := func(a, b *vip.VIP) int { return a.Config().Addr().Compare(b.Config().Addr()) }

@@ -23,7 +23,8 @@ func (c *membersCommand) Help() string {
   Shows for every agent below the prefix its node and version, whether it is
   drained, the addresses that it holds, its pools, and why it is not fit for an
   address or cannot take it. It names the settings in which an agent differs from
-  the others with its addresses. Its state is one of these:
+  the others with its addresses, and says if it has refused its last reload. Its
+  state is one of these:
 
     alive   its session in Consul lives
     silent  its host did not answer, and Consul has not ended its session yet
@@ -63,6 +64,8 @@ type member struct {
 	Failing    []obstacle  `json:"failing"`
 	Pools      []string    `json:"pools"`
 	Differs    []deviation `json:"differs"`
+
+	ReloadRefused bool `json:"reload_refused,omitempty"`
 }
 
 // deviation is a key in which a member differs from those that should agree with it.
@@ -107,7 +110,7 @@ func membersOf(keys *state.State) []member {
 		m := member{
 			Node: node, State: "alive", Version: own.Version, Drained: keys.Drained(node), Addresses: append([]string{}, held[node]...),
 			Unfit: obstacles(own.Unfit), Ineligible: obstacles(own.Ineligible), Failing: obstacles(own.Failing), Pools: []string{},
-			Differs: append([]deviation{}, differs[node]...),
+			Differs: append([]deviation{}, differs[node]...), ReloadRefused: peer.ReloadRefused(keys, node),
 		}
 		switch {
 		case !alive:
@@ -137,6 +140,9 @@ func (m member) note() string {
 		for _, o := range list {
 			texts = append(texts, fmt.Sprintf("%s %s: %s", what, addressesText(o.Addresses), o.Reason))
 		}
+	}
+	if m.ReloadRefused {
+		texts = append(texts, "refused its last reload, and may not start again")
 	}
 	add("failing for", m.Failing)
 	add("not fit for", m.Unfit)

@@ -33,8 +33,8 @@ func (c *statusCommand) Help() string {
 
   On a terminal the table leaves out columns until it fits. Further tables list
   the addresses that services have given back in the last day, the tags that
-  nodes ignore, and the probes that the network drops. With -json they go to
-  standard error.
+  nodes ignore, the probes that the network drops, and the addresses that are
+  unreachable at their owners. With -json they go to standard error.
 
   With an address or a group it tells all about that, in words: the owner, since
   when and why, who is next, who cannot take it and why, and the last events of
@@ -114,6 +114,7 @@ func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Op
 	s, out := newSheet(c.screen), c.stdout
 	writeUnserved(s, keys)
 	writeDroppedProbes(s, keys)
+	writeUnreachable(s, keys)
 	if f.json {
 		out = c.stderr
 	}
@@ -132,6 +133,15 @@ func writeDroppedProbes(s *sheet, keys *state.State) {
 		}
 	}
 	s.table("NODE\tTHE NETWORK DROPS PROBES", rows)
+}
+
+// writeUnreachable writes the addresses that the members cannot reach at their owners.
+func writeUnreachable(s *sheet, keys *state.State) {
+	var rows [][]string
+	for _, u := range peer.UnreachableIn(keys) {
+		rows = append(rows, []string{u.VIP.String(), u.Owner, u.Cause()})
+	}
+	s.table("UNREACHABLE\tOWNER\tCAUSE", rows)
 }
 
 // watch shows every change of all addresses, or of those with a name, until SIGTERM or SIGINT arrives.

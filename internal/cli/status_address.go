@@ -53,6 +53,7 @@ func writeAccounts(s *sheet, keys *state.State, rows []operator.Status, events [
 	for _, row := range rows {
 		a := account{keys: keys, row: row, now: now, sheet: &sheet{width: s.width}}
 		a.owner()
+		a.unreachable()
 		a.lastEvent(events)
 		a.line()
 		a.remarks()
@@ -104,6 +105,14 @@ func (a *account) owner() {
 		a.say("  The service %s had asked for it, and has no instance that does now.", last)
 	case a.row.Group != "":
 		a.say("  It is in the group %s.", a.row.Group)
+	}
+}
+
+func (a *account) unreachable() {
+	for _, u := range peer.UnreachableIn(a.keys) {
+		if u.VIP.String() == a.row.VIP {
+			a.say("  It is unreachable: %s.", u.Cause())
+		}
 	}
 }
 

@@ -50,6 +50,12 @@ func localTables(s *status.Snapshot, now time.Time, width int) []byte {
 	if len(s.Stuck) > 0 {
 		b.say("Stuck: %s", strings.Join(s.Stuck, ", "))
 	}
+	if s.SaveFailed != "" {
+		b.say("Disk: the state cannot be saved in data_dir: %s", s.SaveFailed)
+	}
+	for _, u := range s.Unreachable {
+		b.say("Network: %s", u)
+	}
 	for _, p := range s.DroppedProbes {
 		b.say("Network: %s: %s", p.Fault(), p.Cost())
 	}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -30,11 +31,13 @@ const (
 )
 
 // Prober finds a network that drops probes, before a takeover relies on them. It tries each owner once for each link and
-// family, one at a time. The agent's loop calls [Prober.Update], and one goroutine calls [Prober.Run].
+// family, one at a time. It also finds addresses that cannot be reached at their owners. It moves nothing.
+// The agent's loop calls [Prober.Update], and one goroutine calls [Prober.Run].
 type Prober struct {
 	cluster   Cluster
 	addresses iter.Seq[Address]
 	log       hclog.Logger
+	reach     *reach
 
 	targets latest.Latest[map[trialKey]target]
 	dropped latest.Latest[[]peer.Probes]
@@ -71,12 +74,18 @@ type warning struct {
 }
 
 // NewProber returns a Prober for the addresses.
-func NewProber(c Cluster, addresses iter.Seq[Address], log hclog.Logger) *Prober {
-	return &Prober{cluster: c, addresses: addresses, log: log, trials: map[trialKey]*trial{}, warned: map[warning]bool{}}
+func NewProber(m Member, addresses iter.Seq[Address], log hclog.Logger) *Prober {
+	return &Prober{
+		cluster: m, addresses: addresses, log: log, trials: map[trialKey]*trial{}, warned: map[warning]bool{},
+		reach: &reach{member: m, log: log, inquiries: map[hold]*inquiry{}},
+	}
 }
 
 // Dropped returns the first few current owners that answer pings but no probes, and a channel that closes at a change.
 func (p *Prober) Dropped() ([]peer.Probes, <-chan struct{}) { return p.dropped.Get() }
+
+// Unreachable returns the first few addresses for which their owners do not answer, and a channel that closes at a change.
+func (p *Prober) Unreachable() ([]peer.Unreachable, <-chan struct{}) { return p.reach.found.Get() }
 
 // Update chooses the owners to try. Only the first two in line for an owner's lowest address try it, so that its port's
 // ARP rate does not grow with the cluster.
@@ -85,6 +94,7 @@ func (p *Prober) Update() {
 	if keys == nil {
 		return
 	}
+	p.reach.update(keys, p.addresses)
 	targets := map[trialKey]target{}
 	for key, v := range p.lowestAddresses(keys) {
 		addr := v.Config.Addr()
@@ -117,8 +127,11 @@ func (p *Prober) lowestAddresses(keys *leasestate.State) map[trialKey]Address {
 	return lowest
 }
 
-// Run tries the owners until ctx ends.
+// Run tries the owners until ctx ends. It joins the goroutine that tries the addresses.
 func (p *Prober) Run(ctx context.Context) {
+	var reaching sync.WaitGroup
+	defer reaching.Wait()
+	reaching.Go(func() { p.reach.run(ctx) })
 	for ctx.Err() == nil {
 		targets, changed := p.targets.Get()
 		p.follow(targets)

@@ -35,6 +35,7 @@ type probing struct {
 
 	mu       sync.Mutex // guards all following fields
 	passages announcer.Passages
+	network  network
 	tried    []netip.Addr
 	log      bytes.Buffer // JSON
 }
@@ -50,7 +51,7 @@ func probe(t *testing.T, cfg *config.Config, test func(*probing)) {
 			Keys:     p.cluster.State, Spawn: func(func(context.Context) error) context.CancelFunc { return func() {} }, Log: log,
 		}).Open(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 7}, Flags: net.FlagUp | net.FlagRunning}, cfg.VIPs[0].Addr())
 		require.NoError(t, err)
-		p.prober = NewProber(&p.cluster, func(yield func(Address) bool) {
+		p.prober = NewProber(connected{&p.cluster, p}, func(yield func(Address) bool) {
 			for i := range cfg.VIPs {
 				if !yield(Address{Config: &cfg.VIPs[i], Link: l, Eligible: true}) {
 					return

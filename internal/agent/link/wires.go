@@ -191,6 +191,14 @@ func (w *wires) TryProbes(ctx context.Context, t announcer.Trial) (announcer.Pas
 	return w.wire(t.Addr).TryProbes(ctx, t)
 }
 
+func (w *wires) PingAddress(t announcer.Trial) (answered func() bool) {
+	return w.wire(t.Addr).PingAddress(t)
+}
+
+func (w *wires) TryAddress(ctx context.Context, t announcer.Trial) (announcer.Passage, error) {
+	return w.wire(t.Addr).TryAddress(ctx, t)
+}
+
 // Meet is [announcer.Wire.Meet]. It returns at once if the host's family is not in use.
 func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
 	wire := w.wire(host)
@@ -267,6 +275,8 @@ type Wire interface {
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
 	ShowLife(ctx context.Context, source netip.Addr, checked func() announcer.Checked)
 	TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error)
+	PingAddress(t announcer.Trial) (answered func() bool)
+	TryAddress(ctx context.Context, t announcer.Trial) (announcer.Passage, error)
 	Meet(ctx context.Context, source, host netip.Addr) error
 	Met(host netip.Addr) bool
 	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool

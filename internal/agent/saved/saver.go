@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
@@ -32,6 +33,8 @@ const (
 type Saver struct {
 	disk     Disk
 	failures *failurelog.Log
+	failed   latest.Latest[error] // the result of the last write
+	checking singleflight.Group
 
 	loaded   latest.Latest[*loaded]
 	known    latest.Latest[Knowledge]
@@ -185,5 +188,6 @@ func (s *Saver) write(state *State) error {
 		err = s.disk.Write(data)
 	}
 	s.failures.Record(err)
+	s.failed.Set(err)
 	return err
 }

@@ -36,6 +36,8 @@ type Facts struct {
 
 	// Agent is what the running agent tells at its socket, or nil. Its Settings are nil if it is of an older version.
 	Agent *status.Snapshot
+	// SaveFailed is why the state cannot be saved in data_dir, or empty.
+	SaveFailed string
 
 	Consul    *consul.Agent // nil if unknown
 	ConsulErr error         // why it is unknown
@@ -91,6 +93,7 @@ func Gather(ctx context.Context, cfg *config.Config, flags *consul.Flags) (*Fact
 		f.inferAddresses()
 	}
 	f.samplePools()
+	f.readDataDir()
 	if err := f.readHost(); err != nil {
 		return nil, err
 	}

@@ -82,7 +82,9 @@ func members(f *Facts) (findings []Finding) {
 		onlyHere, onlyThere := without(here, there), without(there, here)
 		switch {
 		case node == f.node():
-			findings = append(findings, outdated(slices.Concat(onlyHere, onlyThere))...)
+			if running, _ := f.loaded(); len(running) == 0 { // an older agent, which reload leaves out
+				findings = append(findings, outdated(slices.Concat(onlyHere, onlyThere))...)
+			}
 		case len(onlyHere) < len(here):
 			peers, alone = append(peers, node), without(alone, there)
 			findings = append(findings, differs(node, without(onlyHere, fixed), without(onlyThere, fixed))...)

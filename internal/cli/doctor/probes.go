@@ -108,6 +108,21 @@ func probes(f *Facts) (findings []Finding) {
 	return findings
 }
 
+// reachable reports the addresses that the standbys cannot reach. An owner cannot find that out by itself.
+func reachable(f *Facts) (findings []Finding) {
+	if f.Keys == nil {
+		return nil
+	}
+	for _, u := range peer.UnreachableIn(f.Keys) {
+		findings = append(findings, Finding{
+			Status: Problem, Found: u.String(), Cost: "clients get no answer, and the address does not move by itself",
+			Fix:   fmt.Sprintf("allow %s on the port of every member: allowed_address_pairs in OpenStack, the IP set ipfilter-net* in Proxmox", u.VIP),
+			Where: "the hypervisor or the switch of " + u.Owner,
+		})
+	}
+	return findings
+}
+
 // reliance is what the addresses of one link and family need probes for.
 type reliance struct {
 	proves    bool // a successor binds after a proof of release, without waiting for the previous owner's deadline

@@ -61,30 +61,3 @@ func differing(d drift.Difference) Finding {
 	}
 	return finding
 }
-
-// reload finds changes that the running agent has not applied. Its socket tells all settings, and its member key some.
-func reload(f *Facts) []Finding {
-	var running drift.Settings
-	switch {
-	case f.Inferred:
-	case f.Agent != nil:
-		running = f.Agent.Settings
-	case f.Keys != nil:
-		running = published(drift.Hosts(f.Keys), f.node()).Settings
-	}
-	if running == nil {
-		return nil
-	}
-	changed := drift.Private(f.Config).Changed(running)
-	switch {
-	case len(changed) > 0:
-		return []Finding{{
-			Status: Problem, Found: fmt.Sprintf("the running agent of %s and this configuration differ in %s", cmp.Or(f.node(), "this host"), strings.Join(changed, ", ")),
-			Cost: "the change takes effect by surprise, at the agent's next restart",
-			Fix:  "systemctl reload consul-vip, or restart it for a key that needs that; if the agent has CONSUL_VIP_ variables, give doctor the same",
-		}}
-	case f.Agent == nil:
-		return ok("the running agent has the same settings, as far as its member key shows them")
-	}
-	return ok("the running agent has the same settings")
-}

@@ -25,7 +25,7 @@ func configWith(t *testing.T, lines string) *config.Config {
 func running(t *testing.T, number int, lines string) leasestate.Member {
 	m := member(number, vip4)
 	var err error
-	m.Owner, err = leasestate.NewOwner(peer.Description{Settings: drift.Shared(configWith(t, lines))})
+	m.Owner, err = leasestate.NewOwner(peer.Description{Settings: drift.Shared(configWith(t, lines)), OwnSettings: drift.Own(configWith(t, lines))})
 	require.NoError(t, err)
 	return m
 }
@@ -49,14 +49,20 @@ func TestSettings(t *testing.T) {
 func TestReload(t *testing.T) {
 	bySocket := func(lines string) func(*Facts) {
 		return func(f *Facts) {
-			f.Config, f.Agent = configWith(t, requiresWeb), &status.Snapshot{Settings: drift.Private(configWith(t, lines))}
+			f.Config, f.Agent = configWith(t, requiresWeb), &status.Snapshot{Addresses: []status.Address{{VIP: vip4}, {VIP: vip6, Pool: "p"}}, Settings: drift.Private(configWith(t, lines))}
 		}
 	}
+	edited := func(f *Facts) {
+		f.Config = fixture.Config(t, "data_dir = \"/d\"\nhook \"x\" {\non = [\"fit\"]\ncommand = [\"a\"]\n}", vip4, "10.77.0.101")
+	}
 	expect(t, "reload", map[string]situation{
-		"the same":     {bySocket(requiresWeb), OK, ""},
-		"a priority":   {bySocket(requiresWeb + "; priority = 5"), Problem, "the running agent of h1 and this configuration differ in priority\n"},
-		"another port": {func(f *Facts) { bySocket(requiresWeb)(f); f.Config.Checks[0].TCP = "127.0.0.1:81" }, Problem, `differ in check "web"`},
-		"no socket":    {func(f *Facts) { f.Config = configWith(t, requiresWeb); f.join(running(t, 1, "")) }, Problem, "differ in require\n"},
+		"new blocks":     {func(f *Facts) { bySocket("")(f); edited(f) }, Problem, `differ in data_dir, the hooks, hook "x", vip 10.77.0.101`},
+		"no socket, new": {func(f *Facts) { f.join(running(t, 1, "")); edited(f) }, Problem, "differ in data_dir, the hooks, vip 10.77.0.101\n"},
+		"refused":        {func(f *Facts) { f.Inferred, f.Agent = true, &status.Snapshot{ReloadFailed: "no"} }, Problem, "refused its last reload: no"},
+		"the same":       {bySocket(requiresWeb), OK, ""},
+		"a priority":     {bySocket(requiresWeb + "; priority = 5"), Problem, "the running agent of h1 and this configuration differ in priority\n"},
+		"another port":   {func(f *Facts) { bySocket(requiresWeb)(f); f.Config.Checks[0].TCP = "127.0.0.1:81" }, Problem, `differ in check "web"`},
+		"no socket":      {func(f *Facts) { f.Config = configWith(t, requiresWeb); f.join(running(t, 1, "")) }, Problem, "differ in require\n"},
 	})
 	f := healthy()
 	f.Agent = new(status.Snapshot)

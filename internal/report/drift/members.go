@@ -48,6 +48,9 @@ func HostOf(node string, cfg *config.Config) Host {
 	return h
 }
 
+// OtherAddresses returns the addresses that are either among the host's vip blocks or among addrs, in order.
+func (h Host) OtherAddresses(addrs []string) []string { return inOne(h.vips, addrs) }
+
 // Blocks returns the addresses of a member's vip blocks, in order. Those from pools follow their services.
 func Blocks(m leasestate.Member) []string {
 	names := maps.Clone(m.VIPs)

@@ -55,7 +55,21 @@ func Shared(cfg *config.Config) Settings {
 	return s
 }
 
-// Private returns [Shared] and the other settings, to compare an agent with its own files. It leaves out how the agent is
+// Own returns settings that may differ between hosts, and that anybody may read. With them an agent can be compared with
+// its files without its socket.
+func Own(cfg *config.Config) Settings {
+	var hooks, pools []string
+	for _, h := range cfg.Hooks {
+		hooks = append(hooks, h.Name)
+	}
+	for _, p := range cfg.Pools {
+		pools = append(pools, p.Name)
+	}
+	slices.Sort(pools)
+	return Settings{"data_dir": digest(cfg.DataDir), "the hooks": digest(fmt.Sprint(hooks)), "the pools": digest(fmt.Sprint(pools))}
+}
+
+// Private returns [Shared], [Own] and the other settings, to compare an agent with its own files. It leaves out how the agent is
 // reached and reaches Consul. Checks and hooks are only digests, but a weak password can be guessed from those, so the result
 // is for the agent's user alone.
 func Private(cfg *config.Config) Settings {
@@ -70,20 +84,17 @@ func Private(cfg *config.Config) Settings {
 	})
 	s["log_level"], s["log_json"], s["node_name"] = cfg.LogLevel.String(), fmt.Sprint(cfg.LogJSON), cfg.NodeName
 	s["http"], s["service"] = fmt.Sprint(cfg.HTTP), cfg.Consul.Service
-	var hooks, pools []string
+	maps.Copy(s, Own(cfg))
 	for _, c := range cfg.Required() {
 		s[CheckKey(c.Name)] = digest(fmt.Sprintf("%q %v", []any{c.HTTP, c.Header, c.ExpectText, c.TCP, c.Command, c.Service, c.Interface, c.Process},
 			[]any{c.TLSSkipVerify, c.ExpectStatus, c.Interval, c.Timeout, c.Rise, c.Fall}))
 	}
 	for _, h := range cfg.Hooks {
-		hooks = append(hooks, h.Name)
 		s[fmt.Sprintf("hook %q", h.Name)] = digest(fmt.Sprintf("%q %v", h.Command, []any{h.On, h.Timeout, h.VIPs, h.Groups}))
 	}
 	for _, p := range cfg.Pools {
-		pools = append(pools, p.Name)
 		s[fmt.Sprintf("pool %q", p.Name)] = digest(fmt.Sprint(p.Addresses, p.Services))
 	}
-	s["the hooks"], s["the pools"] = digest(fmt.Sprint(hooks)), digest(fmt.Sprint(slices.Sorted(slices.Values(pools))))
 	return s
 }
 
@@ -100,6 +111,23 @@ func (s Settings) Changed(other Settings) (keys []string) {
 		}
 	}
 	return keys
+}
+
+// OtherBlocks returns the hook and pool blocks that only one of two results of [Private] has, in order.
+func (s Settings) OtherBlocks(other Settings) []string {
+	return slices.DeleteFunc(inOne(slices.Collect(maps.Keys(s)), slices.Collect(maps.Keys(other))), func(key string) bool {
+		return !strings.HasPrefix(key, `hook "`) && !strings.HasPrefix(key, `pool "`)
+	})
+}
+
+// inOne returns the names that are in only one of two sets, in order.
+func inOne(a, b []string) []string {
+	count := map[string]int{}
+	for _, name := range slices.Concat(a, b) {
+		count[name]++
+	}
+	maps.DeleteFunc(count, func(_ string, n int) bool { return n > 1 })
+	return slices.Sorted(maps.Keys(count))
 }
 
 // block is a vip or a pool block.

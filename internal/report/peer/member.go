@@ -20,6 +20,12 @@ type Description struct {
 	Settings map[string]string `json:"settings,omitempty"`
 	// DroppedProbes are the first few owners that do not answer this host's probes.
 	DroppedProbes []Probes `json:"dropped_probes,omitempty"`
+	// Unreachable are the first few addresses for which their owners do not answer this host.
+	Unreachable []Unreachable `json:"unreachable,omitempty"`
+	// OwnSettings may differ between hosts: see drift.Own.
+	OwnSettings map[string]string `json:"own_settings,omitempty"`
+	// ReloadRefused says that the last reload has failed. The error stays on the host, because it may quote a secret.
+	ReloadRefused bool `json:"reload_refused,omitempty"`
 }
 
 // DescribedLink is a link of an instance that has, or may get, addresses.
@@ -33,6 +39,11 @@ type DescribedLink struct {
 // descriptionOf returns the description of a member. An older instance publishes none.
 func descriptionOf(s *leasestate.State, node string) Description {
 	return leasestate.Described[Description](s, node)
+}
+
+// ReloadRefused reports whether a member has refused its last reload.
+func ReloadRefused(s *leasestate.State, node string) bool {
+	return descriptionOf(s, node).ReloadRefused
 }
 
 // has reports whether a MAC is one of the host's.

@@ -28,6 +28,8 @@ type Snapshot struct {
 	Consul  Consul    `json:"consul"`
 	// ReloadFailed is the error of the latest reload, if it failed.
 	ReloadFailed string `json:"reload_failed,omitempty"`
+	// SaveFailed is why the state cannot be saved in data_dir.
+	SaveFailed string `json:"save_failed,omitempty"`
 	// Stuck names the loops that have missed their watchdog period.
 	Stuck []string `json:"stuck,omitempty"`
 	// The lists are ordered by address or name, and the transitions by time.
@@ -40,6 +42,8 @@ type Snapshot struct {
 	Transitions []Transition      `json:"transitions"` // the most recent
 	// DroppedProbes are the first few owners that answer this host's pings, but not its probes.
 	DroppedProbes []peer.Probes `json:"dropped_probes,omitempty"`
+	// Unreachable are the first few addresses for which their owners do not answer this host.
+	Unreachable []peer.Unreachable `json:"unreachable,omitempty"`
 
 	Keys     *leasestate.State `json:"-"` // the latest state of the keys, or nil before the first
 	Hold     time.Duration     `json:"-"` // until the hold deadline; 0 if nothing may be held

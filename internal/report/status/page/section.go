@@ -109,6 +109,12 @@ func warningsOf(l *status.Snapshot) (list []warning) {
 	if len(l.Stuck) > 0 {
 		list = append(list, warning{Title: "Parts of the agent are stuck", Text: strings.Join(l.Stuck, ", ")})
 	}
+	if l.SaveFailed != "" {
+		list = append(list, warning{Title: "The state cannot be saved in data_dir", Text: l.SaveFailed})
+	}
+	for _, u := range l.Unreachable {
+		list = append(list, warning{Title: "An address is unreachable", Text: u.String()})
+	}
 	for _, p := range l.DroppedProbes {
 		list = append(list, warning{Title: "The network drops probes", Text: p.Fault() + ": " + p.Cost()})
 	}

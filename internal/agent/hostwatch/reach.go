@@ -1,0 +1,234 @@
+package hostwatch
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// reachMisses without any answer make a finding. If a tenth of the requests gets lost and pings are filtered, that
+	// happens by chance once in two million moves.
+	reachMisses = 6
+	// reachRepeat is how often an address is asked for again after a finding, or if its owner is silent altogether.
+	reachRepeat = 15 * time.Second
+	// Thousands of addresses are pinged in bursts, at 1,000 a second.
+	pingBurst      = 50
+	pingBurstPause = 50 * time.Millisecond
+)
+
+// Member is this process in the cluster.
+type Member interface {
+	Cluster
+	Contact() lease.Contact
+}
+
+// reach finds addresses that cannot be reached at their owners. A source filter lists single addresses, so it pings each
+// one after each move. It asks by ARP for those that do not answer, one at a time. Then it rests.
+type reach struct {
+	member Member
+	log    hclog.Logger
+
+	wanted latest.Latest[map[hold]Address]
+	found  latest.Latest[[]peer.Unreachable]
+
+	inquiries map[hold]*inquiry // owned by run; nil for a hold whose owner has answered
+}
+
+// hold is an address with the process that holds its lock.
+type hold struct {
+	addr          netip.Addr
+	node, session string
+}
+
+// inquiry is a hold whose owner has not answered for the address yet.
+type inquiry struct {
+	hold
+	Address
+	began, due     time.Time
+	pinged         bool
+	rounds, misses int
+}
+
+// update chooses the holds to try. A record names previous owners until its holder has bound the address.
+func (r *reach) update(keys *leasestate.State, addresses iter.Seq[Address]) {
+	wanted, node := map[hold]Address{}, r.member.Contact().Node
+	for v := range addresses {
+		name := v.Config.Addr().String()
+		l := keys.Locks[name]
+		served := l.Session != "" && l.Record.State == leasestate.RecordHeld && len(l.Record.Before) == 0 && !l.Record.Unbound
+		if served && !v.Config.Unbound && l.Record.Node != node && inquires(keys, name, node) {
+			wanted[hold{v.Config.Addr(), l.Record.Node, l.Session}] = v
+		}
+	}
+	r.wanted.Set(wanted)
+}
+
+// inquires reports whether a node is one of the first two standbys by name. The line will not do, because a pin or a drain
+// empties it. Members of other versions do not count, because they may not inquire.
+func inquires(keys *leasestate.State, name, node string) bool {
+	ahead := 0
+	for _, i := range keys.Interests(name) {
+		m := keys.Members[i.Node]
+		_, eligible := m.VIPs[name]
+		if i.Node < node && eligible && i.Node != keys.Locks[name].Record.Node && m.Version == keys.Members[node].Version {
+			ahead++
+		}
+	}
+	return ahead < closeCheckers
+}
+
+// run tries the holds until ctx ends.
+func (r *reach) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		wanted, changed := r.wanted.Get()
+		open := r.follow(wanted)
+		r.publish(open)
+		fresh, suspect, next := schedule(open, time.Now())
+		switch {
+		case len(fresh) > 0:
+			r.ping(ctx, fresh)
+		case suspect != nil:
+			r.ask(ctx, suspect)
+		default:
+			var due <-chan time.Time
+			if !next.IsZero() {
+				due = time.After(time.Until(next))
+			}
+			select {
+			case <-due:
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// follow adds the new holds and forgets those that have ended. It returns the inquiries by address.
+func (r *reach) follow(wanted map[hold]Address) (open []*inquiry) {
+	maps.DeleteFunc(r.inquiries, func(h hold, _ *inquiry) bool { return wanted[h].Config == nil })
+	now := time.Now()
+	for h, v := range wanted {
+		q, known := r.inquiries[h]
+		if !known {
+			q = &inquiry{hold: h, began: now, due: now.Add(trialDelay)}
+			r.inquiries[h] = q
+		}
+		if q != nil {
+			q.Address, open = v, append(open, q)
+		}
+	}
+	slices.SortFunc(open, func(a, b *inquiry) int { return a.addr.Compare(b.addr) })
+	return open
+}
+
+// schedule returns the inquiries to ping now, the one to ask for now, and when the next of the others is due. The one that
+// is nearest to a finding goes first, and then the latest move. Findings beyond maxDropped would not be published.
+func schedule(open []*inquiry, now time.Time) (fresh []*inquiry, suspect *inquiry, next time.Time) {
+	full := len(findings(open)) >= maxDropped
+	for _, q := range open {
+		switch {
+		case full && q.pinged && q.misses < reachMisses:
+		case q.due.After(now):
+			if next.IsZero() || q.due.Before(next) {
+				next = q.due
+			}
+		case !q.pinged:
+			fresh = append(fresh, q)
+		case suspect == nil || cmp.Or(q.misses-suspect.misses, q.began.Compare(suspect.began)) > 0:
+			suspect = q
+		}
+	}
+	return fresh, suspect, next
+}
+
+func findings(open []*inquiry) (found []peer.Unreachable) {
+	for _, q := range open {
+		if q.misses == reachMisses {
+			found = append(found, peer.Unreachable{VIP: q.addr, Owner: q.node})
+		}
+	}
+	return found
+}
+
+// trial returns what to ask. There is nothing without Consul, because the owner may have released the address unseen.
+func (r *reach) trial(q *inquiry) (t announcer.Trial, possible bool) {
+	keys, _ := r.member.State()
+	here, _ := q.Link.State()
+	contact := r.member.Contact()
+	if keys.Locks[q.addr.String()].Session != q.session || !here.Up || contact.Session == "" || contact.Err != nil {
+		return t, false
+	}
+	t, possible = here.Trial(keys, q.addr)
+	t.Pause = trialPause
+	return t, possible
+}
+
+// ping pings each address once.
+func (r *reach) ping(ctx context.Context, fresh []*inquiry) {
+	answered := make([]func() bool, len(fresh))
+	for i, q := range fresh {
+		if t, possible := r.trial(q); possible {
+			answered[i] = q.Link.Wire.PingAddress(t)
+		}
+		if (i+1)%pingBurst == 0 && !clock.Sleep(ctx, pingBurstPause) {
+			break
+		}
+	}
+	clock.Sleep(ctx, trialPause)
+	for i, q := range fresh {
+		switch {
+		case answered[i] == nil:
+			q.due = time.Now().Add(reachRepeat)
+		case answered[i]():
+			r.inquiries[q.hold] = nil
+		default:
+			q.pinged = true
+		}
+	}
+}
+
+// ask asks for an address once.
+func (r *reach) ask(ctx context.Context, q *inquiry) {
+	passage := announcer.PassageUnknown
+	if t, possible := r.trial(q); possible {
+		passage, _ = q.Link.Wire.TryAddress(ctx, t) // an error leaves it unknown, and the link reports it
+	}
+	q.rounds++
+	switch passage {
+	case announcer.PassageOpen:
+		r.inquiries[q.hold] = nil
+	case announcer.PassageDropped:
+		q.misses = min(q.misses+1, reachMisses)
+	}
+	if q.misses == reachMisses || q.rounds > 2*q.misses+1 { // or most rounds had no result
+		q.rounds, q.due = 0, time.Now().Add(reachRepeat)
+	}
+}
+
+// publish logs the new findings, and publishes all if they have changed.
+func (r *reach) publish(open []*inquiry) {
+	found := findings(open)
+	before, _ := r.found.Get()
+	for _, u := range found {
+		if !slices.Contains(before, u) {
+			r.log.Warn("an address is unreachable at its owner", "node", u.Owner, "address", u.VIP.String(), "reason", u.Cause())
+		}
+	}
+	if !slices.Equal(before, found) {
+		r.found.Set(found)
+	}
+}
