@@ -34,7 +34,7 @@ var arrows = map[string]string{
 	"system/daemon":      "lease/consul",
 	"cli/announce":       "system/daemon config announcer netif",
 	"cli/probe":          "report/peer" + public,
-	"cli/doctor":         "report/history report/peer system/daemon system/command system/nomad report/drift system/health report/status" + public,
+	"cli/doctor":         "agent/saved report/history report/peer system/daemon system/command system/nomad report/drift system/health report/status" + public,
 	"report/drift":       "report/peer config lease/state",
 	"agent/saved":        "agent/discovery system/health lease/state",
 	"agent/discovery":    "report/peer config lease/state lease/consul",
