@@ -59,9 +59,10 @@ func (c *Client) ListValues(ctx context.Context, folder string) ([]Value, error)
 	return values, nil
 }
 
-// AwaitValues returns the index of a folder as soon as it is another than index, or after a minute.
+// AwaitValues returns the index of a folder as soon as it is another than index, or after 20 s.
 func (c *Client) AwaitValues(ctx context.Context, folder string, index uint64) (uint64, error) {
-	const wait = time.Minute
+	// Some releases of Consul 1.22 cut a request off after 30 s. An election can hold a query up for 7 s before its wait.
+	const wait = 20 * time.Second
 	l, err := c.list(ctx, folder, index, wait, wait+wait/16+readTimeout)
 	return l.Index, err
 }
