@@ -105,7 +105,7 @@ func (r Record) Unserved() Record {
 	case r.State != RecordHandover:
 		return r
 	case r.At != nil:
-		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason, Cause: r.Cause}, r.PreviousOwners())
+		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason, Cause: r.Cause, Hops: r.Hops}, r.PreviousOwners())
 	}
 	return r.Next(Record{
 		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason, Cause: r.Cause, Keep: r.Keep,

@@ -62,7 +62,8 @@ type Record struct {
 	// Contested describes a stranger that had the address in the last minutes.
 	Contested *Contested `json:"contested,omitempty"`
 	// Hops counts how often a RecordHandover was forwarded since the owner From wrote
-	// it, by members that could not take the lock.
+	// it, by members that could not take the lock. A RecordReleased that is left of such a
+	// handover keeps the count, because its Node may only have returned the lock.
 	Hops int `json:"hops,omitempty"`
 	// Nonce is in every RecordHandover whose owner From still serves. The ready and released
 	// frames repeat it, so that no other frame passes for them. It has 12 hexadecimal digits;

@@ -24,9 +24,10 @@ const (
 	detailUnknown   = "no member knows why"
 	detailVacant    = "it had no owner"
 
-	// Merge knows entries by these two, also those of older versions.
+	// Merge knows entries by these, also those of older versions.
 	detailKept    = "kept through an outage of Consul"
 	detailStoodIn = "taken over without the lock, because Consul did not answer"
+	detailForeign = "consul lock or another program had the lock"
 )
 
 // olderReasons has the beginnings of the reasons in records without a cause, which versions up to 0.4.0 write.
@@ -172,8 +173,8 @@ func mayNotHaveServed(r state.Record) bool {
 		return r.Contested.Tries > 0
 	case state.RecordHeld: // a reason without a time is not the holder's own
 		return len(r.Before) > 0 || (r.Reason != "" && r.At == nil && r.TookFrom == "")
-	case state.RecordReleased: // its key was deleted
-		return r.At == nil
+	case state.RecordReleased: // its key was deleted, or it is left of a lock that was returned
+		return r.At == nil || r.Hops > 0
 	case state.RecordHandover: // a member that returns a lock writes the time, and one that only forwards it leaves From
 		return r.Reason == state.ErrServed.Error() || (r.Hops > 0 && r.At != nil)
 	}

@@ -7,15 +7,17 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // bothWritten is how long after one member's entry the other's is usually there too.
 const bothWritten = time.Second
 
-// Watcher is a Store that can wait for a change: *consul.Client.
+// Watcher is a Store that can wait for a change, and read the locks: *consul.Client.
 type Watcher interface {
 	Store
 	AwaitValues(ctx context.Context, folder string, index uint64) (uint64, error)
+	List(ctx context.Context, keys state.Keys) (*state.State, error)
 }
 
 // Follow yields the events that are not in known, each once, until ctx ends. It yields an error for each failed try.
@@ -28,9 +30,11 @@ func Follow(ctx context.Context, w Watcher, prefix string, known []Journal) iter
 		)
 		for {
 			var journals []Journal
+			var keys *state.State
 			var err error
 			if len(f.held) > 0 {
 				clock.Sleep(ctx, LongestMove)
+				keys, err = w.List(ctx, state.NewKeys(prefix)) // the successor may have given the lock up
 			} else {
 				index, err = w.AwaitValues(ctx, Folder(prefix), index)
 				if err == nil {
@@ -48,7 +52,7 @@ func Follow(ctx context.Context, w Watcher, prefix string, known []Journal) iter
 				if !yield(nil, err) || !pause.Wait(ctx) {
 					return
 				}
-			case !yield(f.news(journals), nil):
+			case !yield(f.news(journals, keys), nil):
 				return
 			default:
 				pause.Reset()
@@ -75,10 +79,10 @@ func timesOf(journals []Journal) map[int64]bool {
 	return times
 }
 
-// news returns the events that were not returned before.
-func (f *follower) news(journals []Journal) (news []Event) {
+// news returns the events that were not returned before. keys may be nil.
+func (f *follower) news(journals []Journal, keys *state.State) (news []Event) {
 	next := follower{timesOf(journals), map[int64]bool{}}
-	for _, e := range Merge(journals, nil) {
+	for _, e := range newMerger(journals).merge(keys) {
 		switch t := e.Time.Add(-e.shift).UnixMilli(); {
 		case f.seen[t]:
 		case e.departure && !f.held[t]:

@@ -27,6 +27,8 @@ type Event struct {
 	Detail    string      `json:"detail"` // for people; untrusted text
 	// Down is how long nobody served the addresses before Time, the longest of them. It is nil if no member has measured it.
 	Down *Milliseconds `json:"down_ms"`
+	// Foreign says that a program such as `consul lock` got the lock after From, and may have served the addresses.
+	Foreign bool `json:"-"`
 
 	departure bool          // only the previous owner has told of it
 	shift     time.Duration // by how much Time is later than its entry, so that it follows the event before

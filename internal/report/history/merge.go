@@ -22,15 +22,7 @@ const (
 // Merge returns the events in the journals, the oldest first. keys, which may be nil, add the last move of each
 // address if no journal has it: its owner may be an older version, or lack the permission.
 func Merge(journals []Journal, keys *state.State) []Event {
-	m := merger{byAddress: map[string]tenures{}, complete: map[string]bool{}, index: map[eventKey]int{}, events: []Event{}}
-	for _, j := range journals {
-		for i := range j.Entries {
-			m.add(&j.Entries[i])
-		}
-		if node := j.writer(); node != "" {
-			m.complete[node] = !j.mayBeTrimmed()
-		}
-	}
+	m := newMerger(journals)
 	if keys != nil {
 		for name, l := range keys.Locks {
 			if keys.ServedBy(name) != "" {
@@ -38,25 +30,7 @@ func Merge(journals []Journal, keys *state.State) []Event {
 			}
 		}
 	}
-	for addr, ts := range m.byAddress {
-		var before time.Time
-		for _, e := range m.eventsOf(ts, addr, keys) {
-			if !before.IsZero() && !e.Time.After(before) { // a clock is behind
-				e.shift = before.Sub(e.Time) + time.Millisecond
-				e.Time = e.Time.Add(e.shift)
-			}
-			m.collect(addr, m.afterOutage(e, before))
-			before = e.Time
-		}
-	}
-	for i := range m.events {
-		slices.SortFunc(m.events[i].Addresses, compareAddresses)
-		m.sign(&m.events[i])
-	}
-	slices.SortFunc(m.events, func(a, b Event) int {
-		return cmp.Or(a.Time.Compare(b.Time), compareAddresses(a.Addresses[0], b.Addresses[0]), cmp.Compare(a.To, b.To))
-	})
-	return m.events
+	return m.merge(keys)
 }
 
 // merger is one Merge under way.
@@ -72,7 +46,47 @@ type merger struct {
 // eventKey is what the addresses of one event share.
 type eventKey struct {
 	likeness
-	time int64
+	time    int64
+	foreign bool
+}
+
+func newMerger(journals []Journal) *merger {
+	m := &merger{byAddress: map[string]tenures{}, complete: map[string]bool{}, index: map[eventKey]int{}, events: []Event{}}
+	for _, j := range journals {
+		for i := range j.Entries {
+			m.add(&j.Entries[i])
+		}
+		if node := j.writer(); node != "" {
+			m.complete[node] = !j.mayBeTrimmed()
+		}
+	}
+	return m
+}
+
+// merge returns the events. keys, which may be nil, tell who has each lock after the last entry.
+func (m *merger) merge(keys *state.State) []Event {
+	for addr, ts := range m.byAddress {
+		var before time.Time
+		for _, e := range m.eventsOf(ts, addr, keys) {
+			if !before.IsZero() && !e.Time.After(before) { // a clock is behind
+				e.shift = before.Sub(e.Time) + time.Millisecond
+				e.Time = e.Time.Add(e.shift)
+			}
+			m.collect(addr, m.afterOutage(e, before))
+			before = e.Time
+		}
+	}
+	for i := range m.events {
+		slices.SortFunc(m.events[i].Addresses, compareAddresses)
+		m.sign(&m.events[i])
+		if m.events[i].Foreign {
+			m.events[i].Detail += "; then consul lock or another program got the lock"
+		}
+	}
+	slices.SortFunc(m.events, func(a, b Event) int {
+		return cmp.Or(a.Time.Compare(b.Time), compareAddresses(a.Addresses[0], b.Addresses[0]), cmp.Compare(a.To, b.To))
+	})
+	return m.events
 }
 
 func (m *merger) add(e *entry) {
@@ -97,7 +111,7 @@ func (m *merger) tenuresOf(addr string) tenures {
 
 // collect adds the event of one address to that of the addresses that moved with it.
 func (m *merger) collect(addr string, e Event) {
-	key := eventKey{likeness{from: e.From, to: e.To, cause: e.Cause, detail: e.Detail}, e.Time.UnixMilli()}
+	key := eventKey{likeness{from: e.From, to: e.To, cause: e.Cause, detail: e.Detail}, e.Time.UnixMilli(), e.Foreign}
 	i, known := m.index[key]
 	if !known {
 		i, m.events = len(m.events), append(m.events, e)
@@ -121,14 +135,14 @@ func (m *merger) eventsOf(ts tenures, addr string, keys *state.State) (events []
 	}
 	e := last.end.event()
 	if keys != nil && !holds(keys, addr, e.To) { // the successor has not taken it
-		e.To = ""
+		e.To, e.Foreign = "", isForeign(keys, keys.Locks[addr])
 	}
 	return append(events, e)
 }
 
 func holds(keys *state.State, addr, node string) bool {
 	l := keys.Locks[addr]
-	return l.Session != "" && l.Record.Node == node
+	return node != "" && l.Session != "" && l.Record.Node == node
 }
 
 // afterOutage corrects the cause of an owner that left no word, if it or its successor had lost Consul. since is
@@ -149,7 +163,7 @@ func (m *merger) afterOutage(e Event, since time.Time) Event {
 
 // sign adds the operator whose command has caused an event, if that is known.
 func (m *merger) sign(e *Event) {
-	if e.Cause != cause.Requested && e.Cause != cause.Drain && e.Cause != cause.Vacant {
+	if (e.Cause != cause.Requested && e.Cause != cause.Drain && e.Cause != cause.Vacant) || e.Detail == detailForeign {
 		return
 	}
 	by, nearest := "", commandSkew

@@ -169,6 +169,8 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 	first := got(0, "", "h1", cause.Vacant)
 	stoodIn := got(9000, "h1", "h2", cause.DeadHost).saying(detailStoodIn)
 	const takenOver = "9000 [10.0.0.1] h1>h2 dead-host (" + detailStoodIn + ") "
+	yielded := gave(20000, "h2", "", cause.Outage).yieldsTo("h1")
+	const survived = "20000 [10.0.0.1] h2>h1 outage (told) 0s"
 	doubtful := got(31000, "h2", "h2", cause.Conflict)
 	doubtful.Doubtful = true
 	afterAHandover := got(2000, "h3", "h2", cause.DeadProcess).saying(detailStoodIn)
@@ -189,11 +191,21 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 		"a keeper gives way to a holder that never binds": {[]entry{gave(500, "h1", "", cause.Outage).yieldsTo("h2"), returned}, "", []string{
 			"600 [10.0.0.1] h1>h1 outage (told) ",
 		}},
-		"the later of two owners yields": {[]entry{stoodIn, gave(20000, "h2", "", cause.Outage).yieldsTo("h1"), gave(30000, "h1", "", cause.Stop)}, "", []string{
-			takenOver, "20000 [10.0.0.1] h2>h1 outage (told) 0s", "30000 [10.0.0.1] h1> stop (told) ",
+		"the later of two owners yields": {[]entry{stoodIn, yielded, gave(30000, "h1", "", cause.Stop)}, "", []string{
+			takenOver, survived, "30000 [10.0.0.1] h1> stop (told) ",
+		}},
+		"the survivor leaves later, and returns": {
+			[]entry{stoodIn, yielded, gave(90000, "h1", "", cause.Requested), got(90400, "h1", "h1", cause.Requested)}, "",
+			[]string{takenOver, survived, "90400 [10.0.0.1] h1>h1 requested (told) 400ms"},
+		},
+		"the survivor dies later, and returns": {[]entry{stoodIn, yielded, got(90000, "h1", "h1", cause.DeadProcess)}, "", []string{
+			takenOver, survived, "90000 [10.0.0.1] h1>h1 dead-process (found) ",
+		}},
+		"a stand-in yields to a holder that has booted": {[]entry{stoodIn, yielded, got(20010, "h1", "h1", cause.DeadProcess)}, "", []string{
+			takenOver, "20010 [10.0.0.1] h2>h1 outage (told) ",
 		}},
 		"an older version does not say to whom": {[]entry{stoodIn, gave(20000, "h2", "", cause.Outage)}, "h1", []string{
-			takenOver, "20000 [10.0.0.1] h2>h1 outage (told) 0s",
+			takenOver, survived,
 		}},
 		"the earlier of two owners yields": {[]entry{stoodIn, gave(20000, "h1", "", cause.Outage).yieldsTo("h2")}, "", []string{takenOver}},
 		"the lock follows a stand-in":      {[]entry{stoodIn}, "h2", []string{takenOver}},
@@ -282,7 +294,7 @@ func TestFollowerTellsEachEventOnce(t *testing.T) {
 	f := follower{seen: timesOf([]Journal{{Entries: entries}})}
 	news := func(more ...entry) []string {
 		entries = append(entries, more...)
-		return lines(f.news([]Journal{{Entries: entries}}))
+		return lines(f.news([]Journal{{Entries: entries}}, nil))
 	}
 	assert.Empty(t, news(gave(9000, "h1", "", cause.Conflict)), "the successor may be about to write")
 	assert.Equal(t, []string{"9100 [10.0.0.1] h1>h2 conflict (told) 100ms"}, news(got(9100, "h1", "h2", cause.Conflict).free(100)))

@@ -24,6 +24,8 @@ func between(prev, next *tenure, complete map[string]bool) []Event {
 	case next.kept():
 		e.From, e.Detail, e.Down = prev.node, "both had served it", nil
 		return []Event{e}
+	case e.Detail == detailForeign:
+		return append(prev.leftForAnotherProgram(e.Time), e)
 	case e.From == prev.node:
 	case prev.wasLastBefore(next, complete[e.From]):
 		e.From, e.Cause, e.Detail = prev.node, cause.Unknown, detailUnknown
@@ -62,10 +64,22 @@ func (t *tenure) leftFor(node string) []Event {
 	return []Event{t.end.event()}
 }
 
+// leftForAnotherProgram returns the end of a tenure as an event of its own, unless the node has learned of it only
+// after the next member's acquisition.
+func (t *tenure) leftForAnotherProgram(acquired time.Time) []Event {
+	events := t.leftFor("")
+	if events == nil || !events[0].Time.Before(acquired) {
+		return nil
+	}
+	events[0].Foreign, events[0].departure = true, false
+	return events
+}
+
 // join returns the events of a departure and the next acquisition. e is what the acquisition tells.
 func join(departure, acquisition *entry, e Event) []Event {
 	switch {
 	case e.Down != nil || !departure.Prompt:
+	case acquisition.From == "" && departure.Cause.Planned(): // the record is gone, so another program may have had the lock
 	case departure.From == acquisition.To: // the only case in which both times are of one clock
 		e.Down = milliseconds(acquisition.Time.Sub(departure.Time))
 	case departure.From == acquisition.From:

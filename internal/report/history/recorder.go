@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/netip"
@@ -84,12 +85,18 @@ func (r *Recorder) Acquired(a Acquisition) {
 	}
 	if keys != nil {
 		r.mu.Lock()
-		free := r.vacancies.end(keys, a.Addr, l.from, now)
+		vacant := r.vacancies.end(keys, a.Addr, now)
 		r.mu.Unlock()
+		free := since(vacant.since, now)
+		if contact.LastOutage.Until.After(vacant.since.Add(-time.Second)) { // this host has seen it late
+			free = nil
+		}
 		stillServed := a.Previous.State == state.RecordHandover && a.Previous.At == nil
-		seenLate := contact.LastOutage.Until.After(free.Add(-time.Second))
-		if p.down == nil && !stillServed && !seenLate && !l.doubtful {
-			p.free = since(free, now)
+		switch {
+		case vacant.owner == anotherProgram && (l.from == "" || l.doubtful):
+			l, p.down = likeness{kind: acquired, to: l.to, cause: cause.Vacant, detail: detailForeign}, cmp.Or(p.down, free)
+		case vacant.owner == l.from && p.down == nil && !stillServed && !l.doubtful:
+			p.free = free
 		}
 		p.index = keys.Locks[a.Addr.String()].Index
 	}

@@ -97,6 +97,7 @@ func TestAMemberThatReturnsALockHasNotServed(t *testing.T) {
 	returned := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1, At: new(time.Now())}
 	forwarded := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1}
 	assert.True(t, Acquisition{Previous: returned}.entry("h1").doubtful)
+	assert.True(t, Acquisition{Previous: returned.Unserved()}.entry("h3").doubtful, "h1 could not take it back")
 	assert.False(t, Acquisition{Previous: forwarded}.entry("h1").doubtful, "it still names the owner")
 }
 

@@ -148,13 +148,15 @@ func withSurvivors(ordered []*tenure, server string) (all []*tenure) {
 			node = server
 		}
 		s := latest[node]
-		served := s != nil && (s.end == nil || s.end.Time.After(t.end.Time))
-		if node == "" || (!last && (ordered[i+1].supersedes(t, node) || (!served && ordered[i+1].doubts(node)))) {
+		if s != nil && s.end != nil && !s.end.Time.After(t.end.Time) {
+			s = nil // it had left before
+		}
+		if node == "" || (!last && ordered[i+1].supersedes(t.end, s)) {
 			continue
 		}
 		begin := &entry{Kind: acquired, Time: t.end.Time, From: t.node, To: node, Cause: t.end.Cause, Detail: t.end.Detail, Down: milliseconds(0)}
 		survivor := &tenure{node: node, begin: begin}
-		if served {
+		if s != nil {
 			survivor.end, survivor.standIn, s.end = s.end, s.standIn, nil
 		}
 		all, latest[node] = append(all, survivor), survivor
@@ -162,9 +164,20 @@ func withSurvivors(ordered []*tenure, server string) (all []*tenure) {
 	return all
 }
 
-// supersedes reports whether t is the owner already when the tenure before it ends in favor of a rival.
-func (t *tenure) supersedes(before *tenure, rival string) bool {
-	return t.at.Before(before.end.Time) || (t.node == rival && !t.kept())
+// supersedes reports whether t is the next owner after a departure in favor of a rival, so that the rival has not
+// served in between. open is the rival's tenure that had not ended by then, or nil.
+func (t *tenure) supersedes(departure *entry, open *tenure) bool {
+	rivalBinds := t.node == departure.Rival && !t.kept()
+	switch {
+	case t.at.Before(departure.Time):
+		return true
+	case open == nil:
+		return rivalBinds || t.doubts(departure.Rival)
+	case !rivalBinds || t.begin == nil || open.end != nil:
+		return false
+	}
+	// The open tenure has ended without a word. If that was before the departure, the rival was about to bind.
+	return t.begin.Doubtful || t.at.Sub(departure.Time) <= LongestMove+t.begin.Down.Duration()
 }
 
 // doubts reports whether t has found a node in the lock that may never have bound the address.

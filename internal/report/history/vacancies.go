@@ -17,10 +17,13 @@ type vacancy struct {
 	since time.Time // zero while it has the lock
 }
 
+// anotherProgram stands for the owner of a lock that no member holds. No node's name begins with a dot.
+const anotherProgram = ".foreign"
+
 // observe takes the latest keys. self is this host.
 func (v vacancies) observe(keys *state.State, self string, now time.Time) {
 	for name, l := range keys.Locks {
-		if owner := ownerOf(l); owner != "" && owner != self {
+		if owner := ownerOf(keys, l); owner != "" && owner != self {
 			v[name] = vacancy{owner: owner}
 		}
 	}
@@ -30,26 +33,25 @@ func (v vacancies) observe(keys *state.State, self string, now time.Time) {
 }
 
 func (v vacancies) check(keys *state.State, name string, now time.Time) {
-	if known, ok := v[name]; ok && known.since.IsZero() && ownerOf(keys.Locks[name]) != known.owner {
+	if known, ok := v[name]; ok && known.since.IsZero() && ownerOf(keys, keys.Locks[name]) != known.owner {
 		v[name] = vacancy{known.owner, now}
 	}
 }
 
-// end returns since when a lock has been without an owner, or zero if this host has not seen it lose that owner.
-func (v vacancies) end(keys *state.State, addr netip.Addr, owner string, now time.Time) time.Time {
+// end returns the vacancy that this host has just ended. It is zero if this host has seen no other owner.
+func (v vacancies) end(keys *state.State, addr netip.Addr, now time.Time) vacancy {
 	name := addr.String()
 	v.check(keys, name, now) // observe may not have had these keys yet
 	known := v[name]
 	delete(v, name)
-	if known.owner != owner {
-		return time.Time{}
-	}
-	return known.since
+	return known
 }
 
-// ownerOf returns the node that may serve under a lock, or an empty string.
-func ownerOf(l state.Lock) string {
+// ownerOf returns the node that may serve under a lock, anotherProgram, or an empty string.
+func ownerOf(keys *state.State, l state.Lock) string {
 	switch r := l.Record; {
+	case isForeign(keys, l):
+		return anotherProgram
 	case l.Session == "" || r.At != nil:
 		return ""
 	case r.State == state.RecordHandover:
@@ -57,4 +59,17 @@ func ownerOf(l state.Lock) string {
 	default:
 		return r.Node
 	}
+}
+
+// isForeign reports whether a program such as `consul lock` holds a lock. A member whose record was overwritten does not count.
+func isForeign(keys *state.State, l state.Lock) bool {
+	if l.Session == "" || l.Session == l.Record.Session {
+		return false
+	}
+	for _, m := range keys.Members {
+		if m.Session == l.Session {
+			return false
+		}
+	}
+	return true
 }

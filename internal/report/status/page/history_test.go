@@ -65,3 +65,9 @@ func TestOutage(t *testing.T) {
 	assert.Contains(t, got[idOf(unbound.VIP)], "this host has unbound it")
 	assert.Contains(t, got["now"], "Addresses may be held 1 kept without a lock")
 }
+
+func TestTimelineHasNoGapUnderConsulLock(t *testing.T) {
+	line := timelineOf([]history.Event{{Time: noon.Add(-time.Minute), Addresses: []string{"10.0.0.1"}, From: "h1", Foreign: true}}, status.Consul{}, noon)
+	b := line.Lanes.Shown[0].Bars[0]
+	assert.Equal(t, "another program: unknown", b.Node+": "+b.Class)
+}

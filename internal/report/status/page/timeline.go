@@ -113,7 +113,7 @@ func (t *timeline) bars(positions []int, events []history.Event, colour map[stri
 	var owners, gaps []bar
 	add := func(node string, from, until time.Time, title string) {
 		x := t.percent(from)
-		b := bar{Node: node, Class: colour[node], X: x, Width: round(max(t.percent(until)-x, narrowestGap)), Title: title}
+		b := bar{Node: node, Class: cmp.Or(colour[node], "unknown"), X: x, Width: round(max(t.percent(until)-x, narrowestGap)), Title: title}
 		b.Named = b.Width > perLetter*float64(len(node)+1)
 		if node != "" {
 			owners = append(owners, b)
@@ -130,7 +130,11 @@ func (t *timeline) bars(positions []int, events []history.Event, colour map[stri
 	for _, i := range positions {
 		e := events[i]
 		title := fmt.Sprintf("%s: %s → %s, %s: %s", stamp(e.Time), orNobody(e.From), orNobody(e.To), e.Cause, e.Detail)
-		add(e.To, e.Time, until, title)
+		if e.Foreign {
+			add("another program", e.Time, until, title)
+		} else {
+			add(e.To, e.Time, until, title)
+		}
 		until = e.Time.Add(-e.Down.Duration())
 		if kept := e.Down != nil && *e.Down == 0; e.From != "" && e.To != "" && !kept && (!e.Cause.Planned() || e.Down.Duration() > time.Second) {
 			add("", until, e.Time, title)
