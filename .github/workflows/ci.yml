@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call: # before a release
 permissions:
   contents: read
 jobs:
@@ -26,9 +27,9 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       # Consul and Prometheus take ten minutes to build. A cache is written once, by the first job
       # that ends: make kernels keeps other files there.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: ~/.cache/consul-vip
-          key: programs-${{ matrix.target }}-${{ hashFiles('integration/lab/provision.go') }}
+          key: programs-${{ matrix.target }}-${{ hashFiles('integration/lab/provision.go', 'integration/tools/*/go.mod', 'integration/tools/*/go.sum') }}
       # The image has neither Nomad nor micromamba. Without CI, the tests that need Nomad are skipped.
       - run: env -u CI make ${{ matrix.target }}

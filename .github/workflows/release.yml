@@ -4,9 +4,14 @@ on:
   push:
     tags: ['v*']
 permissions:
-  contents: write
+  contents: read
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
   release:
+    needs: test
+    permissions:
+      contents: write
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v5
@@ -16,6 +21,8 @@ jobs:
         with:
           go-version: '1.26'
           check-latest: true # for the latest corrections of the standard library
+      # This is the Go that builds the release. Unlike make lint, the step fails if the database cannot be reached.
+      - run: go tool -modfile=internal/lint/go.mod govulncheck ./cmd/consul-vip
       - run: make release
       - run: gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "$GITHUB_REF_NAME" --notes 'See CHANGELOG.md.'
         env:
