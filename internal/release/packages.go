@@ -113,6 +113,8 @@ func (r release) installed(f format, p program, notices []byte) *tree {
 	if f.name == "deb" {
 		t.add(doc+"/changelog.Debian.gz", 0o644, t.gzip(r.debianChangelog()))
 		t.add("usr/share/lintian/overrides/consul-vip", 0o644, t.read("packaging/deb/lintian-overrides"))
+		t.add("etc/needrestart/conf.d/consul-vip.conf", 0o644, t.read("packaging/deb/needrestart.conf"))
+		t.as(files.TypeConfigNoReplace)
 	} else {
 		t.add("usr/share/licenses/consul-vip/LICENSE", 0o644, t.read("LICENSE"))
 		t.as(files.TypeRPMLicense)

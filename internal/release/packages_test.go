@@ -55,10 +55,19 @@ func TestDeb(t *testing.T) {
 	runs(t, "dpkg-deb", "--control", file, control)
 	conffiles, err := os.ReadFile(filepath.Join(control, "conffiles"))
 	require.NoError(t, err)
-	require.Equal(t, "/etc/default/consul-vip", strings.TrimSpace(string(conffiles)))
+	require.ElementsMatch(t, []string{"/etc/default/consul-vip", "/etc/needrestart/conf.d/consul-vip.conf"}, strings.Fields(string(conffiles)))
 	for _, script := range []string{"postinst", "prerm", "postrm"} {
 		require.FileExists(t, filepath.Join(control, script))
 	}
+}
+
+// TestNeedrestart reads the file as needrestart does. It must exempt the agent, and keep the exemptions of other services.
+func TestNeedrestart(t *testing.T) {
+	const exempt = `my %nrconf = (override_rc => {qr(^dbus) => 0}); eval shift; die $@ if $@;
+		for my $unit (@ARGV) { print "$unit " if grep { $unit =~ $_ && !$nrconf{override_rc}{$_} } keys %{$nrconf{override_rc}} }`
+	conf, err := os.ReadFile(filepath.Join(root, "packaging/deb/needrestart.conf"))
+	require.NoError(t, err)
+	require.Equal(t, "consul-vip.service dbus.service ", runs(t, "perl", "-e", exempt, string(conf), "consul.service", "consul-vip.service", "dbus.service"))
 }
 
 func TestLintian(t *testing.T) {
