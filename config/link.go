@@ -37,5 +37,5 @@ func duplicateAdvice(addr netip.Addr) string {
 		return ""
 	}
 	return " The address names its lock in Consul, so one prefix has it once, whatever the interface. " +
-		"Give this link another address, or serve it by a second agent with its own prefix, service and socket."
+		"Give this link another address, or serve it by a second agent with its own prefix, service, socket and data_dir."
 }

@@ -50,7 +50,7 @@ func startImported(s *scene.Scene, h *lab.Host) (*lab.Process, scene.Condition) 
 	}
 	file, err := h.WriteFile(s.Name+".conf", []byte(text+"}\n}\n"))
 	s.NoError(err)
-	converted, err := h.Run(s.T.Context(), lab.Command{Args: []string{s.ConsulVIP, "import", "-strict", file}})
+	converted, err := h.Run(s.T.Context(), lab.Command{Args: []string{s.ConsulVIP, "import", file}})
 	s.NoError(err)
 	return s.StartFrom(h, s.Configure(h, s.Head(scene.Config{})+string(converted))), scene.Expect("one run of notify_master on "+h.Name, func() error {
 		log, err := os.ReadFile(script + ".log")

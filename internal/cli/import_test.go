@@ -19,7 +19,7 @@ func TestImport(t *testing.T) {
 	differs, marked := filepath.Join(dir, "differs.conf"), filepath.Join(dir, "marked.conf")
 	require.NoError(t, os.WriteFile(differs, []byte("include keepalived.conf\nstatic_routes {\n}\n"), 0o600))
 	require.NoError(t, os.WriteFile(marked, []byte("\ufeff"+sample+"# Gr\xfc\xdfe\n"), 0o600))
-	require.NoError(t, os.WriteFile(bad, []byte("vrrp_instance A {"), 0o600))
+	require.NoError(t, os.WriteFile(bad, []byte("vrrp_instance A {\n"+sample), 0o600))
 
 	tests := map[string]struct {
 		args           []string

@@ -110,7 +110,8 @@ func TestProcessCheckInSandbox(t *testing.T) {
 	unit := func(sees bool) func(*Facts) {
 		return func(f *Facts) {
 			f.Config.Checks, f.Config.VIPs[0].Require = []config.Check{{Name: "lb", Process: "haproxy"}}, []string{"lb"}
-			f.Programs, f.Sandbox = readPrograms(f.Config), &Sandbox{Network: true, Sees: sees}
+			f.Programs, f.Sandbox = readPrograms(f.Config), &Sandbox{Network: true}
+			f.Sandbox.NoProcesses = !sees
 		}
 	}
 	expect(t, "sandbox", map[string]situation{

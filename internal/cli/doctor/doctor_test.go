@@ -322,19 +322,7 @@ func TestNomad(t *testing.T) {
 	})
 }
 
-func TestSystemd(t *testing.T) {
-	runs := func(s Sandbox, text string) func(*Facts) {
-		return func(f *Facts) { f.Sandbox, f.Programs = &s, []Program{{Name: `check "web"`, Text: text}} }
-	}
-	expect(t, "sandbox", map[string]situation{
-		"pidof":         {runs(Sandbox{}, "/usr/bin/pidof haproxy"), Problem, "see-processes.conf"},
-		"in a script":   {runs(Sandbox{}, "/check.sh\n#!/bin/sh\nn=$(pgrep -c nginx)\n"), Problem, "runs pgrep"},
-		"in a comment":  {runs(Sandbox{}, "/check.sh\n#!/bin/sh\n# was: pidof nginx\ncurl https://x/apps\n"), OK, ""},
-		"visible":       {runs(Sandbox{Sees: true}, "pidof haproxy"), OK, ""},
-		"only visible":  {runs(Sandbox{Sees: true}, "killall -0 haproxy"), Problem, "runs killall"},
-		"the drop-in":   {runs(Sandbox{Sees: true, Signals: true}, "killall -0 haproxy"), OK, ""},
-		"another thing": {runs(Sandbox{}, "ping -c1 gateway"), OK, ""},
-	})
+func TestNetworkd(t *testing.T) {
 	const file = "/run/systemd/network/10-netplan-eth0.network"
 	expect(t, "networkd", map[string]situation{
 		"removes": {func(f *Facts) { f.Links[0].NetworkFile = file }, Warning, "KeepConfiguration=yes\n"},

@@ -29,19 +29,6 @@ func TestParseListeners(t *testing.T) {
 	assert.Equal(t, "[10.77.0.100:80 [fd77::100]:80]", fmt.Sprint(parseSockets(table, stateListen)))
 }
 
-func TestParseUnit(t *testing.T) {
-	const network = "LoadState=loaded\nCapabilityBoundingSet=cap_net_admin cap_net_raw\nProtectProc=invisible\n"
-	for properties, want := range map[string]*Sandbox{
-		"LoadState=not-found\n":                   nil,
-		"System has not been booted with systemd": nil,
-		network + "DynamicUser=yes\n":             {},
-		network:                                   {Network: true, Sees: true},
-		network + "User=vip\nAmbientCapabilities=cap_net_admin cap_net_raw\n": {Network: true},
-	} {
-		assert.Equal(t, want, parseUnit(properties), properties)
-	}
-}
-
 func TestReadNetworkd(t *testing.T) {
 	root := fstest.MapFS{
 		"run/systemd/netif/links/2":     {Data: []byte("ADMIN_STATE=configured\nNETWORK_FILE=/run/systemd/network/a.network\n")},

@@ -8,11 +8,14 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
 	"github.com/consul-vip/consul-vip/internal/system/command"
 	"github.com/consul-vip/consul-vip/internal/system/daemon"
 )
@@ -27,13 +30,20 @@ const (
 func unitSandbox(ctx context.Context) *Sandbox {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
-	r := command.Run(ctx, []string{"systemctl", "show", "consul-vip.service",
-		"--property=LoadState,User,DynamicUser,ProtectProc,AmbientCapabilities,CapabilityBoundingSet"}, nil)
-	s := parseUnit(r.Output)
-	if s != nil {
-		s.DropIn = installedDropIn()
+	s := parseUnit(show(ctx, "consul-vip.service", "LoadState,"+sandbox.Properties))
+	if s == nil {
+		return nil
+	}
+	s.DropIn = installedDropIn()
+	if show(ctx, "consul-vip.service", "After").Lists("After", "consul.service") {
+		s.ConsulType = show(ctx, "consul.service", "Type")["Type"]
 	}
 	return s
+}
+
+// show returns properties of a unit with its drop-ins. It has none of them if systemd does not answer.
+func show(ctx context.Context, unit, properties string) sandbox.Unit {
+	return assignments(command.Run(ctx, []string{"systemctl", "show", unit, "--property=" + properties}, nil).Output)
 }
 
 func installedDropIn() string {
@@ -45,31 +55,23 @@ func installedDropIn() string {
 	return file
 }
 
-// parseUnit reads the output of systemctl show.
-func parseUnit(properties string) *Sandbox {
-	unit := assignments(properties)
+// parseUnit returns the sandbox of a unit, or nil if the unit is not installed.
+func parseUnit(unit sandbox.Unit) *Sandbox {
 	if unit["LoadState"] != "loaded" {
 		return nil
 	}
-	root := unit["User"] == "root" || unit["User"] == "0" || unit["User"] == "" && unit["DynamicUser"] != "yes"
-	has := func(capability string) bool {
-		in := func(key string) bool { return slices.Contains(strings.Fields(unit[key]), capability) }
-		return in("CapabilityBoundingSet") && (root || in("AmbientCapabilities"))
-	}
-	return &Sandbox{
-		Network: has("cap_net_admin") && has("cap_net_raw"),
-		Sees:    root || unit["ProtectProc"] == "" || unit["ProtectProc"] == "default", // it came with systemd 247
-		Signals: has("cap_kill"),
-	}
+	return &Sandbox{Limits: unit.Limits(), Network: unit.Grants("cap_net_admin") && unit.Grants("cap_net_raw")}
 }
 
 // ownSandbox returns the sandbox of this process, or nil unless systemd has started it as another user than root.
+// It has only the limits on processes.
 func ownSandbox() *Sandbox {
 	if os.Getenv("INVOCATION_ID") == "" || os.Geteuid() == 0 {
 		return nil
 	}
 	_, hidden := os.ReadFile("/proc/1/comm")
-	return &Sandbox{Network: true, Sees: hidden == nil, Signals: daemon.CheckCapabilities(daemon.Kill) == nil, DropIn: installedDropIn()}
+	limits := sandbox.Limits{NoProcesses: hidden != nil, NoSignals: daemon.CheckCapabilities(daemon.Kill) != nil}
+	return &Sandbox{Limits: limits, Network: true, DropIn: installedDropIn()}
 }
 
 // assignments returns the last value of each key in lines of the form KEY=VALUE.
@@ -112,14 +114,18 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 		if len(args) == 0 {
 			return
 		}
-		text := strings.Join(args, " ")
+		text := shell(args...)
 		program, _ := exec.LookPath(args[0])
 		for _, word := range append(strings.Fields(strings.Join(args[1:], " ")), program) {
 			if script := readBeginning(word); strings.HasPrefix(script, "#!") {
 				text += "\n" + script
 			}
 		}
-		programs = append(programs, Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text, Err: findProgram(args)})
+		p := Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text, Err: findProgram(args)}
+		if file, err := filepath.EvalSymlinks(program); err == nil && path.IsAbs(file) {
+			p.File, p.Private = file, onlyForRoot(os.DirFS("/"), file)
+		}
+		programs = append(programs, p)
 	}
 	for _, c := range cfg.Required() {
 		add("check", c.Name, c.Command)
@@ -131,6 +137,20 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 		add("hook", h.Name, h.Command)
 	}
 	return programs
+}
+
+// onlyForRoot returns the last part of an absolute path that no other user may run or enter, or an empty string.
+func onlyForRoot(root fs.FS, name string) string {
+	for ; name != "/"; name = path.Dir(name) {
+		info, err := fs.Stat(root, name[1:])
+		if err != nil || info.Mode()&0o001 != 0 {
+			continue
+		}
+		if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid == 0 && (owner.Gid == 0 || info.Mode()&0o010 == 0) {
+			return name
+		}
+	}
+	return ""
 }
 
 // readBeginning returns the beginning of a regular file, or nothing if it cannot.

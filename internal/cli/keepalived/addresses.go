@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -29,14 +30,16 @@ type vip struct {
 func (c *converter) vips(i *instance) error {
 	family := 0 // the bits of the first advertised address
 	for _, a := range i.addresses {
-		addr, err := parseAddress(a.keyword())
+		host, _, _ := strings.Cut(a.keyword(), "/")
+		addr, err := netip.ParseAddr(host)
 		if err != nil {
-			return a.at.wrap(err)
+			i.warn(a.directive, "keepalived skips this line, so it is left out (%v)", setting.NotAnAddress(a.keyword()))
+			continue
 		}
 		if a.advertised && family == 0 {
 			family = addr.BitLen()
 		}
-		prefix, unusable := config.ParseAddress(a.keyword())
+		prefix, unusable := config.ParseAddress(host + i.prefixLength(a.directive, addr))
 		first, duplicate := c.served[addr]
 		switch {
 		case a.advertised && addr.BitLen() != family:
@@ -45,7 +48,7 @@ func (c *converter) vips(i *instance) error {
 			i.warn(a.directive, "it is left out: %s", strings.TrimSuffix(unusable.Error(), "."))
 		case duplicate && addr.Is6() && addr.IsLinkLocalUnicast():
 			i.warn(a.directive, "it is left out, because %s has the same address, and one prefix in Consul has one lock for it. "+
-				"Give this link another address, or import the instance for a second agent with its own prefix, service and socket", first)
+				"Give this link another address, or import the instance for a second agent with its own prefix, service, socket and data_dir", first)
 		case duplicate:
 			i.warn(a.directive, "it is left out, because %s has the same address", first)
 		default:
@@ -102,18 +105,22 @@ func (i *instance) hasPrefixLength() bool {
 	return slices.ContainsFunc(i.vips, func(v vip) bool { return !v.prefix.IsSingleIP() })
 }
 
-// parseAddress checks the syntax of an IP address with an optional prefix length.
-func parseAddress(text string) (netip.Addr, error) {
-	host, length, hasLength := strings.Cut(text, "/")
-	addr, err := netip.ParseAddr(host)
-	if err == nil && hasLength {
-		if ones, bits := net.IPMask(net.ParseIP(length).To4()).Size(); bits != 0 {
-			return addr, fmt.Errorf("%q has a netmask, which keepalived reads as /32: write /%d, or remove it", text, ones)
-		}
-		_, err = netip.ParsePrefix(text)
+// prefixLength returns the prefix length of an entry as keepalived reads it, with its slash, or "" if there is none.
+func (c *comment) prefixLength(d *directive, addr netip.Addr) string {
+	_, written, found := strings.Cut(d.keyword(), "/")
+	if !found {
+		return ""
 	}
-	if err != nil {
-		return addr, setting.NotAnAddress(text)
+	length := leadingInteger(written)
+	if length < 0 || length > addr.BitLen() {
+		length = addr.BitLen()
 	}
-	return addr, nil
+	read := strconv.Itoa(length)
+	switch ones, bits := net.IPMask(net.ParseIP(written).To4()).Size(); {
+	case bits != 0:
+		c.warn(d, "keepalived knows no netmasks, so it is read as /%s. For this netmask, write /%d", read, ones)
+	case written != read:
+		c.warn(d, "the prefix length is read as /%s, as keepalived does", read)
+	}
+	return "/" + read
 }

@@ -13,6 +13,9 @@ const (
 	defaultAdvertInterval = time.Second
 )
 
+// The range of keepalived's advert_int.
+const minAdvertSeconds, maxAdvertSeconds = 0.01, 255
+
 // maxMisses is the limit of host_check { misses }, and of keepalived's down_timer_adverts.
 const maxMisses = 100
 
@@ -24,18 +27,17 @@ type adverts struct {
 }
 
 // read reads advert_int, down_timer_adverts or vrrp_down_timer_adverts.
-func (a *adverts) read(notes *comment, d *directive) (err error) {
+func (a *adverts) read(notes *comment, d *directive) {
 	before := a.silence()
 	if d.keyword() == "advert_int" {
-		a.interval, err = seconds(notes, d)
+		a.interval = notes.timer(d, minAdvertSeconds, maxAdvertSeconds, a.interval)
 	} else {
-		a.missed, err = number(d, 1, maxMisses)
+		a.missed = notes.count(d, 1, maxMisses, a.missed)
 	}
 	if a.silence() > before {
 		a.last = d
 	}
 	notes.leaveOut(d)
-	return err
 }
 
 // silence returns how long keepalived bears a silent master.

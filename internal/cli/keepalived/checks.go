@@ -6,11 +6,13 @@ import (
 	"net"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
 )
 
 // check is a check block.
@@ -46,6 +48,15 @@ func (k *check) carrier(t track) error {
 	return nil
 }
 
+// namesProgram reports whether a vrrp_script has a script, or a vrrp_track_process a process.
+func namesProgram(block *directive) bool {
+	keyword := "script"
+	if block.keyword() == kindProcess {
+		keyword = "process"
+	}
+	return slices.ContainsFunc(block.block, func(d *directive) bool { return d.keyword() == keyword && d.argument() != "" })
+}
+
 // read reads a vrrp_script or a vrrp_track_process.
 func (k *check) read(block *directive) error {
 	k.comment = titled(block)
@@ -57,9 +68,6 @@ func (k *check) read(block *directive) error {
 		if d.keyword() == "timeout" {
 			timeout = d
 		}
-	}
-	if k.Command == nil && k.TCP == "" && k.Process == "" {
-		return block.at.wrap(fmt.Errorf("%s %s does not say what to run", block.keyword(), block.argument()))
 	}
 	interval, tooLong := k.Interval, k.Timeout > k.Interval
 	k.Interval, k.Timeout = schedule(k.Interval, k.Timeout)
@@ -87,13 +95,13 @@ func (k *check) setting(d *directive) (err error) {
 	case "process":
 		k.process(d)
 	case "interval":
-		k.Interval, err = k.period(d)
+		k.Interval = k.period(d)
 	case "timeout":
-		k.Timeout, err = k.period(d)
+		k.Timeout = k.period(d)
 	case "rise":
-		k.Rise, err = k.runs(d)
+		k.Rise = k.runs(d)
 	case "fall":
-		k.Fall, err = k.runs(d)
+		k.Fall = k.runs(d)
 	case "weight": // see defaultWeighting
 		k.reviewWeight(d, d.words)
 	default:
@@ -103,24 +111,23 @@ func (k *check) setting(d *directive) (err error) {
 }
 
 // period reads interval or timeout. keepalived reads 0 as 1.
-func (k *check) period(d *directive) (time.Duration, error) {
+func (k *check) period(d *directive) time.Duration {
 	const shortest = 100 * time.Millisecond
-	period, err := seconds(&k.comment, k.lenient(d))
-	period = cmp.Or(period, time.Second)
+	period := cmp.Or(k.seconds(d), time.Second)
 	if period < shortest {
 		k.warn(d, "it becomes %s, the minimum", shortest)
 	}
-	return max(period, shortest), err
+	return max(period, shortest)
 }
 
 // runs reads rise or fall. keepalived reads 0 as 1.
-func (k *check) runs(d *directive) (int, error) {
+func (k *check) runs(d *directive) int {
 	const most = 100
-	n, err := number(k.lenient(d), 0, 1<<30)
+	n := k.count(d, 0, unlimited, 1)
 	if n > most {
 		k.warn(d, "it becomes %d, the maximum", most)
 	}
-	return min(max(n, 1), most), err
+	return min(max(n, 1), most)
 }
 
 // devTCP matches a script that only opens a TCP connection to this host through bash's /dev/tcp.
@@ -144,7 +151,7 @@ func (k *check) script(d *directive) error {
 	}
 	s.review(&k.comment, d)
 	k.Command = s.command()
-	if processSearch.MatchString(s.text) {
+	if (sandbox.Limits{NoProcesses: true}).Obstacles(s.text) != nil {
 		k.remark(d, anyProcess)
 	}
 	if args := s.args; len(args) == 3 && path.Base(args[0]) == "killall" && args[1] == "-0" {
@@ -162,7 +169,7 @@ func (k *check) process(d *directive) {
 	case len(d.words) > 1:
 		k.search(d.words[1:])
 		k.remark(d, anyProcess)
-		k.warn(d, "the check searches for it once a second, and %s", hiddenProcesses)
+		k.warn(d, "the check searches for it once a second, and the packaged systemd unit hides other users' processes: %s", sandbox.SeeProcesses)
 		if k.Command != nil {
 			k.warn(d, "a process check compares only a plain name, so this one runs pgrep, which the container image lacks")
 		}

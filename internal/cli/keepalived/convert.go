@@ -58,9 +58,11 @@ func (c *converter) convert(directives []*directive) error {
 func (c *converter) topLevel(d *directive) error {
 	switch d.keyword() {
 	case "global_defs":
-		return c.globals(d)
+		c.globals(d)
 	case kindScript, kindProcess:
-		if c.define(d) {
+		if !namesProgram(d) {
+			c.out.top.warn(d, "keepalived ignores this block, because it does not say what to run. It is left out")
+		} else if c.define(d) {
 			c.weightings[blockID{d.keyword(), d.argument()}] = defaultWeighting(d)
 		}
 	case "vrrp_sync_group":
@@ -89,18 +91,13 @@ func (c *converter) define(d *directive) bool {
 }
 
 // globals reads global_defs.
-func (c *converter) globals(block *directive) (err error) {
+func (c *converter) globals(block *directive) {
 	for _, d := range c.out.top.inPlace(block.keyword(), block.block) {
 		switch {
 		case d.keyword() == "vrrp_down_timer_adverts":
-			if err := c.adverts.read(&c.out.top, d); err != nil {
-				return d.at.wrap(err)
-			}
+			c.adverts.read(&c.out.top, d)
 		case d.keyword() == "vrrp_garp_master_refresh":
-			c.refresh, err = refresh(&c.out.top, d)
-			if err != nil {
-				return d.at.wrap(err)
-			}
+			c.refresh = refresh(&c.out.top, d)
 		case d.keyword() == "vrrp_strict":
 			c.strict = true
 			c.out.top.leaveOut(d)
@@ -108,7 +105,6 @@ func (c *converter) globals(block *directive) (err error) {
 			c.out.top.leaveOut(d)
 		}
 	}
-	return nil
 }
 
 // noAddress returns the error for a file without an address that consul-vip can serve.

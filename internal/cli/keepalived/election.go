@@ -4,7 +4,8 @@ import "time"
 
 const (
 	defaultPriority = 100
-	ownerPriority   = 255 // of the address owner (RFC 5798, section 5.2.4)
+	ownerPriority   = 255  // of the address owner (RFC 5798, section 5.2.4)
+	maxDelaySeconds = 1000 // of keepalived's preempt_delay
 )
 
 // election holds the settings of a vrrp_instance that decide which host is the master.

@@ -130,5 +130,6 @@ func (c *converter) unit(u *unit) (err error) {
 		return err
 	}
 	c.out.units = append(c.out.units, u)
-	return c.hooks(u)
+	c.hooks(u)
+	return nil
 }

@@ -28,14 +28,25 @@ var notifyKeywords = []string{"notify_master", "notify_backup", "notify_fault", 
 func isNotify(keyword string) bool { return slices.Contains(notifyKeywords, keyword) }
 
 // notifiers holds the notify directives of an instance or a sync group, by keyword.
-type notifiers map[string]*directive
+type notifiers map[string]*notifier
+
+// notifier is a notify directive with its script.
+type notifier struct {
+	line    *directive
+	program script
+}
 
 func (n notifiers) add(notes *comment, d *directive) {
 	if n[d.keyword()] != nil {
 		notes.remark(d, onlyFirst)
 		return
 	}
-	n[d.keyword()] = d
+	s, err := parseScript(d)
+	if err != nil {
+		notes.warn(d, "keepalived ignores it, because %v. It is left out", err)
+		return
+	}
+	n[d.keyword()] = &notifier{d, s}
 }
 
 // The events of an address.
@@ -69,7 +80,7 @@ type subject struct {
 
 // hooks converts the notify scripts of a unit. The members of a sync group change their state
 // together, so the script of each runs once for the group.
-func (c *converter) hooks(u *unit) error {
+func (c *converter) hooks(u *unit) {
 	var subjects []subject
 	for _, i := range u.members {
 		subjects = append(subjects, subject{"INSTANCE", i.argument(), i.priority, i.notify, &i.comment})
@@ -79,27 +90,18 @@ func (c *converter) hooks(u *unit) error {
 	}
 	for _, s := range subjects {
 		for _, keyword := range notifyKeywords {
-			if d := s.notify[keyword]; d != nil {
-				hooks, err := s.hooks(d)
-				if err != nil {
-					return d.at.wrap(err)
-				}
-				for _, h := range hooks {
+			if n := s.notify[keyword]; n != nil {
+				for _, h := range s.hooks(n.line, n.program) {
 					h.name, h.unit = c.hookNames.unique(s.name+"-"+h.name), u
 					c.out.hooks = append(c.out.hooks, h)
 				}
 			}
 		}
 	}
-	return nil
 }
 
 // hooks converts one notify directive. The caller prefixes the hooks' names with the subject's.
-func (s subject) hooks(d *directive) ([]hook, error) {
-	program, err := parseScript(d)
-	if err != nil {
-		return nil, err
-	}
+func (s subject) hooks(d *directive, program script) []hook {
 	notes := comment{title: fmt.Sprintf("%s of %s, %s", d.keyword(), s.name, d.at)}
 	program.review(&notes, d)
 	if program.trailing {
@@ -114,12 +116,12 @@ func (s subject) hooks(d *directive) ([]hook, error) {
 			return hook{comment: notes, name: "notify-" + strings.ToLower(name), on: on, command: command}
 		}
 		title := comment{title: notes.title}
-		return []hook{state("MASTER", onAcquire, notes), state("BACKUP", onRelease, title), state("FAULT", onFailure, title)}, nil
+		return []hook{state("MASTER", onAcquire, notes), state("BACKUP", onRelease, title), state("FAULT", onFailure, title)}
 	}
 	on := s.notify.events()[d.keyword()]
 	if on == nil {
 		s.notes.warn(d, "it is left out: an agent that stops releases its addresses, which runs the script of notify_backup")
-		return nil, nil
+		return nil
 	}
-	return []hook{{comment: notes, name: strings.TrimPrefix(d.keyword(), "notify_"), on: on, command: program.command()}}, nil
+	return []hook{{comment: notes, name: strings.TrimPrefix(d.keyword(), "notify_"), on: on, command: program.command()}}
 }

@@ -64,7 +64,7 @@ func TestInclude(t *testing.T) {
 }
 
 func TestErrorInInclude(t *testing.T) {
-	_, err := Import(inInstance("include a"), source(files("a", "\npriority x")))
+	_, err := Import(inInstance("include a"), source(files("a", "\npriority")))
 	require.ErrorContains(t, err, "line 2 of a: priority")
 }
 

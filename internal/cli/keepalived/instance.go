@@ -49,15 +49,15 @@ func (c *converter) setting(i *instance, d *directive) (err error) {
 	case keyword == "state":
 		i.setState(d)
 	case keyword == "priority":
-		i.priority, err = number(d, 1, ownerPriority)
+		i.priority = priority(&i.comment, d)
 	case keyword == "preempt", keyword == "nopreempt":
 		i.nopreempt = keyword == "nopreempt"
 	case keyword == "preempt_delay":
-		i.delay, err = seconds(&i.comment, d)
+		i.delay = i.timer(d, 0, maxDelaySeconds, 0)
 	case keyword == "advert_int", keyword == "down_timer_adverts":
-		err = i.adverts.read(&i.comment, d)
+		i.adverts.read(&i.comment, d)
 	case keyword == "garp_master_refresh":
-		i.refresh, err = refresh(&i.comment, d)
+		i.refresh = refresh(&i.comment, d)
 	case keyword == "virtual_ipaddress", keyword == "virtual_ipaddress_excluded":
 		for _, entry := range i.entries(d) {
 			i.addresses = append(i.addresses, address{entry, keyword == "virtual_ipaddress"})

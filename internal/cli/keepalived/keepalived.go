@@ -43,7 +43,7 @@ func (w Warning) String() string {
 // Import converts a configuration. An error names the line, or the limit that the input exceeds.
 func Import(text string, s Source) (Result, error) {
 	out := &output{source: s.Name}
-	p := newParser()
+	p := newParser(&out.top)
 	e := newExpander(s, &out.top, p.line)
 	if err := e.read(&file{dir: s.Dir}, text); err != nil {
 		return Result{}, err

@@ -42,12 +42,26 @@ func newHomes(blocks []struct{ block, keywords string }) byKeyword[[]string] {
 	return homes
 }
 
+// misplaced reports whether a directive belongs in another block.
+func misplaced(block string, d *directive) bool {
+	blocks := homes.of(d.keyword())
+	return blocks != nil && !slices.Contains(blocks, block)
+}
+
+// numeric lists the keywords whose numbers an import reads.
+var numeric = strings.Fields("priority preempt_delay advert_int down_timer_adverts vrrp_down_timer_adverts " +
+	"garp_master_refresh vrrp_garp_master_refresh interval timeout rise fall")
+
+// lacksValue reports whether a directive lacks its number or its script. keepalived does not start then.
+func lacksValue(block, d *directive) bool {
+	return len(d.words) == 1 && (slices.Contains(numeric, d.keyword()) || isNotify(d.keyword())) && !misplaced(block.keyword(), d)
+}
+
 // inPlace returns the directives of a block without those that belong in another block, and warns of these.
 func (c *comment) inPlace(block string, directives []*directive) (kept []*directive) {
 	for _, d := range directives {
-		blocks := homes.of(d.keyword())
-		if blocks != nil && !slices.Contains(blocks, block) {
-			c.warn(d, "keepalived ignores it here, so it is left out. It belongs in %s", strings.Join(blocks, " or "))
+		if misplaced(block, d) {
+			c.warn(d, "keepalived ignores it here, so it is left out. It belongs in %s", strings.Join(homes.of(d.keyword()), " or "))
 			continue
 		}
 		kept = append(kept, d)

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -250,9 +251,9 @@ func (o oracle) checks(instance string, v config.VIP) {
 // seconds reads a value such as "2.5 secs", or "" for none.
 func (o oracle) seconds(value string) time.Duration {
 	number, _, _ := strings.Cut(value, " ")
-	d, err := time.ParseDuration("0" + number + "s")
+	s, err := strconv.ParseFloat("0"+number, 64)
 	require.NoError(o.t, err)
-	return d
+	return fromSeconds(s)
 }
 
 func (o oracle) warned(text string) bool {

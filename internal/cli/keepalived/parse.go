@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -33,27 +34,41 @@ func (d *directive) label() string { return labelPattern.FindString(d.keyword())
 
 // parser builds the tree of directives.
 type parser struct {
-	open []*directive // the blocks around the current line; the first is the file
-	last *directive   // the directive that a { would belong to, or nil
+	notes *comment
+	open  []*directive // the blocks around the current line; the first is the file
+	last  *directive   // the directive that a { would belong to, or nil
 
+	strayBrace          bool // has been reported
 	directives, scripts budget
 }
 
-func newParser() *parser {
+func newParser(notes *comment) *parser {
 	return &parser{
+		notes:      notes,
 		open:       []*directive{{}},
 		directives: budget{limit: maxDirectives, format: "the configuration exceeds the limit of %d keywords and list entries"},
 		scripts:    budget{limit: maxScripts, format: "the lines with scripts exceed the limit of %d bytes"},
 	}
 }
 
-// finish returns the directives at the top level.
+// finish returns the directives at the top level. Like keepalived, it closes the blocks that are still open. But if a brace
+// is missing earlier, keepalived mixes the following blocks into the open one, which nobody can have meant.
 func (p *parser) finish() ([]*directive, error) {
 	if len(p.open) > 1 {
 		d := p.open[len(p.open)-1]
-		return nil, d.at.wrap(fmt.Errorf("the block of %s has no end: add a }", d.label()))
+		if hasStrayBlock(p.open[1]) {
+			return nil, d.at.wrap(fmt.Errorf("the block of %s has no end: add a }", d.label()))
+		}
+		p.notes.warn(d, "its block has no }, so it ends with the file, as in keepalived. Check that the file is complete")
 	}
 	return p.open[0].block, nil
+}
+
+// hasStrayBlock reports whether a block contains, at any depth, a block that belongs elsewhere.
+func hasStrayBlock(outer *directive) bool {
+	return slices.ContainsFunc(outer.block, func(d *directive) bool {
+		return d.block != nil && (misplaced(outer.keyword(), d) || hasStrayBlock(d))
+	})
 }
 
 // line adds the directives and braces of a line.
@@ -66,7 +81,7 @@ func (p *parser) line(at position, text string) (err error) {
 		case text[0] == '{':
 			err = p.begin()
 		case text[0] == '}':
-			err = p.end()
+			p.end(at)
 		default:
 			length = beforeBrace(text)
 			err = p.add(at, text[:length])
@@ -81,6 +96,9 @@ func (p *parser) add(at position, text string) error {
 	block := p.open[len(p.open)-1]
 	p.last = &directive{at: at, text: text, words: fields(text)}
 	block.block = append(block.block, p.last)
+	if len(p.open) > 1 && lacksValue(block, p.last) {
+		return fmt.Errorf("%s needs a value", p.last.keyword())
+	}
 	if keyword := p.last.keyword(); keyword == "script" || keyword == "process" || isNotify(keyword) {
 		if err := p.scripts.spend(len(text)); err != nil {
 			return err
@@ -102,12 +120,14 @@ func (p *parser) begin() error {
 }
 
 // end closes the innermost block.
-func (p *parser) end() error {
-	if len(p.open) == 1 {
-		return errors.New("there is a } without a {")
+func (p *parser) end(at position) {
+	if len(p.open) > 1 {
+		p.open = p.open[:len(p.open)-1]
+	} else if !p.strayBrace {
+		p.strayBrace = true
+		p.notes.warn(&directive{at: at, words: []string{"}"}}, "it has no {. keepalived ignores all such braces, so they are left out")
 	}
-	p.open, p.last = p.open[:len(p.open)-1], nil
-	return nil
+	p.last = nil
 }
 
 // beforeBrace returns the length of the text before the first brace outside double quotes. It

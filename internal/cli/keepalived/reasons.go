@@ -1,7 +1,6 @@
 package keepalived
 
 import (
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -10,30 +9,11 @@ import (
 
 // Reasons that apply in several places.
 const (
-	onlyFirst       = "keepalived uses only the first one, so this one is left out"
-	runsAsAgent     = "programs run as the agent's user"
-	hiddenProcesses = "the packaged systemd unit hides other users' processes. Use an http or tcp check, or copy " +
-		"/usr/share/doc/consul-vip/examples/see-processes.conf to /etc/systemd/system/consul-vip.service.d/"
-	anyProcess = "any process of that name counts, also an old one that outlives a reload and takes no new connections, " +
+	onlyFirst   = "keepalived uses only the first one, so this one is left out"
+	runsAsAgent = "programs run as the agent's user"
+	anyProcess  = "any process of that name counts, also an old one that outlives a reload and takes no new connections, " +
 		"as HAProxy's do. An http or tcp check finds out whether the service answers"
 )
-
-// processSearch matches a script that looks for processes.
-var processSearch = programs("killall|pidof|pgrep|pkill|ps")
-
-// restrictions lists the programs that do not work under the packaged systemd unit.
-var restrictions = []struct {
-	programs *regexp.Regexp
-	reason   string
-}{
-	{processSearch, hiddenProcesses},
-	{programs("sudo|su|systemctl (?:start|stop|restart|reload)"), "it needs root, but " + runsAsAgent + " (docs/guides/systemd.md)"},
-}
-
-// programs matches a script that calls one of the programs, which are separated by |.
-func programs(names string) *regexp.Regexp {
-	return regexp.MustCompile(`(?:^|[\s/'"(;|&` + "`" + `])(?:` + names + `)(?:$|\s)`)
-}
 
 // omission explains why some keywords are left out.
 type omission struct {

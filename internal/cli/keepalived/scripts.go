@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
 )
 
 // script is the program of a vrrp_script or of a notify keyword.
@@ -66,10 +68,9 @@ func (s script) review(notes *comment, d *directive) {
 	if slices.ContainsFunc(s.args, alteredByHCL) {
 		notes.warn(d, "sh starts the program, because an HCL string cannot hold the exact bytes of an argument")
 	}
-	for _, r := range restrictions {
-		if r.programs.MatchString(s.text) {
-			notes.warn(d, "%s", r.reason)
-		}
+	for _, o := range sandbox.Shipped().Obstacles(s.text) {
+		found, cure := o.Explain()
+		notes.warn(d, "under the packaged systemd unit, it %s: %s", found, cure)
 	}
 }
 

@@ -32,16 +32,10 @@ type weighting struct{ weighted, reversed bool }
 // maxWeight is the limit beyond which keepalived ignores a weight, except in a vrrp_script.
 const maxWeight = 254
 
-// weight returns the number that keepalived reads from a word: 0 if it begins with none.
-func weight(word string) int {
-	n, _ := strconv.ParseInt(integer.FindString(word), 10, 32) // the nearest one, on overflow
-	return int(n)
-}
-
 // with returns the weighting after the words "weight N [reverse|noreverse]", if they are present.
 func (w weighting) with(words []string, limited bool) weighting {
 	if len(words) > 1 && words[0] == "weight" {
-		if n := weight(words[1]); !limited || -maxWeight <= n && n <= maxWeight {
+		if n := leadingInteger(words[1]); !limited || -maxWeight <= n && n <= maxWeight {
 			w.weighted = n != 0
 		}
 		w.reversed = slices.Contains(words, "reverse") || w.reversed && !slices.Contains(words, "noreverse")
@@ -56,7 +50,7 @@ func (c *comment) reviewWeight(d *directive, words []string) {
 	}
 	switch n, err := strconv.Atoi(words[1]); {
 	case err != nil:
-		c.warn(d, "the weight is not a plain number, and is read as %d, as keepalived does", weight(words[1]))
+		c.warn(d, "the weight is not a plain number, and is read as %d, as keepalived does", leadingInteger(words[1]))
 	case n < -maxWeight || n > maxWeight:
 		c.warn(d, "the weight is out of range. keepalived uses such a weight only in a vrrp_script, and so does the result")
 	}

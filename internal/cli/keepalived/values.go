@@ -2,11 +2,7 @@ package keepalived
 
 import (
 	"fmt"
-	"math"
-	"regexp"
-	"strconv"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -21,55 +17,6 @@ func interfaceName(name string) (string, error) {
 		return "", fmt.Errorf("%q is not the name of an interface", name)
 	}
 	return name, nil
-}
-
-// number reads the argument of a directive.
-func number(d *directive, least, most int) (int, error) {
-	n, err := strconv.Atoi(d.argument())
-	if err != nil || n < least || n > most {
-		return 0, fmt.Errorf("%s: %q is not a number from %d to %d", d.keyword(), d.argument(), least, most)
-	}
-	return n, nil
-}
-
-// integer matches the start of a word as strtol(3) reads it. keepalived logs the rest of most numbers, such as
-// a semicolon or a unit, and ignores it. It does not read a priority or a preempt_delay in that way.
-var integer = regexp.MustCompile(`^[+-]?[0-9]+`)
-
-// lenient returns a directive without the characters that follow its number, and warns of them.
-func (c *comment) lenient(d *directive) *directive {
-	digits := integer.FindString(d.argument())
-	if _, err := strconv.ParseFloat(d.argument(), 64); err == nil || digits == "" {
-		return d
-	}
-	c.warn(d, "keepalived ignores the characters after the number, so it is read as %s", digits)
-	return &directive{at: d.at, words: []string{d.keyword(), digits}}
-}
-
-// maxDuration is the maximum of all durations that an import sets.
-const maxDuration = time.Hour
-
-// seconds reads the argument of a directive as a duration.
-func seconds(notes *comment, d *directive) (time.Duration, error) {
-	s, err := strconv.ParseFloat(d.argument(), 64)
-	if err != nil || s < 0 || math.IsNaN(s) {
-		return 0, fmt.Errorf("%s: %q is not a number of seconds", d.keyword(), d.argument())
-	}
-	if s > maxDuration.Seconds() {
-		notes.warn(d, "it becomes one hour, the maximum")
-		return maxDuration, nil
-	}
-	return time.Duration(s * float64(time.Second)).Round(time.Millisecond), nil
-}
-
-// refresh reads how often a master repeats its announcements. It returns 0 for the default.
-func refresh(notes *comment, d *directive) (time.Duration, error) {
-	interval, err := seconds(notes, notes.lenient(d))
-	if interval == 0 {
-		notes.warn(d, "periodic announcements cannot be turned off, so the default interval applies")
-		return 0, err
-	}
-	return max(interval, time.Second), nil
 }
 
 // names counts the uses of each name for one kind of block.

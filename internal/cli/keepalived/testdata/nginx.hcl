@@ -23,7 +23,7 @@ check "by_hand" {
 #   and takes no new connections, as HAProxy's do. An http or tcp check finds out whether the
 #   service answers.
 # - Warning: line 12, process: the check searches for it once a second, and the packaged
-#   systemd unit hides other users' processes. Use an http or tcp check, or copy
+#   systemd unit hides other users' processes: use an http or tcp check, or copy
 #   /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
 # - Warning: line 14, delay: rise and fall set how soon a change counts.

@@ -22,8 +22,9 @@ check "eth3" {
 }
 
 # vrrp_script sshd, line 13
-# - Warning: line 14, script: the packaged systemd unit hides other users' processes. Use an
-#   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
+# - Warning: line 14, script: under the packaged systemd unit, it runs killall, but the unit
+#   keeps it from other users' processes: use an http or tcp check, or copy
+#   /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
 # - line 14, script: any process of that name counts, also an old one that outlives a reload
 #   and takes no new connections, as HAProxy's do. An http or tcp check finds out whether the

@@ -14,8 +14,9 @@
 # - line 7, router_id: it configures keepalived itself.
 
 # vrrp_script haproxy, line 10
-# - Warning: line 11, script: the packaged systemd unit hides other users' processes. Use an
-#   http or tcp check, or copy /usr/share/doc/consul-vip/examples/see-processes.conf to
+# - Warning: line 11, script: under the packaged systemd unit, it runs pidof, but the unit
+#   keeps it from other users' processes: use an http or tcp check, or copy
+#   /usr/share/doc/consul-vip/examples/see-processes.conf to
 #   /etc/systemd/system/consul-vip.service.d/.
 # - line 11, script: any process of that name counts, also an old one that outlives a reload
 #   and takes no new connections, as HAProxy's do. An http or tcp check finds out whether the
