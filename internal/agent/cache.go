@@ -108,7 +108,7 @@ func (a *agent) restore(r loadResult) {
 		a.log.Warn("no saved state to start from, waiting for Consul", "reason", r.err)
 		return
 	}
-	a.log.Warn("starting from the saved state, because Consul does not answer", "age", time.Since(r.state.Written).Round(time.Second).String())
+	a.log.Warn("starting from the saved state, because Consul does not answer", "age", r.state.Age().Round(time.Second).String())
 	a.env.Failover.Recall(r.state.Keys)
 	a.cache.restored.Store(r.state)
 	a.services.restore(r.state.Checks)

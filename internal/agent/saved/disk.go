@@ -7,7 +7,11 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/lib/textfile"
 )
+
+// maxSize is many times what thousands of addresses need. A larger file could exhaust the memory.
+const maxSize = 64 << 20
 
 // A Disk has the file, and belongs to a machine that boots.
 type Disk interface {
@@ -23,7 +27,7 @@ type Directory string
 func (d Directory) path() string { return filepath.Join(string(d), "state.json") }
 
 // Read implements [Disk].
-func (d Directory) Read() ([]byte, error) { return os.ReadFile(d.path()) }
+func (d Directory) Read() ([]byte, error) { return textfile.Read(d.path(), maxSize) }
 
 // Write implements [Disk]. The temporary file has a fixed name, so that crashes leave no litter.
 func (d Directory) Write(data []byte) error {

@@ -1,6 +1,7 @@
 package saved
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ const version = 1
 type file struct {
 	Version int       `json:"version"`
 	Written time.Time `json:"written"`
+	Learned time.Time `json:"learned,omitzero"`
 	Node    string    `json:"node"`
 	Prefix  string    `json:"prefix"`
 
@@ -65,7 +67,7 @@ type service struct {
 
 func (s *State) encode() ([]byte, error) {
 	f := file{
-		Version: version, Written: s.Written.UTC(), Node: s.Node, Prefix: s.Prefix,
+		Version: version, Written: s.Written.UTC(), Learned: s.learned.UTC(), Node: s.Node, Prefix: s.Prefix,
 		Index: s.Keys.Index, Filtered: s.Keys.Filtered, Keys: keysOf(s.Keys, leasestate.NewKeys(s.Prefix)),
 		Boot: s.Boot.ID, Suspended: s.Boot.Suspended.Milliseconds(), Adoptions: s.Adoptions, Left: s.Left, Checks: map[string]result{},
 		Restarted: s.Restarted.UTC(), Definitions: s.Definitions,
@@ -121,7 +123,7 @@ func decode(data []byte) (*State, error) {
 	s := &State{
 		Knowledge: Knowledge{Node: f.Node, Keys: leasestate.Next(nil, names, list), Checks: map[string]health.State{}, Definitions: f.Definitions},
 		Prefix:    f.Prefix, Written: f.Written, Boot: Boot{f.Boot, time.Duration(f.Suspended) * time.Millisecond},
-		Adoptions: f.Adoptions, Left: f.Left, Restarted: f.Restarted,
+		Adoptions: f.Adoptions, Left: f.Left, Restarted: f.Restarted, learned: cmp.Or(f.Learned, f.Written),
 	}
 	for name, r := range f.Checks {
 		s.Checks[name] = health.State{Known: true, Fit: r.Fit, Reason: printable.Line(r.Reason)}

@@ -73,7 +73,7 @@ func FuzzDecode(f *testing.F) {
 			s.Keys.Ahead(name, s.Node, func(string) bool { return false })
 			_ = s.Keys.NoFailover(name)
 		}
-		s.Written = time.Now()
+		s.Written, s.learned = time.Now(), time.Now()
 		data, err = s.encode()
 		require.NoError(t, err)
 		again, err := decode(data)
@@ -132,10 +132,14 @@ var sameBoot = Boot{"b1", 5 * time.Second}
 // start runs the Saver of a process that has found addresses, until stop is called.
 func start(t *testing.T, d *fakeDisk) (s *Saver, stop func()) {
 	s = NewSaver(d, hclog.NewNullLogger())
+	return s, run(t, s, true)
+}
+
+func run(t *testing.T, s *Saver, leftovers bool) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { s.Run(ctx, Start{Prefix: "consul-vip", Uptime: time.Minute, Leftovers: true}) })
-	return s, func() { cancel(); running.Wait() }
+	running.Go(func() { s.Run(ctx, Start{Prefix: "consul-vip", Uptime: time.Minute, Leftovers: leftovers}) })
+	return func() { cancel(); running.Wait() }
 }
 
 func previous(t *testing.T, d *fakeDisk) (*State, error) {
@@ -148,7 +152,6 @@ func TestUselessFiles(t *testing.T) {
 	good := string(format1(t))
 	for want, tt := range map[string]struct {
 		file    string
-		age     time.Duration
 		refusal error
 	}{
 		"file does not exist":          {},
@@ -157,7 +160,6 @@ func TestUselessFiles(t *testing.T) {
 		"format 2 of a later release":  {file: `{"version":2,"keys":{}}`},
 		`of the prefix "other"`:        {file: strings.ReplaceAll(good, `"consul-vip`, `"other`)},
 		"outside its prefix":           {file: strings.Replace(good, `"prefix": "consul-vip"`, `"prefix": "other"`, 1)},
-		"over a week old":              {file: good, age: maxAge + time.Second},
 		"cannot be rewritten: no room": {file: good, refusal: errors.New("no room")},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -165,12 +167,54 @@ func TestUselessFiles(t *testing.T) {
 			if tt.file != "" {
 				d.file = []byte(tt.file)
 			}
-			time.Sleep(tt.age)
 			_, err := previous(t, d)
 			assert.ErrorContains(t, err, want)
 			assert.Equal(t, tt.file, string(d.file), "the file must stay until there is something to save")
 		})
 	}
+}
+
+// TestOnlyConsulRenewsTheKeys has a process run while its saved keys become a week old, and then starts another.
+func TestOnlyConsulRenewsTheKeys(t *testing.T) {
+	for name, tt := range map[string]struct{ consulAnswers, serves, usable bool }{
+		"without Consul":            {},
+		"with Consul":               {consulAnswers: true, usable: true},
+		"an address is still bound": {serves: true, usable: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &fakeDisk{file: format1(t)}
+			time.Sleep(maxAge / 2)
+			s, stop := start(t, d)
+			known, err := s.Previous(t.Context())
+			if tt.consulAnswers {
+				known, err = decode(format1(t))
+			}
+			require.NoError(t, err)
+			s.Set(known.Knowledge)
+			time.Sleep(maxAge/2 + time.Second)
+			stop()
+
+			s = NewSaver(d, hclog.NewNullLogger())
+			defer run(t, s, tt.serves)()
+			if _, err := s.Previous(t.Context()); tt.usable {
+				assert.NoError(t, err, name)
+			} else {
+				assert.ErrorContains(t, err, "over a week old", name)
+			}
+		})
+	}
+}
+
+func TestAHugeFileIsIgnored(t *testing.T) {
+	d := Directory(t.TempDir())
+	require.NoError(t, d.Write(format1(t)))
+	require.NoError(t, os.Truncate(d.path(), 65<<20))
+	var log strings.Builder
+	s := NewSaver(d, hclog.New(&hclog.LoggerOptions{Output: &log}))
+	defer run(t, s, false)()
+	_, err := s.Previous(t.Context())
+	assert.ErrorContains(t, err, "size limit of 64 MiB")
+	assert.Contains(t, log.String(), "ignoring the saved state")
 }
 
 func TestAClockThatWasResetIsNoReason(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/textfile"
 )
 
 const (
@@ -32,6 +33,7 @@ const (
 // A Saver reads the file once, and then keeps it up to date. Its methods are safe for concurrent use.
 type Saver struct {
 	disk     Disk
+	log      hclog.Logger
 	failures *failurelog.Log
 	failed   latest.Latest[error] // the result of the last write
 	checking singleflight.Group
@@ -57,7 +59,7 @@ type restart struct {
 
 // NewSaver returns a Saver that does nothing before Run.
 func NewSaver(d Disk, log hclog.Logger) *Saver {
-	return &Saver{disk: d, failures: failurelog.New(log, "saving the state"), changed: latest.NewWake(), restarts: make(chan restart)}
+	return &Saver{disk: d, log: log, failures: failurelog.New(log, "saving the state"), changed: latest.NewWake(), restarts: make(chan restart)}
 }
 
 // Set replaces what is to be saved.
@@ -119,6 +121,9 @@ func (s *Saver) Run(ctx context.Context, at Start) {
 // load reads the file and writes it back. If that fails, it has missed earlier changes too, and cannot count crashes.
 func (s *Saver) load(at Start) (*State, error) {
 	data, err := s.disk.Read()
+	if _, huge := errors.AsType[*textfile.SizeError](err); huge {
+		s.log.Warn("ignoring the saved state", "error", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +131,7 @@ func (s *Saver) load(at Start) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := previous.check(at, time.Now()); err != nil {
+	if err := previous.check(at); err != nil {
 		return nil, err
 	}
 	previous = previous.after(at, s.disk.Boot())
@@ -177,7 +182,10 @@ func (s *Saver) save() error {
 	if s.state.Keys == nil {
 		return errNothingKnown
 	}
-	s.state.Boot = s.disk.Boot()
+	s.state.Boot, s.state.learned = s.disk.Boot(), time.Time{}
+	if l, _ := s.loaded.Get(); l.state != nil && l.state.Keys == s.state.Keys { // Consul has not answered this process
+		s.state.learned = l.state.learned
+	}
 	return s.write(&s.state)
 }
 

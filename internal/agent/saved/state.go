@@ -42,6 +42,8 @@ type State struct {
 	Left []netip.Addr
 	// Restarted is when the process has ended for a planned restart; zero: it has not.
 	Restarted time.Time
+	// learned is when the keys were last saved by a process that had them from Consul. Zero stands for Written.
+	learned time.Time
 }
 
 // Boot is the life of a kernel so far.
@@ -62,13 +64,16 @@ type Start struct {
 
 var errSuspended = errors.New("the machine was suspended")
 
+// Age returns how old the keys are. A start without Consul does not make them younger.
+func (s *State) Age() time.Duration { return time.Since(s.learned) }
+
 // check returns why a file is of no use at a start, or nil. A time in the future is no reason: a host without a battery
 // forgets the date in a power cut.
-func (s *State) check(at Start, now time.Time) error {
+func (s *State) check(at Start) error {
 	switch {
 	case s.Prefix != at.Prefix:
 		return fmt.Errorf("it is of the prefix %q", s.Prefix)
-	case now.Sub(s.Written) > maxAge:
+	case s.Age() > maxAge && !at.Leftovers: // a restart moves nothing, however long an outage lasts
 		return errors.New("it is over a week old")
 	}
 	return nil
