@@ -29,7 +29,7 @@ func forgedSignals(c *cluster, f fault) func() {
 	backsOff := c.anyBacksOff(addr)
 	for until := time.Now().Add(f.lasts); time.Now().Before(until); time.Sleep(pick(draw, ms, 50*ms, 300*ms)) {
 		payload := probe(from, addr).payload
-		copy(payload[18:], []byte{announcer.SignalMark, byte(draw.IntN(9) | draw.IntN(2)<<7), 0, 0, 0, byte(draw.IntN(256))})
+		copy(payload[18:], []byte{announcer.SignalMark, byte(draw.IntN(10) | draw.IntN(2)<<7), 0, 0, 0, byte(draw.IntN(256))})
 		c.locked(func() { c.net.segment.transmit(parseFrame(from, everybody, payload)) })
 	}
 	confirmed := c.alone.Load() && c.nuisances.consulDelay() == 0 && t.vip.Group == "" && owned && t.host.fitFor(addr) && !backsOff

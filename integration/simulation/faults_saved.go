@@ -17,7 +17,7 @@ var savedKinds = []kind{
 }
 
 // servesAfterBoot is how long after its start a process without Consul may take to serve a silent address.
-const servesAfterBoot = 13 * time.Second
+const servesAfterBoot = 5 * time.Second
 
 // restartAll replaces each process in turn, as planned or by a crash.
 func (c *cluster) restartAll(f fault, draw *rand.Rand) {

@@ -12,7 +12,7 @@ var failoverMutations = []mutation{
 	{
 		"a bidder ignores a veto",
 		failoverDir + "decide.go",
-		"return newer &&", "return false && newer &&",
+		"return objects &&", "return false && objects &&",
 		"has brought up", "long outage for a standby",
 	},
 	{

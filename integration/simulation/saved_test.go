@@ -150,9 +150,9 @@ func TestPowerCut(t *testing.T) {
 				s := newScript(t, seed, shippedFailover(), 3)
 				s.perform(func() {
 					end := s.cutPower(early(s)...)
-					time.Sleep(10 * sec)
+					time.Sleep(2 * sec)
 					assert.Nil(t, s.owner(), "the address was not silent for long enough")
-					assert.True(t, eventually(3*sec, func() bool { return s.owner() != nil }))
+					assert.True(t, eventually(2*sec, func() bool { return s.owner() != nil }))
 					time.Sleep(5 * sec)
 					defer s.watchAll()()
 					end()

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -44,8 +45,7 @@ type Clearance struct {
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 
-	mu          sync.Mutex // guards the following field
-	signalledAt time.Duration
+	signalledAt atomic.Int64 // on the clock of the Cluster; any goroutine reads it
 }
 
 // AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
@@ -84,10 +84,7 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 
 // Valid reports whether the other members still refrain from bidding.
 func (c *Clearance) Valid() bool {
-	now := c.deputy.cluster.locks.Now()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.Context.Err() == nil && now-c.signalledAt < holderValid
+	return c.deputy.cluster.Now()-time.Duration(c.signalledAt.Load()) < holderValid && c.Context.Err() == nil
 }
 
 // Close ends the clearance.
@@ -151,9 +148,7 @@ func (c *Clearance) signalHolding() (continues bool, err error) {
 	continues = c.Valid()
 	now := c.deputy.cluster.locks.Now()
 	err = c.messenger.send(c.Context, signal{kind: kindHolding})
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.signalledAt = now
+	c.signalledAt.Store(int64(now))
 	return continues, err
 }
 
@@ -207,17 +202,15 @@ func (c *Clearance) awaitStopped() {
 // repeat keeps the other members from bidding, and ends the clearance if one of them serves or Consul stops answering.
 func (c *Clearance) repeat() {
 	defer c.cancel()
-	locks, since := c.deputy.cluster.locks, time.Now()
-	expired, cancel := context.WithCancel(c.Context)
-	cancel() // so Answers never blocks; the next round sees the answer
-	for asked := locks.Now(); clock.Sleep(c.Context, holderInterval); {
+	cluster, since := c.deputy.cluster, time.Now()
+	for asked := cluster.Now(); clock.Sleep(c.Context, holderInterval); {
 		_, served := c.readFrames(since, false) // a switch may answer the broadcasts of the proof
 		if continues, _ := c.signalHolding(); served || !continues {
 			return
 		}
-		switch now := locks.Now(); {
+		switch now := cluster.Now(); {
 		case now < asked:
-		case locks.Answers(expired, asked):
+		case cluster.answers(asked, 0): // the signals must not wait; a later round sees the answer
 			asked = now.Truncate(interval) + interval // aligned, so that all addresses share one request
 		case now > asked+interval:
 			return

@@ -39,17 +39,18 @@ type Cluster struct {
 	sessionTTL   time.Duration
 	rewatch      func()
 	bidSlots     *semaphore.Weighted // bidFrames
-	lastCheck    chan leaderCheck    // holds its one value, unless a deputy is asking Consul
-	lossExpected atomic.Bool         // until a standby has asked Consul
+	asking       chan struct{}       // full while a deputy asks Consul
+	lastCheck    atomic.Pointer[leaderCheck]
+	lossExpected atomic.Bool // until a standby has asked Consul
 	savedKeys    atomic.Pointer[leasestate.State]
 
 	mu       sync.Mutex // guards the following field
 	deputies map[string]*Deputy
 }
 
-// leaderCheck is the result of a request to Consul's leader.
+// leaderCheck is the result of a request to Consul's leader, which is repeated until it is answered.
 type leaderCheck struct {
-	silent bool
+	late   bool
 	sentAt time.Duration
 }
 
@@ -57,29 +58,40 @@ type leaderCheck struct {
 func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	c := &Cluster{
 		locks: l, sessionTTL: sessionTTL, rewatch: rewatch, deputies: map[string]*Deputy{},
-		bidSlots: semaphore.NewWeighted(bidFrames), lastCheck: make(chan leaderCheck, 1),
+		bidSlots: semaphore.NewWeighted(bidFrames), asking: make(chan struct{}, 1),
 	}
-	c.lastCheck <- leaderCheck{}
+	c.lastCheck.Store(&leaderCheck{})
 	return c
 }
 
-// leaderSilent reports whether Consul's leader fails to answer in time. Concurrent callers share one request.
-// After a failure it does not block; it checks whether the last request has been answered.
-func (c *Cluster) leaderSilent(ctx context.Context) bool {
-	now := c.locks.Now()
-	last := <-c.lastCheck
-	defer func() { c.lastCheck <- last }()
-	timeout, since := leaderTimeout+time.Duration(c.count())*timeoutPerAddress, now
-	switch {
-	case last.silent && now-last.sentAt < interval, now-last.sentAt < timeout/2:
-		return last.silent
-	case last.silent:
-		timeout, since = 0, last.sentAt
+// lacksConsul reports whether this host must act without Consul. In doubt it asks the leader, and concurrent callers share
+// that request. A late answer then counts as none for an interval, because a bid is faster than a slow Consul.
+func (c *Cluster) lacksConsul(doubt bool) bool {
+	if silent := c.leaderSilent(); silent || !doubt {
+		return silent
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	now := c.Now()
+	c.asking <- struct{}{}
+	defer func() { <-c.asking }()
+	last, timeout := c.lastCheck.Load(), leaderTimeout+time.Duration(c.count())*timeoutPerAddress
+	if age := now - last.sentAt; age >= timeout/2 && (!last.late || age >= interval) {
+		last = &leaderCheck{late: !c.answers(now, timeout), sentAt: now}
+		c.lastCheck.Store(last)
+	}
+	return last.late
+}
+
+// leaderSilent reports whether the leader has failed the last check, and has answered nothing since. It never blocks.
+func (c *Cluster) leaderSilent() bool {
+	last := c.lastCheck.Load()
+	return last.late && !c.answers(last.sentAt, 0)
+}
+
+// answers reports whether the leader answers, within a timeout, a request that was sent at a time or later.
+func (c *Cluster) answers(since, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	last = leaderCheck{silent: !c.locks.Answers(ctx, since), sentAt: now}
-	return last.silent
+	return c.locks.Answers(ctx, since)
 }
 
 // ExpectLoss reports that a host may soon count as dead. A standby then asks Consul's leader, which may be on that host,

@@ -94,11 +94,23 @@ func forbidden(keys *leasestate.State, name, node string) error {
 	return keys.Ineligible(name, node)
 }
 
-// vetoes reports whether these keys are newer than those of a bidder, and forbid its bid. A host that has been off for
-// long may be forgotten, or the mode may have ended. The holder of the lock would then not look for it.
+// newer compares two indexes of which signals carry the low bits. 0 stands for an unknown index, as in an offer of 0.5.0.
+func newer(a, b uint32) bool { return b == 0 || int32(a-b) > 0 }
+
+// vetoes reports whether these keys are newer than those of a host that bids or offers, and forbid its bid. A host that has
+// been off for long may be forgotten, or the mode may have ended. The holder of the lock would then not look for it.
 func vetoes(keys *leasestate.State, name string, bidder station) bool {
-	newer := int32(uint32(keys.Index)-bidder.said.value) > 0
-	return newer && (bidder.node == "" || keys.NoFailover(name) != nil || forbidden(keys, name, bidder.node) != nil)
+	objects := bidder.node == "" || keys.NoFailover(name) != nil || forbidden(keys, name, bidder.node) != nil
+	return objects && newer(uint32(keys.Index), bidder.said.value)
+}
+
+// bans reports whether the keys forbid a node to go on serving. As with Consul, an address does not go down for a drain,
+// or for a pin to a host that cannot take it.
+func bans(keys *leasestate.State, name, node string) bool {
+	status, _ := keys.Owner(name)
+	pin := keys.Pin(name)
+	_, canTake := keys.Members[pin].VIPs[name]
+	return status == leasestate.StatusForeign || pin == leasestate.Nobody || (pin != node && canTake && !keys.Drained(pin))
 }
 
 // groupPlace says where the group of an address is served. A group follows its first address.

@@ -111,6 +111,24 @@ func TestVetoes(t *testing.T) {
 	assert.False(t, vetoes(keysOf(), vip, station{said: signal{kind: kindBid, value: 101}}), "a host that has joined since")
 }
 
+func TestBans(t *testing.T) {
+	for name, tt := range map[string]struct {
+		keys *leasestate.State
+		want bool
+	}{
+		"another holder":         {membersAnd(heldBy("h1")), false},
+		"taken down":             {membersAnd(pinTo(leasestate.Nobody)), true},
+		"consul lock":            {membersAnd(consulLock()), true},
+		"pinned to a member":     {membersAnd(pinTo("h1")), true},
+		"that member is drained": {membersAnd(pinTo("h1"), &api.KVPair{Key: ".drain/h1"}), false},
+		"pinned to no member":    {membersAnd(pinTo("h9")), false},
+		"pinned to the owner":    {membersAnd(pinTo("h2")), false},
+		"the owner is drained":   {membersAnd(&api.KVPair{Key: ".drain/h2"}), false},
+	} {
+		assert.Equal(t, tt.want, bans(tt.keys, vip, "h2"), name)
+	}
+}
+
 func TestBidDelay(t *testing.T) {
 	const members = 3
 	var last time.Duration
@@ -174,6 +192,7 @@ func TestSignalBytes(t *testing.T) {
 		{0x05}:             {kind: kindStopped},
 		{0x06}:             {kind: kindHolding},
 		{0x07}:             {kind: kindGiveWay},
+		{0x08, 0, 0, 1, 2}: {kind: kindBan, value: 0x0102},
 	} {
 		assert.Equal(t, want, s.encode())
 	}

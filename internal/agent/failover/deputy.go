@@ -99,7 +99,6 @@ type Deputy struct {
 	messenger   messenger
 	signals     link.SignalListener
 	claims      link.Listener
-	noConsul    bool    // Consul did not answer at the last step
 	seenServed  bool    // this process has known a host to serve the address
 	generation  uint32  // the highest that any owner has signalled; each takeover without the lock raises it
 	ownerSignal station // the latest that says serving or stopped
@@ -199,7 +198,7 @@ func (d *Deputy) step(ctx context.Context, failing bool) time.Duration {
 	d.seenServed = d.seenServed || s.serves() || d.otherOwner.Load() != nil
 	switch {
 	case !d.On():
-		d.noConsul, d.standby = false, standbyState{quietUntil: d.standby.quietUntil}
+		d.standby = standbyState{quietUntil: d.standby.quietUntil}
 		d.setWatched("")
 	case s.serves():
 		d.standby = standbyState{quietUntil: d.standby.quietUntil, gone: d.standby.gone, vetoed: d.standby.vetoed}
@@ -209,12 +208,6 @@ func (d *Deputy) step(ctx context.Context, failing bool) time.Duration {
 		return d.stepStandby(ctx, s, failing)
 	}
 	return idle
-}
-
-// lacksConsul reports whether this host is without Consul. It asks Consul only if doubt is set, or the last answer was missing.
-func (d *Deputy) lacksConsul(ctx context.Context, doubt bool) bool {
-	d.noConsul = (d.noConsul || doubt) && d.cluster.leaderSilent(ctx)
-	return d.noConsul
 }
 
 // onSignal handles a signal in whichever role this host has.
@@ -239,6 +232,9 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 		d.generation = max(d.generation, from.said.value)
 		d.otherOwner.Store(&from)
 		d.ownerSignal = from
+		if bans(keys, d.name, from.node) {
+			_ = d.link.Wire.SendSignalTo(ctx, d.addr, signal{kind: kindBan, value: uint32(keys.Index)}.encode(), from.mac)
+		}
 	case kindStopped:
 		d.ownerSignal = from
 	}

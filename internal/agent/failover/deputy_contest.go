@@ -51,7 +51,7 @@ func (d *Deputy) onRivalSignal(ctx context.Context, s Standing, from station) {
 	d.noteRival(from)
 	c := d.contest(s)
 	crossed := from.said.kind == kindServing && time.Since(d.owner.contest.giveWaySentAt) < maxAge // it was not told yet
-	if !crossed && !d.reaches(ctx, s, c, stays) {
+	if !crossed && !d.verdictAtLeast(ctx, s, c, stays) {
 		d.address.GiveWay(ctx, c.reason(), false)
 	}
 }
@@ -70,7 +70,7 @@ func (d *Deputy) stepContest(ctx context.Context, s Standing) time.Duration {
 	d.address.Announce() // clients may have heard the rival last
 	c := d.contest(s)
 	own := c.self.said
-	if d.reaches(ctx, s, c, commands) {
+	if d.verdictAtLeast(ctx, s, c, commands) {
 		own.kind, state.giveWaySentAt = kindGiveWay, time.Now()
 	}
 	d.sendAsOwner(ctx, own)
@@ -97,8 +97,8 @@ func (d *Deputy) contest(s Standing) contest {
 	}
 }
 
-// reaches reports whether this host comes at least to a verdict. It has the lock confirmed only if that matters.
-func (d *Deputy) reaches(ctx context.Context, s Standing, c contest, least verdict) bool {
+// verdictAtLeast reports whether the verdict is least or stronger. It asks Consul only if that could change the result.
+func (d *Deputy) verdictAtLeast(ctx context.Context, s Standing, c contest, least verdict) bool {
 	if c.verdict() >= least {
 		return true
 	}

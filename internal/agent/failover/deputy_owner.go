@@ -39,12 +39,13 @@ func (d *Deputy) stepOwner(ctx context.Context, s Standing, failing bool) time.D
 	if failing && time.Since(d.owner.signalledAt) >= d.cluster.period() {
 		d.sendAsOwner(ctx, own) // before it asks Consul: its session may have ended, and another member may have the lock
 	}
-	noConsul := d.lacksConsul(ctx, failing || s.Keeping || own.unfit && d.owner.signalledAt.IsZero())
-	if err := d.checkLock(s, noConsul); err != nil {
+	silent := d.cluster.leaderSilent() // before the next question: the keys count, however slowly they come
+	noConsul := d.cluster.lacksConsul(failing || s.Keeping || own.unfit && d.owner.signalledAt.IsZero())
+	if err := d.checkLock(s, silent); err != nil {
 		d.address.GiveWay(ctx, err, false)
 		return interval
 	}
-	if s.Keeping && !noConsul {
+	if s.Keeping && !silent {
 		d.freeStoppedHolder(ctx)
 	}
 	switch wait := time.Until(d.owner.signalledAt.Add(d.cluster.period())); {
@@ -105,8 +106,8 @@ func (d *Deputy) onOwnerSignal(ctx context.Context, s Standing, from station) {
 		if s.Keeping && time.Since(d.owner.signalledAt) > answerTime {
 			d.owner.signalledAt = time.Time{}
 		}
-	case kindVeto:
-		if s.Keeping && from.said.value == macSuffix(d.self(signal{}).mac) && time.Since(s.Since) < maxAge {
+	case kindVeto, kindBan:
+		if s.Keeping && d.mustObey(s, from.said) {
 			d.standby.vetoed = true
 			d.address.GiveWay(ctx, cause.Requested.Errorf("%s knows that this host may not have the address", from.name()), false)
 		}
@@ -115,22 +116,26 @@ func (d *Deputy) onOwnerSignal(ctx context.Context, s Standing, from station) {
 	}
 }
 
-// onOffer gives way to a fit member, if this host is not fit, or that member has the rest of the group.
-func (d *Deputy) onOffer(ctx context.Context, s Standing, from station) {
-	keys, _ := d.cluster.locks.State()
-	fit, group, node := d.inGroup(keys, s)
-	switch {
-	case forbidden(keys, d.name, from.node) != nil:
-	case from.node == "" && !d.noConsul: // the members have forgotten that host, so it may not bid
-	case !fit && d.cannotTransfer(ctx, s):
-		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrUnfit), true)
-	case group == groupElsewhere && node == from.node && d.cannotTransfer(ctx, s):
-		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), leasestate.ErrApart), true)
+// mustObey reports whether a veto is a late answer to this host's bid, or a ban comes from a member that knows better.
+func (d *Deputy) mustObey(s Standing, said signal) bool {
+	if said.kind == kindVeto {
+		return said.value == macSuffix(d.self(said).mac) && time.Since(s.Since) < maxAge
 	}
+	keys, _ := d.cluster.locks.State()
+	return newer(said.value, uint32(keys.Index)) && d.cluster.lacksConsul(true)
 }
 
-// cannotTransfer reports whether the address can move only if this host unbinds it, because it lacks the lock or Consul.
-// A holder that has only just got its lock has Consul, whatever the last question to the leader has shown.
-func (d *Deputy) cannotTransfer(ctx context.Context, s Standing) bool {
-	return s.Keeping || (time.Since(s.Since) > 2*interval && d.lacksConsul(ctx, true))
+// onOffer gives way to a fit member, if this host is not fit, or that member has the rest of the group. A holder that
+// Consul answers, even late, transfers the lock instead.
+func (d *Deputy) onOffer(ctx context.Context, s Standing, from station) {
+	keys, _ := d.cluster.locks.State()
+	fit, _, groupNode := d.inGroup(keys, s)
+	reason := leasestate.ErrUnfit
+	if fit {
+		reason = leasestate.ErrApart
+	}
+	leaves := !fit || (groupNode != "" && groupNode == from.node)
+	if leaves && !vetoes(keys, d.name, from) && (s.Keeping || d.cluster.lacksConsul(true) && d.cluster.leaderSilent()) {
+		d.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), reason), true)
+	}
 }

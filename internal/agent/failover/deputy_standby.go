@@ -15,13 +15,14 @@ const (
 	// holderQuiet is how long nobody bids after a signal of the lock's holder, and bidderQuiet after a better bid.
 	holderQuiet = time.Second
 	bidderQuiet = 100 * time.Millisecond
-	// bootSilence is how long an address must be silent before a host bids that knows only saved keys. After a power cut,
-	// that gives hosts with newer keys the time to start, and Consul the time to elect a leader.
-	bootSilence = 10 * time.Second
+	// bootSilence is how long an address must be silent before a host bids that knows only saved keys. Those do not name a
+	// stand-in, whose answers may be slow, so the host waits for its next signal.
+	bootSilence = interval
 )
 
 // standbyState is what a host knows while it does not serve the address.
 type standbyState struct {
+	watching    bool // it follows the owner on the wire, instead of in the keys
 	loss        Loss // zero while the address is served, as far as this host knows
 	lossSeenAt  time.Time
 	polledAt    time.Time       // zero unless a poll awaits its answer
@@ -32,6 +33,7 @@ type standbyState struct {
 	backoff     time.Duration // the pause after the latest bind that took too long
 	vetoesUntil time.Time     // no bid before then, unless the cause of the loss becomes known
 	vetoed      bool          // no bid until Consul answers, or a member serves
+	everVetoed  bool          // no offer until Consul answers: the owner may not know of the veto, and would leave in vain
 	ownBid      *signal       // while it is being sent
 	binding     bool          // that bid is won, so the kernel answers one that begins now
 	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
@@ -71,7 +73,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		d.standby.noteLoss(Loss{From: s.Dead, Cause: HostDead, Since: s.DeadSince})
 	}
 	expected := d.cluster.lossExpected.Swap(false)
-	if !d.lacksConsul(ctx, failing || expected || d.standby.loss.Cause != "" || d.cluster.recalled(keys)) {
+	if !d.cluster.lacksConsul(failing || expected || d.standby.loss.Cause != "" || d.cluster.recalled(keys)) {
 		d.standby = standbyState{lastVerdict: d.standby.lastVerdict, quietUntil: d.standby.quietUntil}
 		d.setWatched("")
 		wait := d.stepStaleLock(ctx, keys, s, owner.at)
@@ -80,6 +82,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		}
 		return wait
 	}
+	d.standby.watching = true
 	d.setWatched(owner.node)
 	if d.standby.loss.Cause == "" {
 		return d.poll(ctx, owner)
@@ -87,9 +90,6 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	silent := d.standby.lossSeenAt
 	if d.cluster.recalled(keys) && !d.seenServed {
 		silent = silent.Add(bootSilence)
-	}
-	if wait := time.Until(silent); wait > 0 {
-		return min(wait, d.pollAgain(ctx))
 	}
 	if !d.mayBid(keys, s) {
 		return interval
@@ -123,7 +123,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 
 // knownOwner returns the host that was last known to have the address: by the wire during this outage, else by the keys.
 func (d *Deputy) knownOwner(keys *leasestate.State) station {
-	if s := d.otherOwner.Load(); s != nil && (d.noConsul || d.ServedElsewhere()) {
+	if s := d.otherOwner.Load(); s != nil && (d.standby.watching || d.ServedElsewhere()) {
 		return *s
 	}
 	d.otherOwner.Store(nil)
@@ -149,15 +149,6 @@ func (d *Deputy) poll(ctx context.Context, owner station) time.Duration {
 	return 0
 }
 
-// pollAgain probes a silent address once in each period, and returns the time until the next probe.
-func (d *Deputy) pollAgain(ctx context.Context) time.Duration {
-	if time.Since(d.standby.polledAt) >= d.cluster.period() {
-		_ = d.messenger.send(ctx, signal{kind: kindPoll})
-		d.standby.polledAt = time.Now()
-	}
-	return time.Until(d.standby.polledAt.Add(d.cluster.period()))
-}
-
 // mayBid reports whether this host may bind the address, as far as it knows.
 func (d *Deputy) mayBid(keys *leasestate.State, s Standing) bool {
 	return s.Able && d.source().IsValid() && !d.standby.vetoed && forbidden(keys, d.name, d.cluster.locks.Node()) == nil
@@ -175,8 +166,9 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		d.standby.noteOwner(from)
 		d.standby.vetoed = false
 		_, member := keys.Members[d.cluster.locks.Node()] // else it could get no lock
-		if from.said.unfit && fit && group != groupElsewhere && d.mayBid(keys, s) && d.canProve(keys, from) && (member || d.lacksConsul(ctx, true)) {
-			_ = d.messenger.send(ctx, signal{kind: kindOffer})
+		better := from.said.unfit && fit && group != groupElsewhere
+		if better && !d.standby.everVetoed && d.mayBid(keys, s) && d.canProve(keys, from) && (member || d.cluster.lacksConsul(true)) {
+			_ = d.messenger.send(ctx, signal{kind: kindOffer, value: uint32(keys.Index)})
 		}
 	case kindStopped:
 		if owner := d.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !d.ServedElsewhere() {
@@ -192,7 +184,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		}
 	case kindVeto:
 		if from.said.value == macSuffix(self.mac) && !d.standby.vetoed {
-			d.standby.vetoed = true
+			d.standby.vetoed, d.standby.everVetoed = true, true
 			d.log.Warn("not taking over without Consul, because a member knows that this host may not have the address", "node", from.name())
 		}
 	}

@@ -82,17 +82,56 @@ func TestAHolderWithConsulTakesNoOffer(t *testing.T) {
 	})
 }
 
-// The last question to the leader is older than the write that has just acquired the lock.
-func TestAHolderWithAFreshLockTakesNoOffer(t *testing.T) {
+func TestAnAnswerOfConsulEndsItsSilenceAtOnce(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(true)
-		r.outage()
-		r.set(func() { r.standing.Fit, r.standing.Since = false, time.Now() })
+		r.pass(time.Minute)
+		r.down.Set(true)
+		r.pass(sec / 2)
+		r.set(func() { r.standing.Fit = false })
+		r.down.Set(false)
 		r.hear(h3, signal{kind: kindOffer})
-		r.pass(3 * sec)
 		assert.Empty(t, r.seen().gaveWay)
+		r.outage()
 		r.hear(h3, signal{kind: kindOffer})
-		assert.Contains(t, r.seen().gaveWay, "left to h3", "Consul is still missing")
+		assert.Contains(t, r.seen().gaveWay, "left to h3")
+	})
+}
+
+func TestOwnerReceivesABan(t *testing.T) {
+	for name, tt := range map[string]struct {
+		index                       uint32
+		withLock, withConsul, stays bool
+	}{
+		"newer keys":      {index: 101},
+		"the same keys":   {index: 100, stays: true},
+		"older keys":      {index: 99, stays: true},
+		"it has the lock": {index: 101, withLock: true, stays: true},
+		"it has Consul":   {index: 101, withConsul: true, stays: true},
+	} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.owns(tt.withLock)
+			if !tt.withConsul {
+				r.outage()
+			}
+			r.hear(h3, signal{kind: kindBan, value: tt.index})
+			r.pass(10 * sec)
+			assert.Equal(t, tt.stays, r.bound(), name)
+		})
+	}
+}
+
+// FuzzSignalToAHolder checks that no signal takes the address from a fit owner whose lock Consul confirms.
+func FuzzSignalToAHolder(f *testing.F) {
+	for k := range kindBan + 2 {
+		f.Add(byte(h3), byte(k), uint32(101))
+	}
+	f.Fuzz(func(t *testing.T, from, first byte, value uint32) {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.owns(true)
+			r.keepHearing(from, signal{kind: kind(first), value: value}, sec/2, 2*sec)
+			assert.Empty(t, r.seen().gaveWay)
+		})
 	})
 }
 
@@ -157,6 +196,7 @@ func TestSettlesClaimsOfMembersOnly(t *testing.T) {
 
 func TestKeeperYieldsToAHolderThatCannotHearIt(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.consulTakes = 80 * ms }) // late answers count too
 		r.owns(false)
 		keys := membersAnd(heldBy("h3"))
 		lock := keys.Locks[vip]
@@ -177,17 +217,15 @@ func TestStoppedIsSentTwice(t *testing.T) {
 	})
 }
 
-// With Consul the owner knows all members. Without it, the host may have joined since.
+// An unknown host with newer keys has joined since. Any other is forgotten, and the owner would veto its bid.
 func TestOfferOfAnUnknownHost(t *testing.T) {
-	for _, withConsul := range []bool{true, false} {
+	for index, stays := range map[uint32]bool{0: true, 99: true, 101: false} {
 		inRig(t, func(t *testing.T, r *rig) {
 			r.owns(true)
-			if !withConsul {
-				r.outage()
-			}
+			r.outage()
 			r.set(func() { r.standing.Fit = false })
-			r.hear(outsider, signal{kind: kindOffer})
-			assert.Equal(t, withConsul, r.bound())
+			r.hear(outsider, signal{kind: kindOffer, value: index})
+			assert.Equal(t, stays, r.bound(), index)
 		})
 	}
 }
@@ -200,10 +238,9 @@ func (unserved) Standing() Standing { return Standing{Mode: true, Able: true, Fi
 // h3 has the first address of the group. A holder that gave way would pass its lock to the best placed member, which
 // need not be h3.
 func TestOfferOfTheHostOfTheGroup(t *testing.T) {
-	for name, tt := range map[string]struct{ outage, justBound, stays bool }{
-		"with Consul":       {stays: true},
-		"without Consul":    {outage: true},
-		"the lock is fresh": {outage: true, justBound: true, stays: true},
+	for name, tt := range map[string]struct{ outage, stays bool }{
+		"with Consul":    {stays: true},
+		"without Consul": {outage: true},
 	} {
 		inRig(t, func(t *testing.T, r *rig) {
 			const first = "10.77.0.99"
@@ -215,9 +252,6 @@ func TestOfferOfTheHostOfTheGroup(t *testing.T) {
 			r.pass(2 * sec)
 			if tt.outage {
 				r.outage()
-			}
-			if tt.justBound {
-				r.set(func() { r.standing.Since = time.Now() })
 			}
 			other := NewDeputy(r.deputy.cluster, unserved{r}, netip.MustParseAddr(first), r.deputy.link, r.deputy.log)
 			defer r.deputy.cluster.join(other)()

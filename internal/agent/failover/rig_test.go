@@ -17,6 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -87,6 +88,7 @@ type world struct {
 	dropping    bool          // the switch drops broadcasts
 	reply       *signal       // of h3, to each signal of the holder
 	suspended   time.Duration
+	consulTakes time.Duration // to answer
 
 	signalQueues []chan announcer.ReceivedSignal
 	claimQueues  []chan announcer.Claim
@@ -254,7 +256,10 @@ func (r *rig) Now() (now time.Duration) {
 	return now
 }
 
-func (r *rig) Answers(ctx context.Context, _ time.Duration) bool {
+func (r *rig) Answers(ctx context.Context, since time.Duration) bool {
+	if takes := r.seen().consulTakes; takes > 0 && r.Now() < since+takes && !clock.Sleep(ctx, since+takes-r.Now()) {
+		return false
+	}
 	for {
 		down, changed := r.down.Get()
 		if !down {

@@ -16,10 +16,11 @@ const (
 	kindBid     kind = 1 // the sender is about to bind the address; value: the index of its keys
 	kindVeto    kind = 2 // a bidder must not bind; value: macSuffix of the bidder
 	kindServing kind = 3 // the sender serves without Consul; value: its generation
-	kindOffer   kind = 4 // the sender is fit, and would take over from an owner that wants to leave
+	kindOffer   kind = 4 // the sender is fit, and would take over from an owner that wants to leave; value: as in a bid
 	kindStopped kind = 5 // the sender has unbound the address
 	kindHolding kind = 6 // the sender has the lock, and is about to bind the address
 	kindGiveWay kind = 7 // the sender has the lock or another right to stay, and the other owner must stop
+	kindBan     kind = 8 // the sender's keys forbid the one recipient to go on serving; value: their index
 )
 
 // needsAnswer reports whether the sender acts on it if no kernel answers the signal.

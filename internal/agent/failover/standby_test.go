@@ -56,6 +56,16 @@ func TestStandsInForADeadHost(t *testing.T) {
 	})
 }
 
+func TestStandsInBesideASlowConsul(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.consulTakes = 80 * ms })
+		r.deputy.cluster.ExpectLoss()
+		r.pass(100 * ms)
+		r.ownerDies()
+		assert.Less(t, r.untilBound(sec), oneBid)
+	})
+}
+
 // The process is dead and its host answers, so only a probe for the address finds the loss.
 func TestStandsInForASilentAddress(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
