@@ -39,7 +39,9 @@ func (h *heard) from(macs ...net.HardwareAddr) (last time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, mac := range macs {
-		last = later(last, h.last[mac48(mac)])
+		if IsStation(mac) {
+			last = later(last, h.last[mac48(mac)])
+		}
 	}
 	return last
 }

@@ -128,7 +128,9 @@ func (l *lifeSigns) sendWhileMissing(ctx context.Context) {
 			continue
 		}
 		for _, c := range l.checked().By {
-			l.wire.sender.ping(c.Host.MACs[0], c.Source, c.Host.Addr)
+			if f := l.wire.family; len(c.Host.MACs) > 0 && IsStation(c.Host.MACs[0]) && f.has(c.Source) && f.has(c.Host.Addr) {
+				l.wire.sender.ping(c.Host.MACs[0], c.Source.Unmap(), c.Host.Addr.Unmap())
+			}
 		}
 		if !logged {
 			logged = true

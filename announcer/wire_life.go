@@ -15,7 +15,7 @@ type Counter interface {
 
 // A Checker is a host that runs [Wire.CheckHost] against this one.
 type Checker struct {
-	Host   Host       // with Addr and at least one MAC
+	Host   Host       // it gets no signs without Addr and a MAC
 	Source netip.Addr // an address of this host on the segment
 	// Overdue is how long after one of its requests the next one counts as missing: half the time to its verdict. With 0
 	// none is expected, and the host only gets the signs that others cause.
