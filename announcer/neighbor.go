@@ -37,6 +37,7 @@ type request struct {
 	at         time.Time
 	err        error // why it was not sent
 	behindPing bool  // it followed a ping at once
+	searches   bool  // only an answer from a new MAC counts
 }
 
 func (r *request) answered() bool {
@@ -79,6 +80,7 @@ type neighbor struct {
 	next        *request   // not sent yet
 	reply       reply      // the last one
 	silentSince time.Time  // the first of the regular requests without an answer; zero: the host has answered
+	searched    time.Time  // the last request that searches
 	pings       pingHistory
 	stopwatch   stopwatch
 	distrusted  time.Time      // when distrust was last called
@@ -104,6 +106,9 @@ func (n *neighbor) join() (next, before *request, first bool) {
 
 // begin records that the next request is being sent, and returns the MAC to send it to. A host without a known MAC is
 // asked at the one that answered last, and by broadcast once that one is silent.
+//
+// A switch may answer a broadcast for a host that is gone (RFC 9161). So once a ping has shown that the host answers at its
+// MAC, an occasional broadcast only searches for a new MAC.
 func (n *neighbor) begin() (to net.HardwareAddr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -113,8 +118,12 @@ func (n *neighbor) begin() (to net.HardwareAddr) {
 		to = n.host.MACs[0]
 	case n.reply.mac != nil && (!n.unanswered() || now.Sub(n.last.at) < answerWindow):
 		to = n.reply.mac
-	default:
+	case n.reply.mac == nil, n.pings.answered.IsZero():
 		to = frame.Broadcast
+	case !n.last.searches && now.Sub(n.searched) >= maxAnswer:
+		to, n.next.searches, n.searched = frame.Broadcast, true, now
+	default:
+		to = n.reply.mac
 	}
 	if n.silentSince.IsZero() || !n.askedAround(now) {
 		n.silentSince = now
@@ -144,8 +153,14 @@ func (n *neighbor) abandon(r *request, err error) {
 func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.reply = reply{at: at, mac: mac}
 	n.expire(at)
+	if i := slices.IndexFunc(n.underWay, func(r *request) bool { return r.searches }); i >= 0 {
+		n.underWay = slices.Delete(n.underWay, i, i+1)
+		if slices.Equal(mac, n.reply.mac) {
+			return
+		}
+	}
+	n.reply = reply{at: at, mac: mac}
 	if len(n.underWay) > 0 {
 		r := n.underWay[0]
 		close(r.heard)

@@ -176,3 +176,14 @@ func TestARPLoss(t *testing.T) {
 		require.Equal(t, tc.want, proofRounds(arpLoss(tc.path, tc.hint, tc.lost, tc.rounds)), name)
 	}
 }
+
+func TestAProofTellsTheLastAnswer(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.peer.set(vip, true)
+		dies := time.Now().Add(ownedPause / 2)
+		s.after(time.Until(dies), func() { s.peer.die(true) })
+		proof, err := s.wire.Prove(t.Context(), ProofConfig{Addr: vip, Source: source, Owners: []Host{peerHost}, Timeout: time.Minute})
+		require.NoError(t, err)
+		require.WithinDuration(t, dies, proof.LastAnswer, answerWindow)
+	})
+}

@@ -102,8 +102,7 @@ func (p *proof) recordClaim(c Claim) {
 	for _, s := range p.suspects {
 		if s.host.Has(c.MAC) {
 			known = true
-			if s.kind == unconfirmed && p.broadcasting(c.Received) {
-				s.doubted = s.cleared
+			if p.broadcasting(c.Received) && s.doubt(c) {
 				continue
 			}
 			p.answered(s, c.MAC)
@@ -126,7 +125,7 @@ func (p *proof) answered(s *suspect, mac net.HardwareAddr) {
 	p.answeredAt = time.Now()
 	s.mac, s.cleared = mac, false
 	if s.kind == unconfirmed {
-		s.kind = owner
+		s.kind = s.confirmed
 	}
 	s.news.Set()
 }
@@ -176,16 +175,21 @@ func (p *proof) reopen() (reopened bool) {
 // decide its kind.
 func proofOf(suspects []*suspect) Proof {
 	result := Proof{By: ProvedBySilence}
+	var answering answerSpan
 	weakest, owners := ProvedByAnswer, false
 	for _, s := range suspects {
 		result.Rounds = max(result.Rounds, s.clearedIn)
 		if s.clearedAt.After(result.Since) {
 			result.Since = s.clearedAt
 		}
+		if s.answering.last.After(answering.last) {
+			answering = s.answering
+		}
 		if s.kind == owner {
 			weakest, owners = max(weakest, s.clearedBy), true
 		}
 	}
+	result.LastAnswer = answering.end()
 	if owners {
 		result.By = weakest
 	}

@@ -1,5 +1,7 @@
 package announcer
 
+import "time"
+
 // The numbers of silent windows that are a proof.
 const (
 	witnessedWindows = 8
@@ -70,4 +72,29 @@ func (e evidence) proves(rounds int) (ProofBy, bool) {
 		return ProvedBySilence, true
 	}
 	return 0, false
+}
+
+// answerSpan narrows down when a station stopped answering for the address.
+type answerSpan struct {
+	last   time.Time // the last answer to a probe or a ping
+	missed time.Time // the first round without one after that
+}
+
+// add takes a round, and the last answer to a ping before it.
+func (a *answerSpan) add(round time.Time, answered bool, pinged time.Time) {
+	a.last = later(a.last, pinged)
+	switch {
+	case answered:
+		a.last = round
+	case !a.missed.After(a.last):
+		a.missed = round
+	}
+}
+
+// end returns the last answer, or the zero Time if the station may have gone on answering unasked.
+func (a *answerSpan) end() time.Time {
+	if a.missed.Sub(a.last) > ownedPause {
+		return time.Time{}
+	}
+	return a.last
 }

@@ -53,7 +53,10 @@ func (p *proof) follow(ctx context.Context, s *suspect) error {
 // count counts the finding of a round. It returns an InUseError if s has had the
 // address for too long.
 func (p *proof) count(s *suspect, f finding) error {
-	p.noteRound(s)
+	if s.evidence.silent == 0 {
+		s.silence.begin(s.round, s.neighbor != nil)
+	}
+	s.silence.noteHeard(s.witnesses.lastHeard(s.host))
 	refuted := s.evidence.refutedBy(f)
 	s.lost += refuted
 	s.evidence.add(f)
@@ -63,9 +66,10 @@ func (p *proof) count(s *suspect, f finding) error {
 	if f != void {
 		p.setHas(s, f == owned)
 	}
-	unwitnessed := f == void && s.witnesses.exist() && !s.vouched
+	unwitnessed := f == void && s.witnesses.exist() && !s.silence.vouched
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	s.answering.add(s.round, f == owned && p.inUse, s.pinger.lastAnswer())
 	if f == owned && s.neighbor != nil && refuted > 1 && !p.broadcasting(time.Now()) {
 		s.neighbor.distrust()
 	}
@@ -134,7 +138,8 @@ func (p *proof) awaitOthers(ctx context.Context, s *suspect) (finished bool, err
 		cleared := s.cleared
 		p.mu.Unlock()
 		if !cleared {
-			s.evidence, s.unwitnessed, s.unreleased = evidence{}, nil, nil
+			s.evidence = evidence{}
+			s.silence.dropRounds()
 			return false, nil
 		}
 		select {

@@ -22,7 +22,7 @@ const (
 // may be any of those that are measured.
 func (p *proof) patience(h Host) time.Duration {
 	unknown := len(h.MACs) == 0
-	matches := func(o Host) bool { return unknown || h.Has(o.MACs[0]) }
+	matches := func(o Host) bool { return unknown || slices.ContainsFunc(o.MACs, h.Has) }
 	trips := p.neighbors.roundTrips(matches)
 	if p.config.Others != nil { // a host of both families is checked in one
 		for _, w := range p.config.Others() {
@@ -43,19 +43,10 @@ func (p *proof) patience(h Host) time.Duration {
 func (p *proof) outwaited(s *suspect) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s.neighbor != nil && (p.inUse && s.answers > 0 || s.neighbor.lastSeen().After(p.began) || s.drowned) {
-		return s.silentSince.Add(max(s.patience, UnmeasuredSilence))
+	if s.neighbor != nil && (p.inUse && s.answers > 0 || s.neighbor.lastSeen().After(p.began) || s.silence.drowned) {
+		return s.silence.since.Add(max(s.patience, UnmeasuredSilence))
 	}
-	return s.silentSince.Add(s.patience)
-}
-
-// noteRound records when the silence of s begins, and whether s sends frames all through it. A host does so if a flood
-// drowns most of the probes. Call it before the round is counted.
-func (p *proof) noteRound(s *suspect) {
-	if s.evidence.silent == 0 {
-		s.silentSince, s.drowned = s.round, s.neighbor != nil
-	}
-	s.drowned = s.drowned && time.Since(s.witnesses.lastHeard(s.host)) < signPause*3/2
+	return s.silence.since.Add(s.patience)
 }
 
 // throttle limits the ARP for a silent host. After enough rounds, only one more follows at the end of the silence. Rounds
@@ -66,27 +57,23 @@ func (p *proof) throttle(ctx context.Context, s *suspect) error {
 	p.mu.Unlock()
 	_, enough := p.proves(s)
 	switch slow := s.answeredSince(later(p.began, time.Now().Add(-maxAnswer))); {
-	case !s.silent, slow, enough && s.drowned:
+	case !s.silence.lasts, slow, enough && s.silence.drowned:
 	case enough:
 		return p.rest(ctx, s, p.outwaited(s).Add(-answerWindow), false)
 	case only && s.pinger != nil && s.neighbor != nil && s.witnesses.exist():
-		s.unanswered++
-		if s.unanswered == 1 {
-			s.throttledUntil = s.round.Add(time.Second)
-		}
-		if s.unanswered < maxUnansweredRounds+min(s.evidence.witnessed, witnessedWindows) {
+		until, exhausted := s.silence.spend(s.round, maxUnansweredRounds+min(s.evidence.witnessed, witnessedWindows))
+		if !exhausted {
 			return nil
 		}
-		s.unanswered = 0
-		return p.rest(ctx, s, s.throttledUntil, !s.vouched)
+		return p.rest(ctx, s, until, !s.silence.vouched)
 	}
-	s.unanswered = 0
+	s.silence.spent = 0
 	return nil
 }
 
 // rest sends nothing until a time, or until a late answer of s arrives, or of a witness if that is awaited.
 func (p *proof) rest(ctx context.Context, s *suspect, until time.Time, awaitsWitness bool) error {
-	s.unreleased = nil // they may be lost, and the host may answer other callers meanwhile
+	s.silence.unreleased = nil // they may be lost, and the host may answer other callers meanwhile
 	for began, over := time.Now(), time.After(time.Until(until)); ; {
 		_, answered := p.neighbors.answered.Get()
 		if s.answeredSince(began) || awaitsWitness && s.witnesses.answered(began) {

@@ -143,3 +143,11 @@ func (g *pinger) count() int64 {
 	}
 	return g.answers.Load()
 }
+
+// lastAnswer returns when a wait last saw an answer, or the zero Time. g may be nil.
+func (g *pinger) lastAnswer() time.Time {
+	if g == nil {
+		return time.Time{}
+	}
+	return g.last
+}

@@ -35,7 +35,7 @@ const (
 
 // limitedRound runs one round within the budget. A silent suspect first acquires the silentRounds semaphore.
 func (p *proof) limitedRound(ctx context.Context, s *suspect) (finding, error) {
-	if s.silent {
+	if s.silence.lasts {
 		select {
 		case p.silentRounds <- struct{}{}:
 			defer func() { <-p.silentRounds }()
@@ -51,18 +51,18 @@ func (p *proof) limitedRound(ctx context.Context, s *suspect) (finding, error) {
 		return void, err
 	}
 	defer res.Release()
-	if !s.silent { // else an answer since the last round may be a late one
+	if !s.silence.lasts { // else an answer since the last round may be a late one
 		p.receiver.pollPings()
 		s.ended, s.pingAnswers = time.Now(), s.pinger.count()
 	}
 	f, err := p.round(ctx, res, s)
 	p.receiver.pollPings()
-	s.silent = f != owned && f != released
-	if s.silent {
+	s.silence.lasts = f != owned && f != released
+	if s.silence.lasts {
 		f = p.afterSilence(s, f)
 	}
-	if !s.silent || f == owned {
-		s.unwitnessed, s.unreleased = nil, nil
+	if !s.silence.lasts || f == owned {
+		s.silence.dropRounds()
 	}
 	return f, err
 }
@@ -82,7 +82,7 @@ func (p *proof) afterSilence(s *suspect, f finding) finding {
 	switch {
 	case p.hasAnswered(s):
 		return owned
-	case !r.at.Before(since) && s.unreleased.close(r.asked):
+	case !r.at.Before(since) && s.silence.unreleased.close(r.asked):
 		return released
 	case !r.at.Before(ended), livesOn && s.ended.Before(p.deadline):
 		s.evidence = evidence{released: s.evidence.released} // or windows with a lost ping would add up
@@ -101,7 +101,7 @@ func (p *proof) countsFrom(s *suspect) time.Time {
 
 // round probes s once.
 func (p *proof) round(ctx context.Context, res pace.Reservation, s *suspect) (finding, error) {
-	s.round, s.vouched = time.Now(), false
+	s.round, s.silence.vouched = time.Now(), false
 	if d := p.blocked(s); d > 0 {
 		return void, sleep(ctx, d)
 	}
@@ -129,7 +129,7 @@ func (p *proof) round(ctx context.Context, res pace.Reservation, s *suspect) (fi
 	r, err := p.neighbors.request(ctx, res, s.neighbor, normalRank)
 	switch {
 	case err == nil:
-		s.unreleased.add(r.at)
+		s.silence.unreleased.add(r.at)
 		return p.window(ctx, res, s, r, r.at)
 	case transient(err):
 		return void, nil
@@ -238,14 +238,14 @@ func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r 
 	end := at.Add(answerWindow)
 	// A switch that limits the rate of ARP could drop each request to a silent host, and pass a later one to the
 	// witness. So the witness is asked right behind such a host.
-	if !s.silent {
+	if !s.silence.lasts {
 		if f, err := p.awaitAnswer(ctx, s, r, at.Add(witnessDelay)); f != pending || err != nil {
 			return f, err
 		}
 	}
 	kind := p.kindOf(s)
 	if kind != stranger {
-		s.unwitnessed.add(at)
+		s.silence.unwitnessed.add(at)
 		if err := s.witnesses.ask(ctx, res, at); err != nil {
 			return void, err
 		}
@@ -259,7 +259,7 @@ func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r 
 		return void, err
 	}
 	witness := s.witnesses.lastReply()
-	s.vouched = !witness.at.Before(p.countsFrom(s)) && s.unwitnessed.close(witness.asked)
+	s.silence.vouched = !witness.at.Before(p.countsFrom(s)) && s.silence.unwitnessed.close(witness.asked)
 	switch {
 	// After a pause of the process, an answer that came in time and the end of the
 	// window are seen at once.
@@ -267,7 +267,7 @@ func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r 
 		return owned, nil
 	case !read:
 		return void, nil
-	case s.vouched:
+	case s.silence.vouched:
 		return witnessed, nil
 	case late:
 		return void, nil

@@ -15,7 +15,7 @@ const (
 	owner    suspectKind = iota // it had the address; its answers or its silence clear it
 	stranger                    // it claimed the address; a short silence clears it, and an answer ends the proof
 	// An unconfirmed station has answered a broadcast, or a switch has in its name. Silence clears it, and an answer to
-	// a unicast probe makes it an owner.
+	// a unicast probe makes it an owner, or a stranger again.
 	unconfirmed
 )
 
@@ -29,11 +29,13 @@ type suspect struct {
 
 	// Guarded by proof.mu.
 	kind      suspectKind
+	confirmed suspectKind      // what an unconfirmed one becomes
 	answers   int              // its claims of the address
 	mac       net.HardwareAddr // of the last one
 	wait      ProofWait        // after its last round
-	doubted   bool             // it is unconfirmed, and has answered a broadcast since it was cleared
-	cleared   bool             // proved not to have the address
+	answering answerSpan
+	doubted   bool // it is unconfirmed, and has answered a broadcast since its probes began
+	cleared   bool // proved not to have the address
 	clearedBy ProofBy
 	clearedIn int       // rounds
 	clearedAt time.Time // when the last of them began
@@ -43,12 +45,7 @@ type suspect struct {
 	seen           int              // how many of the answers it has processed
 	answeredBy     net.HardwareAddr // the MAC of the last of these; nil: none
 	has            bool             // the address
-	silent         bool             // in the window of its last round
-	vouched        bool             // a witness has answered in that window
-	silentSince    time.Time        // the first of the silent rounds in evidence
-	drowned        bool             // it has sent other frames ever since
-	unwitnessed    openRounds       // that await the answer of a witness
-	unreleased     openRounds       // that await its answer for its own address
+	silence        suspectSilence
 	evidence       evidence
 	rounds         int
 	probes         int       // in the last round; 0 counts as 1
@@ -58,13 +55,25 @@ type suspect struct {
 	pingAnswers    int64     // the count of its pinger then
 	ticket         uint64    // its place in the queue of the budget, kept while its rounds add evidence; 0: none
 	sinceBroadcast int       // rounds; 0: there was no broadcast since it last had the address
-	unanswered     int       // silent rounds in a row that throttle has counted
-	throttledUntil time.Time // a second after the first of these
 	unsentSince    time.Time // the first of the frames that could not be sent; zero: the last one was sent
 }
 
 func newSuspect(kind suspectKind, h Host) *suspect {
 	return &suspect{kind: kind, host: h, news: latest.NewWake()}
+}
+
+// doubt reports whether a claim that may answer a broadcast needs to be confirmed. A switch can answer for a stranger long
+// after it has let go. proof.mu is locked.
+func (s *suspect) doubt(c Claim) bool {
+	switch {
+	case s.kind == unconfirmed:
+		s.doubted = s.doubted || s.cleared
+	case s.kind == stranger && c.Indirect && s.answers == 0:
+		s.kind, s.confirmed, s.doubted = unconfirmed, stranger, true
+	default:
+		return false
+	}
+	return true
 }
 
 // target returns the MAC to send probes to.
@@ -103,7 +112,7 @@ func (s *suspect) nextFrames() int {
 	if !s.unknown() && !s.has && s.sinceBroadcast%broadcastRounds == 0 && (s.seen == 0 || s.evidence.released == 0) {
 		frames++ // a broadcast
 	}
-	if s.silent || s.rounds == 0 {
+	if s.silence.lasts || s.rounds == 0 {
 		frames += s.witnesses.frames()
 	}
 	return frames

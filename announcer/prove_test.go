@@ -202,7 +202,7 @@ func TestProve(t *testing.T) {
 		"a stranger that answers": {
 			config: with(func(c *ProofConfig) { c.Strangers = []net.HardwareAddr{thirdMAC} }),
 			begin:  func(s *scene) { s.third.set(vip, true); s.third.delay = ms / 2 },
-			inUse:  thirdMAC, took: ms / 2,
+			inUse:  thirdMAC, took: answerWindow + ms/2, // its first answer may be a switch's
 		},
 		"the owner starts over after others are done": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{peerHost, thirdHost} }),

@@ -27,10 +27,11 @@ var (
 
 // A station answers requests for its addresses, in their order, as a kernel does.
 type station struct {
-	mac   net.HardwareAddr
-	from  net.HardwareAddr // the MAC in its answers, if it differs
-	loss  float64          // probability that a request or an answer gets lost
-	delay time.Duration
+	mac     net.HardwareAddr
+	from    net.HardwareAddr // the MAC in its answers, if it differs
+	loss    float64          // probability that a request or an answer gets lost
+	delay   time.Duration
+	proxied bool // a switch answers broadcasts in its name, also when it is dead
 
 	mu     sync.Mutex // guards all following fields
 	addrs  map[netip.Addr]bool
@@ -73,7 +74,7 @@ func (s *station) answers(f sentFrame) bool {
 		return false
 	}
 	s.asked[f.TargetIP]++
-	return s.addrs[f.TargetIP] && !s.dead && !s.loses()
+	return s.addrs[f.TargetIP] && (!s.dead || s.proxied && f.to.String() == broadcast.String()) && !s.loses()
 }
 
 // loses reports whether the next request or its answer gets lost.

@@ -96,6 +96,9 @@ type Proof struct {
 	Since time.Time
 	// Answered says that a station still had the address when Prove began.
 	Answered bool
+	// LastAnswer is when the address last answered a probe or a ping. It is zero if it never did, or if the next probe
+	// had to wait for over half a second.
+	LastAnswer time.Time
 }
 
 // ProofBy is the way in which it was proved that a host has let an address go.

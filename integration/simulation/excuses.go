@@ -283,11 +283,6 @@ var excuses = []*excuse{
 		covers: "all", bound: whileItLasts, manual: "docs/reference/commands.md#history",
 	},
 	{
-		name: "history: capped proof", entry: falsehood.hiddenByCap,
-		when:   "DOWN is too short, and max_arp_rate has stretched the proof",
-		covers: "that address", bound: whileItLasts, manual: gapsInHistory,
-	},
-	{
 		name: "history: refused request", entry: falsehood.afterRefusal,
 		when:   "the cause is outage for a removed session, and Consul refuses a request now and then",
 		covers: "those of that session", bound: whileItLasts, manual: gapsInHistory,

@@ -62,8 +62,6 @@ func (f falsehood) hiddenBySwitch() bool {
 	return f.about == shortDown && f.net.segment.suppression == answersProbes
 }
 
-func (f falsehood) hiddenByCap() bool { return f.about == shortDown && f.base.MaxARPRate > 0 }
-
 func (f falsehood) afterRefusal() bool {
 	return f.blames(cause.Outage) && f.seen.fault.kind == "session destroyed" && f.nuisances.has(refusals)
 }

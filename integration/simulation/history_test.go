@@ -17,7 +17,7 @@ var historyMutations = []mutation{
 	{
 		"the history counts the wait for a dead process's kernel as downtime",
 		"internal/agent/vip/takeover_prove.go",
-		"	if proof.Answered {\n		f.gone = proof.Since", "	if proof.Answered {\n		f.gone = began",
+		"	if proof.Answered {", "	if proof.Answered {\n		f.gone = began",
 		"the history of .* but the client has waited", "^kill( for long)?$",
 	},
 	{

@@ -53,7 +53,7 @@ var takeoverMutations = []mutation{
 	{
 		"silence is a proof although no witness answers",
 		"announcer/proof_round.go",
-		"case s.vouched:", "case true:",
+		"case s.silence.vouched:", "case true:",
 		"two hosts answer", "^(stall in a proof|move|pause)$",
 	},
 	{

@@ -1,12 +1,14 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -51,8 +53,8 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		}
 	}
 	f.since = proof.Since
+	f.gone = cmp.Or(proof.LastAnswer, f.gone)
 	if proof.Answered {
-		f.gone = proof.Since
 		t.proofs = 0
 	}
 	if proof.By != announcer.ProvedByAnswer {
@@ -85,6 +87,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	var listening sync.WaitGroup
 	var handedOver bool
 	var gaveWay string
+	var inUse atomic.Bool // in the latest round
 	if t.tenure.awaitsReleased(before) {
 		listening.Go(func() {
 			handedOver = t.awaitReleased(ctx, whileProving)
@@ -95,7 +98,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	if keepers := t.keepers(before); len(keepers) > 0 {
 		listening.Go(func() {
-			gaveWay = t.askToGiveWay(ctx, keepers)
+			gaveWay = t.askToGiveWay(ctx, keepers, inUse.Load)
 			interrupt()
 		})
 	}
@@ -105,6 +108,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	looked := time.Now()
 	c.Waiting = func(w announcer.ProofWait) {
+		inUse.Store(w == announcer.WaitsForRelease)
 		t.vip.waiting.begin(proofWait(w, before))
 		// Not by a timer: those of a cold start's thousands of proofs would leave no processor for the session.
 		if w == announcer.WaitsForWitness && time.Since(looked) >= waitInterval {
@@ -141,7 +145,7 @@ func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {
 // askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only while the address answers
 // the proof. Under max_arp_rate even the first ready waits for such an answer, because it uses up a frame that the proof
 // needs. It returns the nonce of the first owner that answers with released, or an empty string when ctx ends.
-func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before) string {
+func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before, inUse func() bool) string {
 	addr := t.vip.Config().Addr()
 	frames, answers := t.vip.Link().Wire.Handover(addr), t.vip.Link().Wire.Listen(addr) // the VIP's own are in use by the proof
 	defer frames.Close()
@@ -163,7 +167,7 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 		}
 		select {
 		case <-answers.Claims():
-			ask = t.vip.waiting.holder() == waitKeeper
+			ask = inUse()
 		default:
 			ask = false
 		}
