@@ -79,13 +79,18 @@ func (b *Beacon) checkers(keys *leasestate.State, node string) map[*link.Link]ma
 			all[v.Link] = map[string]time.Duration{}
 		}
 		members, due := all[v.Link], overdue(v.Config.HostCheck)
-		for position, member := range slices.Collect(keys.Line(name, node)) {
+		position := 0
+		for member := range keys.Line(name, node) {
+			if position == maxCheckers && !v.Keeping {
+				break
+			}
 			switch before := members[member.Node]; {
 			case position < closeCheckers, v.Keeping: // without Consul, all members check closely
 				members[member.Node] = min(cmp.Or(before, due), due)
-			case position < maxCheckers: // an older agent does not check from there, so nothing is expected
+			default: // an older agent does not check from there, so nothing is expected
 				members[member.Node] = before
 			}
+			position++
 		}
 	}
 	return all
@@ -109,7 +114,7 @@ func (b *Beacon) show(on wireKey, checkers []announcer.Checker) {
 	b.running[on] = s
 	s.stop = b.spawn(func(ctx context.Context) error {
 		source := checkers[0].Source
-		if err := on.link.Use(source); err != nil {
+		if err := on.link.Open(source); err != nil {
 			return err
 		}
 		on.link.Wire.ShowLife(ctx, source, func() announcer.Checked { return *s.checked.Load() })

@@ -111,7 +111,7 @@ func (w *Watcher) start(c *hostCheck) {
 		}
 	}
 	c.stop = w.spawn(func(ctx context.Context) error {
-		if err := key.link.Use(key.addr); err != nil {
+		if err := key.link.Open(key.addr); err != nil {
 			return err
 		}
 		err := c.key.link.Wire.CheckHost(ctx, announcer.HostCheckConfig{

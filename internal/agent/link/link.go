@@ -76,6 +76,12 @@ func (l *Link) Use(addr netip.Addr) error {
 	return l.Wire.Use(addr)
 }
 
+// Open is Use for a host's own address.
+func (l *Link) Open(addr netip.Addr) error {
+	defer l.used.Set()
+	return l.Wire.Open(addr)
+}
+
 // SetIdentity reports whether the identity differs from the previous one. Only the loop calls it.
 func (l *Link) SetIdentity(identity netif.Identity) bool {
 	state, _ := l.state.Get()

@@ -19,9 +19,10 @@ type wires struct {
 	open func(announcer.Family) (*announcer.Wire, error)
 	used latest.Wake // set after a family was used for the first time
 
-	mu  sync.Mutex // guards all following fields
-	of  map[announcer.Family]*announcer.Wire
-	mac net.HardwareAddr // the last one set, or nil if the wires use the interface's
+	mu       sync.Mutex // guards all following fields
+	of       map[announcer.Family]*announcer.Wire
+	floating []announcer.Family // of the floating addresses
+	mac      net.HardwareAddr   // the last one set, or nil if the wires use the interface's
 }
 
 // NewWire returns a Wire that opens the wire of a family when an address first uses it.
@@ -29,8 +30,25 @@ func NewWire(open func(announcer.Family) (*announcer.Wire, error)) Wire {
 	return &wires{open: open, used: latest.NewWake(), of: map[announcer.Family]*announcer.Wire{}}
 }
 
-// Use opens the wire of an address, if necessary. Call it before any other method for that address.
+// Use is Open for a floating address. With addresses of both families, the wires share a socket. That saves each packet of
+// the clients some time, but lets each ping wake the process.
 func (w *wires) Use(addr netip.Addr) error {
+	if err := w.Open(addr); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if f := announcer.Of(addr); !slices.Contains(w.floating, f) {
+		w.floating = append(w.floating, f)
+		if len(w.floating) > 1 {
+			_ = w.of[announcer.IPv6].ReceivePingsFor(w.of[announcer.IPv4]) // after an error, each wire receives its own
+		}
+	}
+	return nil
+}
+
+// Open opens the wire of an address, if necessary. Call it before any other method for that address.
+func (w *wires) Open(addr netip.Addr) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f := announcer.Of(addr)
@@ -45,9 +63,6 @@ func (w *wires) Use(addr netip.Addr) error {
 		opened.SetHardwareAddr(w.mac)
 	}
 	w.of[f] = opened
-	if ipv4, ipv6 := w.of[announcer.IPv4], w.of[announcer.IPv6]; ipv4 != nil && ipv6 != nil {
-		_ = ipv6.ReceivePingsFor(ipv4) // it only saves time: after an error, each wire receives its own
-	}
 	w.used.Set()
 	return nil
 }
@@ -254,7 +269,8 @@ type Handover interface {
 // Wire is the network segment behind an interface; see [announcer.Wire] for its methods.
 type Wire interface {
 	Run(ctx context.Context) error
-	Use(addr netip.Addr) error // comes before anything else about an address
+	Use(addr netip.Addr) error  // comes before anything else about a floating address
+	Open(addr netip.Addr) error // the same for a host's own address
 	Uses(f announcer.Family) bool
 	SetHardwareAddr(mac net.HardwareAddr)
 
