@@ -155,3 +155,24 @@ func TestBusyBidders(t *testing.T) {
 		}
 	}
 }
+
+// Consul is down, and a bidder runs only now and then. If its port is busy too, it may have to leave the address to the other.
+func TestStarvedBidders(t *testing.T) {
+	for _, late := range []time.Duration{27 * ms, 97 * ms} {
+		for name, tt := range map[string]struct {
+			hosts, starved int
+			lag            lag
+		}{"alone": {2, 0, lag{}}, "first and busy": {3, 0, lag{in: 150 * ms}}, "second and busy": {3, 1, lag{in: 150 * ms}}} {
+			t.Run(fmt.Sprint(name, " ", late), func(t *testing.T) {
+				lineupSetting{failover: true}.run(t, tt.hosts, func(_ *testing.T, l lineup) {
+					starved := strain{host: l.line[tt.starved], lag: tt.lag, late: late}
+					l.tighten(starved)
+					defer l.relieve(starved)
+					l.consul.StopServers(8 * sec)
+					time.Sleep(3 * sec)
+					l.replacedWithin(3 * sec)()
+				})
+			})
+		}
+	}
+}

@@ -23,14 +23,14 @@ func (l lineup) load(times float64, queue time.Duration) (end func()) {
 }
 
 // replacedAfter returns how long it takes until the first standby has stolen the lock, or the limit. It must then
-// serve soon: a victim that signals its release costs a proof, which lasts while the victim sends as a drowned one would.
+// serve soon.
 func (l lineup) replacedAfter(limit time.Duration) time.Duration {
 	began := time.Now()
 	for l.ledger.lock(l.keys.Lock(l.addr.String())).Record.Node != l.line[0].name && time.Since(began) < limit {
 		time.Sleep(ms)
 	}
 	took := time.Since(began)
-	assert.True(l.t, eventually(200*ms, func() bool { return l.owner() == l.line[0] }), "the first standby does not serve")
+	assert.True(l.t, eventually(150*ms, func() bool { return l.owner() == l.line[0] }), "the first standby does not serve")
 	return took
 }
 
@@ -69,7 +69,8 @@ func TestAFloodedOwnerDies(t *testing.T) {
 func TestADeafOwnerIsReplacedAsFastAsADeadOne(t *testing.T) {
 	inEachLineup(t, 3, func(t *testing.T, l lineup) {
 		defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac)()
-		assert.Less(t, l.replacedAfter(sec), 300*ms)
+		time.Sleep(250 * ms)
+		assert.True(t, l.owner() == l.line[0], "the first standby does not serve")
 	})
 }
 

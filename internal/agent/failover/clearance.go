@@ -110,25 +110,23 @@ func (c *Clearance) probe() (owner station, served bool) {
 	d, began, needed := c.deputy, time.Now(), holderProbes
 	known, suspected := d.activeStandIn()
 	suspected = suspected && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the deputy may lag
-	stations := d.witnesses()
+	queues := flush{deputy: d, stations: d.witnesses()}
 	if suspected {
 		needed = suspectProbes
 		if h := d.hostOf(known); h.Addr.IsValid() { // its queues count too
-			stations = announcer.Witnesses{Others: []announcer.Host{h}}
+			queues.stations = announcer.Witnesses{Others: []announcer.Host{h}}
 		}
 	}
-	var signalled time.Time
 	for sent, done := 1, false; !done && !served && c.Context.Err() == nil; sent++ {
 		continues, err := c.signalHolding()
 		if sent == needed {
-			signalled = time.Now()
-			d.flushed(c.Context, stations, signalled)
+			queues.begin(c.Context)
 		}
 		if sent < needed {
 			time.Sleep(holderSpacing)
 		} else {
 			time.Sleep(answerWindow)
-			done = time.Since(signalled) > flushTimeout || d.flushed(c.Context, stations, signalled)
+			done = time.Since(queues.began) > flushTimeout || queues.done(c.Context)
 		}
 		read := time.Now()
 		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid

@@ -154,6 +154,9 @@ func (d *Deputy) Settles(mac net.HardwareAddr) bool {
 
 // Stopped tells the other members that this host has unbound the address, so that they need not find out.
 func (d *Deputy) Stopped() {
+	if d.justStolen() {
+		return
+	}
 	const copies = 2 // one may get lost
 	ctx, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
@@ -161,6 +164,17 @@ func (d *Deputy) Stopped() {
 	for range copies {
 		_ = m.send(ctx, signal{kind: kindStopped})
 	}
+}
+
+// justStolen reports whether a member has stolen the lock from this host, and is about to bind the address. Any frame of this
+// host would void the verdict of its host check, and cost it a proof.
+func (d *Deputy) justStolen() bool {
+	keys, _ := d.cluster.locks.State()
+	if failing, _ := d.cluster.locks.Outage(); failing || keys == nil {
+		return false
+	}
+	l := keys.Locks[d.name]
+	return l.Session != "" && l.Record.TookFrom == d.cluster.locks.Node() && len(l.Record.Before) > 0
 }
 
 // Run acts for the address until ctx ends.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -19,6 +18,12 @@ const (
 	bindWithin = 20 * time.Millisecond
 	// After a gap of bidPause between two signals, the count starts again: other bidders have stopped waiting.
 	bidPause = 100 * time.Millisecond
+	// After a gap of bidLapse, another contender may take the bid for ended, so the bidder flushes its queues again. After
+	// maxLapses it leaves the address to the others for a while.
+	bidLapse  = bidEnds - bindWithin
+	maxLapses = 3
+	// busyPause is how long a host waits that is too slow to bid. Another member's bid and proof fit into it.
+	busyPause = 2*bidderQuiet + announcer.UnmeasuredSilence
 	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
 	// a proof pauses after some lost answers, and the silence after that.
 	bidTimeout = 1200*time.Millisecond + announcer.UnmeasuredSilence
@@ -30,6 +35,10 @@ const (
 
 // runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
 func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous station, own signal) {
+	if !d.heardInTime(ctx, keys, previous) { // its bids would only hold the others off
+		d.standby.quietUntil = time.Now().Add(busyPause)
+		return
+	}
 	release, ok := d.address.Reserve()
 	if !ok {
 		d.standby.quietUntil = time.Now().Add(bidderQuiet)
@@ -47,7 +56,7 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	defer cancel()
 	proved := make(chan bool, 1)
 	needless := d.stillDead(previous) || time.Since(d.standby.provedAt) < proofLasts
-	proving.Go(func() { proved <- needless || d.prove(ctx, keys, previous.node) })
+	proving.Go(func() { proved <- needless || d.prove(ctx, previous.node) })
 
 	loss := d.standby.loss
 	d.standby.ownBid = &own
@@ -58,7 +67,7 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 		return d.standby.binding
 	}
 	switch {
-	case won && d.address.StandIn(loss, valid):
+	case won && d.heardInTime(ctx, keys, previous) && d.address.StandIn(loss, valid):
 		d.generation++
 		d.otherOwner.Store(nil)
 		d.owner = ownerState{since: d.address.Standing().Since, generation: d.generation, lockless: true, firstIndex: keys.Locks[d.name].Index}
@@ -82,14 +91,12 @@ func (d *Deputy) stillDead(previous station) bool {
 }
 
 // prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.
-func (d *Deputy) prove(ctx context.Context, keys *leasestate.State, nodes ...string) bool {
+func (d *Deputy) prove(ctx context.Context, nodes ...string) bool {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
-	here, _ := d.link.State()
-	family := announcer.Of(d.addr)
 	var owners []announcer.Host
 	for _, node := range slices.Compact(nodes) {
-		owners = append(owners, peer.AskedAt(here.Member(keys, node, family), d.signalsFrom(node)))
+		owners = append(owners, d.hostOf(station{node: node, mac: d.signalsFrom(node)}))
 	}
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
 		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: d.witnesses(),
@@ -107,21 +114,30 @@ func (d *Deputy) canProve(keys *leasestate.State, owner station) bool {
 // repeatBid repeats a bid until it has been heard often enough, no other bid goes on, and the proof is complete. It returns
 // when the last signal was sent, and false as soon as the bid is lost.
 func (d *Deputy) repeatBid(ctx context.Context, s signal, previous station, proved <-chan bool) (lastSent time.Duration, won bool) {
-	stations := d.witnesses()
-	stations.Others = append(stations.Others, d.hostOf(previous)) // it may have left, and be the only one to answer
-	var signalled time.Time
-	for sent := 1; !won; sent++ {
-		now := d.cluster.locks.Now()
-		if now-lastSent > bidPause {
+	queues := flush{deputy: d, stations: d.witnesses()}
+	queues.stations.Others = append(queues.stations.Others, d.hostOf(previous)) // it may have left, and be the only one to answer
+	lastSent = d.cluster.locks.Now()
+	for sent, lapses := 1, 0; !won; sent++ {
+		gap := d.cluster.locks.Now() - lastSent
+		lastSent += gap
+		switch {
+		case gap > bidPause:
 			sent = 1
+		case gap > bidLapse && sent > bidProbes:
+			sent = bidProbes
+			if proved == nil {
+				lapses++
+			}
 		}
-		lastSent = now
+		if lapses > maxLapses {
+			d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(busyPause))
+			return 0, false
+		}
 		if d.messenger.send(ctx, s) != nil {
 			return 0, false
 		}
 		if sent == bidProbes {
-			signalled = time.Now()
-			d.flushed(ctx, stations, signalled)
+			queues.begin(ctx)
 		}
 		select {
 		case ok := <-proved:
@@ -132,14 +148,23 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, previous station, prov
 			}
 		default:
 		}
-		time.Sleep(bidSpacing)
-		flushed, read := sent >= bidProbes && d.flushed(ctx, stations, signalled), time.Now()
+		time.Sleep(spacingAfter(gap))
+		flushed, read := sent >= bidProbes && queues.done(ctx), time.Now()
 		if !d.bidStands(ctx) {
 			return 0, false
 		}
-		won = proved == nil && flushed && d.bids.endedBy(read)
+		won = proved == nil && flushed && d.bids.endedBy(read) && d.cluster.locks.Now()-lastSent < bindWithin
 	}
 	return lastSent, true
+}
+
+// spacingAfter returns how long a bidder listens after a signal that came a gap after the one before. A process that is short
+// of CPU runs in brief slices, and has to bind the address in the slice of its last signal.
+func spacingAfter(gap time.Duration) time.Duration {
+	if gap >= bindWithin {
+		return quickAnswer
+	}
+	return bidSpacing
 }
 
 // bidStands handles all frames that have arrived, and reports whether the bid still stands.

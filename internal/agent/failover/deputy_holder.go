@@ -68,7 +68,7 @@ func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
 	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
 	defer cancel()
 	holder := keys.Locks[d.name].Record.Node // it may serve, although a stand-in has stopped
-	if !d.prove(ctx, keys, d.staleLock.owner.node, holder) {
+	if !d.prove(ctx, d.staleLock.owner.node, holder) {
 		return
 	}
 	reason := errSilent

@@ -36,7 +36,10 @@ func (d *Deputy) stepOwner(ctx context.Context, s Standing, failing bool) time.D
 	if !slices.Equal(d.owner.signalledAs, d.self(own).mac) {
 		d.owner.signalledAt = time.Time{} // the standbys check a MAC that no longer answers
 	}
-	if failing && time.Since(d.owner.signalledAt) >= d.cluster.period() {
+	if silent := time.Since(d.owner.signalledAt); failing && silent >= d.cluster.period() {
+		if silent >= 2*d.cluster.period() { // no member remembers an earlier signal, and this one may get lost
+			d.sendAsOwner(ctx, own)
+		}
 		d.sendAsOwner(ctx, own) // before it asks Consul: its session may have ended, and another member may have the lock
 	}
 	silent := d.cluster.leaderSilent() // before the next question: the keys count, however slowly they come
@@ -103,7 +106,7 @@ func (d *Deputy) onOwnerSignal(ctx context.Context, s Standing, from station) {
 			d.noteRival(from)
 		}
 	case kindHolding:
-		if s.Keeping && time.Since(d.owner.signalledAt) > answerTime {
+		if time.Since(d.owner.signalledAt) > answerTime {
 			d.owner.signalledAt = time.Time{}
 		}
 	case kindVeto, kindBan:

@@ -111,7 +111,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		}
 	}
 	if d.standby.unwitnessed > 0 {
-		if !d.prove(ctx, keys, owner.node) { // that takes far fewer frames than a bid
+		if !d.prove(ctx, owner.node) { // that takes far fewer frames than a bid
 			d.standby.awaitWitness()
 			return 0
 		}

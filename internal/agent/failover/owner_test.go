@@ -17,7 +17,7 @@ func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
 		assert.Empty(t, r.seen().sent)
 		r.down.Set(true)
 		r.pass(10 * sec)
-		assert.Len(t, r.signals(kindServing), 11, "one at once, and one each second")
+		assert.Len(t, r.signals(kindServing), 12, "two at once, and one each second")
 		r.set(func() { r.standing.Fit = false })
 		r.pass(sec)
 		assert.Equal(t, signal{kind: kindServing, unfit: true}, r.lastSignal())
@@ -35,6 +35,18 @@ func TestKeeperAnswersTheHolderAtOnce(t *testing.T) {
 		before := len(r.signals(kindServing))
 		r.hear(h3, signal{kind: kindHolding})
 		assert.Len(t, r.signals(kindServing), before+1)
+	})
+}
+
+// A new holder that has heard no signal takes the address away.
+func TestOwnerWithoutConsulRepeatsItsSignal(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.owns(true)
+		r.down.Set(true)
+		r.pass(2 * answerTime)
+		assert.Len(t, r.signals(kindServing), 2)
+		r.hear(h3, signal{kind: kindHolding})
+		assert.Greater(t, len(r.signals(kindServing)), 2)
 	})
 }
 

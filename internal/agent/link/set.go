@@ -188,7 +188,7 @@ func (s *Set) DeadEnds() {
 // Describe adds the links to what the other members read about this host. An unusable link has no addresses: as a
 // witness that never answers, it would make them wait for a dead owner's TTL.
 func (s *Set) Describe(d peer.Description) leasestate.Owner {
-	d.MaxARPRate = s.MaxARPRate
+	d.MaxARPRate, d.AwaitsBids = s.MaxARPRate, true
 	for _, l := range s.links {
 		state, _ := l.state.Get()
 		described := peer.DescribedLink{Interface: l.Name, MACs: peer.FormatMACs(state.Identity.MACs)}

@@ -26,6 +26,8 @@ type Description struct {
 	OwnSettings map[string]string `json:"own_settings,omitempty"`
 	// ReloadRefused says that the last reload has failed. The error stays on the host, because it may quote a secret.
 	ReloadRefused bool `json:"reload_refused,omitempty"`
+	// AwaitsBids says that the instance binds no address while another member bids for it. Version 0.5.0 may.
+	AwaitsBids bool `json:"awaits_bids,omitempty"`
 }
 
 // DescribedLink is a link of an instance that has, or may get, addresses.
@@ -195,6 +197,17 @@ func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.Hard
 		add(lastDescriptionOf(s, node))
 	}
 	return macs
+}
+
+// AllAwaitBids reports whether all [Local.Contenders] but some nodes publish [Description].AwaitsBids.
+func AllAwaitBids(s *leasestate.State, addr netip.Addr, except ...string) bool {
+	nodes := slices.Collect(maps.Keys(s.Former))
+	for _, i := range s.Interests(addr.String()) {
+		nodes = append(nodes, i.Node)
+	}
+	return !slices.ContainsFunc(nodes, func(node string) bool {
+		return !slices.Contains(except, node) && !lastDescriptionOf(s, node).AwaitsBids
+	})
 }
 
 // Gateways returns the link's gateways and those named witnesses that are on the segment, of both families.
