@@ -20,8 +20,6 @@ type estate struct {
 	ttl     time.Duration
 	expired bool   // its address has left the kernel
 	beside  string // the key of a lock that another member holds, if any
-	// standby is how long another member needs to acquire the lock. 0: there is none.
-	standby time.Duration
 }
 
 // succeeding runs test with a Keeper that follows a process which has died. It has found out what that has left.
@@ -52,15 +50,6 @@ func succeeding(t *testing.T, change func(*estate), test func(b *instance, legac
 			require.NoError(t, err)
 			_, err = c.Commit(t.Context(), consul.Acquire(e.beside, state.Record{State: state.RecordHeld, Node: "h2", Session: other}.Encode(), other))
 			require.NoError(t, err)
-		}
-		if e.standby > 0 {
-			other, err := c.CreateSession(t.Context(), sessionName, "", e.ttl)
-			require.NoError(t, err)
-			_, err = c.Commit(t.Context(), consul.Enroll("p/.members/h2", state.Member{Node: "h2", Session: other, VIPs: e.member.VIPs}.Encode(), other))
-			require.NoError(t, err)
-			defer time.AfterFunc(e.standby, func() {
-				_, _ = c.Commit(t.Context(), consul.Acquire(lockKey, state.Record{State: state.RecordHeld, Node: "h2", Session: other}.Encode(), other))
-			}).Stop()
 		}
 
 		b.process.Adopt(func(string, state.Record) bool { return !e.expired })
@@ -132,21 +121,12 @@ func TestWhichSessionIsAdopted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			succeeding(t, test.change, func(b *instance, legacy *Legacy, session string) {
 				require.Equal(t, test.adopted, legacy.Adopted)
+				require.Equal(t, name == "another TTL", legacy.Reconfigured)
 				require.Equal(t, map[string]bool{vip: true}, legacy.Locks)
 				sleep(time.Second)
 				require.Equal(t, test.adopted, b.consul.Get(lockKey).Session == session)
 				require.False(t, b.ownKey().Restarts, "the next crash would pass for a planned restart")
 			})
-		})
-	}
-}
-
-// The address is unbound when the legacy is known. By then the successor must have the lock, unless it is far too slow.
-func TestSuccessorComesBeforeTheUnbind(t *testing.T) {
-	for standby, holder := range map[time.Duration]string{300 * time.Millisecond: "h2", 2 * successorTime: "h1"} {
-		succeeding(t, func(e *estate) { e.ttl, e.standby = 2*ttl, standby }, func(b *instance, _ *Legacy, session string) {
-			require.NotEqual(t, session, b.consul.Get(lockKey).Session)
-			require.Equal(t, holder, b.record().Node)
 		})
 	}
 }

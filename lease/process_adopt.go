@@ -15,9 +15,6 @@ import (
 // adoptTime is how long a new process tries to adopt a session. With the default check_ttl, little is left of one by then.
 const adoptTime = 3 * time.Second
 
-// successorTime is the part of adoptTime for which a process waits until other members have the locks that it cannot adopt.
-const successorTime = time.Second
-
 // A refusal is why a session is not adopted. Another try would not help.
 type refusal string
 
@@ -42,6 +39,8 @@ type Legacy struct {
 	Adopted bool
 	// Planned says that it has called [Keeper.AnnounceRestart], and left nothing unfinished.
 	Planned bool
+	// Reconfigured says that its session was not adopted because this process has other settings.
+	Reconfigured bool
 }
 
 // inheritance is a lock that the previous process held, as a consistent read has shown it.
@@ -87,41 +86,10 @@ func (k *Keeper) adopt(ctx context.Context) *session {
 			if legacy.Locks != nil { // otherwise there may have been none
 				k.log.Warn("not adopting the session of the previous process", "reason", err)
 			}
-			if errors.Is(err, errOtherSession) || errors.Is(err, errCheckExpired) {
-				k.awaitSuccessors(ctx, legacy.Locks)
-			}
+			legacy.Reconfigured = errors.Is(err, errOtherSession)
 			return nil
 		}
 	}
-}
-
-// awaitSuccessors ends the previous process's session, and waits until other members have its locks. This host still
-// answers meanwhile, as after a crash. So each successor is probing already when the address is unbound, and binds at once.
-func (k *Keeper) awaitSuccessors(ctx context.Context, locks map[string]bool) {
-	ctx, cancel := context.WithTimeout(ctx, successorTime)
-	defer cancel()
-	if k.evictPrevious(ctx) != nil {
-		return // establish tries again
-	}
-	for v, changed := k.latest.Get(); successorDue(v.State, locks, k.Node()); v, changed = k.latest.Get() {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// successorDue reports whether one of node's locks has yet to reach a member that can take it.
-func successorDue(s *state.State, locks map[string]bool, node string) bool {
-	for name := range locks {
-		if l := s.Locks[name]; l.Session == "" || l.Record.Node == node {
-			if _, exists := s.Successor(name, node); exists {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // tryAdopt fills in legacy. The error is a refusal, or that of a request.

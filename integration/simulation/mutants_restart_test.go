@@ -31,7 +31,7 @@ var restartMutations = []mutation{
 	{
 		"a process without Consul keeps no address of the previous one",
 		"internal/agent/adopt.go",
-		"l.MayKeep = refused == nil", "l.MayKeep = false",
+		"l.MayKeep.Store(refused == nil)", "l.MayKeep.Store(false)",
 		"at a restart in an outage", "^long outage and restarts$",
 	},
 	{

@@ -30,38 +30,47 @@ type Leftover struct {
 // loop owns it.
 type adoption struct {
 	open      bool
+	blind     bool            // neither the session nor the services are known, so the addresses of pools are left to their lifetimes
 	known     <-chan struct{} // closes when its locks are known; nil afterwards
 	leftovers map[Place]*vip.Leftover
-	restored  chan struct{}       // see [vip.Leftover]
+	bound     map[string]bool     // the addresses of the leftovers
 	started   map[netip.Addr]bool // it has had a VIP
 }
 
-// beginAdoption looks for addresses of a previous process, and has the member adopt its session if there may be any.
-func (a *agent) beginAdoption(cfg *config.Config) error {
+// findLeftovers looks for addresses of a previous process.
+func (a *agent) findLeftovers() error {
 	began := a.member.Now()
 	found, err := a.machine.Host.Leftovers()
 	if err != nil {
 		return fmt.Errorf("looking for addresses of a previous process: %w", err)
 	}
-	unbound := slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.Unbound }) ||
-		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.Unbound })
-	if len(found) == 0 && !unbound {
-		return nil
-	}
-	a.adoption = adoption{open: true, leftovers: map[Place]*vip.Leftover{}, restored: make(chan struct{}), started: map[netip.Addr]bool{}}
-	bound := map[string]bool{}
+	a.adoption = adoption{leftovers: map[Place]*vip.Leftover{}, bound: map[string]bool{}, started: map[netip.Addr]bool{}}
 	for place, l := range found {
-		a.adoption.leftovers[place] = &vip.Leftover{Address: l.Address, Until: began + l.Lifetime, Now: a.member.Now, Recalled: a.adoption.restored}
-		bound[place.Prefix.Addr().String()] = true
+		a.adoption.leftovers[place] = &vip.Leftover{Address: l.Address, Until: began + l.Lifetime}
+		a.adoption.bound[place.Prefix.Addr().String()] = true
 	}
-	a.member.Adopt(func(name string, r leasestate.Record) bool { return bound[name] || r.Unbound })
-	_, a.adoption.known = a.member.Legacy()
 	return nil
 }
 
-// after disables c until each address of the previous process is adopted or removed.
-func (ad *adoption) after(c <-chan Restart) <-chan Restart {
+// leftWait is how long a start waits for the disk. Only the saved state knows of a tenure whose address and session are
+// gone, and its last hook must precede those of the next tenure.
+const leftWait = 500 * time.Millisecond
+
+// beginAdoption has the member adopt the session of a previous process, if that may have left a tenure.
+func (a *agent) beginAdoption(cfg *config.Config) {
+	ad, bound := &a.adoption, a.adoption.bound
+	ad.open = (len(cfg.Hooks) > 0 && len(a.cache.left(leftWait)) > 0) || len(bound) > 0 ||
+		slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.Unbound }) ||
+		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.Unbound })
 	if ad.open {
+		a.member.Adopt(func(name string, r leasestate.Record) bool { return bound[name] || r.Unbound })
+		_, ad.known = a.member.Legacy()
+	}
+}
+
+// after disables c until each address of the previous process is adopted or given up.
+func (ad *adoption) after(c <-chan Restart) <-chan Restart {
+	if ad.open && !ad.blind {
 		return nil
 	}
 	return c
@@ -78,7 +87,10 @@ func (ad *adoption) leftover(cfg config.VIP, s site) *vip.Leftover {
 // inherit passes to the first VIP of an address what the previous process has left of it.
 func (a *agent) inherit(v *vip.VIP, p placement) {
 	if ad := &a.adoption; ad.open && !ad.started[p.cfg.Addr()] {
-		v.Inherit(a.member.Legacy, a.planned, ad.leftover(p.cfg, p.site))
+		l := ad.leftover(p.cfg, p.site)
+		v.Inherit(vip.Inheritance{
+			Legacy: a.member.Legacy, Planned: a.planned, Now: a.member.Now, Leftover: l, Moved: l == nil && ad.bound[p.cfg.Addr().String()],
+		})
 		ad.started[p.cfg.Addr()] = true
 	}
 }
@@ -93,9 +105,8 @@ func (a *agent) restoreLeftovers(s *saved.State, now saved.Boot) {
 		a.log.Warn("not keeping the addresses of the previous process", "reason", refused)
 	}
 	for _, l := range a.adoption.leftovers {
-		l.MayKeep = refused == nil
+		l.MayKeep.Store(refused == nil)
 	}
-	close(a.adoption.restored)
 }
 
 // finishAdoption removes the addresses of the previous process that have no VIP. Only its locks or its file tell which they
@@ -106,22 +117,35 @@ func (a *agent) finishAdoption(polled bool) {
 		return
 	}
 	previous, _ := a.member.Legacy()
+	poll, _ := a.pools.poll.Get()
+	ad.blind = !previous.Adopted && poll.Err != nil && len(poll.Instances) == 0
+	for _, l := range ad.leftovers {
+		if ad.blind && a.member.Now() < l.GoneBy() {
+			return
+		}
+	}
+	kind, reason := config.HookReleased, errRemoved
+	if ad.blind {
+		kind, reason = config.HookLost, vip.ErrNotAdopted
+	}
 	own := map[netip.Addr]bool{}
 	for name := range previous.Locks {
 		if addr, err := netip.ParseAddr(name); err == nil {
 			own[addr] = true
 		}
 	}
+	for _, addr := range a.cache.left(0) {
+		own[addr] = true
+	}
 	for place, l := range ad.leftovers {
-		if addr := place.Prefix.Addr(); (own[addr] || a.planned(addr)) && !ad.started[addr] {
-			own[addr] = true
+		if addr := place.Prefix.Addr(); own[addr] && !ad.started[addr] {
 			a.removeLeftover(addr, l)
 		}
 	}
 	for addr := range own {
 		if !ad.started[addr] && a.planned(addr) {
-			a.env.Recorder.Left(history.Departure{Addr: addr, Reason: errRemoved})
-			a.hooks.Post(hook.Event{Kind: config.HookReleased, Address: addr, Node: a.member.Node(), Reason: errRemoved.Error()})
+			a.env.Recorder.Left(history.Departure{Addr: addr, Reason: reason})
+			a.hooks.Post(hook.Event{Kind: kind, Address: addr, Node: a.member.Node(), Reason: reason.Error()})
 		}
 	}
 	a.member.Settle()

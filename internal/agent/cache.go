@@ -65,6 +65,20 @@ func (m *cachedMember) announceRestart(ctx context.Context, left []netip.Addr) e
 	return m.saver.AnnounceRestart(ctx, left)
 }
 
+// left returns [saved.State].Left of the previous process, if the file is read within a time.
+func (m *cachedMember) left(within time.Duration) []netip.Addr {
+	if m.saver == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+	s, err := m.saver.Previous(ctx)
+	if err != nil {
+		return nil
+	}
+	return s.Left
+}
+
 // keepsAny reports whether any address is to outlast an outage. Otherwise the state is saved only for a restart.
 func keepsAny(cfg *config.Config) bool {
 	return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }) ||

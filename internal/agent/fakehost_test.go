@@ -363,7 +363,7 @@ func (r *recorder) recorded() []string {
 var errTest = errors.New("ended by a test")
 
 // No test of this package has on_outage = "failover": the simulation runs it with the real lease.
-func (*fakeHost) Now() time.Duration                          { return 0 }
+func (*fakeHost) Now() time.Duration                          { return time.Since(time.Unix(0, 0)) }
 func (*fakeHost) Outage() (bool, <-chan struct{})             { return false, nil }
 func (*fakeHost) Answers(context.Context, time.Duration) bool { return true }
 

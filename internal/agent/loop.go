@@ -135,7 +135,7 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	defer a.background.stop()
 	defer close(a.reporter.ended)
 
-	if err := a.beginAdoption(o.Config); err != nil {
+	if err := a.findLeftovers(); err != nil {
 		return err
 	}
 	p := newPlan(a.cfg, o.Config)
@@ -146,8 +146,9 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	if n := len(found.foreign); n > 0 && n == len(p.added) && len(p.cfg.Pools) == 0 {
 		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
 	}
-	a.background.spawn(a.member.Run)
 	a.startSaver(o.Config)
+	a.beginAdoption(o.Config)
+	a.background.spawn(a.member.Run)
 	a.background.spawn(a.hooks.Run)
 	a.background.run(a.prober.Run)
 	if o.ServicesACL != nil {

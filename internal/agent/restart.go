@@ -164,13 +164,10 @@ func (a *agent) finishRestart(failed error, exit func()) error {
 }
 
 // planned reports whether the previous process has left an address for a restart, with its hooks finished. The member key
-// says so, or in a start without Consul the saved state. Any goroutine may call it.
+// says so, or the saved state. Any goroutine may call it.
 func (a *agent) planned(addr netip.Addr) bool {
-	if s := a.cache.restored.Load(); s != nil && slices.Contains(s.Left, addr) {
-		return true
-	}
 	legacy, _ := a.member.Legacy()
-	return legacy != nil && legacy.Planned && legacy.Locks[addr.String()]
+	return (legacy != nil && legacy.Planned && legacy.Locks[addr.String()]) || slices.Contains(a.cache.left(0), addr)
 }
 
 // resultsLast is for how long after a planned restart the results of the previous process's checks count.

@@ -79,7 +79,10 @@ func TestAdoption(t *testing.T) {
 		hooks  []string
 	}{
 		"adopted after a crash": {legacy: lease.Legacy{Adopted: true}, gone: []string{"unbind 10.0.0.2"}},
-		"not adopted":           {gone: []string{"unbind 10.0.0.1", "unbind 10.0.0.2"}},
+		"not adopted": {
+			gone:  []string{"unbind 10.0.0.1", "unbind 10.0.0.2"},
+			hooks: []string{"lost 10.0.0.1 eth0: its process has ended, and the next one could not adopt it"},
+		},
 		"adopted as planned": {
 			lease.Legacy{Adopted: true, Planned: true}, []string{"unbind 10.0.0.2"},
 			[]string{"released 10.0.0.2 : removed from the configuration"},
@@ -96,7 +99,10 @@ func TestAdoption(t *testing.T) {
 				require.Empty(t, h.cleared, "the address must stay until Consul has answered")
 				require.False(t, h.settled.Load())
 				test.legacy.Locks = map[string]bool{"10.0.0.1": true, "10.0.0.2": true}
-				calls := h.since(func() { h.legacy.Set(&test.legacy) })
+				calls := h.since(func() {
+					h.legacy.Set(&test.legacy)
+					time.Sleep(10 * time.Second) // beyond the lifetime
+				})
 				synctest.Wait()
 				require.ElementsMatch(t, append(test.gone, "contend for 10.0.0.1"), calls)
 				require.Equal(t, test.hooks, h.hooks.Texts())

@@ -30,6 +30,7 @@ type group struct {
 	hooks             []config.Hook // from the latest configuration that had the group
 	preReleaseTimeout time.Duration // how long the pre_release hooks of the group and its addresses may take
 
+	hasLeft     bool         // it has left this host since the process started
 	acquired    []netip.Addr // the addresses in its latest acquired event; nil after it has left
 	arriving    *time.Timer  // runs while some addresses are missing
 	departure   *departure   // nil unless addresses wait to leave
@@ -130,7 +131,7 @@ func (g *group) onEvent(e Event) {
 		}
 	case e.Still:
 		g.onStayed(e)
-	case e.Done && g.arriving == nil:
+	case e.Done && g.arriving == nil && !g.hasLeft:
 		g.acquired = g.served()
 	case e.Kind == config.HookAcquired:
 		g.onArrived(e)
@@ -191,10 +192,13 @@ func (g *group) onLeft(e Event) {
 	if time.Since(g.failedAt) < arrivalWait+g.preReleaseTimeout {
 		e = g.failure
 	}
+	if g.acquired == nil && g.arriving == nil && !g.hasLeft { // the previous process has acquired it
+		g.acquired = slices.Clone(g.addrs)
+	}
 	if g.acquired != nil {
 		g.r.enqueue(g.job(e, g.acquired))
 	}
-	g.failedAt = time.Time{}
+	g.failedAt, g.hasLeft = time.Time{}, true
 	g.reset()
 }
 

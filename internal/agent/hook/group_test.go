@@ -179,3 +179,15 @@ func TestContestRepeatsAcquiredOnceForAGroup(t *testing.T) {
 		}
 	})
 }
+
+func TestGroupOfThePreviousProcess(t *testing.T) {
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		assert.Equal(t, []string{"lost" + bothAddrs}, r.each(config.HookLost, vip))
+		assert.Empty(t, r.each(config.HookLost, vip2))
+	})
+	grouped(t, []config.Hook{forWeb}, func(r *run) {
+		r.each(config.HookLost, vip)
+		r.Post(Event{Kind: config.HookAcquired, Address: vip2, Done: true})
+		assert.Empty(t, r.each(config.HookReleased, vip2), "the group has left already")
+	})
+}

@@ -8,8 +8,34 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
+
+// inherit follows a planned restart.
+func (f *fakeVIP) inherit(legacy *lease.Legacy, l *Leftover) {
+	f.vip.Inherit(Inheritance{
+		Legacy:  func() (*lease.Legacy, <-chan struct{}) { return legacy, nil },
+		Planned: func(netip.Addr) bool { return true }, Now: f.Now, Leftover: l,
+	})
+}
+
+// showLock makes the keys show the lock, beside a member that can take it.
+func (f *fakeVIP) showLock(session string, r leasestate.Record) {
+	name := f.vip.state.vip
+	f.keys = &leasestate.State{
+		Locks:   map[string]leasestate.Lock{name: {Session: session, Record: r}},
+		Members: map[string]leasestate.Member{"h2": {Node: "h2", Session: "s2", VIPs: map[string]int{name: 100}}},
+	}
+}
+
+func (f *fakeVIP) takeHooks() (kinds []config.HookEvent) {
+	for _, e := range f.hooks.Take() {
+		kinds = append(kinds, e.Kind)
+	}
+	return kinds
+}
 
 // A new process only extends. Whatever else it finds ends the hold, and it binds nothing.
 func TestAdopt(t *testing.T) {
@@ -28,10 +54,10 @@ func TestAdopt(t *testing.T) {
 				f := newFakeVIP(nil)
 				address, err := f.Bind(7, f.vip.Config().Prefix, 3*time.Second)
 				assert.NoError(t, err)
-				f.vip.Inherit(nil, func(netip.Addr) bool { return false }, &Leftover{Address: address, Until: f.Now() + 3*time.Second, Now: f.Now})
+				f.inherit(nil, &Leftover{Address: address, Until: f.Now() + 3*time.Second})
 				test.change(f)
 				held := &tenure{hold: f}
-				o := f.vip.adopt(t.Context(), held, test.continued)
+				o := f.vip.heir.onHold(t.Context(), held, test.continued)
 				assert.Equal(t, test.adopted, held.adopted)
 				assert.Equal(t, test.adopted, !o.done())
 				if test.adopted {
@@ -46,16 +72,62 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// The released hooks run for an address that a restart ends, unless its lock arrived too late for a bind.
 func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
-	for recorded, hooks := range map[leasestate.RecordState]int{leasestate.RecordHeld: 1, leasestate.RecordHandover: 0} {
+	for name, test := range map[string]struct {
+		record leasestate.Record
+		want   []config.HookEvent
+	}{
+		"the address has gone":              {leasestate.Record{State: leasestate.RecordHeld}, []config.HookEvent{config.HookLost}},
+		"bind was false":                    {leasestate.Record{State: leasestate.RecordHeld, Unbound: true}, []config.HookEvent{config.HookReleased}},
+		"the lock came too late for a bind": {leasestate.Record{State: leasestate.RecordHandover, Node: "h1"}, nil},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			record := leasestate.Record{State: recorded, Node: f.vip.env.locks.Node()}
-			f.keys = &leasestate.State{Locks: map[string]leasestate.Lock{f.vip.state.vip: {Session: "s", Record: record}}}
-			f.vip.Inherit(nil, func(netip.Addr) bool { return true }, nil)
-			assert.True(t, f.vip.adopt(t.Context(), &tenure{hold: f}, false).done())
-			assert.Len(t, f.hooks.Texts(), hooks, recorded)
+			f.showLock("s", test.record)
+			f.inherit(nil, nil)
+			assert.True(t, f.vip.heir.onHold(t.Context(), &tenure{hold: f, previous: test.record}, false).done())
+			assert.Equal(t, test.want, f.takeHooks(), name)
 		})
 	}
+}
+
+func TestHowLongALeftoverStays(t *testing.T) {
+	const lifetime, gone = 4 * time.Second, 6 * time.Second
+	own := leasestate.Record{State: leasestate.RecordHeld, Node: "h1", Session: "s1"}
+	for name, test := range map[string]struct {
+		change func(*fakeVIP)
+		stays  time.Duration
+	}{
+		"no keys":                 {func(*fakeVIP) {}, gone},
+		"the token hides the key": {func(f *fakeVIP) { f.keys = &leasestate.State{Filtered: true} }, gone},
+		"the session lives":       {func(f *fakeVIP) { f.showLock("s1", own) }, gone},
+		"the lock is free":        {func(f *fakeVIP) { f.showLock("", own) }, successorTime},
+		"nobody can take it":      {func(f *fakeVIP) { f.showLock("", own); f.keys.Members = nil }, 0},
+		"the lock has moved":      {func(f *fakeVIP) { f.showLock("s2", leasestate.Record{State: own.State, Node: "h2", Session: "s2"}) }, 0},
+		"another program has it":  {func(f *fakeVIP) { f.showLock("s9", own) }, 0},
+		"a claim":                 {func(f *fakeVIP) { f.claim(strangerMAC) }, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			f.inherit(&lease.Legacy{}, &Leftover{Address: f, Until: lifetime})
+			test.change(f)
+			f.vip.heir.run(t.Context())
+			assert.Equal(t, test.stays, f.Now(), name)
+			assert.Equal(t, []string{"unbind"}, f.recorded(), name)
+			assert.True(t, f.vip.heir.onHold(t.Context(), &tenure{hold: f}, true).done(), "%s: a later hold brings nothing back", name)
+			assert.Empty(t, f.refreshes(), name)
+			assert.Equal(t, []config.HookEvent{config.HookLost}, f.takeHooks(), name)
+		})
+	}
+}
+
+// With bind = false the hooks detach the address, so they wait as an unbind would.
+func TestUnboundAddressThatIsNotAdopted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(func(c *config.VIP) { c.Unbound = true })
+		f.inherit(&lease.Legacy{Reconfigured: true}, nil)
+		f.vip.heir.run(t.Context())
+		assert.Equal(t, f.vip.Config().DeadMan, f.Now())
+		assert.Equal(t, []config.HookEvent{config.HookReleased}, f.takeHooks())
+	})
 }

@@ -154,7 +154,7 @@ func (d *deputy) Reserve() (release func(), ok bool) {
 	default:
 		return nil, false
 	}
-	if d.vip.Keeping() || d.vip.inherited.leftover.Load() != nil { // the address is about to be unbound, or adopted
+	if d.vip.Keeping() || d.vip.leftover.Load() != nil { // the address is about to be unbound, or adopted
 		<-d.mayBind
 		return nil, false
 	}

@@ -53,8 +53,7 @@ func (e *events) event(kind config.HookEvent, reason string) hook.Event {
 // acquired reports the beginning of a tenure. If the address was kept, no hook runs.
 func (e *events) acquired(t *tenure, f freed, reason string) {
 	if t.adopted {
-		e.adopted(t.planned)
-		return
+		return // the heir has reported it
 	}
 	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.gone}
 	a.Silent = f.previousSilent(t)

@@ -22,7 +22,7 @@ const (
 	activeWatchdog = 15 * time.Second
 )
 
-// A role is what an owner does differently with each permit. An outcome that is done ends the loop.
+// A role is what an owner does differently with each permit: [active], [keeper] or [heir]. An outcome that is done ends the loop.
 type role interface {
 	// review runs before each wait, which also ends when changed closes.
 	review(mode outageMode) (o outcome, changed <-chan struct{})
@@ -36,8 +36,8 @@ type role interface {
 // owner serves a bound address. Each role embeds one, and one goroutine runs both.
 type owner struct {
 	vip      *VIP
-	binding  *binding // unbound while the lock is in doubt
-	listener link.Listener
+	binding  *binding      // unbound while the lock is in doubt
+	listener link.Listener // nil for an heir that has found no address
 
 	bindQueue    semaphore        // bindSem while a bind is queued, or else nil
 	linkRenewals int              // the link's Renewed at the last restart of the announcements
@@ -70,9 +70,9 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 			w.linkRenewals = here.Renewed
 			v.reannounce.Set()
 		}
-		claims := w.listener.Claims()
-		if w.resumeClaims != nil {
-			claims = nil
+		var claims <-chan announcer.Claim
+		if w.listener != nil && w.resumeClaims == nil {
+			claims = w.listener.Claims()
 		}
 		select {
 		case claim := <-claims:

@@ -97,7 +97,7 @@ func (t *takeover) continueServing(ctx context.Context, p *phases) *active {
 	v, silent := t.vip, t.tenure.previous.Silent
 	p.once.Do(func() {}) // nothing was taken over
 	f := freed{since: time.Now(), silent: v.segment.hostsOf(silent), unanswered: append(slices.Clip(silent), leasestate.Before{})}
-	return activate(ctx, t, v.inherited.leftover.Swap(nil), v.Link().Wire.Listen(v.Config().Addr()), f, p)
+	return activate(ctx, t, v.leftover.Swap(nil), v.listen(), f, p)
 }
 
 // awaitConsul waits until Consul confirms the lock. Meanwhile the deputy may bid.

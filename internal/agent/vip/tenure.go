@@ -43,7 +43,6 @@ type tenure struct {
 	commit   time.Duration         // how long the write that acquired the lock took
 	resumed  bool                  // the address was kept, and is still bound
 	adopted  bool                  // the previous process has served the address, and this one goes on
-	planned  bool                  // that process has finished its hooks
 }
 
 // newTenure returns the tenure of a hold. dead is the latest verdict on the previous owner's host, or nil.

@@ -8,7 +8,7 @@
 // The address gets into the kernel only through [binding.put], which demands a permit: the lock, a kept hold or a bid.
 // One loop, [owner.serve], serves it from then on. What depends on the permit is in a [role].
 //
-// The first tenure may be the previous process's. It then goes on with the address that it finds bound, or ends: see [VIP.adopt].
+// The first tenure may be the previous process's. It then goes on with the address that it finds bound, or ends: see [heir].
 //
 // With on_outage = "keep", a tenure that an outage ends passes its binding to a keeper. That goroutine serves
 // beside the next Hold, and Run joins it before the next tenure or its own end. A keeper starts and joins two more:
@@ -56,13 +56,13 @@ type VIP struct {
 	contender  Contender
 	reannounce latest.Wake // begins the announcements anew
 
-	state     stateLog
-	segment   segment
-	fitness   fitness
-	events    events
-	deputy    deputy
-	waiting   waiting
-	inherited inheritance
+	state   stateLog
+	segment segment
+	fitness fitness
+	events  events
+	deputy  deputy
+	waiting waiting
+	heir    *heir // nil if there is nothing to inherit
 
 	// Set by the agent's loop.
 	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change
@@ -73,6 +73,7 @@ type VIP struct {
 	// Written by the goroutine that serves the address, read by any.
 	tenure    atomic.Pointer[tenure]  // nil unless the lock is held
 	binding   atomic.Pointer[binding] // the latest; nil until the address was bound
+	leftover  atomic.Pointer[binding] // the previous process's, until another role has it or it is unbound
 	keepNonce atomic.Pointer[string]  // the keeper's; nil unless the address is served without the lock
 
 	// Owned by the goroutine of Run.

@@ -28,19 +28,21 @@ func (v *VIP) Run(ctx context.Context) error {
 // contend holds the lock again and again, and calls run for each tenure.
 func (v *VIP) contend(ctx context.Context, run func(context.Context, *tenure) outcome) (err error) {
 	defer func() { v.endKeeper(cmp.Or(err, context.Cause(ctx))) }()
-	defer func() { _ = v.dropLeftover() }()
 	if v.handover != nil {
 		defer v.deputy.run(ctx)()
 	}
 	stack.Borrow(func() { v.state.enter(stateStandby, "started") })
-	v.awaitLegacy(ctx)
+	if v.heir != nil {
+		defer func() { v.heir.end(outcome{how: leftToOther, err: cmp.Or(err, context.Cause(ctx))}) }()
+		v.heir.run(ctx)
+	}
 	for {
 		var t *tenure
 		var own outcome
 		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
 			t = newTenure(held, v.dead.Load())
 			if held.Inherited {
-				own = v.adopt(ctx, t, held.Continued)
+				own = v.heir.onHold(ctx, t, held.Continued)
 			}
 			if !own.done() {
 				own = run(ctx, t)
