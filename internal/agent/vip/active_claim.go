@@ -33,7 +33,7 @@ func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.C
 	if o := a.ruleOutNextOwner(ctx, claim); o.done() {
 		return o
 	}
-	if a.previous.returnsLate(claim.MAC) {
+	if a.previous.overtaken(claim) || a.previous.returnsLate(claim.MAC) {
 		return a.onReturned(ctx, claim)
 	}
 	a.vip.events.conflicts.Add(1)

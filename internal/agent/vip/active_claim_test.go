@@ -210,3 +210,22 @@ func TestClaimsAroundTheProof(t *testing.T) {
 		assert.Equal(t, conflict, f.serve(t, crashed, endsByItself).how)
 	})
 }
+
+// Under max_arp_rate the record replaces the released frame, and may overtake the previous owner's last announcement.
+func TestAnnouncementAfterAHandoverByRecord(t *testing.T) {
+	for late, want := range map[time.Duration]how{lateAnnouncement - 1: holdEnded, lateAnnouncement: conflict} {
+		synctest.Test(t, func(t *testing.T) {
+			f, facts := newFakeVIP(nil), tenure{previous: transferred.previous}
+			facts.previous.At = new(time.Now())
+			o := f.serve(t, facts, func(stop stopper) {
+				time.Sleep(late)
+				f.claim(victimMAC)
+				if want == holdEnded {
+					assert.Contains(t, f.recorded(), "announce again")
+					stop(stopped)
+				}
+			})
+			assert.Equal(t, want, o.how)
+		})
+	}
+}

@@ -13,6 +13,10 @@ import (
 // the order of unicast frames, but a broadcast may overtake them.
 const lateAnswer = 25 * time.Millisecond
 
+// lateAnnouncement is how long after a handover without frames the previous owner's last announcement may arrive. Consul
+// may be faster than a full queue.
+const lateAnnouncement = 500 * time.Millisecond
+
 // previousOwners tells the claims of previous owners from those of strangers. Its times are on the clock of the hold.
 type previousOwners struct {
 	tenure  *tenure
@@ -59,6 +63,11 @@ func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 		p.firstLateClaim = p.tenure.hold.Now()
 	}
 	return p.withinLifetime(p.firstLateClaim)
+}
+
+// overtaken reports whether a claim may have left the previous owner before the record said that it had stopped.
+func (p *previousOwners) overtaken(claim announcer.Claim) bool {
+	return p.tenure.previous.Stopped() && p.tenure.owner.Station().Has(claim.MAC) && claim.Received.Sub(p.freed.since) < lateAnnouncement
 }
 
 func (p *previousOwners) wasSilent(mac net.HardwareAddr) bool {
