@@ -71,7 +71,7 @@ func (k *Keeper) runSessions(ctx context.Context) error {
 // establish creates a session, however long Consul takes. The error is ctx's cause, ErrNodeTaken or
 // consul.ErrDatacenter. A session that was created although ctx has ended comes with the error, to be destroyed.
 func (k *Keeper) establish(ctx context.Context) (*session, error) {
-	pause, name := consul.Backoff{}, nameWait{}
+	pause, name, began := consul.Backoff{}, nameWait{}, k.now()
 	failures := failurelog.New(k.log, "creating a session")
 	loop := k.cfg.Loops.Add("session")
 	defer loop.End()
@@ -90,10 +90,15 @@ func (k *Keeper) establish(ctx context.Context) (*session, error) {
 			k.log.Info("session created", "session", s.id, "node", k.Node())
 			return s, nil
 		}
+		// The successors need the previous process's session to end while its addresses are still bound.
+		urgent := k.served != nil && k.lastSession == "" && consul.NobodyListens(err) && k.now()-began < k.cfg.SessionTTL
 		// The check usually reaches the catalog between the first try and the second.
-		if pause.Retrying() {
+		if pause.Retrying() || urgent {
 			failures.Record(err)
 			k.contact.setRefused(err)
+		}
+		if urgent {
+			pause.Reset()
 		}
 		if !pause.Wait(ctx) {
 			return nil, context.Cause(ctx)

@@ -51,6 +51,9 @@ func TestRestartThatCannotAdopt(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
 				cfg := shippedConfig()
 				cfg.Hooks = hooks
+				if seed == 1 {
+					cfg.VIPs[0].Service = "from-a-pool"
+				}
 				s := newScript(t, seed, cfg, 3)
 				s.perform(func() {
 					owner, gap := s.owner(), s.watchGap(s.addr)

@@ -48,6 +48,7 @@ func (a *agent) beginRestart(r Restart) {
 			s.next, leaving = nil, append(leaving, s.ended)
 		} else {
 			staying = append(staying, s.vip)
+			s.vip.Refresh() // so that the next process has all of dead_man
 		}
 	}
 	obstacle := cmp.Or(r.Obstacle, a.checkTags(staying))

@@ -116,8 +116,10 @@ func successorWait(keys *leasestate.State, name, node string) (wait time.Duratio
 	}
 	l := keys.Locks[name]
 	own := l.Record.State == leasestate.RecordHeld && l.Record.Node == cmp.Or(node, l.Record.Node)
-	if _, follows := keys.Successor(name, l.Record.Node); own && l.Session == "" && follows {
-		return successorTime, true
+	if own && l.Session == "" {
+		if _, follows := keys.Successor(name, l.Record.Node); follows {
+			return successorTime, true
+		}
 	}
 	return 0, !own || l.Session != l.Record.Session
 }

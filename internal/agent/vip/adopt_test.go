@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -21,13 +22,15 @@ func (f *fakeVIP) inherit(legacy *lease.Legacy, l *Leftover) {
 	})
 }
 
-// showLock makes the keys show the lock, beside a member that can take it.
-func (f *fakeVIP) showLock(session string, r leasestate.Record) {
-	name := f.vip.state.vip
-	f.keys = &leasestate.State{
-		Locks:   map[string]leasestate.Lock{name: {Session: session, Record: r}},
-		Members: map[string]leasestate.Member{"h2": {Node: "h2", Session: "s2", VIPs: map[string]int{name: 100}}},
+// showLock makes the keys show the lock, and members that can take it.
+func (f *fakeVIP) showLock(session string, r leasestate.Record, members ...string) {
+	name, names := f.vip.state.vip, leasestate.NewKeys("p")
+	pairs := api.KVPairs{{Key: names.Lock(name), Value: r.Encode(), Session: session, Flags: api.LockFlagValue}}
+	for _, node := range members {
+		m := leasestate.Member{Node: node, Session: node, VIPs: map[string]int{name: 100}}
+		pairs = append(pairs, &api.KVPair{Key: names.Member(node), Value: m.Encode(), Session: node})
 	}
+	f.keys = leasestate.Next(nil, names, leasestate.List{Pairs: pairs})
 }
 
 func (f *fakeVIP) takeHooks() (kinds []config.HookEvent) {
@@ -101,8 +104,8 @@ func TestHowLongALeftoverStays(t *testing.T) {
 		"no keys":                 {func(*fakeVIP) {}, gone},
 		"the token hides the key": {func(f *fakeVIP) { f.keys = &leasestate.State{Filtered: true} }, gone},
 		"the session lives":       {func(f *fakeVIP) { f.showLock("s1", own) }, gone},
-		"the lock is free":        {func(f *fakeVIP) { f.showLock("", own) }, successorTime},
-		"nobody can take it":      {func(f *fakeVIP) { f.showLock("", own); f.keys.Members = nil }, 0},
+		"the lock is free":        {func(f *fakeVIP) { f.showLock("", own, "h2") }, successorTime},
+		"nobody can take it":      {func(f *fakeVIP) { f.showLock("", own) }, 0},
 		"the lock has moved":      {func(f *fakeVIP) { f.showLock("s2", leasestate.Record{State: own.State, Node: "h2", Session: "s2"}) }, 0},
 		"another program has it":  {func(f *fakeVIP) { f.showLock("s9", own) }, 0},
 		"a claim":                 {func(f *fakeVIP) { f.claim(strangerMAC) }, 0},

@@ -196,6 +196,9 @@ func (v *VIP) Watched() (node string, mac net.HardwareAddr) {
 // OnHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
 func (v *VIP) OnHostHeard() { v.news.set(hostHeard) }
 
+// Refresh makes an owner renew the address's lifetime now. Only the loop calls it.
+func (v *VIP) Refresh() { v.news.set(mayBeRemoved) }
+
 // OnRemoved reports that the kernel has removed the address from an interface. Only the loop calls it.
 func (v *VIP) OnRemoved(ifindex int) {
 	if v.Link().Index == ifindex {
