@@ -30,7 +30,7 @@ type Leftover struct {
 // loop owns it.
 type adoption struct {
 	open      bool
-	blind     bool            // neither the session nor the services are known, so the addresses of pools are left to their lifetimes
+	blind     bool            // it cannot tell which addresses of pools are wanted, and leaves them to their lifetimes
 	known     <-chan struct{} // closes when its locks are known; nil afterwards
 	leftovers map[Place]*vip.Leftover
 	bound     map[string]bool     // the addresses of the leftovers
@@ -117,8 +117,7 @@ func (a *agent) finishAdoption(polled bool) {
 		return
 	}
 	previous, _ := a.member.Legacy()
-	poll, _ := a.pools.poll.Get()
-	ad.blind = !previous.Adopted && poll.Err != nil && len(poll.Instances) == 0
+	ad.blind = !previous.Adopted && a.grantsUnknown()
 	for _, l := range ad.leftovers {
 		if ad.blind && a.member.Now() < l.GoneBy() {
 			return
@@ -150,6 +149,13 @@ func (a *agent) finishAdoption(polled bool) {
 	}
 	a.member.Settle()
 	*ad = adoption{}
+}
+
+// grantsUnknown reports whether Consul withholds the keys or the services, without which a pool grants no address.
+func (a *agent) grantsUnknown() bool {
+	keys, _ := a.member.State()
+	poll, _ := a.pools.poll.Get()
+	return len(a.cfg.Pools) > 0 && (keys == nil || keys.Filtered || (poll.Err != nil && len(poll.Instances) == 0))
 }
 
 func (a *agent) removeLeftover(addr netip.Addr, l *vip.Leftover) {
