@@ -136,9 +136,20 @@ func outageForStandby(c *cluster, f fault) func() {
 	c.judge.then(f, availability.Handover, nil)
 	defer c.judge.then(f, availability.Handover, nil)
 	defer c.written(c.keys.Pin(addr.String()), state.Nobody)()
-	bound := eventually(keepsAfter, func() bool { return c.ownerOf(addr) == standby })
+	bound := c.bindsWithin(keepsAfter, addr, standby)
 	c.expect(!bound, "%s has brought up %s, which an operator has taken down", standby.name, addr)
 	return nil
+}
+
+// bindsWithin reports whether one of the hosts binds an address in time, even if a ban ends that at once.
+func (c *cluster) bindsWithin(limit time.Duration, addr netip.Addr, hosts ...*host) bool {
+	since := c.log.elapsed()
+	return eventually(limit, func() (bound bool) {
+		c.locked(func() {
+			bound = slices.ContainsFunc(hosts, func(h *host) bool { return h.kernel.answers(addr) || h.kernel.removed[addr] > since })
+		})
+		return bound
+	})
 }
 
 // drawFailover turns "keep" into "failover" in half of the clusters.

@@ -192,7 +192,7 @@ func TestPowerCutServesNothing(t *testing.T) {
 					if len(tt.cfg.Checks) > 0 {
 						defer s.killConsulAgents(rand.New(rand.NewPCG(seed, 1)))()
 					}
-					assert.False(t, eventually(time.Minute, func() bool { return s.owner() != nil }))
+					assert.False(t, s.bindsWithin(time.Minute, s.addr, s.hosts...))
 				})
 			})
 		})
@@ -221,7 +221,7 @@ func TestForgottenHostIsVetoed(t *testing.T) {
 			old.drive.file = file
 			old.ensure()
 			s.mu.Unlock()
-			assert.False(t, eventually(30*sec, func() bool { return s.owner() != nil }))
+			assert.False(t, s.bindsWithin(30*sec, s.addr, s.hosts...))
 		})
 	})
 }
