@@ -67,24 +67,18 @@ func TestUnwritableDataDir(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
 	for i, disk := range []struct {
-		options string
-		err     error
-	}{{"size=64k", syscall.ENOSPC}, {"ro", syscall.EROFS}} {
+		options, lines string
+		err            error
+	}{{"size=64k", "", syscall.ENOSPC}, {"ro", scene.KeepLine, syscall.EROFS}} {
 		h, dir := s.Servers[i], t.TempDir()
-		file := s.Configure(h, fmt.Sprintf("socket = %q\ndata_dir = %q\n", s.CLI.SocketOf(h), dir)+s.HCL(scene.Config{VIP: scene.KeepLine}))
+		file := s.Configure(h, fmt.Sprintf("socket = %q\ndata_dir = %q\n", s.CLI.SocketOf(h), dir)+s.HCL(scene.Config{VIP: disk.lines}))
 		script := fmt.Sprintf("mount -t tmpfs -o %s none %s && exec %s agent -config=%s", disk.options, dir, s.ConsulVIP, file)
 		p := s.StartAs(h, lab.Command{Args: []string{"unshare", "--mount", "sh", "-c", script}})
 		s.Await(s.Store.MemberOn(h))
 		s.Await(s.OwnedBy(s.Servers[0]))
-		s.Pass(scene.Calm)
 		filler := filepath.Join(fmt.Sprintf("/proc/%d/root", p.PID()), dir, "filler")
-		s.Retry("filling the disk", func() error { // a write under way may free a block
-			_ = os.WriteFile(filler, make([]byte, 1<<20), 0o600)
-			if out := s.CLI.Run(h, "status", "-local", "-socket="+s.CLI.SocketOf(h)).Stdout; !strings.Contains(out, disk.err.Error()) {
-				return errors.New(out)
-			}
-			return nil
-		})
+		s.ErrorIs(os.WriteFile(filler, make([]byte, 1<<20), 0o600), disk.err)
+		s.Await(prints(s, h, disk.err.Error(), 1, "status", "-local", "-socket="+s.CLI.SocketOf(h)))
 		s.Contains(s.CLI.Found(s.CLI.Doctor(h), "data-dir", "problem").Found, disk.err.Error())
 	}
 }

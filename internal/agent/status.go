@@ -47,7 +47,7 @@ type reporter struct {
 type inspection struct {
 	status.Snapshot              // without the addresses
 	vips            []*vip.VIP   // in no order
-	saver           *saved.Saver // nil if no state is saved
+	saver           *saved.Saver // nil without a data_dir
 }
 
 // inspect lists what runs. The requesting goroutine reads the VIPs, so that thousands do not delay the loop.
@@ -57,12 +57,9 @@ func (a *agent) inspect() inspection {
 		Pools: status.PoolsOf(a.cfg), IgnoredTags: a.pools.decision.Ignored,
 		Checks: a.services.status(), HostChecks: a.hosts.Status(), Settings: a.settings.private,
 		Counters: status.Counters{Reloads: a.reloads, HostCheckMisses: a.hosts.Misses()},
-	}, vips: make([]*vip.VIP, 0, len(a.slots))}
+	}, vips: make([]*vip.VIP, 0, len(a.slots)), saver: a.cache.saver}
 	i.DroppedProbes, _ = a.prober.Dropped()
 	i.Unreachable, _ = a.prober.Unreachable()
-	if keepsAny(a.cfg) {
-		i.saver = a.cache.saver
-	}
 	for _, s := range a.slots {
 		i.vips = append(i.vips, s.vip)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // checkTimeout is how long a request for the status waits for a file system that may hang.
-const checkTimeout = 200 * time.Millisecond
+const checkTimeout = 500 * time.Millisecond
 
 // Check returns an error if the file system is full or read-only. It writes nothing.
 func (d Directory) Check() error {
@@ -27,9 +27,13 @@ func (d Directory) Check() error {
 // Failure returns why the last write has failed or the next one would, or nil. The next one may be an hour away.
 func (s *Saver) Failure() error {
 	failed, _ := s.failed.Get()
-	d, onHost := s.disk.(Directory)
-	if failed != nil || !onHost {
+	known, _ := s.known.Get()
+	if failed != nil && known.Keys != nil { // without keys the write is not repeated, and its error gets old
 		return failed
+	}
+	d, onHost := s.disk.(Directory)
+	if !onHost {
+		return nil
 	}
 	select {
 	case checked := <-s.checking.DoChan("", func() (any, error) { return d, d.Check() }):

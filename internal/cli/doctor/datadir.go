@@ -1,9 +1,6 @@
 package doctor
 
 import (
-	"slices"
-
-	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/saved"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
@@ -13,7 +10,7 @@ func (f *Facts) readDataDir() {
 	switch {
 	case f.Agent != nil:
 		f.SaveFailed = f.Agent.SaveFailed
-	case f.Config.DataDir != "" && slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }):
+	case f.Config.DataDir != "":
 		f.SaveFailed = printable.Error(saved.Directory(f.Config.DataDir).Check())
 	}
 }
@@ -25,7 +22,7 @@ func dataDir(f *Facts) []Finding {
 	}
 	return []Finding{{
 		Status: Problem, Found: "the agent cannot save its state in data_dir: " + f.SaveFailed,
-		Cost: "after a restart during an outage of Consul, this host serves no address",
+		Cost: "a restarted agent lacks the results of its checks, and serves no address during an outage of Consul",
 		Fix:  "free some space, or make the directory writable for the agent; it tries again within a minute",
 	}}
 }
