@@ -23,7 +23,7 @@ var takeoverMutations = []mutation{
 	{
 		"the lock is released before the unbind",
 		"internal/agent/vip/vip_run.go",
-		"	return a.release(ctx, o)\n", "	go func() {\nlate, cancel := context.WithTimeout(context.Background(), refreshInterval/4)\ndefer cancel()\n<-late.Done()\na.release(ctx, o)\n}()\nreturn o\n",
+		"	return a.release(ctx, o)\n", "late, cancel := context.WithTimeout(context.Background(), refreshInterval/4)\ncontext.AfterFunc(late, func() {\ncancel()\n_ = a.binding.unbind()\n})\na.stopSending()\nreturn o\n",
 		"two hosts answer", "",
 	},
 	{
