@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"time"
@@ -163,6 +164,17 @@ func (d *diary) inherit(from *process) {
 	for addr, event := range from.diary.last {
 		d.inherited[addr] = from.restarts && event == config.HookAcquired
 	}
+	// Hooks come in pairs across processes, unless one is killed, or its host loses its power or its file.
+	h := from.host
+	if from.killed || h.booted > from.began || (h.drive.first != nil && !h.drive.current) {
+		return
+	}
+	d.earlier = map[string]config.HookEvent{}
+	maps.Copy(d.earlier, from.diary.earlier)
+	maps.Copy(d.earlier, from.diary.last)
+	maps.DeleteFunc(d.earlier, func(addr string, _ config.HookEvent) bool { // nobody can run a hook that is removed unseen
+		return from.foresaw != h.config && !h.config.Hooks[0].Concerns(config.HookReleased, netip.MustParseAddr(addr))
+	})
 }
 
 // adopted reports whether the hooks of an earlier process have acquired an address, and none has run since.

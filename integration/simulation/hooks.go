@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -36,7 +37,8 @@ type diary struct {
 	last    map[string]config.HookEvent // by address: the last event of a tenure
 	fitness map[string]config.HookEvent // by address: the last event of its fitness
 
-	inherited map[string]bool // by address: see inherit
+	inherited map[string]bool             // by address: see inherit
+	earlier   map[string]config.HookEvent // by address: the last event of earlier processes, with which the next one must pair
 }
 
 func newDiary(p *process, seed uint64) *diary {
@@ -88,7 +90,7 @@ func (d *diary) latest(addr netip.Addr) (acquired bool, fitness config.HookEvent
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	name := addr.String()
-	return d.last[name] == config.HookAcquired, d.fitness[name]
+	return cmp.Or(d.last[name], d.earlier[name]) == config.HookAcquired, d.fitness[name]
 }
 
 // begin judges what a program is told.
@@ -102,8 +104,8 @@ func (d *diary) begin(told map[string]string) (takes time.Duration, fails error)
 		c.violate("%s runs two hooks of %s at once", d.p.name, addr)
 	}
 	d.running[addr] = true
-	before, known := d.last[addr]
-	known = known && told["SKIPPED"] == "0" // else anything may have come before
+	before := cmp.Or(d.last[addr], d.earlier[addr])
+	known := before != "" && told["SKIPPED"] == "0" // else anything may have come before
 	switch event {
 	case config.HookFit, config.HookUnfit:
 		d.fitness[addr] = event
@@ -112,7 +114,8 @@ func (d *diary) begin(told map[string]string) (takes time.Duration, fails error)
 			c.violate("%s prepares to release %s after %s", d.p.name, addr, before)
 		}
 	case config.HookAcquired:
-		again := told["INTERFACE"] == "" || strings.HasPrefix(told["REASON"], "it was not given away")
+		again := told["INTERFACE"] == "" || strings.HasPrefix(told["REASON"], "it was not given away") ||
+			(d.last[addr] == "" && told["REASON"] == "address adopted")
 		if known && before == config.HookAcquired && !again { // without an interface a hook is to succeed
 			c.violate("%s acquired %s twice", d.p.name, addr)
 		}

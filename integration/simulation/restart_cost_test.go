@@ -113,16 +113,21 @@ func TestResultsThatAreNotInherited(t *testing.T) {
 	}
 }
 
+// TestCheckedGroupStaysInAnOutage gives the owner a check that has no result yet.
 func TestCheckedGroupStaysInAnOutage(t *testing.T) {
 	cfg := shippedFailover()
 	cfg.VIPs[0].Group = "both"
 	cfg.VIPs = append(cfg.VIPs, cfg.VIPs[0])
 	cfg.VIPs[1].Prefix = plainConfig(2).VIPs[1].Prefix
-	reload := func(s script, h *host) { s.reconfigure(h, func(c *config.Config) { c.Checks[0].Rise++ }) }
+	reload := func(s script, h *host) {
+		s.reconfigure(h, func(c *config.Config) {
+			c.Checks[0].Name = "new"
+			c.VIPs[0].Require, c.VIPs[1].Require = []string{"new"}, []string{"new"}
+		})
+	}
 	for name, event := range map[string]func(script, *host){
-		"a restart": func(s script, h *host) { s.replace(h, restart) },
-		"a reload":  reload,
-		"a restart with another check": func(s script, h *host) {
+		"a reload": reload,
+		"a restart": func(s script, h *host) {
 			h.withholdReloads()
 			reload(s, h)
 			s.replace(h, restart)
