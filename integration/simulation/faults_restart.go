@@ -81,6 +81,7 @@ func (p *process) exit() {
 	p.host.cluster.mu.Lock()
 	defer p.host.cluster.mu.Unlock()
 	p.host.cluster.log.add(p.name, "exits for a restart")
+	p.hurried = p.host.cluster.log.elapsed()-p.stopped >= sec+2*hookTimeout
 	p.stop(errKilled)
 	p.gate.kill()
 }
@@ -164,13 +165,17 @@ func (d *diary) inherit(from *process) {
 	for addr, event := range from.diary.last {
 		d.inherited[addr] = from.restarts && event == config.HookAcquired
 	}
-	// Hooks come in pairs across processes, unless one is killed, or its host loses its power or its file.
+	// Hooks come in pairs across processes, unless one is killed or runs out of time, or its host loses its power or its file.
 	h := from.host
-	if from.killed || h.booted > from.began || (h.drive.first != nil && !h.drive.current) {
+	if from.killed || from.hindered || from.hurried || h.booted > from.began || (h.drive.first != nil && !h.drive.current) {
 		return
 	}
 	d.earlier = map[string]config.HookEvent{}
-	maps.Copy(d.earlier, from.diary.earlier)
+	for _, v := range h.cluster.base.VIPs {
+		if addr := v.Addr().String(); v.Service == "" && from.diary.earlier[addr] != "" { // from may have ended before it knew the services
+			d.earlier[addr] = from.diary.earlier[addr]
+		}
+	}
 	maps.Copy(d.earlier, from.diary.last)
 	maps.DeleteFunc(d.earlier, func(addr string, _ config.HookEvent) bool { // nobody can run a hook that is removed unseen
 		return from.foresaw != h.config && !h.config.Hooks[0].Concerns(config.HookReleased, netip.MustParseAddr(addr))

@@ -89,6 +89,7 @@ type process struct {
 	done     chan struct{}
 
 	restarts  bool           // it was told of a planned restart
+	hurried   bool           // it may have given up waiting for its moves and hooks
 	foresaw   *config.Config // the configuration that it read then; nil: none
 	noReload  bool           // it is not told to read its configuration again
 	nextAfter time.Duration  // when the scheduler starts the next one; 0: after its usual back-off

@@ -197,3 +197,18 @@ func TestOldProcessEndsTheTenure(t *testing.T) {
 		})
 	}
 }
+
+// TestTenureEndsInARestart has another program unlock a key at any moment of a restart. The judges count the hooks.
+func TestTenureEndsInARestart(t *testing.T) {
+	cfg := shippedConfig()
+	cfg.Hooks, cfg.VIPs[0].OnLoss = hooks, config.LossContend
+	inScripts(t, cfg, func(s script, _ *host) {
+		for after := time.Duration(0); after < 10*ms; after += ms {
+			owner := s.owner()
+			restart(s.cluster, s.on(owner))
+			time.Sleep(after)
+			keyUnlocked(s.cluster, s.on(owner))
+			time.Sleep(12 * sec)
+		}
+	})
+}

@@ -154,7 +154,7 @@ func (a *agent) checkOwn(s *saved.State) error {
 // save passes what this process knows to the saver, once the keys describe this host.
 func (a *agent) save() {
 	keys, _ := a.member.State()
-	if a.cache.saver == nil || keys == nil || !(keepsAny(a.cfg) || a.restarting) {
+	if a.cache.saver == nil || keys == nil || (!keepsAny(a.cfg) && a.restarting == nil) {
 		return
 	}
 	node := a.member.Node()

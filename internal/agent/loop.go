@@ -92,8 +92,8 @@ type agent struct {
 	beacon    *hostwatch.Beacon
 
 	adoption   adoption
-	restarting bool   // beginRestart was called
-	endHistory func() // writes the rest of the history
+	restarting *restartRound // nil until a restart is announced
+	endHistory func()        // writes the rest of the history
 
 	relocateDue <-chan time.Time // nil unless the interfaces may have changed
 	locating    *failurelog.Log

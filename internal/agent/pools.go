@@ -67,7 +67,7 @@ func (p *pools) restore(known []discovery.Instance, b *background) {
 
 // onPolled applies what the services ask for now. After an error nothing has changed, and the next poll tries again.
 func (a *agent) onPolled() {
-	if a.restarting { // some addresses of a.cfg have ended, and none may start
+	if a.restarting != nil { // some addresses of a.cfg have ended, and none may start
 		return
 	}
 	poll, _ := a.pools.poll.Get()

@@ -33,11 +33,15 @@ type Restart struct {
 	Obstacle error          // why that process could adopt nothing; may be nil
 }
 
+// restartRound is one attempt to prepare a restart.
+type restartRound struct{ vips, served []*vip.VIP }
+
+// outdated reports whether a tenure has begun or ended since. Its hooks may be pending, and the saved state may be wrong.
+func (r *restartRound) outdated() bool { return !slices.Equal(serving(r.vips), r.served) }
+
 // beginRestart starts to prepare a restart. The result goes to restartReady.
 func (a *agent) beginRestart(r Restart) {
 	a.stopping.Set()
-	a.restarting = true
-	a.save()
 	if r.Config != nil {
 		a.endUnadoptable(r.Config)
 	}
@@ -51,6 +55,8 @@ func (a *agent) beginRestart(r Restart) {
 			s.vip.Refresh() // so that the next process has all of dead_man
 		}
 	}
+	a.restarting = &restartRound{staying, serving(staying)}
+	a.save()
 	obstacle := cmp.Or(r.Obstacle, a.checkTags(staying))
 	a.background.run(func(ctx context.Context) {
 		for _, ended := range leaving {
@@ -158,7 +164,13 @@ func (a *agent) finishRestart(failed error, exit func()) error {
 	if failed != nil {
 		return fmt.Errorf("%w: %w", errRestart, failed)
 	}
-	a.endHistory()
+	if !a.restarting.outdated() {
+		a.endHistory() // that takes time too
+	}
+	if a.restarting.outdated() {
+		a.beginRestart(Restart{})
+		return nil
+	}
 	a.log.Info("leaving the addresses to the next process")
 	exit()
 	return errRestart

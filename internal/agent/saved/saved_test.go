@@ -272,11 +272,14 @@ func TestWhenItWrites(t *testing.T) {
 		assert.Equal(t, 3, d.writesAfter(retry))
 
 		require.NoError(t, s.AnnounceRestart(t.Context(), served))
+		announced, err := decode(d.file)
+		require.NoError(t, err)
+		assert.Equal(t, served, announced.Left)
 		s.Set(known.Knowledge)
 		stop()
 		last, err := previous(t, d)
 		require.NoError(t, err)
-		assert.Equal(t, served, last.Left)
+		assert.Empty(t, last.Left, "a process that stops after all leaves nothing")
 		assert.Equal(t, known.Checks, last.Checks, "a process that ends saves its last change")
 	})
 }

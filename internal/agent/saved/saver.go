@@ -167,7 +167,8 @@ func (s *Saver) follow(ctx context.Context) {
 			s.state.Left, s.state.Restarted = r.left, time.Now()
 			r.written <- s.save()
 		case <-ctx.Done():
-			if changed == nil || len(changed) > 0 {
+			if changed == nil || len(changed) > 0 || s.state.Left != nil {
+				s.state.Left = nil // a restart that comes this far has turned into a stop
 				_ = s.save() // write has logged it
 			}
 			return
