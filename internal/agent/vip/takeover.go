@@ -59,7 +59,8 @@ func (f freed) previousSilent(t *tenure) bool {
 type takeover struct {
 	vip       *VIP
 	tenure    *tenure
-	hold      hold                // of the tenure
+	hold      hold // of the tenure
+	began     time.Time
 	clearance *failover.Clearance // nil unless the mode needs one
 	silence   silence             // on which the next bind rests
 	proofs    int                 // since a station last answered for the address
@@ -67,6 +68,7 @@ type takeover struct {
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
 func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
+	t.began = time.Now()
 	phases := newPhases(t.tenure)
 	if t.tenure.adopted {
 		return t.continueServing(ctx, phases), outcome{}
@@ -205,7 +207,10 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	case len(t.tenure.previous.Silent) > 0 && t.releasedBeforeReady(usable):
 		release = releasedEarly
 	case t.tenure.handedOver() && t.exchangeReady(usable):
-		f.since, f.gone, release = time.Now(), time.Now(), releasedOnReady
+		f.since, release = time.Now(), releasedOnReady
+		if time.Since(t.began) < 2*readyTimeout { // otherwise the owner may have given up waiting long ago
+			f.gone = f.since
+		}
 	}
 	d := t.tenure.decide(release)
 	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {

@@ -92,6 +92,17 @@ func TestTakeoverAfterATransfer(t *testing.T) {
 	}
 }
 
+func TestALateSuccessorCannotDateTheRelease(t *testing.T) {
+	for late, known := range map[time.Duration]bool{0: true, 3 * readyTimeout: false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil)
+			f.ReleasedAt = time.Now()
+			free, _ := (&takeover{vip: f.vip, tenure: &transferred, began: time.Now().Add(-late)}).awaitFree(t.Context())
+			assert.Equal(t, known, !free.gone.IsZero(), late)
+		})
+	}
+}
+
 // A released frame that comes while the wire is asked leaves only the others to ask.
 func TestReleasedDuringTheProof(t *testing.T) {
 	both := transferred
