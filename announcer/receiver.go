@@ -181,13 +181,14 @@ func (r *receiver) pingsIdle() bool {
 // awaitRead waits up to maxBacklog until all frames but pings are dispatched that were received before t, and reports
 // whether they are. The error is the cause of ctx.
 func (r *receiver) awaitRead(ctx context.Context, t time.Time) (read bool, err error) {
-	for giveUp := time.Now().Add(maxBacklog); ; {
+	for giveUp, last := time.Now().Add(maxBacklog-time.Millisecond), false; ; {
 		switch {
 		case r.sock.Idle(), r.readUntil.Load() >= int64(t.Sub(r.began)):
 			return true, nil
-		case time.Now().After(giveUp):
+		case last:
 			return false, nil
 		}
+		last = time.Now().After(giveUp) // if the process has not run until now, neither has the reader
 		if err := sleep(ctx, time.Millisecond); err != nil {
 			return false, err
 		}
