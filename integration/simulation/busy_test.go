@@ -156,13 +156,16 @@ func TestBusyBidders(t *testing.T) {
 	}
 }
 
-// Consul is down, and a bidder runs only now and then. If its port is busy too, it may have to leave the address to the other.
+// Consul is down, and a bidder runs only now and then.
 func TestStarvedBidders(t *testing.T) {
 	for _, late := range []time.Duration{27 * ms, 97 * ms} {
 		for name, tt := range map[string]struct {
 			hosts, starved int
 			lag            lag
-		}{"alone": {2, 0, lag{}}, "first and busy": {3, 0, lag{in: 150 * ms}}, "second and busy": {3, 1, lag{in: 150 * ms}}} {
+		}{
+			"alone": {2, 0, lag{}}, "alone and busy": {2, 0, lag{in: 150 * ms}},
+			"first and busy": {3, 0, lag{in: 150 * ms}}, "second and busy": {3, 1, lag{in: 150 * ms}},
+		} {
 			t.Run(fmt.Sprint(name, " ", late), func(t *testing.T) {
 				lineupSetting{failover: true}.run(t, tt.hosts, func(_ *testing.T, l lineup) {
 					starved := strain{host: l.line[tt.starved], lag: tt.lag, late: late}

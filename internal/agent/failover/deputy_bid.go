@@ -18,11 +18,7 @@ const (
 	bindWithin = 20 * time.Millisecond
 	// After a gap of bidPause between two signals, the count starts again: other bidders have stopped waiting.
 	bidPause = 100 * time.Millisecond
-	// After a gap of bidLapse, another contender may take the bid for ended, so the bidder flushes its queues again. After
-	// maxLapses it leaves the address to the others for a while.
-	bidLapse  = bidEnds - bindWithin
-	maxLapses = 3
-	// busyPause is how long a host waits that is too slow to bid. Another member's bid and proof fit into it.
+	// busyPause is how long a host waits whose port is too busy to bid. Another member's bid and proof fit into it.
 	busyPause = 2*bidderQuiet + announcer.UnmeasuredSilence
 	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
 	// a proof pauses after some lost answers, and the silence after that.
@@ -117,21 +113,14 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, previous station, prov
 	queues := flush{deputy: d, stations: d.witnesses()}
 	queues.stations.Others = append(queues.stations.Others, d.hostOf(previous)) // it may have left, and be the only one to answer
 	lastSent = d.cluster.locks.Now()
-	for sent, lapses := 1, 0; !won; sent++ {
+	for sent, lapsed := 1, false; !won; sent++ {
 		gap := d.cluster.locks.Now() - lastSent
 		lastSent += gap
 		switch {
 		case gap > bidPause:
-			sent = 1
-		case gap > bidLapse && sent > bidProbes:
-			sent = bidProbes
-			if proved == nil {
-				lapses++
-			}
-		}
-		if lapses > maxLapses {
-			d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(busyPause))
-			return 0, false
+			sent, lapsed = 1, false
+		case gap > bidLapse && !lapsed: // the others wait longer only after this signal, so flush again
+			sent, lapsed = min(sent, bidProbes), true
 		}
 		if d.messenger.send(ctx, s) != nil {
 			return 0, false

@@ -3,7 +3,7 @@ package failover
 import (
 	"context"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -18,27 +18,53 @@ import (
 //  2. No other member has bid lately. One that should yield may not have heard of that yet. It signals until it yields or
 //     binds the address, and then says at once that it serves.
 
-// bidEnds is how long after a member's last bid it is known whether that member has bound the address. The time beyond
-// bindWithin is for a queue that grows.
-const bidEnds = 3 * bindWithin
+const (
+	// bidEnds is how long after a member's last bid it is known whether that member has bound the address. It covers a gap
+	// of bidLapse between two signals, and a queue that grows.
+	bidEnds  = bidLapse + bindWithin
+	bidLapse = 2 * bindWithin
+	// lateBidEnds replaces bidEnds once a bid has had a gap of about bidLapse: its process is short of CPU.
+	lateBidEnds = bidPause + bindWithin
 
-// quickAnswer is how long an answer takes on an idle network.
-const quickAnswer = time.Millisecond
+	// quickAnswer is how long an answer takes on an idle network.
+	quickAnswer = time.Millisecond
+)
 
-// otherBids remembers the latest bid of another member. It is safe for concurrent use.
-type otherBids struct{ last atomic.Pointer[time.Time] }
+// otherBids remembers the bids of other members. The zero value is ready to use. It is safe for concurrent use.
+type otherBids struct {
+	mu     sync.Mutex // guards the following field
+	recent []otherBid // one for each bidder
+}
+
+// otherBid is a member's latest bid, and for how long it counts.
+type otherBid struct {
+	station
+	lasts time.Duration
+}
 
 // note records a signal if it is a bid.
 func (b *otherBids) note(from station) {
-	if last := b.last.Load(); from.said.kind == kindBid && (last == nil || from.at.After(*last)) {
-		b.last.Store(&from.at)
+	if from.said.kind != kindBid {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.recent = slices.DeleteFunc(b.recent, func(o otherBid) bool { return from.at.Sub(o.at) > lateBidEnds })
+	switch i := slices.IndexFunc(b.recent, func(o otherBid) bool { return slices.Equal(o.mac, from.mac) }); {
+	case i < 0:
+		b.recent = append(b.recent, otherBid{from, bidEnds})
+	case from.at.Sub(b.recent[i].at) > bidLapse/2:
+		b.recent[i] = otherBid{from, lateBidEnds}
+	default:
+		b.recent[i].at = later(b.recent[i].at, from.at)
 	}
 }
 
 // endedBy reports whether all bids had ended by a time, up to which the signals are read.
 func (b *otherBids) endedBy(t time.Time) bool {
-	last := b.last.Load()
-	return last == nil || t.Sub(*last) >= bidEnds
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !slices.ContainsFunc(b.recent, func(o otherBid) bool { return t.Sub(o.at) < o.lasts })
 }
 
 // A flush waits for a station's answer to a request behind some signals.

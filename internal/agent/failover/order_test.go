@@ -30,6 +30,18 @@ func TestABidOutlastsAWorseOne(t *testing.T) {
 	})
 }
 
+// A bidder that is short of CPU goes on after a gap in which another bid would have ended.
+func TestABidOutlastsOneWithGaps(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.ownerDies()
+		r.keepHearing(h3, signal{kind: kindBid, value: 100}, bidLapse, 2*bidLapse)
+		r.keepHearing(h3, signal{kind: kindBid, value: 100}, bidPause, 5*bidPause)
+		assert.False(t, r.bound())
+		assert.Less(t, r.untilBound(sec), bidEnds)
+	})
+}
+
 func TestAClearanceOutlastsItsQueue(t *testing.T) {
 	for queue, takes := range map[time.Duration]time.Duration{150 * ms: 150 * ms, time.Hour: flushTimeout} {
 		inRig(t, func(t *testing.T, r *rig) {
