@@ -282,10 +282,19 @@ func (d *Deputy) onClaim(ctx context.Context, c announcer.Claim) {
 	if s := d.ownerSignal; s.said.kind == kindServing && slices.Equal(s.mac, c.MAC) && c.Received.Sub(s.at) < 2*d.cluster.period() {
 		from.said = s.said // one signal may get lost
 	}
+	if s, ok := d.activeStandIn(); ok && slices.Equal(s.mac, c.MAC) && !d.holdsLock(s.node) {
+		from.said = s.said // its process may be dead, and no record tells the next holder to wait for its kernel
+	}
 	if c.Received.After(d.standby.loss.Since) {
 		d.otherOwner.Store(&from)
 		d.standby.noteOwner(from)
 	}
+}
+
+// holdsLock reports whether the keys name a node as the lock's owner.
+func (d *Deputy) holdsLock(node string) bool {
+	keys, _ := d.cluster.locks.State()
+	return keys != nil && keys.Locks[d.name].Record.Node == node
 }
 
 func (d *Deputy) identifySignal(h announcer.ReceivedSignal) station {

@@ -75,6 +75,19 @@ func TestAClearanceWaitsForTheStandInItself(t *testing.T) {
 	})
 }
 
+func TestAClearanceWaitsForTheKernelOfAFrozenStandIn(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.set(func() { r.answering, r.answerTakes = []byte{h3}, 30*ms })
+		r.hear(h3, signal{kind: kindServing})
+		r.pass(4 * sec)
+		r.down.Set(false)
+		cleared := r.awaitClearance(false)
+		r.pass(sec)
+		assert.Empty(t, cleared)
+	})
+}
+
 // The better bidder has only begun, and gets the kernel's answer. An unbind would cost a second takeover.
 func TestABetterBidDuringTheBindIsTooLate(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
