@@ -179,3 +179,18 @@ func TestStarvedBidders(t *testing.T) {
 		}
 	}
 }
+
+// The successor sends no ready in time, and no host check has measured how long its host takes to answer.
+func TestBusySuccessorKeepsTheLock(t *testing.T) {
+	lineupSetting{noHostCheck: true}.run(t, 3, func(t *testing.T, l lineup) {
+		defer slowStandby(lag{out: 150 * ms})(l)()
+		late := strain{host: l.line[0], late: 800 * ms}
+		time.Sleep(late.late + timeSlice - time.Duration(time.Now().UnixNano())%(late.late+timeSlice)) // its slice has just ended
+		l.addStrain(late)
+		defer drain(l.cluster, l.on(l.holder))()
+		time.Sleep(late.late - 10*ms)
+		l.relieve(late)
+		assert.Contains(t, l.log.String(), "no ready from the successor")
+		assert.Equal(t, l.line[0].name, l.ledger.lock(l.keys.Lock(l.addr.String())).Record.Node)
+	})
+}

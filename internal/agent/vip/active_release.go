@@ -63,6 +63,7 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 func (a *active) awaitReady(ctx context.Context, record leasestate.Record) bool {
 	v := a.vip
 	v.alive.Wait() // a successor that makes progress with other addresses may take any time
+	defer v.segment.measureLateSuccessor(context.WithoutCancel(ctx), record)()
 	return v.env.handovers.awaitReady(context.WithoutCancel(ctx), v.handover, v.segment.readyNonce(record), readyTimeout+v.segment.listTime())
 }
 

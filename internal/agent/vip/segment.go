@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -93,6 +95,22 @@ func (s *segment) memberAnswers(ctx context.Context, node string) bool {
 	host := s.memberHost(node)
 	meanwhile := silence{hosts: []announcer.Host{host}, since: time.Now()}
 	return !s.canJudge(ctx, node) || ctx.Err() != nil || s.link.Wire.Answers(ctx, s.source(), host) || meanwhile.heard(s.link.Wire)
+}
+
+// measureLateSuccessor asks a successor whose ready is late, so that successorSilent knows how long its answers take. With
+// thousands of addresses, ready is late as a rule. Call stop to join the goroutine.
+func (s *segment) measureLateSuccessor(ctx context.Context, record leasestate.Record) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		if source := s.source(); source.IsValid() && s.listTime() == 0 && clock.Sleep(ctx, readyTimeout/5) {
+			s.link.Wire.Answers(ctx, source, s.memberHost(record.Node))
+		}
+	})
+	return func() {
+		cancel()
+		asking.Wait()
+	}
 }
 
 // successorSilent reports whether the successor has neither written the lock's record nor answers on the wire.
