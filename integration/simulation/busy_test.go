@@ -183,8 +183,7 @@ func TestStarvedBidders(t *testing.T) {
 // The successor sends no ready in time, and no host check has measured how long its host takes to answer.
 func TestBusySuccessorKeepsTheLock(t *testing.T) {
 	lineupSetting{noHostCheck: true}.run(t, 3, func(t *testing.T, l lineup) {
-		defer slowStandby(lag{out: 150 * ms})(l)()
-		late := strain{host: l.line[0], late: 800 * ms}
+		late := strain{host: l.line[0], lag: lag{out: 150 * ms}, late: 800 * ms}
 		time.Sleep(late.late + timeSlice - time.Duration(time.Now().UnixNano())%(late.late+timeSlice)) // its slice has just ended
 		l.addStrain(late)
 		defer drain(l.cluster, l.on(l.holder))()

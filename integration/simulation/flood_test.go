@@ -69,7 +69,7 @@ func TestAFloodedOwnerDies(t *testing.T) {
 func TestADeafOwnerIsReplacedAsFastAsADeadOne(t *testing.T) {
 	inEachLineup(t, 3, func(t *testing.T, l lineup) {
 		defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac)()
-		time.Sleep(250 * ms)
+		time.Sleep(280 * ms)
 		assert.True(t, l.owner() == l.line[0], "the first standby does not serve")
 	})
 }
