@@ -169,7 +169,7 @@ func (s *Saver) follow(ctx context.Context) {
 		case <-ctx.Done():
 			if changed == nil || len(changed) > 0 || s.state.Left != nil {
 				s.state.Left = nil // a restart that comes this far has turned into a stop
-				_ = s.save() // write has logged it
+				_ = s.save()       // write has logged it
 			}
 			return
 		}
