@@ -13,6 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/system/health"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // The limits of the waits before a restart. The addresses are served meanwhile, and giving up would move them all.
@@ -179,8 +180,16 @@ func (a *agent) finishRestart(failed error, exit func()) error {
 // planned reports whether the previous process has left an address for a restart, with its hooks finished. The member key
 // says so, or the saved state. Any goroutine may call it.
 func (a *agent) planned(addr netip.Addr) bool {
+	if slices.Contains(a.cache.left(0), addr) {
+		return true
+	}
+	if keys, _ := a.member.State(); keys != nil {
+		if r := keys.Locks[addr.String()].Record; r.State == leasestate.RecordHandover && r.Node == a.member.Node() {
+			return false // the lock reached that process only as it ended
+		}
+	}
 	legacy, _ := a.member.Legacy()
-	return (legacy != nil && legacy.Planned && legacy.Locks[addr.String()]) || slices.Contains(a.cache.left(0), addr)
+	return legacy != nil && legacy.Planned && legacy.Locks[addr.String()]
 }
 
 // resultsLast is for how long after a planned restart the results of the previous process's checks count.

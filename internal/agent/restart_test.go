@@ -6,11 +6,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/lease"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 func oneAddress() *config.Config {
@@ -110,4 +112,21 @@ func TestAdoption(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Another member has transferred two locks to the session after the previous process had ended. One is still configured.
+func TestNoHookForALockThatCameTooLate(t *testing.T) {
+	runFakeHost(t, oneAddress(), func(h *fakeHost) {
+		h.leftovers = map[Place]Leftover{{7, netip.MustParsePrefix("10.0.0.3/32")}: {}}
+	}, func(h *fakeHost) {
+		names, record := leasestate.NewKeys("p"), leasestate.Record{State: leasestate.RecordHandover, From: "h9", Node: h.Node(), Session: "s"}
+		h.keys.Set(leasestate.New(names, api.KVPairs{
+			{Key: names.Lock("10.0.0.1"), Value: record.Encode(), Session: "s"},
+			{Key: names.Lock("10.0.0.2"), Value: record.Encode(), Session: "s"},
+		}, 1))
+		h.legacy.Set(&lease.Legacy{Planned: true, Locks: map[string]bool{"10.0.0.1": true, "10.0.0.2": true}})
+		synctest.Wait()
+		require.True(t, h.settled.Load())
+		require.Empty(t, h.hooks.Texts())
+	})
 }

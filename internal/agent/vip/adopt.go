@@ -200,18 +200,7 @@ func (h *heir) end(o outcome) {
 	} else if h.Leftover != nil {
 		v.log.Warn("removed an address left by a previous process")
 	}
-	if h.Leftover != nil || h.leftTenure() {
+	if h.Leftover != nil || h.planned() {
 		v.events.left(o, lease.End{Reason: o.err}, unbinding{lapsed: true})
 	}
-}
-
-// leftTenure reports whether the previous process has left a tenure for a restart. There was none if the lock reached it
-// only as it ended.
-func (h *heir) leftTenure() bool {
-	if keys, _ := h.vip.env.locks.State(); keys != nil {
-		if r := keys.Locks[h.vip.state.vip].Record; r.State == leasestate.RecordHandover && r.Node == h.vip.env.locks.Node() {
-			return false
-		}
-	}
-	return h.planned()
 }

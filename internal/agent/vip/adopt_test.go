@@ -80,9 +80,8 @@ func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
 		record leasestate.Record
 		want   []config.HookEvent
 	}{
-		"the address has gone":              {leasestate.Record{State: leasestate.RecordHeld}, []config.HookEvent{config.HookLost}},
-		"bind was false":                    {leasestate.Record{State: leasestate.RecordHeld, Unbound: true}, []config.HookEvent{config.HookReleased}},
-		"the lock came too late for a bind": {leasestate.Record{State: leasestate.RecordHandover, Node: "h1"}, nil},
+		"the address has gone": {leasestate.Record{State: leasestate.RecordHeld}, []config.HookEvent{config.HookLost}},
+		"bind was false":       {leasestate.Record{State: leasestate.RecordHeld, Unbound: true}, []config.HookEvent{config.HookReleased}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
