@@ -283,6 +283,11 @@ var excuses = []*excuse{
 		covers: "all", bound: whileItLasts, manual: "docs/reference/commands.md#history",
 	},
 	{
+		name: "history: late watch", entry: falsehood.learnedLate,
+		when:   "DOWN is too short by no more than two delays of the watch and 100 ms",
+		covers: "those of that event", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
 		name: "history: refused request", entry: falsehood.afterRefusal,
 		when:   "the cause is outage for a removed session, and Consul refuses a request now and then",
 		covers: "those of that session", bound: whileItLasts, manual: gapsInHistory,

@@ -65,3 +65,8 @@ func (f falsehood) hiddenBySwitch() bool {
 func (f falsehood) afterRefusal() bool {
 	return f.blames(cause.Outage) && f.seen.fault.kind == "session destroyed" && f.nuisances.has(refusals)
 }
+
+// learnedLate allows for an answer of the watch that was under way at the release, and for the next one.
+func (f falsehood) learnedLate() bool {
+	return f.about == shortDown && f.nuisances.has(lateWatch) && f.seen.down-f.event.Down.Duration() <= 2*watchDelay+100*ms
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // historyMutations are mistakes of the history.
@@ -85,4 +86,29 @@ func TestHistoryOfARemovedLock(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestDownLacksTheDelayOfTheWatch shows a limit. With the cap, only Consul tells the successor that the address is down.
+func TestDownLacksTheDelayOfTheWatch(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := cheapConfig(1)
+		cfg.MaxARPRate = config.MinARPRate
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			owner, gap := s.owner(), s.watchGap(s.addr)
+			s.otherThan(owner).setFate(func(r simconsul.Request) (fate simconsul.Fate) {
+				if r.Query.Has("index") {
+					fate.AnswerDelay = watchDelay
+				}
+				return fate
+			})
+			time.Sleep(time.Minute) // for the query that is open
+			s.replace(owner, terminate)
+			events := s.events()
+			assert.Greater(t, gap(), watchDelay/2)
+			if down := events[len(events)-1].Down; assert.NotNil(t, down) {
+				assert.Less(t, down.Duration(), watchDelay/2)
+			}
+		})
+	})
 }
