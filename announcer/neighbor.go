@@ -149,18 +149,22 @@ func (n *neighbor) abandon(r *request, err error) {
 	n.underWay = slices.DeleteFunc(n.underWay, func(u *request) bool { return u == r })
 }
 
+// endSearch ends an open search at an answer, and reports whether it has only found the known MAC again.
+func (n *neighbor) endSearch(mac net.HardwareAddr, at time.Time) (inVain bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.expire(at)
+	open := len(n.underWay)
+	n.underWay = slices.DeleteFunc(n.underWay, func(r *request) bool { return r.searches })
+	return len(n.underWay) < open && slices.Equal(mac, n.reply.mac)
+}
+
 // answer records the answer to a request. The reader calls it.
 func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.expire(at)
-	if i := slices.IndexFunc(n.underWay, func(r *request) bool { return r.searches }); i >= 0 {
-		n.underWay = slices.Delete(n.underWay, i, i+1)
-		if slices.Equal(mac, n.reply.mac) {
-			return
-		}
-	}
 	n.reply = reply{at: at, mac: mac}
+	n.expire(at)
 	if len(n.underWay) > 0 {
 		r := n.underWay[0]
 		close(r.heard)

@@ -89,6 +89,17 @@ func (ns *neighbors) roundTrips(matches func(Host) bool) (all []time.Duration) {
 	return all
 }
 
+// mayBeProxied reports whether a message may be a switch's answer to a search. It is then no sign of life for any caller:
+// the gateway may be an owner or a successor too.
+func (ns *neighbors) mayBeProxied(m message) bool {
+	if !m.IsAnswer() || m.verdict != VerdictOtherAddress {
+		return false
+	}
+	ns.mu.RLock()
+	defer ns.mu.RUnlock()
+	return slices.ContainsFunc(ns.byAddr[neighborAddr{m.Sender, m.Target}], func(n *neighbor) bool { return n.endSearch(m.MAC, m.received) })
+}
+
 // deliver records a message if it answers a request. Only a reply to an address of this host does, because only that
 // proves that the other host hears this one.
 func (ns *neighbors) deliver(m message) {

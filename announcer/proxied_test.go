@@ -40,7 +40,9 @@ func TestASwitchAnswersForADeadGateway(t *testing.T) {
 		s.gateway.proxied = true
 		s.gateway.die(true)
 		s.peer.die(true)
+		died := time.Now()
 		require.ErrorIs(t, prove(), context.DeadlineExceeded)
+		require.False(t, s.wire.HeardSince(gatewayMAC, died))
 
 		s.gateway.set(gatewayAddr, false)
 		s.third.set(gatewayAddr, true)

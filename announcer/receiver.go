@@ -43,6 +43,7 @@ type receiver struct {
 	failures *failurelog.Log
 
 	deliverPing func(frame.Ping, Inbound) // gets the answers to pings
+	ignores     func(message) bool        // is true of a message that shows nothing about its sender
 
 	listeners subscribers[*Listener]
 	heard     heard
@@ -73,6 +74,9 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 		}
 		m, listeners := classify(in, r.protocol, r.listeners.of, r.own.isOwn)
 		r.tally.add(m.verdict)
+		if r.ignores(m) {
+			return
+		}
 		r.hear(m.MAC, m.received)
 		for _, l := range listeners {
 			l.deliver(Claim{Addr: m.Sender, MAC: m.MAC, Received: m.received, Indirect: m.AnswersProbe()})

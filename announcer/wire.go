@@ -176,7 +176,7 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 		tally: cmp.Or(o.Tally, new(Tally)), failures: failurelog.New(o.Logger, "receiving"),
 	}
 	ns := &neighbors{family: f, sender: s, receiver: r, log: o.Logger}
-	r.deliverPing = ns.deliverPing
+	r.deliverPing, r.ignores = ns.deliverPing, ns.mayBeProxied
 	w := &Wire{
 		family: f, own: own, sender: s, receiver: r, neighbors: ns, prover: newProver(ns), router: o.Router, log: o.Logger,
 		probes:   &probeListeners{own: own, failures: failurelog.New(o.Logger, "joining the group of an address")},
