@@ -68,9 +68,10 @@ func (c *cluster) interrupt(f fault, next func(*process) agent.Restart) func() {
 
 // restartWithService restarts a service together with the process.
 func restartWithService(c *cluster, f fault) func() {
-	defer restart(c, f)
 	c.judge.then(f, availability.FailedCheck, c.at(f))
-	return c.at(f).killService(store.Service)
+	revive := c.at(f).killService(store.Service)
+	restart(c, f)
+	return revive
 }
 
 // exit ends the process for a restart.
@@ -142,8 +143,10 @@ func restartReconfigured(c *cluster, f fault) func() {
 	draw := rand.New(rand.NewPCG(f.draw, 10))
 	c.at(f).withholdReloads()
 	c.judge.then(f, availability.FailedCheck, c.at(f))
-	defer pick(draw, restart, restart, updateJob)(c, f)
-	return pick(draw, reconfigureAddress, reconfigureAddress, reconfigureAddress, reconfigureChecks, reconfigureHooks)(c, f)
+	replace := pick(draw, restart, restart, updateJob)
+	undo := pick(draw, reconfigureAddress, reconfigureAddress, reconfigureAddress, reconfigureChecks, reconfigureHooks)(c, f)
+	replace(c, f)
+	return undo
 }
 
 // withholdReloads keeps all changes of the configuration from the host's present process.
