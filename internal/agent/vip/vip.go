@@ -24,7 +24,7 @@
 // A tenure runs its takeover on a borrowed stack (see package stack), and starts and joins these goroutines:
 //
 //   - One ends the takeover when the link goes down.
-//   - During a proof, one listens for a late released frame, one asks keepers to give way, and one looks for new witnesses.
+//   - During a proof, one listens for a late released frame, and one asks keepers to give way.
 //   - The announcer stops before the unbind.
 //   - With on_outage = "keep", one waits for ready.
 //
