@@ -33,13 +33,6 @@ func (f *fakeVIP) showLock(session string, r leasestate.Record, members ...strin
 	f.keys = leasestate.Next(nil, names, leasestate.List{Pairs: pairs})
 }
 
-func (f *fakeVIP) takeHooks() (kinds []config.HookEvent) {
-	for _, e := range f.hooks.Take() {
-		kinds = append(kinds, e.Kind)
-	}
-	return kinds
-}
-
 // A new process only extends. Whatever else it finds ends the hold, and it binds nothing.
 func TestAdopt(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -88,7 +81,7 @@ func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
 			f.showLock("s", test.record)
 			f.inherit(nil, nil)
 			assert.True(t, f.vip.heir.onHold(t.Context(), &tenure{hold: f, previous: test.record}, false).done())
-			assert.Equal(t, test.want, f.takeHooks(), name)
+			assert.Equal(t, test.want, f.hookKinds(), name)
 		})
 	}
 }
@@ -118,7 +111,7 @@ func TestHowLongALeftoverStays(t *testing.T) {
 			assert.Equal(t, []string{"unbind"}, f.recorded(), name)
 			assert.True(t, f.vip.heir.onHold(t.Context(), &tenure{hold: f}, true).done(), "%s: a later hold brings nothing back", name)
 			assert.Empty(t, f.refreshes(), name)
-			assert.Equal(t, []config.HookEvent{config.HookLost}, f.takeHooks(), name)
+			assert.Equal(t, []config.HookEvent{config.HookLost}, f.hookKinds(), name)
 		})
 	}
 }
@@ -130,6 +123,6 @@ func TestUnboundAddressThatIsNotAdopted(t *testing.T) {
 		f.inherit(&lease.Legacy{Reconfigured: true}, nil)
 		f.vip.heir.run(t.Context())
 		assert.Equal(t, f.vip.Config().DeadMan, f.Now())
-		assert.Equal(t, []config.HookEvent{config.HookReleased}, f.takeHooks())
+		assert.Equal(t, []config.HookEvent{config.HookReleased}, f.hookKinds())
 	})
 }

@@ -311,3 +311,21 @@ func TestStandingOfAStandby(t *testing.T) {
 		assert.Empty(t, f.contender.last().ServedBy)
 	})
 }
+
+// An owner that has lost only its Consul agent should get the lock back, even if it is slow to say that it serves.
+func TestReadyWaitsForALateSignal(t *testing.T) {
+	keeper := h2
+	keeper.Keep = keepNonce
+	withDeputy(t, func(f *fakeVIP, _ *deputy) {
+		const ready = "send ready to 02:00:00:00:00:02, nonce " + keepNonce
+		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
+		go (&takeover{vip: f.vip, hold: f}).askToGiveWay(ctx, []leasestate.Before{keeper}, always)
+		time.Sleep(400 * time.Millisecond)
+		assert.NotContains(t, f.recorded(), ready)
+		time.Sleep(200 * time.Millisecond)
+		assert.Contains(t, f.recorded(), ready)
+		stop()
+		time.Sleep(readyInterval)
+	})
+}

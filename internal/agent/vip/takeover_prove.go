@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -150,6 +151,9 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 	frames, answers := t.vip.Link().Wire.Handover(addr), t.vip.Link().Wire.Listen(addr) // the VIP's own are in use by the proof
 	defer frames.Close()
 	defer answers.Close()
+	if t.vip.deputy.mode().failsOver() { // an owner that is short of CPU may yet signal that it serves, and then gets the lock
+		clock.Sleep(ctx, readyInterval/2)
+	}
 	for ask := t.vip.env.MaxARPRate == 0; ctx.Err() == nil; {
 		for _, b := range keepers {
 			mac := peer.DecodeOwner(b.Owner).InterfaceMAC()
