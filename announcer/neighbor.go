@@ -51,9 +51,10 @@ func (r *request) answered() bool {
 
 // A reply is the answer to a request.
 type reply struct {
-	at    time.Time // when it was received
-	asked time.Time // its request was sent then or later; zero: none was open
-	mac   net.HardwareAddr
+	at      time.Time // when it was received
+	asked   time.Time // its request was sent then or later; zero: none was open
+	flushed time.Time // the latest asked that was not zero: a surplus answer undoes nothing
+	mac     net.HardwareAddr
 }
 
 // A neighbor is what this host knows about another one that it asks from one source address.
@@ -163,12 +164,12 @@ func (n *neighbor) endSearch(mac net.HardwareAddr, at time.Time) (inVain bool) {
 func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.reply = reply{at: at, mac: mac}
+	n.reply = reply{at: at, mac: mac, flushed: n.reply.flushed}
 	n.expire(at)
 	if len(n.underWay) > 0 {
 		r := n.underWay[0]
 		close(r.heard)
-		n.reply.asked, n.underWay = r.at, slices.Delete(n.underWay, 0, 1)
+		n.reply.asked, n.reply.flushed, n.underWay = r.at, r.at, slices.Delete(n.underWay, 0, 1)
 		n.pings.arpAnswered = n.pings.arpAnswered || r.behindPing && at.Sub(n.pings.answered) > requestSpacing
 	}
 	n.silentSince = time.Time{}

@@ -50,7 +50,7 @@ func TestRequestShared(t *testing.T) {
 			require.Equal(t, peerMAC, f.to)
 			require.Equal(t, source, f.SenderIP)
 		}
-		require.Equal(t, reply{at: time.Now(), asked: start.Add(time.Millisecond), mac: peerMAC}, n.lastReply())
+		require.Equal(t, reply{at: time.Now(), asked: start.Add(time.Millisecond), flushed: start.Add(time.Millisecond), mac: peerMAC}, n.lastReply())
 		require.Equal(t, peerMAC, w.neighbors.lastMAC(peerAddr))
 		require.False(t, n.waiting())
 	})

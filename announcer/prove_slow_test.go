@@ -151,6 +151,18 @@ func TestFlushed(t *testing.T) {
 	})
 }
 
+// A member that is also the gateway is asked twice, and each of its neighbors gets both answers.
+func TestFlushedDespiteASurplusAnswer(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.peer.delay = time.Millisecond
+		require.NoError(t, s.wire.Meet(t.Context(), source, peerAddr))
+		both, began := Witnesses{Gateway: Host{Addr: peerAddr}, Others: []Host{peerHost}}, time.Now()
+		require.False(t, s.wire.Flushed(t.Context(), source, both, began))
+		time.Sleep(answerWindow)
+		require.True(t, s.wire.Flushed(t.Context(), source, both, began))
+	})
+}
+
 func TestStopwatch(t *testing.T) {
 	var s stopwatch
 	began := time.Now()

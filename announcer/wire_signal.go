@@ -78,7 +78,7 @@ func (w *Wire) Flushed(ctx context.Context, source netip.Addr, stations Witnesse
 	ws := w.neighbors.witnesses(stations, source)
 	ws.gateways = ws.metGateways()
 	all := ws.all()
-	if len(all) == 0 || slices.ContainsFunc(all, func(n *neighbor) bool { return !n.lastReply().asked.Before(t) }) {
+	if len(all) == 0 || slices.ContainsFunc(all, func(n *neighbor) bool { return !n.lastReply().flushed.Before(t) }) {
 		return true
 	}
 	first := 2 * int(max(time.Since(t), 0)/answerWindow)
