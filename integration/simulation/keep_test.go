@@ -29,6 +29,27 @@ func TestKeepDelaysNoTakeover(t *testing.T) {
 	}
 }
 
+// TestSlowKeeperGetsItsLockBack has Consul return to the standby first, which has never asked the keeper for the address.
+func TestSlowKeeperGetsItsLockBack(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(1)
+		cfg.VIPs[0].KeepOnOutage = true
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			owner := s.owner()
+			s.tighten(strain{host: owner, lag: lag{in: 150 * ms}})
+			defer s.watchAll()()
+			healOwner, healStandby := cutOff(owner), cutOff(s.standbys()...)
+			time.Sleep(40 * sec)
+			healStandby()
+			eventually(resumesWithin, func() bool { return s.isMember(s.standbysOf(owner)[0]) })
+			time.Sleep(sec)
+			healOwner()
+			time.Sleep(resumesWithin)
+		})
+	})
+}
+
 // gapAfterElection lets the owner fail when Consul loses its leader for a second. It returns how long the address is down
 // after the owner's session has ended.
 func gapAfterElection(t *testing.T, cfg config.Config, fail func(*cluster, fault) func()) (gap time.Duration) {

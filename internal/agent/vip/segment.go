@@ -85,8 +85,28 @@ func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
 
 // ownerServes reports whether the owner in a record answers for the address. It is true if this host cannot probe.
 func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
-	source, owner := s.source(), announcer.Host{Addr: s.config().Addr(), MACs: peer.DecodeOwner(r.Owner).Station().MACs}
-	return !source.IsValid() || s.link.Wire.Answers(ctx, source, owner)
+	source, host := s.source(), peer.DecodeOwner(r.Owner).Station()
+	answers := func() bool {
+		return s.link.Wire.Answers(ctx, source, announcer.Host{Addr: s.config().Addr(), MACs: host.MACs})
+	}
+	return !source.IsValid() || answers() || (s.answersLate(ctx, host) && answers())
+}
+
+// answersLate reports whether a host that was heard lately answers for its own address, but slowly. Its answers to earlier
+// requests have then arrived too, so the wire knows how long to wait for the next.
+func (s *segment) answersLate(ctx context.Context, host announcer.Host) bool {
+	const step = 10 * time.Millisecond
+	began, station := time.Now(), announcer.Witnesses{Others: []announcer.Host{host}}
+	lately := silence{hosts: station.Others, since: began.Add(-2 * rivalInterval)} // a keeper probes in each
+	if !lately.heard(s.link.Wire) {
+		return false
+	}
+	for !s.link.Wire.Flushed(ctx, s.source(), station, began) {
+		if time.Since(began) > announcer.UnmeasuredSilence || !clock.Sleep(ctx, step) {
+			return false
+		}
+	}
+	return time.Since(began) > 2*step
 }
 
 // memberAnswers reports whether a member's host answers for its own address, or sends any other frame meanwhile. It is true
