@@ -108,6 +108,7 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 	}
 	w.contested = w.stranger.see(l.Record.Contested, w.process.now())
 	w.remember(l)
+	w.rememberHolder(v.State, l)
 	if l.Session != "" || ineligible != nil || heldOff > 0 {
 		w.free.seen, w.running = false, true
 		w.waitReason.Store("")
@@ -183,6 +184,19 @@ func (w *waiter) remember(l state.Lock) {
 		w.last = l.Record
 	case l.Index != 0:
 		w.last = w.last.Outdated()
+	}
+}
+
+// rememberHolder counts the member whose session is on an overwritten key as a previous owner. An unknown host would get only
+// broadcast probes, which a switch may drop.
+func (w *waiter) rememberHolder(v *state.State, l state.Lock) {
+	if l.Record.State != state.RecordUnknown || l.Session == "" {
+		return
+	}
+	for node, m := range v.Members {
+		if m.Session == l.Session && !slices.ContainsFunc(w.last.Before, func(b state.Before) bool { return b.Node == node }) {
+			w.last.Before = append(w.last.Before, state.Before{Node: node})
+		}
 	}
 }
 

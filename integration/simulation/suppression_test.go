@@ -50,3 +50,23 @@ func TestSuppression(t *testing.T) {
 		}
 	}
 }
+
+// The successor has never seen the record of the killed owner, and its broadcasts do not arrive.
+func TestOverwrittenKeyBehindASwitch(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 2)
+		s.behind(dropsProbes)
+		s.perform(func() {
+			owner := s.owner()
+			s.mu.Lock()
+			standby := s.hosts[1-s.indexOf(owner)]
+			owner.process.nextAfter, standby.process.nextAfter = 10*sec, sec
+			owner.kill()
+			standby.kill()
+			s.mu.Unlock()
+			keyOverwritten(s.cluster, s.on(owner))
+			s.neverTwo(12 * sec)
+			assert.Equal(t, standby, s.owner())
+		})
+	})
+}
