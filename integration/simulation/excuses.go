@@ -210,7 +210,7 @@ var excuses = []*excuse{
 	},
 	{
 		name: "following the group", leaves: situation.followsGroup,
-		when:   "an owner has no Consul, and another host has its group's first address",
+		when:   "an owner has no Consul, and another host has its group's first address with failover",
 		covers: "the rest of that group, with failover", bound: oneHandover, manual: "docs/guides/outages.md#during-an-outage",
 	},
 	{

@@ -131,7 +131,8 @@ func (s situation) bystander() bool {
 }
 
 func (s situation) followsGroup() bool {
-	first := s.groupOf(s.addr)[0]
+	group := s.groupOf(s.addr)
+	first := group[max(slices.IndexFunc(group, s.failsOver), 0)] // an address without the mode cannot lead
 	leader := s.ownerOf(first)
 	apart := first != s.addr && leader != nil && leader != s.from
 	return apart && (s.to == nil || s.to == leader) && s.failsOver(s.addr) && !s.reachesConsul(s.from)
