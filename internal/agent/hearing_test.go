@@ -68,6 +68,18 @@ func TestHearingInSlowRounds(t *testing.T) {
 	})
 }
 
+func TestHearingWaitsForASlowWitnessWithinItsInterval(t *testing.T) {
+	slow := func(h *fakeHost) {
+		onSegment(h)
+		h.hearsIn = 800 * time.Millisecond
+		h.deadEnd.Store(true)
+	}
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), slow, func(h *fakeHost) {
+		time.Sleep((deadEndAfter + 1) * hearingInterval)
+		require.ErrorIs(t, h.agent.links.All()[0].DeadEnd(false), link.ErrDeadEnd)
+	})
+}
+
 // Without a gateway, all other hosts may have died: an owner keeps its addresses.
 func TestHearingWithoutAGateway(t *testing.T) {
 	alone := func(h *fakeHost) {

@@ -14,6 +14,9 @@ import (
 // A link probes its witnesses every hearingInterval. It counts rounds, because time also passes during a pause.
 const (
 	hearingInterval = time.Second
+	// A silent round beyond slowRound has waited for a witness that seemed slow. That wait counts towards the interval, or a
+	// keeper would stop late. A wait for frames under max_arp_rate does not, nor does a long pause of the process.
+	slowRound = hearingInterval / 4
 	// After deadEndAfter silent rounds the link is a dead end for the addresses of others, until as many
 	// rounds have had an answer. So owners rank first when a whole segment comes back, and nothing moves.
 	deadEndAfter = 3
@@ -34,6 +37,7 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 	deadEnd, heardAt := false, time.Now()
 	for ctx.Err() == nil {
 		keys, _ := s.Keys()
+		began := time.Now()
 		hears, conclusive := l.hears(ctx, keys)
 		if hears {
 			silent, heard, heardAt = 0, heard+1, time.Now()
@@ -45,7 +49,11 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 		if ctx.Err() == nil && l.SetDeadEnd(conclusive && long, deadEnd) {
 			s.hearing.Set()
 		}
-		clock.Sleep(ctx, hearingInterval)
+		pause := hearingInterval
+		if took := time.Since(began); !hears && s.MaxARPRate == 0 && took > slowRound && took < 2*hearingInterval {
+			pause -= took
+		}
+		clock.Sleep(ctx, pause)
 	}
 }
 

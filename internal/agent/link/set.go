@@ -29,7 +29,7 @@ type Config struct {
 	// Spawn starts a goroutine, whose error is a failure of the agent.
 	Spawn      func(func(context.Context) error) (stop context.CancelFunc)
 	Addresses  func(*Link) int // for the log
-	MaxARPRate int             // for the description
+	MaxARPRate int             // 0: there is no cap
 	Log        hclog.Logger
 }
 
