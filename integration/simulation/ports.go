@@ -34,12 +34,11 @@ func (n *network) inspect(f *frame) {
 	if p.limit == 0 || f.isPing() {
 		return
 	}
-	isGateway := n.gateway != nil && f.from == n.gateway.mac
-	if !isGateway && !slices.ContainsFunc(n.kernels, func(k *kernel) bool { return k.mac == f.from }) {
+	if n.isOutsider(f.from) {
 		p.askedByOthers = now + 2*maxLatency
 		return
 	}
-	if f.operation == opReply && (now < p.askedByOthers || n.segment.delay > 0 || n.segment.duplicate > 0) {
+	if f.operation == opReply && (now < p.askedByOthers || n.answersOutsiderLate(f) || n.segment.delay > 0 || n.segment.duplicate > 0) {
 		return
 	}
 	second := slices.DeleteFunc(p.second[port], func(at time.Duration) bool { return now-at >= time.Second })
@@ -47,6 +46,21 @@ func (n *network) inspect(f *frame) {
 	if len(second) == p.limit {
 		n.client.violated("the port of %s has sent more than %d frames of %s in a second", f.from, p.limit, f.family)
 	}
+}
+
+// isOutsider reports whether a station is neither a host nor the gateway.
+func (n *network) isOutsider(station mac) bool {
+	isGateway := n.gateway != nil && station == n.gateway.mac
+	return !isGateway && !slices.ContainsFunc(n.kernels, func(k *kernel) bool { return k.mac == station })
+}
+
+// answersOutsiderLate reports whether a reply may answer an outsider's request that has waited at a slow port.
+func (n *network) answersOutsiderLate(f *frame) bool {
+	if !f.to.isGroup() {
+		return n.isOutsider(f.to)
+	}
+	port := n.segment.slow[f.from]
+	return port != nil && n.log.elapsed() < n.ports.askedByOthers+port.in.wait
 }
 
 // capDelay is how much longer than otherwise all addresses may take to arrive because of max_arp_rate. One host may
