@@ -137,6 +137,9 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 	if h.listener == nil {
 		return nil
 	}
+	if h.silence.canary.IsZero() {
+		h.silence.canary = time.Now()
+	}
 	if w.sender.canPing() && w.family.has(canary.Source) {
 		w.sender.ping(to, canary.Source, canary.Addr) // any answer is a frame of the host
 		if iv.followUp != byARP {

@@ -35,6 +35,7 @@ type silence struct {
 	byARP     openRounds // the follow-ups that can decide
 	witnessed time.Time  // a witness's answer counts only if it is later
 	firstMiss time.Time
+	canary    time.Time // when it was first asked for; the host may answer nothing else
 	dead      time.Time // when the host counted as dead, or zero
 }
 
