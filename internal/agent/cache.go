@@ -65,18 +65,18 @@ func (m *cachedMember) announceRestart(ctx context.Context, left []netip.Addr) e
 	return m.saver.AnnounceRestart(ctx, left)
 }
 
-// left returns [saved.State].Left of the previous process, if the file is read within a time.
-func (m *cachedMember) left(within time.Duration) []netip.Addr {
+// previous returns what the previous process has saved, or an empty state unless the file is read within a time.
+func (m *cachedMember) previous(within time.Duration) *saved.State {
 	if m.saver == nil {
-		return nil
+		return &saved.State{}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	s, err := m.saver.Previous(ctx)
 	if err != nil {
-		return nil
+		return &saved.State{}
 	}
-	return s.Left
+	return s
 }
 
 // keepsAny reports whether any address is to outlast an outage. Otherwise the state is saved only for a restart.

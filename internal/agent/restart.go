@@ -177,11 +177,11 @@ func (a *agent) finishRestart(failed error, exit func()) error {
 	return errRestart
 }
 
-// planned reports whether the previous process has left an address for a restart, with its hooks finished. The member key
-// says so, or the saved state. Any goroutine may call it.
+// planned reports whether the previous process has left an address for a restart, with its hooks finished. The saved state
+// says so, or else the member key. Any goroutine may call it.
 func (a *agent) planned(addr netip.Addr) bool {
-	if slices.Contains(a.cache.left(0), addr) {
-		return true
+	if s := a.cache.previous(0); len(s.Left) > 0 || !s.Restarted.IsZero() {
+		return slices.Contains(s.Left, addr) // the session may also have a lock whose address was not bound yet
 	}
 	if keys, _ := a.member.State(); keys != nil {
 		if r := keys.Locks[addr.String()].Record; r.State == leasestate.RecordHandover && r.Node == a.member.Node() {
