@@ -124,9 +124,10 @@ func (s situation) sharesShift() bool {
 func (s situation) bystander() bool {
 	return slices.ContainsFunc(s.judge.hits, func(h *hit) bool {
 		lost := func(addr netip.Addr) bool {
-			return s.had(s.from.name, addr, max(h.began, s.now-stopWithin)) && s.ownerOf(addr) != s.from
+			return addr != s.addr && s.had(s.from.name, addr, max(h.began, s.now-stopWithin)) && s.ownerOf(addr) != s.from
 		}
-		return h.exits && !h.ending && !slices.Contains(h.addrs, s.addr) && slices.ContainsFunc(h.addrs, lost)
+		charged := slices.Contains(h.addrs, s.addr) && !s.past.Settled(s.now) // a mute stranger is found after its bound
+		return h.exits && !h.ending && !charged && slices.ContainsFunc(h.addrs, lost)
 	})
 }
 
