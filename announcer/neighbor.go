@@ -16,6 +16,10 @@ const (
 	// requestSpacing is how long an unanswered request delays the next one to its host.
 	requestSpacing = 2 * time.Millisecond
 
+	// With maxOpen requests unanswered, a host may answer only broadcasts. Each further lost request would make its answers
+	// count for older ones, until a proof's silences outdate each other.
+	maxOpen = 16
+
 	// awayBefore is how long a witness must have left regular requests unanswered to count as away.
 	awayBefore = 10 * time.Second
 	// staysAway is how long it counts as away without another request. A budget may delay one for many seconds.
@@ -117,6 +121,8 @@ func (n *neighbor) begin() (to net.HardwareAddr) {
 	switch {
 	case len(n.host.MACs) > 0:
 		to = n.host.MACs[0]
+	case n.pings.answered.IsZero() && len(n.underWay) >= maxOpen:
+		to = frame.Broadcast
 	case n.reply.mac != nil && (!n.unanswered() || now.Sub(n.last.at) < answerWindow):
 		to = n.reply.mac
 	case n.reply.mac == nil, n.pings.answered.IsZero():
