@@ -9,8 +9,8 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 
 # The packages whose tests need neither a lab nor Consul.
 UNIT := $(shell go list ./... 2>/dev/null | awk '!/\/integration/ || /\/simulation/')
-# Those that only run other programs gain nothing from the race detector.
-RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging %/replay,$(UNIT))
+# Those that only run other programs gain nothing from the race detector. The simulation has runs of its own.
+RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging %/replay %/simulation,$(UNIT))
 # The packages below integration that have tests which need no lab.
 HARNESSES := $(addprefix ./integration/,bench chaos demo lab scene simulation/replay suite)
 # Many tests wait for a shell or the kernel, so more run at a time than there are processors.
@@ -46,7 +46,7 @@ build: ## build the static binary
 check: lint-quickly overlay ## run the quick linters and the unit tests; needs only Go and a C compiler; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-	@$(GO_TEST) -race -cpu 1 $(filter-out %/simulation,$(RACE))
+	@$(GO_TEST) -race -cpu 1 $(RACE)
 	@echo '== tests of the simulation and of the harnesses'
 	@$(GO_TEST) $(EXACTLY) -cpu 1 $(SIMULATION)
 	@$(GO_TEST) $(HARNESSES)
@@ -121,6 +121,7 @@ soak: soak-simulate ## run soak-simulate, then mutations beside soak-lab and soa
 	printf '%s\n' 'chrt --idle 0 $(MAKE) mutations' '$(MAKE) --keep-going soak-lab soak-chaos' | xargs -P 2 -L 1 env
 
 soak-simulate: ## inject 200,000 faults in virtual time, from a fresh seed; SEED=n FAULTS=n
+	go test -count=1 -race -exec 'env GOMAXPROCS=1' -timeout 1h $(SIMULATION)
 	$(MAKE) simulate SEED=$(if $(filter file,$(origin SEED)),$(shell date +%s),$(SEED)) FAULTS=$(or $(FAULTS),200000)
 
 soak-chaos: lab consul build ## inject 1,000 faults in several labs side by side, in all modes of chaos; SEED=n FAULTS=n

@@ -41,7 +41,11 @@ func (s *suite) unit(ctx context.Context) {
 	test := []string{"test", "-json", "-count=1", "-p", atATime}
 	if len(s.race) > 0 {
 		// On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-		s.test("unit tests with the race detector", command(ctx, "go", slices.Concat(test, []string{"-race", "-exec", "env GOMAXPROCS=1"}, s.race)...))
+		race := slices.Concat(test, []string{"-race", "-exec", "env GOMAXPROCS=1"})
+		s.test("unit tests with the race detector", command(ctx, "go", slices.Concat(race, s.race)...))
+		// The scripted tests would take ten minutes more, and would not repeat exactly. The soak runs them this way.
+		faults := []string{"-timeout=30m", "-run=^TestSimulate$", simulation}
+		s.test("simulated faults with the race detector", command(ctx, "go", slices.Concat(race, faults)...))
 	}
 	// The simulation's largest clusters run only without the race detector, and only there a test repeats exactly.
 	packages = slices.DeleteFunc(packages, func(p string) bool { return slices.Contains(s.race, p) || p == simulation })
