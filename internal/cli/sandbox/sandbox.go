@@ -68,8 +68,8 @@ func (l Limits) Obstacles(text string) (found []Obstacle) {
 		{Root, l.NoRoot, privileged, local},
 		{Root, l.NoRoot, usingEngine, text},
 	} {
-		if match := rule.commands.FindStringSubmatch(rule.in); rule.applies && match != nil {
-			found = append(found, Obstacle{rule.kind, match[1]})
+		if call := firstCall(rule.commands, rule.in); rule.applies && call != "" {
+			found = append(found, Obstacle{rule.kind, call})
 		}
 	}
 	for _, p := range paths(local) {
@@ -106,9 +106,20 @@ var (
 	absolute = regexp.MustCompile(`(?i)(?:^|[\s'"=<>(;|&@!` + "`" + `]|(?:unix[\w-]*|file):)(/[^\s'"<>();|&,` + "`" + `]+)`)
 )
 
-// command matches a call of one of the commands, which are separated by |.
+// command matches a call of one of the commands, which are separated by |, and the character that ends it.
 func command(names string) *regexp.Regexp {
-	return regexp.MustCompile(start + `(` + names + `)(?:$|[\s|])`)
+	return regexp.MustCompile(start + `(` + names + `)($|[\s|;&<>)'"` + "`])")
+}
+
+// firstCall returns the first of the commands that a text calls, or "". None of them is of use without an argument or a
+// pipe, so a single word before other punctuation is only the end of a message.
+func firstCall(commands *regexp.Regexp, text string) string {
+	for _, match := range commands.FindAllStringSubmatch(text, -1) {
+		if call, end := match[1], match[2]; strings.Contains(call, " ") || end == "|" || strings.TrimSpace(end) == "" {
+			return call
+		}
+	}
+	return ""
 }
 
 // paths returns the absolute paths in a text, each once. A script's scratch files do not count, because a private

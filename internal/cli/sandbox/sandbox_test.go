@@ -27,8 +27,13 @@ func TestObstacles(t *testing.T) {
 		"podman exec a pidof b":                       {{Root, "podman exec"}},
 		"pidof docker":                                {{Processes, "pidof"}},
 		"service nginx restart":                       {{Root, "service nginx restart"}},
+		"sh -c 'service nginx restart'":               {{Root, "service nginx restart"}},
+		"/a\n#!/bin/sh\nif docker info; then :; fi":   {{Docker, "docker info"}},
+		"/a\n#!/bin/sh\nports=$(ss -ltnp)":            {{OpenFiles, "ss -ltnp"}},
+		"sh -c 'podman ps>/dev/null'":                 {{Root, "podman ps"}},
 
 		"curl http://localhost/home/a /rootfs /opt/tmp/a":                                nil,
+		"echo 'nothing to kill' 'run it without sudo'":                                   nil,
 		"ss -ltn sport = :80":                                                            nil,
 		"systemctl is-active docker nginx":                                               nil,
 		"ssh db pidof /home/db/server":                                                   nil,
