@@ -41,18 +41,26 @@ func summary(page string) string {
 
 // plain returns what matters most in a cell of the page, in a form that needs no legend.
 func plain(cell string) string {
-	ms, err := strconv.ParseFloat(leadingMedian.FindString(cell), 64)
+	figures, open := strings.CutPrefix(cell, "> ")
+	ms, err := strconv.ParseFloat(leadingMedian.FindString(figures), 64)
+	text := fmt.Sprintf("%g ms", ms)
 	switch {
-	case strings.Contains(cell, "two owners"):
+	case strings.Contains(cell, "two owners ("): // to the end of each run
 		return "two owners"
 	case strings.HasPrefix(cell, "no answer"):
 		return "stays down"
-	case err != nil:
+	case err != nil, strings.HasSuffix(cell, "failed"):
 		return cell
 	case ms >= 1000:
-		return fmt.Sprintf("%.1f s", ms/1000)
+		text = fmt.Sprintf("%.1f s", ms/1000)
 	}
-	return fmt.Sprintf("%g ms", ms)
+	if open {
+		text = "at least " + text
+	}
+	if strings.Contains(cell, "two owners") {
+		text += ", at times two owners"
+	}
+	return text
 }
 
 // cellIn returns the page's cell of a failure and a peer.

@@ -16,6 +16,18 @@ func TestReadmeHasTheFiguresOfThePage(t *testing.T) {
 	require.Equal(t, summary(string(page)), string(summaryTable.Find(readme)), "make bench writes both")
 }
 
+func TestPlain(t *testing.T) {
+	for cell, want := range map[string]string{
+		"8.1 / 9.0, moves after 7.1 s (5)":            "8.1 ms",
+		"> 36 / 1018 (5)":                             "at least 36 ms",
+		"0, two owners (5)":                           "two owners",
+		"47 / 64, two owners for 20 ms in 2 of 5 (5)": "47 ms, at times two owners",
+		"5 failed": "5 failed",
+	} {
+		require.Equal(t, want, plain(cell), cell)
+	}
+}
+
 func TestRewriteReadme(t *testing.T) {
 	page := report(machine{}, everything, findings{failures: results{
 		{"consul-vip", agentRestart}:          {{}},
