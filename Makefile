@@ -196,9 +196,9 @@ clock: deps consul nomad prometheus ## run some tests with a clock that is set b
 kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about a quarter of an hour
 	@sh integration/kernels.sh
 
-bench: consul build ## compare with keepalived and consul lock for about half an hour, at most LIMIT; writes the table in README.md, and docs/reference/benchmarks.md or only its SECTIONS=failures,host,scale,pool
+bench: consul build ## compare with keepalived and consul lock for about 40 minutes, at most LIMIT; writes the table in README.md, and docs/reference/benchmarks.md or only its SECTIONS=failures,host,scale,pool
 	@sh integration/deps.sh bench
-	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),45m) $(if $(SECTIONS),-sections $(SECTIONS)) -out docs/reference/benchmarks.md -readme README.md
+	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),1h) $(if $(SECTIONS),-sections $(SECTIONS)) -out docs/reference/benchmarks.md -readme README.md
 
 docs: ## write what is made from the program: docs/reference/metrics.md, the table of bounds, the manual and the shell completion
 	go test -count=1 ./internal/report/status -run TestDocumentation -update

@@ -129,8 +129,11 @@ func (b *bench) measure(ctx context.Context) findings {
 		defer cancel()
 	}
 	return findings{
-		rest: b.measureRest(ctx), packets: b.measurePackets(ctx), scale: b.measureScale(ctx),
-		failures: b.measureFailures(ctx), pools: b.measurePools(ctx),
+		failures: b.measureFailures(ctx), // first, so that the limit spares the README's figures
+		rest:     b.measureRest(ctx),
+		packets:  b.measurePackets(ctx),
+		scale:    b.measureScale(ctx),
+		pools:    b.measurePools(ctx),
 	}
 }
 

@@ -63,6 +63,8 @@ func (o options) plan() (alone, slow []item) {
 			alone = append(alone, item{sc, quick})
 		}
 	}
+	// The longest begin first, so that none of them runs on alone at the end.
+	slices.SortStableFunc(slow, func(a, b item) int { return len(b.trials) - len(a.trials) })
 	return alone, slow
 }
 
