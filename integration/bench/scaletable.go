@@ -140,6 +140,6 @@ the addresses over the hosts. keepalived has them all in one VRRP instance on on
 
 const movesText = `The host that fails is not Consul's leader. The stop comes %d s after all addresses are up, and clients query %d of
 the host's addresses every 10 ms. The agents, Consul and the clients then keep all processors busy. So the longest gap is
-mostly a wait for a processor, and can differ up to tenfold between two runs of one binary.
+mostly a wait for a processor, and can differ tenfold between runs.
 
 `

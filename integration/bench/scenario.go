@@ -154,7 +154,8 @@ var scenarios = []scenario{
 	},
 	{
 		name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession,
-		action:  "The owner's session is destroyed through Consul's API.",
+		action: "The owner's session is destroyed through Consul's API. The gap is one write and " +
+			"a [proof of release](../internals/protocol.md#proof-of-release), whose nine rounds allow for lost frames.",
 		lineups: []lineup{some(standard)},
 	},
 	{

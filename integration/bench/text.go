@@ -4,7 +4,7 @@ package main
 
 const intro = `# Benchmarks
 
-This page shows what a client sees when the owner of an address fails, and what the agent costs. ` + "`make bench`" + ` measures
+This page shows what a client sees when an owner fails, and what the agent costs. ` + "`make bench`" + ` measures
 it in [a lab on one machine](#the-lab). A cell reads "median / maximum (number of runs)"; equal figures appear once.
 `
 
