@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -28,6 +29,13 @@ mount -t tmpfs none /run; unset CONSUL_VIP_SOCKET; exec "$@"`
 // first process of the PID namespace, so Nomad's tasks go on meanwhile.
 const restartable = `[ -p "$0" ] || mkfifo "$0"
 while :; do "$@" & read -r _ <"$0"; kill $!; wait $!; done`
+
+// freshPIDs has the PIDs of a new namespace begin above a number. Nomad 1.6.3 kills whatever has the PID of a plugin that
+// it ran before the boot (hashicorp/nomad#23969), and in an empty namespace that can be one of its own threads.
+const (
+	freshPIDs   = "echo %d >/proc/sys/kernel/ns_last_pid\n"
+	pidsPerBoot = 1000
+)
 
 // NomadConfig says how a Nomad cluster is set up.
 type NomadConfig struct {
@@ -47,7 +55,8 @@ type NomadCluster struct {
 	hosts  []*Host
 	http   *http.Client
 
-	agents sync.Map // the *Process of each *Host
+	agents  sync.Map // the *Process of each *Host
+	reboots atomic.Int32
 }
 
 // StartNomad starts a Nomad client on each of the hosts, and the server on the first,
@@ -98,9 +107,13 @@ func (n *NomadCluster) Boot(h *Host) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	prepare := inPrivate
+	if _, again := n.agents.Load(h); again {
+		prepare = fmt.Sprintf(freshPIDs, n.reboots.Add(1)*pidsPerBoot) + prepare
+	}
 	p, err := h.Start(Command{Args: []string{
 		"unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
-		"sh", "-e", "-c", inPrivate, "nomad", "sh", "-c", restartable, restartPipe(h), n.bin, "agent", "-config=" + file,
+		"sh", "-e", "-c", prepare, "nomad", "sh", "-c", restartable, restartPipe(h), n.bin, "agent", "-config=" + file,
 	}})
 	if err != nil {
 		return nil, err
@@ -132,6 +145,18 @@ func (n *NomadCluster) Kill(h *Host) error {
 func (n *NomadCluster) Starts(h *Host) int {
 	p, _ := n.agents.Load(h)
 	return strings.Count(p.(*Process).Output.String(), "Nomad agent started!")
+}
+
+// LogTails returns the end of each agent's output.
+func (n *NomadCluster) LogTails() string {
+	const length = 2000
+	var all strings.Builder
+	for _, h := range n.hosts {
+		p, _ := n.agents.Load(h)
+		text := p.(*Process).Output.String()
+		fmt.Fprintf(&all, "end of the log of Nomad on %s:\n%s\n", h.Name, text[max(len(text)-length, 0):])
+	}
+	return all.String()
 }
 
 // agent returns a Nomad configuration that writes only into the host's directory and

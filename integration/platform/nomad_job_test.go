@@ -153,7 +153,7 @@ func (s *jobScene) purge() {
 func (s *jobScene) jobLog(ctx context.Context) string {
 	allocs, err := s.nomad.Allocations(job)
 	if err != nil {
-		return err.Error()
+		return fmt.Sprintf("%v\n%s", err, s.nomad.LogTails())
 	}
 	var text strings.Builder
 	for _, a := range allocs {
