@@ -41,3 +41,9 @@ func (b *bindings) has(index int, p netip.Prefix) bool {
 	defer b.mu.Unlock()
 	return b.bound[binding{index, p}] != nil
 }
+
+func (b *bindings) count() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.bound)
+}

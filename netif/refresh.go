@@ -32,7 +32,7 @@ type refresh struct {
 // of range, and nothing has changed; ErrUnbound after Unbind; ErrNoInterface if the
 // interface is gone.
 //
-// Refresh waits a millisecond so that concurrent calls share one write.
+// Beside other addresses, Refresh waits a millisecond so that concurrent calls share one write.
 //
 // Refresh does not check whose address it extends. If another program has bound the
 // same address without a lifetime, Refresh gives it our tag and a lifetime. Watch
@@ -59,8 +59,15 @@ func (a *Address) renew(lifetime time.Duration, b *batcher[*refresh], run func([
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
 	r := &refresh{address: a, seconds: seconds}
-	b.do(r, func() { time.Sleep(batchWindow) }, run)
+	b.do(r, a.host.gatherRefreshes, run)
 	return r.missing, r.err
+}
+
+// gatherRefreshes waits for the refreshes of other addresses, if there are any.
+func (h *Host) gatherRefreshes() {
+	if h.ours.count() > 1 {
+		time.Sleep(batchWindow)
+	}
 }
 
 // refreshAll refreshes distinct addresses of one Host with one write. It locks them, so no other
