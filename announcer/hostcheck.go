@@ -269,7 +269,7 @@ func (h *hostCheck) listenTo(canary Canary) {
 // hear checks whether the host has sent a frame since the last call. Any frame shows that it lives: it may have no address
 // of its own at the moment, or not answer for it.
 func (h *hostCheck) hear(iv *interval) {
-	wires := []*Wire{h.wire, h.canary.Wire}
+	wires := append(make([]*Wire, 0, 4), h.wire, h.canary.Wire) // with room for both families, it stays on the stack
 	if h.config.Others != nil {
 		wires = append(wires, h.config.Others()...)
 	}

@@ -2,6 +2,7 @@ package announcer
 
 import (
 	"context"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,9 @@ const (
 	// A port counts as busy if busyPackets arrive in signPause. A full port of 10 Mbit/s carries twice as many.
 	signPause   = 40 * time.Millisecond
 	busyPackets = 15
+
+	// requestJitter lets the request arrive that is due just when an earlier one is overdue, which saves a wake-up in eight.
+	requestJitter = time.Millisecond
 
 	// signsLinger is how long the signs go on after the last missing request. A flood lets some requests through.
 	signsLinger = time.Second
@@ -35,6 +39,12 @@ func (r *requests) deliver(m message) {
 	if c := r.checked.Load(); c != nil && !m.Reply && IsStation(m.MAC) && slices.Contains(c.Own, m.Target) {
 		r.add(m.MAC, m.received)
 	}
+}
+
+// isChecker reports whether a MAC belongs to a host that checks this one.
+func (r *requests) isChecker(mac net.HardwareAddr) bool {
+	checked := r.checked.Load()
+	return checked != nil && slices.ContainsFunc(checked.By, func(c Checker) bool { return c.Host.Has(mac) })
 }
 
 // justStopped reports whether the requests of all checkers have stopped so recently that their verdicts are still to come.
@@ -103,7 +113,7 @@ func (l *lifeSigns) readRequests() (next time.Time) {
 		}
 		silent := now.Sub(r.requests.from(c.Host.MACs...))
 		if silent < c.Overdue {
-			wait = min(wait, c.Overdue-silent)
+			wait = min(wait, c.Overdue-silent+requestJitter)
 			continue
 		}
 		wait = min(wait, c.Overdue)

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // Witnesses are hosts whose answers prove that other stations hear this one. Then the
@@ -86,7 +88,11 @@ func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool 
 	hosts := all.all()
 	answered := func(since time.Time) bool { return anySeenAfter(hosts, since) }
 	w.receiver.pollPings()
-	if !answered(time.Now().Add(-time.Second)) {
+	lately := time.Second
+	if !w.sender.budget.Limited() { // a caller that aligns its timer comes a little early, and must still ask
+		lately -= latest.Slot
+	}
+	if !answered(time.Now().Add(-lately)) {
 		if heard, sent := w.neighbors.ask(ctx, hosts, true, answered); !heard {
 			return !sent
 		}

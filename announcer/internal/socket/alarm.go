@@ -14,6 +14,8 @@ import (
 type Alarm struct {
 	file *os.File
 	raw  syscall.RawConn
+	end  time.Time          // of the current sleep
+	over func(uintptr) bool // isOver, allocated once
 
 	mu       sync.Mutex // guards all following fields
 	sleeping bool
@@ -28,21 +30,24 @@ func NewAlarm() (*Alarm, error) {
 	}
 	a := &Alarm{file: os.NewFile(uintptr(fd), "alarm")}
 	a.raw, _ = a.file.SyscallConn() // fails only for a nil file
+	a.over = a.isOver
 	return a, nil
 }
 
 // SleepUntil returns at a time, or earlier after Wake or Close.
 func (a *Alarm) SleepUntil(end time.Time) {
-	// Read waits for the descriptor whenever the function returns false. Nothing is read, because setting the timer
-	// also resets it.
-	_ = a.raw.Read(func(fd uintptr) bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		left := time.Until(end)
-		a.sleeping = !a.woken && left > 0 && setTimer(fd, left) == nil
-		a.woken = false
-		return !a.sleeping
-	})
+	a.end = end
+	_ = a.raw.Read(a.over) // waits for the descriptor whenever the function returns false
+}
+
+// isOver sets the timer unless the sleep is over. Nothing is read, because setting the timer also resets it.
+func (a *Alarm) isOver(fd uintptr) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	left := time.Until(a.end)
+	a.sleeping = !a.woken && left > 0 && setTimer(fd, left) == nil
+	a.woken = false
+	return !a.sleeping
 }
 
 // Wake ends the current sleep, or else the next one. Any goroutine may call it.

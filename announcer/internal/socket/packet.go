@@ -56,9 +56,12 @@ type Packet struct {
 	raw     syscall.RawConn
 	ifindex int
 	traffic frame.Traffic
-	isTap   bool // it is bound to all protocols
-	closed  atomic.Bool
+	isTap   bool        // it is bound to all protocols
 	busy    atomic.Bool // a frame is being read, or the last one is not processed yet
+
+	inUse  sync.RWMutex // keeps fd open, and closed false
+	fd     int
+	closed atomic.Bool
 
 	sending  sync.Mutex // guards the following field, until a frame is sent with it
 	priority int
@@ -84,7 +87,7 @@ func open(ifi *net.Interface, t frame.Traffic, flags int) (*Packet, error) {
 		return nil, os.NewSyscallError("socket", err)
 	}
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) // needs CAP_NET_ADMIN; the default works too
-	s := &Packet{ifindex: ifi.Index, traffic: t}
+	s := &Packet{fd: fd, ifindex: ifi.Index, traffic: t}
 	err = enableTimestamps(fd)
 	if err == nil {
 		s.isTap, err = bindTo(fd, ifi.Index, t)
@@ -99,6 +102,8 @@ func open(ifi *net.Interface, t frame.Traffic, flags int) (*Packet, error) {
 
 // Close makes Receive return. It may be called more than once.
 func (s *Packet) Close() error {
+	s.inUse.Lock()
+	defer s.inUse.Unlock()
 	if s.closed.Swap(true) {
 		return nil
 	}
@@ -252,17 +257,15 @@ func running(fd, ifindex int) error {
 	return nil
 }
 
-// control calls f with the file descriptor, which stays open during the call. The
-// error is ErrClosed if the socket is closed.
+// control calls f with the file descriptor, which stays open during the call. The error is ErrClosed if the socket is
+// closed. Unlike [syscall.RawConn], it moves nothing to the heap, which costs an idle process as much as the system call.
 func (s *Packet) control(f func(fd int) error) error {
-	var err error
-	if cerr := s.raw.Control(func(fd uintptr) { err = f(int(fd)) }); cerr != nil {
-		if s.closed.Load() {
-			return ErrClosed
-		}
-		return cerr
+	s.inUse.RLock()
+	defer s.inUse.RUnlock()
+	if s.closed.Load() {
+		return ErrClosed
 	}
-	return err
+	return f(s.fd)
 }
 
 // networkOrder returns v in network byte order, as a sockaddr_ll needs it.

@@ -1,7 +1,6 @@
 package socket
 
 import (
-	"net"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,12 +11,7 @@ import (
 
 // With IPv6, pings and neighbor discovery share a socket. Any kind of socket has a priority, and this one sends nothing.
 func TestOnlyAnUrgentFrameHasPriority(t *testing.T) {
-	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{})
-	require.NoError(t, err)
-	defer conn.Close()
-	s := &Packet{}
-	s.raw, err = conn.SyscallConn()
-	require.NoError(t, err)
+	s := unconnected(t)
 	for _, want := range []int{urgent, urgent, 0, urgent} {
 		require.Error(t, s.send(frame.Frame{}, want))
 		require.NoError(t, s.control(func(fd int) error {
@@ -26,4 +20,17 @@ func TestOnlyAnUrgentFrameHasPriority(t *testing.T) {
 			return err
 		}))
 	}
+}
+
+func TestAnEmptyPollAllocatesNothing(t *testing.T) {
+	s, b := unconnected(t), make([]byte, frame.MaxPayload)
+	require.Zero(t, testing.AllocsPerRun(100, func() { s.Poll(b) }))
+}
+
+// unconnected returns a Packet that needs no privileges, and neither sends nor receives.
+func unconnected(t *testing.T) *Packet {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = unix.Close(fd) })
+	return &Packet{fd: fd}
 }

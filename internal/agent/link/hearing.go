@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -50,7 +51,11 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 			s.hearing.Set()
 		}
 		pause := hearingInterval
-		if took := time.Since(began); !hears && s.MaxARPRate == 0 && took > slowRound && took < 2*hearingInterval {
+		switch took := time.Since(began); {
+		case s.MaxARPRate > 0: // an early round would take the frames of the host check
+		case hears:
+			pause = latest.Align(time.Now(), pause)
+		case took > slowRound && took < 2*hearingInterval:
 			pause -= took
 		}
 		clock.Sleep(ctx, pause)

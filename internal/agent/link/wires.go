@@ -21,6 +21,7 @@ type wires struct {
 
 	mu       sync.Mutex // guards all following fields
 	of       map[announcer.Family]*announcer.Wire
+	opened   []*announcer.Wire  // the same, by family; replaced, and never changed
 	floating []announcer.Family // of the floating addresses
 	mac      net.HardwareAddr   // the last one set, or nil if the wires use the interface's
 }
@@ -63,6 +64,10 @@ func (w *wires) Open(addr netip.Addr) error {
 		opened.SetHardwareAddr(w.mac)
 	}
 	w.of[f] = opened
+	w.opened = []*announcer.Wire{opened}
+	if len(w.of) > 1 {
+		w.opened = []*announcer.Wire{w.of[announcer.IPv4], w.of[announcer.IPv6]}
+	}
 	w.used.Set()
 	return nil
 }
@@ -82,15 +87,10 @@ func (w *wires) Uses(f announcer.Family) bool {
 }
 
 // all returns the wires that are open.
-func (w *wires) all() (all []*announcer.Wire) {
+func (w *wires) all() []*announcer.Wire {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, f := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
-		if w.of[f] != nil {
-			all = append(all, w.of[f])
-		}
-	}
-	return all
+	return w.opened
 }
 
 // Run runs the wires until ctx ends or one of them fails. Call it once.
