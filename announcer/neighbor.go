@@ -68,7 +68,7 @@ type reply struct {
 // has processed all of that.
 //
 // An answer belongs to the oldest request that has none. If a frame got lost, it really answers a later request, which
-// proves no less.
+// proves no less. One host can be several neighbors, as a member that is the gateway; the oldest request of them all counts.
 type neighbor struct {
 	host    Host
 	source  netip.Addr
@@ -166,16 +166,28 @@ func (n *neighbor) endSearch(mac net.HardwareAddr, at time.Time) (inVain bool) {
 	return len(n.underWay) < open && slices.Equal(mac, n.reply.mac)
 }
 
-// answer records the answer to a request. The reader calls it.
-func (n *neighbor) answer(mac net.HardwareAddr, at time.Time) {
+// older returns the oldest request that is open at a time, or r if that is older. Both may be nil.
+func (n *neighbor) older(r *request, at time.Time) *request {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.expire(at)
+	if len(n.underWay) > 0 && (r == nil || n.underWay[0].at.Before(r.at)) {
+		return n.underWay[0]
+	}
+	return r
+}
+
+// answer records the answer to r, which may be another neighbor's request to the same host, or nil. The reader calls it.
+func (n *neighbor) answer(r *request, mac net.HardwareAddr, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reply = reply{at: at, mac: mac, flushed: n.reply.flushed}
-	n.expire(at)
-	if len(n.underWay) > 0 {
-		r := n.underWay[0]
+	if r != nil {
+		n.reply.asked, n.reply.flushed = r.at, r.at
+	}
+	if len(n.underWay) > 0 && n.underWay[0] == r {
 		close(r.heard)
-		n.reply.asked, n.reply.flushed, n.underWay = r.at, r.at, slices.Delete(n.underWay, 0, 1)
+		n.underWay = slices.Delete(n.underWay, 0, 1)
 		n.pings.arpAnswered = n.pings.arpAnswered || r.behindPing && at.Sub(n.pings.answered) > requestSpacing
 	}
 	n.silentSince = time.Time{}

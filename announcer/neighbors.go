@@ -108,12 +108,15 @@ func (ns *neighbors) deliver(m message) {
 	}
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	for _, n := range ns.byAddr[neighborAddr{m.Sender, m.Target}] {
-		if n.accepts(m.MAC) {
-			ns.macs[m.Sender] = m.MAC
-			n.answer(m.MAC, m.received)
-			ns.answered.Set(struct{}{})
-		}
+	senders := slices.DeleteFunc(slices.Clone(ns.byAddr[neighborAddr{m.Sender, m.Target}]), func(n *neighbor) bool { return !n.accepts(m.MAC) })
+	var oldest *request
+	for _, n := range senders {
+		oldest = n.older(oldest, m.received)
+	}
+	for _, n := range senders {
+		ns.macs[m.Sender] = m.MAC
+		n.answer(oldest, m.MAC, m.received)
+		ns.answered.Set(struct{}{})
 	}
 }
 

@@ -90,6 +90,11 @@ func TestASlowOwnerIsNotSilent(t *testing.T) {
 			defer time.Sleep(queue)
 			return s.askedByOthers(t, peerHost)
 		},
+		"it is the gateway too, and answers earlier requests to that": func(t *testing.T, s pingScene) func() {
+			s.peer.delay = queue
+			defer time.Sleep(queue)
+			return s.askedByOthers(t, Host{Addr: peerAddr})
+		},
 		"it pauses during the proof": func(_ *testing.T, s pingScene) func() {
 			s.after(queue, func() { s.peer.die(true) })
 			s.after(2*queue, func() { s.peer.die(false) })
@@ -151,15 +156,32 @@ func TestFlushed(t *testing.T) {
 	})
 }
 
-// A member that is also the gateway is asked twice, and each of its neighbors gets both answers.
+// A member that is also the gateway is asked in both roles. An answer in one must not count for a later request in the other.
+func TestFlushedByAMemberThatIsTheGateway(t *testing.T) {
+	const queue = 150 * time.Millisecond
+	asGateway := Host{Addr: peerAddr}
+	for _, asked := range [][]Host{{asGateway}, {peerHost}, {asGateway, peerHost}} {
+		inPingScene(t, func(t *testing.T, s pingScene) {
+			s.peer.delay = queue
+			defer s.askedByOthers(t, asked...)()
+			time.Sleep(2 * queue)
+			both, began := Witnesses{Gateway: asGateway, Others: []Host{peerHost}}, time.Now()
+			for !s.wire.Flushed(t.Context(), source, both, began) && time.Since(began) < time.Second {
+				time.Sleep(minRound)
+			}
+			require.InDelta(t, queue, time.Since(began), float64(answerWindow), "%v", asked)
+		})
+	}
+}
+
+// A host with two interfaces on the segment answers a broadcast twice.
 func TestFlushedDespiteASurplusAnswer(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
-		s.peer.delay = time.Millisecond
-		require.NoError(t, s.wire.Meet(t.Context(), source, peerAddr))
-		both, began := Witnesses{Gateway: Host{Addr: peerAddr}, Others: []Host{peerHost}}, time.Now()
-		require.False(t, s.wire.Flushed(t.Context(), source, both, began))
+		s.third.set(peerAddr, true)
+		ws, began := Witnesses{Others: []Host{{Addr: peerAddr}}}, time.Now()
+		require.False(t, s.wire.Flushed(t.Context(), source, ws, began))
 		time.Sleep(answerWindow)
-		require.True(t, s.wire.Flushed(t.Context(), source, both, began))
+		require.True(t, s.wire.Flushed(t.Context(), source, ws, began))
 	})
 }
 
