@@ -18,6 +18,10 @@ const (
 
 	// maxSilence is how long the silence of one suspect counts while others still have the address.
 	maxSilence = time.Second
+
+	// maxProxiedSilence replaces it if the last answer may be a switch's. The broadcasts that renew a silence would draw
+	// another such answer, so an owner whose rounds take over maxSilence would start again for ever.
+	maxProxiedSilence = 3 * maxSilence
 )
 
 // A proof is one call of Prove. It probes each suspect in rounds, until all of them are cleared.
@@ -33,6 +37,7 @@ type proof struct {
 	suspects    []*suspect
 	broadcastAt time.Time // the last one
 	answeredAt  time.Time // the last answer of a suspect
+	proxied     bool      // that answer may be a switch's, to the last broadcast
 	inUse       bool      // a suspect has answered, and no switch can have done so in its name
 	result      Proof
 	proved      bool
@@ -74,13 +79,13 @@ func (p *proof) reportWait() ProofWait {
 	return wait
 }
 
-// suspected reports whether a MAC belongs to a suspect. One that was cleared by its answers is
-// no longer a suspect, and may be a witness for the others.
+// suspected reports whether a MAC belongs to a suspect. One that was cleared may be a witness for the others, unless it is
+// an owner that was silent. Other stations are not asked for their own addresses, so their silence is no sign of death.
 func (p *proof) suspected(mac net.HardwareAddr) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.ContainsFunc(p.suspects, func(s *suspect) bool {
-		return s.host.Has(mac) && !(s.cleared && s.clearedBy == ProvedByAnswer)
+		return s.host.Has(mac) && !(s.cleared && (s.clearedBy == ProvedByAnswer || s.kind != owner))
 	})
 }
 
@@ -106,6 +111,7 @@ func (p *proof) recordClaim(c Claim) {
 				continue
 			}
 			p.answered(s, c.MAC)
+			p.proxied = c.Indirect && p.broadcasting(c.Received.Add(-s.patience))
 			p.inUse = p.inUse || !p.broadcasting(c.Received)
 		}
 	}
@@ -158,12 +164,15 @@ func (p *proof) clear(s *suspect, by ProofBy) (ok bool) {
 // broadcast since, or because it is too old. No further broadcast follows, so this ends. It reports whether there are
 // any. p.mu is locked.
 func (p *proof) reopen() (reopened bool) {
-	now := time.Now()
-	if p.sender.budget.Limited() { // rounds are so slow that two silent suspects would outdate each other for ever
-		now = p.answeredAt
+	oldest := time.Now().Add(-maxSilence)
+	switch {
+	case p.sender.budget.Limited(): // rounds are so slow that two silent suspects would outdate each other for ever
+		oldest = p.answeredAt.Add(-maxSilence)
+	case p.proxied:
+		oldest = time.Now().Add(-maxProxiedSilence)
 	}
 	for _, s := range p.suspects {
-		if s.doubted || (s.clearedBy != ProvedByAnswer && now.Sub(s.clearedAt) > maxSilence) {
+		if s.doubted || (s.clearedBy != ProvedByAnswer && s.clearedAt.Before(oldest)) {
 			s.doubted, s.cleared, reopened = false, false, true
 			s.news.Set()
 		}

@@ -197,6 +197,8 @@ func (p *proof) broadcasts(s *suspect) bool {
 	case s.sinceBroadcast > 0 && s.sinceBroadcast < broadcastRounds:
 		s.sinceBroadcast++
 		return false
+	case s.sinceBroadcast > 0 && s.wait == WaitsForWitness:
+		return false // a switch's answer to the last one may be in the same queue as the witness's
 	}
 	s.sinceBroadcast = 1
 	if !s.unknown() && !p.broadcastAt.IsZero() && now.Sub(p.broadcastAt) < minRound {

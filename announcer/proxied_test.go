@@ -49,3 +49,46 @@ func TestASwitchAnswersForADeadGateway(t *testing.T) {
 		require.NoError(t, prove(), "another router has taken the gateway's address")
 	})
 }
+
+// The gateway has long been dead, so the member in whose name the switch answers is the only witness.
+func TestASwitchAnswersForTheOnlyWitness(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.third.stale = true
+		ws := Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}}
+		defer s.keepHearing(t, ws)()
+		s.gateway.die(true)
+		time.Sleep(2 * awayBefore)
+		proof := s.prove(t, ProofConfig{Addr: vip, Source: source, Witnesses: ws, Timeout: time.Minute})
+		require.Equal(t, ProvedByWitness, proof.By)
+		require.Less(t, proof.Took, time.Second)
+	})
+}
+
+func TestASwitchsLateAnswerCostsOneRoundTrip(t *testing.T) {
+	const queue = 305 * time.Millisecond
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		defer time.Sleep(maxAnswer)
+		s.peer.stale, s.peer.delay, s.gateway.delay = true, queue, queue
+		c := peerConfig()
+		c.Timeout = time.Minute
+		proof := s.prove(t, c)
+		require.Equal(t, ProvedByAnswer, proof.By)
+		require.Len(t, s.sock.sentTo(broadcast, vip), 1)
+		require.Less(t, proof.Took, 2*queue+LoneSilence)
+	})
+}
+
+// Each broadcast for the unknown owner restarts the rounds of the known one, which then take longer than maxSilence.
+func TestASwitchAnswersForASlowOwnerBesideAnUnknownOne(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		defer time.Sleep(maxAnswer)
+		theSwitch := newStation(thirdMAC)
+		theSwitch.stale, theSwitch.from, s.peer.delay = true, peerMAC, maxAnswer-25*time.Millisecond
+		s.sock.connect(t, theSwitch, s.peer, s.gateway)
+		defer s.askedByOthers(t, peerHost)()
+		time.Sleep(maxAnswer)
+		c := peerConfig()
+		c.Owners, c.Timeout = []Host{{}, peerHost}, 10*time.Second
+		require.Less(t, s.prove(t, c).Took, 2*maxSilence)
+	})
+}

@@ -32,6 +32,7 @@ type station struct {
 	loss    float64          // probability that a request or an answer gets lost
 	delay   time.Duration
 	proxied bool // a switch answers broadcasts in its name, also when it is dead
+	stale   bool // a switch answers broadcasts for vip in its name, although it has let that go
 
 	mu     sync.Mutex // guards all following fields
 	addrs  map[netip.Addr]bool
@@ -74,6 +75,9 @@ func (s *station) answers(f sentFrame) bool {
 		return false
 	}
 	s.asked[f.TargetIP]++
+	if s.stale && f.TargetIP == vip && f.to.String() == broadcast.String() {
+		return true
+	}
 	return s.addrs[f.TargetIP] && (!s.dead || s.proxied && f.to.String() == broadcast.String()) && !s.loses()
 }
 

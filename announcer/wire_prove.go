@@ -29,9 +29,9 @@ type ProofConfig struct {
 	// Strangers are stations that claimed Addr. Each must be silent for 20 ms.
 	Strangers []net.HardwareAddr
 
-	// Witnesses prove that silence means something. Hosts with a MAC of the Strangers do
-	// not count, and of the Owners only those that have answered that they have let the
-	// address go.
+	// Witnesses prove that silence means something. Hosts with a MAC of the Strangers count
+	// only once they are found without the address, and of the Owners only those that have
+	// answered that they have let it go.
 	Witnesses Witnesses
 
 	// Others returns the Wires of other families on the segment, which may have heard an owner later than this one.
@@ -62,7 +62,7 @@ type ProofConfig struct {
 // owner's kernel should have removed the address, and silence counts as without witness.
 // One that had long been silent when the owner was still heard need not answer, not even the gateway.
 //
-// Any claim of the address is an answer. One round in four is also broadcast. A MAC of
+// Any claim of the address is an answer. Up to one round in four is also broadcast. A MAC of
 // no owner that answers is probed directly, and has the address only if it answers
 // that: switches answer broadcasts for stations that are gone.
 //
