@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -97,5 +98,22 @@ func TestSwitchAndKilledStandIn(t *testing.T) {
 		defer forLong(kill)(s.cluster, s.on(standIn))()
 		assert.True(t, eventually(10*sec, s.ownerHoldsLock))
 		assert.Less(t, gap(), sec)
+	})
+}
+
+// TestSwitchAndBusySuccessor delays released until the successor probes. A switch's answer then arrives after the bind.
+func TestSwitchAndBusySuccessor(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 2)
+		s.behind(answersProbes)
+		s.perform(func() {
+			successor := s.hosts[1-s.indexOf(s.owner())]
+			defer s.slowDown(successor.kernel.mac, lag{in: 170 * ms})()
+			time.Sleep(sec)
+			defer s.written(s.keys.Pin(s.addr.String()), successor.name)()
+			s.neverTwo(3 * sec)
+			assert.Same(t, successor, s.owner())
+			assert.Zero(t, strings.Count(s.log.String(), "address conflict"))
+		})
 	})
 }

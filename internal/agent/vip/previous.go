@@ -30,9 +30,13 @@ type previousOwners struct {
 // outdated reports whether a claim is from before the address was free, or is an answer that its sender's released frame
 // has overtaken.
 func (p *previousOwners) outdated(claim announcer.Claim) bool {
-	t, age := p.tenure, claim.Received.Sub(p.freed.since)
-	sentReleased := (t.handedOver() && t.owner.Station().Has(claim.MAC)) || mayKeep(t.before, claim.MAC)
-	return age < 0 || (age < lateAnswer && sentReleased)
+	age := claim.Received.Sub(p.freed.since)
+	return age < 0 || (age < lateAnswer && p.sendsReleased(claim.MAC))
+}
+
+// sendsReleased reports whether mac is of an owner that hands over or gives way.
+func (p *previousOwners) sendsReleased(mac net.HardwareAddr) bool {
+	return (p.tenure.handedOver() && p.tenure.owner.Station().Has(mac)) || mayKeep(p.tenure.before, mac)
 }
 
 // longestLifetime is how long the kernel of a silent owner may keep the address.
@@ -65,9 +69,11 @@ func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 	return p.withinLifetime(p.firstLateClaim)
 }
 
-// overtaken reports whether a claim may have left the previous owner before the record said that it had stopped.
+// overtaken reports whether a claim may have left the previous owner before the record said that it had stopped, or
+// may be a switch's answer to a proof that the released frame has cut short.
 func (p *previousOwners) overtaken(claim announcer.Claim) bool {
-	return p.tenure.previous.Stopped() && p.tenure.owner.Station().Has(claim.MAC) && claim.Received.Sub(p.freed.since) < lateAnnouncement
+	stopped := p.tenure.previous.Stopped() && p.tenure.owner.Station().Has(claim.MAC)
+	return (stopped || (claim.Indirect && p.sendsReleased(claim.MAC))) && claim.Received.Sub(p.freed.since) < lateAnnouncement
 }
 
 func (p *previousOwners) wasSilent(mac net.HardwareAddr) bool {
