@@ -66,6 +66,7 @@ func TestSilenceWhileFramesAreRefused(t *testing.T) {
 		sock.failWith(unix.ENOBUFS)
 		require.ErrorIs(t, w.SendReady(t.Context(), vip, peerMAC, Nonce{}), ErrNotSent)
 		require.True(t, w.HeardSince(peerMAC, start))
+		require.False(t, w.ReceivedSince(peerMAC, start))
 		require.False(t, w.HeardSince(peerMAC, time.Now()))
 		require.Zero(t, w.LastHeard())
 	})

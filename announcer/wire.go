@@ -246,12 +246,16 @@ func (w *Wire) Listen(addr netip.Addr) *Listener {
 	return w.receiver.listen(&Listener{addr: addr.Unmap(), claims: make(chan Claim, 1)})
 }
 
-// HeardSince reports whether a frame from mac was received after t. It is also true where silence
-// proves nothing: if a frame could not be sent since then, and perhaps if more than 4,096 stations have
-// sent frames.
-func (w *Wire) HeardSince(mac net.HardwareAddr, t time.Time) bool {
+// ReceivedSince reports whether a frame from mac was received after t. It may also be true if more than 4,096 stations
+// have sent frames.
+func (w *Wire) ReceivedSince(mac net.HardwareAddr, t time.Time) bool {
 	w.receiver.pollPings()
-	return len(mac) == frame.MACLen && (w.receiver.heard.maybeSince(mac, t) || w.sender.refusedSince(t))
+	return len(mac) == frame.MACLen && w.receiver.heard.maybeSince(mac, t)
+}
+
+// HeardSince is [Wire.ReceivedSince], but also true if a frame could not be sent since t. Silence proves nothing then.
+func (w *Wire) HeardSince(mac net.HardwareAddr, t time.Time) bool {
+	return w.ReceivedSince(mac, t) || len(mac) == frame.MACLen && w.sender.refusedSince(t)
 }
 
 // LastHeard returns when the last frame from another host was received, or the zero

@@ -104,8 +104,8 @@ func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool 
 // Unanswered asks a host for its own address for 50 ms and its last round trip, and reports whether it has sent no frame
 // meanwhile. It is false if the host cannot be asked. No witness is asked, so the result is never a proof of release.
 func (w *Wire) Unanswered(ctx context.Context, source netip.Addr, h Host) bool {
-	heardSince := func(t time.Time) bool { // unlike HeardSince, whatever happens to the frames for other addresses
-		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return w.receiver.heard.maybeSince(mac, t) })
+	heardSince := func(t time.Time) bool {
+		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return w.ReceivedSince(mac, t) })
 	}
 	heard, sent := w.neighbors.ask(ctx, w.neighbors.witnesses(Witnesses{Others: []Host{h}}, source).all(), false, heardSince)
 	return sent && !heard && len(h.MACs) > 0 && ctx.Err() == nil

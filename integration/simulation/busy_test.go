@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -191,5 +192,18 @@ func TestBusySuccessorKeepsTheLock(t *testing.T) {
 		l.relieve(late)
 		assert.Contains(t, l.log.String(), "no ready from the successor")
 		assert.Equal(t, l.line[0].name, l.ledger.lock(l.keys.Lock(l.addr.String())).Record.Node)
+	})
+}
+
+// The standby's kernel refuses frames for a moment after the owner's death. The later misses still make a proof needless.
+func TestRefusedFramesBeforeAVerdict(t *testing.T) {
+	lineupSetting{}.inEachFamily(t, 2, func(t *testing.T, l lineup) {
+		standby, before := l.line[0], strings.Count(l.log.String(), "no station has the address")
+		defer l.powerOff(l.holder)()
+		l.locked(func() { standby.kernel.egress = egressRefuse })
+		time.Sleep(100 * ms)
+		l.locked(func() { standby.kernel.egress = egressSent })
+		assert.True(t, eventually(sec, func() bool { return l.owner() == standby }))
+		assert.Equal(t, before, strings.Count(l.log.String(), "no station has the address"), "proofs")
 	})
 }

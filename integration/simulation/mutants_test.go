@@ -115,7 +115,7 @@ var takeoverMutations = []mutation{
 		"internal/agent/vip/tenure.go",
 		"func (n *victim) silence() silence {",
 		"func renew[T any](p **T) { *p = new(T) }\nfunc (n *victim) silence() silence {\n" +
-			"renew(&n.dead.Silent)\nn.dead.Since = time.Now().Add(time.Hour)\nn.dead.Silent.Set(n.dead.Since)",
+			"renew(&n.dead.Silent)\nn.dead.Since = time.Now().Add(time.Hour)\nn.dead.Silent.Set(hostwatch.Miss{At: n.dead.Since, Until: n.dead.Since})",
 		"from which it was taken", "",
 	},
 }

@@ -49,7 +49,7 @@ type hostCheck struct {
 	presumed bool // it began when the host may have been dead already
 
 	state   latest.Latest[announcer.HostState] // set by the check's goroutine
-	silent  latest.Latest[time.Time]           // when its latest miss expires; set by the check's goroutine
+	silent  latest.Latest[Miss]                // set by the check's goroutine
 	needed  atomic.Bool                        // a VIP waits for another miss; cleared by the check's goroutine
 	missed  atomic.Int64                       // intervals in a row; set by the check's goroutine
 	addrs   atomic.Pointer[[]netip.Addr]       // that the host owns, those of the check's family first; set by the loop
@@ -122,7 +122,7 @@ func (w *Watcher) start(c *hostCheck) {
 			Missed:    &c.missed, AllMissed: missed, Halfway: halfway, Silent: c.onMiss, Needed: c.needsMiss,
 		}, func(s announcer.HostState) {
 			if !s.Dead {
-				c.silent.Set(time.Time{})
+				c.silent.Set(Miss{})
 			}
 			c.state.Set(s)
 			w.changed.Set()
@@ -154,7 +154,7 @@ func (c *hostCheck) needsMiss(deadFor time.Duration) bool {
 // onMiss publishes until when the latest miss of the dead host counts.
 func (c *hostCheck) onMiss(until time.Time) {
 	c.needed.Store(false)
-	c.silent.Set(until)
+	c.silent.Set(Miss{At: time.Now(), Until: until})
 }
 
 // maxMissSeries limits the nodes with a miss counter, unless more are checked at once. Each is a metric series,

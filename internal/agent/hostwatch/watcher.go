@@ -49,10 +49,13 @@ type Dead struct {
 	Found   time.Time // when it counted as dead
 	StepsIn bool      // the members ahead in line may be unable to steal the lock: lease.Lock.Overtaken
 
-	Silent *latest.Latest[time.Time] // when the latest miss expires
+	Silent *latest.Latest[Miss] // the latest one
 
 	needed *atomic.Bool
 }
+
+// A Miss shows that a dead host was asked and still silent at a time. It counts until another.
+type Miss struct{ At, Until time.Time }
 
 // RequestMiss asks for another miss, which sets Silent. A miss costs ARP frames, so a dead host gets few unasked.
 func (d *Dead) RequestMiss() {

@@ -366,11 +366,11 @@ func TestMissesOfADeadHost(t *testing.T) {
 		check.Silent(until)
 		assert.False(t, check.Needed(time.Second))
 		got, _ := dead.Silent.Get()
-		assert.Equal(t, until, got)
+		assert.Equal(t, until, got.Until)
 
 		check.IsHeard()
 		got, _ = dead.Silent.Get()
-		assert.Zero(t, got, "an answer voids the latest miss")
+		assert.Zero(t, got.Until, "an answer voids the latest miss")
 		assert.Equal(t, 1, h.heard)
 	})
 }

@@ -134,6 +134,11 @@ func (w *wires) LastHeard() (last time.Time) {
 	return last
 }
 
+// ReceivedSince is [announcer.Wire.ReceivedSince] for all wires.
+func (w *wires) ReceivedSince(mac net.HardwareAddr, t time.Time) bool {
+	return slices.ContainsFunc(w.all(), func(one *announcer.Wire) bool { return one.ReceivedSince(mac, t) })
+}
+
 // HeardSince is [announcer.Wire.HeardSince] for all wires.
 func (w *wires) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 	return slices.ContainsFunc(w.all(), func(one *announcer.Wire) bool { return one.HeardSince(mac, t) })
@@ -299,6 +304,7 @@ type Wire interface {
 	Hears(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
 	Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool
 	Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool
+	ReceivedSince(mac net.HardwareAddr, t time.Time) bool
 	HeardSince(mac net.HardwareAddr, t time.Time) bool
 	LastHeard() time.Time
 }

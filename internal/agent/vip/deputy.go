@@ -136,7 +136,8 @@ func (d *deputy) Standing() failover.Standing {
 	}
 	if dead := v.dead.Load(); dead != nil {
 		s.Dead, s.DeadSince = dead.Node, dead.Since
-		s.DeadUntil, _ = dead.Silent.Get()
+		miss, _ := dead.Silent.Get()
+		s.DeadUntil = miss.Until
 	}
 	return s
 }

@@ -300,7 +300,7 @@ func TestAnOwnerKeepsWithoutANonce(t *testing.T) {
 func TestStandingOfAStandby(t *testing.T) {
 	withDeputy(t, func(f *fakeVIP, d *deputy) {
 		died := time.Now()
-		f.vip.SetDead(&hostwatch.Dead{Node: "h2", Since: died, Silent: new(latest.Latest[time.Time])})
+		f.vip.SetDead(&hostwatch.Dead{Node: "h2", Since: died, Silent: new(latest.Latest[hostwatch.Miss])})
 		f.vip.Require(errTest, nil)
 		assert.Equal(t, failover.Standing{Mode: true, Able: true, DeadMan: 5 * time.Second, Dead: "h2", DeadSince: died}, d.Standing())
 		f.vip.Require(nil, ErrNotChecked)

@@ -23,18 +23,20 @@ type silence struct {
 }
 
 // heard reports whether one of the hosts has sent a frame since.
-func (s silence) heard(wire link.Wire) bool {
-	return slices.ContainsFunc(s.hosts, func(h announcer.Host) bool {
-		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return wire.HeardSince(mac, s.since) })
-	})
-}
+func (s silence) heard(wire link.Wire) bool { return s.anyMAC(wire.ReceivedSince, s.since) }
 
-// broken reports whether one of the hosts may be back. A verdict holds only while its latest miss is recent.
+// broken reports whether one of the hosts may be back. A verdict holds only while its latest miss is recent. Frames that
+// the kernel refused before that miss do not matter, because the host was asked after them.
 func (s silence) broken(wire link.Wire) bool {
 	if s.verdict == nil {
-		return time.Since(s.since) >= oldSilence && s.heard(wire)
+		return time.Since(s.since) >= oldSilence && s.anyMAC(wire.HeardSince, s.since)
 	}
-	heard := s.heard(wire)
-	until, _ := s.verdict.Silent.Get()
-	return heard || time.Now().After(until)
+	miss, _ := s.verdict.Silent.Get()
+	return s.heard(wire) || s.anyMAC(wire.HeardSince, miss.At) || time.Now().After(miss.Until)
+}
+
+func (s silence) anyMAC(heardSince func(net.HardwareAddr, time.Time) bool, t time.Time) bool {
+	return slices.ContainsFunc(s.hosts, func(h announcer.Host) bool {
+		return slices.ContainsFunc(h.MACs, func(mac net.HardwareAddr) bool { return heardSince(mac, t) })
+	})
 }

@@ -35,7 +35,7 @@ func takenFromH2(f *fakeVIP) tenure {
 	t := crashed
 	t.victim = &victim{
 		node: "h2", host: announcer.Host{MACs: []net.HardwareAddr{victimMAC}}, sure: true,
-		dead: hostwatch.Dead{Session: "s2", Since: time.Now().Add(-time.Second), Found: time.Now(), Silent: new(latest.Latest[time.Time])},
+		dead: hostwatch.Dead{Session: "s2", Since: time.Now().Add(-time.Second), Found: time.Now(), Silent: new(latest.Latest[hostwatch.Miss])},
 	}
 	missesNow(t.victim)
 	return t
@@ -45,7 +45,9 @@ func takenFromH2(f *fakeVIP) tenure {
 const missLasts = 50 * time.Millisecond
 
 // missesNow lets the host check miss the host.
-func missesNow(v *victim) { v.dead.Silent.Set(time.Now().Add(missLasts)) }
+func missesNow(v *victim) {
+	v.dead.Silent.Set(hostwatch.Miss{At: time.Now(), Until: time.Now().Add(missLasts)})
+}
 
 // An address that was taken from a dead host is bound at once, unless anything is open.
 func TestTakenFromADeadHost(t *testing.T) {
@@ -54,11 +56,13 @@ func TestTakenFromADeadHost(t *testing.T) {
 		change func(*fakeVIP, *victim)
 		calls  []string
 	}{
-		"certainly dead":     {func(*fakeVIP, *victim) {}, nil},
-		"not sure":           {func(_ *fakeVIP, v *victim) { v.sure = false }, []string{proof}},
-		"heard meanwhile":    {func(f *fakeVIP, _ *victim) { f.HeardAt = time.Now() }, []string{proof}},
-		"heard, then bound":  {func(f *fakeVIP, _ *victim) { f.onConfirm = func() { f.HeardAt = time.Now() } }, []string{"confirm", proof}},
-		"heard before death": {func(f *fakeVIP, v *victim) { f.HeardAt = v.dead.Since }, nil},
+		"certainly dead":       {func(*fakeVIP, *victim) {}, nil},
+		"not sure":             {func(_ *fakeVIP, v *victim) { v.sure = false }, []string{proof}},
+		"heard meanwhile":      {func(f *fakeVIP, _ *victim) { f.HeardAt = time.Now() }, []string{proof}},
+		"heard, then bound":    {func(f *fakeVIP, _ *victim) { f.onConfirm = func() { f.HeardAt = time.Now() } }, []string{"confirm", proof}},
+		"refused, then missed": {func(f *fakeVIP, _ *victim) { f.RefusedAt = time.Now().Add(-1) }, nil},
+		"missed, then refused": {func(f *fakeVIP, _ *victim) { f.RefusedAt = time.Now().Add(1) }, []string{proof}},
+		"heard before death":   {func(f *fakeVIP, v *victim) { f.HeardAt = v.dead.Since }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -68,7 +72,13 @@ func TestTakenFromADeadHost(t *testing.T) {
 					f.uncertain.Store(true)
 				}
 				test.change(f, facts.victim)
-				assert.Equal(t, holdEnded, f.serve(t, facts, stopAtOnce).how)
+				assert.Equal(t, holdEnded, f.serve(t, facts, func(stop stopper) {
+					if f.RefusedAt.After(time.Now()) { // the takeover waits for another miss
+						time.Sleep(missTimeout)
+						synctest.Wait()
+					}
+					stopAtOnce(stop)
+				}).how)
 				assert.Equal(t, with(test.calls, bindsAndReleases), f.recorded())
 			})
 		})
@@ -85,7 +95,7 @@ func TestPausedDuringATake(t *testing.T) {
 		calls []string
 	}{
 		"missed again": {func(_ *fakeVIP, v *victim) { missesNow(v) }, nil},
-		"back":         {func(f *fakeVIP, v *victim) { f.HeardAt = time.Now(); v.dead.Silent.Set(time.Time{}) }, []string{proof}},
+		"back":         {func(f *fakeVIP, v *victim) { f.HeardAt = time.Now(); v.dead.Silent.Set(hostwatch.Miss{}) }, []string{proof}},
 		"no miss":      {func(*fakeVIP, *victim) { time.Sleep(missTimeout) }, []string{proof}},
 	} {
 		for moment, paused := range map[string]func(*fakeVIP) (calls []string){
