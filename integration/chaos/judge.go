@@ -25,6 +25,7 @@ type sight struct {
 	settled bool          // see watch.steady
 	ranking string        // changes with the members and the holders of the locks
 	paused  time.Duration // for how long the machine has hardly run
+	late    time.Duration // the sum of the machine's stalls, which the judge's clock leaves out
 }
 
 // hostSight is what chaos sees of one host.

@@ -15,8 +15,8 @@ type process struct {
 	outage   availability.Outage // of its host
 }
 
-// noteProcesses follows the processes and their hosts' outages.
-func (j *judge) noteProcesses(now time.Duration) {
+// noteProcesses follows the processes and their hosts' outages. The machine has stalled for some time since the last call.
+func (j *judge) noteProcesses(now, stalled time.Duration) {
 	for name, host := range j.last.hosts {
 		p := j.processes[name]
 		if host.pid != p.pid {
@@ -25,6 +25,7 @@ func (j *judge) noteProcesses(now time.Duration) {
 		if !host.running() || !host.consul || !host.member {
 			p.outsider = now
 		}
+		p.outage.Lengthen(stalled)
 		if !host.consul {
 			p.outage.Note(now)
 		}

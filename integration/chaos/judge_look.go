@@ -25,7 +25,7 @@ func (j *judge) look(now time.Duration, s sight) (problems []error) {
 	before := j.last
 	j.last = s
 	j.notePause(now)
-	j.noteProcesses(now)
+	j.noteProcesses(now, s.late-before.late)
 	j.noteConsul(now, before)
 	for i := range j.addrs {
 		if err := j.lookAt(now, i); err != nil {

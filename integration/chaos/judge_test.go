@@ -20,6 +20,7 @@ type story struct {
 	shared   [vips]bool
 	hosts    map[string]hostSight
 	paused   time.Duration
+	late     time.Duration
 	problems []error
 }
 
@@ -44,7 +45,7 @@ func (s *story) answer(host string, addrs ...int) {
 
 func (s *story) pass(d time.Duration) {
 	for end := s.now + d; s.now < end; s.now += judgeInterval {
-		seen := sight{answers: s.answers, shared: s.shared, hosts: maps.Clone(s.hosts), settled: !slices.Contains(s.answers[:], ""), paused: s.paused}
+		seen := sight{answers: s.answers, shared: s.shared, hosts: maps.Clone(s.hosts), settled: !slices.Contains(s.answers[:], ""), paused: s.paused, late: s.late}
 		s.problems = append(s.problems, s.look(s.now, seen)...)
 	}
 }
@@ -127,6 +128,15 @@ func TestJudge(t *testing.T) {
 			s.exit("h1")
 		}},
 		"a keeper gives way after the wait for its return": {options: failover, play: func(s *story) { s.givesWayAfter(kept, 30*second) }},
+		"a keeper gives way on a machine that is late": {options: failover, play: func(s *story) {
+			s.start(LongCutOff, "h1", kept)
+			s.hosts["h1"] = outage
+			for range 13 {
+				s.pass(second)
+				s.late += second / 4
+			}
+			s.down(kept, 0, "h2")
+		}},
 		"a keeper gives way too early": {
 			options: failover, play: func(s *story) { s.givesWayAfter(kept, 10*second) }, want: "has moved without a cause",
 		},

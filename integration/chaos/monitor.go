@@ -121,7 +121,7 @@ func (m *monitor) run(ctx context.Context, w *watch) error {
 
 // look shows the judge one sight. m.mu must be locked.
 func (m *monitor) look(j *judge, consul consulState, settled bool, shared [vips]bool) {
-	s := sight{hosts: make(map[string]hostSight), shared: shared, settled: settled, ranking: consul.ranking, paused: m.paused}
+	s := sight{hosts: make(map[string]hostSight), shared: shared, settled: settled, ranking: consul.ranking, paused: m.paused, late: m.late}
 	for i, c := range m.clients.All {
 		s.answers[i] = m.answerer(c.Silence())
 		if s.answers[i] != j.last.answers[i] {
