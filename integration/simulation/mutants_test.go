@@ -231,7 +231,7 @@ var reloadMutations = []mutation{
 	{
 		"a change of bind is taken for one of a setting",
 		"internal/agent/reload.go",
-		"case s.vip.Link() == p.link && s.vip.Config().Prefix == p.cfg.Prefix:", "case s.vip.Config().Prefix == p.cfg.Prefix:",
+		"case !sameLink, c.from.Prefix != c.to.Prefix, c.from.Unbound != c.to.Unbound:", "case c.from.Prefix != c.to.Prefix:",
 		"answers for", "reconfigured|refused|move|pause",
 	},
 	{

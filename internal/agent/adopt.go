@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -59,7 +60,7 @@ const leftWait = 500 * time.Millisecond
 // beginAdoption has the member adopt the session of a previous process, if that may have left a tenure.
 func (a *agent) beginAdoption(cfg *config.Config) {
 	ad, bound := &a.adoption, a.adoption.bound
-	ad.open = (len(cfg.Hooks) > 0 && len(a.cache.previous(leftWait).Left) > 0) || len(bound) > 0 ||
+	ad.open = (len(cfg.Hooks) > 0 && len(a.cache.previous(context.Background(), leftWait).Left) > 0) || len(bound) > 0 ||
 		slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.Unbound }) ||
 		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.Unbound })
 	if ad.open {
@@ -133,7 +134,7 @@ func (a *agent) finishAdoption(polled bool) {
 			own[addr] = true
 		}
 	}
-	for _, addr := range a.cache.previous(0).Left {
+	for _, addr := range a.cache.previous(context.Background(), 0).Left {
 		own[addr] = true
 	}
 	for place, l := range ad.leftovers {

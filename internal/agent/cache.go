@@ -66,11 +66,11 @@ func (m *cachedMember) announceRestart(ctx context.Context, left []netip.Addr) e
 }
 
 // previous returns what the previous process has saved, or an empty state unless the file is read within a time.
-func (m *cachedMember) previous(within time.Duration) *saved.State {
+func (m *cachedMember) previous(ctx context.Context, within time.Duration) *saved.State {
 	if m.saver == nil {
 		return &saved.State{}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), within)
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	s, err := m.saver.Previous(ctx)
 	if err != nil {

@@ -34,6 +34,17 @@ type plan struct {
 // change is a VIP whose configuration differs.
 type change struct{ from, to config.VIP }
 
+// ends returns why an address cannot stay bound through the change, or nil.
+func (c change) ends(sameLink bool) error {
+	switch {
+	case c.from.Service != c.to.Service:
+		return errService
+	case !sameLink, c.from.Prefix != c.to.Prefix, c.from.Unbound != c.to.Unbound:
+		return errMoved
+	}
+	return nil
+}
+
 // newPlan compares the running configuration with its replacement.
 func newPlan(from, to *config.Config) plan {
 	p := plan{cfg: new(*from)}
@@ -286,15 +297,15 @@ func (a *agent) applyVIP(p placement) {
 		a.start(p)
 	case s.ending:
 		s.next = &p
-	case s.vip.Config().Service != p.cfg.Service:
-		s.end(errService)
-		s.next = &p
-	case s.vip.Link() == p.link && s.vip.Config().Prefix == p.cfg.Prefix:
+	default:
+		c := change{*s.vip.Config(), p.cfg}
+		if reason := c.ends(s.vip.Link() == p.link); reason != nil {
+			s.end(reason)
+			s.next = &p
+			return
+		}
 		s.last = p.last
 		unfit, unknown := a.fitness(&p.cfg)
 		s.vip.Change(p.cfg, unfit, unknown)
-	default:
-		s.end(errMoved)
-		s.next = &p
 	}
 }

@@ -78,12 +78,10 @@ func (a *agent) endUnadoptable(next *config.Config) {
 		a.end(addr, errRemoved)
 	}
 	for _, c := range p.changed {
-		switch addr := c.to.Addr(); {
-		case c.to.Service != c.from.Service:
-			a.end(addr, errService)
-		case c.to.Prefix != c.from.Prefix, c.to.Unbound != c.from.Unbound,
-			c.to.Interface != "" && c.to.Interface != a.slots[addr].vip.Link().Name:
-			a.end(addr, errMoved)
+		addr := c.to.Addr()
+		sameLink := c.to.Interface == "" || c.to.Interface == a.slots[addr].vip.Link().Name
+		if reason := c.ends(sameLink); reason != nil {
+			a.end(addr, reason)
 		}
 	}
 }
@@ -180,7 +178,7 @@ func (a *agent) finishRestart(failed error, exit func()) error {
 // planned reports whether the previous process has left an address for a restart, with its hooks finished. The saved state
 // says so, or else the member key. Any goroutine may call it.
 func (a *agent) planned(addr netip.Addr) bool {
-	if s := a.cache.previous(0); len(s.Left) > 0 || !s.Restarted.IsZero() {
+	if s := a.cache.previous(context.Background(), 0); len(s.Left) > 0 || !s.Restarted.IsZero() {
 		return slices.Contains(s.Left, addr) // the session may also have a lock whose address was not bound yet
 	}
 	if keys, _ := a.member.State(); keys != nil {
@@ -198,13 +196,8 @@ const resultsLast = 15 * time.Second
 // inheritedResult returns the result that a check had when the previous process ended for a restart. It is not known if
 // that was long ago, or if the check has changed. Any goroutine may call it.
 func (a *agent) inheritedResult(ctx context.Context, c config.Check) health.State {
-	if a.cache.saver == nil {
-		return health.State{}
-	}
-	ctx, cancel := context.WithTimeout(ctx, restartStall)
-	defer cancel()
-	s, err := a.cache.saver.Previous(ctx)
-	if err != nil || time.Since(s.Restarted).Abs() > resultsLast || s.Definitions[c.Name] != health.Digest(c) {
+	s := a.cache.previous(ctx, restartStall)
+	if time.Since(s.Restarted).Abs() > resultsLast || s.Definitions[c.Name] != health.Digest(c) {
 		return health.State{}
 	}
 	return s.Checks[c.Name]
