@@ -131,7 +131,11 @@ func (t *tenure) step() {
 	}
 	lock, wantedChanged := t.h.contender.wanted.Get()
 	t.stateChanged, t.wantedChanged = stateChanged, wantedChanged
+	history := t.key.written.history
 	end, over := t.key.verify(v)
+	if t.key.written.history != history && !v.Locks[t.key.name].Record.Same(t.records.current) {
+		t.records.committed = false // a restored snapshot has brought an earlier record back
+	}
 	if t.seenDue && !over {
 		var wait time.Duration
 		wait, end, over = t.key.checkSeen(t.h.Keeps() != "")
