@@ -256,6 +256,28 @@ var excuses = []*excuse{
 		covers: "groups with preempt", bound: whileItLasts, manual: needlessMoves,
 	},
 
+	// Hooks: those of two processes do not come in pairs.
+	{
+		name:   hooksOfKilled,
+		when:   "a process was killed, or its host has lost its power",
+		covers: "those of that host, until their next hook", bound: whileItLasts, manual: hookEvents,
+	},
+	{
+		name:   hooksUnrecorded,
+		when:   "a process that ended was paused or ran out of time, or its saved state is damaged",
+		covers: "those of that host, until their next hook", bound: whileItLasts, manual: hookEvents,
+	},
+	{
+		name:   hookRemovedUnseen,
+		when:   "a restart removes a hook, and the old process has not read the new files",
+		covers: "those of that hook, until their next one", bound: whileItLasts, manual: hookEvents,
+	},
+	{
+		name:   hooksOfPool,
+		when:   "a process has ended without a hook for a pool's address, and may not have known the services",
+		covers: "that address on that host, until its next hook", bound: whileItLasts, manual: lateTakeovers,
+	},
+
 	// History.
 	{
 		name: "history: still proving", entry: falsehood.namesProver,
@@ -310,6 +332,7 @@ const (
 	noBounds      = "docs/reference/failures.md#when-the-bounds-do-not-apply"
 	lateTakeovers = "docs/internals/rare-cases.md#late-takeovers"
 	needlessMoves = "docs/internals/rare-cases.md#needless-moves"
+	hookEvents    = "docs/reference/hooks.md#events"
 	gapsInHistory = "docs/internals/rare-cases.md#gaps-in-the-history"
 )
 
@@ -334,4 +357,8 @@ const (
 	expiredCheck        = "expired check"
 	settlesLate         = "settling after a back-off"
 	groupNotPreempted   = "group not preempted"
+	hooksOfKilled       = "hooks: killed process"
+	hooksUnrecorded     = "hooks: unrecorded restart"
+	hookRemovedUnseen   = "hooks: removed unseen"
+	hooksOfPool         = "hooks: unknown services"
 )

@@ -2,12 +2,9 @@ package simulation
 
 import (
 	"errors"
-	"maps"
 	"math/rand/v2"
-	"net/netip"
 	"time"
 
-	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
@@ -156,38 +153,4 @@ func (h *host) withholdReloads() {
 	if h.process != nil {
 		h.process.noReload = true
 	}
-}
-
-// inherit notes what the hooks of the host's previous processes were told, as far as a planned restart passes that on.
-func (d *diary) inherit(from *process) {
-	from.diary.mu.Lock()
-	defer from.diary.mu.Unlock()
-	for addr, acquired := range from.diary.inherited {
-		d.inherited[addr] = acquired
-	}
-	for addr, event := range from.diary.last {
-		d.inherited[addr] = from.restarts && event == config.HookAcquired
-	}
-	// Hooks come in pairs across processes, unless one is killed or runs out of time, or its host loses its power or its file.
-	h := from.host
-	if from.killed || from.hindered || from.hurried || h.booted > from.began || (h.drive.first != nil && !h.drive.current) {
-		return
-	}
-	d.earlier = map[string]config.HookEvent{}
-	for _, v := range h.cluster.base.VIPs {
-		if addr := v.Addr().String(); v.Service == "" && from.diary.earlier[addr] != "" { // from may have ended before it knew the services
-			d.earlier[addr] = from.diary.earlier[addr]
-		}
-	}
-	maps.Copy(d.earlier, from.diary.last)
-	maps.DeleteFunc(d.earlier, func(addr string, _ config.HookEvent) bool { // nobody can run a hook that is removed unseen
-		return from.foresaw != h.config && !h.config.Hooks[0].Concerns(config.HookReleased, netip.MustParseAddr(addr))
-	})
-}
-
-// adopted reports whether the hooks of an earlier process have acquired an address, and none has run since.
-func (d *diary) adopted(addr netip.Addr) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.last[addr.String()] == "" && d.inherited[addr.String()]
 }

@@ -36,14 +36,12 @@ type diary struct {
 	running map[string]bool             // by address
 	last    map[string]config.HookEvent // by address: the last event of a tenure
 	fitness map[string]config.HookEvent // by address: the last event of its fitness
-
-	inherited map[string]bool             // by address: see inherit
-	earlier   map[string]config.HookEvent // by address: the last event of earlier processes, with which the next one must pair
+	earlier map[string]earlierEvent     // by address
 }
 
 func newDiary(p *process, seed uint64) *diary {
 	return &diary{
-		p: p, rand: rand.New(rand.NewPCG(seed, 9)), inherited: map[string]bool{},
+		p: p, rand: rand.New(rand.NewPCG(seed, 9)), earlier: map[string]earlierEvent{},
 		running: map[string]bool{}, last: map[string]config.HookEvent{}, fitness: map[string]config.HookEvent{},
 	}
 }
@@ -84,13 +82,11 @@ func (d *diary) judgeProgram(args []string, addr string) {
 	}
 }
 
-// latest is what the hooks know of an address: whether this host has it, and whether it is
-// fit for it.
-func (d *diary) latest(addr netip.Addr) (acquired bool, fitness config.HookEvent) {
+// toldFitness returns the last event of an address's fitness.
+func (d *diary) toldFitness(addr netip.Addr) config.HookEvent {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	name := addr.String()
-	return cmp.Or(d.last[name], d.earlier[name]) == config.HookAcquired, d.fitness[name]
+	return d.fitness[addr.String()]
 }
 
 // begin judges what a program is told.
@@ -104,24 +100,24 @@ func (d *diary) begin(told map[string]string) (takes time.Duration, fails error)
 		c.violate("%s runs two hooks of %s at once", d.p.name, addr)
 	}
 	d.running[addr] = true
-	before := cmp.Or(d.last[addr], d.earlier[addr])
+	before := cmp.Or(d.last[addr], d.earlier[addr].event)
 	known := before != "" && told["SKIPPED"] == "0" // else anything may have come before
 	switch event {
 	case config.HookFit, config.HookUnfit:
 		d.fitness[addr] = event
 	case config.HookPreRelease:
-		if known && before != config.HookAcquired {
+		if known && before != config.HookAcquired && !d.excused(addr) {
 			c.violate("%s prepares to release %s after %s", d.p.name, addr, before)
 		}
 	case config.HookAcquired:
 		again := told["INTERFACE"] == "" || strings.HasPrefix(told["REASON"], "it was not given away") ||
 			(d.last[addr] == "" && told["REASON"] == "address adopted")
-		if known && before == config.HookAcquired && !again { // without an interface a hook is to succeed
+		if known && before == config.HookAcquired && !again && !d.excused(addr) { // without an interface a hook is to succeed
 			c.violate("%s acquired %s twice", d.p.name, addr)
 		}
 		d.last[addr] = event
 	default:
-		if known && before != config.HookAcquired {
+		if known && before != config.HookAcquired && !d.excused(addr) {
 			c.violate("%s: %s of %s after %s", d.p.name, event, addr, before)
 		}
 		d.last[addr] = event

@@ -131,3 +131,48 @@ func TestLimits(t *testing.T) {
 		})
 	}
 }
+
+// TestLimitsOfHooks shows the ways in which no hook ends a tenure.
+func TestLimitsOfHooks(t *testing.T) {
+	const tooLate = 15 * sec // for the address and the session
+	for excuse, end := range map[string]func(script, *host){
+		hooksOfKilled: func(s script, h *host) {
+			defer s.powerOff(h)()
+			time.Sleep(tooLate)
+		},
+		hooksUnrecorded: func(s script, h *host) {
+			s.exitForRestart(h, tooLate)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			h.drive.file, h.drive.current = nil, false
+		},
+		hookRemovedUnseen: func(s script, h *host) {
+			h.withholdReloads()
+			defer s.reconfigure(h, func(c *config.Config) { s.removeVIP(c, s.addr) })()
+			s.replace(h, updateJob)
+		},
+		hooksOfPool: func(s script, h *host) {
+			s.exitForRestart(h, 300*ms)
+			defer h.killConsulAgent()()
+			time.Sleep(2 * sec)
+			defer forLong(terminate)(s.cluster, s.on(h))()
+			time.Sleep(tooLate)
+		},
+	} {
+		t.Run(excuse, func(t *testing.T) {
+			inVariants(t, 1, func(t *testing.T, seed uint64) {
+				cfg := plainConfig(2)
+				cfg.Hooks = hooks
+				if excuse == hooksOfPool {
+					cfg.VIPs[0].Service = "from-a-pool"
+				}
+				s := newScript(t, seed, cfg, 2)
+				s.perform(func() {
+					end(s, s.owner())
+					time.Sleep(tooLate)
+				})
+				require.Positive(t, s.net.needs.of(excuse), "it has needed %v", s.net.needs.count)
+			})
+		})
+	}
+}

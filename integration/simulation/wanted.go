@@ -198,11 +198,9 @@ func (c *cluster) wrongHooks(addr netip.Addr, owner *host) string {
 		if len(h.config.Hooks) == 0 || h.process == nil {
 			continue
 		}
-		acquired, fitness := h.process.diary.latest(addr)
-		acquired = acquired || (h == owner && h.process.diary.adopted(addr))
-		switch {
-		case acquired != (h == owner):
-			return fmt.Sprintf("the hooks of %s know that it has %s: %t", h.name, addr, acquired)
+		switch fitness := h.process.diary.toldFitness(addr); {
+		case !h.process.diary.knows(addr, h == owner):
+			return fmt.Sprintf("the hooks of %s know that it has %s: %t", h.name, addr, h != owner)
 		case len(v.Require) > 0 && fitness != fitnessEvent(h.isFit(v)):
 			return fmt.Sprintf("the hooks of %s know of %s: %q", h.name, addr, fitness)
 		}
