@@ -31,7 +31,12 @@ const (
 	checkRetry = 100 * time.Millisecond
 	// connectRetry replaces checkRetry while the connection is refused, which takes only microseconds to find out.
 	connectRetry = 10 * time.Millisecond
+	// expiryShows is how soon after a pause the process learns that its check has expired.
+	expiryShows = 3 * time.Second
 )
+
+// mayExpire reports whether a pause of the process can let a check expire. An interval may pass before it, and one after it.
+func mayExpire(ttl, pause time.Duration) bool { return ttl > 0 && pause+2*longestCheckInterval >= ttl }
 
 // ttlCheck is this process's service at the local agent, with its TTL check. The check, not the session's TTL, detects
 // a dead or frozen process: it has no minimum of 10 s, and the session ends within milliseconds of its expiry.

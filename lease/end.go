@@ -45,6 +45,9 @@ type End struct {
 	// the hold sees it, it also means that Consul has shown no other holder, except with
 	// [Lock].Failover one that has not bound the address.
 	Outage bool
+	// Paused, with LockLost or SessionLost as the function of the hold sees it: this process has just been paused for so
+	// long that its check may have expired, even if Consul has confirmed the lock since.
+	Paused bool
 	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
 	// it has At, the lock is transferred only after the function has returned.
 	Handover *state.Record

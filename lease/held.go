@@ -87,6 +87,10 @@ func (h *Held) Ended() End {
 
 // finish ends the hold, unless it has ended already.
 func (h *Held) finish(end End) {
+	if end.Kind == LockLost || end.Kind == SessionLost {
+		now, _ := h.process.readClock() // this may be the first reading after the pause
+		end.Paused = now < time.Duration(h.session.pauseFelt.Load())
+	}
 	h.ended.CompareAndSwap(nil, &end)
 	h.cancel()
 }

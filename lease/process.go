@@ -228,6 +228,9 @@ func (k *Keeper) readClock() (now, gap time.Duration) {
 	if found > 0 {
 		if s, _ := k.session.Get(); s != nil {
 			k.log.Warn("the process was paused, verifying the locks", "for", found.Round(time.Millisecond).String())
+			if mayExpire(k.cfg.CheckTTL, found) {
+				s.pauseFelt.Store(int64(now + expiryShows))
+			}
 		}
 		k.reread.Set()
 	}

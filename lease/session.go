@@ -38,6 +38,7 @@ type session struct {
 	settledAt    atomic.Int64  // a time.Duration: until then free locks are left alone
 	holdDeadline atomic.Int64  // a time.Duration: see deadline
 	renewFailed  atomic.Int64  // a time.Duration: when a renewal last failed; 0: never
+	pauseFelt    atomic.Int64  // a time.Duration: until then a loss is put down to a pause of this process
 }
 
 // newSession returns a session whose creation was requested at the time sent.

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // historyMutations are mistakes of the history.
@@ -88,27 +90,94 @@ func TestHistoryOfARemovedLock(t *testing.T) {
 	}
 }
 
-// TestDownLacksTheDelayOfTheWatch shows a limit. With the cap, only Consul tells the successor that the address is down.
+// delayWatch makes each answer of a host's watch late.
+func (h *host) delayWatch() {
+	h.setFate(func(r simconsul.Request) (fate simconsul.Fate) {
+		if r.Query.Has("index") {
+			fate.AnswerDelay = watchDelay
+		}
+		return fate
+	})
+	time.Sleep(time.Minute) // for the query that is open
+}
+
+// TestDownLacksTheDelayOfTheWatch shows a limit: only Consul tells the next owner that a lock was released.
 func TestDownLacksTheDelayOfTheWatch(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, cheapConfig(1), 2)
+		s.perform(func() {
+			next, gap, pin := s.otherThan(s.owner()), s.watchGap(s.addr), s.keys.Pin(s.addr.String())
+			next.delayWatch()
+			defer s.written(pin, state.Nobody)()
+			time.Sleep(2 * sec)
+			defer s.written(pin, next.name)()
+			time.Sleep(4 * sec)
+			events := s.events()
+			if down := events[len(events)-1].Down; assert.NotNil(t, down) {
+				assert.Less(t, down.Duration(), gap()-watchDelay/2)
+			}
+		})
+	})
+}
+
+// With the cap, only Consul tells the successor that the address is down, and it may be late.
+func TestDownOfACappedHandoverIsUnknown(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		cfg := cheapConfig(1)
 		cfg.MaxARPRate = config.MinARPRate
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
 			owner, gap := s.owner(), s.watchGap(s.addr)
-			s.otherThan(owner).setFate(func(r simconsul.Request) (fate simconsul.Fate) {
-				if r.Query.Has("index") {
-					fate.AnswerDelay = watchDelay
-				}
-				return fate
-			})
-			time.Sleep(time.Minute) // for the query that is open
+			s.otherThan(owner).delayWatch()
 			s.replace(owner, terminate)
 			events := s.events()
 			assert.Greater(t, gap(), watchDelay/2)
-			if down := events[len(events)-1].Down; assert.NotNil(t, down) {
-				assert.Less(t, down.Duration(), watchDelay/2)
-			}
+			assert.Empty(t, history.DownText(events[len(events)-1].Down))
+		})
+	})
+}
+
+// TestHistoryOfALateThaw thaws the owner in time to confirm its lock, but not to refresh its check.
+func TestHistoryOfALateThaw(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := shippedConfig()
+		cfg.VIPs[0].KeepOnOutage = seed == 1
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			events, owner := s.watchHistory(), s.owner()
+			thaw := pause(s.cluster, s.on(owner))
+			owner.setFate(func(r simconsul.Request) (fate simconsul.Fate) {
+				if strings.HasPrefix(r.Path, "/v1/agent/check/") {
+					fate.Status = http.StatusInternalServerError
+				}
+				return fate
+			})
+			defer owner.setFate(nil)
+			time.Sleep(cfg.Consul.CheckTTL - 800*ms)
+			thaw()
+			assert.Equal(t, []string{owner.name + ">" + s.otherThan(owner).name + " dead-process"}, events())
+		}, exitLost)
+	})
+}
+
+// TestHistoryAfterARestoredHandover restores a snapshot from the middle of a handover. The journals lose that move.
+func TestHistoryAfterARestoredHandover(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 2)
+		s.perform(func() {
+			owner := s.owner()
+			successor := s.otherThan(owner)
+			thaw := pause(s.cluster, s.on(successor))
+			defer s.written(s.keys.Release(s.addr.String()), owner.name)()
+			time.Sleep(300 * ms)
+			restore := snapshotRestored(s.cluster, fault{})
+			thaw()
+			time.Sleep(5 * sec)
+			restore()
+			time.Sleep(5 * sec)
+			assert.Equal(t, successor.name, s.readKeys().ServedBy(s.addr.String()))
+			events := s.events()
+			assert.Equal(t, successor.name, events[len(events)-1].To)
 		})
 	})
 }

@@ -24,7 +24,7 @@ var failoverMutations = []mutation{
 	{
 		"a standby without Consul only checks the host",
 		failoverDir + "deputy_standby.go",
-		"	d.standby.noteLoss(Loss{From: owner.node, Cause: Unanswered, Since: d.standby.polledAt})\n	return 0", "	return interval",
+		"	d.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: d.standby.polledAt})\n	return 0", "	return interval",
 		"is down", "long outage and owners",
 	},
 	{

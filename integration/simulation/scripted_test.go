@@ -56,9 +56,9 @@ func newScript(t *testing.T, seed uint64, cfg config.Config, hosts int) script {
 }
 
 // perform starts the cluster, and calls faults when it has settled. That must undo its faults, and must not end the test.
-// No process may exit by itself.
-func (s script) perform(faults func()) {
-	k := kind{name: "script", machine: true, late: true, blocks: true, begin: func(*cluster, fault) func() {
+// No process may exit by itself, except with one of some codes.
+func (s script) perform(faults func(), exits ...int) {
+	k := kind{name: "script", machine: true, late: true, blocks: true, exits: exits, begin: func(*cluster, fault) func() {
 		time.Sleep(5 * sec)
 		faults()
 		return nil

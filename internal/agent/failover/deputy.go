@@ -59,6 +59,7 @@ func (s Standing) serves() bool { return !s.Since.IsZero() }
 // Loss says how an address has lost its owner.
 type Loss struct {
 	From  string // the member that served it; empty if unknown
+	Heard bool   // From is known from the wire, and not only from the keys
 	Cause Cause
 	Since time.Time
 }

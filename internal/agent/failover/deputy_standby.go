@@ -70,7 +70,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	owner := d.knownOwner(keys)
 	if s.Dead != "" && s.Dead == owner.node && s.DeadSince != d.standby.lastVerdict {
 		d.standby.lastVerdict = s.DeadSince
-		d.standby.noteLoss(Loss{From: s.Dead, Cause: HostDead, Since: s.DeadSince})
+		d.standby.noteLoss(Loss{From: s.Dead, Heard: owner.mac != nil, Cause: HostDead, Since: s.DeadSince})
 	}
 	expected := d.cluster.lossExpected.Swap(false)
 	if !d.cluster.lacksConsul(failing || expected || d.standby.loss.Cause != "" || d.cluster.recalled(keys)) {
@@ -145,7 +145,7 @@ func (d *Deputy) poll(ctx context.Context, owner station) time.Duration {
 	if wait := time.Until(d.standby.polledAt.Add(answerTime)); wait > 0 {
 		return wait
 	}
-	d.standby.noteLoss(Loss{From: owner.node, Cause: Unanswered, Since: d.standby.polledAt})
+	d.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: d.standby.polledAt})
 	return 0
 }
 
@@ -173,7 +173,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 	case kindStopped:
 		if owner := d.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !d.ServedElsewhere() {
 			d.otherOwner.Store(&station{mac: from.mac, node: from.node})
-			d.standby.noteLoss(Loss{From: from.node, Cause: Stopped, Since: from.at})
+			d.standby.noteLoss(Loss{From: from.node, Heard: true, Cause: Stopped, Since: from.at})
 		}
 	case kindHolding, kindGiveWay:
 		d.standby.quietUntil, d.standby.vetoed = from.at.Add(holderQuiet), false

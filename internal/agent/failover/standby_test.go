@@ -47,7 +47,7 @@ func TestStandsInForADeadHost(t *testing.T) {
 		died := time.Now()
 		r.ownerDies()
 		assert.Less(t, r.untilBound(sec), oneBid)
-		assert.Equal(t, []Loss{{From: "h1", Cause: HostDead, Since: died}}, r.seen().stoodIn)
+		assert.Equal(t, []Loss{{From: "h1", Heard: true, Cause: HostDead, Since: died}}, r.seen().stoodIn)
 		bids := r.signals(kindBid)
 		require.GreaterOrEqual(t, len(bids), bidProbes)
 		assert.Equal(t, signal{kind: kindBid, value: 100}, bids[0].signal, "a bid carries the index of the keys")

@@ -19,6 +19,7 @@ func (a *active) passToKeeper(o outcome, mode outageMode) bool {
 		return false
 	}
 	k := &keeper{owner: a.vip.newOwner(a.binding, a.vip.listen()), lastHold: a.hold, nonce: mode.nonce(a.hold), rivals: rivals{silent: a.hold.StillSilent()}}
+	k.paused = a.hold.Ended().Paused
 	a.stopSending()
 	k.keep(a.hold.Ended().Reason.Error())
 	return true

@@ -97,7 +97,7 @@ func (e *events) stoodIn(l failover.Loss, record leasestate.Record) {
 	case failover.Stopped:
 		why = cause.Outage // the previous owner knows better
 	}
-	e.recorder.StoodIn(e.config().Addr(), l.From, record, why, l.Since)
+	e.recorder.StoodIn(e.config().Addr(), l.From, l.Heard, record, why, l.Since)
 	e.transitions[counted].Add(1)
 	event := e.event(config.HookAcquired, "address bound without the lock")
 	event.PreviousNode = l.From
@@ -115,7 +115,7 @@ func (e *events) left(o outcome, end lease.End, u unbinding) {
 	here, _ := e.link.State()
 	d := history.Departure{
 		Addr: e.config().Addr(), Reason: end.Reason, Rival: e.rival(end.Reason),
-		LinkDown: !here.Up, Paused: u.paused, Lapsed: u.lapsed, Outage: end.Outage,
+		LinkDown: !here.Up, Paused: u.paused || end.Paused, Lapsed: u.lapsed, Outage: end.Outage,
 	}
 	_, d.Unfit = e.fitness.unfit()
 	if end.Handover != nil {

@@ -30,6 +30,7 @@ var errResumed = errors.New("the lock is held again")
 type keeper struct {
 	owner
 	lastHold hold   // nil for a stand-in, and if adopted
+	paused   bool   // a pause of this process has ended lastHold
 	adopted  bool   // the previous process has served the address
 	nonce    string // by which the lock's record names this keeper; empty if none does
 	cancel   context.CancelCauseFunc
@@ -168,7 +169,7 @@ func (k *keeper) probeForRivals(ctx context.Context, renewed <-chan struct{}) {
 
 // release unbinds the address. The process continues whatever the reason: no other host could take its other addresses.
 func (k *keeper) release(o outcome) {
-	v, end := k.vip, lease.End{Kind: lease.SessionLost, Reason: o.err, Outage: true}
+	v, end := k.vip, lease.End{Kind: lease.SessionLost, Reason: o.err, Outage: true, Paused: k.paused}
 	if o.how == holdEnded && !errors.Is(o.err, errOtherTenure) { // the VIP has ended
 		end.Kind = lease.Stopped
 		if v.deputy.mode().failsOver() { // another member can take over

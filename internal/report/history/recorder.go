@@ -91,11 +91,12 @@ func (r *Recorder) Acquired(a Acquisition) {
 		if contact.LastOutage.Until.After(vacant.since.Add(-time.Second)) { // this host has seen it late
 			free = nil
 		}
-		stillServed := a.Previous.State == state.RecordHandover && a.Previous.At == nil
+		// A transferred lock is never free, and its arrival does not tell when the owner has unbound the address.
+		transferred := a.Previous.State == state.RecordHandover
 		switch {
 		case vacant.owner == anotherProgram && (l.from == "" || l.doubtful):
 			l, p.down = likeness{kind: acquired, to: l.to, cause: cause.Vacant, detail: detailForeign}, cmp.Or(p.down, free)
-		case vacant.owner == l.from && p.down == nil && !stillServed && !l.doubtful:
+		case vacant.owner == l.from && p.down == nil && !transferred && !l.doubtful:
 			p.free = free
 		}
 		p.index = keys.Locks[a.Addr.String()].Index
@@ -115,12 +116,16 @@ func (r *Recorder) Adopted(addr netip.Addr, planned bool) {
 	}
 }
 
-// StoodIn records that this member has taken an address over without its lock. record is the lock's, as far as this
-// member knows it. downSince is zero if unknown.
-func (r *Recorder) StoodIn(addr netip.Addr, from string, record state.Record, why cause.Cause, downSince time.Time) {
+// StoodIn records that this member has taken an address over without its lock. heard says that it knows from by the wire.
+// record is the lock's, as far as this member knows it. downSince is zero if unknown.
+func (r *Recorder) StoodIn(addr netip.Addr, from string, heard bool, record state.Record, why cause.Cause, downSince time.Time) {
 	if r != nil {
 		l := likeness{kind: acquired, from: from, to: r.member.Node(), cause: why, detail: detailStoodIn}
-		l.doubtful = record.Node == from && (record.State == state.RecordHandover || mayNotHaveServed(record))
+		if record.Node == from {
+			l.doubtful = record.State == state.RecordHandover || mayNotHaveServed(record)
+		} else { // the name may be that of an earlier holder, whose record is gone
+			l.doubtful = from != "" && !heard
+		}
 		r.add(l, particulars{addr: addr, down: since(downSince, time.Now())})
 	}
 }

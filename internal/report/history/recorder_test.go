@@ -101,6 +101,26 @@ func TestAMemberThatReturnsALockHasNotServed(t *testing.T) {
 	assert.False(t, Acquisition{Previous: forwarded}.entry("h1").doubtful, "it still names the owner")
 }
 
+func TestAStandInDoubtsAHolderThatMayNotHaveServed(t *testing.T) {
+	for name, tt := range map[string]struct {
+		record          state.Record
+		heard, doubtful bool
+	}{
+		"the owner":             {record: state.Record{State: state.RecordHeld, Node: "h3"}},
+		"a successor":           {record: state.Record{State: state.RecordHandover, From: "h2", Node: "h3"}, doubtful: true},
+		"the lock has moved on": {record: state.Record{State: state.RecordHeld, Node: "h2"}, doubtful: true},
+		"another stand-in":      {record: state.Record{State: state.RecordHeld, Node: "h2"}, heard: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			recording(t, func(t *testing.T, r *rig) {
+				r.StoodIn(address(1), "h3", tt.heard, tt.record, cause.DeadProcess, time.Time{})
+				r.stop()
+				assert.Equal(t, tt.doubtful, r.entries()[0].Doubtful)
+			})
+		})
+	}
+}
+
 // The time in a record is that of another host's clock.
 func TestDownIsNotTakenFromARecord(t *testing.T) {
 	recording(t, func(t *testing.T, r *rig) {
