@@ -44,7 +44,7 @@ func replays(t *testing.T) bool {
 // TestReplay runs clusters here, after others, and then each alone in a process whose collector interrupts it often.
 func TestReplay(t *testing.T) {
 	if !replays(t) {
-		t.Skip("needs the overlay for exact replay, which make adds where the race detector is off")
+		t.Skip("needs the overlay for exact replay, which make check adds")
 	}
 	chosen, seen := allFaults()[:6], map[digest]bool{}
 	for _, seed := range seeds(t)[:4] {

@@ -39,20 +39,21 @@ func (s *suite) unit(ctx context.Context) {
 	packages := s.list("go list", command(ctx, "go", "list", "-e", "./..."))
 	packages = slices.DeleteFunc(packages, needsLab)
 	test := []string{"test", "-json", "-count=1", "-p", atATime}
+	// On one processor: bubbles of many timers can crash the race detector on several (golang.org/issue/78156).
+	race := slices.Concat(test, []string{"-race", "-exec", "env GOMAXPROCS=1"})
 	if len(s.race) > 0 {
-		// On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-		race := slices.Concat(test, []string{"-race", "-exec", "env GOMAXPROCS=1"})
 		s.test("unit tests with the race detector", command(ctx, "go", slices.Concat(race, s.race)...))
-		// The scripted tests would take ten minutes more, and would not repeat exactly. The soak runs them this way.
-		faults := []string{"-timeout=30m", "-run=^TestSimulate$", simulation}
-		s.test("simulated faults with the race detector", command(ctx, "go", slices.Concat(race, faults)...))
 	}
-	// The simulation's largest clusters run only without the race detector, and only there a test repeats exactly.
 	packages = slices.DeleteFunc(packages, func(p string) bool { return slices.Contains(s.race, p) || p == simulation })
 	s.test("unit tests", command(ctx, "go", slices.Concat(test, packages)...))
 	if s.step("make overlay", command(ctx, "make", "--no-print-directory", "overlay")) {
+		// With Go's own scheduler, the simulation could meet a rare violation by chance. The soak runs it that way.
 		exactly := []string{"-overlay", "bin/replay/overlay.json", "-vet=off", "-cpu=1", simulation}
 		s.test("tests of the simulation", command(ctx, "go", slices.Concat(test, exactly)...))
+		if len(s.race) > 0 {
+			faults := []string{"-timeout=30m", "-run=^TestSimulate$"} // the scripted tests would take ten minutes more
+			s.test("simulated faults with the race detector", command(ctx, "go", slices.Concat(race, faults, exactly)...))
+		}
 	}
 	s.test("tests of the release", command(ctx, "go", "-C", "internal/release", "test", "-json", "-count=1", "./..."))
 }
