@@ -75,3 +75,18 @@ func TestShippedIsTheUnitOfTheExamples(t *testing.T) {
 	}
 	assert.Equal(t, unit.Limits(), Shipped())
 }
+
+// Whatever a script and a unit's paths are, each obstacle has a subject, and a reported path is a hidden one.
+func FuzzObstacles(f *testing.F) {
+	f.Add("sh -c 'docker ps | grep a && pidof b >/tmp/c'", "-/srv/a:/tmp/a:rbind")
+	f.Add("/a\n#!/root/python\nssh db lsof # ss -p\nmktemp /tmp/a.XXX", "/tmp +:")
+	f.Fuzz(func(t *testing.T, text, mounts string) {
+		limits := Unit{"DynamicUser": "yes", "ProtectHome": "tmpfs", "BindPaths": mounts}.Limits()
+		for _, o := range limits.Obstacles(text) {
+			require.NotEmpty(t, o.Subject)
+			if o.Kind == Path {
+				require.Regexp(t, `^/(home|root|run/user|tmp|var/tmp)($|/)`, o.Subject)
+			}
+		}
+	})
+}
