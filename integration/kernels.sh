@@ -81,7 +81,8 @@ for release in "$@"; do
 	version=$(basename "$cache/$release"/boot/vmlinuz-* | sed 's/vmlinuz-//')
 	echo "== Debian $release, Linux $version: $packages"
 	pack "$release" "$version"
-	timeout 1800 qemu-system-x86_64 -M q35 -cpu max -smp 2 -m 1G -nographic -nic none -no-reboot \
+	# With a thread for each processor, QEMU 7.2 can keep a breakpoint that the kernel has set while patching itself.
+	timeout 1800 qemu-system-x86_64 -accel tcg,thread=single -M q35 -cpu max -smp 2 -m 1G -nographic -nic none -no-reboot \
 		-kernel "$cache/$release/boot/vmlinuz-$version" -initrd "$work/$release.img" \
 		-append 'console=ttyS0 quiet panic=-1' </dev/null | tr -d '\r' >"$work/$release.log" || true
 	sed -n '/^exit /,$p' "$work/$release.log"
