@@ -90,7 +90,7 @@ func (h *hostCheck) run(ctx context.Context) error {
 
 // pauseIfDeaf holds a relaxed check back while the checkers of this host may be about to find it deaf.
 func (h *hostCheck) pauseIfDeaf(ctx context.Context) {
-	for r := h.wire.receiver; h.stretch() > 1 && r.requests.justStopped() && ctx.Err() == nil; r.pollPings() {
+	for r := h.wire.receiver; h.stretch() > 1 && r.requests.justStopped(time.Now()) && ctx.Err() == nil; r.pollPings() {
 		h.alarm.SleepUntil(time.Now().Add(h.config.Interval))
 	}
 }

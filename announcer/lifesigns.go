@@ -16,7 +16,7 @@ const (
 	signPause   = 40 * time.Millisecond
 	busyPackets = 15
 
-	// requestJitter lets the request arrive that is due just when an earlier one is overdue, which saves a wake-up in eight.
+	// requestJitter is by how much a frame may miss the moment of a checker's next request.
 	requestJitter = time.Millisecond
 
 	// signsLinger is how long the signs go on after the last missing request. A flood lets some requests through.
@@ -49,19 +49,30 @@ func (r *requests) isChecker(mac net.HardwareAddr) bool {
 
 // justStopped reports whether the requests of all checkers have stopped so recently that their verdicts are still to come.
 // This host may then be deaf, and any frame that it sends would keep its addresses from moving.
-func (r *requests) justStopped() (stopped bool) {
+func (r *requests) justStopped(at time.Time) (stopped bool) {
 	checked := r.checked.Load()
 	if checked == nil {
 		return false
 	}
 	for _, c := range checked.By {
-		silent := time.Since(r.from(c.Host.MACs...))
+		silent := at.Sub(r.from(c.Host.MACs...))
 		if silent < c.Overdue/2 {
 			return false
 		}
 		stopped = stopped || silent < 4*c.Overdue // a verdict takes twice Overdue from this host's last frame, and then comes the steal
 	}
 	return stopped
+}
+
+// keepQuietIfDeaf waits while a frame of this host would arrive when its checkers' requests have just stopped, or until
+// the next request.
+func (r *receiver) keepQuietIfDeaf(ctx context.Context) {
+	for began := time.Now(); r.requests.justStopped(time.Now().Add(requestJitter)) && sleep(ctx, answerWindow) == nil; {
+		r.pollPings()
+		if _, last := r.requests.latest(nil); last.After(began) {
+			return
+		}
+	}
 }
 
 // lifeSigns is one call of ShowLife, whose goroutine owns it.
@@ -113,7 +124,7 @@ func (l *lifeSigns) readRequests() (next time.Time) {
 		}
 		silent := now.Sub(r.requests.from(c.Host.MACs...))
 		if silent < c.Overdue {
-			wait = min(wait, c.Overdue-silent+requestJitter)
+			wait = min(wait, c.Overdue-silent+requestJitter) // behind the request that is due then, which saves wake-ups
 			continue
 		}
 		wait = min(wait, c.Overdue)

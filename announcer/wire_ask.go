@@ -86,7 +86,12 @@ func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) b
 func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool {
 	all := w.neighbors.witnesses(ws, source)
 	hosts := all.all()
-	answered := func(since time.Time) bool { return anySeenAfter(hosts, since) }
+	answered := func(since time.Time) bool {
+		if !anySeenAfter(hosts, since) && !w.sender.budget.Limited() { // with a budget, a verdict is too slow to wait for
+			w.receiver.keepQuietIfDeaf(ctx)
+		}
+		return anySeenAfter(hosts, since)
+	}
 	w.receiver.pollPings()
 	lately := time.Second
 	if !w.sender.budget.Limited() { // a caller that aligns its timer comes a little early, and must still ask

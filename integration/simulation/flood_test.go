@@ -66,12 +66,18 @@ func TestAFloodedOwnerDies(t *testing.T) {
 	})
 }
 
+// The owner probes its witnesses each second, which must not pass for a sign of life at any moment.
 func TestADeafOwnerIsReplacedAsFastAsADeadOne(t *testing.T) {
-	inEachLineup(t, 3, func(t *testing.T, l lineup) {
-		defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac)()
-		time.Sleep(280 * ms)
-		assert.True(t, l.owner() == l.line[0], "the first standby does not serve")
-	})
+	for phase := time.Duration(0); phase < sec; phase += 40 * ms {
+		t.Run(phase.String(), func(t *testing.T) {
+			inEachLineup(t, 3, func(t *testing.T, l lineup) {
+				time.Sleep(phase)
+				defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac)()
+				time.Sleep(280 * ms)
+				assert.True(t, l.owner() == l.line[0], "the first standby does not serve")
+			})
+		})
+	}
 }
 
 // The leg that is left carries clients, and the second standby.
