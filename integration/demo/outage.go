@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -30,7 +31,8 @@ func (d *demoLab) outage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer client.Stop()
+	stop := sync.OnceValue(client.Stop) // a running client does not yet count its last requests as lost
+	defer stop()
 	if err := lab.Sleep(ctx, calmTime); err != nil {
 		return err
 	}
@@ -46,7 +48,7 @@ func (d *demoLab) outage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.tell(client.Report(), old, owner); err != nil {
+	if err := d.tell(stop(), old, owner); err != nil {
 		return err
 	}
 	return d.restore(ctx, addr, old, owner)
@@ -71,7 +73,8 @@ func (d *demoLab) restore(ctx context.Context, addr netip.Addr, old, owner *lab.
 	if err != nil {
 		return err
 	}
-	defer client.Stop()
+	stop := sync.OnceValue(client.Stop)
+	defer stop()
 	d.does("starting Consul and %s again", old.Name)
 	if err := errors.Join(old.Plug("eth0"), d.Cluster.StartServers(), d.Cluster.WaitReady(ctx), d.start(ctx, old)); err != nil {
 		return err
@@ -85,7 +88,7 @@ func (d *demoLab) restore(ctx context.Context, addr netip.Addr, old, owner *lab.
 	if err != nil {
 		return err
 	}
-	r := client.Report()
+	r := stop()
 	d.sees("%s has the lock now; %d of %d requests were lost meanwhile", owner.Name, r.Lost, r.Sent)
 	return nil
 }
