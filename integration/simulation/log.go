@@ -13,7 +13,7 @@ import (
 // journalSize is how many lines the log of a violation has at most, and again as many
 // about frames. A cluster of three hosts writes some 30 to 100 in a second, and some 500
 // about frames if its host checks are fast.
-const journalSize = 6000
+var journalSize = 6000
 
 // journal keeps the latest lines about everything that happens in a cluster. A frame is
 // formatted only if it is read. It is safe for concurrent use.

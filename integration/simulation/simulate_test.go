@@ -50,6 +50,9 @@ func TestSimulate(t *testing.T) {
 	if *within != "" {
 		keepOnly(regexp.MustCompile(*within))
 	}
+	if *only != 0 {
+		journalSize = 500_000 // the cause may lie minutes before the report
+	}
 	chosen, err := parseNumbers(*inject)
 	if err != nil {
 		t.Fatal(err)
