@@ -28,6 +28,7 @@ const (
 	detailKept    = "kept through an outage of Consul"
 	detailStoodIn = "taken over without the lock, because Consul did not answer"
 	detailForeign = "consul lock or another program had the lock"
+	detailOutage  = "its session ended while Consul did not answer"
 )
 
 // olderReasons has the beginnings of the reasons in records without a cause, which versions up to 0.4.0 write.
@@ -128,7 +129,7 @@ func (d Departure) explain() (cause.Cause, string) {
 	case d.Paused && d.Lapsed:
 		return cause.DeadProcess, "the process was frozen until the address had left the kernel"
 	case d.Outage && why == cause.RemovedLock:
-		return cause.Outage, "its session ended while Consul did not answer"
+		return cause.Outage, detailOutage
 	}
 	return why, detailOf(printable.Error(d.Reason))
 }

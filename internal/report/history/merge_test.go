@@ -93,6 +93,10 @@ func TestMerge(t *testing.T) {
 		}},
 		"a victim knows of its link": {[]entry{got(0, "h1", "h2", cause.DeadHost), gave(40, "h1", "", cause.LostLink)}, []string{"0 [10.0.0.1] h1>h2 lost-link (told) "}},
 		"a host that was away":       {[]entry{got(0, "h1", "h2", cause.DeadHost), gave(90000, "h1", "", cause.Outage)}, []string{"0 [10.0.0.1] h1>h2 dead-host (found) "}},
+		"only the successor saw the key deleted": {
+			[]entry{gave(0, "h1", "", cause.Outage).saying(detailOutage), got(300, "h1", "h2", cause.RemovedLock)},
+			[]string{"300 [10.0.0.1] h1>h2 removed-lock (found) "},
+		},
 		"a later tenure explains no earlier one": {
 			[]entry{got(0, "h1", "h2", cause.DeadProcess), got(9000, "h2", "h1", cause.DeadProcess), gave(20000, "h1", "", cause.Stop)},
 			[]string{"0 [10.0.0.1] h1>h2 dead-process (found) ", "9000 [10.0.0.1] h2>h1 dead-process (found) ", "20000 [10.0.0.1] h1> stop (told) "},

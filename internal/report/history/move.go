@@ -98,7 +98,9 @@ func join(departure, acquisition *entry, e Event) []Event {
 	}
 	// A host that was away cannot know more than those that missed it, unless its own link was down.
 	missed := e.Cause == cause.DeadHost && departure.Cause != cause.LostLink
-	if !missed && (departure.Cause != cause.Unknown || e.Cause == cause.Unknown) {
+	// An owner only infers an outage from a failed request, and no outage erases a record.
+	refuted := e.Cause == cause.RemovedLock && departure.Detail == detailOutage
+	if !missed && !refuted && (departure.Cause != cause.Unknown || e.Cause == cause.Unknown) {
 		e.Cause, e.Detail = departure.Cause, departure.Detail
 	}
 	return []Event{e}
