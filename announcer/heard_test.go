@@ -40,6 +40,18 @@ func TestHeard(t *testing.T) {
 	})
 }
 
+// Hosts from one image may have inner bridges with the same MAC.
+func TestAnOwnMACThatACheckerHasToo(t *testing.T) {
+	own := func(mac net.HardwareAddr) (bool, error) { return mac.String() == secondMAC.String(), nil }
+	inBubble(t, Options{Own: own}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		clone := Host{Addr: peerAddr, MACs: []net.HardwareAddr{peerMAC, secondMAC}}
+		w.receiver.requests.checked.Store(&Checked{By: []Checker{{Host: clone}}})
+		sock.announce(vip, secondMAC)
+		synctest.Wait()
+		require.Zero(t, w.LastHeard())
+	})
+}
+
 // After a flood of forged MACs nobody counts as silent.
 func TestHeardForgets(t *testing.T) {
 	w := New(nil, ourMAC, IPv4, Options{})

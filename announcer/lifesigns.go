@@ -19,6 +19,9 @@ const (
 	// requestJitter is by how much a frame may miss the moment of a checker's next request.
 	requestJitter = time.Millisecond
 
+	// maxQuiet is the longest that a host which may be deaf waits for a verdict. After that it has to find out by itself.
+	maxQuiet = time.Second
+
 	// signsLinger is how long the signs go on after the last missing request. A flood lets some requests through.
 	signsLinger = time.Second
 
@@ -41,10 +44,13 @@ func (r *requests) deliver(m message) {
 	}
 }
 
-// isChecker reports whether a MAC belongs to a host that checks this one.
+// isChecker reports whether a MAC is that of the interface of a host that checks this one. Its other MACs may be this host's
+// too: hosts from one image can have the same inner bridge.
 func (r *requests) isChecker(mac net.HardwareAddr) bool {
 	checked := r.checked.Load()
-	return checked != nil && slices.ContainsFunc(checked.By, func(c Checker) bool { return c.Host.Has(mac) })
+	return checked != nil && slices.ContainsFunc(checked.By, func(c Checker) bool {
+		return len(c.Host.MACs) > 0 && slices.Equal(c.Host.MACs[0], mac)
+	})
 }
 
 // justStopped reports whether the requests of all checkers have stopped so recently that their verdicts are still to come.
@@ -59,7 +65,8 @@ func (r *requests) justStopped(at time.Time) (stopped bool) {
 		if silent < c.Overdue/2 {
 			return false
 		}
-		stopped = stopped || silent < 4*c.Overdue // a verdict takes twice Overdue from this host's last frame, and then comes the steal
+		// A verdict takes twice Overdue from this host's last frame, and then comes the steal.
+		stopped = stopped || silent < min(4*c.Overdue, maxQuiet)
 	}
 	return stopped
 }

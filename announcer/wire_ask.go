@@ -79,7 +79,7 @@ func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) b
 	return heardSince(began) || awaitSlow(ctx, hosts, func() bool { return heardSince(began) })
 }
 
-// Hears reports whether a witness has answered this host within the last second, or else answers when it is asked as by
+// Hears reports whether a witness has answered this host within about a second, or else answers when it is asked as by
 // Witnessed. Other stations do not count: those behind the ports of a bridge of this host are heard without any network.
 // If no frame can be sent, the silence proves nothing, and the result is true. Called each second, Hears also lets Prove
 // know when the gateway fell silent.

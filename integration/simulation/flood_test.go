@@ -80,6 +80,23 @@ func TestADeafOwnerIsReplacedAsFastAsADeadOne(t *testing.T) {
 	}
 }
 
+// It must not keep quiet for a verdict that takes seconds, or it would notice its dead end late.
+func TestADeafKeeperWithASlowHostCheck(t *testing.T) {
+	inVariants(t, 4, func(t *testing.T, seed uint64) {
+		cfg := shippedFailover()
+		cfg.VIPs[0].HostCheck.Interval, cfg.VIPs[0].HostCheck.Misses = sec, 3
+		s := newScript(t, seed, cfg, 3)
+		s.perform(func() {
+			keeper := s.owner()
+			defer cutOff(s.hosts...)()
+			time.Sleep(40*sec + time.Duration(seed)*250*ms)
+			defer switchStalls(s.cluster, fault{})()
+			time.Sleep(5 * sec)
+			s.locked(func() { assert.False(t, keeper.kernel.has(s.addr), "it still keeps the address") })
+		})
+	})
+}
+
 // The leg that is left carries clients, and the second standby.
 func TestSignsOfLifeDoNotShieldABrokenBond(t *testing.T) {
 	inEachLineup(t, 3, func(t *testing.T, l lineup) {
