@@ -70,7 +70,8 @@ func (p *proof) count(s *suspect, f finding) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.answering.add(s.round, f == owned && p.inUse, s.pinger.lastAnswer())
-	if f == owned && s.neighbor != nil && refuted > 1 && !p.broadcasting(time.Now()) {
+	// The rounds within the first round trip are silent without any loss.
+	if f == owned && s.neighbor != nil && refuted > 1 && s.round.Sub(p.began) > s.roundTrip && !p.broadcasting(time.Now()) {
 		s.neighbor.distrust()
 	}
 	switch {

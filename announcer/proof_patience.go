@@ -18,9 +18,9 @@ const (
 	maxUnansweredRounds = 10
 )
 
-// patience returns how long a host must be silent, whatever the number of rounds: twice its round trip. An unknown host
-// may be any of those that are measured.
-func (p *proof) patience(h Host) time.Duration {
+// distance returns the round trip of a host, or 0 if none is measured, and how long the host must be silent, whatever the
+// number of rounds. An unknown host may be any of those that are measured.
+func (p *proof) distance(h Host) (roundTrip, patience time.Duration) {
 	unknown := len(h.MACs) == 0
 	matches := func(o Host) bool { return unknown || slices.ContainsFunc(o.MACs, h.Has) }
 	trips := p.neighbors.roundTrips(matches)
@@ -31,11 +31,12 @@ func (p *proof) patience(h Host) time.Duration {
 	}
 	switch {
 	case len(trips) > 0:
-		return min(2*slices.Max(trips), maxPatience)
+		roundTrip = slices.Max(trips)
+		return roundTrip, min(2*roundTrip, maxPatience)
 	case unknown:
-		return 0
+		return 0, 0
 	}
-	return UnmeasuredSilence
+	return 0, UnmeasuredSilence
 }
 
 // outwaited returns when the silence of s will have lasted long enough. If a host falls silent during the proof, its queue

@@ -21,11 +21,12 @@ const (
 
 // A suspect is a station that may have the address. Each has a goroutine.
 type suspect struct {
-	host     Host          // without the MACs of this host; without any, the station is unknown
-	neighbor *neighbor     // nil: it cannot be asked for its own address
-	pinger   *pinger       // nil: it is not pinged
-	patience time.Duration // how long it must be silent at least
-	news     latest.Wake   // set after every answer, and when it is no longer cleared
+	host      Host          // without the MACs of this host; without any, the station is unknown
+	neighbor  *neighbor     // nil: it cannot be asked for its own address
+	pinger    *pinger       // nil: it is not pinged
+	roundTrip time.Duration // as measured before the proof; 0: unknown
+	patience  time.Duration // how long it must be silent at least
+	news      latest.Wake   // set after every answer, and when it is no longer cleared
 
 	// Guarded by proof.mu.
 	kind      suspectKind

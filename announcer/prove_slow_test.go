@@ -47,6 +47,22 @@ func TestASlowWitnessCostsOneRoundTrip(t *testing.T) {
 	}
 }
 
+// The rounds before its first answer were silent, but lost nothing.
+func TestAFarOwnerIsNotDistrusted(t *testing.T) {
+	const far = 55 * time.Millisecond
+	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		defer time.Sleep(maxAnswer)
+		s := arrange(t, w, sock)
+		w.knowRoundTrip(peerMAC, far)
+		s.peer.delay = far
+		s.peer.set(vip, true)
+		s.after(2*far, func() { s.peer.set(vip, false) })
+		proof := s.prove(t, peerConfig())
+		require.Equal(t, ProvedByAnswer, proof.By)
+		require.Less(t, proof.Took, distrustFor)
+	})
+}
+
 func TestHowLongASilenceLasts(t *testing.T) {
 	const far = 150 * time.Millisecond
 	for name, tt := range map[string]struct {

@@ -51,7 +51,7 @@ func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	pr.receiver.pollPings() // earlier answers do not count
 	for _, s := range p.suspects {
 		if s.kind == owner {
-			s.patience = p.patience(s.host)
+			s.roundTrip, s.patience = p.distance(s.host)
 		}
 	}
 	defer pr.receiver.onClaim(c.Addr, p.recordClaim).Close()
