@@ -195,6 +195,10 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 		"a keeper gives way to a holder that never binds": {[]entry{gave(500, "h1", "", cause.Outage).yieldsTo("h2"), returned}, "", []string{
 			"600 [10.0.0.1] h1>h1 outage (told) ",
 		}},
+		"a claim arrives after its sender has left": {
+			[]entry{gave(500, "h1", "", cause.Conflict), got(520, "h1", "h2", cause.Conflict), gave(540, "h2", "", cause.Conflict).yieldsTo("h1")}, "",
+			[]string{"520 [10.0.0.1] h1>h2 conflict (told) ", "540 [10.0.0.1] h2> conflict (told) "},
+		},
 		"the later of two owners yields": {[]entry{stoodIn, yielded, gave(30000, "h1", "", cause.Stop)}, "", []string{
 			takenOver, survived, "30000 [10.0.0.1] h1> stop (told) ",
 		}},

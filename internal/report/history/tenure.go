@@ -13,6 +13,9 @@ import (
 // longestSkew limits how far indexes overrule clocks. Indexes begin anew when Consul's servers are replaced.
 const longestSkew = 10 * time.Minute
 
+// lateClaim is how long after a node's departure its last claim may arrive, so that the next owner takes it for a rival.
+const lateClaim = 500 * time.Millisecond
+
 // tenure is a time in which one node has served one address. The zero tenure stands for an unknown past.
 type tenure struct {
 	node  string
@@ -149,6 +152,9 @@ func withSurvivors(ordered []*tenure, server string) (all []*tenure) {
 		}
 		s := latest[node]
 		if s != nil && s.end != nil && !s.end.Time.After(t.end.Time) {
+			if t.end.Time.Sub(s.end.Time) < lateClaim {
+				continue
+			}
 			s = nil // it had left before
 		}
 		if node == "" || (!last && ordered[i+1].supersedes(t.end, s)) {
