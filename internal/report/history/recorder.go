@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -234,6 +235,15 @@ func (r *Recorder) write(ctx context.Context) error {
 	r.unsaved = trim(append(r.unsaved, b.finish()...))
 	if len(r.unsaved) == 0 {
 		return nil
+	}
+	node := r.member.Node()
+	if node == "" {
+		return errors.New("the node name is not known yet")
+	}
+	for i := range r.unsaved {
+		if e := &r.unsaved[i]; e.Kind == left { // an address of the previous process may have left before the name was known
+			e.From = cmp.Or(e.From, node)
+		}
 	}
 	err := appendTo(ctx, r.store, r.key(), r.unsaved)
 	if err == nil {

@@ -93,6 +93,23 @@ func TestAnAddressKeepsItsOrder(t *testing.T) {
 	})
 }
 
+// nameless is h1 before its Consul agent has answered.
+type nameless struct{ alone }
+
+func (nameless) Node() string { return "" }
+
+func TestADepartureWaitsForTheNodeName(t *testing.T) {
+	recording(t, func(t *testing.T, r *rig) {
+		r.stop()
+		r.member = nameless{}
+		r.Left(Departure{Addr: address(1)})
+		require.Error(t, r.write(t.Context()))
+		r.member = alone{}
+		require.NoError(t, r.write(t.Context()))
+		assert.Equal(t, "h1", r.entries()[0].From)
+	})
+}
+
 func TestAMemberThatReturnsALockHasNotServed(t *testing.T) {
 	returned := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1, At: new(time.Now())}
 	forwarded := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1}
