@@ -107,3 +107,10 @@ func (n *neighbor) roundTrip() (d time.Duration, current bool) {
 	defer n.mu.Unlock()
 	return n.stopwatch.roundTrip, n.checkedLately() && !n.pings.drops && !n.stopwatch.measured.IsZero()
 }
+
+// blindFor is [stopwatch.blindFor].
+func (n *neighbor) blindFor() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.stopwatch.blindFor(time.Now())
+}

@@ -75,14 +75,14 @@ func (ns *neighbors) lastMAC(addr netip.Addr) net.HardwareAddr {
 	return ns.macs[addr.Unmap()]
 }
 
-// roundTrips returns the current round trips to the hosts that match.
-func (ns *neighbors) roundTrips(matches func(Host) bool) (all []time.Duration) {
+// timed returns the hosts that match, and whose round trips are current.
+func (ns *neighbors) timed(matches func(Host) bool) (all []*neighbor) {
 	ns.mu.RLock()
 	defer ns.mu.RUnlock()
 	for _, some := range ns.byAddr {
 		for _, n := range some {
-			if d, current := n.roundTrip(); current && matches(n.host) {
-				all = append(all, d)
+			if _, current := n.roundTrip(); current && matches(n.host) {
+				all = append(all, n)
 			}
 		}
 	}

@@ -18,25 +18,28 @@ const (
 	maxUnansweredRounds = 10
 )
 
-// distance returns the round trip of a host, or 0 if none is measured, and how long the host must be silent, whatever the
-// number of rounds. An unknown host may be any of those that are measured.
-func (p *proof) distance(h Host) (roundTrip, patience time.Duration) {
-	unknown := len(h.MACs) == 0
-	matches := func(o Host) bool { return unknown || slices.ContainsFunc(o.MACs, h.Has) }
-	trips := p.neighbors.roundTrips(matches)
+// gauge sets the round trip of a previous owner, and how long it must be silent, whatever the number of rounds. An unknown
+// host may be any of those that are measured.
+func (p *proof) gauge(s *suspect) {
+	unknown := len(s.host.MACs) == 0
+	matches := func(o Host) bool { return unknown || slices.ContainsFunc(o.MACs, s.host.Has) }
+	timed := p.neighbors.timed(matches)
 	if p.config.Others != nil { // a host of both families is checked in one
 		for _, w := range p.config.Others() {
-			trips = append(trips, w.neighbors.roundTrips(matches)...)
+			timed = append(timed, w.neighbors.timed(matches)...)
 		}
 	}
-	switch {
-	case len(trips) > 0:
-		roundTrip = slices.Max(trips)
-		return roundTrip, min(2*roundTrip, maxPatience)
-	case unknown:
-		return 0, 0
+	for _, n := range timed {
+		roundTrip, _ := n.roundTrip()
+		s.roundTrip = max(s.roundTrip, roundTrip)
+		if !unknown {
+			s.blindFor = max(s.blindFor, n.blindFor())
+		}
 	}
-	return 0, UnmeasuredSilence
+	s.patience = min(2*s.roundTrip, maxPatience)
+	if len(timed) == 0 && !unknown {
+		s.patience = UnmeasuredSilence
+	}
 }
 
 // outwaited returns when the silence of s will have lasted long enough. If a host falls silent during the proof, its queue
@@ -47,7 +50,7 @@ func (p *proof) outwaited(s *suspect) time.Time {
 	if s.neighbor != nil && (p.inUse && s.answers > 0 || s.neighbor.lastSeen().After(p.began) || s.silence.drowned) {
 		return s.silence.since.Add(max(s.patience, UnmeasuredSilence))
 	}
-	return s.silence.since.Add(s.patience)
+	return later(s.silence.since.Add(s.patience), p.began.Add(s.blindFor))
 }
 
 // throttle limits the ARP for a silent host. After enough rounds, only one more follows at the end of the silence. Rounds

@@ -26,6 +26,7 @@ type suspect struct {
 	pinger    *pinger       // nil: it is not pinged
 	roundTrip time.Duration // as measured before the proof; 0: unknown
 	patience  time.Duration // how long it must be silent at least
+	blindFor  time.Duration // for so long after the proof began, roundTrip may be outdated
 	news      latest.Wake   // set after every answer, and when it is no longer cleared
 
 	// Guarded by proof.mu.

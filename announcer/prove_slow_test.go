@@ -3,6 +3,7 @@ package announcer
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"testing"
 	"time"
@@ -111,6 +112,12 @@ func TestASlowOwnerIsNotSilent(t *testing.T) {
 			defer time.Sleep(queue)
 			return s.askedByOthers(t, Host{Addr: peerAddr})
 		},
+		"its queue has filled since the last ping of a slow check": func(_ *testing.T, s pingScene) func() {
+			s.wire.neighbors.of(Host{MACs: []net.HardwareAddr{peerMAC}}, source).stopwatch.open = nil
+			time.Sleep(queue)
+			s.peer.delay = queue
+			return func() { time.Sleep(maxAnswer) } // for the answers on their way
+		},
 		"it pauses during the proof": func(_ *testing.T, s pingScene) func() {
 			s.after(queue, func() { s.peer.die(true) })
 			s.after(2*queue, func() { s.peer.die(false) })
@@ -215,6 +222,10 @@ func TestStopwatch(t *testing.T) {
 	s.stop(3, at(195))
 	require.Equal(t, 140*time.Millisecond, s.roundTrip, "it falls slowly")
 	require.Empty(t, s.open)
+	require.Equal(t, 50*time.Millisecond, s.blindFor(at(220)))
+	require.Equal(t, UnmeasuredSilence, s.blindFor(at(1000)))
+	s.start(4, at(1000))
+	require.Zero(t, s.blindFor(at(1500)), "a dead host costs no further wait")
 }
 
 // The rounds of each proof are seconds apart, and the latest answer is one to another proof.

@@ -28,6 +28,7 @@ func (w *Wire) knowRoundTrip(mac net.HardwareAddr, d time.Duration) (end func())
 	n := w.neighbors.of(Host{MACs: []net.HardwareAddr{mac}}, source)
 	end = n.watch(newAlarm(nil))
 	n.stopwatch = stopwatch{roundTrip: d, measured: time.Now()}
+	n.stopwatch.start(0, time.Now()) // the check is a fast one
 	return end
 }
 

@@ -51,7 +51,7 @@ func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	pr.receiver.pollPings() // earlier answers do not count
 	for _, s := range p.suspects {
 		if s.kind == owner {
-			s.roundTrip, s.patience = p.distance(s.host)
+			p.gauge(s)
 		}
 	}
 	defer pr.receiver.onClaim(c.Addr, p.recordClaim).Close()
