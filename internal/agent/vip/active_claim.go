@@ -30,10 +30,12 @@ func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.C
 	if a.previous.mayReturn(claim.MAC) {
 		return a.onReturned(ctx, claim)
 	}
-	if o := a.ruleOutNextOwner(ctx, claim); o.done() {
+	keys, _ := a.vip.env.locks.State()
+	node := peer.MemberWith(keys, claim.MAC)
+	if o := a.ruleOutNextOwner(ctx, node); o.done() {
 		return o
 	}
-	if a.previous.overtaken(claim) || a.previous.returnsLate(claim.MAC) {
+	if a.previous.overtaken(claim, node) || a.previous.returnsLate(claim.MAC) {
 		return a.onReturned(ctx, claim)
 	}
 	a.vip.events.conflicts.Add(1)
@@ -76,9 +78,8 @@ func (a *active) pauseClaims() { a.resumeClaims = time.After(defendInterval) }
 
 // ruleOutNextOwner unbinds the address at once if the claim may come from the next owner, and confirms the lock. A member
 // steals the lock before it claims the address, so after a member's claim the wait for Consul has no timeout.
-func (a *active) ruleOutNextOwner(ctx context.Context, claim announcer.Claim) outcome {
-	keys, _ := a.vip.env.locks.State()
-	node := peer.MemberWith(keys, claim.MAC)
+// node is the member that has sent the claim, or empty.
+func (a *active) ruleOutNextOwner(ctx context.Context, node string) outcome {
 	certain := a.hold.Certain() && a.binding.inKernel()
 	if certain && node == "" {
 		return outcome{}

@@ -229,3 +229,29 @@ func TestAnnouncementAfterAHandoverByRecord(t *testing.T) {
 		})
 	}
 }
+
+// The record of a free lock may overtake that announcement too, and has no MAC.
+func TestAnnouncementAfterARelease(t *testing.T) {
+	for name, test := range map[string]struct {
+		previous leasestate.Record
+		want     how
+	}{
+		"released":       {leasestate.Record{State: leasestate.RecordReleased, Node: "h3"}, holdEnded},
+		"contested":      {leasestate.Record{State: leasestate.RecordContested, Node: "h3"}, holdEnded},
+		"another member": {leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}, conflict},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				withMembers(f)
+				o := f.serve(t, tenure{previous: test.previous}, func(stop stopper) {
+					f.claim(memberMAC)
+					if test.want == holdEnded {
+						stop(stopped)
+					}
+				})
+				assert.Equal(t, test.want, o.how)
+			})
+		})
+	}
+}

@@ -7,13 +7,14 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // lateAnswer is how long after the released frame an answer of the previous owner may arrive. Ethernet keeps
 // the order of unicast frames, but a broadcast may overtake them.
 const lateAnswer = 25 * time.Millisecond
 
-// lateAnnouncement is how long after a handover without frames the previous owner's last announcement may arrive. Consul
+// lateAnnouncement is how long after a move without frames the previous owner's last announcement may arrive. Consul
 // may be faster than a full queue.
 const lateAnnouncement = 500 * time.Millisecond
 
@@ -70,9 +71,11 @@ func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 }
 
 // overtaken reports whether a claim may have left the previous owner before the record said that it had stopped, or
-// may be a switch's answer to a proof that the released frame has cut short.
-func (p *previousOwners) overtaken(claim announcer.Claim) bool {
-	stopped := p.tenure.previous.Stopped() && p.tenure.owner.Station().Has(claim.MAC)
+// may be a switch's answer to a proof that the released frame has cut short. node is the member that has sent it, or empty.
+func (p *previousOwners) overtaken(claim announcer.Claim, node string) bool {
+	r := p.tenure.previous
+	named := node != "" && node == p.tenure.previousNode() // a released or contested record has no MAC
+	stopped := (r.Stopped() || r.State == leasestate.RecordContested) && (named || p.tenure.owner.Station().Has(claim.MAC))
 	return (stopped || (claim.Indirect && p.sendsReleased(claim.MAC))) && claim.Received.Sub(p.freed.since) < lateAnnouncement
 }
 
