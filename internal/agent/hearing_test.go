@@ -80,6 +80,20 @@ func TestHearingWaitsForASlowWitnessWithinItsInterval(t *testing.T) {
 	})
 }
 
+// One family's witness has just answered, while the round waits for those of the other.
+func TestHearingAfterASlowRoundWithAnAnswer(t *testing.T) {
+	slow := func(h *fakeHost) {
+		onSegment(h)
+		h.hearsIn = 800 * time.Millisecond
+	}
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), slow, func(h *fakeHost) {
+		time.Sleep(h.hearsIn + 100*time.Millisecond)
+		h.deadEnd.Store(true)
+		time.Sleep(deadEndAfter * hearingInterval)
+		require.ErrorIs(t, h.agent.links.All()[0].DeadEnd(false), link.ErrDeadEnd)
+	})
+}
+
 // Without a gateway, all other hosts may have died: an owner keeps its addresses.
 func TestHearingWithoutAGateway(t *testing.T) {
 	alone := func(h *fakeHost) {

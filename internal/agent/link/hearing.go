@@ -15,7 +15,7 @@ import (
 // A link probes its witnesses every hearingInterval. It counts rounds, because time also passes during a pause.
 const (
 	hearingInterval = time.Second
-	// A silent round beyond slowRound has waited for a witness that seemed slow. That wait counts towards the interval, or a
+	// A round beyond slowRound has waited for a witness that seemed slow. That wait counts towards the interval, or a
 	// keeper would stop late. A wait for frames under max_arp_rate does not, nor does a long pause of the process.
 	slowRound = hearingInterval / 4
 	// After deadEndAfter silent rounds the link is a dead end for the addresses of others, until as many
@@ -53,10 +53,10 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 		pause := hearingInterval
 		switch took := time.Since(began); {
 		case s.MaxARPRate > 0: // an early round would take the frames of the host check
-		case hears:
-			pause = latest.Align(time.Now(), pause)
 		case took > slowRound && took < 2*hearingInterval:
 			pause -= took
+		case hears:
+			pause = latest.Align(time.Now(), pause)
 		}
 		clock.Sleep(ctx, pause)
 	}
