@@ -1,6 +1,7 @@
 package announcer
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -111,7 +112,7 @@ func (p *proof) recordClaim(c Claim) {
 				continue
 			}
 			p.answered(s, c.MAC)
-			p.proxied = c.Indirect && p.broadcasting(c.Received.Add(-s.patience))
+			p.proxied = c.Indirect && p.broadcasting(c.Received.Add(-cmp.Or(s.patience, UnmeasuredSilence)))
 			p.inUse = p.inUse || !p.broadcasting(c.Received)
 		}
 	}

@@ -92,3 +92,16 @@ func TestASwitchAnswersForASlowOwnerBesideAnUnknownOne(t *testing.T) {
 		require.Less(t, s.prove(t, c).Took, 2*maxSilence)
 	})
 }
+
+// The switch's answers are so late that the station passes for an owner, whose silence then takes longer than maxSilence.
+func TestASwitchAnswersLateForAStationThatNoRecordNames(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		defer time.Sleep(maxAnswer)
+		s.third.stale, s.third.delay, s.gateway.delay = true, 55*time.Millisecond, maxAnswer-25*time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		require.NoError(t, s.wire.Meet(ctx, source, gatewayAddr))
+		_, err := s.wire.Prove(ctx, ProofConfig{Addr: vip, Source: source, Witnesses: Witnesses{Gateway: gatewayHost}, Timeout: time.Minute})
+		require.NoError(t, err)
+	})
+}
