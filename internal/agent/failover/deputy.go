@@ -51,8 +51,9 @@ type Standing struct {
 	DeadUntil time.Time // until when its latest miss shows that it is silent
 }
 
-// broken reports whether the address is a reason for its group to leave this host.
-func (s Standing) broken() bool { return !s.Able && !s.Unchecked }
+// broken reports whether the address is a reason for its group to leave this host. After a stall of the switch, the
+// lock's holder goes on serving an address that it could not bind yet.
+func (s Standing) broken() bool { return !s.Able && !s.Unchecked && !(s.serves() && s.Fit) }
 
 func (s Standing) serves() bool { return !s.Since.IsZero() }
 

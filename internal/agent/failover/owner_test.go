@@ -274,3 +274,25 @@ func TestOfferOfTheHostOfTheGroup(t *testing.T) {
 		})
 	}
 }
+
+// afterStall is an address whose link is a dead end for a standby, and not for the lock's holder.
+type afterStall struct{ Address }
+
+func (afterStall) Standing() Standing { return Standing{Mode: true, Since: time.Now(), Fit: true} }
+
+func TestAGroupStaysWithItsHolderAfterAStall(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		const second = "10.77.0.101"
+		grouped := func(m *leasestate.Member) {
+			m.VIPs[second], m.Groups = m.VIPs[vip], map[string][]string{"web": {vip, second}}
+		}
+		r.owns(true)
+		r.keys.Set(keysOf(heldBy("h2"), member(h1, grouped), member(h2, grouped), member(h3, grouped)))
+		r.pass(2 * sec)
+		r.outage()
+		defer r.deputy.cluster.join(NewDeputy(r.deputy.cluster, afterStall{r}, netip.MustParseAddr(second), r.deputy.link, r.deputy.log))()
+		r.hear(h3, signal{kind: kindOffer})
+		r.pass(sec / 2)
+		assert.True(t, r.bound())
+	})
+}
