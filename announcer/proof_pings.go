@@ -89,9 +89,10 @@ func (g *pinger) hint() hint {
 	return noHint
 }
 
-// pingAddress pings the address at s, if s is pinged.
+// pingAddress pings the address at s, if s is pinged. A silent host is pinged even if it seemed to drop that: its answers
+// may only have been late, and one of them refutes its silence.
 func (p *proof) pingAddress(s *suspect) {
-	if !s.pinger.dropped() {
+	if !s.pinger.dropped() || s.pinger != nil && s.silence.lasts {
 		p.sender.ping(s.target(), p.config.Source, p.config.Addr)
 	}
 }

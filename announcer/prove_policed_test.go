@@ -62,3 +62,22 @@ func TestHostThatAnswersAnotherCallerIsNotSilent(t *testing.T) {
 		require.GreaterOrEqual(t, s.prove(t, c).Took, c.Timeout, "until the address must have expired")
 	})
 }
+
+// The first pings seem dropped, as they do behind a full queue.
+func TestASilentHostIsPingedAgain(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		const passes = 200 * time.Millisecond
+		began, deliver := time.Now(), s.sock.onSend
+		s.sock.onSend = func(f sentFrame) {
+			if time.Since(began) < passes || bytes.Equal(f.to, gatewayMAC) {
+				deliver(f)
+			}
+		}
+		s.pings.filter(s.peer, dropAll)
+		s.after(passes, func() { s.pings.filter(s.peer, nil) })
+		s.peer.set(vip, true)
+		c := peerConfig()
+		c.Timeout = 3 * time.Second
+		require.GreaterOrEqual(t, s.prove(t, c).Took, c.Timeout, "until the address must have expired")
+	})
+}
