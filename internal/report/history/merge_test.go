@@ -195,6 +195,10 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 		"a keeper gives way to a holder that never binds": {[]entry{gave(500, "h1", "", cause.Outage).yieldsTo("h2"), returned}, "", []string{
 			"600 [10.0.0.1] h1>h1 outage (told) ",
 		}},
+		"a stand-in follows one that gave way in vain": {
+			[]entry{stoodIn, yielded, got(21400, "h2", "h3", cause.Outage).saying(detailStoodIn).down(1400)}, "",
+			[]string{takenOver, "21400 [10.0.0.1] h2>h3 outage (told) 1.4s"},
+		},
 		"a claim arrives after its sender has left": {
 			[]entry{gave(500, "h1", "", cause.Conflict), got(520, "h1", "h2", cause.Conflict), gave(540, "h2", "", cause.Conflict).yieldsTo("h1")}, "",
 			[]string{"520 [10.0.0.1] h1>h2 conflict (told) ", "540 [10.0.0.1] h2> conflict (told) "},

@@ -177,6 +177,8 @@ func (t *tenure) supersedes(departure *entry, open *tenure) bool {
 	switch {
 	case t.at.Before(departure.Time):
 		return true
+	case t.standsInAfter(departure) && (open == nil || open.end == nil):
+		return true
 	case open == nil:
 		return rivalBinds || t.doubts(departure.Rival)
 	case !rivalBinds || t.begin == nil || open.end != nil:
@@ -184,6 +186,11 @@ func (t *tenure) supersedes(departure *entry, open *tenure) bool {
 	}
 	// The open tenure has ended without a word. If that was before the departure, the rival was about to bind.
 	return t.begin.Doubtful || t.at.Sub(departure.Time) <= LongestMove+t.begin.Down.Duration()
+}
+
+// standsInAfter reports whether t is a stand-in that has seen no other owner since a departure.
+func (t *tenure) standsInAfter(departure *entry) bool {
+	return t.standIn && t.begin.From == departure.From && t.at.Sub(departure.Time) <= LongestMove+t.begin.Down.Duration()
 }
 
 // doubts reports whether t has found a node in the lock that may never have bound the address.
