@@ -204,6 +204,9 @@ func (j *judge) look(addr netip.Addr, a *judged) error {
 	v := j.viewOf(addr)
 	moves := j.noteCauses(addr, a, v)
 	j.waive(addr)
+	if moves > 0 && v.fitOwner != nil {
+		a.tell(nil, func(one *availability.Judge, _ *excuse) { one.Relieved(v.at) })
+	}
 	for range moves {
 		if err := j.decide(addr, func(one *availability.Judge, _ *excuse) error { _, err := one.Moved(v.at); return err }); err != nil {
 			return err

@@ -98,6 +98,14 @@ func (j *Judge) Look(now time.Duration, sight Sight, s Settings) error {
 	return fmt.Errorf("is down %s", j.since(now))
 }
 
+// Relieved notes that a fit host has taken the address. If an unfit one had it because no other could, that host has
+// returned sooner than it had to, and its move is not late. Call it before Moved.
+func (j *Judge) Relieved(now time.Duration) {
+	if j.unfit {
+		j.extend(now, Return, 0)
+	}
+}
+
 // Moved counts a move. It returns an error if nothing explains that the address has another owner now, and waived if
 // only a call of Waive does.
 func (j *Judge) Moved(now time.Duration) (waived bool, err error) {

@@ -87,3 +87,14 @@ func TestJudge(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAnUnfitOwnerMayBeRelievedAtAnyTime(t *testing.T) {
+	for _, unfit := range []bool{true, false} {
+		var j Judge
+		assert.NoError(t, j.Look(time.Minute, Sight{Served: true, Unfit: unfit}, Settings{}))
+		j.Allow(1)
+		j.Relieved(time.Minute)
+		_, err := j.Moved(time.Minute)
+		assert.Equal(t, unfit, err == nil, err)
+	}
+}
