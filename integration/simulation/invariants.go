@@ -71,7 +71,7 @@ func (c *cluster) violate(format string, args ...any) {
 // servers end a session at twice its TTL, a scheduler starts a process again, and a
 // node that found nobody to ask waits a moment.
 func (c *cluster) settleLimit() time.Duration {
-	limit := 2*c.base.Consul.SessionTTL + 10*time.Second + c.capDelay()
+	limit := 2*c.base.Consul.SessionTTL + 10*time.Second + max(c.capDelay(), c.rotationDelay())
 	for _, v := range c.base.VIPs {
 		if v.Takeover == "strict" {
 			return limit + 30*time.Second

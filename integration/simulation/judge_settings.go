@@ -33,6 +33,18 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 	return s
 }
 
+// rotationDelay is the bound of the proofs for all previous owners if the members probe in rotation, and otherwise 0.
+func (c *cluster) rotationDelay() time.Duration {
+	s := c.settings(c.addrs[0], availability.DeadProcess)
+	if !s.Rotates() {
+		return 0
+	}
+	c.ledger.mu.Lock()
+	defer c.ledger.mu.Unlock()
+	s.Proofs *= max(1, c.ledger.mostBefore)
+	return s.Bound(availability.LockLost)
+}
+
 // members counts the hosts, and one that has gone for as long as it may still count.
 func (c *cluster) members() int {
 	if c.gone != nil && c.log.elapsed() < c.goneAt()+formerMemberCounts {

@@ -180,14 +180,14 @@ func (s Settings) cappedAnnouncements() time.Duration {
 
 // round is how often a host may send its share of the cap.
 func (s Settings) round() time.Duration {
-	if s.rotates() {
+	if s.Rotates() {
 		return time.Duration(s.Members) * slot
 	}
 	return cappedRound
 }
 
-// rotates reports whether the cap leaves a member fewer than five frames a second.
-func (s Settings) rotates() bool { return s.MaxARPRate > 0 && 5*s.Members > s.MaxARPRate }
+// Rotates reports whether the cap leaves a member fewer than five frames a second.
+func (s Settings) Rotates() bool { return s.MaxARPRate > 0 && 5*s.Members > s.MaxARPRate }
 
 // sessionEnd is the time until Consul ends the session of a dead process.
 func (s Settings) sessionEnd() time.Duration {
@@ -200,7 +200,7 @@ func (s Settings) sessionEnd() time.Duration {
 // hostCheckOr is the time until the host check has moved an address, or else a takeover that begins after other.
 func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 	other += s.takeover()
-	if s.HostCheck == 0 || s.Strict || s.rotates() {
+	if s.HostCheck == 0 || s.Strict || s.Rotates() {
 		return other
 	}
 	d := s.HostCheck + 2*(proof+s.Slow.Proof()) + 2*s.Consul
