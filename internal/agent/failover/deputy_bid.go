@@ -51,8 +51,9 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 	defer proving.Wait()
 	defer cancel()
 	proved := make(chan bool, 1)
-	needless := d.stillDead(previous) || time.Since(d.standby.provedAt) < proofLasts
-	proving.Go(func() { proved <- needless || d.prove(ctx, previous.node) })
+	suspects := d.suspects(previous)
+	needless := len(suspects) == 1 && d.stillDead(previous) || time.Since(d.standby.provedAt) < proofLasts
+	proving.Go(func() { proved <- needless || d.prove(ctx, suspects...) })
 
 	loss := d.standby.loss
 	d.standby.ownBid = &own

@@ -28,6 +28,7 @@ type standbyState struct {
 	polledAt    time.Time       // zero unless a poll awaits its answer
 	lastVerdict time.Time       // DeadSince of the last verdict of the host check, which counts only once
 	gone        map[string]bool // members that have stopped serving, and were not heard since
+	claimants   claimants
 
 	quietUntil  time.Time     // no bid before then
 	backoff     time.Duration // the pause after the latest bind that took too long
@@ -45,6 +46,7 @@ func (s *standbyState) noteOwner(by station) {
 	s.loss, s.polledAt, s.vetoesUntil, s.unwitnessed = Loss{}, time.Time{}, time.Time{}, 0
 	s.provedAt = time.Time{}
 	delete(s.gone, by.node)
+	s.claimants.note(by)
 }
 
 // noteLoss records that the address has lost its owner. A known loss is replaced only if its cause is Unanswered.
@@ -53,6 +55,7 @@ func (s *standbyState) noteLoss(l Loss) {
 		s.gone = map[string]bool{}
 	}
 	s.gone[l.From] = true
+	delete(s.claimants, l.From)
 	if s.loss.Cause == "" || s.loss.Cause == Unanswered {
 		s.loss, s.lossSeenAt = l, time.Now()
 	}
@@ -111,7 +114,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		}
 	}
 	if d.standby.unwitnessed > 0 {
-		if !d.prove(ctx, owner.node) { // that takes far fewer frames than a bid
+		if !d.prove(ctx, d.suspects(owner)...) { // that takes far fewer frames than a bid
 			d.standby.awaitWitness()
 			return 0
 		}
@@ -171,6 +174,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 			_ = d.messenger.send(ctx, signal{kind: kindOffer, value: uint32(keys.Index)})
 		}
 	case kindStopped:
+		delete(d.standby.claimants, from.node)
 		if owner := d.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !d.ServedElsewhere() {
 			d.otherOwner.Store(&station{mac: from.mac, node: from.node})
 			d.standby.noteLoss(Loss{From: from.node, Heard: true, Cause: Stopped, Since: from.at})
@@ -178,6 +182,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 	case kindHolding, kindGiveWay:
 		d.standby.quietUntil, d.standby.vetoed = from.at.Add(holderQuiet), false
 		d.messenger.holder = from.mac
+		d.standby.claimants.note(from)
 	case kindBid:
 		if outbids(from, self) && !d.standby.binding {
 			d.standby.quietUntil = later(d.standby.quietUntil, from.at.Add(bidderQuiet))

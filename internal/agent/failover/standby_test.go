@@ -282,3 +282,36 @@ func TestAsksAHolderThatHasJoinedSince(t *testing.T) {
 		assert.Less(t, r.untilBound(time.Minute), 2*sec)
 	})
 }
+
+// The answers of a member behind a full queue come later than a bid ends. A proof waits for them.
+func TestBidProvesTheReleaseOfEachClaimant(t *testing.T) {
+	for name, tt := range map[string]struct {
+		said   []kind // by h3
+		before time.Duration
+		asked  []byte
+	}{
+		"it has the lock":    {[]kind{kindHolding}, 0, []byte{h1, h3}},
+		"it stays":           {[]kind{kindGiveWay}, 0, []byte{h1, h3}},
+		"it serves too":      {[]kind{kindServing}, 0, []byte{h1, h3}},
+		"it has stopped":     {[]kind{kindHolding, kindStopped}, 0, []byte{h1}},
+		"it served long ago": {[]kind{kindServing}, 3 * sec, []byte{h1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.outage()
+				for _, k := range tt.said {
+					r.hear(h3, signal{kind: k})
+				}
+				r.keepHearing(h1, signal{kind: kindServing}, sec/2, tt.before+ms)
+				r.set(func() { r.answering = nil })
+				r.hear(h1, signal{kind: kindStopped})
+				require.Less(t, r.untilBound(2*sec), 2*sec)
+				var asked []byte
+				for _, h := range r.seen().asked {
+					asked = append(asked, h.Addr.As4()[3])
+				}
+				assert.Equal(t, tt.asked, asked)
+			})
+		})
+	}
+}
