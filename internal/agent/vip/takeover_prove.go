@@ -114,7 +114,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		// Not by a timer: those of a cold start's thousands of proofs would leave no processor for the session.
 		if w == announcer.WaitsForWitness && time.Since(looked) >= waitInterval {
 			looked = time.Now()
-			if len(t.vip.segment.witnesses("").Others) > len(c.Witnesses.Others) {
+			if anyNew(t.vip.segment.witnesses("").Others, c.Witnesses.Others) {
 				cancel(errNewWitness)
 			}
 		}
@@ -136,7 +136,14 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 }
 
 // errNewWitness ends a proof, so that the next one has another witness.
-var errNewWitness = errors.New("a member has joined")
+var errNewWitness = errors.New("a member has joined, or has another address")
+
+// anyNew reports whether one of the hosts has an address that none of the known ones has.
+func anyNew(hosts, known []announcer.Host) bool {
+	return slices.ContainsFunc(hosts, func(h announcer.Host) bool {
+		return !slices.ContainsFunc(known, func(k announcer.Host) bool { return k.Addr == h.Addr })
+	})
+}
 
 // keepers returns those of the previous owners, other than this host, that may keep the address.
 func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {

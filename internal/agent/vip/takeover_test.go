@@ -133,33 +133,42 @@ func TestReleasedDuringTheProof(t *testing.T) {
 	}
 }
 
-func TestAProofThatLacksAWitnessAsksANewMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(nil)
-		onMembersSegment(f)
-		members := f.keys
-		f.keys = fixture.KeysWith(nil)
-		var witnesses []int
-		f.OnProve = func(c announcer.ProofConfig) error {
-			witnesses = append(witnesses, len(c.Witnesses.Others))
-			if len(witnesses) == 1 {
-				f.keys = members
-				c.Waiting(announcer.WaitsForWitness)
-				reads := f.keyReads.Load()
-				time.Sleep(time.Second)
-				assert.Equal(t, reads, f.keyReads.Load(), "a proof must cost nothing between its rounds")
-				c.Waiting(announcer.WaitsForWitness)
-			}
-			return nil
-		}
-		f.serve(t, crashed, func(stop stopper) {
-			time.Sleep(2 * time.Second)
-			synctest.Wait()
-			assert.Equal(t, []int{0, 1}, witnesses)
-			assert.Contains(t, f.recorded(), "bind")
-			stop(stopped)
+func TestAProofThatLacksAWitnessAsksANewOne(t *testing.T) {
+	for name, before := range map[string]map[string][2]string{
+		"a member joins": nil,
+		"a member gets another address": {"p/.members/h3": {
+			`{"node":"h3","session":"s3","links":[{"interface":"eth0","macs":["02:00:00:00:00:33"],"addrs":["10.0.0.34/24"]}]}`, "s3",
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				onMembersSegment(f)
+				members := f.keys
+				f.keys = fixture.KeysWith(before)
+				var witnesses []int
+				f.OnProve = func(c announcer.ProofConfig) error {
+					witnesses = append(witnesses, len(c.Witnesses.Others))
+					if len(witnesses) == 1 {
+						f.keys = members
+						c.Waiting(announcer.WaitsForWitness)
+						reads := f.keyReads.Load()
+						time.Sleep(time.Second)
+						assert.Equal(t, reads, f.keyReads.Load(), "a proof must cost nothing between its rounds")
+						c.Waiting(announcer.WaitsForWitness)
+					}
+					return nil
+				}
+				f.serve(t, crashed, func(stop stopper) {
+					time.Sleep(2 * time.Second)
+					synctest.Wait()
+					assert.Equal(t, []int{len(before), 1}, witnesses)
+					assert.Contains(t, f.recorded(), "bind")
+					stop(stopped)
+				})
+			})
 		})
-	})
+	}
 }
 
 func TestStrictTakeoverWaitsForTheTTL(t *testing.T) {
