@@ -149,7 +149,9 @@ func (c *cluster) recovering(addr netip.Addr) bool {
 
 // contested reports whether another machine has claimed an address, and the members have noticed and may remember it.
 func (c *cluster) contested(addr netip.Addr) bool {
-	return c.claimed(addr, strangerMemory+contestedFor) && c.ledger.contested(c.lockOf(addr))
+	policy := c.vipOf(addr).OnConflict
+	tolerated := policy == config.ConflictLog || policy == config.ConflictDefend // the record names it only in the next handover
+	return c.claimed(addr, strangerMemory+contestedFor) && (tolerated || c.ledger.contested(c.lockOf(addr)))
 }
 
 // claimed reports whether a machine other than the owner has claimed an address within some time.
