@@ -289,6 +289,7 @@ func (h *hostCheck) hear(iv *interval) {
 	h.setMissed(0)
 	if h.state.Dead {
 		h.state.Dead = false
+		h.state.Indirect = slices.ContainsFunc(wires, func(w *Wire) bool { return !w.receiver.indirect.from(h.config.Host.MACs...).Before(last) })
 		h.changed(h.state)
 	}
 }

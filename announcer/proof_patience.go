@@ -21,8 +21,7 @@ const (
 // gauge sets the round trip of a previous owner, and how long it must be silent, whatever the number of rounds. An unknown
 // host may be any of those that are measured.
 func (p *proof) gauge(s *suspect) {
-	unknown := len(s.host.MACs) == 0
-	matches := func(o Host) bool { return unknown || slices.ContainsFunc(o.MACs, s.host.Has) }
+	matches := func(o Host) bool { return s.unknown() || slices.ContainsFunc(o.MACs, s.host.Has) }
 	timed := p.neighbors.timed(matches)
 	if p.config.Others != nil { // a host of both families is checked in one
 		for _, w := range p.config.Others() {
@@ -32,12 +31,12 @@ func (p *proof) gauge(s *suspect) {
 	for _, n := range timed {
 		roundTrip, _ := n.roundTrip()
 		s.roundTrip = max(s.roundTrip, roundTrip)
-		if !unknown {
+		if !s.unknown() {
 			s.blindFor = max(s.blindFor, n.blindFor())
 		}
 	}
 	s.patience = min(2*s.roundTrip, maxPatience)
-	if len(timed) == 0 && !unknown {
+	if len(timed) == 0 && !s.unknown() {
 		s.patience = UnmeasuredSilence
 	}
 }

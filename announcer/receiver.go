@@ -47,6 +47,7 @@ type receiver struct {
 
 	listeners subscribers[*Listener]
 	heard     heard
+	indirect  heard // only answers to probes
 	requests  requests
 	began     time.Time
 	readUntil atomic.Int64 // when the last dispatched frame of sock was received, as time since began
@@ -76,6 +77,9 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 		r.tally.add(m.verdict)
 		if r.ignores(m) {
 			return
+		}
+		if m.AnswersProbe() && IsStation(m.MAC) { // first, so that no reader of heard takes it for another frame
+			r.indirect.add(m.MAC, m.received)
 		}
 		r.hear(m.MAC, m.received)
 		for _, l := range listeners {

@@ -25,6 +25,7 @@ type lineupSetting struct {
 	ipv6, failover, dropsPings bool
 	noHostCheck                bool
 	maxARPRate                 int
+	suppression                suppression
 }
 
 // inEachLineup runs a script in each family with and without failover, and where all stations drop pings.
@@ -51,6 +52,7 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 		}
 		cfg.MaxARPRate = o.maxARPRate
 		s := newScript(t, seed, cfg, hosts)
+		s.behind(o.suppression)
 		if o.dropsPings {
 			for _, station := range s.net.segment.stations {
 				s.net.setFirewall(station.address(), &firewall{"drops pings", func(netip.Addr) bool { return false }, rate.NewLimiter(0, 0)})

@@ -321,7 +321,7 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 		w.log.Warn("a host does not answer on the wire", "node", c.key.node, "interface", c.key.link.Name,
 			"misses", c.key.misses(), "silent_for", printable.Duration(c.dead.Sub(state.Since)), "addresses", len(c.owned))
 	case !state.Dead && !c.dead.IsZero():
-		w.onHeardAgain(c)
+		w.onHeardAgain(c, state.Indirect)
 		out.HeardOn = append(out.HeardOn, c.key.link)
 	}
 	// A check that began after this has not heard the host often enough.
@@ -357,12 +357,13 @@ type doubled struct {
 
 // onHeardAgain handles an answer from a host that counted as dead. The verdict was wrong only if the highest miss limit
 // would have spared the host. After a longer silence, as of a pulled cable, more misses would only delay the next failover.
-func (w *Watcher) onHeardAgain(c *hostCheck) {
+// An indirect answer refutes nothing, because a switch may give it for a dead host.
+func (w *Watcher) onHeardAgain(c *hostCheck, indirect bool) {
 	away, silent := time.Since(c.dead), time.Since(c.since)
 	c.dead, c.since = time.Time{}, time.Now()
 	log := w.log.With("node", c.key.node, "interface", c.key.link.Name)
 	log.Info("the host answers on the wire again", "after", printable.Duration(away))
-	if silent >= c.key.check.Interval*time.Duration(c.key.check.Misses*maxMissFactor) {
+	if indirect || silent >= c.key.check.Interval*time.Duration(c.key.check.Misses*maxMissFactor) {
 		return
 	}
 	key := doubledKey{c.key.node, c.key.link.Index}
