@@ -23,6 +23,9 @@ const (
 	// maxProxiedSilence replaces it if the last answer may be a switch's. The broadcasts that renew a silence would draw
 	// another such answer, so an owner whose rounds take over maxSilence would start again for ever.
 	maxProxiedSilence = 3 * maxSilence
+
+	// maxProxyLag is short enough for a doubted suspect to be cleared within maxSilence.
+	maxProxyLag = maxSilence / 4
 )
 
 // A proof is one call of Prove. It probes each suspect in rounds, until all of them are cleared.
@@ -31,6 +34,7 @@ type proof struct {
 	config   ProofConfig
 	began    time.Time
 	deadline time.Time     // from then on an answer is an InUseError
+	farthest time.Duration // the longest round trip on the segment
 	added    latest.Wake   // set by the reader after it has added a suspect
 	done     chan struct{} // closed when all are cleared
 
@@ -108,7 +112,7 @@ func (p *proof) recordClaim(c Claim) {
 	for _, s := range p.suspects {
 		if s.host.Has(c.MAC) {
 			known = true
-			if p.broadcasting(c.Received) && s.doubt(c) {
+			if p.broadcasting(c.Received.Add(-p.proxyLag(s))) && s.doubt(c) {
 				continue
 			}
 			p.answered(s, c.MAC)
@@ -141,6 +145,15 @@ func (p *proof) answered(s *suspect, mac net.HardwareAddr) {
 // p.mu is locked.
 func (p *proof) broadcasting(at time.Time) bool {
 	return !p.broadcastAt.IsZero() && at.Sub(p.broadcastAt) < answerWindow
+}
+
+// proxyLag returns how late a switch's answer in the name of s is still doubted. That costs time, so it is 0 unless one
+// answer of s would end the proof. p.mu is locked.
+func (p *proof) proxyLag(s *suspect) time.Duration {
+	if s.kind == stranger || s.kind == unconfirmed && (s.confirmed == stranger || !time.Now().Before(p.deadline)) {
+		return min(p.farthest, maxProxyLag)
+	}
+	return 0
 }
 
 // clear records that s does not have the address, unless it has answered meanwhile.

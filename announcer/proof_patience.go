@@ -21,13 +21,7 @@ const (
 // gauge sets the round trip of a previous owner, and how long it must be silent, whatever the number of rounds. An unknown
 // host may be any of those that are measured.
 func (p *proof) gauge(s *suspect) {
-	matches := func(o Host) bool { return s.unknown() || slices.ContainsFunc(o.MACs, s.host.Has) }
-	timed := p.neighbors.timed(matches)
-	if p.config.Others != nil { // a host of both families is checked in one
-		for _, w := range p.config.Others() {
-			timed = append(timed, w.neighbors.timed(matches)...)
-		}
-	}
+	timed := p.timed(func(o Host) bool { return s.unknown() || slices.ContainsFunc(o.MACs, s.host.Has) })
 	for _, n := range timed {
 		roundTrip, _ := n.roundTrip()
 		s.roundTrip = max(s.roundTrip, roundTrip)
@@ -41,11 +35,33 @@ func (p *proof) gauge(s *suspect) {
 	}
 }
 
+// timed is [neighbors.timed] for all wires, because a host of both families is checked in one.
+func (p *proof) timed(matches func(Host) bool) []*neighbor {
+	timed := p.neighbors.timed(matches)
+	if p.config.Others != nil {
+		for _, w := range p.config.Others() {
+			timed = append(timed, w.neighbors.timed(matches)...)
+		}
+	}
+	return timed
+}
+
+// gaugeSegment sets the longest round trip of the witnesses and the checked hosts.
+func (p *proof) gaugeSegment() {
+	witnesses := p.neighbors.witnesses(p.config.Witnesses, p.config.Source).all()
+	for _, n := range append(witnesses, p.timed(func(Host) bool { return true })...) {
+		p.farthest = max(p.farthest, n.answerTime())
+	}
+}
+
 // outwaited returns when the silence of s will have lasted long enough. If a host falls silent during the proof, its queue
 // may have filled since it was measured.
 func (p *proof) outwaited(s *suspect) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if s.kind == unconfirmed { // its own answer may be as late as the one that was doubted
+		return s.silence.since.Add(p.proxyLag(s) + 2*answerWindow)
+	}
 	if s.neighbor != nil && (p.inUse && s.answers > 0 || s.neighbor.lastSeen().After(p.began) || s.silence.drowned) {
 		return s.silence.since.Add(max(s.patience, UnmeasuredSilence))
 	}

@@ -155,9 +155,9 @@ func (p *proof) repeatProbe(ctx context.Context, res pace.Reservation, s *suspec
 func (p *proof) blocked(s *suspect) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch now := time.Now(); {
-	case s.kind == unconfirmed && p.broadcasting(now):
-		return p.broadcastAt.Add(answerWindow).Sub(now)
+	switch at := time.Now().Add(-p.proxyLag(s)); {
+	case s.kind == unconfirmed && p.broadcasting(at):
+		return p.broadcastAt.Add(answerWindow).Sub(at)
 	case s.unknown() && p.anyUnconfirmed():
 		return answerWindow
 	}

@@ -49,6 +49,7 @@ func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	}
 	p.reportWait()
 	pr.receiver.pollPings() // earlier answers do not count
+	p.gaugeSegment()
 	for _, s := range p.suspects {
 		if s.kind == owner {
 			p.gauge(s)

@@ -105,3 +105,25 @@ func TestASwitchAnswersLateForAStationThatNoRecordNames(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+// All answers wait in a queue. One answer of a stranger ends a proof, so the switch's must not pass for one.
+func TestASwitchAnswersLateForAFormerStranger(t *testing.T) {
+	for _, strangers := range [][]net.HardwareAddr{nil, {thirdMAC}} {
+		inPingScene(t, func(t *testing.T, s pingScene) {
+			defer time.Sleep(maxAnswer)
+			s.third.proxied, s.third.delay, s.gateway.delay = true, 55*time.Millisecond, 55*time.Millisecond
+			s.third.set(vip, true)
+			w := Witnesses{Gateway: gatewayHost}
+			require.NoError(t, s.wire.Meet(t.Context(), source, gatewayAddr))
+			require.True(t, s.wire.Hears(t.Context(), source, w))
+			c := ProofConfig{Addr: vip, Source: source, Owners: []Host{{}}, Strangers: strangers, Witnesses: w}
+			_, err := s.wire.Prove(t.Context(), c)
+			require.ErrorAs(t, err, new(*InUseError))
+
+			time.Sleep(maxAnswer)
+			s.third.die(true)
+			_, err = s.wire.Prove(t.Context(), c)
+			require.NoError(t, err)
+		})
+	}
+}
