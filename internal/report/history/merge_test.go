@@ -199,6 +199,13 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 			[]entry{stoodIn, yielded, got(21400, "h2", "h3", cause.Outage).saying(detailStoodIn).down(1400)}, "",
 			[]string{takenOver, "21400 [10.0.0.1] h2>h3 outage (told) 1.4s"},
 		},
+		"a holder that never bound serves later, and that entry is lost": {
+			[]entry{gave(500, "h1", "h2", cause.Drain), returned, gave(9000, "h1", "h2", cause.Drain), gave(20000, "h2", "", cause.Stop)}, "",
+			[]string{"600 [10.0.0.1] h1>h1 drain (told) 100ms", "9000 [10.0.0.1] h1>h2 drain (told) ", "20000 [10.0.0.1] h2> stop (told) "},
+		},
+		"a stand-in yields to a holder that found no record": {[]entry{stoodIn, yielded, got(25000, "", "h1", cause.Vacant)}, "", []string{
+			takenOver, "25000 [10.0.0.1] h2>h1 outage (told) ",
+		}},
 		"a claim arrives after its sender has left": {
 			[]entry{gave(500, "h1", "", cause.Conflict), got(520, "h1", "h2", cause.Conflict), gave(540, "h2", "", cause.Conflict).yieldsTo("h1")}, "",
 			[]string{"520 [10.0.0.1] h1>h2 conflict (told) ", "540 [10.0.0.1] h2> conflict (told) "},

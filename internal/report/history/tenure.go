@@ -121,7 +121,8 @@ func (ts tenures) placeBeforeSuccessor(t *tenure) {
 	var successors []*tenure
 	for _, own := range ts {
 		for _, o := range own {
-			if o.node != t.node && o.begin != nil && o.begin.From == t.node {
+			earlierHold := o.doubts(t.node) && t.at.Sub(o.at) > LongestMove // in which the node has bound nothing
+			if o.node != t.node && o.begin != nil && o.begin.From == t.node && !earlierHold {
 				successors = append(successors, o)
 			}
 		}
@@ -185,7 +186,7 @@ func (t *tenure) supersedes(departure *entry, open *tenure) bool {
 		return false
 	}
 	// The open tenure has ended without a word. If that was before the departure, the rival was about to bind.
-	return t.begin.Doubtful || t.at.Sub(departure.Time) <= LongestMove+t.begin.Down.Duration()
+	return t.begin.Doubtful || t.begin.From == "" || t.at.Sub(departure.Time) <= LongestMove+t.begin.Down.Duration()
 }
 
 // standsInAfter reports whether t is a stand-in that has seen no other owner since a departure.
