@@ -8,6 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -16,7 +17,7 @@ import (
 var (
 	errNotKept     = cause.Reload.Errorf(`on_outage is not "keep" any more`)
 	errNoFailover  = cause.Reload.Errorf(`on_outage = "failover" is not in effect any more`)
-	errLockMoved   = cause.Outage.Errorf("the keys in Consul show that the lock has moved on")
+	errLockMoved   = cause.Outage.Errorf(history.ReasonLockMoved)
 	errLapsed      = cause.DeadProcess.Errorf("the address has left the kernel, and only the lock allows binding it")
 	errOtherTenure = cause.Outage.Errorf("another host has had the lock meanwhile")
 )

@@ -31,6 +31,9 @@ const (
 	detailOutage  = "its session ended while Consul did not answer"
 )
 
+// ReasonLockMoved is why an owner stops keeping an address when it sees the keys again. Merge knows entries by it.
+const ReasonLockMoved = "the keys in Consul show that the lock has moved on"
+
 // olderReasons has the beginnings of the reasons in records without a cause, which versions up to 0.4.0 write.
 var olderReasons = map[cause.Cause][]string{
 	cause.Requested:   {"pinned to", "move requested", "release requested"},

@@ -97,6 +97,10 @@ func TestMerge(t *testing.T) {
 			[]entry{gave(0, "h1", "", cause.Outage).saying(detailOutage), got(300, "h1", "h2", cause.RemovedLock)},
 			[]string{"300 [10.0.0.1] h1>h2 removed-lock (found) "},
 		},
+		"it took long after a keeper's key was deleted": {
+			[]entry{gave(0, "h1", "", cause.Outage).saying("the keys in Consul show that the lock has moved on"), got(7000, "h1", "h2", cause.RemovedLock)},
+			[]string{"0 [10.0.0.1] h1> removed-lock (found) ", "7000 [10.0.0.1] >h2 vacant (it had no owner since h1 left (removed-lock)) "},
+		},
 		"a later tenure explains no earlier one": {
 			[]entry{got(0, "h1", "h2", cause.DeadProcess), got(9000, "h2", "h1", cause.DeadProcess), gave(20000, "h1", "", cause.Stop)},
 			[]string{"0 [10.0.0.1] h1>h2 dead-process (found) ", "9000 [10.0.0.1] h2>h1 dead-process (found) ", "20000 [10.0.0.1] h1> stop (told) "},

@@ -90,18 +90,20 @@ func join(departure, acquisition *entry, e Event) []Event {
 	if e.Down == nil { // both forms are true, so two clocks may choose between them
 		long = acquisition.Time.After(departure.Time.Add(LongestMove))
 	}
+	gone := departure.event()
+	// An owner only infers an outage from a failed request, and no outage erases a record.
+	if e.Cause == cause.RemovedLock && (gone.Detail == detailOutage || gone.Detail == ReasonLockMoved) {
+		gone.Cause, gone.Detail = e.Cause, e.Detail
+	}
 	if long && !direct {
-		gone := departure.event()
 		gone.To, gone.departure = "", false
-		e.From, e.Cause, e.Detail = "", cause.Vacant, fmt.Sprintf("it had no owner since %s left (%s)", departure.From, departure.Cause)
+		e.From, e.Cause, e.Detail = "", cause.Vacant, fmt.Sprintf("it had no owner since %s left (%s)", gone.From, gone.Cause)
 		return []Event{gone, e}
 	}
 	// A host that was away cannot know more than those that missed it, unless its own link was down.
 	missed := e.Cause == cause.DeadHost && departure.Cause != cause.LostLink
-	// An owner only infers an outage from a failed request, and no outage erases a record.
-	refuted := e.Cause == cause.RemovedLock && departure.Detail == detailOutage
-	if !missed && !refuted && (departure.Cause != cause.Unknown || e.Cause == cause.Unknown) {
-		e.Cause, e.Detail = departure.Cause, departure.Detail
+	if !missed && (gone.Cause != cause.Unknown || e.Cause == cause.Unknown) {
+		e.Cause, e.Detail = gone.Cause, gone.Detail
 	}
 	return []Event{e}
 }
