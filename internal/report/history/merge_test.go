@@ -261,6 +261,12 @@ func TestMergeAddsTheLastMoveOfAnOlderOwner(t *testing.T) {
 	assert.Equal(t, []string{"600 [10.0.0.1] h1>h2 stop (found) "}, merged(got(600, "h1", "h2", cause.Stop)))
 }
 
+func TestMergeDatesARecordByItsBind(t *testing.T) {
+	record := state.Record{State: state.RecordHeld, Node: "h2", Session: "s2", Since: &noon, Moved: &state.Moved{Took: 7300}}
+	keys := state.New(state.NewKeys("p"), api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s2"}}, 1)
+	assert.Equal(t, []string{"7000 [10.0.0.1] >h2 vacant (it had no owner) "}, lines(Merge(nil, keys)))
+}
+
 // A record of an older version has only the text of the error.
 func TestCauses(t *testing.T) {
 	for want, errs := range map[cause.Cause][]error{

@@ -88,6 +88,9 @@ func (ts tenures) addRecord(l state.Lock) {
 	case e.From != "":
 		e.Cause, e.Detail = explain(r.Moved)
 	}
+	if e.Cause != cause.DeadHost { // the time of a steal begins before the lock
+		e.Time = e.Time.Add(time.Duration(r.Moved.Took/1000) * time.Second)
+	}
 	e.Doubtful = r.Moved.Reason == state.ErrServed.Error() || (e.Cause == cause.Conflict && r.Contested != nil && r.Contested.Tries > 0)
 	at := r.Since.Add(time.Second) // the record has whole seconds
 	ts[r.Node] = append(ts[r.Node], &tenure{node: r.Node, begin: e, at: at, index: l.Index})
