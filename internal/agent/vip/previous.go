@@ -7,6 +7,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/history"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -14,9 +15,8 @@ import (
 // the order of unicast frames, but a broadcast may overtake them.
 const lateAnswer = 25 * time.Millisecond
 
-// lateAnnouncement is how long after a move without frames the previous owner's last announcement may arrive. Consul
-// may be faster than a full queue.
-const lateAnnouncement = 500 * time.Millisecond
+// lateAnnouncement is how long after a move without frames the previous owner's last announcement may arrive.
+const lateAnnouncement = history.LateClaim
 
 // previousOwners tells the claims of previous owners from those of strangers. Its times are on the clock of the hold.
 type previousOwners struct {

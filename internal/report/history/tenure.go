@@ -13,8 +13,9 @@ import (
 // longestSkew limits how far indexes overrule clocks. Indexes begin anew when Consul's servers are replaced.
 const longestSkew = 10 * time.Minute
 
-// lateClaim is how long after a node's departure its last claim may arrive, so that the next owner takes it for a rival.
-const lateClaim = 500 * time.Millisecond
+// LateClaim is how long after a node's departure its last claim may arrive: Consul may be faster than a full queue.
+// The next owner ignores such a claim if the record explains it, and otherwise takes it for a rival's.
+const LateClaim = 500 * time.Millisecond
 
 // tenure is a time in which one node has served one address. The zero tenure stands for an unknown past.
 type tenure struct {
@@ -156,7 +157,7 @@ func withSurvivors(ordered []*tenure, server string) (all []*tenure) {
 		}
 		s := latest[node]
 		if s != nil && s.end != nil && !s.end.Time.After(t.end.Time) {
-			if t.end.Time.Sub(s.end.Time) < lateClaim {
+			if t.end.Time.Sub(s.end.Time) < LateClaim {
 				continue
 			}
 			s = nil // it had left before
