@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"context"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -125,4 +126,32 @@ func TestUnboundAddressThatIsNotAdopted(t *testing.T) {
 		assert.Equal(t, f.vip.Config().DeadMan, f.Now())
 		assert.Equal(t, []config.HookEvent{config.HookReleased}, f.hookKinds())
 	})
+}
+
+// After a start without Consul, the heir still waits for its answer when the deputy stands in.
+func TestAnHeirLeavesAStandInItsEvents(t *testing.T) {
+	for name, event := range map[string]func(*fakeVIP){
+		"it must give way":       func(f *fakeVIP) { f.vip.deputy.GiveWay(context.Background(), errTest, false) },
+		"the address is removed": func(f *fakeVIP) { f.remove(); f.vip.Refresh() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDeputy(t, func(f *fakeVIP, d *deputy) {
+				ctx, cancel := context.WithCancel(context.Background())
+				defer cancel()
+				f.inherit(nil, nil)
+				go f.vip.heir.run(ctx)
+				synctest.Wait()
+				for wakes := range 2 { // of two goroutines, the one that has waited longer would get the event
+					assert.True(t, standIn(t, d, always))
+					for range wakes {
+						f.vip.Refresh()
+						synctest.Wait()
+					}
+					event(f)
+					synctest.Wait()
+					assert.False(t, f.vip.Keeping())
+				}
+			})
+		})
+	}
 }

@@ -74,6 +74,10 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 		if w.listener != nil && w.resumeClaims == nil {
 			claims = w.listener.Claims()
 		}
+		news, yield := v.news.wake, v.deputy.yield
+		if w.listener == nil { // they are for a stand-in, which may run beside such an heir
+			news, yield = nil, nil
+		}
 		select {
 		case claim := <-claims:
 			o = r.onClaim(ctx, v.deputy.mode(), claim)
@@ -87,7 +91,7 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 			}
 		case <-w.ipv6Wait.retry:
 			o = w.refreshOrQueue(ctx, r)
-		case <-v.news.wake:
+		case <-news:
 			o = w.checkForeign() // first, because a refresh would adopt another program's address
 			if !o.done() && v.news.take(mayBeRemoved) {
 				o = w.refreshOrQueue(ctx, r)
@@ -100,7 +104,7 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 			w.bindQueue = nil
 		case <-w.ready.heard:
 			o = outcome{how: gaveWay, err: errGaveWay}
-		case o = <-v.deputy.yield:
+		case o = <-yield:
 		case <-linkChanged:
 		case <-ctx.Done():
 		}
