@@ -320,7 +320,7 @@ func TestReadyWaitsForALateSignal(t *testing.T) {
 		const ready = "send ready to 02:00:00:00:00:02, nonce " + keepNonce
 		ctx, stop := context.WithCancel(context.Background())
 		defer stop()
-		go (&takeover{vip: f.vip, hold: f}).askToGiveWay(ctx, []leasestate.Before{keeper}, always)
+		go (&takeover{vip: f.vip, hold: f}).askToGiveWay(ctx, []leasestate.Before{keeper}, func() *time.Time { return nil })
 		time.Sleep(400 * time.Millisecond)
 		assert.NotContains(t, f.recorded(), ready)
 		time.Sleep(200 * time.Millisecond)

@@ -179,3 +179,24 @@ func TestReadyIsRepeatedOnlyWhileTheAddressAnswers(t *testing.T) {
 		})
 	})
 }
+
+// Under max_arp_rate the rounds pause, and the answer of a distant keeper arrives after the last one has ended.
+func TestReadyFollowsAnAnswerBetweenTwoRounds(t *testing.T) {
+	keeper := h2
+	keeper.Keep = keepNonce
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil, func(e *Env) { e.MaxARPRate = 40 })
+		f.OnProve = func(c announcer.ProofConfig) error {
+			c.Waiting(announcer.WaitsForWitness)
+			time.Sleep(3 * readyInterval / 2)
+			return nil
+		}
+		f.serve(t, tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}, func(stop stopper) {
+			time.Sleep(70 * time.Millisecond)
+			f.claim(peer.DecodeOwner(h2.Owner).InterfaceMAC())
+			time.Sleep(2 * readyInterval)
+			assert.Equal(t, 1, strings.Count(strings.Join(f.recorded(), "\n"), "send ready"))
+			stop(stopped)
+		})
+	})
+}

@@ -88,7 +88,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	var listening sync.WaitGroup
 	var handedOver bool
 	var gaveWay string
-	var inUse atomic.Bool // in the latest round
+	var unanswered atomic.Pointer[time.Time] // when the latest round ended; nil if the address answered in it
 	if t.tenure.awaitsReleased(before) {
 		listening.Go(func() {
 			handedOver = t.awaitReleased(ctx, whileProving)
@@ -99,7 +99,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	if keepers := t.keepers(before); len(keepers) > 0 {
 		listening.Go(func() {
-			gaveWay = t.askToGiveWay(ctx, keepers, inUse.Load)
+			gaveWay = t.askToGiveWay(ctx, keepers, unanswered.Load)
 			interrupt()
 		})
 	}
@@ -109,7 +109,11 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	looked := time.Now()
 	c.Waiting = func(w announcer.ProofWait) {
-		inUse.Store(w == announcer.WaitsForRelease)
+		if w == announcer.WaitsForRelease {
+			unanswered.Store(nil)
+		} else {
+			unanswered.Store(new(time.Now()))
+		}
 		t.vip.waiting.begin(proofWait(w, before))
 		// Not by a timer: those of a cold start's thousands of proofs would leave no processor for the session.
 		if w == announcer.WaitsForWitness && time.Since(looked) >= waitInterval {
@@ -153,7 +157,7 @@ func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {
 // askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only while the address answers
 // the proof. Under max_arp_rate even the first ready waits for such an answer, because it uses up a frame that the proof
 // needs. It returns the nonce of the first owner that answers with released, or an empty string when ctx ends.
-func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before, inUse func() bool) string {
+func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before, unanswered func() *time.Time) string {
 	addr := t.vip.Config().Addr()
 	frames, answers := t.vip.Link().Wire.Handover(addr), t.vip.Link().Wire.Listen(addr) // the VIP's own are in use by the proof
 	defer frames.Close()
@@ -177,8 +181,9 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 			}
 		}
 		select {
-		case <-answers.Claims():
-			ask = inUse()
+		case answer := <-answers.Claims():
+			round := unanswered()
+			ask = round == nil || answer.Received.After(*round) // a distant owner answers between two rounds
 		default:
 			ask = false
 		}
