@@ -117,3 +117,18 @@ func TestSwitchAndBusySuccessor(t *testing.T) {
 		})
 	})
 }
+
+// TestSwitchAndReturningOwner brings a host back that was taken for dead, and that has not noticed its lack of Consul yet.
+func TestSwitchAndReturningOwner(t *testing.T) {
+	behindEachSwitch(t, func(t *testing.T, s script) {
+		victim := s.owner()
+		replaced := func() bool { return s.owner() != nil && s.owner() != victim }
+		end := hostStalls(s.cluster, s.on(victim))
+		assert.True(t, eventually(2*sec, replaced))
+		end()
+		defer cutOff(victim)()
+		time.Sleep(700 * ms)
+		s.neverTwo(sec)
+		assert.True(t, replaced())
+	})
+}

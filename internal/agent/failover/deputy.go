@@ -92,6 +92,7 @@ type Deputy struct {
 	link    *link.Link
 	log     hclog.Logger
 	changed latest.Wake // set when the Standing changes
+	pollDue latest.Wake // set by LookForRival
 
 	otherOwner atomic.Pointer[station] // another host that serves the address; set by Run; nil: none is known
 	bids       otherBids               // noted by Run and by a Clearance
@@ -111,7 +112,7 @@ type Deputy struct {
 
 // NewDeputy returns the deputy of an address on a link. It starts nothing.
 func NewDeputy(c *Cluster, a Address, addr netip.Addr, l *link.Link, log hclog.Logger) *Deputy {
-	d := &Deputy{cluster: c, address: a, addr: addr, name: addr.String(), link: l, log: log, changed: latest.NewWake()}
+	d := &Deputy{cluster: c, address: a, addr: addr, name: addr.String(), link: l, log: log, changed: latest.NewWake(), pollDue: latest.NewWake()}
 	d.messenger.deputy = d
 	return d
 }
@@ -196,6 +197,8 @@ func (d *Deputy) Run(ctx context.Context) {
 			d.onSignal(ctx, h)
 		case c := <-d.claims.Claims():
 			d.onClaim(ctx, c)
+		case <-d.pollDue:
+			_ = d.messenger.send(ctx, signal{kind: kindPoll})
 		case <-changed:
 		case <-linkChanged:
 		case <-d.changed:

@@ -25,6 +25,9 @@ type contestState struct {
 
 func (c *contestState) goesOn() bool { return time.Since(c.rival.at) < 2*interval }
 
+// LookForRival makes an owner poll the address, so that a rival's answer begins a contest. It never blocks.
+func (d *Deputy) LookForRival() { d.pollDue.Set() }
+
 // noteRival records a sign of a rival. The first one makes the next signal due at once.
 func (d *Deputy) noteRival(rival station) {
 	if !d.owner.contest.goesOn() {

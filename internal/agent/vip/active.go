@@ -61,6 +61,7 @@ func (a *active) review(mode outageMode) (_ outcome, confirmed <-chan struct{}) 
 	a.ready.watch(a.vip.handover, mode.nonce(a.hold))
 	if a.vip.news.take(hostHeard) && a.previous.anyMayReturn() {
 		a.vip.reannounce.Set() // so that the host notices, if it still has the address
+		mode.lookForRival()
 	}
 	if a.binding.address == nil {
 		confirmed = a.hold.CertainChanged()

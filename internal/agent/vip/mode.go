@@ -40,3 +40,10 @@ func (m outageMode) signalStopped() {
 		m.deputy.Stopped()
 	}
 }
+
+// lookForRival asks each member whether it has the address too, because a switch may drop the announcements.
+func (m outageMode) lookForRival() {
+	if m.failsOver() {
+		m.deputy.LookForRival()
+	}
+}
