@@ -144,7 +144,7 @@ func (d *Deputy) ServedElsewhere() bool {
 // activeStandIn returns the member that has recently signalled that it serves without Consul, and has not stopped since.
 func (d *Deputy) activeStandIn() (owner station, ok bool) {
 	if s := d.otherOwner.Load(); s != nil && s.said.kind == kindServing && d.ServedElsewhere() {
-		return *s, true
+		return d.named(*s), true
 	}
 	return station{}, false
 }
@@ -233,11 +233,11 @@ func (d *Deputy) step(ctx context.Context, failing bool) time.Duration {
 func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	from := d.identifySignal(h)
 	keys, _ := d.cluster.locks.State()
-	if time.Since(from.at) > maxAge || from.said.kind == kindPoll || keys == nil {
+	if time.Since(from.at) > maxAge || from.said.kind == kindPoll {
 		return
 	}
 	d.bids.note(from)
-	if from.said.kind == kindBid && vetoes(keys, d.name, from) {
+	if from.said.kind == kindBid && keys != nil && vetoes(keys, d.name, from) {
 		veto := signal{kind: kindVeto, value: macSuffix(from.mac)}
 		_ = d.messenger.send(ctx, veto)
 		if from.node == "" { // it is no recipient, and the switch may drop the broadcast
@@ -251,7 +251,7 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 		d.generation = max(d.generation, from.said.value)
 		d.otherOwner.Store(&from)
 		d.ownerSignal = from
-		if bans(keys, d.name, from.node) {
+		if keys != nil && bans(keys, d.name, from.node) {
 			_ = d.link.Wire.SendSignalTo(ctx, d.addr, signal{kind: kindBan, value: uint32(keys.Index)}.encode(), from.mac)
 		}
 	case kindStopped:
@@ -311,6 +311,14 @@ func (d *Deputy) identifySignal(h announcer.ReceivedSignal) station {
 func (d *Deputy) identify(mac net.HardwareAddr) station {
 	keys, _ := d.cluster.locks.State()
 	return station{mac: mac, node: peer.MemberWith(keys, mac)}
+}
+
+// named adds the node to a station that was heard before the keys knew it.
+func (d *Deputy) named(s station) station {
+	if s.node == "" {
+		s.node = d.identify(s.mac).node
+	}
+	return s
 }
 
 // self returns this host as the others see it when it sends s.

@@ -127,7 +127,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 // knownOwner returns the host that was last known to have the address: by the wire during this outage, else by the keys.
 func (d *Deputy) knownOwner(keys *leasestate.State) station {
 	if s := d.otherOwner.Load(); s != nil && (d.standby.watching || d.ServedElsewhere()) {
-		return *s
+		return d.named(*s)
 	}
 	d.otherOwner.Store(nil)
 	if _, owner := keys.Owner(d.name); owner != d.cluster.locks.Node() {

@@ -75,6 +75,18 @@ func TestAClearanceWaitsForTheStandInItself(t *testing.T) {
 	})
 }
 
+// A new process may get the lock before the stand-in's next signal.
+func TestAClearanceWaitsForAStandInThatWasHeardBeforeConsul(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.keys.Set(nil)
+		r.hear(h3, signal{kind: kindServing})
+		require.NotNil(t, <-r.awaitClearance(false))
+		asked := r.seen().flushedBy.Others
+		require.Len(t, asked, 1)
+		assert.True(t, asked[0].Has(macOf(h3)))
+	})
+}
+
 func TestAClearanceWaitsForTheKernelOfAFrozenStandIn(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
