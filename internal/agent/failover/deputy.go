@@ -232,17 +232,14 @@ func (d *Deputy) step(ctx context.Context, failing bool) time.Duration {
 // onSignal handles a signal in whichever role this host has.
 func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	from := d.identifySignal(h)
+	d.messenger.noteSender(from)
 	keys, _ := d.cluster.locks.State()
 	if time.Since(from.at) > maxAge || from.said.kind == kindPoll {
 		return
 	}
 	d.bids.note(from)
 	if from.said.kind == kindBid && keys != nil && vetoes(keys, d.name, from) {
-		veto := signal{kind: kindVeto, value: macSuffix(from.mac)}
-		_ = d.messenger.send(ctx, veto)
-		if from.node == "" { // it is no recipient, and the switch may drop the broadcast
-			_ = d.link.Wire.SendSignalTo(ctx, d.addr, veto.encode(), from.mac)
-		}
+		_ = d.messenger.send(ctx, signal{kind: kindVeto, value: macSuffix(from.mac)})
 		return
 	}
 	delete(d.standby.gone, from.node)

@@ -14,14 +14,21 @@ import (
 // suspectTime is how long a messenger sends no broadcast, after a probe was answered for a MAC that does not answer itself.
 const suspectTime = 10 * time.Second
 
+// A messenger remembers the latest maxSenders hosts that have signalled, each for senderTime. Anybody can forge signals.
+const (
+	maxSenders = 8
+	senderTime = 10 * time.Second
+)
+
 // A messenger sends signals and verifies the answers, also through a switch that suppresses ARP. Such a switch drops a
 // broadcast probe, or answers it from its table in the name of a host that may be gone (RFC 9161). So every signal also
 // goes to each member's MAC, and an answer that the switch may have given is checked by a request to one MAC. A messenger
 // belongs to one goroutine.
 type messenger struct {
-	deputy *Deputy
-	sentAt time.Time
-	holder net.HardwareAddr // has signalled last that it has the lock; it may have joined since the keys were read
+	deputy  *Deputy
+	sentAt  time.Time
+	holder  net.HardwareAddr // has signalled last that it has the lock; it may have joined since the keys were read
+	senders []station        // of signals, the latest first; the keys may not list them for the address
 
 	suspect     net.HardwareAddr // has answered a probe, but no request since; nil: none
 	suspectedAt time.Time
@@ -69,9 +76,20 @@ func (m *messenger) recipients() []net.HardwareAddr {
 	if owner := d.otherOwner.Load(); owner != nil { // the keys may be older than its MAC
 		add(owner.mac)
 	}
+	for _, s := range m.senders {
+		if time.Since(s.at) < senderTime {
+			add(s.mac)
+		}
+	}
 	add(m.holder)
 	add(m.suspect)
 	return macs
+}
+
+// noteSender makes the sender of a signal a recipient.
+func (m *messenger) noteSender(from station) {
+	others := slices.DeleteFunc(m.senders, func(s station) bool { return bytes.Equal(s.mac, from.mac) })
+	m.senders = slices.Insert(others[:min(len(others), maxSenders-1)], 0, from)
 }
 
 // awaitsAnswer reports whether a claim that arrives now may answer the last signal.
