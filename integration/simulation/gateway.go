@@ -36,3 +36,9 @@ func (g *gateway) receive(f *frame) {
 
 // hasGateway reports whether there is a gateway that has not died for good. Call it with the mutex held.
 func (n *network) hasGateway() bool { return n.gateway != nil && !n.gateway.dead }
+
+// gatewaySeemsOn reports whether the gateway answers, or the switch does for one that has died for good. A process that has
+// started since then cannot tell those apart. Call it with the mutex held.
+func (n *network) gatewaySeemsOn() bool {
+	return n.gateway != nil && (n.gateway.on || n.gateway.dead && n.segment.suppression == answersProbes)
+}

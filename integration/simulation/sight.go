@@ -50,7 +50,7 @@ func (n *network) seemsDead(observer, k *kernel) bool {
 	if n.segment.loss > 0 {
 		return true // anything may
 	}
-	witnessed := n.gateway != nil && n.gateway.on && n.segment.exchange(observer.mac, n.gateway.mac)
+	witnessed := n.gatewaySeemsOn() && n.segment.exchange(observer.mac, n.gateway.mac)
 	for _, other := range n.kernels {
 		if other != k && other != observer {
 			witnessed = witnessed || n.hears(observer, other)

@@ -81,3 +81,21 @@ func TestASwitchDoesNotRefuteAVerdict(t *testing.T) {
 		assert.Zero(t, strings.Count(l.log.String(), "the host was not dead"))
 	})
 }
+
+// A process that has never met the gateway takes the switch's answers for those of a witness.
+func TestSwitchAnswersForADeadGateway(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, cheapConfig(1), 2)
+		s.nuisances = nuisances{deadGateway}
+		s.behind(answersProbes)
+		s.perform(func() {
+			owner := s.owner()
+			killAndStart(s.cluster, s.on(s.otherThan(owner)))
+			time.Sleep(20 * sec)
+			defer s.powerOff(owner)()
+			time.Sleep(5 * sec)
+			assert.Positive(t, strings.Count(s.log.String(), "lock taken from a host that does not answer"))
+			assert.Zero(t, s.net.needs.of(lateWrite), "the judge has objected to the steal")
+		})
+	})
+}
