@@ -152,7 +152,10 @@ func (c *cluster) newHost(i int, draw *rand.Rand) *host {
 func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *cluster {
 	log := newJournal()
 	c := &cluster{log: log, net: newNetwork(log, seed), rand: rand.New(rand.NewPCG(seed, 2)), keys: state.NewKeys("consul-vip"), base: base, theme: drawTheme(seed), takes: newTakes()}
-	c.net.client.violated, c.net.client.judge = c.violate, c.judgeBind
+	c.net.client.violated, c.net.client.judge = c.violate, func(o *overlap) {
+		c.excuseForgotten(o)
+		c.judgeBind(o)
+	}
 	c.net.segment.noise = drawNoise(rand.New(rand.NewPCG(seed, 8)), c.theme)
 	if c.net.segment.noise > 0 {
 		c.tolerate()

@@ -69,6 +69,11 @@ var excuses = []*excuse{
 		covers: "that address", bound: whileItLasts, manual: "docs/reference/failures.md#another-machine-has-the-address",
 	},
 	{
+		name:   forgottenHost,
+		when:   "the switch drops probes, and a host binds whose keys, saved or from Consul, have never named the other owner",
+		covers: "that address, with failover", bound: untilDeadline, manual: "docs/internals/rare-cases.md#a-forgotten-host",
+	},
+	{
 		name:   keepersApart,
 		when:   "two owners have outlasted their excuse, and cannot hear each other",
 		covers: "those with keep or failover", bound: bound{lasts: rivalsMeet}, manual: "docs/reference/failures.md#network-partition",
@@ -349,6 +354,7 @@ const (
 	removedInShortPause = "removed in a short pause"
 	boundByOther        = "bound by another program"
 	besideStranger      = "beside a stranger"
+	forgottenHost       = "forgotten host"
 	keepersApart        = "keepers apart"
 	lateWrite           = "late write"
 	muteVictim          = "mute victim"

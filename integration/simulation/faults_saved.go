@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"bytes"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -96,9 +95,6 @@ func (c *cluster) spoil(h *host, draw *rand.Rand) (end func()) {
 		d.file = d.file[:len(d.file)/2]
 	case 2:
 		d.file = d.first
-		if c.net.segment.suppression == dropsProbes && !c.namesAllHosts(d.file) {
-			d.file = nil // no signal would reach the others: docs/internals/rare-cases.md#a-forgotten-host
-		}
 	case 3:
 		d.file = c.hosts[(c.indexOf(h)+1)%len(c.hosts)].drive.file
 	case 4:
@@ -114,11 +110,6 @@ func (c *cluster) spoil(h *host, draw *rand.Rand) (end func()) {
 	}
 	d.current = false
 	return func() {}
-}
-
-// namesAllHosts reports whether a saved state has the member key of each host.
-func (c *cluster) namesAllHosts(file []byte) bool {
-	return !slices.ContainsFunc(c.hosts, func(h *host) bool { return !bytes.Contains(file, []byte(c.keys.Member(h.name))) })
 }
 
 // outageThatSpreads stops Consul gracefully on one host after the other, so that processes lose their sessions and exit.

@@ -98,7 +98,7 @@ func (c *cluster) checkRivals(addr netip.Addr, running []*host) {
 	hindered := func(k *kernel) bool {
 		return k.egress != egressSent || k.held != nil || k.slow > 0 || c.net.segment.arpless[k.mac] || !slices.Contains(running, c.named(k.name))
 	}
-	if !c.net.segment.whole() || slices.ContainsFunc(o.owners, hindered) {
+	if !c.net.segment.whole() || slices.ContainsFunc(o.owners, hindered) || c.staysForgotten(o) {
 		o.unheard = now
 	}
 	if failsOver && now-max(o.unheard, o.since) > deputiesMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
