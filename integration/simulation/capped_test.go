@@ -55,6 +55,26 @@ func TestCappedCrash(t *testing.T) {
 	}
 }
 
+// TestTimeToSettleUnderTheCap has four addresses with three previous owners each. Only a rotation adds to capDelay.
+func TestTimeToSettleUnderTheCap(t *testing.T) {
+	const addrs, owners, rounds, slot = 4, 3, 11, 1400 * ms
+	for hosts, proofs := range map[int]time.Duration{
+		3: addrs * 2 * 16 * slot,
+		4: addrs * owners * rounds * 4 * slot,
+		7: addrs * owners * rounds * 7 * slot,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCapped(hosts, addrs, false)
+			defer c.consul.Close()
+			c.ledger.mostBefore = owners
+			c.expectStrains(nil)
+			capped := c.settleLimit()
+			c.base.MaxARPRate = 0
+			require.InDelta(t, proofs, capped-c.settleLimit(), float64(2*sec), "%d hosts", hosts)
+		})
+	}
+}
+
 // newCapped is a cluster with a gateway and the lowest max_arp_rate.
 func newCapped(hosts, addrs int, dropsPings bool) *cluster {
 	cfg := plainConfig(addrs)

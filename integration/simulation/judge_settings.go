@@ -34,6 +34,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 }
 
 // rotationDelay is the bound of the proofs for all previous owners if the members probe in rotation, and otherwise 0.
+// Only the time to settle needs it. As a part of capDelay it would loosen the other limits, such as that of two keepers.
 func (c *cluster) rotationDelay() time.Duration {
 	s := c.settings(c.addrs[0], availability.DeadProcess)
 	if !s.Rotates() {
