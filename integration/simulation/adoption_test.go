@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"net/http"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -68,4 +69,24 @@ func TestRestartThatCannotAdopt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestReloadBeforeTheAdoption has the inherited lock reach a VIP that has replaced the heir.
+func TestReloadBeforeTheAdoption(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := shippedConfig()
+		cfg.Hooks = hooks
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			owner := s.owner()
+			s.exitForRestart(owner, 300*ms)
+			answers := time.Now().Add(2500 * ms)
+			owner.setFate(func(simconsul.Request) simconsul.Fate { return simconsul.Fate{Delay: max(time.Until(answers), 0)} })
+			defer owner.setFate(nil)
+			time.Sleep(2 * sec)
+			defer s.reconfigure(owner, func(cfg *config.Config) { cfg.VIPs[0].Prefix = netip.PrefixFrom(s.addr, 25) })()
+			time.Sleep(2 * sec)
+			assert.True(t, s.ownerHoldsLock())
+		})
+	})
 }

@@ -162,12 +162,15 @@ func (h *heir) keep() bool {
 
 // onHold begins an inherited hold. The tenure goes on only if the previous process served the address as this one would.
 // Any other ends without a bind, because a write of that process may still be on its way, and say that the address is free.
+//
+// h is nil if the address's first VIP was replaced before Consul answered. That one has ended the tenure.
 func (h *heir) onHold(ctx context.Context, t *tenure, continued bool) outcome {
+	if h == nil || (h.kept && !continued) {
+		return outcome{how: leftToOther, err: ErrNotAdopted, unclean: true}
+	}
 	cfg := h.vip.Config()
 	switch {
-	case h.kept && continued: // the tenure takes the address from the keeper, as after any outage
-	case h.kept:
-		return outcome{how: leftToOther, err: ErrNotAdopted, unclean: true}
+	case h.kept: // the tenure takes the address from the keeper, as after any outage
 	case continued && h.adopt(adoptionPermit{lockPermit{ctx: ctx, hold: t.hold, deadMan: cfg.DeadMan, mayAdd: func() bool { return false }}}):
 		t.adopted = true
 	default:
