@@ -182,3 +182,49 @@ func TestRestartWithAnotherConfiguration(t *testing.T) {
 		})
 	})
 }
+
+// TestRestartWaitsForConsulOnce ends a tenure during that wait, so that the restart is prepared again.
+func TestRestartWaitsForConsulOnce(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(2)
+		for i := range cfg.VIPs {
+			cfg.VIPs[i].KeepOnOutage = true
+		}
+		cfg.Consul.CheckTTL = 0
+		s := newScript(t, seed, cfg, 1)
+		s.perform(func() {
+			owner := s.owner()
+			p := owner.latest.Load()
+			owner.setFate(func(simconsul.Request) simconsul.Fate { return simconsul.Fate{Delay: 10 * sec} })
+			defer owner.setFate(nil)
+			restart(s.cluster, s.on(owner))
+			time.Sleep(sec)
+			defer s.begin("foreign address", owner)()
+			time.Sleep(4500 * ms)
+			assert.ErrorIs(t, p.gate.pass(), errKilled, "it has not exited")
+		})
+	})
+}
+
+// TestRestartWhileTheAddressIsUnbound has a tenure that awaits Consul's confirmation. The next process must end it.
+func TestRestartWhileTheAddressIsUnbound(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(2)
+		cfg.Hooks, cfg.Consul.SessionTTL, cfg.VIPs[1].KeepOnOutage = hooks, 30*sec, true
+		s := newScript(t, seed, cfg, 1)
+		s.perform(func() {
+			owner := s.owner()
+			defer owner.killConsulAgent()()
+			s.locked(func() { owner.kernel.stalled = true })
+			assert.True(t, eventually(5*sec, func() (unbound bool) {
+				s.locked(func() { unbound = owner.kernel.addresses[s.addr] == nil })
+				return unbound
+			}))
+			s.locked(func() { owner.kernel.stalled = false })
+			assert.Equal(t, config.HookAcquired, s.toldHooks(owner))
+			s.exitForRestart(owner, 300*ms)
+			time.Sleep(8 * sec)
+			assert.Equal(t, config.HookLost, s.toldHooks(owner))
+		})
+	})
+}

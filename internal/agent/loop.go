@@ -77,6 +77,8 @@ type agent struct {
 
 	reloaded, stopping latest.Wake // for the service manager
 
+	restartWaited time.Duration // for Consul, in all rounds; owned by prepareRestart
+
 	// Owned by the loop.
 	cfg       *config.Config       // as applied
 	slots     map[netip.Addr]*slot // one per address that runs

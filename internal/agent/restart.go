@@ -35,10 +35,10 @@ type Restart struct {
 }
 
 // restartRound is one attempt to prepare a restart.
-type restartRound struct{ vips, served []*vip.VIP }
+type restartRound struct{ vips, owned []*vip.VIP }
 
 // outdated reports whether a tenure has begun or ended since. Its hooks may be pending, and the saved state may be wrong.
-func (r *restartRound) outdated() bool { return !slices.Equal(serving(r.vips), r.served) }
+func (r *restartRound) outdated() bool { return !slices.Equal(owning(r.vips), r.owned) }
 
 // beginRestart starts to prepare a restart. The result goes to restartReady.
 func (a *agent) beginRestart(r Restart) {
@@ -56,7 +56,7 @@ func (a *agent) beginRestart(r Restart) {
 			s.vip.Refresh() // so that the next process has all of dead_man
 		}
 	}
-	a.restarting = &restartRound{staying, serving(staying)}
+	a.restarting = &restartRound{staying, owning(staying)}
 	a.save()
 	obstacle := cmp.Or(r.Obstacle, a.checkTags(staying))
 	a.background.run(func(ctx context.Context) {
@@ -106,6 +106,10 @@ func serving(vips []*vip.VIP) []*vip.VIP {
 	return slices.DeleteFunc(slices.Clone(vips), func(v *vip.VIP) bool { return !v.Serving() })
 }
 
+func owning(vips []*vip.VIP) []*vip.VIP {
+	return slices.DeleteFunc(slices.Clone(vips), func(v *vip.VIP) bool { return !v.Owning() })
+}
+
 // prepareRestart leaves word for the next process, in Consul and in the saved state. It returns why this one has to stop as
 // usual, or nil. Even then it saves the state, for the results of the checks.
 func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle error) error {
@@ -135,9 +139,11 @@ func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle er
 	if outage, _ := a.member.Outage(); outage && keeps && a.cache.saver != nil {
 		patience = restartStep // the saved state will do
 	}
-	telling, cancel := context.WithTimeoutCause(ctx, patience+extra, errors.New("no answer from Consul"))
+	telling, cancel := context.WithTimeoutCause(ctx, max(patience-a.restartWaited, 0)+extra, errors.New("no answer from Consul"))
 	defer cancel()
+	asked := time.Now()
 	unanswered := a.member.AnnounceRestart(telling, finished)
+	a.restartWaited += time.Since(asked)
 	switch {
 	case unanswered == nil && slices.ContainsFunc(vips, (*vip.VIP).Keeping):
 		return stop(errors.New("an address is served without its lock"))
@@ -146,7 +152,7 @@ func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle er
 	}
 
 	var left []netip.Addr
-	for _, v := range serving(vips) {
+	for _, v := range owning(vips) {
 		if finished {
 			left = append(left, v.Config().Addr())
 		}

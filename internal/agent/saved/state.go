@@ -38,7 +38,7 @@ type State struct {
 	Boot    Boot
 	// Adoptions are the starts that have found addresses in the kernel lately: see package crashloop.
 	Adoptions []int64
-	// Left are the addresses that a planned restart has left bound, with their hooks finished.
+	// Left are the addresses that a planned restart has left to the next process, with their hooks finished.
 	Left []netip.Addr
 	// Restarted is when the process has ended for a planned restart; zero: it has not.
 	Restarted time.Time

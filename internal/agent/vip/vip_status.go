@@ -16,6 +16,9 @@ func (v *VIP) Serving() bool {
 	return b != nil && b.inKernel()
 }
 
+// Owning is like Serving, but also true while the address is unbound until Consul confirms the lock. No hook is told of that.
+func (v *VIP) Owning() bool { return v.Serving() || v.state.is(stateActive) }
+
 // Keeping reports whether this host serves the address without its lock.
 func (v *VIP) Keeping() bool { return v.keepNonce.Load() != nil }
 
