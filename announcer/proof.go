@@ -26,6 +26,10 @@ const (
 
 	// maxProxyLag is short enough for a doubted suspect to be cleared within maxSilence.
 	maxProxyLag = maxSilence / 4
+
+	// After maxOutdated times that a silence was too old, maxProxiedSilence applies too. The suspects then outdate each other,
+	// because the witness is slow, or its answers count for requests that were lost.
+	maxOutdated = 2
 )
 
 // A proof is one call of Prove. It probes each suspect in rounds, until all of them are cleared.
@@ -44,6 +48,7 @@ type proof struct {
 	answeredAt  time.Time // the last answer of a suspect
 	proxied     bool      // that answer may be a switch's, to the last broadcast
 	inUse       bool      // a suspect has answered, and no switch can have done so in its name
+	outdated    int       // how often reopen has found a silence too old
 	result      Proof
 	proved      bool
 }
@@ -182,11 +187,15 @@ func (p *proof) reopen() (reopened bool) {
 	switch {
 	case p.sender.budget.Limited(): // rounds are so slow that two silent suspects would outdate each other for ever
 		oldest = p.answeredAt.Add(-maxSilence)
-	case p.proxied:
+	case p.proxied, p.outdated >= maxOutdated:
 		oldest = time.Now().Add(-maxProxiedSilence)
 	}
+	tooOld := func(s *suspect) bool { return s.clearedBy != ProvedByAnswer && s.clearedAt.Before(oldest) }
+	if slices.ContainsFunc(p.suspects, tooOld) {
+		p.outdated++
+	}
 	for _, s := range p.suspects {
-		if s.doubted || (s.clearedBy != ProvedByAnswer && s.clearedAt.Before(oldest)) {
+		if s.doubted || tooOld(s) {
 			s.doubted, s.cleared, reopened = false, false, true
 			s.news.Set()
 		}

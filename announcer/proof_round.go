@@ -271,9 +271,11 @@ func (p *proof) window(ctx context.Context, res pace.Reservation, s *suspect, r 
 		return void, nil
 	case s.silence.vouched:
 		return witnessed, nil
+	case !time.Now().Before(p.deadline): // even if late, as every window is in a process that is short of CPU
+		return alone, nil
 	case late:
 		return void, nil
-	case kind == stranger, !s.witnesses.exist(), !time.Now().Before(p.deadline):
+	case kind == stranger, !s.witnesses.exist():
 		return alone, nil
 	}
 	return void, nil

@@ -37,6 +37,11 @@ func TestProveLateTimer(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, f, since)
 		}
+
+		p.deadline = time.Now()
+		f, err := p.window(t.Context(), pace.Reservation{}, s, nil, time.Now().Add(-10*answerWindow))
+		require.NoError(t, err)
+		require.Equal(t, alone, f, "a process that is always late would never finish")
 	})
 }
 

@@ -48,6 +48,20 @@ func TestASlowWitnessCostsOneRoundTrip(t *testing.T) {
 	}
 }
 
+// An unconfirmed station and the unknown owner are probed in turn, and each silence takes longer than maxSilence.
+func TestSilencesDoNotOutdateEachOtherForEver(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		defer time.Sleep(maxAnswer)
+		s.gateway.delay = maxAnswer - 25*time.Millisecond
+		require.NoError(t, s.wire.Meet(ctx, source, gatewayAddr))
+		s.after(answerWindow/2, func() { s.sock.announce(vip, thirdMAC) })
+		_, err := s.wire.Prove(ctx, ProofConfig{Addr: vip, Source: source, Witnesses: Witnesses{Gateway: gatewayHost}, Timeout: time.Minute})
+		require.NoError(t, err)
+	})
+}
+
 // The rounds before its first answer were silent, but lost nothing.
 func TestAFarOwnerIsNotDistrusted(t *testing.T) {
 	const far = 55 * time.Millisecond
