@@ -136,7 +136,8 @@ func (s situation) followsGroup() bool {
 	first := group[max(slices.IndexFunc(group, s.failsOver), 0)] // an address without the mode cannot lead
 	leader := s.ownerOf(first)
 	apart := first != s.addr && leader != nil && leader != s.from
-	return apart && (s.to == nil || s.to == leader) && s.failsOver(s.addr) && !s.reachesConsul(s.from)
+	standsIn := s.holderOf(s.addr) != s.from && s.outages.of(s.from).outage.Felt(s.now) // it notices Consul only at its next try
+	return apart && (s.to == nil || s.to == leader) && s.failsOver(s.addr) && (standsIn || !s.reachesConsul(s.from))
 }
 
 func (s situation) givesWay() bool {

@@ -113,11 +113,12 @@ func (c *cluster) pinOf(addr netip.Addr) string {
 }
 
 // apart says that an address is not with the rest of its group, or nothing. Pins may keep it so, and so
-// may a lack of hosts that are willing to take it.
+// may a lack of hosts that are willing to take it, or a drained host that keeps its part because no other is fit.
 func (c *cluster) apart(addr netip.Addr, owner *host, w wanted) string {
 	for _, other := range c.groupOf(addr) {
 		lock := c.ledger.lock(c.keys.Lock(other.String()))
-		if lock.Session != "" && lock.Record.Node != owner.name && len(w.willing) > 0 && c.pinOf(other) == c.pinOf(addr) {
+		stays := slices.ContainsFunc(w.staying, func(h *host) bool { return h == owner || h.name == lock.Record.Node })
+		if !stays && lock.Session != "" && lock.Record.Node != owner.name && len(w.willing) > 0 && c.pinOf(other) == c.pinOf(addr) {
 			return fmt.Sprintf("a group is apart: %s has %s, and %s has %s", owner.name, addr, lock.Record.Node, other)
 		}
 	}

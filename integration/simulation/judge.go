@@ -218,9 +218,21 @@ func (j *judge) look(addr netip.Addr, a *judged) error {
 	}
 	a.remember(v)
 	j.pending = j.pending || a.down
-	return j.decide(addr, func(one *availability.Judge, rejects *excuse) error {
+	err := j.decide(addr, func(one *availability.Judge, rejects *excuse) error {
 		return one.Look(v.at, v.sight(rejects), a.settings)
 	})
+	if !v.answered && j.c.transferMayFollow(addr) {
+		return nil // the next look knows the cause
+	}
+	return err
+}
+
+// transferMayFollow reports whether a holder under the cap has unbound an address since the last look, as it does before a transfer.
+func (c *cluster) transferMayFollow(addr netip.Addr) (may bool) {
+	if h := c.holderOf(addr); h != nil && c.base.MaxARPRate > 0 {
+		c.locked(func() { may = c.log.elapsed()-h.kernel.removed[addr] <= settleStep })
+	}
+	return may
 }
 
 // noteCauses charges an address with the causes that have come up since the last look, and returns how often it has moved.

@@ -1,0 +1,77 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
+)
+
+// TestJudgeAwaitsACappedTransfer has a look fall between the unbind and the transfer that explains it.
+func TestJudgeAwaitsACappedTransfer(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := cheapConfig(1)
+		cfg.MaxARPRate, cfg.VIPs[0].PreemptDelay = config.MinARPRate, 10*sec
+		s := newScript(t, seed, cfg, 2)
+		require.Empty(t, s.judged(func() {
+			owner := s.owner()
+			defer s.reconfigure(s.otherThan(owner), func(cfg *config.Config) { cfg.VIPs[0].Priority-- })()
+			owner.setFate(func(r simconsul.Request) (fate simconsul.Fate) {
+				if r.Path == "/v1/txn" {
+					fate.Delay = settleStep - s.log.elapsed()%settleStep
+				}
+				return fate
+			})
+			defer owner.setFate(nil)
+			time.Sleep(15 * sec)
+			assert.Equal(t, s.otherThan(owner), s.owner())
+		}))
+	})
+}
+
+func TestAStandInFollowsItsGroupUntilItNoticesConsul(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(2)
+		for i := range cfg.VIPs {
+			cfg.VIPs[i].Group, cfg.VIPs[i].KeepOnOutage, cfg.VIPs[i].FailoverOnOutage = "web", true, true
+		}
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			other := s.otherThan(s.owner())
+			followsAfter := func(d time.Duration) bool {
+				time.Sleep(d)
+				return situation{cluster: s.cluster, addr: s.addrs[1], from: other, now: s.log.elapsed()}.followsGroup()
+			}
+			s.suffers("agent cut off", other, sec)
+			assert.True(t, eventually(30*sec, func() bool { return s.reachesConsul(other) }))
+			assert.True(t, followsAfter(500*ms))
+			assert.False(t, followsAfter(15*sec))
+		})
+	})
+}
+
+// TestADrainMayKeepAGroupApart forms a group whose only fit host is drained. It takes nothing, and keeps what it has.
+func TestADrainMayKeepAGroupApart(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, cheapConfig(2), 2)
+		s.perform(func() {
+			fit, unfit := s.owner(), s.otherThan(s.owner())
+			defer unfit.killService(web.Service)()
+			time.Sleep(5 * sec)
+			defer s.begin("drain", fit)()
+			time.Sleep(sec)
+			for _, h := range s.hosts {
+				defer s.reconfigure(h, func(cfg *config.Config) { join(cfg, 0, "web"); join(cfg, 1, "web") })()
+			}
+			time.Sleep(5 * sec)
+			for i, owner := range []*host{fit, unfit} {
+				assert.True(t, owner == s.ownerOf(s.addrs[i]))
+				assert.Empty(t, s.apart(s.addrs[i], owner, s.wanted(s.addrs[i])))
+			}
+		})
+	})
+}
