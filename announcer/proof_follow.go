@@ -160,6 +160,12 @@ func (p *proof) pause(ctx context.Context, s *suspect) error {
 	if p.sender.budget.Limited() && p.strangerAnswers() {
 		return sleepUntil(ctx, s.round.Add(cappedStrangerPause), nil)
 	}
+	// A round counts one answer, so of two rounds within a round trip one would seem lost, and raise the number of rounds.
+	if p.sender.budget.Limited() && s.silence.lasts && s.answeredSince(p.began) {
+		if err := sleepUntil(ctx, s.round.Add(min(s.neighbor.answerTime(), maxAnswer)), nil); err != nil {
+			return err
+		}
+	}
 	if err := p.throttle(ctx, s); err != nil {
 		return err
 	}

@@ -263,3 +263,15 @@ func TestCappedProofsWithLateAnswers(t *testing.T) {
 		})
 	}
 }
+
+// Two rounds fit into a second's frames. If both went out before the first answer, every other one would count as lost.
+func TestCappedRoundsAwaitALateAnswer(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		defer time.Sleep(maxAnswer)
+		s.peer.delay = 70 * time.Millisecond
+		proof, err := s.wire.Prove(t.Context(), ProofConfig{Addr: vip, Source: source, Owners: []Host{peerHost}, Timeout: time.Minute})
+		require.NoError(t, err)
+		assert.Equal(t, ProvedByAnswer, proof.By)
+		assert.Less(t, proof.Took, 11*1050*time.Millisecond, "the bound in docs/reference/failures.md")
+	})
+}
