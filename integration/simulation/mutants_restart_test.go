@@ -5,10 +5,10 @@ const forgetsAtBoot = "a boot makes the saved state useless"
 // restartMutations are mistakes of a process that follows another.
 var restartMutations = []mutation{
 	{
-		"a new process inherits the locks of other members",
-		"lease/process_adopt.go",
-		`if m.Session != "" && l.Session == m.Session {`, `if m.Session != "" && l.Session != "" {`,
-		"could not adopt it.* did not go there|which no recent fault explains", "^restart$|^killed and",
+		"a new process ends tenures that the previous one did not have",
+		"internal/agent/restart.go",
+		"return slices.Contains(s.Left, addr)", "return true",
+		"could not adopt it.* did not go there|lost of .* after", "^restart$|^killed and",
 	},
 	{
 		"a new process continues no hold",
