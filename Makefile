@@ -193,7 +193,7 @@ clock: deps consul nomad prometheus ## run some tests with a clock that is set b
 	go run ./integration/clock -out bin/consul-vip-clock
 	INTEGRATION=1 INTEGRATION_BIN=$(CURDIR)/bin/consul-vip-clock go test -count=1 -v -timeout 20m -p 1 ./integration/takeover ./integration/limits -run '^($(CLOCKED))$$'
 
-kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about a quarter of an hour
+kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about half an hour
 	@sh integration/kernels.sh
 
 bench: consul build ## compare with keepalived and consul lock for about 40 minutes, at most LIMIT; writes the table in README.md, and docs/reference/benchmarks.md or only its SECTIONS=failures,host,scale,pool
