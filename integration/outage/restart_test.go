@@ -48,11 +48,13 @@ func TestRestartsInAnOutage(t *testing.T) {
 			scene.Tries(t, func(t *testing.T) { restartsInAnOutage(t, line, scene.Binary()) })
 		})
 	}
-	t.Run("from 0.5.0", func(t *testing.T) {
-		t.Parallel()
-		old := scene.ReleasedBinary(t, releases.Commit("0.5.0"))
-		scene.Tries(t, func(t *testing.T) { restartsInAnOutage(t, failoverLine, old) })
-	})
+	for _, version := range []string{"0.5.0", "0.6.0"} {
+		t.Run("from "+version, func(t *testing.T) {
+			t.Parallel()
+			old := scene.ReleasedBinary(t, releases.Commit(version))
+			scene.Tries(t, func(t *testing.T) { restartsInAnOutage(t, failoverLine, old) })
+		})
+	}
 }
 
 // restartsInAnOutage begins with the agents of a binary.

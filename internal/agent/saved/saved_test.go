@@ -58,6 +58,20 @@ func TestFormat1(t *testing.T) {
 	}
 }
 
+// Version 0.6.0 wrote this file, with the fields that it added to the format.
+func TestAddedFields(t *testing.T) {
+	data, err := os.ReadFile("testdata/0.6.0.json")
+	require.NoError(t, err)
+	s, err := decode(data)
+	require.NoError(t, err)
+	assert.Equal(t, time.Hour, s.Written.Sub(s.learned))
+	assert.Equal(t, s.Written, s.Restarted)
+	assert.Equal(t, map[string]string{"web": "0123456789abcdef"}, s.Definitions)
+	rewritten, err := s.encode()
+	require.NoError(t, err)
+	assert.JSONEq(t, string(data), string(rewritten))
+}
+
 // FuzzDecode checks that a file which is read can be used, and says the same after it was rewritten.
 func FuzzDecode(f *testing.F) {
 	f.Add(format1(f))

@@ -1,0 +1,38 @@
+log_level = "info"
+log_json  = true
+
+# For a start without Consul.
+data_dir = "/alloc/data"
+
+consul {
+  prefix = "consul-vip"
+}
+
+http {
+  address = env("NOMAD_ADDR_http")
+}
+
+# As this host's Consul agent says, on which Nomad registers Traefik.
+check "traefik" {
+  service = "traefik"
+}
+
+          vip "10.77.0.100" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority      = 100
+  on_outage     = "failover"
+  require       = ["traefik"]
+  when_none_fit = "keep"
+}
+          vip "10.77.0.101" {
+  # To prefer a client, set vip_priority = "10" in its metadata.
+  priority      = 100
+  on_outage     = "failover"
+  require       = ["traefik"]
+  when_none_fit = "keep"
+}
+                    pool "default" {
+  addresses = ["10.77.0.110-10.77.0.150"]
+  priority  = 100
+  on_outage = "failover"
+}
