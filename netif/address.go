@@ -18,7 +18,6 @@ type address struct {
 	prefix    netip.Prefix  // the local address, not masked
 	subnet    netip.Prefix  // masked; of a point-to-point address, the peer's subnet
 	tag       Tag           // 0: none
-	untagged  bool          // the kernel has not stored the tag
 	lifetime  time.Duration // what is left of it, at least
 	permanent bool          // it has no lifetime, so this package did not bind it
 	secondary bool          // IPv4: another address of its subnet is the primary one; IPv6: temporary (RFC 8981)
@@ -71,18 +70,9 @@ func (h *Host) dumpAddresses(family int, part []byte) ([]address, error) {
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, h.withTag(a))
+		found = append(found, a)
 	}
 	return found, nil
-}
-
-// withTag restores the tag of an address that this Host has bound. Linux before 5.18 does
-// not store tags.
-func (h *Host) withTag(a address) address {
-	if a.tag == 0 && !a.permanent && h.ours.has(a.index, a.prefix) {
-		a.tag, a.untagged = h.tag, true
-	}
-	return a
 }
 
 // parseAddress reads the payload of an RTM_NEWADDR or RTM_DELADDR message.
@@ -106,6 +96,10 @@ func parseAddress(m []byte) (address, error) {
 			peer, _ = netip.AddrFromSlice(value)
 		case unix.IFA_CACHEINFO:
 			a.lifetime = leastLifetime(value)
+		case unix.IFA_RT_PRIORITY:
+			if a.tag == 0 && !a.permanent { // an IPv6 address keeps its metric when another program replaces it
+				a.tag = tagOfMetric(value)
+			}
 		case ifaProto:
 			if len(value) == 1 {
 				a.tag = Tag(value[0])

@@ -18,7 +18,7 @@ type Leftover struct {
 }
 
 // Leftovers lists the addresses that a process could go on serving. It changes nothing. It omits an address that the host
-// has twice, and on Linux before 5.18, which stores no tags, all.
+// has twice.
 func (h *Host) Leftovers() (leftovers []Leftover, err error) {
 	listed, err := h.addresses()
 	byAddr := map[netip.Addr][]address{}
@@ -28,7 +28,7 @@ func (h *Host) Leftovers() (leftovers []Leftover, err error) {
 	own := map[netip.Addr][]address{{}: slices.DeleteFunc(slices.Clone(listed), address.floating)}
 	for _, f := range listed {
 		twice := slices.ContainsFunc(byAddr[f.prefix.Addr()], func(o address) bool { return o != f && o.visibleOn(f.index) })
-		if f.tag != h.tag || f.untagged || f.permanent || twice {
+		if f.tag != h.tag || f.permanent || twice {
 			continue
 		}
 		removals := h.removals.of(f.index, f.prefix)

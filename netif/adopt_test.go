@@ -10,7 +10,6 @@ import (
 
 func TestLeftovers(t *testing.T) {
 	newNetns(t)
-	needTags(t)
 	eth0 := newVeth(t, "eth0", "peer0")
 	newVeth(t, "eth1", "peer1")
 	previous, h := newHost(t), newHost(t)

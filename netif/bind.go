@@ -40,6 +40,7 @@ type Address struct {
 
 	mu      sync.Mutex // guards all following fields; held during each netlink request
 	unbound bool
+	counted bool    // in Host.bound
 	adding  request // the last RTM_NEWADDR, cached
 	seconds uint32  // the lifetime in adding; 0 before the first request
 	// removalsEnded is the value of removals.ended before the last Bind or Refresh.
@@ -84,7 +85,9 @@ func (h *Host) Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (*Addre
 	if b.err != nil {
 		return nil, b.err
 	}
-	return b.address, nil
+	a.counted = true
+	h.bound.Add(1)
+	return a, nil
 }
 
 // bind is one call of [Host.Bind].
@@ -110,7 +113,6 @@ func (h *Host) bindAll(all []*bind) {
 			a.noRoute = a.sharesRoute(found)
 			prepared = append(prepared, b)
 			requests = append(requests, a.request(b.seconds, flags))
-			h.ours.add(a)
 			h.cache.add(a.prefix.Addr())
 		}
 	}
@@ -128,7 +130,6 @@ func (b *bind) finish(err error) {
 	if err == nil {
 		return
 	}
-	a.host.ours.remove(a)
 	b.err = bindError(a.index, a.prefix, err)
 	if errors.Is(err, errNoReply) { // it may be bound, and the next owner assumes that it is not
 		b.err = errors.Join(b.err, a.host.remove(a.index, a.prefix))
@@ -196,19 +197,18 @@ func (a *Address) checkBound(activity string) error {
 func (a *Address) Unbind() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unbound = true
-	if err := a.host.remove(a.index, a.prefix); err != nil {
-		return err
+	if a.counted {
+		a.host.bound.Add(-1)
 	}
-	a.host.ours.remove(a)
-	return nil
+	a.unbound, a.counted = true, false
+	return a.host.remove(a.index, a.prefix)
 }
 
 // request returns the request that adds the address for a number of seconds. The caller holds mu,
 // or has not shared the Address yet.
 func (a *Address) request(seconds uint32, flags int) request {
 	if seconds != a.seconds {
-		a.seconds, a.adding = seconds, newAddr(a.index, a.prefix, a.host.tag, seconds, flags)
+		a.seconds, a.adding = seconds, newAddr(a.index, a.prefix, a.host.tagAttr, seconds, flags)
 		if a.noRoute {
 			// This attribute replaces the flags of the header, which has no room for the second one.
 			a.adding.add(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))

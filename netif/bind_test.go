@@ -33,21 +33,21 @@ func TestBindRefreshUnbind(t *testing.T) {
 			} else {
 				require.Zero(t, got.PreferedLft)
 			}
-			require.Equal(t, hasTags(t), tagged(t, p))
+			require.True(t, tagged(t, p))
 
 			start = time.Now()
 			restored, err := a.Refresh(60 * time.Second)
 			require.NoError(t, err)
 			require.False(t, restored)
 			requireLifetime(t, "eth0", p, 60, start)
-			require.Equal(t, hasTags(t), tagged(t, p))
+			require.True(t, tagged(t, p))
 
 			start = time.Now()
 			extended, err := a.Extend(40 * time.Second)
 			require.NoError(t, err)
 			require.True(t, extended)
 			requireLifetime(t, "eth0", p, 40, start)
-			require.Equal(t, hasTags(t), tagged(t, p))
+			require.True(t, tagged(t, p))
 
 			operatorRemoves(t, "eth0", p.String())
 			extended, err = a.Extend(60 * time.Second)
@@ -57,7 +57,7 @@ func TestBindRefreshUnbind(t *testing.T) {
 			restored, err = a.Refresh(60 * time.Second)
 			require.NoError(t, err)
 			require.True(t, restored)
-			require.Equal(t, hasTags(t), tagged(t, p))
+			require.True(t, tagged(t, p))
 
 			require.NoError(t, a.Unbind())
 			require.Empty(t, bound(t, "eth0", p))
@@ -72,7 +72,7 @@ func TestBindRefreshUnbind(t *testing.T) {
 	}
 }
 
-// tagged reports whether the kernel has p with our tag. Only a Host that has not bound p shows that.
+// tagged reports whether the kernel has p with our tag.
 func tagged(t *testing.T, p netip.Prefix) bool {
 	t.Helper()
 	found, err := newHost(t).addresses()
@@ -103,7 +103,7 @@ func TestBindTogether(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	others := map[int]bool{2: true, 3: true, 4: !hasTags(t), 5: !hasTags(t)}
+	others := map[int]bool{2: true, 3: true}
 
 	start := time.Now()
 	var binds errgroup.Group

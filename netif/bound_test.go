@@ -42,7 +42,6 @@ func TestBoundAndRemove(t *testing.T) {
 // leftover, and neither takes it for the host's own.
 func TestTags(t *testing.T) {
 	newNetns(t)
-	needTags(t)
 	eth0 := newVeth(t, "eth0", "peer0")
 	agent := newHost(t)
 	announcer, err := Open(AnnounceTag, hclog.NewNullLogger())

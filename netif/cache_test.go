@@ -11,7 +11,6 @@ import (
 // A host with many addresses lists them only after a change, and still finds those of other programs.
 func TestBindAmongMany(t *testing.T) {
 	newNetns(t)
-	needTags(t)
 	eth0 := newVeth(t, "eth0", "peer0")
 	eth1 := newVeth(t, "eth1", "peer1")
 	h := newHost(t)

@@ -170,7 +170,6 @@ func TestWatchIgnoresRefreshes(t *testing.T) {
 	for _, cidr := range []string{"10.77.0.100/32", "fd00::100/128"} {
 		t.Run(cidr, func(t *testing.T) {
 			newNetns(t)
-			needTags(t) // else it reports each refresh
 			eth0, h := newVeth(t, "eth0", "peer0"), newHost(t)
 			a, err := h.Bind(eth0, prefix(cidr), time.Minute)
 			require.NoError(t, err)

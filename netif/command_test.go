@@ -21,8 +21,8 @@ func TestCommands(t *testing.T) {
 	require.NoError(t, err)
 
 	errs := h.commands.execute(
-		newAddr(eth0, prefix("10.77.0.100/32"), AgentTag, 60, unix.NLM_F_CREATE|unix.NLM_F_EXCL),
-		newAddr(eth0, prefix("10.77.0.100/32"), AgentTag, 60, unix.NLM_F_CREATE|unix.NLM_F_EXCL),
+		newAddr(eth0, prefix("10.77.0.100/32"), AgentTag.asProtocol(), 60, unix.NLM_F_CREATE|unix.NLM_F_EXCL),
+		newAddr(eth0, prefix("10.77.0.100/32"), AgentTag.asProtocol(), 60, unix.NLM_F_CREATE|unix.NLM_F_EXCL),
 		delAddr(eth0+1000, prefix("10.77.0.100/32")),
 		delAddr(eth0, prefix("10.77.0.100/32")),
 	)

@@ -7,9 +7,8 @@
 // process is killed, is frozen or hangs. Every address it binds also carries a [Tag],
 // the address protocol 118 or 119 (IFA_PROTO, Linux 5.18 and newer; recent versions of
 // "ip address" show "proto 0x76" or "proto 0x77"). The tag tells the leftovers of a previous process
-// from the addresses of other programs. An older kernel silently drops the tag: there
-// a leftover looks foreign, and [Host.Bind] refuses it until it has expired, a few
-// seconds later.
+// from the addresses of other programs. An older kernel drops the protocol, so there the tag
+// is the address's metric, 1987475062 or 2004318071.
 //
 // # Binding
 //

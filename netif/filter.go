@@ -11,7 +11,7 @@ import (
 // attachFilter attaches a socket filter that drops two kinds of events: the refreshes of
 // addresses with our tag, and changes of routes other than default routes, of which a
 // routing daemon may cause thousands at once.
-func attachFilter(c *socket.Conn, t Tag) error {
+func attachFilter(c *socket.Conn, tag tagAttr) error {
 	const (
 		typeAt  = 4                                          // nlmsg_type in struct nlmsghdr
 		bitsAt  = unix.SizeofNlMsghdr + 1                    // rtm_dst_len in struct rtmsg
@@ -19,6 +19,10 @@ func attachFilter(c *socket.Conn, t Tag) error {
 		attrsAt = unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg // after struct ifaddrmsg
 		all     = 1<<32 - 1                                  // of a message's bytes
 	)
+	var ours uint32
+	for _, b := range tag.value {
+		ours = ours<<8 | uint32(b)
+	}
 	program, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: typeAt, Size: 2},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: filterOrder(unix.RTM_NEWADDR), SkipTrue: 5},
@@ -29,16 +33,16 @@ func attachFilter(c *socket.Conn, t Tag) error {
 		bpf.RetConstant{Val: 0},
 
 		// An address. Without a lifetime it is another program's: Linux 6.1 leaves our tag on an
-		// IPv4 address that is replaced. A kernel before 5.18 has no tags: all events reach the socket.
+		// IPv4 address that is replaced.
 		bpf.LoadAbsolute{Off: flagsAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: unix.IFA_F_PERMANENT, SkipTrue: 7},
-		bpf.LoadConstant{Dst: bpf.RegX, Val: ifaProto},
+		bpf.LoadConstant{Dst: bpf.RegX, Val: uint32(tag.typ)},
 		bpf.LoadConstant{Dst: bpf.RegA, Val: attrsAt},
 		bpf.LoadExtension{Num: bpf.ExtNetlinkAttr}, // 0: there is none
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 3},
 		bpf.TAX{},
-		bpf.LoadIndirect{Off: unix.SizeofRtAttr, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(t), SkipTrue: 1},
+		bpf.LoadIndirect{Off: unix.SizeofRtAttr, Size: len(tag.value)},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: ours, SkipTrue: 1},
 		bpf.RetConstant{Val: all},
 		bpf.RetConstant{Val: 0},
 	})

@@ -44,8 +44,7 @@ func (a *Address) Taken() error {
 
 // Foreign checks whether this host has addr without our tag, on any interface. It
 // returns a *ForeignError if so, nil if not, and another error if the dump
-// fails. Call it only for an address that this process has not bound: a kernel before
-// Linux 5.18 does not keep the tag.
+// fails.
 func (h *Host) Foreign(addr netip.Addr) error {
 	found, err := h.bindingsOf(addr)
 	if err != nil {

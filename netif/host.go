@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/mdlayher/socket"
@@ -33,6 +34,7 @@ type Host struct {
 	Loops *liveness.Loops
 
 	tag        Tag
+	tagAttr    tagAttr
 	log        hclog.Logger
 	requests   map[int]*nl.SocketHandle // for dumps; the socket has a lock of its own
 	commands   *commands
@@ -41,7 +43,7 @@ type Host struct {
 	binds      batcher[*bind]
 	cache      addressCache
 	events     *socket.Conn // read by Watch only
-	ours       bindings     // has a lock of its own
+	bound      atomic.Int32 // addresses between Bind and Unbind
 	removals   subnetRemovals
 	routers    sync.Map // names of the interfaces for which Router last returned true
 }
@@ -53,11 +55,12 @@ type Host struct {
 // The addresses that it binds carry the tag. One with another tag counts as bound by
 // another program.
 func Open(t Tag, log hclog.Logger) (*Host, error) {
-	return open(t, log, eventBuffer)
+	return open(t, kernelRelease(), log, eventBuffer)
 }
 
-func open(t Tag, log hclog.Logger, buffer int) (*Host, error) {
-	events, err := subscribe(t, buffer)
+func open(t Tag, release string, log hclog.Logger, buffer int) (*Host, error) {
+	attr := t.attrOn(release)
+	events, err := subscribe(attr, buffer)
 	if err != nil {
 		return nil, fmt.Errorf("subscribe to rtnetlink events: %w", err)
 	}
@@ -69,7 +72,7 @@ func open(t Tag, log hclog.Logger, buffer int) (*Host, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open a netlink socket: %w", err), commands.conn.Close(), events.Close())
 	}
-	changes, err := subscribe(t, 1) // the smallest buffer
+	changes, err := subscribe(attr, 1) // the smallest buffer
 	if err != nil {
 		requests.Close()
 		return nil, errors.Join(fmt.Errorf("subscribe to rtnetlink events: %w", err), commands.conn.Close(), events.Close())
@@ -81,6 +84,7 @@ func open(t Tag, log hclog.Logger, buffer int) (*Host, error) {
 	}
 	return &Host{
 		tag:      t,
+		tagAttr:  attr,
 		log:      log,
 		requests: map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: requests}},
 		commands: commands,
@@ -91,7 +95,7 @@ func open(t Tag, log hclog.Logger, buffer int) (*Host, error) {
 
 // subscribe opens one socket for the events of links, addresses and routes, so that
 // all arrive in the kernel's order.
-func subscribe(t Tag, buffer int) (*socket.Conn, error) {
+func subscribe(tag tagAttr, buffer int) (*socket.Conn, error) {
 	c, err := socket.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE, "rtnetlink", nil)
 	if err != nil {
 		return nil, err
@@ -102,7 +106,7 @@ func subscribe(t Tag, buffer int) (*socket.Conn, error) {
 	if err := c.SetReadBuffer(buffer); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	if err := attachFilter(c, t); err != nil {
+	if err := attachFilter(c, tag); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	groups := []int{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE}

@@ -37,9 +37,6 @@ type Identity struct {
 // Identity reads the identity of the link ifindex. It reads several tables, and not
 // atomically; an IdentityChanged follows each change. The error wraps
 // ErrNoInterface if there is no such link.
-//
-// A kernel before Linux 5.18 does not keep the tag. There Identity knows only the
-// addresses that this Host has bound, not a previous process's leftovers.
 func (h *Host) Identity(ifindex int) (Identity, error) {
 	links, err := h.links()
 	if err != nil {

@@ -92,29 +92,6 @@ func TestIdentityIPv6(t *testing.T) {
 	require.Equal(t, "10.77.0.1", i.Gateway.String())
 }
 
-// A kernel before Linux 5.18 does not keep the tag. Then a Host knows what it has bound.
-func TestWithTag(t *testing.T) {
-	newNetns(t)
-	h, eth0 := newHost(t), newVeth(t, "eth0", "peer0")
-	floating := address{index: eth0, prefix: prefix("10.77.0.100/32")}
-	tag := func(a address) Tag { return h.withTag(a).tag }
-	a, err := h.Bind(eth0, floating.prefix, time.Minute)
-	require.NoError(t, err)
-	require.Zero(t, tag(address{index: eth0, prefix: prefix("10.77.0.11/24")}))
-	require.Equal(t, AgentTag, tag(floating))
-	require.Zero(t, tag(address{index: eth0, prefix: floating.prefix, permanent: true}), "another program has replaced it")
-
-	again, err := h.Bind(eth0, floating.prefix, time.Minute)
-	require.NoError(t, err)
-	require.NoError(t, a.Unbind())
-	require.Equal(t, AgentTag, tag(floating), "a later Bind counts")
-	require.NoError(t, again.Unbind())
-	require.Zero(t, tag(floating))
-	_, err = h.Bind(eth0, floating.prefix, 0)
-	require.ErrorIs(t, err, ErrLifetime)
-	require.Zero(t, tag(floating))
-}
-
 func TestIdentityGateway(t *testing.T) {
 	newNetns(t)
 	h, eth0 := newHost(t), newVeth(t, "eth0", "peer0")

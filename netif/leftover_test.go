@@ -10,7 +10,6 @@ import (
 
 func TestBindReplacesLeftover(t *testing.T) {
 	newNetns(t)
-	needTags(t)
 	eth0, eth1 := newVeth(t, "eth0", "peer0"), newVeth(t, "eth1", "peer1")
 	previous, h := newHost(t), newHost(t)
 	exact, shorter, elsewhere := prefix("10.77.0.100/32"), prefix("10.77.0.101/24"), prefix("10.77.0.102/32")
@@ -32,7 +31,6 @@ func TestBindReplacesLeftover(t *testing.T) {
 
 func TestClear(t *testing.T) {
 	newNetns(t)
-	needTags(t)
 	eth0, eth1 := newVeth(t, "eth0", "peer0"), newVeth(t, "eth1", "peer1")
 	previous, h := newHost(t), newHost(t)
 	leftovers := []netip.Prefix{prefix("10.77.0.100/32"), prefix("10.77.0.101/24"), prefix("fd00::100/128")}

@@ -10,7 +10,6 @@ import (
 
 // A router often has fe80::1 on several links: as its own address, or from a second agent.
 func TestLinkLocalAddressBelongsToOneLink(t *testing.T) {
-	needTags(t)
 	newNetns(t)
 	eth0, eth1, eth2 := newVeth(t, "eth0", "peer0"), newVeth(t, "eth1", "peer1"), newVeth(t, "eth2", "peer2")
 	h, second := newHost(t), newHost(t)

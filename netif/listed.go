@@ -9,7 +9,7 @@ import (
 // Listed is an address of the host.
 type Listed struct {
 	Addr netip.Addr
-	// Floating is set if a Host has bound the address. Linux before 5.18 does not record that.
+	// Floating is set if a Host has bound the address.
 	Floating bool
 	// Permanent is set if the address has no lifetime, so no Host has bound it.
 	Permanent bool

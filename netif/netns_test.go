@@ -2,7 +2,6 @@ package netif
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"os"
@@ -32,25 +31,6 @@ func newNetns(t testing.TB) {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, ns.Close()) })
 	setUp(t, "lo")
-}
-
-// hasTags reports whether the kernel keeps the tag of an address: since Linux 5.18.
-func hasTags(t testing.TB) bool {
-	t.Helper()
-	var name unix.Utsname
-	require.NoError(t, unix.Uname(&name))
-	var major, minor int
-	_, err := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
-	require.NoError(t, err)
-	return major > 5 || major == 5 && minor >= 18
-}
-
-// needTags skips a test where the kernel drops the tag of an address.
-func needTags(t testing.TB) {
-	t.Helper()
-	if !hasTags(t) {
-		t.Skip("the kernel drops the tag of an address: it is older than Linux 5.18")
-	}
 }
 
 // newHost opens the namespace that newNetns made, until the test ends.

@@ -65,7 +65,7 @@ func (a *Address) renew(lifetime time.Duration, b *batcher[*refresh], run func([
 
 // gatherRefreshes waits for the refreshes of other addresses, if there are any.
 func (h *Host) gatherRefreshes() {
-	if h.ours.count() > 1 {
+	if h.bound.Load() > 1 {
 		time.Sleep(batchWindow)
 	}
 }

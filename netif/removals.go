@@ -18,7 +18,11 @@ func (s *subnetRemovals) of(index int, p netip.Prefix) *removals {
 	if !p.Addr().Is4() || p.IsSingleIP() {
 		return new(removals)
 	}
-	r, _ := s.all.LoadOrStore(binding{index, p.Masked()}, new(removals))
+	type subnet struct {
+		index  int
+		prefix netip.Prefix
+	}
+	r, _ := s.all.LoadOrStore(subnet{index, p.Masked()}, new(removals))
 	return r.(*removals)
 }
 

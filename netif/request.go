@@ -8,21 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Tag is the address protocol of the addresses that a Host binds. The kernel uses 1 to 3
-// (linux/if_addr.h, IFAPROT_*), keepalived 18.
-type Tag uint8
-
-// A tag names the program that bound an address. Each program treats only its own as leftovers.
-const (
-	AgentTag    Tag = 118 // 'v'
-	AnnounceTag Tag = 119
-)
-
-const (
-	// ifaProto is IFA_PROTO of linux/if_addr.h, which golang.org/x/sys/unix lacks.
-	ifaProto = 11
-)
-
 // request is a netlink message that changes an address. Its body is never changed, so each
 // refresh can reuse it.
 type request struct {
@@ -46,7 +31,7 @@ func (r request) appendTo(b []byte, seq uint32) []byte {
 
 // newAddr returns the request that adds p to an interface for a number of seconds.
 // The flags are NLM_F_CREATE and the like.
-func newAddr(index int, p netip.Prefix, t Tag, seconds uint32, flags int) request {
+func newAddr(index int, p netip.Prefix, tag tagAttr, seconds uint32, flags int) request {
 	req := request{kind: unix.RTM_NEWADDR, flags: flags}
 	msg := ifAddrmsg(index, p)
 
@@ -67,7 +52,7 @@ func newAddr(index int, p netip.Prefix, t Tag, seconds uint32, flags int) reques
 	req.add(msg)
 	addLocal(&req, p.Addr())
 	req.add(nl.NewRtAttr(unix.IFA_CACHEINFO, lifetimes.Serialize()))
-	req.add(nl.NewRtAttr(ifaProto, nl.Uint8Attr(uint8(t))))
+	req.add(nl.NewRtAttr(int(tag.typ), tag.value))
 	return req
 }
 

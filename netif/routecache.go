@@ -26,7 +26,7 @@ func ForgetRoutes() error {
 	}
 	defer c.conn.Close()
 	// The decoy has no tag, and expires after a second if this process is killed in between.
-	add := newAddr(loopbackIndex, decoy, 0, 1, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)
+	add := newAddr(loopbackIndex, decoy, Tag(0).asProtocol(), 1, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)
 	errs := c.execute(add, delAddr(loopbackIndex, decoy))
 	if errors.Is(errs[1], unix.EADDRNOTAVAIL) {
 		return errs[0] // another call has removed the decoy, which serves as well

@@ -120,7 +120,7 @@ func (w *watcher) report(ctx context.Context, m syscall.NetlinkMessage) error {
 		if err != nil {
 			return fmt.Errorf("%w: %w", errLost, err)
 		}
-		w.noteAddress(w.host.withTag(a))
+		w.noteAddress(a)
 		if m.Header.Type == unix.RTM_DELADDR {
 			return w.send(ctx, AddressRemoved{Index: a.index, Addr: a.prefix.Addr()})
 		}
@@ -136,7 +136,7 @@ func (w *watcher) report(ctx context.Context, m syscall.NetlinkMessage) error {
 }
 
 // reportForeign reports an existing address if it cannot be ours. Ours always have a
-// lifetime. The tag proves less: an older kernel drops it from our addresses too.
+// lifetime. The tag proves less: some kernels leave it on an address that another program replaces.
 func (w *watcher) reportForeign(ctx context.Context, a address) error {
 	if !a.permanent {
 		return nil
