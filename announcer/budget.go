@@ -51,7 +51,7 @@ func (s Share) Rotates() bool { return pace.Share(s).Rotates() }
 // of some addresses whose previous owner is silent.
 func (s Share) ProofTime(addresses int) time.Duration {
 	const silentRound = 3 // a probe, a request to the owner, and one to a witness
-	rounds := time.Duration(addresses * (witnessedWindows + 1))
+	rounds := time.Duration(addresses * (silentProbes + 1))
 	return rounds * pace.Window / time.Duration(s.Frames/silentRound)
 }
 

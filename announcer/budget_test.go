@@ -65,8 +65,8 @@ func TestCappedProofsNeedAllTheirRounds(t *testing.T) {
 		rounds int
 	}{
 		"released":            {threeHosts, false, ProvedByAnswer, 9},
-		"dead":                {threeHosts, true, ProvedByWitness, witnessedWindows},
-		"dead, in a rotation": {ShareOf(MinRate, Place{2, 7}, Place{2, 7}), true, ProvedByWitness, witnessedWindows},
+		"dead":                {threeHosts, true, ProvedByWitness, silentProbes},
+		"dead, in a rotation": {ShareOf(MinRate, Place{2, 7}, Place{2, 7}), true, ProvedByWitness, silentProbes},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCappedScene(t, tt.share, func(t *testing.T, s pingScene) {
@@ -127,7 +127,7 @@ func TestCappedProofWaitsForAnOwner(t *testing.T) {
 	})
 }
 
-// Their rounds are further apart than maxSilence.
+// Their rounds are further apart than a second.
 func TestCappedProofOfTwoSilentOwnersEnds(t *testing.T) {
 	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
 		s.peer.die(true)

@@ -6,7 +6,7 @@
 // One [Wire] serves all addresses of a [Family] on an interface through one packet socket; IPv4 has one more for pings.
 // "ARP" stands for neighbor discovery too. The Wire only connects its parts, each of which uses those to its right:
 //
-//	prover, hostCheck -> witnesses -> neighbors -> sender, receiver -> internal/pace, internal/socket -> internal/frame
+//	suspect, hostCheck -> witnesses -> neighbors -> sender, receiver -> internal/pace, internal/socket -> internal/frame
 //
 // # Terms
 //
@@ -45,23 +45,9 @@
 //
 // # Proof
 //
-// [Wire.Prove] is called before an address is bound. It sends each previous owner a
-// probe for the address and right after it a request:
-//
-//	address answered   host answered   meaning
-//	yes                any             it has the address: probe again
-//	no                 yes             it has let the address go
-//	no                 no              nothing, unless a witness answers meanwhile
-//
-// The owner's kernel answers in order, and Ethernet keeps the order. So the second row
-// is true unless the answer for the address got lost; as many such rounds in a row are
-// needed as make that improbable on this link. Silence takes [WitnessedSilence], or
-// [LoneSilence] if there is no witness. It also lasts twice the owner's round trip, or
-// [UnmeasuredSilence] if no host check measures that.
-//
-// A round ends when all frames of its window have been read. It is void if the reader is
-// 20 ms behind. Without a witness it is also void if a timer is late, because a paused
-// machine may lose frames.
+// [Wire.Prove] is called before an address is bound. It probes each station that may have the address, and reports what
+// it sends and receives to the package internal/evidence, which alone finds the address free. The rules are in
+// docs/internals/protocol.md.
 //
 // # Host check
 //
@@ -90,9 +76,7 @@
 // # Loss
 //
 // The requests of CheckHost and the pings of Prove measure the loss of the path to a host: (misses + 3) / samples of
-// the last minute, and 0.1 below 100 samples. A network may treat ARP worse than pings, so a Wire that pings assumes
-// less than 0.1 only if the address has answered pings and stopped, and no round of the proof was lost. Each family is
-// measured separately.
+// the last minute, and 0.1 below 100 samples. Each family is measured separately.
 //
 // # Concurrency
 //

@@ -321,7 +321,7 @@ func (h *hostCheck) countMissed(at time.Time) {
 	if h.config.AllMissed != nil {
 		h.config.AllMissed.Add(1)
 	}
-	roundTrip, _ := h.neighbor.roundTrip() // after a blackout, a near witness is back that much sooner
+	roundTrip := h.neighbor.roundTrip() // after a blackout, a near witness is back that much sooner
 	outwaited := time.Since(later(h.silence.firstMiss, h.silence.canary)) > roundTrip
 	dies := !h.state.Dead && missed >= h.config.Misses && outwaited && h.established() && !h.cutOff()
 	if dies {

@@ -50,7 +50,7 @@ func (h *hostCheck) ask(ctx context.Context, iv *interval) (pinged bool, err err
 
 func (h *hostCheck) facts(pinged bool) hostFacts {
 	c := h.config
-	roundTrip, _ := h.neighbor.roundTrip() // a queue of this host delays the caller too
+	roundTrip := h.neighbor.roundTrip() // a queue of this host delays the caller too
 	return hostFacts{
 		misses:      c.Misses,
 		established: h.established(),

@@ -17,7 +17,7 @@ const (
 	requestSpacing = 2 * time.Millisecond
 
 	// With maxOpen requests unanswered, a host may answer only broadcasts. Each further lost request would make its answers
-	// count for older ones, until a proof's silences outdate each other.
+	// count for older ones, and delay a proof.
 	maxOpen = 16
 
 	// awayBefore is how long a witness must have left regular requests unanswered to count as away.
@@ -57,7 +57,7 @@ func (r *request) answered() bool {
 type reply struct {
 	at      time.Time // when it was received
 	asked   time.Time // its request was sent then or later; zero: none was open
-	flushed time.Time // the latest asked that was not zero: a surplus answer undoes nothing
+	flushed time.Time // like asked, but a reply that matches no request leaves it unchanged
 	mac     net.HardwareAddr
 }
 
@@ -76,6 +76,7 @@ type neighbor struct {
 
 	// released is set whenever the host turns out to have released an address. Others may have expired with that one.
 	released latest.Latest[struct{}]
+	replied  latest.Latest[struct{}] // set after every answer to a request
 
 	loggedSlow atomic.Bool // as a witness
 
@@ -191,6 +192,7 @@ func (n *neighbor) answer(r *request, mac net.HardwareAddr, at time.Time) {
 		n.pings.arpAnswered = n.pings.arpAnswered || r.behindPing && at.Sub(n.pings.answered) > requestSpacing
 	}
 	n.silentSince = time.Time{}
+	n.replied.Set(struct{}{})
 	for w := range n.watchers {
 		w.Wake()
 	}
@@ -255,11 +257,21 @@ func (n *neighbor) distrust() {
 	n.distrusted = time.Now()
 }
 
-// trusted reports whether that was at least distrustFor ago.
-func (n *neighbor) trusted() bool {
+// trustedFrom returns when that will be distrustFor ago.
+func (n *neighbor) trustedFrom() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return time.Since(n.distrusted) >= distrustFor
+	return n.distrusted.Add(distrustFor)
+}
+
+// askedInVain returns for how long the host has been asked without an answer, since it was last heard in any way.
+func (n *neighbor) askedInVain(heard time.Time) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.silentSince.IsZero() || n.last == nil {
+		return 0
+	}
+	return n.last.at.Sub(later(n.silentSince, heard))
 }
 
 // waiting reports whether a request is about to be sent, or one is in its window.

@@ -101,16 +101,9 @@ func (n *neighbor) pinged() pingHistory {
 	return n.pings
 }
 
-// roundTrip returns how long the host's last answers to pings took. It is current while a host check pings the host.
-func (n *neighbor) roundTrip() (d time.Duration, current bool) {
+// roundTrip returns how long the host's last answers to pings took.
+func (n *neighbor) roundTrip() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.stopwatch.roundTrip, n.checkedLately() && !n.pings.drops && !n.stopwatch.measured.IsZero()
-}
-
-// blindFor is [stopwatch.blindFor].
-func (n *neighbor) blindFor() time.Duration {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.stopwatch.blindFor(time.Now())
+	return n.stopwatch.roundTrip
 }

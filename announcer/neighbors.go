@@ -14,7 +14,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
-	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 // errAbandoned means that the caller that was to send a shared request ended first.
@@ -34,10 +33,9 @@ type neighbors struct {
 	log      hclog.Logger
 
 	losses   losses
-	answered latest.Latest[struct{}] // set after each answer to a request
-	measured atomic.Int64            // hosts whose loss MeasureLoss measures
-	pingers  subscribers[*pinger]    // count the answers to pings for floating addresses
-	dropping sync.Map                // the addresses of the hosts that were logged for dropping pings
+	measured atomic.Int64         // hosts whose loss MeasureLoss measures
+	pingers  subscribers[*pinger] // count the answers to pings for floating addresses
+	dropping sync.Map             // the addresses of the hosts that were logged for dropping pings
 
 	mu     sync.RWMutex // guards all following fields
 	byAddr map[neighborAddr][]*neighbor
@@ -75,15 +73,17 @@ func (ns *neighbors) lastMAC(addr netip.Addr) net.HardwareAddr {
 	return ns.macs[addr.Unmap()]
 }
 
-// timed returns the hosts that match, and whose round trips are current.
-func (ns *neighbors) timed(matches func(Host) bool) (all []*neighbor) {
+// checked returns the hosts that a host check watches, or has watched a moment ago.
+func (ns *neighbors) checked() (all []*neighbor) {
 	ns.mu.RLock()
 	defer ns.mu.RUnlock()
 	for _, some := range ns.byAddr {
 		for _, n := range some {
-			if _, current := n.roundTrip(); current && matches(n.host) {
+			n.mu.Lock()
+			if n.checkedLately() {
 				all = append(all, n)
 			}
+			n.mu.Unlock()
 		}
 	}
 	return all
@@ -116,7 +116,6 @@ func (ns *neighbors) deliver(m message) {
 	for _, n := range senders {
 		ns.macs[m.Sender] = m.MAC
 		n.answer(oldest, m.MAC, m.received)
-		ns.answered.Set(struct{}{})
 	}
 }
 
@@ -128,7 +127,7 @@ func (ns *neighbors) deliverPing(p frame.Ping, in Inbound) {
 		n.answerPing(in.From, frame.PingSequence(in.Payload), in.Received)
 	}
 	for _, g := range ns.pingers.of(p.Source) {
-		g.answer(in.From)
+		g.answer(in.From, frame.PingSequence(in.Payload), in.Received)
 	}
 }
 
@@ -213,8 +212,7 @@ func (ns *neighbors) pingHistory(n *neighbor) pingHistory {
 // pingAgain is ping, but one is not enough either if the answer to the previous ping is overdue.
 func (ns *neighbors) pingAgain(n *neighbor) (enough bool) {
 	last := ns.pingHistory(n)
-	roundTrip, _ := n.roundTrip()
-	missing := last.unanswered() && time.Since(last.sent) >= roundTrip+requestSpacing
+	missing := last.unanswered() && time.Since(last.sent) >= n.roundTrip()+requestSpacing
 	return ns.ping(n) && !missing
 }
 

@@ -31,7 +31,7 @@ func TestProveWaitsByPing(t *testing.T) {
 		require.Equal(t, ProvedByAnswer, proof.By)
 		require.Less(t, late, 6*time.Millisecond)
 		require.Len(t, s.sock.sentTo(peerMAC, peerAddr), 1+4)
-		require.Len(t, s.sock.sentTo(peerMAC, vip), 7+4, "two a second, and the rounds of the proof")
+		require.Len(t, s.sock.sentTo(peerMAC, vip), 1+7+4, "one until a ping is answered, two a second, and the rounds of the proof")
 		require.Zero(t, s.warnings())
 	})
 }
@@ -121,7 +121,7 @@ func TestSilentOwnerGetsFewRounds(t *testing.T) {
 		s.peer.die(true)
 		c := peerConfig()
 		c.Timeout = time.Minute
-		require.Equal(t, WitnessedSilence, s.prove(t, c).Took, "with a witness and timers on time")
+		require.Equal(t, UnmeasuredSilence, s.prove(t, c).Took, "with a witness and timers on time")
 
 		s.gateway.die(true)
 		s.sock.forget()

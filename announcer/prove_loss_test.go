@@ -2,46 +2,32 @@ package announcer
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
-
-	"github.com/consul-vip/consul-vip/announcer/internal/pace"
-	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
-// A window counts as soon as all its frames are read, but not if that takes too long.
+// A silence counts only when all its frames are read.
 func TestProveWhileTheReaderIsBacklogged(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
 		s.peer.die(true)
 		sock.setBacklogged(true)
-		s.after(104500*time.Microsecond, func() { sock.setBacklogged(false) })
+		s.after(time.Second, func() { sock.setBacklogged(false) })
 		start := time.Now()
 		s.prove(t, peerConfig())
-		require.Equal(t, 105*time.Millisecond+WitnessedSilence-answerWindow, time.Since(start))
+		require.WithinRange(t, time.Now(), start.Add(time.Second), start.Add(time.Second+answerWindow))
 	})
 }
 
-// A timer is late if its process was paused, or its machine. Frames may have got lost.
+// A timer is late if its process was paused, or its machine. Frames may have got lost, and no witness would show it.
 func TestProveLateTimer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := &proof{deadline: time.Now().Add(time.Hour), prover: New(newFakeSocket(), ourMAC, IPv4, Options{}).prover}
-		s := &suspect{kind: owner, witnesses: &witnesses{}, news: latest.NewWake()}
-		for since, want := range map[time.Duration]finding{
-			0: alone, answerWindow + maxLate: alone, answerWindow + maxLate + 1: void, time.Minute: void,
-		} {
-			f, err := p.window(t.Context(), pace.Reservation{}, s, nil, time.Now().Add(-since))
-			require.NoError(t, err)
-			require.Equal(t, want, f, since)
-		}
-
-		p.deadline = time.Now()
-		f, err := p.window(t.Context(), pace.Reservation{}, s, nil, time.Now().Add(-10*answerWindow))
-		require.NoError(t, err)
-		require.Equal(t, alone, f, "a process that is always late would never finish")
+	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		sock.onSend = func(sentFrame) { time.Sleep(answerWindow + maxLate + 1) }
+		proof, err := w.Prove(t.Context(), ProofConfig{Addr: vip, Timeout: time.Minute})
+		require.NoError(t, err, "a process that is always late must finish too")
+		require.Greater(t, proof.Took, time.Minute)
 	})
 }
 

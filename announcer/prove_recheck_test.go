@@ -16,14 +16,14 @@ func TestRecheck(t *testing.T) {
 		probes  int
 		inUse   bool
 	}{
-		"as many probes, sooner": {func(*scene, *ProofConfig) {}, 2 * answerWindow, witnessedWindows, false},
-		"no recheck":             {func(_ *scene, c *ProofConfig) { c.Recheck = false }, WitnessedSilence, witnessedWindows, false},
-		"no witness":             {func(_ *scene, c *ProofConfig) { c.Witnesses = Witnesses{} }, 4 * answerWindow, loneWindows, false},
+		"as many probes, sooner": {func(*scene, *ProofConfig) {}, 2 * answerWindow, silentProbes, false},
+		"no recheck":             {func(_ *scene, c *ProofConfig) { c.Recheck = false }, UnmeasuredSilence, silentProbes + 1, false},
+		"no witness":             {func(_ *scene, c *ProofConfig) { c.Witnesses = Witnesses{} }, 4 * answerWindow, 2 * silentProbes, false},
 		"a known owner": {func(s *scene, c *ProofConfig) {
 			s.peer.die(true)
 			c.Owners = []Host{peerHost}
-		}, WitnessedSilence, 2, false},
-		"the witness is silent": {func(s *scene, _ *ProofConfig) { s.gateway.die(true) }, time.Second + 15*answerWindow, 127, false},
+		}, UnmeasuredSilence, 2, false},
+		"the witness is silent": {func(s *scene, _ *ProofConfig) { s.gateway.die(true) }, time.Second + 4*answerWindow, 76, false},
 		"it is back, but answers only the last probe": {func(s *scene, _ *ProofConfig) {
 			s.after(answerWindow+5*minRound/2, func() { s.peer.set(vip, true) })
 		}, time.Second, 0, true},
@@ -34,7 +34,7 @@ func TestRecheck(t *testing.T) {
 				require.NoError(t, w.Meet(t.Context(), source, gatewayAddr))
 				c.Owners, c.Strangers, c.Recheck = []Host{{}}, []net.HardwareAddr{secondMAC}, true
 				tt.arrange(s, &c)
-				if tt.probes != witnessedWindows {
+				if tt.probes != silentProbes {
 					c.Strangers = nil // whose broadcasts would count too
 				}
 				began := time.Now()

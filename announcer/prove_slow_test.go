@@ -3,7 +3,6 @@ package announcer
 import (
 	"context"
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -43,12 +42,12 @@ func TestASlowWitnessCostsOneRoundTrip(t *testing.T) {
 			s.gateway.delay = delay * time.Millisecond
 			proof := s.prove(t, peerConfig())
 			require.Equal(t, ProvedByWitness, proof.By)
-			require.InDelta(t, s.gateway.delay+WitnessedSilence, proof.Took, float64(2*answerWindow))
+			require.InDelta(t, s.gateway.delay+UnmeasuredSilence, proof.Took, float64(2*answerWindow+s.gateway.delay/4))
 		})
 	}
 }
 
-// An unconfirmed station and the unknown owner are probed in turn, and each silence takes longer than maxSilence.
+// The silences of an unlisted station and of the unknown owner each take longer than a second.
 func TestSilencesDoNotOutdateEachOtherForEver(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
@@ -79,19 +78,33 @@ func TestAFarOwnerIsNotDistrusted(t *testing.T) {
 }
 
 func TestHowLongASilenceLasts(t *testing.T) {
-	const far = 150 * time.Millisecond
+	const far, pause = 350 * time.Millisecond, 2 * time.Second
+	askInVain := func(s pingScene, c *ProofConfig) {
+		n := s.wire.neighbors.of(peerHost, source)
+		defer n.watch(newAlarm(nil))()
+		for range 2 {
+			time.Sleep(pause / 2)
+			assert.NoError(t, s.wire.neighbors.requestOne(context.Background(), n, normalRank))
+		}
+		time.Sleep(answerWindow)
+		c.Pause = pause
+	}
 	for name, tt := range map[string]struct {
 		arrange func(pingScene, *ProofConfig)
 		took    time.Duration
 	}{
-		"near":                     {func(pingScene, *ProofConfig) {}, WitnessedSilence},
-		"far":                      {func(s pingScene, _ *ProofConfig) { s.wire.knowRoundTrip(peerMAC, far) }, 2 * far},
-		"the check has just ended": {func(s pingScene, _ *ProofConfig) { s.endCheck() }, WitnessedSilence},
-		"unmeasured":               {func(s pingScene, _ *ProofConfig) { s.endCheck(); time.Sleep(maxAnswer) }, UnmeasuredSilence},
-		"unknown, and a member is far": {func(s pingScene, c *ProofConfig) {
-			s.wire.knowRoundTrip(thirdMAC, far)
-			c.Owners = nil
-		}, 2 * far},
+		"near":                        {func(pingScene, *ProofConfig) {}, UnmeasuredSilence},
+		"unmeasured":                  {func(s pingScene, _ *ProofConfig) { s.endCheck(); time.Sleep(maxAnswer) }, UnmeasuredSilence},
+		"a member is far":             {func(s pingScene, _ *ProofConfig) { s.wire.knowRoundTrip(thirdMAC, far) }, 2*far + answerWindow},
+		"too far":                     {func(s pingScene, _ *ProofConfig) { s.wire.knowRoundTrip(peerMAC, time.Second) }, longestSilence + answerWindow},
+		"a pause is tolerated":        {func(_ pingScene, c *ProofConfig) { c.Pause = pause }, pause + UnmeasuredSilence/2},
+		"but not of an unknown owner": {func(_ pingScene, c *ProofConfig) { c.Pause, c.Owners = pause, nil }, UnmeasuredSilence},
+		"the host check has waited for half of it": {askInVain, pause/2 + UnmeasuredSilence/2},
+		"but the host was heard since": {func(s pingScene, c *ProofConfig) {
+			askInVain(s, c)
+			s.sock.announce(peerAddr, peerMAC)
+			time.Sleep(answerWindow)
+		}, pause + UnmeasuredSilence/2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPingScene(t, func(t *testing.T, s pingScene) {
@@ -100,7 +113,7 @@ func TestHowLongASilenceLasts(t *testing.T) {
 				tt.arrange(s, &c)
 				proof := s.prove(t, c)
 				require.Equal(t, tt.took, proof.Took)
-				require.LessOrEqual(t, proof.Rounds, witnessedWindows+1, "the wait costs no ARP")
+				require.LessOrEqual(t, proof.Rounds, max(silentProbes+1, int(tt.took/maxRound)+2), "the wait costs little ARP")
 				require.Equal(t, answerWindow, time.Since(proof.Since), "the last probe is fresh")
 			})
 		})
@@ -126,9 +139,7 @@ func TestASlowOwnerIsNotSilent(t *testing.T) {
 			defer time.Sleep(queue)
 			return s.askedByOthers(t, Host{Addr: peerAddr})
 		},
-		"its queue has filled since the last ping of a slow check": func(_ *testing.T, s pingScene) func() {
-			s.wire.neighbors.of(Host{MACs: []net.HardwareAddr{peerMAC}}, source).stopwatch.open = nil
-			time.Sleep(queue)
+		"its queue has just filled": func(_ *testing.T, s pingScene) func() {
 			s.peer.delay = queue
 			return func() { time.Sleep(maxAnswer) } // for the answers on their way
 		},
@@ -169,6 +180,23 @@ func TestASlowOwnerIsNotSilent(t *testing.T) {
 				require.ErrorAs(t, err, new(*InUseError), "%+v", proof)
 			})
 		})
+	}
+}
+
+func TestAnOwnerThatStallsIsNotSilent(t *testing.T) {
+	for _, pause := range []time.Duration{0, 2 * time.Second} {
+		for _, from := range []time.Duration{0, 5 * time.Millisecond, time.Second} {
+			inPingScene(t, func(t *testing.T, s pingScene) {
+				s.peer.set(vip, true)
+				s.peer.die(from == 0)
+				s.after(from, func() { s.peer.die(true) })
+				s.after(from+max(pause, UnmeasuredSilence/2), func() { s.peer.die(false) })
+				c := peerConfig()
+				c.Pause, c.Timeout = pause, 4*time.Second
+				_, err := s.wire.Prove(t.Context(), c)
+				require.ErrorAs(t, err, new(*InUseError), "a stall of %s after %s", pause, from)
+			})
+		}
 	}
 }
 
@@ -236,10 +264,6 @@ func TestStopwatch(t *testing.T) {
 	s.stop(3, at(195))
 	require.Equal(t, 140*time.Millisecond, s.roundTrip, "it falls slowly")
 	require.Empty(t, s.open)
-	require.Equal(t, 50*time.Millisecond, s.blindFor(at(220)))
-	require.Equal(t, UnmeasuredSilence, s.blindFor(at(1000)))
-	s.start(4, at(1000))
-	require.Zero(t, s.blindFor(at(1500)), "a dead host costs no further wait")
 }
 
 // The rounds of each proof are seconds apart, and the latest answer is one to another proof.

@@ -28,7 +28,6 @@ func (w *Wire) knowRoundTrip(mac net.HardwareAddr, d time.Duration) (end func())
 	n := w.neighbors.of(Host{MACs: []net.HardwareAddr{mac}}, source)
 	end = n.watch(newAlarm(nil))
 	n.stopwatch = stopwatch{roundTrip: d, measured: time.Now()}
-	n.stopwatch.start(0, time.Now()) // the check is a fast one
 	return end
 }
 
@@ -96,74 +95,74 @@ func TestProve(t *testing.T) {
 		"owned, no timeout": {
 			config: with(func(c *ProofConfig) { c.Timeout = 0 }),
 			begin:  func(s *scene) { s.peer.set(vip, true); s.peer.delay = ms / 2 },
-			inUse:  peerMAC, took: ms / 2,
+			inUse:  peerMAC, took: 3*ms + ms/2, // its first answers may be a switch's
 		},
 		"unheard, with a witness": {
-			config: base, begin: func(s *scene) { s.peer.die(true) }, by: ProvedByWitness, took: WitnessedSilence,
+			config: base, begin: func(s *scene) { s.peer.die(true) }, by: ProvedByWitness, took: UnmeasuredSilence,
 		},
 		"unheard, without a witness": {
 			config: with(func(c *ProofConfig) { c.Witnesses = Witnesses{} }),
 			begin:  func(s *scene) { s.peer.die(true) },
-			by:     ProvedBySilence, took: LoneSilence,
+			by:     ProvedBySilence, took: UnmeasuredSilence,
 		},
 		"unheard, the gateway has never answered": {
 			config: base,
 			begin:  func(s *scene) { s.peer.die(true); s.gateway.die(true) },
-			by:     ProvedBySilence, took: LoneSilence,
+			by:     ProvedBySilence, took: UnmeasuredSilence,
 		},
 		"unheard, another host is the witness": {
 			config: with(func(c *ProofConfig) { c.Witnesses.Others = []Host{thirdHost} }),
 			begin:  func(s *scene) { s.peer.die(true); s.gateway.die(true) },
-			by:     ProvedByWitness, took: WitnessedSilence,
+			by:     ProvedByWitness, took: UnmeasuredSilence,
 		},
 		"unheard, the other witness is dead too": {
 			config: with(func(c *ProofConfig) { c.Witnesses = Witnesses{Others: []Host{thirdHost}} }),
 			begin:  func(s *scene) { s.peer.die(true); s.third.die(true) },
-			by:     ProvedBySilence, took: time.Second + LoneSilence - answerWindow,
+			by:     ProvedBySilence, took: time.Second + 7*ms + UnmeasuredSilence, // a round is under way at the timeout
 		},
 		"unheard, one of two other witnesses answers": {
 			config: with(func(c *ProofConfig) {
 				c.Witnesses = Witnesses{Others: []Host{{Addr: otherVIP}, thirdHost}}
 			}),
 			begin: func(s *scene) { s.peer.die(true) },
-			by:    ProvedByWitness, took: WitnessedSilence + answerWindow,
+			by:    ProvedByWitness, took: UnmeasuredSilence + 36*ms,
 		},
 		"the witness has had the address": {
 			config: with(func(c *ProofConfig) { c.Owners, c.Witnesses = nil, Witnesses{Others: []Host{thirdHost}} }),
 			begin:  func(s *scene) { s.third.set(vip, true); s.after(50*ms+ms/2, func() { s.third.set(vip, false) }) },
-			by:     ProvedBySilence, took: 52*ms + ms/2 + LoneSilence,
+			by:     ProvedBySilence, took: 52*ms + ms/2 + UnmeasuredSilence,
 		},
 		"the witness is the watched host": {
 			config: with(func(c *ProofConfig) {
 				c.Witnesses = Witnesses{Gateway: peerHost, Others: []Host{peerHost}}
 			}),
 			begin: func(s *scene) { s.peer.set(peerAddr, false) },
-			by:    ProvedBySilence, took: LoneSilence,
+			by:    ProvedBySilence, took: UnmeasuredSilence,
 		},
 		"the witness is the watched host, by its address": {
 			config: with(func(c *ProofConfig) { c.Witnesses = Witnesses{Others: []Host{{Addr: peerAddr}}} }),
 			begin:  func(s *scene) { s.peer.die(true) },
-			by:     ProvedBySilence, took: LoneSilence,
+			by:     ProvedBySilence, took: UnmeasuredSilence,
 		},
 		"the host's own address is not known": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{{MACs: []net.HardwareAddr{peerMAC}}} }),
-			by:     ProvedByWitness, took: WitnessedSilence,
+			by:     ProvedByWitness, took: UnmeasuredSilence,
 		},
 		"no source": {
 			config: with(func(c *ProofConfig) { c.Source = netip.Addr{} }),
-			by:     ProvedBySilence, took: LoneSilence,
+			by:     ProvedBySilence, took: UnmeasuredSilence,
 		},
 		"somebody unknown": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{{}} }),
-			by:     ProvedByWitness, took: WitnessedSilence,
+			by:     ProvedByWitness, took: UnmeasuredSilence,
 		},
 		"no owner": {
 			config: with(func(c *ProofConfig) { c.Owners = nil }),
-			by:     ProvedByWitness, took: WitnessedSilence,
+			by:     ProvedByWitness, took: UnmeasuredSilence,
 		},
 		"an owner with our own MAC": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{{Addr: source, MACs: []net.HardwareAddr{ourMAC}}} }),
-			by:     ProvedByWitness, took: WitnessedSilence,
+			by:     ProvedByWitness, took: UnmeasuredSilence,
 		},
 		"somebody unknown has it": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{{}} }),
@@ -185,7 +184,7 @@ func TestProve(t *testing.T) {
 		"several owners": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{peerHost, thirdHost} }),
 			begin:  func(s *scene) { s.third.die(true) },
-			by:     ProvedByWitness, took: WitnessedSilence,
+			by:     ProvedByWitness, took: UnmeasuredSilence,
 		},
 		"several owners, one has it": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{peerHost, thirdHost} }),
@@ -203,7 +202,7 @@ func TestProve(t *testing.T) {
 		"a stranger that answers": {
 			config: with(func(c *ProofConfig) { c.Strangers = []net.HardwareAddr{thirdMAC} }),
 			begin:  func(s *scene) { s.third.set(vip, true); s.third.delay = ms / 2 },
-			inUse:  thirdMAC, took: answerWindow + ms/2, // its first answer may be a switch's
+			inUse:  thirdMAC, took: 6*ms + ms/2, // its first answers may be a switch's
 		},
 		"the owner starts over after others are done": {
 			config: with(func(c *ProofConfig) { c.Owners = []Host{peerHost, thirdHost} }),
@@ -211,7 +210,7 @@ func TestProve(t *testing.T) {
 				s.third.die(true)
 				s.after(50*ms+ms/2, func() { s.sock.announce(vip, peerMAC) })
 			},
-			by: ProvedByWitness, took: WitnessedSilence,
+			by: ProvedByWitness, took: 50*ms + ms/2 + distrustFor,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -309,10 +308,10 @@ func TestProveFramesWhileOwned(t *testing.T) {
 func TestProveSuppressedAnswers(t *testing.T) {
 	for name, c := range map[string]struct {
 		ProofConfig
-		probes int // to the MAC that the switch names: again, if that has answered broadcasts meanwhile
+		broadcasting time.Duration // each broadcast restarts the silence of the MAC that the switch names
 	}{
-		"owner":   {peerConfig(), 8},
-		"unknown": {ProofConfig{Addr: vip, Source: source, Witnesses: Witnesses{Gateway: gatewayHost}, Timeout: time.Second}, 16},
+		"owner":   {peerConfig(), 0},
+		"unknown": {ProofConfig{Addr: vip, Source: source, Witnesses: Witnesses{Gateway: gatewayHost}, Timeout: time.Second}, UnmeasuredSilence / 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
@@ -322,9 +321,9 @@ func TestProveSuppressedAnswers(t *testing.T) {
 				sock.connect(t, s.peer, s.gateway, aSwitch)
 				start := time.Now()
 				s.prove(t, c.ProofConfig)
-				require.GreaterOrEqual(t, time.Since(start), WitnessedSilence)
-				require.Less(t, time.Since(start), 300*time.Millisecond)
-				require.Len(t, sock.sentTo(aSwitch.from, vip), c.probes)
+				require.GreaterOrEqual(t, time.Since(start), UnmeasuredSilence)
+				require.Less(t, time.Since(start), c.broadcasting+UnmeasuredSilence+maxRound/2)
+				require.GreaterOrEqual(t, len(sock.sentTo(aSwitch.from, vip)), silentProbes)
 			})
 		})
 	}
@@ -339,7 +338,7 @@ func TestProveLeadAnnounces(t *testing.T) {
 		s.after(50*time.Millisecond, func() { sock.announce(vip, thirdMAC) })
 		proof := s.prove(t, peerConfig())
 		require.Equal(t, ProvedByWitness, proof.By)
-		require.GreaterOrEqual(t, time.Since(start), 50*time.Millisecond+WitnessedSilence)
+		require.GreaterOrEqual(t, time.Since(start), 50*time.Millisecond+UnmeasuredSilence)
 	})
 }
 
@@ -351,7 +350,7 @@ func TestProveLateAnswer(t *testing.T) {
 		start := time.Now()
 		s.after(47*time.Millisecond, func() { sock.announce(vip, peerMAC) })
 		s.prove(t, peerConfig())
-		require.Greater(t, time.Since(start), 47*time.Millisecond+WitnessedSilence-answerWindow)
+		require.Greater(t, time.Since(start), 47*time.Millisecond+UnmeasuredSilence-answerWindow)
 	})
 }
 
@@ -457,7 +456,7 @@ func TestProveAnswersInAnotherName(t *testing.T) {
 				c.Timeout = 30 * time.Second
 				start := time.Now()
 				s.prove(t, c)
-				require.Less(t, time.Since(start), 150*time.Millisecond)
+				require.Less(t, time.Since(start), map[bool]time.Duration{true: UnmeasuredSilence}[dead]+2*answerWindow)
 			})
 		})
 	}

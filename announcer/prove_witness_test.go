@@ -22,14 +22,14 @@ func TestProveGatewayFallsSilent(t *testing.T) {
 		s.gateway.die(true)
 		start := time.Now()
 		require.Equal(t, ProvedBySilence, s.prove(t, c).By)
-		require.Equal(t, time.Second+LoneSilence-answerWindow, time.Since(start))
+		require.InDelta(t, time.Second+UnmeasuredSilence, time.Since(start), float64(answerWindow))
 
 		// It answers again meanwhile.
 		time.Sleep(maxAnswer) // or its answers would go to the requests of the last proof
 		start = time.Now()
 		s.after(305*time.Millisecond, func() { s.gateway.die(false) })
 		require.Equal(t, ProvedByWitness, s.prove(t, c).By)
-		require.InDelta(t, (305*time.Millisecond + WitnessedSilence).Seconds(), time.Since(start).Seconds(), 0.011)
+		require.InDelta(t, (305*time.Millisecond + UnmeasuredSilence).Seconds(), time.Since(start).Seconds(), maxRound.Seconds())
 	})
 }
 
@@ -80,7 +80,7 @@ func TestProveWhileAlwaysLate(t *testing.T) {
 				if f.to.String() == peerMAC.String() {
 					probes++
 				}
-				s.peer.die(probes%(2*witnessedWindows) != 1) // two frames a round
+				s.peer.die(probes%(2*silentProbes) != 1) // two frames a round
 				answer(f)
 			}
 		}, false},
@@ -101,7 +101,7 @@ func TestProveWhileAlwaysLate(t *testing.T) {
 				}
 				require.NoError(t, err)
 				require.Equal(t, ProvedByWitness, proof.By)
-				require.Equal(t, witnessedWindows, proof.Rounds)
+				require.Equal(t, silentProbes+1, proof.Rounds)
 			})
 		})
 	}
@@ -114,14 +114,14 @@ func TestProveLearnsTheWitness(t *testing.T) {
 		s.peer.die(true)
 		s.prove(t, peerConfig())
 		require.Len(t, sock.sentTo(broadcast, gatewayAddr), 1)
-		require.Len(t, sock.sentTo(gatewayMAC, gatewayAddr), 7)
+		require.Len(t, sock.sentTo(gatewayMAC, gatewayAddr), 8)
 
 		backup := newStation(net.HardwareAddr{0x02, 0, 0, 0, 0, 0xfd}, gatewayAddr)
 		sock.connect(t, s.peer, backup)
 		s.prove(t, peerConfig())
-		require.Len(t, sock.sentTo(gatewayMAC, gatewayAddr), 8)
+		require.Len(t, sock.sentTo(gatewayMAC, gatewayAddr), 9)
 		require.Len(t, sock.sentTo(broadcast, gatewayAddr), 2)
-		require.Len(t, sock.sentTo(backup.mac, gatewayAddr), 7)
+		require.Len(t, sock.sentTo(backup.mac, gatewayAddr), 8)
 	})
 }
 
@@ -168,7 +168,7 @@ func TestProveWithoutAMemberThatWasAway(t *testing.T) {
 	for _, test := range []struct {
 		away time.Duration // before the owner falls silent
 		by   time.Duration
-	}{{awayBefore + time.Second, LoneSilence}, {awayBefore / 2, time.Minute}, {0, time.Minute}} {
+	}{{awayBefore + time.Second, UnmeasuredSilence}, {awayBefore / 2, time.Minute + UnmeasuredSilence}, {0, time.Minute + UnmeasuredSilence}} {
 		inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 			s, c := arrange(t, w, sock), checkConfig()
 			s.gateway.die(true)

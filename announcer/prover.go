@@ -1,9 +1,8 @@
 package announcer
 
 import (
-	"bytes"
 	"context"
-	"net"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -43,20 +42,11 @@ func newProver(ns *neighbors) *prover {
 // prove implements [Wire.Prove].
 func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	began := time.Now()
-	p := &proof{
-		prover: pr, config: c, began: began, deadline: began.Add(c.Timeout),
-		suspects: pr.suspectsOf(c), added: latest.NewWake(), done: make(chan struct{}),
-	}
+	p := &proof{prover: pr, config: c, began: began, deadline: began.Add(c.Timeout), added: latest.NewWake()}
+	pr.receiver.pollPings()
+	p.open()
 	p.reportWait()
-	pr.receiver.pollPings() // earlier answers do not count
-	p.gaugeSegment()
-	for _, s := range p.suspects {
-		if s.kind == owner {
-			p.gauge(s)
-		}
-	}
-	defer pr.receiver.onClaim(c.Addr, p.recordClaim).Close()
-	if err := p.run(ctx); err != nil {
+	if err := p.run(ctx); !errors.Is(err, errFree) {
 		return Proof{}, err
 	}
 	result := p.result
@@ -69,33 +59,5 @@ func (pr *prover) ownedSpacing() time.Duration {
 	return time.Duration(pr.owned.Load()) * time.Second / ownedRate
 }
 
-// suspectsOf returns the owners and strangers of c, or one unknown station if there are none. A probe to a MAC of this
-// host would prove nothing, so an owner without another MAC is unknown too, and is probed by broadcast.
-func (pr *prover) suspectsOf(c ProofConfig) (all []*suspect) {
-	family := pr.neighbors.family
-	foreign := func(macs ...net.HardwareAddr) (others []net.HardwareAddr) {
-		for _, mac := range macs {
-			if IsStation(mac) && !pr.sender.own.mayBeOwn(mac) {
-				others = append(others, bytes.Clone(mac))
-			}
-		}
-		return others
-	}
-	for _, h := range c.Owners {
-		s := newSuspect(owner, Host{Addr: h.Addr.Unmap(), MACs: foreign(h.MACs...)})
-		if !s.unknown() && family.has(s.host.Addr) && family.has(c.Source) {
-			s.neighbor = pr.neighbors.of(s.host, c.Source)
-		}
-		if !s.unknown() && pr.sender.canPing() && family.has(c.Source) {
-			s.pinger = &pinger{host: s.host}
-		}
-		all = append(all, s)
-	}
-	for _, mac := range foreign(c.Strangers...) {
-		all = append(all, newSuspect(stranger, Host{MACs: []net.HardwareAddr{mac}}))
-	}
-	if len(all) == 0 {
-		all = append(all, newSuspect(owner, Host{}))
-	}
-	return all
-}
+// capped reports whether frames wait for a budget.
+func (pr *prover) capped() bool { return pr.sender.budget.Limited() }

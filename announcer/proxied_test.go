@@ -74,11 +74,11 @@ func TestASwitchsLateAnswerCostsOneRoundTrip(t *testing.T) {
 		proof := s.prove(t, c)
 		require.Equal(t, ProvedByAnswer, proof.By)
 		require.Len(t, s.sock.sentTo(broadcast, vip), 1)
-		require.Less(t, proof.Took, 2*queue+LoneSilence)
+		require.Less(t, proof.Took, 3*queue+maxRound, "a release takes two")
 	})
 }
 
-// Each broadcast for the unknown owner restarts the rounds of the known one, which then take longer than maxSilence.
+// Each broadcast for the unknown owner restarts the rounds of the known one, which then take longer than a second.
 func TestASwitchAnswersForASlowOwnerBesideAnUnknownOne(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
 		defer time.Sleep(maxAnswer)
@@ -89,11 +89,11 @@ func TestASwitchAnswersForASlowOwnerBesideAnUnknownOne(t *testing.T) {
 		time.Sleep(maxAnswer)
 		c := peerConfig()
 		c.Owners, c.Timeout = []Host{{}, peerHost}, 10*time.Second
-		require.Less(t, s.prove(t, c).Took, 2*maxSilence)
+		require.Less(t, s.prove(t, c).Took, 2*maxAnswer+UnmeasuredSilence)
 	})
 }
 
-// The switch's answers are so late that the station passes for an owner, whose silence then takes longer than maxSilence.
+// The switch's answers are so late that the station passes for an owner, whose silence then takes longer than a second.
 func TestASwitchAnswersLateForAStationThatNoRecordNames(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
 		defer time.Sleep(maxAnswer)

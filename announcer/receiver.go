@@ -81,7 +81,9 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 		if m.AnswersProbe() && IsStation(m.MAC) { // first, so that no reader of heard takes it for another frame
 			r.indirect.add(m.MAC, m.received)
 		}
-		r.hear(m.MAC, m.received)
+		if !m.AnswersProbe() || m.Sender.Is4() { // with IPv6 that answers a broadcast, which a switch may do for a dead host
+			r.hear(m.MAC, m.received)
+		}
 		for _, l := range listeners {
 			l.deliver(Claim{Addr: m.Sender, MAC: m.MAC, Received: m.received, Indirect: m.AnswersProbe()})
 		}

@@ -38,13 +38,3 @@ func (s *stopwatch) stop(sequence uint16, at time.Time) {
 	s.roundTrip, s.measured = max(at.Sub(s.open[i].at), s.roundTrip-at.Sub(s.measured)/2), at
 	s.open = slices.Delete(s.open, 0, i+1)
 }
-
-// blindFor returns for how much longer a queue that has filled since the last measurement may hold the next answer. That
-// grows with the pause before the next ping, so it matters only for a slow host check.
-func (s *stopwatch) blindFor(now time.Time) time.Duration {
-	next := now
-	if len(s.open) > 0 {
-		next = s.open[0].at
-	}
-	return max(min(2*next.Sub(s.measured), UnmeasuredSilence)-now.Sub(next), 0)
-}

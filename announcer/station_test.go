@@ -117,7 +117,7 @@ func (f *fakeSocket) connect(t *testing.T, stations ...*station) {
 			for {
 				select {
 				case a := <-queue:
-					time.Sleep(time.Until(a.due))
+					_ = sleepUntil(t.Context(), a.due, f.closed)
 					select {
 					case f.in <- received{frame: Inbound{Received: time.Now(), Payload: a.payload}}:
 					case <-f.closed:

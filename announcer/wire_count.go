@@ -67,7 +67,7 @@ func (w *Wire) resolve(ctx context.Context, n *neighbor) (reply, error) {
 	for _, timeout := range []time.Duration{10 * answerWindow, countTimeout} {
 		err := w.neighbors.requestOne(ctx, n, urgentRank)
 		for end := time.Now().Add(timeout); err == nil && time.Now().Before(end); {
-			_, answered := w.neighbors.answered.Get()
+			_, answered := n.replied.Get()
 			if r := n.lastReply(); !r.at.Before(began) {
 				return r, nil
 			}
@@ -84,7 +84,7 @@ func (w *Wire) resolve(ctx context.Context, n *neighbor) (reply, error) {
 func (w *Wire) awaitPings(ctx context.Context, n *neighbor, giveUp time.Time) (roundTrip time.Duration, err error) {
 	for sent := time.Now(); err == nil; err = sleep(ctx, countPause) {
 		w.receiver.pollPings()
-		roundTrip, _ = n.roundTrip()
+		roundTrip = n.roundTrip()
 		if roundTrip > 0 {
 			giveUp = sent.Add(roundTrip)
 		}

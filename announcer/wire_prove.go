@@ -23,22 +23,25 @@ type ProofConfig struct {
 	Owners []Host
 
 	// Recheck says that the unknown owner was silent in an earlier proof, and only may have returned since. Its probes
-	// then go out in 20 ms instead of 80, unless there is a budget.
+	// then take 20 ms instead of half a second, unless there is a budget.
 	Recheck bool
 
 	// Strangers are stations that claimed Addr. Each must be silent for 20 ms.
 	Strangers []net.HardwareAddr
 
-	// Witnesses prove that silence means something. Hosts with a MAC of the Strangers count
-	// only once they are found without the address, and of the Owners only those that have
-	// answered that they have let it go.
+	// Witnesses prove that silence means something. A host that has had the address counts only after it has answered
+	// that it has let go.
 	Witnesses Witnesses
 
 	// Others returns the Wires of other families on the segment, which may have heard an owner later than this one.
 	// It must not block. Nil: there are none.
 	Others func() []*Wire
 
-	// Timeout is how long answers may keep coming. With 0 the first one ends Prove.
+	// Pause is the longest stall of an owner with a MAC that must not pass for its release. A quarter of a second is always
+	// covered. The time for which [Wire.CheckHost] has asked the owner in vain counts towards it.
+	Pause time.Duration
+
+	// Timeout is how long answers may keep coming. With 0 the first one ends Prove, unless it may be a switch's.
 	Timeout time.Duration
 
 	// Waiting is called at the start and after each round with what the proof waits for. Any goroutine may call it,
@@ -46,28 +49,12 @@ type ProofConfig struct {
 	Waiting func(ProofWait)
 }
 
-// Prove returns once it is proved that no station has c.Addr. In rounds at least 1 ms
-// apart it sends a probe for the address to each owner, and right after it a request
-// for the owner's own address. Ethernet keeps the order of unicast frames between two
-// stations (IEEE 802.1Q, section 6.5.3), and a kernel answers them in order. So an owner that
-// answers the second but not the first does not have the address, unless a frame got
-// lost. Several such rounds in a row are proof: three on a link without loss, nine on
-// one of unknown loss.
+// Prove returns once it is proved that no station has c.Addr. It sends each owner a probe for the address, and right after
+// it a request for the owner's own address. An owner that answers only the request, in enough rounds, has let go. Some probes
+// are broadcast, and each other MAC that answers is probed too.
 //
-// The silence of an owner proves nothing unless a witness answers meanwhile. Then it
-// takes eight windows of 10 ms, and sixteen if there is no witness. Answers may be up to a second
-// late, and each counts for one window. The silence also lasts twice the round trip that [Wire.CheckHost]
-// measures to the owner by ping, or else [UnmeasuredSilence]. A witness that
-// should answer but does not makes all silence void until c.Timeout; after that the
-// owner's kernel should have removed the address, and silence counts as without witness.
-// One that had long been silent when the owner was still heard need not answer, not even the gateway.
-//
-// Any claim of the address is an answer. Up to one round in four is also broadcast. A MAC of
-// no owner that answers is probed directly, and has the address only if it answers
-// that: switches answer broadcasts for stations that are gone.
-//
-// An owner that answers again after it seemed to have released the address proves nothing for a second, because
-// something on the way drops frames.
+// A silent station takes [UnmeasuredSilence] or more. If a witness should answer but does not, silence counts only after
+// c.Timeout, when the owner's kernel should have removed the address. docs/internals/protocol.md has all rules.
 //
 // The error is an *InUseError if a stranger answers, or somebody else after c.Timeout.
 // It wraps ErrNotSent if no frame could be sent for a second; whether the address is in

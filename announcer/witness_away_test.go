@@ -146,7 +146,7 @@ func TestProofAsksTheMemberThatAnswers(t *testing.T) {
 		time.Sleep(2 * awayBefore)
 		stop()
 		s.peer.die(true)
-		require.Equal(t, witnessedWindows, s.prove(t, ProofConfig{Addr: vip, Source: source, Owners: []Host{peerHost}, Witnesses: ws, Timeout: time.Minute}).Rounds)
+		require.Equal(t, silentProbes+1, s.prove(t, ProofConfig{Addr: vip, Source: source, Owners: []Host{peerHost}, Witnesses: ws, Timeout: time.Minute}).Rounds)
 	})
 }
 

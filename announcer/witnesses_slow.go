@@ -11,7 +11,7 @@ func (ws *witnesses) warnIfSlow() {
 	var fastest *neighbor
 	var least time.Duration
 	for _, n := range ws.counting() {
-		d, _ := n.roundTrip()
+		d := n.roundTrip()
 		if d > 0 && time.Since(n.lastSeen()) < longestRoundTrip && (fastest == nil || d < least) {
 			fastest, least = n, d
 		}

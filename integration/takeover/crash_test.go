@@ -72,3 +72,34 @@ func TestAddressRemoved(t *testing.T) {
 		s.Traffic.Seen(p.Host)
 	})
 }
+
+// TestKilledOwnerStalls stalls the host of a killed owner just as its lock is freed, for less than the host check tolerates.
+// Its kernel comes back with the address, so the successor must still be waiting.
+func TestKilledOwnerStalls(t *testing.T) {
+	const tolerated = 79 * hostCheckInterval
+	c := patient
+	c.VIP = "host_check { misses = 80 }"
+	for _, stall := range variants(time.Second, 350*time.Millisecond) {
+		scene.RunTries(t, stall.String(), func(t *testing.T) {
+			s := scene.NewWithClients(t)
+			procs := s.StartOn(c, s.Servers[:2]...)
+			owner, next := procs[0].Host, procs[1].Host
+			s.OwnerHeard()
+			s.NoError(procs[0].Kill())
+			began := time.Now()
+			func() {
+				s.NoError(owner.Stall())
+				defer func() { s.NoError(owner.Resume()) }()
+				s.Faults.DestroySession()
+				s.Pass(stall)
+			}()
+			if back := time.Now(); back.Sub(began) >= tolerated {
+				s.Excused = func(lab.Double) bool { return true } // the test fails, or is repeated
+				s.Missed("the test to resume the host", began.Add(stall), back)
+			}
+			s.Holds(s.Addresses.NotOn(next))
+			s.NoError(owner.RemoveAddress("eth0", scene.PrefixOf(s.VIP))) // as its kernel would after dead_man
+			s.Await(s.OwnedBy(next))
+		})
+	}
+}

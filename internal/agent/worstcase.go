@@ -8,6 +8,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -36,8 +37,9 @@ func logWorstCases(log hclog.Logger, cfg *config.Config) {
 		}
 		deadMan, bound = max(deadMan, v.DeadMan), true
 		if v.Takeover == config.TakeoverStrict {
-			proving = ttl + announcer.UnmeasuredSilence
+			proving = max(proving, ttl+announcer.UnmeasuredSilence)
 		}
+		proving = max(proving, vip.ToleratedPause(&v)+announcer.UnmeasuredSilence/2)
 		checking = checking && v.Takeover != config.TakeoverStrict && v.HostCheck.Misses > 0
 		slowest = max(slowest, v.HostCheck.Interval*time.Duration(v.HostCheck.Misses))
 	}

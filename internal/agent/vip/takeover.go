@@ -98,7 +98,7 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 func (t *takeover) continueServing(ctx context.Context, p *phases) *active {
 	v, silent := t.vip, t.tenure.previous.Silent
 	p.once.Do(func() {}) // nothing was taken over
-	f := freed{since: time.Now(), silent: v.segment.hostsOf(silent), unanswered: append(slices.Clip(silent), leasestate.Before{})}
+	f := freed{since: time.Now(), silent: v.segment.hostsOf(silent), unanswered: silent}
 	return activate(ctx, t, v.leftover.Swap(nil), v.listen(), f, p)
 }
 
@@ -195,8 +195,7 @@ func (t *takeover) bindWhenFree(ctx context.Context, phases *phases) (f freed, b
 // awaitFree returns when no previous owner's kernel has the address any more. It does the waiting, and
 // [tenure.decide] makes the decisions.
 func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
-	began := time.Now()
-	f.since = began
+	f.since = time.Now()
 	if o := t.awaitLink(ctx); o.done() {
 		return f, o
 	}
@@ -214,7 +213,7 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	}
 	d := t.tenure.decide(release)
 	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
-		d = t.awaitTTL(usable, d, t.tenure.ttlBegan(began))
+		d = t.awaitTTL(usable, d, t.tenure.ttlBegan(t.began))
 		f.since = time.Now()
 	}
 	t.silence = silence{}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -247,4 +248,28 @@ func TestASilentOwnerIsHeardBeforeTheBind(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAStrictTakeoverWaitsForTheTTLOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, proofs := newFakeVIP(func(c *config.VIP) { c.Takeover = config.TakeoverStrict }), 0
+		f.Proof.By = announcer.ProvedByWitness
+		f.OnProve = func(announcer.ProofConfig) error {
+			proofs++
+			f.blind.Store(proofs == 1)
+			return nil
+		}
+		f.onConfirm = func() {
+			if proofs == 1 {
+				time.Sleep(time.Second)
+				f.HeardAt = time.Now()
+			}
+		}
+		f.serve(t, crashed, func(stop stopper) {
+			time.Sleep(20 * time.Second) // the TTL is 15 s
+			stop(stopped)
+		})
+		assert.Equal(t, 2, proofs)
+		assert.Contains(t, f.recorded(), "bind")
+	})
 }

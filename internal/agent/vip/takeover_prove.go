@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -59,14 +60,13 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		t.proofs = 0
 	}
 	if proof.By != announcer.ProvedByAnswer {
-		f.silent, f.unanswered = t.vip.segment.hostsOf(before), before
+		// The unknown owner is ruled out once. If it were passed on, every later proof would have to wait for a silence.
+		f.silent, f.unanswered = t.vip.segment.hostsOf(before), leasestate.PreviousOwners{Unproved: before}.Without("").All()
 	}
 	t.proofs++
 	if t.proofs < maxUnansweredProofs {
 		t.silence = silence{hosts: f.silent, since: time.Now()}
 	}
-	// A held record does not list an unknown host that was silent in its owner's proof, so assume that there was one.
-	f.unanswered = leasestate.PreviousOwners{Unproved: f.unanswered, Silent: []leasestate.Before{{}}}.All()
 	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
 	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
 	t.vip.waiting.begin(waitConfirmation)
@@ -105,7 +105,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	c := announcer.ProofConfig{
 		Addr: t.vip.Config().Addr(), Source: t.vip.segment.source(), Owners: t.vip.segment.hostsOf(before), Witnesses: t.vip.segment.witnesses(""),
-		Timeout: t.ttlOf(before),
+		Pause: ToleratedPause(t.vip.Config()), Timeout: t.ttlOf(before),
 	}
 	looked := time.Now()
 	c.Waiting = func(w announcer.ProofWait) {
@@ -137,6 +137,15 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		}
 	}
 	return proof, released, err
+}
+
+// ToleratedPause returns how long a proof lets a previous owner stall: as long as the host check does. A strict takeover has
+// waited longer already.
+func ToleratedPause(c *config.VIP) time.Duration {
+	if c.Takeover == config.TakeoverStrict {
+		return 0
+	}
+	return c.HostCheck.Interval * time.Duration(c.HostCheck.Misses)
 }
 
 // errNewWitness ends a proof, so that the next one has another witness.

@@ -437,8 +437,8 @@ func TestTakeoverTellsOfASilentPreviousOwner(t *testing.T) {
 		by       announcer.ProofBy
 		silent   []leasestate.Before
 	}{
-		"silent":             {config.TakeoverProbe, announcer.ProvedByWitness, []leasestate.Before{h2, {}}},
-		"it has answered":    {config.TakeoverProbe, announcer.ProvedByAnswer, []leasestate.Before{{}}},
+		"silent":             {config.TakeoverProbe, announcer.ProvedByWitness, []leasestate.Before{h2}},
+		"it has answered":    {config.TakeoverProbe, announcer.ProvedByAnswer, nil},
 		"its TTL has passed": {config.TakeoverStrict, announcer.ProvedByWitness, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -454,6 +454,18 @@ func TestTakeoverTellsOfASilentPreviousOwner(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheUnknownOwnerIsRuledOutOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, both := newFakeVIP(nil), crashed
+		f.Proof.By, both.before = announcer.ProvedByWitness, []leasestate.Before{h2, {}}
+		f.serve(t, both, func(stop stopper) {
+			time.Sleep(time.Second)
+			stop(stopped)
+		})
+		assert.Equal(t, []leasestate.Before{h2}, f.toldSilent)
+	})
 }
 
 // h2 hands over what it has got from h3, which was only silent.

@@ -87,12 +87,12 @@ func (t *tenure) others() []leasestate.Before {
 	return slices.DeleteFunc(slices.Clone(t.before), func(b leasestate.Before) bool { return b.Node == t.previous.From })
 }
 
-// ttlBegan returns when the previous owners' TTLs began: at the release of the lock, or else now.
-func (t *tenure) ttlBegan(now time.Time) time.Time {
-	if at := t.previous.At; t.previous.State == leasestate.RecordReleased && at != nil && at.Before(now) {
+// ttlBegan returns when the previous owners' TTLs began: at the release of the lock, or else when this host acquired it.
+func (t *tenure) ttlBegan(acquired time.Time) time.Time {
+	if at := t.previous.At; t.previous.State == leasestate.RecordReleased && at != nil && at.Before(acquired) {
 		return *at
 	}
-	return now
+	return acquired
 }
 
 // strangerMAC returns the MAC of the known stranger, unless it is a previous owner's.

@@ -256,7 +256,7 @@ func (s *scene) watch(ctx context.Context, events chan<- netif.Event) error {
 // up waits until the address is announced.
 func (s *scene) up(t *testing.T) {
 	t.Helper()
-	time.Sleep(announcer.LoneSilence + 100*time.Millisecond)
+	time.Sleep(announcer.UnmeasuredSilence + 100*time.Millisecond)
 	require.NotEmpty(t, s.announcements(time.Time{}), "it is not announced")
 }
 

@@ -147,7 +147,7 @@ func TestAddressRemoved(t *testing.T) {
 		s.set(false)
 		require.Equal(t, []string{"unbind", "bind"}, s.since(func() {
 			s.events <- netif.AddressRemoved{Index: 7, Addr: prefix.Addr()}
-			time.Sleep(announcer.LoneSilence)
+			time.Sleep(announcer.UnmeasuredSilence)
 		}))
 		require.NotEmpty(t, s.announcements(before))
 		require.Empty(t, s.since(func() {
@@ -170,7 +170,7 @@ func TestPausedProcess(t *testing.T) {
 			}
 		}))
 		require.Empty(t, s.announcements(before))
-		require.Equal(t, []string{"bind"}, s.since(func() { time.Sleep(announcer.LoneSilence) }))
+		require.Equal(t, []string{"bind"}, s.since(func() { time.Sleep(announcer.UnmeasuredSilence) }))
 		require.NotEmpty(t, s.announcements(before))
 	})
 }
@@ -200,7 +200,7 @@ func TestAddressOfAnotherProgram(t *testing.T) {
 	})
 	for name, o := range map[string]Options{"eth0": {DieIfExists: true}, "eth1": {}} {
 		serving(t, o, on(name), func(t *testing.T, s *scene) {
-			time.Sleep(announcer.LoneSilence)
+			time.Sleep(announcer.UnmeasuredSilence)
 			require.ErrorIs(t, s.end(t), netif.ErrForeign)
 			require.Empty(t, s.announcements(time.Time{}))
 		})
@@ -315,7 +315,7 @@ func TestAddressGoesWithTheLink(t *testing.T) {
 				before := time.Now()
 				require.Equal(t, []string{"bind"}, s.since(func() {
 					s.events <- link(true)
-					time.Sleep(announcer.LoneSilence)
+					time.Sleep(announcer.UnmeasuredSilence)
 				}))
 				require.NotEmpty(t, s.announcements(before))
 			})

@@ -3,6 +3,7 @@ package announcer
 import (
 	"context"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -30,28 +31,45 @@ const (
 // goroutine of its suspect owns it.
 type pinger struct {
 	host    Host
+	off     bool // the station is not pinged
 	answers atomic.Int64
 
 	seen   int64     // the count of answers when the last wait ended
-	alarm  bool      // that wait ended because answers were missing
+	alarm  bool      // the last wait ended because answers were missing
 	steady time.Time // since when there was no false alarm
 	last   time.Time // when an answer was seen last
 
 	falseAlarms int // each doubles the number of missing answers that end a wait
+
+	mu        sync.Mutex // guards the following field
+	stopwatch stopwatch
 }
 
 // answer counts an answer from mac. Any goroutine may call it.
-func (g *pinger) answer(mac net.HardwareAddr) {
+func (g *pinger) answer(mac net.HardwareAddr, sequence uint16, at time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if len(g.host.MACs) == 0 || g.host.Has(mac) {
 		g.answers.Add(1)
+		g.stopwatch.stop(sequence, at)
 	}
 }
 
-// dropped reports whether pings tell nothing about the address. g may be nil.
-func (g *pinger) dropped() bool { return g == nil || g.falseAlarms >= maxFalseAlarms }
+// count returns the number of answers.
+func (g *pinger) count() int64 { return g.answers.Load() }
 
-// alarmed reports whether the last wait ended because answers were missing. g may be nil.
-func (g *pinger) alarmed() bool { return g != nil && g.alarm }
+// timed returns the time and the round trip of the last answer.
+func (g *pinger) timed() stopwatch {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.stopwatch
+}
+
+// lag returns how long answers wait in a queue, or 0 on an idle link.
+func (g *pinger) lag() time.Duration { return g.timed().roundTrip.Truncate(minRound) }
+
+// dropped reports whether pings tell nothing about the address.
+func (g *pinger) dropped() bool { return g.off || g.falseAlarms >= maxFalseAlarms }
 
 // owned records that the owner has the address, according to ARP.
 func (g *pinger) owned(now time.Time) {
@@ -77,10 +95,7 @@ const (
 
 // hint is called after a round, which has pinged the address too.
 func (g *pinger) hint() hint {
-	if g == nil {
-		return noHint
-	}
-	switch since := g.answers.Load() - g.seen; {
+	switch since := g.count() - g.seen; {
 	case since >= contradictions:
 		return pingsAnswer
 	case since == 0 && g.last.Sub(g.steady) >= steadyAfter:
@@ -89,66 +104,47 @@ func (g *pinger) hint() hint {
 	return noHint
 }
 
-// pingAddress pings the address at s, if s is pinged. A silent host is pinged even if it seemed to drop that: its answers
+// ping pings the address, if the station is pinged. A silent host is pinged even if it seemed to drop that: its answers
 // may only have been late, and one of them refutes its silence.
-func (p *proof) pingAddress(s *suspect) {
-	if !s.pinger.dropped() || s.pinger != nil && s.silence.lasts {
-		p.sender.ping(s.target(), p.config.Source, p.config.Addr)
+func (s *suspect) ping() {
+	if p, g := s.proof, s.pinger; !g.dropped() || !g.off && s.rounds.silent() {
+		sequence := p.sender.nextSequence()
+		g.mu.Lock()
+		g.stopwatch.start(sequence, time.Now())
+		g.mu.Unlock()
+		p.sender.pingWith(sequence, s.target(), p.config.Source, p.config.Addr)
 	}
 }
 
-// awaitPingsEnd pings the address at s until the answers stop or the next round is due. It proves nothing.
-func (p *proof) awaitPingsEnd(ctx context.Context, s *suspect, due time.Time) error {
-	g := s.pinger
+// awaitPingsEnd pings the address until the answers stop, the next round is due, or ctx ends. It proves nothing.
+func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
+	p, g := s.proof, s.pinger
 	g.owned(time.Now())
 	if g.dropped() {
 		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
-		return nil
+		return
 	}
-	for missing := 0; !g.alarm && time.Now().Before(due) && time.Now().Before(p.deadline); {
-		if err := sleep(ctx, p.pingLimit.Reserve().Delay()); err != nil {
-			return err
-		}
+	for missing := 0; !g.alarm && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
+		_ = sleep(ctx, p.pingLimit.Reserve().Delay())
 		p.receiver.pollPings() // a late answer is none to the next ping
-		seen := g.answers.Load()
-		s.round = time.Now()
-		p.pingAddress(s)
-		if err := sleepUntil(ctx, s.round.Add(minRound), nil); err != nil {
-			return err
-		}
+		seen, sent := g.count(), time.Now()
+		s.ping()
+		_ = sleepUntil(ctx, sent.Add(minRound), nil)
 		p.receiver.pollPings()
-		switch {
-		case g.answers.Load() == seen && !p.receiver.pingsIdle(): // the answer may wait unread
-		case g.answers.Load() == seen:
+		switch queued := int(g.lag() / minRound); {
+		case g.count() == seen && !p.receiver.pingsIdle(): // the answer may wait unread
+		case g.count() == seen:
 			missing++
-			g.alarm = missing >= 1<<g.falseAlarms
+			g.alarm = missing >= queued+queued/2+1<<g.falseAlarms
 		default:
-			for g.last = time.Now(); missing > 0; missing-- {
-				p.neighbors.losses.add(s.target(), true, g.last)
+			g.last = time.Now()
+			for i := 0; i <= missing && queued == 0; i++ { // behind a queue, a gap in the answers is no loss
+				p.neighbors.losses.add(s.target(), i < missing, g.last)
 			}
-			p.neighbors.losses.add(s.target(), false, g.last)
-			if err := p.pause(ctx, s); err != nil {
-				return err
-			}
+			missing = 0
+			s.space(ctx, sent)
 		}
 	}
-	g.seen = g.answers.Load()
-	p.hasAnswered(s) // a claim during the wait is no answer to the next round
-	return nil
-}
-
-// count returns the number of answers. g may be nil.
-func (g *pinger) count() int64 {
-	if g == nil {
-		return 0
-	}
-	return g.answers.Load()
-}
-
-// lastAnswer returns when a wait last saw an answer, or the zero Time. g may be nil.
-func (g *pinger) lastAnswer() time.Time {
-	if g == nil {
-		return time.Time{}
-	}
-	return g.last
+	g.seen = g.count()
+	s.progress = s.current() // a claim during the wait is no answer to the next round
 }

@@ -1,0 +1,154 @@
+package announcer
+
+import (
+	"context"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/evidence"
+)
+
+const (
+	// minRound is the time between the rounds of one host, so that one disturbance of the link does not swallow the
+	// answers of several.
+	minRound = time.Millisecond
+
+	// maxRound is the longest time between the rounds of a silent host. It keeps a long wait at 30 frames a second.
+	maxRound = 100 * time.Millisecond
+
+	// quickRounds follow an answer without a pause, even if they are silent: a frame may be lost or late.
+	quickRounds = 3
+
+	// cappedStrangerPause is the time between two rounds under a budget, while a station that is no known owner answers for
+	// the address. It will hardly let go, and other proofs need the frames.
+	cappedStrangerPause = 2 * time.Second
+)
+
+// A finding is what a round has added to the evidence.
+type finding int
+
+const (
+	void     finding = iota // nothing
+	owned                   // a claim
+	released                // an answer for the station's own address only
+	silent                  // a silent probe that counts
+)
+
+func findingOf(before, after evidence.Progress) finding {
+	switch {
+	case after.Claims > before.Claims:
+		return owned
+	case after.LetGo > before.LetGo:
+		return released
+	case after.Silent > before.Silent:
+		return silent
+	}
+	return void
+}
+
+// roundHistory is what a suspect remembers of its rounds, to plan the next one.
+type roundHistory struct {
+	count, lost int       // all, and those in which a frame turned out to be lost
+	began       time.Time // the last one
+	answered    time.Time // the last one with a direct claim
+	has         bool      // the last finding was a claim
+	silentSince time.Time // when the first one without an answer began; zero: the last one had an answer
+	unsentSince time.Time // likewise for probes that could not be sent
+	inVain      int       // void ones in a row
+	quick       int       // how many more follow without a pause
+	toBroadcast int       // findings until the next broadcast
+	ticket      uint64    // the place in the queue of the budget, kept while the evidence grows; 0: none
+}
+
+func (r *roundHistory) silent() bool { return !r.silentSince.IsZero() }
+
+// add counts the last round, and the earlier ones that it shows to have lost a frame.
+func (r *roundHistory) add(f finding, lost int) {
+	r.lost, r.quick, r.inVain = r.lost+lost, max(r.quick-1, 0), r.inVain+1
+	if f != void {
+		r.inVain, r.toBroadcast = 0, max(r.toBroadcast-1, 0)
+	}
+	switch {
+	case f == owned:
+		r.silentSince, r.quick, r.toBroadcast = time.Time{}, quickRounds, 0
+	case f == released:
+		r.silentSince, r.quick = time.Time{}, quickRounds
+	case !r.silent():
+		r.silentSince = r.began
+	}
+}
+
+// spacing returns the time between the last silent round and the next. It spreads the missing probes over what is left of
+// the pause, and grows while rounds are in vain. Under a budget they go out together, or other proofs would come between.
+func (r *roundHistory) spacing(missing int, left time.Duration, capped bool) time.Duration {
+	backoff := min(time.Duration(r.inVain)*answerWindow, maxRound)
+	switch {
+	case r.quick > 0:
+		return 0
+	case !capped:
+		return max(backoff, min(left/time.Duration(max(missing-1, 1)), maxRound))
+	case missing > 2:
+		return backoff
+	}
+	return max(backoff, left)
+}
+
+// awaitLateAnswer lets a round under a budget wait for a host that answers slowly. The next round may be seconds away.
+func (s *suspect) awaitLateAnswer(ctx context.Context) {
+	if s.proof.capped() && s.answeredSince(s.proof.began) {
+		s.rest(ctx, s.rounds.began.Add(min(s.neighbor.answerTime()+answerWindow, maxAnswer)))
+		s.report()
+	}
+}
+
+// pause waits until the next round is due, or ctx ends.
+func (s *suspect) pause(ctx context.Context, f finding) {
+	p, began, lack := s.proof, s.rounds.began, s.progress.Lack
+	var claimed, direct bool
+	p.locked(func() { claimed, direct = p.claims > 0, p.result.Answered })
+	switch until := p.began.Add(lack.Until); {
+	case f == owned && !s.pinger.dropped() && (direct || s.pinger.count() > 0):
+		s.awaitPingsEnd(ctx, began.Add(max(ownedPause, leastPings*p.ownedSpacing())))
+	case p.capped() && p.strangerAnswers():
+		_ = sleepUntil(ctx, began.Add(cappedStrangerPause), nil)
+	case !s.rounds.silent():
+	case lack.Probes > 0:
+		s.rest(ctx, began.Add(s.rounds.spacing(lack.Probes, until.Sub(began), p.capped())))
+	case p.capped(), s.unknown() && claimed: // another round would be dear, or draw another answer of a switch
+		s.rest(ctx, until)
+		s.reportAll(ctx)
+	default: // a last round finds a host that has stalled for longer than assumed
+		s.rest(ctx, until.Add(-answerWindow))
+	}
+	s.space(ctx, began)
+}
+
+// space keeps the next frame away from the last. While the station has the address, they are further apart if there are
+// many such addresses. But the wait ends when the host releases any address: a kernel removes all that expire together.
+func (s *suspect) space(ctx context.Context, last time.Time) {
+	var released <-chan struct{}
+	if s.rounds.has && s.neighbor != nil {
+		_, released = s.neighbor.released.Get()
+	}
+	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.has && !s.pinger.alarm {
+		_ = sleepUntil(ctx, last.Add(s.proof.ownedSpacing()), released)
+	}
+}
+
+// rest waits until a time, or for a late answer of the station.
+func (s *suspect) rest(ctx context.Context, until time.Time) {
+	var replied <-chan struct{}
+	if s.neighbor != nil {
+		_, replied = s.neighbor.replied.Get()
+	}
+	if deadline := s.proof.deadline; s.rounds.inVain > 0 && s.rounds.began.Before(deadline) && deadline.Before(until) {
+		until = deadline // from then on rounds need no witness
+	}
+	if time.Now().Before(until) && !s.answeredSince(s.rounds.began) {
+		s.awaitAnswer(ctx, replied, until)
+	}
+}
+
+// answeredSince reports whether the station has answered a request for its own address after t.
+func (s *suspect) answeredSince(t time.Time) bool {
+	return s.neighbor != nil && s.neighbor.lastReply().at.After(t)
+}

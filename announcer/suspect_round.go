@@ -1,0 +1,198 @@
+package announcer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
+)
+
+const (
+	// ownedDelay is how long a round waits for a near owner that still had the address, before it asks for its own address.
+	ownedDelay = minRound / 2
+
+	// witnessDelay is how long a round waits for a host that was not silent before, until it asks a witness.
+	witnessDelay = 2 * time.Millisecond
+
+	// One in broadcastRounds rounds with a finding is also broadcast.
+	broadcastRounds = 4
+
+	// recheckBurst is how many broadcasts a round of a recheck has, minRound apart.
+	recheckBurst = 4
+
+	// maxUnsent is how long Prove keeps trying when it can send no probe.
+	maxUnsent = time.Second
+)
+
+// round probes the station once, within the budget. A silent suspect first acquires the silentRounds semaphore.
+func (s *suspect) round(ctx context.Context) error {
+	p := s.proof
+	if s.rounds.silent() {
+		select {
+		case p.silentRounds <- struct{}{}:
+			defer func() { <-p.silentRounds }()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	if s.rounds.ticket == 0 && p.capped() {
+		s.rounds.ticket = p.sender.budget.Ticket()
+	}
+	res, err := p.sender.reserve(ctx, pace.Demand{Lane: pace.ProofLane, Frames: s.nextFrames(), Ticket: s.rounds.ticket})
+	if err != nil {
+		return err
+	}
+	defer res.Release()
+	if s.report() { // by a late answer to the last round
+		return nil
+	}
+	s.rounds.began = time.Now()
+	s.ping()
+	switch err := s.probe(ctx, res); {
+	case err == nil:
+		s.rounds.count, s.rounds.unsentSince = s.rounds.count+1, time.Time{}
+		return s.ask(ctx, res)
+	case errors.Is(err, pace.ErrOverBudget):
+	case !errors.Is(err, ErrNotSent):
+		return err
+	case s.rounds.unsentSince.IsZero():
+		s.rounds.unsentSince = time.Now()
+	case time.Since(s.rounds.unsentSince) >= maxUnsent:
+		return fmt.Errorf("probe for %s: %w", p.config.Addr, err)
+	}
+	s.rounds.quick = quickRounds // a retry costs no frame
+	return sleep(ctx, answerWindow)
+}
+
+// nextFrames estimates the frames of the next round. A round that needs more is void if the budget has none left.
+func (s *suspect) nextFrames() int {
+	frames := 1
+	if s.neighbor != nil {
+		frames++
+	}
+	if s.extraTarget() != nil {
+		frames++
+	}
+	if s.rounds.silent() || s.rounds.count == 0 {
+		frames += s.witnesses.frames()
+	}
+	return frames
+}
+
+// extraTarget returns where the next round sends a second probe, or nil. As a rule that is a broadcast, to find other
+// stations. Broadcasts end at the first claim, because a switch may answer each of them.
+func (s *suspect) extraTarget() net.HardwareAddr {
+	p := s.proof
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case s.unknown(), s.rounds.has, s.rounds.toBroadcast > 0:
+	case p.claims == 0:
+		return frame.Broadcast
+	case s.host.Addr.Is6() && s.progress.LetGo == 0: // without its own address, it answers only at the address's group
+		return s.target()
+	}
+	return nil
+}
+
+// burst returns how many probes a round has.
+func (s *suspect) burst() int {
+	if s.unknown() && s.proof.config.Recheck && !s.proof.capped() {
+		return recheckBurst
+	}
+	return 1
+}
+
+// probe sends the probes of one round. For the judge they are one.
+func (s *suspect) probe(ctx context.Context, res pace.Reservation) error {
+	if to := s.extraTarget(); to != nil {
+		if _, err := s.send(ctx, res, to, netip.Addr{}); err != nil {
+			return err
+		}
+		s.rounds.toBroadcast = broadcastRounds
+	}
+	at, err := s.send(ctx, res, s.target(), s.host.Addr)
+	for sent := 1; sent < s.burst() && err == nil; sent++ {
+		_ = sleep(ctx, minRound) // send notices the end of ctx
+		_, err = s.send(ctx, res, s.target(), s.host.Addr)
+	}
+	if err == nil {
+		s.rounds.began = at
+		s.proof.locked(func() { s.facts.Probed(s.proof.at(at)) })
+	}
+	return err
+}
+
+// send sends one probe, and returns when the pacer let it go. host is the receiver's own address, or zero.
+func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.HardwareAddr, host netip.Addr) (at time.Time, err error) {
+	p, rank := s.proof, normalRank
+	if s.rounds.has {
+		rank = ownedRank
+	}
+	err = p.sender.send(ctx, res, rank, func(own net.HardwareAddr) frame.Frame {
+		at = time.Now()
+		if !IsStation(to) {
+			p.locked(func() { p.broadcasts, p.broadcastAt = p.broadcasts+1, at })
+		}
+		return p.sender.protocol.Probe(to, own, p.config.Source, p.config.Addr, host)
+	})
+	return at, err
+}
+
+// ask follows a probe with requests to the station and to a witness, until the station answers or the window ends.
+func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
+	p, asked := s.proof, s.rounds.began
+	if s.rounds.has && !s.pinger.alarm && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
+		return nil
+	}
+	var heard <-chan struct{}
+	if s.neighbor != nil {
+		r, err := p.neighbors.request(ctx, res, s.neighbor, normalRank)
+		if transient(err) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		heard, asked = r.heard, r.at
+	}
+	// A switch that limits the rate of ARP could drop each request to a silent host, and pass a later one to the
+	// witness. So the witness is asked right behind such a host.
+	answered := !s.rounds.silent() && s.awaitAnswer(ctx, heard, asked.Add(witnessDelay))
+	if !answered && s.kind != stranger {
+		if err := s.witnesses.ask(ctx, res, asked); err != nil {
+			return err
+		}
+	}
+	if answered || s.awaitAnswer(ctx, heard, asked.Add(answerWindow)) {
+		s.report()
+		return nil
+	}
+	onTime := time.Since(asked) <= answerWindow+maxLate
+	if s.reportAll(ctx) && onTime && (s.kind == stranger || !s.witnesses.exist()) {
+		p.locked(s.facts.NoWitness)
+	}
+	return nil
+}
+
+// awaitAnswer reports whether the station claims the address until a time, or heard is closed. heard may be nil.
+func (s *suspect) awaitAnswer(ctx context.Context, heard <-chan struct{}, until time.Time) bool {
+	t := time.NewTimer(time.Until(until))
+	defer t.Stop()
+	for s.current().Claims == s.progress.Claims {
+		select {
+		case <-s.news:
+		case <-heard:
+			return true
+		case <-t.C:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
