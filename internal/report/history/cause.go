@@ -29,7 +29,12 @@ const (
 	detailStoodIn = "taken over without the lock, because Consul did not answer"
 	detailForeign = "consul lock or another program had the lock"
 	detailOutage  = "its session ended while Consul did not answer"
+	// A failed request does not tell an outage from an operator who has destroyed the session.
+	detailAfterFailure = "its session ended soon after a request to Consul had failed"
 )
+
+// Unconfirmed ends the detail of an event that shows only who got the lock. That node may have bound the address later, or never.
+const Unconfirmed = "; the new owner has not recorded its takeover"
 
 // ReasonLockMoved is why an owner stops keeping an address when it sees the keys again. Merge knows entries by it.
 const ReasonLockMoved = "the keys in Consul show that the lock has moved on"

@@ -30,8 +30,9 @@ type Event struct {
 	// Foreign says that a program such as `consul lock` got the lock after From, and may have served the addresses.
 	Foreign bool `json:"-"`
 
-	departure bool          // only the previous owner has told of it
-	shift     time.Duration // by how much Time is later than its entry, so that it follows the event before
+	unconfirmed bool          // see Unconfirmed
+	departure   bool          // only the previous owner has told of it
+	shift       time.Duration // by how much Time is later than its entry, so that it follows the event before
 }
 
 // Milliseconds is a duration in JSON.

@@ -70,7 +70,7 @@ type entry struct {
 	Addresses []string      `json:"addresses,omitempty"`
 
 	// Of an acquisition. Versions up to 0.4.0 write none of the following fields.
-	Indexes  []uint64      `json:"indexes,omitempty"`  // of the lock of each address; 0 if unknown
+	Indexes  []uint64      `json:"indexes,omitempty"`  // of the lock of each address, or of the keys in a departure; 0 if unknown
 	Free     *Milliseconds `json:"free_ms,omitempty"`  // since To saw From lose the lock
 	Doubtful bool          `json:"doubtful,omitempty"` // From has held the lock, but may never have bound the addresses
 

@@ -13,6 +13,8 @@ import (
 const (
 	// aftermath is how long after an outage Consul may take to free the locks of an owner that has exited during it.
 	aftermath = 30 * time.Second
+	// checkExpires is how long that takes with the default check_ttl, and a takeover.
+	checkExpires = 8 * time.Second
 	// agentStart is how long a Consul agent may take to start with its host, and to find a server.
 	agentStart = 3 * time.Second
 	// commandSkew is how far the end of a command may be from its moves, by the clocks of two hosts.
@@ -79,6 +81,9 @@ func (m *merger) merge(keys *state.State) []Event {
 	for i := range m.events {
 		slices.SortFunc(m.events[i].Addresses, compareAddresses)
 		m.sign(&m.events[i])
+		if m.events[i].unconfirmed && m.events[i].To != "" {
+			m.events[i].Detail += Unconfirmed
+		}
 		if m.events[i].Foreign {
 			m.events[i].Detail += "; then consul lock or another program got the lock"
 		}
@@ -154,8 +159,13 @@ func (m *merger) afterOutage(e Event, since time.Time) Event {
 	for _, o := range m.outages {
 		restarted := o.From == e.From && o.AtStart && o.Until.Sub(o.Time) > agentStart
 		long := (o.From == e.From || o.From == e.To) && min(o.Until.Sub(o.Time), o.Until.Sub(since)) >= shortestOutage
-		if (restarted || long) && o.Until.After(since) && !o.Time.After(e.Time) && e.Time.Sub(o.Until) <= aftermath {
+		switch {
+		case !o.Until.After(since) || o.Time.After(e.Time) || e.Time.Sub(o.Until) > aftermath:
+		case restarted, long && e.Down == nil && e.Time.Sub(o.Until) < checkExpires: // a killed owner would still have answered
 			e.Cause, e.Detail = cause.Outage, "its process ended while Consul did not answer"
+			return e
+		case long:
+			e.Cause, e.Detail = cause.Unknown, "its process ended during or soon after a time in which Consul did not answer"
 		}
 	}
 	return e

@@ -115,9 +115,16 @@ func TestMerge(t *testing.T) {
 		},
 		"restarted in an outage": {[]entry{away("h1", 0, 4000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},
 		"a quick boot":           {[]entry{away("h1", 5870, 6000, true), orphaned(6000)}, []string{"6000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
-		"the successor saw it":   {[]entry{away("h2", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) 7ms"}},
-		"an outage long before":  {[]entry{away("h2", 0, 40000, false), orphaned(99000)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
-		"another host's outage":  {[]entry{away("h3", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
+		"the successor saw it": {
+			[]entry{away("h2", 0, 40000, false), got(41000, "h1", "h2", cause.DeadProcess).saying(detailCrashed)},
+			[]string{"41000 [10.0.0.1] h1>h2 outage (its process ended while Consul did not answer) "},
+		},
+		"it may have died after the outage": {
+			[]entry{away("h2", 0, 40000, false), orphaned(60000)},
+			[]string{"60000 [10.0.0.1] h1>h2 unknown (its process ended during or soon after a time in which Consul did not answer) 7ms"},
+		},
+		"an outage long before": {[]entry{away("h2", 0, 40000, false), orphaned(99000)}, []string{"99000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
+		"another host's outage": {[]entry{away("h3", 0, 40000, false), orphaned(41000)}, []string{"41000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"}},
 		"the successor was back a second later": {
 			[]entry{away("h2", 0, 42000, false), got(41000, "h3", "h1", cause.Stop), orphaned(50000)},
 			[]string{"41000 [10.0.0.1] h3>h1 stop (found) ", "50000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"},
@@ -205,7 +212,7 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 		},
 		"a holder that never bound serves later, and that entry is lost": {
 			[]entry{gave(500, "h1", "h2", cause.Drain), returned, gave(9000, "h1", "h2", cause.Drain), gave(20000, "h2", "", cause.Stop)}, "",
-			[]string{"600 [10.0.0.1] h1>h1 drain (told) 100ms", "9000 [10.0.0.1] h1>h2 drain (told) ", "20000 [10.0.0.1] h2> stop (told) "},
+			[]string{"600 [10.0.0.1] h1>h1 drain (told) 100ms", "9000 [10.0.0.1] h1>h2 drain (told" + Unconfirmed + ") ", "20000 [10.0.0.1] h2> stop (told) "},
 		},
 		"a stand-in yields to a holder that found no record": {[]entry{stoodIn, yielded, got(25000, "", "h1", cause.Vacant)}, "", []string{
 			takenOver, "25000 [10.0.0.1] h2>h1 outage (told) ",
@@ -256,8 +263,8 @@ func TestMergeAddsTheLastMoveOfAnOlderOwner(t *testing.T) {
 	record := state.Record{State: state.RecordHeld, Node: "h2", Session: "s2", Since: &noon, Moved: &state.Moved{From: "h1", Reason: "stopped by signal: terminated"}}
 	keys := state.New(state.NewKeys("p"), api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s2"}}, 1)
 	merged := func(entries ...entry) []string { return lines(Merge([]Journal{{Entries: entries}}, keys)) }
-	assert.Equal(t, []string{"0 [10.0.0.1] h1>h2 stop (stopped by signal: terminated) "}, merged())
-	assert.Equal(t, []string{"0 [10.0.0.1] h1>h2 stop (told) "}, merged(gave(600, "h1", "h2", cause.Stop)))
+	assert.Equal(t, []string{"0 [10.0.0.1] h1>h2 stop (stopped by signal: terminated" + Unconfirmed + ") "}, merged())
+	assert.Equal(t, []string{"0 [10.0.0.1] h1>h2 stop (told" + Unconfirmed + ") "}, merged(gave(600, "h1", "h2", cause.Stop)))
 	assert.Equal(t, []string{"600 [10.0.0.1] h1>h2 stop (found) "}, merged(got(600, "h1", "h2", cause.Stop)))
 }
 

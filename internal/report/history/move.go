@@ -18,6 +18,7 @@ func between(prev, next *tenure, complete map[string]bool) []Event {
 		return prev.leftFor(next.node)
 	}
 	e := next.begin.event()
+	e.unconfirmed = next.untimed
 	switch {
 	case next.kept() && (prev.node == next.node || prev.node == ""):
 		return []Event{e}
@@ -92,7 +93,7 @@ func join(departure, acquisition *entry, e Event) []Event {
 	}
 	gone := departure.event()
 	// An owner only infers an outage from a failed request, and no outage erases a record.
-	if e.Cause == cause.RemovedLock && (gone.Detail == detailOutage || gone.Detail == ReasonLockMoved) {
+	if e.Cause == cause.RemovedLock && (gone.Detail == detailOutage || gone.Detail == detailAfterFailure || gone.Detail == ReasonLockMoved) {
 		gone.Cause, gone.Detail = e.Cause, e.Detail
 	}
 	if long && !direct {
@@ -102,12 +103,12 @@ func join(departure, acquisition *entry, e Event) []Event {
 	}
 	// A host that was away cannot know more than those that missed it, unless its own link was down.
 	missed := e.Cause == cause.DeadHost && departure.Cause != cause.LostLink
-	if !missed && (gone.Cause != cause.Unknown || e.Cause == cause.Unknown) {
+	if !missed && (gone.Cause != cause.Unknown || e.Cause == cause.Unknown || gone.Detail == detailAfterFailure) {
 		e.Cause, e.Detail = gone.Cause, gone.Detail
 	}
 	return []Event{e}
 }
 
 func (e *entry) event() Event {
-	return Event{Time: e.Time, From: e.From, To: e.To, Cause: e.Cause, Detail: e.Detail, Down: e.Down, departure: e.Kind == left}
+	return Event{Time: e.Time, From: e.From, To: e.To, Cause: e.Cause, Detail: e.Detail, Down: e.Down, departure: e.Kind == left, unconfirmed: e.Kind == left}
 }

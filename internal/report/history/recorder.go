@@ -133,9 +133,26 @@ func (r *Recorder) StoodIn(addr netip.Addr, from string, heard bool, record stat
 
 // Left records that this member has unbound an address.
 func (r *Recorder) Left(d Departure) {
-	if r != nil {
-		r.add(d.entry(r.member.Node()), particulars{addr: d.Addr})
+	if r == nil {
+		return
 	}
+	l, p := d.entry(r.member.Node()), particulars{addr: d.Addr}
+	if l.detail == detailOutage && !inOutage(r.member.Contact(), time.Now()) {
+		l.cause, l.detail = cause.Unknown, detailAfterFailure
+	}
+	if keys, _ := r.member.State(); keys != nil && cause.Of(d.Reason) == cause.RemovedLock {
+		p.index = keys.Index
+	}
+	r.add(l, p)
+}
+
+// inOutage reports whether Consul has failed for more than a moment, and still does or has only just returned.
+func inOutage(c lease.Contact, now time.Time) bool {
+	last := c.LastOutage
+	if !c.FailingSince.IsZero() {
+		last = lease.Period{From: c.FailingSince, Until: now}
+	}
+	return last.Until.Sub(last.From) >= time.Second && now.Sub(last.Until) < agentStart
 }
 
 func (r *Recorder) add(l likeness, p particulars) {

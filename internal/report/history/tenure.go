@@ -26,6 +26,7 @@ type tenure struct {
 	at      time.Time // its place among the tenures of other nodes, unless index tells
 	index   uint64    // of the lock at the beginning; 0 if unknown
 	standIn bool      // no record has named the node as the owner
+	untimed bool      // only a record shows it, which does not say when the node bound the address
 }
 
 // precedes reports whether t began before a tenure of another node. Clocks differ, so Consul's order goes first.
@@ -64,6 +65,9 @@ func (ts tenures) add(e *entry, index uint64) {
 		ts[e.To] = append(ts[e.To], &tenure{node: e.To, begin: e, at: e.Time, index: index, standIn: e.Detail == detailStoodIn})
 	case t != nil && t.end == nil:
 		t.end = e
+		if index != 0 && index < t.index { // a restored snapshot has set the index back, so only the clocks know the order
+			t.index = 0
+		}
 	default:
 		ts[e.From] = append(ts[e.From], &tenure{node: e.From, end: e, at: e.Time})
 	}
@@ -94,7 +98,7 @@ func (ts tenures) addRecord(l state.Lock) {
 	}
 	e.Doubtful = r.Moved.Reason == state.ErrServed.Error() || (e.Cause == cause.Conflict && r.Contested != nil && r.Contested.Tries > 0)
 	at := r.Since.Add(time.Second) // the record has whole seconds
-	ts[r.Node] = append(ts[r.Node], &tenure{node: r.Node, begin: e, at: at, index: l.Index})
+	ts[r.Node] = append(ts[r.Node], &tenure{node: r.Node, begin: e, at: at, index: l.Index, untimed: r.Moved.Took == 0})
 }
 
 // ordered returns all tenures in the order in which they began, and leaves none in ts.
