@@ -85,28 +85,32 @@ func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
 
 // ownerServes reports whether the owner in a record answers for the address. It is true if this host cannot probe.
 func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
-	source, host := s.source(), peer.DecodeOwner(r.Owner).Station()
-	answers := func() bool {
-		return s.link.Wire.Answers(ctx, source, announcer.Host{Addr: s.config().Addr(), MACs: host.MACs})
+	addr, source, host := s.config().Addr(), s.source(), peer.DecodeOwner(r.Owner).Station()
+	answers := s.link.Wire.Listen(addr)
+	defer answers.Close()
+	if !source.IsValid() || s.link.Wire.Answers(ctx, source, announcer.Host{Addr: addr, MACs: host.MACs}) {
+		return true
 	}
-	return !source.IsValid() || answers() || (s.answersLate(ctx, host) && answers())
-}
-
-// answersLate reports whether a host that was heard lately answers for its own address, but slowly. Its answers to earlier
-// requests have then arrived too, so the wire knows how long to wait for the next.
-func (s *segment) answersLate(ctx context.Context, host announcer.Host) bool {
-	const step = 10 * time.Millisecond
-	began, station := time.Now(), announcer.Witnesses{Others: []announcer.Host{host}}
-	lately := silence{hosts: station.Others, since: began.Add(-2 * rivalInterval)} // a keeper probes in each
-	if !lately.heard(s.link.Wire) {
+	s.awaitAnswers(ctx, host)
+	select {
+	case late := <-answers.Claims():
+		return host.Has(late.MAC)
+	default:
 		return false
 	}
-	for !s.link.Wire.Flushed(ctx, s.source(), station, began) {
-		if time.Since(began) > announcer.UnmeasuredSilence || !clock.Sleep(ctx, step) {
-			return false
-		}
+}
+
+// awaitAnswers gives a host that was heard lately the time to answer the requests so far. Its answer to a later request
+// ends the wait, because frames keep their order.
+func (s *segment) awaitAnswers(ctx context.Context, host announcer.Host) {
+	const step = 10 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, announcer.UnmeasuredSilence)
+	defer cancel()
+	began, station := time.Now(), announcer.Witnesses{Others: []announcer.Host{host}}
+	lately := silence{hosts: station.Others, since: began.Add(-2 * rivalInterval)} // a keeper probes in each
+	for ctx.Err() == nil && lately.heard(s.link.Wire) && !s.link.Wire.Flushed(ctx, s.source(), station, began) {
+		clock.Sleep(ctx, step)
 	}
-	return time.Since(began) > 2*step
 }
 
 // memberAnswers reports whether a member's host answers for its own address, or sends any other frame meanwhile. It is true
@@ -117,13 +121,14 @@ func (s *segment) memberAnswers(ctx context.Context, node string) bool {
 	return !s.canJudge(ctx, node) || ctx.Err() != nil || s.link.Wire.Answers(ctx, s.source(), host) || meanwhile.heard(s.link.Wire)
 }
 
-// measureLateSuccessor asks a successor whose ready is late, so that successorSilent knows how long its answers take. With
-// thousands of addresses, ready is late as a rule. Call stop to join the goroutine.
+// measureLateSuccessor asks a successor whose ready is late, and the witnesses, so that successorSilent need not guess
+// how long their answers take. With thousands of addresses, ready is late as a rule. Call stop to join the goroutines.
 func (s *segment) measureLateSuccessor(ctx context.Context, record leasestate.Record) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var asking sync.WaitGroup
 	asking.Go(func() {
 		if source := s.source(); source.IsValid() && s.listTime() == 0 && clock.Sleep(ctx, readyTimeout/5) {
+			asking.Go(func() { s.canJudge(ctx, record.Node) })
 			s.link.Wire.Answers(ctx, source, s.memberHost(record.Node))
 		}
 	})
@@ -133,7 +138,8 @@ func (s *segment) measureLateSuccessor(ctx context.Context, record leasestate.Re
 	}
 }
 
-// successorSilent reports whether the successor has neither written the lock's record nor answers on the wire.
+// successorSilent reports whether the successor has neither written the lock's record nor answers on the wire. A stop waits
+// for this, so the witnesses and the successor each get half a second, however late this process is.
 func (s *segment) successorSilent(ctx context.Context, record leasestate.Record) bool {
 	keys, _ := s.locks.State()
 	if keys == nil {
@@ -142,7 +148,16 @@ func (s *segment) successorSilent(ctx context.Context, record leasestate.Record)
 	if r := keys.Locks[s.config().Addr().String()].Record; r.State == leasestate.RecordHeld && r.Node == record.Node {
 		return false // a late watch may not even show the transfer
 	}
-	return s.canJudge(ctx, record.Node) && s.link.Wire.Unanswered(ctx, s.source(), s.memberHost(record.Node))
+	witnessing, cancel := context.WithTimeout(ctx, announcer.UnmeasuredSilence)
+	defer cancel()
+	if !s.canJudge(witnessing, record.Node) {
+		return false
+	}
+	host := s.memberHost(record.Node)
+	meanwhile := silence{hosts: []announcer.Host{host}, since: time.Now()}
+	asking, cancel := context.WithTimeout(ctx, announcer.UnmeasuredSilence)
+	defer cancel()
+	return s.link.Wire.Unanswered(asking, s.source(), host) || asking.Err() != nil && host.Addr.IsValid() && !meanwhile.heard(s.link.Wire)
 }
 
 // successorMAC returns the successor's MAC on this segment, or nil if it has published none.
