@@ -45,6 +45,7 @@ type Standing struct {
 	Unchecked bool
 	Fit       bool
 	DeadMan   time.Duration
+	Pause     time.Duration // for which an owner may stall: see [announcer.ProofConfig]
 
 	Dead      string    // the node whose host the host check has found dead
 	DeadSince time.Time // when that host was heard last

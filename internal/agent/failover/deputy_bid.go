@@ -46,7 +46,7 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 		return
 	}
 	defer d.cluster.bidSlots.Release(frames)
-	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.proofTimeout())
 	var proving sync.WaitGroup
 	defer proving.Wait()
 	defer cancel()
@@ -89,17 +89,21 @@ func (d *Deputy) stillDead(previous station) bool {
 
 // prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.
 func (d *Deputy) prove(ctx context.Context, nodes ...string) bool {
-	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.proofTimeout())
 	defer cancel()
 	var owners []announcer.Host
 	for _, node := range slices.Compact(nodes) {
 		owners = append(owners, d.hostOf(station{node: node, mac: d.signalsFrom(node)}))
 	}
 	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
-		Addr: d.addr, Source: d.source(), Timeout: bidTimeout, Owners: owners, Witnesses: d.witnesses(),
+		Addr: d.addr, Source: d.source(), Owners: owners, Witnesses: d.witnesses(),
+		Pause: d.address.Standing().Pause, Timeout: d.proofTimeout(),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
 }
+
+// proofTimeout is bidTimeout with room for the pause that a silence has to outlast.
+func (d *Deputy) proofTimeout() time.Duration { return bidTimeout + d.address.Standing().Pause }
 
 // canProve reports whether a proof could end: this host knows the owner's own address on the segment, or a witness.
 func (d *Deputy) canProve(keys *leasestate.State, owner station) bool {

@@ -65,7 +65,7 @@ func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s St
 // freeLock frees the lock after a proof, so that a standby whose own link has failed disturbs no owner. The next holder
 // needs its own proof and the clearance, as after any lost session.
 func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
-	ctx, cancel := context.WithTimeout(ctx, bidTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.proofTimeout())
 	defer cancel()
 	holder := keys.Locks[d.name].Record.Node // it may serve, although a stand-in has stopped
 	if !d.prove(ctx, d.staleLock.owner.node, holder) {
