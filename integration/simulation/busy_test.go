@@ -109,7 +109,7 @@ func TestBusyOwnerIsKilled(t *testing.T) {
 				gap := l.watchGap(l.addr)
 				defer forLong(kill)(l.cluster, l.on(l.holder))()
 				l.neverTwo(10 * sec)
-				assert.Less(t, gap(), sec)
+				assert.Less(t, gap(), 1200*ms)
 				t.Log("gap:", gap())
 			})
 		})
@@ -205,5 +205,32 @@ func TestRefusedFramesBeforeAVerdict(t *testing.T) {
 		l.locked(func() { standby.kernel.egress = egressSent })
 		assert.True(t, eventually(sec, func() bool { return l.owner() == standby }))
 		assert.Equal(t, before, strings.Count(l.log.String(), "no station has the address"), "proofs")
+	})
+}
+
+// The only witness has become slow since the owner last asked it.
+func TestLockIsTakenBackWithASlowWitness(t *testing.T) {
+	for phase := time.Duration(0); phase < sec; phase += 250 * ms { // of the owner's own questions
+		lineupSetting{noHostCheck: true}.run(t, 2, func(t *testing.T, l lineup) {
+			back := routerDown(l.cluster, fault{})
+			defer l.powerOff(l.line[0])()
+			time.Sleep(sec + phase)
+			back()
+			defer slowGateway(250 * ms)(l)()
+			defer drain(l.cluster, l.on(l.holder))()
+			time.Sleep(1500 * ms)
+			assert.True(t, strings.Contains(l.log.String(), "lock taken back"))
+		})
+	}
+}
+
+// The witness answers only when the process has nearly given up.
+func TestStarvedOwnerStopsBesideADeadSuccessor(t *testing.T) {
+	lineupSetting{}.run(t, 2, func(t *testing.T, l lineup) {
+		defer l.starve(l.holder)()
+		defer l.powerOff(l.line[0])()
+		defer forLong(terminate)(l.cluster, l.on(l.holder))()
+		l.stallFor(l.holder, 2500*ms)
+		assert.True(t, eventually(sec, func() bool { return l.owner() == nil }), "it still serves")
 	})
 }

@@ -9,7 +9,7 @@
 //     services and operators want each address in the end.
 //   - The judge of availability is in judge*.go, and that of history in history*.go.
 //   - excuses.go is the table of all that the judges allow beyond the bounds. Its conditions are in excuses_*.go, and go
-//     by what handicaps.go, ledger.go and grants.go have seen.
+//     by what handicaps.go, ledger.go, grants.go and cutoffs.go have seen.
 //   - host.go is a machine with its process and its scheduler. machine.go, socket.go, events.go, disk.go and service.go
 //     are what a process sees of it, and gate.go stops the process.
 //   - kernel.go, gateway.go, segment.go, suppression.go, delivery.go and frame.go are the network, and sight.go is what
@@ -63,6 +63,8 @@ type cluster struct {
 	recent     []past
 	roundBegan time.Duration
 	otherUntil time.Duration // until then faults that concern more than one address may have an effect
+
+	checkTurnedOff atomic.Bool // a reload has turned a host check off
 
 	takes takes // guarded by the network's mutex
 
@@ -136,7 +138,7 @@ func newCluster(seed uint64) *cluster {
 	if c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
 		c.gone = c.newHost(hosts, draw)
 	}
-	return c.behind(c.drawSuppression(seed))
+	return c.behind(drawSuppression(seed))
 }
 
 // newHost returns the host at a position.

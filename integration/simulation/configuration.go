@@ -131,6 +131,9 @@ func (h *host) written() *config.Config {
 	}
 	for i := range cfg.VIPs { // as package config requires
 		v := &cfg.VIPs[i]
+		if v.HostCheck.Misses < h.cluster.vipOf(v.Addr()).HostCheck.Misses {
+			h.cluster.checkTurnedOff.Store(true)
+		}
 		v.KeepOnOutage = v.KeepOnOutage && !v.Unbound && v.Takeover != config.TakeoverStrict
 		v.FailoverOnOutage = v.FailoverOnOutage && v.KeepOnOutage
 		if v.Service != "" { // only its service can group it

@@ -20,12 +20,12 @@ var excuses = []*excuse{
 	},
 	{
 		name:   hostCutOff,
-		when:   "a host has no carrier or its frames are dropped, or that was so 2 s ago",
+		when:   "a host has had no carrier, or its frames were dropped, for longer than the tolerated pause, until 2 s ago at most",
 		covers: "those of that host", bound: untilDeadline, manual: "docs/reference/failures.md#a-host-that-was-taken-for-dead-returns",
 	},
 	{
 		name:   framesLost,
-		when:   "the segment loses up to 62 % of all frames, or did 2 s ago",
+		when:   "the segment loses over a quarter of all frames, or over a tenth where pings are dropped, or did 2 s ago",
 		covers: "all", bound: untilDeadline, manual: "docs/internals/rare-cases.md#lost-answers",
 	},
 	{
@@ -285,16 +285,6 @@ var excuses = []*excuse{
 
 	// History.
 	{
-		name: "history: still proving", entry: falsehood.namesProver,
-		when:   "the last event names a host that holds the lock and has not bound the address",
-		covers: "that address", bound: bound{lasts: journalDelay}, manual: gapsInHistory,
-	},
-	{
-		name: "history: death after an outage", entry: falsehood.diedAfterOutage,
-		when:   "the cause is outage for an agent that died after one",
-		covers: "those of that host", bound: bound{lasts: blamesOutageFor}, manual: gapsInHistory,
-	},
-	{
 		name: "history: quick boot", entry: falsehood.booted,
 		when:   "the cause is dead-process for a host that lost its power, and may have booted",
 		covers: "those of that host", bound: whileItLasts, manual: gapsInHistory,
@@ -313,11 +303,6 @@ var excuses = []*excuse{
 		name: "history: late watch", entry: falsehood.learnedLate,
 		when:   "DOWN is too short by no more than two delays of the watch and 100 ms",
 		covers: "those of that event", bound: whileItLasts, manual: gapsInHistory,
-	},
-	{
-		name: "history: refused request", entry: falsehood.afterRefusal,
-		when:   "the cause is outage for a removed session, and Consul refuses a request now and then",
-		covers: "those of that session", bound: whileItLasts, manual: gapsInHistory,
 	},
 }
 

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
@@ -30,26 +29,7 @@ const (
 	longDown
 )
 
-const (
-	// blamesOutageFor is how long after an outage the death of an agent may be put down to it.
-	blamesOutageFor = 30 * time.Second
-	// journalDelay is how long after a bind the new owner has written its entry.
-	journalDelay = 300 * time.Millisecond
-)
-
-func (f falsehood) namesProver() bool {
-	last, lock := f.track.last(), f.ledger.custodyOf(f.lockOf(f.track.addr))
-	unwritten := len(last.bound) == 0 || f.lately(last.since, journalDelay)
-	return f.about == falseOwner && unwritten && lock.holder == f.event.To && lock.since <= f.at+batchSpan
-}
-
 func (f falsehood) blames(c cause.Cause) bool { return f.about == falseCause && f.event.Cause == c }
-
-func (f falsehood) diedAfterOutage() bool {
-	died := f.seen.fault.began
-	return f.blames(cause.Outage) && fitsFault(cause.DeadProcess, f.seen.fault.kind) &&
-		f.outages.lacked(f.named(cmp.Or(f.seen.from, f.event.From)), died-blamesOutageFor, died)
-}
 
 func (f falsehood) booted() bool { return f.blames(cause.DeadProcess) && f.seen.fault.kind == "crash" }
 
@@ -60,10 +40,6 @@ func (f falsehood) ranked() bool {
 
 func (f falsehood) hiddenBySwitch() bool {
 	return f.about == shortDown && f.net.segment.suppression == answersProbes
-}
-
-func (f falsehood) afterRefusal() bool {
-	return f.blames(cause.Outage) && f.seen.fault.kind == "session destroyed" && f.nuisances.has(refusals)
 }
 
 // learnedLate allows for an answer of the watch that was under way at the release, and for the next one.

@@ -99,7 +99,7 @@ func TestBackOffCoversNoOtherAddress(t *testing.T) {
 	})
 }
 
-func TestHistoryMayBlameAnOutageOnlySoonAfterIt(t *testing.T) {
+func TestHistoryMayLackACauseOnlySoonAfterAnOutage(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		s := newScript(t, seed, cheapConfig(1), 2)
 		var ended time.Duration
@@ -107,13 +107,12 @@ func TestHistoryMayBlameAnOutageOnlySoonAfterIt(t *testing.T) {
 			s.suffers("agent cut off", s.hosts[0], sec)
 			ended = s.log.elapsed()
 		}))
-		excused := func(node string, after time.Duration) bool {
-			seen := sighting{fault: loneFault{"kill", ended + after}, from: node}
-			return falsehood{cluster: s.cluster, about: falseCause, event: history.Event{Cause: cause.Outage}, seen: seen}.diedAfterOutage()
+		accepted := func(says cause.Cause, after time.Duration) bool {
+			return falsehood{cluster: s.cluster, event: history.Event{Cause: says}, at: ended + after}.cannotKnowCause()
 		}
-		assert.True(t, excused("h1", 29*sec))
-		assert.False(t, excused("h1", 31*sec))
-		assert.False(t, excused("h2", sec), "that host has had Consul")
+		assert.True(t, accepted(cause.Unknown, 29*sec))
+		assert.False(t, accepted(cause.Unknown, 41*sec))
+		assert.False(t, accepted(cause.Outage, sec), "that is a guess")
 	})
 }
 
@@ -136,4 +135,27 @@ func TestPanelCountsOnlyWhatWasNeeded(t *testing.T) {
 	require.Equal(t, []*excuse{long}, needed)
 	_, err = downAt(5 * sec)
 	require.Error(t, err)
+}
+
+func TestOnlyWhatIsNotToleratedExcusesTwoOwners(t *testing.T) {
+	lineupSetting{}.run(t, 2, func(t *testing.T, l lineup) {
+		standby := l.line[0]
+		excused := func() (is bool) {
+			o := &overlap{addr: l.addr, owners: []*kernel{l.holder.kernel, standby.kernel}, since: l.log.elapsed()}
+			l.locked(func() { is = l.net.grantFor(o) != nil })
+			time.Sleep(bindsWithin + ms)
+			return is
+		}
+		l.stallFor(standby, 170*ms)
+		assert.False(t, excused(), "a short stall")
+		l.stallFor(standby, 180*ms)
+		assert.True(t, excused(), "a long stall")
+		l.stallFor(standby, 100*ms)
+		l.stallFor(standby, 100*ms)
+		assert.True(t, excused(), "two short stalls in a row")
+		l.lose(0.09)()
+		assert.False(t, excused(), "light loss")
+		l.lose(0.5)()
+		assert.True(t, excused(), "heavy loss")
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -220,7 +221,8 @@ func drawKind(draw *rand.Rand) *kind {
 // a machine stands still, or crashes, once.
 func fits(f fault, round []fault) bool {
 	for _, o := range round {
-		if o.kind == f.kind || o.kind.machine && f.kind.machine && o.host == f.host {
+		twoQueues := strings.Contains(o.kind.name, "queue") && strings.Contains(f.kind.name, "queue") // see strain
+		if o.kind == f.kind || twoQueues || o.kind.machine && f.kind.machine && o.host == f.host {
 			return false
 		}
 	}

@@ -27,7 +27,7 @@ func linkDown(c *cluster, f fault) (up func()) {
 	k := c.at(f).kernel
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost(hostCutOff, k.name)
+		end = c.excuseCutOff(k.name)
 		k.setCarrier(false)
 	})
 	return func() {
@@ -50,11 +50,25 @@ func linkFlaps(c *cluster, f fault) func() {
 	return nil
 }
 
-func loss(c *cluster, f fault) func() {
-	var end func()
+// bearableLoss returns the share of lost frames up to which there is one owner: see docs/internals/rare-cases.md#lost-answers.
+// Call it with the network's mutex held.
+func (c *cluster) bearableLoss() float64 {
+	if c.net.filtersPings() {
+		return 0.1
+	}
+	return 0.25
+}
+
+func loss(c *cluster, f fault) func() { return c.lose(0.02 + 0.6*f.rand().Float64()) }
+
+// lose makes the segment lose a share of all frames.
+func (c *cluster) lose(share float64) (undo func()) {
+	end := func() {}
 	c.locked(func() {
-		end = c.excuseHost(framesLost, "")
-		c.net.segment.loss = 0.02 + 0.6*f.rand().Float64()
+		if share+c.net.segment.noise > c.bearableLoss() {
+			end = c.excuseHost(framesLost, "")
+		}
+		c.net.segment.loss = share
 		c.net.look()
 	})
 	return func() {
@@ -156,18 +170,16 @@ func strayProbes(c *cluster, f fault) func() {
 	return unpin
 }
 
-func framesRefused(c *cluster, f fault) func() { return setEgress(c, f, egressRefuse, "") }
+func framesRefused(c *cluster, f fault) func() { return setEgress(c, f, egressRefuse) }
 
-func framesFiltered(c *cluster, f fault) func() {
-	return setEgress(c, f, egressDrop, hostCutOff)
-}
+func framesFiltered(c *cluster, f fault) func() { return setEgress(c, f, egressDrop) }
 
-func setEgress(c *cluster, f fault, e egress, excuse string) func() {
+func setEgress(c *cluster, f fault, e egress) func() {
 	k := c.at(f).kernel
 	end := func() {}
 	c.locked(func() {
-		if excuse != "" {
-			end = c.excuseHost(excuse, k.name)
+		if e == egressDrop {
+			end = c.excuseCutOff(k.name)
 		}
 		k.egress = e
 		c.net.look()

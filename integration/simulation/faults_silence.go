@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
@@ -22,6 +23,8 @@ var silenceFaults = []kind{
 	{name: "crash in a transfer", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: crashInTransfer, cause: availability.Handover},
 	{name: "crash in a proof", weight: 8, shortest: 2 * sec, longest: 20 * sec, begin: crashInProof, cause: availability.DeadProcess},
 	{name: "stall in a proof", weight: 4, shortest: 2 * sec, longest: 20 * sec, begin: stallInProof, cause: availability.DeadProcess, exits: []int{exitConflict}},
+	{name: "stall as the lock frees", weight: 6, shortest: 6 * sec, longest: 20 * sec, begin: stallAsLockFrees, cause: availability.DeadProcess, exits: []int{exitConflict}},
+	{name: "queue as the lock frees", weight: 3, shortest: 6 * sec, longest: 20 * sec, begin: queueAsLockFrees, cause: availability.DeadProcess, strain: queueOf, aims: (*cluster).at},
 }
 
 // stalls are how long a host may stall: for less than others take it for dead, just as
@@ -34,7 +37,7 @@ func hostStalls(c *cluster, f fault) func() {
 	h, alone := c.at(f), f.draw%2 == 0
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost(hostCutOff, h.name)
+		end = c.excuseCutOff(h.name)
 		h.kernel.stall()
 	})
 	if !alone {
@@ -85,7 +88,7 @@ func (c *cluster) stallUntilTaken(owner *host, f fault) bool {
 	c.judge.then(f, availability.DeadLink, owner)
 	var end func()
 	c.locked(func() {
-		end = c.excuseHost(hostCutOff, owner.name)
+		end = c.excuseCutOff(owner.name)
 		owner.kernel.stall()
 	})
 	_, ok := taken.await(f.lasts)
@@ -244,6 +247,55 @@ func crashInProof(c *cluster, f fault) func() {
 		}
 	}
 	return c.powerOff(owner)
+}
+
+// awaitLockChange reports whether the lock of the fault's address leaves its session while the fault lasts.
+func (c *cluster) awaitLockChange(f fault) bool {
+	left := c.ledger.changes.watch(func(change simconsul.Change) bool {
+		return change.Key == c.lockKey(f) && change.Old != nil && (change.New == nil || change.New.Session != change.Old.Session)
+	})
+	defer left.stop()
+	_, ok := left.await(f.lasts)
+	return ok
+}
+
+// stallFor drops the frames of a host for a time. It keeps Consul.
+func (c *cluster) stallFor(h *host, d time.Duration) {
+	defer hostStalls(c, fault{host: c.indexOf(h)})()
+	time.Sleep(d)
+}
+
+// stallAsLockFrees kills the owner's process, and stalls its port when the lock changes hands, for no longer than is tolerated.
+func stallAsLockFrees(c *cluster, f fault) func() {
+	draw, owner := f.rand(), c.ownerOf(c.addrs[f.addr])
+	if owner == nil {
+		return nil
+	}
+	f.host = c.indexOf(owner)
+	start := forLong(kill)(c, f)
+	if c.awaitLockChange(f) {
+		time.Sleep(time.Duration(draw.Int64N(int64(pick(draw, ms, 20*ms, 300*ms)))))
+		c.judge.then(f, availability.DeadLink, owner)
+		c.stallFor(owner, toleratedPause(c.base.VIPs[f.addr].HostCheck)*pick[time.Duration](draw, 3, 6, 9)/10)
+	}
+	return start
+}
+
+func queueOf(c *cluster, f fault) strain { return drawFullQueue(f.rand(), c.at(f)) }
+
+// queueAsLockFrees kills a process, and fills its host's queue at once when one of its locks changes hands.
+func queueAsLockFrees(c *cluster, f fault) func() {
+	f.addr = slices.IndexFunc(c.addrs, func(addr netip.Addr) bool { return c.ownerOf(addr) == c.at(f) })
+	if f.addr < 0 {
+		return nil
+	}
+	start := forLong(kill)(c, f)
+	if c.awaitLockChange(f) {
+		c.addStrain(queueOf(c, f))
+		time.Sleep(2 * sec)
+		c.relieve(queueOf(c, f))
+	}
+	return start
 }
 
 // stallInProof stalls the switch while the successor probes for the address.

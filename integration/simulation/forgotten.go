@@ -35,13 +35,6 @@ func (c *cluster) excuseForgotten(o *overlap) {
 	}
 }
 
-// staysForgotten reports whether one of two owners with that excuse still goes by a saved state that lacks the other one.
-func (c *cluster) staysForgotten(o *overlap) bool {
-	return o.grant != nil && o.grant.excuse.name == forgottenHost && slices.ContainsFunc([]int{0, 1}, func(i int) bool {
-		return c.fileLacks(c.named(o.owners[i].name).latest.Load(), c.named(o.owners[1-i].name))
-	})
-}
-
 // fileLacks reports whether a process goes by a saved state without a host's member key.
 func (c *cluster) fileLacks(p *process, h *host) bool {
 	file := p.recalled.Load()

@@ -12,6 +12,7 @@ type grant struct {
 	host  string        // one of the owners; empty: any
 	addr  netip.Addr    // invalid: any
 	sides map[mac]bool  // of a split, which must separate the owners; nil: there is none
+	from  time.Duration // it counts only if it lasts beyond this time
 	after time.Duration // how long it counts after its end: a takeover may have begun before
 	extra time.Duration // beyond the excuse's bound
 
@@ -68,5 +69,6 @@ func (n *network) grantFor(o *overlap) (found *grant) {
 func (g *grant) covers(o *overlap) bool {
 	isHost := func(k *kernel) bool { return g.host == "" || g.host == k.name }
 	isApart := func(k *kernel) bool { return g.sides == nil || g.sides[k.mac] != g.sides[o.owners[0].mac] }
-	return (!g.addr.IsValid() || g.addr == o.addr) && slices.ContainsFunc(o.owners, isHost) && slices.ContainsFunc(o.owners, isApart)
+	began := g.from == 0 || g.until > g.from || g.lasting && o.since > g.from
+	return began && (!g.addr.IsValid() || g.addr == o.addr) && slices.ContainsFunc(o.owners, isHost) && slices.ContainsFunc(o.owners, isApart)
 }

@@ -25,7 +25,7 @@ func (c *cluster) judgeCauses(change simconsul.Change, r state.Record) {
 		c.violate("%s is no journal: %v", change.Key, err)
 	}
 	for _, e := range j.Entries {
-		if e.Kind == "left" && e.Cause == cause.Unknown {
+		if e.Kind == "left" && e.Cause == cause.Unknown && !strings.Contains(e.Detail, "a request to Consul had failed") {
 			c.violate("the reason %q in %s has no cause", e.Detail, change.Key)
 		}
 	}

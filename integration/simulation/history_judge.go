@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 )
 
@@ -84,13 +86,13 @@ func (c *cluster) falsehoods(e history.Event, tracks map[string]*track) (found [
 			continue
 		}
 		f.seen = f.track.sight(e, f.at)
-		if !f.track.follow(e, f.at) {
+		if !f.track.follow(e, f.at) && !f.namesOnlyHolder() {
 			add(falseOwner, "%s did not go there", addr)
 		}
 		if f.seen.fault.kind == "" {
 			continue
 		}
-		if !fitsFault(e.Cause, f.seen.fault.kind) {
+		if !fitsFault(e.Cause, f.seen.fault.kind) && !f.cannotKnowCause() {
 			add(falseCause, "the fault was %q", f.seen.fault.kind)
 		}
 		if e.From != "" && f.seen.from != "" && e.From != f.seen.from {
@@ -109,6 +111,18 @@ func (c *cluster) falsehoods(e history.Event, tracks map[string]*track) (found [
 		add(longDown, "the client has waited only %s", waited)
 	}
 	return found
+}
+
+// namesOnlyHolder reports whether the event claims no more than who got the lock, and is right about that.
+func (f falsehood) namesOnlyHolder() bool {
+	return strings.HasSuffix(f.event.Detail, history.Unconfirmed) && f.ledger.held(f.lockOf(f.track.addr), f.event.To, f.at-batchSpan)
+}
+
+// cannotKnowCause reports whether the event says that its cause is unknown, and Consul has indeed failed shortly before.
+func (f falsehood) cannotKnowCause() bool {
+	const shortly = 40 * sec // 30 s after the first request that succeeds again
+	lacked := func(h *host) bool { return f.outages.lacked(h, f.at-shortly, f.at) }
+	return f.event.Cause == cause.Unknown && (f.nuisances.has(refusals) || slices.ContainsFunc(f.hosts, lacked))
 }
 
 // track follows the events of one address through its periods.

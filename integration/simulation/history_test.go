@@ -181,3 +181,66 @@ func TestHistoryAfterARestoredHandover(t *testing.T) {
 		})
 	})
 }
+
+// TestHistoryDoesNotGuessAnOutage lets the owner fail some time after Consul has failed briefly, or only for the standby.
+func TestHistoryDoesNotGuessAnOutage(t *testing.T) {
+	for name, fail := range map[string]func(s script, owner *host){
+		"destroyed session": func(s script, owner *host) {
+			owner.killConsulAgent()()
+			time.Sleep(10 * sec)
+			sessionDestroyed(s.cluster, s.on(owner))
+		},
+		"killed process": func(s script, owner *host) {
+			heal := cutOff(s.otherThan(owner))
+			time.Sleep(15 * sec)
+			heal()
+			time.Sleep(15 * sec)
+			defer forLong(kill)(s.cluster, s.on(owner))()
+			time.Sleep(10 * sec)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVariants(t, 1, func(t *testing.T, seed uint64) {
+				s := newScript(t, seed, cheapConfig(1), 2)
+				s.perform(func() {
+					events := s.watchHistory()
+					fail(s, s.owner())
+					assert.Regexp(t, `^h.>h. unknown$`, strings.Join(events(), ", "))
+				}, exitLost)
+			})
+		})
+	}
+}
+
+// TestHistoryOfALostAcquisition kills the successor before it has written its entry.
+func TestHistoryOfALostAcquisition(t *testing.T) {
+	lineupSetting{noHostCheck: true}.run(t, 3, func(t *testing.T, l lineup) {
+		defer drain(l.cluster, l.on(l.holder))()
+		time.Sleep(100 * ms)
+		defer forLong(kill)(l.cluster, l.on(l.line[0]))()
+		time.Sleep(10 * sec)
+		if events := l.events(); assert.Len(t, events, 3) {
+			assert.Contains(t, events[1].Detail, "has not recorded its takeover")
+		}
+	})
+}
+
+// TestHistoryAfterTheIndexWasSetBack restores a snapshot from before a handover whose entries are not written yet.
+func TestHistoryAfterTheIndexWasSetBack(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := cheapConfig(1)
+		cfg.VIPs[0].OnLoss = config.LossContend
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			events, first, second := s.watchHistory(), s.owner().name, s.otherThan(s.owner()).name
+			restore := snapshotRestored(s.cluster, fault{})
+			for range 20 { // raise the index
+				s.written("elsewhere", "")()
+			}
+			defer drain(s.cluster, s.on(s.owner()))()
+			time.Sleep(100 * ms)
+			restore()
+			assert.Equal(t, []string{first + ">" + second + " drain", second + ">" + first + " removed-lock"}, events())
+		})
+	})
+}

@@ -21,6 +21,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 		MaxARPRate: c.base.MaxARPRate, Proofs: len(c.addrs) + len(c.nuisances.addresses(&c.base)),
 		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(), Slow: c.net.slowness(),
 	}
+	s.Pause = time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval
 	s.Contested = c.contested(addr)
 	s.Failover = v.FailoverOnOutage && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })
 	if len(c.base.Hooks) > 0 {

@@ -34,9 +34,15 @@ func TestSlowKeeperGetsItsLockBack(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(1)
 		cfg.VIPs[0].KeepOnOutage = true
-		s := newScript(t, seed, cfg, 2)
+		if seed == 1 {
+			cfg.MaxARPRate, cfg.VIPs[0].HostCheck.Misses = 20, 0
+		}
+		s := newScript(t, seed, cfg, 2+int(seed))
 		s.perform(func() {
 			owner := s.owner()
+			if seed == 1 { // only ARP can ask, and the first question uses up all frames
+				s.locked(func() { s.dropPings(owner.kernel.mac) })
+			}
 			s.tighten(strain{host: owner, lag: lag{in: 150 * ms}})
 			defer s.watchAll()()
 			healOwner, healStandby := cutOff(owner), cutOff(s.standbys()...)

@@ -98,10 +98,11 @@ func (c *cluster) checkRivals(addr netip.Addr, running []*host) {
 	hindered := func(k *kernel) bool {
 		return k.egress != egressSent || k.held != nil || k.slow > 0 || c.net.segment.arpless[k.mac] || !slices.Contains(running, c.named(k.name))
 	}
-	if !c.net.segment.whole() || slices.ContainsFunc(o.owners, hindered) || c.staysForgotten(o) {
+	if !c.net.segment.whole() || slices.ContainsFunc(o.owners, hindered) {
 		o.unheard = now
 	}
-	if failsOver && now-max(o.unheard, o.since) > deputiesMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
+	forgotten := o.grant != nil && o.grant.excuse.name == forgottenHost // they have the bound of that excuse
+	if failsOver && !forgotten && now-max(o.unheard, o.since) > deputiesMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
 		c.violate("two hosts answer for %s although frames have arrived for %s: %s", addr, deputiesMeet, names(o.owners))
 	}
 	if o.overdue && now-o.unheard > c.rivalsMeetWithin() {

@@ -29,8 +29,7 @@ type kernel struct {
 	mac  mac
 	own  ownAddrs
 
-	spareMAC mac  // of the idle member of a bond; zero: the interface is no bond
-	tagless  bool // it stores no tags of addresses, like Linux before 5.18
+	spareMAC mac // of the idle member of a bond; zero: the interface is no bond
 
 	on        bool // the host is powered
 	boots     int  // how often it was

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -24,6 +25,8 @@ type lineup struct {
 type lineupSetting struct {
 	ipv6, failover, dropsPings bool
 	noHostCheck                bool
+	misses                     int           // 0: the default
+	deadMan                    time.Duration // 0: the default
 	maxARPRate                 int
 	suppression                suppression
 }
@@ -47,6 +50,8 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 		if o.ipv6 {
 			cfg.VIPs[0].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
 		}
+		cfg.VIPs[0].DeadMan = cmp.Or(o.deadMan, cfg.VIPs[0].DeadMan)
+		cfg.VIPs[0].HostCheck.Misses = cmp.Or(o.misses, cfg.VIPs[0].HostCheck.Misses)
 		if o.noHostCheck {
 			cfg.VIPs[0].HostCheck.Misses = 0
 		}
@@ -55,7 +60,7 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 		s.behind(o.suppression)
 		if o.dropsPings {
 			for _, station := range s.net.segment.stations {
-				s.net.setFirewall(station.address(), &firewall{"drops pings", func(netip.Addr) bool { return false }, rate.NewLimiter(0, 0)})
+				s.dropPings(station.address())
 			}
 		}
 		s.perform(func() {
@@ -66,6 +71,10 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 			test(t, l)
 		})
 	})
+}
+
+func (s script) dropPings(station mac) {
+	s.net.setFirewall(station, &firewall{"drops pings", func(netip.Addr) bool { return false }, rate.NewLimiter(0, 0)})
 }
 
 // separate drops the frames of some stations for a host. It excuses nothing.
@@ -94,9 +103,14 @@ func (l lineup) verdicts() int {
 }
 
 // pingsIn waits for a time, and returns for how many of its pings counts is true.
-func (l lineup) pingsIn(d time.Duration, counts func(*frame) bool) (n int) {
+func (l lineup) pingsIn(d time.Duration, counts func(*frame) bool) int {
+	return l.framesIn(d, func(f *frame) bool { return f.operation == opPing && counts(f) })
+}
+
+// framesIn is pingsIn for all frames.
+func (l lineup) framesIn(d time.Duration, counts func(*frame) bool) (n int) {
 	defer l.net.sent.watch(func(f *frame) bool {
-		if f.operation == opPing && counts(f) {
+		if counts(f) {
 			n++
 		}
 		return false

@@ -167,7 +167,7 @@ func (m *machine) Leftovers() (found map[agent.Place]agent.Leftover, err error) 
 	found = map[agent.Place]agent.Leftover{}
 	err = m.call(func() error {
 		for addr, a := range m.addresses {
-			if a.ours && !m.tagless {
+			if a.ours {
 				left := max(a.until-a.overstays-m.net.log.elapsed(), 0).Truncate(time.Second)
 				place := agent.Place{Index: m.ifindex, Prefix: netip.PrefixFrom(addr, addr.BitLen())}
 				found[place] = agent.Leftover{Address: &boundAddress{machine: m, ifindex: m.ifindex, addr: addr}, Lifetime: left}

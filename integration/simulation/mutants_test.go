@@ -46,15 +46,21 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"answers for the address break no row of a proof",
-		"announcer/proof_follow.go",
-		"s.lost += refuted\n\ts.evidence.add(f)", "if refuted = 0; f != owned {\ns.evidence.add(f)\n}",
+		"announcer/internal/evidence/suspect.go",
+		"s.release, s.silence = release{}, silence{}", "s.silence = silence{}",
 		"two hosts answer", "^(kill|pings filtered in a proof|move|pause)$",
 	},
 	{
 		"silence is a proof although no witness answers",
-		"announcer/proof_round.go",
-		"case s.silence.vouched:", "case true:",
+		"announcer/internal/evidence/suspect.go",
+		"if at >= s.judge.Expiry {", "if true {",
 		"two hosts answer", "^(stall in a proof|move|pause)$",
+	},
+	{
+		"a silence need not outlast the tolerated pause",
+		"internal/agent/vip/takeover_prove.go",
+		"Pause: ToleratedPause(t.vip.Config()),", "",
+		"two hosts answer", "^stall as the lock frees$",
 	},
 	{
 		"a host is its own witness",
@@ -70,8 +76,8 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a missing ping is a release",
-		"announcer/proof_follow.go",
-		"err = p.awaitPingsEnd(ctx, s, due)\n", "err = p.awaitPingsEnd(ctx, s, due)\nif s.pinger.alarm {\np.clear(s, ProvedByAnswer)\nreturn nil\n}\n",
+		"announcer/suspect_pings.go",
+		"\tg.seen = g.count()", "if g.alarm {\np.end(errFree)\n}",
 		"two hosts answer", "^(pings filtered.*|move|pause)$",
 	},
 	{
@@ -88,8 +94,8 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"silence is a proof although the address answers pings",
-		"announcer/proof_round.go",
-		"livesOn && s.ended", "false && livesOn && s.ended",
+		"announcer/internal/evidence/suspect.go",
+		"if at < s.judge.Expiry {", "if false {",
 		"two hosts answer", "^(ARP dropped in a proof|move|pause)$",
 	},
 	{

@@ -139,22 +139,6 @@ func TestRestartAsTheCheckExpires(t *testing.T) {
 	})
 }
 
-// TestRestartWithoutTags has Linux before 5.18, where a new process cannot tell which addresses are the agents'.
-func TestRestartWithoutTags(t *testing.T) {
-	inVariants(t, 2, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, shippedConfig(), 2)
-		for _, h := range s.hosts {
-			h.kernel.tagless = true
-		}
-		s.perform(func() {
-			owner, gap := s.owner(), s.watchGap(s.addr)
-			s.replace(owner, restart)
-			assert.Equal(t, s.standbysOf(owner)[0], s.owner())
-			assert.Less(t, gap(), 50*ms, "it was no handover")
-		})
-	})
-}
-
 func (s script) standbysOf(owner *host) []*host {
 	return s.hostsWhere(func(h *host) bool { return h != owner })
 }

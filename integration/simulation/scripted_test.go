@@ -58,13 +58,21 @@ func newScript(t *testing.T, seed uint64, cfg config.Config, hosts int) script {
 // perform starts the cluster, and calls faults when it has settled. That must undo its faults, and must not end the test.
 // No process may exit by itself, except with one of some codes.
 func (s script) perform(faults func(), exits ...int) {
+	require.Empty(s.t, s.attempt(faults, exits...))
+}
+
+// attempt is perform, but returns the violations.
+func (s script) attempt(faults func(), exits ...int) string {
 	k := kind{name: "script", machine: true, late: true, blocks: true, exits: exits, begin: func(*cluster, fault) func() {
 		time.Sleep(5 * sec)
 		faults()
 		return nil
 	}}
 	s.run([][]fault{{{number: 1, kind: &k}}})
-	require.Empty(s.t, s.failures.String())
+	if *out != "" {
+		s.t.Log("log:", s.write(s.t, 0))
+	}
+	return s.failures.String()
 }
 
 func (s script) owner() *host { return s.ownerOf(s.addr) }

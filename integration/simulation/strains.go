@@ -53,7 +53,11 @@ func straining(name string, draw func(*rand.Rand, *host) strain) kind {
 	k.strain = func(c *cluster, f fault) strain { return draw(f.rand(), c.at(f)) }
 	k.begin = func(c *cluster, f fault) func() {
 		s := k.strain(c, f)
-		c.tighten(s)
+		if f.draw%2 == 0 {
+			c.tighten(s)
+		} else {
+			c.addStrain(s) // a burst fills a queue at once
+		}
 		return func() { c.relieve(s) }
 	}
 	return k
@@ -78,7 +82,7 @@ func (c *cluster) drawStrains(draw *rand.Rand) (lasting []strain) {
 	return lasting
 }
 
-// queueSteps is in how many steps a queue fills. One that filled at once would be a stall of the host, which is another fault.
+// queueSteps is in how many steps tighten fills a queue.
 const queueSteps = 10
 
 // tighten puts a strain on a running cluster. A queue fills as if its port were sent twice what it carries.

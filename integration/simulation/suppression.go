@@ -74,11 +74,8 @@ func (s *segment) answersFromTable(f *frame) bool {
 	return true
 }
 
-// drawSuppression draws the switch of a cluster. Only failover has to cope with any.
-func (c *cluster) drawSuppression(seed uint64) suppression {
-	if len(c.failingOver()) == 0 {
-		return floods
-	}
+// drawSuppression draws the switch of a cluster.
+func drawSuppression(seed uint64) suppression {
 	return pick(rand.New(rand.NewPCG(seed, 60)), floods, floods, floods, floods, dropsProbes, answersProbes)
 }
 

@@ -40,7 +40,11 @@ func TestSwitchAndDeathsDuringAnOutage(t *testing.T) {
 		}
 		assert.True(t, eventually(time.Minute, s.ownerHoldsLock))
 		assert.Equal(t, 2, moves())
-		assert.Less(t, gap(), 600*ms)
+		limit := 600 * ms
+		if s.net.segment.suppression == answersProbes && s.addr.Is4() { // the switch's answer looks like the owner's, and costs a silence
+			limit = 800 * ms
+		}
+		assert.Less(t, gap(), limit)
 	})
 }
 

@@ -25,6 +25,8 @@ const (
 const (
 	ranking     = 100 * time.Millisecond  // the wait for each better placed member
 	proof       = 500 * time.Millisecond  // a commit, and a proof of release with some void rounds
+	silence     = 300 * time.Millisecond  // what a proof by silence takes longer
+	leastPause  = 250 * time.Millisecond  // the pause of an owner that every silence outlasts
 	silentPause = time.Second             // of a proof after ten rounds for a silent host
 	ready       = 650 * time.Millisecond  // the waits for the two frames of a handover
 	kernel      = 1100 * time.Millisecond // how late a kernel removes an address whose lifetime has ended
@@ -45,6 +47,8 @@ type Settings struct {
 	SessionTTL, CheckTTL, DeadMan time.Duration
 	// HostCheck is interval x misses. It is 0 if the check is off or gives no verdict, as without a witness.
 	HostCheck time.Duration
+	// Pause is interval x misses as configured. A proof waits that long for a silent owner.
+	Pause time.Duration
 	// Check is how long the required checks take to notice a failure, and Hook how long pre_release may take.
 	Check, Hook time.Duration
 	Strict      bool
@@ -142,7 +146,7 @@ func (s Settings) handover() time.Duration {
 
 // takeover is the time from a free lock to a bound address.
 func (s Settings) takeover() time.Duration {
-	d := time.Duration(s.Members)*ranking + proof + s.Slow.Proof() + 2*s.Consul + s.cappedProofs()
+	d := time.Duration(s.Members)*ranking + proof + silence + max(0, s.Pause-leastPause) + s.Slow.Proof() + 2*s.Consul + s.cappedProofs()
 	if s.Lossy {
 		d += silentPause
 	}
