@@ -30,14 +30,30 @@ const maxSize = 32 << 20
 // an error, unless a file reads it with env(). So is a configuration that exceeds the limits on
 // size, nesting or evaluation. Any error is an *Error.
 func Load(environ []string, paths ...string) (*Config, error) {
-	s := newSources(environ)
-	if len(paths) == 0 && !s.env.hasAddresses() {
-		s.fail("No configuration", "Specify at least one file or directory, or set "+VIPsVariable+".", nil)
+	return newSources(environ, ofThisProcess).load(paths)
+}
+
+// File is a file of a configuration. Its text is converted from UTF-16, and has no byte order mark.
+type File struct {
+	Path string
+	Text []byte
+}
+
+// Collect is [Load] for an agent that will run elsewhere, with the environment env. The function env()
+// reads that, and never the variables of this process. Collect also returns the files in the order of reading.
+func Collect(env map[string]string, paths ...string) (*Config, []File, error) {
+	var environ []string
+	for name, value := range env {
+		environ = append(environ, name+"="+value)
 	}
-	for _, path := range paths {
-		s.add(path)
+	s := newSources(environ, envSource{func(name string) string { return env[name] }, "set it with -env"})
+	var files []File
+	s.onFile = func(f File) { files = append(files, f) }
+	cfg, err := s.load(paths)
+	if err != nil {
+		return nil, nil, err
 	}
-	return s.config()
+	return cfg, files, nil
 }
 
 // LoadConsul returns the consul block that environ alone gives, for a program that only
@@ -51,7 +67,7 @@ func LoadConsul(environ []string) (Consul, error) {
 // Parse reads a complete configuration from src. Only error texts use the filename. Any
 // error is an *Error.
 func Parse(filename string, src []byte) (*Config, error) {
-	s := newSources(nil)
+	s := newSources(nil, ofThisProcess)
 	text, err := textfile.ReadAll(bytes.NewReader(src), maxSize)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", filename, err)
@@ -69,17 +85,28 @@ type sources struct {
 	order   map[string]int    // of the files, from 1
 	skipped map[string]string // why a file in a directory was not read
 	size    int               // of all files; more than maxSize ends the reading
+	onFile  func(File)        // may be nil
 	files   map[string]*hcl.File
 	diags   hcl.Diagnostics
 }
 
-func newSources(environ []string) *sources {
+func newSources(environ []string, from envSource) *sources {
 	s := &sources{
 		environ: environ, env: newEnvironment(environ, nil),
 		read: map[string]bool{}, order: map[string]int{}, skipped: map[string]string{},
 	}
-	s.reader = bounded.NewReader(reflect.TypeFor[rawConfig](), newScope(func(name string) { s.read[name] = true }))
+	s.reader = bounded.NewReader(reflect.TypeFor[rawConfig](), newScope(from, func(name string) { s.read[name] = true }))
 	return s
+}
+
+func (s *sources) load(paths []string) (*Config, error) {
+	if len(paths) == 0 && !s.env.hasAddresses() {
+		s.fail("No configuration", "Specify at least one file or directory, or set "+VIPsVariable+".", nil)
+	}
+	for _, path := range paths {
+		s.add(path)
+	}
+	return s.config()
 }
 
 func (s *sources) add(path string) {
@@ -113,6 +140,9 @@ func (s *sources) addText(name string, text []byte, err error) {
 	case err != nil:
 		s.unreadable(err)
 	default:
+		if s.onFile != nil {
+			s.onFile(File{name, bytes.Clone(text)}) // the reader overwrites odd characters
+		}
 		s.diags = append(s.diags, s.reader.Add(name, text)...)
 	}
 }
