@@ -35,8 +35,8 @@ variable "args" {
 
 variable "binary" {
   type        = string
-  description = "Where consul-vip is installed on the clients. The packages install it at /usr/bin."
-  default     = "/usr/bin/consul-vip"
+  description = "The program's path on the clients, or its name in Nomad's PATH."
+  default     = "consul-vip"
 }
 
 job "floating" {

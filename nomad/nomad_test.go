@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,6 +68,7 @@ func TestJobs(t *testing.T) {
 			j := load(t, file)
 			task := j.task(t)
 			require.Equal(t, "system", get[string](t, j, j.job(t), "type"))
+			require.Equal(t, 90, get[int](t, j, j.job(t), "priority"))
 			j.restartsForEver(t, j.group(t))
 			require.Equal(t, time.Hour, duration(t, j, block(t, j.group(t), "disconnect"), "lost_after"))
 			require.Equal(t, 1, get[int](t, j, block(t, j.job(t), "update"), "max_parallel"))
@@ -124,26 +124,6 @@ func TestJobsLetTheAgentAskNomad(t *testing.T) {
 	}
 }
 
-// A real Nomad tries the validations of one job, in integration/platform. All others must have the same.
-func TestValidationsAreAlike(t *testing.T) {
-	validations := func(file, name string) []string {
-		text, err := os.ReadFile(file)
-		require.NoError(t, err)
-		variable := regexp.MustCompile(`(?ms)^variable "` + name + `" .*?^}`).Find(text)
-		return regexp.MustCompile(`(?ms)^  validation .*?^  }`).FindAllString(string(variable), -1)
-	}
-	for _, name := range []string{"vips", "pool", "on_outage", "log_level"} {
-		want := validations("consul-vip-raw-exec.nomad.hcl", name)
-		require.NotEmpty(t, want, name)
-		require.Equal(t, want, validations("../packaging/pack/templates/consul-vip.nomad.tpl", name), "the pack")
-		for file := range drivers {
-			if file != "consul-vip-variables.nomad.hcl" || (name != "vips" && name != "pool") {
-				require.Equal(t, want, validations(file, name), file)
-			}
-		}
-	}
-}
-
 // With config, the job must add no address, and set no key that config may have too.
 func TestOwnConfig(t *testing.T) {
 	for _, file := range []string{"consul-vip.nomad.hcl", "consul-vip-raw-exec.nomad.hcl"} {
@@ -152,6 +132,22 @@ func TestOwnConfig(t *testing.T) {
 		j.set("config", cty.StringVal(`vip "10.77.0.1" {}`))
 		require.Equal(t, `http { address = env("NOMAD_ADDR_http") }`, strings.Join(strings.Fields(get[string](t, j, j.template(t), "data")), " "), file)
 	}
+}
+
+// A template overrides the task's env, and a file overrides both. Neither may undo what the user has put into env.
+func TestEnvCounts(t *testing.T) {
+	const onOutage = "CONSUL_VIP_VIP_ON_OUTAGE"
+	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
+	t.Setenv(onOutage, "failover")
+	j := load(t, "consul-vip.nomad.hcl")
+	require.True(t, j.configure(t, nil).VIPs[0].FailoverOnOutage)
+
+	j.set("config", cty.StringVal(`vip "10.77.0.1" {}`))
+	variables := only(t, j.task(t), "template", func(b *hclsyntax.Block) bool { return b.Body.Attributes["env"] != nil })
+	require.Regexp(t, "(?m)^ *"+onOutage+"='release'$", get[string](t, j, variables, "data"))
+	j.set("env", cty.MapVal(map[string]cty.Value{onOutage: cty.StringVal("failover"), "CONSUL_HTTP_TOKEN": cty.StringVal("ours")}))
+	require.NotRegexp(t, "(?m)^ *"+onOutage, get[string](t, j, variables, "data"))
+	require.Regexp(t, `(?m)^ *CONSUL_HTTP_TOKEN="ours"$`, get[string](t, j, variables, "data"), "it must override Nomad's token")
 }
 
 // With a pool, the default address must not become a vip block, which no service could have.
@@ -244,12 +240,12 @@ func TestDockerHasTwoCapabilities(t *testing.T) {
 	require.NotContains(t, docker.Attributes, "command", "Docker would pass it to the entry point of the image")
 }
 
-// The agent must read the token from the file that Nomad writes.
+// The agent must read the token from the file that Nomad writes. Only that of a workload identity belongs in consul_token.
 func TestTokenFile(t *testing.T) {
 	t.Setenv("NOMAD_ADDR_http", "10.0.0.1:20000")
-	for _, file := range []string{"consul-vip-identity.nomad.hcl", "consul-vip-variables.nomad.hcl"} {
+	for file, name := range map[string]string{"consul-vip-identity.nomad.hcl": "consul_token", "consul-vip-variables.nomad.hcl": "consul-vip.token"} {
 		cfg := load(t, file).configure(t, map[string]string{"NOMAD_SECRETS_DIR": "/secrets"})
-		require.Equal(t, "/secrets/consul_token", cfg.Consul.TokenFile, file)
+		require.Equal(t, "/secrets/"+name, cfg.Consul.TokenFile, file)
 	}
 	identity := load(t, "consul-vip-identity.nomad.hcl")
 	require.Equal(t, "consul_default", get[string](t, identity, blocks(identity.task(t), "identity")[1].Body, "name"))
@@ -288,7 +284,7 @@ func load(t *testing.T, path string) *jobFile {
 		},
 		Functions: map[string]function.Function{
 			"ceil": stdlib.CeilFunc, "floor": stdlib.FloorFunc, "length": stdlib.LengthFunc, "jsonencode": stdlib.JSONEncodeFunc,
-			"merge": stdlib.MergeFunc, "split": stdlib.SplitFunc,
+			"merge": stdlib.MergeFunc, "split": stdlib.SplitFunc, "lookup": stdlib.LookupFunc, "replace": stdlib.ReplaceFunc,
 		},
 	}}
 }
@@ -298,20 +294,6 @@ func (j *jobFile) set(name string, value cty.Value) {
 	vars := j.eval.Variables["var"].AsValueMap()
 	vars[name] = value
 	j.eval.Variables["var"] = cty.ObjectVal(vars)
-}
-
-// evaluateLocals gives the locals the values that follow from the variables.
-func (j *jobFile) evaluateLocals(t *testing.T) {
-	t.Helper()
-	locals := map[string]cty.Value{}
-	for _, b := range blocks(j.body, "locals") {
-		for name, attr := range b.Body.Attributes {
-			value, diags := attr.Expr.Value(j.eval)
-			require.False(t, diags.HasErrors(), "%v", diags)
-			locals[name] = value
-		}
-	}
-	j.eval.Variables["local"] = cty.ObjectVal(locals)
 }
 
 func (j *jobFile) job(t *testing.T) *hclsyntax.Body { return block(t, j.body, "job") }
@@ -414,7 +396,6 @@ func only(t *testing.T, body *hclsyntax.Body, kind string, wanted func(*hclsynta
 func get[T any](t *testing.T, j *jobFile, body *hclsyntax.Body, name string) T {
 	t.Helper()
 	require.Contains(t, body.Attributes, name)
-	j.evaluateLocals(t)
 	var v T
 	diags := gohcl.DecodeExpression(body.Attributes[name].Expr, j.eval, &v)
 	require.False(t, diags.HasErrors(), "%v", diags)

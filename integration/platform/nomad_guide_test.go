@@ -39,22 +39,24 @@ func TestNomadGuide(t *testing.T) {
 	r := newSecureCluster(t)
 	first, tasks := r.systems[0], r.tasks()
 	r.runs("echo 'namespace", first)
-	variables := r.page.file("vip.vars.hcl")
-	secret := regexp.MustCompile(`Secret ID += (\S+)`).FindStringSubmatch(r.does(first, r.page.next("nomad acl token create")))
-	r.Len(secret, 2, "the token")
-	forOlder := strings.Replace(r.page.next("NOMAD_ADDR"), "SECRET_ID", secret[1], 1)
-	run := r.page.next("job=")
-	update := func(variables string) {
-		write(first, "vip.vars.hcl", variables)
+	config := r.page.file("vip.hcl")
+	printJob, plan, run := r.page.next("consul-vip job"), r.page.next("nomad job plan"), r.page.next("nomad job run")
+	update := func() {
+		write(first, "vip.hcl", config)
+		r.does(first, printJob)
+		planned, _ := r.shell(first, plan) // its exit code is 1 if allocations change
+		r.Contains(planned, "All tasks successfully allocated")
 		r.does(first, run)
 	}
 
-	write(first, "vip.vars.hcl", strings.Replace(variables, "require", "requires", 1))
-	_, err := r.shell(first, run)
-	r.ErrorContains(err, "requires")
+	write(first, "vip.hcl", strings.Replace(config, "require", "requires", 1))
+	_, err := r.shell(first, printJob)
+	r.ErrorContains(err, "vip.hcl:12:3")
+	_, err = r.shell(first, run)
+	r.Error(err)
 	r.Contains(r.does(first, "nomad job status"), "No running jobs")
 
-	update(variables)
+	update()
 	r.allContend()
 	r.sees("nomad alloc exec", `10.77.0.100 +held .* h1:100 h2:100 h3:100`, first)
 	r.sees("nomad service info", `(?s)(10\.77\.0\.1\d:\d+.*){3}`, first)
@@ -63,13 +65,14 @@ func TestNomadGuide(t *testing.T) {
 	tries(r.Scene, "job restart", func() { tasks.stays(r.allContend(), func() { r.does(first, restart) }) })
 
 	if scene.Older(scene.VersionOf(t, lab.Nomad), "1.6.4") {
-		variables = strings.Replace(variables, "env = {\n", "env = {\n"+forOlder, 1)
-		tasks.handsOver(r.allContend(), taskUnasked, func() { r.replacesAll(func() { update(variables) }) })
+		printJob = strings.Replace(printJob, "vip.hcl", r.tokenForNomad(first)+"vip.hcl", 1)
+		tasks.handsOver(r.allContend(), taskUnasked, func() { r.replacesAll(update) })
 	}
+	printJob = strings.Replace(printJob, "vip.hcl", "-max-parallel=3 vip.hcl", 1) // which saves half a minute
 	tries(r.Scene, "an update", func() {
 		second := scene.IPv4.Next()
-		variables = strings.Replace(variables, "\nEOT", fmt.Sprintf("\nvip %q {}\nEOT", second), 1)
-		tasks.stays(r.allContend(), func() { r.replacesAll(func() { update(variables) }) })
+		config += fmt.Sprintf("vip %q {}\n", second)
+		tasks.stays(r.allContend(), func() { r.replacesAll(update) })
 		r.Await(r.Store.MemberWith(r.Owner(), second, 100))
 	})
 
@@ -78,6 +81,15 @@ func TestNomadGuide(t *testing.T) {
 	_, record := r.Store.LockOf(r.VIP)
 	began := tasks.handsOver(owner, taskUnasked, func() { r.does(first, "nomad alloc restart "+record.AllocID) })
 	r.Await(tasks.logs(owner, began, cannotAsk, "a policy with read-job"))
+}
+
+// tokenForNomad creates the token that an older Nomad needs, and returns the options that give it to the job.
+func (r *recipe) tokenForNomad(b *scene.System) string {
+	r.T.Helper()
+	defer r.follows("reference/nomad.md#A token for Nomad")()
+	secret := regexp.MustCompile(`Secret ID += (\S+)`).FindStringSubmatch(r.does(b, r.page.next("nomad acl token create")))
+	r.Len(secret, 2, "the token")
+	return strings.Replace(r.page.next("-env NOMAD_ADDR"), "SECRET_ID", secret[1], 1)
 }
 
 // newSecureCluster starts the cluster that the guide assumes, and does the guide's first step.
@@ -98,8 +110,12 @@ func newSecureCluster(t *testing.T) *recipe {
 		r.serveHTTP(b.Host, ":8080", func(http.ResponseWriter, *http.Request) {})
 	}
 	r.createsTokens()
+	chmod := r.page.next("chmod 700")
 	r.writes("/etc/nomad.d/consul-vip.hcl")
 	r.startsNomad(secureNomad)
+	for _, b := range r.systems {
+		r.does(b, chmod)
+	}
 	r.env = []string{
 		"NOMAD_ADDR=https://127.0.0.1:4646", "NOMAD_CACERT=/etc/nomad-tls/ca.pem",
 		"NOMAD_CLIENT_CERT=/etc/nomad-tls/client.pem", "NOMAD_CLIENT_KEY=/etc/nomad-tls/client-key.pem",
@@ -117,10 +133,8 @@ func TestNomadGuideDocker(t *testing.T) {
 	s.env = append(s.env, "DOCKER_HOST=unix://"+engine.Socket)
 	image := regexp.MustCompile(`Loaded image: (\S+)`).FindStringSubmatch(s.next("docker load"))
 	s.Len(image, 2, "the name of the image")
-	s.next("printf", "IMAGE", image[1])
-	s.next("nomad job run")
-	// The container does not get the scene's prefix from the environment.
-	s.Regexp(`10.77.0.100 +held +`+s.ready().Name, s.next("nomad alloc exec", "status", "status -prefix="+s.Name))
+	s.next("consul-vip job", "IMAGE", image[1])
+	s.Regexp(`10.77.0.100 +held +`+s.ready().Name, s.next("nomad alloc exec"))
 	s.Empty(s.commands, "commands of the guide that were not run")
 }
 

@@ -49,7 +49,7 @@ func TestNomadPoolTutorial(t *testing.T) {
 	}
 
 	s.next("echo 'pool")
-	s.next("nomad job run -var-file")
+	s.next("consul-vip job", "vip.hcl", "vip.hcl -binary="+s.ConsulVIP)
 	s.Holds(s.Addresses.Unbound())
 	s.next("nomad job run traefik")
 	s.steady(2)

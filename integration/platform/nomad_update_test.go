@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -92,15 +93,21 @@ func TestNomadBesideARelease(t *testing.T) {
 	commit := releases.Commit("0.5.0")
 	oldBinary := scene.ReleasedBinary(t, commit)
 	s := ownJob(t, lab.ClusterConfig{})
-	oldJob, err := exec.CommandContext(t.Context(), "git", "show", commit+":nomad/"+filepath.Base(s.file)).Output()
-	s.NoError(err)
 	newJob := scene.ReadFile(t, s.file)
 
-	scene.ReplaceFile(t, s.file, adapted(t, string(oldJob)))
+	scene.ReplaceFile(t, s.file, releasedJob(t, commit))
 	s.submit("-detach")
 	scene.ReplaceFile(t, s.file, newJob)
 	s.tasks().handsOver(s.ready(), "stopped by signal: interrupt", func() { s.rollsOut("-var=binary=" + oldBinary) })
 	s.tasks().handsOver(s.ready(), "stopped by signal: interrupt", func() { s.rollsOut() })
+}
+
+// releasedJob returns the job for raw_exec of an earlier release.
+func releasedJob(t *testing.T, commit string) string {
+	t.Helper()
+	text, err := exec.CommandContext(t.Context(), "git", "show", commit+":nomad/"+rawExecJob).Output()
+	require.NoError(t, err)
+	return adapted(t, string(text))
 }
 
 func (s *jobScene) tasks() tasks {
@@ -121,8 +128,14 @@ func (s *jobScene) tasks() tasks {
 func (s *jobScene) rollsOut(flags ...string) {
 	s.T.Helper()
 	s.revision++
+	s.rollsOutBy(s.submission(append([]string{"-detach", fmt.Sprintf(`-var=env={REVISION="%d"}`, s.revision)}, flags...)...)...)
+}
+
+// rollsOutBy is rollsOut for any command that submits a job.
+func (s *jobScene) rollsOutBy(command ...string) {
+	s.T.Helper()
 	began := time.Now()
-	s.submit(append([]string{"-detach", fmt.Sprintf(`-var=env={REVISION="%d"}`, s.revision)}, flags...)...)
+	s.operate(command...)
 	for updated := 0; ; s.operate("job", "eval", "-detach", job) {
 		before := updated
 		s.AwaitWithin(2*scene.Soon, scene.Expect("a new task on one more host", func() error {

@@ -28,8 +28,29 @@ func TestNomadRefusesTypingErrors(t *testing.T) {
 			assert.ErrorContains(t, err, "checked by the validation rule", "%s = %q", name, mistake)
 		}
 		_, err := tryJob(t, renderPack(t, values{"image": "consul-vip:1", "nomad_before_1_8": lacksDisconnect(t), name: mistakes[0]}), nil)
-		assert.ErrorContains(t, err, "checked by the validation rule", "the pack with %s = %q", name, mistakes[0])
+		assert.ErrorContains(t, err, "of "+name+" must be", "the pack with %s = %q", name, mistakes[0])
 	}
+}
+
+// TestNomadRefusesAnAddressTwice has one in vips and in config, which would end every agent.
+func TestNomadRefusesAnAddressTwice(t *testing.T) {
+	t.Parallel()
+	scene.HasNomad(t)
+	job := scene.ReadFile(t, jobFiles(t), rawExecJob)
+	vips := []string{"10.77.0.100", "fd77::a/64"}
+	for config, address := range map[string]string{
+		`check "web" { http = "http://h/#" }` + "\r\n" + `vip  "10.77.0.100/24" {}`: "10.77.0.100",
+		`{"vip": {"FD77:0::A": {}}}`: "fd77::a",
+	} {
+		_, err := tryJob(t, job, values{"vips": vips, "config": config})
+		assert.ErrorContains(t, err, address+" stands twice in vips and config")
+	}
+	parseJob(t, job, values{"vips": vips, "config": `
+		# vip "10.77.0.100" {}
+		/* vip "fd77::a" {} */
+		vip "10.77.0.10" {} // vip "10.77.0.100" {}
+		vip "fd77::b" {}
+		hook "consul-vip" { vips = ["10.77.0.100"] }`})
 }
 
 func secondEntries(first string, seconds ...string) (lists []any) {

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"text/template"
@@ -47,7 +46,7 @@ func TestPack(t *testing.T) {
 			set: values{"image": "consul-vip:1", "interface": "eth1", "job_name": "edge", "datacenters": []any{"dc1", "dc2"}, "node_pool": "metal"},
 			edits: []string{
 				`job "consul-vip" {`, "job \"edge\" {\n  datacenters = [\"dc1\", \"dc2\"]\n  node_pool = \"metal\"",
-				`vip "${vip}" {`, "vip \"${vip}\" {\n            interface = \"eth1\"",
+				"# With task_identity", "CONSUL_VIP_VIP_INTERFACE='eth1'\n          # With task_identity",
 			},
 		},
 	} {
@@ -68,16 +67,14 @@ func TestPackDisconnect(t *testing.T) {
 	require.Equal(t, strings.Replace(newer, disconnect, olderDisconnect, 1), older)
 }
 
-// TestPackVariables requires that each variable of the job file is one of the pack, with the same
-// type, description and default.
-func TestPackVariables(t *testing.T) {
+// TestPackHasOnlyAJob reads the pack's job with the schema of nomad-pack 0.4.1 and 0.4.2. If that fails, they do
+// not mark the job as theirs, and later refuse to update or stop it.
+func TestPackHasOnlyAJob(t *testing.T) {
 	t.Parallel()
-	scene.HasNomad(t)
-	variables := regexp.MustCompile(`(?ms)^variable .*?^}?$`).FindAllString(scene.ReadFile(t, jobFiles(t), "consul-vip.nomad.hcl"), -1)
-	require.NotEmpty(t, variables)
-	for _, variable := range variables {
-		require.Contains(t, scene.ReadFile(t, packDir(t), "variables.hcl"), variable)
-	}
+	file, diags := hclsyntax.ParseConfig([]byte(renderPack(t, values{"image": "consul-vip:1"})), "job", hcl.InitialPos)
+	require.Empty(t, diags)
+	_, diags = file.Body.Content(&hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{{Type: "job", LabelNames: []string{"name"}}}})
+	require.Empty(t, diags)
 }
 
 // packDir returns the directory of the pack.
@@ -109,7 +106,9 @@ func renderPack(t *testing.T, set values) string {
 	require.NoError(t, err)
 	var job strings.Builder
 	require.NoError(t, tmpl.Execute(&job, vars))
-	return string(hclwrite.Format([]byte(job.String())))
+	file, diags := hclwrite.ParseConfig([]byte(job.String()), "job", hcl.InitialPos) // as when it adds its metadata
+	require.Empty(t, diags)
+	return string(file.Bytes())
 }
 
 // packDefaults returns the variables of the pack that have a default.

@@ -1,55 +1,56 @@
 package platform
 
 import (
-	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// TestQuickStart runs the README's commands as they are printed. Between Nomad and systemd, the owner is shut down.
+// TestQuickStart runs the README's commands as they are printed. Between Nomad and systemd, the owner is drained for a shutdown.
 func TestQuickStart(t *testing.T) {
 	t.Parallel()
 	scene.NeedsNomad(t)
 	r := bootRecipe(t, openPage(t, "../README.md#Quick start"), lab.ClusterConfig{})
 	first := r.systems[0]
+	r.env = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin"}
+	for _, b := range r.systems { // make install leaves only /usr/local/bin/consul-vip
+		r.does(b, "umount /usr/bin/consul-vip; rm /usr/bin/consul-vip")
+	}
 	r.startsNomad("plugin \"raw_exec\" {\n  config { enabled = true }\n}\n")
 	r.nomadIsReady(first)
 
-	r.runs("echo 'vips", first)
-	r.sees("consul kv get", `^\{"state":"held","node":"`+r.allContend().Name+`","interface":"eth0"`, first)
+	r.runs("echo 'vip", first)
+	read := r.page.next("consul kv get")
+	r.Await(r.prints(first, read, `(?s)Session +\w{8}-.*Value +\{"state":"held","node":"`+r.allContend().Name+`","interface":"eth0"`))
 	r.takesByHand(first, strings.Split(strings.TrimSpace(r.page.next("consul-vip release -hold")), "\n"))
 
-	if r.allContend() == first.Host { // which has Nomad's server
-		r.does(first, "consul-vip release 10.77.0.100")
-	}
-	owner := r.TakenOver(first.Host)
-	r.RestartClient()
-	r.Await(r.OwnedBy(owner))
-	_, _ = r.systemOf(owner).Run(context.Background(), "systemctl", "poweroff", "--no-block") // which may end this command
-	r.TakenOver(owner)
-	r.Contains(r.Store.Printed(first.Host), "stopped by signal: terminated", "a shutdown is a handover")
-	r.Traffic.NoLongGap()
+	owner, began := r.allContend(), time.Now()
+	back := r.follows(nomadGuide + "#Shutting down a host")
+	r.tasks().handsOver(owner, "stopped by signal", func() {
+		r.runs("nomad node drain", r.systemOf(owner))
+		r.Holds(r.tasks().logs(owner, began, "lock transferred", "stopped by signal")) // the host may go down now
+	})
+	back()
 
 	r.does(first, "nomad job stop -detach consul-vip")
 	r.Await(r.Addresses.Unbound())
 	r.Await(r.prints(first, "! pgrep -x consul-vip", ""))
-	r.runs("mkdir -p /etc/consul-vip", first)
+	r.Await(r.prints(first, read, `Session +-\n`))
+	r.runs("install -D", first)
 	r.Await(r.OwnedBy(first.Host))
 }
 
-// takesByHand runs the three commands by which an operator borrows the address, and ends the second as by Ctrl-C.
+// takesByHand runs the two commands by which an operator borrows the address, and ends the second as by Ctrl-C.
 func (r *recipe) takesByHand(b *scene.System, commands []string) {
 	r.T.Helper()
-	r.Len(commands, 3)
+	r.Len(commands, 2)
 	r.does(b, commands[0])
 	r.Await(r.Addresses.Unbound())
 	b.Does("systemd-run", "--unit=terminal", "--property=KillSignal=SIGINT", "bash", "-c", commands[1])
 	r.Await(r.ServesAll(b.Host))
 	r.Await(r.prints(b, "consul-vip status || true", `10.77.0.100 +foreign`))
 	b.Does("systemctl", "stop", "terminal")
-	r.Await(r.Addresses.Unbound())
-	r.does(b, commands[2])
 }

@@ -12,13 +12,12 @@ import (
 // nomadUnit stops Nomad as HashiCorp's unit does.
 const nomadUnit = "[Service]\nExecStart=/usr/bin/nomad agent -config=/etc/nomad.d -node=%s\nKillMode=process\nKillSignal=SIGINT\n"
 
-// installsNomad configures a Nomad client with more lines for its client block and its file, and copies the job for raw_exec
-// to where a checkout has it.
+// installsNomad configures a Nomad client with more lines for its client block and its file.
 func (r *recipe) installsNomad(b *scene.System, client, more string) {
 	r.T.Helper()
 	write(b, "/etc/nomad.d/cluster.hcl", lab.NomadSettings("/var/lib/nomad", "enabled = true\n"+client)+more)
 	write(b, "/etc/systemd/system/nomad.service", fmt.Sprintf(nomadUnit, b.Host.Name))
-	write(b, "nomad/"+rawExecJob, adapted(r.T.T, scene.ReadFile(r.T.T, shippedJobs(r.T.T), rawExecJob)))
+	r.does(b, "mkdir -p /var/lib/nomad /opt/nomad; ln -s /var/lib/nomad /opt/nomad/data") // the data_dir of Nomad's packages
 }
 
 // startsNomad starts a client on every host, and a server on the first.

@@ -35,9 +35,9 @@ func TestRecipeServers(t *testing.T) {
 
 	r.createsTokens()
 	r.writes("/etc/nomad.d/consul-vip.hcl")
-	r.runs("systemctl restart nomad", r.systems...)
+	r.runs("chmod 700", r.systems...)
 	r.logsInToNomad(first)
-	write(first, "vip.vars.hcl", r.page.file("vip.vars.hcl"))
+	write(first, "vip.hcl", r.page.file("vip.hcl"))
 	r.runs("echo 'namespace", first)
 	r.sees("consul-vip doctor", `10.77.0.100 +held .* h1:100 h2:100 h3:100`, r.systems...)
 	p := r.addsAlerts(r.bootInstalled(r.Observer), "servers")

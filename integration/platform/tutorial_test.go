@@ -20,7 +20,7 @@ import (
 // tutorial runs the commands of a page or a section of the manual, one after the other.
 type tutorial struct {
 	*jobScene
-	dir      string   // in place of the checkout
+	dir      string   // where the commands run
 	env      []string // has the paths of the lab's programs, and the scene's prefix
 	files    []string // the blocks of HCL
 	commands []string // those that have not run yet
@@ -38,12 +38,10 @@ func newTutorial(t *testing.T, page string) *tutorial {
 	}
 	bin := t.TempDir()
 	s.NoError(errors.Join(
-		os.Symlink(jobFiles(t), filepath.Join(s.dir, "nomad")),
 		os.Symlink(scene.Program(t, lab.Nomad), filepath.Join(bin, "nomad")), os.Symlink(s.ConsulVIP, filepath.Join(bin, "consul-vip")),
 	))
 	s.env = []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "NOMAD_ADDR=" + s.nomad.Address(), "CONSUL_VIP_CONSUL_PREFIX=" + s.Name,
-		"NOMAD_VAR_binary=" + s.ConsulVIP, "NOMAD_VAR_prefix=" + s.Name,
 	}
 	return s
 }
@@ -56,6 +54,7 @@ func (s *tutorial) next(begins string, replace ...string) string {
 	s.True(strings.HasPrefix(line, begins), "the tutorial goes on with %q", line)
 	ctx, cancel := context.WithTimeout(s.T.Context(), 2*time.Minute)
 	defer cancel()
+	replace = append(replace, "consul-vip job", "consul-vip job -env CONSUL_VIP_CONSUL_PREFIX="+s.Name)
 	script := fmt.Sprintf("cd %q && %s", s.dir, strings.NewReplacer(replace...).Replace(line))
 	out, err := s.Servers[0].Run(ctx, lab.Command{Args: []string{"sh", "-c", script}, Env: s.env})
 	s.NoError(err, "%s", out)

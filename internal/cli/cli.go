@@ -72,6 +72,7 @@ func commands(screen, stdout, stderr io.Writer) map[string]command {
 	return map[string]command{
 		"agent":    &agentCommand{stderr: stderr},
 		"validate": &validateCommand{stdout: stdout, stderr: stderr, packaged: packagedConfig},
+		"job":      &jobCommand{stdout: stdout, stderr: stderr, packaged: packagedConfig},
 		"doctor":   &doctorCommand{stdout: stdout, stderr: stderr},
 		"status":   &statusCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"history":  &historyCommand{screen: screen, stdout: stdout, stderr: stderr},

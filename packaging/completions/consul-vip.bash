@@ -132,6 +132,21 @@ _consul_vip_command() {
         )
         kind='FILE'
         ;;
+    job)
+        flags=(
+            '-binary=path'
+            '-config=file'
+            '-constraint=condition'
+            '-env=variable'
+            '-image=image'
+            '-max-parallel=number'
+            '-memory=megabytes'
+            '-nomad-version=version'
+            '-vip=address'
+            '-help'
+        )
+        kind='FILE|DIR'
+        ;;
     members)
         flags=(
             '-ca-file=file'
@@ -331,7 +346,7 @@ _consul_vip() {
     typed=${line##*[[:blank:]]}
     read -ra words <<<"${line%"$typed"}"
     if ((COMP_CWORD == 1)) || [[ ${COMP_WORDS[1]} == help ]]; then
-        _consul_vip_offer help agent announce doctor drain history import members move pools probe release status undrain unpin validate version
+        _consul_vip_offer help agent announce doctor drain history import job members move pools probe release status undrain unpin validate version
         return
     fi
     _consul_vip_command "${COMP_WORDS[1]}"

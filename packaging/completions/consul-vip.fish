@@ -15,7 +15,7 @@ end
 
 complete -c consul-vip -f
 complete -c consul-vip -n __fish_use_subcommand -a help -d 'Show the help text of a command'
-complete -c consul-vip -n '__fish_seen_subcommand_from help' -a 'agent announce doctor drain history import members move pools probe release status undrain unpin validate version'
+complete -c consul-vip -n '__fish_seen_subcommand_from help' -a 'agent announce doctor drain history import job members move pools probe release status undrain unpin validate version'
 
 complete -c consul-vip -n __fish_use_subcommand -a agent -d 'Contend for the configured addresses and serve them'
 complete -c consul-vip -n '__fish_seen_subcommand_from agent' -o ca-file -r -F -d 'file with the CA certificate of Consul'
@@ -116,6 +116,19 @@ complete -c consul-vip -n '__fish_seen_subcommand_from import' -x
 complete -c consul-vip -n '__fish_seen_subcommand_from import' -o config-id -x -d 'read lines that begin with @ as on the host with this id, as keepalived -i does (default: this host\'s name up to the first dot)'
 complete -c consul-vip -n '__fish_seen_subcommand_from import' -o strict -d 'exit with code 1 if there is a warning; the configuration is still printed'
 complete -c consul-vip -n '__fish_seen_subcommand_from import' -o help -d 'show the help text'
+
+complete -c consul-vip -n __fish_use_subcommand -a job -d 'Print a Nomad job that runs a configuration'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -r -F
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o binary -r -F -d 'the program\'s path on the clients, or its name in Nomad\'s PATH (default "consul-vip")'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o config -r -F -d 'a file or directory, as for the agent; the same as an argument'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o constraint -x -d 'run only on clients that meet a condition, such as meta.edge=true or node.class!=batch; may be repeated'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o env -x -d 'a variable for the agent, as NAME=VALUE; may be repeated'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o image -x -d 'run this image in Docker, instead of a binary with raw_exec'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o max-parallel -x -d 'the number of clients that are updated at a time (default 1)'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o memory -x -d 'megabytes to reserve on each client (default: 128, and more from 500 addresses on)'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o nomad-version -x -d 'Nomad\'s version, such as 1.10, or the output of nomad version'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o vip -x -d 'an address with the default settings, instead of a file; may be repeated'
+complete -c consul-vip -n '__fish_seen_subcommand_from job' -o help -d 'show the help text'
 
 complete -c consul-vip -n __fish_use_subcommand -a members -d 'List the agents and what each holds'
 complete -c consul-vip -n '__fish_seen_subcommand_from members' -o ca-file -r -F -d 'file with the CA certificate of Consul'

@@ -40,6 +40,7 @@ nav:
       - Configuration: reference/configuration.md
       - Commands: reference/commands.md
       - Placement: reference/placement.md
+      - Nomad jobs: reference/nomad.md
       - Hooks: reference/hooks.md
       - Network: reference/network.md
       - Metrics: reference/metrics.md

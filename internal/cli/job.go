@@ -1,0 +1,111 @@
+package cli
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/job"
+)
+
+type jobCommand struct {
+	stdout, stderr io.Writer
+	packaged       string // the directory to read if there is nothing else
+}
+
+func (*jobCommand) Synopsis() string { return "Print a Nomad job that runs a configuration" }
+
+func (c *jobCommand) Help() string {
+	fs, _ := c.flags(nil)
+	return help("job [options] [FILE|DIR ...]", `
+  Checks the files as the agent does, and prints a Nomad system job that runs the
+  agent with them on every client. After a mistake it prints no job.
+
+    consul-vip job vip.hcl | nomad job run -
+
+  Without a file or -vip it reads /etc/consul-vip. It contacts nothing, and ignores
+  your own environment: env() and the CONSUL_VIP_... settings come from -env. For a
+  change that has no option, save the job and edit it. See docs/guides/nomad.md.
+
+  Exit codes: 0 printed, 1 failure, 2 usage, 3 a problem in the configuration.`, fs)
+}
+
+type jobOptions struct {
+	job.Options
+	files paths
+	vips  []string
+}
+
+func (*jobCommand) flags(out io.Writer) (*flag.FlagSet, *jobOptions) {
+	fs, o := flagSet("job", out), &jobOptions{Options: job.Options{Env: map[string]string{}}}
+	fs.Var(&o.files, "config", "a `file` or directory, as for the agent; the same as an argument")
+	fs.Func("vip", "an `address` with the default settings, instead of a file; may be repeated", o.addVIP)
+	fs.StringVar(&o.Binary, "binary", "consul-vip", "the program's `path` on the clients, or its name in Nomad's PATH")
+	fs.StringVar(&o.Image, "image", "", "run this `image` in Docker, instead of a binary with raw_exec")
+	fs.Func("nomad-version", "Nomad's `version`, such as 1.10, or the output of nomad version", o.SetNomadVersion)
+	fs.Func("constraint", "run only on clients that meet a `condition`, such as meta.edge=true or node.class!=batch; may be repeated", o.AddConstraint)
+	fs.Func("env", "a `variable` for the agent, as NAME=VALUE; may be repeated", o.AddVariable)
+	fs.IntVar(&o.Memory, "memory", 0, "`megabytes` to reserve on each client (default: 128, and more from 500 addresses on)")
+	fs.IntVar(&o.MaxParallel, "max-parallel", 1, "the `number` of clients that are updated at a time")
+	return fs, o
+}
+
+func (o *jobOptions) addVIP(address string) error {
+	o.vips = append(o.vips, address)
+	_, err := config.ParseAddress(address)
+	return err
+}
+
+// check refuses values and combinations with which the job would not run, or would ignore an option.
+func (o *jobOptions) check(fs *flag.FlagSet) error {
+	switch {
+	case given(fs, "binary") && given(fs, "image"):
+		return usageError("job takes -binary or -image, but not both")
+	case o.Binary == "", given(fs, "image") && o.Image == "":
+		return usageError("-binary and -image must not be empty")
+	case len(o.vips) > 0 && (len(o.files) > 0 || o.Env[config.VIPsVariable] != ""):
+		return usageError("-vip cannot be combined with a file or " + config.VIPsVariable + "; add the address there")
+	case given(fs, "memory") && o.Memory < job.MinMemory:
+		return usageError(fmt.Sprintf("-memory is %d, but the agent needs at least %d megabytes", o.Memory, job.MinMemory))
+	case o.MaxParallel < 1:
+		return usageError("-max-parallel must be at least 1")
+	}
+	return nil
+}
+
+func (c *jobCommand) Run(args []string) int {
+	fs, o := c.flags(c.stderr)
+	if err := parse(fs, args); err != nil {
+		return exitCode(err)
+	}
+	o.files = append(o.files, fs.Args()...)
+	if err := o.check(fs); err != nil {
+		return report(c.stderr, err)
+	}
+	return report(c.stderr, c.print(o))
+}
+
+func (c *jobCommand) print(o *jobOptions) error {
+	if len(o.vips) > 0 {
+		o.Env[config.VIPsVariable] = strings.Join(o.vips, ",")
+	}
+	if len(o.files) == 0 && o.Env[config.VIPsVariable] == "" && o.Env[config.PoolVariable] == "" {
+		if _, err := os.Stat(c.packaged); errors.Is(err, os.ErrNotExist) {
+			return usageError("job needs a file, a directory or -vip; there is no " + c.packaged)
+		}
+		o.files = paths{c.packaged}
+	}
+	text, warnings, err := job.Render(o.Options, o.files...)
+	if err != nil {
+		return err
+	}
+	for _, w := range warnings {
+		fmt.Fprintln(c.stderr, w)
+	}
+	_, err = io.WriteString(c.stdout, text)
+	return err
+}

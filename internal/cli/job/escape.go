@@ -1,0 +1,57 @@
+package job
+
+// A user's text passes two languages on its way to the agent: HCL when the job is submitted, and
+// Go's templates on the client. These functions keep both from changing it.
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+)
+
+// quote returns a string of HCL.
+func quote(text string) string { return string(hclwrite.TokensForValue(cty.StringVal(text)).Bytes()) }
+
+// assignment returns a line of a template with env = true. Nomad reads JSON's escapes there.
+func assignment(name, value string) (string, error) {
+	quoted, err := json.Marshal(value)
+	return fmt.Sprintf("%s=%s\n", name, quoted), err
+}
+
+var (
+	// special matches an action of a template, the end of the heredoc, and runs of signs that HCL's escapes misread.
+	special = regexp.MustCompile(`\{\{|^\s*EOT\s*$|[$%]\{?~?[$%]`)
+
+	escapeForHCL = strings.NewReplacer("${", "$${", "%{", "%%{")
+	hideFromHCL  = strings.NewReplacer("$", `\x24`, "%", `\x25`)
+)
+
+// literal returns the lines of a heredoc that a template block renders as text, byte for byte. An ordinary
+// line stays readable. Any other line becomes an action that prints it.
+func literal(text string) string {
+	var lines strings.Builder
+	for line := range strings.Lines(text) {
+		line, ended := strings.CutSuffix(line, "\n")
+		switch quoted := hideFromHCL.Replace(strconv.QuoteToASCII(line)); {
+		case !ended:
+			fmt.Fprintf(&lines, "{{ %s -}}\n", quoted) // the dash removes the heredoc's last newline
+		case ordinary(line):
+			fmt.Fprintln(&lines, escapeForHCL.Replace(line))
+		default:
+			fmt.Fprintf(&lines, "{{ %s }}\n", quoted)
+		}
+	}
+	return lines.String()
+}
+
+// ordinary reports whether a line can stand in a heredoc, whose Unicode HCL normalizes.
+func ordinary(line string) bool {
+	return !special.MatchString(line) && printable.Text(line) == line && cty.NormalizeString(line) == line
+}

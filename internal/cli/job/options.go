@@ -1,0 +1,78 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// Options are what a job needs besides the configuration. The methods parse the values of flags.
+type Options struct {
+	Binary      string
+	Image       string            // if set, the job uses Docker and ignores Binary
+	Env         map[string]string // the agent's environment
+	Memory      int               // in MB; 0 selects the default
+	MaxParallel int               // the clients that are updated at a time
+
+	nomad       version
+	constraints []constraint
+}
+
+// version is a major and a minor version of Nomad, or nil if it is unknown.
+type version []int
+
+func (v version) atLeast(major, minor int) bool { return slices.Compare(v, version{major, minor}) >= 0 }
+
+type constraint struct{ Attribute, Operator, Value string }
+
+var (
+	versionSyntax    = regexp.MustCompile(`^\s*(?:Nomad )?v?(\d{1,3})\.(\d{1,3})\b`)
+	constraintSyntax = regexp.MustCompile(`^((?:node|attr|meta)(?:\.[A-Za-z_][\w-]*)+) *(!?=) *([^= ].*)$`)
+	variableSyntax   = regexp.MustCompile(`^[A-Za-z_]\w*=`)
+)
+
+// SetNomadVersion takes a version such as "1.10", or the output of "nomad version".
+func (o *Options) SetNomadVersion(text string) error {
+	found := versionSyntax.FindStringSubmatch(text)
+	if found == nil {
+		return errors.New("not a version; use a value such as 1.10")
+	}
+	major, _ := strconv.Atoi(found[1])
+	minor, _ := strconv.Atoi(found[2])
+	o.nomad = version{major, minor}
+	if !o.nomad.atLeast(1, 5) { // which brought the block identity
+		return errors.New("the job needs Nomad 1.5 or later")
+	}
+	return nil
+}
+
+// AddConstraint takes ATTRIBUTE=VALUE or ATTRIBUTE!=VALUE.
+func (o *Options) AddConstraint(text string) error {
+	found := constraintSyntax.FindStringSubmatch(strings.TrimSpace(text))
+	if found == nil || strings.ContainsAny(text, `"'`) { // a value with quotes would match no client, and stop all agents
+		return errors.New("write ATTRIBUTE=VALUE or ATTRIBUTE!=VALUE without quotes, with an attribute such as node.class, attr.cpu.arch or meta.edge")
+	}
+	o.constraints = append(o.constraints, constraint{found[1], found[2], found[3]})
+	return nil
+}
+
+// AddVariable takes NAME=VALUE. Env must not be nil.
+func (o *Options) AddVariable(text string) error {
+	name, value, _ := strings.Cut(text, "=")
+	switch {
+	case !variableSyntax.MatchString(text):
+		return errors.New("write NAME=VALUE, with letters, digits and underscores in the name")
+	case !utf8.ValidString(value):
+		return errors.New("the value is not UTF-8")
+	case name == "CONSUL_VIP_HTTP_ADDRESS":
+		return errors.New("the job's readiness check needs the port that Nomad chooses; for a second listener, add an http block to a file")
+	case onClient[name] != "", name == "ASK_NOMAD_KILL_SIGNAL", name == "RESTART_KILL_SIGNAL":
+		return fmt.Errorf("%s is reserved for the job itself", name)
+	}
+	o.Env[name] = value
+	return nil
+}
