@@ -59,6 +59,9 @@ func testDoctorHealthy(s *scene.Scene) {
 	s.CLI.Found(all, "members", "ok")
 	s.Configure(h3, s.Head(scene.Config{})+scene.Block(s.Gateway.Addr))
 	s.Contains(s.CLI.Found(s.CLI.Doctor(h3), "addresses", "problem").Found, "is the gateway of eth0")
+	mistaken := s.StartFrom(h3, s.Configure(h3, s.Head(scene.Config{})+scene.Block(s.Gateway.Addr)))
+	s.Await(scene.Outputs(mistaken, "is the gateway of eth0"))
+	s.Stop(mistaken)
 
 	foreign := netip.PrefixFrom(scene.Addr(10, 77, 0, 98), 32)
 	s.NoError(h3.AddAddress("eth0", foreign))

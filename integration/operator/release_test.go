@@ -106,6 +106,9 @@ func TestReleaseAndHold(t *testing.T) {
 	s.Await(s.CLI.StatusIs(h1, "free"))
 	s.Pass(scene.Calm)
 	s.Holds(s.Addresses.Unbound())
+	unpin := fmt.Sprintf("consul-vip unpin -prefix=%s %s", s.Name, s.VIP)
+	s.Contains(s.CLI.Fail(h1, "status").Stderr, unpin)
+	s.Equal(unpin, s.CLI.Found(s.CLI.Doctor(h1), "owners", "problem").Fix)
 
 	out = s.CLI.Succeed(h3, "unpin", s.VIP.String())
 	s.Regexp(fmt.Sprintf(`^%s: nobody -> h\d in %s, no longer pinned\n$`, s.VIP, took), out)

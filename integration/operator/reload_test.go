@@ -64,7 +64,7 @@ func TestReload(t *testing.T) {
 	s.Running(p)
 }
 
-// TestReloadRefused reloads configurations with errors. Nothing changes.
+// TestReloadRefused reloads configurations with errors. Nothing changes. A further address in another subnet is no error.
 func TestReloadRefused(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
@@ -73,6 +73,7 @@ func TestReloadRefused(t *testing.T) {
 	for i, wrong := range []struct{ hcl, complaint string }{
 		{scene.Block(s.VIP, "priorty = 7"), `:11:1: Error: Unsupported argument`},
 		{scene.Block(s.VIP, "priority = 7") + scene.Block(scene.Addr(10, 77, 7, 9), `interface = "eth9"`), `no such interface: "eth9"`},
+		{scene.Block(scene.Addr(10, 9, 0, 1)), "this host could serve no address"},
 	} {
 		const refused = "configuration not reloaded, nothing has changed"
 		s.Configure(p.Host, s.Head(scene.Config{})+wrong.hcl)
@@ -87,6 +88,11 @@ func TestReloadRefused(t *testing.T) {
 	s.Equal(index, s.Store.Index(s.VIP), "the lock was written to")
 	s.Holds(scene.Logs(p, "configuration reloaded", 0))
 	tenure.Unbroken()
+
+	s.Configure(p.Host, s.HCL(scene.Config{})+scene.Block(scene.Addr(10, 9, 0, 1)))
+	s.Signal(p, syscall.SIGHUP)
+	s.Await(prints(s, p.Host, "cannot take 10.9.0.1: no such interface", 1, "members"))
+	s.Holds(tenure.NotRemoved())
 	s.Traffic.Seen(p.Host)
 }
 

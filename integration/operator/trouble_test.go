@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -81,4 +82,27 @@ func TestUnwritableDataDir(t *testing.T) {
 		s.Await(prints(s, h, disk.err.Error(), 1, "status", "-local", "-socket="+s.CLI.SocketOf(h)))
 		s.Contains(s.CLI.Found(s.CLI.Doctor(h), "data-dir", "problem").Found, disk.err.Error())
 	}
+}
+
+// TestAddressInUse starts agents for an address that another machine has. The commands name that machine long before the
+// takeover gives up.
+func TestAddressInUse(t *testing.T) {
+	t.Parallel()
+	scene.InFamilies(t, func(t *testing.T, s *scene.Scene, _ scene.Family) {
+		h, stranger := s.Servers[0], s.Servers[2]
+		s.NoError(stranger.AddAddress("eth0", scene.PrefixOf(s.VIP)))
+		leave := sync.OnceFunc(func() { s.NoError(stranger.RemoveAddress("eth0", scene.PrefixOf(s.VIP))) })
+		t.Cleanup(leave)
+
+		began := time.Now()
+		s.Start(h, scene.Config{SessionTTL: 2 * time.Minute})
+		s.Await(s.CLI.NoteSays(h, "another machine answers for the address, with the MAC "+stranger.MAC.String()))
+		t.Logf("named %v after the start", time.Since(began))
+		s.Contains(s.CLI.Fail(h, "status").Stderr, "no owner")
+		s.Contains(s.CLI.Found(s.CLI.Doctor(h), "owners", "problem").Found, stranger.MAC.String())
+
+		leave()
+		s.Await(s.OwnedBy(h))
+		s.Await(prints(s, h, stranger.MAC.String(), 0, "status"))
+	})
 }

@@ -119,6 +119,9 @@ func (m *machine) Interfaces() (agent.Interfaces, error) {
 
 // Find implements agent.Interfaces.
 func (i interfaces) Find(_ netip.Addr, name string) (*net.Interface, error) {
+	if name == "" { // every host is in the addresses' subnets, so it refuses a reload that names a missing interface
+		return nil, netif.ErrAmbiguous
+	}
 	if name != ifname || i.only == nil {
 		return nil, netif.ErrNoInterface
 	}

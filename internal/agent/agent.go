@@ -67,6 +67,9 @@ type Options struct {
 	Version     string
 	Logger      hclog.Logger // a reload sets its level
 
+	// MayIdle lets the agent start on a host outside the subnets of all its addresses, as a system job must.
+	MayIdle bool
+
 	// Reload delivers configurations that replace the running one, and Refused why
 	// one could not be read. Priority delivers steps to add to the priority of every
 	// VIP for as long as the process runs. Each may be nil.
@@ -94,7 +97,10 @@ func Run(ctx context.Context, o Options) error {
 	// each other's check.
 	c := o.Config.Consul
 	locked, err := daemon.LockInstance(ctx, o.Logger, "prefix="+c.Prefix, "service="+c.Service)
-	if err != nil {
+	switch {
+	case errors.Is(err, daemon.ErrRunning):
+		return fmt.Errorf("%w; one agent serves all addresses, so add these to the first agent's configuration or Nomad job", err)
+	case err != nil:
 		return err
 	}
 	defer locked.Close()
@@ -211,7 +217,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	}
 	p.member = cached
 	a := &agent{
-		parts: p, cache: cached, log: o.Logger, machine: m, background: newBackground(), ended: make(chan end),
+		parts: p, cache: cached, log: o.Logger, machine: m, mayIdle: o.MayIdle, background: newBackground(), ended: make(chan end),
 		restartReady: make(chan error, 1), endHistory: func() {},
 		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
 	}

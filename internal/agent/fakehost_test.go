@@ -73,6 +73,7 @@ type fakeHost struct {
 	hooks     fixture.Hooks
 	contact   lease.Contact
 	manager   daemon.ServiceManager
+	mayIdle   bool
 
 	leftovers   map[Place]Leftover
 	legacy      latest.Latest[*lease.Legacy]
@@ -87,12 +88,16 @@ type fakeHost struct {
 	onSet        func(lease.Lock) // runs whenever a lock is to be contended for in another way; may be nil
 }
 
-var errNoLink = errors.New("no such interface")
+var errNoLink = netif.ErrNoInterface
+
+// elsewhere is a subnet that the host does not have.
+var elsewhere = netip.MustParsePrefix("10.9.0.0/24")
 
 // assemble creates the agent of the host.
 func (h *fakeHost) assemble(cfg *config.Config) Options {
 	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
 	o := Options{Config: cfg, Services: h.services, Version: "1.2.3", Logger: h.logger, Reload: h.reload, Refused: h.refused, Priority: h.priority}
+	o.MayIdle = h.mayIdle
 	o.Restart, o.Exit = h.restart, func() { h.record("exit") }
 	m := Machine{Host: h, Manager: h.manager, Loops: liveness.New()}
 	h.agent = newAgent(m, o, parts{h, &h.hooks, h.open, status.NewMetrics(o.Version), new(announcer.Tally), new(announcer.Sent), new(consul.Failures), newARPCap(o.Config)})
@@ -147,11 +152,11 @@ func (h *fakeHost) logged(message, key string) []any {
 
 func (h *fakeHost) Interfaces() (Interfaces, error) { return h, nil }
 
-func (h *fakeHost) Find(_ netip.Addr, name string) (*net.Interface, error) {
+func (h *fakeHost) Find(addr netip.Addr, name string) (*net.Interface, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	index := map[string]int{"eth0": 7, "eth1": 8}[cmp.Or(name, h.home)]
-	if index == 0 || index == h.deleted {
+	if index == 0 || index == h.deleted || name == "" && elsewhere.Contains(addr) {
 		return nil, errNoLink
 	}
 	return &net.Interface{Index: index, Name: fmt.Sprint("eth", index-7), HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, byte(index)}}, nil

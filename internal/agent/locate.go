@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -25,6 +26,9 @@ type site struct {
 	link *link.Link
 	last netif.Place // where it was found last, also while its link is missing
 }
+
+// here reports whether the address belongs on this host, even if its interface is missing for the moment.
+func (s site) here() bool { return s.link.Missing == nil || s.last.Interface != nil }
 
 // locator finds the sites of addresses among the interfaces of one moment.
 type locator struct {
@@ -86,6 +90,38 @@ func (l locator) locateNew(v config.VIP, required bool) (site, error) {
 	return s, nil
 }
 
+// outside reports whether an address is in none of this host's subnets.
+func (l locator) outside(v config.VIP) bool {
+	_, err := l.has.Find(v.Addr(), "")
+	return errors.Is(err, netif.ErrNoInterface)
+}
+
+// checkIdle returns an error if a plan leaves this host only addresses without an interface, and that is probably a
+// mistake. sites are those of the new and the changed addresses.
+func (l locator) checkIdle(p plan, sites map[netip.Addr]site, starting bool) error {
+	placed := func(v config.VIP) bool {
+		s, planned := sites[v.Addr()]
+		if !planned {
+			s = l.slots[v.Addr()].wanted().site
+		}
+		return s.here()
+	}
+	if slices.ContainsFunc(p.cfg.VIPs, placed) || starting && len(p.cfg.Pools) > 0 {
+		return nil
+	}
+	lost := slices.IndexFunc(l.cfg.VIPs, func(v config.VIP) bool { return v.Service == "" && placed(v) })
+	for _, v := range p.cfg.VIPs {
+		switch _, err := l.has.Find(v.Addr(), v.Interface); {
+		case err == nil, v.Service != "":
+		case lost >= 0:
+			return fmt.Errorf("without %s, this host could serve no address; if that is intended, stop its agent: vip %s: %w", l.cfg.VIPs[lost].Addr(), v.Addr(), err)
+		case starting && (!l.mayIdle || !l.outside(v)):
+			return fmt.Errorf("vip %s: %w", v.Addr(), err)
+		}
+	}
+	return nil
+}
+
 // findPools returns an error if a pool names an interface that does not exist, unless it did so before.
 func (l locator) findPools(pools []config.Pool) error {
 	for _, p := range pools {
@@ -112,10 +148,11 @@ func (l locator) locateAsked(v config.VIP) site {
 // locateChanged returns the site of a changed address. It is another one only if the configuration names another
 // interface, or changes bind.
 func (l locator) locateChanged(c change) (site, error) {
+	was := l.slots[c.to.Addr()].wanted().site
 	if c.from.Interface != c.to.Interface || c.from.Unbound != c.to.Unbound {
-		return l.locateNew(c.to, true)
+		return l.locateNew(c.to, was.here() || !l.outside(c.to))
 	}
-	return l.slots[c.to.Addr()].wanted().site, nil
+	return was, nil
 }
 
 // logMissing logs each new reason for which addresses have no link, once for all of them.

@@ -82,3 +82,46 @@ func TestNothingStartsAgainDuringAStop(t *testing.T) {
 		close(h.mayRelease)
 	})
 }
+
+func TestStartWithoutAnyInterface(t *testing.T) {
+	for name, test := range map[string]struct {
+		vips            []string
+		mayIdle, starts bool
+	}{
+		"in a job":                 {[]string{"10.9.0.1", `10.9.0.2 interface = "vlan9"`}, true, true},
+		"outside the jobs":         {[]string{"10.9.0.1"}, false, false},
+		"an interface is misspelt": {[]string{"10.9.0.1", `10.0.0.1 interface = "eht0"`}, true, false},
+	} {
+		runFakeHost(t, fixture.Config(t, "", test.vips...), func(h *fakeHost) { h.mayIdle = test.mayIdle }, func(h *fakeHost) {
+			assert.Equal(t, test.starts, len(h.result) == 0, name)
+		})
+	}
+}
+
+func TestReloadWithAnotherSubnet(t *testing.T) {
+	const here, there, none = "10.0.0.1", "10.9.0.1", "without 10.0.0.1, this host could serve no address"
+	for name, test := range map[string]struct {
+		from, to []string
+		refusal  string
+	}{
+		"added":                                {[]string{here}, []string{here, there}, ""},
+		"added with its interface":             {[]string{here}, []string{here, there + ` interface = "vlan9"`}, ""},
+		"its interface is named later":         {[]string{here, there}, []string{here, there + ` interface = "vlan9"`}, ""},
+		"replaced on an idle host":             {[]string{there}, []string{"10.9.0.2"}, ""},
+		"another address is left":              {[]string{here}, []string{"10.0.0.2", there}, ""},
+		"it replaces the only address":         {[]string{here}, []string{there}, none},
+		"it alone is left":                     {[]string{here, there}, []string{there}, none},
+		"a routed address loses its interface": {[]string{here, there + ` interface = "eth0"`}, []string{here, there}, "no such interface"},
+	} {
+		runFakeHost(t, fixture.Config(t, "", test.from...), func(h *fakeHost) { h.mayIdle = true }, func(h *fakeHost) {
+			calls := h.since(func() { h.reload <- fixture.Config(t, "", test.to...) })
+			if test.refusal == "" {
+				assert.NoError(t, h.agent.reloadErr, name)
+				assert.Len(t, h.agent.slots, len(test.to), name)
+				return
+			}
+			assert.ErrorContains(t, h.agent.reloadErr, test.refusal, name)
+			assert.Empty(t, calls, name)
+		})
+	}
+}

@@ -67,6 +67,7 @@ type agent struct {
 	// Set by newAgent, never changed.
 	log     hclog.Logger
 	machine Machine
+	mayIdle bool // see Options
 	parts
 	cache        *cachedMember // the member of parts
 	reporter     *reporter

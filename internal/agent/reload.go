@@ -186,9 +186,8 @@ type prepared struct {
 // new or changed VIP, and removes leftovers of new addresses. After an error
 // everything is as before.
 //
-// A reload needs the interface of each new address, because a missing one is probably a typing error and the
-// running configuration works. A start needs only one, and with a pool none. What a service asks for never
-// fails for its interface.
+// A reload needs the interface of each new address in this host's subnets, because a missing one is probably a typing
+// error and the running configuration works. What a service asks for never fails for its interface.
 func (a *agent) prepare(p plan) (found prepared, err error) {
 	defer func() {
 		if err != nil {
@@ -199,7 +198,7 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 	if err != nil {
 		return prepared{}, err
 	}
-	sites, placed, starting := make(map[netip.Addr]site), 0, len(a.cfg.VIPs)+len(a.cfg.Pools) == 0
+	sites, starting := make(map[netip.Addr]site), len(a.cfg.VIPs)+len(a.cfg.Pools) == 0
 	if !starting {
 		if err := l.findPools(p.cfg.Pools); err != nil {
 			return prepared{}, err
@@ -209,24 +208,20 @@ func (a *agent) prepare(p plan) (found prepared, err error) {
 		if v.Service != "" {
 			sites[v.Addr()] = l.locateAsked(v)
 		} else {
-			sites[v.Addr()], err = l.locateNew(v, !starting)
+			sites[v.Addr()], err = l.locateNew(v, !starting && !l.outside(v))
 			if err != nil {
 				return prepared{}, err
 			}
 		}
-		if sites[v.Addr()].link.Missing == nil {
-			placed++
-		}
-	}
-	if placed == 0 && len(p.added) > 0 && len(p.cfg.Pools) == 0 {
-		_, err := l.locateNew(p.added[0], true)
-		return prepared{}, err
 	}
 	for _, c := range p.changed {
 		sites[c.to.Addr()], err = l.locateChanged(c)
 		if err != nil {
 			return prepared{}, err
 		}
+	}
+	if err := l.checkIdle(p, sites, starting); err != nil {
+		return prepared{}, err
 	}
 	foreign, err := a.clearLeftovers(p.added, sites)
 	return prepared{l, sites, foreign}, err

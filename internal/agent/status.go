@@ -15,9 +15,11 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/report/status/page"
 	"github.com/consul-vip/consul-vip/internal/system/daemon"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 var (
@@ -131,7 +133,6 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	}
 	s.Keys, _ = r.member.State()
 	s.Addresses = make([]status.Address, 0, len(i.vips))
-	byAddr := func(a, b *vip.VIP) int { return a.Config().Addr().Compare(b.Config().Addr()) }
 	for _, v := range slices.SortedFunc(slices.Values(i.vips), byAddr) { // a copy, because callers may share i
 		a := v.Status()
 		if v.Config().KeepOnOutage {
@@ -156,7 +157,7 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 }
 
 // Ready implements [status.Source].
-func (r *reporter) Ready() error {
+func (r *reporter) Ready(ctx context.Context) error {
 	keys, _ := r.member.State()
 	switch session := r.member.Contact().Session; {
 	case keys == nil:
@@ -165,9 +166,32 @@ func (r *reporter) Ready() error {
 		return errNoSession
 	case keys.Members[r.member.Node()].Session != session:
 		return errNoMember
+	case len(keys.Members[r.member.Node()].VIPs) > 0:
+		return nil
 	}
-	return nil
+	i, err := r.request(ctx)
+	if err != nil {
+		return err
+	}
+	return i.unservable(keys)
 }
+
+// unservable returns an error if neither this host nor another member has an interface for any of the addresses. That
+// tells a mistyped address, which must stop a job's update, from a host in another subnet.
+func (i *inspection) unservable(keys *leasestate.State) error {
+	if len(i.Pools) > 0 || len(i.vips) == 0 {
+		return nil
+	}
+	for _, v := range i.vips {
+		if v.Link().Missing == nil || peer.AnyHasInterface(keys, v.Config().Addr(), v.Config().Interface) {
+			return nil
+		}
+	}
+	first := slices.MinFunc(i.vips, byAddr)
+	return fmt.Errorf("no member can serve %s: %w", first.Config().Addr(), first.Link().Missing)
+}
+
+func byAddr(a, b *vip.VIP) int { return a.Config().Addr().Compare(b.Config().Addr()) }
 
 // stuck names the loops that have missed their watchdog period.
 func (r *reporter) stuck() (names []string) {

@@ -314,15 +314,15 @@ func TestStatusWithoutASession(t *testing.T) {
 func TestReady(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		s := h.agent.reporter
-		require.ErrorIs(t, s.Ready(), errNoState)
+		require.ErrorIs(t, s.Ready(context.Background()), errNoState)
 		h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1"))
-		require.ErrorIs(t, s.Ready(), errNoSession)
+		require.ErrorIs(t, s.Ready(context.Background()), errNoSession)
 		h.mu.Lock()
 		h.contact = lease.Contact{Session: "s1"}
 		h.mu.Unlock()
-		require.ErrorIs(t, s.Ready(), errNoMember)
+		require.ErrorIs(t, s.Ready(context.Background()), errNoMember)
 		h.keys.Set(fixture.KeysWith(map[string][2]string{"p/.members/h1": {`{"node":"h1","session":"s1"}`, "s1"}}))
-		require.NoError(t, s.Ready())
+		require.NoError(t, s.Ready(context.Background()))
 	})
 }
 

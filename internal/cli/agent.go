@@ -111,6 +111,7 @@ func (c *agentCommand) Run(args []string) int {
 	return serve(ctx, *files, flags, caught, agent.Options{
 		Restart:     restart,
 		Exit:        exit,
+		MayIdle:     sigint == interruptAsksNomad, // the mark of the shipped jobs, which run on every client
 		Config:      cfg,
 		Disk:        diskOf(cfg, os.Getenv("STATE_DIRECTORY")),
 		Client:      client,

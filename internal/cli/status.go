@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -121,7 +122,7 @@ func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Op
 	if s.Len() > 0 {
 		_, err = fmt.Fprintf(out, "\n%s", s)
 	}
-	return cmp.Or(err, ownerless(rows))
+	return cmp.Or(err, f.ownerless(keys, rows))
 }
 
 // writeDroppedProbes writes the owners that the members have found not to answer probes.
@@ -172,16 +173,28 @@ func (c *statusCommand) watch(f *statusFlags, name string) error {
 	})
 }
 
+// shownCommands is how many commands an error suggests.
+const shownCommands = 3
+
 // ownerless returns an error that names the addresses without an owner, and those whose
 // owner is not known, or nil.
-func ownerless(rows []operator.Status) error {
+func (f *statusFlags) ownerless(keys *state.State, rows []operator.Status) error {
 	found := map[string][]string{}
+	var unpin, texts []string
 	for _, row := range rows {
+		switch {
+		case row.State == state.StatusFree && row.Pin != "" && plainAddress(row.VIP):
+			unpin = append(unpin, f.hint("unpin", row.VIP))
+		case keys.ServedBy(row.VIP) == "" && keys.WhyFailing(row.VIP) != "": // the lock's holder cannot bind it
+			row.State = state.StatusFree
+		}
 		found[row.State] = append(found[row.State], row.VIP)
 	}
-	var texts []string
 	if free := found[state.StatusFree]; len(free) > 0 {
 		texts = append(texts, "no owner: "+strings.Join(free, ", "))
+	}
+	if len(unpin) > 0 {
+		texts = append(texts, "to let any member take a pinned address, run "+printable.List(unpin, shownCommands))
 	}
 	if unknown := found[state.StatusUnknown]; len(unknown) > 0 {
 		texts = append(texts, "owner not known: "+strings.Join(unknown, ", "))
@@ -191,3 +204,6 @@ func ownerless(rows []operator.Status) error {
 	}
 	return errors.New(strings.Join(texts, "; "))
 }
+
+// plainAddress reports whether the name of a lock, which anybody may have written to Consul, is safe in a command line.
+func plainAddress(name string) bool { return strings.Trim(name, "0123456789abcdef.:") == "" }

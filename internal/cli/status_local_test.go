@@ -25,7 +25,7 @@ type told struct{ snapshot *status.Snapshot }
 
 func (s told) Snapshot(context.Context) (*status.Snapshot, error) { return s.snapshot, nil }
 
-func (told) Ready() error { return nil }
+func (told) Ready(context.Context) error { return nil }
 
 // answering is the socket of an agent that answers until the end of the test.
 func answering(t *testing.T, s *status.Snapshot) (path string) {

@@ -64,7 +64,8 @@ func TestStatusJSON(t *testing.T) {
 	s := kv(t)
 	var stdout, stderr bytes.Buffer
 	require.Equal(t, exitFailure, run([]string{"status", "-prefix=/web/", "-json", "-http-addr=" + s.URL}, &stdout, &stderr))
-	assert.Equal(t, "consul-vip: no owner: 10.0.0.3, 10.0.0.4, 10.0.0.5\n", stderr.String())
+	assert.Equal(t, "consul-vip: no owner: 10.0.0.3, 10.0.0.4, 10.0.0.5; to let any member take a pinned address, run "+
+		"`consul-vip unpin -prefix=/web/ 10.0.0.3`, `consul-vip unpin -prefix=/web/ 10.0.0.4`\n", stderr.String())
 	h1 := `{"node":"h1","priority":100,"drained":false,"session":"s1"}`
 	h3 := `{"node":"h3","priority":10,"drained":true,"session":"s3"}`
 	assert.JSONEq(t, fmt.Sprintf(`[

@@ -56,13 +56,14 @@ type VIP struct {
 	contender  Contender
 	reannounce latest.Wake // begins the announcements anew
 
-	state   stateLog
-	segment segment
-	fitness fitness
-	events  events
-	deputy  deputy
-	waiting waiting
-	heir    *heir // nil if there is nothing to inherit
+	state    stateLog
+	segment  segment
+	fitness  fitness
+	events   events
+	deputy   deputy
+	waiting  waiting
+	obstacle obstacle
+	heir     *heir // nil if there is nothing to inherit
 
 	// Set by the agent's loop.
 	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change
@@ -121,6 +122,7 @@ func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
 func (v *VIP) Close() {
 	v.setKeepable(false)
 	v.fitness.close()
+	v.obstacle.forget()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.withdrawn = true
@@ -242,7 +244,7 @@ func (v *VIP) lock() lease.Lock {
 		Owner:        v.env.process.On(v.Link().Name, here.Local, cfg.Addr()).Encode(),
 		Ineligible:   v.Ineligible(),
 		LinkDown:     !here.Usable,
-		Failing:      v.events.hookError(),
+		Failing:      v.failing(),
 		Logger:       v.log.Named("lease"),
 		Unbound:      cfg.Unbound,
 		Keep:         cfg.KeepOnOutage,

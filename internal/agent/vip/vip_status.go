@@ -25,12 +25,15 @@ func (v *VIP) Keeping() bool { return v.keepNonce.Load() != nil }
 // Ineligible returns why this host could not serve the address now, or nil.
 func (v *VIP) Ineligible() error { return v.fitness.unable() }
 
+// failing returns what does not work although this host holds the lock, or nil.
+func (v *VIP) failing() error { return cmp.Or(v.obstacle.err(), v.events.hookError()) }
+
 // Status describes the address on this host. Any goroutine may call it.
 func (v *VIP) Status() status.Address {
 	cfg := v.Config()
 	s := status.Address{
 		VIP: cfg.Addr().String(), Group: cfg.Group, Service: cfg.Service, Pool: cfg.Pool,
-		Interface: v.Link().Name, Require: cfg.Require, Failing: printable.Error(v.events.hookError()), Serving: v.Serving(),
+		Interface: v.Link().Name, Require: cfg.Require, Failing: printable.Error(v.failing()), Serving: v.Serving(),
 		Announcements: v.segment.announcements.Load(), Conflicts: v.events.conflicts.Load(), Rebinds: v.events.rebinds.Load(),
 	}
 	for reason := range s.Transitions {

@@ -86,8 +86,12 @@ func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 		if reason != "" {
 			w.Invalidate()
 		}
-		if lasted, first := v.waiting.note(reason, time.Now()); first {
+		lasted, first := v.waiting.note(reason, time.Now())
+		if first {
 			v.log.Info("the address is waiting", "reason", string(reason), "waited", printable.Duration(lasted))
+		}
+		if v.obstacle.follow(v, reason, lasted >= longWait) {
+			v.Update()
 		}
 	}
 	w.addresses.Store(addresses)

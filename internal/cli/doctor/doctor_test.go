@@ -155,7 +155,7 @@ func TestHost(t *testing.T) {
 		"the unit":        {func(f *Facts) { f.Capabilities, f.Sandbox = lacks, &Sandbox{Network: true}; f.join() }, OK, "unit"},
 		"a changed unit":  {func(f *Facts) { f.Sandbox = new(Sandbox); f.join() }, Problem, "AmbientCapabilities="},
 	})
-	missing := []Unplaced{{ip("10.9.0.1"), netif.ErrNoInterface}}
+	missing := []Unplaced{{Addr: ip("10.9.0.1"), Err: netif.ErrNoInterface}}
 	expect(t, "interfaces", map[string]situation{
 		"missing":        {func(f *Facts) { f.Unplaced = missing }, Problem, "10.9.0.1: no such interface"},
 		"not configured": {func(f *Facts) { f.Unplaced, f.Inferred = missing, true }, Skipped, "10.9.0.1"},

@@ -75,7 +75,12 @@ type Link struct {
 type Unplaced struct {
 	Addr netip.Addr
 	Err  error
+	// Elsewhere: the address is in no subnet of this host, and a member has its interface.
+	Elsewhere bool
 }
+
+// String returns the address.
+func (u Unplaced) String() string { return u.Addr.String() }
 
 // Gather reads all facts. A cfg without addresses and pools stands for no configuration. The errors of Consul, Nomad
 // and the agent become facts. The error says that the host cannot be read.

@@ -70,16 +70,19 @@ func interfaces(f *Facts) (findings []Finding) {
 }
 
 func unplaced(f *Facts) Finding {
-	var addrs []netip.Addr
-	for _, u := range f.Unplaced {
-		addrs = append(addrs, u.Addr)
-	}
-	if f.Inferred {
-		return Finding{Status: Skipped, Found: "only the configuration names the interface of " + list(addrs)}
+	_, runs := f.member()
+	starts := runs || len(f.Links) > 0 // an agent without any interface may refuse to
+	missing := filter(f.Unplaced, func(u Unplaced) bool { return !u.Elsewhere || !starts })
+	switch {
+	case len(missing) == 0:
+		return Finding{Status: OK, Found: "only other members have the subnet of " + list(f.Unplaced)}
+	case f.Inferred:
+		return Finding{Status: Skipped, Found: "only the configuration names the interface of " + list(missing)}
 	}
 	return Finding{
-		Status: Problem, Found: fmt.Sprintf("no interface for %s: %v", list(addrs), f.Unplaced[0].Err),
-		Cost: "this host cannot take these addresses", Fix: `interface = "NAME"`, Where: "the vip block",
+		Status: Problem, Found: fmt.Sprintf("no interface for %s: %v", list(missing), missing[0].Err),
+		Cost: "this host cannot take these addresses", Where: "the vip block",
+		Fix: `correct the address; set interface = "NAME" only if that interface is on the address's segment`,
 	}
 }
 

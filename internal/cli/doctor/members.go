@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/report/drift"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 // ofKeys makes a check that needs all keys, and this host's name.
@@ -86,7 +88,7 @@ func members(f *Facts) (findings []Finding) {
 				findings = append(findings, outdated(slices.Concat(onlyHere, onlyThere))...)
 			}
 		case len(onlyHere) < len(here):
-			peers, alone = append(peers, node), without(alone, there)
+			peers, alone = append(peers, node), without(alone, f.placedOn(node, there))
 			findings = append(findings, differs(node, without(onlyHere, fixed), without(onlyThere, fixed))...)
 		}
 	}
@@ -106,6 +108,13 @@ func members(f *Facts) (findings []Finding) {
 		return skipped("no address of this host can float")
 	}
 	return orOK(findings, "the same addresses on %s", list(peers))
+}
+
+// placedOn returns those of a member's addresses for which it has an interface.
+func (f *Facts) placedOn(node string, names []string) []string {
+	return filter(names, func(name string) bool {
+		return !strings.HasPrefix(f.Keys.WhyIneligible(name, node), netif.ErrNoInterface.Error())
+	})
 }
 
 func outdated(addrs []string) []Finding {

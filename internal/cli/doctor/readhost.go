@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/internal/system/daemon"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -89,7 +91,9 @@ func (f *Facts) place(has *netif.Interfaces) {
 		}
 		ifi, err := has.Find(v.Addr(), v.Interface)
 		if err != nil {
-			f.Unplaced = append(f.Unplaced, Unplaced{v.Addr(), err})
+			_, bySubnet := has.Find(v.Addr(), "")
+			elsewhere := errors.Is(bySubnet, netif.ErrNoInterface) && f.Keys != nil && peer.AnyHasInterface(f.Keys, v.Addr(), v.Interface)
+			f.Unplaced = append(f.Unplaced, Unplaced{v.Addr(), err, elsewhere})
 			continue
 		}
 		i := slices.IndexFunc(f.Links, func(l Link) bool { return l.Index == ifi.Index })

@@ -28,7 +28,7 @@ type Source interface {
 	// Snapshot returns the current state, or an error if ctx ends first.
 	Snapshot(ctx context.Context) (*Snapshot, error)
 	// Ready returns why the agent cannot acquire addresses yet, or nil.
-	Ready() error
+	Ready(ctx context.Context) error
 }
 
 // Holders names the holders of foreign locks: *operator.Operator.
@@ -64,7 +64,11 @@ func Handler(source Source, holders Holders, m *Metrics, loops *liveness.Loops) 
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) { m.serve(w, r, source) })
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, health(loops)) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { answer(w, source.Ready()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
+		defer cancel()
+		answer(w, source.Ready(ctx))
+	})
 	mux.Handle("GET "+Path, jsonHandler(source, func(ctx context.Context, s *Snapshot) any {
 		return struct {
 			Cluster []operator.Status `json:"cluster"` // as status -json prints it

@@ -29,7 +29,7 @@ type agent struct {
 
 func (a *agent) Snapshot(context.Context) (*Snapshot, error) { return &a.snapshot, a.failed }
 
-func (a *agent) Ready() error { return a.ready }
+func (a *agent) Ready(context.Context) error { return a.ready }
 
 // withVIPs has this many addresses.
 func withVIPs(n int) *agent {

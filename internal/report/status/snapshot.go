@@ -166,7 +166,7 @@ type Address struct {
 	Waiting      string     `json:"waiting,omitempty"`
 	WaitingSince *time.Time `json:"waiting_since,omitempty"`
 
-	// Failing is the error of a hook that attaches the address, while this host holds the lock.
+	// Failing is what does not work while this host holds the lock: a hook fails, or another machine has the address.
 	Failing string `json:"failing,omitempty"`
 
 	Eligible    bool          `json:"eligible"`

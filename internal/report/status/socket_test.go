@@ -26,7 +26,7 @@ type source struct {
 	hangs  bool
 }
 
-func (source) Ready() error { return nil }
+func (source) Ready(context.Context) error { return nil }
 
 func (s source) Snapshot(ctx context.Context) (*Snapshot, error) {
 	if s.hangs {

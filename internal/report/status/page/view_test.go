@@ -89,4 +89,4 @@ func TestAProblemHasAText(t *testing.T) {
 type fixed struct{ snapshot status.Snapshot }
 
 func (f fixed) Snapshot(context.Context) (*status.Snapshot, error) { return &f.snapshot, nil }
-func (fixed) Ready() error                                         { return nil }
+func (fixed) Ready(context.Context) error                          { return nil }

@@ -1,0 +1,57 @@
+package doctor
+
+import (
+	"maps"
+	"slices"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// owners finds the addresses that stay down until an operator acts. Those with the same cause share a finding.
+func owners(f *Facts) (findings []Finding) {
+	var causes []hindrance
+	down, nodes := map[hindrance][]string{}, slices.Sorted(maps.Keys(f.Keys.Members))
+	for _, name := range f.Keys.Names() {
+		h := hindranceOf(f, name, nodes)
+		if h.cause == "" {
+			continue
+		}
+		if down[h] == nil {
+			causes = append(causes, h)
+		}
+		down[h] = append(down[h], name)
+	}
+	for _, h := range causes {
+		findings = append(findings, Finding{
+			Status: Problem, Found: "no member serves " + list(down[h]) + ": " + h.cause, Cost: "clients cannot reach the service there", Fix: h.fix,
+		})
+	}
+	return orOK(findings, "no pin, conflict or lack of hosts keeps an address down")
+}
+
+// hindrance is what keeps an address down. The zero value means nothing.
+type hindrance struct{ cause, fix string }
+
+// hindranceOf returns what keeps an address down. nodes are the members, in order.
+func hindranceOf(f *Facts, name string, nodes []string) hindrance {
+	const evict = "remove the address from that machine, or choose another one"
+	keys := f.Keys
+	lock, contenders := keys.Locks[name], keys.Contenders(name)
+	switch {
+	case keys.ServedBy(name) == "" && keys.WhyFailing(name) != "":
+		return hindrance{keys.WhyFailing(name), evict}
+	case lock.Session != "":
+		return hindrance{}
+	case len(contenders) == 0:
+		for _, node := range nodes {
+			if why := keys.WhyIneligible(name, node); why != "" {
+				return hindrance{"none can take it; on " + node + ": " + why, "correct the address, or remove that cause on one of the hosts"}
+			}
+		}
+	case keys.Pin(name) != "":
+		return hindrance{"it is " + keys.PinText(name), operate(f, "unpin") + " " + shell(name)}
+	case lock.Record.State == leasestate.RecordContested:
+		return hindrance{"it is contested by " + lock.Record.Contested.MAC, evict}
+	}
+	return hindrance{}
+}

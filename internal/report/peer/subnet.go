@@ -1,0 +1,36 @@
+package peer
+
+import (
+	"net/netip"
+	"slices"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// AnyHasInterface reports whether some member has the interface for an address. name is the configured interface, or empty.
+//
+// That a member contends for the address is not enough: during an update it may still run with the interface that the
+// new configuration misspells.
+func AnyHasInterface(s *leasestate.State, addr netip.Addr, name string) bool {
+	for node, m := range s.Members {
+		_, contends := m.VIPs[addr.String()]
+		for _, l := range descriptionOf(s, node).Links {
+			if l.hasSubnet(addr) || contends && (l.Interface == name || name == "" && l.hasOnlyRoutes(addr)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// hasSubnet reports whether an address is in one of the link's subnets.
+func (l DescribedLink) hasSubnet(addr netip.Addr) bool {
+	return slices.ContainsFunc(l.Addrs, func(own netip.Prefix) bool { return own.Contains(addr) })
+}
+
+// hasOnlyRoutes reports whether the link has only a /32 or /128 in an address's family. Its subnet is then a route,
+// which no member publishes.
+func (l DescribedLink) hasOnlyRoutes(addr netip.Addr) bool {
+	first := slices.IndexFunc(l.Addrs, func(own netip.Prefix) bool { return own.Addr().Is4() == addr.Is4() })
+	return first >= 0 && l.Addrs[first].IsSingleIP() // those with a subnet come first
+}
