@@ -84,7 +84,12 @@ func (a API) Get(ctx context.Context, path string, answer any) error {
 		return fmt.Errorf("NOMAD_ADDR: %w", err)
 	}
 	req.Header.Set("X-Nomad-Token", a.token)
-	resp, err := (&http.Client{Transport: a.transport}).Do(req)
+	client := http.Client{
+		Transport: a.transport,
+		// net/http would pass the token on to any host.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	resp, err := client.Do(req)
 	if err != nil {
 		return err
 	}

@@ -115,3 +115,12 @@ func TestOnlyANamedAddressGetsTheToken(t *testing.T) {
 	}
 	assert.Equal(t, []string{"http://127.0.0.1:4646", "http://[fd77::11]:4646"}, addresses)
 }
+
+func TestTheTokenFollowsNoRedirect(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the redirect was followed") }))
+	defer other.Close()
+	redirect := http.RedirectHandler(other.URL, http.StatusTemporaryRedirect)
+	asTask(t, redirect, httptest.NewServer(redirect))
+	_, err := Restarts(t.Context())
+	require.ErrorContains(t, err, "307 Temporary Redirect")
+}
