@@ -198,6 +198,8 @@ func TestDoctorACL(t *testing.T) {
 		s.Equal("acl", f.Check, "%v", f)
 		rules += fmt.Sprintln(f.Fix)
 	}
+	s.Contains(rules, `session "h1" { policy = "write" }`)
+	s.Contains(rules, `agent "h1" { policy = "read" }`)
 	_, token := s.Grant(rules)
 	s.Empty(scene.WithStatus(s.CLI.Doctor(h, "-token="+token.SecretID), "problem"))
 	s.Start(h, scene.WithToken(token.SecretID))

@@ -67,17 +67,21 @@ func rules(p *lab.Process) []string {
 // testShippedPolicies has everything done with the shipped policies and nothing more.
 func testShippedPolicies(t *testing.T, s *scene.Access) {
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
-	policy := scene.Example(t, "acl-policy.hcl")
+	policy := scene.HostPolicy(t, h1)
 	_, first := s.Grant(policy)
-	_, second := s.Grant(policy)
+	_, second := s.Grant(scene.HostPolicy(t, h2))
 	p := s.Start(h1, scene.WithToken(first.SecretID))
 	s.Await(s.OwnedBy(h1))
 	s.StartStandby(h2, scene.WithToken(second.SecretID))
 	s.Await(scene.Mentions(p, "is a server"))
 
+	_, err := s.ConsulServer.API.Session().Destroy(s.Store.Session(), &api.WriteOptions{Token: second.SecretID})
+	s.ErrorContains(err, "Permission denied", "ending another host's session")
+	s.CLI.Found(s.CLI.Doctor(h1, "-token="+first.SecretID), "acl", "ok")
+
 	_, reader := s.Grant(scene.Example(t, "status-policy.hcl"))
 	statusWith(s, h3, reader)
-	_, err := h3.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "move", s.VIP.String(), "-token=" + reader.SecretID}})
+	_, err = h3.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "move", s.VIP.String(), "-token=" + reader.SecretID}})
 	s.ErrorContains(err, `{ policy = "write" }`, "with a token for read access")
 	_, err = h3.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "status"}})
 	s.ErrorContains(err, `key_prefix "consul-vip/" { policy = "read" }`, "without a token")
@@ -177,7 +181,7 @@ func testMissingRules(t *testing.T, w *lab.Lab) {
 		missing string
 		process *lab.Process
 	}
-	shipped := scene.Example(t, "acl-policy.hcl")
+	shipped := scene.HostPolicy(t, w.Servers[0])
 	var all []deprived
 	for i := range rule.FindAllString(shipped, -1) {
 		s := &scene.Access{Scene: scene.NewIn(t, w)}
@@ -190,7 +194,7 @@ func testMissingRules(t *testing.T, w *lab.Lab) {
 		missing := fmt.Sprintf("%s %s { policy = %s }", r[1], r[2], r[3])
 		all = append(all, deprived{s, policy, missing, s.Start(s.Servers[0], scene.WithToken(token.SecretID))})
 	}
-	require.Len(t, all, 4)
+	require.Len(t, all, 5)
 	for _, d := range all {
 		d.Await(scene.Mentions(d.process, missingRule))
 	}
@@ -198,7 +202,9 @@ func testMissingRules(t *testing.T, w *lab.Lab) {
 	for _, d := range all {
 		d.Equal([]string{d.missing}, rules(d.process), "rules named, once each")
 		d.Running(d.process)
-		d.Holds(d.Addresses.Unbound())
+		if !strings.HasPrefix(d.missing, "session_prefix") { // a host alone reads no other's session
+			d.Holds(d.Addresses.Unbound())
+		}
 		change(d.Access, d.policy, d.policy.Rules+d.missing)
 	}
 	for _, d := range all {
@@ -212,7 +218,7 @@ func testMissingRules(t *testing.T, w *lab.Lab) {
 func testWithoutHistory(t *testing.T, w *lab.Lab) {
 	s := &scene.Access{Scene: scene.NewIn(t, w)}
 	h1, missing := s.Servers[0], fmt.Sprintf(`key_prefix "%s.history/" { policy = "write" }`, s.Name)
-	whole := strings.ReplaceAll(scene.Example(t, "acl-policy.hcl"), "consul-vip", s.Name)
+	whole := strings.ReplaceAll(scene.HostPolicy(t, h1), "consul-vip", s.Name)
 	_, token := s.Grant(strings.Replace(whole, s.Name+".history/", "other/", 1))
 	file := s.Configure(h1, s.HCL(scene.Config{}))
 	p := s.StartFrom(h1, file, "CONSUL_HTTP_TOKEN="+token.SecretID)
@@ -228,7 +234,7 @@ func testWithoutHistory(t *testing.T, w *lab.Lab) {
 // testRuleWithdrawn takes an owner the rule for its keys and gives it back. The
 // address stays: its lock was not deleted, only hidden.
 func testRuleWithdrawn(t *testing.T, s *scene.Access) {
-	h1, whole := s.Servers[0], scene.Example(t, "acl-policy.hcl")
+	h1, whole := s.Servers[0], scene.HostPolicy(t, s.Servers[0])
 	keys := rule.FindStringSubmatch(whole)
 	s.Equal("key_prefix", keys[1])
 	policy, token := s.Grant(whole)
@@ -256,7 +262,7 @@ var commented = regexp.MustCompile(`(?m)^#\s+(service "traefik" \{.*\})$`)
 // read. The instance names the rule that the shipped policy mentions, takes nothing, and
 // serves when the rule is there. It names the rule again when that is withdrawn.
 func testRuleForACheck(t *testing.T, s *scene.Access) {
-	h1, shipped := s.Servers[0], scene.Example(t, "acl-policy.hcl")
+	h1, shipped := s.Servers[0], scene.HostPolicy(t, s.Servers[0])
 	agent := s.Cluster.Of(h1).API.Agent()
 	s.NoError(agent.ServiceRegister(&api.AgentServiceRegistration{Name: "traefik"}))
 	t.Cleanup(func() { s.NoError(agent.ServiceDeregister("traefik")) })
@@ -290,7 +296,7 @@ func testUnknownToken(t *testing.T, s *scene.Access) {
 	p := s.Start(h1, c)
 	s.Await(scene.Mentions(p, "the ACL token is not known to Consul"))
 	s.Running(p)
-	_, token := s.Grant(scene.Example(t, "acl-policy.hcl"))
+	_, token := s.Grant(scene.HostPolicy(t, h1))
 	scene.ReplaceFile(t, path, token.SecretID)
 	s.Await(s.OwnedBy(h1))
 	s.Empty(rules(p))
@@ -299,7 +305,7 @@ func testUnknownToken(t *testing.T, s *scene.Access) {
 
 // testTokenReplaced replaces an owner's token and deletes the old one, as a program
 // that rotates tokens does. The address does not notice, and Consul still notices
-// by the check when the owner is killed.
+// by the check when the owner is killed. The hosts share the token.
 func testTokenReplaced(t *testing.T, s *scene.Access) {
 	h1, h2 := s.Servers[0], s.Servers[1]
 	policy := scene.Example(t, "acl-policy.hcl")
@@ -339,7 +345,7 @@ const expiry = 2 * scene.SessionTTL
 func testClientCertificate(t *testing.T, s *scene.Access, certs *lab.Certificates) {
 	const complaint = "requires a client certificate"
 	h1, h2 := s.Servers[0], s.Servers[1]
-	_, token := s.Grant(scene.Example(t, "acl-policy.hcl"))
+	_, token := s.Grant(scene.HostPolicy(t, h1))
 	c := scene.WithToken(token.SecretID)
 	c.Consul = fmt.Sprintf("  address = \"https://127.0.0.1:%d\"", lab.ConsulTLSPort)
 	c.Env = append(c.Env, "CONSUL_CACERT="+certs.CA)

@@ -17,10 +17,10 @@ func TestLockFiltered(t *testing.T) {
 	cluster.Token = scene.ManagementToken
 	s := scene.NewAccess(t, scene.OwnLab(t, cluster))
 	h1, h2 := s.Servers[0], s.Servers[1]
-	whole := scene.Example(t, "acl-policy.hcl")
+	whole := scene.HostPolicy(t, h1)
 	policy, token := s.Grant(whole)
 	procs := s.StartOn(scene.WithToken(token.SecretID), h1)
-	_, other := s.Grant(whole)
+	_, other := s.Grant(scene.HostPolicy(t, h2))
 	procs = append(procs, s.StartStandby(h2, scene.WithToken(other.SecretID)))
 	tenure := s.Tenure(procs[0])
 

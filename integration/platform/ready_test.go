@@ -13,7 +13,8 @@ import (
 // TestWrongTokenIsNotReady has the tokens at which the check of the Nomad jobs must stop an update.
 func TestWrongTokenIsNotReady(t *testing.T) {
 	t.Parallel()
-	w, policy := scene.OwnLab(t, lab.ClusterConfig{Token: scene.ManagementToken}), scene.Example(t, "acl-policy.hcl")
+	w := scene.OwnLab(t, lab.ClusterConfig{Token: scene.ManagementToken})
+	policy := scene.HostPolicy(t, w.Servers[0])
 	for name, rules := range map[string]string{
 		"unknown":            "",
 		"for other keys":     strings.Replace(policy, `"consul-vip/"`, `"other/"`, 1),

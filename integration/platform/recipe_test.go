@@ -160,13 +160,15 @@ func (r *recipe) follows(section string) (back func()) {
 	return func() { r.page = page }
 }
 
-// createsTokens creates the policy and a token for each host. Nothing later has Consul's management token.
+// createsTokens creates a policy and a token for each host. Nothing later has Consul's management token.
 func (r *recipe) createsTokens() {
 	r.T.Helper()
 	defer r.follows("start/install.md#Tokens")()
 	r.env = []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}
-	r.sees("consul acl policy create", `Name: +consul-vip`, r.systems[0])
-	r.sees("install -m 600", `^$`, r.systems...)
+	commands := r.page.next("node=$(hostname)")
+	for _, b := range r.systems { // they all have this machine's host name
+		r.does(b, strings.Replace(commands, "$(hostname)", b.Host.Name, 1))
+	}
 	r.env = nil
 	for _, b := range r.systems {
 		token := strings.TrimSpace(b.Does("cat", "/etc/consul-vip.token"))

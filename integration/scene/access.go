@@ -68,3 +68,9 @@ func (s *Access) WithTokenFile(token string) (c Config, path string) {
 	ReplaceFile(s.T.T, path, token)
 	return Config{Consul: fmt.Sprintf("  token_file = %q", path)}, path
 }
+
+// HostPolicy returns the policy that the manual teaches, for a host.
+func HostPolicy(t *testing.T, h *lab.Host) string {
+	t.Helper()
+	return strings.ReplaceAll(Example(t, "host-policy.hcl"), "NODE", h.Name)
+}

@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent"
 	"github.com/consul-vip/consul-vip/internal/agent/saved"
 	"github.com/consul-vip/consul-vip/internal/cli/doctor"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/internal/system/daemon"
 	"github.com/consul-vip/consul-vip/internal/system/nomad"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -144,12 +147,12 @@ func diskOf(cfg *config.Config, stateDirectories string) saved.Disk {
 func serve(ctx context.Context, files []string, flags *consul.Flags, caught signals, o agent.Options) int {
 	o.Logger.Info("consul-vip started", "version", o.Version, "vips", len(o.Config.VIPs))
 	logWarnings(o.Logger, o.Config.Warnings)
-	go doctor.Warn(ctx, o.Config, o.Client.KnownAgent, o.Logger) // not joined: a script's file system may hang
+	go doctor.Warn(ctx, o.Config, files, o.Client.KnownAgent, o.Logger) // not joined: a script's file system may hang
 	go daemon.ReturnMemory(ctx)
 	load := func() (*config.Config, error) {
 		cfg, err := config.Load(os.Environ(), files...)
 		if err != nil {
-			return nil, err
+			return nil, unquoted(err)
 		}
 		logWarnings(o.Logger, cfg.Warnings)
 		return cfg, flags.CheckCA() // the next start would fail
@@ -164,4 +167,28 @@ func serve(ctx context.Context, files []string, flags *consul.Flags, caught sign
 		o.Logger.Error("consul-vip stopped", "reason", err, "exit_code", exitCode(err))
 	}
 	return exitCode(err)
+}
+
+// shownProblems is how many problems of a configuration a refused reload names.
+const shownProblems = 5
+
+// unquoted returns the error of a configuration without its lines and values, which may be secret. The agent shows that
+// error to every client of its listener.
+func unquoted(err error) error {
+	invalid, ok := errors.AsType[*config.Error](err)
+	if !ok {
+		return err
+	}
+	var problems []string
+	for _, d := range invalid.Diagnostics {
+		text := "Error: " + d.Summary
+		if at := d.Subject; at != nil {
+			text = fmt.Sprintf("%s:%d:%d: %s", at.Filename, at.Start.Line, at.Start.Column, text)
+		}
+		if !strings.Contains(d.Detail, `"`) || d.Summary == "Unsupported argument" { // that quotes only keys
+			text += ": " + strings.TrimSuffix(d.Detail, ".")
+		}
+		problems = append(problems, text)
+	}
+	return fmt.Errorf("%s; consul-vip validate shows more", printable.List(problems, shownProblems))
 }

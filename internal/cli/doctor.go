@@ -62,6 +62,9 @@ func (c *doctorCommand) Run(args []string) int {
 	if err := noArguments(f.FlagSet, f.Args()); err != nil {
 		return report(c.stderr, err)
 	}
+	if len(f.files) == 0 && config.HasFiles(packagedConfig) {
+		f.files = paths{packagedConfig}
+	}
 	cfg, err := configToExamine(f.files)
 	if err != nil {
 		return report(c.stderr, err)
@@ -70,7 +73,7 @@ func (c *doctorCommand) Run(args []string) int {
 	defer stop()
 	ctx, cancel := withTimeout(ctx, 2*defaultTimeout)
 	defer cancel()
-	facts, err := doctor.Gather(ctx, cfg, &f.consul)
+	facts, err := doctor.Gather(ctx, cfg, f.files, &f.consul)
 	if err != nil {
 		return report(c.stderr, err)
 	}
@@ -88,9 +91,6 @@ func (c *doctorCommand) Run(args []string) int {
 
 // configToExamine loads the configuration. If there is none, it returns the defaults without an address.
 func configToExamine(files []string) (*config.Config, error) {
-	if len(files) == 0 && config.HasFiles(packagedConfig) {
-		files = []string{packagedConfig}
-	}
 	if len(files) > 0 || addressesInEnvironment() {
 		return config.Load(os.Environ(), files...)
 	}

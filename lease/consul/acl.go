@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -55,7 +56,31 @@ func (c *Client) Lacking(ctx context.Context, permissions []Permission) ([]Permi
 	if _, _, err := c.api.ACL().TokenReadSelf(query(once)); err != nil && HTTPStatus(err)/100 != 4 {
 		return nil, fmt.Errorf("%w: %w", errNoServer, err)
 	}
-	return c.denies(ctx, lacking)
+	return c.denies(ctx, c.forLocalNode(ctx, lacking))
+}
+
+// refusedNode finds the node's name in the refusal of a Consul agent to describe itself.
+var refusedNode = regexp.MustCompile(`'agent:read' on "([^"]{1,255})"`)
+
+// forLocalNode puts the local node's name into the permissions that are for that node, but were made before its name was
+// known. Without a name, they would ask for all nodes.
+func (c *Client) forLocalNode(ctx context.Context, permissions []Permission) []Permission {
+	unnamed := func(p Permission) bool {
+		return p == Permission{"agent", "read", ""} || p == Permission{"session", "write", ""}
+	}
+	if !slices.ContainsFunc(permissions, unnamed) {
+		return permissions
+	}
+	agent, err := c.Agent(ctx)
+	if match := refusedNode.FindStringSubmatch(Plain(err)); match != nil {
+		agent.NodeName = match[1]
+	}
+	for i, p := range permissions {
+		if unnamed(p) {
+			permissions[i].Segment = agent.NodeName
+		}
+	}
+	return permissions
 }
 
 // anonymousAccessor identifies the token that Consul uses for a request without one.
@@ -140,15 +165,17 @@ func Rules(lacking []Permission) []string {
 	add := func(kind, name, policy string) {
 		rules = append(rules, fmt.Sprintf("missing ACL permission: %s %q { policy = %q }", kind, name, policy))
 	}
-	session := map[string]string{} // segment by access
 	for _, p := range lacking {
 		switch p.Resource {
 		case "key":
 			add("key_prefix", p.Segment, p.Access)
-		case "agent":
-			add("agent_prefix", "", p.Access)
-		case "session":
-			session[p.Access] = p.Segment
+		case "agent", "session":
+			switch {
+			case p.Segment != "":
+				add(p.Resource, p.Segment, p.Access)
+			case p.Access == "read": // never advise to write the sessions of all nodes
+				add(p.Resource+"_prefix", "", p.Access)
+			}
 		case "service":
 			if prefix, ok := strings.CutSuffix(p.Segment, "*"); ok {
 				add("service_prefix", prefix, p.Access)
@@ -158,16 +185,6 @@ func Rules(lacking []Permission) []string {
 		default:
 			add(p.Resource, p.Segment, p.Access)
 		}
-	}
-	_, reads := session["read"]
-	node, writes := session["write"]
-	switch {
-	case reads && writes: // one rule for both
-		add("session_prefix", "", "write")
-	case reads:
-		add("session_prefix", "", "read")
-	case writes && node != "":
-		add("session", node, "write")
 	}
 	return rules
 }

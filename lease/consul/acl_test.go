@@ -31,15 +31,15 @@ func TestRules(t *testing.T) {
 		"nothing": {nil, nil},
 		"key":     {[]Permission{key}, []string{`key_prefix "p/" { policy = "write" }`}},
 		"service": {[]Permission{service}, []string{`service "s" { policy = "write" }`}},
-		"agent":   {[]Permission{agent}, []string{`agent_prefix "" { policy = "read" }`}},
+		"agent":   {[]Permission{agent}, []string{`agent "h1" { policy = "read" }`}},
 
 		"sessions of others": {[]Permission{sessions}, []string{`session_prefix "" { policy = "read" }`}},
 		"own session":        {[]Permission{session}, []string{`session "h1" { policy = "write" }`}},
-		"all sessions":       {[]Permission{sessions, session}, []string{`session_prefix "" { policy = "write" }`}},
+		"all sessions":       {[]Permission{sessions, session}, []string{`session_prefix "" { policy = "read" }`, `session "h1" { policy = "write" }`}},
 
 		"everything": {[]Permission{key, sessions, session, agent, service}, []string{
-			`key_prefix "p/" { policy = "write" }`, `agent_prefix "" { policy = "read" }`,
-			`service "s" { policy = "write" }`, `session_prefix "" { policy = "write" }`,
+			`key_prefix "p/" { policy = "write" }`, `session_prefix "" { policy = "read" }`, `session "h1" { policy = "write" }`,
+			`agent "h1" { policy = "read" }`, `service "s" { policy = "write" }`,
 		}},
 		// There is no rule for a session on a node without a known name.
 		"the agent does not tell its name": {[]Permission{{"session", "write", ""}, {"agent", "read", ""}}, []string{
@@ -193,7 +193,7 @@ func TestAnAgentWithoutServersDeniesNothing(t *testing.T) {
 
 		f.On(denying)
 		time.Sleep(checkPause)
-		assert.Len(t, j.news(), 4, "the check is repeated until a server has answered")
+		assert.Len(t, j.news(), 5, "the check is repeated until a server has answered")
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -51,11 +52,16 @@ func (c *Client) ServiceHealth(ctx context.Context, service string) (reason stri
 	return reason, err
 }
 
+// urlSecrets matches a URL from its scheme's end, and captures it without its user, password and query. Consul begins the
+// output of an HTTP check with the whole URL.
+var urlSecrets = regexp.MustCompile(`://(?:[^\s/?"]*@)?([^\s?"]*)(?:\?[^\s"]*)?`)
+
 // reasonOf describes the first check that is neither passing nor only warning, or returns "".
 func reasonOf(checks api.HealthChecks) string {
 	for _, check := range checks {
 		if check != nil && check.Status != api.HealthPassing && check.Status != api.HealthWarning {
 			output, _, _ := strings.Cut(strings.TrimSpace(check.Output), "\n")
+			output = urlSecrets.ReplaceAllString(output, "://$1")
 			reason := fmt.Sprintf("%s is %s: %s", cmp.Or(check.Name, check.CheckID), check.Status, strings.TrimSpace(output))
 			return strings.TrimSuffix(reason, ": ")
 		}

@@ -25,6 +25,7 @@ type check struct {
 // checks are all requirements, in the order of the output.
 var checks = []check{
 	{"configuration", configuration, ""},
+	{"file-modes", fileModes, "any local user can replace the configuration"},
 	{"kernel", kernel, "this kernel does not keep the tag of an address"},
 	{"capabilities", capabilities, ""},
 	{"addresses", addresses, "a configured address has another use on this segment"},

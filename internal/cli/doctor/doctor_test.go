@@ -260,7 +260,7 @@ func TestConsul(t *testing.T) {
 	})
 	expect(t, "acl", map[string]situation{
 		"unknown":     {func(f *Facts) { f.ACLErr = consul.ErrUnknownToken }, Problem, "not known"},
-		"unexplained": {func(f *Facts) { f.Consul, f.ConsulErr = nil, api.StatusError{Code: 403} }, Problem, "acl-policy.hcl"},
+		"unexplained": {func(f *Facts) { f.Consul, f.ConsulErr = nil, api.StatusError{Code: 403} }, Problem, "host-policy.hcl"},
 		"lacking":     {func(f *Facts) { f.Lacking = []consul.Permission{{Resource: "service", Access: "read", Segment: "web"}} }, Problem, "\nservice \"web\" { policy = \"read\" }\n"},
 	})
 }

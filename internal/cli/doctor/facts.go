@@ -19,6 +19,8 @@ type Facts struct {
 	Config *config.Config
 	// Inferred: there is no configuration. Config has the defaults, and the addresses of this node's member key.
 	Inferred bool
+	// Exposed are the files of this configuration, and of the running agents, that any user can replace.
+	Exposed []Exposed
 
 	Kernel       string // its release
 	Capabilities error  // those that this process lacks
@@ -83,8 +85,8 @@ type Unplaced struct {
 func (u Unplaced) String() string { return u.Addr.String() }
 
 // Gather reads all facts. A cfg without addresses and pools stands for no configuration. The errors of Consul, Nomad
-// and the agent become facts. The error says that the host cannot be read.
-func Gather(ctx context.Context, cfg *config.Config, flags *consul.Flags) (*Facts, error) {
+// and the agent become facts. The error says that the host cannot be read. files are the paths of cfg.
+func Gather(ctx context.Context, cfg *config.Config, files []string, flags *consul.Flags) (*Facts, error) {
 	f := &Facts{Config: cfg, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0, Anonymous: flags.Anonymous(cfg.Consul.TokenFile)}
 	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
 	if err == nil {
@@ -99,6 +101,7 @@ func Gather(ctx context.Context, cfg *config.Config, flags *consul.Flags) (*Fact
 	}
 	f.samplePools()
 	f.readDataDir()
+	f.Exposed = readExposed(slices.Concat(files, runningFiles()))
 	if err := f.readHost(); err != nil {
 		return nil, err
 	}

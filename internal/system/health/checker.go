@@ -9,7 +9,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -56,7 +58,7 @@ func httpChecker(c config.Check) checker {
 	return func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.HTTP, nil)
 		if err != nil {
-			return err
+			return withoutSecrets(err)
 		}
 		req.Header.Set("User-Agent", "consul-vip")
 		for name, value := range c.Header {
@@ -68,7 +70,7 @@ func httpChecker(c config.Check) checker {
 		}
 		resp, err := client.Do(req)
 		if err != nil {
-			return err
+			return withoutSecrets(err)
 		}
 		defer resp.Body.Close()
 		return verifyResponse(c, resp)
@@ -77,23 +79,45 @@ func httpChecker(c config.Check) checker {
 
 // verifyResponse checks the status and the body of a response.
 func verifyResponse(c config.Check, resp *http.Response) error {
+	status := strings.TrimSpace(fmt.Sprintln(resp.StatusCode, http.StatusText(resp.StatusCode))) // the service's own words may quote the request
 	switch {
 	case c.ExpectStatus != 0:
 		if resp.StatusCode != c.ExpectStatus {
-			return fmt.Errorf("status %s, expected %d", resp.Status, c.ExpectStatus)
+			return fmt.Errorf("status %s, expected %d", status, c.ExpectStatus)
 		}
 		return nil
 	case resp.StatusCode/100 != 2:
-		return fmt.Errorf("status %s", resp.Status)
+		return fmt.Errorf("status %s", status)
 	case c.ExpectText == "":
 		return nil
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if !bytes.Contains(body, []byte(c.ExpectText)) {
-		return errors.Join(fmt.Errorf("the answer does not contain %q", c.ExpectText), err)
+		return errors.Join(fmt.Errorf("the answer does not contain %q", c.ExpectText), withoutSecrets(err))
 	}
 	return nil
 }
+
+// withoutSecrets returns what may be published of an error of net/http, or nil for nil. Such an error quotes the URL, and
+// often a malformed answer, which may echo the request. So only the kinds that are known to quote neither pass.
+func withoutSecrets(err error) error {
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request.Err
+	}
+	if network, ok := errors.AsType[*net.OpError](err); ok {
+		return network
+	}
+	switch {
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the service closed the connection")
+	case err == nil, harmless.MatchString(err.Error()):
+		return err
+	}
+	return errors.New("the answer is not valid HTTP")
+}
+
+// harmless matches errors that have no type of their own. The last one names the header, but not its value.
+var harmless = regexp.MustCompile(`^(tls: |http: server |net/http: invalid header field value for )`)
 
 // dial opens and closes a TCP connection.
 func dial(ctx context.Context, address string) error {

@@ -1,0 +1,45 @@
+package doctor
+
+import (
+	"iter"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// agentProcesses returns the processes of this network namespace that run `PROGRAM agent`: their further arguments, by
+// their directories in /proc. The name of the program's file may go on, as with a version. Only root sees all.
+func agentProcesses(program string) map[string][]string {
+	found := map[string][]string{}
+	processes, _ := filepath.Glob("/proc/[0-9]*")
+	for _, process := range processes {
+		cmdline, _ := os.ReadFile(process + "/cmdline")
+		args := strings.Split(string(cmdline), "\x00")
+		if len(args) >= 2 && strings.HasPrefix(filepath.Base(args[0]), program) && args[1] == "agent" && shares(process, "ns/net") {
+			found[process] = args[2:]
+		}
+	}
+	return found
+}
+
+// shares reports whether a link in the directory of a process leads to the same file as that of this process.
+func shares(process, link string) bool {
+	here, _ := os.Stat("/proc/self/" + link)
+	there, _ := os.Stat(process + "/" + link)
+	return os.SameFile(here, there)
+}
+
+// flagsIn yields each argument as the name of a flag, with the value that it would have.
+func flagsIn(args []string) iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for i, arg := range args {
+			flag, value, joined := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+			if !joined && i+1 < len(args) {
+				value = args[i+1]
+			}
+			if !yield(flag, value) {
+				return
+			}
+		}
+	}
+}
