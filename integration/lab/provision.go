@@ -39,6 +39,9 @@ type source struct {
 	tags    string // of the build
 }
 
+// idleCode is most of the source that Consul and Prometheus import, and runs in no test. It is not optimized.
+var idleCode = []string{"github.com/envoyproxy", "github.com/cncf", "github.com/aws", "github.com/google/gnostic", "k8s.io"}
+
 // source returns how Provide gets the program.
 func (p Program) source() source {
 	switch p {
@@ -141,7 +144,7 @@ func (p Program) build(ctx context.Context, path string, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(log, "building %s %s from its Go module, about 6 minutes, once; cached in %s\n", p, p.source().version, filepath.Dir(path))
+	fmt.Fprintf(log, "building %s %s from its Go module, a few minutes, once; cached in %s\n", p, p.source().version, filepath.Dir(path))
 	defer reportProgress(log)()
 	if err := build(ctx, filepath.Join(root, p.tool()), p.source(), path); err != nil {
 		return fmt.Errorf("building %s: %w", p, err)
@@ -181,10 +184,14 @@ func build(ctx context.Context, dir string, from source, path string) error {
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
 	defer os.Remove(partial)
 	// With -trimpath, as in the Makefile, Go compiles what these programs share only once.
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w",
-		"-tags", from.tags, "-o", partial, from.module+from.pkg)
+	args := []string{"build", "-trimpath", "-ldflags", "-s -w", "-tags", from.tags, "-o", partial}
+	for _, prefix := range idleCode {
+		args = append(args, "-gcflags="+prefix+"/...=-N -l -dwarf=false")
+	}
+	cmd := exec.CommandContext(ctx, "go", append(args, from.module+from.pkg)...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	// The compiler is faster if it collects no garbage until it has to.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=off", "GOMEMLIMIT=1GiB")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go build %s: %w\n%s", from.module+from.pkg, err, out)
 	}
