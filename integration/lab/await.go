@@ -6,13 +6,21 @@ import (
 	"time"
 )
 
-// pollInterval is the time between two calls by Await.
-const pollInterval = 5 * time.Millisecond
+const (
+	// pollInterval is the time between two calls by Await.
+	pollInterval = 5 * time.Millisecond
+	// startInterval is that time for a program that starts. Asking it more often takes the processor time that it needs.
+	startInterval = 100 * time.Millisecond
+)
 
 // Await calls cond every few milliseconds until it returns nil. If ctx ends first,
 // the error has ctx's cause and the last error that cond returned before.
 func Await(ctx context.Context, cond func() error) error {
-	ticker := time.NewTicker(pollInterval)
+	return awaitEvery(ctx, pollInterval, cond)
+}
+
+func awaitEvery(ctx context.Context, interval time.Duration, cond func() error) error {
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	var last error
 	for {

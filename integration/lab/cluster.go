@@ -72,7 +72,7 @@ func (c *Cluster) All() []*ConsulAgent {
 // are healthy and may vote.
 func (c *Cluster) WaitReady(ctx context.Context) error {
 	for _, a := range c.All() {
-		if err := Await(ctx, func() error { return c.ready(a) }); err != nil {
+		if err := awaitEvery(ctx, startInterval, func() error { return c.ready(a) }); err != nil {
 			return fmt.Errorf("consul on %s: %w", a.Host.Name, err)
 		}
 	}

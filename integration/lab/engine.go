@@ -36,7 +36,7 @@ func (h *Host) StartDocker(ctx context.Context) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = Await(ctx, func() error {
+	err = awaitEvery(ctx, startInterval, func() error {
 		if !e.Running() {
 			return nil
 		}

@@ -67,7 +67,7 @@ func (h *Host) Boot(ctx context.Context, files map[string]string, enabled ...str
 	if err != nil {
 		return nil, err
 	}
-	err = Await(ctx, func() error {
+	err = awaitEvery(ctx, startInterval, func() error {
 		if !s.Running() {
 			return nil
 		}
