@@ -1,4 +1,4 @@
-# consul-vip: `make demo` shows it at work, `make test` runs every test.
+# consul-vip: `make demo` shows it at work, and `make test` tests it.
 
 BIN     := bin/consul-vip
 
@@ -7,10 +7,14 @@ COMMIT  := $(shell git describe --always --dirty=.dirty --exclude='*' 2>/dev/nul
 VERSION := $(shell cat VERSION)$(COMMIT:%=+%)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
+# Go compiles a package anew for each set of flags. So all targets have those of a release, but for the race detector.
+export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -trimpath
+export CGO_ENABLED := 0
+
 # The packages whose tests need neither a lab nor Consul.
-UNIT := $(shell go list ./... 2>/dev/null | awk '!/\/integration/ || /\/simulation/')
+UNIT = $(shell go list ./... 2>/dev/null | awk '!/\/integration/ || /\/simulation/')
 # Those that only run other programs gain nothing from the race detector. The simulation has runs of its own.
-RACE := $(filter-out %/compat %/examples %/examples/cloud %/packaging %/replay %/simulation,$(UNIT))
+RACING = $(filter-out %/compat %/examples %/examples/cloud %/packaging %/replay %/simulation,$(UNIT))
 # The packages below integration that have tests which need no lab.
 HARNESSES := $(addprefix ./integration/,bench chaos demo lab scene simulation/replay suite)
 # Many tests wait for a shell or the kernel, so more run at a time than there are processors.
@@ -34,19 +38,19 @@ TYPOS := adress,interfase,prefered
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check ci fuzzable simulate-briefly lint-quickly lint test unit integration suite programs soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench overlay simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
+.PHONY: help build check ci fuzzable simulate-briefly simulate-racing lint-quickly lint test test-rest test-all unit simulation core-deps releases integration soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench overlay simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
 help: ## show the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
 
 build: ## build the static binary
-	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
+	go build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
 
 # Go's cache leaves out each package that a change cannot affect.
 check: lint-quickly overlay ## run the quick linters and the unit tests; needs only Go and a C compiler; required for every commit
 	@echo '== unit tests with the race detector'
 	@# On one processor: bubbles of many timers can crash it on several (golang.org/issue/78156).
-	@$(GO_TEST) -race -cpu 1 $(RACE)
+	@CGO_ENABLED=1 $(GO_TEST) -race -cpu 1 $(RACING)
 	@echo '== tests of the simulation and of the harnesses'
 	@$(GO_TEST) $(EXACTLY) -cpu 1 $(SIMULATION)
 	@$(GO_TEST) $(HARNESSES)
@@ -54,8 +58,8 @@ check: lint-quickly overlay ## run the quick linters and the unit tests; needs o
 # It prints only the packages that ran, and each skipped test with its reason.
 GO_TEST = sh internal/lint/go-test.sh -short $(AT_A_TIME)
 
-ci: deps lint fuzzable simulate-briefly suite ## do all that must pass before a merge: lint, test, the race detector, and 4,000 simulated faults
-	@$(SUITE) -race '$(RACE)' site unit lab
+ci: ## do all that must pass before a merge: lint, all tests, the race detector, and 4,000 simulated faults
+	@bash .ci/run
 
 fuzzable:
 	@echo '== the code compiles for make fuzz'
@@ -65,6 +69,11 @@ fuzzable:
 simulate-briefly:
 	@echo '== 4,000 faults in virtual time'
 	@$(MAKE) --no-print-directory simulate SEED=1 FAULTS=4000 PARTS=2
+
+# The scripted tests would take ten minutes more.
+simulate-racing: overlay
+	@echo '== 400 faults with the race detector'
+	CGO_ENABLED=1 go test $(EXACTLY) -count=1 -race -exec 'env GOMAXPROCS=1' -timeout 1h -run '^TestSimulate$$' $(SIMULATION)
 
 # The database of known vulnerabilities, or a copy of it: VULNDB=file:///path
 VULNDB ?= https://vuln.go.dev
@@ -98,22 +107,42 @@ lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, s
 	  *) echo "$$found"; exit 1 ;; \
 	  esac
 
-test: deps suite ## run all tests; install or build what is missing
-	@$(SUITE) site unit lab
+test: ## run the unit tests, the scripted simulation, and the main cases with Consul and Nomad; RACE=1 adds the race detector
+	@$(call PLAN,core,Consul,Nomad)
+	@$(SUITE) -scope core -first 'core-deps consul nomad build overlay' unit simulation lab
 
-unit: deps suite ## run the tests that need no lab
-	@$(SUITE) unit
+test-rest: ## run the tests that make test leaves out; installs Docker, PostgreSQL, Chromium and more
+	@$(PLAN_ALL)
+	@$(SUITE) -scope rest -first 'deps $(PROGRAMS)' -beside '$(BESIDE) site' unit lab
 
-integration: deps suite ## run the tests with Consul and Nomad in network namespaces; AREA=outage, RUN=regexp, LABS=n side by side
-	@$(SUITE) $(if $(AREA),-area '$(AREA)') $(if $(RUN),-run '$(value RUN)') lab
+test-all: ## run the tests of make test and of make test-rest
+	@$(PLAN_ALL)
+	@$(SUITE) -first 'deps $(PROGRAMS) overlay' -beside site unit simulation lab
 
-SUITE = bin/suite $(if $(LABS),-labs $(LABS))
-suite: # runs tests, goes on after a failure, and sums up
-	@go build -o bin/suite ./integration/suite
+unit: ## run all unit tests, and those of the shipped files
+	@$(SUITE) -first deps unit
+
+simulation: ## run the scripted tests in virtual time
+	@$(SUITE) -first overlay simulation
+
+integration: ## run the tests with Consul and Nomad in network namespaces; AREA=outage, RUN=regexp, LABS=n side by side
+	@$(SUITE) $(if $(AREA),-area '$(AREA)') $(if $(RUN),-run '$(value RUN)') -first 'deps $(PROGRAMS)' lab
+
+# It runs tests, goes on after a failure, and sums up.
+SUITE = go build -o bin/suite ./integration/suite && bin/suite $(if $(LABS),-labs $(LABS)) $(if $(RACE),-race)
+
+# Its arguments are a list of integration/deps.sh, what is built, and what is fetched.
+PLAN = echo "Debian packages to install:$$(sh integration/deps.sh -n $1)"; \
+  echo 'To build, unless found or cached: $2'; \
+  echo 'To fetch with micromamba, unless found or cached: $3'
+PLAN_ALL = $(call PLAN,test,Consul and Prometheus and $(words $(RELEASES)) earlier releases,Nomad and Traefik)
+
+# All that runs in the lab.
+PROGRAMS := consul nomad traefik prometheus build releases
 
 # The binaries of the releases are built here, because an ordinary user's lab has no network.
 # Without their commits, TestRollingUpgrade says what it needs.
-programs: consul nomad traefik prometheus build # all that runs in the lab
+releases:
 	@for commit in $(RELEASES); do ! git cat-file -e $$commit 2>/dev/null || sh internal/compat/build.sh $$commit || exit 1; done
 
 # The simulation needs all processors, so it comes first. The mutants get the time that the labs leave.
@@ -121,14 +150,14 @@ soak: soak-simulate ## run soak-simulate, then mutations beside soak-lab and soa
 	printf '%s\n' 'chrt --idle 0 $(MAKE) mutations' '$(MAKE) --keep-going soak-lab soak-chaos' | xargs -P 2 -L 1 env
 
 soak-simulate: ## inject 200,000 faults in virtual time, from a fresh seed; SEED=n FAULTS=n
-	go test -count=1 -race -exec 'env GOMAXPROCS=1' -timeout 1h $(SIMULATION)
+	CGO_ENABLED=1 go test -count=1 -race -exec 'env GOMAXPROCS=1' -timeout 1h $(SIMULATION)
 	$(MAKE) simulate SEED=$(if $(filter file,$(origin SEED)),$(shell date +%s),$(SEED)) FAULTS=$(or $(FAULTS),200000)
 
 soak-chaos: lab consul build ## inject 1,000 faults in several labs side by side, in all modes of chaos; SEED=n FAULTS=n
 	go build -o bin/chaos ./integration/chaos
 	@sh integration/chaos/soak.sh $(BIN) $(SEED) $(or $(FAULTS),1000)
 
-# What `make test` runs once and briefly, this runs often and for long.
+# What `make test-all` runs once and briefly, this runs often and for long.
 LONG := INTEGRATION_PATRONI=1 INTEGRATION_OUTAGE=3m INTEGRATION_ADDRESSES=1500 INTEGRATION_CAPPED=20 INTEGRATION_ALARM=1m \
   INTEGRATION_KILLS=10 INTEGRATION_RESTARTS=5 INTEGRATION_VARIANTS=1 INTEGRATION_LONG=1
 soak-lab: ## run the tests in the lab with long settings
@@ -140,10 +169,10 @@ repeat: deps ## run the unit tests COUNT times; not those of the simulation and 
 	go test -count=$(COUNT) -timeout 0 $(AT_A_TIME) $(filter-out %/simulation %/compat,$(UNIT))
 
 demo: lab consul build ## show three hosts, a Consul, and an address that moves; PAGE=1 then shows the status page
-	@go run -trimpath ./integration/demo -bin $(BIN) $(if $(PAGE),-page)
+	@go run ./integration/demo -bin $(BIN) $(if $(PAGE),-page)
 
 recording: lab consul build ## record the demonstration as an animated picture in docs
-	@go run -trimpath ./integration/demo -bin $(BIN) -record docs/demo.svg
+	@go run ./integration/demo -bin $(BIN) -record docs/demo.svg
 
 # How Consul runs in chaos: "clients", the default, has client agents on the hosts and the
 # servers elsewhere, "servers" has servers on the hosts.
@@ -172,7 +201,8 @@ else
 	  $(OF_KINDS) -seed $(SEED) -faults $(or $(FAULTS),20000) -part PART -parts $(PARTS)
 endif
 
-mutations: overlay ## break the program on purpose in several ways; the simulation must find each
+mutations: overlay ## break the program on purpose in several ways; the simulation or the model of the proof must find each
+	go test -count=1 -run TestMutations ./announcer/internal/evidence -args -mutations
 	go test $(EXACTLY) -count=1 -timeout 2h -v -run 'TestMutations$$|TestFewFaults|TestViolationsRepeat' $(SIMULATION) -args -mutations
 
 # By default, Go may spend all of a minute on making one interesting input shorter. A process of
@@ -200,7 +230,8 @@ bench: consul build ## compare with keepalived and consul lock for about 40 minu
 	@sh integration/deps.sh bench
 	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),1h) $(if $(SECTIONS),-sections $(SECTIONS)) -out docs/reference/benchmarks.md -readme README.md
 
-docs: ## write what is made from the program: docs/reference/metrics.md, the table of bounds, the manual and the shell completion
+docs: ## write what is made from the program: docs/reference/metrics.md, the table of bounds, the manual, the shell completion and the job files
+	go test -count=1 ./nomad -run TestGenerated -update
 	go test -count=1 ./internal/report/status -run TestDocumentation -update
 	go test -count=1 ./internal/cli -run TestPackaging -update
 	go test -count=1 ./internal/testkit/availability -run TestDocumentation -update
@@ -241,14 +272,17 @@ install: $(BIN) ## install the binary, the systemd unit, the manual, the complet
 	install -D -m 644 -t '$(INSTALL_TO)/share/doc/consul-vip/examples' examples/*.hcl examples/*.conf examples/*.sh
 	@echo 'To run the service, write /etc/consul-vip/*.hcl, then: systemctl daemon-reload && systemctl enable --now consul-vip'
 
-deps: ## install the Debian packages that the tests need
+deps: ## install the Debian packages that all tests need
 	@sh integration/deps.sh test
+
+core-deps: # those that make test needs
+	@sh integration/deps.sh core
 
 lab: # the Debian packages without which there are no hosts
 	@sh integration/deps.sh
 
 consul nomad traefik prometheus: # uses CONSUL_BIN or the like, else the program on PATH (not for prometheus), else builds or installs it
-	@go run -trimpath ./integration/provision $@
+	@go run ./integration/provision $@
 
 clean: ## remove the binary and the release; Consul and Nomad stay in the user's cache
 	rm -rf bin dist

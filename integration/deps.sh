@@ -1,9 +1,16 @@
 #!/bin/sh
-# Installs the missing Debian packages that the lab needs. With an argument, "test", "long",
-# "bench" or "kernels", it also installs those that the tests, the long tests, the benchmark or
-# kernels.sh need. Prints nothing if no package is missing. Without root or sudo it prints the
-# command to run and exits with 1.
+# Usage: deps.sh [-n] [core|test|long|bench|kernels]
+#
+# Installs the missing Debian packages that the lab needs, and those for "make test", all tests, the
+# long tests, the benchmark or kernels.sh. Prints nothing if no package is missing. Without root or
+# sudo it prints the command to run and exits with 1. With -n it only names the missing packages.
 set -eu
+
+dry=false
+if [ "${1-}" = -n ]; then
+	dry=true
+	shift
+fi
 
 missing=""
 
@@ -18,14 +25,18 @@ PATH=$PATH:/usr/sbin:/sbin
 need iproute2 command -v ip  # the hosts are made with it
 need nftables command -v nft # a host is disconnected with its firewall
 case "${1-}" in
+core | test)
+	need systemd-container command -v systemd-nspawn # it boots systemd on the hosts
+	need procps command -v pgrep                     # tests look for processes with it
+	;;
+esac
+case "${1-}" in
 test)
 	need nginx-light command -v nginx                # a web server behind the address
 	need curl command -v curl                        # its client
 	need jq command -v jq                            # the hooks in examples/cloud read JSON with it
 	need shellcheck command -v shellcheck            # it reads those hooks
-	need systemd-container command -v systemd-nspawn # it boots systemd on the hosts
 	need iputils-ping command -v ping                # a check under systemd runs it
-	need procps command -v pgrep                     # and this one
 	need psmisc command -v killall                   # and this one
 	need chromium command -v chromium                # the status page is looked at with it
 	need prometheus command -v promtool              # it reads the alerts and the metrics
@@ -62,6 +73,10 @@ kernels)
 	;;
 esac
 
+if $dry; then
+	echo "${missing:- none}"
+	exit 0
+fi
 [ -n "$missing" ] || exit 0
 
 if [ "$(id -u)" -eq 0 ]; then

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"go/build"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -57,7 +56,11 @@ func run(out string) error {
 // changeTime writes a changed package time into a directory, and the file that makes the go
 // command use it.
 func changeTime(dir string) (overlay string, err error) {
-	original := filepath.Join(build.Default.GOROOT, "src", "time", "time.go")
+	root, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		return "", fmt.Errorf("go env: %w", err)
+	}
+	original := filepath.Join(strings.TrimSpace(string(root)), "src", "time", "time.go")
 	text, err := os.ReadFile(original)
 	if err != nil {
 		return "", err

@@ -28,7 +28,7 @@ func Binary() string { return os.Getenv(binaryEnv) }
 // error that says how to run them.
 func Wanted() error {
 	if os.Getenv(wantedEnv) == "" {
-		return errors.New("needs hosts in network namespaces: set " + wantedEnv + "=1, or use \"make test\"")
+		return errors.New("needs hosts in network namespaces: set " + wantedEnv + "=1, or use \"make integration\"")
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
 // programs are the binaries that the tests run.
@@ -38,7 +39,11 @@ func Main(m *testing.M, closers ...func() error) {
 
 // run provides the programs, runs the tests and closes what they share.
 func run(m *testing.M, closers []func() error) (code int, err error) {
-	programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr, lab.Nomad, lab.Traefik, lab.Prometheus)
+	others := []lab.Program{lab.Nomad}
+	if os.Getenv(needs.CoreEnv) == "" {
+		others = append(others, lab.Traefik, lab.Prometheus)
+	}
+	programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr, others...)
 	if err != nil {
 		return 1, err
 	}

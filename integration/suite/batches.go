@@ -11,10 +11,10 @@ var containerTests = regexp.MustCompile(`^Test(Nomad|JobFiles|Docker|Package)`)
 // smallestBatch is how many tests are worth the seconds in which a process starts its labs.
 const smallestBatch = 5
 
-// batch is tests that run one room after the other, each room in a process with labs of its own.
+// batch is tests that run one area after the other, each area in a process with labs of its own.
 type batch []labTest
 
-// batches divides tests, which are sorted by room, into batches, of which n run at a time and in this order. The long
+// batches divides tests, which are sorted by area, into batches, of which n run at a time and in this order. The long
 // batches come first: the tests with containers, and the parallel ones, which would all load the machine at once if
 // every batch ended with some. The others follow in ever smaller batches, so that all end at about the same time.
 func batches(tests []labTest, n int) []batch {
@@ -36,19 +36,19 @@ func batches(tests []labTest, n int) []batch {
 		}
 	}
 	for len(serial) > 0 {
-		size, inRoom := max(smallestBatch, len(serial)/(n+1)), len(serial.byRoom()[0])
-		if inRoom < size+smallestBatch {
-			size = inRoom // another room, or a few tests that are left over, would cost another process
+		size, inArea := max(smallestBatch, len(serial)/(n+1)), len(serial.byArea()[0])
+		if inArea < size+smallestBatch {
+			size = inArea // another area, or a few tests that are left over, would cost another process
 		}
 		all, serial = append(all, serial[:size]), serial[size:]
 	}
 	return slices.DeleteFunc(all, func(b batch) bool { return len(b) == 0 })
 }
 
-// byRoom divides a batch into what one process can run.
-func (b batch) byRoom() (parts []batch) {
+// byArea divides a batch into what one process can run.
+func (b batch) byArea() (parts []batch) {
 	for i, test := range b {
-		if i == 0 || test.room != b[i-1].room {
+		if i == 0 || test.area != b[i-1].area {
 			parts = append(parts, nil)
 		}
 		parts[len(parts)-1] = append(parts[len(parts)-1], test)

@@ -26,12 +26,24 @@ func (s *suite) lab(ctx context.Context) {
 		return
 	}
 	bin := binaries(dir)
-	if !s.step("make programs", command(ctx, "make", "--no-print-directory", "programs")) ||
-		!s.step("compiling the lab's tests", bin.compile(ctx, s.rooms)) {
+	found, err := findTests("integration", s.areas)
+	if err != nil {
+		s.report.fail("lab", err.Error())
 		return
 	}
+	wanted := batch(slices.DeleteFunc(found, func(t labTest) bool {
+		return !s.only.MatchString(t.name) || !s.scope.has(slices.Contains(coreLabTests, t.name))
+	}))
+	if len(wanted) == 0 {
+		s.report.fail("lab", "no test matches "+s.only.String())
+		return
+	}
+	if !s.step("compiling the lab's tests", bin.compile(ctx, wanted)) {
+		return
+	}
+	defer s.report.phase(fmt.Sprintf("%d tests in the lab", len(wanted)))()
 	var tests, last []labTest
-	for _, t := range s.labTests(ctx, bin) {
+	for _, t := range wanted {
 		if slices.Contains(solitary, t.name) {
 			last = append(last, t)
 		} else {
@@ -44,8 +56,8 @@ func (s *suite) lab(ctx context.Context) {
 		labs.SetLimit(s.labs)
 		for i, b := range batches(tests, s.labs) {
 			labs.Go(func() error {
-				for _, part := range b.byRoom() {
-					s.test(fmt.Sprintf("batch %d in %s", i+1, part[0].room), bin.run(ctx, part))
+				for _, part := range b.byArea() {
+					s.test(fmt.Sprintf("batch %d in %s", i+1, part[0].area), bin.run(ctx, part))
 				}
 				return nil
 			})
@@ -54,8 +66,8 @@ func (s *suite) lab(ctx context.Context) {
 	})
 	if s.tools {
 		packages := s.list("go list", bin.goIn(ctx, "", "list", "-e", "./..."))
-		packages = slices.DeleteFunc(packages, func(p string) bool { return !needsLab(p) || slices.Contains(s.rooms, path.Base(p)) })
-		s.test("tests of the lab's tools", bin.goIn(ctx, "", append([]string{"test", "-json", "-count=1", "-p", "1"}, packages...)...))
+		packages = slices.DeleteFunc(packages, func(p string) bool { return !needsLab(p) || slices.Contains(s.areas, path.Base(p)) })
+		s.test("tests of the lab's tools", bin.goIn(ctx, "", append([]string{"test", "-json", "-count=1", "-vet=off", "-p", "1"}, packages...)...))
 	}
 	running.Wait()
 	for _, t := range last {
@@ -63,41 +75,25 @@ func (s *suite) lab(ctx context.Context) {
 	}
 }
 
-// labTests lists the tests that are to run, by room.
-func (s *suite) labTests(ctx context.Context, bin binaries) (tests []labTest) {
-	for _, room := range s.rooms {
-		parallel, err := parallelTests(filepath.Join("integration", room))
-		if err != nil {
-			s.report.fail("reading the tests of "+room, err.Error())
-		}
-		for _, name := range s.list("listing the tests of "+room, command(ctx, bin.of(room), "-test.list=^Test")) {
-			if s.only.MatchString(name) {
-				tests = append(tests, labTest{room, name, slices.Contains(parallel, name)})
-			}
-		}
-	}
-	return tests
-}
-
 // binaries is the absolute path of the directory with consul-vip and the compiled tests.
 type binaries string
 
-// of returns the compiled tests of a room.
-func (b binaries) of(room string) string { return filepath.Join(string(b), room+".test") }
+// of returns the compiled tests of an area.
+func (b binaries) of(area string) string { return filepath.Join(string(b), area+".test") }
 
-// compile compiles the tests of some rooms.
-func (b binaries) compile(ctx context.Context, rooms []string) *exec.Cmd {
-	args := []string{"test", "-c", "-o", string(b) + "/"}
-	for _, room := range rooms {
-		args = append(args, "./"+room)
+// compile compiles the areas of some tests.
+func (b binaries) compile(ctx context.Context, tests batch) *exec.Cmd {
+	args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-o", string(b) + "/"}
+	for _, part := range tests.byArea() {
+		args = append(args, "./"+part[0].area)
 	}
 	return b.goIn(ctx, "", args...)
 }
 
-// run runs tests of one room, and prints the events of "go test -json".
+// run runs tests of one area, and prints the events of "go test -json".
 func (b binaries) run(ctx context.Context, tests batch) *exec.Cmd {
-	room := tests[0].room
-	return b.goIn(ctx, room, "tool", "test2json", "-t", "-p", "integration/"+room, b.of(room), "-test.v=test2json",
+	area := tests[0].area
+	return b.goIn(ctx, area, "tool", "test2json", "-t", "-p", "integration/"+area, b.of(area), "-test.v=test2json",
 		"-test.parallel=3", "-test.timeout=60m", "-test.run=^("+strings.Join(tests.names(), "|")+")$")
 }
 

@@ -1,6 +1,6 @@
-// Command suite runs the parts of the test suite that its arguments name: site, unit and lab.
-// It goes on after a part has failed. Its last lines name the tests that were skipped and those
-// that failed, and count them. It must run in the root of the repository.
+// Command suite runs the parts of the test suite that its arguments name: unit, simulation and lab. It goes on after a
+// part has failed. Its last lines say where the time went, name the tests that were skipped and those that failed, and
+// count them. It must run in the root of the repository.
 package main
 
 import (
@@ -21,26 +21,25 @@ import (
 const mostLabs = 5
 
 func main() {
-	s := suite{report: newReport(os.Stdout)}
+	s := suite{scope: all, report: newReport(os.Stdout)}
 	flag.IntVar(&s.labs, "labs", min(runtime.NumCPU()+1, mostLabs), "`number` of processes that run tests in labs side by side")
-	flag.Func("race", "`packages` whose unit tests run with the race detector, instead of without it", func(list string) error {
-		s.race = strings.Fields(list)
-		return nil
-	})
-	area := flag.String("area", "", "the one `room` below integration whose tests run in the lab")
+	flag.Func("scope", "which tests run: core, rest or all (default)", s.scope.set)
+	flag.BoolVar(&s.race, "race", false, "run the unit tests with the race detector")
+	first := flag.String("first", "", "`targets` of make that provide what the tests need")
+	beside := flag.String("beside", "", "`targets` of make that run in the processor time which the tests leave")
+	area := flag.String("area", "", "the one `area` below integration whose tests run in the lab")
 	only := flag.String("run", "", "regular `expression` for the tests that run in the lab")
 	flag.Parse()
-	parts := map[string]func(context.Context){"site": s.site, "unit": s.unit, "lab": s.lab}
 	for _, name := range flag.Args() {
-		if parts[name] == nil {
-			refuse(fmt.Errorf("%q is not site, unit or lab", name))
+		if name != "unit" && name != "simulation" && name != "lab" {
+			refuse(fmt.Errorf("%q is not unit, simulation or lab", name))
 		}
 	}
 	if s.labs < 1 {
 		refuse(errors.New("-labs must be at least 1"))
 	}
 	var err error
-	s.rooms, err = findRooms("integration", *area)
+	s.areas, err = findAreas("integration", *area)
 	if err != nil {
 		refuse(err)
 	}
@@ -48,15 +47,16 @@ func main() {
 	if err != nil {
 		refuse(fmt.Errorf("-run: %w", err))
 	}
-	s.tools = *area == "" && *only == ""
+	s.tools = *area == "" && *only == "" && s.scope != core
 	code := lab.Main("suite", func(ctx context.Context) error {
-		for _, name := range flag.Args() {
-			parts[name](ctx)
-		}
+		s.run(ctx, strings.Fields(*first), flag.Args(), strings.Fields(*beside))
 		return nil
 	})
 	if code == 0 && !s.report.summarize() {
 		code = lab.ExitFailed
+	}
+	if s.scope == core {
+		fmt.Println("make test-rest runs the other tests, and make test-all runs all of them.")
 	}
 	os.Exit(code)
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // module is left out of the names of packages.
@@ -37,10 +38,34 @@ type report struct {
 	passed  int
 	failed  []string            // names, each with its causes
 	skipped map[string][]string // tests, by reason
+	times   times
 }
 
 func newReport(out io.Writer) *report {
 	return &report{out: out, skipped: make(map[string][]string)}
+}
+
+// phase prints that a phase begins. The returned function notes its time.
+func (r *report) phase(name string) (end func()) {
+	r.print("== " + name + "\n")
+	return r.measure(name)
+}
+
+// measure is phase without the heading.
+func (r *report) measure(name string) (end func()) {
+	began := time.Now()
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.times.phases = append(r.times.phases, timing{name, time.Since(began)})
+	}
+}
+
+// timed notes the time of a test.
+func (r *report) timed(name string, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.times.tests = append(r.times.tests, timing{name, took})
 }
 
 // pass counts a test that has passed.
@@ -73,7 +98,7 @@ func (r *report) print(text string) {
 
 // read adds the events of one process, and reports whether a failure was among them.
 func (r *report) read(events io.Reader) (failed bool) {
-	p := process{report: r, output: make(map[event]*strings.Builder), failed: make(map[string]bool)}
+	p := process{report: r, output: make(map[event]*strings.Builder), failed: make(map[string]bool), longest: make(map[event]float64)}
 	for lines := bufio.NewReader(events); ; {
 		line, err := lines.ReadBytes('\n')
 		var e event
@@ -93,6 +118,7 @@ func (r *report) summarize() (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	fmt.Fprintln(r.out)
+	r.times.print(r.out)
 	skipped := 0
 	for _, reason := range slices.Sorted(maps.Keys(r.skipped)) {
 		names := slices.Sorted(slices.Values(r.skipped[reason]))
@@ -108,9 +134,10 @@ func (r *report) summarize() (ok bool) {
 
 // process follows the events of one process that runs tests.
 type process struct {
-	report *report
-	output map[event]*strings.Builder // of the tests and packages that have not ended
-	failed map[string]bool            // packages with a failure
+	report  *report
+	output  map[event]*strings.Builder // of the tests and packages that have not ended
+	failed  map[string]bool            // packages with a failure
+	longest map[event]float64          // by test, the seconds of the test or of its slowest subtest
 }
 
 func (p *process) add(e event) {
@@ -135,6 +162,14 @@ func (p *process) add(e event) {
 }
 
 func (p *process) testEnded(e event, output string) {
+	// Go's time of a test leaves out its parallel subtests.
+	name, _, isSubtest := strings.Cut(e.Test, "/")
+	test := event{Package: e.Package, Test: name}
+	p.longest[test] = max(p.longest[test], e.Elapsed)
+	if !isSubtest {
+		e.Elapsed = p.longest[test]
+		p.report.timed(e.name(), time.Duration(e.Elapsed*float64(time.Second)))
+	}
 	switch e.Action {
 	case "fail":
 		p.fail(e, output)
@@ -142,7 +177,7 @@ func (p *process) testEnded(e event, output string) {
 		p.report.skip(e.name(), messages(output))
 	default:
 		p.report.pass()
-		if e.Elapsed >= 1 && !strings.Contains(e.Test, "/") { // quicker ones would only fill the screen
+		if e.Elapsed >= 1 && !isSubtest { // quicker ones would only fill the screen
 			p.report.print(fmt.Sprintf("ok    %s (%.1fs)\n", e.name(), e.Elapsed))
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,8 +56,8 @@ func TestSuccessNeedsATest(t *testing.T) {
 
 func TestBatches(t *testing.T) {
 	var tests []labTest
-	for _, room := range []string{"one TestNomad P Q a b c d e f g h i j k l m n o", "two TestDocker R p q r s t u v", "three w x"} {
-		words := strings.Fields(room)
+	for _, area := range []string{"one TestNomad P Q a b c d e f g h i j k l m n o", "two TestDocker R p q r s t u v", "three w x"} {
+		words := strings.Fields(area)
 		for _, name := range words[1:] {
 			tests = append(tests, labTest{words[0], name, slices.Contains([]string{"P", "Q", "R", "TestDocker"}, name)})
 		}
@@ -70,7 +71,7 @@ func TestBatches(t *testing.T) {
 		var got []string
 		for _, b := range batches(tests, n) {
 			var processes []string
-			for _, part := range b.byRoom() {
+			for _, part := range b.byArea() {
 				processes = append(processes, strings.Join(part.names(), " "))
 			}
 			got = append(got, strings.Join(processes, " + "))
@@ -80,25 +81,69 @@ func TestBatches(t *testing.T) {
 	require.Equal(t, []batch{tests[3:4]}, batches(tests[3:4], 9))
 }
 
-func TestParallelTests(t *testing.T) {
-	parallel, err := parallelTests("../outage")
+func TestFindTests(t *testing.T) {
+	areas, err := findAreas("..", "")
 	require.NoError(t, err)
-	require.Subset(t, parallel, []string{"TestKeeperGivesWay", "TestKeepUnderSystemd"})
-	require.NotContains(t, parallel, "TestAgentRestart", "only its subtests are parallel")
+	tests, err := findTests("..", areas)
+	require.NoError(t, err)
+	require.Subset(t, tests, []labTest{
+		{"outage", "TestKeeperGivesWay", true},
+		{"outage", "TestKeepUnderSystemd", true},
+		{"outage", "TestAgentRestart", false}, // only its subtests are parallel
+	})
+	require.NotContains(t, batch(tests).names(), "TestMain")
+	require.Subset(t, batch(tests).names(), slices.Concat(coreLabTests, solitary), "a test was renamed")
 }
 
-func TestFindRooms(t *testing.T) {
-	rooms, err := findRooms("..", "")
-	require.NoError(t, err)
-	require.Subset(t, rooms, []string{"outage", "platform"})
-	require.NotContains(t, rooms, "scene")
+func TestCoreAndRestShareTheTests(t *testing.T) {
+	lease, config, cli, examples := module+"lease", module+"config", module+"internal/cli", module+"examples"
+	packages := []string{lease, config, cli, examples, simulation, module + "integration/outage"}
+	require.Equal(t, []unitRun{{[]string{lease}, true}, {[]string{config}, false}, {[]string{cli, "-skip=" + toolTests}, true}}, core.unitRuns(packages))
+	require.Equal(t, []unitRun{{[]string{cli, "-run=" + toolTests}, true}, {[]string{examples}, false}}, rest.unitRuns(packages))
+	require.Equal(t, []unitRun{{[]string{lease, cli}, true}, {[]string{config, examples}, false}}, all.unitRuns(packages))
+	for _, inCore := range []bool{true, false} {
+		require.Equal(t, []bool{inCore, !inCore, true}, []bool{core.has(inCore), rest.has(inCore), all.has(inCore)})
+	}
+}
 
-	rooms, err = findRooms("..", "outage")
-	require.NoError(t, err)
-	require.Equal(t, []string{"outage"}, rooms)
+func TestTimes(t *testing.T) {
+	var events, out strings.Builder
+	for i := range 12 {
+		fmt.Fprintf(&events, `{"Action":"pass","Package":"p","Test":"Test%d/parallel","Elapsed":%[1]d}`+"\n", i)
+		fmt.Fprintf(&events, `{"Action":"pass","Package":"p","Test":"Test%d"}`+"\n", i)
+	}
+	r := newReport(&out)
+	r.phase("unit tests")()
+	r.read(strings.NewReader(events.String()))
+	r.summarize()
+	require.Regexp(t, `slowest tests:\n +11s  p Test11\n(.*\n){8} +2s  p Test2\nphases:\n +\w+  unit tests\n24 passed`, out.String())
+}
 
-	_, err = findRooms("..", "lab")
+// A target that fails in the background fails the run. One that fails first also ends it.
+func TestTargetsThatFail(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("Makefile", []byte("good:\n\t@true\nbad:\n\t@false\n"), 0o644))
+	for first, want := range map[string]string{"good": "1 passed, 1 failed", "bad": "0 passed, 1 failed"} {
+		var out strings.Builder
+		s := suite{report: newReport(&out)}
+		s.run(t.Context(), []string{first}, nil, []string{"bad", "good"})
+		require.False(t, s.report.summarize())
+		require.Contains(t, out.String(), "failed: make bad\n"+want)
+	}
+}
+
+func TestFindAreas(t *testing.T) {
+	areas, err := findAreas("..", "")
+	require.NoError(t, err)
+	require.Subset(t, areas, []string{"outage", "platform"})
+	require.NotContains(t, areas, "scene")
+
+	areas, err = findAreas("..", "outage")
+	require.NoError(t, err)
+	require.Equal(t, []string{"outage"}, areas)
+
+	_, err = findAreas("..", "lab")
 	require.ErrorContains(t, err, `there is no area "lab": the areas are limits, `)
-	_, err = findRooms(t.TempDir(), "")
+	_, err = findAreas(t.TempDir(), "")
 	require.ErrorContains(t, err, "has no tests")
 }

@@ -17,13 +17,15 @@ func (o *outcome) Skipf(format string, args ...any)  { o.end = "skip: " + fmt.Sp
 func (o *outcome) Fatalf(format string, args ...any) { o.end = "fail: " + fmt.Sprintf(format, args...) }
 
 func TestProgram(t *testing.T) {
-	for _, c := range []struct{ program, integration, ci, want string }{
-		{"sh", "1", "true", "^$"},
-		{"no-such-program", "", "", "^skip: needs no-such-program"},
-		{"no-such-program", "1", "", "^fail: needs no-such-program"},
-		{"no-such-program", "", "true", "^fail: needs no-such-program"},
+	for _, c := range []struct{ program, integration, ci, core, want string }{
+		{"sh", "1", "true", "", "^$"},
+		{"no-such-program", "", "", "", "^skip: needs no-such-program"},
+		{"no-such-program", "1", "", "", "^fail: needs no-such-program"},
+		{"no-such-program", "", "true", "", "^fail: needs no-such-program"},
+		{"sh", "1", "", "1", "^fail: needs sh, so"},
 	} {
 		t.Setenv("INTEGRATION", c.integration)
+		t.Setenv(CoreEnv, c.core)
 		t.Setenv("CI", c.ci)
 		o := &outcome{TB: t}
 		Program(o, c.program)

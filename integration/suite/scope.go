@@ -1,0 +1,82 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A scope is a share of the tests. Each test is either in the core or in the rest.
+type scope string
+
+const (
+	core scope = "core" // what "make test" runs: it needs only Consul and Nomad
+	rest scope = "rest"
+	all  scope = "all"
+)
+
+// set takes the value of a flag.
+func (s *scope) set(name string) error {
+	*s = scope(name)
+	if *s != core && *s != rest && *s != all {
+		return fmt.Errorf("must be %s, %s or %s", core, rest, all)
+	}
+	return nil
+}
+
+// has reports whether a test runs in this scope.
+func (s scope) has(inCore bool) bool { return s == all || inCore == (s == core) }
+
+// coreLabTests show with real parts what consul-vip is for.
+var coreLabTests = []string{
+	"TestStop", "TestCrash", "TestHostDeath", "TestLockLost", "TestForeignClaim", "TestIPv6Only", "TestConsulLock",
+	"TestOwnerSurvivesShortOutage", "TestOwnerExpiresInOutage", "TestQuickStart",
+}
+
+// shipping are the packages that test the shipped files and the earlier releases, by running other programs. They are
+// not in the core, and gain nothing from the race detector.
+var shipping = []string{"examples", "examples/cloud", "internal/compat", "packaging"}
+
+// sequential are packages that start no goroutine, and whose tests would take minutes with the race detector.
+var sequential = []string{"announcer/internal/evidence", "config"}
+
+// In the packages withTools, the toolTests need a shell, a browser or keepalived, and so are not in the core.
+var withTools = []string{"internal/cli", "internal/cli/keepalived", "internal/report/status/page"}
+
+const toolTests = `^Test(Completion|BashCompletion|ManualIsReadable|Oracle.*|OpenPage|LostConnection|TooManyPages)$`
+
+// A unitRun is one "go test".
+type unitRun struct {
+	args    []string // flags and packages
+	mayRace bool
+}
+
+// unitRuns returns the runs for this scope's share of the unit tests, given all packages of the module.
+func (s scope) unitRuns(packages []string) []unitRun {
+	var plain, alone, shipped, mixed []string
+	for _, p := range packages {
+		switch name := strings.TrimPrefix(p, module); {
+		case needsLab(p) || p == simulation:
+		case slices.Contains(shipping, name):
+			shipped = append(shipped, p)
+		case slices.Contains(sequential, name):
+			alone = append(alone, p)
+		case slices.Contains(withTools, name):
+			mixed = append(mixed, p)
+		default:
+			plain = append(plain, p)
+		}
+	}
+	switch s {
+	case core:
+		return []unitRun{{plain, true}, {alone, false}, {append(mixed, "-skip="+toolTests), true}}
+	case rest:
+		return []unitRun{{append(mixed, "-run="+toolTests), true}, {shipped, false}}
+	}
+	return []unitRun{{append(plain, mixed...), true}, {append(alone, shipped...), false}}
+}
+
+// needsLab reports whether a package's tests belong to the part lab. The simulation has no real hosts.
+func needsLab(pkg string) bool {
+	return strings.Contains(pkg, "/integration") && !strings.Contains(pkg, "/simulation")
+}
