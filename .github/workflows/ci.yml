@@ -9,11 +9,21 @@ permissions:
   contents: read
 jobs:
   make:
-    name: make ${{ matrix.target }}
+    name: ${{ matrix.name }}
     strategy:
       fail-fast: false
       matrix:
-        target: [ci, kernels]
+        include:
+          - name: lint
+            make: lint fuzzable site
+          - name: unit tests
+            make: unit RACE=1
+          - name: simulation
+            make: simulation simulate-briefly simulate-racing
+          - name: lab
+            make: integration
+          - name: kernels
+            make: kernels
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
@@ -25,11 +35,18 @@ jobs:
         with:
           fetch-depth: 0 # a test builds the version before
       - run: git config --global --add safe.directory "$PWD"
-      # Consul and Prometheus take ten minutes to build. A cache is written once, by the first job
-      # that ends: make kernels keeps other files there.
-      - uses: actions/cache@v6
+      # Consul, Prometheus and the earlier releases take minutes to build. make kernels keeps its kernels there.
+      - if: matrix.name == 'lab' || matrix.name == 'kernels'
+        uses: actions/cache@v6
         with:
           path: ~/.cache/consul-vip
-          key: programs-${{ matrix.target }}-${{ hashFiles('integration/lab/provision.go', 'integration/tools/*/go.mod', 'integration/tools/*/go.sum') }}
-      # The image has neither Nomad nor micromamba. Without CI, the tests that need Nomad are skipped.
-      - run: env -u CI make ${{ matrix.target }}
+          key: programs-${{ matrix.name }}-${{ hashFiles('integration/lab/provision.go', 'integration/tools/*/go.mod', 'integration/tools/*/go.sum', 'internal/testkit/releases/list') }}
+      # It fetches Nomad and Traefik. CI is set, so a test that lacks them fails.
+      - if: matrix.name == 'lab'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
+      - run: make ${{ matrix.make }}
