@@ -1,12 +1,12 @@
 #!/bin/sh
-# Runs the tests of the packages that speak with the kernel on the kernels of Debian releases, each in
-# an emulated machine without a network, and prints what fails. Debian 11 has Linux 5.10, which drops
-# the tags of addresses, 12 has 6.1 and 13 has 6.12.
-#   sh integration/kernels.sh [RELEASE...]
+# Runs the tests of the packages that speak with the kernel, and kernels-restart.sh, on the kernels of
+# Debian releases, each in an emulated machine without a network, and prints what fails. Debian 11 has
+# Linux 5.10, which keeps an address's metric but not its protocol, 12 has 6.1 and 13 has 6.12.
+#   [PACKAGES=netif] sh integration/kernels.sh [RELEASE...]
 # The kernels stay in the user's cache. It exits with 1 if a test fails, or does not run to its end.
 set -eu
 
-packages="netif announcer"
+packages=${PACKAGES-netif announcer}
 modules="af_packet veth macvlan bridge 8021q bonding dummy vrf nfnetlink xfrm_user"
 needed="stp llc garp mrp tls xfrm_algo" # by these
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/consul-vip/kernels
@@ -37,11 +37,13 @@ fetch() {
 }
 
 # pack RELEASE VERSION: writes the file system that the kernel starts with. It has busybox, the
-# modules and the tests.
+# modules, the programs and the tests.
 pack() {
 	root=$work/$1
 	mkdir -p "$root/bin" "$root/proc" "$root/sys" "$root/dev" "$root/tmp" "$root/run/netns" "$root/lib/modules/$2"
 	cp "$(command -v busybox)" "$root/bin"
+	cp "$consul" "$root/bin/consul"
+	cp "$work/consul-vip" integration/kernels-restart.sh "$root/bin"
 	for name in $modules $needed; do
 		find "$cache/$1" -name "$name.ko*" -exec cp {} "$root/lib/modules/$2" \;
 	done
@@ -66,6 +68,9 @@ pack() {
 			grep -E '^ *--- SKIP' /tmp/log
 			grep -E -B 40 '^--- FAIL|^panic: ' /tmp/log
 		done
+		sh /bin/kernels-restart.sh >/tmp/log 2>&1
+		echo "exit \$? of restart"
+		cat /tmp/log
 		poweroff -f
 	EOF
 	chmod +x "$root/init"
@@ -75,6 +80,8 @@ pack() {
 for package in $packages; do
 	CGO_ENABLED=0 go test -c -o "$work/$package.test" "./$package"
 done
+CGO_ENABLED=0 go build -ldflags '-s -w' -o "$work/consul-vip" ./cmd/consul-vip
+consul=$(go run ./integration/provision consul)
 failed=0
 for release in "$@"; do
 	[ -d "$cache/$release" ] || fetch "$release"
@@ -86,7 +93,7 @@ for release in "$@"; do
 		-kernel "$cache/$release/boot/vmlinuz-$version" -initrd "$work/$release.img" \
 		-append 'console=ttyS0 quiet panic=-1' </dev/null | tr -d '\r' >"$work/$release.log" || true
 	sed -n '/^exit /,$p' "$work/$release.log"
-	for package in $packages; do
+	for package in $packages restart; do
 		grep -q "^exit 0 of $package\$" "$work/$release.log" || failed=1
 	done
 done
