@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,12 +57,11 @@ func (a *agent) beginRestart(r Restart) {
 	}
 	a.restarting = &restartRound{staying, owning(staying)}
 	a.save()
-	obstacle := cmp.Or(r.Obstacle, a.checkTags(staying))
 	a.background.run(func(ctx context.Context) {
 		for _, ended := range leaving {
 			<-ended
 		}
-		a.restartReady <- a.prepareRestart(ctx, staying, obstacle)
+		a.restartReady <- a.prepareRestart(ctx, staying, r.Obstacle)
 	})
 }
 
@@ -84,22 +82,6 @@ func (a *agent) endUnadoptable(next *config.Config) {
 			a.end(addr, reason)
 		}
 	}
-}
-
-// checkTags returns why the next process could not find the addresses that this one serves, or nil.
-func (a *agent) checkTags(vips []*vip.VIP) error {
-	vips = serving(vips)
-	found, err := a.machine.Host.Leftovers()
-	if err != nil {
-		return err
-	}
-	for _, v := range vips {
-		_, tagged := found[Place{v.Link().Index, v.Config().Prefix}]
-		if !tagged && !v.Config().Unbound && v.Serving() {
-			return errors.New("the kernel does not tag addresses, as before Linux 5.18")
-		}
-	}
-	return nil
 }
 
 func serving(vips []*vip.VIP) []*vip.VIP {

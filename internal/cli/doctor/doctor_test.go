@@ -144,9 +144,8 @@ func TestConsulInAnOutage(t *testing.T) {
 
 func TestHost(t *testing.T) {
 	expect(t, "kernel", map[string]situation{
-		"RHEL 8": {func(f *Facts) { f.Kernel = "4.18.0-553.el8_10.x86_64" }, Warning, "5.18"},
-		"5.17":   {func(f *Facts) { f.Kernel = "5.17.15" }, Warning, "5.17.15"},
-		"5.18":   {func(f *Facts) { f.Kernel = "5.18.0" }, OK, ""},
+		"RHEL 8": {func(f *Facts) { f.Kernel = "4.18.0-553.el8_10.x86_64" }, OK, ""},
+		"4.17":   {func(f *Facts) { f.Kernel = "4.17.15" }, Warning, "4.19"},
 	})
 	lacks := errors.New("missing capability")
 	expect(t, "capabilities", map[string]situation{
@@ -334,7 +333,7 @@ func TestWarnsOnce(t *testing.T) {
 	var out bytes.Buffer
 	log, logged, f := hclog.New(&hclog.LoggerOptions{Output: &out}), map[string]bool{}, healthy()
 	agent := f.Consul
-	f.Kernel, f.Consul = "5.10.0", nil
+	f.Kernel, f.Consul = "4.14.0", nil
 	warn(log, f, logged)
 	f.Consul, agent.Remote = agent, "10.77.0.12:8500"
 	warn(log, f, logged)

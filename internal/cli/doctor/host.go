@@ -22,17 +22,15 @@ func configuration(f *Facts) (findings []Finding) {
 	return orOK(findings, "valid")
 }
 
-// keepsTag reports whether a release of Linux knows IFA_PROTO.
-func keepsTag(release string) bool { return !older(release, 5, 18) }
-
+// kernel finds a release of Linux that stores neither the protocol nor the metric of an address.
 func kernel(f *Facts) []Finding {
-	if keepsTag(f.Kernel) {
+	if !older(f.Kernel, 4, 18) {
 		return ok("Linux %s", f.Kernel)
 	}
 	return []Finding{{
 		Status: Warning, Found: fmt.Sprintf("Linux %s drops the tag by which the agent recognizes its addresses", f.Kernel),
 		Cost: "after a crash, the agent takes its leftover address for another program's until dead_man has passed",
-		Fix:  "upgrade to Linux 5.18 or newer",
+		Fix:  "upgrade to Linux 4.19 or newer",
 	}}
 }
 
