@@ -23,7 +23,8 @@ table inet stateful {
 	}
 	chain input {
 		type filter hook input priority filter
-		meta l4proto { icmp, ipv6-icmp } ct state invalid counter name logged drop
+		ct state invalid icmp type echo-reply counter name logged drop
+		ct state invalid icmpv6 type echo-reply counter name logged drop
 	}
 }
 `

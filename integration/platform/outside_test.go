@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -43,6 +44,14 @@ func TestClientOutsideTheSubnet(t *testing.T) {
 	second := s.Start(outsider, scene.Config{})
 	s.Exits(second, 1, scene.Soon)
 	s.Contains(second.String(), "add these to the first agent's configuration or Nomad job")
+
+	s.purge() // the scene does not know the address, and would not wait for the agents
+	s.Await(scene.Expect("the agents to stop", func() error {
+		if r := s.CLI.Run(outsider, "members"); r.Code == 0 {
+			return errors.New(r.Stdout)
+		}
+		return nil
+	}))
 }
 
 // answersReadyz is met when the agent of a host answers the job's check with a status and a text.

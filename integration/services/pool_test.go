@@ -100,8 +100,8 @@ func TestPoolOutlastsConsul(t *testing.T) {
 	h, web := s.Servers[0], s.Name+"-web"
 	agent := s.Cluster.Of(h)
 	defineService(s, agent, web, netip.AddrPortFrom(h.Loopback, s.Services.IdleServer(h))) // not Consul's port, which opens after its checks start
-	_, blind := s.Grant(scene.Example(t, "acl-policy.hcl"))
-	_, reader := s.Grant(scene.Example(t, "acl-policy.hcl") + fmt.Sprintf(`service_prefix "%s-" { policy = "read" }`, s.Name))
+	_, blind := s.Grant(scene.HostPolicy(t, h))
+	_, reader := s.Grant(scene.HostPolicy(t, h) + fmt.Sprintf(`service_prefix "%s-" { policy = "read" }`, s.Name))
 	c, tokenFile := s.WithTokenFile(blind.SecretID)
 	c.SessionTTL, c.Consul = 2*time.Minute, c.Consul+"\ncheck_ttl = \"0s\""
 	use := func(token *api.ACLToken) {
