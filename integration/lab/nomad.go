@@ -78,7 +78,7 @@ func StartNomad(ctx context.Context, bin string, config NomadConfig, hosts []*Ho
 		}
 		agents = append(agents, p)
 	}
-	if err := Await(ctx, n.ready); err != nil {
+	if err := awaitEvery(ctx, startInterval, n.ready); err != nil {
 		return nil, fmt.Errorf("nomad: %w; the agents wrote:\n%s", err, agents)
 	}
 	return n, nil
