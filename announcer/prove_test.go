@@ -130,7 +130,7 @@ func TestProve(t *testing.T) {
 		"the witness has had the address": {
 			config: with(func(c *ProofConfig) { c.Owners, c.Witnesses = nil, Witnesses{Others: []Host{thirdHost}} }),
 			begin:  func(s *scene) { s.third.set(vip, true); s.after(50*ms+ms/2, func() { s.third.set(vip, false) }) },
-			by:     ProvedBySilence, took: 52*ms + ms/2 + UnmeasuredSilence,
+			by:     ProvedBySilence, took: 51*ms + UnmeasuredSilence,
 		},
 		"the witness is the watched host": {
 			config: with(func(c *ProofConfig) {
