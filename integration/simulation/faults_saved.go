@@ -150,10 +150,14 @@ func powerCut(c *cluster, f fault) func() {
 		boots[i]()
 		time.Sleep(pick(draw, 0, 0, 100*ms, 3*sec))
 	}
-	time.Sleep(servesAfterBoot)
+	within := servesAfterBoot
+	for _, addr := range c.addrs {
+		within = max(within, servesAfterBoot+c.settings(addr, availability.Return).LongerPause())
+	}
+	time.Sleep(within)
 	for _, addr := range c.addrs {
 		owed := slices.ContainsFunc(c.hosts, func(h *host) bool { return c.canServe(h, addr) })
-		c.expect(!owed || c.ownerOf(addr) != nil, "nobody serves %s %s after a power cut", addr, servesAfterBoot)
+		c.expect(!owed || c.ownerOf(addr) != nil, "nobody serves %s %s after a power cut", addr, within)
 	}
 	c.judge.then(f, availability.Return, nil)
 	c.consul.StopServers(sec)

@@ -146,7 +146,7 @@ func (s Settings) handover() time.Duration {
 
 // takeover is the time from a free lock to a bound address.
 func (s Settings) takeover() time.Duration {
-	d := time.Duration(s.Members)*ranking + proof + silence + max(0, s.Pause-leastPause) + s.Slow.Proof() + 2*s.Consul + s.cappedProofs()
+	d := time.Duration(s.Members)*ranking + proof + silence + s.LongerPause() + s.Slow.Proof() + 2*s.Consul + s.cappedProofs()
 	if s.Lossy {
 		d += silentPause
 	}
@@ -158,6 +158,9 @@ func (s Settings) takeover() time.Duration {
 	}
 	return d
 }
+
+// LongerPause returns what a slow host check adds to a proof by silence.
+func (s Settings) LongerPause() time.Duration { return max(0, s.Pause-leastPause) }
 
 // cappedProofs is what max_arp_rate adds to a takeover.
 func (s Settings) cappedProofs() time.Duration {
