@@ -113,20 +113,20 @@ func (n *neighbor) join() (next, before *request, first bool) {
 // begin records that the next request is being sent, and returns the MAC to send it to. A host without a known MAC is
 // asked at the one that answered last, and by broadcast once that one is silent.
 //
-// A switch may answer a broadcast for a host that is gone (RFC 9161). So once a ping has shown that the host answers at its
-// MAC, an occasional broadcast only searches for a new MAC.
-func (n *neighbor) begin() (to net.HardwareAddr) {
+// A switch may answer a broadcast for a host that is gone (RFC 9161). So if the host is known to answer at its MAC, because
+// it is a member or has answered a ping, an occasional broadcast only searches for a new MAC.
+func (n *neighbor) begin(member bool) (to net.HardwareAddr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	now := time.Now()
+	now, direct := time.Now(), member || !n.pings.answered.IsZero()
 	switch {
 	case len(n.host.MACs) > 0:
 		to = n.host.MACs[0]
-	case n.pings.answered.IsZero() && len(n.underWay) >= maxOpen:
+	case !direct && len(n.underWay) >= maxOpen:
 		to = frame.Broadcast
 	case n.reply.mac != nil && (!n.unanswered() || now.Sub(n.last.at) < answerWindow):
 		to = n.reply.mac
-	case n.reply.mac == nil, n.pings.answered.IsZero():
+	case n.reply.mac == nil, !direct:
 		to = frame.Broadcast
 	case !n.last.searches && now.Sub(n.searched) >= maxAnswer:
 		to, n.next.searches, n.searched = frame.Broadcast, true, now

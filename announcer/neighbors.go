@@ -73,6 +73,13 @@ func (ns *neighbors) lastMAC(addr netip.Addr) net.HardwareAddr {
 	return ns.macs[addr.Unmap()]
 }
 
+// isMember reports whether any caller has named the MACs of n's host. A gateway comes without them, but may be a member too.
+func (ns *neighbors) isMember(n *neighbor) bool {
+	ns.mu.RLock()
+	defer ns.mu.RUnlock()
+	return slices.ContainsFunc(ns.byAddr[neighborAddr{n.host.Addr, n.source}], func(o *neighbor) bool { return len(o.host.MACs) > 0 })
+}
+
 // checked returns the hosts that a host check watches, or has watched a moment ago.
 func (ns *neighbors) checked() (all []*neighbor) {
 	ns.mu.RLock()
@@ -139,8 +146,9 @@ func (ns *neighbors) request(ctx context.Context, res pace.Reservation, n *neigh
 		if before != nil && !before.answered() {
 			_ = sleepUntil(ctx, before.at.Add(requestSpacing), before.heard) // send notices the end of ctx
 		}
+		member := ns.isMember(n)
 		err := ns.sender.send(ctx, res, rank, func(own net.HardwareAddr) frame.Frame {
-			return ns.sender.protocol.Request(n.begin(), own, n.source, n.host.Addr)
+			return ns.sender.protocol.Request(n.begin(member), own, n.source, n.host.Addr)
 		})
 		if err != nil && ctx.Err() != nil && !errors.Is(err, ErrNotSent) {
 			err = errAbandoned

@@ -172,6 +172,7 @@ func (s *suspect) refutedBy(f finding) (lost int) {
 	switch {
 	case f == released:
 		return lost
+	case p.judge.Distinct && !p.result.Answered: // all claims so far look like a switch's, however late they came
 	case f == owned && time.Since(p.broadcastAt) >= answerWindow+p.roundTrip:
 		return lost + s.progress.LetGo
 	}
