@@ -99,3 +99,32 @@ func TestSwitchAnswersForADeadGateway(t *testing.T) {
 		})
 	})
 }
+
+// The standbys go on asking for their gateway, and the switch answers. That must not pass for the dead owner's life.
+func TestSwitchAnswersForAnOwnerThatWasTheGateway(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, cheapConfig(1), 3)
+		s.base.VIPs[0].HostCheck.Misses = 10 // the silence outlasts the time between two questions
+		withFailover(s)
+		withoutGateway(s)
+		s.behind(answersProbes)
+		router := s.hosts[1]
+		s.net.router = router.kernel.own
+		s.dropPings(router.kernel.mac)
+		s.perform(func() {
+			assert.True(t, s.owner() == router, "the gateway is not the owner")
+			s.replacedWithin(9 * sec)()
+		})
+	})
+}
+
+// The switch's answer waits in a queue that no host check has measured. It must not look like the owner's, after lost ones.
+func TestLateAnswerOfASwitchIsNoLoss(t *testing.T) {
+	lineupSetting{ipv6: true, noHostCheck: true, suppression: answersProbes}.run(t, 2, func(t *testing.T, l lineup) {
+		defer forLong(kill)(l.cluster, l.on(l.holder))()
+		l.locked(func() { l.holder.kernel.remove(l.addr, "by another program") })
+		l.awaitLockChange(fault{lasts: 10 * sec})
+		defer l.slowDown(l.holder.kernel.mac, lag{out: 130 * ms})()
+		assert.True(t, eventually(800*ms, func() bool { return l.owner() == l.line[0] }), "the standby does not serve")
+	})
+}

@@ -63,6 +63,8 @@ type Settings struct {
 
 	// Failover means that Consul is down, and on_outage = "failover" is to move the address.
 	Failover bool
+	// Proxied means that a switch answers the signals of that mode for a dead host, so that a proof follows the host check.
+	Proxied bool
 	// Contested means that a stranger had the address in the last ten minutes, so that every new owner probes.
 	Contested bool
 	// Lossy means that frames get lost all the time.
@@ -211,6 +213,9 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 		return other
 	}
 	d := s.HostCheck + 2*(proof+s.Slow.Proof()) + 2*s.Consul
+	if s.Proxied {
+		d += s.LongerPause()
+	}
 	if s.Lossy { // an interval in which the witness is not heard is void
 		d += s.HostCheck
 	}
