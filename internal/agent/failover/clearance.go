@@ -57,6 +57,7 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 		signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr),
 	}
 	c.Context, c.cancel = context.WithCancel(ctx)
+	d.clearing.Store(true)
 	defer d.address.ServedBy("")
 	for began := time.Now(); ; {
 		owner, served := c.findStandIn()
@@ -91,6 +92,7 @@ func (c *Clearance) Valid() bool {
 func (c *Clearance) Close() {
 	c.cancel()
 	c.running.Wait()
+	c.deputy.clearing.Store(false)
 	c.signals.Close()
 	c.claims.Close()
 }

@@ -97,6 +97,7 @@ type Deputy struct {
 
 	otherOwner atomic.Pointer[station] // another host that serves the address; set by Run; nil: none is known
 	bids       otherBids               // noted by Run and by a Clearance
+	clearing   atomic.Bool             // a Clearance is open
 	checked    atomic.Pointer[station] // see Watched; set by Run
 
 	// Owned by the goroutine of Run.

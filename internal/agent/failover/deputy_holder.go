@@ -43,7 +43,7 @@ func (l *staleLock) noteSignal(from station, holder string, index uint64, period
 // is when the address was last heard.
 func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s Standing, answered time.Time) time.Duration {
 	l, lock, period := &d.staleLock, keys.Locks[d.name], d.cluster.period()
-	othersHold := lock.Session != "" && lock.Record.Node != d.cluster.locks.Node()
+	othersHold := lock.Session != "" && lock.Record.Node != d.cluster.locks.Node() && !d.clearing.Load() // the keys may lag behind a steal
 	if !othersHold || lock.Index != l.index || time.Since(l.owner.at) > s.DeadMan+4*period {
 		*l = staleLock{}
 		return idle

@@ -108,3 +108,16 @@ func TestPollsEndWhileTheAddressAnswers(t *testing.T) {
 		assert.NoError(t, r.seen().freed)
 	})
 }
+
+// The clearance would take a switch's answer to the poll for a stand-in's, and pass the lock back to a host that is gone.
+func TestPollsNoHolderWhoseLockThisHostHasTaken(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering, r.holdsLock = nil, true })
+		r.hear(h1, signal{kind: kindServing})
+		c := AwaitClearance(t.Context(), r.deputy, nil, false, func() {})
+		require.NotNil(t, c)
+		defer c.Close()
+		r.pass(2 * sec)
+		assert.Zero(t, r.seen().polls)
+	})
+}
