@@ -92,7 +92,7 @@ func (c *cluster) falsehoods(e history.Event, tracks map[string]*track) (found [
 		if f.seen.fault.kind == "" {
 			continue
 		}
-		if !fitsFault(e.Cause, f.seen.fault.kind) && !f.cannotKnowCause() {
+		if !fitsFault(e.Cause, f.seen.fault.kind) && !f.cannotKnowCause() && !f.lostLastWitness() {
 			add(falseCause, "the fault was %q", f.seen.fault.kind)
 		}
 		if e.From != "" && f.seen.from != "" && e.From != f.seen.from {
@@ -123,6 +123,12 @@ func (f falsehood) cannotKnowCause() bool {
 	const shortly = 40 * sec // 30 s after the first request that succeeds again
 	lacked := func(h *host) bool { return f.outages.lacked(h, f.at-shortly, f.at) }
 	return f.event.Cause == cause.Unknown && (f.nuisances.has(refusals) || slices.ContainsFunc(f.hosts, lacked))
+}
+
+// lostLastWitness reports whether the event rightly says that an owner heard nobody, because the only other host had died.
+func (f falsehood) lostLastWitness() (lost bool) {
+	f.locked(func() { lost = len(f.hosts) == 2 && !f.net.hasGateway() })
+	return lost && f.event.Cause == cause.LostLink && f.seen.fault.kind == "crash"
 }
 
 // track follows the events of one address through its periods.
