@@ -322,6 +322,9 @@ func (h *hostCheck) countMissed(at time.Time) {
 		h.config.AllMissed.Add(1)
 	}
 	roundTrip := h.neighbor.roundTrip() // after a blackout, a near witness is back that much sooner
+	if h.state.Heard > 0 && h.state.Since.Sub(h.neighbor.lastSeen()) > maxAnswer {
+		roundTrip = max(roundTrip, UnmeasuredSilence/2) // it does not answer for its own address, so no ping has measured it
+	}
 	outwaited := time.Since(later(h.silence.firstMiss, h.silence.canary)) > roundTrip
 	dies := !h.state.Dead && missed >= h.config.Misses && outwaited && h.established() && !h.cutOff()
 	if dies {

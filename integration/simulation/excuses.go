@@ -182,6 +182,11 @@ var excuses = []*excuse{
 		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
 	},
 	{
+		name: "answering switch", slow: situation.switchAnswers,
+		when:   "there is no gateway, the switch answers for hosts, and the host check takes a second or more",
+		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
+	},
+	{
 		name: "silent before", slow: situation.missedBefore,
 		when:   "a host that falls silent has seemed dead before",
 		covers: "those of that host", bound: bound{misses: 4}, manual: "docs/reference/network.md#virtual-machines-and-link-flaps",

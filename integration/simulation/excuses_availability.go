@@ -76,6 +76,12 @@ func (s situation) failureUnnoticed() bool {
 
 func (s situation) amongFaults() bool { return s.judge.crowded(s.addr) }
 
+// switchAnswers holds because members without a gateway ask for each other once a second.
+func (s situation) switchAnswers() (answers bool) {
+	s.locked(func() { answers = !s.net.hasGateway() && s.net.segment.suppression == answersProbes })
+	return answers && s.hostCheck(s.addr) >= sec
+}
+
 func (s situation) missedBefore() (missed bool) {
 	if h := s.named(s.ledger.lock(s.lockOf(s.addr)).Record.Node); h != nil {
 		s.locked(func() { missed = s.net.everMissed(h.kernel) })
