@@ -116,7 +116,9 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		}
 		t.vip.waiting.begin(proofWait(w, before))
 		// Not by a timer: those of a cold start's thousands of proofs would leave no processor for the session.
-		if w == announcer.WaitsForWitness && time.Since(looked) >= waitInterval {
+		if w != announcer.WaitsForWitness {
+			looked = time.Now() // a slow witness misses single rounds, which must not cost the silence so far
+		} else if time.Since(looked) >= waitInterval {
 			looked = time.Now()
 			if anyNew(t.vip.segment.witnesses("").Others, c.Witnesses.Others) {
 				cancel(errNewWitness)
