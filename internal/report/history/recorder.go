@@ -137,7 +137,7 @@ func (r *Recorder) Left(d Departure) {
 		return
 	}
 	l, p := d.entry(r.member.Node()), particulars{addr: d.Addr}
-	if l.detail == detailOutage && !inOutage(r.member.Contact(), time.Now()) {
+	if (l.detail == detailOutage || l.detail == ReasonLockMoved) && !inOutage(r.member.Contact(), time.Now()) {
 		l.cause, l.detail = cause.Unknown, detailAfterFailure
 	}
 	if keys, _ := r.member.State(); keys != nil && cause.Of(d.Reason) == cause.RemovedLock {

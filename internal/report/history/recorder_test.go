@@ -226,3 +226,10 @@ func TestAnAddressThatFlapsPushesOutNoOther(t *testing.T) {
 	require.NoError(t, err)
 	assert.Less(t, len(encoded), maxJournal)
 }
+
+// One failed request is enough to make a keeper of an owner whose session is destroyed.
+func TestAKeeperBlamesNoOutageThatItHasNotSeen(t *testing.T) {
+	r := NewRecorder(nil, "p", alone{}, hclog.NewNullLogger())
+	r.Left(Departure{Addr: netip.MustParseAddr("10.0.0.1"), Reason: cause.Outage.Errorf(ReasonLockMoved)})
+	assert.Equal(t, cause.Unknown, r.batch.finish()[0].Cause)
+}
