@@ -234,3 +234,28 @@ func TestStarvedOwnerStopsBesideADeadSuccessor(t *testing.T) {
 		assert.True(t, eventually(sec, func() bool { return l.owner() == nil }), "it still serves")
 	})
 }
+
+// Only the virtual IP answers, so no ping measures the queue. The check asks for that address only after some misses.
+func TestBusyOwnerWithoutItsOwnAddress(t *testing.T) {
+	lineupSetting{}.run(t, 2, func(_ *testing.T, l lineup) {
+		defer ownUnanswered(l.cluster, l.on(l.holder))()
+		time.Sleep(2 * sec)
+		defer l.slowDown(l.holder.kernel.mac, lag{out: 170 * ms})()
+		l.stays(3 * sec)
+	})
+}
+
+// A witness that is only slow is no reason to begin the proof again with a member that has joined.
+func TestMemberJoinsDuringALongSilence(t *testing.T) {
+	lineupSetting{misses: 120}.run(t, 3, func(t *testing.T, l lineup) {
+		join := l.stopProcess(l.line[1])
+		defer slowGateway(70 * ms)(l)()
+		gap := l.watchGap(l.addr)
+		defer l.powerOff(l.holder)()
+		keyUnlocked(l.cluster, fault{})
+		time.Sleep(sec)
+		join()
+		time.Sleep(5 * sec)
+		assert.Less(t, gap(), 4*sec)
+	})
+}
