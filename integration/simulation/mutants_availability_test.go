@@ -3,7 +3,10 @@ package simulation
 const stopsEarly = "an owner that may keep stops before its deadline if no witness answers"
 
 // rareOptions are the options that a mistake needs, by its name, if only one cluster in hundreds has them.
-var rareOptions = map[string]string{stopsEarly: "two hosts,no gateway,keep", forgetsAtBoot: "failover", waitsForDeadKeeper: "keep,single faults,no host check"}
+var rareOptions = map[string]string{
+	stopsEarly: "two hosts,no gateway,keep", forgetsAtBoot: "failover",
+	keepsEvidence: "lost frames,firewalls",
+}
 
 // availabilityMutations are mistakes that cause no second owner. They only leave an address down.
 var availabilityMutations = []mutation{

@@ -1,7 +1,5 @@
 package simulation
 
-const waitsForDeadKeeper = "a free lock is left to a keeper whose address does not answer"
-
 // keepMutations are mistakes of on_outage = "keep".
 var keepMutations = []mutation{
 	{
@@ -41,7 +39,7 @@ var keepMutations = []mutation{
 		"in an outage", "long outage$",
 	},
 	{
-		waitsForDeadKeeper,
+		"a free lock is left to a keeper whose address does not answer",
 		"lease/waiter_keeper.go",
 		"hostDead || (lock.OwnerServes != nil && !lock.OwnerServes(ctx, r))", "hostDead && ctx == nil",
 		"is down", "^(crash without a quorum|move|pause)$",

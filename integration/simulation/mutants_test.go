@@ -1,5 +1,7 @@
 package simulation
 
+const keepsEvidence = "answers for the address break no row of a proof"
+
 // takeoverMutations are mistakes of taking an address over and giving it away.
 var takeoverMutations = []mutation{
 	{
@@ -45,7 +47,7 @@ var takeoverMutations = []mutation{
 		"two hosts answer", "^(kill|loss|move|pause)$",
 	},
 	{
-		"answers for the address break no row of a proof",
+		keepsEvidence,
 		"announcer/internal/evidence/suspect.go",
 		"s.release, s.silence = release{}, silence{}", "s.silence = silence{}",
 		"two hosts answer", "^(kill|pings filtered in a proof|move|pause)$",
