@@ -174,6 +174,9 @@ func outageForOwner(c *cluster, f fault) func() {
 	limit := givesWayWithin + c.capDelay() + c.net.slowness().Proof()
 	if t.vip.PreemptDelay > 0 { // a handover may have followed, whose successor waits for its watch
 		limit += c.nuisances.consulDelay()
+		if s := c.settings(addr, availability.Handover); s.Contested && s.Proxied { // the switch's answer costs it a silence
+			limit += s.LongerPause()
+		}
 	}
 	c.expect(gap() <= limit, "%s had no owner for %s when %s gave way", addr, gap(), t.host.name)
 	return nil
