@@ -128,3 +128,26 @@ func TestLateAnswerOfASwitchIsNoLoss(t *testing.T) {
 		assert.True(t, eventually(800*ms, func() bool { return l.owner() == l.line[0] }), "the standby does not serve")
 	})
 }
+
+// No broadcast probe arrives, so the later keeper has to ask the host that was silent at its takeover.
+func TestTwoKeepersMeetBehindASwitch(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := cheapConfig(1)
+		cfg.VIPs[0].KeepOnOutage = true
+		s := newScript(t, seed, cfg, 2)
+		s.behind(dropsProbes)
+		s.perform(func() {
+			first, second := s.owner(), s.otherThan(s.owner())
+			defer cutOff(first)()
+			there := oneWayCut(s.cluster, fault{host: s.indexOf(first), peer: s.indexOf(second)})
+			back := oneWayCut(s.cluster, fault{host: s.indexOf(second), peer: s.indexOf(first)})
+			time.Sleep(3 * sec)
+			defer cutOff(second)()
+			time.Sleep(20 * sec)
+			assert.True(t, s.owner() == nil, "only one host serves")
+			there()
+			back()
+			assert.True(t, eventually(rivalsMeet+sec, func() bool { return s.owner() != nil }), "both still serve")
+		})
+	})
+}

@@ -83,6 +83,16 @@ func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
 	return hosts
 }
 
+// askSilent asks previous owners for the address at their MACs, because a switch may drop a broadcast probe. Their answers
+// arrive as claims.
+func (s *segment) askSilent(ctx context.Context, silent []leasestate.Before) {
+	for _, h := range s.hostsOf(silent) {
+		if source := s.source(); source.IsValid() && len(h.MACs) > 0 && !s.capped { // the cap leaves no frames for that
+			_ = s.link.Wire.Request(ctx, s.config().Addr(), source, h.MACs[0]) // the wire logs a frame that it cannot send
+		}
+	}
+}
+
 // ownerServes reports whether the owner in a record answers for the address. It is true if this host cannot probe.
 func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
 	addr, source, host := s.config().Addr(), s.source(), peer.DecodeOwner(r.Owner).Station()
