@@ -2,7 +2,7 @@
 // milliseconds when a lock is lost.
 //
 // A [Keeper] is one process: its session, its watch and its member key (process*.go). A [Contender]
-// owns the facts of one lock that outlive a hold. [Contender.Hold] waits for the lock (waiter*.go),
+// owns the facts of one lock that outlive a hold. [Contender.Hold] waits for the lock (waiter*.go, rollback.go),
 // runs a function while it is held, and then transfers or releases it (tenure*.go). The function
 // sees the lock as a [Held]. The package knows no address and no network interface.
 // docs/internals/protocol.md describes the protocol.

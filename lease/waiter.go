@@ -53,6 +53,7 @@ type waiter struct {
 	contested  *state.Contested // the stranger in the latest State, unless it has expired
 	free       freeLock
 	attempt    stealAttempt
+	rollback   rollback
 }
 
 // freeLock is the wait for a key without a session. Times are on the Keeper's clock.
@@ -107,7 +108,9 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 		w.logIneligible(ineligible, heldOff)
 	}
 	w.contested = w.stranger.see(l.Record.Contested, w.process.now())
+	w.rollback.see(v.State, l, w.last)
 	w.remember(l)
+	w.last = w.rollback.addTo(w.last)
 	w.rememberHolder(v.State, l)
 	if l.Session != "" || ineligible != nil || heldOff > 0 {
 		w.free.seen, w.running = false, true

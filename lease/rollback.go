@@ -1,0 +1,36 @@
+package lease
+
+import (
+	"slices"
+
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// rollback remembers the owners that a restored snapshot has erased from a key. One of them may serve until it reads the
+// restored keys. As an unknown host it would get only broadcast probes, which a switch may drop.
+type rollback struct {
+	restored state.Record
+	erased   []state.Before
+}
+
+// see notes the key l, whose record was last until now. The owners count until another record is written.
+func (r *rollback) see(v *state.State, l state.Lock, last state.Record) {
+	switch {
+	case len(r.erased) > 0 && l.Record.Same(r.restored):
+	case l.Index != 0 && l.Index <= v.Restored:
+		*r = rollback{l.Record, last.Orphaned().PreviousOwners().Without("").All()}
+	default:
+		*r = rollback{}
+	}
+}
+
+// addTo returns a record that names the erased owners too.
+func (r *rollback) addTo(record state.Record) state.Record {
+	for _, owner := range r.erased {
+		named := record.Orphaned().PreviousOwners().All()
+		if !slices.ContainsFunc(named, func(b state.Before) bool { return b.Node == owner.Node }) {
+			record.Before = append(slices.Clip(record.Before), owner)
+		}
+	}
+	return record
+}
