@@ -131,8 +131,14 @@ func TestLateAnswerOfASwitchIsNoLoss(t *testing.T) {
 
 // No broadcast probe arrives, so the later keeper has to ask the host that was silent at its takeover.
 func TestTwoKeepersMeetBehindASwitch(t *testing.T) {
+	t.Run("by default", func(t *testing.T) { twoKeepersMeet(t, 0, 3*sec) })
+	t.Run("with max_arp_rate", func(t *testing.T) { twoKeepersMeet(t, 20, 8*sec) })
+}
+
+func twoKeepersMeet(t *testing.T, maxARPRate int, takeover time.Duration) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		cfg := cheapConfig(1)
+		cfg.MaxARPRate = maxARPRate
 		cfg.VIPs[0].KeepOnOutage = true
 		s := newScript(t, seed, cfg, 2)
 		s.behind(dropsProbes)
@@ -141,7 +147,7 @@ func TestTwoKeepersMeetBehindASwitch(t *testing.T) {
 			defer cutOff(first)()
 			there := oneWayCut(s.cluster, fault{host: s.indexOf(first), peer: s.indexOf(second)})
 			back := oneWayCut(s.cluster, fault{host: s.indexOf(second), peer: s.indexOf(first)})
-			time.Sleep(3 * sec)
+			time.Sleep(takeover)
 			defer cutOff(second)()
 			time.Sleep(20 * sec)
 			assert.True(t, s.owner() == nil, "only one host serves")

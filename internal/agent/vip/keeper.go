@@ -157,7 +157,7 @@ func (k *keeper) probeForRivals(ctx context.Context, renewed <-chan struct{}) {
 		}
 		if probes {
 			_ = v.Link().Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
-			v.segment.askSilent(round, k.rivals.silent)
+			v.segment.askSilent(ctx, k.rivals.silent)
 		}
 		select {
 		case <-round.Done():

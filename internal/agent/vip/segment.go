@@ -87,7 +87,7 @@ func (s *segment) hostsOf(before []leasestate.Before) (hosts []announcer.Host) {
 // arrive as claims.
 func (s *segment) askSilent(ctx context.Context, silent []leasestate.Before) {
 	for _, h := range s.hostsOf(silent) {
-		if source := s.source(); source.IsValid() && len(h.MACs) > 0 && !s.capped { // the cap leaves no frames for that
+		if source := s.source(); source.IsValid() && len(h.MACs) > 0 {
 			_ = s.link.Wire.Request(ctx, s.config().Addr(), source, h.MACs[0]) // the wire logs a frame that it cannot send
 		}
 	}
