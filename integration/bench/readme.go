@@ -43,7 +43,6 @@ func summary(page string) string {
 func plain(cell string) string {
 	figures, open := strings.CutPrefix(cell, "> ")
 	ms, err := strconv.ParseFloat(leadingMedian.FindString(figures), 64)
-	text := fmt.Sprintf("%g ms", ms)
 	switch {
 	case strings.Contains(cell, "two owners ("): // to the end of each run
 		return "two owners"
@@ -51,16 +50,27 @@ func plain(cell string) string {
 		return "stays down"
 	case err != nil, strings.HasSuffix(cell, "failed"):
 		return cell
-	case ms >= 1000:
-		text = fmt.Sprintf("%.1f s", ms/1000)
+	case open:
+		return "at times stays down"
 	}
-	if open {
-		text = "at least " + text
-	}
+	text := rounded(ms)
 	if strings.Contains(cell, "two owners") {
 		text += ", at times two owners"
 	}
 	return text
+}
+
+// rounded gives milliseconds only as precisely as they repeat on another machine.
+func rounded(ms float64) string {
+	switch {
+	case ms < 20:
+		return "under 20 ms"
+	case ms < 95:
+		return fmt.Sprintf("%.0f0 ms", ms/10)
+	case ms < 5000:
+		return fmt.Sprintf("%.1f s", ms/1000)
+	}
+	return fmt.Sprintf("%.0f s", ms/1000)
 }
 
 // cellIn returns the page's cell of a failure and a peer.

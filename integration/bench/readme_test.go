@@ -18,10 +18,10 @@ func TestReadmeHasTheFiguresOfThePage(t *testing.T) {
 
 func TestPlain(t *testing.T) {
 	for cell, want := range map[string]string{
-		"8.1 / 9.0, moves after 7.1 s (5)":            "8.1 ms",
-		"> 36 / 1018 (5)":                             "at least 36 ms",
+		"8.1 / 9.0, moves after 7.1 s (5)":            "under 20 ms",
+		"> 36 / 1018 (5)":                             "at times stays down",
 		"0, two owners (5)":                           "two owners",
-		"47 / 64, two owners for 20 ms in 2 of 5 (5)": "47 ms, at times two owners",
+		"47 / 64, two owners for 20 ms in 2 of 5 (5)": "50 ms, at times two owners",
 		"5 failed": "5 failed",
 	} {
 		require.Equal(t, want, plain(cell), cell)
@@ -43,8 +43,8 @@ func TestRewriteReadme(t *testing.T) {
 	require.NoError(t, rewriteReadme(file, page))
 	got, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, "before\n\n"+summaryHead+`| power loss | 220 ms | – | 3.6 s | – |
-| power loss while Consul is down | stays down | 11.0 s | – | – |
+	require.Equal(t, "before\n\n"+summaryHead+`| power loss | 0.2 s | – | 3.6 s | – |
+| power loss while Consul is down | stays down | 11 s | – | – |
 
 | after |
 `, string(got))
