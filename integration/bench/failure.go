@@ -17,6 +17,8 @@ const (
 	outageBefore = 5 * time.Second
 	// powerOff is how long a power cut lasts.
 	powerOff = 3 * time.Second
+	// stallLasts is how long the switch passes no frame.
+	stallLasts = 6 * time.Second
 )
 
 // undo reverses what a failure did to the host. It does not start daemons.
@@ -125,6 +127,13 @@ func cables(h *lab.Host, do func(ifname string) error) error {
 func unplug(_ context.Context, t *trial) (undo, error) {
 	return func(context.Context) error { return t.owner.Plug("eth0") },
 		t.fail(func() error { return t.owner.Unplug("eth0") })
+}
+
+// stallSwitch stops all frames for a while. Their return is the time of the failure, because no
+// program can answer before it.
+func stallSwitch(ctx context.Context, t *trial) (undo, error) {
+	stalled := errors.Join(t.SetSwitch(false), lab.Sleep(ctx, stallLasts))
+	return nil, errors.Join(stalled, t.fail(func() error { return t.SetSwitch(true) }))
 }
 
 func cutOff(ctx context.Context, t *trial) (undo, error) {

@@ -75,7 +75,7 @@ vrrp_instance bench {
 		%s/32 dev eth0
 	}
 %s}
-`, h.Name, version, state, 51+number, []int{150, 100, 50}[rank], k.advert.Seconds(), addrs[0], excluded)
+`, h.Name, version, state, 51+number, []int{150, 100, 50}[min(rank, 2)], k.advert.Seconds(), addrs[0], excluded)
 }
 
 // ready looks for the state in the log.

@@ -1,7 +1,7 @@
 // Command bench runs consul-vip, keepalived and "consul lock" with a script through
 // the same failures, on three hosts in network namespaces with a real Consul, and prints
 // what a client and an observer on the segment saw of each. It also measures what the agent
-// costs on a host, and what many addresses cost.
+// costs on a host, and what many hosts and many addresses cost.
 //
 // Progress goes to standard error, the report in Markdown to standard output and to
 // the file that -out names, and its summary to the file that -readme names. It exits with 0
@@ -50,7 +50,7 @@ func parse() (o options, err error) {
 	flag.IntVar(&o.n, "n", 5, "repetitions of the main failures; the others have half as many, or one")
 	flag.IntVar(&o.stops, "stops", 3, "repetitions of the planned stop with thousands of addresses")
 	flag.DurationVar(&o.limit, "limit", 0, "count what is not measured after this `time` as failed, and write the report (default: no limit)")
-	only := flag.String("only", "", "run only what this regular `expression` matches, in \"PROGRAM/FAILURE\" such as \"consul-vip/planned stop\",\n\"consul-vip/at rest\", \"consul-vip/packets\", \"consul-vip/pools\", \"consul-vip/scale 1000 idle\" or\n\"consul-vip/scale 5000 stop\"")
+	only := flag.String("only", "", "run only what this regular `expression` matches, in \"PROGRAM/FAILURE\" such as \"consul-vip/planned stop\",\n\"consul-vip/at rest\", \"consul-vip/packets\", \"consul-vip/pools\", \"consul-vip/30 hosts\",\n\"consul-vip/scale 1000 idle\" or \"consul-vip/scale 5000 stop\"")
 	flag.Var(&o.sections, "sections", "run only these sections of the page, a `list` out of "+sectionList(sections).String())
 	flag.StringVar(&o.out, "out", "", "write the report to this `file` too; with -sections, rewrite only those in the file")
 	flag.StringVar(&o.readme, "readme", "", "rewrite the table of failover times in this `file` from the page that -out names")
@@ -112,13 +112,14 @@ type findings struct {
 	failures results
 	rest     scaleResults
 	packets  packetCosts
+	fleets   fleetResults
 	scale    scaleResults
 	pools    poolCosts
 }
 
 // failed counts the repetitions that could not be measured.
 func (f findings) failed() int {
-	return f.failures.failed() + f.rest.failed() + f.packets.failed + f.scale.failed() + f.pools.failed
+	return f.failures.failed() + f.rest.failed() + f.packets.failed + f.fleets.failed() + f.scale.failed() + f.pools.failed
 }
 
 // measure measures all that the command line names. It goes on after an error.
@@ -132,6 +133,7 @@ func (b *bench) measure(ctx context.Context) findings {
 		failures: b.measureFailures(ctx), // first, so that the limit spares the README's figures
 		rest:     b.measureRest(ctx),
 		packets:  b.measurePackets(ctx),
+		fleets:   b.measureFleets(ctx),
 		scale:    b.measureScale(ctx),
 		pools:    b.measurePools(ctx),
 	}

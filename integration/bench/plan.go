@@ -80,6 +80,9 @@ func (o options) measured() map[peer]bool {
 	for _, r := range append(o.restPlan(), o.scalePlan()...) {
 		found[r.peer] = true
 	}
+	for _, f := range o.fleetPlan() {
+		found[f.peer] = true
+	}
 	for _, c := range o.packetPlan() {
 		if c.peer != nil {
 			found[c.peer] = true

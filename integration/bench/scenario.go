@@ -40,6 +40,7 @@ const (
 	busyPort      = "power loss, busy ports"
 	slowGateway   = "power loss, slow gateway"
 	flooded       = "flood"
+	switchStall   = "after a stall of the switch"
 )
 
 // scenario is a failure of the host that owns the address.
@@ -49,6 +50,10 @@ type scenario struct {
 	action string
 	watch  time.Duration // shortWatch, longWatch or restartWatch
 
+	hosts int // 0: three
+
+	// oneNetwork: Consul uses the segment of the addresses.
+	oneNetwork bool
 	// ofLeader: each host has a Consul server, and the owner's is the leader.
 	ofLeader bool
 	// defaultTiming: with ofLeader, Consul has its default timing, and there is a gateway.
@@ -81,8 +86,7 @@ var scenarios = []scenario{
 	},
 	{
 		name: agentRestart, watch: restartWatch, mayStay: true, cause: restart,
-		action: "As in `systemctl restart`, a new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as from " +
-			"[its unit](../../examples/consul-vip.service), and the others get SIGTERM. The run lasts 10 s.",
+		action: "A new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as under systemd, and the others SIGTERM.",
 		lineups: []lineup{some(standard), once(failingOver), once(defaultVRRP, fastestVRRP, consulLock{})},
 	},
 	{
@@ -148,14 +152,18 @@ var scenarios = []scenario{
 		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP), once(fastestVRRP)},
 	},
 	{
+		name: switchStall, watch: restartWatch, mayStay: true, oneNetwork: true, cause: stallSwitch,
+		action:  "The switch passes no frame for 6 s and keeps the carrier. Consul is behind it too. The time counts from its return.",
+		lineups: []lineup{slowly(standard, defaultVRRP), slowly(failingOver, fastestVRRP)},
+	},
+	{
 		name: "cut-off from Consul", watch: longWatch, cause: cutOff,
 		action:  "A firewall isolates the owner's Consul agent.",
 		lineups: []lineup{slow(standard), slow(consulLock{})},
 	},
 	{
 		name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession,
-		action: "The owner's session is destroyed through Consul's API. The gap is one write and " +
-			"a [proof of release](../internals/protocol.md#proof-of-release), whose nine rounds allow for lost frames.",
+		action: "The owner's session is destroyed through Consul's API.",
 		lineups: []lineup{some(standard)},
 	},
 	{
@@ -179,5 +187,7 @@ func (s scenario) cluster() lab.ClusterConfig {
 	case s.ofLeader:
 		return lab.ServersOnHosts.Cluster()
 	}
-	return lab.Clients.Cluster()
+	c := lab.Clients.Cluster()
+	c.Hosts, c.ConsulNetwork = s.hosts, !s.oneNetwork
+	return c
 }

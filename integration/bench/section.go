@@ -16,12 +16,13 @@ type section struct {
 var (
 	failuresSection = section{"failures", "Failures"}
 	hostSection     = section{"host", "Cost on a host"}
+	fleetSection    = section{"fleet", "Many hosts"}
 	scaleSection    = section{"scale", "Thousands of addresses"}
 	poolSection     = section{"pool", "Cost of a pool"}
 	labSection      = section{title: "The lab"}
 
 	// sections are those with figures, in the order of the page.
-	sections = []section{failuresSection, hostSection, scaleSection, poolSection}
+	sections = []section{failuresSection, hostSection, fleetSection, scaleSection, poolSection}
 )
 
 // headingMark begins every section of the page.

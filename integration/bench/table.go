@@ -58,8 +58,8 @@ var comparisons = []comparison{
 		[]peer{standard, keeping, failingOver, defaultVRRP, fastestVRRP},
 	},
 	{
-		"When the network is busy", "",
-		[]string{busyPort, slowGateway, flooded},
+		"When the network is busy or stalls", "",
+		[]string{busyPort, slowGateway, flooded, switchStall},
 		[]peer{standard, failingOver, defaultVRRP, fastestVRRP},
 	},
 }

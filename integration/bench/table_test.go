@@ -105,6 +105,10 @@ func TestWholePage(t *testing.T) {
 		}
 		found.rest, found.scale = append(found.rest, one), append(found.scale, one)
 	}
+	found.fleets = fleetResults{everything.fleetPlan(), map[fleet]figures{}}
+	for _, f := range found.fleets.planned {
+		found.fleets.measured[f] = figures{consulBytes: 1, idleFrames: 2, lossFrames: 3, lossGap: float64(f.hosts)}
+	}
 	runs := packetRuns{ipv4: {{ratios: []float64{1}}}, ipv6: {{ratios: []float64{1}}}}
 	cases := map[packetCase]packetRuns{{standard}: runs, {}: runs}
 	found.packets = packetCosts{cases: everything.packetPlan(), baselines: cases, runs: cases}
@@ -114,8 +118,9 @@ func TestWholePage(t *testing.T) {
 	require.Contains(t, page, "bin/consul-vip -n 5 -stops 3`")
 	require.Contains(t, page, "unbound the address in 2000 / 3000 ms")
 	require.Contains(t, page, "\n## Thousands of addresses\n", "other pages link to it")
+	require.Contains(t, page, "| consul-vip failover, 30 hosts | 1 | 2 | 3 | 30 |")
 	require.LessOrEqual(t, strings.Count(page, "| "+notMeasured), 1, "the plan fills the tables")
 	require.NotContains(t, page, "failed")
 	require.NotContains(t, page, "%!", "a format without its argument")
-	require.Less(t, len(strings.Fields(page)), 2400)
+	require.Less(t, len(strings.Fields(page)), 2650)
 }

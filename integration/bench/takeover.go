@@ -110,7 +110,7 @@ func (r *result) add(seen lab.Report, unanswered bool, previous string, failure 
 	r.clients++
 	r.open = r.open || unanswered && gap.Lost > 0 && gap == seen.Gaps[len(seen.Gaps)-1]
 	if gap.Lost > 0 && gap.From.Before(failure) {
-		gap.From = failure // the hosts were off before
+		gap.From = failure // the hosts or the switch were off before
 	}
 	if first || gap.Length() > r.gap {
 		r.gap, r.lost = gap.Length(), gap.Lost

@@ -14,7 +14,7 @@ const (
 )
 
 // MaxHosts is the most hosts that can serve addresses in a lab.
-const MaxHosts = 20
+const MaxHosts = 30
 
 // ClusterConfig says how a cluster is set up. In the zero value, each of h1, h2 and h3
 // has a server, and Consul uses the segment of the floating addresses.

@@ -90,7 +90,7 @@ const hostsEnv = "INTEGRATION_HOSTS"
 // TestQuietWireOfManyHosts expects that more members add no ARP, and that only a dozen of them ping all the time.
 func TestQuietWireOfManyHosts(t *testing.T) {
 	cluster := lab.Clients.Cluster()
-	cluster.Hosts = scene.NumberOf(t, hostsEnv, lab.MaxHosts)
+	cluster.Hosts = scene.NumberOf(t, hostsEnv, 20)
 	s := scene.NewIn(t, scene.OwnLab(t, cluster))
 	m := s.Traffic.Meter()
 	s.Traffic.QuietWhile(m, "start", eventFrames, func() { s.StartAll(scene.Config{}) })
