@@ -226,7 +226,7 @@ clock: deps consul nomad prometheus ## run some tests with a clock that is set b
 kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about half an hour
 	@sh integration/kernels.sh
 
-bench: consul build ## compare with keepalived and consul lock for about 40 minutes, at most LIMIT; writes the table in README.md, and docs/reference/benchmarks.md or only its SECTIONS=failures,host,scale,pool
+bench: consul build ## compare with keepalived and consul lock for about 45 minutes, at most LIMIT; writes the table in README.md, and docs/reference/benchmarks.md or only its SECTIONS=failures,host,fleet,scale,pool
 	@sh integration/deps.sh bench
 	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),1h) $(if $(SECTIONS),-sections $(SECTIONS)) -out docs/reference/benchmarks.md -readme README.md
 
@@ -248,9 +248,10 @@ release: ## build the release of this commit in dist: archives, packages, image,
 
 .PHONY: compat install
 
-compat: ## compare the Go API, the command line, the routes, the metrics, the JSON and the configuration with the last release
-	go test -count=1 ./internal/compat
+compat: ## compare the Go API, the command line, the routes, the metrics, the JSON and the configuration with the last release, and list the new Go names
+	go test -count=1 -skip '^TestAPI$$' ./internal/compat
 	go test -count=1 -run '^TestReleased' ./config ./internal/cli
+	go test -count=1 -v -run '^TestAPI$$' ./internal/compat
 
 PREFIX ?= /usr/local
 INSTALL_TO = $(DESTDIR)$(PREFIX)

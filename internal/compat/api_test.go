@@ -10,7 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
 
-// TestAPI compares the exported API with that of the last release.
+// TestAPI compares the exported API with that of the last release, and logs what is new.
 func TestAPI(t *testing.T) {
 	t.Parallel()
 	lastRelease := releases.Last().Commit
@@ -27,4 +27,5 @@ func TestAPI(t *testing.T) {
 	apidiff := output(t, root, "go", "tool", "-modfile=internal/lint/go.mod", "-n", "apidiff")
 	output(t, old, apidiff, "-m", "-w", api, module)
 	require.Empty(t, output(t, root, apidiff, "-m", "-incompatible", api, module), "incompatible changes since %s", lastRelease)
+	t.Logf("additions since %s, which the next release promises for ever:\n%s", lastRelease, output(t, root, apidiff, "-m", api, module))
 }
