@@ -1,4 +1,4 @@
-# Alerts for consul-vip. docs/guides/monitoring.md#alerts says more about each.
+# Alerts for consul-vip. docs/guides/monitoring.md#alerts has an overview.
 #
 # They need the labels "cluster" and "instance" as prometheus.yml sets them, and all agents
 # of a cluster scraped every 15 s. A handover, the death of a host, an election of Consul's

@@ -83,10 +83,10 @@ http {
   address = "127.0.0.1:9555"
 }
 
-# The two hosts next in line for an address ping the owner's host every interval, 5ms
+# The hosts next in line for an address ping the owner's host every interval, 5ms
 # to 1s, and confirm a silence by ARP. After misses unanswered requests in a row, 3 to
 # 100, while the gateway or another host answers, the address moves without waiting
-# for Consul. With these values that takes a quarter of a second. A host that is paused
+# for Consul. With these values that takes about 0.2 s. A host that is paused
 # for longer, such as a virtual machine during a snapshot, loses its addresses.
 # misses = 0 turns the check off. docs/reference/network.md says what it costs your network.
 host_check {

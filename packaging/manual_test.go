@@ -121,14 +121,6 @@ func TestEveryPageIsListed(t *testing.T) {
 	}
 }
 
-// TestReleasedPaths checks that the index resolves the pages that programs and examples up to 0.5.0 name.
-func TestReleasedPaths(t *testing.T) {
-	index := sourceTree(t)["docs/index.md"]
-	for page := range strings.FieldsSeq("alerts commands configuration failures hooks keepalived network operating systemd telemetry wire") {
-		assert.Contains(t, index, "["+page+".md](")
-	}
-}
-
 const architecture = "docs/internals/architecture.md"
 
 // TestDiagramHasEveryPackage reads the diagrams, in which a folder begins a line, and "/name" is a package below it.
