@@ -44,7 +44,7 @@ func TestHeard(t *testing.T) {
 func TestAnOwnMACThatACheckerHasToo(t *testing.T) {
 	own := func(mac net.HardwareAddr) (bool, error) { return mac.String() == secondMAC.String(), nil }
 	inBubble(t, Options{Own: own}, func(t *testing.T, w *Wire, sock *fakeSocket) {
-		clone := Host{Addr: peerAddr, MACs: []net.HardwareAddr{peerMAC, secondMAC}}
+		clone := Host{Addr: peerAddr, MACs: []net.HardwareAddr{secondMAC, peerMAC}}
 		w.receiver.requests.checked.Store(&Checked{By: []Checker{{Host: clone}}})
 		sock.announce(vip, secondMAC)
 		synctest.Wait()

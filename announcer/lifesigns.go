@@ -2,7 +2,6 @@ package announcer
 
 import (
 	"context"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -42,15 +41,6 @@ func (r *requests) deliver(m message) {
 	if c := r.checked.Load(); c != nil && !m.Reply && IsStation(m.MAC) && slices.Contains(c.Own, m.Target) {
 		r.add(m.MAC, m.received)
 	}
-}
-
-// isChecker reports whether a MAC is that of the interface of a host that checks this one. Its other MACs may be this host's
-// too: hosts from one image can have the same inner bridge.
-func (r *requests) isChecker(mac net.HardwareAddr) bool {
-	checked := r.checked.Load()
-	return checked != nil && slices.ContainsFunc(checked.By, func(c Checker) bool {
-		return len(c.Host.MACs) > 0 && slices.Equal(c.Host.MACs[0], mac)
-	})
 }
 
 // justStopped reports whether the requests of all checkers have stopped so recently that their verdicts are still to come.

@@ -35,7 +35,7 @@ func (o *ownMACs) isOwn(mac net.HardwareAddr) bool {
 	return own && err == nil
 }
 
-// mayBeOwn reports whether mac belongs to this host, or the lookup fails. It only decides where a frame goes, so the
+// mayBeOwn reports whether mac belongs to this host, or the lookup fails. No claim depends on it, so the
 // answer is cached: when hundreds of addresses move, each asks about the same few MACs.
 func (o *ownMACs) mayBeOwn(mac net.HardwareAddr) bool {
 	return o.cache(mac, time.Now(), func() bool {

@@ -210,7 +210,7 @@ func (r *receiver) lastHeard() time.Time {
 	r.pollPings()
 	for own := map[mac48]bool{}; ; {
 		mac, at := r.heard.latest(own)
-		if mac == (mac48{}) || r.requests.isChecker(mac[:]) || !r.own.isOwn(mac[:]) {
+		if mac == (mac48{}) || !r.own.mayBeOwn(mac[:]) {
 			return at
 		}
 		own[mac] = true // of another interface of this host

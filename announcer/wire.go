@@ -259,5 +259,5 @@ func (w *Wire) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 }
 
 // LastHeard returns when the last frame from another host was received, or the zero
-// Time. It calls [Options.Own], as a rule for one MAC only.
+// Time. It calls [Options.Own], as a rule for one MAC and once a second.
 func (w *Wire) LastHeard() time.Time { return w.receiver.lastHeard() }
