@@ -96,7 +96,7 @@ func (h *Held) finish(end End) {
 }
 
 // Silent reports previous owners that did not answer, so that their kernels may have the address for the time given.
-// Until then the lock's records name them. Call it before [Held.Bound].
+// The lock's records name them until then, and as lapsed until their TTL ends. Call it before [Held.Bound].
 func (h *Held) Silent(owners []state.Before, lasts time.Duration) { h.silent.set(owners, lasts) }
 
 // StillSilent returns those of the owners given to [Held.Silent] that may still have the address.

@@ -7,7 +7,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// maxKeepers limits the silent owners that a record names beyond their lifetime: a host may be gone for ever.
+// maxKeepers limits the silent owners that a record names beyond their TTL: a host may be gone for ever.
 const maxKeepers = 4
 
 // silentOwners are the previous owners that did not answer when this process bound the address. It is safe for
@@ -18,35 +18,46 @@ type silentOwners struct {
 
 	mu     sync.Mutex // guards all following fields
 	owners state.PreviousOwners
-	until  time.Duration // when their kernels remove the address, on the Keeper's clock
+	since  time.Duration // on the Keeper's clock
+	lasts  time.Duration // until their kernels remove an address that no process refreshes
 }
 
 func (s *silentOwners) set(owners []state.Before, lasts time.Duration) {
-	until := s.process.now() + lasts
+	now := s.process.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.owners, s.until = state.PreviousOwners{Silent: owners}.Without(s.process.Node()), until
+	s.owners, s.since, s.lasts = state.PreviousOwners{Silent: owners}.Without(s.process.Node()), now, lasts
 }
 
-// get returns those that may still have the address, and how much longer its lifetime lasts there. After that only
-// keepers count, until they have rejoined.
-func (s *silentOwners) get() (state.PreviousOwners, time.Duration) {
+// get returns those that may still have the address, and when to ask again, or 0. After the lifetime only a running process
+// can have it, until that process rejoins: for its TTL, or as a keeper for ever.
+func (s *silentOwners) get() (_ state.PreviousOwners, again time.Duration) {
 	now := s.process.now()
 	v, _ := s.process.latest.Get()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now < s.until {
-		return s.owners, s.until - now
+	age := now - s.since
+	if age < s.lasts {
+		return s.owners, s.lasts - age
 	}
-	var keepers []state.Before
+	var running []state.Before
+	keepers := 0
 	for _, b := range s.owners.Silent {
-		if b.Keep != "" && len(keepers) < maxKeepers && !s.rejoined(v.State, b.Node) {
-			b.Lapsed = true
-			keepers = append(keepers, b)
+		switch left := b.OwnerTTL(s.process.cfg.SessionTTL) - age; {
+		case b.Node == "", s.rejoined(v.State, b.Node):
+			continue
+		case b.Keep != "" && keepers < maxKeepers:
+			keepers++
+		case left > 0:
+			again = max(again, left)
+		default:
+			continue
 		}
+		b.Lapsed = true
+		running = append(running, b)
 	}
-	s.owners = state.PreviousOwners{Silent: keepers}
-	return s.owners, 0
+	s.owners = state.PreviousOwners{Silent: running}
+	return s.owners, again
 }
 
 // rejoined reports whether a node has written its member key since this hold began. It then knows that the lock

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAReleasedLockNamesASilentPreviousOwner(t *testing.T) {
-	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h2", TTL: "15s"}, {}}, time.Millisecond: nil} {
+	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h2", TTL: "15s"}, {}}, time.Millisecond: {{Node: "h2", TTL: "15s", Lapsed: true}}} {
 		bubble(t, func(b *instance) {
 			b.consul.Put(lockKey, `{"state":"held","node":"h2","ttl":"15s","before":[{"node":"h1"},{}]}`, "")
 			served, ended := b.holdBy(func(h *Held) {
@@ -32,7 +32,7 @@ func TestAReleasedLockNamesASilentPreviousOwner(t *testing.T) {
 }
 
 func TestAHandoverNamesASilentPreviousOwner(t *testing.T) {
-	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h3"}, {}}, time.Millisecond: nil} {
+	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h3"}, {}}, time.Millisecond: {{Node: "h3", Lapsed: true}}} {
 		pair(t, ours, func(_, _ *instance, h, next *hold, held *Held) {
 			held.Silent([]state.Before{{Node: "h3"}, {Node: "h1"}, {}}, lasts)
 			sleep(time.Second)
@@ -94,18 +94,18 @@ func TestASilentOwnerOutlastsASuccessor(t *testing.T) {
 	}
 }
 
-// The record names a silent owner while its lifetime lasts, because this owner may die as well.
+// The record names a silent owner for its TTL, because this owner may die as well.
 func TestAHeldLockNamesASilentPreviousOwner(t *testing.T) {
 	bubble(t, func(b *instance) {
-		b.consul.Put(lockKey, `{"state":"held","node":"h2","before":[{}]}`, "")
+		b.consul.Put(lockKey, `{"state":"held","node":"h2","ttl":"15s","before":[{}]}`, "")
 		served, ended := b.holdBy(func(h *Held) {
 			h.Silent(h.Before, 5*time.Second)
 			h.Bound(0)
 		}, Left{})
 		<-served
-		sleep(4 * time.Second)
+		sleep(14 * time.Second)
 		assert.Empty(t, b.record().Before)
-		assert.Equal(t, []state.Before{{Node: "h2"}}, b.record().Silent)
+		assert.Equal(t, []state.Before{{Node: "h2", TTL: "15s"}}, b.record().Silent)
 		sleep(2 * time.Second)
 		assert.Empty(t, b.record().Silent)
 		b.consul.Put(pinKey, state.Nobody, "")

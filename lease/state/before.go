@@ -9,7 +9,7 @@ type Before struct {
 	Owner Owner  `json:"-"`
 	TTL   string `json:"ttl,omitempty"`  // of its session
 	Keep  string `json:"keep,omitempty"` // see [Record].Keep
-	// Lapsed says that the address's lifetime has ended since the owner fell silent. Only a running keeper can
+	// Lapsed says that the address's lifetime has ended since the owner fell silent. Only a running process can
 	// still have the address, and that one unbinds it when it hears another owner.
 	Lapsed bool `json:"lapsed,omitempty"`
 }
