@@ -258,7 +258,7 @@ func (j *judge) chargeHit(now time.Duration, i int, h *hit, cause availability.C
 	if ends {
 		cause = cause.End()
 	}
-	if ends && cause == availability.Return && !j.crowded(i) {
+	if cause == availability.Return && !j.crowded(i) { // the end of a fault, or a stall of the switch
 		moves = 0
 	}
 	_, struck := h.struck[i]

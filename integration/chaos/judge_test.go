@@ -171,6 +171,9 @@ func TestJudge(t *testing.T) {
 			s.shared[0] = false
 			s.pass(2 * second)
 		}},
+		"a stall of the switch moves the address": {
+			play: func(s *story) { s.end(s.now, s.start(SwitchStall, "", 0)); s.down(0, 0, "h2") }, want: "more often than its causes explain",
+		},
 		"a stalled host wins the address back": {
 			play: func(s *story) { s.stallAndReturn(); s.pass(2 * second) }, want: "more often than its causes explain",
 		},

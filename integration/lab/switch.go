@@ -130,6 +130,14 @@ func (h *Host) Resume() error {
 	return errors.Join(h.setPorts(portForwarding), h.signalAll(syscall.SIGCONT))
 }
 
+// SetPort is [Lab.SetSwitch] for the host's port alone.
+func (h *Host) SetPort(on bool) error {
+	if on {
+		return h.setPortOf(serviceInterface, portForwarding)
+	}
+	return h.setPortOf(serviceInterface, portDisabled)
+}
+
 // signalAll sends a signal to every process that was started on the host.
 func (h *Host) signalAll(sig syscall.Signal) error {
 	h.mu.Lock()
@@ -146,19 +154,19 @@ func (h *Host) signalAll(sig syscall.Signal) error {
 // setPorts sets the state of the bridges' ports to which the host's cables lead. That
 // takes microseconds, unlike a change of the firewall.
 func (h *Host) setPorts(state byte) error {
-	ifnames := []string{serviceInterface}
+	err := h.setPortOf(serviceInterface, state)
 	if h.consulMAC != nil {
-		ifnames = append(ifnames, ConsulInterface)
+		err = errors.Join(err, h.setPortOf(ConsulInterface, state))
 	}
-	var errs []error
-	for _, ifname := range ifnames {
-		link, err := h.nl.LinkByName(ifname)
-		if err == nil {
-			err = h.segment.wire.do(func() error { return setPort(link.Attrs().ParentIndex, state) })
-		}
-		errs = append(errs, err)
+	return err
+}
+
+func (h *Host) setPortOf(ifname string, state byte) error {
+	link, err := h.nl.LinkByName(ifname)
+	if err != nil {
+		return err
 	}
-	return errors.Join(errs...)
+	return h.segment.wire.do(func() error { return setPort(link.Attrs().ParentIndex, state) })
 }
 
 // setPort sets the state of a bridge's port. It must run in the bridge's namespace.

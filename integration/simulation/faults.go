@@ -277,6 +277,7 @@ func init() {
 	kinds = append(kinds, restartFaults...)
 	kinds = append(kinds, networkFaults...)
 	kinds = append(kinds, silenceFaults...)
+	kinds = append(kinds, stallFaults...)
 	kinds = append(kinds, pingFaults...)
 	kinds = append(kinds, busyFaults...)
 	kinds = append(kinds, kernelFaults...)

@@ -29,7 +29,7 @@ var keepMutations = []mutation{
 	{
 		"a keeper serves without a witness",
 		"internal/agent/vip/fitness.go",
-		"return f.link.DeadEnd(false)", "return nil",
+		"return f.link.DeadEnd()", "return nil",
 		"after a stall of the switch", "long outage and an event",
 	},
 	{

@@ -102,14 +102,14 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a victim's claim is a stranger's",
-		"internal/agent/vip/previous.go",
-		"return slices.ContainsFunc(p.freed.silent, ", "return false && slices.ContainsFunc(p.freed.silent, ",
+		"internal/agent/vip/active_claim.go",
+		"	_ = a.confirm(ctx, 0) //", "	return a.yieldTo(claim) //",
 		"counts as a stranger", "^(stall of a host|suspend|move|pause)$",
 	},
 	{
 		"the claim of a member is a stranger's",
 		"internal/agent/vip/active_claim.go",
-		`if certain && node == "" {`, "if certain {",
+		"if certain && !byMember {", "if certain {",
 		"which had taken", "^(stall of a host|agent cut off|agent frozen|move|pause)$",
 	},
 	{

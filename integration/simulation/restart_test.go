@@ -200,11 +200,13 @@ func TestRestartWhileTheAddressIsUnbound(t *testing.T) {
 			owner := s.owner()
 			defer owner.killConsulAgent()()
 			s.locked(func() { owner.kernel.stalled = true })
-			assert.True(t, eventually(5*sec, func() (unbound bool) {
+			time.Sleep(3 * sec)
+			s.locked(func() { owner.kernel.stalled = false })
+			s.net.segment.forge(s.addr, everybody) // it could be a successor's
+			assert.True(t, eventually(sec, func() (unbound bool) {
 				s.locked(func() { unbound = owner.kernel.addresses[s.addr] == nil })
 				return unbound
 			}))
-			s.locked(func() { owner.kernel.stalled = false })
 			assert.Equal(t, config.HookAcquired, s.toldHooks(owner))
 			s.exitForRestart(owner, 300*ms)
 			time.Sleep(8 * sec)

@@ -224,7 +224,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	a.locating = failurelog.New(a.log, "finding the interfaces")
 	a.noLink = link.New(&net.Interface{}, nil)
 	a.links = link.NewSet(link.Config{
-		OpenWire: p.open, Identity: m.Host.Identity, Keys: p.member.State, Spawn: a.background.spawn, Log: a.log,
+		OpenWire: p.open, Identity: m.Host.Identity, Cluster: p.member, Spawn: a.background.spawn, Log: a.log,
 		Addresses: func(l *link.Link) int { return len(a.vipsOn(l)) }, MaxARPRate: empty.MaxARPRate,
 	})
 	a.hosts = hostwatch.New(p.member, a.watched, a.background.spawn, a.log)

@@ -32,16 +32,16 @@ func TestHearing(t *testing.T) {
 		time.Sleep(2 * hearingInterval)
 		synctest.Wait()
 		require.ErrorIs(t, unfit(), link.ErrDeadEnd)
-		require.NoError(t, l.DeadEnd(true), "the others may have died")
+		require.NoError(t, l.Unfit(true), "the others may have died")
 		time.Sleep(ownerAfter * hearingInterval)
-		require.ErrorIs(t, l.DeadEnd(true), link.ErrDeadEnd)
+		require.ErrorIs(t, l.Unfit(true), link.ErrDeadEnd)
 		require.Len(t, h.logged("this host hears neither the gateway nor another member, others go first", "interface"), 1)
 
 		before, _ := l.State()
 		hear(true)
 		time.Sleep(hearingInterval)
 		synctest.Wait()
-		assert.NoError(t, l.DeadEnd(true), "an owner stays")
+		assert.NoError(t, l.Unfit(true), "an owner stays")
 		assert.ErrorIs(t, unfit(), link.ErrDeadEnd, "a standby does not take its address")
 		time.Sleep(deadEndAfter * hearingInterval)
 		synctest.Wait()
@@ -62,9 +62,9 @@ func TestHearingInSlowRounds(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), capped, func(h *fakeHost) {
 		l := h.agent.links.All()[0]
 		time.Sleep(deadEndAfter*round + hearingInterval)
-		require.NoError(t, l.DeadEnd(true), "a standby gives up first")
+		require.NoError(t, l.Unfit(true), "a standby gives up first")
 		time.Sleep(2 * round)
-		require.ErrorIs(t, l.DeadEnd(true), link.ErrDeadEnd)
+		require.ErrorIs(t, l.Unfit(true), link.ErrDeadEnd)
 	})
 }
 
@@ -76,7 +76,7 @@ func TestHearingWaitsForASlowWitnessWithinItsInterval(t *testing.T) {
 	}
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), slow, func(h *fakeHost) {
 		time.Sleep((deadEndAfter + 1) * hearingInterval)
-		require.ErrorIs(t, h.agent.links.All()[0].DeadEnd(false), link.ErrDeadEnd)
+		require.ErrorIs(t, h.agent.links.All()[0].Unfit(false), link.ErrDeadEnd)
 	})
 }
 
@@ -90,7 +90,7 @@ func TestHearingAfterASlowRoundWithAnAnswer(t *testing.T) {
 		time.Sleep(h.hearsIn + 100*time.Millisecond)
 		h.deadEnd.Store(true)
 		time.Sleep(deadEndAfter * hearingInterval)
-		require.ErrorIs(t, h.agent.links.All()[0].DeadEnd(false), link.ErrDeadEnd)
+		require.ErrorIs(t, h.agent.links.All()[0].Unfit(false), link.ErrDeadEnd)
 	})
 }
 
@@ -103,8 +103,8 @@ func TestHearingWithoutAGateway(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), alone, func(h *fakeHost) {
 		h.setKeys(fixture.OwnedBy(fixture.OwnerHost, "s2", 5), nil)
 		time.Sleep(time.Hour)
-		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
-		require.ErrorIs(t, h.agent.links.All()[0].DeadEnd(false), link.ErrDeadEnd)
+		require.NoError(t, h.agent.links.All()[0].Unfit(true))
+		require.ErrorIs(t, h.agent.links.All()[0].Unfit(false), link.ErrDeadEnd)
 	})
 }
 
@@ -113,7 +113,7 @@ func TestHearingWithoutWitnesses(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.deadEnd.Store(true)
 		time.Sleep(time.Minute)
-		require.NoError(t, h.agent.links.All()[0].DeadEnd(true))
+		require.NoError(t, h.agent.links.All()[0].Unfit(true))
 	})
 }
 

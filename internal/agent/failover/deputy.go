@@ -40,6 +40,7 @@ type Standing struct {
 	Mode    bool      // on_outage is "failover"
 	Since   time.Time // when it bound the address; zero unless it serves
 	Keeping bool      // it serves without the lock
+	InDoubt bool      // it is cut off, and leaves the address to any member that answers for it
 	Able    bool      // it could bind the address
 	// Unchecked says that it is not able only because a check has no result yet.
 	Unchecked bool

@@ -70,11 +70,14 @@ func (d *Deputy) stepContest(ctx context.Context, s Standing) time.Duration {
 		d.address.GiveWay(ctx, cause.Conflict.Errorf("%s keeps answering for the address", state.rival.name()), false)
 		return interval
 	}
-	d.address.Announce() // clients may have heard the rival last
 	c := d.contest(s)
 	own := c.self.said
 	if d.verdictAtLeast(ctx, s, c, commands) {
 		own.kind, state.giveWaySentAt = kindGiveWay, time.Now()
+	}
+	// Clients may have heard the rival last. A holder that may have lost its lock lets the rival answer a signal first.
+	if s.Keeping || own.kind == kindGiveWay || !d.owner.signalledAt.IsZero() {
+		d.address.Announce()
 	}
 	d.sendAsOwner(ctx, own)
 	return rivalInterval

@@ -28,6 +28,9 @@ type ownerState struct {
 
 // stepOwner is the step of a host that has bound the address.
 func (d *Deputy) stepOwner(ctx context.Context, s Standing, failing bool) time.Duration {
+	if s.InDoubt { // a signal could make its successor yield too
+		return interval
+	}
 	if d.owner.contest.goesOn() {
 		return d.stepContest(ctx, s)
 	}

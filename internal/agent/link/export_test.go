@@ -2,6 +2,4 @@ package link
 
 // The tests are in a package of their own, because the fake wire imports this one.
 
-const IsolatedAfter = isolatedAfter
-
 var MeetGateways = (*Link).meetGateways

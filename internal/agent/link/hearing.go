@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -32,22 +33,55 @@ const (
 // through its virtual machines when its cable is out.
 var ErrDeadEnd = cause.LostLink.Errorf("it hears neither the gateway nor another member on the wire")
 
-// followHearing detects whether l is a dead end, until ctx ends.
+// Hearing is what the answers of a link's witnesses show.
+type Hearing struct {
+	SilentSince time.Time // the end of the first round without an answer; zero: the latest round had one
+	DeadEnd     bool
+	// A dead end makes this host unfit only if Consul has answered during the silence. Otherwise the whole switch may have
+	// stalled, and the other hosts would learn of the dead end only when it is over.
+	Unfit, UnfitAsOwner bool
+}
+
+// rounds counts the rounds of a link.
+type rounds struct {
+	Hearing
+	silent, heard int       // in a row
+	counted       int       // of the silent ones, since the question that Consul has answered
+	countedSince  time.Time // when the first of those began
+}
+
+// add notes a round that has just ended. consul says that Consul had answered during this silence when the round began.
+func (r *rounds) add(began time.Time, hears, conclusive, consul bool) {
+	if hears {
+		r.silent, r.heard, r.SilentSince = 0, r.heard+1, time.Time{}
+	} else {
+		r.silent, r.heard, r.SilentSince = r.silent+1, 0, cmp.Or(r.SilentSince, time.Now())
+	}
+	if hears || !consul {
+		r.counted, r.countedSince = 0, began
+	}
+	r.counted++
+	r.DeadEnd = r.silent >= deadEndAfter || (r.DeadEnd && r.heard < deadEndAfter)
+	r.Unfit = r.DeadEnd && (r.Unfit || r.counted > 1)
+	r.UnfitAsOwner = conclusive && (r.counted >= ownerAfter || (r.counted > deadEndAfter && time.Since(r.countedSince) >= ownerAfterSlowRounds))
+}
+
+// followHearing sets the [Hearing] of l, until ctx ends.
 func (s *Set) followHearing(ctx context.Context, l *Link) {
-	silent, heard := 0, deadEndAfter // consecutive rounds
-	deadEnd, heardAt := false, time.Now()
+	withoutWaiting, cancel := context.WithCancel(ctx)
+	cancel()
+	var r rounds
+	var asked time.Duration // Consul, once in each silence
 	for ctx.Err() == nil {
-		keys, _ := s.Keys()
-		began := time.Now()
+		keys, _ := s.Cluster.State()
+		began, consul := time.Now(), r.silent > 0 && s.Cluster.Answers(withoutWaiting, asked)
 		hears, conclusive := l.hears(ctx, keys)
-		if hears {
-			silent, heard, heardAt = 0, heard+1, time.Now()
-		} else {
-			silent, heard = silent+1, 0
+		r.add(began, hears, conclusive, consul)
+		if r.silent == 1 {
+			asked = s.Cluster.Now()
+			s.Cluster.Answers(withoutWaiting, asked)
 		}
-		deadEnd = silent >= deadEndAfter || (deadEnd && heard < deadEndAfter)
-		long := silent >= ownerAfter || (silent > deadEndAfter && time.Since(heardAt) >= ownerAfterSlowRounds)
-		if ctx.Err() == nil && l.SetDeadEnd(conclusive && long, deadEnd) {
+		if ctx.Err() == nil && l.SetHearing(r.Hearing) {
 			s.hearing.Set()
 		}
 		pause := hearingInterval
@@ -85,38 +119,31 @@ func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, conclu
 	return hears || !asked || !here.Up, conclusive
 }
 
-// isolatedAfter is how long a link must be silent before an owner probes the witnesses. Standbys probe an
-// owner many times a second.
-const isolatedAfter = time.Second
-
-// lastHeard caches when a link last heard another station.
-type lastHeard struct {
-	at   time.Time // zero: nobody
-	asOf time.Time
+// SilentSince returns since when no witness answers, or the zero Time.
+func (l *Link) SilentSince() time.Time {
+	h, _ := l.hearing.Get()
+	return h.SilentSince
 }
 
-// HeardNobody reports whether no other station was heard for a while. Every address calls it each second,
-// and the answer costs a dump of all interfaces, so it is cached for a quarter of a second.
-func (l *Link) HeardNobody() bool {
-	last := <-l.heard // the others wait for this read
-	if time.Since(last.asOf) >= isolatedAfter/4 {
-		last.at = l.Wire.LastHeard()
-		last.asOf = time.Now() // a slow read also serves those that waited for it
-	}
-	l.heard <- last
-	return time.Since(last.at) >= isolatedAfter
-}
-
-// DeadEnd returns [ErrDeadEnd] if other hosts should serve an address, which this host may own, or nil.
-func (l *Link) DeadEnd(owner bool) error {
-	if l.ownerDeadEnd.Load() || (!owner && l.standbyDeadEnd.Load()) {
+// DeadEnd returns [ErrDeadEnd] if this host cannot rely on being heard, or nil.
+func (l *Link) DeadEnd() error {
+	if h, _ := l.hearing.Get(); h.DeadEnd {
 		return ErrDeadEnd
 	}
 	return nil
 }
 
-// SetDeadEnd sets the result of [Link.DeadEnd], and reports whether that has changed.
-func (l *Link) SetDeadEnd(owner, standby bool) (changed bool) {
-	a, b := l.ownerDeadEnd.Swap(owner), l.standbyDeadEnd.Swap(standby)
-	return a != owner || b != standby
+// Unfit returns [ErrDeadEnd] if other hosts should serve an address, which this host may own, or nil.
+func (l *Link) Unfit(owner bool) error {
+	if h, _ := l.hearing.Get(); h.UnfitAsOwner || (!owner && h.Unfit) {
+		return ErrDeadEnd
+	}
+	return nil
+}
+
+// SetHearing reports whether h differs from the previous value. Only one goroutine calls it.
+func (l *Link) SetHearing(h Hearing) (changed bool) {
+	before, _ := l.hearing.Get()
+	l.hearing.Set(h)
+	return h != before
 }

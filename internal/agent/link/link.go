@@ -13,7 +13,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -36,11 +35,9 @@ type Link struct {
 	// Missing is why there is no interface, or nil. Such a link has no wire, and is never usable.
 	Missing error
 
-	state latest.Latest[State] // set by the loop
-	used  latest.Wake          // set after an address has begun to use the wire
-	heard chan lastHeard       // holds its one value, unless a goroutine is using it
-	// Whether the link is a dead end for the addresses that this host owns, and for the others.
-	ownerDeadEnd, standbyDeadEnd atomic.Bool
+	state   latest.Latest[State] // set by the loop
+	used    latest.Wake          // set after an address has begun to use the wire
+	hearing latest.Latest[Hearing]
 
 	// Owned by the loop.
 	stop          context.CancelFunc // ends the goroutines; nil unless the link is open
@@ -114,8 +111,7 @@ type State struct {
 
 // New assumes that the link is up. The kernel watch first reports every interface, which corrects that at once.
 func New(ifi *net.Interface, wire Wire) *Link {
-	l := &Link{Index: ifi.Index, Name: ifi.Name, Wire: wire, used: latest.NewWake(), heard: make(chan lastHeard, 1)}
-	l.heard <- lastHeard{}
+	l := &Link{Index: ifi.Index, Name: ifi.Name, Wire: wire, used: latest.NewWake()}
 	l.state.Set(State{Up: true, Usable: true, Local: peer.Local{MAC: ifi.HardwareAddr}})
 	return l
 }

@@ -4,12 +4,8 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/agent/link"
@@ -43,31 +39,4 @@ func TestMeetGateways(t *testing.T) {
 	l.SetIdentity(id)
 	cancel()
 	require.NoError(t, <-ended)
-}
-
-// All addresses of a link share one look at who was heard.
-func TestHeardNobodyIsCached(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		wire := new(fixture.Wire)
-		l := link.New(&net.Interface{}, wire)
-		assert.True(t, l.HeardNobody())
-		wire.HeardAt = time.Now()
-		time.Sleep(link.IsolatedAfter/4 - 1)
-		assert.True(t, l.HeardNobody())
-		time.Sleep(time.Nanosecond)
-		assert.False(t, l.HeardNobody())
-	})
-}
-
-func TestASlowLookServesThoseThatHaveWaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const lookTakes = link.IsolatedAfter / 2
-		l, began := link.New(&net.Interface{}, &fixture.Wire{OnLastHeard: func() { time.Sleep(lookTakes) }}), time.Now()
-		var addresses sync.WaitGroup
-		for range 10 {
-			addresses.Go(func() { l.HeardNobody() })
-		}
-		addresses.Wait()
-		assert.Equal(t, lookTakes, time.Since(began))
-	})
 }

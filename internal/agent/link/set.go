@@ -21,11 +21,18 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
+// Cluster is Consul as this process knows it: *lease.Keeper.
+type Cluster interface {
+	State() (*leasestate.State, <-chan struct{})
+	Now() time.Duration
+	Answers(ctx context.Context, since time.Duration) bool
+}
+
 // Config is what a [Set] depends on.
 type Config struct {
 	OpenWire func(*net.Interface) Wire
 	Identity func(ifindex int) (netif.Identity, error)
-	Keys     func() (*leasestate.State, <-chan struct{})
+	Cluster  Cluster
 	// Spawn starts a goroutine, whose error is a failure of the agent.
 	Spawn      func(func(context.Context) error) (stop context.CancelFunc)
 	Addresses  func(*Link) int // for the log
@@ -171,7 +178,7 @@ func (s *Set) DeadEndsDue() <-chan struct{} { return s.hearing }
 func (s *Set) DeadEnds() {
 	for _, l := range s.links {
 		log := s.Log.With("interface", l.Name, "addresses", s.Addresses(l))
-		deadEnd := l.standbyDeadEnd.Load()
+		deadEnd := l.DeadEnd() != nil
 		switch {
 		case deadEnd && !l.deadEndLogged:
 			log.Warn("this host hears neither the gateway nor another member, others go first")

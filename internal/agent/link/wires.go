@@ -124,16 +124,6 @@ func (w *wires) SetHardwareAddr(mac net.HardwareAddr) {
 	}
 }
 
-// LastHeard is [announcer.Wire.LastHeard] for all wires.
-func (w *wires) LastHeard() (last time.Time) {
-	for _, one := range w.all() {
-		if at := one.LastHeard(); at.After(last) {
-			last = at
-		}
-	}
-	return last
-}
-
 // ReceivedSince is [announcer.Wire.ReceivedSince] for all wires.
 func (w *wires) ReceivedSince(mac net.HardwareAddr, t time.Time) bool {
 	return slices.ContainsFunc(w.all(), func(one *announcer.Wire) bool { return one.ReceivedSince(mac, t) })
@@ -228,10 +218,6 @@ func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
 	return wire.Meet(ctx, source, host)
 }
 
-func (w *wires) Witnessed(ctx context.Context, source netip.Addr, ws announcer.Witnesses) bool {
-	return w.wire(source).Witnessed(ctx, source, ws)
-}
-
 func (w *wires) Hears(ctx context.Context, source netip.Addr, ws announcer.Witnesses) bool {
 	return w.wire(source).Hears(ctx, source, ws)
 }
@@ -300,11 +286,9 @@ type Wire interface {
 	TryAddress(ctx context.Context, t announcer.Trial) (announcer.Passage, error)
 	Meet(ctx context.Context, source, host netip.Addr) error
 	Met(host netip.Addr) bool
-	Witnessed(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
 	Hears(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
 	Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool
 	Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool
 	ReceivedSince(mac net.HardwareAddr, t time.Time) bool
 	HeardSince(mac net.HardwareAddr, t time.Time) bool
-	LastHeard() time.Time
 }

@@ -3,6 +3,7 @@ package vip
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -13,13 +14,13 @@ import (
 // active is the role of the lock's holder. It belongs to the goroutine of Run, and its times are on the clock of the hold.
 type active struct {
 	owner
-	tenure      *tenure
-	hold        hold // of the tenure
-	phases      *phases
-	stopSending func()
-	previous    previousOwners
-	// unconfirmedSince is when another host may have got the address, or 0: this host heard neither other hosts nor
-	// Consul, or the lifetime had ended. Consul must confirm the lock before the next bind.
+	tenure         *tenure
+	hold           hold // of the tenure
+	phases         *phases
+	stopAnnouncing func()
+	previous       previousOwners
+	// unconfirmedSince is when the lifetime had ended while Consul did not answer, or 0. Another host may have got the
+	// address, so Consul must confirm the lock before the next bind.
 	unconfirmedSince time.Duration
 	lastTolerated    time.Duration // when a stranger's claim last left the tenure running, or 0
 	reconfigurations reconfigurations
@@ -30,7 +31,7 @@ func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f f
 	v := t.vip
 	a := &active{
 		owner: v.newOwner(b, l), tenure: t.tenure, hold: t.hold, phases: p,
-		previous: previousOwners{tenure: t.tenure, freed: f, config: v.Config, boundAt: t.hold.Now()},
+		previous: previousOwners{tenure: t.tenure, freed: f, config: v.Config, boundAt: t.hold.Now(), awaited: slices.Clone(f.silent)},
 	}
 	v.binding.Store(b)
 	v.deputy.afterBind()
@@ -45,7 +46,8 @@ func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f f
 	if v.env.MaxARPRate > 0 && !t.tenure.resumed && !t.tenure.adopted {
 		v.waiting.begin(waitAnnouncement)
 	}
-	a.stopSending = a.startSending(ctx, !t.tenure.adopted, a.announce)
+	v.doubt.checked = time.Now()
+	a.stopAnnouncing = a.startSending(ctx, !t.tenure.adopted, a.announce)
 	reason := "address bound"
 	if t.tenure.adopted {
 		reason = "address adopted"
@@ -55,12 +57,20 @@ func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f f
 	return a
 }
 
+// stopSending returns when no frame of this tenure can leave the host any more.
+func (a *active) stopSending() {
+	a.stopAnnouncing()
+	a.vip.doubt.stop()
+}
+
 // review listens for ready while the record says that the address may be kept. Until the hold ends, that is all
 // that on_outage = "keep" changes: the owner stops only where it would stop without the mode.
 func (a *active) review(mode outageMode) (_ outcome, confirmed <-chan struct{}) {
 	a.ready.watch(a.vip.handover, mode.nonce(a.hold))
-	if a.vip.news.take(hostHeard) && a.previous.anyMayReturn() {
-		a.vip.reannounce.Set() // so that the host notices, if it still has the address
+	a.vip.doubt.follow(a.vip, a.hold)
+	heard := a.vip.news.take(hostHeard) && a.previous.anyMayReturn()
+	if a.previous.cameBack(a.vip.Link().Wire, a.vip.env.sessionTTL) || heard {
+		a.vip.reannounce.Set() // so that the host notices, and clients that it has answered return
 		mode.lookForRival()
 	}
 	if a.binding.address == nil {
@@ -83,7 +93,7 @@ func (a *active) announce(ctx context.Context) {
 
 // mayAnnounce reports whether the address may be announced. The announcer calls it before every frame.
 func (a *active) mayAnnounce() bool {
-	may := a.hold.Certain() && a.hold.Remaining() > 0 && a.binding.inKernel()
+	may := a.hold.Certain() && a.hold.Remaining() > 0 && a.binding.inKernel() && !a.vip.doubt.lasts.Load()
 	if may {
 		a.phases.finish(a.vip.log, a.vip.env.metrics)
 		a.vip.waiting.end(waitAnnouncement)

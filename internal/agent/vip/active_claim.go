@@ -6,6 +6,8 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/failover"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -21,21 +23,28 @@ const (
 	defendWithin = 250 * time.Millisecond
 )
 
+var errReplaced = cause.DeadHost.Errorf("taken over by another member while this host was cut off")
+
 // onClaim applies on_conflict to another station's claim, once it has ruled out the harmless senders: a previous
-// owner that is late or has returned, a member that stands in, and the next owner.
+// owner that is late or has returned, a member that stands in, and the next owner. A holder in doubt takes any sender
+// for the next owner, which may have joined meanwhile.
 func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome {
-	if a.previous.outdated(claim) || mode.settles(claim) {
+	keys, _ := a.vip.env.locks.State()
+	node, inDoubt := peer.MemberWith(keys, claim.MAC), a.vip.doubt.lasts.Load()
+	switch {
+	case a.previous.outdated(claim):
 		return outcome{}
-	}
-	if a.previous.mayReturn(claim.MAC) {
+	case inDoubt && mode.settles(claim):
+		return outcome{how: cannotKeep, err: &failover.RivalError{Node: node, Err: errReplaced}}
+	case mode.settles(claim):
+		return outcome{}
+	case !inDoubt && a.previous.mayReturn(claim.MAC):
 		return a.onReturned(ctx, claim)
 	}
-	keys, _ := a.vip.env.locks.State()
-	node := peer.MemberWith(keys, claim.MAC)
-	if o := a.ruleOutNextOwner(ctx, node); o.done() {
+	if o := a.ruleOutNextOwner(ctx, node != "" || inDoubt); o.done() {
 		return o
 	}
-	if a.previous.overtaken(claim, node) || a.previous.returnsLate(claim.MAC) {
+	if a.previous.mayReturn(claim.MAC) || a.previous.overtaken(claim, node) || a.previous.returnsLate(claim.MAC) {
 		return a.onReturned(ctx, claim)
 	}
 	a.vip.events.conflicts.Add(1)
@@ -78,10 +87,9 @@ func (a *active) pauseClaims() { a.resumeClaims = time.After(defendInterval) }
 
 // ruleOutNextOwner unbinds the address at once if the claim may come from the next owner, and confirms the lock. A member
 // steals the lock before it claims the address, so after a member's claim the wait for Consul has no timeout.
-// node is the member that has sent the claim, or empty.
-func (a *active) ruleOutNextOwner(ctx context.Context, node string) outcome {
+func (a *active) ruleOutNextOwner(ctx context.Context, byMember bool) outcome {
 	certain := a.hold.Certain() && a.binding.inKernel()
-	if certain && node == "" {
+	if certain && !byMember {
 		return outcome{}
 	}
 	began := a.hold.Now()
@@ -89,7 +97,7 @@ func (a *active) ruleOutNextOwner(ctx context.Context, node string) outcome {
 	switch {
 	case o.done():
 		return o
-	case node != "":
+	case byMember:
 		a.vip.alive.Wait()
 		_ = a.hold.Confirm(ctx, began) // it fails only if ctx ends
 	default:

@@ -113,31 +113,6 @@ func (a *active) onIPv6Disabled(now time.Duration, err error) outcome {
 	return a.vip.fitness.refused(err)
 }
 
-// onTick unbinds the address if neither the wire nor Consul answers. Another host may have stolen the
-// lock, and both would answer once the partition heals. The address is bound again if Consul confirms the lock.
-// Silence on a segment without witnesses proves nothing.
-func (a *active) onTick(ctx context.Context, mode outageMode) outcome {
-	s := &a.vip.segment
-	if a.binding.address == nil || !s.link.HeardNobody() {
-		return outcome{}
-	}
-	if mode.outlasts(a.hold) && s.link.DeadEnd(false) == nil {
-		return outcome{} // the address would stay down for the whole outage, so wait as long as a keeper does
-	}
-	source, w := s.source(), s.witnesses("")
-	if !source.IsValid() || w.None() {
-		return outcome{}
-	}
-	if s.link.Wire.Witnessed(ctx, source, w) || a.confirm(ctx, 0) == nil || ctx.Err() != nil {
-		return outcome{}
-	}
-	if !s.link.HeardNobody() {
-		return outcome{} // the wire has returned during the wait for Consul, and would bring a successor's claim
-	}
-	a.unconfirmedSince = a.hold.Now()
-	return a.unbindUntilConfirmed("this host hears nobody on the wire, and Consul does not answer")
-}
-
 // awaitsConfirmation reports whether the lock is still unconfirmed since a.unconfirmedSince. If so, it requests a
 // confirmation, whose answer wakes the loop.
 func (a *active) awaitsConfirmation() bool {

@@ -13,9 +13,9 @@ import (
 const longestTransfer = time.Minute
 
 // passToKeeper passes the address to a keeper if an outage has ended the hold and the mode allows that. It reports
-// whether it has.
+// whether it has. A holder in doubt keeps nothing: under max_arp_rate its link may count as a dead end only much later.
 func (a *active) passToKeeper(o outcome, mode outageMode) bool {
-	if o.how != holdEnded || !a.hold.Ended().Outage || !mode.outlasts(a.hold) || !a.binding.inKernel() {
+	if o.how != holdEnded || !a.hold.Ended().Outage || !mode.outlasts(a.hold) || !a.binding.inKernel() || a.vip.doubt.lasts.Load() {
 		return false
 	}
 	k := &keeper{owner: a.vip.newOwner(a.binding, a.vip.listen()), lastHold: a.hold, nonce: mode.nonce(a.hold), rivals: rivals{silent: a.hold.StillSilent()}}

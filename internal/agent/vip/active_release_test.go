@@ -11,6 +11,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -102,7 +103,7 @@ func TestASilentSuccessorNeedsAWitness(t *testing.T) {
 		}
 		f.SuccessorDead, f.DeadEnd = true, new(atomic.Bool)
 		f.DeadEnd.Store(test.unheard)
-		f.vip.Link().SetDeadEnd(false, test.deadEnd)
+		f.vip.Link().SetHearing(link.Hearing{DeadEnd: test.deadEnd})
 		assert.Equal(t, test.silent, f.vip.segment.successorSilent(t.Context(), leasestate.Record{Node: "h3"}), name)
 		assert.Equal(t, test.silent, !f.contender.last().MemberAnswers(t.Context(), "h3"), "%s, under max_arp_rate", name)
 	}

@@ -129,7 +129,7 @@ func (d *deputy) Standing() failover.Standing {
 	unable := cmp.Or(v.fitness.cannotKeep(), v.fitness.unable())
 	s := failover.Standing{
 		Mode: v.Config().FailoverOnOutage && d.canSignal(), Keeping: v.Keeping(), Fit: unfit == nil, DeadMan: v.Config().DeadMan,
-		Able: unable == nil, Unchecked: errors.Is(unable, ErrNotChecked), Pause: ToleratedPause(v.Config()),
+		Able: unable == nil, Unchecked: errors.Is(unable, ErrNotChecked), Pause: ToleratedPause(v.Config()), InDoubt: v.doubt.lasts.Load(),
 	}
 	if since := d.boundAt.Load(); since != nil && v.Serving() {
 		s.Since = *since

@@ -64,6 +64,7 @@ type Env struct {
 	bindSem     semaphore
 	handovers   *handovers
 	resetPace   *rate.Limiter // paces the batches of resets under max_arp_rate
+	doubtPace   *rate.Limiter // paces the probes of holders in doubt
 	keepable    *atomic.Int64 // counts the addresses that may be kept: the process outlives an outage for them
 
 	awaitingMiss *atomic.Int64 // counts the takeovers that wait for a miss of the host check
@@ -74,7 +75,7 @@ func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logg
 	return Env{
 		kernel: k, locks: l, hooks: h, process: peer.ProcessOwner(), sessionTTL: sessionTTL,
 		log: log, loops: loops, metrics: m, transitions: transitions,
-		Waits: newWaits(), resetPace: rate.NewLimiter(1, 1),
+		Waits: newWaits(), resetPace: rate.NewLimiter(1, 1), doubtPace: rate.NewLimiter(doubtRate, doubtRate/10),
 		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64), awaitingMiss: new(atomic.Int64),
 	}
 }

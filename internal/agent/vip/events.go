@@ -117,7 +117,8 @@ func (e *events) left(o outcome, end lease.End, u unbinding) {
 		Addr: e.config().Addr(), Reason: end.Reason, Rival: e.rival(end.Reason),
 		LinkDown: !here.Up, Paused: u.paused || end.Paused, Lapsed: u.lapsed, Outage: end.Outage,
 	}
-	_, d.Unfit = e.fitness.unfit()
+	_, unfit := e.fitness.unfit()
+	d.Unfit = cmp.Or(unfit, e.link.DeadEnd()) // an owner is fit again at the first answer, which may precede its transfer
 	if end.Handover != nil {
 		d.To = end.Handover.Node
 	}

@@ -66,7 +66,7 @@ func (f *fitness) ineligible() error {
 func (f *fitness) unfit() (ineligible bool, reason error) {
 	reason, _ = f.checks()
 	if reason == nil {
-		if deadEnd := f.link.DeadEnd(f.holdsLock()); deadEnd != nil {
+		if deadEnd := f.link.Unfit(f.holdsLock()); deadEnd != nil {
 			return false, deadEnd
 		}
 	}
@@ -81,7 +81,7 @@ func (f *fitness) cannotKeep() error {
 	if ineligible, unfit := f.unfit(); ineligible && unfit != nil {
 		return unfit
 	}
-	return f.link.DeadEnd(false)
+	return f.link.DeadEnd()
 }
 
 // checks returns why a required check fails, and why one has no result yet. Each may be nil.

@@ -104,7 +104,7 @@ func TestAKeeperEnds(t *testing.T) {
 			time.Sleep(refreshInterval)
 		}, config.HookLost, false},
 		"no witness": {func(f *fakeVIP) {
-			f.vip.Link().SetDeadEnd(false, true)
+			f.vip.Link().SetHearing(link.Hearing{DeadEnd: true, Unfit: true})
 			f.vip.Update()
 		}, config.HookLost, false},
 		"no carrier": {func(f *fakeVIP) {
@@ -184,23 +184,6 @@ func TestAFailingCheckBeforeTheDeadline(t *testing.T) {
 		defer f.vip.endKeeper(errTest)
 		assert.Equal(t, kept, o.how)
 		assert.NotContains(t, f.recorded(), "unbind")
-	})
-}
-
-// A second of silence in an outage must not cost the address: nothing could bind it again.
-func TestAnOwnerThatMayKeepBearsAShortSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newKeepingVIP()
-		f.HeardAt = time.Time{}
-		f.silent.Store(true)
-		f.serve(t, free, func(stop stopper) {
-			time.Sleep(2*refreshInterval + confirmTimeout/2)
-			assert.NotContains(t, f.recorded(), "unbind")
-			f.vip.Link().SetDeadEnd(false, true)
-			time.Sleep(refreshInterval + confirmTimeout)
-			assert.Contains(t, f.recorded(), "unbind")
-			stop(stopped)
-		})
 	})
 }
 

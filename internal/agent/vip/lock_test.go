@@ -95,7 +95,7 @@ func TestDeadEndAfterATenure(t *testing.T) {
 		defer cancel()
 		go func() { _ = f.vip.Run(ctx) }()
 		f.vip.tenure.Store(&tenure{hold: f}) // as serve begins
-		f.vip.Link().SetDeadEnd(false, true)
+		f.vip.Link().SetHearing(link.Hearing{DeadEnd: true, Unfit: true})
 		f.vip.Update() // as onHearing does
 		require.NoError(t, f.contender.last().Unfit, "an owner stays")
 		f.vip.tenure.Store(nil) // as serve ends

@@ -16,6 +16,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
@@ -99,7 +100,7 @@ func TestALongHandoverIsNotStuck(t *testing.T) {
 func TestKeepServesAsLongAsRelease(t *testing.T) {
 	for name, event := range map[string]func(lockedVIP){
 		"no witness": func(r lockedVIP) {
-			r.vip.Link().SetDeadEnd(false, true)
+			r.vip.Link().SetHearing(link.Hearing{DeadEnd: true, Unfit: true})
 			r.vip.Update()
 		},
 		"a failing check": func(r lockedVIP) { r.vip.Require(errTest, nil) },

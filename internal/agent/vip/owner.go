@@ -26,8 +26,6 @@ const (
 type role interface {
 	// review runs before each wait, which also ends when changed closes.
 	review(mode outageMode) (o outcome, changed <-chan struct{})
-	// onTick runs before each periodic refresh.
-	onTick(ctx context.Context, mode outageMode) outcome
 	// refresh calls [binding.put] with the role's permit.
 	refresh(ctx context.Context, mode outageMode) outcome
 	onClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome
@@ -85,10 +83,7 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 			w.resumeClaims = nil
 		case <-tick.C:
 			tick.Reset(latest.Align(time.Now(), refreshInterval))
-			o = r.onTick(ctx, v.deputy.mode())
-			if !o.done() {
-				o = w.refreshOrQueue(ctx, r)
-			}
+			o = w.refreshOrQueue(ctx, r)
 		case <-w.ipv6Wait.retry:
 			o = w.refreshOrQueue(ctx, r)
 		case <-news:
@@ -114,9 +109,6 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 	}
 	return outcome{how: holdEnded}
 }
-
-// onTick is the default for a role.
-func (w *owner) onTick(context.Context, outageMode) outcome { return outcome{} }
 
 func (w *owner) refreshOrQueue(ctx context.Context, r role) outcome {
 	if w.queueIfUnbound() {

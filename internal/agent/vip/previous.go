@@ -7,7 +7,9 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -25,7 +27,8 @@ type previousOwners struct {
 	config  func() *config.VIP
 	boundAt time.Duration
 
-	firstLateClaim time.Duration // see returnsLate; 0 if there was none
+	awaited        []announcer.Host // the silent owners that have not come back
+	firstLateClaim time.Duration    // see returnsLate; 0 if there was none
 }
 
 // outdated reports whether a claim is from before the address was free, or is an answer that its sender's released frame
@@ -40,7 +43,7 @@ func (p *previousOwners) sendsReleased(mac net.HardwareAddr) bool {
 	return (p.tenure.handedOver() && p.tenure.owner.Station().Has(mac)) || mayKeep(p.tenure.before, mac)
 }
 
-// longestLifetime is how long the kernel of a silent owner may keep the address.
+// longestLifetime is how long the kernel of a silent owner may keep the address if its process is dead.
 func (p *previousOwners) longestLifetime() time.Duration { return p.config().DeadMan + time.Second }
 
 // withinLifetime reports whether an address that was last refreshed at a time may still be bound.
@@ -55,7 +58,19 @@ func (p *previousOwners) anyMayReturn() bool {
 
 // mayReturn reports whether mac may be a previous owner that does not know yet that it has lost the lock.
 func (p *previousOwners) mayReturn(mac net.HardwareAddr) bool {
-	return (p.wasSilent(mac) && p.withinLifetime(p.boundAt)) || mayKeep(p.tenure.hold.StillSilent(), mac)
+	has := func(b leasestate.Before) bool { return peer.DecodeOwner(b.Owner).Station().Has(mac) }
+	return (p.wasSilent(mac) && p.withinLifetime(p.boundAt)) || slices.ContainsFunc(p.tenure.hold.StillSilent(), has)
+}
+
+// cameBack reports, once for each, that a silent owner is heard again within a TTL. The host check awaits it only briefly.
+func (p *previousOwners) cameBack(wire link.Wire, ttl time.Duration) bool {
+	before := len(p.awaited)
+	if before > 0 && time.Since(p.freed.since) < ttl {
+		p.awaited = slices.DeleteFunc(p.awaited, func(h announcer.Host) bool {
+			return silence{hosts: []announcer.Host{h}, since: p.freed.since.Add(refreshInterval)}.heard(wire)
+		})
+	}
+	return len(p.awaited) < before
 }
 
 // returnsLate is mayReturn for a virtual machine that was paused. The address's lifetime was paused too, so it

@@ -51,7 +51,7 @@ func (s *segment) witnesses(without string) announcer.Witnesses {
 // witness answers, if there is one.
 func (s *segment) canJudge(ctx context.Context, node string) bool {
 	source, w := s.source(), s.witnesses(node)
-	if !source.IsValid() || s.link.DeadEnd(false) != nil {
+	if !source.IsValid() || s.link.DeadEnd() != nil {
 		return false
 	}
 	return (len(w.Others) == 0 && !s.link.Wire.Met(w.Gateway.Addr)) || s.link.Wire.Hears(ctx, source, w)
@@ -91,6 +91,21 @@ func (s *segment) askSilent(ctx context.Context, silent []leasestate.Before) {
 			_ = s.link.Wire.Request(ctx, s.config().Addr(), source, h.MACs[0]) // the wire logs a frame that it cannot send
 		}
 	}
+}
+
+// askMembers is askSilent for all members that may have the address.
+func (s *segment) askMembers(ctx context.Context) {
+	keys, _ := s.locks.State()
+	here, _ := s.link.State()
+	for _, mac := range here.Contenders(keys, s.config().Addr()) {
+		_ = s.link.Wire.Request(ctx, s.config().Addr(), s.source(), mac) // the wire logs a frame that it cannot send
+	}
+}
+
+// witnessedSince reports whether a silence of the link has ended. If not, it asks the witnesses, and does not wait for them.
+func (s *segment) witnessedSince(ctx context.Context, silentSince time.Time) bool {
+	source := s.source()
+	return s.link.SilentSince().IsZero() || (source.IsValid() && s.link.Wire.Flushed(ctx, source, s.witnesses(""), silentSince))
 }
 
 // ownerServes reports whether the owner in a record answers for the address. It is true if this host cannot probe.

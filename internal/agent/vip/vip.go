@@ -26,6 +26,7 @@
 //   - One ends the takeover when the link goes down.
 //   - During a proof, one listens for a late released frame, and one asks keepers to give way.
 //   - The announcer stops before the unbind.
+//   - During a [doubt], one probes the address, and one waits for Consul.
 //   - With on_outage = "keep", one waits for ready.
 //
 // The agent's loop calls the other exported methods, which never wait for Run. Hooks are posted without
@@ -61,6 +62,7 @@ type VIP struct {
 	fitness  fitness
 	events   events
 	deputy   deputy
+	doubt    doubt
 	waiting  waiting
 	obstacle obstacle
 	heir     *heir // nil if there is nothing to inherit
