@@ -138,7 +138,20 @@ func newCluster(seed uint64) *cluster {
 	if c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
 		c.gone = c.newHost(hosts, draw)
 	}
+	if seed%5 == 0 {
+		c.lengthenList()
+	}
 	return c.behind(drawSuppression(seed))
+}
+
+// spareHost begins the names of hosts that never join.
+const spareHost = "spare"
+
+// lengthenList drains spare hosts. With so many keys the agents watch only the index while nothing changes.
+func (c *cluster) lengthenList() {
+	for i := range 20 {
+		_ = c.consul.Put(c.keys.Drain(fmt.Sprint(spareHost, i)), "") // a new Consul has a leader
+	}
 }
 
 // newHost returns the host at a position.

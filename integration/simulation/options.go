@@ -34,6 +34,7 @@ var options = append([]option{
 	{"no exit", anyVIP(func(v config.VIP) bool { return v.OnLoss == config.LossContend || v.OnConflict != config.ConflictExit })},
 	{"no host check", anyVIP(func(v config.VIP) bool { return v.HostCheck.Misses == 0 })},
 	{"IPv6", anyVIP(func(v config.VIP) bool { return v.Addr().Is6() })},
+	{"many keys", func(c *cluster) bool { return c.consul.Get(c.keys.Drain(spareHost+"0")) != nil }},
 	{"two hosts", func(c *cluster) bool { return len(c.hosts) == 2 }},
 	{"no gateway", func(c *cluster) bool { return c.net.gateway == nil }},
 	{"lost frames", func(c *cluster) bool { return c.net.segment.noise > 0 }},

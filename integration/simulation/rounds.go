@@ -190,7 +190,7 @@ func (c *cluster) setCalm(calm bool) {
 // withdraw deletes the keys of operators: a restored snapshot may have brought some back.
 func (c *cluster) withdraw() {
 	for _, pair := range c.consul.List(c.keys.Folder()) {
-		own := strings.HasSuffix(pair.Key, "/.lock") || strings.HasPrefix(pair.Key, c.keys.Member(""))
+		own := strings.HasSuffix(pair.Key, "/.lock") || strings.HasPrefix(pair.Key, c.keys.Member("")) || strings.HasPrefix(pair.Key, c.keys.Drain(spareHost))
 		for !own && c.consul.Delete(pair.Key) != nil {
 			time.Sleep(settleStep)
 		}

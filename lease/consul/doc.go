@@ -10,6 +10,7 @@
 // seconds. It is limited to 50 queries a second, and each hundred keys count as another query. A
 // reread interrupts it with consistent reads whose deadlines are 1, 2 and 4 s, and up to 2 s
 // longer while Consul is slow. An answer that repeats the index is only compared by its checksum.
+// After that, a long list is watched by its index alone, and read again at a change or within 30 s.
 //
 // If the index goes back, or a key differs that was not written since, the keys are reread. If
 // the leader confirms the change, the State has a new History.

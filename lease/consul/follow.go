@@ -36,6 +36,13 @@ const (
 	// keysPerQuery is how many keys cost as much as a query: with thousands of addresses, an
 	// answer has megabytes, and when many move, each of them changes the list.
 	keysPerQuery = 100
+
+	// Consul ends each wait with the whole list, about a kilobyte for each member. So a list of more than longList
+	// keys that has not changed is watched by its index alone, and the next change costs a second query.
+	longList = 20
+	// quietTime is how long that lasts. With the last such query and the next list, it makes 30 s at most.
+	// The list would show other keys under the same index, as after a snapshot was restored into new servers.
+	quietTime = 23 * time.Second
 )
 
 // ErrFiltered means that Consul has left out keys which the ACL token may not read. A list
@@ -94,6 +101,21 @@ func (c *Client) list(ctx context.Context, folder string, index uint64, wait, ti
 	return l, nil
 }
 
+// awaitIndex is list without Pairs, for a folder that had keys at index. It asks for the names of the subfolders,
+// for which Consul has the same index, ACL rules and filter as for the whole list.
+func (c *Client) awaitIndex(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (listing, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	options := &api.QueryOptions{WaitIndex: index, WaitTime: wait}
+	names, meta, err := c.api.KV().Keys(folder, "/", options.WithContext(ctx))
+	if err != nil {
+		return listing{}, c.failed("watching "+folder, err)
+	}
+	// The deletion of a tree that begins above the folder may leave its index as it was.
+	repeated := meta.LastIndex == index && len(names) > 0
+	return listing{List: state.List{Index: meta.LastIndex, Filtered: meta.ResultsFilteredByACLs}, repeated: repeated}, nil
+}
+
 // Follow yields the keys, now and whenever they change, until ctx ends. Where they
 // do not change it yields the same State again, at least every few seconds, because
 // the age of the answer counts. It yields an error for each failed try, before it
@@ -138,8 +160,12 @@ type follower struct {
 	rereading bool          // somebody waits for a consistent answer
 	failed    int           // attempts of that read
 	latency   time.Duration // Consul's latency in the last answer, maxLatency at most
+	quietEnds time.Duration // until when the index alone is watched
 	pause     Backoff
 }
+
+// quiet reports whether the next query waits for the index alone. A consistent read never does.
+func (f *follower) quiet() bool { return f.index != 0 && f.now() < f.quietEnds }
 
 // throttle waits until the rate limit allows the next query. It returns false when ctx has ended. A
 // reread costs one token however long the list is: its attempts fail at once while Consul has no
@@ -147,7 +173,7 @@ type follower struct {
 func (f *follower) throttle(ctx context.Context, pace *rate.Limiter) bool {
 	const shortest = time.Second / watchRate
 	cost := 1
-	if f.last != nil && !f.rereading {
+	if f.last != nil && !f.rereading && !f.quiet() {
 		cost = min(1+f.last.Count/keysPerQuery, watchRate) // a list a second at least
 		pace.SetBurst(max(watchBurst, cost))
 	}
@@ -166,7 +192,7 @@ func (f *follower) throttle(ctx context.Context, pace *rate.Limiter) bool {
 }
 
 // read sends one query. It returns neither a State nor an error if a reread has
-// interrupted the query, or if its answer cannot be trusted.
+// interrupted the query, if its answer cannot be trusted, or if it only shows that the keys have changed.
 func (f *follower) read(ctx context.Context) (Answer, error) {
 	select {
 	case <-f.reread: // the request is yet to be sent
@@ -183,12 +209,16 @@ func (f *follower) read(ctx context.Context) (Answer, error) {
 	asked, written := f.index, f.client.writer.written.Load()
 	answer := Answer{Sent: f.now(), Consistent: asked == 0}
 	wait := watchWait - f.latency
-	list, err := f.client.list(ctx, f.keys.Folder(), asked, wait, timeout)
+	query, toState := f.client.list, f.toState
+	if f.quiet() {
+		query, toState = f.client.awaitIndex, f.unchanged
+	}
+	list, err := query(ctx, f.keys.Folder(), asked, wait, timeout)
 	interrupted := wanted()
 	switch {
 	case err == nil:
 		f.measure(f.now()-answer.Sent, wait, asked, list.Index)
-		answer.State = f.toState(list, asked, written)
+		answer.State = toState(list, asked, written)
 	case !interrupted:
 		f.index = 0 // Consul may return with another history
 		f.failed++
@@ -218,7 +248,7 @@ func (f *follower) measure(took, wait time.Duration, asked, index uint64) {
 func (f *follower) toState(list listing, asked, written uint64) *state.State {
 	f.pause.Reset()
 	f.rereading, f.failed = false, 0
-	f.index = list.Index
+	f.index, f.quietEnds = list.Index, 0
 	rewritten := f.sums.contradict(list.List)
 	switch {
 	case list.Index < asked, asked != 0 && (list.Index < written || rewritten):
@@ -227,6 +257,9 @@ func (f *follower) toState(list listing, asked, written uint64) *state.State {
 		f.index = 0
 		return nil
 	case list.repeated && list.sum == f.sum && list.Filtered == f.last.Filtered:
+		if f.last.Count > longList {
+			f.quietEnds = f.now() + quietTime
+		}
 		return f.last
 	case list.repeated: // a restored snapshot, or the token may read other keys now
 		f.index = 0
@@ -240,6 +273,19 @@ func (f *follower) toState(list listing, asked, written uint64) *state.State {
 	}
 	f.last, f.sum, f.sums = state.Next(f.last, f.keys, list.List), list.sum, checksumsOf(list.List)
 	return f.last
+}
+
+// unchanged is toState for an answer of awaitIndex. Unless the last State is still current, it returns nil, and the
+// next query reads the keys without waiting.
+func (f *follower) unchanged(list listing, asked, written uint64) *state.State {
+	if list.repeated && list.Index >= written && list.Filtered == f.last.Filtered {
+		return f.last
+	}
+	f.quietEnds = 0
+	if list.Index <= asked { // a query with that index would wait
+		f.index = 0
+	}
+	return nil
 }
 
 // beginReread makes the next queries those of a reread.

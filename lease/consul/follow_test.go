@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -441,4 +442,42 @@ func TestAnotherValueAtTheSameIndexIsAnotherHistory(t *testing.T) {
 		assert.Equal(t, "h2", after.Locks["a"].Record.Node)
 		assert.Equal(t, before.History+1, after.History)
 	})
+}
+
+// fill writes a long list.
+func (f *following) fill(value string) {
+	for i := range longList + 1 {
+		f.Put(fmt.Sprintf("p/%d/pin", i), value, "")
+	}
+}
+
+func TestFollowQuietList(t *testing.T) {
+	for name, tt := range map[string]struct {
+		event      func(*following)
+		within     time.Duration
+		pin        string
+		consistent bool
+	}{
+		"nothing":                   {func(*following) {}, watchWait, "h1", false},
+		"a change":                  {func(f *following) { f.Put("p/0/pin", "h2", "") }, 0, "h2", false},
+		"a reread":                  {func(f *following) { f.reread.Set() }, 0, "h1", true},
+		"a lower index":             {func(f *following) { f.Replace(1); f.Put("p/0/pin", "h2", "") }, watchWait, "h2", true},
+		"a write that is not shown": {func(f *following) { f.client.writer.written.Store(f.Index() + 1) }, 2 * watchWait, "h1", true},
+		"other values at the same index": {
+			func(f *following) { f.Replace(f.Index() - longList - 1); f.fill("h2") }, 30 * time.Second, "h2", true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			followed(t, func(f *following) {
+				f.fill("h1")
+				time.Sleep(watchWait + time.Second)
+				f.all()
+				tt.event(f)
+				time.Sleep(tt.within)
+				assert.True(t, slices.ContainsFunc(f.all(), func(s seen) bool {
+					return s.err == nil && s.Pin("0") == tt.pin && s.Consistent == tt.consistent
+				}), "no such answer within %s", tt.within)
+			})
+		})
+	}
 }

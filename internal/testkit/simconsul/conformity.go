@@ -59,6 +59,7 @@ var conformity = []struct {
 	{"one key", false, oneKey},
 	{"the index of a list", false, listIndex},
 	{"a blocking query", false, blockingQuery},
+	{"the names of keys", false, namesOfKeys},
 	{"deletion", false, deletion},
 	{"a transaction", false, transaction},
 	{"a transaction that reads", false, readingTransaction},

@@ -42,12 +42,14 @@ func hiddenKeys(c *conversation) {
 	part := c.get("/kv/%s/?recurse").filtered(true)
 	assert.Len(c, part.entries(), 1)
 	assert.Equal(c, whole.index(), part.index(), "the index is that of all keys")
+	assert.Equal(c, whole.index(), c.get("/kv/%s/?keys&separator=/").filtered(true).index(), "also for their names")
 	assert.Less(c, c.get("/kv/%s/a/?recurse&consistent").is(404, "").filtered(true).index(), whole.index(), "of those below the prefix")
 	c.get("/kv/%s/a/x").is(403, "Permission denied")
 	assert.Empty(c, c.txn("'Verb':'get-or-empty','Key':'%s/a/x'").results())
 	assert.Empty(c, c.txn("'Verb':'get-or-empty','Key':'%s/a/missing'").results())
 	c.token = ""
 	c.get("/kv/%s/?recurse").is(404, "").filtered(false).index()
+	c.get("/kv/%s/?keys&separator=/").is(404, "").filtered(false).index()
 }
 
 func forbidden(c *conversation) {

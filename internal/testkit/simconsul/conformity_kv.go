@@ -76,6 +76,37 @@ func blockingQuery(c *conversation) {
 	assert.Less(c, time.Since(began), 5*time.Second)
 }
 
+func namesOfKeys(c *conversation) {
+	const path = "/kv/%s/?keys&separator=/"
+	c.get(path).is(404, "").index()
+	id := c.session(aSession)
+	c.put("/kv/%s/a/x", "1").is(200, "true")
+	c.put("/kv/%s/a/y?acquire="+id, "1").is(200, "true")
+	c.put("/kv/%s/b", "1").is(200, "true")
+	var names []string
+	c.get(path).decode(&names)
+	assert.Equal(c, []string{c.Prefix + "/a/", c.Prefix + "/b"}, names)
+
+	index := c.get("/kv/%s/?recurse").index()
+	await := func(wait string) uint64 { return c.get(path + fmt.Sprintf("&index=%d&wait=%s", index, wait)).index() }
+	began := time.Now()
+	assert.Equal(c, index, await("200ms"), "nothing has changed")
+	assert.GreaterOrEqual(c, time.Since(began), 200*time.Millisecond)
+	wakes := func(change string) {
+		before, began := index, time.Now()
+		index = await("10s")
+		assert.Less(c, time.Since(began), 5*time.Second, change)
+		assert.Greater(c, index, before, change)
+		assert.Equal(c, c.get("/kv/%s/?recurse").index(), index, change)
+	}
+	defer c.putSoon("/kv/%s/a/x")()
+	wakes("another value")
+	c.put("/session/destroy/"+id, "").is(200, "true")
+	wakes("the end of a session")
+	c.send(http.MethodDelete, "/kv/%s/a/x", "").is(200, "true")
+	wakes("a deletion")
+}
+
 func deletion(c *conversation) {
 	c.send(http.MethodDelete, "/kv/%s/a", "").is(200, "true")
 	c.send(http.MethodDelete, "/kv/%s/a?cas=7", "").is(200, "true") // it is gone: done

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,11 +23,10 @@ const (
 
 // kv serves one key, or all below a prefix.
 func (a *Agent) kv(ctx context.Context, r *run, key string, q Request) *answer {
-	recurse := q.Query.Has("recurse")
 	switch {
 	case a.c.RefusesColons && strings.Contains(key, ":"):
 		return plain(http.StatusInternalServerError, "invalid key name")
-	case q.Method == http.MethodGet && recurse:
+	case q.Method == http.MethodGet && (q.Query.Has("recurse") || q.Query.Has("keys")):
 		return a.list(ctx, r, key, q)
 	case q.Method != http.MethodGet && q.Method != http.MethodPut && q.Method != http.MethodDelete:
 		return notAllowed(q, "GET,PUT,DELETE")
@@ -79,7 +79,23 @@ func (a *Agent) list(ctx context.Context, r *run, prefix string, q Request) *ans
 		m.filtered = len(pairs) != all && q.Token != ""
 		return true
 	}})
-	return entries(pairs, m, cmp.Or(err, denied))
+	err = cmp.Or(err, denied)
+	if err == nil && len(pairs) > 0 && q.Query.Has("keys") {
+		return m.set(ok200(namesOf(pairs, prefix, q.Query.Get("separator"))))
+	}
+	return entries(pairs, m, err)
+}
+
+// namesOf returns the keys, each up to the first separator after the prefix.
+func namesOf(pairs []*api.KVPair, prefix, separator string) (names []string) {
+	for _, p := range pairs {
+		name := p.Key
+		if folder, _, found := strings.Cut(name[len(prefix):], separator); found && separator != "" {
+			name = prefix + folder + separator
+		}
+		names = append(names, name)
+	}
+	return slices.Compact(names)
 }
 
 // readable leaves out what a token may not read. The caller holds mu.
