@@ -185,7 +185,7 @@ func (c *Contender) listing() listing {
 		l.ineligible = reasonOf(why)
 		return l
 	}
-	l.contends, l.priority, l.unfit = true, lock.Priority, reasonOf(lock.Unfit)
+	l.contends, l.priority, l.unfit, l.remote = true, lock.Priority, reasonOf(lock.Unfit), lock.Remote
 	if c.held {
 		l.failing = reasonOf(lock.Failing)
 	}

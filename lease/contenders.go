@@ -192,6 +192,7 @@ type listing struct {
 	contends   bool   // this process holds the lock, or can take it
 	priority   int    // if it contends; without the offset of the process
 	unfit      string // if it contends: why others should go first
+	remote     bool   // if it contends: see [Lock].Remote
 	ineligible string // if it does not contend: why not
 	failing    string // if it holds the lock: what does not work
 	group      string
@@ -209,6 +210,9 @@ func (l listing) addTo(m *state.Member, name string, offset int) {
 	}
 	if l.unfit != "" {
 		m.MarkUnfit(name, l.unfit)
+	}
+	if l.remote {
+		m.MarkRemote(name)
 	}
 	if l.ineligible != "" {
 		m.Ineligible[l.ineligible] = append(m.Ineligible[l.ineligible], name)

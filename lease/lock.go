@@ -36,6 +36,9 @@ type Lock struct {
 	// priority, and a held lock is transferred to one of them. With UnfitIneligible this process does not take the lock.
 	Unfit           error
 	UnfitIneligible bool
+	// Remote says that this host lacks the address's subnet, which another member has. It then ranks behind the unfit
+	// members, and a held lock is transferred to any member that is not remote.
+	Remote bool
 	// Unbound says that this process does not bind the address while it holds the lock. The record says so, because
 	// the next owner then cannot know whose kernel has the address.
 	Unbound bool

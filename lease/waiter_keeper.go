@@ -57,6 +57,9 @@ func (w *waiter) awaitKeeper(ctx context.Context, v *state.State, s *session, r 
 		return 0
 	}
 	interval := time.Duration(v.Position(w.name, w.process.Node())+1) * w.perPosition(positionDelay)
+	if lock.Remote { // it may not hear the keeper
+		return until - now
+	}
 	if w.free.keeperAsked == 0 || now >= w.free.keeperAsked+interval {
 		ctx, cancel := context.WithTimeout(ctx, until-now)
 		defer cancel()

@@ -204,9 +204,11 @@ func TestProofWithoutAnswers(t *testing.T) {
 			s := scene.NewOfFamily(t, scene.SharedLabOf(t, lab.Clients), tt.family)
 			h := s.Servers[0]
 			tt.silence(s, h)
+			s.Store.Put(scene.PinKey(s.VIP), h.Name) // or a host without the subnet would hand the address over
 			// Without answers, only announcements tell the client where the address is.
 			procs := s.StartAll(scene.Config{VIP: "interface = \"eth0\"\nannounce { interval = \"1s\" }\n" + tt.vip})
 			s.NoError(procs[0].Kill())
+			s.Store.Remove(scene.PinKey(s.VIP))
 			next := s.TakenOver(h)
 			s.Await(scene.Tells(s.InstanceOn(next), "silence"))
 			s.T.Log(s.Pinger.Report())

@@ -78,6 +78,7 @@ func TestIPv6Disabled(t *testing.T) {
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	disableIPv6(s, h1)
 	first := start(h1, 50)
+	s.Await(scene.Tells(first, "leaving the address to others")) // beside a host with the subnet it would not try
 	second := start(h2, 100)
 	s.AwaitWithin(2*scene.Soon, s.OwnedBy(h2))
 	start(h3, 150)

@@ -19,6 +19,7 @@ func (a *agent) onLinksChanged(changed ...*link.Link) {
 		for _, v := range a.vipsOn(l) {
 			v.Update()
 		}
+		a.markRemote(a.slots)
 		a.describe()
 		a.hosts.Invalidate()
 	}

@@ -110,6 +110,8 @@ type slot struct {
 	ending bool          // end was called
 	ended  chan struct{} // closes when vip has ended
 	next   *placement    // starts when vip has ended; may be nil
+
+	inSubnet bool // this host has the address's subnet; see markRemote
 }
 
 // end tells the VIP to end.
@@ -289,6 +291,7 @@ func (a *agent) followKeys(before *leasestate.State) (keys *leasestate.State, ch
 	if keys != before {
 		a.hosts.Invalidate()
 		a.env.Waits.Invalidate()
+		a.markRemote(a.slots)
 		a.arpCap.follow(keys, a.member.Node(), a.log)
 		a.save()
 	}
@@ -312,10 +315,11 @@ func (a *agent) checkWaits() {
 func (a *agent) start(p placement) {
 	v := vip.New(p.cfg, p.link, p.foreign, a.env)
 	ctx, stop := context.WithCancelCause(a.background.ctx)
+	addr, s := p.cfg.Addr(), &slot{vip: v, last: p.last, stop: stop, ended: make(chan struct{})}
+	a.markRemote(map[netip.Addr]*slot{addr: s})
 	v.Require(a.fitness(&p.cfg))
 	a.inherit(v, p)
-	addr := p.cfg.Addr()
-	a.slots[addr] = &slot{vip: v, last: p.last, stop: stop, ended: make(chan struct{})}
+	a.slots[addr] = s
 	go func() { a.ended <- end{addr, v.Run(ctx)} }()
 }
 

@@ -44,7 +44,7 @@ func destination(s *state.State, vip, to string) (string, error) {
 	_, owner := s.Owner(vip)
 	best, found := s.BestPlaced(vip, owner)
 	switch {
-	case to == "" && found && s.Members[best.Node].IsUnfit(vip) && anyFit(s, vip):
+	case to == "" && found && anyFitter(s, vip, best.Node):
 		return "", fmt.Errorf("no fit node to move %s to; %s", vip, s.ContendersText(vip))
 	case to == "" && found:
 		return best.Node, nil
@@ -58,16 +58,16 @@ func destination(s *state.State, vip, to string) (string, error) {
 		return "", fmt.Errorf("%s is drained and cannot take %s; %s", to, vip, s.ContendersText(vip))
 	case s.MayBeDead(to) && to != owner:
 		return "", fmt.Errorf("%s cannot take %s; %s", to, vip, s.ContendersText(vip))
-	case s.WhyUnfit(vip, to) != "" && anyFit(s, vip):
+	case s.WhyUnfit(vip, to) != "" && anyFitter(s, vip, to):
 		return "", fmt.Errorf("%s is not fit for %s: %s; %s", to, vip, s.WhyUnfit(vip, to), s.ContendersText(vip))
 	}
 	return to, nil
 }
 
-// anyFit reports whether a member is fit for an address. If none is, one that is not may
-// serve it.
-func anyFit(s *state.State, vip string) bool {
-	return slices.ContainsFunc(s.Contenders(vip), func(node string) bool { return !s.Members[node].IsUnfit(vip) })
+// anyFitter reports whether a member is in a better tier for an address than the node to. If none is, that node may
+// serve it although it is not fit.
+func anyFitter(s *state.State, vip, to string) bool {
+	return slices.ContainsFunc(s.Contenders(vip), func(node string) bool { return s.Members[node].Tier(vip) < s.Members[to].Tier(vip) })
 }
 
 // Unpin deletes the pin of the address vip and returns its value, empty if there

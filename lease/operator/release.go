@@ -51,7 +51,7 @@ func whyNotReleased(s *state.State, c command) error {
 	}
 	for _, vip := range append(c.servedBy(s, c.from), c.vip) {
 		_, contends := s.Members[to.Node].VIPs[vip]
-		if !contends || (s.Members[to.Node].IsUnfit(vip) && !s.Members[c.from].IsUnfit(vip)) {
+		if !contends || s.Members[to.Node].Tier(vip) > s.Members[c.from].Tier(vip) {
 			return fmt.Errorf("no fit node to release %s to, so the owner would acquire it again at once; %s", vip, s.ContendersText(vip))
 		}
 	}

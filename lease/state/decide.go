@@ -22,6 +22,8 @@ var (
 	ErrMoved = cause.Requested.Errorf("move requested")
 	// ErrUnfit: the service behind the lock is not fit there.
 	ErrUnfit = cause.FailedCheck.Errorf("the service is not fit")
+	// errRemote: see [Member.IsRemote].
+	errRemote = cause.Ranking.Errorf("the host is outside the address's subnet")
 	// ErrServed: that node has taken the address over without Consul.
 	ErrServed = cause.Outage.Errorf("that node serves the address")
 	// ErrNobody: an operator has pinned the lock to nobody.
@@ -76,7 +78,7 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 	case s.groups.together(name) != nil:
 		return s.groupTransfer(name, node, preemptDelay)
 	case other && s.lessFit(name, node, to.Node):
-		return Transfer{To: to, Reason: ErrUnfit}
+		return Transfer{To: to, Reason: s.Members[node].flaw(name)}
 	case preemptDelay == 0, s.Members[node].VIPs[name] > MaxPriority:
 		// The owner ranks last because it is unfit like everybody else, or because locks on another link
 		// were stolen from it. Neither is a reason to move what it serves.
@@ -103,9 +105,17 @@ func (s *State) Continued(name, node string, waiting, next Transfer) Transfer {
 	return next
 }
 
-// lessFit reports whether one member is not fit for a lock while the other is.
+// lessFit reports whether one member is in a worse [Member.Tier] for a lock than the other.
 func (s *State) lessFit(name, one, other string) bool {
-	return s.Members[one].IsUnfit(name) && !s.Members[other].IsUnfit(name)
+	return s.Members[one].Tier(name) > s.Members[other].Tier(name)
+}
+
+// flaw is why a member gives a lock to one of a better tier.
+func (m Member) flaw(name string) error {
+	if m.IsRemote(name) {
+		return errRemote
+	}
+	return ErrUnfit
 }
 
 // preferred is the member that would get a lock if all locks were free, unless that is node. While members

@@ -223,6 +223,9 @@ func (s *State) Remarks(name string) []string {
 	if _, owner := s.Owner(name); owner != "" && s.Drained(owner) {
 		remarks = append(remarks, owner+" is drained")
 	}
+	if _, owner := s.Owner(name); s.Members[owner].IsRemote(name) {
+		remarks = append(remarks, "clients may not reach it on "+owner+", in another subnet")
+	}
 	remarks = append(remarks, s.unfit(name)...)
 	if len(s.Contenders(name)) > 0 { // else its absence is explained already
 		remarks = append(remarks, s.ineligible(name)...)

@@ -110,7 +110,7 @@ func (r *ranking) lineOfLock(line []Candidate, n int, name string) []Candidate {
 	})
 	slices.SortStableFunc(line, func(a, b Candidate) int {
 		return cmp.Or(
-			cmp.Compare(btoi(members[a.Node].IsUnfit(name)), btoi(members[b.Node].IsUnfit(name))),
+			cmp.Compare(members[a.Node].Tier(name), members[b.Node].Tier(name)),
 			a.coverage.compare(b.coverage),
 			cmp.Compare(placeOf(holders, a.Node), placeOf(holders, b.Node)),
 		)
@@ -143,7 +143,7 @@ func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Tra
 	home := slices.IndexFunc(line[:position], holds)
 	switch {
 	case s.lessFit(name, node, best.Node):
-		return Transfer{To: best, Reason: ErrUnfit}
+		return Transfer{To: best, Reason: s.Members[node].flaw(name)}
 	case best.coverage.fit > own.coverage.fit:
 		return Transfer{To: best, Reason: ErrPartial, Delay: delay(best)}
 	case preempted && holds(preferred): // before that node gathers its part here

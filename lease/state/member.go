@@ -16,6 +16,10 @@ const lastRank = MaxPriority + 1
 // behind all fit members, also for older instances.
 const unfitRank = 2 * lastRank
 
+// remoteRank is added while its host lacks the subnet of the address, so that it ranks behind the unfit members too.
+// To older instances it is unfit.
+const remoteRank = 2 * unfitRank
+
 // Member is the value of a member key: an instance that can take locks over.
 type Member struct {
 	Node    string `json:"node"`
@@ -129,6 +133,14 @@ func (m Member) MarkUnfit(name, reason string) {
 	m.Unfit[reason] = append(m.Unfit[reason], name)
 }
 
+// MarkRemote notes that the host lacks the subnet of a lock among VIPs, which another member has. Call it after MarkUnfit.
+func (m Member) MarkRemote(name string) {
+	if reason := errRemote.Error(); !m.IsUnfit(name) {
+		m.Unfit[reason] = append(m.Unfit[reason], name)
+	}
+	m.VIPs[name] += remoteRank
+}
+
 // Priority is the member's priority for a lock, and whether it ranks behind all equally fit members
 // anyway, because locks were stolen from it.
 func (m Member) Priority(name string) (priority int, last bool) {
@@ -141,3 +153,10 @@ func (m Member) Priority(name string) (priority int, last bool) {
 
 // IsUnfit reports whether the member takes a lock only if no fit member is there.
 func (m Member) IsUnfit(name string) bool { return m.VIPs[name] >= unfitRank }
+
+// IsRemote reports whether the member lacks the subnet of an address, which another member has. It then is unfit too.
+func (m Member) IsRemote(name string) bool { return m.VIPs[name] >= remoteRank }
+
+// Tier orders the members for a lock, whatever their priorities: fit, unfit, remote, and remote with another fault.
+// An owner hands the lock to a member of a lower tier.
+func (m Member) Tier(name string) int { return max(m.VIPs[name], 0) / unfitRank }

@@ -131,6 +131,9 @@ func (d *deputy) Standing() failover.Standing {
 		Mode: v.Config().FailoverOnOutage && d.canSignal(), Keeping: v.Keeping(), Fit: unfit == nil, DeadMan: v.Config().DeadMan,
 		Able: unable == nil, Unchecked: errors.Is(unable, ErrNotChecked), Pause: ToleratedPause(v.Config()), InDoubt: v.doubt.lasts.Load(),
 	}
+	if v.remote.Load() { // it may hear no owner, and would bid in every outage
+		s.Fit, s.Able = false, false
+	}
 	if since := d.boundAt.Load(); since != nil && v.Serving() {
 		s.Since = *since
 	}

@@ -70,6 +70,7 @@ type VIP struct {
 	// Set by the agent's loop.
 	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change
 	dead     atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched
+	remote   atomic.Bool                    // see [lease.Lock].Remote
 	news     news                           // for the goroutine that serves the address
 	keepable bool                           // the address counts in Env.keepable
 
@@ -179,6 +180,13 @@ func (v *VIP) Require(unfit, unknown error) {
 	v.events.checksChanged(unfit, unknown)
 }
 
+// SetRemote reports whether this host lacks the address's subnet, which another member has. Only the loop calls it.
+func (v *VIP) SetRemote(remote bool) {
+	if v.remote.Swap(remote) != remote {
+		v.Update()
+	}
+}
+
 // SetDead reports that the owner's host is dead, or with nil that it is not. Only the loop calls it.
 func (v *VIP) SetDead(d *hostwatch.Dead) {
 	before := v.dead.Swap(d)
@@ -246,6 +254,7 @@ func (v *VIP) lock() lease.Lock {
 		Owner:        v.env.process.On(v.Link().Name, here.Local, cfg.Addr()).Encode(),
 		Ineligible:   v.Ineligible(),
 		LinkDown:     !here.Usable,
+		Remote:       v.remote.Load(),
 		Failing:      v.failing(),
 		Logger:       v.log.Named("lease"),
 		Unbound:      cfg.Unbound,

@@ -61,6 +61,7 @@ var checks = []check{
 	{"node-name", ofKeys(nodeName), ""},
 	{"members", ofKeys(members), ""},
 	{"owners", ofKeys(owners), ""},
+	{"subnets", ofKeys(subnets), ""},
 	{"settings", ofKeys(settings), ""},
 	{"groups", ofKeys(groups), ""},
 	{"arp-rate", ofKeys(arpRate), ""},

@@ -76,11 +76,16 @@ func unplaced(f *Facts) Finding {
 		return Finding{Status: OK, Found: "only other members have the subnet of " + list(f.Unplaced)}
 	case f.Inferred:
 		return Finding{Status: Skipped, Found: "only the configuration names the interface of " + list(missing)}
+	case missing[0].Elsewhere:
+		return Finding{
+			Status: Problem, Found: fmt.Sprintf("no interface for %s: only other members have the subnet", list(missing)),
+			Cost: "this host cannot take these addresses", Fix: "run the agent only on the hosts of that subnet",
+		}
 	}
 	return Finding{
 		Status: Problem, Found: fmt.Sprintf("no interface for %s: %v", list(missing), missing[0].Err),
 		Cost: "this host cannot take these addresses", Where: "the vip block",
-		Fix: `correct the address; set interface = "NAME" only if that interface is on the address's segment`,
+		Fix: `correct the address; set interface = "NAME" only for an address that is routed to this segment, and in no host's subnet`,
 	}
 }
 

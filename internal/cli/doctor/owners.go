@@ -29,6 +29,24 @@ func owners(f *Facts) (findings []Finding) {
 	return orOK(findings, "no pin, conflict or lack of hosts keeps an address down")
 }
 
+// subnets finds addresses whose owner lacks their subnet, which another member has.
+func subnets(f *Facts) []Finding {
+	var held []string
+	for _, name := range f.Keys.Names() {
+		if _, owner := f.Keys.Owner(name); f.Keys.Members[owner].IsRemote(name) {
+			held = append(held, name+" on "+owner)
+		}
+	}
+	if len(held) == 0 {
+		return nil
+	}
+	return []Finding{{
+		Status: Problem, Found: "the owner is outside the address's subnet: " + list(held),
+		Cost: "if that host is on another segment, clients cannot reach the address",
+		Fix:  "look in consul-vip status for why no host of the subnet takes it; without the key interface, other hosts never do",
+	}}
+}
+
 // hindrance is what keeps an address down. The zero value means nothing.
 type hindrance struct{ cause, fix string }
 

@@ -23,6 +23,39 @@ func AnyHasInterface(s *leasestate.State, addr netip.Addr, name string) bool {
 	return false
 }
 
+// OtherAddrs returns the own addresses of all members but node; s may be nil. A member that has lost its session counts
+// while its key exists, because it may serve through an outage of Consul.
+func OtherAddrs(s *leasestate.State, node string) (addrs []netip.Prefix) {
+	if s == nil {
+		return nil
+	}
+	add := func(other string) {
+		for _, l := range lastDescriptionOf(s, other).Links {
+			addrs = append(addrs, l.Addrs...)
+		}
+	}
+	for other := range s.Members {
+		if other != node {
+			add(other)
+		}
+	}
+	for other, f := range s.Former {
+		if other != node && f.Index != 0 {
+			add(other)
+		}
+	}
+	return addrs
+}
+
+// Remote reports whether addr is in a subnet of others, in which this host has none of its own addresses. A /32 or /128
+// there is enough, as DHCPv6 assigns it. addr itself, which another program may have bound, shows no subnet.
+func Remote(addr netip.Addr, own, others []netip.Prefix) bool {
+	return slices.ContainsFunc(others, func(subnet netip.Prefix) bool {
+		return subnet.Contains(addr) && subnet.Addr() != addr &&
+			!slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.IsSingleIP() && subnet.Contains(p.Addr()) || p.Contains(addr) })
+	})
+}
+
 // hasSubnet reports whether an address is in one of the link's subnets.
 func (l DescribedLink) hasSubnet(addr netip.Addr) bool {
 	return slices.ContainsFunc(l.Addrs, func(own netip.Prefix) bool { return own.Contains(addr) })

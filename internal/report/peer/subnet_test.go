@@ -32,3 +32,21 @@ func TestAnyHasInterface(t *testing.T) {
 		assert.Equal(t, test.want, AnyHasInterface(s, netip.MustParseAddr("10.0.0.100"), test.configured), name)
 	}
 }
+
+func TestRemote(t *testing.T) {
+	for name, tt := range map[string]struct {
+		own, other string
+		want       bool
+	}{
+		"the same subnet":          {"10.0.0.1/24", "10.0.0.2/24", false},
+		"another subnet":           {"10.1.0.1/24", "10.0.0.2/24", true},
+		"another family":           {"fd00::1/64", "10.0.0.2/24", true},
+		"a routed address":         {"10.1.0.1/24", "10.2.0.2/24", false},
+		"a /32 in the subnet":      {"10.0.0.1/32", "10.0.0.2/24", false},
+		"a /32 elsewhere":          {"10.1.0.1/32", "10.0.0.2/24", true},
+		"bound by another program": {"10.1.0.1/24", "10.0.0.100/24", false},
+	} {
+		own, others := []netip.Prefix{netip.MustParsePrefix(tt.own)}, []netip.Prefix{netip.MustParsePrefix(tt.other)}
+		assert.Equal(t, tt.want, Remote(netip.MustParseAddr("10.0.0.100"), own, others), name)
+	}
+}
