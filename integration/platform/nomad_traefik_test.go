@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -145,7 +146,13 @@ func TestNomadTraefik(t *testing.T) {
 	s.Await(s.Addresses.Unbound())
 	s.Await(s.CLI.StatusIs(h1, "free"))
 	for _, h := range s.Servers {
-		s.Await(s.CLI.NoteSays(h1, h.Name+" cannot take it: check traefik: "))
+		s.Await(scene.Expect("status to say why "+h.Name+" cannot take it", func() error {
+			row, err := s.CLI.StatusRow(h1)
+			if reasons := fmt.Sprint(row["ineligible"]); err == nil && !strings.Contains(reasons, h.Name+":check traefik: ") {
+				err = fmt.Errorf("%q", reasons)
+			}
+			return err
+		}))
 	}
 	s.heal(last)
 	s.Await(s.OwnedBy(last))

@@ -94,13 +94,13 @@ func TestNoServiceIsFit(t *testing.T) {
 				}
 			}
 			if policy == "keep" {
-				s.Await(s.CLI.NoteSays(h1, "h1 is not fit"))
+				s.Await(s.CLI.NoteSays(h1, "h1, h2, h3 are not fit"))
 				s.Pass(scene.Calm)
 				s.Owns(h1)
 			} else {
 				s.Await(s.Addresses.Unbound())
 				s.Await(s.CLI.StatusIs(h1, "free"))
-				s.Await(s.CLI.NoteSays(h1, "h1 cannot take it: check web: connect: connection refused"))
+				s.Await(s.CLI.NoteSays(h1, "h1, h2, h3 cannot take it: check web: connect: connection refused"))
 			}
 			s.Services.Web(h2, 200)
 			s.Await(served(s, h2))

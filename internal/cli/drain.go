@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/lease/operator"
 )
 
@@ -81,7 +82,7 @@ func refuseMistake(ctx context.Context, o *operator.Operator, node string) error
 	if member || former || keys.Filtered {
 		return nil
 	}
-	members := cmp.Or(strings.Join(slices.Sorted(maps.Keys(keys.Members)), ", "), "none")
+	members := cmp.Or(printable.List(slices.Sorted(maps.Keys(keys.Members)), printable.Few), "none")
 	if address, remote := o.RemoteAgent(); remote {
 		return refuse("the Consul agent at %s is on another host, %s, which has no member. Give -node one of the members: %s.", address, node, members)
 	}
@@ -127,7 +128,7 @@ func (c *drainCommand) drain(ctx context.Context, f nodeFlags, o *operator.Opera
 		if f.json {
 			notice = c.stderr
 		}
-		fmt.Fprintf(notice, "There is no member %s now; there are: %s%s\n", node, cmp.Or(strings.Join(drained.Others, ", "), "none"),
+		fmt.Fprintf(notice, "There is no member %s now; there are: %s%s\n", node, cmp.Or(printable.List(drained.Others, printable.Few), "none"),
 			operator.DidYouMean(node, drained.Others))
 		fallthrough
 	default:

@@ -42,7 +42,7 @@ func (c *poolsCommand) Run(args []string) int {
 			if p.Free != nil {
 				free = p.Free.String()
 			}
-			rows = append(rows, []string{name, strconv.Itoa(len(p.InUse)), free, strings.Join(p.Members, ","), strings.Join(p.Addresses, " ")})
+			rows = append(rows, []string{name, strconv.Itoa(len(p.InUse)), free, addressesText(p.Members), strings.Join(p.Addresses, " ")})
 			for _, u := range p.InUse {
 				uses = append(uses, []string{name, u.Address, u.Service, u.State, u.Node, u.Note})
 			}

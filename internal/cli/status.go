@@ -133,7 +133,7 @@ func writeDroppedProbes(s *sheet, keys *state.State) {
 			rows = append(rows, []string{node, p.Fault() + ": " + p.Cost()})
 		}
 	}
-	s.table("NODE\tTHE NETWORK DROPS PROBES", rows)
+	s.table("NODE\tTHE NETWORK DROPS PROBES", mergeNodes(rows, 0))
 }
 
 // writeUnreachable writes the addresses that the members cannot reach at their owners.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/lease/operator"
@@ -168,35 +169,37 @@ func (a *account) line() {
 	}
 	switch {
 	case len(fit) > 0:
-		a.say("  Next in line: %s.", strings.Join(fit, ", then "))
+		a.say("  Next in line: %s.", inTurn(fit))
 	case len(unfit) > 0:
 		a.say("  No fit node is next in line.")
 	default:
 		a.say("  No node is next in line.")
 	}
 	if len(unfit) > 0 {
-		a.say("  If no node is fit, it may go to %s.", strings.Join(unfit, ", then "))
+		a.say("  If no node is fit, it may go to %s.", inTurn(unfit))
 	}
-	for _, node := range nodes {
-		if unfit := a.keys.WhyUnfit(vip, node); unfit != "" {
-			a.reason("%s is not fit: %s", node, unfit)
-		}
-		if _, inLine := position[node]; !inLine && node != a.row.Node {
-			a.reason("%s cannot take it: %s", node, whyNotInLine(a.keys, vip, node))
-		}
+	rest := slices.DeleteFunc(nodes, func(node string) bool {
+		_, inLine := position[node]
+		return inLine || node == a.row.Node || a.keys.WhyIneligible(vip, node) != ""
+	})
+	why := func(node string) string { return whyNotInLine(a.keys, vip, node) }
+	a.told = append(a.keys.Obstacles(vip), printable.Reasons(rest, "cannot take it", "cannot take it", why)...)
+	for _, reason := range a.told {
+		a.say("  %s.", reason)
 	}
 }
 
-func (a *account) reason(format, node, why string) {
-	a.told = append(a.told, fmt.Sprintf(format, node, why))
-	a.say("  "+format+".", node, why)
+// inTurn names the first few nodes of a line.
+func inTurn(nodes []string) string {
+	if more := len(nodes) - printable.Few; more > 0 {
+		return inTurn(nodes[:printable.Few]) + ", " + printable.More(more)
+	}
+	return strings.Join(nodes, ", then ")
 }
 
 func whyNotInLine(keys *state.State, vip, node string) string {
 	_, contends := keys.Members[node].VIPs[vip]
 	switch pin := keys.Pin(vip); {
-	case keys.WhyIneligible(vip, node) != "":
-		return keys.WhyIneligible(vip, node)
 	case !contends:
 		return "neither its configuration nor one of its services asks for the address"
 	case keys.Drained(node):

@@ -128,7 +128,7 @@ func writeUnserved(s *sheet, keys *state.State) {
 			rows = append(rows, []string{fmt.Sprintf("(%d more)", pools.MoreIgnored), "", node, "status -local on that node lists all"})
 		}
 	}
-	s.table("IGNORED TAG\tSERVICE\tNODE\tREASON", rows)
+	s.table("IGNORED TAG\tSERVICE\tNODE\tREASON", mergeNodes(rows, 2))
 }
 
 // printJSON prints v, indented, in a single Write.
@@ -144,7 +144,7 @@ func (d *display) writeTable(b *bytes.Buffer, rows []operator.Status) {
 	case len(rows) > 0:
 		s.WriteString(d.tableOf(rows, rows))
 	case len(d.members) > 0:
-		s.say("Nothing is served: agents run on %s, but no service there asks for an address.", strings.Join(d.members, ", "))
+		s.say("Nothing is served: agents run on %s, but no service there asks for an address.", printable.List(d.members, printable.Few))
 	default:
 		s.say("No addresses below %s/ in Consul's KV store.", d.prefix)
 	}
@@ -165,7 +165,7 @@ func (d *display) tableOf(all, some []operator.Status) string {
 	}
 	cellsOf := func(r operator.Status) []string {
 		owner := peer.DecodeOwner(r.Owner)
-		cells := []string{r.VIP, r.State, r.Node, owner.Interface, owner.MAC, timeText(r.Since), r.Session, members(r.Members)}
+		cells := []string{r.VIP, r.State, r.Node, owner.Interface, owner.MAC, timeText(r.Since), r.Session, members(r.Members, r.Node)}
 		if grouped {
 			cells = append(cells, r.Group)
 		}
@@ -214,8 +214,22 @@ func colourOf(status string) string {
 	return red
 }
 
-// members lists the members with their priorities: h1:100 h2:100(drained) h3:100(not fit).
-func members(list []operator.MemberStatus) string {
+// members lists the members with their priorities: h1:100 h2:100(drained) h3:100(not fit). Of many it lists
+// the owner and the best standbys.
+func members(list []operator.MemberStatus, owner string) string {
+	if more := len(list) - printable.Few; more > 0 {
+		rank := func(m operator.MemberStatus) int {
+			switch {
+			case m.Node == owner:
+				return -1
+			case m.Drained || m.Unfit != "":
+				return state.MaxPriority + 1
+			}
+			return m.Priority
+		}
+		list = slices.SortedStableFunc(slices.Values(list), func(a, b operator.MemberStatus) int { return rank(a) - rank(b) })
+		return members(list[:printable.Few], owner) + " " + printable.More(more)
+	}
 	var texts []string
 	for _, m := range list {
 		text := fmt.Sprintf("%s:%d", m.Node, m.Priority)

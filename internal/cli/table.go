@@ -189,3 +189,17 @@ func addressesText(addresses []string) string {
 	}
 	return strings.Join(addresses, ",")
 }
+
+// mergeNodes joins the rows that differ only in the column of the node.
+func mergeNodes(rows [][]string, column int) (merged [][]string) {
+	nodes, first := map[string][]string{}, map[string][]string{}
+	for _, row := range rows {
+		rest := fmt.Sprintf("%q %q", row[:column], row[column+1:])
+		if first[rest] == nil {
+			first[rest], merged = row, append(merged, row)
+		}
+		nodes[rest] = append(nodes[rest], row[column])
+		first[rest][column] = printable.List(nodes[rest], printable.Few)
+	}
+	return merged
+}

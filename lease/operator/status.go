@@ -29,6 +29,8 @@ type Status struct {
 	Session string
 	// Members are those that hold it or contend for it, by name.
 	Members []MemberStatus
+	// Ineligible are the reasons of the members that cannot take it now, by node. The Note names only the first few.
+	Ineligible map[string]string
 	// Pin is the only node that may hold it, or state.Nobody.
 	Pin string
 	// Note tells people what the fields do not: the name of a foreign session, how a
@@ -60,16 +62,17 @@ func (s Status) MarshalJSON() ([]byte, error) {
 		Node    string `json:"node,omitempty"`
 	}
 	type tail struct {
-		Since   *time.Time     `json:"since,omitempty"`
-		Moved   *state.Moved   `json:"moved,omitempty"`
-		Session string         `json:"session,omitempty"`
-		Members []MemberStatus `json:"members"`
-		Pin     string         `json:"pin,omitempty"`
-		Note    string         `json:"note,omitempty"`
+		Since      *time.Time        `json:"since,omitempty"`
+		Moved      *state.Moved      `json:"moved,omitempty"`
+		Session    string            `json:"session,omitempty"`
+		Members    []MemberStatus    `json:"members"`
+		Ineligible map[string]string `json:"ineligible,omitempty"`
+		Pin        string            `json:"pin,omitempty"`
+		Note       string            `json:"note,omitempty"`
 	}
 	// A record can have any fields, but must not pass for that of another address.
-	owner := s.Owner.Without("vip", "group", "service", "members", "pin", "note")
-	return owner.Inline(head{s.VIP, s.Group, s.Service, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Pin, s.Note})
+	owner := s.Owner.Without("vip", "group", "service", "members", "ineligible", "pin", "note")
+	return owner.Inline(head{s.VIP, s.Group, s.Service, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Ineligible, s.Pin, s.Note})
 }
 
 // List reads the state of every lock that exists or has a contender, ordered by
@@ -203,6 +206,14 @@ func status(s *state.State, name string) Status {
 			Node: node, Priority: priority, Drained: s.Drained(node), Session: m.Session, RanksLast: last,
 			Unfit: s.WhyUnfit(name, node),
 		})
+	}
+	for node := range s.Members {
+		if why := s.WhyIneligible(name, node); why != "" {
+			if st.Ineligible == nil {
+				st.Ineligible = map[string]string{}
+			}
+			st.Ineligible[node] = why
+		}
 	}
 	return st
 }

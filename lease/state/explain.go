@@ -145,26 +145,16 @@ func (s *State) failing(name string) string {
 	return fmt.Sprintf("failing on %s: %s", owner, reason)
 }
 
-// unfit lists the members that are not fit for a lock, with their reasons.
-func (s *State) unfit(name string) (list []string) {
-	for _, node := range slices.Sorted(maps.Keys(s.Members)) {
-		if reason := s.WhyUnfit(name, node); reason != "" {
-			list = append(list, fmt.Sprintf("%s is not fit: %s", node, reason))
-		}
-	}
-	return list
-}
-
-// ineligible lists the members that cannot take a lock now, with their reasons, except the
-// one that it is pinned to.
-func (s *State) ineligible(name string) []string {
-	var list []string
-	for _, node := range slices.Sorted(maps.Keys(s.Members)) {
-		if reason := s.WhyIneligible(name, node); reason != "" && node != s.Pin(name) {
-			list = append(list, fmt.Sprintf("%s cannot take it: %s", node, reason))
-		}
-	}
-	return list
+// Obstacles tell people why members are not fit for a lock, or cannot take it now. Each reason is there once, with its
+// first few members, and the owner's is first. The member that the lock is pinned to is left to [State.PinText].
+func (s *State) Obstacles(name string) []string {
+	_, owner := s.Owner(name)
+	nodes := slices.SortedFunc(maps.Keys(s.Members), func(a, b string) int {
+		return cmp.Or(btoi(b == owner)-btoi(a == owner), cmp.Compare(a, b))
+	})
+	unfit := printable.Reasons(nodes, "is not fit", "are not fit", func(node string) string { return s.WhyUnfit(name, node) })
+	nodes = slices.DeleteFunc(nodes, func(node string) bool { return node == s.Pin(name) })
+	return append(unfit, printable.Reasons(nodes, "cannot take it", "cannot take it", func(node string) string { return s.WhyIneligible(name, node) })...)
 }
 
 // ContendersText lists the contenders for people, as a part of a sentence.
@@ -226,9 +216,8 @@ func (s *State) Remarks(name string) []string {
 	if _, owner := s.Owner(name); s.Members[owner].IsRemote(name) {
 		remarks = append(remarks, "clients may not reach it on "+owner+", in another subnet")
 	}
-	remarks = append(remarks, s.unfit(name)...)
 	if len(s.Contenders(name)) > 0 { // else its absence is explained already
-		remarks = append(remarks, s.ineligible(name)...)
+		remarks = append(remarks, s.Obstacles(name)...)
 	}
 	if r, ok := s.Requests[name]; ok {
 		remarks = append(remarks, "release requested from "+r.Node)
@@ -332,7 +321,7 @@ func (s *State) absence(name string) string {
 	case status != StatusFree || s.Pin(name) != "" || s.Filtered:
 		return ""
 	case len(nodes) == 0:
-		return strings.Join(append([]string{"no members"}, s.ineligible(name)...), ", ")
+		return strings.Join(append([]string{"no members"}, s.Obstacles(name)...), "; ")
 	case !slices.ContainsFunc(nodes, func(node string) bool { return !s.Drained(node) }):
 		return "all members are drained"
 	}

@@ -58,7 +58,7 @@ func TestExplain(t *testing.T) {
 		},
 		"no eligible member": {
 			keys{".members/h2": `{"vips":{},"ineligible":{"the link is down":["a"]}}@s2`}, StatusFree, "", "",
-			"no node holds it (no members, h2 cannot take it: the link is down)",
+			"no node holds it (no members; h2 cannot take it: the link is down)",
 		},
 		"taken over": {
 			served.with(keys{"a/.lock": `{"state":"held","node":"h1","session":"s1","before":[{"node":"h9"}]}@s1`}),

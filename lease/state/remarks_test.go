@@ -16,5 +16,5 @@ func TestNoRemarkRepeatsAnother(t *testing.T) {
 	down := &api.KVPair{Key: "p/.members/h1", Value: []byte(`{"ineligible":{"the link is down":["a"]}}`), Session: "s1"}
 	assert.Equal(t, []string{"released by h1", "pinned to nobody"}, remarks("released: pinned to nobody", pin))
 	assert.Equal(t, []string{"released by h1: release requested", "pinned to nobody"}, remarks("released: release requested", pin))
-	assert.Equal(t, []string{"released by h1", "no members, h1 cannot take it: the link is down"}, remarks("the link is down", down))
+	assert.Equal(t, []string{"released by h1", "no members; h1 cannot take it: the link is down"}, remarks("the link is down", down))
 }

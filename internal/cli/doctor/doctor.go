@@ -91,6 +91,8 @@ type Finding struct {
 	// Fix is a command, a line of a configuration, or an instruction. Where names that configuration.
 	Fix   string `json:"fix,omitempty"`
 	Where string `json:"where,omitempty"`
+	// SameFor are the further members with this finding, of which Found names only the first few.
+	SameFor []string `json:"same_for,omitempty"`
 
 	fields []any // more fields for the log
 }

@@ -89,9 +89,12 @@ func members(f *Facts) (findings []Finding) {
 			}
 		case len(onlyHere) < len(here):
 			peers, alone = append(peers, node), without(alone, f.placedOn(node, there))
-			findings = append(findings, differs(node, without(onlyHere, fixed), without(onlyThere, fixed))...)
 		}
 	}
+	findings = append(findings, ofEach(peers, func(node, who string) []Finding {
+		there := drift.Blocks(f.Keys.Members[node])
+		return differs(who, without(without(here, there), fixed), without(without(there, here), fixed))
+	})...)
 	switch {
 	case len(here) == 0 && len(f.Config.VIPs) > 0:
 		return orOK(append(findings, versions(f, f.others())...), "all addresses are from pools")
@@ -110,10 +113,10 @@ func members(f *Facts) (findings []Finding) {
 	return orOK(findings, "the same addresses on %s", list(peers))
 }
 
-// placedOn returns those of a member's addresses for which it has an interface.
+// placedOn returns those of a member's addresses for which it has an interface in the right subnet.
 func (f *Facts) placedOn(node string, names []string) []string {
 	return filter(names, func(name string) bool {
-		return !strings.HasPrefix(f.Keys.WhyIneligible(name, node), netif.ErrNoInterface.Error())
+		return !f.Keys.Members[node].IsRemote(name) && !strings.HasPrefix(f.Keys.WhyIneligible(name, node), netif.ErrNoInterface.Error())
 	})
 }
 

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -23,22 +22,20 @@ func outage(f *Facts) (findings []Finding) {
 	if len(kept)+len(strict) == 0 {
 		return nil
 	}
-	findings = strictBesideKeep("this host", strict)
-	for _, node := range slices.Sorted(maps.Keys(f.Keys.Members)) {
-		m := f.Keys.Members[node]
-		notShared := without(kept, configured(m))
-		switch {
-		case node == f.node() || len(notShared) == len(kept):
+	findings = append(strictBesideKeep("this host", strict), ofEach(f.others(), func(node, who string) []Finding {
+		switch m := f.Keys.Members[node]; {
+		case len(without(kept, configured(m))) == len(kept):
+			return nil
 		case m.Groups == nil: // no version with groups lacks on_outage
-			findings = append(findings, Finding{
-				Status: Warning, Found: fmt.Sprintf(`%s runs %s, which does not know on_outage = "keep"`, node, m.Version),
+			return []Finding{{
+				Status: Warning, Found: fmt.Sprintf(`%s runs %s, which does not know on_outage = "keep"`, who, m.Version),
 				Cost: "if it gets the lock of a kept address, it marks the address as contested instead of taking it over",
-				Fix:  "upgrade " + node,
-			})
+				Fix:  "upgrade " + who,
+			}}
 		default:
-			findings = append(findings, strictBesideKeep(node, without(kept, without(kept, m.Strict)))...)
+			return strictBesideKeep(who, without(kept, without(kept, m.Strict)))
 		}
-	}
+	})...)
 	return orOK(findings, "all members can take over from a host that keeps %s", list(kept))
 }
 

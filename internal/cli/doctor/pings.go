@@ -124,14 +124,15 @@ func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pin
 // icmp finds stations that drop or limit pings, so that the agent probes them by ARP.
 func icmp(f *Facts) (findings []Finding) {
 	var answering, silent []string
+	var found distinct
 	for _, p := range f.Pings {
 		switch {
 		case p.Err != nil:
-			findings = append(findings, skipped("could not ping %s: %v", p.Name, p.Err)...)
+			found.add(p.Err.Error(), p.Name, skipped("could not ping %s: %v", p.Name, p.Err)[0])
 		case p.Count.Sent == 0:
 			silent = append(silent, p.Name)
 		case p.Count.TooFew():
-			findings = append(findings, Finding{
+			found.add(fmt.Sprint(p.wire, p.gateway, p.Count.Answered == 0), p.Name, Finding{
 				Status: Warning,
 				Found:  fmt.Sprintf("%s drops or limits ICMP: it answered %d of %d pings", p.Name, p.Count.Answered, p.Count.Sent),
 				Cost:   "failover works, but by ARP or neighbor discovery at up to 1,000 frames a second, which a switch may punish",
@@ -142,6 +143,7 @@ func icmp(f *Facts) (findings []Finding) {
 			answering = append(answering, p.Name)
 		}
 	}
+	findings = found.all()
 	if len(silent) > 0 {
 		findings = append(findings, skipped("no answer to ARP or neighbor discovery from %s", list(silent))...)
 	}

@@ -12,8 +12,8 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// shownMembers limits an address's listed members. Few segments have more, and a thousand rows must stay readable.
-const shownMembers = 32
+// shownMembers limits an address's listed members. A thousand rows must stay readable.
+const shownMembers = 8
 
 // row is what the row of an address shows.
 type row struct {
@@ -93,7 +93,15 @@ func newRow(a Address, here *status.Address) row {
 	}
 	r.More = max(len(a.Members)-shownMembers, 0)
 	if r.More > 0 {
-		r.Members = a.Members[:shownMembers]
+		var able, others []Member
+		for _, m := range a.Members {
+			if m.Drained || m.Unfit != "" || m.Ineligible != "" {
+				others = append(others, m)
+			} else {
+				able = append(able, m)
+			}
+		}
+		r.Members = append(able, others...)[:shownMembers]
 	}
 	return r
 }
