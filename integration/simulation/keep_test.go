@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -52,6 +53,28 @@ func TestSlowKeeperGetsItsLockBack(t *testing.T) {
 			time.Sleep(sec)
 			healOwner()
 			time.Sleep(resumesWithin)
+		})
+	})
+}
+
+// TestNoWaitForADeadKeeper kills the keeper's process in an outage. Its host answers, so only the address tells that it is gone.
+func TestNoWaitForADeadKeeper(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(1)
+		cfg.VIPs[0].KeepOnOutage = true
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			owner := s.owner()
+			standby := s.otherThan(owner)
+			defer cutOff(owner)()
+			heal := cutOff(standby)
+			time.Sleep(30 * sec)
+			defer forLong(kill)(s.cluster, s.on(owner))()
+			time.Sleep(10 * sec)
+			heal()
+			eventually(resumesWithin, func() bool { return s.isMember(standby) })
+			time.Sleep(2 * sec)
+			assert.True(t, s.has(standby), "the address is down")
 		})
 	})
 }

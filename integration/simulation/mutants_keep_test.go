@@ -42,7 +42,7 @@ var keepMutations = []mutation{
 		"a free lock is left to a keeper whose address does not answer",
 		"lease/waiter_keeper.go",
 		"hostDead || (lock.OwnerServes != nil && !lock.OwnerServes(ctx, r))", "hostDead && ctx == nil",
-		"is down", "^(crash without a quorum|move|pause)$",
+		"is down", "TestNoWaitForADeadKeeper",
 	},
 	{
 		"members do not leave a free lock to its keeper",

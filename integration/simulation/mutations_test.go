@@ -22,7 +22,7 @@ type mutation struct {
 	file     string // from the root of the module
 	from, to string
 	want     string // what the simulation reports, as a regular expression
-	kinds    string // of the faults that find it soon; empty: all
+	kinds    string // of the faults that find it soon, or the name of a scripted test; empty: all
 }
 
 // root is the root of the module.
@@ -126,7 +126,11 @@ func (m mutation) overlay(t *testing.T) string {
 // find simulates the changed program until it shows the mutation's violation, and returns the output.
 func (m mutation) find(t *testing.T, overlay, shrink string) string {
 	const faults = "12000" // some mistakes need a configuration that few clusters have
-	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=0", "-cpu=1", "-overlay", overlay, "-run", "TestSimulate", ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", t.TempDir(),
+	test := "TestSimulate"
+	if strings.HasPrefix(m.kinds, "Test") {
+		test, m.kinds = m.kinds, ""
+	}
+	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=0", "-cpu=1", "-overlay", overlay, "-run", test, ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", t.TempDir(),
 		"-with", rareOptions[m.name], "-half", "", "-find", m.want, "-enough", "1", "-shrink", shrink)
 	run.Env = append(os.Environ(), "GOGC=800") // for the compiler, which takes most of the time
 	b, err := run.CombinedOutput()
