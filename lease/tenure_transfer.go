@@ -22,6 +22,9 @@ const (
 func (t *tenure) nextTransfer(v observed, lock *Lock) state.Transfer {
 	node := t.h.process.Node()
 	next := v.Continued(lock.Name, node, t.pending.Transfer, v.Transfer(lock.Name, node, lock.PreemptDelay))
+	if errors.Is(next.Reason, state.ErrUnfit) && lock.Unfit == nil {
+		next = state.Transfer{} // the service has recovered, and the member key is about to say so
+	}
 	if lock.Group != "" {
 		next = t.h.contender.withGroup(v.State, next)
 	}
