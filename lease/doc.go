@@ -89,7 +89,7 @@
 //	ttlCheck.refresh  unless CheckTTL is 0
 //	publishMember     the only writer of the member key
 //	releaseOrphans    once a second
-//	removeFormer      once, a minute or two after the session began
+//	removeFormer      each minute
 //
 // [Contender.Hold] runs in the caller's goroutine. While the lock is held it has two more,
 // which it joins: tenure.run, and one that carries out the write in flight. Hold and tenure.run

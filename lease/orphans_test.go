@@ -90,19 +90,52 @@ func TestKeysOfFormerMembersAreRemoved(t *testing.T) {
 		late := enroll(201)
 		h := b.hold()
 		h.acquired()
-		sleep(formerAfter - settleLimit)
+		sleep(formerRounds*formerRound - settleLimit)
 		assert.NotNil(t, b.consul.Get(key(0)), "it may be starting again")
-		sleep(settleLimit + time.Second)
 		b.consul.Destroy(late)
-		sleep(formerAfter - time.Second)
+		sleep(formerRound + 2*settleLimit)
 		assert.NotNil(t, b.consul.Get(key(201)), "it may have lost Consul only for a moment")
-		sleep(settleLimit)
 		for i := range 200 {
 			assert.Nil(t, b.consul.Get(key(i)))
 		}
 		assert.NotNil(t, b.consul.Get(key(200)), "it lives")
 		h.stops("done")
 	})
+}
+
+func TestWhatDelaysForgettingAMember(t *testing.T) {
+	for name, event := range map[string]func(*instance){
+		"it is heard": func(b *instance) { b.process.Heard("spot") },
+		"an outage": func(b *instance) {
+			b.answerAll(http.StatusInternalServerError)
+			sleep(5 * time.Second)
+			b.consul.On(nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(b *instance) {
+				formerAfter := func(d time.Duration) map[string]state.Former {
+					sleep(d)
+					s, _ := b.process.State()
+					return s.Former
+				}
+				b.consul.Put("p/.members/spot", `{}`, "")
+				sleep(formerRounds / 2 * formerRound)
+				b.consul.Delete("p/.members/spot") // as an older member does
+				event(b)
+				assert.Contains(t, formerAfter((formerRounds-1)*formerRound), "spot")
+				assert.Empty(t, formerAfter(3*formerRound))
+			})
+		})
+	}
+}
+
+func TestAFormerMemberIsLeftToItsSegment(t *testing.T) {
+	with := func(lock string) state.Member { return state.Member{VIPs: map[string]int{lock: 100}} }
+	s := &state.State{Members: map[string]state.Member{"h1": with("a"), "h2": with("b")}}
+	assert.True(t, wouldHear(s, "h1", with("a")))
+	assert.False(t, wouldHear(s, "h1", with("b")))
+	assert.True(t, wouldHear(s, "h1", with("c")), "nobody is left there")
 }
 
 func TestALockThatWasGivenAwayIsNoOrphan(t *testing.T) {

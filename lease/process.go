@@ -87,6 +87,7 @@ type Keeper struct {
 	contenders contenders
 	pauses     gaps // in which this process did not run
 	contact    contact
+	absences   absences
 	legacy     latest.Latest[*Legacy] // set by runSessions, once
 	settled    latest.Wake            // set by Settle
 	reread     latest.Wake            // makes the watch read all keys consistently

@@ -2,10 +2,7 @@ package lease
 
 import (
 	"errors"
-	"math/rand/v2"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -122,33 +119,6 @@ func upToDate(m, entry state.Member, leaving bool) bool {
 func (k *Keeper) deleteMember(s *session) []consul.Op {
 	key := k.keys.Member(k.Node())
 	return []consul.Op{consul.HeldBy(key, s.id), consul.Delete(key)}
-}
-
-// formerAfter is how long the key of a former member must be without a session before it is deleted. A member that has
-// restarted or lost Consul for a moment is back by then. A random delay of the same length comes first, so that members
-// that start together do not all try.
-const formerAfter = time.Minute
-
-// removeFormer deletes the member keys that have no session. They would pile up where dead hosts are replaced under new
-// names, and every member reads all of them at each change of a lock.
-func (k *Keeper) removeFormer(s *session) {
-	if !consul.Sleep(s.ctx, rand.N(formerAfter)) {
-		return
-	}
-	v, _ := k.latest.Get()
-	if v.State == nil || !consul.Sleep(s.ctx, formerAfter) {
-		return
-	}
-	var g errgroup.Group
-	for node, f := range v.Former {
-		if f.Index == 0 {
-			continue
-		}
-		g.Go(func() error { return k.consul.DeleteUnchanged(s.ctx, k.keys.Member(node), f.Index) })
-	}
-	if err := g.Wait(); err != nil { // another member was faster, or it is back
-		k.log.Debug("could not delete the key of every former member", "error", err)
-	}
 }
 
 // setBack begins a setback, for this reason.

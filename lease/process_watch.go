@@ -48,6 +48,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		loop.Turn(watchWatchdog)
 		failures.Record(err)
 		k.contact.noteQuery(err, k.now())
+		k.absences.end(func(node string) bool { return err != nil || a.Members[node].Session != "" })
 		if err != nil {
 			if k.cfg.CheckTTL == 0 && consul.HTTPStatus(err) == 0 { // an agent that sends a status works
 				k.contact.noteAgent(err, k.now())
@@ -55,6 +56,7 @@ func (k *Keeper) watch(ctx context.Context) {
 			continue
 		}
 		before, _ := k.latest.Get()
+		a.State = a.Remembering(before.State, k.absences.final)
 		now, gap := k.readClock()
 		if own, _ := k.session.Get(); own != nil {
 			own.settle(before.State, a.State, now)

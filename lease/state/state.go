@@ -228,10 +228,27 @@ func (s *State) addDeleted(last *State) {
 		}
 	}
 	for node, f := range last.Former {
-		if len(s.Former) < maxDeleted && f.Index == 0 && !known(node) {
-			s.Former[node] = f
+		if len(s.Former) < maxDeleted && !known(node) {
+			s.Former[node] = Former{Member: f.Member}
 		}
 	}
+}
+
+// Remembering returns a State like s whose former members without a key are the members and former members of last, but for
+// the forgotten ones. last is the previous result, or nil. It is returned itself if nothing has changed.
+func (s *State) Remembering(last *State, forgotten func(node string) bool) *State {
+	if last == nil {
+		return s
+	}
+	next := *s
+	next.Former = maps.Clone(s.Former)
+	maps.DeleteFunc(next.Former, func(_ string, f Former) bool { return f.Index == 0 })
+	next.addDeleted(last)
+	maps.DeleteFunc(next.Former, func(node string, f Former) bool { return f.Index == 0 && forgotten(node) })
+	if s.History == last.History && s.equal(last) && len(next.Former) == len(last.Former) {
+		return last
+	}
+	return &next
 }
 
 func (s *State) addLock(name string, p *api.KVPair, last *State) {

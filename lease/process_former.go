@@ -1,0 +1,92 @@
+package lease
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// A former member has left for good after more than formerRounds rounds in which Consul has answered and the member was not
+// heard. That outlasts a reboot. Rounds are counted, because time also passes while this process is paused.
+const (
+	formerRound  = time.Minute
+	formerRounds = 10
+)
+
+// Heard reports a sign of life from a node. A former member may serve without Consul, so it stays in [state.State].Former
+// until it has not been heard for ten minutes.
+func (k *Keeper) Heard(node string) { k.absences.end(func(other string) bool { return other == node }) }
+
+// removeFormer deletes the keys of the members that have left for good, until s ends. They would pile up where dead hosts are
+// replaced under new names. The first round has a random length, so that members that start together do not all try.
+func (k *Keeper) removeFormer(s *session) {
+	for pause := rand.N(formerRound); consul.Sleep(s.ctx, pause); pause = formerRound {
+		v, _ := k.latest.Get()
+		if v.State == nil {
+			continue
+		}
+		k.absences.count(v.Former)
+		var g errgroup.Group
+		for node, f := range v.Former {
+			if f.Index != 0 && k.absences.final(node) && wouldHear(v.State, k.Node(), f.Member) {
+				g.Go(func() error { return k.consul.DeleteUnchanged(s.ctx, k.keys.Member(node), f.Index) })
+			}
+		}
+		if err := g.Wait(); err != nil { // another member was faster, or it is back
+			k.log.Debug("could not delete the key of every former member", "error", err)
+		}
+	}
+}
+
+// wouldHear reports whether no member is better placed than node to hear a former one. Those that contend for its locks are on
+// its segment.
+func wouldHear(s *state.State, node string, former state.Member) bool {
+	others := false
+	for name := range former.VIPs {
+		contenders := s.Contenders(name)
+		if slices.Contains(contenders, node) {
+			return true
+		}
+		others = others || len(contenders) > 0
+	}
+	return !others
+}
+
+// absences counts for how many rounds each former member has been silent. The zero value is ready to use. It is safe for
+// concurrent use.
+type absences struct {
+	mu     sync.Mutex // guards the following field
+	rounds map[string]int
+}
+
+// count adds a round.
+func (a *absences) count(former map[string]state.Former) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	rounds := map[string]int{}
+	for node := range former {
+		rounds[node] = a.rounds[node] + 1
+	}
+	a.rounds = rounds
+}
+
+// end makes the counts of some nodes start again.
+func (a *absences) end(of func(node string) bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.rounds, func(node string, _ int) bool { return of(node) })
+}
+
+// final reports whether a member has left for good.
+func (a *absences) final(node string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.rounds[node] > formerRounds
+}
