@@ -299,6 +299,8 @@ func (h *fakeHost) ineligible(addr string) error {
 	return h.contenders[addr].lock.Ineligible
 }
 
+func (h *fakeHost) Heard(string) {}
+
 func (h *fakeHost) Prioritize(delta int) int {
 	h.record(fmt.Sprintf("prioritize %+d", delta))
 	if h.onPrioritize != nil {

@@ -2,13 +2,16 @@ package agent
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -50,8 +53,25 @@ func (a *agent) watched(yield func(hostwatch.Address) bool) {
 		}
 		address := hostwatch.Address{Config: s.vip.Config(), Link: s.vip.Link(), Eligible: s.vip.Ineligible() == nil, Keeping: s.vip.Keeping()}
 		address.Server, address.ServerMAC = s.vip.Watched()
+		address.Position = a.env.Failover.Position(address.Config.Addr().String())
 		if !yield(address) {
 			return
+		}
+	}
+}
+
+// noteFormerHeard keeps the former members whose hosts have sent a frame since a time from being forgotten: their agents may
+// run without Consul. An agent that has deleted its key has ended, so its host matters only as the last witness.
+func (a *agent) noteFormerHeard(keys *leasestate.State, since time.Time) {
+	if keys == nil {
+		return
+	}
+	heard := func(mac net.HardwareAddr) bool {
+		return slices.ContainsFunc(a.links.All(), func(l *link.Link) bool { return l.Wire.ReceivedSince(mac, since) })
+	}
+	for node, f := range keys.Former {
+		if (f.Index != 0 || len(keys.Members) == 1) && slices.ContainsFunc(peer.MACsOf(keys, node), heard) {
+			a.member.Heard(node)
 		}
 	}
 }

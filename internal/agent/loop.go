@@ -214,7 +214,9 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		var err error
 		alive.Turn(loopWatchdog)
 		select {
-		case <-tick.C: // shows that the loop turns
+		case now := <-tick.C: // also shows that the loop turns
+			a.noteFormerHeard(keys, now.Add(-loopWatchdog))
+			a.env.Failover.CheckSize()
 		case <-stopped:
 			err = cause.Stop.Wrap(context.Cause(ctx))
 		case r := <-a.adoption.after(restart):

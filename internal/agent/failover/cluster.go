@@ -19,6 +19,7 @@ type Locks interface {
 	Outage() (failing bool, changed <-chan struct{})
 	Answers(ctx context.Context, since time.Duration) bool
 	Free(ctx context.Context, name string, index uint64, reason error)
+	Heard(node string)
 }
 
 const (
@@ -43,6 +44,7 @@ type Cluster struct {
 	lastCheck    atomic.Pointer[leaderCheck]
 	lossExpected atomic.Bool // until a standby has asked Consul
 	savedKeys    atomic.Pointer[leasestate.State]
+	warned       bool // of the size; owned by the caller of CheckSize
 
 	mu       sync.Mutex // guards the following field
 	deputies map[string]*Deputy
@@ -54,7 +56,8 @@ type leaderCheck struct {
 	sentAt time.Duration
 }
 
-// NewCluster returns the Cluster of a process. It calls rewatch, which must not block, when [Deputy.Watched] changes.
+// NewCluster returns the Cluster of a process. It calls rewatch, which must not block, when [Deputy.Watched] or
+// [Cluster.Position] changes.
 func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	c := &Cluster{
 		locks: l, sessionTTL: sessionTTL, rewatch: rewatch, deputies: map[string]*Deputy{},
@@ -102,6 +105,30 @@ func (c *Cluster) ExpectLoss() {
 	defer c.mu.Unlock()
 	for _, d := range c.deputies {
 		d.Wake()
+	}
+}
+
+// Position returns how many members are in line before this one, behind the host that [Deputy.Watched] names for an address.
+func (c *Cluster) Position(name string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if d := c.deputies[name]; d != nil {
+		return int(d.position.Load())
+	}
+	return 0
+}
+
+// CheckSize warns once if the cluster has grown too large for a bid. One goroutine calls it now and then. Each call tries
+// any one address of each link, because there may be thousands.
+func (c *Cluster) CheckSize() {
+	sample := map[int]*Deputy{}
+	c.mu.Lock()
+	for _, d := range c.deputies {
+		sample[d.link.Index] = d
+	}
+	c.mu.Unlock()
+	for _, d := range sample {
+		c.warned = c.warned || d.On() && d.warnOfSize()
 	}
 }
 

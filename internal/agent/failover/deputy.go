@@ -100,6 +100,7 @@ type Deputy struct {
 	bids       otherBids               // noted by Run and by a Clearance
 	clearing   atomic.Bool             // a Clearance is open
 	checked    atomic.Pointer[station] // see Watched; set by Run
+	position   atomic.Int64            // see Cluster.Position; set by Run
 
 	// Owned by the goroutine of Run.
 	messenger   messenger
@@ -242,7 +243,7 @@ func (d *Deputy) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 	}
 	d.bids.note(from)
 	if from.said.kind == kindBid && keys != nil && vetoes(keys, d.name, from) {
-		_ = d.messenger.send(ctx, signal{kind: kindVeto, value: macSuffix(from.mac)})
+		d.messenger.tell(ctx, signal{kind: kindVeto, value: macSuffix(from.mac)}, from)
 		return
 	}
 	delete(d.standby.gone, from.node)

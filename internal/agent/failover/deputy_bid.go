@@ -73,11 +73,22 @@ func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous st
 		d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(d.standby.backoff))
 	case d.standby.vetoed, ctx.Err() == context.Canceled:
 	case d.standby.loss.Cause != "" && !time.Now().Before(d.standby.quietUntil):
-		if d.standby.unwitnessed == 0 {
+		if d.standby.unwitnessed == 0 && !d.warnOfSize() {
 			d.log.Warn("not taking over without Consul, because no witness answers")
 		}
 		d.standby.awaitWitness()
 	}
+}
+
+// warnOfSize warns if the cluster may be too large for a bid, and reports whether it is. Any goroutine may call it.
+func (d *Deputy) warnOfSize() bool {
+	keys, _ := d.cluster.locks.State()
+	here, _ := d.link.State()
+	err := here.Oversize(keys, d.addr)
+	if err != nil {
+		d.log.Warn("the cluster may be too large for a takeover without Consul", "reason", err)
+	}
+	return err != nil
 }
 
 // stillDead reports whether the host check has just found the previous owner silent while a witness answered. That is as

@@ -52,7 +52,7 @@ func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s St
 	case time.Now().Before(l.due):
 	case l.polledAt.IsZero():
 		l.polledAt, l.due = time.Now(), time.Now().Add(answerTime)
-		_ = d.messenger.send(ctx, signal{kind: kindPoll})
+		d.messenger.tell(ctx, signal{kind: kindPoll}, l.owner)
 	default:
 		if answered.Before(l.polledAt) && d.mayBid(keys, s) {
 			d.freeLock(ctx, keys)

@@ -49,12 +49,17 @@ func (s *standbyState) noteOwner(by station) {
 	s.claimants.note(by)
 }
 
-// noteLoss records that the address has lost its owner. A known loss is replaced only if its cause is Unanswered.
-func (s *standbyState) noteLoss(l Loss) {
+// noteGone takes a member out of the line until it is heard again.
+func (s *standbyState) noteGone(node string) {
 	if s.gone == nil {
 		s.gone = map[string]bool{}
 	}
-	s.gone[l.From] = true
+	s.gone[node] = true
+}
+
+// noteLoss records that the address has lost its owner. A known loss is replaced only if its cause is Unanswered.
+func (s *standbyState) noteLoss(l Loss) {
+	s.noteGone(l.From)
 	delete(s.claimants, l.From)
 	if s.loss.Cause == "" || s.loss.Cause == Unanswered {
 		s.loss, s.lossSeenAt = l, time.Now()
@@ -85,8 +90,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 		}
 		return wait
 	}
-	d.standby.watching = true
-	d.setWatched(owner.node)
+	d.watch(keys, owner.node)
 	if d.standby.loss.Cause == "" {
 		return d.poll(ctx, owner)
 	}
@@ -99,7 +103,7 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	}
 	fit, group, _ := d.inGroup(keys, s)
 	ahead := keys.Ahead(d.name, d.cluster.locks.Node(), func(node string) bool { return d.standby.gone[node] })
-	due := silent.Add(bidDelay(ahead, len(keys.Members), fit, group))
+	due := silent.Add(bidDelay(ahead, len(keys.Contenders(d.name)), fit, group))
 	if wait := max(time.Until(due), time.Until(d.standby.quietUntil)); wait > 0 {
 		return min(wait, interval)
 	}
@@ -124,6 +128,19 @@ func (d *Deputy) stepStandby(ctx context.Context, s Standing, failing bool) time
 	return 0
 }
 
+// watch has the owner's host checked, as closely as this host's position in the line demands.
+func (d *Deputy) watch(keys *leasestate.State, owner string) {
+	if before, _ := d.Watched(); before != owner {
+		d.standby.noteGone(before) // down the line, a host hears the successor before it misses the owner
+	}
+	position := int64(keys.Ahead(d.name, d.cluster.locks.Node(), func(node string) bool { return node == owner || d.standby.gone[node] }))
+	if d.position.Swap(position) != position {
+		d.cluster.rewatch()
+	}
+	d.standby.watching = true
+	d.setWatched(owner)
+}
+
 // knownOwner returns the host that was last known to have the address: by the wire during this outage, else by the keys.
 func (d *Deputy) knownOwner(keys *leasestate.State) station {
 	if s := d.otherOwner.Load(); s != nil && (d.standby.watching || d.ServedElsewhere()) {
@@ -142,7 +159,7 @@ func (d *Deputy) poll(ctx context.Context, owner station) time.Duration {
 		if wait := time.Until(owner.at.Add(d.cluster.period() + answerTime)); wait > 0 {
 			return min(wait, interval)
 		}
-		_ = d.messenger.send(ctx, signal{kind: kindPoll})
+		d.messenger.tell(ctx, signal{kind: kindPoll}, owner)
 		d.standby.polledAt = time.Now()
 	}
 	if wait := time.Until(d.standby.polledAt.Add(answerTime)); wait > 0 {
@@ -171,7 +188,7 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		_, member := keys.Members[d.cluster.locks.Node()] // else it could get no lock
 		better := from.said.unfit && fit && group != groupElsewhere
 		if better && !d.standby.everVetoed && d.mayBid(keys, s) && d.canProve(keys, from) && (member || d.cluster.lacksConsul(true)) {
-			_ = d.messenger.send(ctx, signal{kind: kindOffer, value: uint32(keys.Index)})
+			d.messenger.tell(ctx, signal{kind: kindOffer, value: uint32(keys.Index)}, from)
 		}
 	case kindStopped:
 		delete(d.standby.claimants, from.node)
@@ -184,7 +201,9 @@ func (d *Deputy) onStandbySignal(ctx context.Context, s Standing, from station) 
 		d.messenger.holder = from.mac
 		d.standby.claimants.note(from)
 	case kindBid:
-		if outbids(from, self) && !d.standby.binding {
+		// A host does not join the bid of an equal, or the whole line would, one by one, while a proof runs.
+		begun := d.standby.ownBid != nil || !d.standby.vetoesUntil.IsZero()
+		if (outbids(from, self) || !begun && from.said.unfit == self.said.unfit) && !d.standby.binding {
 			d.standby.quietUntil = later(d.standby.quietUntil, from.at.Add(bidderQuiet))
 		}
 	case kindVeto:

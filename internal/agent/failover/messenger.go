@@ -7,8 +7,11 @@ import (
 	"net"
 	"slices"
 	"time"
+	"weak"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // suspectTime is how long a messenger sends no broadcast, after a probe was answered for a MAC that does not answer itself.
@@ -20,8 +23,11 @@ const (
 	senderTime = 10 * time.Second
 )
 
+// fewContenders is up to how many other hosts get every signal. A host whose keys are old learns of new members that way.
+const fewContenders = 8
+
 // A messenger sends signals and verifies the answers, also through a switch that suppresses ARP. Such a switch drops a
-// broadcast probe, or answers it from its table in the name of a host that may be gone (RFC 9161). So every signal also
+// broadcast probe, or answers it from its table in the name of a host that may be gone (RFC 9161). So a signal also
 // goes to each member's MAC, and an answer that the switch may have given is checked by a request to one MAC. A messenger
 // belongs to one goroutine.
 type messenger struct {
@@ -32,10 +38,31 @@ type messenger struct {
 
 	suspect     net.HardwareAddr // has answered a probe, but no request since; nil: none
 	suspectedAt time.Time
+
+	// The result of contenders, and what it follows from. A bid has no time to read hundreds of keys for each signal.
+	listed []net.HardwareAddr
+	keys   weak.Pointer[leasestate.State] // or each address could keep another old State in memory
+	here   peer.Local
 }
 
-// send sends a signal. The wire logs a frame that it cannot send.
-func (m *messenger) send(ctx context.Context, s signal) (err error) {
+// send sends a signal to all contenders. The wire logs a frame that it cannot send.
+func (m *messenger) send(ctx context.Context, s signal) error {
+	return m.sendTo(ctx, s, m.contenders())
+}
+
+// tell sends a signal that concerns one host: a standby's poll, an offer or a veto. All standbys may send one at once, so
+// copies for all contenders would grow with the square of their number.
+func (m *messenger) tell(ctx context.Context, s signal, to station) {
+	macs := m.contenders()
+	if len(macs) > fewContenders {
+		macs = m.deputy.hostOf(to).MACs
+		macs = macs[:min(len(macs), 1)]
+	}
+	_ = m.sendTo(ctx, s, macs)
+}
+
+// sendTo broadcasts a signal, and sends copies to some members and to the hosts that were heard lately.
+func (m *messenger) sendTo(ctx context.Context, s signal, members []net.HardwareAddr) (err error) {
 	d := m.deputy
 	if time.Since(m.suspectedAt) >= suspectTime {
 		m.suspect = nil
@@ -43,7 +70,7 @@ func (m *messenger) send(ctx context.Context, s signal) (err error) {
 	if m.suspect == nil { // else the switch's answers would keep a proof from ending
 		err = d.link.Wire.SendSignal(ctx, d.addr, s.encode())
 	}
-	for _, mac := range m.recipients() {
+	for _, mac := range m.recipients(members) {
 		err = errors.Join(err, d.link.Wire.SendSignalTo(ctx, d.addr, s.encode(), mac))
 		// With IPv6 the answer to a signal is a multicast, which the switch may drop.
 		if s.kind.needsAnswer() && (d.addr.Is6() || bytes.Equal(mac, m.suspect)) {
@@ -56,18 +83,26 @@ func (m *messenger) send(ctx context.Context, s signal) (err error) {
 
 // frames returns how many frames a signal that needs an answer takes.
 func (m *messenger) frames() int {
+	n := len(m.recipients(m.contenders()))
 	if m.deputy.addr.Is6() {
-		return 1 + 2*len(m.recipients())
+		return 1 + 2*n
 	}
-	return 1 + len(m.recipients())
+	return 1 + n
 }
 
-// recipients returns the MACs of the other hosts that may have the address or bid for it.
-func (m *messenger) recipients() []net.HardwareAddr {
+// contenders returns the MACs of the other hosts that may have the address or bid for it, according to the keys.
+func (m *messenger) contenders() []net.HardwareAddr {
 	d := m.deputy
 	keys, _ := d.cluster.locks.State()
-	here, _ := d.link.State()
-	macs := here.Contenders(keys, d.addr)
+	if here, _ := d.link.State(); weak.Make(keys) != m.keys || !here.Identity.Equal(m.here.Identity) {
+		m.listed, m.keys, m.here = here.Contenders(keys, d.addr), weak.Make(keys), here.Local
+	}
+	return m.listed
+}
+
+// recipients returns the MACs of some members, and of the hosts that were heard lately.
+func (m *messenger) recipients(members []net.HardwareAddr) []net.HardwareAddr {
+	d, macs := m.deputy, slices.Clip(members)
 	add := func(mac net.HardwareAddr) {
 		if mac != nil && !slices.ContainsFunc(macs, func(known net.HardwareAddr) bool { return bytes.Equal(known, mac) }) {
 			macs = append(macs, mac)
@@ -86,8 +121,9 @@ func (m *messenger) recipients() []net.HardwareAddr {
 	return macs
 }
 
-// noteSender makes the sender of a signal a recipient.
+// noteSender makes the sender of a signal a recipient, and keeps a former member from being forgotten.
 func (m *messenger) noteSender(from station) {
+	m.deputy.cluster.locks.Heard(from.node)
 	others := slices.DeleteFunc(m.senders, func(s station) bool { return bytes.Equal(s.mac, from.mac) })
 	m.senders = slices.Insert(others[:min(len(others), maxSenders-1)], 0, from)
 }

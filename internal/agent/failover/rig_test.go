@@ -249,6 +249,7 @@ func (r *rig) untilBound(limit time.Duration) (took time.Duration) {
 
 func (r *rig) State() (*leasestate.State, <-chan struct{}) { return r.keys.Get() }
 func (r *rig) Node() string                                { return "h2" }
+func (r *rig) Heard(string)                                {}
 func (r *rig) Outage() (bool, <-chan struct{})             { return r.down.Get() }
 
 func (r *rig) Now() (now time.Duration) {

@@ -85,8 +85,10 @@ func (b *Beacon) checkers(keys *leasestate.State, node string) map[*link.Link]ma
 				break
 			}
 			switch before := members[member.Node]; {
-			case position < closeCheckers, v.Keeping: // without Consul, all members check closely
+			case position < closeCheckers:
 				members[member.Node] = min(cmp.Or(before, due), due)
+			case v.Keeping: // the keys do not show who has moved up, so allow for the three intervals of a relaxed check
+				members[member.Node] = cmp.Or(before, max(due, 4*v.Config.HostCheck.Interval))
 			default: // an older agent does not check from there, so nothing is expected
 				members[member.Node] = before
 			}

@@ -70,8 +70,10 @@ type Address struct {
 	Link     *link.Link
 	Eligible bool
 	Keeping  bool // this host serves it without the lock
-	// Server is the member that has the address while Consul cannot say so, or empty. Every member checks its host.
+	// Server is the member that has the address while Consul cannot say so, or empty.
 	Server string
+	// Position is that of this host in the line behind Server.
+	Position int
 	// ServerMAC is the MAC that it uses, which the keys may not list first; nil: unknown.
 	ServerMAC net.HardwareAddr
 }
@@ -246,7 +248,8 @@ type ownerSeen struct {
 	session string
 	since   time.Time
 
-	position  int       // of this host in the line behind it; 0 while bids take the place of the line
+	position  int       // of this host in the line behind it
+	bids      bool      // Consul does not answer, so bids decide who takes over
 	first     bool      // this host is first in line behind it
 	overtaken time.Time // when it lost the first place, or zero
 }
@@ -297,12 +300,14 @@ func (w *Watcher) toCheck(v Address, keys *leasestate.State, known map[ownerOn]h
 		return hostKey{}, false
 	}
 	position, candidate := w.cluster.InLine(keys, cfg.Addr().String())
+	seen := w.owners[cfg.Addr()]
 	if candidate {
-		w.owners[cfg.Addr()].place(position)
+		seen.place(position)
 	}
+	seen.bids = v.Server != ""
 	switch {
-	case v.Server != "":
-		w.owners[cfg.Addr()].position = 0
+	case seen.bids:
+		seen.position = v.Position
 	case !candidate:
 		return hostKey{}, false
 	}
@@ -334,8 +339,8 @@ func (w *Watcher) judge(c *hostCheck, out *Verdicts) {
 		if !state.Dead || seen.since.After(inTime) {
 			continue
 		}
-		next := seen.position > 0 && w.allAheadDead(c.key, addr, seen.session)
-		if seen.position >= closeCheckers && !next {
+		next := !seen.bids && seen.position > 0 && w.allAheadDead(c.key, addr, seen.session)
+		if !seen.bids && seen.position >= closeCheckers && !next {
 			continue // a verdict would let this host bid as soon as Consul is slow
 		}
 		// A member that comes into line begins its check up to lineDebounce later.

@@ -65,7 +65,24 @@ func failover(f *Facts) (findings []Finding) {
 			Fix:  `give all members this version and on_outage = "failover", without max_arp_rate`,
 		})
 	}
-	return orOK(findings, "the members can take %s over without Consul", list(all))
+	return orOK(append(findings, f.oversize(all)...), "the members can take %s over without Consul", list(all))
+}
+
+// oversize finds, on each link, the first of some addresses that has more hosts than a failover is tested with.
+func (f *Facts) oversize(addrs []netip.Addr) (findings []Finding) {
+	for _, l := range f.Links {
+		for _, v := range filter(l.VIPs, func(v config.VIP) bool { return slices.Contains(addrs, v.Addr()) }) {
+			if err := l.Oversize(f.Keys, v.Addr()); err != nil {
+				findings = append(findings, Finding{
+					Status: Warning, Found: fmt.Sprintf("the cluster may be too large for a failover of %s: %s", v.Addr(), err),
+					Cost: "if the owner fails while Consul does not answer, the takeover may be late or fail",
+					Fix:  "run the agent on fewer hosts, as with a constraint in its job, and do not set interface on hosts of other segments",
+				})
+				break
+			}
+		}
+	}
+	return findings
 }
 
 // An election takes between these multiples of Raft's election timeout, which is raft_multiplier seconds. With the

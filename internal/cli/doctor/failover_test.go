@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -25,12 +26,30 @@ func capped(f *Facts) {
 	f.Config.MaxARPRate = 15
 }
 
+// crowded has a number of members, of which some have the address.
+func crowded(members, contenders int) func(*Facts) {
+	return func(f *Facts) {
+		failsOver([]string{vip4})(f)
+		all := make([]leasestate.Member, members)
+		for i := range all {
+			if i < contenders {
+				all[i] = member(min(i+1, 2), vip4)
+			}
+			all[i].Node, all[i].Session, all[i].Failover = fmt.Sprint("h", i+1), fmt.Sprint("s", i+1), []string{vip4}
+		}
+		f.join(all...)
+	}
+}
+
 func TestFailover(t *testing.T) {
 	expect(t, "failover", map[string]situation{
 		"all agree":     {failsOver([]string{vip4}), OK, "without Consul"},
 		"an old member": {failsOver(nil), Warning, "acts as keep for " + vip4 + ": h2 runs an older version"},
 		"another mode":  {failsOver([]string{}), Warning, "h2 has another on_outage"},
 		"the cap":       {capped, Warning, "sets max_arp_rate"},
+		"the limits":    {crowded(250, 64), OK, "without Consul"},
+		"65 contenders": {crowded(65, 65), Warning, "65 hosts may serve the address, and the tested limit is 64"},
+		"251 members":   {crowded(251, 3), Warning, "251 members, and the tested limit is 250"},
 		"the cause": {func(f *Facts) {
 			failsOver([]string{vip4})(f)
 			f.Config.VIPs[0].FailoverOnOutage = false

@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -171,43 +170,6 @@ func (l Local) Former(s *leasestate.State, f announcer.Family) (hosts []announce
 		}
 	}
 	return hosts
-}
-
-// Contenders returns the MACs on this segment of the other members that are configured for an address, and of the former
-// members. A host whose address on the segment is unknown is listed with the MAC of each of its links.
-func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.HardwareAddr) {
-	if s == nil {
-		return nil
-	}
-	add := func(d Description) {
-		switch h := d.on(l.Identity, announcer.Of(addr)); {
-		case d.has(l.MAC):
-		case len(h.MACs) > 0:
-			macs = append(macs, h.MACs[0])
-		default:
-			for _, link := range d.Links {
-				macs = append(macs, ParseMACs(link.MACs[:min(len(link.MACs), 1)])...)
-			}
-		}
-	}
-	for _, i := range s.Interests(addr.String()) {
-		add(descriptionOf(s, i.Node))
-	}
-	for _, node := range slices.Sorted(maps.Keys(s.Former)) {
-		add(lastDescriptionOf(s, node))
-	}
-	return macs
-}
-
-// AllAwaitBids reports whether all [Local.Contenders] but some nodes publish [Description].AwaitsBids.
-func AllAwaitBids(s *leasestate.State, addr netip.Addr, except ...string) bool {
-	nodes := slices.Collect(maps.Keys(s.Former))
-	for _, i := range s.Interests(addr.String()) {
-		nodes = append(nodes, i.Node)
-	}
-	return !slices.ContainsFunc(nodes, func(node string) bool {
-		return !slices.Contains(except, node) && !lastDescriptionOf(s, node).AwaitsBids
-	})
 }
 
 // Gateways returns the link's gateways and those named witnesses that are on the segment, of both families.

@@ -1,0 +1,83 @@
+package peer
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// The largest cluster with which a failover without Consul is tested. A bidder has 20 ms to signal all contenders and to bind
+// the address. With IPv6, the frames for testedContenders take 13 ms of that.
+const (
+	testedMembers    = 250
+	testedContenders = 64
+)
+
+// Contenders returns the MACs of the other hosts on this segment that may serve an address: the members that are configured
+// for it, and the former members. Rank and fitness do not count, because they change while the keys are stale.
+func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.HardwareAddr) {
+	if s == nil {
+		return nil
+	}
+	name := addr.String()
+	add := func(m leasestate.Member, d Description) {
+		switch h := d.on(l.Identity, announcer.Of(addr)); {
+		case d.has(l.MAC):
+		case len(h.MACs) > 0:
+			macs = append(macs, h.MACs[0])
+		default: // a segment may carry several subnets, so another subnet alone does not rule a link out
+			for _, link := range d.Links {
+				if len(link.Addrs) == 0 || link.hasSubnet(addr) || foundInterface(m, name) {
+					macs = append(macs, ParseMACs(link.MACs[:min(len(link.MACs), 1)])...)
+				}
+			}
+		}
+	}
+	for _, i := range s.Interests(name) {
+		add(s.Members[i.Node], descriptionOf(s, i.Node))
+	}
+	for _, node := range slices.Sorted(maps.Keys(s.Former)) {
+		add(s.Former[node].Member, lastDescriptionOf(s, node))
+	}
+	return macs
+}
+
+// foundInterface reports whether a member has an interface for an address, even if it cannot take the address now.
+func foundInterface(m leasestate.Member, name string) bool {
+	for reason, names := range m.Ineligible {
+		if !strings.HasPrefix(reason, netif.ErrNoInterface.Error()) && slices.Contains(names, name) {
+			return true
+		}
+	}
+	_, contends := m.VIPs[name]
+	return contends
+}
+
+// Oversize returns why the cluster may be too large to fail an address over without Consul, or nil.
+func (l Local) Oversize(s *leasestate.State, addr netip.Addr) error {
+	switch n := 1 + len(l.Contenders(s, addr)); {
+	case n > testedContenders:
+		return fmt.Errorf("%d hosts may serve the address, and the tested limit is %d", n, testedContenders)
+	case s != nil && len(s.Members) > testedMembers:
+		return fmt.Errorf("there are %d members, and the tested limit is %d", len(s.Members), testedMembers)
+	}
+	return nil
+}
+
+// AllAwaitBids reports whether the former members and those with an address, but for some nodes, publish [Description].AwaitsBids.
+func AllAwaitBids(s *leasestate.State, addr netip.Addr, except ...string) bool {
+	nodes := slices.Collect(maps.Keys(s.Former))
+	for _, i := range s.Interests(addr.String()) {
+		nodes = append(nodes, i.Node)
+	}
+	return !slices.ContainsFunc(nodes, func(node string) bool {
+		return !slices.Contains(except, node) && !lastDescriptionOf(s, node).AwaitsBids
+	})
+}
