@@ -86,7 +86,7 @@ var scenarios = []scenario{
 	},
 	{
 		name: agentRestart, watch: restartWatch, mayStay: true, cause: restart,
-		action: "A new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as under systemd, and the others SIGTERM.",
+		action:  "A new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as under systemd, and the others SIGTERM.",
 		lineups: []lineup{some(standard), once(failingOver), once(defaultVRRP, fastestVRRP, consulLock{})},
 	},
 	{
@@ -163,7 +163,7 @@ var scenarios = []scenario{
 	},
 	{
 		name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession,
-		action: "The owner's session is destroyed through Consul's API.",
+		action:  "The owner's session is destroyed through Consul's API.",
 		lineups: []lineup{some(standard)},
 	},
 	{
