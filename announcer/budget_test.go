@@ -227,42 +227,6 @@ func TestCappedHostCheck(t *testing.T) {
 	}
 }
 
-// The caller of Witnessed refreshes the lifetimes of addresses.
-func TestCappedWitnessedDoesNotWait(t *testing.T) {
-	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
-		ws := Witnesses{Gateway: gatewayHost}
-		require.True(t, s.wire.Witnessed(t.Context(), source, ws))
-		s.gateway.die(true)
-		time.Sleep(time.Second)
-		began := time.Now()
-		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
-		require.LessOrEqual(t, time.Since(began), askWindows*answerWindow)
-		require.Empty(t, s.sock.frames())
-	})
-}
-
-func TestCappedWitnessedAwaitsAFirstAnswer(t *testing.T) {
-	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
-		time.Sleep(unwitnessedAfter)
-		require.True(t, s.wire.Witnessed(t.Context(), source, Witnesses{Gateway: gatewayHost}))
-	})
-}
-
-func TestCappedWitnessedWithoutPings(t *testing.T) {
-	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
-		ws := Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}}
-		s.pings.filter(s.gateway, dropAll)
-		s.pings.filter(s.third, dropAll)
-		time.Sleep(2 * time.Second)
-		require.True(t, s.wire.Hears(t.Context(), source, ws))
-		require.Len(t, s.sock.frames(), 1)
-		time.Sleep(2 * time.Second)
-		require.True(t, s.wire.Witnessed(t.Context(), source, ws), "nobody was asked")
-		time.Sleep(unwitnessedAfter)
-		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
-	})
-}
-
 // Each of these proofs lasts until its timeout.
 func TestAnEndlessProofStarvesNoOther(t *testing.T) {
 	for name, endless := range map[string]func(s pingScene) []Host{

@@ -106,8 +106,8 @@ func TestAwaitReleased(t *testing.T) {
 	}
 }
 
-// The words of a handover carry its nonce. They reach the successor by two ways.
-func TestSendWordsWithNonce(t *testing.T) {
+// The frames of a handover carry its nonce. They reach the successor by two ways.
+func TestSendFramesWithNonce(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		require.NoError(t, w.SendReady(t.Context(), vip, peerMAC, nonce))
 		require.NoError(t, w.SendReleased(t.Context(), vip, peerMAC, nonce))
@@ -129,7 +129,7 @@ func TestSendWordsWithNonce(t *testing.T) {
 
 var nonce, otherNonce = Nonce{1, 2, 3, 4, 5, 6}, Nonce{6, 5, 4, 3, 2, 1}
 
-func TestAwaitWordsWithNonce(t *testing.T) {
+func TestAwaitFramesWithNonce(t *testing.T) {
 	const timeout = 50 * time.Millisecond
 	third := net.HardwareAddr{0x02, 0, 0, 0, 0, 0x77}
 	tests := map[string]struct {
@@ -138,15 +138,15 @@ func TestAwaitWordsWithNonce(t *testing.T) {
 	}{
 		"no frame":             {func(*fakeSocket) {}, false, false},
 		"plain probe":          {func(s *fakeSocket) { s.probe(vip, peerMAC) }, false, false},
-		"word":                 {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce) }, true, true},
+		"frame":                {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce) }, true, true},
 		"another handover":     {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, otherNonce) }, false, false},
 		"another address":      {func(s *fakeSocket) { s.nonceProbe(otherVIP, peerMAC, nonce) }, false, false},
 		"another MAC":          {func(s *fakeSocket) { s.nonceProbe(vip, third, nonce) }, true, true},
 		"our own, returned":    {func(s *fakeSocket) { s.nonceProbe(vip, ourMAC, nonce) }, false, false},
 		"own, of another link": {func(s *fakeSocket) { s.nonceProbe(vip, secondMAC, nonce) }, false, false},
-		"word, then probe":     {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.probe(vip, peerMAC) }, true, true},
-		"word, then another":   {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.nonceProbe(vip, peerMAC, otherNonce) }, true, true},
-		"word, then claim":     {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.announce(vip, peerMAC) }, false, false},
+		"frame, then probe":    {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.probe(vip, peerMAC) }, true, true},
+		"frame, then another":  {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.nonceProbe(vip, peerMAC, otherNonce) }, true, true},
+		"frame, then claim":    {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); s.announce(vip, peerMAC) }, false, false},
 		"old":                  {func(s *fakeSocket) { s.nonceProbe(vip, peerMAC, nonce); time.Sleep(time.Minute) }, true, true},
 		"old, then probe": {func(s *fakeSocket) {
 			s.nonceProbe(vip, peerMAC, nonce)
@@ -176,7 +176,7 @@ func TestAwaitWordsWithNonce(t *testing.T) {
 	}
 }
 
-// An older owner knows no nonce: a word that carries one does not count as its plain
+// An older owner knows no nonce: a frame that carries one does not count as its plain
 // probe, but as ready it does.
 func TestAwaitWithoutNonce(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
@@ -202,5 +202,22 @@ func TestAwaitUntilTheEnd(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		require.False(t, h.AwaitReleased(ctx, peerMAC, nonce, math.MaxInt64))
+	})
+}
+
+func TestLastProbed(t *testing.T) {
+	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		h := w.Handover(vip)
+		defer h.Close()
+		sock.nonceProbe(vip, peerMAC, Nonce{1})
+		sock.probe(vip, ourMAC)
+		sock.probe(peerAddr, peerMAC)
+		synctest.Wait()
+		require.Zero(t, h.LastProbed(), "a handover's frame, this host's own probe, another address")
+
+		time.Sleep(time.Millisecond)
+		sock.probe(vip, peerMAC)
+		synctest.Wait()
+		require.Equal(t, time.Now(), h.LastProbed())
 	})
 }

@@ -24,8 +24,33 @@ const (
 
 	// splitTime is the time within which hosts seem to fall silent together if a segment splits. Each is pinged three
 	// times in it.
-	splitTime = 3 * refreshPause
+	splitTime      = 3 * refreshPause
+	splitIntervals = 5
 )
+
+// CheckHost asks a host once per interval for its own address, until ctx ends (nil) or
+// the Wire is closed (ErrClosed). It calls changed when the host is dead, when it is
+// heard again, and when it has been heard c.Misses times, before which it cannot be
+// dead. changed is called in the goroutine of the caller and must not block.
+//
+// An interval is missed if nothing was received from the host in it but another answer of a
+// witness has arrived, which may be up to a second late. Before a verdict the host gets half an
+// interval more. An interval is inconclusive without such an answer, if the host could not be asked, or
+// if frames wait unread. Inconclusive intervals neither count nor break a series.
+//
+// A Wire with [Options.Pings] pings instead, as long as the host answers pings. Only ARP can count the last three
+// misses, and those of a dead host.
+//
+// All checks of a Wire share 1,000 frames per second.
+func (w *Wire) CheckHost(ctx context.Context, c HostCheckConfig, changed func(HostState)) error {
+	if err := c.check(w.family); err != nil {
+		return err
+	}
+	if err := newHostCheck(w, c, changed).run(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
 
 // hostCheck is one call of CheckHost, whose goroutine owns it. Its methods return ErrClosed or the cause of ctx.
 type hostCheck struct {
@@ -38,7 +63,7 @@ type hostCheck struct {
 
 	state     HostState
 	sampler   lossSampler
-	silence   silence
+	silence   hostSilence
 	refreshed time.Time // when the witnesses were last pinged while the host answered
 	halfway   time.Time // when the silence had reached half of the misses
 	load      int       // this check's part of Wire.checkLoad
@@ -103,7 +128,7 @@ func (h *hostCheck) reserve(ctx context.Context) (pace.Reservation, error) {
 	if !budget.Limited() || budget.Rotates() || !h.needsARP() {
 		return budget.NoFrames(), nil
 	}
-	res, err := h.wire.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: pace.RoundFrames})
+	res, err := h.wire.sender.reserve(ctx, pace.Demand{Class: pace.CheckClass, Frames: pace.RoundFrames})
 	if err == nil && !h.needsARP() { // the addresses of a dead host are bound meanwhile
 		res.Release()
 		return budget.NoFrames(), nil
@@ -285,7 +310,7 @@ func (h *hostCheck) hear(iv *interval) {
 		return
 	}
 	h.state.Since, iv.heard = last, true
-	h.silence = silence{}
+	h.silence = hostSilence{}
 	h.setMissed(0)
 	if h.state.Dead {
 		h.state.Dead = false
@@ -347,7 +372,7 @@ func (h *hostCheck) cutOff() bool {
 		members := h.witnesses.presentMembers()
 		return len(members) > 0 && !anySeenAfter(members, h.halfway)
 	}
-	together := max(splitTime, (slowdown+1)*h.config.Interval) + 2*h.config.Interval // answers may have got lost before
+	together := max(splitTime, splitIntervals*h.config.Interval) + 2*h.config.Interval // answers may have got lost before
 	members := h.witnesses.members()
 	return anySeenAfter(members, h.state.Since.Add(-together)) && !anySeenAfter(members, h.halfway)
 }

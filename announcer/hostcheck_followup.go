@@ -151,7 +151,7 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 		return w.sender.protocol.Probe(to, own, canary.Source, canary.Addr, netip.Addr{})
 	}
 	if w.sender.budget != h.wire.sender.budget { // each family has its own
-		return iv.noteUnsent(w.sender.sendOne(ctx, pace.CheckLane, encode))
+		return iv.noteUnsent(w.sender.sendOne(ctx, pace.CheckClass, encode))
 	}
 	return iv.noteUnsent(w.sender.send(ctx, iv.res, normalRank, encode))
 }

@@ -212,7 +212,7 @@ func TestEachHostPingsAnotherMember(t *testing.T) {
 func TestOnlyWasteInARowSlowsTheCheck(t *testing.T) {
 	const misses = 4 * checkMisses
 	host, now := hostFacts{misses: misses, established: true}, time.Now()
-	var s silence
+	var s hostSilence
 	for ; s.missed < misses; now = now.Add(checkInterval) {
 		require.NotEqual(t, noFollowUp, s.next(host, now), "after %d misses", s.missed)
 		witnessed := s.intervals%3 != 0
@@ -233,27 +233,27 @@ func TestNextFollowUp(t *testing.T) {
 	known := hostFacts{misses: checkMisses, established: true}
 	capped := hostFacts{misses: checkMisses, established: true, capped: true}
 	for name, tc := range map[string]struct {
-		silence silence
+		silence hostSilence
 		host    hostFacts
 		want    followUp
 	}{
-		"first interval":      {silence{intervals: 1}, known, hostByARP},
-		"second interval":     {silence{intervals: 2, missed: 1, asked: lately}, known, byPing},
-		"third last miss":     {silence{intervals: 6, missed: 5, asked: lately}, known, byARP},
-		"three misses in all": {silence{intervals: 1}, hostFacts{misses: 3, established: true}, byARP},
-		"misses on their way": {silence{intervals: 6, asked: lately}, known, byARP},
-		"the same, capped":    {silence{intervals: 6, asked: lately}, capped, byPing},
-		"capped, awaiting":    {silence{intervals: 7, missed: 5, asked: lately, byARP: openRounds{lately}}, capped, noFollowUp},
-		"void for long":       {silence{intervals: 10, asked: before}, known, byARP},
-		"in vain":             {silence{intervals: 10, missed: 5, wasted: maxWasted, asked: lately}, known, noFollowUp},
-		"in vain, rested":     {silence{intervals: 10, missed: 5, wasted: maxWasted, asked: before}, known, byARP},
-		"drops pings":         {silence{intervals: 2, missed: 1, asked: lately}, hostFacts{misses: checkMisses, drops: true}, byARP},
-		"doubted":             {silence{intervals: 2, missed: 1, asked: lately}, hostFacts{misses: checkMisses, established: true, doubted: true}, byARP},
-		"never heard":         {silence{intervals: 7, missed: 5, asked: lately}, hostFacts{misses: checkMisses}, noFollowUp},
-		"never heard, rested": {silence{intervals: 7, missed: 5, asked: before}, hostFacts{misses: checkMisses}, hostByARP},
-		"dead":                {silence{intervals: 10, missed: 8, asked: before, dead: before}, known, noFollowUp},
-		"dead for long":       {silence{intervals: 49, missed: 8, asked: now.Add(-deadPause), dead: before}, known, byARP},
-		"dead, needed":        {silence{intervals: 9, missed: 8, asked: lately, dead: now}, hostFacts{misses: checkMisses, established: true, needed: true}, byARP},
+		"first interval":        {hostSilence{intervals: 1}, known, hostByARP},
+		"second interval":       {hostSilence{intervals: 2, missed: 1, asked: lately}, known, byPing},
+		"third last miss":       {hostSilence{intervals: 6, missed: 5, asked: lately}, known, byARP},
+		"three misses in all":   {hostSilence{intervals: 1}, hostFacts{misses: 3, established: true}, byARP},
+		"misses on their way":   {hostSilence{intervals: 6, asked: lately}, known, byARP},
+		"the same, capped":      {hostSilence{intervals: 6, asked: lately}, capped, byPing},
+		"capped, awaiting":      {hostSilence{intervals: 7, missed: 5, asked: lately, byARP: openRounds{lately}}, capped, noFollowUp},
+		"inconclusive for long": {hostSilence{intervals: 10, asked: before}, known, byARP},
+		"in vain":               {hostSilence{intervals: 10, missed: 5, wasted: maxWasted, asked: lately}, known, noFollowUp},
+		"in vain, rested":       {hostSilence{intervals: 10, missed: 5, wasted: maxWasted, asked: before}, known, byARP},
+		"drops pings":           {hostSilence{intervals: 2, missed: 1, asked: lately}, hostFacts{misses: checkMisses, drops: true}, byARP},
+		"doubted":               {hostSilence{intervals: 2, missed: 1, asked: lately}, hostFacts{misses: checkMisses, established: true, doubted: true}, byARP},
+		"never heard":           {hostSilence{intervals: 7, missed: 5, asked: lately}, hostFacts{misses: checkMisses}, noFollowUp},
+		"never heard, rested":   {hostSilence{intervals: 7, missed: 5, asked: before}, hostFacts{misses: checkMisses}, hostByARP},
+		"dead":                  {hostSilence{intervals: 10, missed: 8, asked: before, dead: before}, known, noFollowUp},
+		"dead for long":         {hostSilence{intervals: 49, missed: 8, asked: now.Add(-deadPause), dead: before}, known, byARP},
+		"dead, needed":          {hostSilence{intervals: 9, missed: 8, asked: lately, dead: now}, hostFacts{misses: checkMisses, established: true, needed: true}, byARP},
 	} {
 		require.Equal(t, tc.want, tc.silence.next(tc.host, now), name)
 	}

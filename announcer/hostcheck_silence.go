@@ -1,6 +1,9 @@
 package announcer
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// decidingMisses is how many misses before a verdict must be ARP's.
@@ -25,8 +28,8 @@ const (
 	byARP               // ask the host, a witness and the canary by ARP; only this can end in a verdict
 )
 
-// silence is what a host check has tried since it heard its host last.
-type silence struct {
+// hostSilence is what a host check has tried since it heard its host last.
+type hostSilence struct {
 	intervals int        // that have ended
 	missed    int        // of these
 	wasted    int        // of those since the last useful miss, those that used ARP
@@ -50,7 +53,7 @@ type hostFacts struct {
 }
 
 // next returns the follow-up of the interval that began at now.
-func (s silence) next(host hostFacts, now time.Time) followUp {
+func (s hostSilence) next(host hostFacts, now time.Time) followUp {
 	rested := now.Sub(s.asked) >= retryPause
 	switch {
 	case host.drops:
@@ -76,10 +79,10 @@ func (s silence) next(host hostFacts, now time.Time) followUp {
 }
 
 // deciding reports whether only ARP can count the next miss.
-func (s silence) deciding(misses int) bool { return s.missed >= misses-decidingMisses }
+func (s hostSilence) deciding(misses int) bool { return s.missed >= misses-decidingMisses }
 
 // add counts an interval that began at a time. A useful one is a miss that leads to a verdict, or renews one.
-func (s *silence) add(began time.Time, usedARP, useful bool) {
+func (s *hostSilence) add(began time.Time, usedARP, useful bool) {
 	s.intervals++
 	if usedARP {
 		s.asked = began
@@ -90,4 +93,39 @@ func (s *silence) add(began time.Time, usedARP, useful bool) {
 	case usedARP:
 		s.wasted++
 	}
+}
+
+// openRounds holds when the rounds began that still need an answer, oldest first.
+//
+// An answer may come many rounds late, and closes only one. The caller closes at most one in each further round. ARP does
+// not say which request it answers, so after a blackout the answers to other callers would otherwise close all the
+// rounds that were lost.
+type openRounds []time.Time
+
+// add opens a round. The one before it stays open, however long the caller had to wait for its turn in between.
+func (o *openRounds) add(at time.Time) {
+	o.expire(o.last())
+	*o = append(*o, at)
+}
+
+// expire drops the rounds for which an answer at t would be too late.
+func (o *openRounds) expire(t time.Time) {
+	*o = slices.DeleteFunc(*o, func(at time.Time) bool { return t.Sub(at) >= maxAnswer })
+}
+
+// last returns when the latest open round began, or the zero Time.
+func (o *openRounds) last() (at time.Time) {
+	if n := len(*o); n > 0 {
+		at = (*o)[n-1]
+	}
+	return at
+}
+
+// close closes the oldest round if it had begun by t, and reports whether it had.
+func (o *openRounds) close(t time.Time) bool {
+	if len(*o) == 0 || (*o)[0].After(t) {
+		return false
+	}
+	*o = (*o)[1:]
+	return true
 }

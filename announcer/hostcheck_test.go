@@ -177,7 +177,7 @@ func TestCheckHostTellsHowLongAMissCounts(t *testing.T) {
 		}
 		s.sock.setBacklogged(true)
 		intervals(missLasts)
-		require.False(t, counts(), "these intervals were void")
+		require.False(t, counts(), "these intervals were inconclusive")
 	})
 }
 
@@ -301,7 +301,7 @@ func TestCheckHostMany(t *testing.T) {
 	})
 }
 
-// A frame that is just being read at the end of an interval makes none void.
+// A frame that is just being read at the end of an interval makes none inconclusive.
 func TestCheckHostWhileFramesAreRead(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)

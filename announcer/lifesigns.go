@@ -2,6 +2,7 @@ package announcer
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,40 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
 )
+
+// A Counter counts the unicast packets that arrive for this host on an interface.
+type Counter interface {
+	// Take returns their number since the last call, or since the Counter was opened.
+	Take() int
+	Close() error
+}
+
+// A Checker is a host that runs [Wire.CheckHost] against this one.
+type Checker struct {
+	Host   Host       // it gets no signs without Addr and a MAC
+	Source netip.Addr // an address of this host on the segment
+	// Overdue is how long after one of its requests the next one counts as missing: half the time to its verdict. With 0
+	// none is expected, and the host only gets the signs that others cause.
+	Overdue time.Duration
+}
+
+// Checked says how this host is checked.
+type Checked struct {
+	By  []Checker
+	Own []netip.Addr // the addresses for which they may ask
+}
+
+// ShowLife keeps a host whose port is flooded from being taken for dead, until ctx ends. While the requests of a checker
+// are missing and many other unicast packets arrive, it pings all checkers every 40 ms. A host that receives nothing, or
+// only broadcasts, stays silent. A checker whose requests have been missing for 5 s no longer counts.
+//
+// checked is called several times a second, and must not block. ShowLife does nothing without [Options.Pings] and
+// [Options.Unicasts].
+func (w *Wire) ShowLife(ctx context.Context, checked func() Checked) {
+	if w.sender.canPing() && w.unicasts != nil {
+		newLifeSigns(w, checked).run(ctx)
+	}
+}
 
 const (
 	// A port counts as busy if busyPackets arrive in signPause. A full port of 10 Mbit/s carries twice as many.
@@ -24,20 +59,20 @@ const (
 	// signsLinger is how long the signs go on after the last missing request. A flood lets some requests through.
 	signsLinger = time.Second
 
-	// lostAfter is how long a checker's requests may be missing. After that the cause is no flood: the checker has ended,
+	// maxFlood is how long a checker's requests may be missing. After that the cause is no flood: the checker has ended,
 	// or its path is broken, as by a bond that has lost a leg. Then the host check has to move the addresses.
-	lostAfter = 5 * time.Second
+	maxFlood = 5 * time.Second
 )
 
-// requests remembers when each station has last asked this host for a sign of life. Other frames do not count, because
+// checkerRequests remembers when each station has last asked this host for a sign of life. Other frames do not count, because
 // the kernel does not answer them. The zero value is ready to use. It is safe for concurrent use.
-type requests struct {
+type checkerRequests struct {
 	heard
 	checked atomic.Pointer[Checked] // nil: nobody checks this host, and only pings are remembered
 }
 
 // deliver records a message if it is a request for an address of this host.
-func (r *requests) deliver(m message) {
+func (r *checkerRequests) deliver(m message) {
 	if c := r.checked.Load(); c != nil && !m.Reply && IsStation(m.MAC) && slices.Contains(c.Own, m.Target) {
 		r.add(m.MAC, m.received)
 	}
@@ -45,7 +80,7 @@ func (r *requests) deliver(m message) {
 
 // justStopped reports whether the requests of all checkers have stopped so recently that their verdicts are still to come.
 // This host may then be deaf, and any frame that it sends would keep its addresses from moving.
-func (r *requests) justStopped(at time.Time) (stopped bool) {
+func (r *checkerRequests) justStopped(at time.Time) (stopped bool) {
 	checked := r.checked.Load()
 	if checked == nil {
 		return false
@@ -125,7 +160,7 @@ func (l *lifeSigns) readRequests() (next time.Time) {
 			continue
 		}
 		wait = min(wait, c.Overdue)
-		l.until = later(l.until, now.Add(min(signsLinger, lostAfter-silent)))
+		l.until = later(l.until, now.Add(min(signsLinger, maxFlood-silent)))
 	}
 	return now.Add(wait)
 }

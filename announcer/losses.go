@@ -24,6 +24,9 @@ const (
 	// got lost although its host still has it.
 	falseProof = -9
 
+	// Up to maxMissed missing answers in a row count as loss. A host that misses more is down.
+	maxMissed = 5
+
 	// minRounds are needed on a link without any loss.
 	minRounds = 3
 

@@ -281,13 +281,6 @@ func (n *neighbor) waiting() bool {
 	return n.next != nil || n.unanswered() && time.Since(n.last.at) < answerWindow
 }
 
-// checked reports whether a host check watches the host.
-func (n *neighbor) checked() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.watchers) > 0
-}
-
 // checkedLately is checked, or was a moment ago: a check ends when its host loses the lock. n.mu is locked.
 func (n *neighbor) checkedLately() bool {
 	return len(n.watchers) > 0 || time.Since(n.unwatched) < maxAnswer

@@ -168,7 +168,7 @@ func (ns *neighbors) request(ctx context.Context, res pace.Reservation, n *neigh
 
 // requestOne sends a request with a reservation of its own.
 func (ns *neighbors) requestOne(ctx context.Context, n *neighbor, rank int) error {
-	res, err := ns.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: 1})
+	res, err := ns.sender.reserve(ctx, pace.Demand{Class: pace.CheckClass, Frames: 1})
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (n *neighbor) answerTime() time.Duration {
 func (ns *neighbors) askOnce(ctx context.Context, hosts []*neighbor, mayWait bool) (asked time.Time, sent bool, err error) {
 	res := ns.sender.budget.NoFrames()
 	if mayWait {
-		res, err = ns.sender.reserve(ctx, pace.Demand{Lane: pace.CheckLane, Frames: len(hosts)})
+		res, err = ns.sender.reserve(ctx, pace.Demand{Class: pace.CheckClass, Frames: len(hosts)})
 		if err != nil {
 			return asked, false, err
 		}

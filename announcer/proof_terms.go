@@ -14,12 +14,6 @@ const (
 	// [ProofConfig.Pause] asks for more. One half outlasts a stall, and the other half a queue.
 	UnmeasuredSilence = 500 * time.Millisecond
 
-	// WitnessedSilence is the part of a silence in which a proof waits for the answers of a witness.
-	WitnessedSilence = silentProbes * answerWindow
-
-	// LoneSilence is the corresponding part if there is no witness.
-	LoneSilence = evidence.LoneFactor * WitnessedSilence
-
 	// longestSilence limits what a long round trip adds.
 	longestSilence = 900 * time.Millisecond
 

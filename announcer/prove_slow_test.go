@@ -200,56 +200,6 @@ func TestAnOwnerThatStallsIsNotSilent(t *testing.T) {
 	}
 }
 
-func TestFlushed(t *testing.T) {
-	const queue = 150 * time.Millisecond
-	inPingScene(t, func(t *testing.T, s pingScene) {
-		s.gateway.delay = queue
-		defer s.askedByOthers(t, gatewayHost)()
-		time.Sleep(queue)
-		takes := func(ws Witnesses) time.Duration {
-			began := time.Now()
-			for !s.wire.Flushed(t.Context(), source, ws, began) && time.Since(began) < time.Second {
-				time.Sleep(minRound)
-			}
-			return time.Since(began)
-		}
-		require.InDelta(t, queue, takes(Witnesses{Gateway: gatewayHost}), float64(answerWindow), "earlier requests do not count")
-		s.peer.die(true)
-		require.Less(t, takes(Witnesses{Gateway: gatewayHost, Others: []Host{peerHost, thirdHost}}), 2*answerWindow, "any station will do")
-		require.GreaterOrEqual(t, takes(Witnesses{Others: []Host{peerHost}}), time.Second)
-		require.Zero(t, takes(Witnesses{Gateway: Host{Addr: otherVIP}}), "it has never answered")
-	})
-}
-
-// A member that is also the gateway is asked in both roles. An answer in one must not count for a later request in the other.
-func TestFlushedByAMemberThatIsTheGateway(t *testing.T) {
-	const queue = 150 * time.Millisecond
-	asGateway := Host{Addr: peerAddr}
-	for _, asked := range [][]Host{{asGateway}, {peerHost}, {asGateway, peerHost}} {
-		inPingScene(t, func(t *testing.T, s pingScene) {
-			s.peer.delay = queue
-			defer s.askedByOthers(t, asked...)()
-			time.Sleep(2 * queue)
-			both, began := Witnesses{Gateway: asGateway, Others: []Host{peerHost}}, time.Now()
-			for !s.wire.Flushed(t.Context(), source, both, began) && time.Since(began) < time.Second {
-				time.Sleep(minRound)
-			}
-			require.InDelta(t, queue, time.Since(began), float64(answerWindow), "%v", asked)
-		})
-	}
-}
-
-// A host with two interfaces on the segment answers a broadcast twice.
-func TestFlushedDespiteASurplusAnswer(t *testing.T) {
-	inPingScene(t, func(t *testing.T, s pingScene) {
-		s.third.set(peerAddr, true)
-		ws, began := Witnesses{Others: []Host{{Addr: peerAddr}}}, time.Now()
-		require.False(t, s.wire.Flushed(t.Context(), source, ws, began))
-		time.Sleep(answerWindow)
-		require.True(t, s.wire.Flushed(t.Context(), source, ws, began))
-	})
-}
-
 func TestStopwatch(t *testing.T) {
 	var s stopwatch
 	began := time.Now()

@@ -329,8 +329,8 @@ func TestProveSuppressedAnswers(t *testing.T) {
 	}
 }
 
-// A lead that claims the address without being asked has it.
-func TestProveLeadAnnounces(t *testing.T) {
+// A suspect that claims the address without being asked has it.
+func TestProveSuspectAnnounces(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
 		start := time.Now()

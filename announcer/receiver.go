@@ -48,7 +48,7 @@ type receiver struct {
 	listeners subscribers[*Listener]
 	heard     heard
 	indirect  heard // only answers to probes
-	requests  requests
+	requests  checkerRequests
 	began     time.Time
 	readUntil atomic.Int64 // when the last dispatched frame of sock was received, as time since began
 

@@ -59,9 +59,9 @@ func (s *sender) reserve(ctx context.Context, d pace.Demand) (pace.Reservation, 
 	return s.budget.Reserve(ctx, d)
 }
 
-// sendOne reserves one frame in a lane, and sends it.
-func (s *sender) sendOne(ctx context.Context, lane pace.Lane, encode encoder) error {
-	res, err := s.reserve(ctx, pace.Demand{Lane: lane, Frames: 1})
+// sendOne reserves one frame in a class, and sends it.
+func (s *sender) sendOne(ctx context.Context, class pace.Class, encode encoder) error {
+	res, err := s.reserve(ctx, pace.Demand{Class: class, Frames: 1})
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func (s *suspect) follow(ctx context.Context) error {
 	}
 	if !s.pinger.off && p.capped() { // the first round may come too late to see the pings end
 		s.awaitPingsEnd(ctx, time.Now().Add(2*steadyAfter))
-		s.pinger.alarm = false // ARP has not said yet that the address should answer
+		s.pinger.stopped = false // ARP has not said yet that the address should answer
 	}
 	for ctx.Err() == nil {
 		if err := s.round(ctx); err != nil {
@@ -189,10 +189,10 @@ func (s *suspect) conclude() finding {
 	}
 	s.progress = now
 	s.rounds.add(f, lost)
-	if f != void {
+	if f != inconclusive {
 		s.setHas(f == owned)
 	}
-	unwitnessed := f == void && s.witnesses.exist() && !s.witnesses.answered(s.rounds.began)
+	unwitnessed := f == inconclusive && s.witnesses.exist() && !s.witnesses.answered(s.rounds.began)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -202,10 +202,10 @@ func (s *suspect) conclude() finding {
 		s.wait = WaitsForRelease
 	case unwitnessed:
 		s.wait = WaitsForWitness
-	case f != void:
+	case f != inconclusive:
 		s.wait = WaitsForRounds
 	}
-	if p.reportWait() == WaitsForRelease || f == void {
+	if p.reportWait() == WaitsForRelease || f == inconclusive {
 		s.rounds.ticket = 0 // the proof cannot end soon
 	}
 	return f

@@ -27,10 +27,10 @@ const (
 type finding int
 
 const (
-	void     finding = iota // nothing
-	owned                   // a claim
-	released                // an answer for the station's own address only
-	silent                  // a silent probe that counts
+	inconclusive finding = iota // nothing
+	owned                       // a claim
+	released                    // an answer for the station's own address only
+	silent                      // a silent probe that counts
 )
 
 func findingOf(before, after evidence.Progress) finding {
@@ -42,7 +42,7 @@ func findingOf(before, after evidence.Progress) finding {
 	case after.Silent > before.Silent:
 		return silent
 	}
-	return void
+	return inconclusive
 }
 
 // roundHistory is what a suspect remembers of its rounds, to plan the next one.
@@ -53,7 +53,7 @@ type roundHistory struct {
 	has         bool      // the last finding was a claim
 	silentSince time.Time // when the first one without an answer began; zero: the last one had an answer
 	unsentSince time.Time // likewise for probes that could not be sent
-	inVain      int       // void ones in a row
+	fruitless   int       // inconclusive ones in a row
 	quick       int       // how many more follow without a pause
 	toBroadcast int       // findings until the next broadcast
 	ticket      uint64    // the place in the queue of the budget, kept while the evidence grows; 0: none
@@ -63,9 +63,9 @@ func (r *roundHistory) silent() bool { return !r.silentSince.IsZero() }
 
 // add counts the last round, and the earlier ones that it shows to have lost a frame.
 func (r *roundHistory) add(f finding, lost int) {
-	r.lost, r.quick, r.inVain = r.lost+lost, max(r.quick-1, 0), r.inVain+1
-	if f != void {
-		r.inVain, r.toBroadcast = 0, max(r.toBroadcast-1, 0)
+	r.lost, r.quick, r.fruitless = r.lost+lost, max(r.quick-1, 0), r.fruitless+1
+	if f != inconclusive {
+		r.fruitless, r.toBroadcast = 0, max(r.toBroadcast-1, 0)
 	}
 	switch {
 	case f == owned:
@@ -80,7 +80,7 @@ func (r *roundHistory) add(f finding, lost int) {
 // spacing returns the time between the last silent round and the next. It spreads the missing probes over what is left of
 // the pause, and grows while rounds are in vain. Under a budget they go out together, or other proofs would come between.
 func (r *roundHistory) spacing(missing int, left time.Duration, capped bool) time.Duration {
-	backoff := min(time.Duration(r.inVain)*answerWindow, maxRound)
+	backoff := min(time.Duration(r.fruitless)*answerWindow, maxRound)
 	switch {
 	case r.quick > 0:
 		return 0
@@ -129,7 +129,7 @@ func (s *suspect) space(ctx context.Context, last time.Time) {
 	if s.rounds.has && s.neighbor != nil {
 		_, released = s.neighbor.released.Get()
 	}
-	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.has && !s.pinger.alarm {
+	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.has && !s.pinger.stopped {
 		_ = sleepUntil(ctx, last.Add(s.proof.ownedSpacing()), released)
 	}
 }
@@ -140,7 +140,7 @@ func (s *suspect) rest(ctx context.Context, until time.Time) {
 	if s.neighbor != nil {
 		_, replied = s.neighbor.replied.Get()
 	}
-	if deadline := s.proof.deadline; s.rounds.inVain > 0 && s.rounds.began.Before(deadline) && deadline.Before(until) {
+	if deadline := s.proof.deadline; s.rounds.fruitless > 0 && s.rounds.began.Before(deadline) && deadline.Before(until) {
 		until = deadline // from then on rounds need no witness
 	}
 	if time.Now().Before(until) && !s.answeredSince(s.rounds.began) {

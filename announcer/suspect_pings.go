@@ -34,10 +34,10 @@ type pinger struct {
 	off     bool // the station is not pinged
 	answers atomic.Int64
 
-	seen   int64     // the count of answers when the last wait ended
-	alarm  bool      // the last wait ended because answers were missing
-	steady time.Time // since when there was no false alarm
-	last   time.Time // when an answer was seen last
+	seen    int64     // the count of answers when the last wait ended
+	stopped bool      // the last wait ended because answers were missing
+	steady  time.Time // since when there was no false alarm
+	last    time.Time // when an answer was seen last
 
 	falseAlarms int // each doubles the number of missing answers that end a wait
 
@@ -74,14 +74,14 @@ func (g *pinger) dropped() bool { return g.off || g.falseAlarms >= maxFalseAlarm
 // owned records that the owner has the address, according to ARP.
 func (g *pinger) owned(now time.Time) {
 	switch {
-	case g.alarm && g.last.Sub(g.steady) >= ownedPause:
+	case g.stopped && g.last.Sub(g.steady) >= ownedPause:
 		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now // a lossy link is no filter
-	case g.alarm:
+	case g.stopped:
 		g.falseAlarms, g.steady = g.falseAlarms+1, now
 	case g.steady.IsZero():
 		g.steady = now
 	}
-	g.alarm = false
+	g.stopped = false
 }
 
 // A hint is what pings say about an owner that ARP finds without the address.
@@ -124,7 +124,7 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
 		return
 	}
-	for missing := 0; !g.alarm && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
+	for missing := 0; !g.stopped && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
 		_ = sleep(ctx, p.pingLimit.Reserve().Delay())
 		p.receiver.pollPings() // a late answer is none to the next ping
 		seen, sent := g.count(), time.Now()
@@ -135,7 +135,7 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 		case g.count() == seen && !p.receiver.pingsIdle(): // the answer may wait unread
 		case g.count() == seen:
 			missing++
-			g.alarm = missing >= queued+queued/2+1<<g.falseAlarms
+			g.stopped = missing >= queued+queued/2+1<<g.falseAlarms
 		default:
 			g.last = time.Now()
 			for i := 0; i <= missing && queued == 0; i++ { // behind a queue, a gap in the answers is no loss

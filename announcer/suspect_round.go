@@ -43,7 +43,7 @@ func (s *suspect) round(ctx context.Context) error {
 	if s.rounds.ticket == 0 && p.capped() {
 		s.rounds.ticket = p.sender.budget.Ticket()
 	}
-	res, err := p.sender.reserve(ctx, pace.Demand{Lane: pace.ProofLane, Frames: s.nextFrames(), Ticket: s.rounds.ticket})
+	res, err := p.sender.reserve(ctx, pace.Demand{Class: pace.ProofClass, Frames: s.nextFrames(), Ticket: s.rounds.ticket})
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (s *suspect) round(ctx context.Context) error {
 	return sleep(ctx, answerWindow)
 }
 
-// nextFrames estimates the frames of the next round. A round that needs more is void if the budget has none left.
+// nextFrames estimates the frames of the next round. A round that needs more is inconclusive if the budget has none left.
 func (s *suspect) nextFrames() int {
 	frames := 1
 	if s.neighbor != nil {
@@ -147,7 +147,7 @@ func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.Hardwar
 // ask follows a probe with requests to the station and to a witness, until the station answers or the window ends.
 func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 	p, asked := s.proof, s.rounds.began
-	if s.rounds.has && !s.pinger.alarm && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
+	if s.rounds.has && !s.pinger.stopped && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
 		return nil
 	}
 	var heard <-chan struct{}

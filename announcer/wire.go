@@ -237,13 +237,17 @@ func (w *Wire) SetHardwareAddr(mac net.HardwareAddr) {
 	w.own.current.Store(&mac)
 }
 
-// Counts returns the number of frames received so far, by verdict.
-func (w *Wire) Counts() map[Verdict]uint64 { return w.receiver.tally.Counts() }
-
 // Listen subscribes to the claims of addr. Frames that the kernel received before
 // the call are ignored, even if they still wait in the socket.
 func (w *Wire) Listen(addr netip.Addr) *Listener {
 	return w.receiver.listen(&Listener{addr: addr.Unmap(), claims: make(chan Claim, 1)})
+}
+
+// CatchUp waits until the listeners have all claims, signals and frames of handovers that the kernel has received so
+// far. It reports false if that takes longer than 20 ms, or ctx ends.
+func (w *Wire) CatchUp(ctx context.Context) bool {
+	read, _ := w.receiver.awaitRead(ctx, time.Now())
+	return read
 }
 
 // ReceivedSince reports whether a frame from mac was received after t. It may also be true if more than 4,096 stations

@@ -21,6 +21,17 @@ const (
 	heardAlong = 30 * time.Second
 )
 
+// Witnesses are hosts whose answers prove that other stations hear this one. Then the
+// silence of another host means that it is dead, or that it is cut off.
+type Witnesses struct {
+	Gateway Host   // zero: none. Once it has answered on a Wire, members do not count, unless it fell silent long before the host
+	Named   []Host // stations that count as the gateway does; any one of them is enough
+	Others  []Host // the members
+}
+
+// None reports whether there is nobody to ask.
+func (w Witnesses) None() bool { return !w.Gateway.Addr.IsValid() && len(w.Named)+len(w.Others) == 0 }
+
 // witnesses asks the witnesses of one watched host. One goroutine owns it. Its methods return only ErrClosed or the
 // cause of ctx, because a request that could not be sent shows as a silent witness.
 type witnesses struct {
@@ -268,4 +279,28 @@ func (c *witnessCursor) answered(hosts []*neighbor) bool {
 // anySeenAfter reports whether one of the hosts has answered a request or a ping after t.
 func anySeenAfter(hosts []*neighbor, t time.Time) bool {
 	return slices.ContainsFunc(hosts, func(n *neighbor) bool { return n.lastSeen().After(t) })
+}
+
+// MaxRoundTrip is how long a witness may take to answer. The host check and the proof cannot rely on a slower one.
+const MaxRoundTrip = maxAnswer
+
+// warnIfSlow logs that even the fastest witness is too slow, before a failover depends on it. It warns again only after
+// that witness has clearly recovered.
+func (ws *witnesses) warnIfSlow() {
+	var fastest *neighbor
+	var least time.Duration
+	for _, n := range ws.counting() {
+		d := n.roundTrip()
+		if d > 0 && time.Since(n.lastSeen()) < longestRoundTrip && (fastest == nil || d < least) {
+			fastest, least = n, d
+		}
+	}
+	switch {
+	case fastest == nil:
+	case least < MaxRoundTrip/2:
+		fastest.loggedSlow.Store(false)
+	case least >= MaxRoundTrip && !fastest.loggedSlow.Swap(true):
+		ws.neighbors.log.Warn("the witness answers too slowly for a quick failover",
+			"witness", fastest.host.Addr.String(), "round_trip", least.Round(time.Millisecond).String())
+	}
 }

@@ -15,6 +15,7 @@ import (
 // TestBidWithLostAnswers loses so many of the witness's answers that the proof of a bid has to pause. The same bid goes on
 // when the witness answers again, and does not blame it.
 func TestBidWithLostAnswers(t *testing.T) {
+	const gatewayOff = 160 * ms
 	synctest.Test(t, func(t *testing.T) {
 		cfg := plainConfig(1)
 		cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage = true, true
@@ -39,7 +40,7 @@ func TestBidWithLostAnswers(t *testing.T) {
 
 			began := time.Now()
 			c.locked(func() { c.net.gateway.on = false })
-			time.Sleep(announcer.WitnessedSilence * 2)
+			time.Sleep(gatewayOff)
 			c.locked(func() { c.net.gateway.on = true })
 			for c.ownerOf(addr) == nil && time.Since(began) < 3*sec {
 				time.Sleep(ms)
@@ -49,7 +50,7 @@ func TestBidWithLostAnswers(t *testing.T) {
 		}}
 		c.run([][]fault{{{number: 1, kind: &crashes}}})
 		require.Empty(t, c.failures.String())
-		assert.InDelta(t, 2*announcer.WitnessedSilence+announcer.UnmeasuredSilence, took, float64(announcer.WitnessedSilence))
+		assert.InDelta(t, gatewayOff+announcer.UnmeasuredSilence, took, float64(gatewayOff/2))
 		assert.False(t, strings.Contains(c.log.String(), "no witness answers"), "the log blames the witness")
 	})
 }

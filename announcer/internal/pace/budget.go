@@ -19,24 +19,24 @@ var (
 	ErrInterrupted = errors.New("interrupted")
 )
 
-// A Lane is a queue of callers that wait for frames of a [Budget].
-type Lane int
+// A Class is a queue of callers that wait for frames of a [Budget].
+type Class int
 
-// The lanes.
+// The classes.
 const (
-	FirstLane  Lane = iota // first announcements and released, for which clients wait
-	ProofLane              // rounds of proofs
-	ProbeLane              // single probes, of which there may be one a second for each address
-	CheckLane              // all other requests
-	RepeatLane             // later announcements
-	lanes
+	FirstClass  Class = iota // first announcements and released, for which clients wait
+	ProofClass               // rounds of proofs
+	ProbeClass               // single probes, of which there may be one a second for each address
+	CheckClass               // all other requests
+	RepeatClass              // later announcements
+	classes
 )
 
-// laneDelay ranks the lanes: the head of each is served as if it had come that much later. So no lane starves.
-var laneDelay = [lanes]time.Duration{ProofLane: time.Second, ProbeLane: 2 * time.Second, CheckLane: time.Second, RepeatLane: 4 * time.Second}
+// classDelay ranks the classes: the head of each is served as if it had come that much later. So no class starves.
+var classDelay = [classes]time.Duration{ProofClass: time.Second, ProbeClass: 2 * time.Second, CheckClass: time.Second, RepeatClass: 4 * time.Second}
 
-// asks reports whether other hosts answer the frames of the lane.
-func (l Lane) asks() bool { return l != FirstLane && l != RepeatLane }
+// asks reports whether other hosts answer the frames of the class.
+func (c Class) asks() bool { return c != FirstClass && c != RepeatClass }
 
 // A Budget keeps the frames of one host within its [Share]. The zero Budget allows no frame, and a nil one allows
 // all. It is safe for concurrent use.
@@ -45,28 +45,28 @@ type Budget struct {
 
 	mu            sync.Mutex // guards all following fields
 	share         Share
-	hostsSettle   time.Time        // when this host may send requests again after a change of the share
-	holdersSettle time.Time        // the same for the rotation of the holders, which changes more often
-	queues        [lanes][]*Demand // ordered by ticket
-	ranks         [lanes]time.Time // of the head of each queue; the earliest is served first
-	sent          []time.Time      // within the last Window, oldest first
+	hostsSettle   time.Time          // when this host may send requests again after a change of the share
+	holdersSettle time.Time          // the same for the rotation of the holders, which changes more often
+	queues        [classes][]*Demand // ordered by ticket
+	ranks         [classes]time.Time // of the head of each queue; the earliest is served first
+	sent          []time.Time        // within the last Window, oldest first
 	reserved      int
 }
 
 // A Demand is a request for frames.
 type Demand struct {
-	Lane      Lane
+	Class     Class
 	Frames    int
-	Ticket    uint64          // its place in the lane; 0: at the end
+	Ticket    uint64          // its place in the class; 0: at the end
 	Interrupt <-chan struct{} // a receive ends the wait; may be nil
 
-	wake latest.Wake // set when it heads its lane, and may have to wait less
+	wake latest.Wake // set when it heads its class, and may have to wait less
 }
 
 // Limited reports whether frames may have to wait.
 func (b *Budget) Limited() bool { return b != nil }
 
-// Ticket returns a place at the end of any lane. A caller that demands frames again with it keeps that place.
+// Ticket returns a place at the end of any class. A caller that demands frames again with it keeps that place.
 func (b *Budget) Ticket() uint64 { return b.tickets.Add(1) }
 
 // NoFrames returns a reservation that allows no frame, unless the budget is unlimited.
@@ -106,15 +106,15 @@ func (b *Budget) Reserve(ctx context.Context, d Demand) (Reservation, error) {
 		d.Ticket = b.Ticket()
 	}
 	b.change(func() {
-		q := b.queues[d.Lane]
+		q := b.queues[d.Class]
 		at := sort.Search(len(q), func(i int) bool { return q[i].Ticket > d.Ticket })
-		b.queues[d.Lane] = slices.Insert(q, at, &d)
-		b.rank(d.Lane, at)
+		b.queues[d.Class] = slices.Insert(q, at, &d)
+		b.rank(d.Class, at)
 	})
 	defer b.change(func() {
-		at := slices.Index(b.queues[d.Lane], &d)
-		b.queues[d.Lane] = slices.Delete(b.queues[d.Lane], at, at+1)
-		b.rank(d.Lane, at)
+		at := slices.Index(b.queues[d.Class], &d)
+		b.queues[d.Class] = slices.Delete(b.queues[d.Class], at, at+1)
+		b.rank(d.Class, at)
 	})
 	for {
 		d.wake.Clear()
@@ -133,14 +133,14 @@ func (b *Budget) Reserve(ctx context.Context, d Demand) (Reservation, error) {
 	}
 }
 
-// rank ranks a lane anew if the position that has changed is its head. b.mu is locked.
-func (b *Budget) rank(l Lane, changed int) {
+// rank ranks a class anew if the position that has changed is its head. b.mu is locked.
+func (b *Budget) rank(c Class, changed int) {
 	if changed == 0 {
-		b.ranks[l] = time.Now().Add(laneDelay[l])
+		b.ranks[c] = time.Now().Add(classDelay[c])
 	}
 }
 
-// change changes the fields and wakes the heads of the lanes.
+// change changes the fields and wakes the heads of the classes.
 func (b *Budget) change(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -148,7 +148,7 @@ func (b *Budget) change(f func()) {
 	b.wakeHeads()
 }
 
-// wakeHeads makes the head of each lane try again. b.mu is locked.
+// wakeHeads makes the head of each class try again. b.mu is locked.
 func (b *Budget) wakeHeads() {
 	for _, q := range b.queues {
 		if len(q) > 0 {
@@ -157,25 +157,25 @@ func (b *Budget) wakeHeads() {
 	}
 }
 
-// grant reserves the frames of a lane's head, or returns how long to wait.
+// grant reserves the frames of a class's head, or returns how long to wait.
 func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.queues[d.Lane][0] != d {
+	if b.queues[d.Class][0] != d {
 		return Reservation{}, never
 	}
-	if wait := b.opensIn(d.Lane, now); wait > 0 {
+	if wait := b.opensIn(d.Class, now); wait > 0 {
 		return Reservation{}, wait
 	}
-	for other := range lanes {
+	for other := range classes {
 		// A frame that is sent now would still count when the other's slot opens.
-		if len(b.queues[other]) > 0 && b.ranks[other].Before(b.ranks[d.Lane]) && b.opensIn(other, now) < Window {
+		if len(b.queues[other]) > 0 && b.ranks[other].Before(b.ranks[d.Class]) && b.opensIn(other, now) < Window {
 			return Reservation{}, Window
 		}
 	}
 	frames := min(d.Frames, b.share.Frames)
 	room := frames
-	if d.Lane == RepeatLane {
+	if d.Class == RepeatClass {
 		room = min(frames+1, b.share.Frames) // one stays free for a first announcement
 	}
 	if wait := b.roomIn(room, now); wait > 0 {
@@ -185,12 +185,12 @@ func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
 	return Reservation{budget: b, left: &frames}, 0
 }
 
-// opensIn returns how long after now a lane may send. b.mu is locked.
-func (b *Budget) opensIn(l Lane, now time.Time) time.Duration {
+// opensIn returns how long after now a class may send. b.mu is locked.
+func (b *Budget) opensIn(c Class, now time.Time) time.Duration {
 	switch {
 	case b.share.Frames == 0:
 		return never
-	case !l.asks():
+	case !c.asks():
 		return 0
 	case now.Before(b.hostsSettle):
 		return b.hostsSettle.Sub(now)

@@ -6,8 +6,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/consul-vip/consul-vip/announcer"
 )
 
 func TestFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
@@ -16,7 +14,7 @@ func TestFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
 		r.hear(h1, signal{kind: kindStopped})
 		r.pass(writeTime)
 		assert.NoError(t, r.seen().freed, "the holder may still write")
-		r.pass(announcer.WitnessedSilence)
+		r.pass(fakeProofTime)
 		assert.Equal(t, errStopped, r.seen().freed)
 		assert.Empty(t, r.seen().sent, "it has Consul, so it does not bid")
 	})
@@ -94,7 +92,7 @@ func TestFreesTheLockOfAKilledOwnerWithoutConsul(t *testing.T) {
 		r.pass(deadMan + sec)
 		assert.NoError(t, r.seen().freed)
 		r.set(func() { r.answering = nil })
-		r.pass(sec + answerTime + announcer.WitnessedSilence)
+		r.pass(sec + answerTime + fakeProofTime)
 		assert.Equal(t, errSilent, r.seen().freed)
 	})
 }

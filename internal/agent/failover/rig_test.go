@@ -404,7 +404,7 @@ func (s *segment) Flushed(_ context.Context, _ netip.Addr, by announcer.Witnesse
 
 // Prove takes as long as a silence with a witness does, and never ends without a witness.
 func (s *segment) Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error) {
-	proved := time.After(announcer.WitnessedSilence + s.r.seen().proofIsLate)
+	proved := time.After(fakeProofTime + s.r.seen().proofIsLate)
 	s.r.with(func() {
 		s.r.asked = c.Owners
 		if s.r.noWitness {
@@ -418,3 +418,6 @@ func (s *segment) Prove(ctx context.Context, c announcer.ProofConfig) (announcer
 		return announcer.Proof{}, ctx.Err()
 	}
 }
+
+// fakeProofTime is how long a proof takes in the rig.
+const fakeProofTime = 80 * time.Millisecond

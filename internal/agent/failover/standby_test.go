@@ -9,12 +9,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/announcer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // oneBid is the longest time that an unopposed bid takes in the rig.
-const oneBid = announcer.WitnessedSilence + 10*ms
+const oneBid = fakeProofTime + 10*ms
 
 func TestSilentWhileConsulAnswers(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {

@@ -170,9 +170,9 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 // sent. Under a budget the first announcement is a single frame, so that more addresses get theirs soon. A later one
 // may wait for long, so a receive from again interrupts it.
 func (w *Wire) announceOnce(ctx context.Context, a Announcement, step int, again <-chan struct{}) (sent bool, unsent error) {
-	demand := pace.Demand{Lane: pace.RepeatLane, Interrupt: again}
+	demand := pace.Demand{Class: pace.RepeatClass, Interrupt: again}
 	if step == 0 {
-		demand = pace.Demand{Lane: pace.FirstLane}
+		demand = pace.Demand{Class: pace.FirstClass}
 		if w.sender.budget.Limited() && a.Form == RequestAndReply {
 			a.Form = RequestOnly
 		}

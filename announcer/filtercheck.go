@@ -66,7 +66,7 @@ func (w *Wire) TryProbes(ctx context.Context, t Trial) (p Passages, err error) {
 	if err != nil {
 		return p, err
 	}
-	r := &trial{Trial: t, wire: w, pinger: &pinger{host: t.Owner}}
+	r := &filterCheck{Trial: t, wire: w, pinger: &pinger{host: t.Owner}}
 	w.neighbors.pingers.add(t.Addr, r.pinger, nil)
 	defer w.neighbors.pingers.remove(t.Addr, r.pinger)
 	p.Unicast, err = r.run(ctx, t.Owner.MACs[0])
@@ -90,15 +90,15 @@ func (w *Wire) checkTrial(t Trial) (Trial, error) {
 	return t, nil
 }
 
-// trial is one call of TryProbes.
-type trial struct {
+// filterCheck is one call of TryProbes.
+type filterCheck struct {
 	Trial
 	wire   *Wire
 	pinger *pinger
 }
 
 // run tries the probes to one MAC.
-func (t *trial) run(ctx context.Context, to net.HardwareAddr) (Passage, error) {
+func (t *filterCheck) run(ctx context.Context, to net.HardwareAddr) (Passage, error) {
 	var answers, misses, silence int
 	for range trialRounds {
 		pings, err := t.ping(ctx)
@@ -131,7 +131,7 @@ func (t *trial) run(ctx context.Context, to net.HardwareAddr) (Passage, error) {
 }
 
 // probe sends one probe and pings behind it. It returns whether the probe was answered, and how many of the pings.
-func (t *trial) probe(ctx context.Context, to net.HardwareAddr) (answered bool, pings int, err error) {
+func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered bool, pings int, err error) {
 	w := t.wire
 	indirect := t.Addr.Is4() || !IsStation(to) // other claims do not answer this probe
 	var heard atomic.Bool
@@ -141,7 +141,7 @@ func (t *trial) probe(ctx context.Context, to net.HardwareAddr) (answered bool, 
 		}
 	})
 	defer l.Close()
-	err = w.sender.sendOne(ctx, pace.ProbeLane, func(own net.HardwareAddr) frame.Frame {
+	err = w.sender.sendOne(ctx, pace.ProbeClass, func(own net.HardwareAddr) frame.Frame {
 		heard.Store(false) // the frame may have waited for the budget
 		return w.sender.protocol.Probe(to, own, t.Source, t.Addr, t.Owner.Addr)
 	})
@@ -156,7 +156,7 @@ func (t *trial) probe(ctx context.Context, to net.HardwareAddr) (answered bool, 
 }
 
 // ping pings the address at the owner, and returns the number of answers.
-func (t *trial) ping(ctx context.Context) (int, error) {
+func (t *filterCheck) ping(ctx context.Context) (int, error) {
 	w := t.wire
 	w.receiver.pollPings()
 	before := t.pinger.count()
@@ -166,4 +166,68 @@ func (t *trial) ping(ctx context.Context) (int, error) {
 	err := sleep(ctx, trialWindow)
 	w.receiver.pollPings()
 	return min(int(t.pinger.count()-before), trialPings), err // another caller may ping the address too
+}
+
+// PingAddress pings the address of a trial at its owner, and returns at once. The caller must call answered once, when it
+// has waited long enough.
+func (w *Wire) PingAddress(t Trial) (answered func() bool) {
+	t, err := w.checkTrial(t)
+	if err != nil {
+		return func() bool { return false }
+	}
+	g := &pinger{host: t.Owner}
+	w.receiver.pollPings() // so that thousands of answers do not overflow the socket
+	w.neighbors.pingers.add(t.Addr, g, nil)
+	w.sender.ping(t.Owner.MACs[0], t.Source, t.Addr)
+	return func() bool {
+		w.receiver.pollPings()
+		w.neighbors.pingers.remove(t.Addr, g)
+		return g.count() > 0
+	}
+}
+
+// TryAddress asks the owner for the address once, by ping and by ARP as a client does, and then pauses. The result is
+// PassageDropped if nobody answers, although the owner answers a later request for its own address. Lost frames can have
+// the same result. The errors are those of [Wire.TryProbes].
+func (w *Wire) TryAddress(ctx context.Context, t Trial) (Passage, error) {
+	t, err := w.checkTrial(t)
+	if err != nil {
+		return PassageUnknown, err
+	}
+	var byOwner, byOther atomic.Bool
+	l := w.receiver.onClaim(t.Addr, func(c Claim) {
+		if t.Owner.Has(c.MAC) {
+			byOwner.Store(true)
+		} else {
+			byOther.Store(true) // the owner may be waiting for that station
+		}
+	})
+	defer l.Close()
+	pinged := w.PingAddress(t)
+	err = w.sender.sendOne(ctx, pace.ProbeClass, func(own net.HardwareAddr) frame.Frame {
+		return w.sender.protocol.Request(t.Owner.MACs[0], own, t.Source, t.Addr)
+	})
+	var behind *request
+	if err == nil && sleep(ctx, trialWindow) == nil && !byOwner.Load() && w.family.has(t.Owner.Addr) {
+		behind, err = w.requestOwn(ctx, t)
+	}
+	err = errors.Join(err, sleep(ctx, t.Pause))
+	alive := err == nil && behind != nil && behind.answered() && w.CatchUp(ctx)
+	switch {
+	case pinged(), byOwner.Load():
+		return PassageOpen, nil
+	case alive && !byOther.Load():
+		return PassageDropped, nil
+	}
+	return PassageUnknown, err
+}
+
+// requestOwn asks the owner of a trial for its own address.
+func (w *Wire) requestOwn(ctx context.Context, t Trial) (*request, error) {
+	res, err := w.sender.reserve(ctx, pace.Demand{Class: pace.ProbeClass, Frames: 1})
+	if err != nil {
+		return nil, err
+	}
+	defer res.Release()
+	return w.neighbors.request(ctx, res, w.neighbors.of(t.Owner, t.Source), normalRank)
 }

@@ -10,25 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
-// Witnesses are hosts whose answers prove that other stations hear this one. Then the
-// silence of another host means that it is dead, or that it is cut off.
-type Witnesses struct {
-	Gateway Host   // zero: none. Once it has answered on a Wire, members do not count, unless it fell silent long before the host
-	Named   []Host // stations that count as the gateway does; any one of them is enough
-	Others  []Host // the members
-}
-
-// None reports whether there is nobody to ask.
-func (w Witnesses) None() bool { return !w.Gateway.Addr.IsValid() && len(w.Named)+len(w.Others) == 0 }
-
-const (
-	// maxMeetPause is the longest time between two requests of Meet.
-	maxMeetPause = time.Minute
-
-	// unwitnessedAfter is how long a Wire with a budget may hear nobody while its witnesses drop pings. Hears asks them
-	// within that time, unless the hosts rotate, and no successor completes a proof in it.
-	unwitnessedAfter = 4 * time.Second
-)
+// maxMeetPause is the longest time between two requests of Meet.
+const maxMeetPause = time.Minute
 
 // Meet asks a host until it has answered once, first after milliseconds and then ever more rarely. Call it for the
 // gateway and each named witness, whose silence means something only if they have answered before. The error is ErrClosed or the cause of ctx;
@@ -52,32 +35,6 @@ func (w *Wire) Meet(ctx context.Context, source, host netip.Addr) error {
 
 // Met reports whether a host has ever answered for an address of its own.
 func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != nil }
-
-// Witnessed reports whether this host hears any other station. It asks the witnesses, and waits 70 ms at most, or longer
-// if they are known to be slow or this process is late. Unlike in a proof, every station counts. With a budget it only
-// pings, because its caller cannot wait for frames.
-func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
-	w.receiver.pollPings()
-	hosts, began := w.neighbors.witnesses(ws, source).all(), time.Now()
-	heardSince := func(t time.Time) bool { return w.LastHeard().After(t) }
-	if !w.sender.budget.Limited() {
-		heard, _ := w.neighbors.ask(ctx, hosts, true, heardSince)
-		return heard
-	}
-	for range askWindows {
-		pinged := false
-		for _, n := range hosts[:min(len(hosts), maxAsked)] {
-			pinged = w.neighbors.ping(n) && !n.pinged().answered.IsZero() || pinged
-		}
-		if sleep(ctx, answerWindow) != nil || heardSince(began) {
-			break
-		}
-		if !pinged {
-			return time.Since(w.LastHeard()) < unwitnessedAfter
-		}
-	}
-	return heardSince(began) || awaitSlow(ctx, hosts, func() bool { return heardSince(began) })
-}
 
 // Hears reports whether a witness has answered this host within about a second, or else answers when it is asked as by
 // Witnessed. Other stations do not count: those behind the ports of a bridge of this host are heard without any network.
@@ -133,4 +90,21 @@ func (w *Wire) Answers(ctx context.Context, source netip.Addr, h Host) bool {
 	_, sent := w.neighbors.ask(ctx, hosts, true, answered)
 	w.receiver.pollPings() // a late answer
 	return answered(began) || (!sent && (ctx.Err() == nil || hosts[0].pinged().drops))
+}
+
+// Flushed reports whether a station has answered a request that was sent at t or later. Then all frames from before t have
+// left this host's queue, and all that waited for this host at that moment have arrived. Otherwise it asks two of the
+// stations, without waiting for them or for a budget: call it again every few milliseconds. Members count as a gateway does,
+// because the queues are the same. The result is true if there is nobody to ask.
+func (w *Wire) Flushed(ctx context.Context, source netip.Addr, stations Witnesses, t time.Time) bool {
+	ws := w.neighbors.witnesses(stations, source)
+	ws.gateways = ws.metGateways()
+	all := ws.all()
+	if len(all) == 0 || slices.ContainsFunc(all, func(n *neighbor) bool { return !n.lastReply().flushed.Before(t) }) {
+		return true
+	}
+	first := 2 * int(max(time.Since(t), 0)/answerWindow)
+	some := slices.Compact([]*neighbor{all[first%len(all)], all[(first+1)%len(all)]})
+	_ = w.neighbors.requestAll(ctx, w.sender.budget.NoFrames(), urgentRank, some...) // the caller notices the end of ctx or of the Wire
+	return false
 }

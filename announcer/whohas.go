@@ -87,7 +87,7 @@ type whoHas struct {
 
 // ask sends a probe to a MAC.
 func (c *whoHas) ask(ctx context.Context, to net.HardwareAddr) error {
-	return c.sender.sendOne(ctx, pace.CheckLane, func(own net.HardwareAddr) frame.Frame {
+	return c.sender.sendOne(ctx, pace.CheckClass, func(own net.HardwareAddr) frame.Frame {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.asked[mac48(to)] = time.Now()

@@ -149,3 +149,74 @@ func TestMeasureLossEnds(t *testing.T) {
 		require.ErrorIs(t, w.MeasureLoss(t.Context(), source, peerHost, lossInterval), ErrClosed)
 	})
 }
+
+// TestWitnessed has nobody answer, and the process stand still for its first questions: only
+// silence while it runs says that nobody is there.
+func TestWitnessed(t *testing.T) {
+	witness := Witnesses{Gateway: gatewayHost}
+	for name, test := range map[string]struct {
+		paused int // how many questions
+		heard  int // after how many; 0: never
+		want   bool
+		took   time.Duration
+	}{
+		"nobody":              {0, 0, false, askWindows * answerWindow},
+		"an answer":           {0, 3, true, 3 * answerWindow},
+		"after pauses":        {askWindows, askWindows + 1, true, askWindows*(time.Second+answerWindow) + answerWindow},
+		"always late, nobody": {1000, 0, false, maxAskWindows * (time.Second + answerWindow)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+				asked := 0
+				sock.onSend = func(sentFrame) {
+					asked++
+					if asked <= test.paused {
+						time.Sleep(time.Second)
+					}
+					if asked == test.heard {
+						go sock.announce(vip, peerMAC)
+					}
+				}
+				began := time.Now()
+				require.Equal(t, test.want, w.Witnessed(t.Context(), source, witness))
+				require.Equal(t, test.took, time.Since(began))
+			})
+		})
+	}
+}
+
+// The caller of Witnessed refreshes the lifetimes of addresses.
+func TestCappedWitnessedDoesNotWait(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		ws := Witnesses{Gateway: gatewayHost}
+		require.True(t, s.wire.Witnessed(t.Context(), source, ws))
+		s.gateway.die(true)
+		time.Sleep(time.Second)
+		began := time.Now()
+		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
+		require.LessOrEqual(t, time.Since(began), askWindows*answerWindow)
+		require.Empty(t, s.sock.frames())
+	})
+}
+
+func TestCappedWitnessedAwaitsAFirstAnswer(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		time.Sleep(unwitnessedAfter)
+		require.True(t, s.wire.Witnessed(t.Context(), source, Witnesses{Gateway: gatewayHost}))
+	})
+}
+
+func TestCappedWitnessedWithoutPings(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		ws := Witnesses{Gateway: gatewayHost, Others: []Host{thirdHost}}
+		s.pings.filter(s.gateway, dropAll)
+		s.pings.filter(s.third, dropAll)
+		time.Sleep(2 * time.Second)
+		require.True(t, s.wire.Hears(t.Context(), source, ws))
+		require.Len(t, s.sock.frames(), 1)
+		time.Sleep(2 * time.Second)
+		require.True(t, s.wire.Witnessed(t.Context(), source, ws), "nobody was asked")
+		time.Sleep(unwitnessedAfter)
+		require.False(t, s.wire.Witnessed(t.Context(), source, ws))
+	})
+}

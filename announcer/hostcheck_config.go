@@ -1,7 +1,6 @@
 package announcer
 
 import (
-	"context"
 	"fmt"
 	"net/netip"
 	"sync/atomic"
@@ -86,28 +85,4 @@ type HostState struct {
 
 	// Indirect says that a dead host was heard again by a frame that may be a switch's: see [Claim].
 	Indirect bool
-}
-
-// CheckHost asks a host once per interval for its own address, until ctx ends (nil) or
-// the Wire is closed (ErrClosed). It calls changed when the host is dead, when it is
-// heard again, and when it has been heard c.Misses times, before which it cannot be
-// dead. changed is called in the goroutine of the caller and must not block.
-//
-// An interval is missed if nothing was received from the host in it but another answer of a
-// witness has arrived, which may be up to a second late. Before a verdict the host gets half an
-// interval more. An interval is void without such an answer, if the host could not be asked, or
-// if frames wait unread. Void intervals neither count nor break a series.
-//
-// A Wire with [Options.Pings] pings instead, as long as the host answers pings. Only ARP can count the last three
-// misses, and those of a dead host.
-//
-// All checks of a Wire share 1,000 frames per second.
-func (w *Wire) CheckHost(ctx context.Context, c HostCheckConfig, changed func(HostState)) error {
-	if err := c.check(w.family); err != nil {
-		return err
-	}
-	if err := newHostCheck(w, c, changed).run(ctx); ctx.Err() == nil {
-		return err
-	}
-	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/evidence"
 )
 
 const (
@@ -18,9 +20,7 @@ const (
 	// together. With more hosts each is asked more rarely.
 	lossRate = 200
 
-	// Up to maxMissed missing answers in a row count as lost. A host
-	// that misses more is down, and is asked once per awayPause.
-	maxMissed = 5
+	// awayPause is how often a host is asked that has missed maxMissed answers.
 	awayPause = time.Second
 
 	// checkedPause is how often a measurement tests whether a host check has ended.
@@ -84,3 +84,56 @@ func (w *Wire) lossPause(mac net.HardwareAddr, interval time.Duration, missed in
 	}
 	return max(interval, time.Duration(w.neighbors.measured.Load())*time.Second/lossRate)
 }
+
+// checked reports whether a host check watches the host.
+func (n *neighbor) checked() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.watchers) > 0
+}
+
+// unwitnessedAfter is how long Witnessed stays true without any frame, if there is a budget and the witnesses drop pings.
+const unwitnessedAfter = 4 * time.Second
+
+// Witnessed reports whether this host hears any other station. It asks the witnesses, and waits 70 ms at most, or longer
+// if they are known to be slow or this process is late. Unlike in a proof, every station counts. With a budget it only
+// pings, because its caller cannot wait for frames.
+//
+// Deprecated: Use [Wire.Hears]. Witnessed also counts containers behind a bridge of this host, which need no network.
+func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
+	w.receiver.pollPings()
+	hosts, began := w.neighbors.witnesses(ws, source).all(), time.Now()
+	heardSince := func(t time.Time) bool { return w.LastHeard().After(t) }
+	if !w.sender.budget.Limited() {
+		heard, _ := w.neighbors.ask(ctx, hosts, true, heardSince)
+		return heard
+	}
+	for range askWindows {
+		pinged := false
+		for _, n := range hosts[:min(len(hosts), maxAsked)] {
+			pinged = w.neighbors.ping(n) && !n.pinged().answered.IsZero() || pinged
+		}
+		if sleep(ctx, answerWindow) != nil || heardSince(began) {
+			break
+		}
+		if !pinged {
+			return time.Since(w.LastHeard()) < unwitnessedAfter
+		}
+	}
+	return heardSince(began) || awaitSlow(ctx, hosts, func() bool { return heardSince(began) })
+}
+
+// Counts returns the number of frames received so far, by verdict.
+//
+// Deprecated: Set [Options.Tally], and use [Tally.Counts].
+func (w *Wire) Counts() map[Verdict]uint64 { return w.receiver.tally.Counts() }
+
+// WitnessedSilence is the part of a silence in which a proof waits for the answers of a witness.
+//
+// Deprecated: Use [UnmeasuredSilence], which is the whole silence.
+const WitnessedSilence = silentProbes * answerWindow
+
+// LoneSilence is the corresponding part if there is no witness.
+//
+// Deprecated: Use [UnmeasuredSilence], which is the whole silence.
+const LoneSilence = evidence.LoneFactor * WitnessedSilence

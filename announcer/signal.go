@@ -1,11 +1,9 @@
 package announcer
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -40,20 +38,7 @@ func (w *Wire) SendSignal(ctx context.Context, addr netip.Addr, s Signal) error 
 func (w *Wire) SendSignalTo(ctx context.Context, addr netip.Addr, s Signal, to net.HardwareAddr) error {
 	n := Nonce{SignalMark}
 	copy(n[1:], s[:])
-	return w.sendProbes(ctx, pace.ProbeLane, addr, n, to)
-}
-
-// Request asks one MAC for addr from source, an address of this host. A [Listener] receives the answer as a claim that is
-// not Indirect. It blocks and fails as [Wire.SendReady] does.
-func (w *Wire) Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error {
-	addr, addrErr := w.family.unmap(addr)
-	source, sourceErr := w.family.unmap(source)
-	if err := cmp.Or(addrErr, sourceErr); err != nil {
-		return err
-	}
-	return w.sender.sendOne(ctx, pace.ProbeLane, func(own net.HardwareAddr) frame.Frame {
-		return w.sender.protocol.Request(to, own, source, addr)
-	})
+	return w.sendProbes(ctx, pace.ProbeClass, addr, n, to)
 }
 
 // Signals subscribes to the signals about addr.
@@ -61,30 +46,6 @@ func (w *Wire) Signals(addr netip.Addr) *SignalListener {
 	l := &SignalListener{all: w.probes, addr: addr.Unmap(), signals: make(chan ReceivedSignal, maxSignals)}
 	w.probes.subscribe(l.addr, l)
 	return l
-}
-
-// CatchUp waits until the listeners have all claims, signals and frames of handovers that the kernel has received so
-// far. It reports false if that takes longer than 20 ms, or ctx ends.
-func (w *Wire) CatchUp(ctx context.Context) bool {
-	read, _ := w.receiver.awaitRead(ctx, time.Now())
-	return read
-}
-
-// Flushed reports whether a station has answered a request that was sent at t or later. Then all frames from before t have
-// left this host's queue, and all that waited for this host at that moment have arrived. Otherwise it asks two of the
-// stations, without waiting for them or for a budget: call it again every few milliseconds. Members count as a gateway does,
-// because the queues are the same. The result is true if there is nobody to ask.
-func (w *Wire) Flushed(ctx context.Context, source netip.Addr, stations Witnesses, t time.Time) bool {
-	ws := w.neighbors.witnesses(stations, source)
-	ws.gateways = ws.metGateways()
-	all := ws.all()
-	if len(all) == 0 || slices.ContainsFunc(all, func(n *neighbor) bool { return !n.lastReply().flushed.Before(t) }) {
-		return true
-	}
-	first := 2 * int(max(time.Since(t), 0)/answerWindow)
-	some := slices.Compact([]*neighbor{all[first%len(all)], all[(first+1)%len(all)]})
-	_ = w.neighbors.requestAll(ctx, w.sender.budget.NoFrames(), urgentRank, some...) // the caller notices the end of ctx or of the Wire
-	return false
 }
 
 // A SignalListener receives the signals about one address. Create it with [Wire.Signals] and close it after use. It is
