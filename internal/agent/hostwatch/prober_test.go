@@ -48,7 +48,7 @@ func probe(t *testing.T, cfg *config.Config, test func(*probing)) {
 		l, _, err := link.NewSet(link.Config{
 			OpenWire: func(*net.Interface) link.Wire { return p },
 			Identity: func(int) (netif.Identity, error) { return onSegment, nil },
-			Keys:     p.cluster.State, Spawn: func(func(context.Context) error) context.CancelFunc { return func() {} }, Log: log,
+			Cluster:  &p.cluster, Spawn: func(func(context.Context) error) context.CancelFunc { return func() {} }, Log: log,
 		}).Open(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 7}, Flags: net.FlagUp | net.FlagRunning}, cfg.VIPs[0].Addr())
 		require.NoError(t, err)
 		p.prober = NewProber(connected{&p.cluster, p}, func(yield func(Address) bool) {

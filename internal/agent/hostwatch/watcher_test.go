@@ -60,7 +60,7 @@ func watch(t *testing.T, cfg *config.Config, identity netif.Identity, test func(
 		l, _, err := link.NewSet(link.Config{
 			OpenWire: func(*net.Interface) link.Wire { return &fixture.Wire{Checks: &h.checks} },
 			Identity: func(int) (netif.Identity, error) { return identity, nil },
-			Keys:     h.State, Spawn: spawn, Log: log,
+			Cluster:  h, Spawn: spawn, Log: log,
 		}).Open(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 7}}, cfg.VIPs[0].Addr())
 		require.NoError(t, err)
 		h.watcher = New(h, func(yield func(Address) bool) {
@@ -97,6 +97,8 @@ func (h *host) loop(ctx context.Context) {
 }
 
 func (h *host) State() (*leasestate.State, <-chan struct{}) { return h.keys.Get() }
+func (h *host) Now() time.Duration                          { return 0 }
+func (h *host) Answers(context.Context, time.Duration) bool { return true }
 
 func (h *host) InLine(_ *leasestate.State, name string) (int, bool) {
 	h.mu.Lock()
