@@ -18,6 +18,9 @@ import (
 // pingStagger spreads the ARP requests that precede the pings, so that ARP inspection tolerates them.
 const pingStagger = 200 * time.Millisecond
 
+// maxPinged is how many members are pinged on a link. A hundred would use up the time that doctor has for all checks.
+const maxPinged = 16
+
 // Pinged is how a witness answers pings.
 type Pinged struct {
 	Name      string // for people
@@ -31,7 +34,7 @@ type Pinged struct {
 	floating announcer.Host // an address that it owns, or zero
 }
 
-// readPings pings the gateways and the other members.
+// readPings pings the gateways and some of the other members.
 func (f *Facts) readPings(ctx context.Context) {
 	for _, l := range f.Links {
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
@@ -63,12 +66,20 @@ func (f *Facts) pingTargets(l Link, family announcer.Family) (targets []Pinged) 
 	for _, h := range w.Named {
 		targets = append(targets, Pinged{Name: "the witness " + h.Addr.String(), host: h, gateway: true})
 	}
+	var owners, standbys []Pinged
 	for _, h := range w.Others {
-		if len(h.MACs) > 0 {
-			name := fmt.Sprintf("%s at %s", peer.MemberWith(f.Keys, h.MACs[0]), h.Addr)
-			targets = append(targets, Pinged{Name: name, host: h, floating: owned[h.MACs[0].String()]})
+		if len(h.MACs) == 0 {
+			continue
+		}
+		p := Pinged{Name: fmt.Sprintf("%s at %s", peer.MemberWith(f.Keys, h.MACs[0]), h.Addr), host: h, floating: owned[h.MACs[0].String()]}
+		if p.floating.Addr.IsValid() {
+			owners = append(owners, p)
+		} else {
+			standbys = append(standbys, p)
 		}
 	}
+	members := append(owners, standbys...)
+	targets = append(targets, members[:min(len(members), maxPinged)]...)
 	return filter(targets, func(p Pinged) bool { return l.Identity.Source(p.host.Addr).IsValid() })
 }
 

@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 func TestICMP(t *testing.T) {
@@ -34,4 +36,18 @@ func TestPingTargets(t *testing.T) {
 	}
 	require.Equal(t, []string{"the gateway 10.77.0.1", "h2 at 10.77.0.12", "h3 at 10.77.0.13"}, names)
 	require.Empty(t, f.pingTargets(f.Links[0], announcer.IPv6), "no address of that family floats")
+}
+
+func TestFewOfManyMembersArePinged(t *testing.T) {
+	var members []leasestate.Member
+	for i := range 99 {
+		members = append(members, member(i+1, vip4))
+	}
+	f := healthy()
+	f.join(members...)
+	owner := peer.Owner{MAC: "02:00:00:00:00:99"}.Encode()
+	f.Keys.Locks[vip4] = leasestate.Lock{Record: leasestate.Record{State: leasestate.RecordHeld, Owner: owner}}
+	targets := f.pingTargets(f.Links[0], announcer.IPv4)
+	require.Len(t, targets, maxPinged)
+	require.Equal(t, "h99 at 10.77.0.199", targets[0].Name, "the owner is among them")
 }
