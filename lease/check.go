@@ -102,13 +102,13 @@ func (c *ttlCheck) deregister(ctx context.Context) error {
 // passMeanwhile refreshes the check until stop is called. Creating a session may take longer than the check lasts.
 func (c *ttlCheck) passMeanwhile(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var beside sync.WaitGroup
-	beside.Go(func() {
+	var background sync.WaitGroup
+	background.Go(func() {
 		for consul.Sleep(ctx, c.interval()) {
 			_ = c.process.consul.PassCheck(ctx, c.id, c.timeout()) // refresh logs a failure that lasts
 		}
 	})
-	return func() { cancel(); beside.Wait() }
+	return func() { cancel(); background.Wait() }
 }
 
 // refresh tells the local agent that this process is alive, until the session ends.

@@ -12,9 +12,9 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// aftermath is how long an outage counts after the last request without an answer. Retries pause for up to 5 s, so
+// outageGrace is how long an outage counts after the last request without an answer. Retries pause for up to 5 s, so
 // a keeper has at least 10 s after Consul's return to create a session and acquire its lock.
-const aftermath = 15 * time.Second
+const outageGrace = 15 * time.Second
 
 // Contact is what a Keeper knows of Consul and of its own session, at one moment.
 type Contact struct {
@@ -48,7 +48,7 @@ type contact struct {
 
 // outage is what the latest requests say about an outage of Consul.
 type outage struct {
-	ends        time.Duration // when the aftermath ends; 0: there was no outage
+	ends        time.Duration // when the grace period ends; 0: there was no outage
 	severeEnds  time.Duration // the same for a severe one
 	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
@@ -85,7 +85,7 @@ func (c *contact) noteRequest(err error, now time.Duration) {
 	defer c.mu.Unlock()
 	failing := unanswered(err)
 	if failing {
-		c.outage.ends = now + aftermath
+		c.outage.ends = now + outageGrace
 	}
 	if was, _ := c.failing.Get(); failing != was {
 		c.failing.Set(failing)
@@ -97,7 +97,7 @@ func (c *contact) noteRequest(err error, now time.Duration) {
 func (c *contact) noteSevere(now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.outage.severeEnds = now + aftermath
+	c.outage.severeEnds = now + outageGrace
 }
 
 // noteAgent is noteRequest for the request that shows whether the local agent works: the refresh of the check, or

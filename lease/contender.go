@@ -32,26 +32,26 @@ type Contender struct {
 	dead       string        // Dead of the wanted lock
 	group      groupState    // during a hold
 
-	resting bool // see setResting; owned by the tenure
+	idle bool // see setIdle; owned by the hold
 
 	// Owned by the goroutine of Hold.
-	written  mark          // our last write to the key
-	stranger sighting      // the latest stranger in the lock's record
-	last     state.Record  // the last valid record, in case the key is deleted or overwritten
-	stolen   stealSighting // the latest steal in the lock's record
+	written  writeID          // our last write to the key
+	stranger strangerSighting // the latest stranger in the lock's record
+	last     state.Record     // the last valid record, in case the key is deleted or overwritten
+	stolen   stealSighting    // the latest steal in the lock's record
 }
 
 // Set replaces how to contend for the lock, whose name must be the same. During a hold, a changed Owner is written to
 // the record. Set never blocks and ends no hold.
 func (c *Contender) Set(lock Lock) {
-	var setBack bool
+	var penalize bool
 	c.change(func() {
 		before, _ := c.wanted.Get()
-		setBack = lock.LinkDown && !before.LinkDown && (c.held || c.process.contenders.setback.active)
+		penalize = lock.LinkDown && !before.LinkDown && (c.held || c.process.contenders.penalty.active)
 		c.process.contenders.want(c, &lock)
 	})
-	if setBack {
-		c.process.setBack(errLinkDown)
+	if penalize {
+		c.process.penalize(errLinkDown)
 	}
 }
 
@@ -67,7 +67,7 @@ func (c *Contender) Close() {
 	c.process.contenders.change(func(all *contenders) {
 		if all.byName[c.name] == c {
 			delete(all.byName, c.name)
-			delete(all.inherited, c.name)
+			delete(all.adopted, c.name)
 		}
 		all.wrote(c.written)
 		all.markDead(c, "")
@@ -82,36 +82,36 @@ func (c *Contender) Close() {
 // a record that gives the reason. By then fn must have undone everything. If it could not, its [Left] says so, and the
 // record makes the next owner prove the release.
 func (c *Contender) Hold(ctx context.Context, fn func(context.Context, *Held) Left) End {
-	t, ok := c.acquire(ctx)
+	h, ok := c.acquire(ctx)
 	if !ok {
 		return End{Kind: Stopped, Reason: context.Cause(ctx), Clean: true}
 	}
-	return c.hold(ctx, t, fn)
+	return c.hold(ctx, h, fn)
 }
 
 // hold runs fn and concludes the hold.
-func (c *Contender) hold(ctx context.Context, t *tenure, fn func(context.Context, *Held) Left) End {
+func (c *Contender) hold(ctx context.Context, h *hold, fn func(context.Context, *Held) Left) End {
 	c.setHeld(true)
 	defer c.setHeld(false)
-	left := t.serve(ctx, fn)
-	end := t.conclude(ctx, left)
+	left := h.serve(ctx, fn)
+	end := h.conclude(ctx, left)
 	end.Clean = left.clean()
-	c.written, c.last = t.key.written, t.records.current
+	c.written, c.last = h.key.written, h.records.current
 	return end
 }
 
 // acquire waits until this process has the lock. It returns false when ctx has ended.
-func (c *Contender) acquire(ctx context.Context) (*tenure, bool) {
+func (c *Contender) acquire(ctx context.Context) (*hold, bool) {
 	w := &waiter{Contender: c, failures: failurelog.New(c.log, "acquiring the lock")}
 	defer c.waitReason.Store("")
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		var t *tenure
+		var h *hold
 		var wait time.Duration
-		stack.Borrow(func() { t, wait = w.step(ctx) })
-		if t != nil {
-			return t, true
+		stack.Borrow(func() { h, wait = w.step(ctx) })
+		if h != nil {
+			return h, true
 		}
 		if wait == retryNow {
 			continue
@@ -135,7 +135,7 @@ func (c *Contender) setHeld(held bool) {
 		c.held, c.group = held, groupState{}
 		if held {
 			c.holdOffEnd = 0
-			delete(c.process.contenders.inherited, c.name)
+			delete(c.process.contenders.adopted, c.name)
 			c.process.contenders.held++
 		} else {
 			c.process.contenders.held--
@@ -180,8 +180,8 @@ func (c *Contender) unable(lock *Lock) error {
 func (c *Contender) listing() listing {
 	lock, _ := c.wanted.Get()
 	l := listing{group: lock.Group, service: lock.Service, strict: lock.Strict, failover: lock.Failover, failoverOff: lock.FailoverOff}
-	_, inherited := c.process.contenders.inherited[c.name]
-	if why := c.unable(lock); !c.held && !inherited && (why != nil || c.holdOffEnd != 0) {
+	_, adopted := c.process.contenders.adopted[c.name]
+	if why := c.unable(lock); !c.held && !adopted && (why != nil || c.holdOffEnd != 0) {
 		l.ineligible = reasonOf(why)
 		return l
 	}

@@ -92,7 +92,7 @@ func TestDescribe(t *testing.T) {
 }
 
 func TestSetDoesNotTouchTheHold(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		changed := ours
 		changed.Priority, changed.PreemptDelay = 200, 30*time.Second
 		changed.Owner = `{"mac":"02:00:00:00:00:99"}`
@@ -144,7 +144,7 @@ func TestSetWhileContending(t *testing.T) {
 func TestIneligibleLeavesTheMembers(t *testing.T) {
 	down := ours
 	down.Ineligible = errors.New("the link is down")
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		o.contenders[vip].Set(down)
 		synctest.Wait()
 		assert.Contains(t, string(b.consul.Get("p/.members/h2").Value), `"vips":{},"ineligible":{"the link is down":["10.77.0.100"]}`)

@@ -24,16 +24,16 @@ type contenders struct {
 	held           int             // how many of them hold their lock
 	dead           map[string]int  // by session: how many locks have it as their Dead
 	orphans        map[string]bool // by name: the lock is being released as an orphan
-	written        mark            // the last write to a lock without a Contender; a new one must wait to see it
+	written        writeID         // the last write to a lock without a Contender; a new one must wait to see it
 	releaseGivenUp time.Duration   // when a release was last left unanswered; only a later consistent read shows its result
-	setback        setback
+	penalty        penalty
 	owner          state.Owner // see Describe
 	offset         int         // of all priorities
 	leaving        bool        // see Leave
 
-	inherited map[string]inheritance // by name, until its hold begins
+	adopted   map[string]adoptedLock // by name, until its hold begins
 	unsettled bool                   // see Settle
-	resting   int                    // how many holds have nothing under way
+	idle      int                    // how many holds have nothing under way
 	finished  bool                   // see AnnounceRestart
 }
 
@@ -109,7 +109,7 @@ func (a *contenders) markDead(c *Contender, session string) {
 }
 
 // wrote records a write to a lock that has no Contender any more. The caller holds mu.
-func (a *contenders) wrote(last mark) {
+func (a *contenders) wrote(last writeID) {
 	if last.after(a.written) {
 		a.written = last
 	}
@@ -135,7 +135,7 @@ func (a *contenders) beginOrphan(s *state.State, name string) bool {
 }
 
 // endOrphan records the end of that release. The lock may have a Contender by now.
-func (a *contenders) endOrphan(name string, last mark) {
+func (a *contenders) endOrphan(name string, last writeID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.orphans, name)
@@ -153,11 +153,11 @@ func (a *contenders) caughtUp(v observed, name string) (caughtUp, mustReread boo
 	return !a.orphans[name] && a.written.shownBy(v.State), v.proved < a.releaseGivenUp
 }
 
-// inheritanceOf returns a lock of the previous process whose hold has not begun.
-func (a *contenders) inheritanceOf(name string) (from inheritance, ok bool) {
+// adoptedLock returns a lock of the previous process whose hold has not begun.
+func (a *contenders) adoptedLock(name string) (from adoptedLock, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	from, ok = a.inherited[name]
+	from, ok = a.adopted[name]
 	return from, ok
 }
 
@@ -256,7 +256,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	}
 	m = state.Member{
 		VIPs: make(map[string]int, len(a.byName)), Ineligible: map[string][]string{}, Unfit: map[string][]string{}, Failing: map[string][]string{},
-		Groups: map[string][]string{}, Services: map[string][]string{}, Failover: []string{}, Owner: a.owner, Taken: a.setback.taken,
+		Groups: map[string][]string{}, Services: map[string][]string{}, Failover: []string{}, Owner: a.owner, Taken: a.penalty.taken,
 		Restarts: a.finished,
 	}
 	for name, c := range a.byName {
@@ -269,7 +269,7 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	}
 	slices.Sort(m.Strict)
 	slices.Sort(m.Failover)
-	if a.setback.active {
+	if a.penalty.active {
 		m.RankLast()
 	}
 	return m, false, changed

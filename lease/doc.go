@@ -3,7 +3,7 @@
 //
 // A [Keeper] is one process: its session, its watch and its member key (process*.go). A [Contender]
 // owns the facts of one lock that outlive a hold. [Contender.Hold] waits for the lock (waiter*.go, rollback.go),
-// runs a function while it is held, and then transfers or releases it (tenure*.go). The function
+// runs a function while it is held, and then transfers or releases it (hold*.go). The function
 // sees the lock as a [Held]. The package knows no address and no network interface.
 // docs/internals/protocol.md describes the protocol.
 //
@@ -20,7 +20,7 @@
 // Keeper creates a new one. Before each, it reads the node name again, and destroys the sessions
 // of this machine's previous process, but never those of another machine with the same name.
 //
-// After [Keeper.Adopt], the first session may be that of the previous process, whose locks are then inherited.
+// After [Keeper.Adopt], the first session may be that of the previous process, whose locks are then adopted.
 // [Keeper.Rest] and [Keeper.AnnounceRestart] prepare a process for that.
 //
 // Three answers prove three different things:
@@ -92,7 +92,7 @@
 //	removeFormer      each minute
 //
 // [Contender.Hold] runs in the caller's goroutine. While the lock is held it has two more,
-// which it joins: tenure.run, and one that carries out the write in flight. Hold and tenure.run
+// which it joins: hold.run, and one that carries out the write in flight. Hold and hold.run
 // make each decision on a borrowed stack, so that their own stay small.
 //
 // They share state through [latest.Latest] values. A State wakes only the contenders whose locks

@@ -30,7 +30,7 @@ type Held struct {
 	Committed time.Duration
 	// Inherited says that this machine's previous process held the lock: see [Legacy]. Continued says that its takeover was
 	// complete too, and that the record stays. The function may then go on serving an address that has been bound ever since.
-	// In any other inherited hold it must return without serving.
+	// In any other adopted hold it must return without serving.
 	Inherited, Continued bool
 
 	// Set before the function of the hold runs, never changed afterwards.
@@ -42,7 +42,7 @@ type Held struct {
 
 	known  watermark // when the lock was last known to be ours
 	silent silentOwners
-	keeps  latest.Latest[committedKeep] // set by the tenure
+	keeps  latest.Latest[committedKeep] // set by the hold
 	ended  atomic.Pointer[End]          // nil while the hold goes on
 
 	bound chan struct{} // closed by Bound
@@ -53,7 +53,7 @@ type Held struct {
 // committedKeep is a value of [state.Record].Keep, and the write that has committed it.
 type committedKeep struct {
 	nonce string
-	write mark
+	write writeID
 }
 
 // Bound reports that the address is bound here and nowhere else, so the lock can be transferred from now on. The record
@@ -89,7 +89,7 @@ func (h *Held) Ended() End {
 func (h *Held) finish(end End) {
 	if end.Kind == LockLost || end.Kind == SessionLost {
 		now, _ := h.process.readClock() // this may be the first reading after the pause
-		end.Paused = now < time.Duration(h.session.pauseFelt.Load())
+		end.Paused = now < time.Duration(h.session.blamePauseUntil.Load())
 	}
 	h.ended.CompareAndSwap(nil, &end)
 	h.cancel()

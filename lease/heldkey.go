@@ -11,7 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// heldKey is the key of a held lock, as this process has last written or seen it. It belongs to the tenure.
+// heldKey is the key of a held lock, as this process has last written or seen it. It belongs to the hold.
 type heldKey struct {
 	process *Keeper
 	session *session
@@ -20,7 +20,7 @@ type heldKey struct {
 	known   *watermark            // of the Held
 	wanted  *latest.Latest[*Lock] // of the Contender
 
-	written  mark          // the write on which the next one is conditional
+	written  writeID       // the write on which the next one is conditional
 	seen     time.Duration // when the query was sent that last showed the lock as ours
 	underWay *End          // the end of the hold if the transfer under way succeeds, which a State may show first
 }
@@ -45,7 +45,7 @@ func (k *heldKey) verify(v observed) (End, bool) {
 	k.seen = max(k.seen, v.sent)
 	k.known.advance(v.proved)
 	// Somebody may have written our record again, or restored it: later writes are conditional on this.
-	k.written = mark{v.History, l.Index}
+	k.written = writeID{v.History, l.Index}
 	return End{}, false
 }
 
@@ -57,7 +57,7 @@ func (k *heldKey) lost(l state.Lock) End {
 	switch {
 	case stolen && l.Record.Session != k.session.id:
 		return End{Kind: Taken, Reason: cause.DeadHost.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)}
-	case k.underWay != nil && l.Session == k.underWay.Handover.Session && !foundOrphaned(l.Record):
+	case k.underWay != nil && l.Session == k.underWay.Handover.Session && !followedCrash(l.Record):
 		return *k.underWay
 	case l.Record.State == state.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
 		return End{Kind: Transferred, Reason: cause.Cause(l.Record.Cause).Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
@@ -79,8 +79,8 @@ func (k *heldKey) lost(l state.Lock) End {
 	return end
 }
 
-// foundOrphaned reports whether the holder in a record got the lock because a session had ended, and not by a transfer.
-func foundOrphaned(r state.Record) bool {
+// followedCrash reports whether the holder in a record got the lock because a session had ended, and not by a transfer.
+func followedCrash(r state.Record) bool {
 	return r.Moved != nil && r.Moved.Cause == string(cause.DeadProcess)
 }
 

@@ -27,7 +27,7 @@ const (
 
 // rewrite writes record until Consul has confirmed it, the lock is lost or ctx ends. The write is conditional on the
 // one before, so a late request of an earlier hold can neither pass for it nor change it.
-func (k *heldKey) rewrite(ctx context.Context, record state.Record, written mark, failures *failurelog.Log) writeResult {
+func (k *heldKey) rewrite(ctx context.Context, record state.Record, written writeID, failures *failurelog.Log) writeResult {
 	var pause consul.Backoff
 	for ctx.Err() == nil {
 		sent := k.process.now()
@@ -54,7 +54,7 @@ func (k *heldKey) rewrite(ctx context.Context, record state.Record, written mark
 
 // readBack finds out by a consistent read what became of a write of record. It returns false if the key is unchanged or
 // Consul does not answer.
-func (k *heldKey) readBack(ctx context.Context, record state.Record, written mark) (writeResult, bool) {
+func (k *heldKey) readBack(ctx context.Context, record state.Record, written writeID) (writeResult, bool) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	l, sent, err := k.process.readLock(ctx, k.name)
@@ -71,7 +71,7 @@ func (k *heldKey) readBack(ctx context.Context, record state.Record, written mar
 }
 
 // transfer moves the lock to the session in record, in one Raft commit, and returns the key's new index.
-func (k *heldKey) transfer(ctx context.Context, record state.Record, written mark) (uint64, error) {
+func (k *heldKey) transfer(ctx context.Context, record state.Record, written writeID) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, k.process.contenders.transferTime())
 	defer cancel()
 	return k.process.commit(ctx, k.process.moveLock(k.name, written.index, k.session.id, record.Session, record)...)
@@ -99,7 +99,7 @@ func (k *heldKey) takeBack(ctx context.Context, v *state.State, handover, record
 		k.log.Warn("could not take the lock back", "from", handover.Node, "error", err)
 		return
 	}
-	k.written = mark{v.History, index}
+	k.written = writeID{v.History, index}
 	k.log.Warn("lock taken back from a successor that does not answer", "node", handover.Node)
 }
 

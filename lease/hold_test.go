@@ -187,7 +187,7 @@ func TestManyAcquisitionsWithoutAnAnswer(t *testing.T) {
 			}
 			return false
 		})
-		var holds []*hold
+		var holds []*holdCall
 		for i := range locks {
 			lock := ours
 			lock.Name = fmt.Sprintf("10.77.1.%d", i)

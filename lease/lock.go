@@ -29,7 +29,7 @@ type Lock struct {
 	// Ineligible is why this process must not take the lock now; nil: it may. It ends no hold. Outside a hold it is
 	// published at once, so that no member transfers the lock to this process.
 	Ineligible error
-	// LinkDown says that the link on which others reach this host has failed. If that begins during a hold or a setback,
+	// LinkDown says that the link on which others reach this host has failed. If that begins during a hold or a penalty,
 	// the process ranks last as after a steal, which the others may have had no time for.
 	LinkDown bool
 	// Unfit is why the service behind the lock is not fit here; nil: it is. Fit members then go first, whatever their

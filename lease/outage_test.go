@@ -79,7 +79,7 @@ func TestTheEndOfAHoldSaysWhetherConsulAnswered(t *testing.T) {
 		}, true},
 		"session destroyed long after an outage": {func(b *instance) {
 			brief(b)
-			sleep(aftermath)
+			sleep(outageGrace)
 			destroy(b)
 		}, false},
 	} {
@@ -128,7 +128,7 @@ func TestKeepsFollowsTheCommittedRecord(t *testing.T) {
 // After an outage the keeper has its lock again, although it is drained and another member is back seconds earlier.
 func TestAKeeperResumes(t *testing.T) {
 	for _, returns := range []bool{true, false} {
-		pair(t, keptLock(), func(b, _ *instance, h, next *hold, held *Held) {
+		pair(t, keptLock(), func(b, _ *instance, h, next *holdCall, held *Held) {
 			lock := keptLock()
 			lock.Keeping = held.Keeps()
 			b.answerAll(http.StatusInternalServerError)
@@ -246,7 +246,7 @@ func TestALockThatIsFreedLateIsLeftToItsKeeper(t *testing.T) {
 		h := b.hold()
 		sleep(time.Minute)
 		b.process.contact.noteSevere(b.process.now())
-		sleep(aftermath - time.Second)
+		sleep(outageGrace - time.Second)
 		b.consul.Destroy("s2")
 		sleep(resumeTime - time.Second)
 		require.Empty(t, b.consul.Get(lockKey).Session)
@@ -305,7 +305,7 @@ func TestASilentAgentIsASevereOutageWithoutACheck(t *testing.T) {
 }
 
 // withKeeper runs test when the lock of h2, an owner with keep, has just become free. The local agent fails every 9 s.
-func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *hold)) {
+func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *holdCall)) {
 	bubble(t, func(b *instance) {
 		b.consul.Begin("s2", sessionName)
 		b.consul.Put(lockKey, `{"state":"held","node":"h2","session":"s2","keep":"0102030405ff"}`, "s2")
@@ -330,7 +330,7 @@ func TestALockIsLeftToItsKeeperOnlyWhileTheAddressAnswers(t *testing.T) {
 	for _, lasts := range []time.Duration{0, 3 * time.Second} {
 		var gone atomic.Bool
 		gone.Store(lasts == 0)
-		withKeeper(t, func() bool { return !gone.Load() }, func(b *instance, h *hold) {
+		withKeeper(t, func() bool { return !gone.Load() }, func(b *instance, h *holdCall) {
 			sleep(lasts)
 			if lasts > 0 {
 				require.Empty(t, h.held)
@@ -347,16 +347,16 @@ func TestALockIsLeftToItsKeeperOnlyWhileTheAddressAnswers(t *testing.T) {
 
 // The keeper may be cut off from Consul for good, and its service may be dead.
 func TestFailedRequestsDoNotProlongTheWaitForAKeeper(t *testing.T) {
-	withKeeper(t, func() bool { return true }, func(_ *instance, h *hold) {
+	withKeeper(t, func() bool { return true }, func(_ *instance, h *holdCall) {
 		began := time.Now()
 		h.acquired()
-		assert.InDelta(t, aftermath.Seconds(), time.Since(began).Seconds(), 0.5)
+		assert.InDelta(t, outageGrace.Seconds(), time.Since(began).Seconds(), 0.5)
 	})
 }
 
 func TestAHandoverSaysThatASilentKeeperHasLapsed(t *testing.T) {
 	for lasts, lapsed := range map[time.Duration]bool{time.Minute: false, time.Millisecond: true} {
-		pair(t, ours, func(_, _ *instance, h, next *hold, held *Held) {
+		pair(t, ours, func(_, _ *instance, h, next *holdCall, held *Held) {
 			held.Silent([]state.Before{{Node: "h3", Keep: "0102030405ff"}}, lasts)
 			sleep(time.Second)
 			h.stops("stopped by a test")

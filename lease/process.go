@@ -117,7 +117,7 @@ func New(cfg Config) *Keeper {
 		k.now = newBootClock().now
 	}
 	k.contenders.byName, k.contenders.dead, k.contenders.orphans = map[string]*Contender{}, map[string]int{}, map[string]bool{}
-	k.contenders.inherited = map[string]inheritance{}
+	k.contenders.adopted = map[string]adoptedLock{}
 	k.check.process = k
 	k.acl = consul.NewACLChecker(cfg.Client, cfg.Logger, cfg.Permissions(""))
 	return k
@@ -230,7 +230,7 @@ func (k *Keeper) readClock() (now, gap time.Duration) {
 		if s, _ := k.session.Get(); s != nil {
 			k.log.Warn("the process was paused, verifying the locks", "for", found.Round(time.Millisecond).String())
 			if mayExpire(k.cfg.CheckTTL, found) {
-				s.pauseFelt.Store(int64(now + expiryShows))
+				s.blamePauseUntil.Store(int64(now + expiryShows))
 			}
 		}
 		k.reread.Set()

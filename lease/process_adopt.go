@@ -21,7 +21,7 @@ type refusal string
 func (r refusal) Error() string { return string(r) }
 
 const (
-	errNoLegacy      refusal = "the previous process has left no lock"
+	errNoLocksLeft   refusal = "the previous process has left no lock"
 	errNothingServed refusal = "this host serves none of its addresses any more"
 	errOtherSession  refusal = "consul.session_ttl, consul.check_ttl or consul.service has changed"
 	errCheckExpired  refusal = "its check has expired"
@@ -43,8 +43,8 @@ type Legacy struct {
 	Reconfigured bool
 }
 
-// inheritance is a lock that the previous process held, as a consistent read has shown it.
-type inheritance struct {
+// adoptedLock is a lock that the previous process held, as a consistent read has shown it.
+type adoptedLock struct {
 	session *session
 	keys    observed
 }
@@ -62,9 +62,9 @@ func (k *Keeper) Settle() {
 	defer k.settled.Set()
 	k.contenders.change(func(a *contenders) {
 		a.unsettled = false
-		for name := range a.inherited {
+		for name := range a.adopted {
 			if a.byName[name] == nil {
-				delete(a.inherited, name)
+				delete(a.adopted, name)
 			}
 		}
 	})
@@ -109,11 +109,11 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (*session, error)
 		}
 	}
 	if len(locks) == 0 {
-		return nil, errNoLegacy
+		return nil, errNoLocksLeft
 	}
 	previous, err := k.previousSession(ctx, m)
 	if errors.Is(err, ErrNodeTaken) || errors.Is(err, errOtherMachine) || (err == nil && previous.Name != sessionName) {
-		return nil, errNoLegacy // it is not this machine's, which establish reports
+		return nil, errNoLocksLeft // it is not this machine's, which establish reports
 	}
 	if err != nil {
 		return nil, err
@@ -138,7 +138,7 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (*session, error)
 	k.contenders.change(func(a *contenders) {
 		a.unsettled = true
 		for name := range locks {
-			a.inherited[name] = inheritance{s, v}
+			a.adopted[name] = adoptedLock{s, v}
 		}
 	})
 	return s, nil
@@ -161,7 +161,7 @@ func (k *Keeper) readKeys(ctx context.Context) (observed, error) {
 
 // previousSession reads the session of the member key m, after the checks that precede its destruction too.
 func (k *Keeper) previousSession(ctx context.Context, m state.Member) (consul.Session, error) {
-	if err := k.checkNamesake(ctx); err != nil {
+	if err := k.checkNodeName(ctx); err != nil {
 		return consul.Session{}, err
 	}
 	return k.ownSession(ctx, m.Session, m)
@@ -185,7 +185,7 @@ func (k *Keeper) continueSession(ctx context.Context, m state.Member) (*session,
 	}
 	v, _ := k.latest.Get()
 	s := newSession(m.Session, k.cfg.SessionTTL, sent)
-	s.adoptions, s.enrolled = m.Adoptions, mark{v.History, index}
+	s.adoptions, s.enrolled = m.Adoptions, writeID{v.History, index}
 	return s, nil
 }
 

@@ -75,7 +75,7 @@ func (k *Keeper) evictPrevious(ctx context.Context) error {
 	if k.evicted {
 		return nil
 	}
-	if err := k.checkNamesake(ctx); err != nil {
+	if err := k.checkNodeName(ctx); err != nil {
 		return err
 	}
 	s, err := k.consul.List(ctx, k.keys)
@@ -91,8 +91,8 @@ func (k *Keeper) evictPrevious(ctx context.Context) error {
 	return nil
 }
 
-// checkNamesake returns ErrNodeTaken if Consul knows another machine by the local agent's node name.
-func (k *Keeper) checkNamesake(ctx context.Context) error {
+// checkNodeName returns ErrNodeTaken if Consul knows another machine by the local agent's node name.
+func (k *Keeper) checkNodeName(ctx context.Context) error {
 	other, err := k.consul.Namesake(ctx, k.agent)
 	if err == nil && other.IsValid() {
 		return fmt.Errorf("%w: Consul's node %q is another machine, at %s; give this one a node name of its own", ErrNodeTaken, k.agent.NodeName, other)

@@ -47,15 +47,15 @@ func (k *Keeper) publishMember(s *session) {
 			s.lose(errAdoptedByOther)
 			return
 		}
-		setback := k.setbackLeft()
+		penalty := k.penaltyLeft()
 		entry, leaving, wantedChanged := k.entry(s)
 		if v.State != nil && written.shownBy(v.State) && !leaving && v.MayBeDead(k.Node()) {
 			// No hold may have noticed the steal, for example because it had just ended.
-			k.setBack(errors.New("others take this host for dead"))
+			k.penalize(errors.New("others take this host for dead"))
 			entry, leaving, wantedChanged = k.entry(s)
 		}
 		if v.State == nil || !written.shownBy(v.State) || upToDate(v.Members[k.Node()], entry, leaving) || (!leaving && k.contenders.awaitsSettle()) {
-			k.awaitChange(s, seen, wantedChanged, setback)
+			k.awaitChange(s, seen, wantedChanged, penalty)
 			continue
 		}
 		ops := []consul.Op{consul.Enroll(k.keys.Member(k.Node()), entry.Encode(), s.id)}
@@ -79,16 +79,16 @@ func (k *Keeper) publishMember(s *session) {
 		default:
 			failures.Record(nil)
 			pause.Reset()
-			written = mark{v.History, max(index, v.Index+1)}
+			written = writeID{v.History, max(index, v.Index+1)}
 		}
 	}
 }
 
 // awaitChange returns when the member key or what it should say may have changed.
-func (k *Keeper) awaitChange(s *session, seen, wantedChanged <-chan struct{}, setback time.Duration) {
+func (k *Keeper) awaitChange(s *session, seen, wantedChanged <-chan struct{}, penalty time.Duration) {
 	var over <-chan time.Time
-	if setback > 0 {
-		over = time.After(setback)
+	if penalty > 0 {
+		over = time.After(penalty)
 	}
 	select {
 	case <-seen:
@@ -121,26 +121,26 @@ func (k *Keeper) deleteMember(s *session) []consul.Op {
 	return []consul.Op{consul.HeldBy(key, s.id), consul.Delete(key)}
 }
 
-// setBack begins a setback, for this reason.
-func (k *Keeper) setBack(reason error) {
-	k.setbackLeft() // the one before may be over
+// penalize begins a penalty, for this reason.
+func (k *Keeper) penalize(reason error) {
+	k.penaltyLeft() // the one before may be over
 	now := k.now()  // outside the mutex: a paused process must not hold it
 	var begun bool
 	var length time.Duration
 	k.contenders.change(func(a *contenders) {
-		begun = a.setback.begin(now)
-		length = a.setback.length
+		begun = a.penalty.begin(now)
+		length = a.penalty.length
 	})
 	if begun {
 		k.log.Warn("ranking last", "for", length.String(), "reason", reason)
 	}
 }
 
-// setbackLeft is how much longer the setback lasts; 0: there is none.
-func (k *Keeper) setbackLeft() time.Duration {
+// penaltyLeft is how much longer the penalty lasts; 0: there is none.
+func (k *Keeper) penaltyLeft() time.Duration {
 	a, now := &k.contenders, k.now()
 	a.mu.Lock()
-	left, ended := a.setback.left(now)
+	left, ended := a.penalty.left(now)
 	a.mu.Unlock()
 	if ended {
 		k.log.Info("ranking by priority again")

@@ -59,6 +59,6 @@ func (k *Keeper) releaseOrphan(s *session, history uint64, name string, l state.
 	if err != nil && !errors.Is(err, consul.ErrConflict) && !errors.Is(err, consul.ErrUnsent) {
 		k.contenders.giveUpRelease(k.now())
 	}
-	k.contenders.endOrphan(name, mark{history, index})
+	k.contenders.endOrphan(name, writeID{history, index})
 	return err
 }

@@ -19,10 +19,10 @@ func (k *Keeper) Rest(ctx context.Context) (held int) {
 	for {
 		_, changed := a.changes.Get()
 		a.mu.Lock()
-		held = a.held + len(a.inherited)
-		rests := a.resting == held
+		held = a.held + len(a.adopted)
+		allIdle := a.idle == held
 		a.mu.Unlock()
-		if rests {
+		if allIdle {
 			return held
 		}
 		select {
@@ -55,19 +55,19 @@ func (k *Keeper) AnnounceRestart(ctx context.Context, finished bool) error {
 	}
 }
 
-// setResting records whether the lock is held and served, with nothing under way.
-func (c *Contender) setResting(resting bool) {
-	if resting == c.resting {
+// setIdle records whether the lock is held and served, with nothing under way.
+func (c *Contender) setIdle(idle bool) {
+	if idle == c.idle {
 		return
 	}
-	c.resting = resting
+	c.idle = idle
 	a := &c.process.contenders
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if resting {
-		a.resting++
+	if idle {
+		a.idle++
 	} else {
-		a.resting--
+		a.idle--
 	}
 	a.wakeRest()
 }

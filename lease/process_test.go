@@ -147,8 +147,8 @@ func (b *instance) runKeeper() (cancel func()) {
 	return cancel
 }
 
-// hold is one Hold under way.
-type hold struct {
+// holdCall is one Hold under way.
+type holdCall struct {
 	b      *instance
 	held   chan *Held
 	lost   chan time.Duration // when fn's context ended, since the bubble's start
@@ -158,11 +158,11 @@ type hold struct {
 }
 
 // hold starts a Hold whose function waits for the end of its context.
-func (b *instance) hold() *hold { return b.holdLock(ours) }
+func (b *instance) hold() *holdCall { return b.holdLock(ours) }
 
-func (b *instance) holdLock(lock Lock) *hold {
+func (b *instance) holdLock(lock Lock) *holdCall {
 	ctx, cancel := context.WithCancelCause(b.t.Context())
-	h := &hold{b: b, held: make(chan *Held, 10), lost: make(chan time.Duration, 10), result: make(chan End, 1), cancel: cancel}
+	h := &holdCall{b: b, held: make(chan *Held, 10), lost: make(chan time.Duration, 10), result: make(chan End, 1), cancel: cancel}
 	c := b.contender(lock)
 	go func() {
 		defer close(h.result)
@@ -199,20 +199,20 @@ func (b *instance) close(name string) {
 }
 
 // acquired waits until the lock is held.
-func (h *hold) acquired() *Held {
+func (h *holdCall) acquired() *Held {
 	h.b.t.Helper()
 	return receive(h.b.t, h.held, "the lock")
 }
 
 // release ends the hold as a stop would and returns how it ended.
-func (h *hold) release(why string) End {
+func (h *holdCall) release(why string) End {
 	h.b.t.Helper()
 	h.cancel(errors.New(why))
 	return receive(h.b.t, h.result, "the end of the hold")
 }
 
 // stops ends the hold as a stop would, which loses nothing.
-func (h *hold) stops(why string) {
+func (h *holdCall) stops(why string) {
 	h.b.t.Helper()
 	end := h.release(why)
 	require.Contains(h.b.t, []Kind{Stopped, Transferred}, end.Kind, end.Reason)
@@ -220,7 +220,7 @@ func (h *hold) stops(why string) {
 }
 
 // ends waits for the end of the hold, which has this kind, and returns its reason.
-func (h *hold) ends(kind Kind) error {
+func (h *holdCall) ends(kind Kind) error {
 	h.b.t.Helper()
 	end := receive(h.b.t, h.result, "the end of the hold")
 	require.Equal(h.b.t, kind, end.Kind, end.Reason)

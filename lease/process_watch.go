@@ -21,19 +21,19 @@ type observed struct {
 	proved time.Duration // when the last consistent read was sent: this query or an earlier one
 }
 
-// mark identifies a write to a key. Indexes compare only within one [state.State].History.
-type mark struct {
+// writeID identifies a write to a key. Indexes compare only within one [state.State].History.
+type writeID struct {
 	history uint64 // of the State
 	index   uint64 // the key's ModifyIndex
 }
 
 // shownBy reports whether s is new enough to show the write at m.
-func (m mark) shownBy(s *state.State) bool {
+func (m writeID) shownBy(s *state.State) bool {
 	return s.History > m.history || (s.History == m.history && s.Index >= m.index)
 }
 
 // after reports whether m is a later write than o.
-func (m mark) after(o mark) bool {
+func (m writeID) after(o writeID) bool {
 	return m.history > o.history || (m.history == o.history && m.index > o.index)
 }
 
@@ -59,7 +59,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		a.State = a.Remembering(before.State, k.absences.final)
 		now, gap := k.readClock()
 		if own, _ := k.session.Get(); own != nil {
-			own.settle(before.State, a.State, now)
+			own.extendJoinWait(before.State, a.State, now)
 		}
 		// A blocking query is answered at the change, but its answer may have waited out a pause of this process or
 		// of the local agent.

@@ -30,7 +30,7 @@ func (b *instance) foreign() {
 }
 
 func TestReleaseRequestTransfers(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		began := time.Now()
 		b.consul.Put(requestKey, "h1\n", "")
 		got := next.acquired()
@@ -51,7 +51,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 }
 
 func TestReleaseRequestForAnotherNode(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		b.consul.Put(requestKey, "h2", "")
 		sleep(time.Minute)
 		assert.Empty(t, h.lost)
@@ -87,7 +87,7 @@ func TestReleaseRequestWithoutSuccessor(t *testing.T) {
 }
 
 // heldOff has h1 release the lock on request, and contend for it again while it holds off.
-func heldOff(b *instance) *hold {
+func heldOff(b *instance) *holdCall {
 	h := b.hold()
 	h.acquired()
 	b.consul.Put(requestKey, "h1", "")
@@ -156,7 +156,7 @@ func TestReleaseRequestWaitsUntilItIsServed(t *testing.T) {
 }
 
 func TestRequestIsWithdrawn(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		// Its writer deletes it after the State that shows it, and before it is accepted.
 		var claims atomic.Int32
 		b.consul.On(simconsul.Only("/v1/txn", func(_ http.ResponseWriter, r *http.Request) bool {
@@ -190,7 +190,7 @@ func TestRequestIsWithdrawn(t *testing.T) {
 func TestAcceptWithoutAnAnswer(t *testing.T) {
 	for name, happened := range map[string]bool{"it happened": true, "it did not": false} {
 		t.Run(name, func(t *testing.T) {
-			pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 				var claims atomic.Int32
 				b.consul.On(simconsul.Only("/v1/txn", func(_ http.ResponseWriter, r *http.Request) bool {
 					if strings.Contains(body(r), requestKey) && claims.Add(1) == 1 {
@@ -218,7 +218,7 @@ func TestAcceptWithoutAnAnswer(t *testing.T) {
 }
 
 func TestReleaseRequestAlthoughTheTransferIsRefused(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			if text := body(r); strings.Contains(text, `"Verb":"lock"`) && strings.Contains(text, `"Verb":"unlock"`) {
 				return simconsul.Answer(409, "application/json", `{"Errors":[{"OpIndex":1,"What":"invalid session"}]}`)(w, r)
@@ -234,7 +234,7 @@ func TestReleaseRequestAlthoughTheTransferIsRefused(t *testing.T) {
 }
 
 func TestPinnedToNobody(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		before := time.Now()
 		b.consul.Put(pinKey, "-\n", "")
 		err := h.ends(Released)

@@ -12,11 +12,11 @@ import (
 // The kernel removes an expired address up to a second late.
 const Margin = time.Second
 
-// A new member leaves free locks alone for settleTime, so that nodes that start together share the locks instead of
-// the first taking all. Each member that joins meanwhile restarts the wait, up to settleLimit.
+// A new member leaves free locks alone for joinWait, so that nodes that start together share the locks instead of
+// the first taking all. Each member that joins meanwhile restarts the wait, up to joinWaitLimit.
 const (
-	settleTime  = time.Second
-	settleLimit = 5 * time.Second
+	joinWait      = time.Second
+	joinWaitLimit = 5 * time.Second
 )
 
 // session is one Consul session, from its creation until it is lost. It is safe
@@ -31,14 +31,14 @@ type session struct {
 
 	// Of a session that was adopted.
 	adoptions []int64 // for the member key
-	enrolled  mark    // the write that has counted the adoption
+	enrolled  writeID // the write that has counted the adoption
 
 	// Times on the Keeper's clock.
-	created      time.Duration // when the request to create it was sent
-	settledAt    atomic.Int64  // a time.Duration: until then free locks are left alone
-	holdDeadline atomic.Int64  // a time.Duration: see deadline
-	renewFailed  atomic.Int64  // a time.Duration: when a renewal last failed; 0: never
-	pauseFelt    atomic.Int64  // a time.Duration: until then a loss is put down to a pause of this process
+	created         time.Duration // when the request to create it was sent
+	joinWaitUntil   atomic.Int64  // a time.Duration: until then free locks are left alone
+	holdDeadline    atomic.Int64  // a time.Duration: see deadline
+	renewFailed     atomic.Int64  // a time.Duration: when a renewal last failed; 0: never
+	blamePauseUntil atomic.Int64  // a time.Duration: until then a loss is put down to a pause of this process
 }
 
 // newSession returns a session whose creation was requested at the time sent.
@@ -46,21 +46,21 @@ func newSession(id string, ttl, sent time.Duration) *session {
 	s := &session{id: id, created: sent, ttl: ttl}
 	s.ctx, s.lose = context.WithCancelCause(context.Background())
 	s.holdDeadline.Store(int64(sent + ttl - Margin))
-	s.settledAt.Store(int64(sent + settleTime))
+	s.joinWaitUntil.Store(int64(sent + joinWait))
 	return s
 }
 
-// settled is when the process stops leaving free locks alone.
-func (s *session) settled() time.Duration { return time.Duration(s.settledAt.Load()) }
+// joinWaitEnd is when the process stops leaving free locks alone.
+func (s *session) joinWaitEnd() time.Duration { return time.Duration(s.joinWaitUntil.Load()) }
 
-// settle restarts the wait for free locks if a member has joined during it, so that all settle at the same time.
-func (s *session) settle(before, after *state.State, now time.Duration) {
-	if before == nil || now >= s.settled() {
+// extendJoinWait restarts the wait for free locks if a member has joined during it, so that all settle at the same time.
+func (s *session) extendJoinWait(before, after *state.State, now time.Duration) {
+	if before == nil || now >= s.joinWaitEnd() {
 		return
 	}
 	for node := range after.Members {
 		if _, known := before.Members[node]; !known {
-			s.settledAt.Store(int64(min(now+settleTime, s.created+settleLimit)))
+			s.joinWaitUntil.Store(int64(min(now+joinWait, s.created+joinWaitLimit)))
 			return
 		}
 	}

@@ -10,16 +10,16 @@ import (
 // strangerMemory is how long after an encounter with a stranger another one counts as the same conflict.
 const strangerMemory = 10 * time.Minute
 
-// sighting is the latest report of a stranger, and when this process first saw it. The time in the report does not
+// strangerSighting is the latest report of a stranger, and when this process first saw it. The time in the report does not
 // count, because the clocks of two hosts may differ. It is safe for concurrent use.
-type sighting struct {
+type strangerSighting struct {
 	mu        sync.Mutex // guards all following fields
 	contested state.Contested
 	at        time.Duration
 }
 
 // see records a report, which may be nil, at the time now. It returns the report unless it has expired.
-func (s *sighting) see(contested *state.Contested, now time.Duration) *state.Contested {
+func (s *strangerSighting) see(contested *state.Contested, now time.Duration) *state.Contested {
 	if contested == nil {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (s *sighting) see(contested *state.Contested, now time.Duration) *state.Con
 }
 
 // recall returns the latest report, or nil if there is none or it has expired.
-func (s *sighting) recall(now time.Duration) *state.Contested {
+func (s *strangerSighting) recall(now time.Duration) *state.Contested {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.contested == (state.Contested{}) || now-s.at >= strangerMemory {

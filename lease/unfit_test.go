@@ -22,7 +22,7 @@ func settle() { sleep(time.Minute) }
 
 func TestUnfitOwnerTransfers(t *testing.T) {
 	for _, release := range []bool{false, true} {
-		pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+		pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 			began := time.Now()
 			b.contenders[vip].Set(unfit(release))
 			next.acquired()
@@ -48,7 +48,7 @@ func TestUnfitOwnerTransfers(t *testing.T) {
 
 // With nobody fit the owner serves on, and goes to the first that becomes fit.
 func TestNobodyIsFit(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		o.contenders[vip].Set(unfit(false))
 		settle()
 		b.contenders[vip].Set(unfit(false))
@@ -63,11 +63,11 @@ func TestNobodyIsFit(t *testing.T) {
 
 // Without an owner, those that are not fit contend as if they were.
 func TestNobodyIsFitAtAStart(t *testing.T) {
-	overtaken(t, unfit(false), func(_ *instance, _, next *hold) { next.acquired() })
+	overtaken(t, unfit(false), func(_ *instance, _, next *holdCall) { next.acquired() })
 }
 
 func TestNobodyIsFitAndNobodyMayHaveIt(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		o.contenders[vip].Set(unfit(true))
 		settle()
 		b.contenders[vip].Set(unfit(true))
@@ -87,7 +87,7 @@ func TestNobodyIsFitAndNobodyMayHaveIt(t *testing.T) {
 // The reason is the output of a program. Not all of it comes back from Consul as it was written.
 func TestUnprintableReason(t *testing.T) {
 	for _, reason := range []string{"db\tdown", "d\xc3"} {
-		pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+		pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 			broken := ours
 			broken.Unfit = errors.New(reason)
 			o.contenders[vip].Set(broken)
@@ -103,7 +103,7 @@ func TestUnprintableReason(t *testing.T) {
 }
 
 func TestADrainedOwnerWaitsForAFitMember(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		o.contenders[vip].Set(unfit(false))
 		settle()
 		b.drain("h1")

@@ -37,7 +37,7 @@ const (
 // owner a probe, or omits one.
 const vacantAfter = 5 * time.Second
 
-// waiter is one wait for one lock. It belongs to the goroutine of Hold. Its methods that return a tenure and a duration
+// waiter is one wait for one lock. It belongs to the goroutine of Hold. Its methods that return a hold and a duration
 // return either the lock, or how long to wait if nothing changes.
 type waiter struct {
 	*Contender
@@ -66,13 +66,13 @@ type freeLock struct {
 }
 
 // step considers the lock once the latest State shows all our writes to it.
-func (w *waiter) step(ctx context.Context) (*tenure, time.Duration) {
+func (w *waiter) step(ctx context.Context) (*hold, time.Duration) {
 	v, stateChanged := w.process.latest.Get()
 	s, sessionChanged := w.process.session.Get()
 	lock, wantedChanged := w.wanted.Get()
 	w.stateChanged, w.sessionChanged, w.wantedChanged = stateChanged, sessionChanged, wantedChanged
-	if t := w.inherit(lock); t != nil {
-		return t, retryNow
+	if h := w.holdAdopted(lock); h != nil {
+		return h, retryNow
 	}
 	if v.State == nil || s == nil || s.ctx.Err() != nil || !w.written.shownBy(v.State) {
 		return nil, idleRecheck
@@ -85,15 +85,15 @@ func (w *waiter) step(ctx context.Context) (*tenure, time.Duration) {
 		return nil, idleRecheck
 	}
 	w.stateChanged = nil
-	t, wait := w.consider(ctx, v, s, lock)
-	if t != nil && s.ctx.Err() != nil {
+	h, wait := w.consider(ctx, v, s, lock)
+	if h != nil && s.ctx.Err() != nil {
 		return nil, retryNow // the session has ended before the hold began, so nothing is lost
 	}
-	return t, wait
+	return h, wait
 }
 
 // consider acquires the lock if v shows that this process should have it.
-func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Lock) (*tenure, time.Duration) {
+func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Lock) (*hold, time.Duration) {
 	l := v.Locks[w.name] // in a filtered list it may be missing; then the write is refused
 	ineligible := w.ineligibleFor(v.State, lock)
 	if l.Session != "" && l.Session != s.id {
@@ -137,7 +137,7 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 		return nil, wait
 	}
 	w.waitReason.Store("")
-	return w.tryAcquire(ctx, s, l, w.newTenure(v, s, w.orphaned(v.State, l), lock))
+	return w.tryAcquire(ctx, s, l, w.newHold(v, s, w.assumedRecord(v.State, l), lock))
 }
 
 // ineligibleFor is why this process must not take the lock now, or nil if it may.
@@ -165,9 +165,9 @@ func (w *waiter) noteFree(v *state.State, l state.Lock) {
 // from when the lock was first seen free, but with the position in the latest State.
 func (w *waiter) rankingDelay(v *state.State, s *session, l state.Lock, lock *Lock) time.Duration {
 	now := w.process.now()
-	from, delay := max(w.free.from+w.backoff(v, l), w.leftToKeeper(s, l.Record), w.leftToServer(s, lock)), positionDelay
+	from, delay := max(w.free.from+w.backoff(v, l), w.leftToKeeper(s, l.Record), w.leftToStandIn(s, lock)), positionDelay
 	if !w.running {
-		from, delay = max(from, s.settled()), freshDelay
+		from, delay = max(from, s.joinWaitEnd()), freshDelay
 	}
 	delay = w.perPosition(delay)
 	wait := from + time.Duration(v.Position(w.name, w.process.Node()))*delay - now
@@ -203,9 +203,9 @@ func (w *waiter) rememberHolder(v *state.State, l state.Lock) {
 	}
 }
 
-// orphaned returns the record that the next owner of the free lock l has to assume. If the key was deleted, every other
+// assumedRecord returns the record that the next owner of the free lock l has to assume. If the key was deleted, every other
 // member may have had the lock since the last record that this process has seen.
-func (w *waiter) orphaned(v *state.State, l state.Lock) state.Record {
+func (w *waiter) assumedRecord(v *state.State, l state.Lock) state.Record {
 	if l.Index != 0 || w.last.State == state.RecordUnknown {
 		return unlessRestored(v, w.last.Orphaned(), l.Index)
 	}

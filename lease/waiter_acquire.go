@@ -10,8 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// newTenure prepares the hold of a lock whose previous record is previous.
-func (w *waiter) newTenure(v observed, s *session, previous state.Record, lock *Lock) *tenure {
+// newHold prepares the hold of a lock whose previous record is previous.
+func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lock) *hold {
 	k := w.process
 	record := previous.Next(state.Record{
 		State: state.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
@@ -23,20 +23,20 @@ func (w *waiter) newTenure(v observed, s *session, previous state.Record, lock *
 	if vacant && len(record.Before) == 0 {
 		record.Before = []state.Before{{}} // the takeover has to probe, so the address does not count as served yet
 	}
-	h := &Held{
+	held := &Held{
 		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
 		contender: w.Contender, process: k, session: s, bound: make(chan struct{}), silent: silentOwners{process: k, began: v.Index},
 	}
-	key := heldKey{process: k, session: s, name: w.name, log: w.log, known: &h.known, wanted: &w.wanted, written: mark{history: v.History}, seen: v.sent}
-	return &tenure{h: h, key: key, records: records{h: h, current: record}}
+	key := heldKey{process: k, session: s, name: w.name, log: w.log, known: &held.known, wanted: &w.wanted, written: writeID{history: v.History}, seen: v.sent}
+	return &hold{held: held, key: key, records: records{held: held, current: record}}
 }
 
-// tryAcquire acquires the lock for t by a write, provided that the key is still l. An unconditional write could miss
+// tryAcquire acquires the lock for h by a write, provided that the key is still l. An unconditional write could miss
 // the whole hold of another member, and its record.
 //
 // With thousands of locks, the write may be queued for seconds. It is dropped if the key changes meanwhile, because a
 // refused write costs Consul as much as a committed one.
-func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, t *tenure) (*tenure, time.Duration) {
+func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, h *hold) (*hold, time.Duration) {
 	k := w.process
 	began, queued := k.now(), time.Now() // unchanged runs under a mutex, where only Go's clock may be read
 	sent, changed := began, false
@@ -45,12 +45,12 @@ func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, t *te
 		sent, changed = began+time.Since(queued), v.Locks[w.name].Index != l.Index
 		return !changed
 	}
-	index, err := k.consul.CommitIf(ctx, unchanged, k.moveLock(w.name, l.Index, "", s.id, t.records.current)...)
+	index, err := k.consul.CommitIf(ctx, unchanged, k.moveLock(w.name, l.Index, "", s.id, h.records.current)...)
 	k.contact.noteWrite(ctx, err, began, k.now())
 	switch {
 	case err == nil:
 		w.failures.Record(nil)
-		return t.acquired(index, sent, k.now()-began), retryNow
+		return h.acquired(index, sent, k.now()-began), retryNow
 	case changed:
 		return nil, retryNow
 	case ctx.Err() != nil:
@@ -66,24 +66,24 @@ func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, t *te
 	}
 	w.failures.Record(err)
 	if !errors.Is(err, consul.ErrUnsent) {
-		if t := w.readBack(ctx, s, t, began); t != nil {
-			return t, retryNow
+		if h := w.readBack(ctx, s, h, began); h != nil {
+			return h, retryNow
 		}
 	}
 	w.pause.WaitInStep(ctx)
 	return nil, retryNow
 }
 
-// readBack returns t if a consistent read shows that the write which was sent at the time wrote has acquired the lock.
-func (w *waiter) readBack(ctx context.Context, s *session, t *tenure, wrote time.Duration) *tenure {
+// readBack returns h if a consistent read shows that the write which was sent at the time wrote has acquired the lock.
+func (w *waiter) readBack(ctx context.Context, s *session, h *hold, wrote time.Duration) *hold {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
 	for {
 		l, sent, err := w.process.readLock(ctx, w.name)
 		switch {
-		case err == nil && l.Session == s.id && l.Record.Same(t.records.current):
-			return t.acquired(l.Index, sent, w.process.now()-wrote)
+		case err == nil && l.Session == s.id && l.Record.Same(h.records.current):
+			return h.acquired(l.Index, sent, w.process.now()-wrote)
 		case err == nil || !w.pause.WaitInStep(ctx):
 			return nil
 		}
@@ -93,28 +93,28 @@ func (w *waiter) readBack(ctx context.Context, s *session, t *tenure, wrote time
 // underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and
 // its record is written while the previous owner is awaited. Any other comes from a write whose answer was lost, or from
 // another program, and is acquired again by a write of our own.
-func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock, ineligible error) (*tenure, time.Duration) {
+func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock, ineligible error) (*hold, time.Duration) {
 	returned := l.Record.Hops > 0 && l.Record.At != nil // by a member that could not take it
 	switch {
 	case ineligible == nil && w.stoleUnanswered(v, s, l):
-		return w.adoptStolen(v, s, l, lock), retryNow
+		return w.holdStolen(v, s, l, lock), retryNow
 	case !l.Record.TransferredTo(w.process.Node()) && ineligible == nil:
 		// Our own record proves nothing: it may come from a restored snapshot, and others may have had the lock since.
 		previous := l.Record
 		if previous.Session == s.id {
 			previous = previous.Outdated()
 		}
-		t := w.newTenure(v, s, previous, lock)
+		h := w.newHold(v, s, previous, lock)
 		if l.Record.Session == s.id && l.Record.TookFrom != "" {
-			t.records.stolenFrom(l.Record.TookFrom)
+			h.records.stolenFrom(l.Record.TookFrom)
 		}
-		t.records.current.Nonce = newNonce() // an equal record would not move the key's index
-		return w.tryAcquire(ctx, s, l, t)
+		h.records.current.Nonce = newNonce() // an equal record would not move the key's index
+		return w.tryAcquire(ctx, s, l, h)
 	case ineligible == nil || (returned && lock.ineligible() == nil):
-		t := w.newTenure(v, s, l.Record, lock)
-		t.key.written.index = l.Index
-		t.h.known.Set(v.known)
-		return t, retryNow
+		h := w.newHold(v, s, l.Record, lock)
+		h.key.written.index = l.Index
+		h.held.known.Set(v.known)
+		return h, retryNow
 	}
 	w.forward(ctx, v, s, l, ineligible)
 	return nil, retryNow
@@ -130,7 +130,7 @@ func (w *waiter) forward(ctx context.Context, v observed, s *session, l state.Lo
 	switch {
 	case err == nil:
 		w.failures.Record(nil)
-		w.written = mark{v.History, index}
+		w.written = writeID{v.History, index}
 	case ctx.Err() == nil:
 		w.failures.Record(err)
 		w.pause.WaitInStep(ctx)

@@ -8,7 +8,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// resumeTime is the least time that a keeper has to acquire a lock that became free in the aftermath of a severe outage.
+// resumeTime is the least time that a keeper has to acquire a lock that became free in the grace period of a severe outage.
 const resumeTime = 10 * time.Second
 
 // resumes reports whether the free lock l is one whose address this process serves. It then comes before the
@@ -18,12 +18,12 @@ func (w *waiter) resumes(l state.Lock, lock *Lock) bool {
 }
 
 // resume acquires the lock of a kept address.
-func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*tenure, time.Duration) {
-	previous := w.orphaned(v.State, l)
+func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*hold, time.Duration) {
+	previous := w.assumedRecord(v.State, l)
 	if lock.Keeping != "" && previous.Keep == lock.Keeping {
 		previous.At, previous.Reason, previous.Cause = wallClock(), "kept through an outage of Consul", string(cause.Outage)
 	}
-	return w.tryAcquire(ctx, s, l, w.newTenure(v, s, previous, lock))
+	return w.tryAcquire(ctx, s, l, w.newHold(v, s, previous, lock))
 }
 
 // leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through
@@ -37,16 +37,16 @@ func (w *waiter) leftToKeeper(s *session, r state.Record) time.Duration {
 	case w.free.keeperGone != 0:
 		return w.free.keeperGone
 	}
-	return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+aftermath)
+	return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+outageGrace)
 }
 
-// leftToServer returns until when a free lock is left to the node that has taken its address over without Consul.
-func (w *waiter) leftToServer(s *session, lock *Lock) time.Duration {
+// leftToStandIn returns until when a free lock is left to the node that has taken its address over without Consul.
+func (w *waiter) leftToStandIn(s *session, lock *Lock) time.Duration {
 	if lock.ServedBy == "" {
 		return 0
 	}
 	w.waitReason.Store(lock.ServedBy + " serves the address without the lock, and is about to acquire it")
-	return max(w.free.from, s.created) + aftermath
+	return max(w.free.from, s.created) + outageGrace
 }
 
 // awaitKeeper asks whether the owner to which a free lock is left still serves the address. It returns when to ask

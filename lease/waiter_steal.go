@@ -21,7 +21,7 @@ const (
 // stealAttempt describes the attempts to steal a lock at one index. All are conditional on that index, so at most one is
 // committed, however late Consul gets it.
 type stealAttempt struct {
-	at       mark          // of the key
+	at       writeID       // of the key
 	previous state.Record  // what its record means for the next owner
 	found    time.Duration // when its holder's host was first known to be dead
 	sent     time.Duration // when the first attempt was sent
@@ -53,13 +53,13 @@ func (s *stealSighting) see(r state.Record, now time.Duration) time.Duration {
 
 // considerSteal steals the lock l from another session if that session's host is dead, and this process is the best
 // placed of the live members or steps in for that one.
-func (w *waiter) considerSteal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*tenure, time.Duration) {
+func (w *waiter) considerSteal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*hold, time.Duration) {
 	now := w.process.now()
 	holdOff := w.stolen.see(l.Record, now)
 	if lock.Dead == "" || lock.Dead != l.Session || l.Record.Session != l.Session {
 		return nil, idleRecheck
 	}
-	if at := (mark{v.History, l.Index}); w.attempt.at != at {
+	if at := (writeID{v.History, l.Index}); w.attempt.at != at {
 		w.attempt = stealAttempt{at: at, previous: l.Record.Orphaned(), found: now}
 	}
 	if !w.best(v.State, s, l) && !w.stepsIn(v.State, lock, now) {
@@ -89,24 +89,24 @@ func (w *waiter) stepsIn(v *state.State, lock *Lock, now time.Duration) bool {
 
 // steal moves the lock from a dead host's session to ours. The Client applies the timeout, so that the time in its queue
 // does not count.
-func (w *waiter) steal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*tenure, time.Duration) {
+func (w *waiter) steal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*hold, time.Duration) {
 	k := w.process
-	t := w.newTenure(v, s, w.attempt.previous, lock)
-	t.records.stolenFrom(l.Record.Node)
-	t.records.current.Unheard = v.Unheard(l.Record.Node)
+	h := w.newHold(v, s, w.attempt.previous, lock)
+	h.records.stolenFrom(l.Record.Node)
+	h.records.current.Unheard = v.Unheard(l.Record.Node)
 	sent := k.now()
 	if w.attempt.sent == 0 {
 		w.attempt.sent = sent
 	}
-	index, err := k.consul.Take(ctx, func() bool { return w.stillDead(l.Session) }, k.moveLock(w.name, l.Index, l.Session, s.id, t.records.current)...)
+	index, err := k.consul.Take(ctx, func() bool { return w.stillDead(l.Session) }, k.moveLock(w.name, l.Index, l.Session, s.id, h.records.current)...)
 	answered := k.now()
 	k.contact.noteWrite(ctx, err, sent, answered)
 	switch {
 	case err == nil:
 		w.failures.Record(nil)
-		w.log.Warn("lock taken from a host that does not answer", "node", t.h.TookFrom, "commit", (answered - sent).String())
-		t.h.Answered = true
-		return t.acquired(index, sent, answered-sent), retryNow
+		w.log.Warn("lock taken from a host that does not answer", "node", h.held.TookFrom, "commit", (answered - sent).String())
+		h.held.Answered = true
+		return h.acquired(index, sent, answered-sent), retryNow
 	case ctx.Err() != nil:
 		return nil, idleRecheck
 	case errors.Is(err, consul.ErrConflict):
@@ -136,14 +136,14 @@ func (w *waiter) stoleUnanswered(v observed, s *session, l state.Lock) bool {
 		l.Record.TookFrom != "" && l.Record.Session == s.id
 }
 
-// adoptStolen begins the hold of such a lock without another write. No other member can have had the lock since the
+// holdStolen begins the hold of such a lock without another write. No other member can have had the lock since the
 // attempt, and none of our requests under way is conditional on the new index.
-func (w *waiter) adoptStolen(v observed, s *session, l state.Lock, lock *Lock) *tenure {
+func (w *waiter) holdStolen(v observed, s *session, l state.Lock, lock *Lock) *hold {
 	a := w.attempt
-	t := w.newTenure(v, s, a.previous, lock)
-	t.records.current, t.records.committed, t.key.written.index = l.Record, true, l.Index
-	t.h.TookFrom, t.h.Committed = l.Record.TookFrom, w.process.now()-a.sent
-	t.h.known.Set(v.known)
-	w.log.Warn("lock taken from a host that does not answer, confirmed late", "node", t.h.TookFrom)
-	return t
+	h := w.newHold(v, s, a.previous, lock)
+	h.records.current, h.records.committed, h.key.written.index = l.Record, true, l.Index
+	h.held.TookFrom, h.held.Committed = l.Record.TookFrom, w.process.now()-a.sent
+	h.held.known.Set(v.known)
+	w.log.Warn("lock taken from a host that does not answer, confirmed late", "node", h.held.TookFrom)
+	return h
 }

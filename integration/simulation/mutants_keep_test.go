@@ -47,7 +47,7 @@ var keepMutations = []mutation{
 	{
 		"members do not leave a free lock to its keeper",
 		"lease/waiter_keeper.go",
-		"return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+aftermath)", "return 0",
+		"return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+outageGrace)", "return 0",
 		"after an outage", "long outage$",
 	},
 }
@@ -56,7 +56,7 @@ var keepMutations = []mutation{
 var successorMutations = []mutation{
 	{
 		"a lock stays with a successor that is dead",
-		"lease/tenure_serve.go",
+		"lease/hold_serve.go",
 		"if left.SuccessorSilent && left.clean()", "if false && left.clean()",
 		"was dead when|a host that has just died", "successor dead|move|pause",
 	},

@@ -22,8 +22,8 @@ var leaseMutations = []mutation{
 	},
 	{
 		"a victim ranks first again soon",
-		"lease/setback.go",
-		"firstSetback   = 10 * time.Second", "firstSetback   = 2100 * time.Millisecond",
+		"lease/penalty.go",
+		"firstPenalty   = 10 * time.Second", "firstPenalty   = 2100 * time.Millisecond",
 		"after a lock was taken from it", "^(stall in turn|move|pause)$",
 	},
 	{
@@ -46,7 +46,7 @@ var leaseMutations = []mutation{
 	},
 	{
 		"an address stays although it is to be released where nobody is fit",
-		"lease/tenure_transfer.go",
+		"lease/hold_transfer.go",
 		"if next.Reason == nil && lock.Unfit != nil && lock.UnfitIneligible && ", "if false && ",
 		"nobody may have|which it must not have", "^service dies$",
 	},

@@ -12,7 +12,7 @@ var restartMutations = []mutation{
 	},
 	{
 		"a new process continues no hold",
-		"lease/waiter_inherit.go",
+		"lease/waiter_adopt.go",
 		"if continues(l, lock) {", "if !continues(l, lock) {",
 		"moved because of a short fault", "^restart$",
 	},

@@ -80,40 +80,40 @@ func (c *Client) List(ctx context.Context, keys state.Keys) (*state.State, error
 //
 // At index 0 the read is consistent. After a restart of Consul, any other read may show
 // only the part of the log that the new leader has replayed, with long-gone locks and sessions.
-func (c *Client) list(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (listing, error) {
+func (c *Client) list(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (listResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	l, err := c.listKeys(ctx, folder, &api.QueryOptions{WaitIndex: index, WaitTime: wait, RequireConsistent: index == 0})
 	switch {
 	case err != nil:
-		return listing{}, c.failed("watching "+folder, err)
+		return listResult{}, c.failed("watching "+folder, err)
 	case l.Index == 0, slices.Contains(l.Pairs, nil):
 		// Consul answers 404 with an index for an empty prefix.
-		return listing{}, fmt.Errorf("watching %s: %w", folder, errNoConsul)
+		return listResult{}, fmt.Errorf("watching %s: %w", folder, errNoConsul)
 	}
 	if l.Filtered {
 		c.denied.report(ErrFiltered)
 	}
 	if l.Filtered && len(l.Pairs) == 0 && !l.repeated {
 		// An owner must not take this for the deletion of its lock.
-		return listing{}, fmt.Errorf("watching %s: %w", folder, ErrFiltered)
+		return listResult{}, fmt.Errorf("watching %s: %w", folder, ErrFiltered)
 	}
 	return l, nil
 }
 
 // awaitIndex is list without Pairs, for a folder that had keys at index. It asks for the names of the subfolders,
 // for which Consul has the same index, ACL rules and filter as for the whole list.
-func (c *Client) awaitIndex(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (listing, error) {
+func (c *Client) awaitIndex(ctx context.Context, folder string, index uint64, wait, timeout time.Duration) (listResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	options := &api.QueryOptions{WaitIndex: index, WaitTime: wait}
 	names, meta, err := c.api.KV().Keys(folder, "/", options.WithContext(ctx))
 	if err != nil {
-		return listing{}, c.failed("watching "+folder, err)
+		return listResult{}, c.failed("watching "+folder, err)
 	}
 	// The deletion of a tree that begins above the folder may leave its index as it was.
 	repeated := meta.LastIndex == index && len(names) > 0
-	return listing{List: state.List{Index: meta.LastIndex, Filtered: meta.ResultsFilteredByACLs}, repeated: repeated}, nil
+	return listResult{List: state.List{Index: meta.LastIndex, Filtered: meta.ResultsFilteredByACLs}, repeated: repeated}, nil
 }
 
 // Follow yields the keys, now and whenever they change, until ctx ends. Where they
@@ -245,7 +245,7 @@ func (f *follower) measure(took, wait time.Duration, asked, index uint64) {
 //
 // written is the index of this process's last write before the request. A list below it has
 // gone back too, even if no earlier list has shown that write.
-func (f *follower) toState(list listing, asked, written uint64) *state.State {
+func (f *follower) toState(list listResult, asked, written uint64) *state.State {
 	f.pause.Reset()
 	f.rereading, f.failed = false, 0
 	f.index, f.quietEnds = list.Index, 0
@@ -277,7 +277,7 @@ func (f *follower) toState(list listing, asked, written uint64) *state.State {
 
 // unchanged is toState for an answer of awaitIndex. Unless the last State is still current, it returns nil, and the
 // next query reads the keys without waiting.
-func (f *follower) unchanged(list listing, asked, written uint64) *state.State {
+func (f *follower) unchanged(list listResult, asked, written uint64) *state.State {
 	if list.repeated && list.Index >= written && list.Filtered == f.last.Filtered {
 		return f.last
 	}

@@ -341,7 +341,7 @@ func TestAnIndexBelowAWriteOfOursIsAnotherHistory(t *testing.T) {
 	f := follower{client: &Client{writer: &writer{}}, keys: state.NewKeys("p")}
 	f.client.writer.wrote(160)
 	f.client.writer.wrote(150)
-	list := listing{List: state.List{Index: 165}}
+	list := listResult{List: state.List{Index: 165}}
 	first := f.toState(list, 0, 160)
 	require.EqualValues(t, 0, first.History)
 	f.client.writer.wrote(166)
@@ -356,11 +356,11 @@ func TestAnIndexBelowAWriteOfOursIsAnotherHistory(t *testing.T) {
 // After a restore, a write to another key may get the index of a lost one. A member that waits for a
 // later index, because its write must have one, would wait for ever.
 func TestAnotherKeyAtTheSameIndexIsAnotherHistory(t *testing.T) {
-	list := func(a, b uint64) listing {
-		return listing{List: state.List{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}}
+	list := func(a, b uint64) listResult {
+		return listResult{List: state.List{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}}
 	}
 	for name, tt := range map[string]struct {
-		next    listing
+		next    listResult
 		history uint64
 	}{
 		"unchanged":           {list(5, 7), 0},

@@ -15,24 +15,24 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// listing is Consul's answer to a request for a list.
-type listing struct {
+// listResult is Consul's answer to a request for a list.
+type listResult struct {
 	state.List
 	sum uint64 // of the answer's bytes
 	// repeated: the wait has ended without a change of the index, so Pairs were not decoded.
 	repeated bool
 }
 
-// listingKey is the key of a *listing in the context of a request for a list.
-type listingKey struct{}
+// listResultKey is the key of a *listResult in the context of a request for a list.
+type listResultKey struct{}
 
 // listKeys is api.KV.List, but [Transport] decodes the keys while they arrive. Consul sends the whole list
 // after each change and every few seconds, 0.6 MB for a thousand locks. Its client would copy that into
 // buffers of four times the size, and then read it twice.
-func (c *Client) listKeys(ctx context.Context, folder string, options *api.QueryOptions) (l listing, err error) {
-	rest, meta, err := c.api.KV().List(folder, options.WithContext(context.WithValue(ctx, listingKey{}, &l)))
+func (c *Client) listKeys(ctx context.Context, folder string, options *api.QueryOptions) (l listResult, err error) {
+	rest, meta, err := c.api.KV().List(folder, options.WithContext(context.WithValue(ctx, listResultKey{}, &l)))
 	if err != nil {
-		return listing{}, err
+		return listResult{}, err
 	}
 	l.Pairs, l.Index, l.Filtered = append(l.Pairs, rest...), meta.LastIndex, meta.ResultsFilteredByACLs
 	return l, nil
@@ -41,7 +41,7 @@ func (c *Client) listKeys(ctx context.Context, folder string, options *api.Query
 // streamList reads the answer to a request of listKeys, and leaves an empty list in its place. It leaves
 // other answers as they are. After an error the body is closed.
 func streamList(r *http.Request, resp *http.Response) (err error) {
-	l, wanted := r.Context().Value(listingKey{}).(*listing)
+	l, wanted := r.Context().Value(listResultKey{}).(*listResult)
 	if !wanted || resp.StatusCode != http.StatusOK {
 		return nil
 	}

@@ -25,8 +25,8 @@ func TestABrokenList(t *testing.T) {
 }
 
 func TestAListThatRepeatsTheIndexIsNotDecoded(t *testing.T) {
-	read := func(query, key string) (l listing) {
-		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), listingKey{}, &l), http.MethodGet, "/v1/kv/p/?"+query, nil)
+	read := func(query, key string) (l listResult) {
+		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), listResultKey{}, &l), http.MethodGet, "/v1/kv/p/?"+query, nil)
 		require.NoError(t, streamList(r, &http.Response{
 			StatusCode: http.StatusOK, Header: http.Header{"X-Consul-Index": {"7"}},
 			Body: io.NopCloser(strings.NewReader(`[{"Key":"` + key + `"}]` + "\n")),
@@ -36,7 +36,7 @@ func TestAListThatRepeatsTheIndexIsNotDecoded(t *testing.T) {
 	changed, again := read("index=6", "p/a"), read("index=7", "p/a")
 	assert.Len(t, changed.Pairs, 1)
 	assert.False(t, changed.repeated)
-	assert.Equal(t, listing{sum: changed.sum, repeated: true}, again)
+	assert.Equal(t, listResult{sum: changed.sum, repeated: true}, again)
 	assert.NotEqual(t, changed.sum, read("index=7", "p/b").sum)
 	assert.Equal(t, changed, read("consistent", "p/a"))
 }

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// A lane is one of the queues for slots.
-type lane int
+// A class is one of the queues for slots.
+type class int
 
 const (
-	common   lane = iota // writes and single reads
-	stealing             // transactions that steal locks from dead hosts
-	lanes
+	common   class = iota // writes and single reads
+	stealing              // transactions that steal locks from dead hosts
+	classes
 )
 
 const (
@@ -36,7 +36,7 @@ var errPreempted = errors.New("canceled for a transaction that steals locks from
 // requests to it hang until their deadline, perhaps in both slots, while a new leader is ready. A
 // connection only for steals would be a sixth one. So:
 //
-//   - Each lane gets a slot as soon as it needs one, and the second slot too while the other lane
+//   - Each class gets a slot as soon as it needs one, and the second slot too while the other class
 //     is idle. So repeated steals do not starve other writes either.
 //   - A steal occupies its slot for [TakeTry] at most. An agent or server without a leader holds a
 //     request, and retries at intervals that grow to seconds; a new request finds the leader sooner.
@@ -48,34 +48,34 @@ type slots struct {
 	parent context.Context // of all slots
 
 	mu           sync.Mutex // guards all following fields
-	waiting      [lanes][]*waiter
-	used         [lanes][]*slot // the oldest first
-	gathered     bool           // gatherTime has passed for the waiting steals
-	preemptTimer *time.Timer    // calls assign when a slot may be preempted; nil until needed
+	waiting      [classes][]*slotRequest
+	used         [classes][]*slot // the oldest first
+	gathered     bool             // gatherTime has passed for the waiting steals
+	preemptTimer *time.Timer      // calls assign when a slot may be preempted; nil until needed
 }
 
 // slot is the right to one connection. It must be freed.
 type slot struct {
-	lane  lane
+	class class
 	ctx   context.Context // ends when the slot is freed or preempted
 	end   context.CancelCauseFunc
 	since time.Time
 }
 
-// waiter waits for a slot.
-type waiter struct {
-	lane    lane
+// slotRequest waits for a slot.
+type slotRequest struct {
+	class   class
 	granted chan *slot // has room for one
 }
 
 // enter begins to wait. The receiver of the slot must free it; call leave to wait no
 // longer.
-func (s *slots) enter(l lane) *waiter {
+func (s *slots) enter(c class) *slotRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w := &waiter{l, make(chan *slot, 1)}
-	s.waiting[l] = append(s.waiting[l], w)
-	if l == stealing && len(s.waiting[l]) == 1 {
+	w := &slotRequest{c, make(chan *slot, 1)}
+	s.waiting[c] = append(s.waiting[c], w)
+	if c == stealing && len(s.waiting[c]) == 1 {
 		s.gathered = false
 		time.AfterFunc(gatherTime, func() {
 			s.mu.Lock()
@@ -89,18 +89,18 @@ func (s *slots) enter(l lane) *waiter {
 }
 
 // leave ends the wait, and frees a slot that was granted but not received.
-func (s *slots) leave(w *waiter) {
+func (s *slots) leave(w *slotRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.Index(s.waiting[w.lane], w); i >= 0 {
-		s.waiting[w.lane] = slices.Delete(s.waiting[w.lane], i, i+1)
+	if i := slices.Index(s.waiting[w.class], w); i >= 0 {
+		s.waiting[w.class] = slices.Delete(s.waiting[w.class], i, i+1)
 	}
 	select {
 	case unused := <-w.granted:
 		s.remove(unused)
 	default:
 	}
-	s.assign() // a slot may have been reserved for this lane
+	s.assign() // a slot may have been reserved for this class
 }
 
 // free gives a slot back.
@@ -114,28 +114,28 @@ func (s *slots) free(used *slot) {
 // remove takes a slot off those in use. The caller holds mu.
 func (s *slots) remove(used *slot) {
 	used.end(nil)
-	s.used[used.lane] = slices.DeleteFunc(s.used[used.lane], func(o *slot) bool { return o == used })
+	s.used[used.class] = slices.DeleteFunc(s.used[used.class], func(o *slot) bool { return o == used })
 }
 
 // assign grants the slots that are free. The caller holds mu.
 func (s *slots) assign() {
 	for len(s.used[common])+len(s.used[stealing]) < maxWrites {
-		l, ok := s.next()
+		c, ok := s.next()
 		if !ok {
 			return
 		}
-		w := s.waiting[l][0]
-		s.waiting[l] = slices.Delete(s.waiting[l], 0, 1)
-		granted := &slot{lane: l, since: time.Now()}
+		w := s.waiting[c][0]
+		s.waiting[c] = slices.Delete(s.waiting[c], 0, 1)
+		granted := &slot{class: c, since: time.Now()}
 		granted.ctx, granted.end = context.WithCancelCause(s.parent)
-		s.used[l] = append(s.used[l], granted)
+		s.used[c] = append(s.used[c], granted)
 		w.granted <- granted
 	}
 	s.preempt()
 }
 
-// next is the lane that gets the next slot, if one is to get it. The caller holds mu.
-func (s *slots) next() (lane, bool) {
+// next is the class that gets the next slot, if one is to get it. The caller holds mu.
+func (s *slots) next() (class, bool) {
 	steals, others := len(s.waiting[stealing]) > 0, len(s.waiting[common]) > 0
 	switch {
 	case steals && s.gathered && (len(s.used[stealing]) == 0 || !others):

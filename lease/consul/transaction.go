@@ -117,18 +117,18 @@ type writer struct {
 	underWay sync.WaitGroup // transactions
 	written  atomic.Uint64  // the highest index of a confirmed transaction in this history
 
-	mu    sync.Mutex // guards all following fields, and the waiter of each request
-	queue [lanes][]*request
+	mu    sync.Mutex // guards all following fields, and the slotRequest of each request
+	queue [classes][]*request
 }
 
 // request is what one caller wants written, all of it or nothing.
 type request struct {
-	ops    []Op
-	wanted func() bool // see CommitIf; may be nil
-	waiter *waiter     // for a slot
-	done   chan struct{}
-	index  uint64 // and err are set before done is closed
-	err    error
+	ops         []Op
+	wanted      func() bool  // see CommitIf; may be nil
+	slotRequest *slotRequest // for a slot
+	done        chan struct{}
+	index       uint64 // and err are set before done is closed
+	err         error
 }
 
 // size is the length of all values in bytes.
@@ -174,22 +174,22 @@ func (w *writer) slot(ctx context.Context) (until context.Context, free func(), 
 	}
 }
 
-func (w *writer) commit(ctx context.Context, l lane, r *request) (uint64, error) {
-	w.enqueue(l, r)
+func (w *writer) commit(ctx context.Context, c class, r *request) (uint64, error) {
+	w.enqueue(c, r)
 	for {
 		select {
-		case s := <-r.waiter.granted: // the caller that gets a slot sends for all that wait
+		case s := <-r.slotRequest.granted: // the caller that gets a slot sends for all that wait
 			runtime.Gosched() // so that writers that woke at the same time join the batch
-			batch := w.nextBatch(l)
+			batch := w.nextBatch(c)
 			w.underWay.Go(func() {
 				defer w.slots.free(s)
 				w.send(s, batch)
 			})
-			w.waitAgain(l, r)
+			w.waitAgain(c, r)
 		case <-r.done:
 			return r.index, r.err
 		case <-ctx.Done():
-			if w.remove(l, r) {
+			if w.remove(c, r) {
 				return 0, fmt.Errorf("writing %s: %w: %w", r.ops[0].Key, ErrUnsent, context.Cause(ctx))
 			}
 			return 0, fmt.Errorf("writing %s: %w", r.ops[0].Key, context.Cause(ctx))
@@ -197,34 +197,34 @@ func (w *writer) commit(ctx context.Context, l lane, r *request) (uint64, error)
 	}
 }
 
-func (w *writer) enqueue(l lane, r *request) {
+func (w *writer) enqueue(c class, r *request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r.done = make(chan struct{})
-	w.queue[l] = append(w.queue[l], r)
-	r.waiter = w.slots.enter(l)
+	w.queue[c] = append(w.queue[c], r)
+	r.slotRequest = w.slots.enter(c)
 }
 
 // waitAgain waits for another slot if the last one served others only.
-func (w *writer) waitAgain(l lane, r *request) {
+func (w *writer) waitAgain(c class, r *request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if slices.Contains(w.queue[l], r) {
-		r.waiter = w.slots.enter(l)
+	if slices.Contains(w.queue[c], r) {
+		r.slotRequest = w.slots.enter(c)
 	}
 }
 
 // nextBatch dequeues as many requests as fit into one transaction.
-func (w *writer) nextBatch(l lane) (batch []*request) {
+func (w *writer) nextBatch(c class) (batch []*request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ops, size, n := 0, 0, 0
-	for _, r := range w.queue[l] {
+	for _, r := range w.queue[c] {
 		if len(batch) > 0 && (ops+len(r.ops) > maxOps || size+r.size() > maxShared) {
 			break
 		}
 		n++
-		w.slots.leave(r.waiter)
+		w.slots.leave(r.slotRequest)
 		if r.wanted != nil && !r.wanted() {
 			finish([]*request{r}, 0, ErrUnsent)
 			continue
@@ -232,20 +232,20 @@ func (w *writer) nextBatch(l lane) (batch []*request) {
 		ops, size = ops+len(r.ops), size+r.size()
 		batch = append(batch, r)
 	}
-	w.queue[l] = slices.Delete(w.queue[l], 0, n)
+	w.queue[c] = slices.Delete(w.queue[c], 0, n)
 	return batch
 }
 
 // remove reports whether r was still waiting.
-func (w *writer) remove(l lane, r *request) bool {
+func (w *writer) remove(c class, r *request) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	i := slices.Index(w.queue[l], r)
+	i := slices.Index(w.queue[c], r)
 	if i < 0 {
 		return false
 	}
-	w.queue[l] = slices.Delete(w.queue[l], i, i+1)
-	w.slots.leave(r.waiter)
+	w.queue[c] = slices.Delete(w.queue[c], i, i+1)
+	w.slots.leave(r.slotRequest)
 	return true
 }
 
@@ -253,7 +253,7 @@ func (w *writer) remove(l lane, r *request) bool {
 // reason for a refusal, until each is written or refused.
 func (w *writer) send(s *slot, batch []*request) {
 	ctx := s.ctx
-	if s.lane == stealing {
+	if s.class == stealing {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, TakeTry)
 		defer cancel()

@@ -79,7 +79,7 @@ func (d *drain) done(s *state.State) bool {
 		}
 		switch {
 		case !d.held[vip]:
-		case settled(s, vip, d.node):
+		case stable(s, vip, d.node):
 			d.held[vip] = false
 			d.moved = append(d.moved, command{target: target{name: vip, vip: vip}, began: d.began, from: d.node}.outcome(s))
 		default:

@@ -94,7 +94,7 @@ func (o *Operator) Unpin(ctx context.Context, vip string) (string, Outcome, erro
 		return "", Outcome{}, err
 	}
 	s, err = o.await(ctx, t.vip, func(s *state.State) bool {
-		return !slices.ContainsFunc(t.all, func(vip string) bool { return !settled(s, vip, "") && (vip == t.vip || !unavailable(s, vip)) })
+		return !slices.ContainsFunc(t.all, func(vip string) bool { return !stable(s, vip, "") && (vip == t.vip || !unavailable(s, vip)) })
 	})
 	if err != nil {
 		return pin, c.pending(), err
@@ -102,9 +102,9 @@ func (o *Operator) Unpin(ctx context.Context, vip string) (string, Outcome, erro
 	return pin, c.outcome(s), nil
 }
 
-// settled reports whether an address stays as it is until something else happens:
+// stable reports whether an address stays as it is until something else happens:
 // it is served, or no candidate other than the node without is there to take it.
-func settled(s *state.State, vip, without string) bool {
+func stable(s *state.State, vip, without string) bool {
 	switch status, _ := s.Owner(vip); status {
 	case state.StatusUnknown:
 		return false

@@ -31,7 +31,7 @@ func (o *Operator) Release(ctx context.Context, vip string) (Outcome, error) {
 	session, leaving := s.Locks[t.vip].Session, append(t.servedBy(s, c.from), t.vip)
 	return o.request(ctx, c, c.from, func(s *state.State) bool {
 		return !slices.ContainsFunc(leaving, func(vip string) bool {
-			return !s.LockKnown(vip) || s.Locks[vip].Session == session || !settled(s, vip, c.from)
+			return !s.LockKnown(vip) || s.Locks[vip].Session == session || !stable(s, vip, c.from)
 		})
 	})
 }
@@ -62,7 +62,7 @@ func whyNotReleased(s *state.State, c command) error {
 // request that the owner has not accepted by then, or when ctx ends.
 func (o *Operator) request(ctx context.Context, c command, value string, done func(*state.State) bool) (Outcome, error) {
 	key := o.keys.Release(c.vip)
-	writing, cancel := beyond(ctx) // a request can only be withdrawn by its index
+	writing, cancel := detached(ctx) // a request can only be withdrawn by its index
 	defer cancel()
 	index, err := o.put(writing, value, key)
 	if err != nil {
@@ -84,7 +84,7 @@ func (o *Operator) request(ctx context.Context, c command, value string, done fu
 // withdraw deletes a release request, even if ctx has ended. It is no error if the
 // request was accepted in the meantime.
 func (o *Operator) withdraw(ctx context.Context, key string, index uint64) error {
-	ctx, cancel := beyond(ctx)
+	ctx, cancel := detached(ctx)
 	defer cancel()
 	if err := o.remove(ctx, key, index); !errors.Is(err, consul.ErrConflict) {
 		return err
@@ -92,8 +92,8 @@ func (o *Operator) withdraw(ctx context.Context, key string, index uint64) error
 	return nil
 }
 
-// beyond returns the context of a write that must not end with the command's own.
-func beyond(ctx context.Context) (context.Context, context.CancelFunc) {
+// detached returns the context of a write that must not end with the command's own.
+func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 }
 

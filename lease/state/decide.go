@@ -78,7 +78,7 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 	case s.groups.together(name) != nil:
 		return s.groupTransfer(name, node, preemptDelay)
 	case other && s.lessFit(name, node, to.Node):
-		return Transfer{To: to, Reason: s.Members[node].flaw(name)}
+		return Transfer{To: to, Reason: s.Members[node].tierReason(name)}
 	case preemptDelay == 0, s.Members[node].VIPs[name] > MaxPriority:
 		// The owner ranks last because it is unfit like everybody else, or because locks on another link
 		// were stolen from it. Neither is a reason to move what it serves.
@@ -110,8 +110,8 @@ func (s *State) lessFit(name, one, other string) bool {
 	return s.Members[one].Tier(name) > s.Members[other].Tier(name)
 }
 
-// flaw is why a member gives a lock to one of a better tier.
-func (m Member) flaw(name string) error {
+// tierReason is why a member gives a lock to one of a better tier.
+func (m Member) tierReason(name string) error {
 	if m.IsRemote(name) {
 		return errRemote
 	}

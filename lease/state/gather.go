@@ -53,11 +53,11 @@ type holder struct {
 
 // compareForGroup puts first the member that suits a group better, regardless of who holds its locks.
 func compareForGroup(a, b Candidate) int {
-	return cmp.Or(a.coverage.compare(b.coverage), cmp.Compare(btoi(a.setBack()), btoi(b.setBack())))
+	return cmp.Or(a.coverage.compare(b.coverage), cmp.Compare(btoi(a.penalized()), btoi(b.penalized())))
 }
 
-// setBack reports whether a group's candidate ranks last because locks were stolen from it.
-func (c Candidate) setBack() bool { return c.priority > MaxPriority }
+// penalized reports whether a group's candidate ranks last because locks were stolen from it.
+func (c Candidate) penalized() bool { return c.priority > MaxPriority }
 
 // holdersOf returns the candidates that are in the ranking and hold locks of a group. The group gathers at the
 // first. Among equals that is the one with the most locks, so each move confirms the choice, and then the one
@@ -138,12 +138,12 @@ func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Tra
 		return gatherDelay
 	}
 	preferred, preempted := s.preferred(name, node)
-	preempted = preempted && preemptDelay > 0 && own.coverage.fit > 0 && !own.setBack() && s.covers(preferred.Node, node, name) &&
+	preempted = preempted && preemptDelay > 0 && own.coverage.fit > 0 && !own.penalized() && s.covers(preferred.Node, node, name) &&
 		!s.unproven(name, preferred.Node, node)
 	home := slices.IndexFunc(line[:position], holds)
 	switch {
 	case s.lessFit(name, node, best.Node):
-		return Transfer{To: best, Reason: s.Members[node].flaw(name)}
+		return Transfer{To: best, Reason: s.Members[node].tierReason(name)}
 	case best.coverage.fit > own.coverage.fit:
 		return Transfer{To: best, Reason: ErrPartial, Delay: delay(best)}
 	case preempted && holds(preferred): // before that node gathers its part here

@@ -174,7 +174,7 @@ func TestTransferOfALockOfAGroup(t *testing.T) {
 		"another serves a part":        {merged(lacksC, holding("h1", "", "a")), 0, "h1", ErrPartial, gatherDelay},
 		"nobody is to serve the other": {merged(lacksC, keys{"c/pin": "-"}), 0, "h1", ErrPartial, gatherDelay},
 		"one was stolen":               {merged(member("h2", abc(2+lastRank)), holding("h2", "", "a"), holding("h3", "h2", "c")), 0, "h3", ErrApart, 0},
-		"set back, but together":       {keys: member("h2", abc(2+lastRank)), preempt: preempt},
+		"penalized, but together":      {keys: member("h2", abc(2+lastRank)), preempt: preempt},
 		"not fit":                      {member("h2", abc(2+unfitRank)), 0, "h1", ErrUnfit, 0},
 		"another lock is pinned":       {keys{"c/pin": "h3"}, 0, "h3", ErrPinned, 0},
 		"another lock is to go":        {merged(holding("h2", "", "a"), keys{"a/release": "h2"}), 0, "h1", ErrRequested, 0},
@@ -209,10 +209,10 @@ func TestGroupsComeToRest(t *testing.T) {
 		for _, node := range threeNodes {
 			vips, priority, flaws := map[string]int{}, r.IntN(2)+lastRank*btoi(r.IntN(5) == 0), 0
 			for _, lock := range locks {
-				flaw := max(r.IntN(6)-3, 0) // 1: unfit, 2: ineligible
-				flaws += flaw
-				if flaw < 2 {
-					vips[lock] = priority + flaw*unfitRank
+				tierReason := max(r.IntN(6)-3, 0) // 1: unfit, 2: ineligible
+				flaws += tierReason
+				if tierReason < 2 {
+					vips[lock] = priority + tierReason*unfitRank
 				}
 			}
 			k, whole = merged(k, member(node, vips)), whole || flaws == 0

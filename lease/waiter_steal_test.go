@@ -36,7 +36,7 @@ func (b *instance) finds(lock Lock, node string) {
 // h3.
 type cluster struct {
 	h1, h2, h3          *instance
-	owner, second, last *hold
+	owner, second, last *holdCall
 }
 
 // trio runs test with a cluster.
@@ -79,7 +79,7 @@ func TestTakenByTheBestPlaced(t *testing.T) {
 		require.NotErrorIs(t, err, ErrLockLost)
 		require.EqualError(t, err, "taken over by h2: this host did not answer on the wire")
 		assert.Contains(t, c.h1.consul.Sessions(), victim, "the session lives")
-		sleep(settleDelay)
+		sleep(pruneDelay)
 		r := c.h1.record()
 		assert.Equal(t, "h2", r.Node)
 		assert.Equal(t, "h1", r.TookFrom, "also after the address was bound")
@@ -113,7 +113,7 @@ func TestALateWatchDoesNotUndoASteal(t *testing.T) {
 
 // A hold that was not taken tells that, and how long its write took.
 func TestHowALockWasAcquired(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		h.stops("stopped")
 		got := next.acquired()
 		assert.Zero(t, got.Committed, "it was transferred")
@@ -238,12 +238,12 @@ func TestTwoTakes(t *testing.T) {
 	})
 }
 
-// All locks of a host are taken in a few transactions, and are one setback.
+// All locks of a host are taken in a few transactions, and are one penalty.
 func TestAHundredLocksAreTakenTogether(t *testing.T) {
 	var out syncBuffer
 	bubbleLogging(t, hclog.New(&hclog.LoggerOptions{Output: &out}), func(b *instance) {
 		o := b.second()
-		var held, next []*hold
+		var held, next []*holdCall
 		var locks []Lock
 		for i := range 100 {
 			lock := Lock{Name: fmt.Sprintf("10.78.0.%d", i), Priority: 100}

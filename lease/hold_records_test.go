@@ -35,7 +35,7 @@ func TestARecordNamesTheOwnersBeforeUntilTheAddressIsBound(t *testing.T) {
 		sleep(5 * time.Second)
 		assert.Equal(t, before, b.record().Before)
 		bind <- struct{}{}
-		sleep(settleDelay - 1)
+		sleep(pruneDelay - 1)
 		assert.Equal(t, before, b.record().Before)
 		sleep(time.Nanosecond)
 		assert.Empty(t, b.record().Before)
@@ -98,7 +98,7 @@ func TestTheOwnersBeforeAreNotForgotten(t *testing.T) {
 
 // A lock that is found under our session, and was not transferred, is taken by a
 // write, so that a release that is still under way cannot undo it.
-func TestATenureBeginsWithAWrite(t *testing.T) {
+func TestAHoldBeginsWithAWrite(t *testing.T) {
 	bubble(t, func(b *instance) {
 		arrive := b.detain()
 		h := b.hold()
@@ -117,10 +117,10 @@ func TestATenureBeginsWithAWrite(t *testing.T) {
 	})
 }
 
-// The first write of a tenure that began by a transfer does not delay it, is tried
+// The first write of a hold that began by a transfer does not delay it, is tried
 // until it works, and every later write is conditional on it.
 func TestTheFirstWriteAfterATransfer(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			if strings.Contains(body(r), "unlock") {
 				return false
@@ -157,7 +157,7 @@ func TestATransferToAnIneligibleMember(t *testing.T) {
 		"is released, if it was forwarded before":          {`,"hops":1`, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+			pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 				third := b.node("h3")
 				last := third.hold()
 				sleep(5 * time.Second)
@@ -199,10 +199,10 @@ func TestATransferToAnIneligibleMember(t *testing.T) {
 	}
 }
 
-// A restored snapshot may show the record of our last tenure under our session
+// A restored snapshot may show the record of our last hold under our session
 // again, although another owner has bound the address since.
 func TestOurOwnRecordProvesNothing(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		synctest.Wait()
 		snapshot := b.consul.Get(lockKey)
 		b.consul.Put("p/10.77.0.100/release", "h1", "")
@@ -224,5 +224,18 @@ func TestBeforeADeletedKey(t *testing.T) {
 		got := c.second.acquired()
 		assert.Equal(t, []state.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}, {Node: "h3", TTL: "30s"}}, got.Before)
 		assert.Equal(t, LockLost, (<-c.owner.result).Kind)
+	})
+}
+
+// The record of an owner tells from whom it has the lock, and why.
+func TestTheRecordTellsOfTheMove(t *testing.T) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
+		sleep(pruneDelay)
+		require.Nil(t, b.record().Moved, "there was no owner before the first")
+		h.stops("stopped by a test")
+		next.acquired()
+		sleep(pruneDelay)
+		require.Equal(t, &state.Moved{From: "h1", Reason: "stopped by a test"}, b.record().Moved)
+		require.Equal(t, "h2", b.record().Node)
 	})
 }

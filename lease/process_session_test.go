@@ -170,7 +170,7 @@ func TestATransferThatAnAgentHasKept(t *testing.T) {
 }
 
 func TestAllSessionsAreDestroyed(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		sleep(10*time.Second + 100*time.Millisecond) // the next renewal is far away
 		began := time.Now()
 		for _, id := range b.consul.Sessions() {

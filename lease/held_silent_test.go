@@ -33,7 +33,7 @@ func TestAReleasedLockNamesASilentPreviousOwner(t *testing.T) {
 
 func TestAHandoverNamesASilentPreviousOwner(t *testing.T) {
 	for lasts, want := range map[time.Duration][]state.Before{5 * time.Second: {{Node: "h3"}, {}}, time.Millisecond: {{Node: "h3", Lapsed: true}}} {
-		pair(t, ours, func(_, _ *instance, h, next *hold, held *Held) {
+		pair(t, ours, func(_, _ *instance, h, next *holdCall, held *Held) {
 			held.Silent([]state.Before{{Node: "h3"}, {Node: "h1"}, {}}, lasts)
 			sleep(time.Second)
 			h.stops("stopped by a test")
@@ -57,7 +57,7 @@ func TestASilentOwnerOutlastsASuccessor(t *testing.T) {
 			b.consul.Put(lockKey, string(r.Encode()), session)
 		}
 		// session returns that of h1, which holds another lock.
-		session := func(b *instance) (id string, other *hold) {
+		session := func(b *instance) (id string, other *holdCall) {
 			other = b.holdLock(Lock{Name: "other"})
 			other.acquired()
 			return b.consul.Get("p/other/.lock").Session, other

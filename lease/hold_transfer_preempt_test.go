@@ -14,7 +14,7 @@ import (
 
 // overtaken runs test with h1 holding a lock that h2 is to get, because it is better placed. Test ends
 // when h2 has it.
-func overtaken(t *testing.T, lock Lock, test func(b *instance, h, next *hold)) {
+func overtaken(t *testing.T, lock Lock, test func(b *instance, h, next *holdCall)) {
 	bubble(t, func(b *instance) {
 		h := b.holdLock(lock)
 		h.acquired()
@@ -35,7 +35,7 @@ func patient() Lock {
 }
 
 func TestPreempt(t *testing.T) {
-	overtaken(t, patient(), func(_ *instance, _, next *hold) {
+	overtaken(t, patient(), func(_ *instance, _, next *holdCall) {
 		came := time.Now()
 		next.acquired()
 		assert.WithinDuration(t, came.Add(patient().PreemptDelay), time.Now(), 500*time.Millisecond)
@@ -45,7 +45,7 @@ func TestPreempt(t *testing.T) {
 // While a preemption waits for its delay, Consul's leader dies. A transfer now would take the address
 // from both.
 func TestPreemptWithoutALeader(t *testing.T) {
-	overtaken(t, patient(), func(b *instance, h, next *hold) {
+	overtaken(t, patient(), func(b *instance, h, next *holdCall) {
 		sleep(5 * time.Second)
 		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {

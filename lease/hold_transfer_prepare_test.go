@@ -41,16 +41,16 @@ func (p *preparation) lock(timeout time.Duration) Lock {
 // The lock stays while Prepare runs, for its timeout at most, and goes then.
 func TestPrepareComesBeforeTheEnd(t *testing.T) {
 	for name, end := range map[string]struct {
-		leave  func(b *instance, h *hold)
+		leave  func(b *instance, h *holdCall)
 		alone  bool // no other member is there
 		kind   Kind
 		reason string
 	}{
-		"drained":               {func(b *instance, _ *hold) { b.drain("h1") }, false, Transferred, state.ErrDrained.Error()},
-		"stopped":               {func(_ *instance, h *hold) { h.cancel(assert.AnError) }, false, Transferred, assert.AnError.Error()},
-		"stopped alone":         {func(_ *instance, h *hold) { h.cancel(assert.AnError) }, true, Stopped, assert.AnError.Error()},
-		"pinned to nobody":      {func(b *instance, _ *hold) { b.consul.Put(pinKey, state.Nobody, "") }, false, Released, state.ErrNobody.Error()},
-		"drained, then stopped": {func(b *instance, h *hold) { b.drain("h1"); sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, state.ErrDrained.Error()},
+		"drained":               {func(b *instance, _ *holdCall) { b.drain("h1") }, false, Transferred, state.ErrDrained.Error()},
+		"stopped":               {func(_ *instance, h *holdCall) { h.cancel(assert.AnError) }, false, Transferred, assert.AnError.Error()},
+		"stopped alone":         {func(_ *instance, h *holdCall) { h.cancel(assert.AnError) }, true, Stopped, assert.AnError.Error()},
+		"pinned to nobody":      {func(b *instance, _ *holdCall) { b.consul.Put(pinKey, state.Nobody, "") }, false, Released, state.ErrNobody.Error()},
+		"drained, then stopped": {func(b *instance, h *holdCall) { b.drain("h1"); sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, state.ErrDrained.Error()},
 	} {
 		for takes, want := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, time.Hour: 5 * time.Second} {
 			t.Run(name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 // A lock that is lost is lost at once, whatever Prepare does.
 func TestPrepareDoesNotDelayALoss(t *testing.T) {
 	p := &preparation{takes: time.Minute}
-	pair(t, p.lock(time.Minute), func(b, _ *instance, h, _ *hold, _ *Held) {
+	pair(t, p.lock(time.Minute), func(b, _ *instance, h, _ *holdCall, _ *Held) {
 		b.drain("h1")
 		sleep(time.Second)
 		require.Equal(t, int32(1), p.calls.Load())
@@ -119,7 +119,7 @@ func TestPrepareIsForServedLocks(t *testing.T) {
 // Kept tells that the lock stays after all, and Prepare comes again before the next try.
 func TestKept(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
-	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
 		var tries atomic.Int32
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			if strings.Contains(body(r), `"Verb":"unlock"`) && tries.Add(1) == 1 {
@@ -141,7 +141,7 @@ func TestKept(t *testing.T) {
 // A transfer does not happen if it is not wanted any more when Prepare returns.
 func TestPrepareInVain(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
-	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
 		b.drain("h1")
 		sleep(time.Second)
 		b.undrain("h1")
@@ -156,7 +156,7 @@ func TestPrepareInVain(t *testing.T) {
 func TestFailing(t *testing.T) {
 	lock := ours
 	lock.Failing = assert.AnError
-	pair(t, lock, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, lock, func(b, o *instance, h, next *holdCall, _ *Held) {
 		v, _ := o.process.latest.Get()
 		assert.Equal(t, map[string][]string{assert.AnError.Error(): {vip}}, v.Members["h1"].Failing)
 		assert.Empty(t, v.Members["h2"].Failing, "it holds nothing")
@@ -173,7 +173,7 @@ func TestFailing(t *testing.T) {
 // The successor leaves while the owner prepares. The next one gets the lock without another Prepare.
 func TestPrepareWhileTheSuccessorChanges(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
-	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, _ *hold, _ *Held) {
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, _ *holdCall, _ *Held) {
 		third, lesser := b.node("h3"), ours
 		lesser.Priority++
 		last := third.holdLock(lesser)

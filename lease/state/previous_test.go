@@ -18,7 +18,7 @@ func TestAllowsKeeping(t *testing.T) {
 		"left as contested":     {`{"state":"contested","node":"h2","contested":{},"before":[{"node":"h1","keep":"k"}]}`, "", true},
 		"another member's":      {`{"state":"held","node":"h2","session":"s2","before":[{"node":"h1","keep":"k"}]}`, "s2", false},
 		"another program's":     {own, "s9", false},
-		"of an earlier tenure":  {`{"state":"held","node":"h1","session":"s1","keep":"j"}`, "", false},
+		"of an earlier hold":    {`{"state":"held","node":"h1","session":"s1","keep":"j"}`, "", false},
 		"released by the next":  {`{"state":"released","node":"h2"}`, "", false},
 		"overwritten or absent": {``, "", false},
 	} {

@@ -90,10 +90,10 @@ func TestKeysOfFormerMembersAreRemoved(t *testing.T) {
 		late := enroll(201)
 		h := b.hold()
 		h.acquired()
-		sleep(formerRounds*formerRound - settleLimit)
+		sleep(formerRounds*formerRound - joinWaitLimit)
 		assert.NotNil(t, b.consul.Get(key(0)), "it may be starting again")
 		b.consul.Destroy(late)
-		sleep(formerRound + 2*settleLimit)
+		sleep(formerRound + 2*joinWaitLimit)
 		assert.NotNil(t, b.consul.Get(key(201)), "it may have lost Consul only for a moment")
 		for i := range 200 {
 			assert.Nil(t, b.consul.Get(key(i)))
@@ -140,7 +140,7 @@ func TestAFormerMemberIsLeftToItsSegment(t *testing.T) {
 
 func TestALockThatWasGivenAwayIsNoOrphan(t *testing.T) {
 	all := contenders{orphans: map[string]bool{}}
-	all.endOrphan("a", mark{index: 8})
+	all.endOrphan("a", writeID{index: 8})
 	assert.False(t, all.beginOrphan(&state.State{Index: 7}, "a"), "this State does not show the release")
 	assert.True(t, all.beginOrphan(&state.State{Index: 8}, "a"))
 }

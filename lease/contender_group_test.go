@@ -15,7 +15,7 @@ import (
 var webLocks = []string{"10.77.0.100", "10.77.0.101", "10.77.0.102"}
 
 // holdGroup contends for the locks of the group "web".
-func (b *instance) holdGroup(like Lock) (holds []*hold) {
+func (b *instance) holdGroup(like Lock) (holds []*holdCall) {
 	for _, name := range webLocks {
 		like.Name, like.Group = name, "web"
 		holds = append(holds, b.holdLock(like))
@@ -24,7 +24,7 @@ func (b *instance) holdGroup(like Lock) (holds []*hold) {
 }
 
 // groupPair runs test with h1 holding a group and h2 waiting for it.
-func groupPair(t *testing.T, like Lock, test func(b *instance, holds, next []*hold)) {
+func groupPair(t *testing.T, like Lock, test func(b *instance, holds, next []*holdCall)) {
 	bubble(t, func(b *instance) {
 		holds := b.holdGroup(like)
 		for _, h := range holds {
@@ -56,7 +56,7 @@ func TestKeyOfOneLockMovesItsGroup(t *testing.T) {
 			like := ours
 			like.Prepare, like.PrepareTimeout = func(context.Context, error) { time.Sleep(time.Second) }, time.Minute
 			like.Kept = func() { kept.Add(1) }
-			groupPair(t, like, func(b *instance, holds, next []*hold) {
+			groupPair(t, like, func(b *instance, holds, next []*holdCall) {
 				began := time.Now()
 				for key, value := range test.keys {
 					b.consul.Put("p/"+key, value, "")
@@ -76,7 +76,7 @@ func TestKeyOfOneLockMovesItsGroup(t *testing.T) {
 func TestGroupIsPreemptedAtOnce(t *testing.T) {
 	bubble(t, func(b *instance) {
 		var prepared [3]atomic.Int64
-		var holds [3]*hold
+		var holds [3]*holdCall
 		o := b.second()
 		better := ours
 		better.Priority = 1
@@ -124,7 +124,7 @@ func TestGroupIsNotPreemptedInParts(t *testing.T) {
 		}()
 		sleep(5 * time.Second)
 		o := b.second()
-		next := []*hold{o.holdLock(Lock{Name: slow.Name, Group: "web", Priority: 1}), o.holdLock(Lock{Name: quick.Name, Group: "web", Priority: 1})}
+		next := []*holdCall{o.holdLock(Lock{Name: slow.Name, Group: "web", Priority: 1}), o.holdLock(Lock{Name: quick.Name, Group: "web", Priority: 1})}
 		sleep(50 * time.Second)
 		require.Empty(t, h.lost)
 

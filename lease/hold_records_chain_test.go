@@ -22,7 +22,7 @@ func TestNoPreviousOwnerIsForgotten(t *testing.T) {
 	for seed := range uint64(20) {
 		c := &chain{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), kernels: map[string]time.Duration{}}
 		for range 40 {
-			c.tenure()
+			c.hold()
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (c *chain) members() *state.State {
 }
 
 // acquire returns the next hold: that of the successor, or of any node if the lock is free.
-func (c *chain) acquire() *tenure {
+func (c *chain) acquire() *hold {
 	v := c.members()
 	if c.locked && c.oneIn(3) {
 		forwarded, _ := c.contender(c.record.Node).forwardTo(v, c.record, assert.AnError)
@@ -99,17 +99,17 @@ func (c *chain) acquire() *tenure {
 			l = state.Lock{Index: c.index * uint64(c.random.IntN(2))} // deleted or overwritten
 		}
 		w.remember(l)
-		previous = w.orphaned(v, l)
+		previous = w.assumedRecord(v, l)
 	}
 	c.locked = false
 	lock, _ := w.wanted.Get()
-	return w.newTenure(observed{State: v}, newSession(w.process.Node(), ttl, c.now), previous, lock)
+	return w.newHold(observed{State: v}, newSession(w.process.Node(), ttl, c.now), previous, lock)
 }
 
-// tenure runs one hold, which may end at any of its steps.
-func (c *chain) tenure() {
+// hold runs one hold, which may end at any of its steps.
+func (c *chain) hold() {
 	t := c.acquire()
-	h, r := t.h, &t.records
+	h, r := t.held, &t.records
 	c.check(h)
 	if h.Previous.State != state.RecordHandover || !c.oneIn(3) { // a successor writes its record later
 		c.write("acquired", r.current)

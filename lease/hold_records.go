@@ -7,25 +7,25 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// records makes the records that one hold writes. It belongs to the tenure.
+// records makes the records that one hold writes. It belongs to the hold.
 type records struct {
-	h         *Held
+	held      *Held
 	current   state.Record // as it is in the key, or is about to be
 	committed bool         // current is in the key
 }
 
 // stolenFrom names the victim of a steal, which learns from the record that no unknown client has taken its lock.
 func (r *records) stolenFrom(node string) {
-	r.h.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, state.ReasonHostDead, string(cause.DeadHost)
-	r.current.Moved = r.h.Previous.MovedFrom(node, 0)
+	r.held.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, state.ReasonHostDead, string(cause.DeadHost)
+	r.current.Moved = r.held.Previous.MovedFrom(node, 0)
 }
 
 // previousOwners returns the other hosts that may have the address now.
 func (r *records) previousOwners() state.PreviousOwners {
-	if !r.h.isBound() {
-		return r.h.Previous.PreviousOwners()
+	if !r.held.isBound() {
+		return r.held.Previous.PreviousOwners()
 	}
-	silent, _ := r.h.silent.get()
+	silent, _ := r.held.silent.get()
 	return silent
 }
 
@@ -42,8 +42,8 @@ func (r *records) namesTooMany() bool {
 func (r *records) updated(owner state.Owner) state.Record {
 	record := r.current
 	record.Owner = owner
-	if r.h.isBound() {
-		record.Before, record.Silent, record.Moved = nil, r.knownSilent(), r.h.moved
+	if r.held.isBound() {
+		record.Before, record.Silent, record.Moved = nil, r.knownSilent(), r.held.moved
 	}
 	return record
 }
@@ -51,15 +51,15 @@ func (r *records) updated(owner state.Owner) state.Record {
 // handover is the record of a transfer while this process serves. It names the unknown silent host too, because that
 // delays no successor that is ready in time.
 func (r *records) handover(to state.Candidate, reason error) state.Record {
-	h := r.h
-	lock, _ := h.contender.wanted.Get()
-	silent, _ := h.silent.get()
+	held := r.held
+	lock, _ := held.contender.wanted.Get()
+	silent, _ := held.silent.get()
 	record := r.current.Next(state.Record{
-		State: state.RecordHandover, From: h.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
-		TTL: h.process.cfg.SessionTTL.String(), Version: h.process.cfg.Version, Nonce: newNonce(),
+		State: state.RecordHandover, From: held.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
+		TTL: held.process.cfg.SessionTTL.String(), Version: held.process.cfg.Version, Nonce: newNonce(),
 		Reason: reason.Error(), Cause: string(cause.Of(reason)),
 	}, silent)
-	record.Contested, record.Keep = h.contender.stranger.recall(h.process.now()), r.current.Keep
+	record.Contested, record.Keep = held.contender.stranger.recall(held.process.now()), r.current.Keep
 	return record
 }
 
@@ -73,25 +73,25 @@ func (r *records) afterUnbind(to state.Candidate, reason error) state.Record {
 // takenBack is the record of a lock that is taken back from a successor. That host may have received released and bound
 // the address after all, so the next owner needs a proof of its release.
 func (r *records) takenBack(v *state.State, handover state.Record, stopping bool) state.Record {
-	h := r.h
+	held := r.held
 	record := state.Record{
-		State: state.RecordReleased, Node: h.process.Node(), At: wallClock(),
+		State: state.RecordReleased, Node: held.process.Node(), At: wallClock(),
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
 	if !stopping { // as if the successor had returned it, so that a drained owner takes it too
-		record.State, record.From, record.Hops = state.RecordHandover, h.process.Node(), 1
-		record.Session, record.TTL, record.Version = h.session.id, handover.TTL, handover.Version
+		record.State, record.From, record.Hops = state.RecordHandover, held.process.Node(), 1
+		record.Session, record.TTL, record.Version = held.session.id, handover.TTL, handover.Version
 	}
-	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(h.process.Node()))
+	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(held.process.Node()))
 	record.Unheard = v.Unheard(handover.Node)
 	return record
 }
 
 // final is the record with which the lock is released.
 func (r *records) final(reason error, left Left) state.Record {
-	h := r.h
-	if left.clean() && !h.isBound() && h.Previous.State != state.RecordUnknown {
-		return h.Previous.Unserved()
+	held := r.held
+	if left.clean() && !held.isBound() && held.Previous.State != state.RecordUnknown {
+		return held.Previous.Unserved()
 	}
 	previous := r.previousOwners()
 	own := r.current.Next(r.current, previous)
@@ -102,11 +102,11 @@ func (r *records) final(reason error, left Left) state.Record {
 	final := own.Next(state.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause}, previous)
 	switch {
 	case left.Contested != nil:
-		final.State, final.Contested = state.RecordContested, h.encounter(*left.Contested, *own.At)
-	case !h.isBound() || left.Unclean:
+		final.State, final.Contested = state.RecordContested, held.encounter(*left.Contested, *own.At)
+	case !held.isBound() || left.Unclean:
 		return own
 	default:
-		final.State, final.Contested = state.RecordReleased, h.contender.stranger.recall(h.process.now())
+		final.State, final.Contested = state.RecordReleased, held.contender.stranger.recall(held.process.now())
 	}
 	return final
 }

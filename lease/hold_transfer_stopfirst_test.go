@@ -60,7 +60,7 @@ func TestStopFirstDoesNotVouchForAFailedUnbind(t *testing.T) {
 }
 
 // besideSilentHost holds the lock with StopFirst. The best placed other member, h9, does not answer on the wire.
-func besideSilentHost(t *testing.T, test func(b *instance, h *hold, join func(node string, priority int))) {
+func besideSilentHost(t *testing.T, test func(b *instance, h *holdCall, join func(node string, priority int))) {
 	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		lock := ours
 		lock.MemberAnswers = func(_ context.Context, node string) bool { return node != "h9" }
@@ -77,7 +77,7 @@ func besideSilentHost(t *testing.T, test func(b *instance, h *hold, join func(no
 }
 
 func TestStopFirstReleasesInsteadOfTransferringToASilentHost(t *testing.T) {
-	besideSilentHost(t, func(b *instance, h *hold, _ func(string, int)) {
+	besideSilentHost(t, func(b *instance, h *holdCall, _ func(string, int)) {
 		h.stops("stopped by a test")
 		assert.Empty(t, b.consul.Get(lockKey).Session)
 		assert.Empty(t, b.record().MayAnswer(), "the next owner needs no proof")
@@ -89,7 +89,7 @@ func TestStopFirstPassesOverASilentHost(t *testing.T) {
 		"h3": 200,
 		"h9": 2, // a member that writes its key is alive, whatever the wire says
 	} {
-		besideSilentHost(t, func(b *instance, h *hold, join func(string, int)) {
+		besideSilentHost(t, func(b *instance, h *holdCall, join func(string, int)) {
 			b.drain("h1")
 			sleep(3 * time.Second)
 			require.Empty(t, h.lost, "nobody else can take it")
@@ -100,7 +100,7 @@ func TestStopFirstPassesOverASilentHost(t *testing.T) {
 }
 
 func TestAStopDoesNotWaitForTheRecordOfASilentHost(t *testing.T) {
-	besideSilentHost(t, func(b *instance, h *hold, _ func(string, int)) {
+	besideSilentHost(t, func(b *instance, h *holdCall, _ func(string, int)) {
 		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool { return r.URL.Path == "/v1/txn" && noLeader(w, r) })
 		b.drain("h1")

@@ -43,7 +43,7 @@ func (b *instance) node(name string) *instance {
 }
 
 // pair runs test with h1 holding the lock and h2 waiting for it.
-func pair(t *testing.T, lock Lock, test func(b, o *instance, h, next *hold, held *Held)) {
+func pair(t *testing.T, lock Lock, test func(b, o *instance, h, next *holdCall, held *Held)) {
 	bubble(t, func(b *instance) {
 		h := b.holdLock(lock)
 		held := h.acquired()
@@ -58,7 +58,7 @@ func pair(t *testing.T, lock Lock, test func(b, o *instance, h, next *hold, held
 }
 
 func TestStopTransfers(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, held *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, held *Held) {
 		began := time.Now()
 		h.stops("stopped by a test")
 		assert.Equal(t, Transferred, h.ended.Kind)
@@ -111,7 +111,7 @@ func TestEndOfOneLockTransfersIt(t *testing.T) {
 				sleep(5 * time.Second)
 				o := b.second()
 				defer func() { require.NoError(t, o.stop()) }()
-				var next *hold
+				var next *holdCall
 				if !test.alone {
 					next = o.holdLock(ours)
 					sleep(5 * time.Second)
@@ -151,7 +151,7 @@ func TestSuccessorMayHaveServed(t *testing.T) {
 }
 
 func TestOwnerServesUntilTheTransferIsCommitted(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		began := time.Now()
 		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 			if unlocks(r) {
@@ -172,7 +172,7 @@ func TestOwnerServesUntilTheTransferIsCommitted(t *testing.T) {
 func TestTransferWithoutAnAnswer(t *testing.T) {
 	for name, happened := range map[string]bool{"it happened": true, "it did not": false} {
 		t.Run(name, func(t *testing.T) {
-			pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 				b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 					body, _ := io.ReadAll(r.Body)
 					r.Body = io.NopCloser(strings.NewReader(string(body)))
@@ -200,7 +200,7 @@ func TestTransferWithoutAnAnswer(t *testing.T) {
 // Consul refuses a transfer because of its limits: the owner keeps the lock, and tries again.
 func TestTransferBeyondConsulsLimits(t *testing.T) {
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable} {
-		pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+		pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 			b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, _ *http.Request) bool {
 				w.WriteHeader(status)
 				return true
@@ -246,7 +246,7 @@ func TestTransferSeenBeforeItsAnswer(t *testing.T) {
 }
 
 func TestTransferRefused(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		// The successor's session has ended, but the watch has not shown it yet.
 		refuse := simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			body, _ := io.ReadAll(r.Body)
@@ -266,7 +266,7 @@ func TestTransferRefused(t *testing.T) {
 }
 
 func TestSuccessorDiesBeforeItBinds(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		// The successor acquires the lock and dies.
 		h.stops("stopped")
 		next.acquired()
@@ -282,7 +282,7 @@ func TestSuccessorDiesBeforeItBinds(t *testing.T) {
 }
 
 func TestLeavingMemberIsNoSuccessor(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		o.process.Leave()
 		sleep(time.Second)
 		require.Nil(t, b.consul.Get("p/.members/h2"))
@@ -294,7 +294,7 @@ func TestLeavingMemberIsNoSuccessor(t *testing.T) {
 }
 
 func TestPin(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		b.consul.Put("p/10.77.0.100/pin", "h3\n", "")
 		sleep(time.Minute)
 		assert.Empty(t, h.lost, "no member has that name")
@@ -320,7 +320,7 @@ func TestPin(t *testing.T) {
 // Somebody writes the record again, as a backup or a restored snapshot has it. The owner goes on as
 // before, and can hand the lock over.
 func TestTransferOfARewrittenLock(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *hold, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		lock := b.consul.Get(lockKey)
 		b.consul.Put(lockKey, string(lock.Value)+"\n", lock.Session)
 		settle()
@@ -364,17 +364,17 @@ func TestNodesThatStartTogetherSettleTogether(t *testing.T) {
 	s := newSession("s", ttl, 0)
 	alone := &state.State{Members: map[string]state.Member{"h1": {}}}
 	both := &state.State{Members: map[string]state.Member{"h1": {}, "h2": {}}}
-	s.settle(nil, both, 10*time.Millisecond)
-	assert.Equal(t, settleTime, s.settled(), "the members that were there before")
-	s.settle(alone, both, 700*time.Millisecond)
-	assert.Equal(t, 1700*time.Millisecond, s.settled())
-	s.settle(both, alone, 800*time.Millisecond)
-	assert.Equal(t, 1700*time.Millisecond, s.settled(), "one that goes")
-	s.settle(alone, both, 2*time.Second)
-	assert.Equal(t, 1700*time.Millisecond, s.settled(), "settled already")
-	s.settledAt.Store(int64(4500 * time.Millisecond))
-	s.settle(alone, both, 4400*time.Millisecond)
-	assert.Equal(t, settleLimit, s.settled())
+	s.extendJoinWait(nil, both, 10*time.Millisecond)
+	assert.Equal(t, joinWait, s.joinWaitEnd(), "the members that were there before")
+	s.extendJoinWait(alone, both, 700*time.Millisecond)
+	assert.Equal(t, 1700*time.Millisecond, s.joinWaitEnd())
+	s.extendJoinWait(both, alone, 800*time.Millisecond)
+	assert.Equal(t, 1700*time.Millisecond, s.joinWaitEnd(), "one that goes")
+	s.extendJoinWait(alone, both, 2*time.Second)
+	assert.Equal(t, 1700*time.Millisecond, s.joinWaitEnd(), "settled already")
+	s.joinWaitUntil.Store(int64(4500 * time.Millisecond))
+	s.extendJoinWait(alone, both, 4400*time.Millisecond)
+	assert.Equal(t, joinWaitLimit, s.joinWaitEnd())
 }
 
 // The successor of a transfer under way may get the lock as a free one, and then waits for no handover.

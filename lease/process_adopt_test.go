@@ -13,8 +13,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// estate is what a previous process has left in Consul, and on the host.
-type estate struct {
+// leftovers is what a previous process has left in Consul, and on the host.
+type leftovers struct {
 	member  state.Member
 	record  state.Record
 	ttl     time.Duration
@@ -23,7 +23,7 @@ type estate struct {
 }
 
 // succeeding runs test with a Keeper that follows a process which has died. It has found out what that has left.
-func succeeding(t *testing.T, change func(*estate), test func(b *instance, legacy *Legacy, session string)) {
+func succeeding(t *testing.T, change func(*leftovers), test func(b *instance, legacy *Legacy, session string)) {
 	t.Helper()
 	watched(t, func(t *testing.T) {
 		b := &instance{t: t, consul: simconsul.New(t), start: time.Now().Add(-time.Hour), contenders: map[string]*Contender{}}
@@ -34,7 +34,7 @@ func succeeding(t *testing.T, change func(*estate), test func(b *instance, legac
 			Client: c, Prefix: "p", Service: "s", Node: "h1", SessionTTL: ttl, CheckTTL: 3 * time.Second, Version: "v",
 			Logger: hclog.NewNullLogger(), Now: func() time.Duration { return time.Since(b.start) },
 		})
-		e := estate{ttl: ttl, record: state.Record{State: state.RecordHeld, Node: "h1", Owner: ours.Owner, Since: wallClock(), Moved: &state.Moved{From: "h2"}}}
+		e := leftovers{ttl: ttl, record: state.Record{State: state.RecordHeld, Node: "h1", Owner: ours.Owner, Since: wallClock(), Moved: &state.Moved{From: "h2"}}}
 		if change != nil {
 			change(&e)
 		}
@@ -92,8 +92,8 @@ func TestAdoption(t *testing.T) {
 	})
 }
 
-func TestLocksOfOtherMembersAreNotInherited(t *testing.T) {
-	succeeding(t, func(e *estate) { e.beside = "p/10.77.0.199/.lock" }, func(_ *instance, legacy *Legacy, _ string) {
+func TestLocksOfOtherMembersAreNotAdopted(t *testing.T) {
+	succeeding(t, func(e *leftovers) { e.beside = "p/10.77.0.199/.lock" }, func(_ *instance, legacy *Legacy, _ string) {
 		require.Equal(t, map[string]bool{vip: true}, legacy.Locks)
 	})
 }
@@ -108,15 +108,15 @@ func minuteOf(n int) (times []int64) {
 
 func TestWhichSessionIsAdopted(t *testing.T) {
 	for name, test := range map[string]struct {
-		change  func(*estate)
+		change  func(*leftovers)
 		adopted bool
 	}{
-		"nothing is served":        {func(e *estate) { e.expired = true }, false},
-		"another TTL":              {func(e *estate) { e.ttl = 2 * ttl }, false},
-		"the last crash allowed":   {func(e *estate) { e.member.Adoptions = minuteOf(3) }, true},
-		"one more":                 {func(e *estate) { e.member.Adoptions = minuteOf(4) }, false},
-		"crashes of long ago":      {func(e *estate) { e.member.Adoptions = []int64{1, 2, 3, 4, 5} }, true},
-		"a restart after too many": {func(e *estate) { e.member.Adoptions, e.member.Restarts = minuteOf(4), true }, true},
+		"nothing is served":        {func(e *leftovers) { e.expired = true }, false},
+		"another TTL":              {func(e *leftovers) { e.ttl = 2 * ttl }, false},
+		"the last crash allowed":   {func(e *leftovers) { e.member.Adoptions = minuteOf(3) }, true},
+		"one more":                 {func(e *leftovers) { e.member.Adoptions = minuteOf(4) }, false},
+		"crashes of long ago":      {func(e *leftovers) { e.member.Adoptions = []int64{1, 2, 3, 4, 5} }, true},
+		"a restart after too many": {func(e *leftovers) { e.member.Adoptions, e.member.Restarts = minuteOf(4), true }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			succeeding(t, test.change, func(b *instance, legacy *Legacy, session string) {
@@ -131,13 +131,13 @@ func TestWhichSessionIsAdopted(t *testing.T) {
 	}
 }
 
-func TestInheritedLockThatIsNotContinued(t *testing.T) {
-	for name, change := range map[string]func(*estate){
-		"a handover":       func(e *estate) { e.record.State, e.record.From = state.RecordHandover, "h2" },
-		"a takeover":       func(e *estate) { e.record.Before = []state.Before{{Node: "h2"}} },
-		"bind was false":   func(e *estate) { e.record.Unbound = true },
-		"another service":  func(e *estate) { e.record.Service = "web" },
-		"another's record": func(e *estate) { e.record.Session = "other" },
+func TestAdoptedLockThatIsNotContinued(t *testing.T) {
+	for name, change := range map[string]func(*leftovers){
+		"a handover":       func(e *leftovers) { e.record.State, e.record.From = state.RecordHandover, "h2" },
+		"a takeover":       func(e *leftovers) { e.record.Before = []state.Before{{Node: "h2"}} },
+		"bind was false":   func(e *leftovers) { e.record.Unbound = true },
+		"another service":  func(e *leftovers) { e.record.Service = "web" },
+		"another's record": func(e *leftovers) { e.record.Session = "other" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			succeeding(t, change, func(b *instance, _ *Legacy, _ string) {

@@ -1,0 +1,248 @@
+package lease
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
+	"github.com/consul-vip/consul-vip/internal/lib/stack"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// pruneDelay is the longest time for which the record names the previous owners after a takeover. Nobody waits for
+	// the write that removes them, but it wakes every member, which may still be binding other addresses.
+	pruneDelay = 200 * time.Millisecond
+	// pruneSlot replaces it after a handover, because a move command waits for that write. Slots end at the same time
+	// for all locks, so that hundreds of addresses need few transactions.
+	pruneSlot = 50 * time.Millisecond
+)
+
+// hold is the side of a hold that faces Consul: it writes the record, transfers the lock, and ends the hold. While the
+// function of the hold runs, the goroutine of run owns it; before and after, that of Hold does. At most one write is
+// under way, so that each can be conditional on the one before. It has its own goroutine, so that the hold notices the
+// loss of the lock meanwhile.
+type hold struct {
+	held    *Held
+	key     heldKey
+	records records
+
+	stop       context.Context // of Hold
+	pending    pendingTransfer
+	result     chan writeResult        // of the write under way
+	writing    bool                    // a write is under way
+	abort      context.CancelCauseFunc // abandons the transfer under way; nil: there is none
+	mayPrune   bool                    // the address has been bound for a while
+	prepared   bool                    // Prepare of the lock was called and has returned
+	passedOver string                  // the session of the last successor that did not answer
+	failures   *failurelog.Log         // of rewrite
+
+	stopDeadline time.Time   // for the transfer of a stop; zero: the process does not stop
+	stopTimer    *time.Timer // fires at stopDeadline
+	seenTimer    *time.Timer // fires when checkSeen is due
+	seenDue      bool        // it has fired
+
+	// These close when step has to run again. stateChanged is nil if the contender's news suffices.
+	stateChanged, wantedChanged <-chan struct{}
+}
+
+// writeResult is the result of a write.
+type writeResult struct {
+	sent       time.Duration
+	index      uint64
+	end        *End          // what ends the hold; nil: it goes on
+	record     *state.Record // what was written; nil: nothing, or a transfer
+	refused    bool          // a transfer has not happened, and is to be retried
+	prepared   bool          // Prepare has returned
+	passedOver string        // the session of a successor that did not answer
+}
+
+// acquired records that our write has acquired the lock at index. It took so long, and the request that proves it was
+// sent at the time sent.
+func (h *hold) acquired(index uint64, sent, took time.Duration) *hold {
+	h.records.committed, h.key.written.index, h.key.seen, h.held.Committed = true, index, max(h.key.seen, sent), took
+	h.held.known.Set(sent)
+	return h
+}
+
+// publishKeep updates [Held.Keeps] after the current record was committed.
+func (h *hold) publishKeep() {
+	if nonce := h.records.current.Keep; nonce != h.held.Keeps() {
+		h.held.keeps.Set(committedKeep{nonce, h.key.written})
+	}
+}
+
+// run is the only writer of the key until the hold ends. It ends the hold as soon as a State shows that the key is not
+// ours, or that no node may have it.
+func (h *hold) run(stop context.Context) {
+	held := h.held
+	h.stop, h.result, h.failures = stop, make(chan writeResult, 1), failurelog.New(h.key.log, "writing the record")
+	h.pending.timer, h.stopTimer, h.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(held.session.ttl/2)
+	defer h.close()
+	stopped, bound := stop.Done(), held.bound
+	var prune <-chan time.Time
+	for held.run.Err() == nil {
+		stack.Borrow(h.step)
+		held.contender.setIdle(h.mayPrune && !h.writing && !h.prepared && held.run.Err() == nil)
+		select {
+		case <-h.stateChanged:
+		case <-held.contender.news:
+		case <-h.wantedChanged:
+		case <-bound:
+			bound, prune = nil, time.After(h.pruneIn())
+		case <-prune:
+			prune, h.mayPrune = h.silenceEnds(), true
+		case <-h.pending.timer.C:
+			h.pending.due = true
+		case r := <-h.result:
+			h.onResult(r)
+		case <-h.seenTimer.C:
+			h.seenDue = true
+		case <-stopped:
+			stopped = nil
+			h.beginStop()
+		case <-h.stopTimer.C:
+			// A transfer under way has the same deadline, and only its result tells whether it was sent.
+			if h.key.underWay == nil {
+				held.finish(h.stopEnd())
+			}
+		case <-held.run.Done():
+		}
+	}
+}
+
+// close waits for the write under way.
+func (h *hold) close() {
+	h.held.contender.setIdle(false)
+	h.pending.timer.Stop()
+	h.stopTimer.Stop()
+	h.seenTimer.Stop()
+	if h.writing {
+		h.onResult(<-h.result)
+	}
+}
+
+// step ends the hold or starts the write that is due.
+func (h *hold) step() {
+	v, stateChanged := h.held.process.latest.Get()
+	if v.State != nil && h.key.written.shownBy(v.State) {
+		stateChanged = nil
+	}
+	lock, wantedChanged := h.held.contender.wanted.Get()
+	h.stateChanged, h.wantedChanged = stateChanged, wantedChanged
+	history := h.key.written.history
+	end, over := h.key.verify(v)
+	if h.key.written.history != history && !v.Locks[h.key.name].Record.Same(h.records.current) {
+		h.records.committed = false // a restored snapshot has brought an earlier record back
+	}
+	if h.seenDue && !over {
+		var wait time.Duration
+		wait, end, over = h.key.checkSeen(h.held.Keeps() != "")
+		h.seenTimer.Reset(wait)
+		h.seenDue = false
+	}
+	if over && end.Kind == Released && h.mustPrepare(lock) {
+		h.prepare(lock, end.Reason)
+	} else if over {
+		h.held.finish(end)
+		return
+	}
+	h.write(v, lock)
+}
+
+// pruneIn is how long after the bind the previous owners are removed from the record.
+func (h *hold) pruneIn() time.Duration {
+	delay := pruneDelay
+	if h.held.Previous.State == state.RecordHandover {
+		delay = pruneSlot
+	}
+	return inSlot(delay)
+}
+
+// silenceEnds fires when the record need not name silent owners any more. It is nil if there are none.
+func (h *hold) silenceEnds() <-chan time.Time {
+	if _, left := h.held.silent.get(); left > 0 {
+		return time.After(inSlot(left + pruneSlot))
+	}
+	return nil
+}
+
+// inSlot shortens a delay so that it ends with a slot.
+func inSlot(delay time.Duration) time.Duration {
+	return delay - time.Duration(time.Now().Add(delay).UnixNano())%pruneSlot
+}
+
+// shownBy reports whether v is no older than this hold. An older State may show the victim of a steal as its successor.
+func (h *hold) shownBy(v observed) bool {
+	return v.State != nil && (v.Locks[h.key.name].Session == h.held.session.id || h.key.written.shownBy(v.State))
+}
+
+// write starts the write that is due, unless one is under way.
+func (h *hold) write(v observed, lock *Lock) {
+	held, r := h.held, &h.records
+	if h.writing || held.run.Err() != nil {
+		return
+	}
+	served := held.isBound()
+	if served && h.shownBy(v) && !h.stopping() {
+		h.pending.update(h.nextTransfer(v, lock))
+		if h.pending.due && lock.Group != "" && !held.contender.endGroupDelay(v.State, h.pending.Transfer) {
+			h.pending.due = false
+			h.pending.timer.Reset(retryDelay)
+		}
+	}
+	stays := held.process.contenders.restarting.Load() && !h.prepared // the next process transfers the lock
+	leaving := h.stopping() || (served && h.pending.due && !stays)
+	if !leaving {
+		h.undoPrepare(lock)
+	}
+	switch standIn, ok := h.standIn(v, lock); {
+	case ok:
+		held.finish(deferTransfer(r.handover(standIn, state.ErrServed), state.ErrServed))
+	case leaving && h.mustPrepare(lock):
+		h.prepare(lock, h.leavingReason())
+	case h.stopping():
+		h.transferAtStop(v)
+	case leaving:
+		h.transferPending(v, lock)
+	case !r.committed || (h.mayPrune && r.namesTooMany()) || lock.Owner != r.current.Owner || lock.Keep != (r.current.Keep != ""):
+		record, written := r.updated(lock.Owner), h.key.written
+		record.Keep = lock.keepValue(record.Keep)
+		h.start(held.run, func(ctx context.Context) writeResult { return h.key.rewrite(ctx, record, written, h.failures) })
+	}
+}
+
+// start runs a write in a goroutine of its own.
+func (h *hold) start(ctx context.Context, write func(context.Context) writeResult) {
+	h.writing = true
+	go func() { h.result <- write(ctx) }()
+}
+
+// onResult applies the result of the write that was under way.
+func (h *hold) onResult(r writeResult) {
+	h.writing, h.key.underWay = false, nil
+	if h.abort != nil {
+		h.abort(nil)
+		h.abort = nil
+	}
+	h.key.written.index, h.passedOver = cmp.Or(r.index, h.key.written.index), cmp.Or(r.passedOver, h.passedOver)
+	if r.record != nil {
+		h.records.current, h.records.committed = *r.record, true
+		h.publishKeep()
+		h.held.known.advance(r.sent)
+	}
+	if r.end != nil {
+		h.held.finish(*r.end)
+	}
+	if r.prepared {
+		h.prepared = true
+		if h.stopping() {
+			h.stopWithin(h.held.process.contenders.transferTime())
+		}
+	}
+	if r.refused {
+		h.held.contender.forgetRequest()
+		h.pending.timer.Reset(max(retryDelay, h.pending.left()))
+	}
+}

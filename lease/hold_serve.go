@@ -1,0 +1,109 @@
+package lease
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// lossTimeout limits the request that finds out whether the session was lost with the lock.
+	lossTimeout = time.Second
+	// holdOffTime is how long a lock is left to others after a requested release without a successor: enough for a
+	// `consul lock` that waits, or is about to be started.
+	holdOffTime = 10 * time.Second
+)
+
+// errReturned is the reason of a hold whose function returned without one.
+var errReturned = cause.Failure.Errorf("nothing serves the lock any more")
+
+// serve runs fn while the lock is held, and run beside it.
+func (h *hold) serve(ctx context.Context, fn func(context.Context, *Held) Left) Left {
+	held := h.held
+	held.run, held.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(held.session.ctx, func() { held.finish(h.sessionLost()) })
+	defer stop()
+	if h.records.committed {
+		h.publishKeep()
+	}
+	var background sync.WaitGroup
+	background.Go(func() { h.run(ctx) })
+
+	left := fn(held.run, held)
+	held.finish(End{Kind: SteppedDown, Reason: cmp.Or(left.Reason, errReturned)})
+	background.Wait()
+	return left
+}
+
+func (h *hold) sessionLost() End {
+	return End{Kind: SessionLost, Reason: context.Cause(h.held.session.ctx), Outage: h.held.process.recentOutage()}
+}
+
+// conclude transfers or releases the lock after fn has returned, as far as that is still to be done.
+func (h *hold) conclude(ctx context.Context, left Left) End {
+	held, end := h.held, h.held.Ended()
+	v, _ := held.process.latest.Get()
+	switch end.Kind {
+	case SessionLost:
+	case Transferred:
+		if end.deferred != nil { // committed also during a stop
+			to := state.Candidate{Node: end.Handover.Node, Session: end.Handover.Session}
+			if !left.clean() || !h.transferUnbound(context.WithoutCancel(ctx), to, end.deferred) {
+				h.release(ctx, end.deferred, left)
+			}
+		} else if left.SuccessorSilent && left.clean() && end.Handover != nil {
+			h.key.takeBack(ctx, v.State, *end.Handover, h.records.takenBack(v.State, *end.Handover, ctx.Err() != nil))
+		}
+	case Taken:
+		held.process.penalize(end.Reason)
+	case LockLost:
+		return h.afterLoss(ctx, end, left)
+	case Released:
+		h.release(ctx, end.Reason, left)
+		if errors.Is(end.Reason, state.ErrRequested) {
+			held.contender.holdOff(held.process.now() + holdOffTime)
+		}
+	case SteppedDown:
+		if to, ok := h.successor(v); !left.clean() || !ok || ctx.Err() != nil || !h.transferUnbound(ctx, to, end.Reason) {
+			h.release(ctx, end.Reason, left)
+		}
+	case Stopped:
+		h.release(ctx, end.Reason, left)
+	}
+	return end
+}
+
+// afterLoss asks Consul whether the session was lost with the lock. If not, the key may still have our session, because
+// it was overwritten or could not be seen, so it is released.
+func (h *hold) afterLoss(ctx context.Context, lost End, left Left) End {
+	once, cancel := context.WithTimeout(context.WithoutCancel(ctx), lossTimeout)
+	defer cancel()
+	_ = h.held.process.renewOnce(once, h.held.session) // the session's context has the result
+	if h.held.session.ctx.Err() != nil {
+		return h.sessionLost()
+	}
+	h.release(ctx, lost.Reason, left)
+	return lost
+}
+
+func (h *hold) release(ctx context.Context, reason error, left Left) {
+	h.key.release(ctx, h.records.final(reason, left), reason)
+}
+
+// transferUnbound transfers the lock after this process has stopped serving, and reports whether that has worked. The
+// record tells the successor that it need not wait for a frame.
+func (h *hold) transferUnbound(ctx context.Context, to state.Candidate, reason error) bool {
+	index, err := h.key.transfer(ctx, h.records.afterUnbind(to, reason), h.key.written)
+	if err != nil {
+		h.key.log.Warn("could not transfer the lock", "to", to.Node, "error", err)
+		return false
+	}
+	h.key.written.index = index
+	h.key.log.Info("lock transferred", "to", to.Node, "reason", reason)
+	return true
+}

@@ -1,0 +1,48 @@
+package lease
+
+import (
+	"errors"
+	"time"
+)
+
+var errLinkDown = errors.New("a link of this host went down")
+
+const (
+	firstPenalty   = 10 * time.Second
+	longestPenalty = 10 * time.Minute
+	// penaltyReset is how long after a penalty the next one is as short as the first.
+	penaltyReset = 10 * time.Minute
+)
+
+// penalty is the time after this host has fallen silent as an owner. Meanwhile it ranks last, because that may happen
+// again. It remains a candidate, and gets a lock in any of the usual ways if there is no other.
+type penalty struct {
+	active bool
+	taken  int           // the number of stolen locks since the start of the process
+	until  time.Duration // the end of the latest one
+	length time.Duration // of the latest one; 0: there was none
+}
+
+// begin records a steal at the time now, and reports whether a penalty begins. A steal during a penalty prolongs it.
+func (s *penalty) begin(now time.Duration) (begun bool) {
+	begun = !s.active
+	s.taken++
+	switch {
+	case !begun:
+	case s.length == 0 || now >= s.until+penaltyReset:
+		s.length = firstPenalty
+	default:
+		s.length = min(2*s.length, longestPenalty)
+	}
+	s.active, s.until = true, now+s.length
+	return begun
+}
+
+// left returns how much longer the penalty lasts. ended is true for the first call after its end.
+func (s *penalty) left(now time.Duration) (left time.Duration, ended bool) {
+	if !s.active {
+		return 0, false
+	}
+	s.active = now < s.until
+	return max(s.until-now, 0), !s.active
+}

@@ -1,0 +1,31 @@
+package lease
+
+import (
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// holdAdopted returns the lock if the previous process held it, and otherwise nil. Eligibility does not count, as during a hold.
+func (w *waiter) holdAdopted(lock *Lock) *hold {
+	from, ok := w.process.contenders.adoptedLock(w.name)
+	if !ok {
+		return nil
+	}
+	l := from.keys.Locks[w.name]
+	w.remember(l)
+	h := w.newHold(from.keys, from.session, unlessRestored(from.keys.State, l.Record, l.Index), lock)
+	h.key.written.index, h.held.Inherited = l.Index, true
+	h.held.known.Set(from.keys.proved)
+	if continues(l, lock) {
+		h.held.Continued, h.held.silent.began = true, l.Index
+		h.records.current, h.records.committed = l.Record, true
+		h.records.current.Version = w.process.cfg.Version
+	}
+	return h
+}
+
+// continues reports whether the record of an adopted lock is that of a finished takeover, for what is wanted now.
+func continues(l state.Lock, want *Lock) bool {
+	r := l.Record
+	return r.State == state.RecordHeld && r.Session == l.Session && r.At == nil && len(r.Before) == 0 &&
+		r.Unbound == want.Unbound && r.Service == want.Service
+}
