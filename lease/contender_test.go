@@ -16,7 +16,7 @@ import (
 
 // priority is the priority for the lock in the member key of node.
 func (b *instance) priority(node string) int {
-	v := state.New(b.process.keys, api.KVPairs{b.consul.Get("p/.members/" + node)}, 1)
+	v := state.Next(nil, b.process.keys, state.List{Pairs: api.KVPairs{b.consul.Get("p/.members/" + node)}, Index: 1})
 	return v.Members[node].VIPs[vip]
 }
 

@@ -81,7 +81,7 @@ func (c *chain) members() *state.State {
 		member := state.Member{Node: node, VIPs: map[string]int{vip: 100}}
 		pairs = append(pairs, &api.KVPair{Key: "p/.members/" + node, Value: member.Encode(), Session: node})
 	}
-	return state.New(state.NewKeys("p"), pairs, c.index)
+	return state.Next(nil, state.NewKeys("p"), state.List{Pairs: pairs, Index: c.index})
 }
 
 // acquire returns the next hold: that of the successor, or of any node if the lock is free.

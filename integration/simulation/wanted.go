@@ -37,7 +37,7 @@ func (c *cluster) wrong(excused func(netip.Addr) bool) string {
 // readKeys returns the state of the keys in Consul. It reads them only after a change.
 func (c *cluster) readKeys() *state.State {
 	if pairs := c.consul.List(c.keys.Folder()); c.state == nil || !slices.Equal(pairs, c.pairs) {
-		c.pairs, c.state = pairs, state.New(c.keys, pairs, c.consul.Index())
+		c.pairs, c.state = pairs, state.Next(nil, c.keys, state.List{Pairs: pairs, Index: c.consul.Index()})
 	}
 	return c.state
 }

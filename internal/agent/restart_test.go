@@ -120,10 +120,10 @@ func TestNoHookForALockThatCameTooLate(t *testing.T) {
 		h.leftovers = map[Place]Leftover{{7, netip.MustParsePrefix("10.0.0.3/32")}: {}}
 	}, func(h *fakeHost) {
 		names, record := leasestate.NewKeys("p"), leasestate.Record{State: leasestate.RecordHandover, From: "h9", Node: h.Node(), Session: "s"}
-		h.keys.Set(leasestate.New(names, api.KVPairs{
+		h.keys.Set(leasestate.Next(nil, names, leasestate.List{Pairs: api.KVPairs{
 			{Key: names.Lock("10.0.0.1"), Value: record.Encode(), Session: "s"},
 			{Key: names.Lock("10.0.0.2"), Value: record.Encode(), Session: "s"},
-		}, 1))
+		}, Index: 1}))
 		h.legacy.Set(&lease.Legacy{Planned: true, Locks: map[string]bool{"10.0.0.1": true, "10.0.0.2": true}})
 		synctest.Wait()
 		require.True(t, h.settled.Load())

@@ -39,19 +39,6 @@ func (c *Client) ServiceInstances(ctx context.Context, service string) ([]Servic
 	return instances, nil
 }
 
-// ServiceHealth returns why a service on the local agent is not fit, in one line, or "" if it has instances and all
-// are fit. An error says nothing of the service.
-func (c *Client) ServiceHealth(ctx context.Context, service string) (reason string, err error) {
-	instances, err := c.ServiceInstances(ctx, service)
-	if err == nil && len(instances) == 0 {
-		return NotRegistered, nil
-	}
-	for _, i := range instances {
-		reason = cmp.Or(reason, i.Reason)
-	}
-	return reason, err
-}
-
 // urlSecrets matches a URL from its scheme's end, and captures it without its user, password and query. Consul begins the
 // output of an HTTP check with the whole URL.
 var urlSecrets = regexp.MustCompile(`://(?:[^\s/?"]*@)?([^\s?"]*)(?:\?[^\s"]*)?`)

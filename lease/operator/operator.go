@@ -243,11 +243,3 @@ func (o *Operator) awaitPinned(ctx context.Context, vip, node string, done func(
 	}
 	return s, err
 }
-
-// LocalNode is the node name of the local Consul agent. An instance beside it has
-// the same name unless its configuration sets another. It needs read access to the
-// agent.
-func (o *Operator) LocalNode(ctx context.Context) (string, error) {
-	agent, err := o.consul.Agent(ctx)
-	return agent.NodeName, o.explain(ctx, err, consul.Permission{Resource: "agent", Access: "read", Segment: agent.NodeName})
-}

@@ -75,16 +75,6 @@ func (s Status) MarshalJSON() ([]byte, error) {
 	return owner.Inline(head{s.VIP, s.Group, s.Service, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Ineligible, s.Pin, s.Note})
 }
 
-// List reads the state of every lock that exists or has a contender, ordered by
-// address.
-func (o *Operator) List(ctx context.Context) ([]Status, error) {
-	s, err := o.read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return o.statuses(ctx, s), nil
-}
-
 // Follow yields what List returns, now and whenever it changes, until ctx ends.
 // While Consul does not answer it yields an error for each try; afterwards it
 // yields the state even if it is the same.

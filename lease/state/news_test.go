@@ -16,7 +16,7 @@ func TestNews(t *testing.T) {
 	}
 	member := pair(keys.Member("h1"), `{"vips":{"a":1}}`, "s1", 1)
 	a, b := pair(keys.Lock("a"), `{"state":"held"}`, "s1", 2), pair(keys.Lock("b"), `{"state":"held"}`, "s1", 3)
-	before := state.New(keys, api.KVPairs{member, a, b}, 3)
+	before := state.Next(nil, keys, state.List{Pairs: api.KVPairs{member, a, b}, Index: 3})
 
 	for name, test := range map[string]struct {
 		pairs    api.KVPairs

@@ -101,12 +101,6 @@ type List struct {
 	Filtered bool // keys were left out
 }
 
-// New reads the keys below a prefix as they were at index. Keys with unknown
-// names are left to their writers.
-func New(keys Keys, pairs api.KVPairs, index uint64) *State {
-	return Next(nil, keys, List{Pairs: pairs, Index: index})
-}
-
 // Next reads a list that came after last, which may be nil. It returns last itself
 // where nothing has changed. It reuses unchanged records, because parsing thousands
 // of them would dominate the cost of each change.

@@ -74,7 +74,7 @@ func instance(service string, health Health, addrs ...string) Instance {
 }
 
 func keys(pairs ...*api.KVPair) *leasestate.State {
-	return leasestate.New(leasestate.NewKeys("p"), pairs, 1)
+	return leasestate.Next(nil, leasestate.NewKeys("p"), leasestate.List{Pairs: pairs, Index: 1})
 }
 
 func member(node, fields string) *api.KVPair {

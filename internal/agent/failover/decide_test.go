@@ -23,7 +23,7 @@ func keysOf(pairs ...*api.KVPair) *leasestate.State {
 	for _, p := range pairs {
 		p.Key, p.ModifyIndex = "p/"+p.Key, 90
 	}
-	return leasestate.New(leasestate.NewKeys("p"), pairs, 100)
+	return leasestate.Next(nil, leasestate.NewKeys("p"), leasestate.List{Pairs: pairs, Index: 100})
 }
 
 func heldBy(node string) *api.KVPair {

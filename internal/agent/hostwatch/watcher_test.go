@@ -165,7 +165,7 @@ func TestMissesOfFormerHosts(t *testing.T) {
 		for i := range 3 * maxMissSeries {
 			record := leasestate.Record{State: leasestate.RecordHeld, Node: fmt.Sprint("spot-", i), Session: "s", Owner: fixture.OwnerHost.Encode()}
 			pairs := api.KVPairs{{Key: keys.Lock(vip), Value: record.Encode(), Session: "s", ModifyIndex: uint64(i + 1)}}
-			h.setKeys(leasestate.New(keys, pairs, uint64(i+1)), map[string]int{vip: 0})
+			h.setKeys(leasestate.Next(nil, keys, leasestate.List{Pairs: pairs, Index: uint64(i + 1)}), map[string]int{vip: 0})
 			require.Len(t, h.checks.Running(), 1)
 			h.checks.Running()[0].AllMissed.Add(1)
 		}
@@ -267,10 +267,12 @@ func TestASuccessorIsChecked(t *testing.T) {
 	watch(t, fixture.Config(t, "", vip), onSegment, func(h *host) {
 		keys := leasestate.NewKeys("p")
 		record := leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h3", Session: "s3", Owner: fixture.OwnerHost.Encode()}
-		h.setKeys(leasestate.New(keys, api.KVPairs{
+		h.setKeys(leasestate.Next(nil, keys, leasestate.List{Pairs: api.KVPairs{
 			{Key: keys.Lock(vip), Value: record.Encode(), Session: "s3", ModifyIndex: 5},
 			{Key: keys.Member("h3"), Value: fixture.OwnedBy(fixture.OwnerHost, "s2", 5).Members["h3"].Encode(), Session: "s3", ModifyIndex: 1},
-		}, 5), map[string]int{vip: 0})
+		}, Index: 5}),
+
+			map[string]int{vip: 0})
 		require.Len(t, h.checks.Running(), 1)
 		check := h.checks.Running()[0]
 		assert.Equal(t, announcer.Host{Addr: netip.MustParseAddr("10.0.0.33"), MACs: peer.ParseMACs([]string{"02:00:00:00:00:33"})}, check.Host)
@@ -340,7 +342,7 @@ func TestHostCheckByARPForIPv6Addresses(t *testing.T) {
 			m := leasestate.Member{Node: node, Session: "session of " + node, Owner: links}
 			pairs = append(pairs, &api.KVPair{Key: keys.Member(node), Value: m.Encode(), Session: m.Session, ModifyIndex: 1})
 		}
-		h.setKeys(leasestate.New(keys, pairs, 5), map[string]int{vip: 0})
+		h.setKeys(leasestate.Next(nil, keys, leasestate.List{Pairs: pairs, Index: 5}), map[string]int{vip: 0})
 		checks := h.checks.Running()
 		require.Len(t, checks, 1)
 		require.Equal(t, "10.0.0.22", checks[0].Host.Addr.String())

@@ -64,7 +64,7 @@ func (f *Facts) join(members ...leasestate.Member) {
 	for _, m := range members {
 		pairs = append(pairs, &api.KVPair{Key: keys.Member(m.Node), Value: m.Encode(), Session: m.Session})
 	}
-	f.Keys = leasestate.New(keys, pairs, 1)
+	f.Keys = leasestate.Next(nil, keys, leasestate.List{Pairs: pairs, Index: 1})
 }
 
 func member(number int, vips ...string) leasestate.Member {

@@ -46,7 +46,7 @@ func keys(t *testing.T, owner string) *leasestate.State {
 		require.NoError(t, err)
 		lock.Value = leasestate.Record{State: leasestate.RecordHeld, Node: owner, Session: owner, Owner: o}.Encode()
 	}
-	return leasestate.New(k, append(pairs, lock), 7)
+	return leasestate.Next(nil, k, leasestate.List{Pairs: append(pairs, lock), Index: 7})
 }
 
 // answers are those of stations.

@@ -252,7 +252,7 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 			if tt.holder != "" {
 				since := map[string]time.Time{"h1": noon, "h2": at(40000)}[tt.holder]
 				record := state.Record{State: state.RecordHeld, Node: tt.holder, Session: "s", Since: &since, Moved: &state.Moved{From: "h3", Reason: "move requested"}}
-				keys = state.New(state.NewKeys("p"), api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s"}}, 1)
+				keys = state.Next(nil, state.NewKeys("p"), state.List{Pairs: api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s"}}, Index: 1})
 			}
 			assert.Equal(t, tt.want, lines(Merge(journalsOf(append([]entry{first}, tt.entries...)...), keys))[1:])
 		})
@@ -261,7 +261,7 @@ func TestMergeFollowsTheHostsThatServed(t *testing.T) {
 
 func TestMergeAddsTheLastMoveOfAnOlderOwner(t *testing.T) {
 	record := state.Record{State: state.RecordHeld, Node: "h2", Session: "s2", Since: &noon, Moved: &state.Moved{From: "h1", Reason: "stopped by signal: terminated"}}
-	keys := state.New(state.NewKeys("p"), api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s2"}}, 1)
+	keys := state.Next(nil, state.NewKeys("p"), state.List{Pairs: api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s2"}}, Index: 1})
 	merged := func(entries ...entry) []string { return lines(Merge([]Journal{{Entries: entries}}, keys)) }
 	assert.Equal(t, []string{"0 [10.0.0.1] h1>h2 stop (stopped by signal: terminated" + Unconfirmed + ") "}, merged())
 	assert.Equal(t, []string{"0 [10.0.0.1] h1>h2 stop (told" + Unconfirmed + ") "}, merged(gave(600, "h1", "h2", cause.Stop)))
@@ -270,7 +270,7 @@ func TestMergeAddsTheLastMoveOfAnOlderOwner(t *testing.T) {
 
 func TestMergeDatesARecordByItsBind(t *testing.T) {
 	record := state.Record{State: state.RecordHeld, Node: "h2", Session: "s2", Since: &noon, Moved: &state.Moved{Took: 7300}}
-	keys := state.New(state.NewKeys("p"), api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s2"}}, 1)
+	keys := state.Next(nil, state.NewKeys("p"), state.List{Pairs: api.KVPairs{{Key: "p/10.0.0.1/.lock", Value: record.Encode(), Session: "s2"}}, Index: 1})
 	assert.Equal(t, []string{"7000 [10.0.0.1] >h2 vacant (it had no owner) "}, lines(Merge(nil, keys)))
 }
 

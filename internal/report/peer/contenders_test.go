@@ -31,7 +31,7 @@ func TestContenders(t *testing.T) {
 	} {
 		for _, session := range []string{"s2", ""} {
 			value := fmt.Appendf(nil, `{%s,"links":[{"macs":["02:00:00:00:00:02"],"addrs":[%s]}]}`, tt.says, tt.addrs)
-			s := leasestate.New(keys, api.KVPairs{{Key: keys.Member("h2"), Value: value, Session: session}}, 1)
+			s := leasestate.Next(nil, keys, leasestate.List{Pairs: api.KVPairs{{Key: keys.Member("h2"), Value: value, Session: session}}, Index: 1})
 			assert.Len(t, here.Contenders(s, netip.MustParseAddr("10.0.0.100")), tt.want, "%s, with session %q", name, session)
 		}
 	}

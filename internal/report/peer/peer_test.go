@@ -60,7 +60,7 @@ func TestMemberWithoutASession(t *testing.T) {
 	require.NoError(t, err)
 	for _, session := range []string{"s3", ""} {
 		m := leasestate.Member{Node: "h3", Session: "s3", Owner: d}
-		s := leasestate.New(keys, api.KVPairs{{Key: keys.Member("h3"), Value: m.Encode(), Session: session, ModifyIndex: 1}}, 1)
+		s := leasestate.Next(nil, keys, leasestate.List{Pairs: api.KVPairs{{Key: keys.Member("h3"), Value: m.Encode(), Session: session, ModifyIndex: 1}}, Index: 1})
 		assert.Equal(t, "h3", MemberWith(s, net.HardwareAddr{2, 0, 0, 0, 0, 0x33}))
 		assert.Empty(t, MemberWith(s, net.HardwareAddr{2, 0, 0, 0, 0, 0x34}))
 	}
@@ -85,10 +85,11 @@ func TestAFloatingGatewayIsNoWitness(t *testing.T) {
 		k := leasestate.NewKeys("p")
 		d, err := leasestate.NewOwner(Description{Links: []DescribedLink{{Interface: "eth0", Addrs: prefixes("10.0.0.33/24")}}})
 		require.NoError(t, err)
-		keys := leasestate.New(k, api.KVPairs{
+		keys := leasestate.Next(nil, k, leasestate.List{Pairs: api.KVPairs{
 			{Key: k.Lock(test.vip), Session: test.session},
 			{Key: k.Member("h3"), Value: leasestate.Member{Node: "h3", Session: "s3", Owner: d}.Encode(), Session: "s3"},
-		}, 5)
+		}, Index: 5})
+
 		w := here.Witnesses(keys, test.family, "h2")
 		require.Equal(t, test.gateway, w.Gateway.Addr, test)
 		require.Len(t, w.Others, map[announcer.Family]int{announcer.IPv4: 1}[test.family])

@@ -28,7 +28,7 @@ func TestAnyHasInterface(t *testing.T) {
 	} {
 		member := fmt.Appendf(nil, `{"node":"h1","session":"s1","vips":{%s},"links":[{"interface":"eth0","addrs":[%q]}]}`, test.vips, test.own)
 		keys := leasestate.NewKeys("p")
-		s := leasestate.New(keys, api.KVPairs{{Key: keys.Member("h1"), Session: "s1", Value: member}}, 1)
+		s := leasestate.Next(nil, keys, leasestate.List{Pairs: api.KVPairs{{Key: keys.Member("h1"), Session: "s1", Value: member}}, Index: 1})
 		assert.Equal(t, test.want, AnyHasInterface(s, netip.MustParseAddr("10.0.0.100"), test.configured), name)
 	}
 }
