@@ -40,8 +40,7 @@ type Announcement struct {
 	// Form is which gratuitous ARP frames to send. It does not matter to IPv6.
 	Form Form
 
-	// Sent counts the announcements of which at least one frame was sent. Nil: nobody wants
-	// to know.
+	// Sent counts the announcements of which at least one frame was sent. May be nil.
 	Sent *atomic.Uint64
 
 	// Count is the number of announcements after which Announce returns nil; 0: there is
@@ -148,7 +147,7 @@ func (w *Wire) Announce(ctx context.Context, a Announcement, again <-chan struct
 		if left == 0 {
 			return nil
 		}
-		pause, next := schedule.pause(step), min(step+1, len(firstPauses)) // all periodic ones have the same rank
+		pause, next := schedule.pause(step), min(step+1, len(firstPauses)) // step is also the pacer's rank, so it must not grow for ever
 		if !sent && step < len(firstPauses) {
 			pause, next = min(schedule.Interval, unsentPause), step
 		}

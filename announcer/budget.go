@@ -13,8 +13,8 @@ const MinRate = 15
 // A Budget keeps the ARP or neighbor discovery frames of one host within its [Share]. All wires of a family
 // use the same one, because their interfaces may be VLANs of one port. Pings are free.
 //
-// A round reserves its frames before its timers start, so the wait for the budget shortens no timeout. A Budget is
-// safe for concurrent use.
+// A round of probes reserves its frames before its timers start, so the wait for the budget shortens no timeout. A
+// Budget is safe for concurrent use.
 type Budget pace.Budget
 
 // NewBudget returns a Budget that allows no frame until [Budget.SetShare].
@@ -32,10 +32,9 @@ type Place struct {
 
 // A Share is one host's part of the frames that a port may send. Its field Frames is their number in any second.
 //
-// A request causes at most one frame on another port, its answer. So no port exceeds a rate if all hosts
-// together send no more, and each gets an equal part. If that part is too small for a round, each gets a
-// third, and the hosts ask in two rotations by the wall clock: one of all hosts, and one of the holders of
-// locks, whose proofs clients wait for.
+// A request causes at most one frame on another port, its answer. So no port exceeds a rate if all hosts together send
+// no more, and each gets an equal part. If that part is too small for a round, the hosts take turns by the wall clock,
+// with a third each. Lock holders get extra turns in a second rotation, because clients wait for their proofs.
 type Share pace.Share
 
 // ShareOf returns a host's share of a rate of at least [MinRate]. A fifth of the rate stays free for the

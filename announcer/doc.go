@@ -8,8 +8,30 @@
 //
 //	suspect, hostCheck -> witnesses -> neighbors -> sender, receiver -> internal/pace, internal/socket -> internal/frame
 //
+// # Files
+//
+//	wire.go, host.go, socket.go   the Wire, and the types that all its parts use
+//	announce.go                   announcements
+//	listener.go                   claims of other stations
+//	handover.go, signal.go        messages between hosts, carried by probes
+//	probe.go, whohas.go           who has an address?
+//	prove.go, proof*.go           the proof that an address is free
+//	suspect*.go                   a proof's rounds for one station
+//	hostcheck*.go, lifesigns.go   the host check, and the checked host's part in it
+//	reachability.go               does a host or a witness answer now?
+//	filtercheck.go, pingcount.go  does the network drop probes, answers or pings?
+//	witnesses.go                  which witnesses count, and which to ask
+//	neighbor*.go                  requests and pings to a host, matched with their answers
+//	losses.go, roundtrip.go       the loss and the delay of the path to a host
+//	sender.go, budget.go          sending, and its limits
+//	receiver.go, verdict.go       reading and classifying frames
+//	heard.go, ownmacs.go          the MACs of other stations, and of this host
+//	time.go                       timeouts and sleeping
+//	deprecated.go                 released names that consul-vip no longer uses
+//
 // # Terms
 //
+//   - A station is any machine with a MAC on the segment.
 //   - An announcement is a gratuitous ARP request and a gratuitous ARP reply, or an
 //     unsolicited neighbor advertisement. It tells every station of the segment which
 //     MAC has the address.
@@ -25,6 +47,8 @@
 //     host. Its answer shows that the host is alive.
 //   - A ping is an ICMP echo request, sent to a known MAC with a hop limit of 1.
 //   - A witness is a host whose answers show that other stations hear this one.
+//   - A suspect is a station that may have the address during a proof.
+//   - A round is a probe of a suspect, followed by a request to it and, if it is silent, to a witness.
 //
 // # Frames
 //
@@ -57,17 +81,16 @@
 //
 // # Order
 //
-// A witness is asked right behind the silent host, so both wait in the same queues of
-// this host. Its answer may therefore take up to a second, while further rounds go out.
-// Each answer confirms one round: one that confirmed all earlier rounds would make a
-// verdict of a switch's blackout.
+// A witness is asked right after the silent host, so both requests wait in the same queues of this host. Its answer may
+// take up to a second, while further rounds go out. Each answer confirms only one round. Otherwise the first answer
+// after a stall of the switch would confirm all rounds that the switch dropped, and a living host would count as dead.
 //
 // # Pings
 //
-// Switches punish a high rate of ARP, so a Wire with [Options.Pings] watches by ping. An answer shows life. A missing
-// one proves nothing, because firewalls drop and limit ICMP: it only makes the Wire turn to ARP. Prove pings the address
-// at an owner that still has it, with two rounds a second. CheckHost pings the host, and uses ARP for the first
-// interval of a silence and for the last three. A host that answers ARP and too few pings is asked as without pings.
+// Switches may shut down a port that sends much ARP, so a Wire with [Options.Pings] watches hosts by ping. A missing
+// answer proves nothing, because firewalls drop and limit ICMP: it only makes the Wire turn to ARP. Prove pings the
+// address while an owner still has it, and sends only two rounds a second. CheckHost pings the host, and uses ARP for
+// the first interval of a silence and for the last three. A host that drops pings is always asked by ARP.
 //
 // # Budget
 //
@@ -85,8 +108,8 @@
 //   - The reader receives frames, gives each a [Verdict] and delivers it to the
 //     subscribers. It never waits for a subscriber; of the caller's code it calls
 //     only [Options.Own].
-//   - The ping reader does the same for pings, if they have a socket of their own. That of the kernel wakes
-//     nobody: each caller reads it before it concludes anything, and the ping reader only once a second.
+//   - The ping reader does the same for pings, if they have a socket of their own. To save wake-ups, it reads a
+//     kernel socket only once a second. Callers read that socket themselves before they count a ping as lost.
 //   - The pacer sends the frames that had to wait.
 //   - The closer closes the Wire when the context ends, because nothing else
 //     interrupts a read.

@@ -18,8 +18,8 @@ const (
 	// in software.
 	trialWindow = 5 * answerWindow
 
-	// A probe is a miss only if trialPings before it and as many behind it were all answered. Whatever share of all frames
-	// a link loses, a miss is then at least nine times rarer than an answer, so trialMisses come first once in 10⁷ trials.
+	// An unanswered probe is a miss only if the trialPings before it and after it were all answered. On a link that merely
+	// loses frames, a miss is then at least nine times rarer than an answer, and one check in 10⁷ wrongly reports a filter.
 	trialPings  = 2
 	trialMisses = 10
 
@@ -35,7 +35,7 @@ const (
 	cappedTrialPause = 2 * time.Second
 )
 
-// A Trial asks whether the network carries the probes that a proof relies on, or the answers that clients need.
+// A Trial configures a filter check: does the network drop the probes that a proof relies on, or the answers that clients need?
 type Trial struct {
 	Addr   netip.Addr
 	Owner  Host          // has Addr; it needs a MAC
@@ -43,10 +43,10 @@ type Trial struct {
 	Pause  time.Duration // after each probe; with a budget it is at least 2 s
 }
 
-// A Passage says what becomes of a kind of probe.
+// A Passage is the result of a filter check for one kind of frame.
 type Passage int
 
-// The passages.
+// The results.
 const (
 	PassageUnknown Passage = iota // the owner has answered too few pings to tell
 	PassageOpen                   // the owner answers
@@ -76,7 +76,7 @@ func (w *Wire) TryProbes(ctx context.Context, t Trial) (p Passages, err error) {
 	return p, err
 }
 
-// checkTrial returns a trial as this Wire runs it.
+// checkTrial validates t, and lengthens its pause if there is a budget.
 func (w *Wire) checkTrial(t Trial) (Trial, error) {
 	t.Addr, t.Source = t.Addr.Unmap(), t.Source.Unmap()
 	switch {
@@ -133,7 +133,7 @@ func (t *filterCheck) run(ctx context.Context, to net.HardwareAddr) (Passage, er
 // probe sends one probe and pings behind it. It returns whether the probe was answered, and how many of the pings.
 func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered bool, pings int, err error) {
 	w := t.wire
-	indirect := t.Addr.Is4() || !IsStation(to) // other claims do not answer this probe
+	indirect := t.Addr.Is4() || !IsStation(to) // what an answer to this probe looks like; see Claim.Indirect
 	var heard atomic.Bool
 	l := w.receiver.onClaim(t.Addr, func(c Claim) {
 		if c.Indirect == indirect && t.Owner.Has(c.MAC) {
@@ -142,7 +142,7 @@ func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered 
 	})
 	defer l.Close()
 	err = w.sender.sendOne(ctx, pace.ProbeClass, func(own net.HardwareAddr) frame.Frame {
-		heard.Store(false) // the frame may have waited for the budget
+		heard.Store(false) // ignore claims that came while the frame waited for the budget
 		return w.sender.protocol.Probe(to, own, t.Source, t.Addr, t.Owner.Addr)
 	})
 	if err != nil {
@@ -199,7 +199,7 @@ func (w *Wire) TryAddress(ctx context.Context, t Trial) (Passage, error) {
 		if t.Owner.Has(c.MAC) {
 			byOwner.Store(true)
 		} else {
-			byOther.Store(true) // the owner may be waiting for that station
+			byOther.Store(true) // the lock holder may not have bound the address because that station has it
 		}
 	})
 	defer l.Close()

@@ -41,7 +41,7 @@ func (w *Wire) SendReady(ctx context.Context, addr netip.Addr, owner net.Hardwar
 // first probe fails.
 func (w *Wire) SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n Nonce) error {
 	to := []net.HardwareAddr{w.probeTarget(successor), frame.Broadcast}                         // a switch may limit broadcasts, but not unicast
-	return w.sendProbes(ctx, pace.FirstClass, addr, n, slices.CompactFunc(to, slices.Equal)...) // nobody answers these
+	return w.sendProbes(ctx, pace.FirstClass, addr, n, slices.CompactFunc(to, slices.Equal)...) // not a request: no host has the address now
 }
 
 // probeTarget returns the MAC to send probes to, or broadcast where mac cannot be
@@ -64,8 +64,8 @@ func (w *Wire) Handover(addr netip.Addr) *Handover {
 // before the receiver has learned from Consul that the handover has begun.
 const maxFrameAge = time.Second
 
-// maxProbes is how many older frames with a nonce are kept, for a receiver that was paused or busy with other
-// addresses. They stay true, because no other handover has the nonce.
+// maxProbes is how many frames with a nonce are kept beyond maxFrameAge, for a receiver that was paused or busy. An old
+// frame cannot mislead, because each handover has its own nonce.
 const maxProbes = 64
 
 // A Handover receives the ready and released frames of one address. The owner and
@@ -132,7 +132,6 @@ func (h *Handover) LastProbed() (last time.Time) {
 	return last
 }
 
-// await waits for a probe that matches.
 func (h *Handover) await(ctx context.Context, timeout time.Duration, matches func(probeKey, time.Time) bool) bool {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
@@ -148,8 +147,7 @@ func (h *Handover) await(ctx context.Context, timeout time.Duration, matches fun
 	return true
 }
 
-// take removes the probes that match, so that each counts once. It reports whether one
-// of them was recent.
+// take removes the probes that match, so that each counts once. It reports whether one was recent or had a nonce.
 func (h *Handover) take(matches func(probeKey, time.Time) bool) (recent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -166,8 +164,8 @@ func (h *Handover) take(matches func(probeKey, time.Time) bool) (recent bool) {
 // Close ends the subscription. It may be called more than once.
 func (h *Handover) Close() { h.closed.Do(func() { h.all.unsubscribe(h.addr, h) }) }
 
-// recordProbe records a probe for the address. A signal is kept for a while, because the nonce of an older agent may
-// look like one.
+// recordProbe records a probe for the address. Signals are recorded too, but only for maxFrameAge: an older agent may
+// choose a handover nonce that begins with SignalMark.
 func (h *Handover) recordProbe(m message) {
 	h.mu.Lock()
 	many := len(h.probes) >= maxProbes

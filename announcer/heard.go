@@ -54,7 +54,7 @@ func (h *heard) maybeSince(mac net.HardwareAddr, t time.Time) bool {
 }
 
 // latest returns the MAC that was heard last, apart from those in without, and when. It returns the zero MAC if that
-// one is forgotten.
+// entry was dropped from a full table.
 func (h *heard) latest(without map[mac48]bool) (mac mac48, at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -18,12 +18,11 @@ const (
 	// relaxation is how many times longer the intervals of a relaxed check are.
 	relaxation = 3
 
-	// missLasts is for how many intervals a miss counts, from the witness's answer. The next miss is known after one
-	// and a half.
+	// missLasts is for how many intervals a miss shows that the host is still silent. The next miss takes one and a half.
 	missLasts = 2
 
-	// splitTime is the time within which hosts seem to fall silent together if a segment splits. Each is pinged three
-	// times in it.
+	// Hosts that fall silent within splitTime, or splitIntervals if that is longer, may be behind the same partition. The
+	// witnesses are pinged three times within splitTime.
 	splitTime      = 3 * refreshPause
 	splitIntervals = 5
 )
@@ -33,10 +32,9 @@ const (
 // heard again, and when it has been heard c.Misses times, before which it cannot be
 // dead. changed is called in the goroutine of the caller and must not block.
 //
-// An interval is missed if nothing was received from the host in it but another answer of a
-// witness has arrived, which may be up to a second late. Before a verdict the host gets half an
-// interval more. An interval is inconclusive without such an answer, if the host could not be asked, or
-// if frames wait unread. Inconclusive intervals neither count nor break a series.
+// An interval is missed if the host sent nothing in it, but a new answer of a witness arrived, which may be up to a
+// second late. Before the last miss the host gets half an interval more. An interval is ignored if no witness answered,
+// the host could not be asked, or frames wait unread: it neither counts nor resets the misses.
 //
 // A Wire with [Options.Pings] pings instead, as long as the host answers pings. Only ARP can count the last three
 // misses, and those of a dead host.
@@ -71,13 +69,13 @@ type hostCheck struct {
 	listener  *Listener // to the canary; nil: none
 }
 
-// An interval begins with a ping or a request. After one without an answer, a follow-up goes right behind that.
+// An interval begins with a ping or a request. If the previous interval had no answer, a followUp is sent as well.
 type interval struct {
 	began  time.Time
 	length time.Duration
 	res    pace.Reservation
 	heard  bool // the host has answered
-	unsent bool // a request or a probe
+	unsent bool // a request or a probe could not be sent
 	missed bool
 
 	followUp followUp
@@ -113,23 +111,24 @@ func (h *hostCheck) run(ctx context.Context) error {
 	}
 }
 
-// pauseIfDeaf holds a relaxed check back while the checkers of this host may be about to find it deaf.
+// pauseIfDeaf pauses a relaxed check while this host may have stopped receiving. Its frames would make it look alive to
+// the hosts that check it, and keep its addresses from moving.
 func (h *hostCheck) pauseIfDeaf(ctx context.Context) {
 	for r := h.wire.receiver; h.stretch() > 1 && r.requests.justStopped(time.Now()) && ctx.Err() == nil; r.pollPings() {
 		h.alarm.SleepUntil(time.Now().Add(h.config.Interval))
 	}
 }
 
-// reserve reserves the frames of an interval that has to ask a silent host by ARP. Under a budget all others only ping.
-// So there is no verdict on a host that drops pings, or if the hosts ask in rotation: it would come later than Consul's,
-// and take the frames of the proofs.
+// reserve reserves frames if the interval has to ask a silent host by ARP. Under a budget, all other intervals only
+// ping. A host that drops pings is then never declared dead, nor is any host while the hosts take turns: its session
+// would end sooner, and the check would use up the frames that proofs need.
 func (h *hostCheck) reserve(ctx context.Context) (pace.Reservation, error) {
 	budget := h.wire.sender.budget
 	if !budget.Limited() || budget.Rotates() || !h.needsARP() {
 		return budget.NoFrames(), nil
 	}
 	res, err := h.wire.sender.reserve(ctx, pace.Demand{Class: pace.CheckClass, Frames: pace.RoundFrames})
-	if err == nil && !h.needsARP() { // the addresses of a dead host are bound meanwhile
+	if err == nil && !h.needsARP() { // during the wait, the dead host's addresses may have been taken over
 		res.Release()
 		return budget.NoFrames(), nil
 	}
@@ -153,7 +152,7 @@ func (h *hostCheck) once(ctx context.Context, iv *interval) error {
 		return err
 	}
 	asked := pinged || !iv.unsent
-	if h.state.Dead { // the answer to a ping wakes nobody, and the caller must announce soon
+	if h.state.Dead { // look early for a ping's answer, which wakes nobody: if the host is back, the caller must announce
 		h.awaitAnswer(ctx, iv, iv.began.Add(minRound))
 	}
 	for _, part := range []time.Duration{iv.length / 2, iv.length} {
@@ -176,8 +175,8 @@ func (h *hostCheck) once(ctx context.Context, iv *interval) error {
 	return h.refreshWitnesses(ctx, iv)
 }
 
-// judge counts a miss if a witness has given another answer, and the host none. The witness was asked behind the host, so
-// it does not matter how long both have waited in this host's queues, or how late this process is.
+// judge counts a miss if a witness has answered again, and the host has not. The witness was asked after the host, so a
+// full send queue or a late process delays both alike and causes no miss.
 func (h *hostCheck) judge(ctx context.Context, iv *interval) {
 	at, ok := h.witnessed()
 	if !ok {
@@ -186,7 +185,7 @@ func (h *hostCheck) judge(ctx context.Context, iv *interval) {
 	if h.silence.missed+1 >= h.config.Misses { // the host may be a little slower than the witness
 		h.awaitAnswer(ctx, iv, at.Add(h.config.Interval/2))
 	}
-	if h.backlogged() { // as a rule, one frame is just being read
+	if h.backlogged() { // usually the reader is only busy with one frame
 		h.awaitAnswer(ctx, iv, time.Now().Add(iv.length/8))
 	}
 	backlogged := h.backlogged()
@@ -197,8 +196,8 @@ func (h *hostCheck) judge(ctx context.Context, iv *interval) {
 	}
 }
 
-// witnessed returns when a witness gave an answer that no miss has used. A switch may drop ARP and pass pings, so only ARP
-// vouches for ARP.
+// witnessed returns the time of a witness's answer that has not yet confirmed a miss. The last misses need an answer by
+// ARP, because a switch that drops ARP but passes pings could make a living host look dead.
 func (h *hostCheck) witnessed() (at time.Time, ok bool) {
 	s := &h.silence
 	at = h.witnesses.lastReply().at
@@ -228,10 +227,10 @@ func (h *hostCheck) stretch() int {
 	return 1
 }
 
-// established reports whether the host's silence means anything. One that has hardly been heard may never answer.
+// established reports whether the host may be declared dead. If it has hardly ever answered, the check may be filtered.
 func (h *hostCheck) established() bool { return h.config.Presumed || h.state.Heard >= h.config.Misses }
 
-// begin begins an interval. A silence is noticed only after a whole one, so the first follow-up takes half as long.
+// begin starts an interval. The one after the first silent interval is half as long, to make up for noticing the silence late.
 func (h *hostCheck) begin(res pace.Reservation) *interval {
 	frames := 1
 	if h.silence.missed > 0 {
@@ -319,7 +318,6 @@ func (h *hostCheck) hear(iv *interval) {
 	}
 }
 
-// countHeard counts an interval with an answer.
 func (h *hostCheck) countHeard() {
 	if h.state.Heard == math.MaxInt {
 		return // after some months, where an int has 32 bits
@@ -330,7 +328,7 @@ func (h *hostCheck) countHeard() {
 	}
 }
 
-// countMissed counts a miss, whose witness has answered at a time.
+// countMissed counts a miss that a witness confirmed at the given time, and declares the host dead after enough of them.
 func (h *hostCheck) countMissed(at time.Time) {
 	missed := h.silence.missed + 1
 	h.setMissed(missed)
@@ -346,9 +344,9 @@ func (h *hostCheck) countMissed(at time.Time) {
 	if h.config.AllMissed != nil {
 		h.config.AllMissed.Add(1)
 	}
-	roundTrip := h.neighbor.roundTrip() // after a blackout, a near witness is back that much sooner
+	roundTrip := h.neighbor.roundTrip() // when a stalled switch resumes, a near witness answers that much sooner than the host
 	if h.state.Heard > 0 && h.state.Since.Sub(h.neighbor.lastSeen()) > maxAnswer {
-		roundTrip = max(roundTrip, UnmeasuredSilence/2) // it does not answer for its own address, so no ping has measured it
+		roundTrip = max(roundTrip, UnmeasuredSilence/2) // unmeasured: the host sent frames, but did not answer for its own address
 	}
 	outwaited := time.Since(later(h.silence.firstMiss, h.silence.canary)) > roundTrip
 	dies := !h.state.Dead && missed >= h.config.Misses && outwaited && h.established() && !h.cutOff()
@@ -364,11 +362,11 @@ func (h *hostCheck) countMissed(at time.Time) {
 	}
 }
 
-// cutOff reports whether the other members fell silent together with the host, and have been silent for half of the
-// misses. Then this host is on the small side of a split. The gateway may answer on both sides, because in some fabrics
-// each switch answers for it.
+// cutOff reports whether the other members fell silent together with the host, and none has answered since half of the
+// misses were counted. Then this host is on the small side of a partition, and must not declare the host dead. The
+// gateway cannot show that: in some fabrics each switch answers for it, on both sides.
 func (h *hostCheck) cutOff() bool {
-	if h.wire.sender.budget.Limited() { // a member that drops pings was not asked before, and may have been there
+	if h.wire.sender.budget.Limited() { // members that drop pings are not asked regularly, so assume that they were up
 		members := h.witnesses.presentMembers()
 		return len(members) > 0 && !anySeenAfter(members, h.halfway)
 	}
@@ -377,7 +375,6 @@ func (h *hostCheck) cutOff() bool {
 	return anySeenAfter(members, h.state.Since.Add(-together)) && !anySeenAfter(members, h.halfway)
 }
 
-// setMissed sets the number of intervals in a row that were missed.
 func (h *hostCheck) setMissed(n int) {
 	h.silence.missed = n
 	if h.config.Missed != nil {

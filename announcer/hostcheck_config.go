@@ -15,11 +15,11 @@ type HostCheckConfig struct {
 	Interval time.Duration // between two requests, more than 0
 	Misses   int           // intervals in a row without an answer after which the host is dead, more than 0
 
-	// Presumed says that the host is known to answer as a rule, so that it can be dead before it has been heard.
+	// Presumed says that the host is known to answer such checks, so it may be declared dead even if it was never heard.
 	Presumed bool
 
-	// Relaxed reports whether the verdict may take three times as long. The intervals are then that much longer, until the
-	// host is dead. It must not block. Nil: never.
+	// Relaxed reports whether the intervals may be three times as long, until the host is dead. It must not block. Nil:
+	// never.
 	Relaxed func() bool
 
 	// Canary returns one of the floating addresses of the host, or the zero Canary. From
@@ -35,23 +35,20 @@ type HostCheckConfig struct {
 	// one arrives in it. Hosts with a MAC of Host do not count. It must not block.
 	Witnesses func() Witnesses
 
-	// Missed is set to the number of intervals in a row that were missed, and AllMissed counts
-	// all of them. Nil: nobody wants to know.
+	// Missed is set to the number of misses in a row, and AllMissed counts all misses. Both may be nil.
 	Missed    *atomic.Int64
 	AllMissed *atomic.Uint64
 
-	// Halfway is called when half of the misses are counted, so that the caller can prepare for the host's death. It must
-	// not block. Nil: nobody wants to know.
+	// Halfway is called after half of the misses, so that the caller can prepare a takeover. It must not block. May be nil.
 	Halfway func()
 
-	// Silent is called after each missed interval of a host that is dead, and before the call that reports
-	// the death, with the time until which that miss shows that the host is silent. A host that comes back
-	// sends nothing by itself, so silence counts only while it is asked. It must not block. Nil: nobody wants
-	// to know.
+	// Silent is called just before the host is reported dead, and after each further miss. The caller may rely on the
+	// silence only until the given time, because a host that comes back is not noticed until it is asked again. It must not
+	// block. May be nil.
 	Silent func(until time.Time)
 
-	// Needed reports whether the caller needs another call of Silent, for a host that has counted as dead for so long.
-	// Otherwise a Wire that pings asks the host by ARP only once a second. It must not block. Nil: always.
+	// Needed reports whether the caller still needs calls of Silent, given how long the host has been dead. If not, a Wire
+	// that pings asks the host by ARP only once a second. It must not block. Nil: always.
 	Needed func(deadFor time.Duration) bool
 }
 

@@ -17,9 +17,9 @@ const refreshPause = 500 * time.Millisecond
 // ask sends the frames of an interval, and reports whether the host is watched by ping.
 //
 // A switch that limits the rate of ARP could drop each request to the host, and pass a later one to the witness. So the
-// witness is asked right behind the host.
+// witness is asked right after the host.
 func (h *hostCheck) ask(ctx context.Context, iv *interval) (pinged bool, err error) {
-	unread := h.silence.intervals == 1 && !h.wire.receiver.pingsIdle() // then the silence is not worth any ARP yet
+	unread := h.silence.intervals == 1 && !h.wire.receiver.pingsIdle() // the missing answer may only be unread, so spend no ARP yet
 	pinged = h.wire.neighbors.ping(h.neighbor)
 	if h.silence.intervals > 0 {
 		iv.followUp = h.silence.next(h.facts(pinged), iv.began)
@@ -50,7 +50,7 @@ func (h *hostCheck) ask(ctx context.Context, iv *interval) (pinged bool, err err
 
 func (h *hostCheck) facts(pinged bool) hostFacts {
 	c := h.config
-	roundTrip := h.neighbor.roundTrip() // a queue of this host delays the caller too
+	roundTrip := h.neighbor.roundTrip() // on a slow link the caller's takeover is slow too, so give it longer
 	return hostFacts{
 		misses:      c.Misses,
 		established: h.established(),
@@ -76,19 +76,19 @@ func (iv *interval) noteUnsent(err error) error {
 	return err
 }
 
-// findWitnesses reads the witnesses again.
+// findWitnesses updates the witnesses, because members come and go.
 func (h *hostCheck) findWitnesses() {
 	all := h.config.Witnesses()
 	ws := newWitnesses(h.wire.neighbors, all, h.config.Source, h.config.Host, func(mac net.HardwareAddr) bool {
-		// Cloned hosts have inner bridges of the same MAC.
+		// A MAC that another member has too does not identify the host: cloned machines share the MACs of their bridges.
 		return h.config.Host.Has(mac) && !slices.ContainsFunc(all.Others, func(o Host) bool { return o.Has(mac) })
 	})
 	ws.cursors, ws.otherWires = h.witnesses.cursors, h.config.Others
 	h.witnesses = ws
 }
 
-// refreshWitnesses pings the gateways and some other members, if that is due. So a later silence finds it known which of
-// them are there, and which drop pings.
+// refreshWitnesses pings the gateways and some members once per refreshPause. When the host falls silent, the check then
+// already knows which of them were up, and which drop pings.
 func (h *hostCheck) refreshWitnesses(ctx context.Context, iv *interval) error {
 	now := time.Now()
 	if !h.wire.sender.canPing() || now.Sub(h.refreshed) < refreshPause {
@@ -102,14 +102,14 @@ func (h *hostCheck) refreshWitnesses(ctx context.Context, iv *interval) error {
 	return err
 }
 
-// askAround asks for the canary from the first miss on. It also asks other members while their silence would prevent
-// a verdict.
+// askAround asks for the canary from the first miss on. It also asks other members, to rule out a partition (see
+// cutOff).
 func (h *hostCheck) askAround(ctx context.Context, iv *interval) error {
 	missed := h.silence.missed
 	if missed == 0 {
 		return nil
 	}
-	// Behind a queue the misses lag behind the intervals, and so will the members' answers.
+	// Count intervals, not misses: on a congested link misses are confirmed late, and the members will answer late too.
 	half := (h.config.Misses + 1) / 2
 	if h.silence.intervals > half && !h.state.Dead && (missed < half || h.cutOff()) {
 		byARP, err := h.witnesses.refresh(ctx, iv.res, iv.began, h.witnesses.someMembers(h.silence.batch)...)
@@ -141,7 +141,7 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 		h.silence.canary = time.Now()
 	}
 	if w.sender.canPing() && w.family.has(canary.Source) {
-		w.sender.ping(to, canary.Source, canary.Addr) // any answer is a frame of the host
+		w.sender.ping(to, canary.Source, canary.Addr) // hear notices the answer, as it does any frame of the host
 		if iv.followUp != byARP {
 			return nil
 		}

@@ -6,11 +6,11 @@ import (
 )
 
 const (
-	// decidingMisses is how many misses before a verdict must be ARP's.
+	// decidingMisses is how many of the last misses must be found by ARP. Missing pings may only be filtered.
 	decidingMisses = 3
 
-	// After maxWasted intervals in a row whose ARP brought no verdict closer, ARP is used once in retryPause. It is
-	// also used at least that often, because the host may have begun to drop pings.
+	// A check that makes no progress, as when no witness answers, must not flood the switch: after maxWasted such intervals
+	// it uses ARP once per retryPause. It also does so at least that often, in case the host has begun to drop pings.
 	maxWasted  = 4
 	retryPause = 200 * time.Millisecond
 
@@ -24,31 +24,31 @@ type followUp int
 const (
 	noFollowUp followUp = iota
 	byPing              // ping the host and the canary, and hear a witness in any way
-	hostByARP           // the same, with a request behind the ping, which tells a filter from a silent host
-	byARP               // ask the host, a witness and the canary by ARP; only this can end in a verdict
+	hostByARP           // also ask the host by ARP, in case it only drops pings
+	byARP               // ask the host, a witness and the canary by ARP; only this can declare the host dead
 )
 
 // hostSilence is what a host check has tried since it heard its host last.
 type hostSilence struct {
 	intervals int        // that have ended
-	missed    int        // of these
-	wasted    int        // of those since the last useful miss, those that used ARP
-	asked     time.Time  // when the last one that used ARP began
+	missed    int        // intervals that count as misses
+	wasted    int        // intervals that used ARP since the last useful miss
+	asked     time.Time  // when the last interval with ARP began
 	batch     int        // of the members to ask next
-	byARP     openRounds // the follow-ups that can decide
+	byARP     openRounds // the byARP follow-ups that no witness has confirmed yet
 	witnessed time.Time  // a witness's answer counts only if it is later
 	firstMiss time.Time
-	canary    time.Time // when it was first asked for; the host may answer nothing else
+	canary    time.Time // when the canary was first asked for; its answer needs a round trip from then
 	dead      time.Time // when the host counted as dead, or zero
 }
 
 // hostFacts is what decides about a follow-up besides the silence.
 type hostFacts struct {
 	misses      int  // after which the host is dead
-	established bool // it has been heard often enough to die
+	established bool // see hostCheck.established
 	capped      bool // ARP costs frames of a budget
 	drops       bool // it is not watched by ping
-	doubted     bool // its last sign of life was no answer to a ping
+	doubted     bool // it was still sending other frames after it stopped answering pings
 	needed      bool // it is dead, and the caller needs another miss
 }
 
@@ -66,9 +66,9 @@ func (s hostSilence) next(host hostFacts, now time.Time) followUp {
 		return hostByARP
 	case !host.established:
 		return noFollowUp
-	case host.capped && now.Sub(s.byARP.last()) < maxAnswer/2: // its answer would grow old in the wait for frames
+	case host.capped && now.Sub(s.byARP.last()) < maxAnswer/2: // a wait for more frames would let the witness's pending answer expire
 		return noFollowUp
-	case s.deciding(host.misses), !host.capped && s.intervals > host.misses-decidingMisses: // the misses may be on their way
+	case s.deciding(host.misses), !host.capped && s.intervals > host.misses-decidingMisses: // a slow witness confirms misses late
 		return byARP
 	case s.intervals == 1:
 		return hostByARP
@@ -81,7 +81,7 @@ func (s hostSilence) next(host hostFacts, now time.Time) followUp {
 // deciding reports whether only ARP can count the next miss.
 func (s hostSilence) deciding(misses int) bool { return s.missed >= misses-decidingMisses }
 
-// add counts an interval that began at a time. A useful one is a miss that leads to a verdict, or renews one.
+// add counts an interval. It is useful if it was a miss that counts towards the host's death, or confirms it again.
 func (s *hostSilence) add(began time.Time, usedARP, useful bool) {
 	s.intervals++
 	if usedARP {
@@ -95,14 +95,14 @@ func (s *hostSilence) add(began time.Time, usedARP, useful bool) {
 	}
 }
 
-// openRounds holds when the rounds began that still need an answer, oldest first.
+// openRounds holds the start times of the follow-ups that still need a witness's answer, oldest first.
 //
-// An answer may come many rounds late, and closes only one. The caller closes at most one in each further round. ARP does
-// not say which request it answers, so after a blackout the answers to other callers would otherwise close all the
-// rounds that were lost.
+// An answer may be many intervals late, and ARP does not say which request it answers. So the caller closes at most one
+// round per interval. Otherwise, when a stalled switch resumes, the answers to other callers would turn all lost rounds
+// into misses at once.
 type openRounds []time.Time
 
-// add opens a round. The one before it stays open, however long the caller had to wait for its turn in between.
+// add opens a round. The previous round does not expire here, because the caller may have waited long for the budget.
 func (o *openRounds) add(at time.Time) {
 	o.expire(o.last())
 	*o = append(*o, at)

@@ -20,10 +20,10 @@ type Counter interface {
 
 // A Checker is a host that runs [Wire.CheckHost] against this one.
 type Checker struct {
-	Host   Host       // it gets no signs without Addr and a MAC
+	Host   Host       // it gets no signs of life without Addr and a MAC
 	Source netip.Addr // an address of this host on the segment
-	// Overdue is how long after one of its requests the next one counts as missing: half the time to its verdict. With 0
-	// none is expected, and the host only gets the signs that others cause.
+	// Overdue is how long its next request may take: half the time in which it declares a host dead. With 0 no request is
+	// expected, and it gets signs of life only while another checker's requests are missing.
 	Overdue time.Duration
 }
 
@@ -50,10 +50,10 @@ const (
 	signPause   = 40 * time.Millisecond
 	busyPackets = 15
 
-	// requestJitter is by how much a frame may miss the moment of a checker's next request.
+	// requestJitter allows for a checker's request that comes slightly early or late.
 	requestJitter = time.Millisecond
 
-	// maxQuiet is the longest that a host which may be deaf waits for a verdict. After that it has to find out by itself.
+	// maxQuiet limits how long a host that receives nothing stays quiet to be declared dead. Then it asks its witnesses again.
 	maxQuiet = time.Second
 
 	// signsLinger is how long the signs go on after the last missing request. A flood lets some requests through.
@@ -78,8 +78,8 @@ func (r *checkerRequests) deliver(m message) {
 	}
 }
 
-// justStopped reports whether the requests of all checkers have stopped so recently that their verdicts are still to come.
-// This host may then be deaf, and any frame that it sends would keep its addresses from moving.
+// justStopped reports whether the requests of all checkers stopped a moment ago. This host may then be deaf: able to
+// send, but not to receive. The checkers are about to declare it dead, and any frame from it would prevent the failover.
 func (r *checkerRequests) justStopped(at time.Time) (stopped bool) {
 	checked := r.checked.Load()
 	if checked == nil {
@@ -90,14 +90,13 @@ func (r *checkerRequests) justStopped(at time.Time) (stopped bool) {
 		if silent < c.Overdue/2 {
 			return false
 		}
-		// A verdict takes twice Overdue from this host's last frame, and then comes the steal.
+		// A checker needs twice Overdue after this host's last frame, and then time to steal the lock.
 		stopped = stopped || silent < min(4*c.Overdue, maxQuiet)
 	}
 	return stopped
 }
 
-// keepQuietIfDeaf waits while a frame of this host would arrive when its checkers' requests have just stopped, or until
-// the next request.
+// keepQuietIfDeaf delays the caller's next frame while justStopped is true, or until a request arrives.
 func (r *receiver) keepQuietIfDeaf(ctx context.Context) {
 	for began := time.Now(); r.requests.justStopped(time.Now().Add(requestJitter)) && sleep(ctx, answerWindow) == nil; {
 		r.pollPings()
@@ -113,7 +112,7 @@ type lifeSigns struct {
 	checked  func() Checked
 	alarm    alarm
 	failures *failurelog.Log
-	closing  sync.WaitGroup // counters, which may take longer to close than a checker waits
+	closing  sync.WaitGroup // counters close in the background: that can take long enough to be declared dead
 
 	until time.Time // a busy port causes signs until then
 }
@@ -128,7 +127,7 @@ func (l *lifeSigns) run(ctx context.Context) {
 	defer l.wire.receiver.requests.checked.Store(nil)
 	defer l.alarm.Close()
 	defer context.AfterFunc(ctx, l.alarm.Wake)()
-	for next := time.Now().Add(signPause); l.sleepUntil(ctx, next); { // the checkers of a new owner begin at the same time
+	for next := time.Now().Add(signPause); l.sleepUntil(ctx, next); { // wait first: a new owner's checkers are only starting
 		next = l.readRequests()
 		if time.Now().Before(l.until) {
 			l.sendWhileMissing(ctx)
@@ -144,7 +143,7 @@ func (l *lifeSigns) sleepUntil(ctx context.Context, end time.Time) bool {
 	return ctx.Err() == nil
 }
 
-// readRequests extends l.until if a request is missing. It returns the earliest time at which another one can be.
+// readRequests extends l.until if a checker's request is overdue. It returns when to look again.
 func (l *lifeSigns) readRequests() (next time.Time) {
 	checked, r := l.checked(), l.wire.receiver
 	r.requests.checked.Store(&checked)
@@ -156,7 +155,7 @@ func (l *lifeSigns) readRequests() (next time.Time) {
 		}
 		silent := now.Sub(r.requests.from(c.Host.MACs...))
 		if silent < c.Overdue {
-			wait = min(wait, c.Overdue-silent+requestJitter) // behind the request that is due then, which saves wake-ups
+			wait = min(wait, c.Overdue-silent+requestJitter) // just after the request that is due then, which saves a wake-up
 			continue
 		}
 		wait = min(wait, c.Overdue)
@@ -167,8 +166,8 @@ func (l *lifeSigns) readRequests() (next time.Time) {
 
 // sendWhileMissing sends a sign after each signPause in which the port was busy, until l.until.
 //
-// A sign is a ping, which agents of all releases take for life. ARP would exceed a switch's limit, and an echo reply would
-// tell the checker that it is heard.
+// A sign of life is an echo request, which agents of all releases accept as such. ARP would exceed a switch's limit, and
+// an echo reply would falsely tell the checker that its pings arrive.
 func (l *lifeSigns) sendWhileMissing(ctx context.Context) {
 	counter, err := l.wire.unicasts()
 	l.failures.Record(err)

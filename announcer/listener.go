@@ -95,7 +95,7 @@ func (ls *probeListeners) deliver(m message) {
 	case VerdictProbe:
 		all := ls.byAddr.of(m.Target)
 		if len(all) == 0 || m.Nonce != (Nonce{}) && ls.own.mayBeOwn(m.MAC) {
-			return // ready and released carry the same nonce, and a switch may return a frame
+			return // a switch may reflect our own ready, which would pass for released: they have the same nonce
 		}
 		for _, l := range all {
 			l.recordProbe(m)

@@ -30,11 +30,11 @@ const (
 	// minRounds are needed on a link without any loss.
 	minRounds = 3
 
-	// cleanLoss is the least loss that pings can vouch for, because they are not ARP: four rounds.
+	// cleanLoss is assumed even if no ping was lost, because a network may treat ARP worse. It means four rounds.
 	cleanLoss = 0.005
 
-	// contradictedLoss is assumed while the address still answers pings: 30 rounds. At this loss, it is most
-	// likely that one answer is lost and the next arrives.
+	// contradictedLoss is assumed if ARP says that the owner has let go, but the address still answers pings. It means 30
+	// rounds. At this loss a false release is most likely: the probe's answer is lost, and the request's arrives.
 	contradictedLoss = 0.5
 )
 
@@ -122,9 +122,9 @@ func proofRounds(loss float64) int {
 	return max(minRounds, int(math.Ceil(falseProof/math.Log10(min(loss, maxLoss))-rounding)))
 }
 
-// arpLoss returns the loss to assume for ARP. path is what was measured, mostly by ping, and a network may treat ARP
-// worse. So it counts in an owner's favour only if the pings for the address have ended, and none of the rounds of
-// this proof was lost. A host may also limit pings, so a high loss counts only until the rounds refute it.
+// arpLoss returns the loss to assume for ARP, given the loss of the path, which was measured mostly by ping. A network
+// may treat ARP worse, so a low loss shortens a proof only if the address has stopped answering pings and no round was
+// lost. A host may limit pings, so a high loss is capped by what the rounds of this proof have shown.
 func arpLoss(path float64, h hint, lost, rounds int) float64 {
 	refuted := max(unknownLoss, float64(lost+3)/float64(max(rounds, 1))) // see [losses.loss]
 	loss := max(min(path, refuted), cleanLoss)

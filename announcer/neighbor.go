@@ -16,11 +16,11 @@ const (
 	// requestSpacing is how long an unanswered request delays the next one to its host.
 	requestSpacing = 2 * time.Millisecond
 
-	// With maxOpen requests unanswered, a host may answer only broadcasts. Each further lost request would make its answers
-	// count for older ones, and delay a proof.
+	// After maxOpen unanswered requests, a host that may ignore unicasts is asked by broadcast. Answers are matched with the
+	// oldest open request, so each further lost request would delay a proof.
 	maxOpen = 16
 
-	// awayBefore is how long a witness must have left regular requests unanswered to count as away.
+	// A witness is "away" after awayBefore without an answer to regular requests. See witnesses.wasAway for the effect.
 	awayBefore = 10 * time.Second
 	// staysAway is how long it counts as away without another request. A budget may delay one for many seconds.
 	staysAway = 30 * time.Second
@@ -41,7 +41,7 @@ type request struct {
 	at         time.Time
 	err        error // why it was not sent
 	behindPing bool  // it followed a ping at once
-	searches   bool  // only an answer from a new MAC counts
+	searches   bool  // it is a broadcast that looks for a changed MAC; an answer from the known MAC is ignored
 }
 
 func (r *request) answered() bool {
@@ -57,28 +57,28 @@ func (r *request) answered() bool {
 type reply struct {
 	at      time.Time // when it was received
 	asked   time.Time // its request was sent then or later; zero: none was open
-	flushed time.Time // like asked, but a reply that matches no request leaves it unchanged
+	flushed time.Time // when the last answered request was sent; a reply that matches no request leaves it unchanged
 	mac     net.HardwareAddr
 }
 
 // A neighbor is what this host knows about another one that it asks from one source address.
 //
-// Callers share requests as transactions share a group commit: all that come while one request is under way share the
-// next. So a request is sent after everything that its callers have sent before, and its answer proves that the host
-// has processed all of that.
+// All callers that come while one request is under way share the next one. So a request is sent after everything that
+// its callers have sent before, and its answer proves that the host has processed all of that.
 //
-// An answer belongs to the oldest request that has none. If a frame got lost, it really answers a later request, which
-// proves no less. One host can be several neighbors, as a member that is the gateway; the oldest request of them all counts.
+// ARP has no sequence numbers, so an answer is matched with the oldest open request. That is safe: if that request was
+// lost, the answer belongs to a later one and proves even more. A member that is also the gateway is two neighbors, and
+// the oldest request of both counts.
 type neighbor struct {
 	host    Host
 	source  netip.Addr
 	created time.Time
 
-	// released is set whenever the host turns out to have released an address. Others may have expired with that one.
+	// released wakes the other proofs when the host has released an address, because its addresses often expire together.
 	released latest.Latest[struct{}]
 	replied  latest.Latest[struct{}] // set after every answer to a request
 
-	loggedSlow atomic.Bool // as a witness
+	loggedSlow atomic.Bool // warnIfSlow has warned about this host
 
 	mu          sync.Mutex // guards all following fields
 	underWay    []*request // have no answer, oldest first
@@ -157,7 +157,7 @@ func (n *neighbor) abandon(r *request, err error) {
 	n.underWay = slices.DeleteFunc(n.underWay, func(u *request) bool { return u == r })
 }
 
-// endSearch ends an open search at an answer, and reports whether it has only found the known MAC again.
+// endSearch closes any broadcast that looks for a changed MAC. It reports whether one was open, and mac is the old MAC.
 func (n *neighbor) endSearch(mac net.HardwareAddr, at time.Time) (inVain bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -208,7 +208,6 @@ func (n *neighbor) unanswered() bool {
 	return n.last != nil && !n.last.answered() && n.reply.at.Before(n.last.at)
 }
 
-// lastReply returns the last answer to a request.
 func (n *neighbor) lastReply() reply {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -239,7 +238,7 @@ func (n *neighbor) awayAt(t time.Time) bool {
 	return !n.silentSince.IsZero() && t.Sub(n.silentSince) > awayBefore && n.askedAround(t)
 }
 
-// askedAround reports whether a request was sent to the silent host shortly before t, or later. n.mu is locked.
+// askedAround reports whether the host was still being asked around t. Otherwise its silence means nothing. n.mu is locked.
 func (n *neighbor) askedAround(t time.Time) bool {
 	switch {
 	case n.last == nil:
@@ -250,14 +249,14 @@ func (n *neighbor) askedAround(t time.Time) bool {
 	return t.Sub(n.last.at) < awayBefore/2
 }
 
-// distrust records that the host still has an address, although it answered only for its own, or was silent.
+// distrust records that the host answered for an address that it seemed to have released.
 func (n *neighbor) distrust() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.distrusted = time.Now()
 }
 
-// trustedFrom returns when that will be distrustFor ago.
+// trustedFrom returns from when missing answers of the host count as evidence again.
 func (n *neighbor) trustedFrom() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -274,14 +273,15 @@ func (n *neighbor) askedInVain(heard time.Time) time.Duration {
 	return n.last.at.Sub(later(n.silentSince, heard))
 }
 
-// waiting reports whether a request is about to be sent, or one is in its window.
+// waiting reports whether a request is about to be sent, or the last one is unanswered and younger than answerWindow.
 func (n *neighbor) waiting() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.next != nil || n.unanswered() && time.Since(n.last.at) < answerWindow
 }
 
-// checkedLately is checked, or was a moment ago: a check ends when its host loses the lock. n.mu is locked.
+// checkedLately reports whether a host check watches the host, or did a moment ago. A check ends when its host loses the
+// lock, just before a proof needs its measurements. n.mu is locked.
 func (n *neighbor) checkedLately() bool {
 	return len(n.watchers) > 0 || time.Since(n.unwatched) < maxAnswer
 }

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// A host drops pings if ARP has overtaken dropsAfter of the last 16. On a link that loses 5 % of all frames
-	// that happens a few times an hour.
+	// A host counts as dropping pings if it answered only the ARP request after dropsAfter of the last 16 pings. On a link
+	// that loses 5 % of all frames, that happens by chance a few times an hour.
 	dropsAfter = 4
 
 	// pingPause is how long such a host gets no pings. They would use up its limit, or fill its firewall's log.
@@ -19,11 +19,11 @@ const (
 )
 
 // pingHistory tells whether a host drops pings for its own address. A ping is overtaken if it has no answer, but an
-// ARP request right behind it has one. The mutex of the neighbor guards it.
+// ARP request right after it has one. The mutex of the neighbor guards it.
 type pingHistory struct {
 	sent        time.Time // the last ping
 	answered    time.Time // when the last answer was received
-	arpAnswered bool      // since the last ping, and not right after the answer to an earlier one
+	arpAnswered bool      // the ARP request after the last ping was answered, and no ping just before
 
 	overtaken uint16    // one bit for each of the last 16 pings that were answered or overtaken
 	streak    int       // answered pings since the last one that was overtaken

@@ -96,8 +96,8 @@ func (ns *neighbors) checked() (all []*neighbor) {
 	return all
 }
 
-// mayBeProxied reports whether a message may be a switch's answer to a search. It is then no sign of life for any caller:
-// the gateway may be an owner or a successor too.
+// mayBeProxied reports whether a message answers a broadcast for a changed MAC with the old MAC. A switch may do that
+// for a dead gateway, so the frame must be ignored everywhere: the gateway may also be an owner or a successor.
 func (ns *neighbors) mayBeProxied(m message) bool {
 	if !m.IsAnswer() || m.verdict != VerdictOtherAddress {
 		return false
@@ -208,7 +208,7 @@ func (ns *neighbors) ping(n *neighbor) (enough bool) {
 	return (to != nil || underWay) && !drops
 }
 
-// pingHistory returns how a host answers pings, up to the last one.
+// pingHistory is n.pinged, but first looks for an unread answer to the last ping.
 func (ns *neighbors) pingHistory(n *neighbor) pingHistory {
 	if p := n.pinged(); !p.unanswered() {
 		return p
@@ -217,7 +217,7 @@ func (ns *neighbors) pingHistory(n *neighbor) pingHistory {
 	return n.pinged()
 }
 
-// pingAgain is ping, but one is not enough either if the answer to the previous ping is overdue.
+// pingAgain is ping, but also reports false if the answer to the previous ping is overdue.
 func (ns *neighbors) pingAgain(n *neighbor) (enough bool) {
 	last := ns.pingHistory(n)
 	missing := last.unanswered() && time.Since(last.sent) >= n.roundTrip()+requestSpacing

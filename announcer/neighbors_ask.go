@@ -18,9 +18,9 @@ const (
 	maxAskWindows = 4 * askWindows
 )
 
-// ask asks hosts until answered is true of the time when it began, or they had time enough: two of them by ping, and
-// then several by ARP. It also reports whether any request was sent. With a budget it waits for the frames only if
-// mayWait is set, and otherwise only pings.
+// ask pings two of the hosts, and then asks several by ARP, until answered is true or they have had enough time.
+// answered gets the start time of the call. sent says that anybody could be asked. With a budget and without mayWait,
+// ask only pings.
 func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, answered func(since time.Time) bool) (heard, sent bool) {
 	began := time.Now()
 	answeredNow := func() bool {
@@ -52,7 +52,7 @@ func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, a
 	return awaitSlow(ctx, hosts, answeredNow), sent
 }
 
-// awaitSlow waits for the answers to a window that has ended, for as long as the slowest of the hosts last took.
+// awaitSlow waits for late answers, for as long as the slowest of the hosts last took.
 func awaitSlow(ctx context.Context, hosts []*neighbor, answered func() bool) bool {
 	var slowest time.Duration
 	for _, n := range hosts {
@@ -101,7 +101,7 @@ func (ns *neighbors) askOnce(ctx context.Context, hosts []*neighbor, mayWait boo
 	return asked, sent, nil
 }
 
-// witnesses returns witnesses that watch no host.
+// witnesses returns all usable witnesses, for a caller that has no host to exclude.
 func (ns *neighbors) witnesses(all Witnesses, source netip.Addr) *witnesses {
 	return newWitnesses(ns, all, source, Host{}, func(net.HardwareAddr) bool { return false })
 }

@@ -35,8 +35,8 @@ func (o *ownMACs) isOwn(mac net.HardwareAddr) bool {
 	return own && err == nil
 }
 
-// mayBeOwn reports whether mac belongs to this host, or the lookup fails. No claim depends on it, so the
-// answer is cached: when hundreds of addresses move, each asks about the same few MACs.
+// mayBeOwn reports whether mac belongs to this host, or the lookup fails. Conflicts are not detected with it, so the
+// answer may be cached: when hundreds of addresses move, each asks about the same few MACs.
 func (o *ownMACs) mayBeOwn(mac net.HardwareAddr) bool {
 	return o.cache(mac, time.Now(), func() bool {
 		own, err := o.lookUp(mac)

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// CountPings sends countedPings at the rate of a usual host check, which exhausts the burst of a usual limit.
+	// CountPings pings at the rate of a default host check, and long enough to run into a typical ICMP rate limit.
 	countedPings = 20
 	countPause   = 25 * time.Millisecond
 	// countTimeout is how long it waits for a first answer, so that it finds a host that is too slow for a witness.
@@ -54,7 +54,7 @@ func (w *Wire) TimePings(ctx context.Context, source netip.Addr, h Host) (count 
 	if err == nil {
 		roundTrip, err = w.awaitPings(ctx, n, reply.at.Add(countTimeout))
 	}
-	if roundTrip == 0 { // ARP is the second choice, because the reply may have been meant for an agent on this host
+	if roundTrip == 0 { // fall back on ARP, whose reply may really answer the request of an agent on this host
 		roundTrip = reply.at.Sub(began)
 	}
 	count.Answered = min(int(g.count()), count.Sent) // that agent may ping the address too

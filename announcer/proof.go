@@ -38,7 +38,7 @@ type proof struct {
 	suspects           []*suspect
 	claims, broadcasts int
 	broadcastAt        time.Time // the last one
-	answeredAt         time.Time // the last answer that a round without one has followed
+	answeredAt         time.Time // when the address last answered before it stopped; see Proof.LastAnswer
 	result             Proof     // so far
 	proved             bool
 }
@@ -74,7 +74,8 @@ func (p *proof) locked(f func()) {
 	f()
 }
 
-// recordClaim tells the judge of a claim, and ends the proof if its sender is not awaited. The reader calls it.
+// recordClaim tells the judge of a claim. A stranger's claim ends the proof, as does any after the deadline. The reader
+// calls it.
 func (p *proof) recordClaim(c Claim) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,8 +109,8 @@ func (p *proof) maybeSwitch(c Claim) bool {
 	return c.Indirect && (p.judge.Distinct || drawn)
 }
 
-// settle reports whether s is cleared, and may rest. The last suspect to rest asks the judge for the verdict. If that is
-// not "free", it wakes those whose evidence was erased meanwhile.
+// settle reports whether s is cleared, and may stop probing. The last suspect to stop ends the proof, unless a claim has
+// erased the evidence of others meanwhile. It then wakes those.
 func (p *proof) settle(s *suspect) (rests bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,7 +138,7 @@ func (p *proof) noteRound(s *suspect, f finding) {
 	case f == owned && result.Answered:
 		r.answered = r.began
 	case !last.After(p.answeredAt):
-	case r.began.Sub(last) > ownedPause: // the station may have gone on answering unasked
+	case r.began.Sub(last) > ownedPause: // the gap is too long to tell when the station stopped answering
 		p.answeredAt, result.LastAnswer = last, time.Time{}
 	default:
 		p.answeredAt, result.LastAnswer = last, last
@@ -149,7 +150,7 @@ func (p *proof) weakest() ProofBy {
 	var all []ProofBy
 	for _, s := range p.suspects {
 		if reason, _ := s.facts.Cleared(); s.had {
-			all = append(all, ProofBy(reason)) // they have the same order
+			all = append(all, ProofBy(reason)) // evidence.Reason and ProofBy have the same values
 		}
 	}
 	if len(all) == 0 {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// UnmeasuredSilence is how long a previous owner must be silent, unless a longer round trip is measured on the segment or
-	// [ProofConfig.Pause] asks for more. One half outlasts a stall, and the other half a queue.
+	// UnmeasuredSilence is how long a previous owner must be silent, unless a longer round trip is measured on the segment
+	// or [ProofConfig.Pause] asks for more. One half allows for a stalled host, the other for an answer on a congested link.
 	UnmeasuredSilence = 500 * time.Millisecond
 
 	// longestSilence limits what a long round trip adds.
@@ -21,13 +21,13 @@ const (
 	silentProbes = 8
 )
 
-// termsFor returns the terms of a silence that outlasts a stall of a previous owner.
+// termsFor returns how long and how often to probe, so that an owner that only stalls is not taken for gone.
 func termsFor(roundTrip, stall time.Duration) evidence.Terms {
 	roundTrip = min(roundTrip, longestSilence/2)
 	return evidence.Terms{
 		Probes: silentProbes,
 		Pause:  max(UnmeasuredSilence/2, max(stall, 0)+roundTrip),
-		Answer: max(UnmeasuredSilence/2-answerWindow, roundTrip), // the last probe is a window behind the pause
+		Answer: max(UnmeasuredSilence/2-answerWindow, roundTrip), // the last probe is sent one answerWindow after the pause
 	}
 }
 
@@ -56,7 +56,8 @@ func (p *proof) open() {
 	}
 }
 
-// firstTerms returns the terms of a suspect until it is heard.
+// firstTerms returns the terms for a suspect that stays silent. They are shorter if it is unlikely to have the address,
+// or if a host check has already waited for it.
 func (p *proof) firstTerms(s *suspect, checked []*neighbor) evidence.Terms {
 	switch {
 	case s.kind == stranger:
@@ -75,7 +76,7 @@ func (p *proof) firstTerms(s *suspect, checked []*neighbor) evidence.Terms {
 	return termsFor(p.roundTrip, p.config.Pause-waited)
 }
 
-// checkedHosts is [neighbors.checked] for all wires, because a host of both families is checked in one.
+// checkedHosts is [neighbors.checked] for all wires, because a dual-stack host is checked in only one family.
 func (p *proof) checkedHosts() []*neighbor {
 	all := p.neighbors.checked()
 	if p.config.Others != nil {

@@ -174,7 +174,6 @@ func newProver(ns *neighbors) *prover {
 	}
 }
 
-// prove implements [Wire.Prove].
 func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	began := time.Now()
 	p := &proof{prover: pr, config: c, began: began, deadline: began.Add(c.Timeout), added: latest.NewWake()}

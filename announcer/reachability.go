@@ -13,9 +13,9 @@ import (
 // maxMeetPause is the longest time between two requests of Meet.
 const maxMeetPause = time.Minute
 
-// Meet asks a host until it has answered once, first after milliseconds and then ever more rarely. Call it for the
-// gateway and each named witness, whose silence means something only if they have answered before. The error is ErrClosed or the cause of ctx;
-// it wraps ErrUnsupportedFamily for an address of another family.
+// Meet asks a host until it has answered once, with growing pauses. Call it for the gateway and each named witness,
+// whose silence means something only if they have answered before. The error is ErrClosed or the cause of ctx; it wraps
+// ErrUnsupportedFamily for an address of another family.
 func (w *Wire) Meet(ctx context.Context, source, host netip.Addr) error {
 	host, err := w.family.unmap(host)
 	if err != nil {
@@ -36,15 +36,15 @@ func (w *Wire) Meet(ctx context.Context, source, host netip.Addr) error {
 // Met reports whether a host has ever answered for an address of its own.
 func (w *Wire) Met(host netip.Addr) bool { return w.neighbors.lastMAC(host) != nil }
 
-// Hears reports whether a witness has answered this host within about a second, or else answers when it is asked as by
-// Witnessed. Other stations do not count: those behind the ports of a bridge of this host are heard without any network.
-// If no frame can be sent, the silence proves nothing, and the result is true. Called each second, Hears also lets Prove
-// know when the gateway fell silent.
+// Hears reports whether a witness has answered within about a second. If none has, it asks them and waits about 70 ms,
+// or longer on a slow link or with a budget. Other stations do not count: containers behind a bridge of this host are
+// heard without any network. If no frame can be sent, the silence proves nothing, and the result is true. Called each
+// second, Hears also lets Prove know when the gateway fell silent.
 func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool {
 	all := w.neighbors.witnesses(ws, source)
 	hosts := all.all()
 	answered := func(since time.Time) bool {
-		if !anySeenAfter(hosts, since) && !w.sender.budget.Limited() { // with a budget, a verdict is too slow to wait for
+		if !anySeenAfter(hosts, since) && !w.sender.budget.Limited() { // with a budget, the checkers take too long to wait for them
 			w.receiver.keepQuietIfDeaf(ctx)
 		}
 		return anySeenAfter(hosts, since)

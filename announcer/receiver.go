@@ -78,10 +78,10 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 		if r.ignores(m) {
 			return
 		}
-		if m.AnswersProbe() && IsStation(m.MAC) { // first, so that no reader of heard takes it for another frame
+		if m.AnswersProbe() && IsStation(m.MAC) { // before hear, or a host check could take the frame for a direct one
 			r.indirect.add(m.MAC, m.received)
 		}
-		if !m.AnswersProbe() || m.Sender.Is4() { // with IPv6 that answers a broadcast, which a switch may do for a dead host
+		if !m.AnswersProbe() || m.Sender.Is4() { // with IPv6 such an answer follows a broadcast, and a switch may send it for a dead host
 			r.hear(m.MAC, m.received)
 		}
 		for _, l := range listeners {
@@ -177,7 +177,7 @@ func (r *receiver) read(ctx context.Context, sock Socket, loop *liveness.Loop, d
 // idle reports whether all frames that the kernel has received are dispatched, pings included.
 func (r *receiver) idle() bool { return r.sock.Idle() && r.pingsIdle() }
 
-// pingsIdle is idle for the pings alone. Of a polled socket it speaks as of the last poll.
+// pingsIdle is idle for the pings alone. For a polled socket it reports whether the last poll emptied it.
 func (r *receiver) pingsIdle() bool {
 	if ipv6 := r.readBy.Load(); ipv6 != nil && !ipv6.sock.Idle() {
 		return false
@@ -198,7 +198,7 @@ func (r *receiver) awaitRead(ctx context.Context, t time.Time) (read bool, err e
 		case last:
 			return false, nil
 		}
-		last = time.Now().After(giveUp) // if the process has not run until now, neither has the reader
+		last = time.Now().After(giveUp) // sleep once more: if the process was paused, the reader has had no time either
 		if err := sleep(ctx, time.Millisecond); err != nil {
 			return false, err
 		}

@@ -110,7 +110,6 @@ func (s *sender) refusedSince(t time.Time) bool {
 	return at != nil && at.After(t)
 }
 
-// canPing reports whether the Wire has a socket for pings.
 func (s *sender) canPing() bool { return s.pings != nil }
 
 // ping sends one ping. It skips the pacer and the budget, because switches limit ARP and not pings; its callers keep

@@ -67,7 +67,8 @@ func (s *suspect) target() net.HardwareAddr {
 	return net.HardwareAddr(s.progress.Target)
 }
 
-// excludes reports whether a MAC is no witness for s: it is the station's own, or that of a previous owner which may be dead.
+// excludes reports whether a MAC cannot be a witness for s: it is the suspect's own, or that of another previous owner
+// that has not let go. That one may be dead, and the proof would wait for its answer in vain.
 func (s *suspect) excludes(mac net.HardwareAddr) bool {
 	s.proof.mu.Lock()
 	defer s.proof.mu.Unlock()
@@ -86,9 +87,9 @@ func (s *suspect) follow(ctx context.Context) error {
 		p.neighbors.pingers.add(p.config.Addr, s.pinger, nil)
 		defer p.neighbors.pingers.remove(p.config.Addr, s.pinger)
 	}
-	if !s.pinger.off && p.capped() { // the first round may come too late to see the pings end
+	if !s.pinger.off && p.capped() { // ping now: the owner may let go while the first round waits for the budget
 		s.awaitPingsEnd(ctx, time.Now().Add(2*steadyAfter))
-		s.pinger.stopped = false // ARP has not said yet that the address should answer
+		s.pinger.stopped = false // no false alarm: ARP has not yet shown that the owner has the address
 	}
 	for ctx.Err() == nil {
 		if err := s.round(ctx); err != nil {
@@ -140,7 +141,7 @@ func (s *suspect) report() (cleared bool) {
 	return cleared
 }
 
-// reportAll is report for all frames until now. It returns false if the reader is too far behind.
+// reportAll is report, after the reader has caught up. If it does not, a claim may wait unread, and the result is false.
 func (s *suspect) reportAll(ctx context.Context) (read bool) {
 	p, now := s.proof, time.Now()
 	read, _ = p.receiver.awaitRead(ctx, now)
@@ -151,7 +152,7 @@ func (s *suspect) reportAll(ctx context.Context) (read bool) {
 	return read
 }
 
-// neededAnswers returns how many probes in a row the link is assumed never to lose.
+// neededAnswers returns how many rounds must show that the station has let go. A lossy link needs more.
 func (s *suspect) neededAnswers() int {
 	loss := s.proof.neighbors.losses.loss(s.target(), time.Now())
 	if !s.pinger.off {
@@ -160,8 +161,8 @@ func (s *suspect) neededAnswers() int {
 	return proofRounds(loss)
 }
 
-// refutedBy returns how many of the probes so far a finding shows to be lost. Those within a round trip were only late,
-// and a claim right after a broadcast may be a switch's.
+// refutedBy returns how many earlier probes must have been lost, given that the station has now answered. A silence of
+// up to two round trips was only a delay. A claim right after a broadcast shows no loss, because it may be a switch's.
 func (s *suspect) refutedBy(f finding) (lost int) {
 	p := s.proof
 	if s.rounds.silent() && time.Since(s.rounds.silentSince) > 2*max(p.roundTrip, s.pinger.lag()) {
@@ -206,7 +207,7 @@ func (s *suspect) conclude() finding {
 		s.wait = WaitsForRounds
 	}
 	if p.reportWait() == WaitsForRelease || f == inconclusive {
-		s.rounds.ticket = 0 // the proof cannot end soon
+		s.rounds.ticket = 0 // this proof cannot end soon, so let others use the budget first
 	}
 	return f
 }

@@ -15,7 +15,7 @@ const (
 	// maxRound is the longest time between the rounds of a silent host. It keeps a long wait at 30 frames a second.
 	maxRound = 100 * time.Millisecond
 
-	// quickRounds follow an answer without a pause, even if they are silent: a frame may be lost or late.
+	// After an answer, quickRounds silent rounds follow without a pause, so that one lost frame does not slow the proof.
 	quickRounds = 3
 
 	// cappedStrangerPause is the time between two rounds under a budget, while a station that is no known owner answers for
@@ -49,11 +49,11 @@ func findingOf(before, after evidence.Progress) finding {
 type roundHistory struct {
 	count, lost int       // all, and those in which a frame turned out to be lost
 	began       time.Time // the last one
-	answered    time.Time // the last one with a direct claim
+	answered    time.Time // the start of the last round with a claim that was not a switch's
 	has         bool      // the last finding was a claim
-	silentSince time.Time // when the first one without an answer began; zero: the last one had an answer
+	silentSince time.Time // the start of the current run of unanswered rounds; zero: the last round had an answer
 	unsentSince time.Time // likewise for probes that could not be sent
-	fruitless   int       // inconclusive ones in a row
+	fruitless   int       // inconclusive rounds in a row
 	quick       int       // how many more follow without a pause
 	toBroadcast int       // findings until the next broadcast
 	ticket      uint64    // the place in the queue of the budget, kept while the evidence grows; 0: none
@@ -61,7 +61,7 @@ type roundHistory struct {
 
 func (r *roundHistory) silent() bool { return !r.silentSince.IsZero() }
 
-// add counts the last round, and the earlier ones that it shows to have lost a frame.
+// add records the finding of the last round, and how many earlier rounds turned out to be lost.
 func (r *roundHistory) add(f finding, lost int) {
 	r.lost, r.quick, r.fruitless = r.lost+lost, max(r.quick-1, 0), r.fruitless+1
 	if f != inconclusive {
@@ -77,8 +77,8 @@ func (r *roundHistory) add(f finding, lost int) {
 	}
 }
 
-// spacing returns the time between the last silent round and the next. It spreads the missing probes over what is left of
-// the pause, and grows while rounds are in vain. Under a budget they go out together, or other proofs would come between.
+// spacing returns the time from a silent round to the next. It spreads the missing probes over the time that is left, and backs
+// off while rounds are inconclusive. Under a budget all but the last two go at once, before other proofs take the frames.
 func (r *roundHistory) spacing(missing int, left time.Duration, capped bool) time.Duration {
 	backoff := min(time.Duration(r.fruitless)*answerWindow, maxRound)
 	switch {
@@ -113,7 +113,7 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 	case !s.rounds.silent():
 	case lack.Probes > 0:
 		s.rest(ctx, began.Add(s.rounds.spacing(lack.Probes, until.Sub(began), p.capped())))
-	case p.capped(), s.unknown() && claimed: // another round would be dear, or draw another answer of a switch
+	case p.capped(), s.unknown() && claimed: // only wait: another round would use the budget, or make a switch answer again
 		s.rest(ctx, until)
 		s.reportAll(ctx)
 	default: // a last round finds a host that has stalled for longer than assumed
@@ -122,8 +122,8 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 	s.space(ctx, began)
 }
 
-// space keeps the next frame away from the last. While the station has the address, they are further apart if there are
-// many such addresses. But the wait ends when the host releases any address: a kernel removes all that expire together.
+// space waits at least minRound after the last frame. While the station has the address it may wait longer, to keep
+// within ownedRate. That wait ends when the host releases another address, because its addresses often expire together.
 func (s *suspect) space(ctx context.Context, last time.Time) {
 	var released <-chan struct{}
 	if s.rounds.has && s.neighbor != nil {

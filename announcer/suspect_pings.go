@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// ownedPause is the time between two rounds while pings show that an owner has the address. NAT, IPVS or an
-	// address on lo answer pings for an address that the owner has released.
+	// ownedPause is the time between two rounds while pings show that an owner has the address. Rounds cannot stop entirely,
+	// because NAT, IPVS or an address on lo may answer pings for an address that the owner has released.
 	ownedPause = 500 * time.Millisecond
 
-	// leastPings come between two rounds, where thousands of addresses share ownedRate.
+	// leastPings is the minimum of pings between two rounds. It matters when thousands of addresses share ownedRate.
 	leastPings = 5
 
 	// A false alarm is a missing ping while ARP still finds the address. After maxFalseAlarms in quick succession,
@@ -23,12 +23,12 @@ const (
 	// steadyAfter is how long pings must be answered without a false alarm before their end counts as a hint.
 	steadyAfter = 100 * time.Millisecond
 
-	// contradictions is how many answers to pings contradict ARP. One may have been under way at the release.
+	// contradictions is how many answered pings show that the address is still there. One may have been sent before the release.
 	contradictions = 2
 )
 
-// A pinger pings the floating address at one previous owner, and so tells when a round is worth its ARP frames. The
-// goroutine of its suspect owns it.
+// A pinger pings the floating address at one previous owner, so that a proof needs little ARP until the answers stop.
+// The goroutine of its suspect owns it.
 type pinger struct {
 	host    Host
 	off     bool // the station is not pinged
@@ -55,7 +55,6 @@ func (g *pinger) answer(mac net.HardwareAddr, sequence uint16, at time.Time) {
 	}
 }
 
-// count returns the number of answers.
 func (g *pinger) count() int64 { return g.answers.Load() }
 
 // timed returns the time and the round trip of the last answer.
@@ -75,7 +74,7 @@ func (g *pinger) dropped() bool { return g.off || g.falseAlarms >= maxFalseAlarm
 func (g *pinger) owned(now time.Time) {
 	switch {
 	case g.stopped && g.last.Sub(g.steady) >= ownedPause:
-		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now // a lossy link is no filter
+		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now // a rare false alarm is loss, and must not add up to "drops pings"
 	case g.stopped:
 		g.falseAlarms, g.steady = g.falseAlarms+1, now
 	case g.steady.IsZero():
@@ -93,7 +92,7 @@ const (
 	pingsAnswer      // it still answers
 )
 
-// hint is called after a round, which has pinged the address too.
+// hint returns what the pings say about the last round, which has pinged the address too.
 func (g *pinger) hint() hint {
 	switch since := g.count() - g.seen; {
 	case since >= contradictions:
@@ -126,7 +125,7 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 	}
 	for missing := 0; !g.stopped && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
 		_ = sleep(ctx, p.pingLimit.Reserve().Delay())
-		p.receiver.pollPings() // a late answer is none to the next ping
+		p.receiver.pollPings() // so that a late answer is not credited to the next ping
 		seen, sent := g.count(), time.Now()
 		s.ping()
 		_ = sleepUntil(ctx, sent.Add(minRound), nil)
@@ -138,7 +137,7 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 			g.stopped = missing >= queued+queued/2+1<<g.falseAlarms
 		default:
 			g.last = time.Now()
-			for i := 0; i <= missing && queued == 0; i++ { // behind a queue, a gap in the answers is no loss
+			for i := 0; i <= missing && queued == 0; i++ { // on a congested link, missing answers are late rather than lost
 				p.neighbors.losses.add(s.target(), i < missing, g.last)
 			}
 			missing = 0

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// ownedDelay is how long a round waits for a near owner that still had the address, before it asks for its own address.
+	// An owner that had the address in the last round gets ownedDelay to answer the probe, which saves the request after it.
 	ownedDelay = minRound / 2
 
 	// witnessDelay is how long a round waits for a host that was not silent before, until it asks a witness.
@@ -65,7 +65,7 @@ func (s *suspect) round(ctx context.Context) error {
 	case time.Since(s.rounds.unsentSince) >= maxUnsent:
 		return fmt.Errorf("probe for %s: %w", p.config.Addr, err)
 	}
-	s.rounds.quick = quickRounds // a retry costs no frame
+	s.rounds.quick = quickRounds // nothing was sent, so there is no reason to back off
 	return sleep(ctx, answerWindow)
 }
 
@@ -94,7 +94,7 @@ func (s *suspect) extraTarget() net.HardwareAddr {
 	case s.unknown(), s.rounds.has, s.rounds.toBroadcast > 0:
 	case p.claims == 0:
 		return frame.Broadcast
-	case s.host.Addr.Is6() && s.progress.LetGo == 0: // without its own address, it answers only at the address's group
+	case s.host.Addr.Is6() && s.progress.LetGo == 0: // if it has lost its own address, only a probe to the multicast group reaches it
 		return s.target()
 	}
 	return nil
@@ -108,7 +108,7 @@ func (s *suspect) burst() int {
 	return 1
 }
 
-// probe sends the probes of one round. For the judge they are one.
+// probe sends the probes of one round. The judge counts them as one.
 func (s *suspect) probe(ctx context.Context, res pace.Reservation) error {
 	if to := s.extraTarget(); to != nil {
 		if _, err := s.send(ctx, res, to, netip.Addr{}); err != nil {
@@ -161,7 +161,7 @@ func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 		heard, asked = r.heard, r.at
 	}
 	// A switch that limits the rate of ARP could drop each request to a silent host, and pass a later one to the
-	// witness. So the witness is asked right behind such a host.
+	// witness. So the witness is asked right after such a host.
 	answered := !s.rounds.silent() && s.awaitAnswer(ctx, heard, asked.Add(witnessDelay))
 	if !answered && s.kind != stranger {
 		if err := s.witnesses.ask(ctx, res, asked); err != nil {

@@ -16,12 +16,11 @@ const (
 	// maxAnswer is how long an answer may take on a busy network. After that its request counts as lost.
 	maxAnswer = time.Second
 
-	// maxLate is how late the timer of a window without a witness may be. A later one suggests a paused machine, which may
-	// lose frames.
+	// maxLate is how late a timer may fire if no witness confirms a silence. A later one suggests that this machine was
+	// paused, and may have lost the answer.
 	maxLate = answerWindow / 2
 )
 
-// later returns the later of two times.
 func later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b

@@ -21,10 +21,11 @@ const (
 	heardAlong = 30 * time.Second
 )
 
-// Witnesses are hosts whose answers prove that other stations hear this one. Then the
-// silence of another host means that it is dead, or that it is cut off.
+// Witnesses are hosts whose answers prove that this host is connected, so that another host's silence is that host's
+// fault. Once a gateway has answered, members do not count, because they may be on this host's side of a partition. They
+// count again if the gateway fell silent long before the watched host.
 type Witnesses struct {
-	Gateway Host   // zero: none. Once it has answered on a Wire, members do not count, unless it fell silent long before the host
+	Gateway Host   // zero: none
 	Named   []Host // stations that count as the gateway does; any one of them is enough
 	Others  []Host // the members
 }
@@ -67,8 +68,8 @@ func newWitnesses(ns *neighbors, all Witnesses, source netip.Addr, watched Host,
 			ws.others = append(ws.others, ns.of(h, source))
 		}
 	}
-	// Each host begins with the one after its own address. A kernel that all of them pinged would verify all their MACs
-	// by ARP, and at the same time if they had started together.
+	// Each host begins with the member after its own address. If all pinged the same member, its kernel would verify all
+	// their MACs by ARP at once, and could exceed the switch's limit.
 	if next := slices.IndexFunc(ws.others, func(n *neighbor) bool { return n.source.Less(n.host.Addr) }); next > 0 && ns.sender.canPing() {
 		ws.others = slices.Concat(ws.others[next:], ws.others[:next])
 	}
@@ -89,7 +90,7 @@ func (ws *witnesses) metGateways() []*neighbor {
 	})
 }
 
-// presentGateways returns those of them that were not away. If there is one, members do not count.
+// presentGateways returns the metGateways that were not away. If there is one, members do not count.
 func (ws *witnesses) presentGateways() []*neighbor {
 	return slices.DeleteFunc(ws.metGateways(), ws.wasAway)
 }
@@ -116,7 +117,7 @@ func (ws *witnesses) wasAway(n *neighbor) bool {
 	if heard, along := ws.heardAlong(ws.watched, n); along {
 		return n.awayAt(heard)
 	}
-	// The watched host is unknown, or was not heard anyway. So the members have to show that the segment is whole.
+	// It is not known when the watched host fell silent. So rule out a partition: no other member went silent with the witness.
 	return slices.ContainsFunc(ws.members(), func(m *neighbor) bool { return m != n }) && len(ws.silentAlong(n)) == 0
 }
 
@@ -128,7 +129,7 @@ func (ws *witnesses) silentAlong(n *neighbor) []*neighbor {
 	})
 }
 
-// heardAlong returns when a host was last heard, and whether that was about as long as a witness, or longer.
+// heardAlong returns when h was last heard, and whether that was shortly before the last answer of the witness n, or later.
 func (ws *witnesses) heardAlong(h Host, n *neighbor) (heard time.Time, along bool) {
 	heard = ws.lastHeard(h)
 	return heard, !heard.IsZero() && heard.After(n.lastSeen().Add(-heardAlong))
@@ -165,8 +166,7 @@ func (ws *witnesses) ping() (expected bool) {
 	return expected
 }
 
-// lastSeen returns when a witness last answered a request or a ping. That shows that this host is heard, but not that its
-// ARP is.
+// lastSeen returns when a witness last answered a request or a ping. A ping's answer does not show that ARP passes.
 func (ws *witnesses) lastSeen() time.Time {
 	last := ws.lastReply().at
 	for _, n := range ws.counting() {
@@ -208,11 +208,11 @@ func (ws *witnesses) toAsk() (gateways, members []*neighbor) {
 	if len(gateways) == 0 {
 		members = ws.counting()
 		if ws.cursors.member.answered(members) && ws.neighbors.sender.budget.Limited() {
-			return ws.metGateways(), members // Meet asks the others, and a round has no frame to spare
+			return ws.metGateways(), members // spend no budget on gateways that never answered; Meet asks those
 		}
 		return ws.gateways, members
 	}
-	if gateways[0].awayAt(time.Now()) { // a member that is merely quiet would keep it counting
+	if gateways[0].awayAt(time.Now()) { // ask the members too: only their answers tell a dead gateway from a partition
 		return gateways, ws.silentAlong(gateways[0])
 	}
 	return gateways, nil
@@ -224,7 +224,7 @@ func (ws *witnesses) frames() int {
 	return min(len(gateways), 1) + min(len(members), 1)
 }
 
-// followGateways asks the gateways for which that is due, so that a proof knows whether they fell silent before the owner.
+// followGateways asks each gateway once per gatewayPause, so that a proof knows whether it fell silent before the owner.
 func (ws *witnesses) followGateways(ctx context.Context) {
 	if len(ws.others) > maxGatewayPeers || ws.neighbors.sender.budget.Rotates() {
 		return
@@ -268,7 +268,7 @@ func (c *witnessCursor) next(hosts []*neighbor) []*neighbor {
 	return []*neighbor{hosts[c.index%len(hosts)]}
 }
 
-// answered reports whether there is one of hosts to ask, and it has left no request of this cursor unanswered.
+// answered reports whether the host at the cursor has answered since the cursor last asked. It is false without hosts.
 func (c *witnessCursor) answered(hosts []*neighbor) bool {
 	if len(hosts) == 0 {
 		return false

@@ -19,7 +19,7 @@ const silenceLasts = time.Second
 
 // Terms say what is assumed of a station that has the address.
 type Terms struct {
-	Probes int           // it loses fewer in a row
+	Probes int           // it answers at least one of so many probes in a row
 	Pause  time.Duration // covers its longest stall and one round trip, because a stall also drops answers under way
 	Answer time.Duration // covers its round trip
 }

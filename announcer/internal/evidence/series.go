@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// lostAfter is how long a probe waits for the answer to the request behind it. It is longer than a request stays open, or
-// answers that are taken for those of lost requests would never find a probe.
+// lostAfter is how long a probe waits for the answer to the request after it. It must exceed the time that a request
+// stays open: after a loss, answers are matched with older requests, and can confirm only probes that are older still.
 const lostAfter = 2 * time.Second
 
 // A series matches probes with the answers to the requests behind them (rule 4).
 type series struct {
 	waiting   []Time // when the probes were sent that no answer has used, oldest first
-	confirmed []Time // likewise, those that count
-	unused    Time   // an answer counts only if it arrives then or later
+	confirmed []Time // when the confirmed probes were sent
+	unused    Time   // just after the last answer that counted, so that none counts twice
 }
 
 func (r *series) add(probe Time) {
@@ -22,8 +22,8 @@ func (r *series) add(probe Time) {
 
 // confirm reports whether an answer confirms a probe. Its request was sent at asked or later.
 //
-// ARP has no sequence numbers, so after a blackout an answer seems to belong to a probe that was lost. That is why the
-// latest probe before the answer counts, and only once.
+// ARP has no sequence numbers, so when a stalled switch resumes, new answers seem to belong to the probes that it
+// dropped. Those must not count. So an answer confirms the latest probe before it, and no probe is confirmed twice.
 func (r *series) confirm(asked, at Time) bool {
 	sent, _ := slices.BinarySearch(r.waiting, at+1)
 	latest := last(r.waiting[:sent])

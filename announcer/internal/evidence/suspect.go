@@ -14,7 +14,7 @@ const (
 type Suspect struct {
 	judge  *Judge
 	macs   []string
-	target string // the one to probe
+	target string // the MAC to probe
 	terms  Terms
 	claims int
 
@@ -35,7 +35,7 @@ type release struct {
 // silence is the evidence that a station is gone.
 type silence struct {
 	series        // confirmed by a witness
-	all    []Time // those, and the probes that needed no witness
+	all    []Time // the confirmed probes, and those that needed no witness
 	signs  int    // frames of the station meanwhile that were no answers
 }
 
@@ -133,7 +133,7 @@ func (s *Suspect) silentBy(t Time) bool {
 // A Lack is what a silence still needs.
 type Lack struct {
 	Probes int
-	Until  Time // the last two of them must wait until then; with none, the last one's answer is due then
+	Until  Time // the last two probes must wait until then; if Probes is 0, the last answer is due then
 }
 
 // lacks returns the kind of silence that is under way, and what it needs (rules 6 to 8).

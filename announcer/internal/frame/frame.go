@@ -105,7 +105,7 @@ var (
 	}
 	NDP = Protocol{
 		Frames: Traffic{unix.ETH_P_IPV6, ndpFilter}, Pings: Traffic{unix.ETH_P_IPV6, icmpv6Filter},
-		Both:          Traffic{unix.ETH_P_IPV6, slices.Concat(ndpFilter[:len(ndpFilter)-1], icmpv6Filter)}, // in place of the final drop
+		Both:          Traffic{unix.ETH_P_IPV6, slices.Concat(ndpFilter[:len(ndpFilter)-1], icmpv6Filter)}, // the ping filter replaces the final drop
 		Announcements: ndpAnnouncements, Request: ndpRequest, Probe: ndpProbe, NonceProbe: ndpNonceProbe, Decode: decodeNDP,
 	}
 )

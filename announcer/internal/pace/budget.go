@@ -19,7 +19,7 @@ var (
 	ErrInterrupted = errors.New("interrupted")
 )
 
-// A Class is a queue of callers that wait for frames of a [Budget].
+// A Class is a kind of traffic. A [Budget] has one queue for each.
 type Class int
 
 // The classes.
@@ -32,7 +32,7 @@ const (
 	classes
 )
 
-// classDelay ranks the classes: the head of each is served as if it had come that much later. So no class starves.
+// classDelay sets the priorities: the head of each queue is served as if it had come that much later, so no class starves.
 var classDelay = [classes]time.Duration{ProofClass: time.Second, ProbeClass: 2 * time.Second, CheckClass: time.Second, RepeatClass: 4 * time.Second}
 
 // asks reports whether other hosts answer the frames of the class.
@@ -60,7 +60,7 @@ type Demand struct {
 	Ticket    uint64          // its place in the class; 0: at the end
 	Interrupt <-chan struct{} // a receive ends the wait; may be nil
 
-	wake latest.Wake // set when it heads its class, and may have to wait less
+	wake latest.Wake // set when it is first in its queue, and should try again
 }
 
 // Limited reports whether frames may have to wait.
@@ -133,14 +133,14 @@ func (b *Budget) Reserve(ctx context.Context, d Demand) (Reservation, error) {
 	}
 }
 
-// rank ranks a class anew if the position that has changed is its head. b.mu is locked.
+// rank restarts the waiting time of a class if the head of its queue has changed. b.mu is locked.
 func (b *Budget) rank(c Class, changed int) {
 	if changed == 0 {
 		b.ranks[c] = time.Now().Add(classDelay[c])
 	}
 }
 
-// change changes the fields and wakes the heads of the classes.
+// change calls f with b.mu locked, and wakes the head of each queue.
 func (b *Budget) change(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -168,7 +168,7 @@ func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
 		return Reservation{}, wait
 	}
 	for other := range classes {
-		// A frame that is sent now would still count when the other's slot opens.
+		// Yield to a more urgent class even if its turn is up to a Window away: a frame sent now would still use its share then.
 		if len(b.queues[other]) > 0 && b.ranks[other].Before(b.ranks[d.Class]) && b.opensIn(other, now) < Window {
 			return Reservation{}, Window
 		}

@@ -151,7 +151,6 @@ func (p *Pacer) next() bool {
 	return true
 }
 
-// waiting reports whether a frame is queued.
 func (p *Pacer) waiting() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

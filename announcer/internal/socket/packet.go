@@ -214,8 +214,8 @@ func (s *Packet) Send(f frame.Frame) error {
 	return s.send(f, 0)
 }
 
-// SendUrgent is Send for a frame that may get lost unnoticed, and may overtake others in the interface's queue. A frame of
-// ARP or neighbor discovery must not: the kernel's last answers for an address would arrive after its release.
+// SendUrgent is Send for pings: it does not check the carrier, and the frame may overtake others in the interface's queue.
+// ARP must not overtake, or the kernel's last answers for an address would arrive after the frame that releases it.
 func (s *Packet) SendUrgent(f frame.Frame) error { return s.send(f, urgent) }
 
 func (s *Packet) send(f frame.Frame, priority int) error {

@@ -11,9 +11,9 @@ import (
 
 // bindTo makes a socket receive t, and reports whether it is a tap.
 //
-// A socket for IPv4 or IPv6 gets each packet after the IP stack, which therefore has to clone them all. A tap, which is
-// bound to all protocols, gets them first, and has dropped them by then, at a third of the cost. So such a socket is a tap,
-// if it can ignore the packets that the host sends (Linux 4.20). It then also sees what an ingress filter drops.
+// A socket that is bound to IPv4 or IPv6 makes the kernel clone every such packet. A tap, which is bound to all
+// protocols, filters packets before the IP stack gets them, at a third of the cost. So a tap is used if it can ignore
+// the packets that the host sends (Linux 4.20). It also sees packets that an ingress filter drops.
 func bindTo(fd, ifindex int, t frame.Traffic) (isTap bool, err error) {
 	if t.Filter == nil {
 		return false, bind(fd, ifindex, t.EtherType)
