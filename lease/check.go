@@ -25,7 +25,7 @@ const (
 	longestCheckInterval = 500 * time.Millisecond
 	// longestCheckTimeout limits one refresh, so that an agent that hangs does not delay the next one.
 	longestCheckTimeout = time.Second
-	// firstCheckTimeout limits the refresh that precedes a session. No other one waits for it, so the agent may be slow.
+	// firstCheckTimeout limits the refresh before a session is created. It delays no other refresh, so it can be generous.
 	firstCheckTimeout = 5 * time.Second
 	// checkRetry is the longest pause after a failed refresh; the shortest is half of it.
 	checkRetry = 100 * time.Millisecond
@@ -35,7 +35,8 @@ const (
 	expiryShows = 3 * time.Second
 )
 
-// mayExpire reports whether a pause of the process can let a check expire. An interval may pass before it, and one after it.
+// mayExpire reports whether a pause of the process can let a check expire. The last refresh may have been one interval before
+// the pause, and the next may come one interval after it.
 func mayExpire(ttl, pause time.Duration) bool { return ttl > 0 && pause+2*longestCheckInterval >= ttl }
 
 // ttlCheck is this process's service at the local agent, with its TTL check. The check, not the session's TTL, detects
@@ -73,9 +74,9 @@ func (c *ttlCheck) register(ctx context.Context) error {
 	return client.PassCheck(ctx, c.id, firstCheckTimeout)
 }
 
-// resume is register for the check of a previous process. It returns errCheckExpired if it comes too late: the servers may
-// not have ended the session yet, but will. A registration restarts the TTL and keeps the status, so a check that passes
-// afterwards has not expired.
+// resume takes over the check of the previous process. It returns errCheckExpired if the check is critical, because the
+// servers are then about to end the session. It registers before it looks: that restarts the TTL and keeps the status, so the
+// check cannot expire unnoticed between the look and the refresh.
 func (c *ttlCheck) resume(ctx context.Context) error {
 	client := c.process.consul
 	c.registered = true
@@ -132,14 +133,14 @@ func (c *ttlCheck) refresh(s *session) {
 		last := pause
 		pause = c.pause(err, k.now()-passed)
 		if last > connectRetry || pause > connectRetry {
-			failures.Record(err) // but not a hundred times a second
+			failures.Record(err) // skipped during the fast retries, which come a hundred times a second
 		}
 	}
 }
 
-// pass refreshes the check, and registers the service again if it is stale. That is so after a change of the token:
-// the agent reports the check with the token of its registration, so Consul would miss the expiry once that token is
-// deleted. It is also so if the agent has lost its state: the session survives if we are faster than its next sync.
+// pass refreshes the check, and registers the service again in two cases. The token has changed: the agent reports the check
+// with the token of its registration, so Consul would miss an expiry once the old token is deleted. Or the agent has lost its
+// state: the session survives if the service is back before the agent next syncs with the servers.
 func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 	err := c.process.consul.PassCheck(ctx, c.id, c.timeout())
 	if !*stale && !consul.UnknownCheck(err) {
@@ -155,8 +156,8 @@ func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 	return c.process.consul.PassCheck(ctx, c.id, c.timeout())
 }
 
-// pause is the time until the next refresh, if refreshes have been failing for so long. An agent that does not answer
-// may be starting right now. One that keeps refusing, for example because of the token, is asked at the usual interval.
+// pause is the time until the next refresh; failing is the time since the last success. An agent that does not answer may be
+// starting, so retries are fast. If it keeps refusing, for example because of the token, they slow down again.
 func (c *ttlCheck) pause(err error, failing time.Duration) time.Duration {
 	late := failing > 2*c.process.cfg.CheckTTL
 	switch {

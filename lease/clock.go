@@ -22,7 +22,7 @@ func wallClock() *time.Time {
 // monotonic clock is cheap, and only a suspend changes the difference between the two. So the difference is cached for
 // a millisecond, which is shorter than any suspend.
 type bootClock struct {
-	start      time.Time    // of the monotonic clock
+	start      time.Time    // origin of the monotonic readings
 	measured   atomic.Int64 // when the difference was measured, since start
 	difference atomic.Int64
 
@@ -50,7 +50,7 @@ func (c *bootClock) now() time.Duration {
 	return c.measure()
 }
 
-// measure measures the difference, and returns the time.
+// measure updates the cached difference between the two clocks, and returns the time.
 func (c *bootClock) measure() time.Duration {
 	c.measuring.Lock()
 	defer c.measuring.Unlock()

@@ -23,11 +23,10 @@ type Contact struct {
 	Left    time.Duration // until the session's hold deadline; 0: it has passed, or there is no session
 
 	Answered     time.Time // when Consul answered last; zero: never
-	FailingSince time.Time // of the first failure since; zero: the latest query for the keys was answered
+	FailingSince time.Time // the first failure after that answer; zero: the latest query for the keys was answered
 	Err          error     // the latest failure; nil if there is none
 	LastOutage   Period    // the latest series of unanswered queries that has ended; zero: none
-	// Refused is why there is no session although Consul may answer; nil: there is one, or the first
-	// tries are under way.
+	// Refused is why the attempts to create a session fail. It is nil if there is a session, and during the first attempts.
 	Refused error
 }
 
@@ -36,20 +35,20 @@ type Period struct{ From, Until time.Time }
 
 // contact tracks whether Consul answers. Its durations are times on the Keeper's clock. It is safe for concurrent use.
 type contact struct {
-	agent   gaps                // between the answers of the local agent
-	leader  watermark           // when the latest request was sent that Consul's leader has answered
+	agent   gaps                // pauses between the answers of the local agent
+	leader  watermark           // when the latest request that Consul's leader answered was sent
 	failing latest.Latest[bool] // the latest request had no answer; set with mu locked
 
 	mu          sync.Mutex // guards all following fields
-	known       Contact    // without the session
-	silentSince time.Time  // of the first in the current series of unanswered queries; zero: there is none
+	known       Contact    // Keeper.Contact adds the fields of the session
+	silentSince time.Time  // since when queries have had no answer; zero: the latest had one
 	outage      outage
 }
 
 // outage is what the latest requests say about an outage of Consul.
 type outage struct {
 	ends        time.Duration // when the grace period ends; 0: there was no outage
-	severeEnds  time.Duration // the same for a severe one
+	severeEnds  time.Duration // the same for a severe outage: see noteSevere
 	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
 
@@ -65,14 +64,12 @@ func (c *contact) getOutage() outage {
 	return c.outage
 }
 
-// setNode sets this instance's name.
 func (c *contact) setNode(node string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.known.Node = node
 }
 
-// setRefused sets why Consul creates no session.
 func (c *contact) setRefused(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,8 +97,8 @@ func (c *contact) noteSevere(now time.Duration) {
 	c.outage.severeEnds = now + outageGrace
 }
 
-// noteAgent is noteRequest for the request that shows whether the local agent works: the refresh of the check, or
-// the watch if there is no check. An agent that hangs ends the session before any other request has timed out.
+// noteAgent is noteRequest for a request that tests the local agent: the check's refresh, or the watch if there is no check. A
+// missing answer is severe at once, because a hanging agent can end the session before any other request times out.
 func (c *contact) noteAgent(err error, now time.Duration) {
 	c.noteRequest(err, now)
 	if unanswered(err) {
@@ -112,7 +109,7 @@ func (c *contact) noteAgent(err error, now time.Duration) {
 // noteWrite is noteRequest for a transaction that was sent at the time sent or later.
 func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Duration) {
 	if errors.Is(err, consul.ErrUnsent) || (err != nil && errors.Is(ctx.Err(), context.Canceled)) {
-		return // that says nothing about Consul
+		return // an unsent or canceled write does not show whether Consul answers
 	}
 	c.noteRequest(err, now)
 	if err == nil {
@@ -139,7 +136,7 @@ func (c *contact) noteQuery(err error, now time.Duration) {
 	c.known.FailingSince, c.outage.watchFailed = cmp.Or(c.known.FailingSince, time.Now()), now
 }
 
-// unanswered reports whether err leaves open what Consul would have said. A denied permission is an answer.
+// unanswered reports whether err means that Consul is unreachable, overloaded or failing. A denied permission is an answer.
 func unanswered(err error) bool {
 	if err == nil || errors.Is(err, consul.ErrNoSession) || errors.Is(err, consul.ErrConflict) || errors.Is(err, context.Canceled) {
 		return false

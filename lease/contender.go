@@ -29,7 +29,7 @@ type Contender struct {
 	// Guarded by the mutex of contenders.
 	held       bool
 	holdOffEnd time.Duration // until when the lock is left to others; 0: it is not
-	dead       string        // Dead of the wanted lock
+	dead       string        // Lock.Dead, as counted in contenders.dead
 	group      groupState    // during a hold
 
 	idle bool // see setIdle; owned by the hold
@@ -55,8 +55,7 @@ func (c *Contender) Set(lock Lock) {
 	}
 }
 
-// Waiting tells people why this process leaves the free lock alone although it is eligible. It is empty unless that
-// may take seconds.
+// Waiting explains why this process does not acquire the free lock although it is eligible. It is empty for short waits.
 func (c *Contender) Waiting() string {
 	reason, _ := c.waitReason.Load().(string)
 	return reason
@@ -89,7 +88,7 @@ func (c *Contender) Hold(ctx context.Context, fn func(context.Context, *Held) Le
 	return c.hold(ctx, h, fn)
 }
 
-// hold runs fn and concludes the hold.
+// hold runs fn, and then transfers or releases the lock.
 func (c *Contender) hold(ctx context.Context, h *hold, fn func(context.Context, *Held) Left) End {
 	c.setHeld(true)
 	defer c.setHeld(false)

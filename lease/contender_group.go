@@ -10,12 +10,12 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// The locks of a group read the same keys, so each finds its own reason to move. Two reasons do not stay in the keys:
-// a release request, which is deleted when it is accepted, and the end of a delay. The lock that meets one of them
-// passes it to the others of its group.
+// The locks of a group read the same keys, so they usually decide to move at the same moment. Two events are not in the keys:
+// that a release request was accepted, which deletes it, and that a transfer's delay has ended. The first lock that sees such
+// an event tells the others, or they would stay behind.
 
 const (
-	// acceptTimeout leaves Consul as much time as for a transfer.
+	// acceptTimeout limits the deletion of a release request.
 	acceptTimeout = transferTimeout
 	// acceptBatch is how many release requests of a group fit into one transaction.
 	acceptBatch = 64
@@ -46,8 +46,8 @@ func (c *Contender) eachOfGroup(s *state.State, f func(*groupState)) {
 	}
 }
 
-// withGroup returns the transfer for a served lock: that of a request which its group has accepted, or else next, which
-// the keys ask for. It drops the delay of next if another lock of the group has waited for it.
+// withGroup adjusts next, the transfer that the keys ask for, so that a served lock moves with its group. A release request
+// that the group has accepted replaces next. If another lock has already waited out the delay of next, this one need not.
 func (c *Contender) withGroup(s *state.State, next state.Transfer) state.Transfer {
 	c.process.contenders.mu.Lock()
 	defer c.process.contenders.mu.Unlock()
@@ -63,13 +63,13 @@ func (c *Contender) withGroup(s *state.State, next state.Transfer) state.Transfe
 		f.due = state.Transfer{}
 		return next
 	}
-	next.Delay = min(next.Delay, time.Nanosecond) // not 0: transferPending must know that it has waited
+	next.Delay = min(next.Delay, time.Nanosecond) // not 0, so that transferPending still confirms the lock first
 	return next
 }
 
-// endGroupDelay ends the delay of a transfer for the whole group, whose locks may have begun to wait at different times.
-// It returns false if a preemption has to wait for a lock that is not served yet. That lock cannot be transferred, so
-// the others would only gather here again.
+// endGroupDelay ends the delay of a transfer for the whole group, whose locks may have begun to wait at different times. It
+// returns false for a preemption while an address of the group is not bound yet. That lock cannot be transferred, so the
+// others would leave without it, and then come back to it.
 func (c *Contender) endGroupDelay(s *state.State, due state.Transfer) bool {
 	all := &c.process.contenders
 	all.mu.Lock()

@@ -22,18 +22,18 @@ type contenders struct {
 	mu             sync.Mutex // guards all following fields, and some of each Contender
 	byName         map[string]*Contender
 	held           int             // how many of them hold their lock
-	dead           map[string]int  // by session: how many locks have it as their Dead
+	dead           map[string]int  // by session: how many locks name it in Lock.Dead
 	orphans        map[string]bool // by name: the lock is being released as an orphan
 	written        writeID         // the last write to a lock without a Contender; a new one must wait to see it
 	releaseGivenUp time.Duration   // when a release was last left unanswered; only a later consistent read shows its result
 	penalty        penalty
 	owner          state.Owner // see Describe
-	offset         int         // of all priorities
+	offset         int         // added to all priorities: see Prioritize
 	leaving        bool        // see Leave
 
-	adopted   map[string]adoptedLock // by name, until its hold begins
-	unsettled bool                   // see Settle
-	idle      int                    // how many holds have nothing under way
+	adopted   map[string]adoptedLock // by name: locks of the previous process whose hold has not begun
+	unsettled bool                   // a session was adopted, and Settle has not been called yet
+	idle      int                    // how many holds serve their address with no write under way
 	finished  bool                   // see AnnounceRestart
 }
 
@@ -122,8 +122,8 @@ func (a *contenders) giveUpRelease(now time.Duration) {
 	a.releaseGivenUp = max(a.releaseGivenUp, now)
 }
 
-// beginOrphan reports whether a lock may be released as an orphan. A State from before the last write would show
-// locks as ours that we have given up.
+// beginOrphan reserves a lock for releaseOrphans. It returns false if the lock has a Contender or may still get one. It also
+// does if s is older than our last write, because s may then show a lock as ours that we have given up.
 func (a *contenders) beginOrphan(s *state.State, name string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -134,7 +134,7 @@ func (a *contenders) beginOrphan(s *state.State, name string) bool {
 	return true
 }
 
-// endOrphan records the end of that release. The lock may have a Contender by now.
+// endOrphan ends the reservation of beginOrphan, and wakes a Contender that was created meanwhile.
 func (a *contenders) endOrphan(name string, last writeID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -145,8 +145,8 @@ func (a *contenders) endOrphan(name string, last writeID) {
 	}
 }
 
-// caughtUp reports whether v shows the results of all writes to a lock that preceded its Contender. mustReread says
-// that only a consistent read can tell.
+// caughtUp reports whether v shows the writes of closed Contenders and of releaseOrphans. Until then, a new Contender could
+// take a released lock for its own. mustReread says that a release got no answer, so only a consistent read can tell.
 func (a *contenders) caughtUp(v observed, name string) (caughtUp, mustReread bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -167,7 +167,7 @@ func (a *contenders) awaitsSettle() bool {
 	return a.unsettled
 }
 
-// isDead reports whether a session is the Dead of any lock.
+// isDead reports whether any lock names the session in [Lock].Dead.
 func (a *contenders) isDead(session string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -203,7 +203,7 @@ type listing struct {
 	failoverOff string
 }
 
-// addTo enters a lock in a member key. offset is that of all priorities.
+// addTo enters a lock in a member key, with offset added to its priority.
 func (l listing) addTo(m *state.Member, name string, offset int) {
 	if l.contends {
 		m.VIPs[name] = clamp(l.priority+offset, 0, state.MaxPriority)

@@ -1,17 +1,30 @@
 // Package lease holds locks in Consul, all under one session, and reports within
 // milliseconds when a lock is lost.
 //
-// A [Keeper] is one process: its session, its watch and its member key (process*.go). A [Contender]
-// owns the facts of one lock that outlive a hold. [Contender.Hold] waits for the lock (waiter*.go, rollback.go),
-// runs a function while it is held, and then transfers or releases it (hold*.go). The function
-// sees the lock as a [Held]. The package knows no address and no network interface.
-// docs/internals/protocol.md describes the protocol.
+// A [Keeper] is one process: its session, its watch and its member key. It has a [Contender] for each lock.
+// [Contender.Hold] waits for the lock, runs a function while it is held, and then transfers or releases it. That time
+// is a hold, and the function sees the lock as a [Held]. The lock's value, its record, tells the next owner which hosts
+// may still have the address. The package touches no network interface. See also docs/internals/protocol.md.
 //
 // Apart from the type Keeper, "keep" and "keeper" refer to serving an address through an outage of
 // Consul: see [Lock].Keep.
 //
 // Consul's own api.Lock may notice a lost session minutes late, and retries blindly every
 // 5 s. This package uses the same keys and flag, so `consul lock` contends for the same locks.
+//
+// # Files
+//
+//	lock.go, end.go       what a caller asks for, and how a hold ends
+//	process*.go           Keeper: sessions, the watch, the member key, restarts
+//	session.go, check.go  one session's deadline, and the TTL check that ends it if the process dies
+//	clock.go, contact.go  detect pauses of this process, and outages of Consul
+//	contender*.go         Contender, and the set of all that the member key lists
+//	waiter*.go            waits for a lock, and acquires, steals or adopts it
+//	hold*.go              decides what to write while a lock is held, and when to transfer it
+//	heldkey*.go           verifies and writes the key of a held lock
+//	held.go, held_*.go    Held
+//	penalty.go            makes a host rank last after it fell silent
+//	stranger.go           remembers a machine that answers for an address and is not a member
 //
 // # The session
 //
@@ -93,7 +106,7 @@
 //
 // [Contender.Hold] runs in the caller's goroutine. While the lock is held it has two more,
 // which it joins: hold.run, and one that carries out the write in flight. Hold and hold.run
-// make each decision on a borrowed stack, so that their own stay small.
+// make each decision in stack.Borrow, so that thousands of waiting goroutines keep small stacks.
 //
 // They share state through [latest.Latest] values. A State wakes only the contenders whose locks
 // have changed. Callbacks of context.AfterFunc end a session, a hold or a wait with its parent;

@@ -35,18 +35,16 @@ const (
 // End is how a hold ended.
 type End struct {
 	Kind Kind
-	// Reason tells people why. With LockLost it wraps ErrLockLost, with SessionLost
-	// ErrSessionLost, with SteppedDown it is the function's own, with Stopped the
-	// cause of the context.
+	// Reason explains the end. It wraps ErrLockLost or ErrSessionLost for those kinds. It is [Left].Reason with SteppedDown,
+	// and the cause of the context with Stopped.
 	Reason error
 	// Clean: the function left nothing behind that may still use the lock.
 	Clean bool
-	// Outage, with LockLost or SessionLost: Consul has not answered lately. As the function of
-	// the hold sees it, it also means that Consul has shown no other holder, except with
-	// [Lock].Failover one that has not bound the address.
+	// Outage, with LockLost or SessionLost, says that Consul has recently failed to answer. In [Held.Ended] it also says that
+	// Consul has shown no other holder. With [Lock].Failover, a holder that has not bound the address does not count.
 	Outage bool
-	// Paused, with LockLost or SessionLost as the function of the hold sees it: this process has just been paused for so
-	// long that its check may have expired, even if Consul has confirmed the lock since.
+	// Paused, with LockLost or SessionLost in [Held.Ended], says that this process was just paused for long enough to let its
+	// check expire. The expiry shows late, so this is set even if Consul has confirmed the lock after the pause.
 	Paused bool
 	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
 	// it has At, the lock is transferred only after the function has returned.
@@ -67,14 +65,14 @@ func deferTransfer(record state.Record, reason error) End {
 	return end
 }
 
-// Left is how the function of a hold left the lock. The zero Left is that of a
+// Left is the result of the function that Hold runs. The zero Left is that of a
 // function whose context ended and that undid everything.
 type Left struct {
 	// Reason is why the function ended by itself; nil: its context ended.
 	Reason error
 	// Unclean: this host may still use the address. The next owner needs a proof of release.
 	Unclean bool
-	// Contested: a stranger has the address, with MAC and Tries.
+	// Contested: another machine, not a member, answers for the address. Set only MAC and Tries.
 	Contested *state.Contested
 	// SuccessorSilent: the host to which the lock was transferred does not answer. If its process has
 	// not written the record either, the lock is taken back.

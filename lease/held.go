@@ -17,27 +17,27 @@ type Held struct {
 	Previous state.Record
 	// Before are the hosts whose kernels may still have the address. An entry without a node is an unknown host.
 	Before []state.Before
-	// Vacant says that no member has had the address for some seconds, by the clocks of two hosts. A machine that
-	// knows nothing of the lock may have got it meanwhile.
+	// Vacant says that the address was released some seconds ago, so an unrelated machine may have been given it since. This
+	// compares the wall clocks of two hosts, and is only a hint.
 	Vacant bool
 	// Contested describes a stranger that had the address in the last ten minutes; nil: there was none.
 	Contested *state.Contested
-	// TookFrom is the node from which the lock was stolen; empty: it was not stolen. Answered says that Consul has
-	// answered the very request that stole it.
+	// TookFrom is the node from which the lock was stolen; empty: it was not stolen. Answered says that Consul answered the
+	// steal itself. It is false if the answer was lost, and a later read showed that the steal had worked.
 	TookFrom string
 	Answered bool
 	// Committed is how long the write that acquired the lock took; 0: the lock was transferred to this process.
 	Committed time.Duration
-	// Inherited says that this machine's previous process held the lock: see [Legacy]. Continued says that its takeover was
-	// complete too, and that the record stays. The function may then go on serving an address that has been bound ever since.
-	// In any other adopted hold it must return without serving.
+	// Inherited says that the lock was adopted from this machine's previous process: see [Legacy]. Continued says that the
+	// takeover of that process was complete, so the function may go on serving an address that is still bound. With Inherited
+	// but not Continued, the function must return without serving.
 	Inherited, Continued bool
 
 	// Set before the function of the hold runs, never changed afterwards.
 	contender *Contender
 	process   *Keeper
 	session   *session
-	run       context.Context // of the function
+	run       context.Context // passed to the function of the hold
 	cancel    context.CancelFunc
 
 	known  watermark // when the lock was last known to be ours
@@ -47,7 +47,7 @@ type Held struct {
 
 	bound chan struct{} // closed by Bound
 	moved *state.Moved  // set by Bound before it closes bound
-	once  sync.Once     // guards the closing
+	once  sync.Once     // for Bound
 }
 
 // committedKeep is a value of [state.Record].Keep, and the write that has committed it.
@@ -95,8 +95,8 @@ func (h *Held) finish(end End) {
 	h.cancel()
 }
 
-// Silent reports previous owners that did not answer, so that their kernels may have the address for the time given.
-// The lock's records name them until then, and as lapsed until their TTL ends. Call it before [Held.Bound].
+// Silent reports previous owners that answered no probe, and whose kernels may have the address for the duration lasts. The
+// records name them for that long, and then as [state.Before].Lapsed. Call it before [Held.Bound].
 func (h *Held) Silent(owners []state.Before, lasts time.Duration) { h.silent.set(owners, lasts) }
 
 // StillSilent returns those of the owners given to [Held.Silent] that may still have the address.
@@ -111,7 +111,7 @@ func (h *Held) Tolerated(mac string) {
 	h.contender.stranger.see(h.encounter(state.Contested{MAC: mac}, *wallClock()), h.process.now())
 }
 
-// encounter completes the report of a stranger that this process has met at the time now.
+// encounter adds to the report of a stranger which node has seen it, and since when.
 func (h *Held) encounter(c state.Contested, now time.Time) *state.Contested {
 	c.By, c.Since, c.At = h.process.Node(), now, now
 	if h.Contested != nil && h.Contested.MAC == c.MAC {
@@ -126,8 +126,8 @@ func (h *Held) Outage() bool {
 	return failing
 }
 
-// Keeps returns [state.Record].Keep of this hold as Consul has committed it. Unless it is empty, the next owner
-// knows that this process may serve beyond the hold.
+// Keeps returns this hold's nonce in [state.Record].Keep once Consul has committed it, and otherwise "". Only then may the
+// address be kept through an outage, because only then is the next owner warned of that.
 func (h *Held) Keeps() string {
 	keep, _ := h.keeps.Get()
 	return keep.nonce

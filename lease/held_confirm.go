@@ -8,7 +8,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// With manyKeys or more, a list of all keys takes so long that it is stale when it arrives.
+// From manyKeys on, a list of all keys takes so long that it is stale when it arrives.
 const manyKeys = 2000
 
 // Now reads the clock of the hold deadline, CLOCK_BOOTTIME. Unlike Go's monotonic clock it counts a suspend.

@@ -7,7 +7,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// maxKeepers limits the silent owners that a record names beyond their TTL: a host may be gone for ever.
+// maxKeepers limits how many silent keepers a record names. They have no deadline, so dead hosts would pile up.
 const maxKeepers = 4
 
 // silentOwners are the previous owners that did not answer when this process bound the address. It is safe for
@@ -29,8 +29,9 @@ func (s *silentOwners) set(owners []state.Before, lasts time.Duration) {
 	s.owners, s.since, s.lasts = state.PreviousOwners{Silent: owners}.Without(s.process.Node()), now, lasts
 }
 
-// get returns those that may still have the address, and when to ask again, or 0. After the lifetime only a running process
-// can have it, until that process rejoins: for its TTL, or as a keeper for ever.
+// get returns the owners that may still have the address, and when that changes, or 0. Once the address's lifetime has passed,
+// only a running process can have it. Such a process stops when it reaches Consul again, or else at the end of its TTL. A
+// keeper does not stop at its TTL.
 func (s *silentOwners) get() (_ state.PreviousOwners, again time.Duration) {
 	now := s.process.now()
 	v, _ := s.process.latest.Get()
@@ -60,8 +61,7 @@ func (s *silentOwners) get() (_ state.PreviousOwners, again time.Duration) {
 	return s.owners, again
 }
 
-// rejoined reports whether a node has written its member key since this hold began. It then knows that the lock
-// is another's.
+// rejoined reports whether a node has written its member key since this hold began, and so knows that it has lost the lock.
 func (s *silentOwners) rejoined(v *state.State, node string) bool {
 	if v == nil {
 		return false

@@ -22,7 +22,7 @@ type heldKey struct {
 
 	written  writeID       // the write on which the next one is conditional
 	seen     time.Duration // when the query was sent that last showed the lock as ours
-	underWay *End          // the end of the hold if the transfer under way succeeds, which a State may show first
+	underWay *End          // set during a transfer, whose success the watch may show before Consul answers the write
 }
 
 // verify compares the key with the latest State. It returns true if the hold has to end at once.
@@ -44,12 +44,12 @@ func (k *heldKey) verify(v observed) (End, bool) {
 	}
 	k.seen = max(k.seen, v.sent)
 	k.known.advance(v.proved)
-	// Somebody may have written our record again, or restored it: later writes are conditional on this.
+	// Another client or a restored snapshot may have changed the key's index, on which our next write is conditional.
 	k.written = writeID{v.History, l.Index}
 	return End{}, false
 }
 
-// lost is the end of a hold whose key was seen as l, which is not as we wrote it.
+// lost explains why the hold is over, given a key l that is no longer as we wrote it.
 func (k *heldKey) lost(l state.Lock) End {
 	node := k.process.Node()
 	stolen := l.Record.TookFrom == node || (l.Record.Unheard != nil && l.Record.Unheard.Node == node) // or taken back
@@ -69,10 +69,10 @@ func (k *heldKey) lost(l state.Lock) End {
 		return lost("its key was overwritten")
 	case l.Session == "":
 		end := lost("its key has no session")
-		end.Outage = l.Record.Node != "" && k.process.recentOutage() // the end of a session leaves the record
+		end.Outage = l.Record.Node != "" && k.process.recentOutage() // an expired session leaves the record in the key
 		return end
 	}
-	// With Failover, a holder that has not bound the address waits for the host that serves it, and returns the lock.
+	// With Failover, we may go on serving if the new holder has not bound the address: it waits for us, and returns the lock.
 	end := lost("session " + l.Session + " holds it")
 	lock, _ := k.wanted.Get()
 	end.Outage = lock.Failover && len(l.Record.Before) > 0 && k.process.recentOutage()
@@ -96,7 +96,7 @@ func (k *heldKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over boo
 		// The watch may be pausing after an error. An answer may also lack the key, so ask repeatedly.
 		k.process.reread.Set()
 		return min(ttl/8, ttl-age), End{}, false
-	case k.session.renewalsFail(now, age), mayKeep && k.process.recentOutage(): // a keeper gives way instead
+	case k.session.renewalsFail(now, age), mayKeep && k.process.recentOutage(): // a keeper stops when the next owner asks it to
 		return time.Second, End{}, false
 	}
 	return 0, End{Kind: LockLost, Reason: cause.Outage.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: k.process.recentOutage()}, true

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// releaseTimeout limits one attempt to release a lock; the end of the session does the rest.
+	// releaseTimeout limits one attempt to release a lock. If a stop's attempt fails, the end of the session frees the lock.
 	releaseTimeout = 1500 * time.Millisecond
 	// refusedLimit is how long Consul may refuse the release of a lock that counts as lost.
 	refusedLimit = 10 * time.Second
-	// transferTimeout leaves the rest of a stop's four seconds to a release.
+	// transferTimeout limits a transfer. A stop may take four seconds, and needs time for a release if the transfer fails.
 	transferTimeout = time.Second
 	// transfersPerTimeout fill three transactions, which even an overloaded Consul commits within transferTimeout.
 	transfersPerTimeout = 100

@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// pruneDelay is the longest time for which the record names the previous owners after a takeover. Nobody waits for
-	// the write that removes them, but it wakes every member, which may still be binding other addresses.
+	// pruneDelay is how long after the bind the previous owners are pruned from the record, at most. That write is not urgent,
+	// and it wakes every member, which may still be binding other addresses.
 	pruneDelay = 200 * time.Millisecond
-	// pruneSlot replaces it after a handover, because a move command waits for that write. Slots end at the same time
-	// for all locks, so that hundreds of addresses need few transactions.
+	// pruneSlot is the delay after a handover, when a move command may be waiting for that write. All delays end at a multiple
+	// of pruneSlot, so that hundreds of addresses share few transactions.
 	pruneSlot = 50 * time.Millisecond
 )
 
-// hold is the side of a hold that faces Consul: it writes the record, transfers the lock, and ends the hold. While the
-// function of the hold runs, the goroutine of run owns it; before and after, that of Hold does. At most one write is
-// under way, so that each can be conditional on the one before. It has its own goroutine, so that the hold notices the
-// loss of the lock meanwhile.
+// hold does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. While the
+// caller's function runs, the goroutine of run owns it; before and after, that of Hold does. At most one write is under way,
+// so that each can be conditional on the one before. The write has its own goroutine, so that a hanging request cannot hide
+// the loss of the lock.
 type hold struct {
 	held    *Held
 	key     heldKey
 	records records
 
-	stop       context.Context // of Hold
+	stop       context.Context // the context of Contender.Hold
 	pending    pendingTransfer
 	result     chan writeResult        // of the write under way
 	writing    bool                    // a write is under way
 	abort      context.CancelCauseFunc // abandons the transfer under way; nil: there is none
-	mayPrune   bool                    // the address has been bound for a while
+	mayPrune   bool                    // the address is bound, and the delay of pruneIn has passed
 	prepared   bool                    // Prepare of the lock was called and has returned
 	passedOver string                  // the session of the last successor that did not answer
 	failures   *failurelog.Log         // of rewrite
@@ -43,11 +43,11 @@ type hold struct {
 	seenTimer    *time.Timer // fires when checkSeen is due
 	seenDue      bool        // it has fired
 
-	// These close when step has to run again. stateChanged is nil if the contender's news suffices.
+	// These close when step has to run again. stateChanged is set only until the watch shows our last write.
 	stateChanged, wantedChanged <-chan struct{}
 }
 
-// writeResult is the result of a write.
+// writeResult is what the goroutine of a write reports to run.
 type writeResult struct {
 	sent       time.Duration
 	index      uint64
@@ -58,8 +58,8 @@ type writeResult struct {
 	passedOver string        // the session of a successor that did not answer
 }
 
-// acquired records that our write has acquired the lock at index. It took so long, and the request that proves it was
-// sent at the time sent.
+// acquired records that our write has acquired the lock at index. sent is when the request that proves it was sent, and took
+// is the duration of the write.
 func (h *hold) acquired(index uint64, sent, took time.Duration) *hold {
 	h.records.committed, h.key.written.index, h.key.seen, h.held.Committed = true, index, max(h.key.seen, sent), took
 	h.held.known.Set(sent)
@@ -168,12 +168,12 @@ func (h *hold) silenceEnds() <-chan time.Time {
 	return nil
 }
 
-// inSlot shortens a delay so that it ends with a slot.
+// inSlot shortens a delay so that it ends at a multiple of pruneSlot on the wall clock.
 func inSlot(delay time.Duration) time.Duration {
 	return delay - time.Duration(time.Now().Add(delay).UnixNano())%pruneSlot
 }
 
-// shownBy reports whether v is no older than this hold. An older State may show the victim of a steal as its successor.
+// shownBy reports whether v shows this hold. After a steal, an older State could make us hand the lock back to the dead host.
 func (h *hold) shownBy(v observed) bool {
 	return v.State != nil && (v.Locks[h.key.name].Session == h.held.session.id || h.key.written.shownBy(v.State))
 }

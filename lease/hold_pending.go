@@ -42,5 +42,4 @@ func (p *pendingTransfer) update(t state.Transfer) {
 	p.Transfer = t
 }
 
-// left is how much of the delay is left.
 func (p *pendingTransfer) left() time.Duration { return p.Delay - time.Since(p.since) }

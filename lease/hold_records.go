@@ -14,7 +14,7 @@ type records struct {
 	committed bool         // current is in the key
 }
 
-// stolenFrom names the victim of a steal, which learns from the record that no unknown client has taken its lock.
+// stolenFrom marks the record as a steal, so that node, if it is alive, can tell that from an unexplained loss of its lock.
 func (r *records) stolenFrom(node string) {
 	r.held.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, state.ReasonHostDead, string(cause.DeadHost)
 	r.current.Moved = r.held.Previous.MovedFrom(node, 0)
@@ -29,8 +29,8 @@ func (r *records) previousOwners() state.PreviousOwners {
 	return silent
 }
 
-// knownSilent returns the silent owners that a held record names. It leaves out the unknown host, which precedes every
-// first owner and would cost each address a write. An owner that finds a held record probes all hosts anyway.
+// knownSilent returns the silent owners for a held record, without the entry for an unknown host. The first owner of every
+// address has that entry, and removing it later would cost a write. An owner that finds a held record probes all hosts anyway.
 func (r *records) knownSilent() []state.Before { return r.previousOwners().Without("").Silent }
 
 // namesTooMany reports whether the record of a bound address names a host that cannot have it any more.
@@ -48,8 +48,8 @@ func (r *records) updated(owner state.Owner) state.Record {
 	return record
 }
 
-// handover is the record of a transfer while this process serves. It names the unknown silent host too, because that
-// delays no successor that is ready in time.
+// handover is the record of a transfer while this process serves. Unlike a held record it lists an unknown silent host too,
+// which costs nothing if the successor is ready in time.
 func (r *records) handover(to state.Candidate, reason error) state.Record {
 	held := r.held
 	lock, _ := held.contender.wanted.Get()
@@ -70,15 +70,15 @@ func (r *records) afterUnbind(to state.Candidate, reason error) state.Record {
 	return record.Next(record, r.previousOwners())
 }
 
-// takenBack is the record of a lock that is taken back from a successor. That host may have received released and bound
-// the address after all, so the next owner needs a proof of its release.
+// takenBack is the record of a lock that is taken back from a silent successor. That host may have received our released frame
+// and bound the address after all, so the next owner needs a proof of its release.
 func (r *records) takenBack(v *state.State, handover state.Record, stopping bool) state.Record {
 	held := r.held
 	record := state.Record{
 		State: state.RecordReleased, Node: held.process.Node(), At: wallClock(),
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
-	if !stopping { // as if the successor had returned it, so that a drained owner takes it too
+	if !stopping { // written like a returned lock, which even a drained owner accepts
 		record.State, record.From, record.Hops = state.RecordHandover, held.process.Node(), 1
 		record.Session, record.TTL, record.Version = held.session.id, handover.TTL, handover.Version
 	}

@@ -22,7 +22,7 @@ const (
 // errReturned is the reason of a hold whose function returned without one.
 var errReturned = cause.Failure.Errorf("nothing serves the lock any more")
 
-// serve runs fn while the lock is held, and run beside it.
+// serve calls fn, while run looks after the lock in another goroutine.
 func (h *hold) serve(ctx context.Context, fn func(context.Context, *Held) Left) Left {
 	held := h.held
 	held.run, held.cancel = context.WithCancel(context.WithoutCancel(ctx))
@@ -51,7 +51,7 @@ func (h *hold) conclude(ctx context.Context, left Left) End {
 	switch end.Kind {
 	case SessionLost:
 	case Transferred:
-		if end.deferred != nil { // committed also during a stop
+		if end.deferred != nil { // the transfer is still to be written, even if ctx has ended
 			to := state.Candidate{Node: end.Handover.Node, Session: end.Handover.Session}
 			if !left.clean() || !h.transferUnbound(context.WithoutCancel(ctx), to, end.deferred) {
 				h.release(ctx, end.deferred, left)
@@ -83,7 +83,7 @@ func (h *hold) conclude(ctx context.Context, left Left) End {
 func (h *hold) afterLoss(ctx context.Context, lost End, left Left) End {
 	once, cancel := context.WithTimeout(context.WithoutCancel(ctx), lossTimeout)
 	defer cancel()
-	_ = h.held.process.renewOnce(once, h.held.session) // the session's context has the result
+	_ = h.held.process.renewOnce(once, h.held.session) // cancels the session's context if the session is gone
 	if h.held.session.ctx.Err() != nil {
 		return h.sessionLost()
 	}

@@ -42,7 +42,8 @@ func (h *hold) successor(v observed) (to state.Candidate, ok bool) {
 	return v.Successor(h.key.name, h.held.process.Node())
 }
 
-// standIn is the member of [Lock].ServedBy, if the lock should go there. One that has sent it back does not get it again.
+// standIn returns the member that serves the address without the lock ([Lock].ServedBy), if the lock should go there. A
+// stand-in that has just returned the lock is not offered it again, or the lock would go back and forth.
 func (h *hold) standIn(v observed, lock *Lock) (to state.Candidate, ok bool) {
 	node, previous := h.held.process.Node(), h.held.Previous
 	sentBack := previous.Hops > 0 && previous.From == node && previous.Reason == state.ErrServed.Error()
@@ -59,8 +60,8 @@ func (h *hold) stopping() bool { return !h.stopDeadline.IsZero() }
 // stopEnd is the end of a hold that stops without a transfer.
 func (h *hold) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(h.stop)} }
 
-// beginStop abandons a transfer under way, because a stop has its own deadline for one. Without a successor or Prepare
-// there is nothing to wait for.
+// beginStop sets the deadline of a stop, and abandons a transfer under way, which might outlast it. If there is neither a
+// successor nor a Prepare to run, the hold ends at once.
 func (h *hold) beginStop() {
 	lock, _ := h.held.contender.wanted.Get()
 	timeout, prepares := h.held.process.contenders.transferTime(), h.mustPrepare(lock)
@@ -100,7 +101,7 @@ func (h *hold) prepare(lock *Lock, reason error) {
 	if h.writing {
 		return
 	}
-	// Without a leader there is no transfer, and Prepare would be called again and again.
+	// Ask Consul first. Without a leader the transfer would fail, and Prepare would run again for every retry.
 	ask := !h.stopping() && reason == h.pending.Reason && h.pending.Request == 0 && h.pending.due
 	h.start(h.held.run, func(ctx context.Context) writeResult {
 		if ask && !h.confirmed(ctx) {
@@ -155,7 +156,7 @@ func (h *hold) transferAtStop(v observed) {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		if h.successorSilent(ctx, to) {
-			return writeResult{end: &stopEnd} // after a release, the next owner needs no proof either
+			return writeResult{end: &stopEnd} // release instead, so that any live member can take the lock
 		}
 		if r := h.handOver(ctx, record, written, reason); !r.refused {
 			return r
@@ -171,7 +172,8 @@ func (h *hold) transferPending(v observed, lock *Lock) {
 	waited := due.Delay > 0 || h.prepared
 	record := h.records.handover(due.To, due.Reason)
 	h.pending.due = false
-	// A member that a record names as unheard is a successor again only after it has written its key, so it is alive.
+	// Do not probe a successor that we passed over before. It is a candidate again only because it has written its member key
+	// since, so it is alive.
 	ask, unheard := due.To.Session != h.passedOver, h.records.updated(lock.Owner)
 	unheard.Unheard = v.Unheard(due.To.Node)
 	h.startTransfer(record, due.Reason, func(ctx context.Context) writeResult {
@@ -206,9 +208,9 @@ func (h *hold) passOver(silent state.Candidate, record state.Record, written wri
 	return r
 }
 
-// handOver transfers the lock while this process serves; with StopFirst it only ends the hold, and conclude transfers.
-// Unless the result is refused, the lock was transferred or may have been. If it was not, the next Hold finds it under
-// our session.
+// handOver transfers the lock while this process serves; with StopFirst it only ends the hold, and conclude transfers. A write
+// without an answer may have been committed, so it ends the hold too. If it was not committed, the next Hold finds the lock
+// still under our session.
 func (h *hold) handOver(ctx context.Context, record state.Record, written writeID, reason error) writeResult {
 	if h.stopsFirst() {
 		return writeResult{end: new(deferTransfer(record, reason))}

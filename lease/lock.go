@@ -29,8 +29,8 @@ type Lock struct {
 	// Ineligible is why this process must not take the lock now; nil: it may. It ends no hold. Outside a hold it is
 	// published at once, so that no member transfers the lock to this process.
 	Ineligible error
-	// LinkDown says that the link on which others reach this host has failed. If that begins during a hold or a penalty,
-	// the process ranks last as after a steal, which the others may have had no time for.
+	// LinkDown says that the link on which others reach this host has failed. During a hold or a penalty, that makes the
+	// process rank last as after a steal. A flapping link may be back before any member has stolen the lock.
 	LinkDown bool
 	// Unfit is why the service behind the lock is not fit here; nil: it is. Fit members then go first, whatever their
 	// priority, and a held lock is transferred to one of them. With UnfitIneligible this process does not take the lock.
@@ -43,28 +43,28 @@ type Lock struct {
 	// the next owner then cannot know whose kernel has the address.
 	Unbound bool
 	// Keep says that the address may be served after an outage has ended its hold: see [End].Outage and [Held.Keeps].
-	// Keeping is the result of Keeps while it is served in that way, and otherwise empty.
+	// Keeping is the nonce from Held.Keeps while this host serves the address without its lock, and otherwise empty.
 	Keep    bool
 	Keeping string
 	// Failover says that this process would take the address over without Consul, and FailoverOff why it cannot use that
 	// mode at all. Both are published: see [state.State.NoFailover]. Failover also affects [End].Outage.
 	Failover    bool
 	FailoverOff string
-	// Serving says that this process serves the address without the lock, in that mode. It then acquires a free lock at
-	// once and accepts a transferred one, whatever the ranking, the record, the operators' keys and Unfit say.
+	// Serving says that this process serves the address without the lock, under Failover. It then acquires a free lock at once
+	// and accepts a transferred one, regardless of ranking, record, pins, drains and Unfit.
 	Serving bool
-	// ServedBy is another node that serves the address in that way; empty: there is none. A free lock is left to it for
-	// up to 15 s. A hold that has not called [Held.Bound] ends, and transfers the lock, once that node contends for it.
+	// ServedBy is another node that serves the address without the lock; empty: there is none. A free lock is left to that node
+	// for up to 15 s. Until [Held.Bound] is called, a held lock is transferred to it as soon as it contends.
 	ServedBy string
-	// OwnerServes, if not nil, reports whether the owner in the record of a free lock still serves the address. After
-	// an outage that threatened this process's session, the lock is left to an owner with Keep while it does.
+	// OwnerServes, if not nil, reports whether the owner in the record of a free lock still serves the address. After a severe
+	// outage, a keeper that still serves gets some seconds to acquire its lock again, so that nothing moves.
 	OwnerServes func(ctx context.Context, r state.Record) bool
 	// MemberAnswers, if not nil, reports whether a member's host is alive; it is false if ctx ends first. With
 	// [Config].StopFirst, a successor is asked before the function of the hold ends.
 	MemberAnswers func(ctx context.Context, node string) bool
-	// Strict says that this process relies on other owners stopping at their deadline. It is only published.
+	// Strict says that this process relies on other owners stopping at their deadline. It only appears in the member key.
 	Strict bool
-	// Failing is what does not work here although the lock is held; nil: everything works. It is only published.
+	// Failing is what does not work here although the lock is held; nil: everything works. It only appears in the member key.
 	Failing error
 	// Prepare, if not nil, is called before this process gives up a served lock on purpose: in a transfer, on an
 	// operator's request, or because the context of Hold ends. Its context ends after PrepareTimeout or when the lock is
@@ -75,9 +75,9 @@ type Lock struct {
 	// Dead is the session of a holder whose host does not answer on the wire; empty: there is none. This process steals
 	// the lock from that session if it is the best placed of the members whose hosts answer.
 	Dead string
-	// Overtaken says, with Dead, that this process was first in line when that host fell silent, or just before. The
-	// member that is first now may never have heard the host, and then cannot find it dead. So this process steals the
-	// lock unless that member does so soon. Set it too if the hosts of all members ahead are dead.
+	// Overtaken, with Dead, lets this process steal the lock after a short wait although it is not first in line. Set it if the
+	// hosts of all members ahead are dead, or if this process was first until about when the holder fell silent. The member
+	// that is first now may never have heard the holder, and then cannot declare it dead.
 	Overtaken bool
 	// Logger receives what is logged about the lock; nil: the Keeper's own.
 	Logger hclog.Logger

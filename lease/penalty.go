@@ -10,17 +10,17 @@ var errLinkDown = errors.New("a link of this host went down")
 const (
 	firstPenalty   = 10 * time.Second
 	longestPenalty = 10 * time.Minute
-	// penaltyReset is how long after a penalty the next one is as short as the first.
+	// Each penalty is twice as long as the last, unless penaltyReset has passed since that ended.
 	penaltyReset = 10 * time.Minute
 )
 
-// penalty is the time after this host has fallen silent as an owner. Meanwhile it ranks last, because that may happen
-// again. It remains a candidate, and gets a lock in any of the usual ways if there is no other.
+// penalty is the time for which this host ranks last after it fell silent as an owner. Otherwise a flapping host would get its
+// addresses back and drop them again. It still gets a lock that no other member can take.
 type penalty struct {
 	active bool
 	taken  int           // the number of stolen locks since the start of the process
-	until  time.Duration // the end of the latest one
-	length time.Duration // of the latest one; 0: there was none
+	until  time.Duration // the end of the latest penalty
+	length time.Duration // of the latest penalty; 0: there was none
 }
 
 // begin records a steal at the time now, and reports whether a penalty begins. A steal during a penalty prolongs it.

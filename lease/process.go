@@ -72,8 +72,9 @@ func (c Config) Permissions(node string) []consul.Permission {
 	return permissions
 }
 
-// Keeper is this process's presence in Consul: one session, one watch and one member key, which all its locks share.
-// Create it with New; Run does the work. Its methods are safe for concurrent use.
+// Keeper is this process's presence in Consul: one session, one watch and one member key, which all its locks share. It is
+// unrelated to a "keeper", an owner that keeps its address without the lock. Create it with New; Run does the work. Its
+// methods are safe for concurrent use.
 type Keeper struct {
 	cfg    Config
 	log    hclog.Logger
@@ -85,7 +86,7 @@ type Keeper struct {
 	latest     latest.Latest[observed] // set by watch
 	session    latest.Latest[*session] // set by runSessions; nil while there is none
 	contenders contenders
-	pauses     gaps // in which this process did not run
+	pauses     gaps // times in which this process did not run
 	contact    contact
 	absences   absences
 	legacy     latest.Latest[*Legacy] // set by runSessions, once

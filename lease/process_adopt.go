@@ -12,7 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// adoptTime is how long a new process tries to adopt a session. With the default check_ttl, little is left of one by then.
+// adoptTime limits the attempts to adopt a session. With the default check_ttl, the session's check expires soon afterwards.
 const adoptTime = 3 * time.Second
 
 // A refusal is why a session is not adopted. Another try would not help.
@@ -27,17 +27,17 @@ const (
 	errCheckExpired  refusal = "its check has expired"
 )
 
-// errAdoptedByOther ends a session that a second process with this name has taken for that of its previous process.
+// errAdoptedByOther ends our session when a second process with this name has adopted it, believing that we had ended.
 var errAdoptedByOther = cause.RemovedLock.Errorf("%w: another process has adopted it", ErrSessionLost)
 
 // Legacy is what this machine's previous process has left in Consul. It is immutable.
 type Legacy struct {
-	// Locks are those that it held.
+	// Locks are the locks that the previous process held.
 	Locks map[string]bool
 	// Adopted says that this process continues its session. The first Hold of each of the Locks then begins at once: see
 	// [Held].Inherited.
 	Adopted bool
-	// Planned says that it has called [Keeper.AnnounceRestart], and left nothing unfinished.
+	// Planned says that the previous process called [Keeper.AnnounceRestart], and left nothing unfinished.
 	Planned bool
 	// Reconfigured says that its session was not adopted because this process has other settings.
 	Reconfigured bool
@@ -53,7 +53,7 @@ type adoptedLock struct {
 // it before Run, and only if that process has ended. Call [Keeper.Settle] afterwards.
 func (k *Keeper) Adopt(served func(name string, r state.Record) bool) { k.served = served }
 
-// Legacy returns the result of Adopt, which takes 3 s at most. Until then it returns nil, and a channel that closes then.
+// Legacy returns the result of Adopt. For up to 3 s it returns nil, and a channel that closes when the result is known.
 func (k *Keeper) Legacy() (*Legacy, <-chan struct{}) { return k.legacy.Get() }
 
 // Settle says that every lock of the [Legacy] that is still wanted has a Contender. The others are released. Until then
@@ -83,7 +83,7 @@ func (k *Keeper) adopt(ctx context.Context) *session {
 			return s
 		}
 		if _, refused := errors.AsType[refusal](err); refused || !unanswered(err) || !consul.Sleep(ctx, createPause) {
-			if legacy.Locks != nil { // otherwise there may have been none
+			if legacy.Locks != nil { // otherwise this may be a first start
 				k.log.Warn("not adopting the session of the previous process", "reason", err)
 			}
 			legacy.Reconfigured = errors.Is(err, errOtherSession)
@@ -113,7 +113,7 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (*session, error)
 	}
 	previous, err := k.previousSession(ctx, m)
 	if errors.Is(err, ErrNodeTaken) || errors.Is(err, errOtherMachine) || (err == nil && previous.Name != sessionName) {
-		return nil, errNoLocksLeft // it is not this machine's, which establish reports
+		return nil, errNoLocksLeft // the session is not this machine's; establish reports a name conflict
 	}
 	if err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func (k *Keeper) readKeys(ctx context.Context) (observed, error) {
 	}
 }
 
-// previousSession reads the session of the member key m, after the checks that precede its destruction too.
+// previousSession reads the session of the member key m. Like evictPrevious, it first rules out another machine with our name.
 func (k *Keeper) previousSession(ctx context.Context, m state.Member) (consul.Session, error) {
 	if err := k.checkNodeName(ctx); err != nil {
 		return consul.Session{}, err
@@ -167,7 +167,8 @@ func (k *Keeper) previousSession(ctx context.Context, m state.Member) (consul.Se
 	return k.ownSession(ctx, m.Session, m)
 }
 
-// continueSession writes the member key m, which counts this adoption, before it does anything that prolongs the session.
+// continueSession takes over the session in the member key m. It first writes m, which counts this adoption, and only then
+// renews. Otherwise a process in a crash loop could keep the session alive without ever being counted.
 func (k *Keeper) continueSession(ctx context.Context, m state.Member) (*session, error) {
 	index, err := k.commit(ctx, consul.Enroll(k.keys.Member(k.Node()), m.Encode(), m.Session))
 	if err != nil {
@@ -189,8 +190,8 @@ func (k *Keeper) continueSession(ctx context.Context, m state.Member) (*session,
 	return s, nil
 }
 
-// adoptedByOther reports whether the member key m shows that another process has adopted s after this one. Two live
-// processes with one name can meet that way if they run in different network namespaces.
+// adoptedByOther reports whether the member key m shows that another process has adopted s after this one. That can happen if
+// two processes with one name run in different network namespaces, where neither sees that the other is alive.
 func (s *session) adoptedByOther(m state.Member) bool {
 	latest := func(times []int64) int64 { return slices.Max(append([]int64{0}, times...)) }
 	return m.Session == s.id && latest(m.Adoptions) > latest(s.adoptions)

@@ -13,8 +13,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// A former member has left for good after more than formerRounds rounds in which Consul has answered and the member was not
-// heard. That outlasts a reboot. Rounds are counted, because time also passes while this process is paused.
+// A member without a session has left for good once it has been silent for more than formerRounds rounds in a row, while
+// Consul answered. That is longer than a reboot. We count rounds, not time, so that a pause of this process does not count.
 const (
 	formerRound  = time.Minute
 	formerRounds = 10
@@ -39,14 +39,14 @@ func (k *Keeper) removeFormer(s *session) {
 				g.Go(func() error { return k.consul.DeleteUnchanged(s.ctx, k.keys.Member(node), f.Index) })
 			}
 		}
-		if err := g.Wait(); err != nil { // another member was faster, or it is back
+		if err := g.Wait(); err != nil { // another member was faster, or the former member is back
 			k.log.Debug("could not delete the key of every former member", "error", err)
 		}
 	}
 }
 
-// wouldHear reports whether no member is better placed than node to hear a former one. Those that contend for its locks are on
-// its segment.
+// wouldHear reports whether node may conclude from silence that a former member is gone. A member that shares an address with
+// it is on its segment, and would hear it. If there is no such member, any node may decide.
 func wouldHear(s *state.State, node string, former state.Member) bool {
 	others := false
 	for name := range former.VIPs {
@@ -66,7 +66,7 @@ type absences struct {
 	rounds map[string]int
 }
 
-// count adds a round.
+// count adds a round for each former member, and forgets all other nodes.
 func (a *absences) count(former map[string]state.Former) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 // since index. The record still names the holder, so the next owner needs a proof of release. It also marks the holder as
 // unheard, because its member key is out of date too. Free makes one attempt, and logs a success.
 //
-// Like a steal, the write needs this process's session. A member that is cut off hears no holder, and its write may arrive
-// when the line is back.
+// The write requires our own session to be alive. If it is this host that is cut off, every holder seems silent, and a write
+// that arrives after the network has healed would free the lock of a healthy owner.
 func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason error) {
 	v, _ := k.State()
 	own, _ := k.session.Get()
@@ -24,7 +24,7 @@ func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason err
 	if l.Index != index || l.Session == "" || l.Record.Session != l.Session {
 		return
 	}
-	if r := l.Record; r.State == state.RecordHandover && r.From == r.Node { // the holder has written that after it stopped
+	if r := l.Record; r.State == state.RecordHandover && r.From == r.Node { // the holder took the lock back, so it does reach Consul
 		return
 	}
 	record := l.Record.Orphaned()

@@ -11,8 +11,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// errOtherMachine means that a session has this node's name, but came from another Consul agent. That is either the
-// machine of which this one is a copy, or this one before it was reinstalled. Only the former renews the session.
+// errOtherMachine means that a session has this node's name, but came from another Consul agent. Either this machine is a
+// clone of a live one, or it was reinstalled. Waiting tells which: after a reinstallation, the session expires.
 var errOtherMachine = errors.New("another machine has the name")
 
 // longestUnrenewed is how long a session lives without a renewal: Consul waits twice its TTL, and we add a margin.
@@ -43,14 +43,14 @@ func (k *Keeper) identify(ctx context.Context) error {
 	return nil
 }
 
-// rename removes what this process has under its old name. A drain is meant for the host, so it moves to the new
-// name, unless this process never was the member with the old one.
+// rename removes the session and the service of the old name. A drain is meant for the host, so it moves to the new name. If
+// this process never had a session under the old name, the drain may be another machine's, and stays.
 func (k *Keeper) rename(ctx context.Context, from, to string) error {
 	if k.lastSession != "" {
 		if err := k.moveDrain(ctx, from, to); err != nil {
 			return err
 		}
-		_ = k.consul.DestroySession(ctx, k.lastSession) // the token may be for the new name only; it ends with the old node
+		_ = k.consul.DestroySession(ctx, k.lastSession) // the token may not allow it; the session then ends with the old node
 	}
 	ctx, cancel := context.WithTimeout(ctx, firstCheckTimeout)
 	defer cancel()
@@ -127,7 +127,7 @@ func (k *Keeper) ownSession(ctx context.Context, id string, m state.Member) (con
 // nameWait is the wait for the end of another machine's session with this node's name.
 type nameWait struct{ since time.Time }
 
-// outcome returns err, or ErrNodeTaken once that machine has proved to be alive.
+// outcome returns err, or ErrNodeTaken once the other machine's session has lasted so long that it must have been renewed.
 func (w *nameWait) outcome(k *Keeper, err error) error {
 	switch {
 	case !errors.Is(err, errOtherMachine):

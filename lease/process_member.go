@@ -50,7 +50,7 @@ func (k *Keeper) publishMember(s *session) {
 		penalty := k.penaltyLeft()
 		entry, leaving, wantedChanged := k.entry(s)
 		if v.State != nil && written.shownBy(v.State) && !leaving && v.MayBeDead(k.Node()) {
-			// No hold may have noticed the steal, for example because it had just ended.
+			// A record says that this host did not answer. If the hold had already ended, nothing else begins the penalty.
 			k.penalize(errors.New("others take this host for dead"))
 			entry, leaving, wantedChanged = k.entry(s)
 		}
@@ -121,9 +121,9 @@ func (k *Keeper) deleteMember(s *session) []consul.Op {
 	return []consul.Op{consul.HeldBy(key, s.id), consul.Delete(key)}
 }
 
-// penalize begins a penalty, for this reason.
+// penalize begins or prolongs a penalty.
 func (k *Keeper) penalize(reason error) {
-	k.penaltyLeft() // the one before may be over
+	k.penaltyLeft() // ends an expired penalty, so that the new one is longer
 	now := k.now()  // outside the mutex: a paused process must not hold it
 	var begun bool
 	var length time.Duration

@@ -12,7 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// orphanInterval is how often a process looks for orphans.
+// orphanInterval is how often releaseOrphans checks the keys.
 const orphanInterval = time.Second
 
 // releaseOrphans releases the locks of session s for which this process does not contend. Such a lock was transferred

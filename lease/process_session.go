@@ -17,8 +17,8 @@ const (
 	// The time between two renewals is within these limits.
 	longestRenewInterval  = 5 * time.Second
 	shortestRenewInterval = 500 * time.Millisecond
-	// deadlineAfterCheck is how far the hold deadline must always lie beyond the check's expiry. The address of a
-	// killed owner expires before the deadline, and must stay until its lock is free.
+	// deadlineAfterCheck is how far the hold deadline must always lie beyond the check's expiry. The kernel removes a killed
+	// owner's address shortly before the deadline. If the lock were not free by then, the address would be down.
 	deadlineAfterCheck = 2500 * time.Millisecond
 	// deadlinePoll limits how late a deadline is noticed after a suspend, during which Go's timers stand still.
 	deadlinePoll = 250 * time.Millisecond
@@ -27,7 +27,7 @@ const (
 	createTries = 5
 	createPause = 100 * time.Millisecond
 
-	// The watchdog periods of one attempt to establish a session, and of a renewal with its pause, which take 8 s.
+	// How long the watchdog allows for one attempt to establish a session, and for one renewal with its pause (8 s at most).
 	establishWatchdog = time.Minute
 	renewWatchdog     = 20 * time.Second
 )
@@ -90,9 +90,10 @@ func (k *Keeper) establish(ctx context.Context) (*session, error) {
 			k.log.Info("session created", "session", s.id, "node", k.Node())
 			return s, nil
 		}
-		// The successors need the previous process's session to end while its addresses are still bound.
+		// The adoption has failed, and the local agent is down. Retry without back-off: other members can take over only after
+		// we have destroyed the old session, and the addresses of the previous process are about to expire.
 		urgent := k.served != nil && k.lastSession == "" && consul.NobodyListens(err) && k.now()-began < k.cfg.SessionTTL
-		// The check usually reaches the catalog between the first try and the second.
+		// Do not log the first failures: the check may just not have reached the catalog yet.
 		if pause.Retrying() || urgent {
 			failures.Record(err)
 			k.contact.setRefused(err)
@@ -126,7 +127,7 @@ func (k *Keeper) tryEstablish(ctx context.Context) (*session, error) {
 // some milliseconds after the agent. With a longer pause, the check could expire before each attempt.
 func (k *Keeper) createSession(ctx context.Context) (*session, error) {
 	for try := 1; ; try++ {
-		sent, _ := k.readClock() // the time before a session is no pause
+		sent, _ := k.readClock() // so that the wait for a session is not later taken for a pause
 		id, err := k.consul.CreateSession(ctx, sessionName, k.check.id, k.cfg.SessionTTL)
 		switch {
 		case err == nil:
@@ -230,7 +231,7 @@ func (k *Keeper) cleanUp(s *session) {
 		_, err := k.commit(first, k.deleteMember(s)...)
 		cancel()
 		if errors.Is(err, consul.ErrConflict) {
-			err = nil // it had left before
+			err = nil // Leave has already deleted the key
 		}
 		errs = errors.Join(err, k.consul.DestroySession(ctx, s.id))
 	}

@@ -17,7 +17,7 @@ const watchWatchdog = 20 * time.Second
 type observed struct {
 	*state.State
 	sent   time.Duration // when the query was sent
-	known  time.Duration // when the State was current, provided that it shows a change
+	known  time.Duration // when a change that the State shows was last known to be current
 	proved time.Duration // when the last consistent read was sent: this query or an earlier one
 }
 
@@ -50,7 +50,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		k.contact.noteQuery(err, k.now())
 		k.absences.end(func(node string) bool { return err != nil || a.Members[node].Session != "" })
 		if err != nil {
-			if k.cfg.CheckTTL == 0 && consul.HTTPStatus(err) == 0 { // an agent that sends a status works
+			if k.cfg.CheckTTL == 0 && consul.HTTPStatus(err) == 0 { // any HTTP status shows that the local agent works
 				k.contact.noteAgent(err, k.now())
 			}
 			continue
@@ -61,8 +61,8 @@ func (k *Keeper) watch(ctx context.Context) {
 		if own, _ := k.session.Get(); own != nil {
 			own.extendJoinWait(before.State, a.State, now)
 		}
-		// A blocking query is answered at the change, but its answer may have waited out a pause of this process or
-		// of the local agent.
+		// Consul answers a blocking query right at the change, so the answer is normally current. If this process or the local
+		// agent was paused meanwhile, the answer may be as old as the query.
 		if k.cfg.CheckTTL > 0 { // otherwise the agent gets too few requests to tell
 			agentGap, _ := k.contact.agent.observe(now)
 			gap = max(gap, agentGap)

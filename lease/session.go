@@ -29,7 +29,7 @@ type session struct {
 	lose context.CancelCauseFunc
 	ttl  time.Duration
 
-	// Of a session that was adopted.
+	// Set only for an adopted session.
 	adoptions []int64 // for the member key
 	enrolled  writeID // the write that has counted the adoption
 
@@ -38,7 +38,7 @@ type session struct {
 	joinWaitUntil   atomic.Int64  // a time.Duration: until then free locks are left alone
 	holdDeadline    atomic.Int64  // a time.Duration: see deadline
 	renewFailed     atomic.Int64  // a time.Duration: when a renewal last failed; 0: never
-	blamePauseUntil atomic.Int64  // a time.Duration: until then a loss is put down to a pause of this process
+	blamePauseUntil atomic.Int64  // a time.Duration: a loss before then has End.Paused
 }
 
 // newSession returns a session whose creation was requested at the time sent.
@@ -53,7 +53,7 @@ func newSession(id string, ttl, sent time.Duration) *session {
 // joinWaitEnd is when the process stops leaving free locks alone.
 func (s *session) joinWaitEnd() time.Duration { return time.Duration(s.joinWaitUntil.Load()) }
 
-// extendJoinWait restarts the wait for free locks if a member has joined during it, so that all settle at the same time.
+// extendJoinWait restarts the wait if a member has joined during it, so that all members begin to acquire at the same time.
 func (s *session) extendJoinWait(before, after *state.State, now time.Duration) {
 	if before == nil || now >= s.joinWaitEnd() {
 		return
@@ -81,8 +81,9 @@ func (s *session) deadline() time.Duration { return time.Duration(s.holdDeadline
 // renewedAt is when the last answered renewal was sent.
 func (s *session) renewedAt() time.Duration { return s.deadline() + Margin - s.ttl }
 
-// renewalsFail reports whether the renewals explain a watch that has been without an answer for so long: one is overdue,
-// or has just failed. A read that hangs may delay the watch for seconds after Consul's return, but not for another TTL.
+// renewalsFail reports whether renewals fail too, while the watch has had no answer for the duration blind. A renewal that
+// failed a moment ago counts, because after an outage the watch may recover seconds later than the renewals. It counts only up
+// to twice the TTL, so that occasional failures cannot hide a broken watch for ever.
 func (s *session) renewalsFail(now, blind time.Duration) bool {
 	overdue := now-s.renewedAt() > min(2*longestRenewInterval, s.ttl*2/5)
 	failed := time.Duration(s.renewFailed.Load())

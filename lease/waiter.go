@@ -30,11 +30,11 @@ const checksPerDelay = 12
 // The two special times that a waiter may ask to wait.
 const (
 	retryNow    = time.Duration(0)
-	idleRecheck = time.Minute // only a change can make a difference
+	idleRecheck = time.Minute // nothing to do until something changes
 )
 
-// vacantAfter is how long after a release another machine may have been given the address. A wrong clock costs the next
-// owner a probe, or omits one.
+// vacantAfter is how long after a release another machine may have been given the address, so that the next owner probes
+// first. Clock skew between the hosts can only add or omit that probe.
 const vacantAfter = 5 * time.Second
 
 // waiter is one wait for one lock. It belongs to the goroutine of Hold. Its methods that return a hold and a duration
@@ -44,7 +44,7 @@ type waiter struct {
 	failures *failurelog.Log
 	pause    consul.Backoff // between attempts to acquire the lock
 
-	// These close when step has to run again. stateChanged is nil if the contender's news suffices.
+	// These close when step has to run again. stateChanged is nil once the watch has caught up; Contender.news then wakes us.
 	stateChanged, sessionChanged, wantedChanged <-chan struct{}
 
 	holder     string           // the session last logged as the holder
@@ -62,7 +62,7 @@ type freeLock struct {
 	index       uint64        // of the key
 	from        time.Duration // when it was first seen free, or when to try again
 	keeperAsked time.Duration // when its keeper last answered for the address; 0: never
-	keeperGone  time.Duration // when its keeper did not; 0: never
+	keeperGone  time.Duration // when its keeper was found not to serve any more; 0: never
 }
 
 // step considers the lock once the latest State shows all our writes to it.
@@ -122,7 +122,7 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 		return w.underOurSession(ctx, v, s, l, lock, ineligible)
 	case w.resumes(l, lock):
 		return w.resume(ctx, v, s, l, lock)
-	case heldOff > 0: // even if ineligible, because its end changes the member key
+	case heldOff > 0: // wake up even if ineligible, to update the member key when the time is over
 		return nil, heldOff
 	case ineligible != nil:
 		return nil, idleRecheck
@@ -171,11 +171,11 @@ func (w *waiter) rankingDelay(v *state.State, s *session, l state.Lock, lock *Lo
 	}
 	delay = w.perPosition(delay)
 	wait := from + time.Duration(v.Position(w.name, w.process.Node()))*delay - now
-	// The position changes with other locks, which wakes nobody, so poll. Thousands of locks poll less often.
+	// Our position changes when other locks move, and that does not wake this waiter, so poll; less often with many locks.
 	return min(wait, max(from-now, 0)+max(positionDelay, delay/checksPerDelay))
 }
 
-// perPosition is how long to wait for each better placed member, if one lock takes delay.
+// perPosition is the wait for each better placed member: delay, plus lockDelay for each lock of this process.
 func (w *waiter) perPosition(delay time.Duration) time.Duration {
 	return delay + time.Duration(w.process.contenders.count())*lockDelay
 }
@@ -212,12 +212,12 @@ func (w *waiter) assumedRecord(v *state.State, l state.Lock) state.Record {
 	return w.last.Deleted(slices.DeleteFunc(slices.Sorted(maps.Keys(v.Members)), func(node string) bool { return node == w.process.Node() }))
 }
 
-// unlessRestored returns the record r, which was written at index. If it would spare the next owner a proof, but a
-// restored snapshot has brought it back, the result demands one: others may have had the lock since.
+// unlessRestored returns the record r, which was written at index. A restored snapshot may bring back an old release or
+// handover although another host has bound the address since. The result then makes the next owner probe.
 func unlessRestored(v *state.State, r state.Record, index uint64) state.Record {
 	spares := r.State == state.RecordReleased || r.State == state.RecordHandover
 	if spares && index <= v.Restored {
-		r.Unbound = true // so that it does not say who has the address
+		r.Unbound = true // adds an unknown host to the previous owners
 	}
 	return r
 }

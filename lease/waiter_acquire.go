@@ -10,7 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// newHold prepares the hold of a lock whose previous record is previous.
+// newHold prepares a hold and its first record, which follows previous. It writes nothing.
 func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lock) *hold {
 	k := w.process
 	record := previous.Next(state.Record{
@@ -137,8 +137,8 @@ func (w *waiter) forward(ctx context.Context, v observed, s *session, l state.Lo
 	}
 }
 
-// forwardTo returns the record with which to forward a lock, and the session that gets it; empty: none. The owner still
-// waits for a ready frame with its nonce, so another member gets the same nonce. A lock that goes back needs no frames.
+// forwardTo returns the record with which to forward a lock, and the session that gets it; empty: none. The owner still waits
+// for a ready frame with its nonce, so a third member gets the same nonce. A return to the owner needs no frames.
 func (w *waiter) forwardTo(v *state.State, r state.Record, why error) (record state.Record, session string) {
 	sender, alive := v.Members[r.From]
 	_, contends := sender.VIPs[w.name]

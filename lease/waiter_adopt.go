@@ -4,7 +4,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// holdAdopted returns the lock if the previous process held it, and otherwise nil. Eligibility does not count, as during a hold.
+// holdAdopted returns a hold if the previous process held the lock, and otherwise nil. It ignores eligibility, which only
+// decides who may acquire a lock.
 func (w *waiter) holdAdopted(lock *Lock) *hold {
 	from, ok := w.process.contenders.adoptedLock(w.name)
 	if !ok {
@@ -23,7 +24,7 @@ func (w *waiter) holdAdopted(lock *Lock) *hold {
 	return h
 }
 
-// continues reports whether the record of an adopted lock is that of a finished takeover, for what is wanted now.
+// continues reports whether the previous process had finished its takeover of the lock l, with the settings that apply now.
 func continues(l state.Lock, want *Lock) bool {
 	r := l.Record
 	return r.State == state.RecordHeld && r.Session == l.Session && r.At == nil && len(r.Before) == 0 &&

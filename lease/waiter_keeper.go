@@ -8,11 +8,11 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// resumeTime is the least time that a keeper has to acquire a lock that became free in the grace period of a severe outage.
+// resumeTime is the least time that a keeper gets to acquire its lock again after a severe outage.
 const resumeTime = 10 * time.Second
 
-// resumes reports whether the free lock l is one whose address this process serves. It then comes before the
-// ranking and the operators' keys: it is the only host that needs no gap, and can hand the address over afterwards.
+// resumes reports whether the lock l is free while this process serves its address. It then acquires the lock regardless of
+// ranking, pins and drains. Any other host would interrupt the traffic, and this one can hand the address over afterwards.
 func (w *waiter) resumes(l state.Lock, lock *Lock) bool {
 	return l.Session == "" && lock.ineligible() == nil && (lock.Serving || l.AllowsKeeping(w.process.Node(), lock.Keeping))
 }
@@ -26,9 +26,9 @@ func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Loc
 	return w.tryAcquire(ctx, s, l, w.newHold(v, s, previous, lock))
 }
 
-// leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through
-// a severe outage that this process has seen too. After any other outage the owner has lost its session for a reason of
-// its own, and the lock is acquired as without Keep. Requests that fail later prolong the wait only by ending s.
+// leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through an
+// outage. We wait only if the outage was severe for this process too; otherwise the owner has probably failed by itself. The
+// wait is capped, so that occasional failed requests cannot prolong it for ever.
 func (w *waiter) leftToKeeper(s *session, r state.Record) time.Duration {
 	ends := w.process.contact.getOutage().severeEnds
 	switch {
@@ -57,7 +57,7 @@ func (w *waiter) awaitKeeper(ctx context.Context, v *state.State, s *session, r 
 		return 0
 	}
 	interval := time.Duration(v.Position(w.name, w.process.Node())+1) * w.perPosition(positionDelay)
-	if lock.Remote { // it may not hear the keeper
+	if lock.Remote { // from another subnet, a keeper's silence proves nothing
 		return until - now
 	}
 	if w.free.keeperAsked == 0 || now >= w.free.keeperAsked+interval {

@@ -6,14 +6,14 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// rollback remembers the owners that a restored snapshot has erased from a key. One of them may serve until it reads the
-// restored keys. As an unknown host it would get only broadcast probes, which a switch may drop.
+// rollback remembers the owners that a restored snapshot has erased from a key. Such an owner serves until it reads the
+// restored keys. If we forgot its name, it would get only broadcast probes, which a switch may drop.
 type rollback struct {
 	restored state.Record
 	erased   []state.Before
 }
 
-// see notes the key l, whose record was last until now. The owners count until another record is written.
+// see compares the key l with last, the record seen before. Erased owners are remembered until a new record is written.
 func (r *rollback) see(v *state.State, l state.Lock, last state.Record) {
 	switch {
 	case len(r.erased) > 0 && l.Record.Same(r.restored):

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// stealRetry is the pause after an attempt that Consul has refused at once, as servers do while they take a dead
-	// server for their leader. It has no jitter, so that the locks of one process are retried in few transactions.
+	// stealRetry is the pause after an attempt that fails at once, as all do until the servers notice that their leader is
+	// dead. It has no jitter, so that the locks of one process are retried in few transactions.
 	stealRetry = 100 * time.Millisecond
 	// stealHoldOff is how long a stolen lock is not stolen again. The new owner has to bind the address and to be heard,
 	// and a host that hears nobody must not steal from one host after the other.
@@ -63,7 +63,7 @@ func (w *waiter) considerSteal(ctx context.Context, v observed, s *session, l st
 		w.attempt = stealAttempt{at: at, previous: l.Record.Orphaned(), found: now}
 	}
 	if !w.best(v.State, s, l) && !w.stepsIn(v.State, lock, now) {
-		return nil, positionDelay // the ranking changes with other locks, which wakes nobody
+		return nil, positionDelay // poll: moves of other locks change the ranking without waking us
 	}
 	if wait := max(holdOff, w.attempt.again-now); wait > 0 {
 		return nil, wait
@@ -136,8 +136,8 @@ func (w *waiter) stoleUnanswered(v observed, s *session, l state.Lock) bool {
 		l.Record.TookFrom != "" && l.Record.Session == s.id
 }
 
-// holdStolen begins the hold of such a lock without another write. No other member can have had the lock since the
-// attempt, and none of our requests under way is conditional on the new index.
+// holdStolen begins the hold after a steal whose answer was lost. It needs no further write: no other member can have had the
+// lock since, and our late attempts are conditional on the old index, so they fail.
 func (w *waiter) holdStolen(v observed, s *session, l state.Lock, lock *Lock) *hold {
 	a := w.attempt
 	h := w.newHold(v, s, a.previous, lock)

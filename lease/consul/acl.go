@@ -62,8 +62,8 @@ func (c *Client) Lacking(ctx context.Context, permissions []Permission) ([]Permi
 // refusedNode finds the node's name in the refusal of a Consul agent to describe itself.
 var refusedNode = regexp.MustCompile(`'agent:read' on "([^"]{1,255})"`)
 
-// forLocalNode puts the local node's name into the permissions that are for that node, but were made before its name was
-// known. Without a name, they would ask for all nodes.
+// forLocalNode fills in the local node's name where a permission was listed before that name was known. With an empty name, we
+// would ask for access to all nodes, and report a sufficient token as lacking.
 func (c *Client) forLocalNode(ctx context.Context, permissions []Permission) []Permission {
 	unnamed := func(p Permission) bool {
 		return p == Permission{"agent", "read", ""} || p == Permission{"session", "write", ""}
@@ -147,7 +147,7 @@ func (c *Client) explainFailure(ctx context.Context, err error) error {
 	case http.StatusUnauthorized:
 		return nil
 	case http.StatusForbidden:
-		// Every token may read itself.
+		// Every valid token may read itself, so a second refusal means that the token does not exist.
 		if _, _, err := c.api.ACL().TokenReadSelf(query(ctx)); HTTPStatus(err) == http.StatusForbidden {
 			return ErrUnknownToken
 		}

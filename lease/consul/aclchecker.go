@@ -41,7 +41,7 @@ type ACLChecker struct {
 	// Owned by the goroutine of Run.
 	logged     []string // the lines of the last check
 	unanswered int      // refusals that Consul did not explain
-	again      bool     // the last check met denials, but no server
+	again      bool     // the last check found denials that no server could confirm
 }
 
 // NewACLChecker returns a checker of client's token. Needed are the permissions
@@ -91,7 +91,7 @@ func (a *ACLChecker) check(ctx context.Context, refused error) {
 	case errors.Is(err, ErrUnknownToken):
 		a.log([]string{err.Error() + ": it was deleted, has expired or is misspelt"})
 	case errors.Is(err, errNoAuthorize) && HTTPStatus(refused) == http.StatusForbidden:
-		// The first may be a token so new that not every server knows it yet.
+		// Log only the second refusal. The first may come from a token so new that not every server knows it yet.
 		a.unanswered++
 		if a.unanswered != 2 {
 			return

@@ -5,14 +5,13 @@ import (
 	"io"
 )
 
-// maxAnswer is the longest answer that is read, in bytes. A list of 50,000 locks is as long;
-// a member key has at most 512 KiB.
+// maxAnswer is the longest answer that is read, in bytes. That is enough for a list of 50,000 locks.
 const maxAnswer = 64 << 20
 
 var errTooLong = errors.New("the response exceeds 64 MiB")
 
-// limited is the body of an answer. A client that writes many long values into the KV store
-// must not cost every host its memory.
+// limited is a response body with a maximum length. Otherwise, anybody who fills the prefix with long values could make every
+// host run out of memory.
 type limited struct {
 	io.ReadCloser
 	left int

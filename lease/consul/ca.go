@@ -73,7 +73,7 @@ func (d *caDialer) handshake(ctx context.Context, network, addr string, roots *x
 	if err != nil {
 		return nil, err
 	}
-	host, _, _ := net.SplitHostPort(addr) // the transport has joined them
+	host, _, _ := net.SplitHostPort(addr) // the transport always passes host:port
 	conf := d.transport.TLSClientConfig.Clone()
 	conf.RootCAs, conf.ServerName = roots, cmp.Or(conf.ServerName, host)
 	ctx, cancel := context.WithTimeout(ctx, d.transport.TLSHandshakeTimeout)

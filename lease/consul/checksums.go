@@ -6,8 +6,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// checksums stand for the keys of a list. They show that a snapshot was restored if the index has caught
-// up before the watch could see it go back.
+// checksums remember the values of a list, to detect a restored snapshot. The index alone does not show a restore if new
+// writes have raised it to its old value before the watch asks again.
 type checksums struct {
 	index uint64 // of the list
 	keys  map[string]revision
@@ -26,7 +26,7 @@ func checksumsOf(list state.List) checksums {
 	return c
 }
 
-// contradict reports whether a key of a later list differs although it was not written since. In one history none does.
+// contradict reports whether a later list has a changed key whose index claims no new write. Only a restore can cause that.
 func (c checksums) contradict(list state.List) bool {
 	for _, p := range list.Pairs {
 		was, known := c.keys[p.Key]

@@ -48,7 +48,7 @@ type Client struct {
 	datacenter   string      // empty: the local agent's
 	tokenChanged latest.Wake // nil where the token never changes
 	tokenFile    *tokenFile  // may be nil
-	noToken      bool        // is given, unless tokenFile has one
+	noToken      bool        // neither a flag nor a variable gives a token; tokenFile may still have one
 }
 
 // New returns a Client that uses client, whose transport should be limited to

@@ -58,8 +58,8 @@ func (f *Flags) Connect(address, tokenFile string, log hclog.Logger) (*Client, e
 	return f.connect(address, tokenFile, MaxConns, log)
 }
 
-// ConnectBeside is Connect with one connection more, for requests that may hang and must not
-// take one from the others.
+// ConnectBeside is Connect with a single connection. Use it for a second client whose requests may hang, so that they cannot
+// occupy the connections of the first.
 func (f *Flags) ConnectBeside(address, tokenFile string, log hclog.Logger) (*Client, error) {
 	return f.connect(address, tokenFile, 1, log)
 }
@@ -80,8 +80,7 @@ func (f *Flags) connect(address, tokenPath string, conns int, log hclog.Logger) 
 		return nil, fmt.Errorf("setting up TLS to Consul: %w", err)
 	}
 	followCA(c.Transport, c.TLSConfig, log)
-	// One connection for each request under way, as without TLS: a request that hangs
-	// must not take others with it.
+	// With HTTP/2 all requests would share one connection, and hang together if it stalls.
 	c.Transport.ForceAttemptHTTP2 = false
 	// The agent is on this host, so compressing a long list takes more time than sending it.
 	c.Transport.DisableCompression = true
@@ -126,7 +125,7 @@ func (f *Flags) config(address, tokenFile string) *api.Config {
 	}
 	c.Address = defaultAddress
 	override(&c.Address, os.Getenv(api.HTTPAddrEnvName), address, f.address)
-	c.Address = strings.TrimRight(c.Address, "/") // with one, Consul's client leaves out the /v1 of each path
+	c.Address = strings.TrimRight(c.Address, "/") // with a trailing slash, Consul's client leaves out the /v1 of each path
 	if strings.Contains(c.Address, "/") && !strings.Contains(c.Address, "://") {
 		c.Address = c.Scheme + "://" + c.Address // Consul's client finds a path only behind a scheme
 	}

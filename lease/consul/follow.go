@@ -40,8 +40,8 @@ const (
 	// Consul ends each wait with the whole list, about a kilobyte for each member. So a list of more than longList
 	// keys that has not changed is watched by its index alone, and the next change costs a second query.
 	longList = 20
-	// quietTime is how long that lasts. With the last such query and the next list, it makes 30 s at most.
-	// The list would show other keys under the same index, as after a snapshot was restored into new servers.
+	// quietTime is how long only the index is watched, so that the whole list is read at least every 30 s. After a snapshot was
+	// restored into new servers, the same index may stand for other keys.
 	quietTime = 23 * time.Second
 )
 
@@ -158,7 +158,7 @@ type follower struct {
 	sums      checksums     // of each of its keys
 	index     uint64        // to wait for a change since; 0: read at once
 	rereading bool          // somebody waits for a consistent answer
-	failed    int           // attempts of that read
+	failed    int           // failed attempts of that read
 	latency   time.Duration // Consul's latency in the last answer, maxLatency at most
 	quietEnds time.Duration // until when the index alone is watched
 	pause     Backoff
@@ -220,7 +220,7 @@ func (f *follower) read(ctx context.Context) (Answer, error) {
 		f.measure(f.now()-answer.Sent, wait, asked, list.Index)
 		answer.State = toState(list, asked, written)
 	case !interrupted:
-		f.index = 0 // Consul may return with another history
+		f.index = 0 // Consul may come back with a lower index, after a restore
 		f.failed++
 		return Answer{}, err
 	}
@@ -243,8 +243,8 @@ func (f *follower) measure(took, wait time.Duration, asked, index uint64) {
 // toState returns the State of a list, which is the last one where nothing has
 // changed, or nil for a list that is not to be trusted.
 //
-// written is the index of this process's last write before the request. A list below it has
-// gone back too, even if no earlier list has shown that write.
+// written is the index of this process's last write before the request. A list with a lower index shows that Consul has lost
+// that write, even if no earlier list had it.
 func (f *follower) toState(list listResult, asked, written uint64) *state.State {
 	f.pause.Reset()
 	f.rereading, f.failed = false, 0

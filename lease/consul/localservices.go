@@ -59,7 +59,7 @@ func (c *Client) Registered(ctx context.Context, id string) (bool, error) {
 	// Below /v1/agent/service/, an ID such as "register" would name another endpoint.
 	_, err := c.api.Raw().Query(healthPath+"service/id/"+id, new(struct{}), query(ctx))
 	switch status := HTTPStatus(err); {
-	case err == nil, status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable: // its health
+	case err == nil, status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable: // 429: warning, 503: critical
 		return true, nil
 	case status == http.StatusNotFound, status == http.StatusBadRequest: // 400: no URL can have this ID
 		return false, nil

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A class is one of the queues for slots.
+// A class is a kind of request. Each class has its own queue for slots.
 type class int
 
 const (
@@ -62,14 +62,13 @@ type slot struct {
 	since time.Time
 }
 
-// slotRequest waits for a slot.
+// slotRequest is a place in the queue for a slot.
 type slotRequest struct {
 	class   class
 	granted chan *slot // has room for one
 }
 
-// enter begins to wait. The receiver of the slot must free it; call leave to wait no
-// longer.
+// enter joins the queue. The caller must either receive the slot and free it later, or call leave.
 func (s *slots) enter(c class) *slotRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,7 +102,6 @@ func (s *slots) leave(w *slotRequest) {
 	s.assign() // a slot may have been reserved for this class
 }
 
-// free gives a slot back.
 func (s *slots) free(used *slot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,7 +19,7 @@ func clientTLS(c api.TLSConfig, log hclog.Logger) (*tls.Config, error) {
 	}
 	var (
 		once sync.Once
-		last atomic.Pointer[tls.Certificate] // that could be read; the first one may have expired since
+		last atomic.Pointer[tls.Certificate] // the last one that could be read; the one from the start may have expired
 	)
 	if len(conf.Certificates) > 0 {
 		last.Store(&conf.Certificates[0])

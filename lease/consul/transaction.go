@@ -124,8 +124,8 @@ type writer struct {
 // request is what one caller wants written, all of it or nothing.
 type request struct {
 	ops         []Op
-	wanted      func() bool  // see CommitIf; may be nil
-	slotRequest *slotRequest // for a slot
+	wanted      func() bool // see CommitIf; may be nil
+	slotRequest *slotRequest
 	done        chan struct{}
 	index       uint64 // and err are set before done is closed
 	err         error
@@ -205,7 +205,7 @@ func (w *writer) enqueue(c class, r *request) {
 	r.slotRequest = w.slots.enter(c)
 }
 
-// waitAgain waits for another slot if the last one served others only.
+// waitAgain queues r for another slot if earlier requests have filled the last transaction.
 func (w *writer) waitAgain(c class, r *request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -236,7 +236,7 @@ func (w *writer) nextBatch(c class) (batch []*request) {
 	return batch
 }
 
-// remove reports whether r was still waiting.
+// remove takes r out of the queue, and reports whether it was still there.
 func (w *writer) remove(c class, r *request) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -296,7 +296,7 @@ func (w *writer) transact(ctx context.Context, batch []*request) (index uint64, 
 	once, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	var txn api.TxnOps
-	var owner []int // of each operation, the request
+	var owner []int // for each operation, the position of its request in batch
 	for i, r := range batch {
 		for _, op := range r.ops {
 			txn = append(txn, w.tenancy.operation(op))
@@ -304,7 +304,7 @@ func (w *writer) transact(ctx context.Context, batch []*request) (index uint64, 
 		}
 	}
 	options := query(once)
-	options.RequireConsistent = !slices.ContainsFunc(batch, (*request).writes) // checks alone do not pass Raft
+	options.RequireConsistent = !slices.ContainsFunc(batch, (*request).writes) // a transaction of checks alone bypasses Raft
 	ok, resp, _, err := w.api.Txn().Txn(txn, options)
 	switch {
 	case err != nil && errors.Is(context.Cause(ctx), errPreempted):

@@ -10,8 +10,8 @@ import (
 
 // Value is a key that is neither a lock nor a member's.
 //
-// Use a Client of its own for keys beside the prefix. One that follows the prefix would take the index of such a
-// write, which its list never shows, for the sign of a restored snapshot.
+// Write keys outside the prefix with a separate Client. A Client that follows the prefix never sees the index of such a write
+// in its list, and would conclude that a snapshot was restored.
 type Value struct {
 	Key   string
 	Data  []byte

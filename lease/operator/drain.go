@@ -106,8 +106,7 @@ func (d *drain) result(s *state.State) Drained {
 	return result
 }
 
-// unfinished is the result and the error when the time is up. Failed is the error
-// of the last try to read s, which is nil if none has worked.
+// unfinished returns the result when the time is up. If the last read failed, s is nil and failed is its error.
 func (d *drain) unfinished(s *state.State, failed, cause error) (Drained, error) {
 	if s == nil {
 		return Drained{Moved: d.moved}, fmt.Errorf("%s: %w: %w; Consul does not answer: %w", d.node, ErrPending, cause, failed)

@@ -89,9 +89,8 @@ func (c command) outcome(s *state.State) Outcome {
 // pending is the outcome of a command whose result was not seen.
 func (c command) pending() Outcome { return Outcome{VIP: c.name, Group: c.group, From: c.from} }
 
-// put writes keys and returns the index they were written at. To Consul a write of the same value is
-// none, but an operator who gives a command again means now: by a later pin, for example, the node tries
-// a contested address at once. So the key is deleted first.
+// put writes keys and returns the index of the write. It deletes each key first, because Consul ignores a write of the same
+// value, and a repeated command must have an effect: a new pin, for example, makes the node try a contested address at once.
 func (o *Operator) put(ctx context.Context, value string, keys ...string) (uint64, error) {
 	var ops []consul.Op
 	for _, key := range keys {
@@ -108,7 +107,7 @@ func (o *Operator) remove(ctx context.Context, key string, index uint64) error {
 	return o.explain(ctx, err, consul.Permission{Resource: "key", Access: "write", Segment: key})
 }
 
-// ensureRemoved is remove where somebody else may have deleted the key at the same moment, which is as good.
+// ensureRemoved is remove, but also succeeds if another client has just deleted the key.
 func (o *Operator) ensureRemoved(ctx context.Context, key string, index uint64) error {
 	err := o.remove(ctx, key, index)
 	if errors.Is(err, consul.ErrConflict) {
@@ -143,8 +142,8 @@ func (o *Operator) lacking(ctx context.Context, needed consul.Permission) error 
 	return nil
 }
 
-// seen checks what was read: an empty list is also Consul's answer to a request
-// without a token.
+// seen passes on the result of a read, or names the missing permission. It also checks after an empty list, because that is
+// how Consul answers a request without a token.
 func (o *Operator) seen(ctx context.Context, s *state.State, err error) (*state.State, error) {
 	needed := consul.Permission{Resource: "key", Access: "read", Segment: o.keys.Folder()}
 	if err == nil && s.Count == 0 {
@@ -160,7 +159,6 @@ func (o *Operator) seen(ctx context.Context, s *state.State, err error) (*state.
 // all, see state.State.Filtered.
 func (o *Operator) State(ctx context.Context) (*state.State, error) { return o.read(ctx) }
 
-// read returns the keys as they are now.
 func (o *Operator) read(ctx context.Context) (*state.State, error) {
 	s, err := o.consul.List(ctx, o.keys)
 	return o.seen(ctx, s, err)
@@ -176,7 +174,7 @@ func (o *Operator) readKnown(ctx context.Context, name string) (*state.State, ta
 	return s, t, err
 }
 
-// absent is the error of something that is not in s; nil where it does not exist.
+// absent returns ErrIncomplete if ACLs may have hidden a key that s lacks, and otherwise nil.
 func absent(s *state.State) error {
 	if s.Filtered {
 		return state.ErrIncomplete

@@ -70,7 +70,7 @@ func (o *Operator) request(ctx context.Context, c command, value string, done fu
 	}
 	s, err := o.await(ctx, c.vip, done)
 	if s == nil || s.Filtered || s.Requests[c.vip].Index == index {
-		// Left in Consul, it would speak to the next instance of this name.
+		// A request that stayed in Consul would make this node release the address at some later time.
 		if failed := o.withdraw(ctx, key, index); failed != nil {
 			err = fmt.Errorf("%w; could not withdraw the release request: %w", cmp.Or(err, ErrPending), failed)
 		}

@@ -70,14 +70,13 @@ func (s Status) MarshalJSON() ([]byte, error) {
 		Pin        string            `json:"pin,omitempty"`
 		Note       string            `json:"note,omitempty"`
 	}
-	// A record can have any fields, but must not pass for that of another address.
+	// Anybody may have written the record, so its fields must not override those of the status.
 	owner := s.Owner.Without("vip", "group", "service", "members", "ineligible", "pin", "note")
 	return owner.Inline(head{s.VIP, s.Group, s.Service, s.State, s.Node}, tail{s.Since, s.Moved, s.Session, s.Members, s.Ineligible, s.Pin, s.Note})
 }
 
-// Follow yields what List returns, now and whenever it changes, until ctx ends.
-// While Consul does not answer it yields an error for each try; afterwards it
-// yields the state even if it is the same.
+// Follow yields the [Statuses] with the names of foreign holders, now and whenever they change, until ctx ends. While Consul
+// does not answer it yields an error for each try; afterwards it yields the state even if it is the same.
 func (o *Operator) Follow(ctx context.Context) iter.Seq2[[]Status, error] {
 	return func(yield func([]Status, error) bool) {
 		var last []Status
@@ -166,7 +165,7 @@ func (o *Operator) NameHolders(ctx context.Context, statuses []Status) {
 	o.foreign.Store(&known)
 }
 
-// session returns a session, which never changes.
+// session reads a session. Sessions never change, so it prefers the cache of NameHolders.
 func (o *Operator) session(ctx context.Context, id string) (consul.Session, error) {
 	if known := o.foreign.Load(); known != nil {
 		if session, ok := (*known)[id]; ok {

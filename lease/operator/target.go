@@ -21,11 +21,11 @@ const pinsAtOnce = 64
 type target struct {
 	name  string   // as the caller has given it
 	vip   string   // the address; for a group, one that stands for it
-	group string   // that moves; empty: the address moves alone
+	group string   // the group that moves with it; empty: the address moves alone
 	all   []string // the addresses that move, including vip
 }
 
-// resolve returns the target with a name. After an error it is an address that s does not know.
+// resolve looks up an address or a group. With an error, it still returns a target that treats name as an address.
 func resolve(s *state.State, name string) (target, error) {
 	t := target{name: name, vip: name, all: s.Together(name)}
 	if g, ok := s.GroupOf(name); ok && g.Disagreement == "" {
@@ -74,7 +74,7 @@ func (t target) named() []string {
 // alone returns the target without the rest of the group of its address.
 func (t target) alone() target { return target{name: t.name, vip: t.vip, all: []string{t.vip}} }
 
-// agreed is an error for a group that a request for one of its addresses does not move.
+// agreed returns an error if members disagree about the group, because a request would then move only one of its addresses.
 func (t target) agreed(s *state.State) error {
 	if g, _ := s.Group(t.group); g.Disagreement != "" {
 		return fmt.Errorf("members disagree about group %s: %s; name its addresses one by one", g.Name, g.Disagreement)

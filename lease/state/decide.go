@@ -30,9 +30,8 @@ var (
 	ErrNobody = cause.Requested.Errorf("pinned to nobody")
 )
 
-// Ineligible is why node must not contend for a lock, or nil if s shows no reason. A
-// [State.Filtered] list may hide a pin or a drain. That is no reason, or an instance with a
-// token of least privilege would take no lock at all.
+// Ineligible is why node must not contend for a lock, or nil if s shows no reason. It ignores that a [State.Filtered] list may
+// hide a pin or a drain. Otherwise an instance with a token of least privilege would take no lock at all.
 func (s *State) Ineligible(name, node string) error {
 	switch pin := s.Pin(name); {
 	case s.Drained(node):
@@ -90,8 +89,8 @@ func (s *State) Transfer(name, node string, preemptDelay time.Duration) Transfer
 	return Transfer{}
 }
 
-// Continued returns next, but with the successor of the preemption that is waiting, if that member ranks equally and is
-// still ahead of node. The order among equals changes with other locks, and would restart the delay again and again.
+// Continued returns next, but keeps the successor of a preemption that is already waiting, if that member ranks equally and is
+// still ahead of node. The order among equals changes whenever other locks move, and each change would restart the delay.
 func (s *State) Continued(name, node string, waiting, next Transfer) Transfer {
 	if !errors.Is(waiting.Reason, ErrPreempted) || !errors.Is(next.Reason, ErrPreempted) || s.groups.together(name) != nil {
 		return next

@@ -206,8 +206,8 @@ func (s *State) Situation(name string) string {
 	return situation
 }
 
-// Remarks tell people what the owner of a lock alone does not: how a lock became
-// free, why no member takes it, and what operators have asked for.
+// Remarks are the notes that people see beside a lock's owner: how the lock became free, why no member takes it, and what
+// operators have asked for.
 func (s *State) Remarks(name string) []string {
 	remarks := []string{s.failing(name), s.history(name), s.taken(name), s.PinText(name), s.absence(name), s.failoverRemark(name)}
 	if _, owner := s.Owner(name); owner != "" && s.Drained(owner) {
@@ -216,7 +216,7 @@ func (s *State) Remarks(name string) []string {
 	if _, owner := s.Owner(name); s.Members[owner].IsRemote(name) {
 		remarks = append(remarks, "clients may not reach it on "+owner+", in another subnet")
 	}
-	if len(s.Contenders(name)) > 0 { // else its absence is explained already
+	if len(s.Contenders(name)) > 0 { // otherwise absence has listed the obstacles
 		remarks = append(remarks, s.Obstacles(name)...)
 	}
 	if r, ok := s.Requests[name]; ok {
@@ -228,7 +228,7 @@ func (s *State) Remarks(name string) []string {
 	if s.Filtered {
 		remarks = append(remarks, ErrIncomplete.Error())
 	}
-	// Why the previous owner left may be why nobody takes the lock now.
+	// Do not print a reason twice: the previous owner may have left for the reason that now keeps all members away.
 	if who, why, _ := strings.Cut(remarks[1], ": "); why != "" && strings.Contains(strings.Join(remarks[2:], "; "), why) {
 		remarks[1] = who
 	}

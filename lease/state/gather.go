@@ -8,8 +8,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
-// gatherDelay is how long a group stays apart before it gathers. Its locks move one by one, so it is
-// apart for some milliseconds of every move, and those that arrive first must not turn back.
+// gatherDelay is how long a group may be split between nodes before its locks move to one of them. Every move splits a group
+// for some milliseconds, and the locks that arrive first must not turn back.
 const gatherDelay = time.Second
 
 // Reasons why a lock of a group should move.
@@ -59,9 +59,9 @@ func compareForGroup(a, b Candidate) int {
 // penalized reports whether a group's candidate ranks last because locks were stolen from it.
 func (c Candidate) penalized() bool { return c.priority > MaxPriority }
 
-// holdersOf returns the candidates that are in the ranking and hold locks of a group. The group gathers at the
-// first. Among equals that is the one with the most locks, so each move confirms the choice, and then the one
-// with the lowest address.
+// holdersOf returns the candidates that are in the ranking and hold locks of a group. The group gathers at the first. Among
+// equals, the holder of the most locks is first, so that the target stays the same while locks move to it. In a tie, the
+// holder of the lowest address is first.
 func holdersOf(g *Group, candidates []Candidate, in []bool, locks map[string]Lock) (holders []holder) {
 	for _, name := range g.Locks {
 		l := locks[name]
@@ -146,7 +146,7 @@ func (s *State) groupTransfer(name, node string, preemptDelay time.Duration) Tra
 		return Transfer{To: best, Reason: s.Members[node].tierReason(name)}
 	case best.coverage.fit > own.coverage.fit:
 		return Transfer{To: best, Reason: ErrPartial, Delay: delay(best)}
-	case preempted && holds(preferred): // before that node gathers its part here
+	case preempted && holds(preferred): // a shorter delay, or that node would send its locks here first
 		return Transfer{To: preferred, Reason: ErrPreempted, Delay: gatherDelay / 2}
 	case home >= 0:
 		return Transfer{To: line[home], Reason: ErrApart, Delay: delay(line[home])}
@@ -168,9 +168,9 @@ func (s *State) lacks(name, one, other string) bool {
 	return listed && (!can || s.lessFit(name, one, other))
 }
 
-// unproven reports whether a member is ahead of a lock's owner by a part of the group that nobody serves, and serves
-// no other part. It may fail at that part as the owner has, so it must serve it before the rest follows. An owner that
-// is not fit for its own lock does not wait for that.
+// unproven reports whether a member looks better than a lock's owner only because it offers to take an address of the group
+// that nobody serves. It may fail to bind that address just as the owner did, so working addresses stay until the member
+// serves a part of the group. An owner that is less fit for the lock itself does not wait.
 func (s *State) unproven(lock, member, owner string) (unproven bool) {
 	for _, name := range s.Together(lock) {
 		status, _ := s.Owner(name)

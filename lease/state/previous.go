@@ -80,12 +80,12 @@ func (r Record) Orphaned() Record {
 	}, r.PreviousOwners())
 }
 
-// Outdated is what it must assume if an unknown host may have had the lock since, for example
-// because another program has overwritten r.
+// Outdated is the record that a new owner must assume if an unknown host may have had the lock since r, for example because
+// another program has overwritten the key.
 func (r Record) Outdated() Record { return r.Next(Record{}, r.Orphaned().PreviousOwners()) }
 
-// Deleted is what it must assume after the key of r was deleted: each of these members may have had
-// the lock since. Their member keys say how to probe them.
+// Deleted is the record that a new owner must assume after the key of r was deleted: each of these members may have had the
+// lock since. Their member keys say how to probe them.
 func (r Record) Deleted(members []string) Record {
 	all := r.Orphaned().PreviousOwners().All()
 	for _, node := range members {
@@ -157,8 +157,8 @@ func (b Before) OwnerTTL(fallback time.Duration) time.Duration {
 	return fallback
 }
 
-// AllowsKeeping reports whether node may continue to serve the address from the hold whose record had this Keep:
-// no other node holds the lock, and the next one that does will know of that hold.
+// AllowsKeeping reports whether node may go on serving the address without the lock. No other node may hold the lock, and the
+// record must still have node's nonce keep, so that the next owner knows whom to ask to stop.
 func (l Lock) AllowsKeeping(node, keep string) bool {
 	r := l.Record
 	if keep == "" || (l.Session != "" && (r.Session != l.Session || r.Node != node)) {

@@ -75,8 +75,8 @@ func newRankings(s *State, c func() *roster) rankings {
 	}
 }
 
-// rankingsOf returns the rankings that place a lock. An older member counts the locks of groups one by
-// one. The others must then do so too for the locks that they share with it, or each would wait for the other.
+// rankingsOf returns the rankings that place a lock. A version without groups counts each lock of a group towards a member's
+// share. While such a member exists, all rank ungrouped locks its way, or two members could each wait for the other.
 func (s *State) rankingsOf(name string) rankings {
 	if s.groups.older && len(s.groups.of) > 0 && s.groups.together(name) == nil {
 		return s.older
@@ -206,7 +206,7 @@ func (r *ranking) of(name string) []Candidate {
 	return line
 }
 
-// ofGroup is of, except that for a lock of a group it returns the candidates for the whole group.
+// ofGroup is like the method of, but for a lock of a group it returns the candidates for the whole group.
 func (r *ranking) ofGroup(name string) []Candidate {
 	n, known := r.roster.numbers[name]
 	if !known {

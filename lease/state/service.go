@@ -61,8 +61,8 @@ func (r Record) LastService() string {
 	return r.Service
 }
 
-// unwanted reports whether a lock is left over from a service: it was released, and no member wants it any more.
-// If there are no members at all, that proves nothing.
+// unwanted reports whether a lock is left over from a service: it was released, and no member wants it any more. It is false
+// if there are no members at all, because the service may then still want the address.
 func (s *State) unwanted(name string) bool {
 	l := s.Locks[name]
 	return l.Record.Service != "" && l.Session == "" && l.Record.State == RecordReleased &&

@@ -156,7 +156,7 @@ func (s *State) sameMembers(last *State) bool {
 	return maps.Equal(s.members, last.members) && maps.EqualFunc(s.Members, last.Members, func(a, b Member) bool { return a.Session == b.Session })
 }
 
-// equal reports whether s and last, from which s took what has not changed, are equal.
+// equal reports whether no key has changed since last. It compares indexes, so both must be of one History.
 func (s *State) equal(last *State) bool {
 	return s.Index == last.Index && s.Filtered == last.Filtered && s.Count == last.Count &&
 		maps.EqualFunc(s.Locks, last.Locks, Lock.sameWrite) &&
@@ -228,8 +228,9 @@ func (s *State) addDeleted(last *State) {
 	}
 }
 
-// Remembering returns a State like s whose former members without a key are the members and former members of last, but for
-// the forgotten ones. last is the previous result, or nil. It is returned itself if nothing has changed.
+// Remembering returns s, with the members whose keys were deleted carried over from last into Former, unless forgotten is true
+// for them. Such a member may still serve without Consul. last is the previous result, or nil; it is returned if nothing has
+// changed.
 func (s *State) Remembering(last *State, forgotten func(node string) bool) *State {
 	if last == nil {
 		return s
