@@ -228,3 +228,24 @@ func TestHistoryOfALongStall(t *testing.T) {
 		}, exitLost)
 	})
 }
+
+// Consul's gossip may declare the owner failed after a stall, and its Consul agent may then take long to rejoin.
+func TestHistoryOfASessionThatEndsAfterAStall(t *testing.T) {
+	rejoins := []time.Duration{3 * sec, 30 * sec}
+	inEachMode(t, len(rejoins), func(t *testing.T, seed uint64, cfg config.Config) {
+		s := newScript(t, seed, cfg, 3)
+		s.perform(func() {
+			owner, events := s.owner(), s.watchHistory()
+			s.stallSwitch(8 * sec)()
+			reconnect := cutOff(owner)
+			sessionDestroyed(s.cluster, s.on(owner))
+			time.Sleep(rejoins[seed])
+			reconnect()
+			want := "outage"
+			if !cfg.VIPs[0].KeepOnOutage && rejoins[seed] >= cfg.Consul.SessionTTL {
+				want = "unknown" // the owner has exited before it could write its entry
+			}
+			assert.Regexp(t, `^(\S+ `+want+`,?)+$`, strings.Join(events(), ","))
+		}, exitLost)
+	})
+}

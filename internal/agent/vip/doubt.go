@@ -21,7 +21,8 @@ const (
 // doubt is the state of a lock's holder that hears neither a witness nor Consul. Either the switch has stalled, or this host
 // alone is cut off and has been replaced. So the address stays bound, but is probed instead of announced.
 type doubt struct {
-	lasts atomic.Bool
+	lasts    atomic.Bool
+	probedAt atomic.Pointer[time.Time] // when the probes of a doubt last ended; nil: there were none
 
 	// Owned by the goroutine of Run.
 	checked time.Time // an earlier silence of the link was dealt with
@@ -50,6 +51,7 @@ func (d *doubt) follow(v *VIP, h hold) {
 		defer cancel()
 		if clock.Sleep(ctx, doubtInterval) { // if Consul answers, a deaf host's frames would only delay its replacement
 			probeUntilHeard(ctx, v, since)
+			d.probedAt.Store(new(time.Now()))
 			defer v.reannounce.Set() // a client may have given up on the address
 		}
 		d.lasts.Store(false)
@@ -63,6 +65,12 @@ func (d *doubt) stop() {
 		d.cancel()
 	}
 	d.done.Wait()
+}
+
+// within reports whether a doubt has ended lately. Consul's gossip may end the session many seconds after a stall.
+func (d *doubt) within(age time.Duration) bool {
+	at := d.probedAt.Load()
+	return at != nil && time.Since(*at) < age
 }
 
 // probeUntilHeard probes the address until shortly after a silence has ended. A successor's answer arrives as a claim.

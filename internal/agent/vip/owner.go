@@ -172,6 +172,7 @@ func (w *owner) unbind(o outcome, end lease.End, u unbinding, next state, tellOt
 	if failed == nil {
 		tellOthers()
 	}
+	end.Outage = end.Outage || (cause.Of(end.Reason) == cause.RemovedLock && v.doubt.within(v.env.sessionTTL))
 	v.events.left(o, end, u)
 	if o.how == foreign {
 		v.fitness.recheckForeign() // the address that was removed may have been that program's
