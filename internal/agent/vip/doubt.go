@@ -11,7 +11,7 @@ import (
 
 const (
 	// doubtInterval is the time between two probes, and so the longest time with two owners after a return.
-	doubtInterval = 80 * time.Millisecond
+	doubtInterval = 70 * time.Millisecond
 	// lastProbes follow the answer of a witness. With more, the announcement would not come within half a second of the return.
 	lastProbes = 3
 	// doubtRate limits the probes of all addresses in a second.
