@@ -34,6 +34,7 @@ func (c fakeConsul) Outage() (bool, <-chan struct{})             { return c.outa
 func (c fakeConsul) Answers(context.Context, time.Duration) bool { return !c.outage.Load() }
 
 func (fakeConsul) Free(context.Context, string, uint64, error) {}
+func (fakeConsul) Heard(string)                                {}
 
 // newFailoverVIP returns a VIP with on_outage = "failover", which all members have.
 func newFailoverVIP(env ...func(*Env)) *fakeVIP {
