@@ -7,7 +7,8 @@ import (
 )
 
 // excuses is all that the judges allow beyond the bounds of package availability. A new row is a new limit of the product:
-// it needs a place in the manual and a scripted test. A row that 100,000 faults never need goes, unless such a test shows it.
+// it needs a scripted test, and a place in the manual that names its kind. Details that no operator can act on stand here.
+// A row that 100,000 faults never need goes, unless such a test shows it.
 //
 // A condition asks the injected faults, the kernels, the segment and who holds a lock. Nothing that an agent says of
 // itself is enough for an excuse.
@@ -80,6 +81,7 @@ var excuses = []*excuse{
 	},
 
 	// Safety: steals, transfers and stops.
+	// The address then moves although the reason has passed.
 	{
 		name:   lateWrite,
 		when:   "Consul may commit a steal or a transfer long after it was decided",
@@ -154,6 +156,9 @@ var excuses = []*excuse{
 		when:   "another machine has claimed an address, and the lock is free",
 		covers: "that address", bound: bound{lasts: contestedFor}, manual: noBounds,
 	},
+	// If the gateway has died with an owner and stays dead, later moves can wait for that owner too, for up to 30 s or
+	// session_ttl. A gateway that died long ago can add session_ttl if there are more than nine members, or if they probe in
+	// rotation.
 	{
 		name: "silent gateway", down: situation.lacksGateway,
 		when:   "the gateway is silent",
@@ -175,7 +180,8 @@ var excuses = []*excuse{
 		covers: "those of that host that require it", bound: whileItLasts, manual: noBounds,
 	},
 
-	// Availability: the host check is slow, or gives no verdict.
+	// Availability: the host check is slow, or does not declare the host dead.
+	// Only Consul notices the dead host then. A change of the ranking at that moment has the same effect.
 	{
 		name: overlappingFaults, slow: situation.amongFaults,
 		when:   "another fault is felt when a host falls silent",
@@ -203,6 +209,7 @@ var excuses = []*excuse{
 		when:   "the successor holds another lock of the group",
 		covers: "that group", bound: oneTransfer, manual: "docs/guides/groups.md#how-a-group-fails-over",
 	},
+	// Each attempt briefly unbalances the hosts, so preempt may move a healthy address. A longer preempt_delay prevents that.
 	{
 		name: "shifting shares", transfer: situation.sharesShift,
 		when:   "attempts at an address that no host can bind outlast preempt_delay",
@@ -223,6 +230,7 @@ var excuses = []*excuse{
 		when:   "an owner has lacked Consul for 15 s, and another host has Consul",
 		covers: "those of that host with keep or failover", bound: oneHandover, manual: "docs/guides/outages.md#during-an-outage",
 	},
+	// Consul confirms that host's lock, so the stand-in gives the address back.
 	{
 		name: "back to the holder", leaves: situation.returnsToHolder,
 		when:   "a host that was taken for dead returns with its lock",
@@ -238,11 +246,15 @@ var excuses = []*excuse{
 		when:   "an unfit host has served while no fit one could",
 		covers: "those of that host", bound: bound{moves: 1}, manual: "docs/reference/placement.md#checks",
 	},
+	// With two hosts, the owner hands over if its only witness does not answer for 12 s. Without a gateway, a dead owner that
+	// returns within seconds gets its address back, because its successor has heard nobody meanwhile and still counts as unfit.
 	{
 		name: "heard nobody", leaves: situation.heardNobody,
 		when:   "a host that works has just been without a witness for 2 s",
 		covers: "those of that host", bound: bound{moves: 1}, manual: needlessMoves,
 	},
+	// The check expired during the outage, and the agent has taken an address again since. That address moves as after a removed
+	// session. With keep or failover, this happens only if the report is many seconds late.
 	{
 		name:   expiredCheck,
 		when:   "Consul learns just after an outage that a holder's check has expired",
@@ -277,10 +289,12 @@ var excuses = []*excuse{
 		when:   "a restart removes a hook, and the old process has not read the new files",
 		covers: "those of that hook, until their next one", bound: whileItLasts, manual: hookEvents,
 	},
+	// A new process that could not adopt an address unbinds it at once if it is stopped or restarted in turn. It cannot run the
+	// hooks of a pool's address before it has read the services.
 	{
 		name:   hooksOfPool,
 		when:   "a process has ended without a hook for a pool's address, and may not have known the services",
-		covers: "that address on that host, until its next hook", bound: whileItLasts, manual: lateTakeovers,
+		covers: "that address on that host, until its next hook", bound: whileItLasts, manual: hookEvents,
 	},
 
 	// History.
@@ -299,12 +313,39 @@ var excuses = []*excuse{
 		when:   "DOWN is too short, and the switch answers in the owner's place",
 		covers: "all", bound: whileItLasts, manual: "docs/reference/commands.md#history",
 	},
+	// The next owner counts from when Consul tells it that the lock is free.
 	{
 		name: "history: late watch", entry: falsehood.learnedLate,
 		when:   "DOWN is too short by no more than two delays of the watch and 100 ms",
 		covers: "those of that event", bound: whileItLasts, manual: gapsInHistory,
 	},
 }
+
+// These known limits have no row of their own. Compare a new violation with them first.
+//
+// Late takeovers, beyond the circumstances in availability.Settings:
+//   - For an owner that drops pings, frames that were lost earlier lengthen the proof too.
+//   - If the switch answers IPv4 probes, its answer counts as the owner's. A proof then takes one round trip longer if the
+//     successor's port is busy, and a takeover needs two proofs if the lock's record was erased.
+//   - A host check can take one more interval if the gateway left its last ARP request unanswered. The next request is a
+//     broadcast, whose answer does not count.
+//   - With max_arp_rate, a restart that turns into a stop can take 10 s if neither Consul nor the successor answers.
+//
+// Needless moves:
+//   - Consul's servers hang for check_ttl while another service or check of the host changes. The session may end afterwards.
+//   - With keep, only the owner was restarted during a short outage. It may hand the address over when Consul returns.
+//   - With failover, an owner loses Consul, and several of its signals get lost just before another member gets the lock. That
+//     member takes over at once, as with keep.
+//   - With failover, a lock is forwarded back to a host that has just signalled "stopped", and Consul tells that host late. A
+//     standby may then free the lock, and the host's agent exits as after a removed lock.
+//   - With failover, a partition heals during an election, before Consul has noticed the partition. The address may go to the
+//     side that had no Consul.
+//
+// The history:
+//   - An agent writes its entries 250 ms after a move, or when Consul answers again. If it exits earlier, the cause may read
+//     dead-host or dead-process instead of lost-link or outage.
+//   - If a restored snapshot sets Consul's index back, the clocks order the moves around it.
+//   - With failover, a deleted key can read outage if another member returns the lock before the owner has seen the deletion.
 
 // The bounds that several rows have.
 var (

@@ -114,11 +114,13 @@ func (c *cluster) falsehoods(e history.Event, tracks map[string]*track) (found [
 }
 
 // namesOnlyHolder reports whether the event claims no more than who got the lock, and is right about that.
+// That happens if the new owner's entry is lost. The owner may have bound the address later than the event says, or never.
 func (f falsehood) namesOnlyHolder() bool {
 	return strings.HasSuffix(f.event.Detail, history.Unconfirmed) && f.ledger.held(f.lockOf(f.track.addr), f.event.To, f.at-batchSpan)
 }
 
 // cannotKnowCause reports whether the event says that its cause is unknown, and Consul has indeed failed shortly before.
+// No member knows the cause if an agent dies within 30 s after an outage, or loses its session within 15 s after a failed request.
 func (f falsehood) cannotKnowCause() bool {
 	const shortly = 40 * sec // 30 s after the first request that succeeds again
 	lacked := func(h *host) bool { return f.outages.lacked(h, f.at-shortly, f.at) }

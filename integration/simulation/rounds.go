@@ -76,7 +76,7 @@ func (c *cluster) play(round []fault) {
 }
 
 // betweenShortFaults returns how long a short fault has an effect. With failover, standbys poll an owner that has lacked
-// Consul. They then notice a silence that a slow host check would let pass: see docs/internals/rare-cases.md#needless-moves.
+// Consul in the last dead_man + 4 s. A silence of 0.2 s then moves the address, however slow the host check is.
 func (c *cluster) betweenShortFaults() time.Duration {
 	pause := recovers
 	for _, v := range c.base.VIPs {
