@@ -59,7 +59,7 @@ func (o options) withRestarts(groups []Group) []Group {
 func (g Group) promptAlone() bool { return len(g.Faults) == 1 && g.Faults[0].prompt() }
 
 // adoptThrough is allFaults for a prompt restart alone. If it finds all calm, the addresses must stay on their hosts for
-// as long as the check of the previous process would have lasted. A restart ends a setback, so those that preempt may move.
+// as long as the check of the previous process would have lasted. A restart ends a penalty, so those that preempt may move.
 func (r *run) adoptThrough(ctx context.Context, g Group) (noTarget map[int]bool, err error) {
 	if r.lab.monitor.calm() == nil {
 		r.watch.pin(allVIPs(), "a restart")

@@ -26,10 +26,10 @@ func TestConsulSlow(t *testing.T) {
 			c.SessionTTL, c.DeadMan = scene.SessionTTL+scene.Slack, scene.LongDeadMan
 			owner := s.StartOn(c, h1)[0]
 			s.StartStandby(h2, scene.Config{})
-			tenure := s.Tenure(owner)
+			ownership := s.Ownership(owner)
 			disturb(f)
 			s.Pass(c.SessionTTL + scene.Slack)
-			tenure.Unbroken()
+			ownership.Unbroken()
 			s.Stop(owner)
 			s.Await(s.OwnedBy(h2))
 			s.Traffic.Seen(h1, h2)

@@ -23,11 +23,11 @@ func TestLittleCPU(t *testing.T) {
 	t.Logf("%d addresses up after %v", len(s.VIPs), time.Since(began))
 	s.StartStandby(h2, scene.Config{})
 	s.Settled()
-	tenure := s.Tenure(owner)
+	ownership := s.Ownership(owner)
 	before := loadOf(s, owner)
 	s.Pass(scene.HoldTime + scene.Slack)
 	core, _ := loadOf(s, owner).since(before)
 	t.Logf("it used %.1f %% of a core", 100*core)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Holds(s.Addresses.AllOn(h1, s.VIPs...))
 }

@@ -28,7 +28,7 @@ func TestNoDescriptorsLeft(t *testing.T) {
 	owner := s.StartAs(h1, lab.Command{Args: []string{"sh", "-c", limited, "sh", s.ConsulVIP, "agent", "-config=" + file}})
 	s.Await(scene.InState(owner, "active"))
 	s.StartStandby(h2, scene.Config{})
-	tenure := s.Tenure(owner)
+	ownership := s.Ownership(owner)
 	for range manyClients {
 		conn, err := h1.Dial(t.Context(), "tcp", s.HTTP.Address())
 		s.NoError(err)
@@ -40,7 +40,7 @@ func TestNoDescriptorsLeft(t *testing.T) {
 		front = s.Faults.Front(h1)
 		s.Pass(scene.HoldTime / 2)
 	}
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Stop(owner)
 	s.Await(s.OwnedBy(h2))
 }

@@ -21,11 +21,11 @@ const (
 func TestFloodOfOtherAddresses(t *testing.T) {
 	s := scene.NewWithClients(t)
 	procs := s.StartAll(scene.Config{})
-	tenure := s.Tenure(procs[0])
+	ownership := s.Ownership(procs[0])
 	flooded(s, 10, procs, func(n int) []byte {
 		return lab.Gratuitous(lab.ARPRequest, scene.StrangerMAC, scene.Addr(10, 77, 200, byte(n))).Frame()
 	})
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Running(procs...)
 }
 

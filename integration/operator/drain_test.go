@@ -137,11 +137,11 @@ func TestUndrain(t *testing.T) {
 func TestDrainBeforehand(t *testing.T) {
 	s := scene.New(t)
 	p := s.StartOn(scene.Config{}, s.Servers[0])[0]
-	tenure := s.Tenure(p)
+	ownership := s.Ownership(p)
 	out := s.CLI.Succeed(p.Host, "drain", "-node=h9")
 	s.Contains(out, "There is no member h9 now; there are: "+p.Host.Name)
 	s.NotNil(s.Store.Get(scene.DrainKey("h9")))
-	tenure.Unbroken()
+	ownership.Unbroken()
 }
 
 // TestDrainOfAnUnknownNode has drain refuse what would let a script reboot the owner.

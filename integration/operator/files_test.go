@@ -15,7 +15,7 @@ func TestReloadPastLimits(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
 	p := s.StartOn(scene.Config{}, s.Servers[0])[0]
-	tenure, index := s.Tenure(p), s.Store.Index(s.VIP)
+	ownership, index := s.Ownership(p), s.Store.Index(s.VIP)
 	nested := func(n int, open, end string) string { return strings.Repeat(open, n) + "7" + strings.Repeat(end, n) }
 	withPriority := func(expr string) string { return s.Configure(p.Host, s.HCL(scene.Config{VIP: "priority = " + expr})) }
 	refusals := 0
@@ -43,7 +43,7 @@ func TestReloadPastLimits(t *testing.T) {
 	s.Await(s.Store.MemberWith(p.Host, s.VIP, 100))
 	s.Equal(index, s.Store.Index(s.VIP), "the lock was written to")
 	s.Holds(scene.Logs(p, "configuration reloaded", 0))
-	tenure.Unbroken()
+	ownership.Unbroken()
 
 	withPriority("7")
 	s.Signal(p, syscall.SIGHUP)

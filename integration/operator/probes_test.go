@@ -34,15 +34,15 @@ func TestNetworkChecksItself(t *testing.T) {
 	t.Parallel()
 	const (
 		drops = "the network drops probes"
-		// trials is how long the agent needs for both families, with a second for each probe.
-		trials = 30 * time.Second
+		// filterChecks is how long the agent needs for both families, with a second for each probe.
+		filterChecks = 30 * time.Second
 	)
 	s := scene.NewDual(t, scene.SharedLab(t))
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	s.StartOn(scene.Config{}, h1)
 	healthy := s.StartStandby(h2, scene.Config{})
 	s.CLI.Found(s.CLI.Doctor(h2), "probes", "ok")
-	s.AwaitWithin(trials, scene.Logs(healthy, "an owner answers probes", len(s.VIPs)))
+	s.AwaitWithin(filterChecks, scene.Logs(healthy, "an owner answers probes", len(s.VIPs)))
 	s.Zero(scene.Mentioned(healthy, drops))
 
 	s.Stop(healthy) // it must not take over behind the filters
@@ -61,7 +61,7 @@ func TestNetworkChecksItself(t *testing.T) {
 	s.Equal(unicast, s.CLI.Found(all, "probes", "problem").Found)
 	s.Equal(broadcast, s.CLI.Found(scene.WithStatus(all, "warning"), "probes", "warning").Found)
 
-	s.AwaitWithin(2*trials, s.HTTP.MetricIs(h3, `dropped_probes{kind="broadcast"}`, 1))
+	s.AwaitWithin(2*filterChecks, s.HTTP.MetricIs(h3, `dropped_probes{kind="broadcast"}`, 1))
 	s.Await(s.HTTP.MetricIs(h3, `dropped_probes{kind="unicast"}`, 1))
 	s.Await(s.CLI.StatusSays(h2, unicast, broadcast))
 	s.Contains(s.CLI.Succeed(h3, "status", "-local", "-socket="+s.CLI.SocketOf(h3)), unicast)

@@ -14,10 +14,10 @@ func TestReleaseKey(t *testing.T) {
 	s := scene.New(t)
 	procs := s.StartAll(scene.Config{})
 	h1 := procs[0].Host
-	tenure := s.Tenure(procs[0])
+	ownership := s.Ownership(procs[0])
 	s.Store.Put(scene.ReleaseKey(s.VIP), procs[1].Host.Name)
 	s.Pass(scene.Calm)
-	tenure.Unbroken()
+	ownership.Unbroken()
 
 	s.Store.Put(scene.ReleaseKey(s.VIP), h1.Name)
 	next := s.TakenOver(h1)

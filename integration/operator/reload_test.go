@@ -69,7 +69,7 @@ func TestReloadRefused(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
 	p := s.StartOn(scene.Config{}, s.Servers[0])[0]
-	tenure, index := s.Tenure(p), s.Store.Index(s.VIP)
+	ownership, index := s.Ownership(p), s.Store.Index(s.VIP)
 	for i, wrong := range []struct{ hcl, complaint string }{
 		{scene.Block(s.VIP, "priorty = 7"), `:11:1: Error: Unsupported argument`},
 		{scene.Block(s.VIP, "priority = 7") + scene.Block(scene.Addr(10, 77, 7, 9), `interface = "eth9"`), `no such interface: "eth9"`},
@@ -87,12 +87,12 @@ func TestReloadRefused(t *testing.T) {
 	s.Await(s.Store.MemberWith(p.Host, s.VIP, 100))
 	s.Equal(index, s.Store.Index(s.VIP), "the lock was written to")
 	s.Holds(scene.Logs(p, "configuration reloaded", 0))
-	tenure.Unbroken()
+	ownership.Unbroken()
 
 	s.Configure(p.Host, s.HCL(scene.Config{})+scene.Block(scene.Addr(10, 9, 0, 1)))
 	s.Signal(p, syscall.SIGHUP)
 	s.Await(prints(s, p.Host, "cannot take 10.9.0.1: no such interface", 1, "members"))
-	s.Holds(tenure.NotRemoved())
+	s.Holds(ownership.NotRemoved())
 	s.Traffic.Seen(p.Host)
 }
 

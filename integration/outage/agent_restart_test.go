@@ -38,11 +38,11 @@ func TestAgentRestart(t *testing.T) {
 			scene.Tries(t, func(t *testing.T) {
 				s := scene.NewWithClients(t)
 				procs := s.StartOn(scene.ByDefault, s.Servers[i], s.Servers[2])
-				tenure := s.Tenure(procs[0])
+				ownership := s.Ownership(procs[0])
 				for range scene.NumberOf(t, restartsEnv, 1) {
 					restartAgent(s, procs[0].Host, way.end)
 					s.Pass(scene.DefaultCheckTTL + scene.Calm)
-					tenure.Unbroken()
+					ownership.Unbroken()
 					s.Running(procs...)
 				}
 				s.Traffic.Seen(procs[0].Host)

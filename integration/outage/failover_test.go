@@ -237,10 +237,10 @@ func TestFailoverOfALoneStandby(t *testing.T) {
 		s := scene.NewWithClients(t)
 		h1, h3 := s.Servers[0], s.Servers[2]
 		fronts := startBehindFronts(s, scene.Config{VIP: failoverLine}, s.Servers...)
-		tenure := s.Tenure(s.InstanceOn(h1))
+		ownership := s.Ownership(s.InstanceOn(h1))
 		withoutLeader(fronts[1])
 		s.Pass(2 * scene.Calm) // until its session has ended
-		tenure.Unbroken()
+		ownership.Unbroken()
 
 		s.Signal(s.InstanceOn(h1), syscall.SIGTERM)
 		s.Await(s.OwnedBy(h3))

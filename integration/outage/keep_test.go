@@ -49,7 +49,7 @@ func keeps(s *scene.Scene, p *lab.Process) {
 }
 
 // keptThrough requires that an owner has its lock again after an outage, and that its address never left the kernel.
-func keptThrough(t *scene.Tenure) {
+func keptThrough(t *scene.Ownership) {
 	t.T.Helper()
 	t.AwaitWithin(leftToKeeper+scene.Soon, scene.InState(t.Process, "active"))
 	t.Await(t.OwnedBy(t.Process.Host))
@@ -78,7 +78,7 @@ func TestKeepThroughOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := scene.NewIn(t, scene.SharedLabOf(t, test.world))
 			procs := s.StartAll(scene.Config{VIP: scene.KeepLine, SessionTTL: test.ttl, DeadMan: scene.LongDeadMan})
-			tenure := s.Tenure(procs[0])
+			ownership := s.Ownership(procs[0])
 			session, ends := s.Store.Session(), time.Now().Add(scene.DurationOf(t, outageEnv, shortOutage))
 			revive := s.Faults.KillConsul(test.away(s)...)
 			if test.ttl == scene.SessionTTL {
@@ -89,7 +89,7 @@ func TestKeepThroughOutage(t *testing.T) {
 			s.Pass(time.Until(ends))
 			revive()
 			s.Await(scene.Mentions(procs[0], "keeping the address"))
-			keptThrough(tenure)
+			keptThrough(ownership)
 			s.Running(procs...)
 		})
 	}
@@ -106,7 +106,7 @@ func TestKeepAfterTwoHostsDie(t *testing.T) {
 	route("add")
 	t.Cleanup(func() { route("del") })
 	p := s.StartAll(scene.Config{VIP: scene.KeepLine, DeadMan: scene.LongDeadMan})[0]
-	tenure := s.Tenure(p)
+	ownership := s.Ownership(p)
 	revive := s.Faults.KillConsul(s.Servers[1:]...)
 	for _, h := range s.Servers[1:] {
 		s.NoError(h.Unplug("eth0"))
@@ -122,7 +122,7 @@ func TestKeepAfterTwoHostsDie(t *testing.T) {
 	s.Pass(5 * time.Second)
 	plug()
 	revive()
-	keptThrough(tenure)
+	keptThrough(ownership)
 }
 
 // TestKeeperGivesWay cuts only the owner off from Consul. A member gets the lock, and then the address as in a handover.

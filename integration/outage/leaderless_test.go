@@ -37,7 +37,7 @@ func TestPausedWithoutLeader(t *testing.T) {
 	owners[0].Pass(scene.SessionTTL)
 	for _, o := range owners {
 		t.Logf("%s was stopped for %v each time", o.VIP, o.paused)
-		o.tenure.Unbroken()
+		o.ownership.Unbroken()
 		o.Traffic.Seen(o.procs[0].Host)
 		o.Running(o.procs...)
 	}
@@ -46,9 +46,9 @@ func TestPausedWithoutLeader(t *testing.T) {
 // pausedOwner is a scene whose owner is stopped for a time, again and again.
 type pausedOwner struct {
 	*scene.Scene
-	paused time.Duration
-	procs  []*lab.Process // the first one is the owner
-	tenure *scene.Tenure
+	paused    time.Duration
+	procs     []*lab.Process // the first one is the owner
+	ownership *scene.Ownership
 }
 
 // newPausedOwner starts the instances of a scene.
@@ -57,7 +57,7 @@ func newPausedOwner(s *scene.Scene, d time.Duration) *pausedOwner {
 	c := scene.ByDefault
 	c.SessionTTL = 30 * time.Second
 	procs := s.StartAll(c)
-	return &pausedOwner{s, d, procs, s.Tenure(procs[0])}
+	return &pausedOwner{s, d, procs, s.Ownership(procs[0])}
 }
 
 // pauseAll stops all owners, and lets each go on after its time, the shortest first.

@@ -87,12 +87,12 @@ func TestOwnerSurvivesShortOutage(t *testing.T) {
 	c.Consul += "\n  check_ttl = \"10s\""
 	p := s.StartOn(c, h1)[0]
 	s.StartStandby(h2, scene.Config{})
-	tenure := s.Tenure(p)
+	ownership := s.Ownership(p)
 	f.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 	s.Await(replaced(f, 1))
 	f.PassOn()
 	s.Pass(2 * scene.SessionTTL)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(h1)
 }
 
@@ -154,11 +154,11 @@ func TestConsulRestart(t *testing.T) {
 	s := scene.New(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	p := s.StartOn(scene.Config{}, h1, h2, h3)[0]
-	tenure := s.Tenure(p)
+	ownership := s.Ownership(p)
 	for _, h := range []*lab.Host{h2, h3} {
 		s.Faults.KillConsul(h)()
 	}
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(h1)
 	s.Await(s.Store.MemberOn(h2))
 	s.Await(s.Store.MemberOn(h3))
@@ -177,14 +177,14 @@ func TestLeaderCrash(t *testing.T) {
 	owner := hosts[0]
 	s.ConsulServer = w.Cluster.Of(owner)
 	procs := s.StartOn(scene.Config{SessionTTL: 30 * time.Second, DeadMan: 25 * time.Second}, hosts...)
-	tenure := s.Tenure(procs[0])
+	ownership := s.Ownership(procs[0])
 
 	s.NoError(leaderOffHost(s, owner).Kill())
 	began := time.Now()
 	s.Faults.LeaderBack()
 	t.Logf("Consul had no leader for %v", time.Since(began))
 	s.Pass(scene.SessionTTL)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(owner)
 	s.Running(procs...)
 }

@@ -241,7 +241,7 @@ func testRuleWithdrawn(t *testing.T, s *scene.Access) {
 	c := scene.WithToken(token.SecretID)
 	c.SessionTTL = 6 * scene.SessionTTL // for so long an owner serves without seeing its lock
 	p := s.StartOn(c, h1)[0]
-	tenure := s.Tenure(p)
+	ownership := s.Ownership(p)
 
 	change(s, policy, strings.Replace(whole, keys[0], "", 1))
 	s.Await(scene.Mentions(p, missingRule))
@@ -251,7 +251,7 @@ func testRuleWithdrawn(t *testing.T, s *scene.Access) {
 	change(s, policy, whole)
 	s.Await(scene.Mentions(p, "all required permissions"))
 	s.Await(scene.Mentions(p, "watching the locks works again"))
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(h1)
 }
 
@@ -312,7 +312,7 @@ func testTokenReplaced(t *testing.T, s *scene.Access) {
 	_, old := s.Grant(policy)
 	c, path := s.WithTokenFile(old.SecretID)
 	procs := s.StartOn(c, h1, h2)
-	tenure := s.Tenure(procs[0])
+	ownership := s.Ownership(procs[0])
 
 	_, token := s.Grant(policy)
 	scene.ReplaceFile(t, path, token.SecretID)
@@ -326,7 +326,7 @@ func testTokenReplaced(t *testing.T, s *scene.Access) {
 	})
 	s.NoError(os.Remove(path))
 	s.Pass(scene.HoldTime)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(h1)
 
 	session := s.Store.Session()

@@ -22,7 +22,7 @@ func TestLockFiltered(t *testing.T) {
 	procs := s.StartOn(scene.WithToken(token.SecretID), h1)
 	_, other := s.Grant(scene.HostPolicy(t, h2))
 	procs = append(procs, s.StartStandby(h2, scene.WithToken(other.SecretID)))
-	tenure := s.Tenure(procs[0])
+	ownership := s.Ownership(procs[0])
 
 	// An owner gives up after a session TTL without a sight of its key. The first write
 	// makes it look just before, the second while the key is hidden.
@@ -30,10 +30,10 @@ func TestLockFiltered(t *testing.T) {
 	change(s, policy, fmt.Sprintf("%s\nkey_prefix \"consul-vip/%s/\" { policy = \"deny\" }\n", whole, s.VIP))
 	s.Store.Put(scene.DrainKey("h9"), "")
 	s.Pass(scene.Calm)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	change(s, policy, whole)
 	s.Pass(scene.HoldTime)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(h1)
 	s.Running(procs...)
 }

@@ -34,14 +34,14 @@ func nameConfigured(s *scene.Scene) {
 
 func hostCopied(s *scene.Scene) {
 	owner, twin := s.StartOn(scene.Config{}, s.Servers[:2]...)[0], s.Servers[2]
-	tenure := s.Tenure(owner)
+	ownership := s.Ownership(owner)
 	bootAsCopy(s, twin, owner.Host)
 
 	p := s.Start(twin, scene.Config{})
 	s.Exits(p, 1, scene.Soon)
 	s.Contains(p.String(), fmt.Sprintf("is another machine, at %s", owner.Host.ConsulAddr))
 	s.Contains(s.CLI.Fail(twin, "drain").Stderr, "h1 is a member on another machine")
-	tenure.Unbroken()
+	ownership.Unbroken()
 }
 
 // TestCopyWithShippedPolicy has a token that may not read the catalog, so only the member key shows the original.
@@ -51,13 +51,13 @@ func TestCopyWithShippedPolicy(t *testing.T) {
 	s := scene.NewAccess(t, scene.OwnLab(t, cluster))
 	_, token := s.Grant(scene.Example(t, "acl-policy.hcl"))
 	owner, twin := s.StartOn(scene.WithToken(token.SecretID), s.Servers[0])[0], s.Servers[2]
-	tenure := s.Tenure(owner)
+	ownership := s.Ownership(owner)
 	bootAsCopy(s.Scene, twin, owner.Host)
 
 	p := s.Start(twin, scene.WithToken(token.SecretID))
 	s.Await(scene.Mentions(p, "another machine has this node name"))
 	s.Pass(scene.Calm)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Empty(rules(p))
 }
 

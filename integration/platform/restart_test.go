@@ -108,17 +108,17 @@ func restartBesideARelease(t *testing.T) {
 	s.Await(s.Store.AllContend(h2))
 	s.Settled()
 	s.RestartClient()
-	tenure := s.Tenure(owner)
+	ownership := s.Ownership(owner)
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
-		tenure.Process = s.Replace(tenure.Process, signal, func() *lab.Process { return start(h1, s.ConsulVIP) })
+		ownership.Process = s.Replace(ownership.Process, signal, func() *lab.Process { return start(h1, s.ConsulVIP) })
 		s.Pass(scene.Calm)
-		tenure.Unbroken()
+		ownership.Unbroken()
 	}
 	t.Log("two adoptions:", s.Pinger.Report())
 
 	session := s.Store.Session()
-	s.Signal(tenure.Process, syscall.SIGINT)
-	s.Exits(tenure.Process, 0, scene.Soon)
+	s.Signal(ownership.Process, syscall.SIGINT)
+	s.Exits(ownership.Process, 0, scene.Soon)
 	older := start(h1, old)
 	s.Await(scene.Mentions(older, "removed an address left by a previous process"))
 	s.OwnedAnew(session)

@@ -59,7 +59,7 @@ func followWeb(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab.Process)
 func reloadsMoveNothing(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab.Process) {
 	owner, _ := followWeb(s, start)
 	agent := s.Cluster.Of(owner.Host).API.Agent()
-	tenure, unfit := s.Tenure(owner), len(scene.Logged(owner, "a service is not fit"))
+	ownership, unfit := s.Ownership(owner), len(scene.Logged(owner, "a service is not fit"))
 	for range scene.NumberOf(s.T.T, "INTEGRATION_RELOADS", 5) {
 		began := time.Now()
 		for time.Since(began) < 100*time.Millisecond {
@@ -72,7 +72,7 @@ func reloadsMoveNothing(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab
 			s.Missed("Consul to reload", began, limit)
 		}
 	}
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Len(scene.Logged(owner, "a service is not fit"), unfit)
 }
 

@@ -205,7 +205,7 @@ func TestReloadOfChecksAndHooks(t *testing.T) {
 	s := scene.New(t)
 	h1 := s.Servers[0]
 	p := s.StartOn(scene.Config{}, h1)[0]
-	held := s.Tenure(p)
+	held := s.Ownership(p)
 	diary := filepath.Join(h1.Dir, s.Name+".diary")
 	wrote := func(events string) scene.Condition {
 		return scene.Expect("the diary to be "+events, func() error {

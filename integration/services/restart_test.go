@@ -29,10 +29,10 @@ func restartWithAPool(t *testing.T) {
 	s.Services.StartPool(h2, c)
 	s.Await(s.Store.MemberOn(h2))
 	s.RestartClient()
-	tenure := s.Tenure(old)
+	ownership := s.Ownership(old)
 
-	tenure.Process = s.Replace(old, syscall.SIGINT, func() *lab.Process { return s.Services.StartPool(h1, c) })
+	ownership.Process = s.Replace(old, syscall.SIGINT, func() *lab.Process { return s.Services.StartPool(h1, c) })
 	s.Exits(old, 0, scene.Soon)
 	s.Pass(2 * scene.Calm)
-	tenure.Unbroken()
+	ownership.Unbroken()
 }

@@ -34,7 +34,7 @@ func refuseRequests(except string) func(script, *host) {
 	}
 }
 
-// TestRestartThatCannotAdopt expects what a crash costs, which is a move without a gap, and the hook that ends the tenure.
+// TestRestartThatCannotAdopt expects what a crash costs, which is a move without a gap, and the hook that ends the ownership.
 func TestRestartThatCannotAdopt(t *testing.T) {
 	for name, test := range map[string]struct {
 		pause     time.Duration
@@ -71,7 +71,7 @@ func TestRestartThatCannotAdopt(t *testing.T) {
 	}
 }
 
-// TestReloadBeforeTheAdoption has the inherited lock reach a VIP that has replaced the heir.
+// TestReloadBeforeTheAdoption has the adopted lock reach a VIP that has replaced the adopter.
 func TestReloadBeforeTheAdoption(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := shippedConfig()

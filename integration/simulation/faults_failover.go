@@ -25,7 +25,7 @@ func forgedSignals(c *cluster, f fault) func() {
 	if !addr.Is4() {
 		return nil
 	}
-	t, owned := c.tenureOf(c.vipOf(addr))
+	t, owned := c.ownershipOf(c.vipOf(addr))
 	backsOff := c.anyBacksOff(addr)
 	for until := time.Now().Add(f.lasts); time.Now().Before(until); time.Sleep(pick(draw, ms, 50*ms, 300*ms)) {
 		payload := probe(from, addr).payload
@@ -122,7 +122,7 @@ func (c *cluster) openOutage(draw *rand.Rand) (end func()) {
 // outageForStandby cuts one standby off from Consul. It must take nothing from a living owner, and must not bring up an
 // address that an operator takes down meanwhile.
 func outageForStandby(c *cluster, f fault) func() {
-	t, ok := c.keptTenure(f)
+	t, ok := c.keptOwnership(f)
 	if !ok {
 		return nil
 	}

@@ -69,43 +69,43 @@ func (c *cluster) outage(f fault, lasts time.Duration) (await func()) {
 	}
 }
 
-// tenure is one binding of an address.
-type tenure struct {
+// ownership is one binding of an address.
+type ownership struct {
 	vip     config.VIP
 	host    *host
 	process *process
 	address *address
 }
 
-// tenureOf returns the present binding of an address, if one host has it.
-func (c *cluster) tenureOf(v config.VIP) (t tenure, ok bool) {
+// ownershipOf returns the present binding of an address, if one host has it.
+func (c *cluster) ownershipOf(v config.VIP) (t ownership, ok bool) {
 	h := c.ownerOf(v.Addr())
 	if h == nil {
 		return t, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t = tenure{vip: v, host: h, process: h.process}
+	t = ownership{vip: v, host: h, process: h.process}
 	c.locked(func() { t.address = h.kernel.addresses[v.Addr()] })
 	return t, true
 }
 
-// keptTenure is tenureOf for the fault's address, or for the first one if that is not kept.
-func (c *cluster) keptTenure(f fault) (tenure, bool) {
+// keptOwnership is ownershipOf for the fault's address, or for the first one if that is not kept.
+func (c *cluster) keptOwnership(f fault) (ownership, bool) {
 	if v := c.base.VIPs[f.addr]; v.KeepOnOutage {
-		return c.tenureOf(v)
+		return c.ownershipOf(v)
 	}
-	return c.tenureOf(c.base.VIPs[0])
+	return c.ownershipOf(c.base.VIPs[0])
 }
 
 // lasts reports whether the kernel has had the address ever since.
-func (t tenure) lasts() (lasts bool) {
+func (t ownership) lasts() (lasts bool) {
 	t.host.cluster.locked(func() { lasts = t.host.kernel.addresses[t.vip.Addr()] == t.address })
 	return lasts
 }
 
 // runs reports whether the same process still runs.
-func (t tenure) runs() bool {
+func (t ownership) runs() bool {
 	t.host.cluster.mu.Lock()
 	defer t.host.cluster.mu.Unlock()
 	return t.host.process == t.process
@@ -120,14 +120,14 @@ func (c *cluster) mayMove(v config.VIP) bool {
 func outageAlone(c *cluster, f fault) func() {
 	await := c.outage(f, f.lasts)
 	time.Sleep(min(f.lasts, sec)) // a handover may be under way
-	var tenures []tenure
+	var ownerships []ownership
 	for _, v := range c.base.VIPs {
-		if t, ok := c.tenureOf(v); ok {
-			tenures = append(tenures, t)
+		if t, ok := c.ownershipOf(v); ok {
+			ownerships = append(ownerships, t)
 		}
 	}
 	time.Sleep(f.lasts - min(f.lasts, sec))
-	for _, t := range tenures {
+	for _, t := range ownerships {
 		c.expect(t.lasts() || !t.vip.KeepOnOutage, "%s has left %s in an outage", t.vip.Addr(), t.host.name)
 		c.expect(!t.lasts() || t.vip.KeepOnOutage || f.lasts < keepsAfter, "%s keeps %s, which it is to release", t.host.name, t.vip.Addr())
 	}
@@ -136,7 +136,7 @@ func outageAlone(c *cluster, f fault) func() {
 	if c.theme == outageFaults {
 		time.Sleep(resumesWithin)
 	}
-	for _, t := range tenures {
+	for _, t := range ownerships {
 		if t.vip.KeepOnOutage && !c.mayMove(t.vip) {
 			c.expect(t.lasts(), "%s has left %s after an outage", t.vip.Addr(), t.host.name)
 			c.expect(t.runs(), "%s has ended because of an outage, although it kept %s", t.host.name, t.vip.Addr())
@@ -147,7 +147,7 @@ func outageAlone(c *cluster, f fault) func() {
 
 // outageForOwner checks that an owner which alone is cut off from Consul gives way, before its deadline or after it.
 func outageForOwner(c *cluster, f fault) func() {
-	t, ok := c.keptTenure(f)
+	t, ok := c.keptOwnership(f)
 	if !ok {
 		return nil
 	}
@@ -193,7 +193,7 @@ func eventually(limit time.Duration, holds func() bool) bool {
 }
 
 // awaitMove waits until another host answers for an address, for as long as max_arp_rate may delay that.
-func (c *cluster) awaitMove(t tenure) {
+func (c *cluster) awaitMove(t ownership) {
 	eventually(c.capDelay(), func() bool {
 		c.net.mu.Lock()
 		defer c.net.mu.Unlock()
@@ -248,7 +248,7 @@ func (c *cluster) endings(v config.VIP) []ending {
 
 // outageAndEvent checks that a keeper's address goes when it must.
 func outageAndEvent(c *cluster, f fault) func() {
-	t, ok := c.keptTenure(f)
+	t, ok := c.keptOwnership(f)
 	if !ok {
 		return nil
 	}
@@ -284,7 +284,7 @@ func outageAndAddress(c *cluster, f fault) func() {
 // outageAndSplit separates an owner and the gateway from Consul and the other hosts, of which one takes the address. One
 // owner must remain when the segment heals: during an outage for all, or else the one that has the lock.
 func outageAndSplit(c *cluster, f fault) func() {
-	t, ok := c.keptTenure(f)
+	t, ok := c.keptOwnership(f)
 	if !ok || c.net.gateway == nil || c.nuisances.has(deadGateway) {
 		return nil
 	}

@@ -52,7 +52,7 @@ func consulUpgraded(c *cluster, f fault) func() {
 // lineOut cuts a standby off from the owner and from Consul. With failover, it may stand in meanwhile, but the side that
 // has kept Consul keeps the address.
 func lineOut(c *cluster, f fault) func() {
-	t, ok := c.keptTenure(f)
+	t, ok := c.keptOwnership(f)
 	if !ok || len(c.hosts) < 3 {
 		return nil
 	}

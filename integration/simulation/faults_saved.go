@@ -33,14 +33,14 @@ func (c *cluster) restartAll(f fault, draw *rand.Rand) {
 // the kernel tells whole seconds, and a killed process may take two to be replaced.
 const outlivesRestart = 5 * time.Second
 
-// keptTenures returns the bindings that a new process must keep without Consul.
-func (c *cluster) keptTenures() (tenures []tenure) {
+// keptOwnerships returns the bindings that a new process must keep without Consul.
+func (c *cluster) keptOwnerships() (ownerships []ownership) {
 	for _, v := range c.base.VIPs {
-		if t, ok := c.tenureOf(v); ok && v.KeepOnOutage && v.DeadMan >= outlivesRestart && t.host.fitFor(v.Addr()) && t.host.hasCurrentFile() {
-			tenures = append(tenures, t)
+		if t, ok := c.ownershipOf(v); ok && v.KeepOnOutage && v.DeadMan >= outlivesRestart && t.host.fitFor(v.Addr()) && t.host.hasCurrentFile() {
+			ownerships = append(ownerships, t)
 		}
 	}
-	return tenures
+	return ownerships
 }
 
 func (h *host) hasCurrentFile() bool {
@@ -54,10 +54,10 @@ func outageAndRestarts(c *cluster, f fault) func() {
 	draw := f.rand()
 	endOutage := c.openOutage(draw)
 	time.Sleep(pick(draw, sec, 5*sec, keepsAfter))
-	tenures := c.keptTenures()
+	ownerships := c.keptOwnerships()
 	c.restartAll(f, draw)
 	time.Sleep(keepsAfter)
-	for _, t := range tenures {
+	for _, t := range ownerships {
 		c.expect(t.lasts(), "%s has left %s at a restart in an outage", t.vip.Addr(), t.host.name)
 	}
 	if owner := c.ownerOf(c.addrs[f.addr]); owner != nil && draw.IntN(2) == 0 {

@@ -39,10 +39,10 @@ func (c *cluster) stallSwitch(lasts time.Duration) (reconnect func()) {
 
 // everythingStalls ends just before the earliest hold deadline. No address may leave its kernel.
 func everythingStalls(c *cluster, f fault) func() {
-	var tenures []tenure
+	var ownerships []ownership
 	for _, v := range c.base.VIPs {
-		if t, ok := c.tenureOf(v); ok && v.PreemptDelay == 0 {
-			tenures = append(tenures, t)
+		if t, ok := c.ownershipOf(v); ok && v.PreemptDelay == 0 {
+			ownerships = append(ownerships, t)
 		}
 	}
 	away := c.settings(c.addrs[0], availability.NoConsul).WithoutConsul() - reconnects
@@ -54,7 +54,7 @@ func everythingStalls(c *cluster, f fault) func() {
 		return nil
 	}
 	time.Sleep(recovers)
-	for _, t := range tenures {
+	for _, t := range ownerships {
 		if !t.lasts() {
 			c.violate("%s has left %s because the switch has stalled for %s", t.vip.Addr(), t.host.name, stall)
 		}
@@ -68,9 +68,9 @@ func ownerStalls(c *cluster, f fault) func() {
 	defer cutOff(h)()
 	back := hostStalls(c, fault{host: f.host})
 	time.Sleep(f.lasts)
-	successors := map[netip.Addr]tenure{}
+	successors := map[netip.Addr]ownership{}
 	for _, v := range c.base.VIPs {
-		if t, ok := c.tenureOf(v); ok && v.PreemptDelay == 0 && v.Group == "" && c.base.MaxARPRate == 0 {
+		if t, ok := c.ownershipOf(v); ok && v.PreemptDelay == 0 && v.Group == "" && c.base.MaxARPRate == 0 {
 			successors[v.Addr()] = t
 		}
 	}

@@ -25,8 +25,8 @@ var historyMutations = []mutation{
 	},
 	{
 		"the history reverses the order of the owners",
-		"internal/report/history/tenure.go",
-		"return t.index < o.index", "return t.index > o.index",
+		"internal/report/history/ownership.go",
+		"return o.index < other.index", "return o.index > other.index",
 		"the history of ", "^move$",
 	},
 }

@@ -34,7 +34,7 @@ type diary struct {
 	mu      sync.Mutex // guards all following fields
 	rand    *rand.Rand
 	running map[string]bool             // by address
-	last    map[string]config.HookEvent // by address: the last event of a tenure
+	last    map[string]config.HookEvent // by address: the last event of an ownership
 	fitness map[string]config.HookEvent // by address: the last event of its fitness
 	earlier map[string]earlierEvent     // by address
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// An earlierEvent is the last event of an address's tenure that the hooks of a host's earlier processes were told.
+// An earlierEvent is the last event of an address's ownership that the hooks of a host's earlier processes were told.
 type earlierEvent struct {
 	event   config.HookEvent
 	planned bool   // its process has ended for a restart
 	excuse  string // why the next event need not pair with it; empty: it must
 }
 
-// inherit notes what the hooks of the host's previous processes were told. Call it with the cluster's mutex held.
-func (d *diary) inherit(from *process) {
+// adopt notes what the hooks of the host's previous processes were told. Call it with the cluster's mutex held.
+func (d *diary) adopt(from *process) {
 	from.diary.mu.Lock()
 	defer from.diary.mu.Unlock()
 	for addr, e := range from.diary.earlier {

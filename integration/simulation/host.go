@@ -117,7 +117,7 @@ func (h *host) start() {
 	p.machine = newMachine(h.kernel, p.gate)
 	p.diary = newDiary(p, uint64(h.started))
 	if previous := h.latest.Swap(p); previous != nil {
-		p.diary.inherit(previous)
+		p.diary.adopt(previous)
 	}
 	if !h.drive.current {
 		h.forgot = p.began

@@ -147,18 +147,18 @@ func (c *cluster) reachesConsul(h *host) bool { return c.consul.Leader() && h.co
 // A right is the claim of an owner to which nothing has happened: while no other host can serve the address, it must
 // go on, also if it is drained, and without Consul for as long as its settings allow.
 type right struct {
-	tenure
+	ownership
 	reached time.Duration // when it reached Consul last
 	away    bool          // it did not since
 }
 
 // rightTo returns the right of an address's owner, or nil if it has no fit one.
 func (c *cluster) rightTo(addr netip.Addr) *right {
-	t, ok := c.tenureOf(c.vipOf(addr))
+	t, ok := c.ownershipOf(c.vipOf(addr))
 	if !ok || t.process == nil || !t.host.fitFor(addr) || t.host.backsOff(addr) {
 		return nil
 	}
-	return &right{tenure: t, reached: c.log.elapsed()}
+	return &right{ownership: t, reached: c.log.elapsed()}
 }
 
 // holds updates a right, and reports whether it still holds.

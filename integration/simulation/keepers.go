@@ -12,8 +12,8 @@ import (
 // rivalsMeet is how long two owners may last once frames arrive, if one of them keeps the address.
 const rivalsMeet = 3 * time.Second
 
-// deputiesMeet is the same with on_outage = "failover", and counts from the start.
-const deputiesMeet = 1500 * time.Millisecond
+// electorsMeet is the same with on_outage = "failover", and counts from the start.
+const electorsMeet = 1500 * time.Millisecond
 
 // drawKeeping sets on_outage = "keep" for all or some addresses of a third of the clusters, and of those with long
 // outages.
@@ -102,8 +102,8 @@ func (c *cluster) checkRivals(addr netip.Addr, running []*host) {
 		o.unheard = now
 	}
 	forgotten := o.grant != nil && o.grant.excuse.name == forgottenHost // they have the bound of that excuse
-	if failsOver && !forgotten && now-max(o.unheard, o.since) > deputiesMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
-		c.violate("two hosts answer for %s although frames have arrived for %s: %s", addr, deputiesMeet, names(o.owners))
+	if failsOver && !forgotten && now-max(o.unheard, o.since) > electorsMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
+		c.violate("two hosts answer for %s although frames have arrived for %s: %s", addr, electorsMeet, names(o.owners))
 	}
 	if o.overdue && now-o.unheard > c.rivalsMeetWithin() {
 		o.overdue = false

@@ -132,7 +132,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestLimitsOfHooks shows the ways in which no hook ends a tenure.
+// TestLimitsOfHooks shows the ways in which no hook ends an ownership.
 func TestLimitsOfHooks(t *testing.T) {
 	const tooLate = 15 * sec // for the address and the session
 	for excuse, end := range map[string]func(script, *host){

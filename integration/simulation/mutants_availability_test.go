@@ -25,13 +25,13 @@ var availabilityMutations = []mutation{
 	{
 		"a conflict in an outage ends the process, with the addresses that it keeps",
 		"internal/agent/vip/vip_run.go",
-		"end.Outage = t.hold.Outage() || t.hold.Remaining() <= 0", "_ = t",
+		"end.Outage = h.lock.Outage() || h.lock.Remaining() <= 0", "_ = h",
 		"although its owner may keep it|in an outage", "long outage and a fault of an address",
 	},
 	{
 		stopsEarly,
 		"internal/agent/vip/active.go",
-		"	return outcome{}, confirmed\n", "if err := a.vip.fitness.cannotKeep(); err != nil && a.ready.nonce != \"\" && a.hold.Outage() {\nreturn outcome{how: cannotKeep, err: err}, nil\n}\nreturn outcome{}, confirmed\n",
+		"	return outcome{}, confirmed\n", "if err := a.vip.fitness.cannotKeep(); err != nil && a.ready.nonce != \"\" && a.lock.Outage() {\nreturn outcome{how: cannotKeep, err: err}, nil\n}\nreturn outcome{}, confirmed\n",
 		"although its owner may keep it", "^(crash without a quorum|move|pause)$",
 	},
 }

@@ -23,14 +23,14 @@ var failoverMutations = []mutation{
 	},
 	{
 		"a standby without Consul only checks the host",
-		failoverDir + "deputy_standby.go",
-		"	d.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: d.standby.polledAt})\n	return 0", "	return interval",
+		failoverDir + "standby.go",
+		"	e.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: e.standby.polledAt})\n	return 0", "	return interval",
 		"is down", "long outage and owners",
 	},
 	{
 		"an unfit owner ignores an offer",
-		failoverDir + "deputy_owner.go",
-		"		d.onOffer(ctx, s, from)\n", "",
+		failoverDir + "owner.go",
+		"		e.onOffer(ctx, s, from)\n", "",
 		"is down", "long outage and owners",
 	},
 }

@@ -11,18 +11,18 @@ var keepMutations = []mutation{
 	{
 		"a keeper sends released before it unbinds",
 		"internal/agent/vip/keeper.go",
-		"	v.deputy.beforeUnbind()\n", "	v.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	v.deputy.beforeUnbind()\n",
+		"	v.election.beforeUnbind()\n", "	v.segment.sendGaveWay(k.nonce)\n	time.Sleep(time.Millisecond)\n	v.election.beforeUnbind()\n",
 		"two hosts answer", "long outage for",
 	},
 	{
 		"two keepers never meet",
 		"internal/agent/vip/keeper.go",
-		"	defer k.startSending(ctx, k.lastHold == nil && !k.adopted, k.announce)()\n", "",
+		"	defer k.startSending(ctx, k.lastLock == nil && !k.adopted, k.announce)()\n", "",
 		"has not one owner|although frames have arrived", "long outage and a split",
 	},
 	{
 		"the keeper with the smaller MAC never yields",
-		"internal/agent/vip/rivals.go",
+		"internal/agent/vip/keeper_rivals.go",
 		"return r.last.Sub(r.first) < rivalYields", "return true",
 		"beside the member that has the lock|has not one owner|although frames have arrived", "long outage and a split",
 	},

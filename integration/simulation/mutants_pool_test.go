@@ -10,7 +10,7 @@ var poolMutations = []mutation{
 	},
 	{
 		"a second service gets the address of the first",
-		"internal/agent/discovery/ownership.go",
+		"internal/agent/discovery/entitlement.go",
 		`owner != "" && owner != service {`, "false {",
 		"which is not configured", "^service leaves$",
 	},

@@ -5,7 +5,7 @@ const forgetsAtBoot = "a boot makes the saved state useless"
 // restartMutations are mistakes of a process that follows another.
 var restartMutations = []mutation{
 	{
-		"a new process ends tenures that the previous one did not have",
+		"a new process ends holds that the previous one did not have",
 		"internal/agent/restart.go",
 		"return slices.Contains(s.Left, addr)", "return true",
 		"could not adopt it.* did not go there|lost of .* after", "^restart$|^killed and",

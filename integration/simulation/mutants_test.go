@@ -6,8 +6,8 @@ const keepsEvidence = "answers for the address break no row of a proof"
 var takeoverMutations = []mutation{
 	{
 		"an address is bound without a probe",
-		"internal/agent/vip/tenure.go",
-		"case len(d.probed) == 0 && t.stranger == nil:", "case t.stranger == nil:",
+		"internal/agent/vip/hold.go",
+		"case len(d.probed) == 0 && h.stranger == nil:", "case h.stranger == nil:",
 		"two hosts answer", "^(kill|move|pause)$",
 	},
 	{
@@ -30,7 +30,7 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"every conflict ends the process",
-		"internal/agent/vip/tenure.go",
+		"internal/agent/vip/hold.go",
 		"how:       contested,", "how:       conflict,",
 		"ended because of one address|ended with 5, which no recent fault explains", "",
 	},
@@ -120,7 +120,7 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"an address that was taken is bound unasked",
-		"internal/agent/vip/tenure.go",
+		"internal/agent/vip/hold.go",
 		"func (n *victim) silence() silence {",
 		"func renew[T any](p **T) { *p = new(T) }\nfunc (n *victim) silence() silence {\n" +
 			"renew(&n.dead.Silent)\nn.dead.Since = time.Now().Add(time.Hour)\nn.dead.Silent.Set(hostwatch.Miss{At: n.dead.Since, Until: n.dead.Since})",

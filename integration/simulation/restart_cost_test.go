@@ -83,7 +83,7 @@ func TestHandoverToARestartedStandby(t *testing.T) {
 	})
 }
 
-func TestResultsThatAreNotInherited(t *testing.T) {
+func TestResultsThatAreNotAdopted(t *testing.T) {
 	for name, replace := range map[string]func(script, *host){
 		"of a changed check": func(s script, h *host) {
 			h.withholdReloads()
@@ -168,8 +168,8 @@ func TestRestartWhileConsulStalls(t *testing.T) {
 	}
 }
 
-// TestOldProcessEndsTheTenure has files with which the next process could not run the hooks of an address.
-func TestOldProcessEndsTheTenure(t *testing.T) {
+// TestOldProcessEndsTheOwnership has files with which the next process could not run the hooks of an address.
+func TestOldProcessEndsTheOwnership(t *testing.T) {
 	cfg := plainConfig(6)
 	cfg.Hooks = hooks
 	for name, tt := range map[string]struct {
@@ -198,8 +198,8 @@ func TestOldProcessEndsTheTenure(t *testing.T) {
 	}
 }
 
-// TestTenureEndsInARestart has another program unlock a key at any moment of a restart. The judges count the hooks.
-func TestTenureEndsInARestart(t *testing.T) {
+// TestOwnershipEndsInARestart has another program unlock a key at any moment of a restart. The judges count the hooks.
+func TestOwnershipEndsInARestart(t *testing.T) {
 	cfg := shippedConfig()
 	cfg.Hooks, cfg.VIPs[0].OnLoss = hooks, config.LossContend
 	inScripts(t, cfg, func(s script, _ *host) {

@@ -20,7 +20,7 @@ func (s script) replace(h *host, end func(*cluster, fault) func()) {
 	time.Sleep(4 * sec)
 }
 
-// toldHooks returns the last event of the first address's tenure that the hooks of the host's present process have got.
+// toldHooks returns the last event of the first address's ownership that the hooks of the host's present process have got.
 func (s script) toldHooks(h *host) config.HookEvent {
 	s.mu.Lock()
 	d := h.process.diary
@@ -167,7 +167,7 @@ func TestRestartWithAnotherConfiguration(t *testing.T) {
 	})
 }
 
-// TestRestartWaitsForConsulOnce ends a tenure during that wait, so that the restart is prepared again.
+// TestRestartWaitsForConsulOnce ends an ownership during that wait, so that the restart is prepared again.
 func TestRestartWaitsForConsulOnce(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(2)
@@ -190,7 +190,7 @@ func TestRestartWaitsForConsulOnce(t *testing.T) {
 	})
 }
 
-// TestRestartWhileTheAddressIsUnbound has a tenure that awaits Consul's confirmation. The next process must end it.
+// TestRestartWhileTheAddressIsUnbound has an ownership that awaits Consul's confirmation. The next process must end it.
 func TestRestartWhileTheAddressIsUnbound(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(2)

@@ -46,7 +46,7 @@ func (s script) isolate(h *host) (back func()) {
 // expectYield checks the return of a replaced owner, and then gives it Consul again.
 func (s script) expectYield(old *host, back func(), within time.Duration) {
 	defer old.consul.Heal()
-	successor, replaced := s.tenureOf(s.base.VIPs[0])
+	successor, replaced := s.ownershipOf(s.base.VIPs[0])
 	wrong := s.watchAnnouncement(old)
 	defer wrong.stop()
 	back()
@@ -121,7 +121,7 @@ func TestReplacedOwnerReturnsUnderTheCap(t *testing.T) {
 		back := l.isolate(l.holder)
 		defer l.holder.consul.Heal()
 		time.Sleep(18 * sec)
-		successor, replaced := l.tenureOf(l.base.VIPs[0])
+		successor, replaced := l.ownershipOf(l.base.VIPs[0])
 		back()
 		time.Sleep(3 * sec)
 		assert.True(t, replaced && l.owner() == successor.host && successor.lasts(), "the successor is not the only owner")
@@ -144,7 +144,7 @@ func TestTakeoverAsTheOwnerReturns(t *testing.T) {
 			wrong := s.watchAnnouncement(old)
 			defer wrong.stop()
 			back()
-			var successor tenure
+			var successor ownership
 			for two, began := time.Duration(0), time.Now(); time.Since(began) < 3*sec; time.Sleep(10 * ms) {
 				owners := s.ownersOf(s.addr)
 				if len(owners) > 1 {
@@ -153,7 +153,7 @@ func TestTakeoverAsTheOwnerReturns(t *testing.T) {
 					assert.Empty(t, wrong.came, "the replaced owner has announced the address")
 				}
 				if successor.host == nil && !slices.Contains(owners, old) {
-					successor, _ = s.tenureOf(cfg.VIPs[0])
+					successor, _ = s.ownershipOf(cfg.VIPs[0])
 				}
 			}
 			assert.True(t, s.owner() == old || successor.host != nil && successor.lasts(), "the address has no lasting owner")
@@ -163,21 +163,21 @@ func TestTakeoverAsTheOwnerReturns(t *testing.T) {
 
 // expectNoMove stalls the switch, and gives Consul back 5 s later.
 func (s script) expectNoMove(stall, announcesWithin time.Duration) {
-	var tenures []tenure
+	var ownerships []ownership
 	for _, v := range s.base.VIPs {
-		t, _ := s.tenureOf(v)
-		tenures = append(tenures, t)
+		t, _ := s.ownershipOf(v)
+		ownerships = append(ownerships, t)
 	}
 	events, members := s.watchHistory(), s.consul.List(s.keys.Member(""))
 	reconnect := s.stallSwitch(stall)
-	announcement := s.watchAnnouncement(tenures[0].host)
+	announcement := s.watchAnnouncement(ownerships[0].host)
 	defer announcement.stop()
 	time.AfterFunc(5*sec, reconnect)
 	_, announced := announcement.await(announcesWithin)
 	assert.True(s.t, announced, "a client that has given up on the address is not told")
 	assert.Empty(s.t, events())
 	assert.Equal(s.t, members, s.consul.List(s.keys.Member("")), "a host has looked unfit")
-	for _, t := range tenures {
+	for _, t := range ownerships {
 		assert.True(s.t, t.lasts(), "%s has left its kernel", t.vip.Addr())
 	}
 }

@@ -29,10 +29,10 @@ const (
 	// agent that was cut off meanwhile.
 	missedBefore = 4 * time.Second
 
-	// safeFor is how long after a take nobody takes the lock again, and setBackFor how
+	// safeFor is how long after a take nobody takes the lock again, and penaltyLasts how
 	// long its victim ranks last, once it has heard of it.
-	safeFor    = 5 * time.Second
-	setBackFor = 10 * time.Second
+	safeFor      = 5 * time.Second
+	penaltyLasts = 10 * time.Second
 )
 
 // take is a lock that another member has taken because its owner's host did not answer.
@@ -113,7 +113,7 @@ func (c *cluster) took(t *take, by string) {
 func (c *cluster) judgeTake(t *take, by string) {
 	addr, successor, victim := t.vip.Addr(), t.successor.name, t.victim.name
 	last := c.takes.last[addr]
-	setBack, isVictim := c.takes.victims[by]
+	penalized, isVictim := c.takes.victims[by]
 	unaware := slices.ContainsFunc(c.takes.felt, func(o *take) bool { return o.from == by })
 	excused := func() bool {
 		return c.excusedBy(muteVictim, addr, c.silent(t)) || c.excusedBy(lateWrite, addr, c.late())
@@ -125,8 +125,8 @@ func (c *cluster) judgeTake(t *take, by string) {
 		c.violate("%s has taken %s from %s, which it could hear", successor, addr, victim)
 	case last != nil && t.at-last.at < safeFor && !excused():
 		c.violate("%s has taken %s from %s, which had taken it %s before", successor, addr, victim, t.at-last.at)
-	case isVictim && !unaware && t.at-setBack > hearsWithin && t.at-setBack < setBackFor && !c.takes.behind[successor] && !excused():
-		c.violate("%s has taken %s %s after a lock was taken from it, and does not rank last", successor, addr, t.at-setBack)
+	case isVictim && !unaware && t.at-penalized > hearsWithin && t.at-penalized < penaltyLasts && !c.takes.behind[successor] && !excused():
+		c.violate("%s has taken %s %s after a lock was taken from it, and does not rank last", successor, addr, t.at-penalized)
 	}
 }
 
@@ -193,7 +193,7 @@ func (c *cluster) noteMember(change simconsul.Change) {
 	}
 }
 
-// ranksLast reports whether a member key, which may be nil, shows a setback.
+// ranksLast reports whether a member key, which may be nil, shows a penalty.
 func ranksLast(key *api.KVPair) bool {
 	var m state.Member
 	if key == nil || m.UnmarshalJSON(key.Value) != nil {
@@ -242,7 +242,7 @@ func (c *cluster) judgeConflict(p *process, err error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	t := c.takes.last[conflict.Addr]
-	if t != nil && t.victim == p.host && mac(conflict.MAC) == t.successor.kernel.mac && c.log.elapsed()-t.at < setBackFor {
+	if t != nil && t.victim == p.host && mac(conflict.MAC) == t.successor.kernel.mac && c.log.elapsed()-t.at < penaltyLasts {
 		c.violate("%s ended because of a claim of %s, which had taken %s from it", p.name, t.successor.name, conflict.Addr)
 	}
 }
@@ -260,7 +260,7 @@ func (c *cluster) judgeBind(o *overlap) {
 		if b := victim.addresses[o.addr]; b == nil || !b.ours {
 			continue // it is another program's
 		}
-		if c.takes.last[o.addr] != t || now-t.at > setBackFor || a == nil || a.added != now || !slices.Contains(o.owners, victim) || !slices.Contains(o.owners, successor) {
+		if c.takes.last[o.addr] != t || now-t.at > penaltyLasts || a == nil || a.added != now || !slices.Contains(o.owners, victim) || !slices.Contains(o.owners, successor) {
 			continue
 		}
 		back := now - max(s.unheard, s.last) // while frames got lost, it may have heard nothing

@@ -41,11 +41,11 @@ func TestDrainOfTheOnlyFitHost(t *testing.T) {
 		s.Await(s.OwnedBy(h1))
 	}
 	s.Await(s.CLI.NoteSays(h1, "h2 is not fit: check up: exit"))
-	tenure := s.Tenure(s.InstanceOn(h1))
+	ownership := s.Ownership(s.InstanceOn(h1))
 
 	s.Contains(s.CLI.Fail(h1, "drain").Stderr, "no other member is fit")
 	s.Pass(scene.Calm)
-	tenure.Unbroken()
+	ownership.Unbroken()
 
 	s.NoError(os.WriteFile(up(h2), nil, 0o644))
 	s.Await(s.OwnedBy(h2))

@@ -69,7 +69,7 @@ func TestOnConflictDefend(t *testing.T) {
 	s := scene.New(t)
 	p := s.StartAll(scene.Config{VIP: "on_conflict = \"defend\"\nannounce { interval = \"1h\" }"})[0]
 	s.Await(s.Traffic.BurstOver(s.VIP))
-	tenure := s.Tenure(p)
+	ownership := s.Ownership(p)
 	s.Faults.Claim(lab.ARPRequest, scene.StrangerMAC)
 	s.Await(conflictWith(p, scene.StrangerMAC))
 	s.Await(scene.Expect("a frame that defends the address", func() error {
@@ -78,7 +78,7 @@ func TestOnConflictDefend(t *testing.T) {
 		}
 		return nil
 	}))
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Announced(p.Host)
 	s.Traffic.Seen(p.Host)
 }

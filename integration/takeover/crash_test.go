@@ -51,13 +51,13 @@ func TestShortFreeze(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
 	p := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Consul: `  check_ttl = "0s"`})[0]
-	tenure := s.Tenure(p)
+	ownership := s.Ownership(p)
 	s.Faults.Freeze(p)
 	s.Pass(1500 * time.Millisecond) // more than the program takes for a slow machine
 	s.Signal(p, syscall.SIGCONT)
 	s.Await(scene.Mentions(p, "the process was paused, verifying the lock"))
 	s.Pass(scene.DeadMan)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(p.Host)
 }
 

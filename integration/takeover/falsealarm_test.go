@@ -84,13 +84,13 @@ func TestNoFalseAlarm(t *testing.T) {
 		scene.RunTries(t, disturbed.name, func(t *testing.T) {
 			s := scene.NewWithClients(t)
 			procs := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Env: hostCheckVariables()})
-			tenure := s.Tenure(procs[0])
+			ownership := s.Ownership(procs[0])
 			s.Pass(time.Second) // the host check has heard the owner often enough
 			disturbed.last(s, d, procs[0], procs[1:])
 			s.Pass(scene.Calm)
 			s.Running(procs...)
 			s.Await(s.Store.MemberOn(procs[1].Host))
-			tenure.Unbroken()
+			ownership.Unbroken()
 		})
 	}
 }

@@ -23,14 +23,14 @@ func TestICMPFiltered(t *testing.T) {
 			s := scene.NewDual(t, scene.SharedLabOf(t, lab.Clients))
 			procs := s.StartAll(scene.Config{})
 			owner, standby := procs[0].Host, procs[1].Host
-			tenure := s.Tenure(procs[0])
+			ownership := s.Ownership(procs[0])
 			s.Faults.FilterPings(map[string]string{
 				"limited":                        "limit rate over 5/second drop",
 				"dropped":                        "drop",
 				"dropped for floating addresses": fmt.Sprintf("ip daddr %s drop\nip6 daddr %s drop", s.VIPs[0], s.VIPs[1]),
 			}[name])
 			doctorFindsFilter(s, standby, owner)
-			tenure.Unbroken()
+			ownership.Unbroken()
 
 			next := s.InstanceOn(replaced(s, syscall.SIGKILL))
 			s.Await(scene.Tells(next, "no station has the address", `"proof":"answer"`))

@@ -72,11 +72,11 @@ func TestConsulLock(t *testing.T) {
 	s := scene.New(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	ours := s.StartOn(scene.Config{}, h1)[0]
-	tenure := s.Tenure(ours)
+	ownership := s.Ownership(ours)
 
 	lock := s.StartConsulLock(h3)
 	s.Pass(scene.Calm)
-	tenure.Unbroken()
+	ownership.Unbroken()
 
 	s.Stop(ours)
 	s.Await(lock.Holds())

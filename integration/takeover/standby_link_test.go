@@ -18,13 +18,13 @@ const debounce = 500 * time.Millisecond
 // the address, and the owner serves all the time.
 func TestStandbyLinkDown(t *testing.T) {
 	t.Run("moved to", func(t *testing.T) {
-		s, tenure, standby := newStandbyLinkScene(t)
+		s, ownership, standby := newStandbyLinkScene(t)
 		r := s.CLI.Fail(standby, "move", s.VIP.String(), "-to="+standby.Name)
 		s.Empty(r.Stdout)
 		s.Contains(r.Stderr, standby.Name+" does not contend for "+s.VIP.String())
 		s.Empty(s.Store.Pin(), "nothing is written")
 		s.Pass(scene.Calm)
-		tenure.Unbroken()
+		ownership.Unbroken()
 
 		s.NoError(standby.Plug("eth0"))
 		s.Await(s.Store.MemberOn(standby))
@@ -32,27 +32,27 @@ func TestStandbyLinkDown(t *testing.T) {
 		s.Await(s.OwnedBy(standby))
 	})
 	t.Run("owner drained", func(t *testing.T) {
-		s, tenure, standby := newStandbyLinkScene(t)
-		owner := tenure.Process.Host
+		s, ownership, standby := newStandbyLinkScene(t)
+		owner := ownership.Process.Host
 		r := s.CLI.Fail(owner, "drain")
 		s.Contains(r.Stderr, fmt.Sprintf("%s keeps %s (no other member contends for it)", owner.Name, s.VIP))
 		s.Pass(scene.Calm)
-		tenure.Unbroken()
+		ownership.Unbroken()
 
 		s.NoError(standby.Plug("eth0"))
 		s.Await(s.OwnedBy(standby))
-		s.Running(tenure.Process)
+		s.Running(ownership.Process)
 	})
 	t.Run("pinned to", func(t *testing.T) {
-		s, tenure, standby := newStandbyLinkScene(t)
+		s, ownership, standby := newStandbyLinkScene(t)
 		s.Store.Put(scene.PinKey(s.VIP), standby.Name)
 		s.Pass(scene.Calm)
-		tenure.Unbroken()
+		ownership.Unbroken()
 	})
 	t.Run("owner stopped", func(t *testing.T) {
-		s, tenure, standby := newStandbyLinkScene(t)
+		s, ownership, standby := newStandbyLinkScene(t)
 		s.Pass(scene.Calm) // until the owner has heard of it too
-		s.Stop(tenure.Process)
+		s.Stop(ownership.Process)
 		_, r := s.Store.LockOf(s.VIP)
 		s.Equal("released", r.State, "there is no successor")
 		s.NoError(standby.Plug("eth0"))
@@ -61,11 +61,11 @@ func TestStandbyLinkDown(t *testing.T) {
 }
 
 // newStandbyLinkScene starts an owner and a standby and takes out the standby's cable.
-func newStandbyLinkScene(t *testing.T) (s *scene.Scene, owner *scene.Tenure, standby *lab.Host) {
+func newStandbyLinkScene(t *testing.T) (s *scene.Scene, owner *scene.Ownership, standby *lab.Host) {
 	t.Helper()
 	s = scene.NewWithClients(t)
 	procs := s.StartOn(scene.Config{}, s.Servers[:2]...)
-	owner, standby = s.Tenure(procs[0]), procs[1].Host
+	owner, standby = s.Ownership(procs[0]), procs[1].Host
 	s.Faults.Unplug(standby, "eth0")
 	began := time.Now()
 	s.AwaitWithin(debounce+scene.Slack, notMemberOn(s, standby))

@@ -82,9 +82,9 @@ func TestForeignAddress(t *testing.T) {
 func TestSecondInstance(t *testing.T) {
 	s := scene.New(t)
 	owner := s.StartAll(scene.Config{})[0]
-	tenure := s.Tenure(owner)
+	ownership := s.Ownership(owner)
 	second := s.Start(owner.Host, scene.Config{})
 	s.Exits(second, 1, scene.Soon)
-	tenure.Unbroken()
+	ownership.Unbroken()
 	s.Traffic.Seen(owner.Host)
 }

@@ -53,11 +53,11 @@ func (a *agent) findLeftovers() error {
 	return nil
 }
 
-// leftWait is how long a start waits for the disk. Only the saved state knows of a tenure whose address and session are
-// gone, and its last hook must precede those of the next tenure.
+// leftWait is how long a start waits for the disk. Only the saved state knows of an ownership whose address and session are
+// gone, and its last hook must precede those of the next ownership.
 const leftWait = 500 * time.Millisecond
 
-// beginAdoption has the member adopt the session of a previous process, if that may have left a tenure.
+// beginAdoption has the member adopt the session of a previous process, if that may have left an ownership.
 func (a *agent) beginAdoption(cfg *config.Config) {
 	ad, bound := &a.adoption, a.adoption.bound
 	ad.open = (len(cfg.Hooks) > 0 && len(a.cache.previous(context.Background(), leftWait).Left) > 0) || len(bound) > 0 ||
@@ -85,11 +85,11 @@ func (ad *adoption) leftover(cfg config.VIP, s site) *vip.Leftover {
 	return ad.leftovers[Place{s.link.Index, cfg.Prefix}]
 }
 
-// inherit passes to the first VIP of an address what the previous process has left of it.
-func (a *agent) inherit(v *vip.VIP, p placement) {
+// passLeftover passes to the first VIP of an address what the previous process has left of it.
+func (a *agent) passLeftover(v *vip.VIP, p placement) {
 	if ad := &a.adoption; ad.open && !ad.started[p.cfg.Addr()] {
 		l := ad.leftover(p.cfg, p.site)
-		v.Inherit(vip.Inheritance{
+		v.Adopt(vip.PreviousProcess{
 			Legacy: a.member.Legacy, Planned: a.planned, Now: a.member.Now, Leftover: l, Moved: l == nil && ad.bound[p.cfg.Addr().String()],
 		})
 		ad.started[p.cfg.Addr()] = true

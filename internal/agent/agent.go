@@ -235,7 +235,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),
 	}
 	a.services = serviceChecks{
-		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL, inherited: a.inheritedResult,
+		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL, previousResult: a.previousResult,
 		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
 	}
 	a.pools = pools{

@@ -320,7 +320,7 @@ func (a *agent) start(p placement) {
 	addr, s := p.cfg.Addr(), &slot{vip: v, last: p.last, stop: stop, ended: make(chan struct{})}
 	a.markRemote(map[netip.Addr]*slot{addr: s})
 	v.Require(a.fitness(&p.cfg))
-	a.inherit(v, p)
+	a.passLeftover(v, p)
 	a.slots[addr] = s
 	go func() { a.ended <- end{addr, v.Run(ctx)} }()
 }

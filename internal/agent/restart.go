@@ -36,7 +36,7 @@ type Restart struct {
 // restartRound is one attempt to prepare a restart.
 type restartRound struct{ vips, owned []*vip.VIP }
 
-// outdated reports whether a tenure has begun or ended since. Its hooks may be pending, and the saved state may be wrong.
+// outdated reports whether an ownership has begun or ended since. Its hooks may be pending, and the saved state may be wrong.
 func (r *restartRound) outdated() bool { return !slices.Equal(owning(r.vips), r.owned) }
 
 // beginRestart starts to prepare a restart. The result goes to restartReady.
@@ -181,9 +181,9 @@ func (a *agent) planned(addr netip.Addr) bool {
 // resultsLast is for how long after a planned restart the results of the previous process's checks count.
 const resultsLast = 15 * time.Second
 
-// inheritedResult returns the result that a check had when the previous process ended for a restart. It is not known if
+// previousResult returns the result that a check had when the previous process ended for a restart. It is not known if
 // that was long ago, or if the check has changed. Any goroutine may call it.
-func (a *agent) inheritedResult(ctx context.Context, c config.Check) health.State {
+func (a *agent) previousResult(ctx context.Context, c config.Check) health.State {
 	s := a.cache.previous(ctx, restartStall)
 	if time.Since(s.Restarted).Abs() > resultsLast || s.Definitions[c.Name] != health.Digest(c) {
 		return health.State{}

@@ -25,8 +25,8 @@ type serviceChecks struct {
 	background *background
 	consul     health.Services    // may be nil
 	acl        *consul.ACLChecker // of the token for consul; may be nil
-	// inherited returns the previous process's result of a check. It is nil after the first update.
-	inherited func(context.Context, config.Check) health.State
+	// previousResult returns the previous process's result of a check. It is nil after the first update.
+	previousResult func(context.Context, config.Check) health.State
 
 	running map[string]*serviceCheck // by name
 	needed  []consul.Permission      // what acl looks for
@@ -61,7 +61,7 @@ func (s *serviceChecks) update(to *config.Config) {
 			s.running[name] = s.start(wanted[name], health.State{})
 		}
 	}
-	s.inherited = nil
+	s.previousResult = nil
 	// Without its permission a check never gets a result, and a pool sees no tag.
 	if needed := consul.ReadServices(to.ReadServices()); s.acl != nil && !slices.Equal(needed, s.needed) {
 		s.needed = needed
@@ -71,7 +71,7 @@ func (s *serviceChecks) update(to *config.Config) {
 
 // start starts a check, which goes on from a state if that is known.
 func (s *serviceChecks) start(cfg config.Check, from health.State) *serviceCheck {
-	c, inherited := &serviceCheck{cfg: cfg, digest: health.Digest(cfg), since: time.Now()}, s.inherited
+	c, previousResult := &serviceCheck{cfg: cfg, digest: health.Digest(cfg), since: time.Now()}, s.previousResult
 	c.state.Set(from)
 	report := func(state health.State) {
 		c.state.Set(state)
@@ -81,8 +81,8 @@ func (s *serviceChecks) start(cfg config.Check, from health.State) *serviceCheck
 		switch {
 		case from.Known:
 			health.Resume(ctx, cfg, s.consul, from, report)
-		case inherited != nil:
-			health.Check(ctx, cfg, s.consul, inherited(ctx, cfg), report)
+		case previousResult != nil:
+			health.Check(ctx, cfg, s.consul, previousResult(ctx, cfg), report)
 		default:
 			health.Check(ctx, cfg, s.consul, health.State{}, report)
 		}

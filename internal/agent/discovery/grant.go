@@ -93,7 +93,7 @@ func (d Decision) Next(s Situation) Decision {
 		return Decision{}
 	}
 	next := Decision{ended: map[netip.Addr]error{}, vacant: vacancies(s.Keys, d.vacant, s.Now)}
-	o := newOwnership(s, d.Grants, next.vacant)
+	o := newEntitlement(s, d.Grants, next.vacant)
 	grants := o.asked(&next.Ignored)
 	for _, before := range d.Grants {
 		if g, err := o.follow(before, grants[before.Addr]); err != nil {
@@ -112,11 +112,11 @@ func (d Decision) Next(s Situation) Decision {
 }
 
 // asked returns the addresses that the instances ask for and may have, and adds their other tags to ignored.
-func (o *ownership) asked(ignored *Ignored) map[netip.Addr]Grant {
-	grants := make(map[netip.Addr]Grant, len(o.services))
-	for i := range o.Instances {
-		requests := slices.DeleteFunc(requestsOf(&o.Instances[i], o.Config, ignored), func(r request) bool {
-			err := o.grant(r.addr, r.Service, r.pool)
+func (e *entitlement) asked(ignored *Ignored) map[netip.Addr]Grant {
+	grants := make(map[netip.Addr]Grant, len(e.services))
+	for i := range e.Instances {
+		requests := slices.DeleteFunc(requestsOf(&e.Instances[i], e.Config, ignored), func(r request) bool {
+			err := e.grant(r.addr, r.Service, r.pool)
 			if err != nil {
 				ignored.add(r.Service, r.tag, err)
 			}
@@ -128,7 +128,7 @@ func (o *ownership) asked(ignored *Ignored) map[netip.Addr]Grant {
 			g.Addr, g.Pool, g.Service, g.Group = r.addr, r.pool.Name, r.Service, cmp.Or(g.Group, group)
 			if r.Health >= g.Health {
 				g.Health, g.Detail = r.Health, r.Detail
-				g.Lingers = r.Health == Unchecked && o.servedLast(r.addr, r.Service)
+				g.Lingers = r.Health == Unchecked && e.servedLast(r.addr, r.Service)
 			}
 			grants[r.addr] = g
 		}
@@ -138,14 +138,14 @@ func (o *ownership) asked(ignored *Ignored) map[netip.Addr]Grant {
 
 // follow returns the grant that follows an earlier one, or why that ends. g is the present request for the
 // address, or the zero Grant.
-func (o *ownership) follow(before, g Grant) (Grant, error) {
+func (e *entitlement) follow(before, g Grant) (Grant, error) {
 	if g.Health == Healthy && g.Service == before.Service {
 		return g, nil
 	}
 	if g.Service != before.Service {
-		pool, err := poolFor(o.Config, before.Addr, before.Service)
+		pool, err := poolFor(e.Config, before.Addr, before.Service)
 		if err == nil {
-			err = o.grant(before.Addr, before.Service, pool)
+			err = e.grant(before.Addr, before.Service, pool)
 		}
 		if err != nil {
 			return Grant{}, err
@@ -155,9 +155,9 @@ func (o *ownership) follow(before, g Grant) (Grant, error) {
 	g.Health = Unhealthy // also if a new instance is unknown: an owner must not seem fit meanwhile
 	g.lost = before.lost
 	if before.Health == Healthy || (g.Left && !before.Lingers) {
-		g.lost = o.Now
+		g.lost = e.Now
 	}
-	g.Lingers = g.Lingers || (o.Now.Sub(g.lost) < linger && o.Serving(g.Addr))
+	g.Lingers = g.Lingers || (e.Now.Sub(g.lost) < linger && e.Serving(g.Addr))
 	if g.Left && !g.Lingers {
 		return Grant{}, leasestate.ErrServiceLeft
 	}

@@ -20,10 +20,10 @@ func (c *claimants) note(s station) {
 
 // suspects returns the members whose release a bid must prove: the previous owner, and those that claimed the address shortly
 // before its loss or since. The bid itself would not wait for an answer from behind a full queue.
-func (d *Deputy) suspects(previous station) []string {
-	nodes, since := []string{previous.node}, d.standby.loss.Since.Add(-2*d.cluster.period())
-	for _, node := range slices.Sorted(maps.Keys(d.standby.claimants)) {
-		if node != previous.node && d.standby.claimants[node].After(since) {
+func (e *Elector) suspects(previous station) []string {
+	nodes, since := []string{previous.node}, e.standby.loss.Since.Add(-2*e.cluster.period())
+	for _, node := range slices.Sorted(maps.Keys(e.standby.claimants)) {
+		if node != previous.node && e.standby.claimants[node].After(since) {
 			nodes = append(nodes, node)
 		}
 	}

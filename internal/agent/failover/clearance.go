@@ -20,8 +20,8 @@ const (
 	holderSpacing  = time.Millisecond
 	holderInterval = 200 * time.Millisecond
 	holderValid    = 3 * holderQuiet / 4
-	// suspectProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
-	suspectProbes = 100
+	// standInProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
+	standInProbes = 100
 	// answerWindow is how long the holder listens after its last signal, as long as a proof does after a probe.
 	answerWindow = 10 * time.Millisecond
 	// flushTimeout is how long the holder goes on if no station answers. All may be dead.
@@ -34,7 +34,7 @@ type Clearance struct {
 	// Context ends with the clearance.
 	Context context.Context
 
-	deputy    *Deputy
+	elector   *Elector
 	messenger messenger
 	previous  []announcer.Host // the previous owners; the takeover waits for their release itself
 	handover  bool             // the previous owner has transferred the lock
@@ -51,14 +51,14 @@ type Clearance struct {
 // AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
 // serves, it has the lock transferred there, or else asks that member to give way. waits is called if that takes time.
 // It returns nil if ctx ends, or Consul does not answer. Close the Clearance.
-func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, handover bool, waits func()) *Clearance {
+func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, handover bool, waits func()) *Clearance {
 	c := &Clearance{
-		deputy: d, messenger: messenger{deputy: d}, previous: previous, handover: handover,
-		signals: d.link.Wire.Signals(d.addr), claims: d.link.Wire.Listen(d.addr),
+		elector: e, messenger: messenger{elector: e}, previous: previous, handover: handover,
+		signals: e.link.Wire.Signals(e.addr), claims: e.link.Wire.Listen(e.addr),
 	}
 	c.Context, c.cancel = context.WithCancel(ctx)
-	d.clearing.Store(true)
-	defer d.address.ServedBy("")
+	e.clearing.Store(true)
+	defer e.address.ServedBy("")
 	for began := time.Now(); ; {
 		owner, served := c.findStandIn()
 		if !served && c.Context.Err() == nil {
@@ -69,14 +69,14 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 			c.found = owner
 		}
 		waits()
-		d.address.ServedBy(owner.node)
+		e.address.ServedBy(owner.node)
 		if !c.lockConfirmed() {
 			c.Close()
 			return nil
 		}
-		keys, _ := d.cluster.locks.State()
-		fit := d.address.Standing().Fit
-		if time.Since(began) > rejoinTime(owner, fit, forbidden(keys, d.name, owner.node) != nil) {
+		keys, _ := e.cluster.locks.State()
+		fit := e.address.LocalState().Fit
+		if time.Since(began) > rejoinTime(owner, fit, forbidden(keys, e.name, owner.node) != nil) {
 			_ = c.messenger.send(c.Context, signal{kind: kindGiveWay})
 		}
 		c.awaitStopped()
@@ -85,14 +85,14 @@ func AwaitClearance(ctx context.Context, d *Deputy, previous []announcer.Host, h
 
 // Valid reports whether the other members still refrain from bidding.
 func (c *Clearance) Valid() bool {
-	return c.deputy.cluster.Now()-time.Duration(c.signalledAt.Load()) < holderValid && c.Context.Err() == nil
+	return c.elector.cluster.Now()-time.Duration(c.signalledAt.Load()) < holderValid && c.Context.Err() == nil
 }
 
 // Close ends the clearance.
 func (c *Clearance) Close() {
 	c.cancel()
 	c.running.Wait()
-	c.deputy.clearing.Store(false)
+	c.elector.clearing.Store(false)
 	c.signals.Close()
 	c.claims.Close()
 }
@@ -101,7 +101,7 @@ func (c *Clearance) Close() {
 func (c *Clearance) findStandIn() (owner station, served bool) {
 	began := time.Now()
 	owner, served = c.probe()
-	if served && c.messenger.suspect != nil && !c.messenger.suspectedAt.Before(began) {
+	if served && c.messenger.unverified != nil && !c.messenger.unverifiedAt.Before(began) {
 		return c.probe() // a switch may have answered, and now gets no broadcast
 	}
 	return owner, served
@@ -109,13 +109,13 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 
 // probe signals until a member answers for the address, or enough signals are unanswered and no bid goes on.
 func (c *Clearance) probe() (owner station, served bool) {
-	d, began, needed := c.deputy, time.Now(), holderProbes
-	known, suspected := d.activeStandIn()
-	suspected = suspected && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the deputy may lag
-	queues := flush{deputy: d, stations: d.witnesses()}
-	if suspected {
-		needed = suspectProbes
-		if h := d.hostOf(known); h.Addr.IsValid() { // its queues count too
+	e, began, needed := c.elector, time.Now(), holderProbes
+	known, standInHeard := e.activeStandIn()
+	standInHeard = standInHeard && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the elector may lag
+	queues := flush{elector: e, stations: e.witnesses()}
+	if standInHeard {
+		needed = standInProbes
+		if h := e.hostOf(known); h.Addr.IsValid() { // its queues count too
 			queues.stations = announcer.Witnesses{Others: []announcer.Host{h}}
 		}
 	}
@@ -131,11 +131,11 @@ func (c *Clearance) probe() (owner station, served bool) {
 			done = time.Since(queues.began) > flushTimeout || queues.done(c.Context)
 		}
 		read := time.Now()
-		if !d.link.Wire.CatchUp(c.Context, d.addr) || !continues { // after a pause, others may have bid
+		if !e.link.Wire.CatchUp(c.Context, e.addr) || !continues { // after a pause, others may have bid
 			sent, done = 1, false
 		}
 		owner, served = c.readFrames(began, true)
-		done, served = done && d.bids.endedBy(read), served || (suspected && err != nil)
+		done, served = done && e.bids.endedBy(read), served || (standInHeard && err != nil)
 	}
 	if served && owner.node == "" {
 		owner = known
@@ -146,7 +146,7 @@ func (c *Clearance) probe() (owner station, served bool) {
 // signalHolding sends a signal. continues is false if the previous one had expired, so that others may have bid.
 func (c *Clearance) signalHolding() (continues bool, err error) {
 	continues = c.Valid()
-	now := c.deputy.cluster.locks.Now()
+	now := c.elector.cluster.locks.Now()
 	err = c.messenger.send(c.Context, signal{kind: kindHolding})
 	c.signalledAt.Store(int64(now))
 	return continues, err
@@ -158,8 +158,8 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 	for {
 		select {
 		case h := <-c.signals.C():
-			from := c.deputy.identifySignal(h)
-			c.deputy.bids.note(from)
+			from := c.elector.identifySignal(h)
+			c.elector.bids.note(from)
 			if from.said.kind == kindServing && !from.at.Before(since) {
 				return from, true
 			}
@@ -174,12 +174,12 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 
 // isUnexpected reports whether a MAC is that of a member that serves without the lock, or is no previous owner.
 func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
-	d := c.deputy
+	e := c.elector
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
-	if last, _ := d.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
+	if last, _ := e.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
 		return !previous || !c.handover // a keeper that hands over has got the lock back since its signal
 	}
-	return !previous && d.identify(mac).node != ""
+	return !previous && e.identify(mac).node != ""
 }
 
 // awaitStopped waits for holderInterval, or until a member signals that it has stopped.
@@ -187,7 +187,7 @@ func (c *Clearance) awaitStopped() {
 	for over := time.After(holderInterval); ; {
 		select {
 		case h := <-c.signals.C():
-			if from := c.deputy.identifySignal(h); from.said.kind == kindStopped {
+			if from := c.elector.identifySignal(h); from.said.kind == kindStopped {
 				c.stopped = from
 				return
 			}
@@ -202,7 +202,7 @@ func (c *Clearance) awaitStopped() {
 // repeat keeps the other members from bidding, and ends the clearance if one of them serves or Consul stops answering.
 func (c *Clearance) repeat() {
 	defer c.cancel()
-	cluster, since := c.deputy.cluster, time.Now()
+	cluster, since := c.elector.cluster, time.Now()
 	for asked := cluster.Now(); clock.Sleep(c.Context, holderInterval); {
 		_, served := c.readFrames(since, false) // a switch may answer the broadcasts of the proof
 		if continues, _ := c.signalHolding(); served || !continues {
@@ -221,5 +221,5 @@ func (c *Clearance) repeat() {
 func (c *Clearance) lockConfirmed() bool {
 	ctx, cancel := context.WithTimeout(c.Context, interval)
 	defer cancel()
-	return c.deputy.address.Confirm(ctx)
+	return c.elector.address.Confirm(ctx)
 }

@@ -19,7 +19,7 @@ func (r *rig) awaitClearance(handover bool) <-chan *Clearance {
 	result := make(chan *Clearance, 1)
 	go func() {
 		previous := []announcer.Host{{MACs: []net.HardwareAddr{macOf(h1)}}}
-		c := AwaitClearance(r.t.Context(), r.deputy, previous, handover, func() {})
+		c := AwaitClearance(r.t.Context(), r.elector, previous, handover, func() {})
 		result <- c
 		if c != nil {
 			<-r.t.Context().Done()
@@ -133,12 +133,12 @@ func TestClearanceAfterAStandIn(t *testing.T) {
 			r.set(func() { r.answering, r.standing.Mode = nil, mode })
 			r.hear(h3, signal{kind: kindServing, value: 1})
 			require.NotNil(t, <-r.awaitClearance(false))
-			assert.GreaterOrEqual(t, len(r.signals(kindHolding)), suspectProbes, "this host has the mode: %t", mode)
+			assert.GreaterOrEqual(t, len(r.signals(kindHolding)), standInProbes, "this host has the mode: %t", mode)
 		})
 	}
 }
 
-// The deputy may read the signal later than the clearance does.
+// The elector may read the signal later than the clearance does.
 func TestClearanceIsQuickAfterStopped(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		result := r.awaitClearanceBeside(signal{kind: kindServing, value: 1})

@@ -34,20 +34,20 @@ const (
 	bidFrames = 48
 )
 
-// Cluster is what the deputies of a process share. It is safe for concurrent use.
+// Cluster is what the electors of a process share. It is safe for concurrent use.
 type Cluster struct {
 	locks        Locks
 	sessionTTL   time.Duration
 	rewatch      func()
 	bidSlots     *semaphore.Weighted // bidFrames
-	asking       chan struct{}       // full while a deputy asks Consul
+	asking       chan struct{}       // full while an elector asks Consul
 	lastCheck    atomic.Pointer[leaderCheck]
 	lossExpected atomic.Bool // until a standby has asked Consul
 	savedKeys    atomic.Pointer[leasestate.State]
 	warned       bool // of the size; owned by the caller of CheckSize
 
 	mu       sync.Mutex // guards the following field
-	deputies map[string]*Deputy
+	electors map[string]*Elector
 }
 
 // leaderCheck is the result of a request to Consul's leader, which is repeated until it is answered.
@@ -56,11 +56,11 @@ type leaderCheck struct {
 	sentAt time.Duration
 }
 
-// NewCluster returns the Cluster of a process. It calls rewatch, which must not block, when [Deputy.Watched] or
+// NewCluster returns the Cluster of a process. It calls rewatch, which must not block, when [Elector.Watched] or
 // [Cluster.Position] changes.
 func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	c := &Cluster{
-		locks: l, sessionTTL: sessionTTL, rewatch: rewatch, deputies: map[string]*Deputy{},
+		locks: l, sessionTTL: sessionTTL, rewatch: rewatch, electors: map[string]*Elector{},
 		bidSlots: semaphore.NewWeighted(bidFrames), asking: make(chan struct{}, 1),
 	}
 	c.lastCheck.Store(&leaderCheck{})
@@ -103,17 +103,17 @@ func (c *Cluster) ExpectLoss() {
 	c.lossExpected.Store(true)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, d := range c.deputies {
-		d.Wake()
+	for _, e := range c.electors {
+		e.Wake()
 	}
 }
 
-// Position returns how many members are in line before this one, behind the host that [Deputy.Watched] names for an address.
+// Position returns how many members are in line before this one, behind the host that [Elector.Watched] names for an address.
 func (c *Cluster) Position(name string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if d := c.deputies[name]; d != nil {
-		return int(d.position.Load())
+	if e := c.electors[name]; e != nil {
+		return int(e.position.Load())
 	}
 	return 0
 }
@@ -121,14 +121,14 @@ func (c *Cluster) Position(name string) int {
 // CheckSize warns once if the cluster has grown too large for a bid. One goroutine calls it now and then. Each call tries
 // any one address of each link, because there may be thousands.
 func (c *Cluster) CheckSize() {
-	sample := map[int]*Deputy{}
+	sample := map[int]*Elector{}
 	c.mu.Lock()
-	for _, d := range c.deputies {
-		sample[d.link.Index] = d
+	for _, e := range c.electors {
+		sample[e.link.Index] = e
 	}
 	c.mu.Unlock()
-	for _, d := range sample {
-		c.warned = c.warned || d.On() && d.warnOfSize()
+	for _, e := range sample {
+		c.warned = c.warned || e.On() && e.warnOfSize()
 	}
 }
 
@@ -149,29 +149,29 @@ func (c *Cluster) period() time.Duration {
 func (c *Cluster) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.deputies)
+	return len(c.electors)
 }
 
-// join registers a deputy until leave is called.
-func (c *Cluster) join(d *Deputy) (leave func()) {
+// join registers an elector until leave is called.
+func (c *Cluster) join(e *Elector) (leave func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.deputies[d.name] = d
+	c.electors[e.name] = e
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.deputies, d.name)
+		delete(c.electors, e.name)
 	}
 }
 
-// groupOf returns the deputies of the addresses that are in one group with this one, in the group's order.
-func (c *Cluster) groupOf(keys *leasestate.State, name string) (group []*Deputy) {
+// groupOf returns the electors of the addresses that are in one group with this one, in the group's order.
+func (c *Cluster) groupOf(keys *leasestate.State, name string) (group []*Elector) {
 	names := keys.Together(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range names {
-		if d := c.deputies[name]; d != nil {
-			group = append(group, d)
+		if e := c.electors[name]; e != nil {
+			group = append(group, e)
 		}
 	}
 	return group

@@ -20,37 +20,37 @@ func outbids(a, b station) bool {
 	return bytes.Compare(a.mac, b.mac) < 0
 }
 
-// A contest is what an owner knows when another member serves the address too.
-type contest struct {
+// A split brain is what an owner knows when another member serves the address too.
+type splitBrain struct {
 	self, rival station // with their latest signals
 	forbidden   bool    // the keys do not allow the rival to have the address
 	keptConsul  bool    // this host has held the lock all along, and the rival has lost its session
 	confirmed   bool    // Consul has just confirmed this host's lock
 }
 
-// A verdict is what an owner does in a contest.
-type verdict int
+// A verdict is what an owner does in a split brain.
+type resolution int
 
 const (
-	yields   verdict = iota // it unbinds the address
-	stays                   // the rival comes to the opposite verdict by itself
-	commands                // it stays, and must tell the rival to give way
+	yields   resolution = iota // it unbinds the address
+	stays                      // the rival comes to the opposite verdict by itself
+	commands                   // it stays, and must tell the rival to give way
 )
 
 // verdict decides by fitness, then by the lock, and then by the generations. Two owners must not both command without a
 // confirmed lock, or both would obey.
-func (c contest) verdict() verdict {
-	self, rival := c.self.said, c.rival.said
+func (b splitBrain) resolution() resolution {
+	self, rival := b.self.said, b.rival.said
 	switch {
-	case self.unfit && !rival.unfit && !(c.forbidden && c.confirmed):
+	case self.unfit && !rival.unfit && !(b.forbidden && b.confirmed):
 		return yields
-	case c.confirmed:
+	case b.confirmed:
 		return commands
 	case rival.kind == kindGiveWay:
 		return yields
-	case rival.unfit && !self.unfit, c.keptConsul:
+	case rival.unfit && !self.unfit, b.keptConsul:
 		return commands
-	case outlasts(c.self, c.rival):
+	case outlasts(b.self, b.rival):
 		return stays
 	}
 	return yields
@@ -66,15 +66,15 @@ func (e *RivalError) Error() string { return e.Err.Error() }
 func (e *RivalError) Unwrap() error { return e.Err }
 
 // reason says why this host yields.
-func (c contest) reason() error {
-	err := cause.Outage.Errorf("%s serves the address too, and stays", c.rival.name())
+func (b splitBrain) reason() error {
+	err := cause.Outage.Errorf("%s serves the address too, and stays", b.rival.name())
 	switch {
-	case c.self.said.unfit && !c.rival.said.unfit:
-		err = fmt.Errorf("left to %s: %w", c.rival.name(), leasestate.ErrUnfit)
-	case c.rival.said.kind == kindGiveWay:
-		err = cause.Outage.Errorf("%s has the lock", c.rival.name())
+	case b.self.said.unfit && !b.rival.said.unfit:
+		err = fmt.Errorf("left to %s: %w", b.rival.name(), leasestate.ErrUnfit)
+	case b.rival.said.kind == kindGiveWay:
+		err = cause.Outage.Errorf("%s has the lock", b.rival.name())
 	}
-	return &RivalError{Node: c.rival.node, Err: err}
+	return &RivalError{Node: b.rival.node, Err: err}
 }
 
 // outlasts reports whether owner a stays and owner b unbinds, if nothing else decides. The later takeover wins, because

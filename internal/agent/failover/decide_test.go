@@ -60,31 +60,31 @@ func TestOutlasts(t *testing.T) {
 	}
 }
 
-func TestContest(t *testing.T) {
+func TestSplitBrain(t *testing.T) {
 	old, later := signal{kind: kindServing}, signal{kind: kindServing, value: 1}
 	unfit, giveWay := signal{kind: kindServing, value: 2, unfit: true}, signal{kind: kindGiveWay}
-	between := func(self, rival signal, c contest) contest {
+	between := func(self, rival signal, c splitBrain) splitBrain {
 		c.self, c.rival = host(2, self), host(1, rival)
 		return c
 	}
 	for name, tt := range map[string]struct {
-		contest contest
-		want    verdict
+		splitBrain splitBrain
+		want       resolution
 	}{
-		"an earlier generation":           {between(old, later, contest{}), yields},
-		"a later generation":              {between(later, old, contest{}), stays},
-		"a confirmed lock":                {between(old, later, contest{confirmed: true}), commands},
-		"it has kept Consul":              {between(old, later, contest{keptConsul: true}), commands},
-		"told to give way":                {between(later, giveWay, contest{keptConsul: true}), yields},
-		"told to give way, with the lock": {between(old, giveWay, contest{confirmed: true}), commands},
-		"the rival is unfit":              {between(old, unfit, contest{}), commands},
-		"unfit, with the lock":            {between(unfit, old, contest{confirmed: true, keptConsul: true}), yields},
-		"unfit, and told to give way":     {between(unfit, giveWay, contest{confirmed: true}), yields},
-		"both are unfit":                  {between(unfit, unfit, contest{confirmed: true}), commands},
-		"unfit, the rival forbidden":      {between(unfit, old, contest{forbidden: true, keptConsul: true}), yields},
-		"the same, with a confirmed lock": {between(unfit, old, contest{forbidden: true, confirmed: true}), commands},
+		"an earlier generation":           {between(old, later, splitBrain{}), yields},
+		"a later generation":              {between(later, old, splitBrain{}), stays},
+		"a confirmed lock":                {between(old, later, splitBrain{confirmed: true}), commands},
+		"it has kept Consul":              {between(old, later, splitBrain{keptConsul: true}), commands},
+		"told to give way":                {between(later, giveWay, splitBrain{keptConsul: true}), yields},
+		"told to give way, with the lock": {between(old, giveWay, splitBrain{confirmed: true}), commands},
+		"the rival is unfit":              {between(old, unfit, splitBrain{}), commands},
+		"unfit, with the lock":            {between(unfit, old, splitBrain{confirmed: true, keptConsul: true}), yields},
+		"unfit, and told to give way":     {between(unfit, giveWay, splitBrain{confirmed: true}), yields},
+		"both are unfit":                  {between(unfit, unfit, splitBrain{confirmed: true}), commands},
+		"unfit, the rival forbidden":      {between(unfit, old, splitBrain{forbidden: true, keptConsul: true}), yields},
+		"the same, with a confirmed lock": {between(unfit, old, splitBrain{forbidden: true, confirmed: true}), commands},
 	} {
-		assert.Equal(t, tt.want, tt.contest.verdict(), name)
+		assert.Equal(t, tt.want, tt.splitBrain.resolution(), name)
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// suspectTime is how long a messenger sends no broadcast, after a probe was answered for a MAC that does not answer itself.
-const suspectTime = 10 * time.Second
+// unicastTime is how long a messenger sends no broadcast, after a probe was answered for a MAC that does not answer itself.
+const unicastTime = 10 * time.Second
 
 // A messenger remembers the latest maxSenders hosts that have signalled, each for senderTime. Anybody can forge signals.
 const (
@@ -31,13 +31,13 @@ const fewContenders = 8
 // goes to each member's MAC, and an answer that the switch may have given is checked by a request to one MAC. A messenger
 // belongs to one goroutine.
 type messenger struct {
-	deputy  *Deputy
+	elector *Elector
 	sentAt  time.Time
 	holder  net.HardwareAddr // has signalled last that it has the lock; it may have joined since the keys were read
 	senders []station        // of signals, the latest first; the keys may not list them for the address
 
-	suspect     net.HardwareAddr // has answered a probe, but no request since; nil: none
-	suspectedAt time.Time
+	unverified   net.HardwareAddr // has answered a probe, but no request since; nil: none
+	unverifiedAt time.Time
 
 	// The result of contenders, and what it follows from. A bid has no time to read hundreds of keys for each signal.
 	listed []net.HardwareAddr
@@ -55,7 +55,7 @@ func (m *messenger) send(ctx context.Context, s signal) error {
 func (m *messenger) tell(ctx context.Context, s signal, to station) {
 	macs := m.contenders()
 	if len(macs) > fewContenders {
-		macs = m.deputy.hostOf(to).MACs
+		macs = m.elector.hostOf(to).MACs
 		macs = macs[:min(len(macs), 1)]
 	}
 	_ = m.sendTo(ctx, s, macs)
@@ -63,17 +63,17 @@ func (m *messenger) tell(ctx context.Context, s signal, to station) {
 
 // sendTo broadcasts a signal, and sends copies to some members and to the hosts that were heard lately.
 func (m *messenger) sendTo(ctx context.Context, s signal, members []net.HardwareAddr) (err error) {
-	d := m.deputy
-	if time.Since(m.suspectedAt) >= suspectTime {
-		m.suspect = nil
+	e := m.elector
+	if time.Since(m.unverifiedAt) >= unicastTime {
+		m.unverified = nil
 	}
-	if m.suspect == nil { // else the switch's answers would keep a proof from ending
-		err = d.link.Wire.SendSignal(ctx, d.addr, s.encode())
+	if m.unverified == nil { // else the switch's answers would keep a proof from ending
+		err = e.link.Wire.SendSignal(ctx, e.addr, s.encode())
 	}
 	for _, mac := range m.recipients(members) {
-		err = errors.Join(err, d.link.Wire.SendSignalTo(ctx, d.addr, s.encode(), mac))
+		err = errors.Join(err, e.link.Wire.SendSignalTo(ctx, e.addr, s.encode(), mac))
 		// With IPv6 the answer to a signal is a multicast, which the switch may drop.
-		if s.kind.needsAnswer() && (d.addr.Is6() || bytes.Equal(mac, m.suspect)) {
+		if s.kind.needsAnswer() && (e.addr.Is6() || bytes.Equal(mac, m.unverified)) {
 			err = errors.Join(err, m.request(ctx, mac))
 		}
 	}
@@ -84,7 +84,7 @@ func (m *messenger) sendTo(ctx context.Context, s signal, members []net.Hardware
 // frames returns how many frames a signal that needs an answer takes.
 func (m *messenger) frames() int {
 	n := len(m.recipients(m.contenders()))
-	if m.deputy.addr.Is6() {
+	if m.elector.addr.Is6() {
 		return 1 + 2*n
 	}
 	return 1 + n
@@ -92,23 +92,23 @@ func (m *messenger) frames() int {
 
 // contenders returns the MACs of the other hosts that may have the address or bid for it, according to the keys.
 func (m *messenger) contenders() []net.HardwareAddr {
-	d := m.deputy
-	keys, _ := d.cluster.locks.State()
-	if here, _ := d.link.State(); weak.Make(keys) != m.keys || !here.Identity.Equal(m.here.Identity) {
-		m.listed, m.keys, m.here = here.Contenders(keys, d.addr), weak.Make(keys), here.Local
+	e := m.elector
+	keys, _ := e.cluster.locks.State()
+	if here, _ := e.link.State(); weak.Make(keys) != m.keys || !here.Identity.Equal(m.here.Identity) {
+		m.listed, m.keys, m.here = here.Contenders(keys, e.addr), weak.Make(keys), here.Local
 	}
 	return m.listed
 }
 
 // recipients returns the MACs of some members, and of the hosts that were heard lately.
 func (m *messenger) recipients(members []net.HardwareAddr) []net.HardwareAddr {
-	d, macs := m.deputy, slices.Clip(members)
+	e, macs := m.elector, slices.Clip(members)
 	add := func(mac net.HardwareAddr) {
 		if mac != nil && !slices.ContainsFunc(macs, func(known net.HardwareAddr) bool { return bytes.Equal(known, mac) }) {
 			macs = append(macs, mac)
 		}
 	}
-	if owner := d.otherOwner.Load(); owner != nil { // the keys may be older than its MAC
+	if owner := e.otherOwner.Load(); owner != nil { // the keys may be older than its MAC
 		add(owner.mac)
 	}
 	for _, s := range m.senders {
@@ -117,13 +117,13 @@ func (m *messenger) recipients(members []net.HardwareAddr) []net.HardwareAddr {
 		}
 	}
 	add(m.holder)
-	add(m.suspect)
+	add(m.unverified)
 	return macs
 }
 
 // noteSender makes the sender of a signal a recipient, and keeps a former member from being forgotten.
 func (m *messenger) noteSender(from station) {
-	m.deputy.cluster.locks.Heard(from.node)
+	m.elector.cluster.locks.Heard(from.node)
 	others := slices.DeleteFunc(m.senders, func(s station) bool { return bytes.Equal(s.mac, from.mac) })
 	m.senders = slices.Insert(others[:min(len(others), maxSenders-1)], 0, from)
 }
@@ -133,12 +133,12 @@ func (m *messenger) awaitsAnswer() bool { return time.Since(m.sentAt) < answerTi
 
 // noteClaim asks the host in whose name a probe was answered, now and with each further signal, until it answers itself.
 // It reports whether that host is a new suspect. The earlier signals have not asked it, so their silence proves nothing.
-func (m *messenger) noteClaim(ctx context.Context, c announcer.Claim) (newSuspect bool) {
-	switch same := bytes.Equal(c.MAC, m.suspect); {
+func (m *messenger) noteClaim(ctx context.Context, c announcer.Claim) (isNew bool) {
+	switch same := bytes.Equal(c.MAC, m.unverified); {
 	case !c.Indirect && same:
-		m.suspect = nil
+		m.unverified = nil
 	case c.Indirect && !same:
-		m.suspect, m.suspectedAt = c.MAC, time.Now()
+		m.unverified, m.unverifiedAt = c.MAC, time.Now()
 		_ = m.request(ctx, c.MAC)
 		return true
 	}
@@ -147,10 +147,10 @@ func (m *messenger) noteClaim(ctx context.Context, c announcer.Claim) (newSuspec
 
 // request asks one host for the address, if this host has an address to ask from.
 func (m *messenger) request(ctx context.Context, to net.HardwareAddr) error {
-	d := m.deputy
-	source := d.source()
+	e := m.elector
+	source := e.source()
 	if !source.IsValid() {
 		return nil
 	}
-	return d.link.Wire.Request(ctx, d.addr, source, to)
+	return e.link.Wire.Request(ctx, e.addr, source, to)
 }

@@ -160,7 +160,7 @@ func TestHolderTellsARivalToGiveWay(t *testing.T) {
 	})
 }
 
-func TestHooksRunAgainAfterAContest(t *testing.T) {
+func TestHooksRunAgainAfterASplitBrain(t *testing.T) {
 	for name, tt := range map[string]struct {
 		after time.Duration
 		from  byte
@@ -197,12 +197,12 @@ func TestOwnerOutwaitsMereAnswers(t *testing.T) {
 	})
 }
 
-func TestSettlesClaimsOfMembersOnly(t *testing.T) {
+func TestResolvesClaimsOfMembersOnly(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
-		assert.True(t, r.deputy.Settles(macOf(h3)))
-		assert.False(t, r.deputy.Settles(macOf(outsider)))
+		assert.True(t, r.elector.Resolves(macOf(h3)))
+		assert.False(t, r.elector.Resolves(macOf(outsider)))
 		r.hear(outsider, signal{kind: kindServing})
-		assert.True(t, r.deputy.Settles(macOf(outsider)), "it may have joined since the keys were read")
+		assert.True(t, r.elector.Resolves(macOf(outsider)), "it may have joined since the keys were read")
 	})
 }
 
@@ -224,7 +224,7 @@ func TestKeeperYieldsToAHolderThatCannotHearIt(t *testing.T) {
 
 func TestStoppedIsSentTwice(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
-		r.deputy.Stopped()
+		r.elector.Stopped()
 		assert.Len(t, r.signals(kindStopped), 2)
 	})
 }
@@ -245,7 +245,7 @@ func TestOfferOfAnUnknownHost(t *testing.T) {
 // unserved is an address that this host could serve.
 type unserved struct{ Address }
 
-func (unserved) Standing() Standing { return Standing{Mode: true, Able: true, Fit: true} }
+func (unserved) LocalState() LocalState { return LocalState{Mode: true, Able: true, Fit: true} }
 
 // h3 has the first address of the group. A holder that gave way would pass its lock to the best placed member, which
 // need not be h3.
@@ -265,8 +265,8 @@ func TestOfferOfTheHostOfTheGroup(t *testing.T) {
 			if tt.outage {
 				r.outage()
 			}
-			other := NewDeputy(r.deputy.cluster, unserved{r}, netip.MustParseAddr(first), r.deputy.link, r.deputy.log)
-			defer r.deputy.cluster.join(other)()
+			other := NewElector(r.elector.cluster, unserved{r}, netip.MustParseAddr(first), r.elector.link, r.elector.log)
+			defer r.elector.cluster.join(other)()
 			other.otherOwner.Store(&station{mac: macOf(h3), node: "h3", at: time.Now()})
 			r.hear(h3, signal{kind: kindOffer})
 			r.pass(sec / 2)
@@ -278,7 +278,9 @@ func TestOfferOfTheHostOfTheGroup(t *testing.T) {
 // afterStall is an address whose link is a dead end for a standby, and not for the lock's holder.
 type afterStall struct{ Address }
 
-func (afterStall) Standing() Standing { return Standing{Mode: true, Since: time.Now(), Fit: true} }
+func (afterStall) LocalState() LocalState {
+	return LocalState{Mode: true, Since: time.Now(), Fit: true}
+}
 
 func TestAGroupStaysWithItsHolderAfterAStall(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
@@ -290,7 +292,7 @@ func TestAGroupStaysWithItsHolderAfterAStall(t *testing.T) {
 		r.keys.Set(keysOf(heldBy("h2"), member(h1, grouped), member(h2, grouped), member(h3, grouped)))
 		r.pass(2 * sec)
 		r.outage()
-		defer r.deputy.cluster.join(NewDeputy(r.deputy.cluster, afterStall{r}, netip.MustParseAddr(second), r.deputy.link, r.deputy.log))()
+		defer r.elector.cluster.join(NewElector(r.elector.cluster, afterStall{r}, netip.MustParseAddr(second), r.elector.link, r.elector.log))()
 		r.hear(h3, signal{kind: kindOffer})
 		r.pass(sec / 2)
 		assert.True(t, r.bound())

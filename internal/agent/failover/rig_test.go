@@ -31,7 +31,7 @@ const (
 	deadMan    = 7 * sec
 )
 
-// The hosts by the last byte of their MACs. The deputy under test runs on h2, and the members rank in this order.
+// The hosts by the last byte of their MACs. The elector under test runs on h2, and the members rank in this order.
 const (
 	h1, h2, h3 = 1, 2, 3
 	outsider   = 9 // no member
@@ -59,13 +59,13 @@ func membersAnd(pairs ...*api.KVPair) *leasestate.State {
 	return keysOf(append(pairs, member(h1), member(h2), member(h3))...)
 }
 
-// rig runs the deputy of h2 in a bubble. It is the deputy's Consul and address.
+// rig runs the elector of h2 in a bubble. It is the elector's Consul and address.
 type rig struct {
-	t      *testing.T
-	deputy *Deputy
-	keys   latest.Latest[*leasestate.State]
-	down   latest.Latest[bool] // Consul
-	began  time.Time
+	t       *testing.T
+	elector *Elector
+	keys    latest.Latest[*leasestate.State]
+	down    latest.Latest[bool] // Consul
+	began   time.Time
 
 	mu sync.Mutex // guards the following fields
 	world
@@ -74,7 +74,7 @@ type rig struct {
 
 // world is what a test sets and reads.
 type world struct {
-	standing    Standing
+	standing    LocalState
 	holdsLock   bool
 	reserved    bool          // by a takeover with the lock
 	bindTakes   time.Duration // in the kernel
@@ -114,14 +114,14 @@ type sentSignal struct {
 func inRig(t *testing.T, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, began: time.Now().Add(-time.Hour)}
-		r.standing, r.answering = Standing{Mode: true, Able: true, Fit: true, DeadMan: deadMan}, []byte{h1}
+		r.standing, r.answering = LocalState{Mode: true, Able: true, Fit: true, DeadMan: deadMan}, []byte{h1}
 		r.keys.Set(membersAnd(heldBy("h1")))
 		l := link.New(&net.Interface{HardwareAddr: macOf(h2)}, &segment{r: r})
 		l.SetIdentity(netif.Identity{MACs: []net.HardwareAddr{macOf(h2)}, Addrs: addrOf(h2)})
 		log := hclog.New(&hclog.LoggerOptions{Output: &r.log, Mutex: &r.mu})
-		r.deputy = NewDeputy(NewCluster(r, sessionTTL, func() {}), r, netip.MustParseAddr(vip), l, log)
+		r.elector = NewElector(NewCluster(r, sessionTTL, func() {}), r, netip.MustParseAddr(vip), l, log)
 		var running sync.WaitGroup
-		running.Go(func() { r.deputy.Run(t.Context()) })
+		running.Go(func() { r.elector.Run(t.Context()) })
 		t.Cleanup(running.Wait)
 		synctest.Wait()
 		test(t, r)
@@ -135,7 +135,7 @@ func (r *rig) with(f func()) {
 	f()
 }
 
-// seen returns the world as it is now. The deputy only appends to its slices.
+// seen returns the world as it is now. The elector only appends to its slices.
 func (r *rig) seen() (w world) {
 	r.with(func() { w = r.world })
 	return w
@@ -146,10 +146,10 @@ func (r *rig) logged() (text string) {
 	return text
 }
 
-// set changes the world, and tells the deputy.
+// set changes the world, and tells the elector.
 func (r *rig) set(change func()) {
 	r.with(change)
-	r.deputy.Wake()
+	r.elector.Wake()
 	synctest.Wait()
 }
 
@@ -159,7 +159,7 @@ func (r *rig) pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// outage takes Consul away, and waits until the deputy knows.
+// outage takes Consul away, and waits until the elector knows.
 func (r *rig) outage() {
 	r.down.Set(true)
 	r.pass(2 * sec)
@@ -231,11 +231,11 @@ func (r *rig) lastSignal() (s signal) {
 }
 
 func (r *rig) watched() string {
-	node, _ := r.deputy.Watched()
+	node, _ := r.elector.Watched()
 	return node
 }
 
-func (r *rig) bound() bool { return !r.Standing().Since.IsZero() }
+func (r *rig) bound() bool { return !r.LocalState().Since.IsZero() }
 
 // untilBound returns how long h2 takes to bind the address, or limit.
 func (r *rig) untilBound(limit time.Duration) (took time.Duration) {
@@ -283,7 +283,7 @@ func (r *rig) Free(_ context.Context, _ string, index uint64, reason error) {
 
 // The rig as Address.
 
-func (r *rig) Standing() (s Standing) {
+func (r *rig) LocalState() (s LocalState) {
 	r.with(func() { s = r.standing })
 	return s
 }

@@ -27,9 +27,9 @@ func TestSilentWhileConsulAnswers(t *testing.T) {
 
 func TestModeNeedsAllMembers(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
-		assert.True(t, r.deputy.On())
+		assert.True(t, r.elector.On())
 		r.keys.Set(keysOf(heldBy("h1"), member(h1), member(h2), member(h3, func(m *leasestate.Member) { m.Failover = nil })))
-		assert.False(t, r.deputy.On())
+		assert.False(t, r.elector.On())
 		r.outage()
 		r.ownerDies()
 		r.pass(time.Minute)
@@ -58,7 +58,7 @@ func TestStandsInForADeadHost(t *testing.T) {
 func TestStandsInBesideASlowConsul(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.consulTakes = 80 * ms })
-		r.deputy.cluster.ExpectLoss()
+		r.elector.cluster.ExpectLoss()
 		r.pass(100 * ms)
 		r.ownerDies()
 		assert.Less(t, r.untilBound(sec), oneBid)
@@ -87,7 +87,7 @@ func TestSignalsOfTheOwnerReplaceProbes(t *testing.T) {
 		r.keepHearing(h3, signal{kind: kindServing}, sec, 10*sec)
 		assert.Equal(t, before, r.seen().polls)
 		assert.Equal(t, "h3", r.watched())
-		assert.True(t, r.deputy.ServedElsewhere())
+		assert.True(t, r.elector.ServedElsewhere())
 	})
 }
 
@@ -258,8 +258,8 @@ func TestBidYieldsToTheHostOfTheGroup(t *testing.T) {
 		}
 		r.keys.Set(keysOf(heldBy("h1"), member(h1, grouped), member(h2, grouped), member(h3, grouped)))
 		r.outage()
-		other := NewDeputy(r.deputy.cluster, r, netip.MustParseAddr(first), r.deputy.link, r.deputy.log)
-		defer r.deputy.cluster.join(other)()
+		other := NewElector(r.elector.cluster, r, netip.MustParseAddr(first), r.elector.link, r.elector.log)
+		defer r.elector.cluster.join(other)()
 		other.otherOwner.Store(&station{mac: macOf(h3), node: "h3", at: time.Now()})
 		r.ownerDies()
 		r.keepHearing(h3, signal{kind: kindBid, value: 100}, bidSpacing, sec)

@@ -103,7 +103,7 @@ func (g *group) served() []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(g.addrs), func(addr netip.Addr) bool { return !g.r.served[addr] })
 }
 
-// reset clears the state of the group's tenure.
+// reset clears the state of the group's ownership.
 func (g *group) reset() {
 	g.stopArriving()
 	g.acquired, g.preReleased = nil, false

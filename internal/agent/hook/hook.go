@@ -52,7 +52,7 @@ type Event struct {
 	Done bool
 
 	// Insist retries a failed hook with exponential backoff, until it succeeds, the address is about to leave, or
-	// the tenure changes. A change of the tenure also kills a running hook, which could otherwise take the address
+	// the ownership changes. A change of the ownership also kills a running hook, which could otherwise take the address
 	// from the next owner.
 	Insist bool
 	// Still marks a repeated acquired event, for an address that has stayed on this host. The event is dropped if
@@ -69,9 +69,9 @@ type Event struct {
 type category int
 
 const (
-	tenure  category = iota // acquired, released, lost and conflict
-	leaving                 // pre_release
-	fitness                 // fit and unfit
+	ownership category = iota // acquired, released, lost and conflict
+	leaving                   // pre_release
+	fitness                   // fit and unfit
 )
 
 func (e Event) category() category {
@@ -81,7 +81,7 @@ func (e Event) category() category {
 	case config.HookFit, config.HookUnfit:
 		return fitness
 	}
-	return tenure
+	return ownership
 }
 
 // Program runs a command. [command.Run] implements it.
@@ -99,7 +99,7 @@ type Runner struct {
 	hooks  []config.Hook
 	vips   map[netip.Addr]bool          // the configured addresses
 	former map[netip.Addr][]config.Hook // the hooks of removed addresses, kept for their remaining events
-	served map[netip.Addr]bool          // the addresses whose latest tenure event is acquired
+	served map[netip.Addr]bool          // the addresses whose latest ownership event is acquired
 	groups map[netip.Addr]*group        // the group of each address that has one
 	queues map[subject]*queue
 	runs   map[string]Runs // by name of the hook
@@ -226,7 +226,7 @@ func (r *Runner) accept(e Event) bool {
 	switch {
 	case (e.Still || e.category() == leaving) && !r.served[e.Address]:
 		return false
-	case e.category() == tenure:
+	case e.category() == ownership:
 		r.setServed(e.Address, e.Kind == config.HookAcquired)
 	}
 	return true
@@ -261,7 +261,7 @@ func (r *Runner) enqueue(j *job) bool {
 		r.queues[q.subject] = q
 	}
 	q.add(j)
-	if q.kill != nil && j.category() == tenure {
+	if q.kill != nil && j.category() == ownership {
 		q.kill(errSuperseded)
 	}
 	q.posted.Set()
@@ -333,12 +333,12 @@ func (r *Runner) takeIdleQueues() (queues []*queue) {
 }
 
 // setKill sets or clears the function that cancels the running Insist job of a queue. It cancels the job at once if
-// a change of the tenure is already queued.
+// a change of the ownership is already queued.
 func (r *Runner) setKill(q *queue, kill context.CancelCauseFunc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q.kill = kill
-	if kill != nil && slices.ContainsFunc(q.jobs, func(j *job) bool { return j.category() == tenure }) {
+	if kill != nil && slices.ContainsFunc(q.jobs, func(j *job) bool { return j.category() == ownership }) {
 		kill(errSuperseded)
 	}
 }

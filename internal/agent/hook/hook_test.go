@@ -270,8 +270,8 @@ func TestFormerAddressesAreForgotten(t *testing.T) {
 	require.Contains(t, r.former, vip)
 }
 
-// A program that must succeed for a tenure is killed when that ends; no other is.
-func TestInsistEndsWithTheTenure(t *testing.T) {
+// A program that must succeed for an ownership is killed when that ends; no other is.
+func TestInsistEndsWithTheOwnership(t *testing.T) {
 	for insist, want := range map[bool]time.Duration{true: time.Second, false: 5 * time.Second} {
 		bubble(t, hooks(5*time.Second, "a"), func(r *run) {
 			r.set(time.Hour, nil)

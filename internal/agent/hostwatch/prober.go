@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// trialDelay keeps a trial apart from the frames of the takeover before it.
-	trialDelay = 2 * time.Second
-	// trialPause keeps the port of an owner that two members try within the ARP rate of an idle cluster.
-	trialPause = time.Second
-	// trialRepeat is how often an owner is tried until it answers both kinds of probe.
-	trialRepeat = time.Minute
+	// filterCheckDelay keeps a filter check apart from the frames of the takeover before it.
+	filterCheckDelay = 2 * time.Second
+	// filterCheckPause keeps the port of an owner that two members try within the ARP rate of an idle cluster.
+	filterCheckPause = time.Second
+	// filterCheckRepeat is how often an owner is tried until it answers both kinds of probe.
+	filterCheckRepeat = time.Minute
 	// maxDropped limits the findings, which are part of the member key.
 	maxDropped = 5
 )
@@ -39,16 +39,16 @@ type Prober struct {
 	log       hclog.Logger
 	reach     *reach
 
-	targets latest.Latest[map[trialKey]target]
+	targets latest.Latest[map[filterCheckKey]target]
 	dropped latest.Latest[[]peer.Probes]
 
 	// Owned by Run.
-	trials map[trialKey]*trial
-	warned map[warning]bool
+	filterChecks map[filterCheckKey]*filterCheck
+	warned       map[warning]bool
 }
 
-// trialKey names an owner's process, as seen from an interface.
-type trialKey struct {
+// filterCheckKey names an owner's process, as seen from an interface.
+type filterCheckKey struct {
 	ifname        string
 	family        announcer.Family
 	node, session string
@@ -56,12 +56,12 @@ type trialKey struct {
 
 // target is an owner to try.
 type target struct {
-	wire  link.Wire
-	trial announcer.Trial
+	wire        link.Wire
+	filterCheck announcer.Trial
 }
 
-// trial is what is known about an owner.
-type trial struct {
+// filterCheck is what is known about an owner.
+type filterCheck struct {
 	due   time.Time // zero once it has answered both kinds of probe
 	found peer.Probes
 }
@@ -76,7 +76,7 @@ type warning struct {
 // NewProber returns a Prober for the addresses.
 func NewProber(m Member, addresses iter.Seq[Address], log hclog.Logger) *Prober {
 	return &Prober{
-		cluster: m, addresses: addresses, log: log, trials: map[trialKey]*trial{}, warned: map[warning]bool{},
+		cluster: m, addresses: addresses, log: log, filterChecks: map[filterCheckKey]*filterCheck{}, warned: map[warning]bool{},
 		reach: &reach{member: m, log: log, inquiries: map[hold]*inquiry{}},
 	}
 }
@@ -95,14 +95,14 @@ func (p *Prober) Update() {
 		return
 	}
 	p.reach.update(keys, p.addresses)
-	targets := map[trialKey]target{}
+	targets := map[filterCheckKey]target{}
 	for key, v := range p.lowestAddresses(keys) {
 		addr := v.Config.Addr()
 		here, _ := v.Link.State()
 		position, candidate := p.cluster.InLine(keys, addr.String())
-		t, possible := here.Trial(keys, addr)
+		t, possible := here.FilterCheck(keys, addr)
 		if possible && candidate && position < closeCheckers && v.Eligible && here.Up {
-			t.Pause = trialPause
+			t.Pause = filterCheckPause
 			targets[key] = target{v.Link.Wire, t}
 		}
 	}
@@ -110,15 +110,15 @@ func (p *Prober) Update() {
 }
 
 // lowestAddresses returns one address of each owner. An address with takeover = "strict" does not rely on probes.
-func (p *Prober) lowestAddresses(keys *leasestate.State) map[trialKey]Address {
-	lowest := map[trialKey]Address{}
+func (p *Prober) lowestAddresses(keys *leasestate.State) map[filterCheckKey]Address {
+	lowest := map[filterCheckKey]Address{}
 	for v := range p.addresses {
 		addr := v.Config.Addr()
 		lock := keys.Locks[addr.String()]
 		if v.Config.Unbound || v.Config.Takeover == config.TakeoverStrict || lock.Session == "" {
 			continue
 		}
-		key := trialKey{v.Link.Name, announcer.Of(addr), lock.Record.Node, lock.Session}
+		key := filterCheckKey{v.Link.Name, announcer.Of(addr), lock.Record.Node, lock.Session}
 		other, found := lowest[key]
 		if !found || addr.Less(other.Config.Addr()) {
 			lowest[key] = v
@@ -152,23 +152,23 @@ func (p *Prober) Run(ctx context.Context) {
 
 // follow schedules the new targets and forgets those that are gone. An owner that has answered is remembered for as long
 // as it is a member, so that a move back to it costs no frames.
-func (p *Prober) follow(targets map[trialKey]target) {
+func (p *Prober) follow(targets map[filterCheckKey]target) {
 	keys, _ := p.cluster.State()
-	maps.DeleteFunc(p.trials, func(key trialKey, t *trial) bool {
+	maps.DeleteFunc(p.filterChecks, func(key filterCheckKey, t *filterCheck) bool {
 		_, wanted := targets[key]
 		return !wanted && (!t.due.IsZero() || keys == nil || keys.Members[key.node].Session != key.session)
 	})
 	for key := range targets {
-		if p.trials[key] == nil {
-			p.trials[key] = &trial{due: time.Now().Add(trialDelay)}
+		if p.filterChecks[key] == nil {
+			p.filterChecks[key] = &filterCheck{due: time.Now().Add(filterCheckDelay)}
 		}
 	}
 }
 
-// next returns the trial that is due first. The time is zero if there is none.
-func (p *Prober) next(targets map[trialKey]target) (first trialKey, at time.Time) {
-	for _, key := range slices.SortedFunc(maps.Keys(targets), trialKey.compare) {
-		due := p.trials[key].due
+// next returns the filter check that is due first. The time is zero if there is none.
+func (p *Prober) next(targets map[filterCheckKey]target) (first filterCheckKey, at time.Time) {
+	for _, key := range slices.SortedFunc(maps.Keys(targets), filterCheckKey.compare) {
+		due := p.filterChecks[key].due
 		if !due.IsZero() && (at.IsZero() || due.Before(at)) {
 			first, at = key, due
 		}
@@ -176,16 +176,16 @@ func (p *Prober) next(targets map[trialKey]target) (first trialKey, at time.Time
 	return first, at
 }
 
-func (k trialKey) compare(other trialKey) int {
+func (k filterCheckKey) compare(other filterCheckKey) int {
 	return cmp.Or(cmp.Compare(k.ifname, other.ifname), cmp.Compare(k.family, other.family), cmp.Compare(k.node, other.node))
 }
 
-// try runs one trial. One without a result changes no finding.
-func (p *Prober) try(ctx context.Context, key trialKey, to target) {
-	passages, _ := to.wire.TryProbes(ctx, to.trial) // an error leaves a passage unknown, and the link reports it
-	t := p.trials[key]
-	t.due = time.Now().Add(trialRepeat)
-	found := peer.Probes{Owner: key.node, Interface: key.ifname, VIP: to.trial.Addr}.With(passages)
+// try runs one filter check. One without a result changes no finding.
+func (p *Prober) try(ctx context.Context, key filterCheckKey, to target) {
+	results, _ := to.wire.TryProbes(ctx, to.filterCheck) // an error leaves a result unknown, and the link reports it
+	t := p.filterChecks[key]
+	t.due = time.Now().Add(filterCheckRepeat)
+	found := peer.Probes{Owner: key.node, Interface: key.ifname, VIP: to.filterCheck.Addr}.With(results)
 	log := p.log.With("node", key.node, "interface", key.ifname, "address", found.VIP.String())
 	switch {
 	case len(found.Dropped) > 0:
@@ -195,8 +195,8 @@ func (p *Prober) try(ctx context.Context, key trialKey, to target) {
 			p.warned[w] = true
 			log.Warn("the network drops probes: an owner answers pings, but no probe", "dropped", found.Kinds(), "cost", found.Cost())
 		}
-	case passages.Broadcast == announcer.PassageOpen:
-		*t = trial{}
+	case results.Broadcast == announcer.PassageOpen:
+		*t = filterCheck{}
 		log.Debug("an owner answers probes")
 	}
 }
@@ -204,8 +204,8 @@ func (p *Prober) try(ctx context.Context, key trialKey, to target) {
 // publish publishes the findings if they have changed.
 func (p *Prober) publish() {
 	var dropped []peer.Probes
-	for _, key := range slices.SortedFunc(maps.Keys(p.trials), trialKey.compare) {
-		found := p.trials[key].found
+	for _, key := range slices.SortedFunc(maps.Keys(p.filterChecks), filterCheckKey.compare) {
+		found := p.filterChecks[key].found
 		if len(found.Dropped) > 0 && len(dropped) < maxDropped {
 			dropped = append(dropped, found)
 		}

@@ -27,23 +27,23 @@ var (
 	allDropped = announcer.Passages{Unicast: announcer.PassageDropped, Broadcast: announcer.PassageDropped}
 )
 
-// probing is a Prober on a wire whose trials have a given result.
+// probing is a Prober on a wire whose filter checks have a given result.
 type probing struct {
 	fixture.Wire
 	cluster host
 	prober  *Prober
 
-	mu       sync.Mutex // guards all following fields
-	passages announcer.Passages
-	network  network
-	tried    []netip.Addr
-	log      bytes.Buffer // JSON
+	mu      sync.Mutex // guards all following fields
+	results announcer.Passages
+	network network
+	tried   []netip.Addr
+	log     bytes.Buffer // JSON
 }
 
 func probe(t *testing.T, cfg *config.Config, test func(*probing)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		p := &probing{passages: allOpen}
+		p := &probing{results: allOpen}
 		log := hclog.New(&hclog.LoggerOptions{Output: &p.log, JSONFormat: true, Mutex: &p.mu})
 		l, _, err := link.NewSet(link.Config{
 			OpenWire: func(*net.Interface) link.Wire { return p },
@@ -67,7 +67,7 @@ func (p *probing) TryProbes(_ context.Context, t announcer.Trial) (announcer.Pas
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tried = append(p.tried, t.Addr)
-	return p.passages, nil
+	return p.results, nil
 }
 
 // owns makes h2 the owner of some addresses, for which this host has a position in line.
@@ -84,7 +84,7 @@ func (p *probing) owns(position int, vips ...string) {
 // after lets time pass on a network, and returns the findings and all addresses that were tried.
 func (p *probing) after(d time.Duration, network announcer.Passages) ([]peer.Probes, []netip.Addr) {
 	p.mu.Lock()
-	p.passages = network
+	p.results = network
 	p.mu.Unlock()
 	time.Sleep(d)
 	synctest.Wait()
@@ -102,8 +102,8 @@ func (p *probing) warnings() []any {
 
 func TestWhoTriesAnOwner(t *testing.T) {
 	for name, test := range map[string]struct {
-		lines            string
-		position, trials int
+		lines                  string
+		position, filterChecks int
 	}{
 		"first":         {"", 0, 1},
 		"second":        {"", 1, 1},
@@ -116,7 +116,7 @@ func TestWhoTriesAnOwner(t *testing.T) {
 				p.owns(test.position, "10.0.0.1", "10.0.0.2")
 				dropped, tried := p.after(time.Hour, allOpen)
 				assert.Empty(t, dropped)
-				assert.Len(t, tried, test.trials)
+				assert.Len(t, tried, test.filterChecks)
 				assert.NotContains(t, tried, netip.MustParseAddr("10.0.0.2"))
 			})
 		})
@@ -155,10 +155,10 @@ func TestDroppedProbesAreReportedUntilTheyPass(t *testing.T) {
 		dropped, _ = p.after(0, allDropped)
 		assert.Empty(t, dropped, "without an owner")
 		p.owns(0, "10.0.0.1")
-		dropped, _ = p.after(trialDelay, allDropped)
+		dropped, _ = p.after(filterCheckDelay, allDropped)
 		assert.Len(t, dropped, 1)
 
-		dropped, _ = p.after(trialRepeat, allOpen)
+		dropped, _ = p.after(filterCheckRepeat, allOpen)
 		assert.Empty(t, dropped)
 		assert.Equal(t, []any{"unicast and broadcast"}, p.warnings())
 	})

@@ -124,7 +124,7 @@ func (r *reach) follow(wanted map[hold]Address) (open []*inquiry) {
 	for h, v := range wanted {
 		q, known := r.inquiries[h]
 		if !known {
-			q = &inquiry{hold: h, began: now, due: now.Add(trialDelay)}
+			q = &inquiry{hold: h, began: now, due: now.Add(filterCheckDelay)}
 			r.inquiries[h] = q
 		}
 		if q != nil {
@@ -164,16 +164,16 @@ func findings(open []*inquiry) (found []peer.Unreachable) {
 	return found
 }
 
-// trial returns what to ask. There is nothing without Consul, because the owner may have released the address unseen.
-func (r *reach) trial(q *inquiry) (t announcer.Trial, possible bool) {
+// filterCheck returns what to ask. There is nothing without Consul, because the owner may have released the address unseen.
+func (r *reach) filterCheck(q *inquiry) (t announcer.Trial, possible bool) {
 	keys, _ := r.member.State()
 	here, _ := q.Link.State()
 	contact := r.member.Contact()
 	if keys.Locks[q.addr.String()].Session != q.session || !here.Up || contact.Session == "" || contact.Err != nil {
 		return t, false
 	}
-	t, possible = here.Trial(keys, q.addr)
-	t.Pause = trialPause
+	t, possible = here.FilterCheck(keys, q.addr)
+	t.Pause = filterCheckPause
 	return t, possible
 }
 
@@ -181,14 +181,14 @@ func (r *reach) trial(q *inquiry) (t announcer.Trial, possible bool) {
 func (r *reach) ping(ctx context.Context, fresh []*inquiry) {
 	answered := make([]func() bool, len(fresh))
 	for i, q := range fresh {
-		if t, possible := r.trial(q); possible {
+		if t, possible := r.filterCheck(q); possible {
 			answered[i] = q.Link.Wire.PingAddress(t)
 		}
 		if (i+1)%pingBurst == 0 && !clock.Sleep(ctx, pingBurstPause) {
 			break
 		}
 	}
-	clock.Sleep(ctx, trialPause)
+	clock.Sleep(ctx, filterCheckPause)
 	for i, q := range fresh {
 		switch {
 		case answered[i] == nil:
@@ -203,12 +203,12 @@ func (r *reach) ping(ctx context.Context, fresh []*inquiry) {
 
 // ask asks for an address once.
 func (r *reach) ask(ctx context.Context, q *inquiry) {
-	passage := announcer.PassageUnknown
-	if t, possible := r.trial(q); possible {
-		passage, _ = q.Link.Wire.TryAddress(ctx, t) // an error leaves it unknown, and the link reports it
+	result := announcer.PassageUnknown
+	if t, possible := r.filterCheck(q); possible {
+		result, _ = q.Link.Wire.TryAddress(ctx, t) // an error leaves it unknown, and the link reports it
 	}
 	q.rounds++
-	switch passage {
+	switch result {
 	case announcer.PassageOpen:
 		r.inquiries[q.hold] = nil
 	case announcer.PassageDropped:

@@ -14,15 +14,15 @@ import (
 // active is the role of the lock's holder. It belongs to the goroutine of Run, and its times are on the clock of the hold.
 type active struct {
 	owner
-	tenure         *tenure
-	hold           hold // of the tenure
+	hold           *hold
+	lock           heldLock // of the hold
 	phases         *phases
 	stopAnnouncing func()
 	previous       previousOwners
 	// unconfirmedSince is when the lifetime had ended while Consul did not answer, or 0. Another host may have got the
 	// address, so Consul must confirm the lock before the next bind.
 	unconfirmedSince time.Duration
-	lastTolerated    time.Duration // when a stranger's claim last left the tenure running, or 0
+	lastTolerated    time.Duration // when a stranger's claim last left the hold running, or 0
 	reconfigurations reconfigurations
 }
 
@@ -30,34 +30,34 @@ type active struct {
 func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f freed, p *phases) *active {
 	v := t.vip
 	a := &active{
-		owner: v.newOwner(b, l), tenure: t.tenure, hold: t.hold, phases: p,
-		previous: previousOwners{tenure: t.tenure, freed: f, config: v.Config, boundAt: t.hold.Now(), awaited: slices.Clone(f.silent)},
+		owner: v.newOwner(b, l), hold: t.hold, lock: t.lock, phases: p,
+		previous: previousOwners{hold: t.hold, freed: f, config: v.Config, boundAt: t.lock.Now(), awaited: slices.Clone(f.silent)},
 	}
 	v.binding.Store(b)
-	v.deputy.afterBind()
+	v.election.afterBind()
 	if v.keepNonce.Swap(nil) != nil {
 		v.Update()
 	}
 	if v.Config().Takeover != config.TakeoverStrict { // a strict takeover has waited for their TTL
-		a.hold.Silent(f.unanswered, a.previous.longestLifetime())
+		a.lock.Silent(f.unanswered, a.previous.longestLifetime())
 	}
-	a.hold.Bound(p.untilBound())
+	a.lock.Bound(p.untilBound())
 	v.waiting.begin("")
-	if v.env.MaxARPRate > 0 && !t.tenure.resumed && !t.tenure.adopted {
+	if v.env.MaxARPRate > 0 && !t.hold.resumed && !t.hold.adopted {
 		v.waiting.begin(waitAnnouncement)
 	}
 	v.doubt.checked = time.Now()
-	a.stopAnnouncing = a.startSending(ctx, !t.tenure.adopted, a.announce)
+	a.stopAnnouncing = a.startSending(ctx, !t.hold.adopted, a.announce)
 	reason := "address bound"
-	if t.tenure.adopted {
+	if t.hold.adopted {
 		reason = "address adopted"
 	}
 	v.state.enter(stateActive, reason, "interface", v.Link().Name)
-	v.events.acquired(t.tenure, f, reason)
+	v.events.acquired(t.hold, f, reason)
 	return a
 }
 
-// stopSending returns when no frame of this tenure can leave the host any more.
+// stopSending returns when no frame of this hold can leave the host any more.
 func (a *active) stopSending() {
 	a.stopAnnouncing()
 	a.vip.doubt.stop()
@@ -66,15 +66,15 @@ func (a *active) stopSending() {
 // review listens for ready while the record says that the address may be kept. Until the hold ends, that is all
 // that on_outage = "keep" changes: the owner stops only where it would stop without the mode.
 func (a *active) review(mode outageMode) (_ outcome, confirmed <-chan struct{}) {
-	a.ready.watch(a.vip.handover, mode.nonce(a.hold))
-	a.vip.doubt.follow(a.vip, a.hold)
-	heard := a.vip.news.take(hostHeard) && a.previous.anyMayReturn()
+	a.ready.watch(a.vip.handover, mode.nonce(a.lock))
+	a.vip.doubt.follow(a.vip, a.lock)
+	heard := a.vip.notifications.take(hostHeard) && a.previous.anyMayReturn()
 	if a.previous.cameBack(a.vip.Link().Wire, a.vip.env.sessionTTL) || heard {
 		a.vip.reannounce.Set() // so that the host notices, and clients that it has answered return
 		mode.lookForRival()
 	}
 	if a.binding.address == nil {
-		confirmed = a.hold.CertainChanged()
+		confirmed = a.lock.CertainChanged()
 	}
 	return outcome{}, confirmed
 }
@@ -82,7 +82,7 @@ func (a *active) review(mode outageMode) (_ outcome, confirmed <-chan struct{}) 
 // announce announces the address until ctx ends.
 func (a *active) announce(ctx context.Context) {
 	v := a.vip
-	if a.tenure.adopted { // nobody has listened for claims between the processes
+	if a.hold.adopted { // nobody has listened for claims between the processes
 		_ = v.Link().Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
 	}
 	err := v.segment.announce(ctx, a.mayAnnounce, v.reannounce)
@@ -93,7 +93,7 @@ func (a *active) announce(ctx context.Context) {
 
 // mayAnnounce reports whether the address may be announced. The announcer calls it before every frame.
 func (a *active) mayAnnounce() bool {
-	may := a.hold.Certain() && a.hold.Remaining() > 0 && a.binding.inKernel() && !a.vip.doubt.lasts.Load()
+	may := a.lock.Certain() && a.lock.Remaining() > 0 && a.binding.inKernel() && !a.vip.doubt.lasts.Load()
 	if may {
 		a.phases.finish(a.vip.log, a.vip.env.metrics)
 		a.vip.waiting.end(waitAnnouncement)

@@ -34,9 +34,9 @@ func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.C
 	switch {
 	case a.previous.outdated(claim):
 		return outcome{}
-	case inDoubt && mode.settles(claim):
+	case inDoubt && mode.resolves(claim):
 		return outcome{how: cannotKeep, err: &failover.RivalError{Node: node, Err: errReplaced}}
-	case mode.settles(claim):
+	case mode.resolves(claim):
 		return outcome{}
 	case !inDoubt && a.previous.mayReturn(claim.MAC):
 		return a.onReturned(ctx, claim)
@@ -63,8 +63,8 @@ func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.C
 	default:
 		return a.yieldTo(claim)
 	}
-	a.hold.Tolerated(claim.MAC.String())
-	a.lastTolerated = a.hold.Now()
+	a.lock.Tolerated(claim.MAC.String())
+	a.lastTolerated = a.lock.Now()
 	a.vip.log.Warn("address conflict", "mac", claim.MAC.String(), "on_conflict", string(policy))
 	a.pauseClaims()
 	return outcome{}
@@ -88,18 +88,18 @@ func (a *active) pauseClaims() { a.resumeClaims = time.After(defendInterval) }
 // ruleOutNextOwner unbinds the address at once if the claim may come from the next owner, and confirms the lock. A member
 // steals the lock before it claims the address, so after a member's claim the wait for Consul has no timeout.
 func (a *active) ruleOutNextOwner(ctx context.Context, byMember bool) outcome {
-	certain := a.hold.Certain() && a.binding.inKernel()
+	certain := a.lock.Certain() && a.binding.inKernel()
 	if certain && !byMember {
 		return outcome{}
 	}
-	began := a.hold.Now()
+	began := a.lock.Now()
 	o := a.unbindUntilConfirmed("another station claims the address")
 	switch {
 	case o.done():
 		return o
 	case byMember:
 		a.vip.alive.Wait()
-		_ = a.hold.Confirm(ctx, began) // it fails only if ctx ends
+		_ = a.lock.Confirm(ctx, began) // it fails only if ctx ends
 	default:
 		_ = a.confirm(ctx, longestGap) // without an answer it is a conflict
 	}
@@ -114,14 +114,14 @@ func (a *active) ruleOutNextOwner(ctx context.Context, byMember bool) outcome {
 func (a *active) confirm(ctx context.Context, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	return a.hold.Confirm(ctx, a.hold.Now()-within)
+	return a.lock.Confirm(ctx, a.lock.Now()-within)
 }
 
-// yieldTo is the outcome of a claim that ends the tenure. A stranger's first claim ends the process, unless on_conflict
-// is "contend". Its next claim within ten minutes ends only this tenure, so that the other addresses do not move again.
+// yieldTo is the outcome of a claim that ends the hold. A stranger's first claim ends the process, unless on_conflict
+// is "contend". Its next claim within ten minutes ends only this hold, so that the other addresses do not move again.
 func (a *active) yieldTo(claim announcer.Claim) outcome {
-	if known := a.tenure.stranger; known != nil && known.MAC == claim.MAC.String() {
-		return a.tenure.stillContested(claim)
+	if known := a.hold.stranger; known != nil && known.MAC == claim.MAC.String() {
+		return a.hold.stillContested(claim)
 	}
 	policy := a.vip.Config().OnConflict
 	o := outcome{

@@ -71,7 +71,7 @@ func TestConflictPolicies(t *testing.T) {
 
 // At most one exit: a stranger that claims again within ten minutes moves one address only.
 func TestAnotherClaimOfAStranger(t *testing.T) {
-	known := tenure{stranger: &leasestate.Contested{MAC: strangerMAC.String(), Tries: 2}}
+	known := hold{stranger: &leasestate.Contested{MAC: strangerMAC.String(), Tries: 2}}
 	other := net.HardwareAddr{2, 0, 0, 0, 0, 8}
 	for _, policy := range []config.OnConflict{config.ConflictExit, config.ConflictQuit, config.ConflictContend} {
 		synctest.Test(t, func(t *testing.T) {
@@ -215,7 +215,7 @@ func TestClaimsAroundTheProof(t *testing.T) {
 func TestAnnouncementAfterAHandoverByRecord(t *testing.T) {
 	for late, want := range map[time.Duration]how{lateAnnouncement - 1: holdEnded, lateAnnouncement: conflict} {
 		synctest.Test(t, func(t *testing.T) {
-			f, facts := newFakeVIP(nil), tenure{previous: transferred.previous}
+			f, facts := newFakeVIP(nil), hold{previous: transferred.previous}
 			facts.previous.At = new(time.Now())
 			o := f.serve(t, facts, func(stop stopper) {
 				time.Sleep(late)
@@ -244,7 +244,7 @@ func TestAnnouncementAfterARelease(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
 				withMembers(f)
-				o := f.serve(t, tenure{previous: test.previous}, func(stop stopper) {
+				o := f.serve(t, hold{previous: test.previous}, func(stop stopper) {
 					f.claim(memberMAC)
 					if test.want == holdEnded {
 						stop(stopped)

@@ -10,7 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// errInterrupted ends a tenure whose address was away. Only a new takeover finds out whether a member has stood in.
+// errInterrupted ends a hold whose address was away. Only a new takeover finds out whether a member has stood in.
 var errInterrupted = cause.DeadProcess.Errorf("the address has left the kernel, and another member may serve it without the lock")
 
 // removalReasons are for the log of an owner.
@@ -28,9 +28,9 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 	if o := a.checkLapse(ctx); o.done() {
 		return o
 	}
-	began := a.hold.Now()
+	began := a.lock.Now()
 	r := a.binding.put(lockPermit{
-		ctx: ctx, hold: a.hold, deadMan: a.vip.Config().DeadMan, outlastsHold: mode.outlasts(a.hold),
+		ctx: ctx, lock: a.lock, deadMan: a.vip.Config().DeadMan, outlastsHold: mode.outlasts(a.lock),
 		mayAdd: func() bool { return !mode.needsClearance && !a.awaitsConfirmation() },
 	})
 	if errors.Is(r.retry, netif.ErrIPv6Disabled) && r.removal == notRemoved {
@@ -61,17 +61,17 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 // request. If both Consul and this kernel were silent, another host may have the lock and the address.
 func (a *active) checkLapse(ctx context.Context) outcome {
 	lapsed := a.binding.address != nil && !a.binding.inKernel()
-	if !lapsed || !a.hold.Certain() || a.hold.Remaining() < time.Second {
+	if !lapsed || !a.lock.Certain() || a.lock.Remaining() < time.Second {
 		return outcome{}
 	}
-	if a.confirm(ctx, a.hold.Now()-a.binding.expiry()) == nil {
+	if a.confirm(ctx, a.lock.Now()-a.binding.expiry()) == nil {
 		return outcome{}
 	}
-	a.unconfirmedSince = a.hold.Now()
+	a.unconfirmedSince = a.lock.Now()
 	return a.unbindUntilConfirmed("its lifetime has ended, and Consul does not answer")
 }
 
-// unbindUntilConfirmed unbinds the address, and the tenure goes on. A later refresh binds it again.
+// unbindUntilConfirmed unbinds the address, and the hold goes on. A later refresh binds it again.
 func (a *active) unbindUntilConfirmed(reason string) outcome {
 	if a.binding.address == nil {
 		return outcome{}
@@ -79,7 +79,7 @@ func (a *active) unbindUntilConfirmed(reason string) outcome {
 	return a.onUnbound(reason, a.binding.unbind())
 }
 
-// onUnbound takes the result of an unbind that does not end the tenure, unless it has failed.
+// onUnbound takes the result of an unbind that does not end the hold, unless it has failed.
 func (a *active) onUnbound(reason string, err error) outcome {
 	if err != nil {
 		return outcome{how: failed, err: cause.Failure.Wrap(err), unclean: true}
@@ -121,7 +121,7 @@ func (a *active) awaitsConfirmation() bool {
 	}
 	withoutWaiting, cancel := context.WithCancel(context.Background())
 	cancel()
-	if a.hold.Confirm(withoutWaiting, a.unconfirmedSince) != nil {
+	if a.lock.Confirm(withoutWaiting, a.unconfirmedSince) != nil {
 		return true
 	}
 	a.unconfirmedSince = 0

@@ -152,7 +152,7 @@ func TestRemovedAddressIsBoundAgain(t *testing.T) {
 			synctest.Wait()
 			assert.Zero(t, time.Since(began))
 			assert.Equal(t, []string{"bind", "bound", "announce", "announce again"}, f.recorded())
-			f.vip.news.set(mayBeRemoved) // after our own Unbind or a Resync: the address is there
+			f.vip.notifications.set(mayBeRemoved) // after our own Unbind or a Resync: the address is there
 			synctest.Wait()
 			assert.Equal(t, []string{"bind", "bound", "announce", "announce again"}, f.recorded())
 			stop(stopped)

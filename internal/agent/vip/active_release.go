@@ -15,13 +15,13 @@ const longestTransfer = time.Minute
 // passToKeeper passes the address to a keeper if an outage has ended the hold and the mode allows that. It reports
 // whether it has. A holder in doubt keeps nothing: under max_arp_rate its link may count as a dead end only much later.
 func (a *active) passToKeeper(o outcome, mode outageMode) bool {
-	if o.how != holdEnded || !a.hold.Ended().Outage || !mode.outlasts(a.hold) || !a.binding.inKernel() || a.vip.doubt.lasts.Load() {
+	if o.how != holdEnded || !a.lock.Ended().Outage || !mode.outlasts(a.lock) || !a.binding.inKernel() || a.vip.doubt.lasts.Load() {
 		return false
 	}
-	k := &keeper{owner: a.vip.newOwner(a.binding, a.vip.listen()), lastHold: a.hold, nonce: mode.nonce(a.hold), rivals: rivals{silent: a.hold.StillSilent()}}
-	k.paused = a.hold.Ended().Paused
+	k := &keeper{owner: a.vip.newOwner(a.binding, a.vip.listen()), lastLock: a.lock, nonce: mode.nonce(a.lock), rivals: rivals{silent: a.lock.StillSilent()}}
+	k.paused = a.lock.Ended().Paused
 	a.stopSending()
-	k.keep(a.hold.Ended().Reason.Error())
+	k.keep(a.lock.Ended().Reason.Error())
 	return true
 }
 
@@ -31,14 +31,14 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 	v, end := a.vip, lease.End{Reason: o.err}
 	var record leasestate.Record // of the handover
 	if o.how == holdEnded {
-		end = a.hold.Ended()
+		end = a.lock.Ended()
 		if end.Handover != nil {
 			record = *end.Handover
 		}
 	}
 	// A record with At is written after the unbind, and replaces ready and released.
 	handover := end.Kind == lease.Transferred && record.At == nil
-	v.deputy.beforeUnbind()
+	v.election.beforeUnbind()
 	a.stopSending()
 	ready := !handover || a.binding.address == nil || a.awaitReady(ctx, record)
 	v.alive.Turn(activeWatchdog)
@@ -46,13 +46,13 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 		v.log.Warn("no ready from the successor, releasing anyway")
 		o.successorSilent = v.segment.successorSilent(context.WithoutCancel(ctx), record)
 	}
-	v.fitness.served(a.hold.Now() - a.previous.boundAt)
-	return a.unbind(o, end, unbinding{paused: !a.hold.Certain(), lapsed: !a.binding.inKernel()}, stateReleasing, func() {
+	v.fitness.served(a.lock.Now() - a.previous.boundAt)
+	return a.unbind(o, end, unbinding{paused: !a.lock.Certain(), lapsed: !a.binding.inKernel()}, stateReleasing, func() {
 		if handover && !a.omitsStranger(record) {
 			v.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))
 		}
 		if !(handover && ready) && end.Kind != lease.Released { // else a successor follows, or none should
-			v.deputy.mode().signalStopped()
+			v.election.mode().signalStopped()
 		}
 		if o.how == gaveWay {
 			a.answerReady(ctx)
@@ -71,14 +71,14 @@ func (a *active) awaitReady(ctx context.Context, record leasestate.Record) bool 
 // omitsStranger reports whether a stranger's claim has arrived after the record of a handover was made. The successor
 // then gets no released frame, so that it probes.
 func (a *active) omitsStranger(record leasestate.Record) bool {
-	return record.Contested == nil && a.lastTolerated != 0 && a.hold.Now()-a.lastTolerated < longestTransfer
+	return record.Contested == nil && a.lastTolerated != 0 && a.lock.Now()-a.lastTolerated < longestTransfer
 }
 
 // answerReady sends released to the member that has the lock. If Consul answers, the hold then ends for Consul's reason,
 // which decides whether the process exits.
 func (a *active) answerReady(ctx context.Context) {
 	a.vip.segment.sendGaveWay(a.ready.nonce)
-	if !a.hold.Outage() {
+	if !a.lock.Outage() {
 		_ = a.confirm(ctx, 0)
 	}
 }

@@ -20,14 +20,14 @@ var ownMAC = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 func TestAddressTakenByAnotherProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
-		f.vip.news.set(mayBeForeign) // from before the address was bound
+		f.vip.notifications.set(mayBeForeign) // from before the address was bound
 		o := f.serve(t, free, func(stopper) {
-			f.vip.news.set(mayBeForeign) // the other program has removed it since
+			f.vip.notifications.set(mayBeForeign) // the other program has removed it since
 			synctest.Wait()
 			f.mu.Lock()
 			f.takenErr = netif.ErrForeign
 			f.mu.Unlock()
-			f.vip.news.set(mayBeForeign)
+			f.vip.notifications.set(mayBeForeign)
 		})
 		assert.Equal(t, foreign, o.how)
 		assert.True(t, o.left().Unclean)

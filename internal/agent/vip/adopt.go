@@ -34,8 +34,8 @@ type Leftover struct {
 // GoneBy returns when the kernel has removed the address. It rounds the lifetime, and is up to a second late.
 func (l *Leftover) GoneBy() time.Duration { return l.Until + 2*time.Second }
 
-// Inheritance is what is known of the previous process.
-type Inheritance struct {
+// PreviousProcess is what is known of the previous process.
+type PreviousProcess struct {
 	Legacy   func() (*lease.Legacy, <-chan struct{})
 	Planned  func(netip.Addr) bool // it has left the address for a restart, with its hooks finished
 	Now      func() time.Duration  // the clock of Until, and of all holds
@@ -43,67 +43,67 @@ type Inheritance struct {
 	Moved    bool                  // the kernel had it with another interface or prefix
 }
 
-// heir is the role of a new process, until it has adopted the previous one's tenure or ended it. It has no permit, so
+// adopter is the role of a new process, until it has adopted the previous one's hold or ended it. It has no permit, so
 // the address stays as after a crash. Consul's answer or the saved state may give it one. It belongs to the goroutine of Run.
-type heir struct {
+type adopter struct {
 	owner
-	Inheritance
-	leaveBy time.Duration
-	kept    bool // a keeper has adopted the address
-	settled bool // the tenure is adopted or has ended
+	PreviousProcess
+	leaveBy  time.Duration
+	kept     bool // a keeper has adopted the address
+	finished bool // the hold is adopted or has ended
 }
 
-// Inherit lets the VIP adopt what the previous process has left. Call it before Run.
-func (v *VIP) Inherit(from Inheritance) {
-	h := &heir{owner: v.newOwner(v.newBinding(from.Now), nil), Inheritance: from, leaveBy: from.Now() + v.Config().DeadMan}
+// Adopt lets the VIP adopt what the previous process has left. Call it before Run.
+func (v *VIP) Adopt(from PreviousProcess) {
+	a := &adopter{owner: v.newOwner(v.newBinding(from.Now), nil), PreviousProcess: from, leaveBy: from.Now() + v.Config().DeadMan}
 	if l := from.Leftover; l != nil {
-		h.binding.address, h.leaveBy = l.Address, l.GoneBy()
-		h.binding.until.Store(int64(l.Until))
-		v.leftover.Store(h.binding)
+		a.binding.address, a.leaveBy = l.Address, l.GoneBy()
+		a.binding.until.Store(int64(l.Until))
+		v.leftover.Store(a.binding)
 	}
-	v.heir = h
+	v.adopter = a
 }
 
-func (h *heir) planned() bool { return h.Planned(h.vip.Config().Addr()) }
+func (a *adopter) planned() bool { return a.Planned(a.vip.Config().Addr()) }
 
 // run returns when the VIP may contend for its lock.
-func (h *heir) run(ctx context.Context) {
-	if h.Leftover != nil {
-		h.listener = h.vip.listen()
-		defer h.listener.Close()
+func (a *adopter) run(ctx context.Context) {
+	if a.Leftover != nil {
+		a.listener = a.vip.listen()
+		defer a.listener.Close()
 	}
-	defer h.vip.alive.Wait()
-	if o := h.serve(ctx, h, h.vip.alive); o.how != inherited && o.how != holdEnded {
-		h.end(o)
+	defer a.vip.alive.Wait()
+	if o := a.serve(ctx, a, a.vip.alive); o.how != adopted && o.how != holdEnded {
+		a.end(o)
 	}
 }
 
-func (h *heir) refresh(context.Context, outageMode) outcome { return outcome{} }
+func (a *adopter) refresh(context.Context, outageMode) outcome { return outcome{} }
 
 // onClaim sees no conflict, because the claim is probably the successor's.
-func (h *heir) onClaim(context.Context, outageMode, announcer.Claim) outcome {
-	return h.notAdopted(false)
+func (a *adopter) onClaim(context.Context, outageMode, announcer.Claim) outcome {
+	return a.notAdopted(false)
 }
 
 // review lets an address that cannot be adopted stay until another member has the lock. That member is then probing
 // already, and binds at once.
-func (h *heir) review(outageMode) (outcome, <-chan struct{}) {
-	v := h.vip
-	legacy, known := h.Legacy()
+func (a *adopter) review(outageMode) (outcome, <-chan struct{}) {
+	v := a.vip
+	legacy, known := a.Legacy()
 	keys, changed := v.env.locks.State()
 	switch {
-	case h.Leftover != nil && h.Leftover.MayKeep.Swap(false) && h.keep():
-		return outcome{how: inherited}, nil
+	case a.Leftover != nil && a.Leftover.MayKeep.Swap(false) && a.keep():
+		return outcome{how: adopted}, nil
 	case legacy == nil:
 		return outcome{}, known
 	case legacy.Adopted && legacy.Locks[v.state.vip]:
-		return outcome{how: inherited}, nil
+		return outcome{how: adopted}, nil
 	}
 	if wait, lost := successorWait(keys, v.state.vip, v.env.locks.Node()); lost {
-		h.leaveBy = min(h.leaveBy, h.Now()+wait)
+		a.leaveBy = min(a.leaveBy, a.Now()+wait)
 	}
-	if served := h.binding.address != nil || (v.Config().Unbound && h.planned()); !served || h.Now() >= h.leaveBy {
-		return h.notAdopted(legacy.Reconfigured), nil
+	if served := a.binding.address != nil || (v.Config().Unbound && a.planned()); !served || a.Now() >= a.leaveBy {
+		return a.notAdopted(legacy.Reconfigured), nil
 	}
 	return outcome{}, changed
 }
@@ -124,86 +124,86 @@ func successorWait(keys *leasestate.State, name, node string) (wait time.Duratio
 	return 0, !own || l.Session != l.Record.Session
 }
 
-// adopt continues the tenure under a permit that only extends, if the kernel has had the address all along.
-func (h *heir) adopt(p permit) bool {
-	if h.settled {
+// adopt continues the hold under a permit that only extends, if the kernel has had the address all along.
+func (a *adopter) adopt(p permit) bool {
+	if a.finished {
 		return false
 	}
-	if !h.vip.Config().Unbound {
-		if r := h.binding.put(p); r.request != requestExtend || r.refused != nil || r.removal != notRemoved {
+	if !a.vip.Config().Unbound {
+		if r := a.binding.put(p); r.request != requestExtend || r.refused != nil || r.removal != notRemoved {
 			return false
 		}
 	}
-	h.settled = true
-	h.vip.events.adopted(h.planned())
+	a.finished = true
+	a.vip.events.adopted(a.planned())
 	return true
 }
 
 // keep starts a keeper, if the previous process could have kept the address by the same keys. It reports whether it has.
-func (h *heir) keep() bool {
-	v := h.vip
-	v.deputy.mayBind <- struct{}{}
-	defer func() { <-v.deputy.mayBind }()
+func (a *adopter) keep() bool {
+	v := a.vip
+	v.election.mayBind <- struct{}{}
+	defer func() { <-v.election.mayBind }()
 	keys, _ := v.env.locks.State()
-	k, record := &keeper{owner: v.newOwner(h.binding, nil), adopted: true}, keys.Locks[v.state.vip].Record
+	k, record := &keeper{owner: v.newOwner(a.binding, nil), adopted: true}, keys.Locks[v.state.vip].Record
 	for _, b := range record.PreviousOwners().All() {
 		if b.Node == v.env.locks.Node() && k.nonce == "" {
 			k.nonce, k.rivals.silent = b.Keep, record.Silent
 		}
 	}
-	h.kept = !k.check(v.deputy.mode(), keys).done() && h.adopt(keepPermit{v.Config().DeadMan})
-	if h.kept {
+	a.kept = !k.check(v.election.mode(), keys).done() && a.adopt(keepPermit{v.Config().DeadMan})
+	if a.kept {
 		v.binding.Store(v.leftover.Swap(nil))
 		k.listener = v.listen()
 		k.keep("address adopted")
 	}
-	return h.kept
+	return a.kept
 }
 
-// onHold begins an inherited hold. The tenure goes on only if the previous process served the address as this one would.
+// onHold begins an inherited hold. The hold goes on only if the previous process served the address as this one would.
 // Any other ends without a bind, because a write of that process may still be on its way, and say that the address is free.
 //
-// h is nil if the address's first VIP was replaced before Consul answered. That one has ended the tenure.
-func (h *heir) onHold(ctx context.Context, t *tenure, continued bool) outcome {
-	if h == nil || (h.kept && !continued) {
+// a is nil if the address's first VIP was replaced before Consul answered. That one has ended the hold.
+func (a *adopter) onHold(ctx context.Context, h *hold, continued bool) outcome {
+	if a == nil || (a.kept && !continued) {
 		return outcome{how: leftToOther, err: ErrNotAdopted, unclean: true}
 	}
-	cfg := h.vip.Config()
+	cfg := a.vip.Config()
 	switch {
-	case h.kept: // the tenure takes the address from the keeper, as after any outage
-	case continued && h.adopt(adoptionPermit{lockPermit{ctx: ctx, hold: t.hold, deadMan: cfg.DeadMan, mayAdd: func() bool { return false }}}):
-		t.adopted = true
+	case a.kept: // the hold takes the address from the keeper, as after any outage
+	case continued && a.adopt(adoptionPermit{lockPermit{ctx: ctx, lock: h.lock, deadMan: cfg.DeadMan, mayAdd: func() bool { return false }}}):
+		h.adopted = true
 	default:
-		o := h.notAdopted(t.previous.Unbound != cfg.Unbound || t.previous.Service != cfg.Service)
-		h.end(o)
-		o.unclean = h.binding.address != nil
+		o := a.notAdopted(h.previous.Unbound != cfg.Unbound || h.previous.Service != cfg.Service)
+		a.end(o)
+		o.unclean = a.binding.address != nil
 		return o
 	}
 	return outcome{}
 }
 
-// notAdopted is an outcome that runs the released hooks if the configuration ends the tenure, and otherwise the lost hooks.
-func (h *heir) notAdopted(reconfigured bool) outcome {
-	if reconfigured || h.Moved {
+// notAdopted is an outcome that runs the released hooks if the configuration ends the hold, and otherwise the lost hooks.
+func (a *adopter) notAdopted(reconfigured bool) outcome {
+	if reconfigured || a.Moved {
 		return outcome{how: leftToOther, err: errReconfigured}
 	}
-	return outcome{how: disinherited, err: ErrNotAdopted}
+	return outcome{how: adoptionFailed, err: ErrNotAdopted}
 }
 
-// end unbinds the address and reports the end of the tenure, unless that is settled or there was none.
-func (h *heir) end(o outcome) {
-	v := h.vip
-	if h.settled {
+// end unbinds the address and reports the end of the hold, unless that is settled or there was none.
+func (a *adopter) end(o outcome) {
+	v := a.vip
+	if a.finished {
 		return
 	}
-	h.settled = true
-	defer v.leftover.Store(nil) // only then may the deputy bid
-	if err := h.binding.unbind(); err != nil {
+	a.finished = true
+	defer v.leftover.Store(nil) // only then may the elector bid
+	if err := a.binding.unbind(); err != nil {
 		v.logUnbind(err, nil, nil) // every proof of release fails meanwhile
-	} else if h.Leftover != nil {
+	} else if a.Leftover != nil {
 		v.log.Warn("removed an address left by a previous process")
 	}
-	if h.Leftover != nil || h.planned() {
+	if a.Leftover != nil || a.planned() {
 		v.events.left(o, lease.End{Reason: o.err}, unbinding{lapsed: true})
 	}
 }

@@ -15,9 +15,9 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// inherit follows a planned restart.
-func (f *fakeVIP) inherit(legacy *lease.Legacy, l *Leftover) {
-	f.vip.Inherit(Inheritance{
+// adopt follows a planned restart.
+func (f *fakeVIP) adopt(legacy *lease.Legacy, l *Leftover) {
+	f.vip.Adopt(PreviousProcess{
 		Legacy:  func() (*lease.Legacy, <-chan struct{}) { return legacy, nil },
 		Planned: func(netip.Addr) bool { return true }, Now: f.Now, Leftover: l,
 	})
@@ -51,10 +51,10 @@ func TestAdopt(t *testing.T) {
 				f := newFakeVIP(nil)
 				address, err := f.Bind(7, f.vip.Config().Prefix, 3*time.Second)
 				assert.NoError(t, err)
-				f.inherit(nil, &Leftover{Address: address, Until: f.Now() + 3*time.Second})
+				f.adopt(nil, &Leftover{Address: address, Until: f.Now() + 3*time.Second})
 				test.change(f)
-				held := &tenure{hold: f}
-				o := f.vip.heir.onHold(t.Context(), held, test.continued)
+				held := &hold{lock: f}
+				o := f.vip.adopter.onHold(t.Context(), held, test.continued)
 				assert.Equal(t, test.adopted, held.adopted)
 				assert.Equal(t, test.adopted, !o.done())
 				if test.adopted {
@@ -80,8 +80,8 @@ func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
 			f.showLock("s", test.record)
-			f.inherit(nil, nil)
-			assert.True(t, f.vip.heir.onHold(t.Context(), &tenure{hold: f, previous: test.record}, false).done())
+			f.adopt(nil, nil)
+			assert.True(t, f.vip.adopter.onHold(t.Context(), &hold{lock: f, previous: test.record}, false).done())
 			assert.Equal(t, test.want, f.hookKinds(), name)
 		})
 	}
@@ -105,12 +105,12 @@ func TestHowLongALeftoverStays(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			f.inherit(&lease.Legacy{}, &Leftover{Address: f, Until: lifetime})
+			f.adopt(&lease.Legacy{}, &Leftover{Address: f, Until: lifetime})
 			test.change(f)
-			f.vip.heir.run(t.Context())
+			f.vip.adopter.run(t.Context())
 			assert.Equal(t, test.stays, f.Now(), name)
 			assert.Equal(t, []string{"unbind"}, f.recorded(), name)
-			assert.True(t, f.vip.heir.onHold(t.Context(), &tenure{hold: f}, true).done(), "%s: a later hold brings nothing back", name)
+			assert.True(t, f.vip.adopter.onHold(t.Context(), &hold{lock: f}, true).done(), "%s: a later hold brings nothing back", name)
 			assert.Empty(t, f.refreshes(), name)
 			assert.Equal(t, []config.HookEvent{config.HookLost}, f.hookKinds(), name)
 		})
@@ -121,25 +121,25 @@ func TestHowLongALeftoverStays(t *testing.T) {
 func TestUnboundAddressThatIsNotAdopted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.Unbound = true })
-		f.inherit(&lease.Legacy{Reconfigured: true}, nil)
-		f.vip.heir.run(t.Context())
+		f.adopt(&lease.Legacy{Reconfigured: true}, nil)
+		f.vip.adopter.run(t.Context())
 		assert.Equal(t, f.vip.Config().DeadMan, f.Now())
 		assert.Equal(t, []config.HookEvent{config.HookReleased}, f.hookKinds())
 	})
 }
 
-// After a start without Consul, the heir still waits for its answer when the deputy stands in.
-func TestAnHeirLeavesAStandInItsEvents(t *testing.T) {
+// After a start without Consul, the adopter still waits for its answer when the elector stands in.
+func TestAnAdopterLeavesAStandInItsEvents(t *testing.T) {
 	for name, event := range map[string]func(*fakeVIP){
-		"it must give way":       func(f *fakeVIP) { f.vip.deputy.GiveWay(context.Background(), errTest, false) },
+		"it must give way":       func(f *fakeVIP) { f.vip.election.GiveWay(context.Background(), errTest, false) },
 		"the address is removed": func(f *fakeVIP) { f.remove(); f.vip.Refresh() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withDeputy(t, func(f *fakeVIP, d *deputy) {
+			withElector(t, func(f *fakeVIP, d *election) {
 				ctx, cancel := context.WithCancel(context.Background())
 				defer cancel()
-				f.inherit(nil, nil)
-				go f.vip.heir.run(ctx)
+				f.adopt(nil, nil)
+				go f.vip.adopter.run(ctx)
 				synctest.Wait()
 				for wakes := range 2 { // of two goroutines, the one that has waited longer would get the event
 					assert.True(t, standIn(t, d, always))

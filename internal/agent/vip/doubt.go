@@ -31,7 +31,7 @@ type doubt struct {
 }
 
 // follow begins a doubt when the link falls silent, and when Consul fails during a silence.
-func (d *doubt) follow(v *VIP, h hold) {
+func (d *doubt) follow(v *VIP, h heldLock) {
 	since := v.Link().SilentSince()
 	if since.IsZero() || d.lasts.Load() || (!since.After(d.checked) && !h.Outage()) || !v.Serving() {
 		return
@@ -55,7 +55,7 @@ func (d *doubt) follow(v *VIP, h hold) {
 			defer v.reannounce.Set() // a client may have given up on the address
 		}
 		d.lasts.Store(false)
-		v.deputy.update()
+		v.election.update()
 	})
 }
 

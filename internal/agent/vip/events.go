@@ -50,30 +50,30 @@ func (e *events) event(kind config.HookEvent, reason string) hook.Event {
 	return hook.Event{Kind: kind, Address: e.config().Addr(), Node: e.locks.Node(), Reason: reason, Interface: e.link.Name}
 }
 
-// acquired reports the beginning of a tenure. If the address was kept, no hook runs.
-func (e *events) acquired(t *tenure, f freed, reason string) {
-	if t.adopted {
-		return // the heir has reported it
+// acquired reports the beginning of a hold. If the address was kept, no hook runs.
+func (e *events) acquired(h *hold, f freed, reason string) {
+	if h.adopted {
+		return // the adopter has reported it
 	}
-	a := history.Acquisition{Addr: e.config().Addr(), Previous: t.previous, Resumed: t.resumed, DownSince: f.gone}
-	a.Silent = f.previousSilent(t)
+	a := history.Acquisition{Addr: e.config().Addr(), Previous: h.previous, Resumed: h.resumed, DownSince: f.gone}
+	a.Silent = f.previousSilent(h)
 	counted := status.Acquired
 	switch {
-	case t.victim != nil:
+	case h.victim != nil:
 		counted, a.Silent = status.TookFromDead, true
-		if f.gone.IsZero() && !t.victim.dead.Since.IsZero() && !t.victim.silence().heard(e.link.Wire) {
-			a.DownSince = t.victim.dead.Since
+		if f.gone.IsZero() && !h.victim.dead.Since.IsZero() && !h.victim.silence().heard(e.link.Wire) {
+			a.DownSince = h.victim.dead.Since
 		}
-	case t.previous.State == leasestate.RecordHandover:
+	case h.previous.State == leasestate.RecordHandover:
 		counted = status.Transferred
 	}
 	e.recorder.Acquired(a)
-	if t.resumed {
+	if h.resumed {
 		return
 	}
 	e.transitions[counted].Add(1)
 	event := e.event(config.HookAcquired, reason)
-	event.PreviousNode = t.previousNode()
+	event.PreviousNode = h.previousNode()
 	e.post(event)
 }
 

@@ -20,12 +20,12 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-func TestHooksOfATenure(t *testing.T) {
+func TestHooksOfAHold(t *testing.T) {
 	conflicting := func(c *config.VIP) { c.OnConflict = config.ConflictExit }
 	for name, test := range map[string]struct {
-		tenure tenure
-		end    func(f *fakeVIP, stop stopper)
-		want   []string
+		hold hold
+		end  func(f *fakeVIP, stop stopper)
+		want []string
 	}{
 		"stopped": {free, func(_ *fakeVIP, stop stopper) { stop(stopped) },
 			[]string{"acquired 10.77.0.100 eth0: address bound", "released 10.77.0.100 eth0: " + stopped.Reason.Error()}},
@@ -46,7 +46,7 @@ func TestHooksOfATenure(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(conflicting)
-				f.serve(t, test.tenure, func(stop stopper) { test.end(f, stop) })
+				f.serve(t, test.hold, func(stop stopper) { test.end(f, stop) })
 				assert.Equal(t, test.want, f.hooks.Texts())
 			})
 		})
@@ -65,27 +65,27 @@ func TestNoHooksBeforeTheAddressIsBound(t *testing.T) {
 
 func TestPreviousNode(t *testing.T) {
 	for name, test := range map[string]struct {
-		tenure tenure
-		want   string
+		hold hold
+		want string
 	}{
-		"unknown":     {tenure{}, ""},
-		"transferred": {tenure{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
-		"released":    {tenure{previous: leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}}, "h2"},
-		"taken":       {tenure{previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
+		"unknown":     {hold{}, ""},
+		"transferred": {hold{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
+		"released":    {hold{previous: leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}}, "h2"},
+		"taken":       {hold{previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
 	} {
-		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.tenure.previousNode()) })
+		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.hold.previousNode()) })
 	}
 }
 
 // An address with bind = false is served by hooks, which must succeed.
-func TestUnboundTenure(t *testing.T) {
+func TestUnboundHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		f := newFakeVIP(nil)
 		v := New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.env)
 		f.end = lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}
 		ended := make(chan outcome, 1)
-		go func() { ended <- v.runUnbound(ctx, &tenure{hold: f}) }()
+		go func() { ended <- v.runUnbound(ctx, &hold{lock: f}) }()
 		synctest.Wait()
 		assert.Equal(t, []string{"bound"}, f.recorded(), "it can be transferred at once")
 		events := f.hooks.Take()
@@ -122,7 +122,7 @@ func TestRival(t *testing.T) {
 
 func TestAnOwnerThatHasReleasedIsNotSilent(t *testing.T) {
 	f := freed{silent: []announcer.Host{{}}}
-	assert.True(t, f.previousSilent(&tenure{}))
+	assert.True(t, f.previousSilent(&hold{}))
 	f.gone = time.Now()
-	assert.False(t, f.previousSilent(&tenure{}))
+	assert.False(t, f.previousSilent(&hold{}))
 }

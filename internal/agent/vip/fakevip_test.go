@@ -320,7 +320,7 @@ func (f *fakeVIP) remove() {
 	f.mu.Lock()
 	f.missing = true
 	f.mu.Unlock()
-	f.vip.news.set(mayBeRemoved)
+	f.vip.notifications.set(mayBeRemoved)
 }
 
 // refreshes returns the lifetimes that the kernel was told.
@@ -346,9 +346,9 @@ func (f *fakeVIP) Unbind() error {
 // stopper ends a hold.
 type stopper func(lease.End)
 
-// serve runs the VIP's runTenure, and test beside it. It returns the outcome, or
-// fails the test if runTenure has not ended when test returns.
-func (f *fakeVIP) serve(t *testing.T, facts tenure, test func(stopper)) outcome {
+// serve runs the VIP's runHold, and test beside it. It returns the outcome, or
+// fails the test if runHold has not ended when test returns.
+func (f *fakeVIP) serve(t *testing.T, facts hold, test func(stopper)) outcome {
 	t.Helper()
 	ended := f.startServing(facts)
 	synctest.Wait()
@@ -366,16 +366,16 @@ func (f *fakeVIP) serve(t *testing.T, facts tenure, test func(stopper)) outcome 
 	}
 }
 
-// startServing runs the VIP's runTenure until finish is called.
-func (f *fakeVIP) startServing(facts tenure) <-chan outcome {
+// startServing runs the VIP's runHold until finish is called.
+func (f *fakeVIP) startServing(facts hold) <-chan outcome {
 	ctx, cancel := context.WithCancel(context.Background())
 	f.finish = func(end lease.End) {
 		f.end = end
 		cancel()
 	}
-	facts.hold, facts.owner = f, peer.DecodeOwner(facts.previous.Owner)
+	facts.lock, facts.owner = f, peer.DecodeOwner(facts.previous.Owner)
 	ended := make(chan outcome, 1)
-	go func() { ended <- f.vip.runTenure(ctx, &facts) }()
+	go func() { ended <- f.vip.runHold(ctx, &facts) }()
 	return ended
 }
 
@@ -386,16 +386,16 @@ var stopped = lease.End{Kind: lease.Stopped, Reason: errTest}
 func stopAtOnce(stop stopper) { stop(stopped) }
 func endsByItself(stopper)    {}
 
-// The facts of some tenures.
+// The facts of some holds.
 var (
 	// free: nobody can have the address.
-	free = tenure{previous: leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}}
+	free = hold{previous: leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}}
 	// crashed: the kernel of h2 may have it.
-	crashed = tenure{previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2"}, before: []leasestate.Before{h2}}
+	crashed = hold{previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2"}, before: []leasestate.Before{h2}}
 	// unknown: somebody may have it.
-	unknown = tenure{before: []leasestate.Before{{}}}
+	unknown = hold{before: []leasestate.Before{{}}}
 	// transferred: h2 serves until it sends released.
-	transferred = tenure{
+	transferred = hold{
 		previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h1", Owner: h2.Owner},
 		before:   []leasestate.Before{h2},
 	}

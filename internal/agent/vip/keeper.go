@@ -15,11 +15,11 @@ import (
 
 // Reasons why a keeper ends.
 var (
-	errNotKept     = cause.Reload.Errorf(`on_outage is not "keep" any more`)
-	errNoFailover  = cause.Reload.Errorf(`on_outage = "failover" is not in effect any more`)
-	errLockMoved   = cause.Outage.Errorf(history.ReasonLockMoved)
-	errLapsed      = cause.DeadProcess.Errorf("the address has left the kernel, and only the lock allows binding it")
-	errOtherTenure = cause.Outage.Errorf("another host has had the lock meanwhile")
+	errNotKept    = cause.Reload.Errorf(`on_outage is not "keep" any more`)
+	errNoFailover = cause.Reload.Errorf(`on_outage = "failover" is not in effect any more`)
+	errLockMoved  = cause.Outage.Errorf(history.ReasonLockMoved)
+	errLapsed     = cause.DeadProcess.Errorf("the address has left the kernel, and only the lock allows binding it")
+	errOtherHold  = cause.Outage.Errorf("another host has had the lock meanwhile")
 )
 
 // errResumed ends a keeper without an unbind.
@@ -27,13 +27,13 @@ var errResumed = errors.New("the lock is held again")
 
 // keeper is the role of an owner whose hold has ended because Consul did not answer: on_outage = "keep". It only extends
 // the lifetime, so this kernel has answered all along, and every proof of release fails. With "failover" it also serves
-// an address that the deputy has bound, and the deputy deals with the other members.
+// an address that the elector has bound, and the elector deals with the other members.
 type keeper struct {
 	owner
-	lastHold hold   // nil for a stand-in, and if adopted
-	paused   bool   // a pause of this process has ended lastHold
-	adopted  bool   // the previous process has served the address
-	nonce    string // by which the lock's record names this keeper; empty if none does
+	lastLock heldLock // nil for a stand-in, and if adopted
+	paused   bool     // a pause of this process has ended lastLock
+	adopted  bool     // the previous process has served the address
+	nonce    string   // by which the lock's record names this keeper; empty if none does
 	cancel   context.CancelCauseFunc
 	rivals   rivals
 	done     sync.WaitGroup
@@ -52,8 +52,8 @@ func (k *keeper) start() {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	v.keeper, k.cancel = k, cancel
 	v.keepNonce.Store(&k.nonce)
-	if k.lastHold == nil {
-		v.deputy.afterBind()
+	if k.lastLock == nil {
+		v.election.afterBind()
 	}
 	v.Update()
 	k.done.Go(func() {
@@ -68,8 +68,8 @@ func (k *keeper) start() {
 func (k *keeper) run(ctx context.Context) outcome {
 	alive := k.vip.env.loops.Add("keeper " + k.vip.state.vip)
 	defer alive.End()
-	defer k.startSending(ctx, k.lastHold == nil && !k.adopted, k.announce)()
-	o := k.refresh(ctx, k.vip.deputy.mode())
+	defer k.startSending(ctx, k.lastLock == nil && !k.adopted, k.announce)()
+	o := k.refresh(ctx, k.vip.election.mode())
 	if !o.done() {
 		o = k.serve(ctx, k, alive)
 	}
@@ -94,11 +94,11 @@ func (k *keeper) check(mode outageMode, keys *leasestate.State) outcome {
 		return outcome{how: cannotKeep, err: err}
 	}
 	switch {
-	case mode.failsOver(): // the deputy reads the keys
+	case mode.failsOver(): // the elector reads the keys
 		return outcome{}
 	case k.nonce == "":
 		return outcome{how: cannotKeep, err: errNoFailover}
-	case !k.adopted && !k.lastHold.ShowsKeeps(keys): // they are older than this keeper's record
+	case !k.adopted && !k.lastLock.ShowsKeeps(keys): // they are older than this keeper's record
 		return outcome{}
 	}
 	l, listed := keys.Locks[k.vip.Config().Addr().String()]
@@ -125,7 +125,7 @@ func (k *keeper) refresh(context.Context, outageMode) outcome {
 func (k *keeper) onClaim(_ context.Context, mode outageMode, claim announcer.Claim) outcome {
 	keys, _ := k.vip.env.locks.State()
 	here, _ := k.vip.Link().State()
-	if mode.settles(claim) || k.rivals.outlasts(here.MAC, claim, keys) {
+	if mode.resolves(claim) || k.rivals.outlasts(here.MAC, claim, keys) {
 		return outcome{}
 	}
 	k.vip.events.conflicts.Add(1)
@@ -135,7 +135,7 @@ func (k *keeper) onClaim(_ context.Context, mode outageMode, claim announcer.Cla
 // announce sends the keeper's frames until ctx ends. With "failover" those are the usual announcements.
 func (k *keeper) announce(ctx context.Context) {
 	v, renewed := k.vip, k.vip.reannounce
-	if v.deputy.mode().failsOver() {
+	if v.election.mode().failsOver() {
 		var announcing sync.WaitGroup
 		defer announcing.Wait()
 		announcing.Go(func() { _ = v.segment.announce(ctx, k.binding.inKernel, v.reannounce) })
@@ -144,13 +144,13 @@ func (k *keeper) announce(ctx context.Context) {
 	k.probeForRivals(ctx, renewed)
 }
 
-// probeForRivals probes the kept address until ctx ends, unless the deputy does that. It announces the address once after
+// probeForRivals probes the kept address until ctx ends, unless the elector does that. It announces the address once after
 // a rival has fallen silent, for the clients on the rival's side, and after each receive from renewed.
 func (k *keeper) probeForRivals(ctx context.Context, renewed <-chan struct{}) {
 	v := k.vip
 	for announced, due := time.Now(), false; ctx.Err() == nil; {
 		round, over := context.WithTimeout(ctx, rivalInterval)
-		probes, heard := !v.deputy.mode().failsOver(), k.rivals.lastHeard(v.handover.LastProbed())
+		probes, heard := !v.election.mode().failsOver(), k.rivals.lastHeard(v.handover.LastProbed())
 		if due || (probes && heard.After(announced) && time.Since(heard) > rivalYields) {
 			announced = time.Now()
 			_ = v.segment.announce(round, k.binding.inKernel, renewed) // it ends with the round; the link reports other errors
@@ -172,19 +172,19 @@ func (k *keeper) probeForRivals(ctx context.Context, renewed <-chan struct{}) {
 // release unbinds the address. The process continues whatever the reason: no other host could take its other addresses.
 func (k *keeper) release(o outcome) {
 	v, end := k.vip, lease.End{Kind: lease.SessionLost, Reason: o.err, Outage: true, Paused: k.paused}
-	if o.how == holdEnded && !errors.Is(o.err, errOtherTenure) { // the VIP has ended
+	if o.how == holdEnded && !errors.Is(o.err, errOtherHold) { // the VIP has ended
 		end.Kind = lease.Stopped
-		if v.deputy.mode().failsOver() { // another member can take over
-			v.deputy.prepare(context.Background(), o.err)
+		if v.election.mode().failsOver() { // another member can take over
+			v.election.prepare(context.Background(), o.err)
 		}
 	}
-	v.deputy.beforeUnbind()
+	v.election.beforeUnbind()
 	lapsed := k.binding.expiry() != 0 && !k.binding.inKernel() // a refresh that has unbound it gives its own reason
 	k.unbind(o, end, unbinding{paused: lapsed, lapsed: lapsed}, stateStandby, func() {
 		if o.how == gaveWay {
 			v.segment.sendGaveWay(k.nonce)
 		}
-		v.deputy.mode().signalStopped()
+		v.election.mode().signalStopped()
 	})
 	v.keepNonce.Store(nil)
 	v.Update()

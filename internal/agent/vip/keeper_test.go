@@ -201,13 +201,13 @@ func TestAnOwnerGivesWayBeforeTheDeadline(t *testing.T) {
 	})
 }
 
-func TestTheNextTenureAfterKeeping(t *testing.T) {
+func TestTheNextHoldAfterKeeping(t *testing.T) {
 	for name, test := range map[string]struct {
-		facts tenure
+		facts hold
 		want  []string
 		hooks int
 	}{
-		"the same record": {tenure{previous: keptRecord, before: keptRecord.MayAnswer()}, []string{"bound", "announce"}, 0},
+		"the same record": {hold{previous: keptRecord, before: keptRecord.MayAnswer()}, []string{"bound", "announce"}, 0},
 		"another host's":  {crashed, []string{"unbind", "prove 02:00:00:00:00:02 for 15s", "bind", "bound", "announce"}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -263,7 +263,7 @@ func TestAKeeperAnnouncesOnceAfterARivalHasYielded(t *testing.T) {
 func TestTakeoverFromAKeeper(t *testing.T) {
 	keeper := h2
 	keeper.Keep = keepNonce
-	facts := tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}
+	facts := hold{previous: crashed.previous, before: []leasestate.Before{keeper}}
 	mac := peer.DecodeOwner(h2.Owner).InterfaceMAC()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
@@ -290,7 +290,7 @@ func TestTheClaimOfASilentKeeperCausesAnAnnouncement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.Proof.By = announcer.ProvedByWitness
-		facts := tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}
+		facts := hold{previous: crashed.previous, before: []leasestate.Before{keeper}}
 		o := f.serve(t, facts, func(stop stopper) {
 			for range 3 {
 				time.Sleep(time.Minute)
@@ -305,7 +305,7 @@ func TestTheClaimOfASilentKeeperCausesAnAnnouncement(t *testing.T) {
 }
 
 func TestAStandInAnnouncesWhenThePortsOfABondChange(t *testing.T) {
-	withDeputy(t, func(f *fakeVIP, d *deputy) {
+	withElector(t, func(f *fakeVIP, d *election) {
 		require.True(t, standIn(t, d, always))
 		synctest.Wait()
 		before := len(f.recorded())

@@ -9,7 +9,7 @@ import (
 // news is what has happened to an address since the goroutine that serves it last woke. All kinds share one channel, because each
 // channel of a select costs time at every refresh. A wake without a kind means that the configuration, the link or the
 // fitness has changed.
-type news struct {
+type notifications struct {
 	wake    latest.Wake
 	pending atomic.Uint32
 }
@@ -21,10 +21,10 @@ const (
 	hostHeard           // a host that counted as dead is heard again
 )
 
-func (n *news) set(kind uint32) {
+func (n *notifications) set(kind uint32) {
 	n.pending.Or(kind)
 	n.wake.Set()
 }
 
 // take clears some kinds, and reports whether any of them was set.
-func (n *news) take(kinds uint32) bool { return n.pending.And(^kinds)&kinds != 0 }
+func (n *notifications) take(kinds uint32) bool { return n.pending.And(^kinds)&kinds != 0 }

@@ -39,23 +39,23 @@ func (e *ConflictError) Unwrap() error { return ErrConflict }
 type how int
 
 const (
-	running      how = iota // it has not ended
-	holdEnded               // the hold has ended; lease.End says why
-	linkDown                // the link is down
-	unable                  // no frame can be sent although the link is up, or it takes no IPv6 address
-	foreign                 // another program of this host has bound the address
-	conflict                // a stranger has the address, and on_conflict ends the process
-	contested               // a stranger has the address, and the process continues
-	addressLost             // another program keeps removing the address
-	failed                  // the kernel or the wire refused something
-	kept                    // the hold has ended, and a keeper serves the address
-	inherited               // the previous process's tenure goes on with a keeper, or with its lock
-	disinherited            // that tenure has ended, although it fits the configuration
-	cannotKeep              // the address cannot be served without Consul
-	gaveWay                 // another member has the lock, and waits for the released frame
-	leftToOther             // another member is to serve it, and Consul cannot transfer the lock
-	notCleared              // the takeover has no clearance: a member may serve without the lock, or Consul is lost
-	mayBeBack               // a silent owner was heard again, or the host check has not missed the victim lately
+	running        how = iota // it has not ended
+	holdEnded                 // the hold has ended; lease.End says why
+	linkDown                  // the link is down
+	unable                    // no frame can be sent although the link is up, or it takes no IPv6 address
+	foreign                   // another program of this host has bound the address
+	conflict                  // a stranger has the address, and on_conflict ends the process
+	contested                 // a stranger has the address, and the process continues
+	addressLost               // another program keeps removing the address
+	failed                    // the kernel or the wire refused something
+	kept                      // the hold has ended, and a keeper serves the address
+	adopted                   // the previous process's hold goes on with a keeper, or with its lock
+	adoptionFailed            // that hold has ended, although it fits the configuration
+	cannotKeep                // the address cannot be served without Consul
+	gaveWay                   // another member has the lock, and waits for the released frame
+	leftToOther               // another member is to serve it, and Consul cannot transfer the lock
+	notCleared                // the takeover has no clearance: a member may serve without the lock, or Consul is lost
+	mayBeBack                 // a silent owner was heard again, or the host check has not missed the victim lately
 )
 
 // outcome is how a step ended. The zero outcome means that it continues.

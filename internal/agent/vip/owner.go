@@ -22,7 +22,7 @@ const (
 	activeWatchdog = 15 * time.Second
 )
 
-// A role is what an owner does differently with each permit: [active], [keeper] or [heir]. An outcome that is done ends the loop.
+// A role is what an owner does differently with each permit: [active], [keeper] or [adopter]. An outcome that is done ends the loop.
 type role interface {
 	// review runs before each wait, which also ends when changed closes.
 	review(mode outageMode) (o outcome, changed <-chan struct{})
@@ -35,7 +35,7 @@ type role interface {
 type owner struct {
 	vip      *VIP
 	binding  *binding      // unbound while the lock is in doubt
-	listener link.Listener // nil for an heir that has found no address
+	listener link.Listener // nil for an adopter that has found no address
 
 	bindQueue    semaphore        // bindSem while a bind is queued, or else nil
 	linkRenewals int              // the link's Renewed at the last restart of the announcements
@@ -58,7 +58,7 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 	for ctx.Err() == nil {
 		alive.Turn(activeWatchdog)
 		here, linkChanged := v.Link().State()
-		o, changed := r.review(v.deputy.mode())
+		o, changed := r.review(v.election.mode())
 		switch {
 		case o.done():
 			return o
@@ -72,13 +72,13 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 		if w.listener != nil && w.resumeClaims == nil {
 			claims = w.listener.Claims()
 		}
-		news, yield := v.news.wake, v.deputy.yield
-		if w.listener == nil { // they are for a stand-in, which may run beside such an heir
-			news, yield = nil, nil
+		notifications, yield := v.notifications.wake, v.election.yield
+		if w.listener == nil { // they are for a stand-in, which may run beside such an adopter
+			notifications, yield = nil, nil
 		}
 		select {
 		case claim := <-claims:
-			o = r.onClaim(ctx, v.deputy.mode(), claim)
+			o = r.onClaim(ctx, v.election.mode(), claim)
 		case <-w.resumeClaims:
 			w.resumeClaims = nil
 		case <-tick.C:
@@ -86,15 +86,15 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 			o = w.refreshOrQueue(ctx, r)
 		case <-w.ipv6Wait.retry:
 			o = w.refreshOrQueue(ctx, r)
-		case <-news:
+		case <-notifications:
 			o = w.checkForeign() // first, because a refresh would adopt another program's address
-			if !o.done() && v.news.take(mayBeRemoved) {
+			if !o.done() && v.notifications.take(mayBeRemoved) {
 				o = w.refreshOrQueue(ctx, r)
 			}
 		case <-changed:
 			w.queueIfUnbound()
 		case w.bindQueue <- struct{}{}:
-			o = r.refresh(ctx, v.deputy.mode())
+			o = r.refresh(ctx, v.election.mode())
 			<-w.bindQueue
 			w.bindQueue = nil
 		case <-w.ready.heard:
@@ -114,7 +114,7 @@ func (w *owner) refreshOrQueue(ctx context.Context, r role) outcome {
 	if w.queueIfUnbound() {
 		return outcome{}
 	}
-	return r.refresh(ctx, w.vip.deputy.mode())
+	return r.refresh(ctx, w.vip.election.mode())
 }
 
 // queueIfUnbound queues an unbound address for the bind semaphore, and reports whether it has.
@@ -128,7 +128,7 @@ func (w *owner) queueIfUnbound() bool {
 // checkForeign reads from the kernel whether another program has bound the address, if an event says so. The event may be
 // older than the bind.
 func (w *owner) checkForeign() outcome {
-	if !w.vip.news.take(mayBeForeign) || w.binding.address == nil { // the next bind detects it
+	if !w.vip.notifications.take(mayBeForeign) || w.binding.address == nil { // the next bind detects it
 		return outcome{}
 	}
 	err := w.binding.address.Taken()

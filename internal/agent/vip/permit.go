@@ -27,7 +27,7 @@ type permit interface {
 // another host may own the address. So the holder then adds nothing, and only extends what has answered all along.
 type lockPermit struct {
 	ctx     context.Context // ends with the hold
-	hold    hold
+	lock    heldLock
 	deadMan time.Duration
 	// outlastsHold lets the lifetime go beyond the hold deadline, because every later owner probes this host.
 	outlastsHold bool
@@ -37,7 +37,7 @@ type lockPermit struct {
 }
 
 func (p lockPermit) before() (change, time.Duration) {
-	lifetime := kernelLifetime(p.deadMan, p.hold)
+	lifetime := kernelLifetime(p.deadMan, p.lock)
 	expiring := lifetime < time.Second
 	if p.outlastsHold {
 		lifetime = p.deadMan
@@ -45,7 +45,7 @@ func (p lockPermit) before() (change, time.Duration) {
 	switch {
 	case p.ctx.Err() != nil, lifetime < time.Second:
 		return noChange, 0
-	case expiring, !p.hold.Certain():
+	case expiring, !p.lock.Certain():
 		return extension, lifetime
 	case !p.mayAdd():
 		return restoration, lifetime
@@ -54,19 +54,19 @@ func (p lockPermit) before() (change, time.Duration) {
 }
 
 func (p lockPermit) after(c change) bool {
-	held := p.hold.Remaining() > 0
+	held := p.lock.Remaining() > 0
 	switch {
 	case c == extension:
 		return held || p.outlastsHold
-	case !held, !p.hold.Certain(), p.ctx.Err() != nil:
+	case !held, !p.lock.Certain(), p.ctx.Err() != nil:
 		return false
 	}
-	return c == restoration || (p.mayAdd() && (p.addBy == 0 || p.hold.Now() <= p.addBy))
+	return c == restoration || (p.mayAdd() && (p.addBy == 0 || p.lock.Now() <= p.addBy))
 }
 
 // kernelLifetime is the time, in whole seconds, after which the kernel removes the address if this process does not
 // refresh it. It ends before the hold deadline.
-func kernelLifetime(deadMan time.Duration, held hold) time.Duration {
+func kernelLifetime(deadMan time.Duration, held heldLock) time.Duration {
 	return min(deadMan, held.Remaining()).Truncate(time.Second)
 }
 

@@ -60,7 +60,7 @@ func TestLockPermit(t *testing.T) {
 				if test.ended {
 					end()
 				}
-				p := lockPermit{ctx: ctx, hold: f, deadMan: deadMan, outlastsHold: test.outlasts, mayAdd: func() bool { return !test.mayNotAdd }}
+				p := lockPermit{ctx: ctx, lock: f, deadMan: deadMan, outlastsHold: test.outlasts, mayAdd: func() bool { return !test.mayNotAdd }}
 				if test.slowKernel {
 					p.addBy = f.Now() - 1
 				}

@@ -111,7 +111,7 @@ func (r *resets) drainAtEnd(ctx context.Context) (finish func()) {
 	}
 }
 
-// resetter ends the connections that a tenure leaves behind, once another host
+// resetter ends the connections that a hold leaves behind, once another host
 // has the address. Until then they stay, because the address may come back. A nil resetter does nothing.
 type resetter struct {
 	parent   *resets

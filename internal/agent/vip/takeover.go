@@ -51,15 +51,15 @@ type freed struct {
 
 // previousSilent reports whether the previous owner's host seems to be dead. After its release, the proof may still end by
 // the silence of a stranger.
-func (f freed) previousSilent(t *tenure) bool {
-	return len(f.silent) > len(t.previous.Silent) && f.gone.IsZero()
+func (f freed) previousSilent(h *hold) bool {
+	return len(f.silent) > len(h.previous.Silent) && f.gone.IsZero()
 }
 
-// takeover is a tenure until its address is bound. It belongs to the goroutine of Run.
+// takeover is a hold until its address is bound. It belongs to the goroutine of Run.
 type takeover struct {
 	vip       *VIP
-	tenure    *tenure
-	hold      hold // of the tenure
+	hold      *hold
+	lock      heldLock // of the hold
 	began     time.Time
 	clearance *failover.Clearance // nil unless the mode needs one
 	silence   silence             // on which the next bind rests
@@ -69,12 +69,12 @@ type takeover struct {
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
 func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 	t.began = time.Now()
-	phases := newPhases(t.tenure)
-	if t.tenure.adopted {
+	phases := newPhases(t.hold)
+	if t.hold.adopted {
 		return t.continueServing(ctx, phases), outcome{}
 	}
-	f, b := t.resume(t.vip.deputy.mode())
-	t.vip.state.enter(stateAcquired, "lock acquired", t.tenure.fields()...)
+	f, b := t.resume(t.vip.election.mode())
+	t.vip.state.enter(stateAcquired, "lock acquired", t.hold.fields()...)
 	phases.lap()
 	// The listener keeps every claim from here on; onClaim ignores those from before the proof.
 	listener := t.vip.Link().Wire.Listen(t.vip.Config().Addr())
@@ -83,7 +83,7 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 		if o.how == notCleared {
 			o = t.awaitConsul(ctx)
 			if !o.done() {
-				f, b = t.resume(t.vip.deputy.mode())
+				f, b = t.resume(t.vip.election.mode())
 			}
 		}
 	}
@@ -96,18 +96,18 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 
 // continueServing makes an adopted address active. The owners that were silent for the previous process may still return.
 func (t *takeover) continueServing(ctx context.Context, p *phases) *active {
-	v, silent := t.vip, t.tenure.previous.Silent
+	v, silent := t.vip, t.hold.previous.Silent
 	p.once.Do(func() {}) // nothing was taken over
 	f := freed{since: time.Now(), silent: v.segment.hostsOf(silent), unanswered: silent}
 	return activate(ctx, t, v.leftover.Swap(nil), v.listen(), f, p)
 }
 
-// awaitConsul waits until Consul confirms the lock. Meanwhile the deputy may bid.
+// awaitConsul waits until Consul confirms the lock. Meanwhile the elector may bid.
 func (t *takeover) awaitConsul(ctx context.Context) outcome {
-	<-t.vip.deputy.mayBind
-	defer func() { t.vip.deputy.mayBind <- struct{}{} }()
+	<-t.vip.election.mayBind
+	defer func() { t.vip.election.mayBind <- struct{}{} }()
 	t.vip.waiting.begin(waitConfirmation)
-	if t.hold.Confirm(ctx, t.hold.Now()) != nil {
+	if t.lock.Confirm(ctx, t.lock.Now()) != nil {
 		return outcome{how: holdEnded}
 	}
 	return outcome{}
@@ -116,37 +116,37 @@ func (t *takeover) awaitConsul(ctx context.Context) outcome {
 // resume ends the keeper. It returns the kept address if no other host can have bound it: nobody else held the lock, or
 // failover made each holder probe before it bound.
 func (t *takeover) resume(mode outageMode) (f freed, b *binding) {
-	k, record := t.vip.keeper, t.tenure.previous
+	k, record := t.vip.keeper, t.hold.previous
 	ownRecord := k != nil && k.nonce != "" && record.State == leasestate.RecordHeld && record.Keep == k.nonce
 	if !ownRecord && !mode.failsOver() {
-		return f, t.vip.endKeeper(errOtherTenure)
+		return f, t.vip.endKeeper(errOtherHold)
 	}
 	f.since, f.unanswered = time.Now(), record.PreviousOwners().Without(t.vip.env.locks.Node()).All()
 	b = t.vip.endKeeper(errResumed)
-	t.tenure.resumed = b != nil
+	t.hold.resumed = b != nil
 	return f, b
 }
 
 // obtain binds the address once no other kernel has it.
 func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *binding, o outcome) {
-	v, handedOver := t.vip, t.tenure.handedOver()
+	v, handedOver := t.vip, t.hold.handedOver()
 	if handedOver {
 		confirm := func() {
-			if !v.deputy.mode().failsOver() { // a wait for Consul would keep the deputy from bidding
+			if !v.election.mode().failsOver() { // a wait for Consul would keep the elector from bidding
 				t.confirmEarly(ctx)
 			}
 		}
-		defer v.env.handovers.from(t.tenure.previous.From).begin(ctx, handoverStall+v.segment.listTime(), confirm)()
+		defer v.env.handovers.from(t.hold.previous.From).begin(ctx, handoverStall+v.segment.listTime(), confirm)()
 	}
 	t.clearance = nil
-	if v.deputy.protocol.Load() == nil {
-		v.deputy.update()
+	if v.election.elector.Load() == nil {
+		v.election.update()
 	}
-	protocol := v.deputy.protocol.Load()
-	if protocol == nil || !v.deputy.mode().needsClearance {
+	elector := v.election.elector.Load()
+	if elector == nil || !v.election.mode().needsClearance {
 		return t.bindWhenFree(ctx, phases)
 	}
-	t.clearance = failover.AwaitClearance(ctx, protocol, v.segment.hostsOf(t.tenure.before), handedOver, func() { v.waiting.begin(waitMember) })
+	t.clearance = failover.AwaitClearance(ctx, elector, v.segment.hostsOf(t.hold.before), handedOver, func() { v.waiting.begin(waitMember) })
 	if t.clearance == nil {
 		return f, nil, outcome{how: notCleared}
 	}
@@ -163,7 +163,7 @@ func (t *takeover) obtain(ctx context.Context, phases *phases) (f freed, b *bind
 
 // confirmEarly confirms the lock while the previous owner still serves, so that the bind need not wait for Consul.
 func (t *takeover) confirmEarly(ctx context.Context) {
-	_ = t.hold.Confirm(ctx, t.hold.Now()-longestGap/2) // it fails only if ctx ends
+	_ = t.lock.Confirm(ctx, t.lock.Now()-longestGap/2) // it fails only if ctx ends
 }
 
 // noMemberBids reports whether no other member can be about to bind the address without the lock. The permit asks at each
@@ -172,7 +172,7 @@ func (t *takeover) noMemberBids() bool {
 	if t.clearance != nil {
 		return t.clearance.Valid()
 	}
-	return !t.vip.deputy.mode().needsClearance
+	return !t.vip.election.mode().needsClearance
 }
 
 // bindWhenFree binds the address once no previous owner has it. If a silent host is heard before the bind, it needs a new proof.
@@ -193,7 +193,7 @@ func (t *takeover) bindWhenFree(ctx context.Context, phases *phases) (f freed, b
 }
 
 // awaitFree returns when no previous owner's kernel has the address any more. It does the waiting, and
-// [tenure.decide] makes the decisions.
+// [hold.decide] makes the decisions.
 func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	f.since = time.Now()
 	if o := t.awaitLink(ctx); o.done() {
@@ -203,21 +203,21 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	defer stop()
 	release := notReleased
 	switch {
-	case len(t.tenure.previous.Silent) > 0 && t.releasedBeforeReady(usable):
+	case len(t.hold.previous.Silent) > 0 && t.releasedBeforeReady(usable):
 		release = releasedEarly
-	case t.tenure.handedOver() && t.exchangeReady(usable):
+	case t.hold.handedOver() && t.exchangeReady(usable):
 		f.since, release = time.Now(), releasedOnReady
 		if time.Since(t.began) < 2*readyTimeout { // otherwise the owner may have given up waiting long ago
 			f.gone = f.since
 		}
 	}
-	d := t.tenure.decide(release)
+	d := t.hold.decide(release)
 	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
-		d = t.awaitTTL(usable, d, t.tenure.ttlBegan(t.began))
+		d = t.awaitTTL(usable, d, t.hold.ttlBegan(t.began))
 		f.since = time.Now()
 	}
 	t.silence = silence{}
-	switch victim := t.tenure.victim; {
+	switch victim := t.hold.victim; {
 	case d.needs == needNothing:
 	case d.needs == needMiss && victim.sure && t.proofs == 0 && t.awaitMiss(usable):
 		t.silence = victim.silence()
@@ -278,29 +278,29 @@ func (t *takeover) whileUsable(ctx context.Context) (usable context.Context, sto
 
 // releasedBeforeReady reports whether the previous owner has unbound the address without waiting for ready.
 func (t *takeover) releasedBeforeReady(ctx context.Context) bool {
-	return t.tenure.previous.Stopped() || t.tenure.handedOver() && t.awaitReleased(ctx, 0)
+	return t.hold.previous.Stopped() || t.hold.handedOver() && t.awaitReleased(ctx, 0)
 }
 
 // awaitReleased reports whether the released frame of the handover arrives within the timeout, or has arrived already.
 func (t *takeover) awaitReleased(ctx context.Context, timeout time.Duration) bool {
-	return t.vip.handover.AwaitReleased(ctx, t.tenure.owner.InterfaceMAC(), peer.Nonce(t.tenure.previous), timeout)
+	return t.vip.handover.AwaitReleased(ctx, t.hold.owner.InterfaceMAC(), peer.Nonce(t.hold.previous), timeout)
 }
 
 // exchangeReady sends ready and reports whether the owner has answered with released.
 func (t *takeover) exchangeReady(ctx context.Context) bool {
-	owner, nonce := t.tenure.owner.InterfaceMAC(), peer.Nonce(t.tenure.previous)
+	owner, nonce := t.hold.owner.InterfaceMAC(), peer.Nonce(t.hold.previous)
 	t.vip.waiting.begin(waitReleased)
 	for range readyTries {
 		t.vip.segment.sendReady(ctx, owner, nonce)
 		if t.awaitReleased(ctx, releasedTimeout) {
-			t.vip.env.handovers.from(t.tenure.previous.From).released.note()
+			t.vip.env.handovers.from(t.hold.previous.From).released.note()
 			return true
 		}
 		if ctx.Err() != nil {
 			return false
 		}
 	}
-	t.vip.log.Warn("no release from the previous owner, probing", "from", t.tenure.previous.From)
+	t.vip.log.Warn("no release from the previous owner, probing", "from", t.hold.previous.From)
 	return false
 }
 
@@ -312,9 +312,9 @@ func (t *takeover) awaitTTL(ctx context.Context, d decision, began time.Time) de
 		t.vip.waiting.begin(waitTTL)
 		t.vip.log.Info("waiting for the previous owner's TTL", "for", left().Round(time.Millisecond).String())
 	}
-	if t.tenure.awaitsReleased(d.owners) && t.awaitReleased(ctx, left()) {
-		t.vip.log.Info("the previous owner has released the address", "from", t.tenure.previous.From)
-		d = t.tenure.decide(releasedOnReady)
+	if t.hold.awaitsReleased(d.owners) && t.awaitReleased(ctx, left()) {
+		t.vip.log.Info("the previous owner has released the address", "from", t.hold.previous.From)
+		d = t.hold.decide(releasedOnReady)
 	}
 	if len(d.owners) > 0 {
 		clock.Sleep(ctx, left())
@@ -334,7 +334,7 @@ func (t *takeover) ttlOf(before []leasestate.Before) (longest time.Duration) {
 // Consul or this process was slow. That is cheaper than a proof: one miss counts for all addresses of the host.
 func (t *takeover) awaitMiss(ctx context.Context) bool {
 	t.vip.waiting.begin(waitMiss)
-	s, timeout := t.tenure.victim.silence(), missTimeout
+	s, timeout := t.hold.victim.silence(), missTimeout
 	if t.vip.env.MaxARPRate > 0 {
 		timeout = cappedMissTimeout
 	}

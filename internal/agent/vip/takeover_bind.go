@@ -30,8 +30,8 @@ func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
 	defer t.vip.env.bindSem.acquire(ctx)()
 	for limit := longestGap; b == nil && !o.done(); limit *= 2 {
 		t.vip.waiting.begin(waitConfirmation)
-		if left := kernelLifetime(t.vip.Config().DeadMan, t.hold); left < time.Second {
-			clock.Sleep(ctx, max(t.hold.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
+		if left := kernelLifetime(t.vip.Config().DeadMan, t.lock); left < time.Second {
+			clock.Sleep(ctx, max(t.lock.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
 		}
 		if ctx.Err() != nil || t.confirmForBind(ctx) != nil {
 			return nil, outcome{how: holdEnded}
@@ -49,7 +49,7 @@ const maxConfirmations = 3
 func (t *takeover) confirmForBind(ctx context.Context) error {
 	probed := t.vip.handover.LastProbed()
 	for range maxConfirmations {
-		if err := t.hold.Confirm(ctx, t.hold.Now()-min(time.Since(probed), longestGap)); err != nil {
+		if err := t.lock.Confirm(ctx, t.lock.Now()-min(time.Since(probed), longestGap)); err != nil {
 			return err
 		}
 		last := t.vip.handover.LastProbed()
@@ -64,8 +64,8 @@ func (t *takeover) confirmForBind(ctx context.Context) error {
 // bindOnce binds the address, and the kernel has a limit of time for that. It returns neither a binding nor an outcome
 // if another try may succeed.
 func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding, outcome) {
-	v, began := t.vip, t.hold.Now()
-	permit := lockPermit{ctx: ctx, hold: t.hold, deadMan: v.Config().DeadMan, mayAdd: t.noMemberBids, addBy: began + limit}
+	v, began := t.vip, t.lock.Now()
+	permit := lockPermit{ctx: ctx, lock: t.lock, deadMan: v.Config().DeadMan, mayAdd: t.noMemberBids, addBy: began + limit}
 	switch allowed, _ := permit.before(); {
 	case allowed < restoration: // the lock is in doubt
 		return nil, outcome{}
@@ -74,11 +74,11 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 	case t.silence.broken(v.Link().Wire):
 		return nil, outcome{how: mayBeBack}
 	}
-	v.news.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
+	v.notifications.take(mayBeRemoved | mayBeForeign) // events from before the bind mean nothing
 	v.waiting.begin(waitKernel)
 	v.alive.Turn(activeWatchdog)
 	defer v.alive.Wait()
-	b := v.newBinding(t.hold.Now)
+	b := v.newBinding(t.lock.Now)
 	switch r := b.put(permit); {
 	case errors.Is(r.refused, netif.ErrForeign):
 		defer v.fitness.recheckForeign()
@@ -86,7 +86,7 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 	case r.refused != nil:
 		return nil, v.fitness.refused(r.refused)
 	case r.removal != notRemoved:
-		v.log.Warn("unbinding the address, the kernel took too long", "took", (t.hold.Now() - began).String())
+		v.log.Warn("unbinding the address, the kernel took too long", "took", (t.lock.Now() - began).String())
 		if r.stuck != nil {
 			return nil, outcome{how: failed, err: cause.Failure.Wrap(r.stuck), unclean: true}
 		}
@@ -107,10 +107,10 @@ type phases struct {
 	once sync.Once
 }
 
-func newPhases(t *tenure) *phases {
-	p := &phases{commit: t.commit, last: time.Now()}
-	if t.victim != nil && t.victim.sure {
-		p.detect = t.victim.dead.Found.Sub(t.victim.dead.Since)
+func newPhases(h *hold) *phases {
+	p := &phases{commit: h.commit, last: time.Now()}
+	if h.victim != nil && h.victim.sure {
+		p.detect = h.victim.dead.Found.Sub(h.victim.dead.Since)
 	}
 	return p
 }

@@ -202,11 +202,11 @@ func TestColdStartOfThousands(t *testing.T) {
 func TestEventsOfTheKernel(t *testing.T) {
 	v := newFakeVIP(nil).vip
 	v.OnRemoved(8) // from another interface
-	assert.False(t, v.news.take(mayBeRemoved))
+	assert.False(t, v.notifications.take(mayBeRemoved))
 	v.OnRemoved(7)
 	v.OnForeign()
-	assert.True(t, v.news.take(mayBeRemoved))
-	assert.True(t, v.news.take(mayBeForeign))
+	assert.True(t, v.notifications.take(mayBeRemoved))
+	assert.True(t, v.notifications.take(mayBeForeign))
 }
 
 // A split heals while the holder waits for Consul, after a proof that ended by the owner's silence.

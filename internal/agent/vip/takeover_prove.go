@@ -41,7 +41,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		case len(released) > 0:
 			t.vip.log.Info("the previous owner has released the address", "from", released[0].Node)
 			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
-			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.tenure.stranger == nil
+			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.hold.stranger == nil
 			f.gone = proof.Since
 		case errors.Is(err, errNewWitness):
 		case !errors.As(err, &inUse):
@@ -49,7 +49,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		case mayKeep(t.keepers(left), inUse.MAC):
 			t.vip.log.Warn("the previous owner keeps the address and does not give way", "mac", inUse.MAC.String())
 		default:
-			o = t.tenure.stillContested(announcer.Claim{Addr: t.vip.Config().Addr(), MAC: inUse.MAC})
+			o = t.hold.stillContested(announcer.Claim{Addr: t.vip.Config().Addr(), MAC: inUse.MAC})
 			t.vip.logConflict(o, "probed_for", took())
 			return f, o
 		}
@@ -70,7 +70,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
 	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
 	t.vip.waiting.begin(waitConfirmation)
-	if t.hold.ConfirmIfBlind(ctx) != nil {
+	if t.lock.ConfirmIfBlind(ctx) != nil {
 		return f, outcome{how: holdEnded}
 	}
 	return f, outcome{}
@@ -89,7 +89,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	var handedOver bool
 	var gaveWay string
 	var unanswered atomic.Pointer[time.Time] // when the latest round ended; nil if the address answered in it
-	if t.tenure.awaitsReleased(before) {
+	if t.hold.awaitsReleased(before) {
 		listening.Go(func() {
 			handedOver = t.awaitReleased(ctx, whileProving)
 			if handedOver {
@@ -125,16 +125,16 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 			}
 		}
 	}
-	if mac := t.tenure.strangerMAC(before); mac != nil {
+	if mac := t.hold.strangerMAC(before); mac != nil {
 		c.Strangers = []net.HardwareAddr{mac}
 		// After a first claim the record is that of an owner that served, whose proof has found all unknown hosts silent.
-		c.Recheck = t.tenure.previous.State == leasestate.RecordContested && t.tenure.stranger.Tries == 0
+		c.Recheck = t.hold.previous.State == leasestate.RecordContested && t.hold.stranger.Tries == 0
 	}
 	proof, err = t.vip.Link().Wire.Prove(ctx, c)
 	interrupt()
 	listening.Wait()
 	for _, b := range before {
-		if (handedOver && b.Node == t.tenure.previous.From) || (gaveWay != "" && b.Keep == gaveWay) {
+		if (handedOver && b.Node == t.hold.previous.From) || (gaveWay != "" && b.Keep == gaveWay) {
 			released = append(released, b)
 		}
 	}
@@ -173,7 +173,7 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 	frames, answers := t.vip.Link().Wire.Handover(addr), t.vip.Link().Wire.Listen(addr) // the VIP's own are in use by the proof
 	defer frames.Close()
 	defer answers.Close()
-	if t.vip.deputy.mode().failsOver() { // an owner that is short of CPU may yet signal that it serves, and then gets the lock
+	if t.vip.election.mode().failsOver() { // an owner that is short of CPU may yet signal that it serves, and then gets the lock
 		clock.Sleep(ctx, readyInterval/2)
 	}
 	for ask := t.vip.env.MaxARPRate == 0; ctx.Err() == nil; {
@@ -182,7 +182,7 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 			ready, released := keepNonces(b.Keep)
 			if ask {
 				// The owner must not unbind an address that this host could not bind.
-				if t.hold.Confirm(ctx, t.hold.Now()-longestGap/2) != nil {
+				if t.lock.Confirm(ctx, t.lock.Now()-longestGap/2) != nil {
 					return ""
 				}
 				t.vip.segment.sendReady(ctx, mac, ready)

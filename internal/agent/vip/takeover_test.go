@@ -40,10 +40,10 @@ func with(parts ...any) (calls []string) {
 }
 
 func TestTakeoverProbesWhatMayAnswer(t *testing.T) {
-	both := tenure{previous: crashed.previous, before: []leasestate.Before{h2, h3}}
-	itself := tenure{before: []leasestate.Before{{Node: "h1", Owner: peer.Owner{MAC: ownMAC.String()}.Encode(), TTL: "15s"}}}
+	both := hold{previous: crashed.previous, before: []leasestate.Before{h2, h3}}
+	itself := hold{before: []leasestate.Before{{Node: "h1", Owner: peer.Owner{MAC: ownMAC.String()}.Encode(), TTL: "15s"}}}
 	for name, test := range map[string]struct {
-		facts tenure
+		facts hold
 		calls []string
 	}{
 		"nobody":                 {free, nil},
@@ -51,7 +51,7 @@ func TestTakeoverProbesWhatMayAnswer(t *testing.T) {
 		"two: the longer TTL":    {both, []string{"prove 02:00:00:00:00:02,02:00:00:00:00:03 for 20s"}},
 		"somebody unknown":       {unknown, []string{"prove  for 40s"}},
 		"itself, says a record":  {itself, []string{"prove  for 15s"}},
-		"stopped before, h1 too": {tenure{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", At: &time.Time{}}}, nil},
+		"stopped before, h1 too": {hold{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", At: &time.Time{}}}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestTakeoverAfterATransfer(t *testing.T) {
 	both := transferred
 	both.before = []leasestate.Before{h2, h3}
 	for name, test := range map[string]struct {
-		facts    tenure
+		facts    hold
 		released bool
 		calls    []string
 	}{
@@ -97,7 +97,7 @@ func TestALateSuccessorCannotDateTheRelease(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
 			f.ReleasedAt = time.Now()
-			free, _ := (&takeover{vip: f.vip, tenure: &transferred, began: time.Now().Add(-late)}).awaitFree(t.Context())
+			free, _ := (&takeover{vip: f.vip, hold: &transferred, began: time.Now().Add(-late)}).awaitFree(t.Context())
 			assert.Equal(t, known, !free.gone.IsZero(), late)
 		})
 	}
@@ -108,7 +108,7 @@ func TestReleasedDuringTheProof(t *testing.T) {
 	both := transferred
 	both.before = []leasestate.Before{h2, h3}
 	for name, test := range map[string]struct {
-		facts tenure
+		facts hold
 		calls []string
 	}{
 		"nobody else":                   {transferred, []string{"prove 02:00:00:00:00:02 for 15s"}},
@@ -173,7 +173,7 @@ func TestAProofThatLacksAWitnessAsksANewOne(t *testing.T) {
 
 func TestStrictTakeoverWaitsForTheTTL(t *testing.T) {
 	for name, test := range map[string]struct {
-		facts tenure
+		facts hold
 		wait  time.Duration
 		calls []string
 	}{
@@ -217,7 +217,7 @@ func TestStrictTakeoverHearsReleased(t *testing.T) {
 	both := transferred
 	both.before = []leasestate.Before{h2, h3}
 	for name, test := range map[string]struct {
-		facts tenure
+		facts hold
 		bound time.Duration
 	}{
 		"nobody else":          {transferred, 5 * time.Second},
@@ -260,19 +260,19 @@ func TestTakeoverFindsAStranger(t *testing.T) {
 	known := &leasestate.Contested{MAC: strangerMAC.String(), Tries: 3}
 	mac2, _ := net.ParseMAC("02:00:00:00:00:02")
 	for name, test := range map[string]struct {
-		facts  tenure
+		facts  hold
 		answer func(announcer.ProofConfig) error
 		after  time.Duration
 		tries  int // of the outcome; 0: the address is bound
 	}{
 		"that answers beyond the TTL":           {crashed, answers(strangerMAC, time.Hour), 15 * time.Second, 1},
-		"that is known":                         {tenure{stranger: known, before: crashed.before}, answers(strangerMAC, time.Hour), 0, 4},
-		"that is known, nobody before":          {tenure{stranger: known}, answers(strangerMAC, time.Hour), 0, 4},
-		"another than the known, nobody before": {tenure{stranger: known}, answers(mac2, time.Hour), 0, 4},
-		"that was known and is gone":            {tenure{stranger: known}, nil, 0, 0},
-		"none: the previous owner's kernel":     {tenure{stranger: known, before: crashed.before}, answers(mac2, time.Second), time.Second, 0},
+		"that is known":                         {hold{stranger: known, before: crashed.before}, answers(strangerMAC, time.Hour), 0, 4},
+		"that is known, nobody before":          {hold{stranger: known}, answers(strangerMAC, time.Hour), 0, 4},
+		"another than the known, nobody before": {hold{stranger: known}, answers(mac2, time.Hour), 0, 4},
+		"that was known and is gone":            {hold{stranger: known}, nil, 0, 0},
+		"none: the previous owner's kernel":     {hold{stranger: known, before: crashed.before}, answers(mac2, time.Second), time.Second, 0},
 		"none: the previous owner was the stranger": {
-			tenure{stranger: &leasestate.Contested{MAC: mac2.String()}, before: crashed.before}, answers(mac2, time.Second), time.Second, 0,
+			hold{stranger: &leasestate.Contested{MAC: mac2.String()}, before: crashed.before}, answers(mac2, time.Second), time.Second, 0,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -502,7 +502,7 @@ func TestHandoverAfterASilentOwner(t *testing.T) {
 	})
 	t.Run("unbound before the transfer", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			f, ended := newFakeVIP(nil), tenure{previous: facts.previous}
+			f, ended := newFakeVIP(nil), hold{previous: facts.previous}
 			ended.previous.At = new(time.Now())
 			f.serve(t, ended, stopAtOnce)
 			assert.Equal(t, with(asksH3, bindsAndReleases), f.recorded())

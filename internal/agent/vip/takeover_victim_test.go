@@ -31,7 +31,7 @@ var (
 
 // takenFromH2 returns the facts of a lock that was taken from h2, which was heard last
 // a second before.
-func takenFromH2(f *fakeVIP) tenure {
+func takenFromH2(f *fakeVIP) hold {
 	t := crashed
 	t.victim = &victim{
 		node: "h2", host: announcer.Host{MACs: []net.HardwareAddr{victimMAC}}, sure: true,
@@ -140,7 +140,7 @@ func TestManyTakeoversOutwaitALateMiss(t *testing.T) {
 		var ended sync.WaitGroup
 		for range takeovers {
 			ended.Go(func() {
-				if !(&takeover{vip: f.vip, tenure: &tenure{victim: victim}}).awaitMiss(t.Context()) {
+				if !(&takeover{vip: f.vip, hold: &hold{victim: victim}}).awaitMiss(t.Context()) {
 					gaveUp.Add(1)
 				}
 			})
@@ -176,9 +176,9 @@ func TestWhomALockWasTakenFrom(t *testing.T) {
 // A previous owner that was only silent is back, and claims the address until it hears
 // the new owner.
 func TestAPreviousOwnerIsBack(t *testing.T) {
-	for name, facts := range map[string]func(*fakeVIP) tenure{
+	for name, facts := range map[string]func(*fakeVIP) hold{
 		"taken from it":     takenFromH2,
-		"silence was proof": func(f *fakeVIP) tenure { f.Proof.By = announcer.ProvedByWitness; return crashed },
+		"silence was proof": func(f *fakeVIP) hold { f.Proof.By = announcer.ProvedByWitness; return crashed },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

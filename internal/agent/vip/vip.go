@@ -1,6 +1,6 @@
 // Package vip runs one floating address on this host, from standby to release.
 //
-// [VIP.Run] is a loop around lease's Hold, in one goroutine that the agent starts and joins. Each tenure is
+// [VIP.Run] is a loop around lease's Hold, in one goroutine that the agent starts and joins. Each hold is
 // a straight line, so that the unbind always precedes the release of the lock:
 //
 //	standby -> acquired (type takeover) -> active -> releasing (type active) -> standby
@@ -8,20 +8,20 @@
 // The address gets into the kernel only through [binding.put], which demands a permit: the lock, a kept hold or a bid.
 // One loop, [owner.serve], serves it from then on. What depends on the permit is in a [role].
 //
-// The first tenure may be the previous process's. It then goes on with the address that it finds bound, or ends: see [heir].
+// The first hold may be the previous process's. It then goes on with the address that it finds bound, or ends: see [adopter].
 //
-// With on_outage = "keep", a tenure that an outage ends passes its binding to a keeper. That goroutine serves
-// beside the next Hold, and Run joins it before the next tenure or its own end. A keeper starts and joins two more:
-// one probes for rivals, and one waits for ready. The takeover, the active tenure and the keeper use the same parts of
+// With on_outage = "keep", a hold that an outage ends passes its binding to a keeper. That goroutine serves
+// beside the next Hold, and Run joins it before the next hold or its own end. A keeper starts and joins two more:
+// one probes for rivals, and one waits for ready. The takeover, the active hold and the keeper use the same parts of
 // the VIP: segment for the other hosts, fitness for this one, and events for hooks, metrics and history.
 //
 // With reset_connections, each release starts a resetter. Run joins it before the next bind or its own end. Each bind
 // starts a goroutine that prompts this host's own clients, and that ends with the announcements.
 //
-// With on_outage = "failover", Run also starts and joins a deputy, which may bind the address without the lock and
-// start a keeper for it. The deputy and a tenure exclude each other by a semaphore.
+// With on_outage = "failover", Run also starts and joins an elector, which may bind the address without the lock and
+// start a keeper for it. The elector and a hold exclude each other by a semaphore.
 //
-// A tenure runs its takeover on a borrowed stack (see package stack), and starts and joins these goroutines:
+// A hold runs its takeover on a borrowed stack (see package stack), and starts and joins these goroutines:
 //
 //   - One ends the takeover when the link goes down.
 //   - During a proof, one listens for a late released frame, and one asks keepers to give way.
@@ -57,25 +57,25 @@ type VIP struct {
 	contender  Contender
 	reannounce latest.Wake // begins the announcements anew
 
-	state    stateLog
-	segment  segment
-	fitness  fitness
-	events   events
-	deputy   deputy
-	doubt    doubt
-	waiting  waiting
-	obstacle obstacle
-	heir     *heir // nil if there is nothing to inherit
+	state         stateLog
+	segment       segment
+	fitness       fitness
+	events        events
+	election      election
+	doubt         doubt
+	waiting       waiting
+	strangerWatch strangerWatch
+	adopter       *adopter // nil if there is nothing to inherit
 
 	// Set by the agent's loop.
-	settings atomic.Pointer[config.VIP]     // the prefix and the interface never change
-	dead     atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched
-	remote   atomic.Bool                    // see [lease.Lock].Remote
-	news     news                           // for the goroutine that serves the address
-	keepable bool                           // the address counts in Env.keepable
+	settings      atomic.Pointer[config.VIP]     // the prefix and the interface never change
+	dead          atomic.Pointer[hostwatch.Dead] // nil if the owner's host answers or is not watched
+	remote        atomic.Bool                    // see [lease.Lock].Remote
+	notifications notifications                  // for the goroutine that serves the address
+	keepable      bool                           // the address counts in Env.keepable
 
 	// Written by the goroutine that serves the address, read by any.
-	tenure    atomic.Pointer[tenure]  // nil unless the lock is held
+	hold      atomic.Pointer[hold]    // nil unless the lock is held
 	binding   atomic.Pointer[binding] // the latest; nil until the address was bound
 	leftover  atomic.Pointer[binding] // the previous process's, until another role has it or it is unbound
 	keepNonce atomic.Pointer[string]  // the keeper's; nil unless the address is served without the lock
@@ -84,7 +84,7 @@ type VIP struct {
 	alive    *liveness.Loop // its watchdog
 	handover link.Handover  // nil if the address is never bound
 
-	// Owned by the holder of deputy.mayBind.
+	// Owned by the holder of election.mayBind.
 	keeper *keeper // nil unless one was started and not joined yet
 	resets resets
 
@@ -95,7 +95,7 @@ type VIP struct {
 // New contends for the lock of an address until [VIP.Close]. foreign is nil unless another program has bound the
 // address, which makes this host ineligible.
 func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
-	v := &VIP{env: env, waiting: waiting{all: env.Waits}, news: news{wake: latest.NewWake()}, reannounce: latest.NewWake()}
+	v := &VIP{env: env, waiting: waiting{all: env.Waits}, notifications: notifications{wake: latest.NewWake()}, reannounce: latest.NewWake()}
 	v.settings.Store(&cfg)
 	v.log = env.log.With("vip", cfg.Addr().String(), "state", &v.state)
 	v.state = stateLog{vip: cfg.Addr().String(), log: v.log, history: env.transitions, waits: env.Waits}
@@ -109,7 +109,7 @@ func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
 		config: v.Config, link: l, log: v.log, locks: env.locks, kernel: env.kernel, hooks: env.hooks,
 		connections: env.Connections, maxARPRate: env.MaxARPRate, pace: env.resetPace,
 	}
-	v.deputy = deputy{vip: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1)}
+	v.election = election{vip: v, mayBind: make(semaphore, 1), yield: make(chan outcome, 1)}
 	if cfg.Checked() {
 		v.fitness.unknown = ErrNotChecked
 	}
@@ -125,7 +125,7 @@ func New(cfg config.VIP, l *link.Link, foreign error, env Env) *VIP {
 func (v *VIP) Close() {
 	v.setKeepable(false)
 	v.fitness.close()
-	v.obstacle.forget()
+	v.strangerWatch.forget()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.withdrawn = true
@@ -135,7 +135,7 @@ func (v *VIP) Close() {
 // Config returns the current configuration.
 func (v *VIP) Config() *config.VIP { return v.settings.Load() }
 
-func (v *VIP) holdsLock() bool { return v.tenure.Load() != nil }
+func (v *VIP) holdsLock() bool { return v.hold.Load() != nil }
 
 // newBinding returns the address's binding, which is not in the kernel yet. now is a clock that counts a suspend.
 func (v *VIP) newBinding(now func() time.Duration) *binding {
@@ -199,22 +199,22 @@ func (v *VIP) SetDead(d *hostwatch.Dead) {
 // Watched returns the member that serves the address without the keys showing it, or an empty string. mac is the one
 // that it uses, or nil.
 func (v *VIP) Watched() (node string, mac net.HardwareAddr) {
-	if d := v.deputy.protocol.Load(); d != nil {
-		return d.Watched()
+	if e := v.election.elector.Load(); e != nil {
+		return e.Watched()
 	}
 	return "", nil
 }
 
 // OnHostHeard reports that a host that counted as dead answers again. Only the loop calls it.
-func (v *VIP) OnHostHeard() { v.news.set(hostHeard) }
+func (v *VIP) OnHostHeard() { v.notifications.set(hostHeard) }
 
 // Refresh makes an owner renew the address's lifetime now. Only the loop calls it.
-func (v *VIP) Refresh() { v.news.set(mayBeRemoved) }
+func (v *VIP) Refresh() { v.notifications.set(mayBeRemoved) }
 
 // OnRemoved reports that the kernel has removed the address from an interface. Only the loop calls it.
 func (v *VIP) OnRemoved(ifindex int) {
 	if v.Link().Index == ifindex {
-		v.news.set(mayBeRemoved)
+		v.notifications.set(mayBeRemoved)
 	}
 	if v.fitness.isForeign() {
 		v.fitness.recheckForeign()
@@ -224,7 +224,7 @@ func (v *VIP) OnRemoved(ifindex int) {
 // OnForeign reports that another program has bound the address. An owner then reads the kernel itself, and a
 // takeover finds out when its bind fails. Only the loop calls it.
 func (v *VIP) OnForeign() {
-	v.news.set(mayBeForeign)
+	v.notifications.set(mayBeForeign)
 	if v.state.is(stateStandby) {
 		v.fitness.recheckForeign()
 	}
@@ -237,8 +237,8 @@ func (v *VIP) Update() {
 	if !v.withdrawn {
 		v.contender.Set(v.lock())
 	}
-	v.news.wake.Set()
-	v.deputy.update()
+	v.notifications.wake.Set()
+	v.election.update()
 }
 
 // lock describes the lock to contend for, from the current configuration, link, fitness and hooks.
@@ -266,7 +266,7 @@ func (v *VIP) lock() lease.Lock {
 	if nonce := v.keepNonce.Load(); nonce != nil {
 		l.Keeping = *nonce
 	}
-	v.deputy.describe(&l)
+	v.election.describe(&l)
 	if d := v.dead.Load(); d != nil {
 		l.Dead, l.Overtaken = d.Session, d.StepsIn
 	}

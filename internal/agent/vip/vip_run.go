@@ -18,34 +18,34 @@ func (v *VIP) Run(ctx context.Context) error {
 	case v.Config().Unbound:
 		return v.contend(ctx, v.runUnbound)
 	case missing != nil: // this host is ineligible, but must pass on a lock that is transferred to it
-		return v.contend(ctx, func(context.Context, *tenure) outcome { return outcome{how: linkDown, err: missing} })
+		return v.contend(ctx, func(context.Context, *hold) outcome { return outcome{how: linkDown, err: missing} })
 	}
 	v.handover = v.Link().Wire.Handover(v.Config().Addr())
 	defer v.handover.Close()
-	return v.contend(ctx, v.runTenure)
+	return v.contend(ctx, v.runHold)
 }
 
-// contend holds the lock again and again, and calls run for each tenure.
-func (v *VIP) contend(ctx context.Context, run func(context.Context, *tenure) outcome) (err error) {
+// contend holds the lock again and again, and calls run for each hold.
+func (v *VIP) contend(ctx context.Context, run func(context.Context, *hold) outcome) (err error) {
 	defer func() { v.endKeeper(cmp.Or(err, context.Cause(ctx))) }()
 	if v.handover != nil {
-		defer v.deputy.run(ctx)()
+		defer v.election.run(ctx)()
 	}
 	stack.Borrow(func() { v.state.enter(stateStandby, "started") })
-	if v.heir != nil {
-		defer func() { v.heir.end(outcome{how: leftToOther, err: cmp.Or(err, context.Cause(ctx))}) }()
-		v.heir.run(ctx)
+	if v.adopter != nil {
+		defer func() { v.adopter.end(outcome{how: leftToOther, err: cmp.Or(err, context.Cause(ctx))}) }()
+		v.adopter.run(ctx)
 	}
 	for {
-		var t *tenure
+		var h *hold
 		var own outcome
 		end := v.contender.Hold(ctx, func(ctx context.Context, held *lease.Held) lease.Left {
-			t = newTenure(held, v.dead.Load())
+			h = newHold(held, v.dead.Load())
 			if held.Inherited {
-				own = v.heir.onHold(ctx, t, held.Continued)
+				own = v.adopter.onHold(ctx, h, held.Continued)
 			}
 			if !own.done() {
-				own = run(ctx, t)
+				own = run(ctx, h)
 			}
 			return own.left()
 		})
@@ -53,9 +53,9 @@ func (v *VIP) contend(ctx context.Context, run func(context.Context, *tenure) ou
 		case lease.Stopped:
 			return nil
 		case lease.SteppedDown: // Hold has tried to release the lock until it succeeded or the session ended
-			end.Outage = t.hold.Outage() || t.hold.Remaining() <= 0
+			end.Outage = h.lock.Outage() || h.lock.Remaining() <= 0
 		}
-		if t != nil && v.deputy.mode().failsOver() && (own.how == cannotKeep || !t.hold.Certain()) {
+		if h != nil && v.election.mode().failsOver() && (own.how == cannotKeep || !h.lock.Certain()) {
 			end.Outage = true // this host may have slept through an outage, in which another member stood in
 		}
 		if err := v.exit(end, own); err != nil {
@@ -68,42 +68,42 @@ func (v *VIP) contend(ctx context.Context, run func(context.Context, *tenure) ou
 	}
 }
 
-// runTenure runs one tenure. It returns after the unbind, and only then is the lock released. In a handover the lock
+// runHold runs one hold. It returns after the unbind, and only then is the lock released. In a handover the lock
 // is transferred first, and the released frame follows the unbind.
-func (v *VIP) runTenure(ctx context.Context, t *tenure) outcome {
-	v.tenure.Store(t)
-	defer v.tenure.Store(nil)
+func (v *VIP) runHold(ctx context.Context, h *hold) outcome {
+	v.hold.Store(h)
+	defer v.hold.Store(nil)
 	defer v.waiting.begin("")
-	v.deputy.mayBind <- struct{}{}
-	defer func() { <-v.deputy.mayBind }()
+	v.election.mayBind <- struct{}{}
+	defer func() { <-v.election.mayBind }()
 	var a *active
 	var o outcome
-	stack.Borrow(func() { a, o = (&takeover{vip: v, tenure: t, hold: t.hold}).run(ctx) })
+	stack.Borrow(func() { a, o = (&takeover{vip: v, hold: h, lock: h.lock}).run(ctx) })
 	if o.done() {
 		return o
 	}
 	defer a.listener.Close()
 	defer v.alive.Wait()
 	o = a.serve(ctx, a, v.alive)
-	if a.passToKeeper(o, v.deputy.mode()) {
+	if a.passToKeeper(o, v.election.mode()) {
 		return outcome{how: kept, unclean: true}
 	}
 	return a.release(ctx, o)
 }
 
-// runUnbound is runTenure for bind = false: hooks attach the address, for example through a cloud API. No kernel
+// runUnbound is runHold for bind = false: hooks attach the address, for example through a cloud API. No kernel
 // should have it, so there is no proof. The record says so, for a later owner that binds it.
-func (v *VIP) runUnbound(ctx context.Context, t *tenure) outcome {
-	v.tenure.Store(t)
-	defer v.tenure.Store(nil)
-	v.state.enter(stateAcquired, "lock acquired", t.fields()...)
-	t.hold.Bound(t.commit)
+func (v *VIP) runUnbound(ctx context.Context, h *hold) outcome {
+	v.hold.Store(h)
+	defer v.hold.Store(nil)
+	v.state.enter(stateAcquired, "lock acquired", h.fields()...)
+	h.lock.Bound(h.commit)
 	v.state.enter(stateActive, "lock held")
-	v.events.acquired(t, freed{}, "lock acquired")
+	v.events.acquired(h, freed{}, "lock acquired")
 	<-ctx.Done()
-	end, o := t.hold.Ended(), outcome{how: holdEnded}
+	end, o := h.lock.Ended(), outcome{how: holdEnded}
 	v.state.enter(stateReleasing, end.Reason.Error())
-	v.events.left(o, end, unbinding{paused: !t.hold.Certain()})
+	v.events.left(o, end, unbinding{paused: !h.lock.Certain()})
 	return o
 }
 
@@ -122,7 +122,7 @@ func (v *VIP) endKeeper(reason error) *binding {
 	return k.binding
 }
 
-// exit returns the error that ends the process after a hold, or nil to return to standby. own is the tenure's outcome.
+// exit returns the error that ends the process after a hold, or nil to return to standby. own is the hold's outcome.
 func (v *VIP) exit(end lease.End, own outcome) error {
 	err := v.exitBecause(end, own)
 	if err != nil {

@@ -26,7 +26,7 @@ func (v *VIP) Keeping() bool { return v.keepNonce.Load() != nil }
 func (v *VIP) Ineligible() error { return v.fitness.unable() }
 
 // failing returns what does not work although this host holds the lock, or nil.
-func (v *VIP) failing() error { return cmp.Or(v.obstacle.err(), v.events.hookError()) }
+func (v *VIP) failing() error { return cmp.Or(v.strangerWatch.err(), v.events.hookError()) }
 
 // Status describes the address on this host. Any goroutine may call it.
 func (v *VIP) Status() status.Address {
@@ -42,10 +42,10 @@ func (v *VIP) Status() status.Address {
 	if last := v.state.last.Load(); last != nil {
 		s.State, s.Since, s.Reason = last.To, &last.Time, last.Reason
 	}
-	if t := v.tenure.Load(); t != nil {
-		s.HoldLeft = status.Left(t.hold.Remaining())
-		if t.adopted && s.State == string(stateActive) {
-			s.Since = cmp.Or(t.previous.Since, s.Since)
+	if h := v.hold.Load(); h != nil {
+		s.HoldLeft = status.Left(h.lock.Remaining())
+		if h.adopted && s.State == string(stateActive) {
+			s.Since = cmp.Or(h.previous.Since, s.Since)
 		}
 	}
 	if b := v.binding.Load(); b != nil && b.inKernel() {
@@ -80,12 +80,12 @@ func (v *VIP) addFitness(s *status.Address) {
 
 // waitsFor returns what the address waits for at this moment.
 func (v *VIP) waitsFor(connected bool) wait {
-	switch mode := v.deputy.mode(); {
+	switch mode := v.election.mode(); {
 	case v.Keeping():
 		return ""
 	case v.holdsLock():
 		return v.waiting.holder()
-	case mode.failsOver() && mode.deputy.ServedElsewhere():
+	case mode.failsOver() && mode.elector.ServedElsewhere():
 		return ""
 	}
 	s := standby{node: v.env.locks.Node(), connected: connected, backsOff: v.fitness.backOffLeft() > 0, ineligible: v.fitness.ineligible() != nil}

@@ -90,7 +90,7 @@ func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 		if first {
 			v.log.Info("the address is waiting", "reason", string(reason), "waited", printable.Duration(lasted))
 		}
-		if v.obstacle.follow(v, reason, lasted >= longWait) {
+		if v.strangerWatch.follow(v, reason, lasted >= longWait) {
 			v.Update()
 		}
 	}

@@ -25,10 +25,10 @@ const (
 // Probed is what became of probes to another member's address.
 type Probed struct {
 	peer.Probes
-	Passages announcer.Passages
-	Err      error // why a passage is unknown; may be nil
+	Results announcer.Passages
+	Err     error // why a result is unknown; may be nil
 
-	trial announcer.Trial
+	filterCheck announcer.Trial
 }
 
 // readProbes tries the probes to one owner for each link and family. It joins its goroutines.
@@ -63,11 +63,11 @@ func (f *Facts) otherOwners(l Link, family announcer.Family) (owners []Probed) {
 		if announcer.Of(addr) != family || len(owners) == maxProbed {
 			continue
 		}
-		t, possible := peer.Local{MAC: l.MAC, Identity: l.Identity}.Trial(f.Keys, addr)
+		t, possible := peer.Local{MAC: l.MAC, Identity: l.Identity}.FilterCheck(f.Keys, addr)
 		t.Pause = pause
 		node := f.Keys.Locks[addr.String()].Record.Node
 		if possible && !slices.ContainsFunc(owners, func(p Probed) bool { return p.Owner == node }) {
-			owners = append(owners, Probed{Probes: peer.Probes{Owner: node, Interface: l.Name, VIP: addr}, trial: t})
+			owners = append(owners, Probed{Probes: peer.Probes{Owner: node, Interface: l.Name, VIP: addr}, filterCheck: t})
 		}
 	}
 	return owners
@@ -82,12 +82,12 @@ func tryProbes(ctx context.Context, l Link, family announcer.Family, owners []Pr
 	defer closeWire()
 	var p Probed
 	for _, p = range owners {
-		p.Passages, p.Err = wire.TryProbes(ctx, p.trial)
-		if p.Err != nil || p.Passages.Unicast != announcer.PassageUnknown {
+		p.Results, p.Err = wire.TryProbes(ctx, p.filterCheck)
+		if p.Err != nil || p.Results.Unicast != announcer.PassageUnknown {
 			break
 		}
 	}
-	p.Probes = p.With(p.Passages)
+	p.Probes = p.With(p.Results)
 	return p
 }
 
@@ -99,7 +99,7 @@ func probes(f *Facts) (findings []Finding) {
 			findings = append(findings, droppedProbes(p, f.dependingOn(p)))
 		case p.Err != nil:
 			findings = append(findings, skipped("could not probe %s on %s: %v", p.VIP, p.Interface, p.Err)...)
-		case p.Passages.Broadcast == announcer.PassageUnknown:
+		case p.Results.Broadcast == announcer.PassageUnknown:
 			findings = append(findings, skipped("%s answers too few pings for %s to tell whether probes reach it", p.Owner, p.VIP)...)
 		default:
 			findings = append(findings, ok("%s answers unicast and broadcast probes for %s on %s", p.Owner, p.VIP, p.Interface)...)
@@ -153,7 +153,7 @@ func droppedProbes(p Probed, r reliance) Finding {
 		finding.Fix = "let neighbor solicitations for the address and their answers pass, also those from ::"
 	}
 	switch {
-	case p.Passages.Unicast != announcer.PassageDropped:
+	case p.Results.Unicast != announcer.PassageDropped:
 		finding.Cost += broadcastCost(r)
 		finding.Fix += "; turn ARP suppression off for the VLAN, because it often withholds the announcements too"
 	case !r.proves:

@@ -17,7 +17,7 @@ func TestProbes(t *testing.T) {
 			for i := range l.VIPs {
 				set(&l.VIPs[i])
 			}
-			f.Probes = []Probed{{Probes: peer.Probes{Owner: "h2", Interface: l.Name, VIP: l.VIPs[0].Addr()}.With(found), Passages: found, Err: err}}
+			f.Probes = []Probed{{Probes: peer.Probes{Owner: "h2", Interface: l.Name, VIP: l.VIPs[0].Addr()}.With(found), Results: found, Err: err}}
 		}
 	}
 	plain := func(*config.VIP) {}

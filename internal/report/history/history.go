@@ -3,7 +3,7 @@
 // No member knows the whole of a move. The previous owner knows why it left, unless it died, and the new owner
 // knows what it found. So each member writes what it saw into a [Journal] of its own, one key beside the prefix,
 // and [Merge] joins the entries of all journals into events: it pairs each member's acquisitions with its departures,
-// orders these tenures, and tells what happened between each and the next. Clocks differ, so every duration is
+// orders these ownerships, and tells what happened between each and the next. Clocks differ, so every duration is
 // measured by one host.
 //
 // The agent runs [Recorder.Run] in a goroutine that ends after its last VIP, and that starts one more to follow

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// aftermath is how long after an outage Consul may take to free the locks of an owner that has exited during it.
-	aftermath = 30 * time.Second
+	// gracePeriod is how long after an outage Consul may take to free the locks of an owner that has exited during it.
+	gracePeriod = 30 * time.Second
 	// checkExpires is how long that takes with the default check_ttl, and a takeover.
 	checkExpires = 8 * time.Second
-	// agentStart is how long a Consul agent may take to start with its host, and to find a server.
+	// agentStart is how long a Consul agent may take to start with its host, and to find a serving.
 	agentStart = 3 * time.Second
 	// commandSkew is how far the end of a command may be from its moves, by the clocks of two hosts.
 	commandSkew = 15 * time.Second
@@ -28,7 +28,7 @@ func Merge(journals []Journal, keys *state.State) []Event {
 	if keys != nil {
 		for name, l := range keys.Locks {
 			if keys.ServedBy(name) != "" {
-				m.tenuresOf(name).addRecord(l)
+				m.ownershipsOf(name).addRecord(l)
 			}
 		}
 	}
@@ -37,7 +37,7 @@ func Merge(journals []Journal, keys *state.State) []Event {
 
 // merger is one Merge under way.
 type merger struct {
-	byAddress         map[string]tenures
+	byAddress         map[string]ownerships
 	outages, commands []*entry
 	complete          map[string]bool // the nodes whose journals have dropped nothing
 
@@ -53,7 +53,7 @@ type eventKey struct {
 }
 
 func newMerger(journals []Journal) *merger {
-	m := &merger{byAddress: map[string]tenures{}, complete: map[string]bool{}, index: map[eventKey]int{}, events: []Event{}}
+	m := &merger{byAddress: map[string]ownerships{}, complete: map[string]bool{}, index: map[eventKey]int{}, events: []Event{}}
 	for _, j := range journals {
 		for i := range j.Entries {
 			m.add(&j.Entries[i])
@@ -67,9 +67,9 @@ func newMerger(journals []Journal) *merger {
 
 // merge returns the events. keys, which may be nil, tell who has each lock after the last entry.
 func (m *merger) merge(keys *state.State) []Event {
-	for addr, ts := range m.byAddress {
+	for addr, owned := range m.byAddress {
 		var before time.Time
-		for _, e := range m.eventsOf(ts, addr, keys) {
+		for _, e := range m.eventsOf(owned, addr, keys) {
 			if !before.IsZero() && !e.Time.After(before) { // a clock is behind
 				e.shift = before.Sub(e.Time) + time.Millisecond
 				e.Time = e.Time.Add(e.shift)
@@ -98,7 +98,7 @@ func (m *merger) add(e *entry) {
 	switch e.Kind {
 	case acquired, left, adopted:
 		for i, addr := range e.Addresses {
-			m.tenuresOf(addr).add(e, e.index(i))
+			m.ownershipsOf(addr).add(e, e.index(i))
 		}
 	case outage:
 		m.outages = append(m.outages, e)
@@ -107,9 +107,9 @@ func (m *merger) add(e *entry) {
 	}
 }
 
-func (m *merger) tenuresOf(addr string) tenures {
+func (m *merger) ownershipsOf(addr string) ownerships {
 	if m.byAddress[addr] == nil {
-		m.byAddress[addr] = tenures{}
+		m.byAddress[addr] = ownerships{}
 	}
 	return m.byAddress[addr]
 }
@@ -126,13 +126,13 @@ func (m *merger) collect(addr string, e Event) {
 }
 
 // eventsOf returns the events of one address in their order, without the address. keys may be nil.
-func (m *merger) eventsOf(ts tenures, addr string, keys *state.State) (events []Event) {
-	var server string
+func (m *merger) eventsOf(owned ownerships, addr string, keys *state.State) (events []Event) {
+	var serving string
 	if keys != nil {
-		server = keys.ServedBy(addr)
+		serving = keys.ServedBy(addr)
 	}
-	last := &tenure{}
-	for _, t := range withSurvivors(ts.ordered(), server) {
+	last := &ownership{}
+	for _, t := range withSurvivors(owned.ordered(), serving) {
 		events, last = append(events, between(last, t, m.complete)...), t
 	}
 	if last.end == nil {
@@ -160,7 +160,7 @@ func (m *merger) afterOutage(e Event, since time.Time) Event {
 		restarted := o.From == e.From && o.AtStart && o.Until.Sub(o.Time) > agentStart
 		long := (o.From == e.From || o.From == e.To) && min(o.Until.Sub(o.Time), o.Until.Sub(since)) >= shortestOutage
 		switch {
-		case !o.Until.After(since) || o.Time.After(e.Time) || e.Time.Sub(o.Until) > aftermath:
+		case !o.Until.After(since) || o.Time.After(e.Time) || e.Time.Sub(o.Until) > gracePeriod:
 		case restarted, long && e.Down == nil && e.Time.Sub(o.Until) < checkExpires: // a killed owner would still have answered
 			e.Cause, e.Detail = cause.Outage, "its process ended while Consul did not answer"
 			return e

@@ -101,7 +101,7 @@ func TestMerge(t *testing.T) {
 			[]entry{gave(0, "h1", "", cause.Outage).saying("the keys in Consul show that the lock has moved on"), got(7000, "h1", "h2", cause.RemovedLock)},
 			[]string{"0 [10.0.0.1] h1> removed-lock (found) ", "7000 [10.0.0.1] >h2 vacant (it had no owner since h1 left (removed-lock)) "},
 		},
-		"a later tenure explains no earlier one": {
+		"a later ownership explains no earlier one": {
 			[]entry{got(0, "h1", "h2", cause.DeadProcess), got(9000, "h2", "h1", cause.DeadProcess), gave(20000, "h1", "", cause.Stop)},
 			[]string{"0 [10.0.0.1] h1>h2 dead-process (found) ", "9000 [10.0.0.1] h2>h1 dead-process (found) ", "20000 [10.0.0.1] h1> stop (told) "},
 		},
@@ -129,7 +129,7 @@ func TestMerge(t *testing.T) {
 			[]entry{away("h2", 0, 42000, false), got(41000, "h3", "h1", cause.Stop), orphaned(50000)},
 			[]string{"41000 [10.0.0.1] h3>h1 stop (found) ", "50000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"},
 		},
-		"an outage before the tenure": {
+		"an outage before the ownership": {
 			[]entry{away("h2", 0, 40000, false), got(41000, "h3", "h1", cause.Stop), orphaned(50000)},
 			[]string{"41000 [10.0.0.1] h3>h1 stop (found) ", "50000 [10.0.0.1] h1>h2 dead-process (" + detailCrashed + ") 7ms"},
 		},

@@ -11,9 +11,9 @@ import (
 // departure and the acquisition are two events.
 const LongestMove = 3 * time.Second
 
-// between returns the events between a tenure and the next one, without their address. complete has the nodes whose
-// journals lack no tenure.
-func between(prev, next *tenure, complete map[string]bool) []Event {
+// between returns the events between an ownership and the next one, without their address. complete has the nodes whose
+// journals lack no ownership.
+func between(prev, next *ownership, complete map[string]bool) []Event {
 	if next.begin == nil {
 		return prev.leftFor(next.node)
 	}
@@ -33,7 +33,7 @@ func between(prev, next *tenure, complete map[string]bool) []Event {
 	case next.begin.Doubtful && e.Cause == cause.Conflict:
 		e.From, e.Cause, e.Detail = "", cause.Vacant, "another machine had it before"
 		return []Event{e}
-	default: // the journals lack a tenure
+	default: // the journals lack an ownership
 		return append(prev.leftFor(e.From), e)
 	}
 	if prev.end == nil {
@@ -42,33 +42,33 @@ func between(prev, next *tenure, complete map[string]bool) []Event {
 	return join(prev.end, next.begin, e)
 }
 
-// wasLastBefore reports whether t had the address last, although the next owner has found another name in the lock.
+// wasLastBefore reports whether o had the address last, although the next owner has found another name in the lock.
 // A record names the last holder. A stand-in has no lock, and a holder may never bind the address.
-// wouldShow says that the journal of that name would have its tenure.
-func (t *tenure) wasLastBefore(next *tenure, wouldShow bool) bool {
+// wouldShow says that the journal of that name would have its ownership.
+func (o *ownership) wasLastBefore(next *ownership, wouldShow bool) bool {
 	switch found := next.begin; {
-	case t.node == "":
+	case o.node == "":
 		return false
 	case next.standIn: // it has the name from the wire, unless it is in doubt
-		return (found.From == "" || found.Doubtful) && t.end != nil
+		return (found.From == "" || found.Doubtful) && o.end != nil
 	default:
-		return wouldShow || found.Doubtful || t.standIn || (found.From == "" && t.end != nil)
+		return wouldShow || found.Doubtful || o.standIn || (found.From == "" && o.end != nil)
 	}
 }
 
-// leftFor returns the end of a tenure as an event of its own, if it is known who had the address then. node is the
+// leftFor returns the end of an ownership as an event of its own, if it is known who had the address then. node is the
 // next owner that is known.
-func (t *tenure) leftFor(node string) []Event {
-	if t.end == nil || t.end.Rival != "" || (t.end.To != "" && t.end.To != node) {
+func (o *ownership) leftFor(node string) []Event {
+	if o.end == nil || o.end.Rival != "" || (o.end.To != "" && o.end.To != node) {
 		return nil
 	}
-	return []Event{t.end.event()}
+	return []Event{o.end.event()}
 }
 
-// leftForAnotherProgram returns the end of a tenure as an event of its own, unless the node has learned of it only
+// leftForAnotherProgram returns the end of an ownership as an event of its own, unless the node has learned of it only
 // after the next member's acquisition.
-func (t *tenure) leftForAnotherProgram(acquired time.Time) []Event {
-	events := t.leftFor("")
+func (o *ownership) leftForAnotherProgram(acquired time.Time) []Event {
+	events := o.leftFor("")
 	if events == nil || !events[0].Time.Before(acquired) {
 		return nil
 	}

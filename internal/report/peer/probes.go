@@ -24,7 +24,7 @@ type Probes struct {
 	Dropped   []string   `json:"dropped"` // the kinds that get no answer
 }
 
-// With returns p with the result of a trial.
+// With returns p with the result of a filter check.
 func (p Probes) With(found announcer.Passages) Probes {
 	p.Dropped = []string{}
 	if found.Unicast == announcer.PassageDropped {
@@ -57,9 +57,9 @@ func DroppedProbes(s *leasestate.State, node string) []Probes {
 	return descriptionOf(s, node).DroppedProbes
 }
 
-// Trial returns the trial of the probes to the owner of an address. There is none unless another host has bound the
+// FilterCheck returns the filter check of the probes to the owner of an address. There is none unless another host has bound the
 // address, and this one has an address to ping it from.
-func (l Local) Trial(s *leasestate.State, addr netip.Addr) (t announcer.Trial, possible bool) {
+func (l Local) FilterCheck(s *leasestate.State, addr netip.Addr) (t announcer.Trial, possible bool) {
 	lock := s.Locks[addr.String()]
 	if lock.Session == "" || lock.Record.State != leasestate.RecordHeld {
 		return t, false

@@ -103,7 +103,7 @@ func (m *Metrics) serve(w http.ResponseWriter, r *http.Request, source Source) {
 // Reason is why an agent became, or ceased to be, the owner of an address.
 type Reason int
 
-// The reasons. The first ones begin a tenure, the others end it.
+// The reasons. The first ones begin an ownership, the others end it.
 const (
 	Acquired     Reason = iota // the lock was free
 	Transferred                // the previous owner handed it over

@@ -122,7 +122,7 @@ type Consul struct {
 	HoldLeft *Milliseconds `json:"hold_left_ms,omitempty"`
 }
 
-// ConsulOf converts what the keeper knows about Consul.
+// ConsulOf converts what package lease knows about Consul.
 func ConsulOf(c lease.Contact) Consul {
 	const shownOfSession = 8
 	s := Consul{Answers: !c.Answered.IsZero() && c.FailingSince.IsZero(), Error: printable.Line(consul.Plain(cmp.Or(c.Err, c.Refused)))}

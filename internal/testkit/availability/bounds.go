@@ -24,7 +24,7 @@ const (
 // Times that no setting changes.
 const (
 	ranking     = 100 * time.Millisecond  // the wait for each better placed member
-	proof       = 500 * time.Millisecond  // a commit, and a proof of release with some void rounds
+	proof       = 500 * time.Millisecond  // a commit, and a proof of release with some inconclusive rounds
 	silence     = 300 * time.Millisecond  // what a proof by silence takes longer
 	leastPause  = 250 * time.Millisecond  // the pause of an owner that every silence outlasts
 	silentPause = time.Second             // of a proof after ten rounds for a silent host
@@ -216,7 +216,7 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 	if s.Proxied {
 		d += s.LongerPause()
 	}
-	if s.Lossy { // an interval in which the witness is not heard is void
+	if s.Lossy { // an interval in which the witness is not heard is inconclusive
 		d += s.HostCheck
 	}
 	if s.Lossy && s.Failover { // the proof of a bid may pause, and begins only after the turns of better placed members

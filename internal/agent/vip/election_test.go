@@ -27,7 +27,7 @@ const stoppedCall = "signal 0500000000"
 
 var lostWithH2 = failover.Loss{From: "h2", Cause: failover.HostDead}
 
-// fakeConsul is Consul as a deputy knows it.
+// fakeConsul is Consul as an elector knows it.
 type fakeConsul struct{ *fakeVIP }
 
 func (c fakeConsul) Outage() (bool, <-chan struct{})             { return c.outage.Load(), nil }
@@ -57,20 +57,20 @@ func setModeOfMembers(f *fakeVIP, failover []string) {
 	}
 }
 
-// withDeputy runs test beside the deputy of a VIP that does not serve.
-func withDeputy(t *testing.T, test func(f *fakeVIP, d *deputy)) {
+// withElector runs test beside the elector of a VIP that does not serve.
+func withElector(t *testing.T, test func(f *fakeVIP, d *election)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFailoverVIP()
 		defer f.vip.endKeeper(errTest)
-		defer f.vip.deputy.run(t.Context())()
+		defer f.vip.election.run(t.Context())()
 		synctest.Wait()
-		test(f, &f.vip.deputy)
+		test(f, &f.vip.election)
 	})
 }
 
 // standIn binds the address as a bid does that has won.
-func standIn(t *testing.T, d *deputy, valid func() bool) bool {
+func standIn(t *testing.T, d *election, valid func() bool) bool {
 	t.Helper()
 	release, ok := d.Reserve()
 	require.True(t, ok)
@@ -117,17 +117,17 @@ func TestWhenTheModeIsInEffect(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFailoverVIP(func(e *Env) { e.MaxARPRate = test.rate })
 			test.change(f)
-			defer f.vip.deputy.run(t.Context())()
-			assert.Equal(t, test.inEffect, f.vip.deputy.mode().failsOver(), name)
-			assert.Equal(t, test.needsClearance, f.vip.deputy.mode().needsClearance, name)
-			assert.Equal(t, test.needsClearance, f.vip.deputy.protocol.Load() != nil, "%s: the deputy runs only if it is needed", name)
+			defer f.vip.election.run(t.Context())()
+			assert.Equal(t, test.inEffect, f.vip.election.mode().failsOver(), name)
+			assert.Equal(t, test.needsClearance, f.vip.election.mode().needsClearance, name)
+			assert.Equal(t, test.needsClearance, f.vip.election.elector.Load() != nil, "%s: the elector runs only if it is needed", name)
 			assert.Equal(t, test.rate > 0, f.contender.last().FailoverOff != "", name)
 		})
 	}
 }
 
 func TestAStandInServesWithoutTheLock(t *testing.T) {
-	withDeputy(t, func(f *fakeVIP, d *deputy) {
+	withElector(t, func(f *fakeVIP, d *election) {
 		f.outage.Store(true)
 		began := time.Now()
 		require.True(t, standIn(t, d, always))
@@ -137,7 +137,7 @@ func TestAStandInServesWithoutTheLock(t *testing.T) {
 		assert.True(t, f.Announcement().MayAnnounce())
 		assert.Equal(t, "standing_in", f.vip.Status().State)
 		assert.True(t, f.contender.last().Serving)
-		assert.Equal(t, failover.Standing{Mode: true, Since: began, Keeping: true, Able: true, Fit: true, DeadMan: 5 * time.Second}, d.Standing())
+		assert.Equal(t, failover.LocalState{Mode: true, Since: began, Keeping: true, Able: true, Fit: true, DeadMan: 5 * time.Second}, d.LocalState())
 		events := f.hooks.Take()
 		require.Len(t, events, 1)
 		assert.Equal(t, config.HookAcquired, events[0].Kind)
@@ -158,21 +158,21 @@ func TestABidThatDoesNotLastLeavesNothingBound(t *testing.T) {
 		"the kernel refuses":   {2, errTest, []string{"bind"}},
 		"another program":      {2, netif.ErrForeign, []string{"bind"}},
 	} {
-		withDeputy(t, func(f *fakeVIP, d *deputy) {
+		withElector(t, func(f *fakeVIP, d *election) {
 			f.foreignErr = test.refusal
 			asked := 0
 			assert.False(t, standIn(t, d, func() bool { asked++; return asked <= test.validFor }), name)
 			assert.ElementsMatch(t, test.want, f.kernelCalls(), name)
 			assert.False(t, f.vip.Serving() || f.vip.Keeping(), name)
 			assert.Empty(t, f.hooks.Take(), name)
-			assert.Equal(t, test.refusal == nil, d.Standing().Able, name)
+			assert.Equal(t, test.refusal == nil, d.LocalState().Able, name)
 		})
 	}
 }
 
 func TestAStandInEnds(t *testing.T) {
 	giveWay := func(planned bool) func(*fakeVIP) {
-		return func(f *fakeVIP) { f.vip.deputy.GiveWay(context.Background(), errTest, planned) }
+		return func(f *fakeVIP) { f.vip.election.GiveWay(context.Background(), errTest, planned) }
 	}
 	for name, test := range map[string]struct {
 		event       func(*fakeVIP)
@@ -185,7 +185,7 @@ func TestAStandInEnds(t *testing.T) {
 		"removed":          {(*fakeVIP).remove, []config.HookEvent{config.HookLost}, true},
 		"the mode is off":  {func(f *fakeVIP) { f.reconfigure(func(c *config.VIP) { c.FailoverOnOutage = false }) }, []config.HookEvent{config.HookLost}, false},
 	} {
-		withDeputy(t, func(f *fakeVIP, d *deputy) {
+		withElector(t, func(f *fakeVIP, d *election) {
 			f.outage.Store(true)
 			f.hooks.Set([]config.Hook{{On: []config.HookEvent{config.HookPreRelease}, Timeout: time.Second}}, nil)
 			require.True(t, standIn(t, d, always))
@@ -195,14 +195,14 @@ func TestAStandInEnds(t *testing.T) {
 			assert.Equal(t, []string{"bind", "unbind"}, f.kernelCalls(), name)
 			assert.Equal(t, test.hooks, f.hookKinds(), name)
 			assert.Equal(t, test.saysStopped, slices.Index(f.recorded(), stoppedCall) > slices.Index(f.recorded(), "unbind"), name)
-			assert.Zero(t, d.Standing().Since, name)
+			assert.Zero(t, d.LocalState().Since, name)
 			assert.False(t, f.contender.last().Serving, name)
 		})
 	}
 }
 
 func TestAnOrderToGiveWayDoesNotOutliveItsBinding(t *testing.T) {
-	withDeputy(t, func(f *fakeVIP, d *deputy) {
+	withElector(t, func(f *fakeVIP, d *election) {
 		d.GiveWay(t.Context(), errTest, false)
 		require.True(t, standIn(t, d, always))
 		assert.True(t, f.vip.Serving())
@@ -210,7 +210,7 @@ func TestAnOrderToGiveWayDoesNotOutliveItsBinding(t *testing.T) {
 }
 
 func TestTheLockFollowsAStandIn(t *testing.T) {
-	withDeputy(t, func(f *fakeVIP, d *deputy) {
+	withElector(t, func(f *fakeVIP, d *election) {
 		require.True(t, standIn(t, d, always))
 		f.hooks.Take()
 		f.serve(t, crashed, func(stop stopper) {
@@ -223,8 +223,8 @@ func TestTheLockFollowsAStandIn(t *testing.T) {
 	})
 }
 
-func TestATenureAndABidExcludeEachOther(t *testing.T) {
-	withDeputy(t, func(f *fakeVIP, d *deputy) {
+func TestAHoldAndABidExcludeEachOther(t *testing.T) {
+	withElector(t, func(f *fakeVIP, d *election) {
 		assert.False(t, d.Confirm(t.Context()), "without the lock")
 		release, _ := d.Reserve()
 		f.serve(t, free, func(stop stopper) {
@@ -244,8 +244,8 @@ func TestATenureAndABidExcludeEachOther(t *testing.T) {
 
 func TestAHolderWaitsForAMemberThatStandsIn(t *testing.T) {
 	const serving = 3
-	withDeputy(t, func(f *fakeVIP, _ *deputy) {
-		f.Claimed = make(chan announcer.Claim, 2) // the deputy and the clearance share it
+	withElector(t, func(f *fakeVIP, _ *election) {
+		f.Claimed = make(chan announcer.Claim, 2) // the elector and the clearance share it
 		signalFromH3(f, serving, 1)
 		synctest.Wait()
 		f.serve(t, free, func(stop stopper) {
@@ -267,7 +267,7 @@ func TestAnOwnerWhoseLifetimeHasEndedDoesNotBindAgain(t *testing.T) {
 		"before a refresh": func(f *fakeVIP) { f.asleep.Add(int64(time.Minute)) },
 		"during a refresh": func(f *fakeVIP) { f.onRefresh = func() { f.asleep.Add(int64(time.Minute)) } },
 	} {
-		withDeputy(t, func(f *fakeVIP, _ *deputy) {
+		withElector(t, func(f *fakeVIP, _ *election) {
 			o := f.serve(t, free, func(stopper) {
 				time.Sleep(time.Second / 2)
 				f.mu.Lock()
@@ -284,7 +284,7 @@ func TestAnOwnerWhoseLifetimeHasEndedDoesNotBindAgain(t *testing.T) {
 
 // Every later owner probes before it binds, so the record need not name this host.
 func TestAnOwnerKeepsWithoutANonce(t *testing.T) {
-	withDeputy(t, func(f *fakeVIP, _ *deputy) {
+	withElector(t, func(f *fakeVIP, _ *election) {
 		f.deadline.Store(int64(10 * time.Second))
 		o := f.serve(t, free, func(stop stopper) {
 			time.Sleep(10 * time.Second)
@@ -298,14 +298,14 @@ func TestAnOwnerKeepsWithoutANonce(t *testing.T) {
 	})
 }
 
-func TestStandingOfAStandby(t *testing.T) {
-	withDeputy(t, func(f *fakeVIP, d *deputy) {
+func TestLocalStateOfAStandby(t *testing.T) {
+	withElector(t, func(f *fakeVIP, d *election) {
 		died := time.Now()
 		f.vip.SetDead(&hostwatch.Dead{Node: "h2", Since: died, Silent: new(latest.Latest[hostwatch.Miss])})
 		f.vip.Require(errTest, nil)
-		assert.Equal(t, failover.Standing{Mode: true, Able: true, DeadMan: 5 * time.Second, Dead: "h2", DeadSince: died}, d.Standing())
+		assert.Equal(t, failover.LocalState{Mode: true, Able: true, DeadMan: 5 * time.Second, Dead: "h2", DeadSince: died}, d.LocalState())
 		f.vip.Require(nil, ErrNotChecked)
-		assert.False(t, d.Standing().Able)
+		assert.False(t, d.LocalState().Able)
 		d.ServedBy("h3")
 		assert.Equal(t, "h3", f.contender.last().ServedBy)
 		d.ServedBy("")
@@ -317,11 +317,11 @@ func TestStandingOfAStandby(t *testing.T) {
 func TestReadyWaitsForALateSignal(t *testing.T) {
 	keeper := h2
 	keeper.Keep = keepNonce
-	withDeputy(t, func(f *fakeVIP, _ *deputy) {
+	withElector(t, func(f *fakeVIP, _ *election) {
 		const ready = "send ready to 02:00:00:00:00:02, nonce " + keepNonce
 		ctx, stop := context.WithCancel(context.Background())
 		defer stop()
-		go (&takeover{vip: f.vip, hold: f}).askToGiveWay(ctx, []leasestate.Before{keeper}, func() *time.Time { return nil })
+		go (&takeover{vip: f.vip, lock: f}).askToGiveWay(ctx, []leasestate.Before{keeper}, func() *time.Time { return nil })
 		time.Sleep(400 * time.Millisecond)
 		assert.NotContains(t, f.recorded(), ready)
 		time.Sleep(200 * time.Millisecond)

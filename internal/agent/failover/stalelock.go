@@ -41,9 +41,9 @@ func (l *staleLock) noteSignal(from station, holder string, index uint64, period
 
 // stepStaleLock polls the address until the kernel of a killed owner would have removed it, or the lock changes. answered
 // is when the address was last heard.
-func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s Standing, answered time.Time) time.Duration {
-	l, lock, period := &d.staleLock, keys.Locks[d.name], d.cluster.period()
-	othersHold := lock.Session != "" && lock.Record.Node != d.cluster.locks.Node() && !d.clearing.Load() // the keys may lag behind a steal
+func (e *Elector) stepStaleLock(ctx context.Context, keys *leasestate.State, s LocalState, answered time.Time) time.Duration {
+	l, lock, period := &e.staleLock, keys.Locks[e.name], e.cluster.period()
+	othersHold := lock.Session != "" && lock.Record.Node != e.cluster.locks.Node() && !e.clearing.Load() // the keys may lag behind a steal
 	if !othersHold || lock.Index != l.index || time.Since(l.owner.at) > s.DeadMan+4*period {
 		*l = staleLock{}
 		return idle
@@ -52,10 +52,10 @@ func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s St
 	case time.Now().Before(l.due):
 	case l.polledAt.IsZero():
 		l.polledAt, l.due = time.Now(), time.Now().Add(answerTime)
-		d.messenger.tell(ctx, signal{kind: kindPoll}, l.owner)
+		e.messenger.tell(ctx, signal{kind: kindPoll}, l.owner)
 	default:
-		if answered.Before(l.polledAt) && d.mayBid(keys, s) {
-			d.freeLock(ctx, keys)
+		if answered.Before(l.polledAt) && e.mayBid(keys, s) {
+			e.freeLock(ctx, keys)
 		}
 		l.polledAt, l.due = time.Time{}, l.polledAt.Add(period)
 	}
@@ -64,30 +64,30 @@ func (d *Deputy) stepStaleLock(ctx context.Context, keys *leasestate.State, s St
 
 // freeLock frees the lock after a proof, so that a standby whose own link has failed disturbs no owner. The next holder
 // needs its own proof and the clearance, as after any lost session.
-func (d *Deputy) freeLock(ctx context.Context, keys *leasestate.State) {
-	ctx, cancel := context.WithTimeout(ctx, d.proofTimeout())
+func (e *Elector) freeLock(ctx context.Context, keys *leasestate.State) {
+	ctx, cancel := context.WithTimeout(ctx, e.proofTimeout())
 	defer cancel()
-	holder := keys.Locks[d.name].Record.Node // it may serve, although a stand-in has stopped
-	if !d.prove(ctx, d.staleLock.owner.node, holder) {
+	holder := keys.Locks[e.name].Record.Node // it may serve, although a stand-in has stopped
+	if !e.prove(ctx, e.staleLock.owner.node, holder) {
 		return
 	}
 	reason := errSilent
-	if d.staleLock.owner.said.kind == kindStopped {
+	if e.staleLock.owner.said.kind == kindStopped {
 		reason = errStopped
 	}
-	d.cluster.locks.Free(ctx, d.name, d.staleLock.index, reason)
+	e.cluster.locks.Free(ctx, e.name, e.staleLock.index, reason)
 }
 
 // freeStoppedHolder frees the lock for a stand-in that has Consul, if the holder is the member that had stopped. The bid has
 // proved the release.
-func (d *Deputy) freeStoppedHolder(ctx context.Context) {
-	keys, _ := d.cluster.locks.State()
-	l := d.staleLock
-	_, holder := keys.Owner(d.name)
-	if l.owner.said.kind != kindStopped || l.owner.node != holder || keys.Locks[d.name].Index != l.index || time.Since(l.owner.at) < writeTime {
+func (e *Elector) freeStoppedHolder(ctx context.Context) {
+	keys, _ := e.cluster.locks.State()
+	l := e.staleLock
+	_, holder := keys.Owner(e.name)
+	if l.owner.said.kind != kindStopped || l.owner.node != holder || keys.Locks[e.name].Index != l.index || time.Since(l.owner.at) < writeTime {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	d.cluster.locks.Free(ctx, d.name, l.index, errStopped)
+	e.cluster.locks.Free(ctx, e.name, l.index, errStopped)
 }

@@ -17,8 +17,8 @@ const reservation = 30 * time.Second
 
 var errBlock = errors.New("the address is in a vip block")
 
-// ownership decides which service may have an address, at one moment.
-type ownership struct {
+// entitlement decides which service may have an address, at one moment.
+type entitlement struct {
 	Situation
 	blocks   map[netip.Addr]bool   // the addresses of this host's vip blocks
 	reserved map[netip.Addr]string // by peer.Reserved
@@ -26,17 +26,17 @@ type ownership struct {
 	vacant   map[string]time.Time  // by lock; see vacancies
 }
 
-func newOwnership(s Situation, before []Grant, vacant map[string]time.Time) *ownership {
-	o := &ownership{s, map[netip.Addr]bool{}, peer.Reserved(s.Keys), map[netip.Addr]string{}, vacant}
+func newEntitlement(s Situation, before []Grant, vacant map[string]time.Time) *entitlement {
+	e := &entitlement{s, map[netip.Addr]bool{}, peer.Reserved(s.Keys), map[netip.Addr]string{}, vacant}
 	for i := range s.Config.VIPs {
 		if v := &s.Config.VIPs[i]; v.Service == "" {
-			o.blocks[v.Addr()] = true
+			e.blocks[v.Addr()] = true
 		}
 	}
 	for _, g := range before {
-		o.services[g.Addr] = g.Service
+		e.services[g.Addr] = g.Service
 	}
-	return o
+	return e
 }
 
 // vacancies returns since when each lock with a last service has had neither a holder nor a member that wants it.
@@ -55,36 +55,36 @@ func vacancies(keys *leasestate.State, before map[string]time.Time, now time.Tim
 }
 
 // grant gives an address to a service, or returns why that may not have it.
-func (o *ownership) grant(addr netip.Addr, service string, pool *config.Pool) error {
-	if err := o.notFloating(addr); err != nil {
+func (e *entitlement) grant(addr netip.Addr, service string, pool *config.Pool) error {
+	if err := e.notFloating(addr); err != nil {
 		return err
 	}
-	if owner := o.owner(addr); owner != "" && owner != service {
+	if owner := e.owner(addr); owner != "" && owner != service {
 		return fmt.Errorf("the address belongs to the service %s", shown(owner))
 	}
-	if _, known := o.services[addr]; !known && len(o.services) >= maxAddresses {
+	if _, known := e.services[addr]; !known && len(e.services) >= maxAddresses {
 		return errFull
 	}
-	if err := o.Unusable(addr, pool); err != nil {
+	if err := e.Unusable(addr, pool); err != nil {
 		return err
 	}
-	o.services[addr] = service
+	e.services[addr] = service
 	return nil
 }
 
 // notFloating returns why no service may have an address, or nil.
-func (o *ownership) notFloating(addr netip.Addr) error {
-	if o.blocks[addr] {
+func (e *entitlement) notFloating(addr netip.Addr) error {
+	if e.blocks[addr] {
 		return errBlock
 	}
 	name := addr.String()
-	for _, i := range o.Keys.Interests(name) {
-		if i.Service == "" && i.Node != o.Node { // this node's key may be older than its configuration
+	for _, i := range e.Keys.Interests(name) {
+		if i.Service == "" && i.Node != e.Node { // this node's key may be older than its configuration
 			return fmt.Errorf("%w on %s", errBlock, i.Node)
 		}
 	}
 	// If it is held, another program has bound it there, and the owner deals with that as with any conflict.
-	if node := o.reserved[addr]; node != "" && o.Keys.Locks[name].Session == "" {
+	if node := e.reserved[addr]; node != "" && e.Keys.Locks[name].Session == "" {
 		return fmt.Errorf("it is an own address or a gateway of %s", node)
 	}
 	return nil
@@ -92,20 +92,20 @@ func (o *ownership) notFloating(addr netip.Addr) error {
 
 // servedLast reports whether this host was the last to serve an address for a service, and did not stop because of
 // that service. The record is all that a new process knows of the service's health until its checks have run.
-func (o *ownership) servedLast(addr netip.Addr, service string) bool {
-	r := o.Keys.Locks[addr.String()].Record
-	return r.Node == o.Node && r.LastService() == service && r.Reason != leasestate.ErrUnfit.Error()
+func (e *entitlement) servedLast(addr netip.Addr, service string) bool {
+	r := e.Keys.Locks[addr.String()].Record
+	return r.Node == e.Node && r.LastService() == service && r.Reason != leasestate.ErrUnfit.Error()
 }
 
 // owner returns the service that an address belongs to, or "" if any may have it. The keys decide, so that all
 // members agree. This host's own grant covers the time until its member key shows that.
-func (o *ownership) owner(addr netip.Addr) string {
+func (e *entitlement) owner(addr netip.Addr) string {
 	name := addr.String()
-	if service := o.Keys.Service(name); service != "" {
+	if service := e.Keys.Service(name); service != "" {
 		return service
 	}
-	if since, vacant := o.vacant[name]; vacant && o.Now.Sub(since) < reservation {
-		return o.Keys.Locks[name].Record.LastService()
+	if since, vacant := e.vacant[name]; vacant && e.Now.Sub(since) < reservation {
+		return e.Keys.Locks[name].Record.LastService()
 	}
-	return o.services[addr]
+	return e.services[addr]
 }

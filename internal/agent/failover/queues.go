@@ -69,7 +69,7 @@ func (b *otherBids) endedBy(t time.Time) bool {
 
 // A flush waits for a station's answer to a request behind some signals.
 type flush struct {
-	deputy   *Deputy
+	elector  *Elector
 	stations announcer.Witnesses
 	began    time.Time
 }
@@ -82,20 +82,20 @@ func (f *flush) begin(ctx context.Context) {
 
 // done is [announcer.Wire.Flushed]. It is true if this host has no address to ask from.
 func (f *flush) done(ctx context.Context) bool {
-	source := f.deputy.source()
-	return !source.IsValid() || f.deputy.link.Wire.Flushed(ctx, source, f.stations, f.began)
+	source := f.elector.source()
+	return !source.IsValid() || f.elector.link.Wire.Flushed(ctx, source, f.stations, f.began)
 }
 
 // heardInTime reports whether each other contender would notice a bid and a bind of this host before it binds the address
 // itself. An agent of 0.5.0 follows neither rule, so beside one this host's port must not be busy.
-func (d *Deputy) heardInTime(ctx context.Context, keys *leasestate.State, previous station) bool {
-	if peer.AllAwaitBids(keys, d.addr, d.cluster.locks.Node(), previous.node) {
+func (e *Elector) heardInTime(ctx context.Context, keys *leasestate.State, previous station) bool {
+	if peer.AllAwaitBids(keys, e.addr, e.cluster.locks.Node(), previous.node) {
 		return true
 	}
-	w, began := d.witnesses(), time.Now()
-	hosts := slices.Concat([]announcer.Host{w.Gateway, d.hostOf(previous)}, w.Named, w.Others)
+	w, began := e.witnesses(), time.Now()
+	hosts := slices.Concat([]announcer.Host{w.Gateway, e.hostOf(previous)}, w.Named, w.Others)
 	answered := func(h announcer.Host) bool { // there is no time to ask them in turns
-		f := flush{d, announcer.Witnesses{Others: []announcer.Host{h}}, began}
+		f := flush{e, announcer.Witnesses{Others: []announcer.Host{h}}, began}
 		return h.Addr.IsValid() && f.done(ctx)
 	}
 	for ; time.Since(began) < answerWindow; time.Sleep(quickAnswer) {
@@ -107,15 +107,15 @@ func (d *Deputy) heardInTime(ctx context.Context, keys *leasestate.State, previo
 }
 
 // witnesses returns the gateways and the other members.
-func (d *Deputy) witnesses() announcer.Witnesses {
-	keys, _ := d.cluster.locks.State()
-	here, _ := d.link.State()
-	return here.Witnesses(keys, announcer.Of(d.addr), "")
+func (e *Elector) witnesses() announcer.Witnesses {
+	keys, _ := e.cluster.locks.State()
+	here, _ := e.link.State()
+	return here.Witnesses(keys, announcer.Of(e.addr), "")
 }
 
 // hostOf returns the host of a member, to be asked at the MAC from which it was heard.
-func (d *Deputy) hostOf(s station) announcer.Host {
-	keys, _ := d.cluster.locks.State()
-	here, _ := d.link.State()
-	return peer.AskedAt(here.Member(keys, s.node, announcer.Of(d.addr)), s.mac)
+func (e *Elector) hostOf(s station) announcer.Host {
+	keys, _ := e.cluster.locks.State()
+	here, _ := e.link.State()
+	return peer.AskedAt(here.Member(keys, s.node, announcer.Of(e.addr)), s.mac)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // hold is a lock that is held: *lease.Held.
-type hold interface {
+type heldLock interface {
 	Now() time.Duration // the clock of the hold deadline
 	Remaining() time.Duration
 	Certain() bool
@@ -31,9 +31,9 @@ type hold interface {
 	Ended() lease.End
 }
 
-// tenure is a lock while this node holds it, with what its record said when it was acquired.
-type tenure struct {
-	hold     hold
+// hold is a lock while this node holds it, with what its record said when it was acquired.
+type hold struct {
+	lock     heldLock
 	previous leasestate.Record
 	owner    peer.Owner            // as previous describes it
 	before   []leasestate.Before   // the hosts whose kernels may still have the address
@@ -45,62 +45,62 @@ type tenure struct {
 	adopted  bool                  // the previous process has served the address, and this one goes on
 }
 
-// newTenure returns the tenure of a hold. dead is the latest verdict on the previous owner's host, or nil.
-func newTenure(held *lease.Held, dead *hostwatch.Dead) *tenure {
-	t := &tenure{hold: held, previous: held.Previous, owner: peer.DecodeOwner(held.Previous.Owner), before: held.Before, vacant: held.Vacant, stranger: held.Contested, commit: held.Committed}
+// newHold returns the hold of a hold. dead is the latest verdict on the previous owner's host, or nil.
+func newHold(held *lease.Held, dead *hostwatch.Dead) *hold {
+	h := &hold{lock: held, previous: held.Previous, owner: peer.DecodeOwner(held.Previous.Owner), before: held.Before, vacant: held.Vacant, stranger: held.Contested, commit: held.Committed}
 	if held.TookFrom != "" {
-		t.victim = victimOf(held, t.owner, dead)
+		h.victim = victimOf(held, h.owner, dead)
 	}
-	return t
+	return h
 }
 
 // fields returns what the record says, as log fields.
-func (t *tenure) fields() (fields []any) {
-	switch t.previous.State {
+func (h *hold) fields() (fields []any) {
+	switch h.previous.State {
 	case leasestate.RecordUnknown:
 	case leasestate.RecordHandover:
-		fields = []any{"transferred_by", t.previous.From, "record", string(t.previous.State)}
+		fields = []any{"transferred_by", h.previous.From, "record", string(h.previous.State)}
 	default:
-		fields = []any{"previous_owner", t.previous.Node, "record", string(t.previous.State)}
+		fields = []any{"previous_owner", h.previous.Node, "record", string(h.previous.State)}
 	}
-	if t.stranger != nil {
-		fields = append(fields, "contested_by", t.stranger.MAC)
+	if h.stranger != nil {
+		fields = append(fields, "contested_by", h.stranger.MAC)
 	}
-	if t.victim != nil {
-		fields = append(fields, "took_from", t.victim.node)
+	if h.victim != nil {
+		fields = append(fields, "took_from", h.victim.node)
 	}
 	return fields
 }
 
 // handedOver reports whether the previous owner has transferred the lock and serves until it sends released.
-func (t *tenure) handedOver() bool {
-	return t.previous.State == leasestate.RecordHandover && t.previous.At == nil && len(t.before) > 0
+func (h *hold) handedOver() bool {
+	return h.previous.State == leasestate.RecordHandover && h.previous.At == nil && len(h.before) > 0
 }
 
 // awaitsReleased reports whether the owner that hands over is among those that may have the address.
-func (t *tenure) awaitsReleased(before []leasestate.Before) bool {
-	return t.handedOver() && slices.ContainsFunc(before, func(b leasestate.Before) bool { return b.Node == t.previous.From })
+func (h *hold) awaitsReleased(before []leasestate.Before) bool {
+	return h.handedOver() && slices.ContainsFunc(before, func(b leasestate.Before) bool { return b.Node == h.previous.From })
 }
 
 // others returns the hosts whose kernels may have the address after the released frame of a handover.
-func (t *tenure) others() []leasestate.Before {
-	return slices.DeleteFunc(slices.Clone(t.before), func(b leasestate.Before) bool { return b.Node == t.previous.From })
+func (h *hold) others() []leasestate.Before {
+	return slices.DeleteFunc(slices.Clone(h.before), func(b leasestate.Before) bool { return b.Node == h.previous.From })
 }
 
 // ttlBegan returns when the previous owners' TTLs began: at the release of the lock, or else when this host acquired it.
-func (t *tenure) ttlBegan(acquired time.Time) time.Time {
-	if at := t.previous.At; t.previous.State == leasestate.RecordReleased && at != nil && at.Before(acquired) {
+func (h *hold) ttlBegan(acquired time.Time) time.Time {
+	if at := h.previous.At; h.previous.State == leasestate.RecordReleased && at != nil && at.Before(acquired) {
 		return *at
 	}
 	return acquired
 }
 
 // strangerMAC returns the MAC of the known stranger, unless it is a previous owner's.
-func (t *tenure) strangerMAC(before []leasestate.Before) net.HardwareAddr {
-	if t.stranger == nil {
+func (h *hold) strangerMAC(before []leasestate.Before) net.HardwareAddr {
+	if h.stranger == nil {
 		return nil
 	}
-	mac, _ := net.ParseMAC(t.stranger.MAC)
+	mac, _ := net.ParseMAC(h.stranger.MAC)
 	for _, b := range before {
 		if peer.DecodeOwner(b.Owner).Station().Has(mac) {
 			return nil
@@ -110,14 +110,14 @@ func (t *tenure) strangerMAC(before []leasestate.Before) net.HardwareAddr {
 }
 
 // previousNode returns the previous owner's name, or an empty string if there is none or it is unknown.
-func (t *tenure) previousNode() string {
+func (h *hold) previousNode() string {
 	switch {
-	case t.previous.State == leasestate.RecordHandover:
-		return t.previous.From
-	case t.victim != nil:
-		return t.victim.node
+	case h.previous.State == leasestate.RecordHandover:
+		return h.previous.From
+	case h.victim != nil:
+		return h.victim.node
 	}
-	return t.previous.Node
+	return h.previous.Node
 }
 
 // releaseKind is how the owner that transferred the lock has released the address.
@@ -147,28 +147,28 @@ type decision struct {
 }
 
 // decide returns what the takeover has to do after a kind of release.
-func (t *tenure) decide(r releaseKind) (d decision) {
-	d.owners, d.silent = t.before, t.previous.Silent
+func (h *hold) decide(r releaseKind) (d decision) {
+	d.owners, d.silent = h.before, h.previous.Silent
 	switch {
 	case r == releasedEarly: // a silent owner may be back, and be the only host with the address
 		var recent []leasestate.Before
-		recent, d.silent = splitLapsed(t.previous.Silent)
-		d.owners = append(t.others(), recent...)
+		recent, d.silent = splitLapsed(h.previous.Silent)
+		d.owners = append(h.others(), recent...)
 	case r == releasedOnReady:
-		d.owners = t.others()
-	case t.vacant, t.stranger != nil:
+		d.owners = h.others()
+	case h.vacant, h.stranger != nil:
 		// The probes are broadcast, so lapsed owners cannot be skipped: their answers would count as a conflict.
-	case t.previous.State == leasestate.RecordReleased:
-		d.owners, d.silent = splitLapsed(t.before)
+	case h.previous.State == leasestate.RecordReleased:
+		d.owners, d.silent = splitLapsed(h.before)
 	}
 	d.probed = d.owners
-	if unknown := (leasestate.Before{}); t.vacant && !slices.Contains(d.owners, unknown) {
+	if unknown := (leasestate.Before{}); h.vacant && !slices.Contains(d.owners, unknown) {
 		d.probed = append(slices.Clip(d.owners), unknown)
 	}
 	switch {
-	case len(d.probed) == 0 && t.stranger == nil:
+	case len(d.probed) == 0 && h.stranger == nil:
 		d.needs = needNothing
-	case t.victim != nil:
+	case h.victim != nil:
 		d.needs = needMiss
 	default:
 		d.needs = needProof
@@ -189,10 +189,10 @@ func splitLapsed(owners []leasestate.Before) (recent, lapsed []leasestate.Before
 }
 
 // stillContested is the outcome when a known stranger claims the address again, or keeps answering probes.
-func (t *tenure) stillContested(claim announcer.Claim) outcome {
+func (h *hold) stillContested(claim announcer.Claim) outcome {
 	tries := 1
-	if t.stranger != nil {
-		tries = t.stranger.Tries + 1
+	if h.stranger != nil {
+		tries = h.stranger.Tries + 1
 	}
 	return outcome{
 		how:       contested,

@@ -6,11 +6,11 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// Tenure is the time in which one host must keep the address. Lost requests prove
+// Ownership is the time in which one host must keep the address. Lost requests prove
 // nothing, because a busy machine loses some by itself. The proof is that the kernel
 // never removed the address, that the lock was not acquired again, and that the
 // observer saw no other owner.
-type Tenure struct {
+type Ownership struct {
 	*Scene
 	Process *lab.Process
 	events  *lab.Process
@@ -18,8 +18,8 @@ type Tenure struct {
 	Owners  []string // that the observer saw so far
 }
 
-// Tenure begins to watch the instance that owns the address.
-func (s *Scene) Tenure(owner *lab.Process) *Tenure {
+// Ownership begins to watch the instance that owns the address.
+func (s *Scene) Ownership(owner *lab.Process) *Ownership {
 	s.T.Helper()
 	s.Await(s.OwnedBy(owner.Host))
 	s.Await(Expect("the observer to see "+owner.Host.Name, func() error {
@@ -30,21 +30,21 @@ func (s *Scene) Tenure(owner *lab.Process) *Tenure {
 	}))
 	events := s.Addresses.Monitor(owner.Host)
 	pair, _ := s.Store.LockOf(s.VIP)
-	return &Tenure{s, owner, events, pair.LockIndex, lab.HostsOf(s.Wire.Owned(s.VIP))}
+	return &Ownership{s, owner, events, pair.LockIndex, lab.HostsOf(s.Wire.Owned(s.VIP))}
 }
 
 // Unbroken requires that the instance owned the address all the time.
-func (t *Tenure) Unbroken() {
-	t.T.Helper()
-	t.Running(t.Process)
-	t.Await(InState(t.Process, "active"))
-	t.Await(t.OwnedBy(t.Process.Host))
-	t.Holds(t.NotRemoved())
-	pair, _ := t.Store.LockOf(t.VIP)
-	t.Equal(t.lock, pair.LockIndex, "times that the lock was acquired")
-	t.Equal(t.Owners, lab.HostsOf(t.Wire.Owned(t.VIP)), "owners seen by the observer")
-	t.Traffic.NoLongGap()
+func (o *Ownership) Unbroken() {
+	o.T.Helper()
+	o.Running(o.Process)
+	o.Await(InState(o.Process, "active"))
+	o.Await(o.OwnedBy(o.Process.Host))
+	o.Holds(o.NotRemoved())
+	pair, _ := o.Store.LockOf(o.VIP)
+	o.Equal(o.lock, pair.LockIndex, "times that the lock was acquired")
+	o.Equal(o.Owners, lab.HostsOf(o.Wire.Owned(o.VIP)), "owners seen by the observer")
+	o.Traffic.NoLongGap()
 }
 
 // NotRemoved is met while the address has not left the kernel of its owner.
-func (t *Tenure) NotRemoved() Condition { return Removed(t.events, t.VIP, false) }
+func (o *Ownership) NotRemoved() Condition { return Removed(o.events, o.VIP, false) }

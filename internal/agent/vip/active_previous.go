@@ -22,7 +22,7 @@ const lateAnnouncement = history.LateClaim
 
 // previousOwners tells the claims of previous owners from those of strangers. Its times are on the clock of the hold.
 type previousOwners struct {
-	tenure  *tenure
+	hold    *hold
 	freed   freed
 	config  func() *config.VIP
 	boundAt time.Duration
@@ -40,7 +40,7 @@ func (p *previousOwners) outdated(claim announcer.Claim) bool {
 
 // sendsReleased reports whether mac is of an owner that hands over or gives way.
 func (p *previousOwners) sendsReleased(mac net.HardwareAddr) bool {
-	return (p.tenure.handedOver() && p.tenure.owner.Station().Has(mac)) || mayKeep(p.tenure.before, mac)
+	return (p.hold.handedOver() && p.hold.owner.Station().Has(mac)) || mayKeep(p.hold.before, mac)
 }
 
 // longestLifetime is how long the kernel of a silent owner may keep the address if its process is dead.
@@ -48,18 +48,18 @@ func (p *previousOwners) longestLifetime() time.Duration { return p.config().Dea
 
 // withinLifetime reports whether an address that was last refreshed at a time may still be bound.
 func (p *previousOwners) withinLifetime(since time.Duration) bool {
-	return p.tenure.hold.Now()-since < p.longestLifetime()
+	return p.hold.lock.Now()-since < p.longestLifetime()
 }
 
 // anyMayReturn reports whether a silent previous owner may still have the address.
 func (p *previousOwners) anyMayReturn() bool {
-	return (len(p.freed.silent) > 0 && p.withinLifetime(p.boundAt)) || len(p.tenure.hold.StillSilent()) > 0
+	return (len(p.freed.silent) > 0 && p.withinLifetime(p.boundAt)) || len(p.hold.lock.StillSilent()) > 0
 }
 
 // mayReturn reports whether mac may be a previous owner that does not know yet that it has lost the lock.
 func (p *previousOwners) mayReturn(mac net.HardwareAddr) bool {
 	has := func(b leasestate.Before) bool { return peer.DecodeOwner(b.Owner).Station().Has(mac) }
-	return (p.wasSilent(mac) && p.withinLifetime(p.boundAt)) || slices.ContainsFunc(p.tenure.hold.StillSilent(), has)
+	return (p.wasSilent(mac) && p.withinLifetime(p.boundAt)) || slices.ContainsFunc(p.hold.lock.StillSilent(), has)
 }
 
 // cameBack reports, once for each, that a silent owner is heard again within a TTL. The host check awaits it only briefly.
@@ -80,7 +80,7 @@ func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 		return false
 	}
 	if p.firstLateClaim == 0 {
-		p.firstLateClaim = p.tenure.hold.Now()
+		p.firstLateClaim = p.hold.lock.Now()
 	}
 	return p.withinLifetime(p.firstLateClaim)
 }
@@ -88,9 +88,9 @@ func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 // overtaken reports whether a claim may have left the previous owner before the record said that it had stopped, or
 // may be a switch's answer to a proof that the released frame has cut short. node is the member that has sent it, or empty.
 func (p *previousOwners) overtaken(claim announcer.Claim, node string) bool {
-	r := p.tenure.previous
-	named := node != "" && node == p.tenure.previousNode() // a released or contested record has no MAC
-	stopped := (r.Stopped() || r.State == leasestate.RecordContested) && (named || p.tenure.owner.Station().Has(claim.MAC))
+	r := p.hold.previous
+	named := node != "" && node == p.hold.previousNode() // a released or contested record has no MAC
+	stopped := (r.Stopped() || r.State == leasestate.RecordContested) && (named || p.hold.owner.Station().Has(claim.MAC))
 	return (stopped || (claim.Indirect && p.sendsReleased(claim.MAC))) && claim.Received.Sub(p.freed.since) < lateAnnouncement
 }
 

@@ -22,7 +22,7 @@ const readyInterval = time.Second
 
 var errGaveWay = cause.RemovedLock.Errorf("a member that has the lock is ready")
 
-// keepNonces returns the nonces of ready and released for a tenure. They differ because the lock may have several
+// keepNonces returns the nonces of ready and released for a hold. They differ because the lock may have several
 // holders in a row, and none of them must mistake the ready of another for released.
 func keepNonces(keep string) (ready, released announcer.Nonce) {
 	ready = peer.Nonce(leasestate.Record{Nonce: keep})

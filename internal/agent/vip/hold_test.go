@@ -11,7 +11,7 @@ import (
 func TestRemainingOwners(t *testing.T) {
 	type owners = []leasestate.Before
 	h4 := leasestate.Before{Node: "h4"}
-	facts := tenure{previous: leasestate.Record{From: "h2", Silent: owners{h4}}, before: owners{h2, h3}}
+	facts := hold{previous: leasestate.Record{From: "h2", Silent: owners{h4}}, before: owners{h2, h3}}
 	for release, want := range map[releaseKind][2]owners{
 		notReleased:     {{h2, h3}, {h4}},
 		releasedOnReady: {{h3}, {h4}},
@@ -38,7 +38,7 @@ func TestDecide(t *testing.T) {
 		"unknown and vacant": {before: owners{{}}, vacant: true, want: owners{{}}, needed: needProof},
 		"stolen":             {before: owners{h2}, stolen: true, want: owners{h2}, needed: needMiss},
 	} {
-		facts := tenure{before: test.before, vacant: test.vacant}
+		facts := hold{before: test.before, vacant: test.vacant}
 		if test.contested {
 			facts.stranger = &leasestate.Contested{}
 		}
@@ -54,7 +54,7 @@ func TestDecide(t *testing.T) {
 // Under max_arp_rate every handover is released early, and a proof takes seconds.
 func TestALapsedKeeperNeedsNoProofInAHandover(t *testing.T) {
 	recent, lapsed := leasestate.Before{Node: "h3", Keep: "03"}, leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
-	facts := tenure{previous: leasestate.Record{From: "h2", Silent: []leasestate.Before{recent, lapsed}}}
+	facts := hold{previous: leasestate.Record{From: "h2", Silent: []leasestate.Before{recent, lapsed}}}
 	d := facts.decide(releasedEarly)
 	assert.Equal(t, []leasestate.Before{recent}, d.owners)
 	assert.Equal(t, []leasestate.Before{lapsed}, d.silent, "later records still name it")
@@ -65,13 +65,13 @@ func TestALapsedKeeperNeedsNoProofAfterARelease(t *testing.T) {
 	recent, lapsed := leasestate.Before{Node: "h3", Keep: "03"}, leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
 	both, released := []leasestate.Before{recent, lapsed}, leasestate.Record{State: leasestate.RecordReleased}
 	for name, test := range map[string]struct {
-		facts          tenure
+		facts          hold
 		before, silent []leasestate.Before
 	}{
-		"released":               {tenure{previous: released, before: both}, both[:1], both[1:]},
-		"released long ago":      {tenure{previous: released, before: both, vacant: true}, both, nil},
-		"contested":              {tenure{previous: released, before: both, stranger: &leasestate.Contested{}}, both, nil},
-		"an unfinished takeover": {tenure{previous: leasestate.Record{State: leasestate.RecordHeld}, before: both}, both, nil},
+		"released":               {hold{previous: released, before: both}, both[:1], both[1:]},
+		"released long ago":      {hold{previous: released, before: both, vacant: true}, both, nil},
+		"contested":              {hold{previous: released, before: both, stranger: &leasestate.Contested{}}, both, nil},
+		"an unfinished takeover": {hold{previous: leasestate.Record{State: leasestate.RecordHeld}, before: both}, both, nil},
 	} {
 		d := test.facts.decide(notReleased)
 		assert.Equal(t, test.before, d.owners, name)

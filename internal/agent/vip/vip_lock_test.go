@@ -76,9 +76,9 @@ func TestNoChangeAfterClose(t *testing.T) {
 	})
 }
 
-func TestTenureOfAHold(t *testing.T) {
+func TestNewHold(t *testing.T) {
 	held := &lease.Held{Previous: crashed.previous, Before: crashed.before}
-	got := newTenure(held, nil)
+	got := newHold(held, nil)
 	assert.Equal(t, crashed.before, got.before)
 	assert.Equal(t, []any{"previous_owner", "h2", "record", "held"}, got.fields())
 	assert.Equal(t, []any{"transferred_by", "h2", "record", "handover"}, transferred.fields())
@@ -87,18 +87,18 @@ func TestTenureOfAHold(t *testing.T) {
 
 // A host that hears nobody keeps its own addresses, but is behind the others as soon as an operator has
 // moved one away.
-func TestDeadEndAfterATenure(t *testing.T) {
+func TestDeadEndAfterAHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.contender.ends = make(chan lease.End)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = f.vip.Run(ctx) }()
-		f.vip.tenure.Store(&tenure{hold: f}) // as serve begins
+		f.vip.hold.Store(&hold{lock: f}) // as serve begins
 		f.vip.Link().SetHearing(link.Hearing{DeadEnd: true, Unfit: true})
 		f.vip.Update() // as onHearing does
 		require.NoError(t, f.contender.last().Unfit, "an owner stays")
-		f.vip.tenure.Store(nil) // as serve ends
+		f.vip.hold.Store(nil) // as serve ends
 		f.contender.ends <- lease.End{Kind: lease.Transferred, Reason: errTest}
 		synctest.Wait()
 		assert.ErrorIs(t, f.contender.last().Unfit, link.ErrDeadEnd)

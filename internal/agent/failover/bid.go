@@ -30,107 +30,107 @@ const (
 )
 
 // runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
-func (d *Deputy) runBid(ctx context.Context, keys *leasestate.State, previous station, own signal) {
-	if !d.heardInTime(ctx, keys, previous) { // its bids would only hold the others off
-		d.standby.quietUntil = time.Now().Add(busyPause)
+func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous station, own signal) {
+	if !e.heardInTime(ctx, keys, previous) { // its bids would only hold the others off
+		e.standby.quietUntil = time.Now().Add(busyPause)
 		return
 	}
-	release, ok := d.address.Reserve()
+	release, ok := e.address.Reserve()
 	if !ok {
-		d.standby.quietUntil = time.Now().Add(bidderQuiet)
+		e.standby.quietUntil = time.Now().Add(bidderQuiet)
 		return
 	}
 	defer release()
-	frames := int64(min(d.messenger.frames(), bidFrames))
-	if d.cluster.bidSlots.Acquire(ctx, frames) != nil {
+	frames := int64(min(e.messenger.frames(), bidFrames))
+	if e.cluster.bidSlots.Acquire(ctx, frames) != nil {
 		return
 	}
-	defer d.cluster.bidSlots.Release(frames)
-	ctx, cancel := context.WithTimeout(ctx, d.proofTimeout())
+	defer e.cluster.bidSlots.Release(frames)
+	ctx, cancel := context.WithTimeout(ctx, e.proofTimeout())
 	var proving sync.WaitGroup
 	defer proving.Wait()
 	defer cancel()
 	proved := make(chan bool, 1)
-	suspects := d.suspects(previous)
-	needless := len(suspects) == 1 && d.stillDead(previous) || time.Since(d.standby.provedAt) < proofLasts
-	proving.Go(func() { proved <- needless || d.prove(ctx, suspects...) })
+	suspects := e.suspects(previous)
+	needless := len(suspects) == 1 && e.stillDead(previous) || time.Since(e.standby.provedAt) < proofLasts
+	proving.Go(func() { proved <- needless || e.prove(ctx, suspects...) })
 
-	loss := d.standby.loss
-	d.standby.ownBid = &own
-	defer func() { d.standby.ownBid, d.standby.binding = nil, false }()
-	lastSent, won := d.repeatBid(ctx, own, previous, proved)
+	loss := e.standby.loss
+	e.standby.ownBid = &own
+	defer func() { e.standby.ownBid, e.standby.binding = nil, false }()
+	lastSent, won := e.repeatBid(ctx, own, previous, proved)
 	valid := func() bool { // the link may have become a dead end while the proof waited for a witness
-		d.standby.binding = d.address.Standing().Able && d.bidStands(ctx) && d.cluster.locks.Now()-lastSent <= bindWithin
-		return d.standby.binding
+		e.standby.binding = e.address.LocalState().Able && e.bidStands(ctx) && e.cluster.locks.Now()-lastSent <= bindWithin
+		return e.standby.binding
 	}
 	switch {
-	case won && d.heardInTime(ctx, keys, previous) && d.address.StandIn(loss, valid):
-		d.generation++
-		d.otherOwner.Store(nil)
-		d.owner = ownerState{since: d.address.Standing().Since, generation: d.generation, lockless: true, firstIndex: keys.Locks[d.name].Index}
+	case won && e.heardInTime(ctx, keys, previous) && e.address.StandIn(loss, valid):
+		e.generation++
+		e.otherOwner.Store(nil)
+		e.owner = ownerState{since: e.address.LocalState().Since, generation: e.generation, lockless: true, firstIndex: keys.Locks[e.name].Index}
 	case won: // the bind was too slow; pause, or this host's bids would keep the others from bidding
-		d.standby.backoff = min(max(2*d.standby.backoff, bindWithin), 2*interval)
-		d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(d.standby.backoff))
-	case d.standby.vetoed, ctx.Err() == context.Canceled:
-	case d.standby.loss.Cause != "" && !time.Now().Before(d.standby.quietUntil):
-		if d.standby.unwitnessed == 0 && !d.warnOfSize() {
-			d.log.Warn("not taking over without Consul, because no witness answers")
+		e.standby.backoff = min(max(2*e.standby.backoff, bindWithin), 2*interval)
+		e.standby.quietUntil = later(e.standby.quietUntil, time.Now().Add(e.standby.backoff))
+	case e.standby.vetoed, ctx.Err() == context.Canceled:
+	case e.standby.loss.Cause != "" && !time.Now().Before(e.standby.quietUntil):
+		if e.standby.unwitnessed == 0 && !e.warnOfSize() {
+			e.log.Warn("not taking over without Consul, because no witness answers")
 		}
-		d.standby.awaitWitness()
+		e.standby.awaitWitness()
 	}
 }
 
 // warnOfSize warns if the cluster may be too large for a bid, and reports whether it is. Any goroutine may call it.
-func (d *Deputy) warnOfSize() bool {
-	keys, _ := d.cluster.locks.State()
-	here, _ := d.link.State()
-	err := here.Oversize(keys, d.addr)
+func (e *Elector) warnOfSize() bool {
+	keys, _ := e.cluster.locks.State()
+	here, _ := e.link.State()
+	err := here.Oversize(keys, e.addr)
 	if err != nil {
-		d.log.Warn("the cluster may be too large for a takeover without Consul", "reason", err)
+		e.log.Warn("the cluster may be too large for a takeover without Consul", "reason", err)
 	}
 	return err != nil
 }
 
 // stillDead reports whether the host check has just found the previous owner silent while a witness answered. That is as
 // good as a proof.
-func (d *Deputy) stillDead(previous station) bool {
-	s := d.address.Standing()
+func (e *Elector) stillDead(previous station) bool {
+	s := e.address.LocalState()
 	return s.Dead == previous.node && time.Now().Before(s.DeadUntil)
 }
 
 // prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.
-func (d *Deputy) prove(ctx context.Context, nodes ...string) bool {
-	ctx, cancel := context.WithTimeout(ctx, d.proofTimeout())
+func (e *Elector) prove(ctx context.Context, nodes ...string) bool {
+	ctx, cancel := context.WithTimeout(ctx, e.proofTimeout())
 	defer cancel()
 	var owners []announcer.Host
 	for _, node := range slices.Compact(nodes) {
-		owners = append(owners, d.hostOf(station{node: node, mac: d.signalsFrom(node)}))
+		owners = append(owners, e.hostOf(station{node: node, mac: e.signalsFrom(node)}))
 	}
-	proof, err := d.link.Wire.Prove(ctx, announcer.ProofConfig{
-		Addr: d.addr, Source: d.source(), Owners: owners, Witnesses: d.witnesses(),
-		Pause: d.address.Standing().Pause, Timeout: d.proofTimeout(),
+	proof, err := e.link.Wire.Prove(ctx, announcer.ProofConfig{
+		Addr: e.addr, Source: e.source(), Owners: owners, Witnesses: e.witnesses(),
+		Pause: e.address.LocalState().Pause, Timeout: e.proofTimeout(),
 	})
 	return err == nil && proof.By != announcer.ProvedBySilence
 }
 
 // proofTimeout is bidTimeout with room for the pause that a silence has to outlast.
-func (d *Deputy) proofTimeout() time.Duration { return bidTimeout + d.address.Standing().Pause }
+func (e *Elector) proofTimeout() time.Duration { return bidTimeout + e.address.LocalState().Pause }
 
 // canProve reports whether a proof could end: this host knows the owner's own address on the segment, or a witness.
-func (d *Deputy) canProve(keys *leasestate.State, owner station) bool {
-	here, _ := d.link.State()
-	family := announcer.Of(d.addr)
+func (e *Elector) canProve(keys *leasestate.State, owner station) bool {
+	here, _ := e.link.State()
+	family := announcer.Of(e.addr)
 	return here.Member(keys, owner.node, family).Addr.IsValid() || !here.Witnesses(keys, family, "").None()
 }
 
 // repeatBid repeats a bid until it has been heard often enough, no other bid goes on, and the proof is complete. It returns
 // when the last signal was sent, and false as soon as the bid is lost.
-func (d *Deputy) repeatBid(ctx context.Context, s signal, previous station, proved <-chan bool) (lastSent time.Duration, won bool) {
-	queues := flush{deputy: d, stations: d.witnesses()}
-	queues.stations.Others = append(queues.stations.Others, d.hostOf(previous)) // it may have left, and be the only one to answer
-	lastSent = d.cluster.locks.Now()
+func (e *Elector) repeatBid(ctx context.Context, s signal, previous station, proved <-chan bool) (lastSent time.Duration, won bool) {
+	queues := flush{elector: e, stations: e.witnesses()}
+	queues.stations.Others = append(queues.stations.Others, e.hostOf(previous)) // it may have left, and be the only one to answer
+	lastSent = e.cluster.locks.Now()
 	for sent, lapsed := 1, false; !won; sent++ {
-		gap := d.cluster.locks.Now() - lastSent
+		gap := e.cluster.locks.Now() - lastSent
 		lastSent += gap
 		switch {
 		case gap > bidPause:
@@ -138,7 +138,7 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, previous station, prov
 		case gap > bidLapse && !lapsed: // the others wait longer only after this signal, so flush again
 			sent, lapsed = min(sent, bidProbes), true
 		}
-		if d.messenger.send(ctx, s) != nil {
+		if e.messenger.send(ctx, s) != nil {
 			return 0, false
 		}
 		if sent == bidProbes {
@@ -148,17 +148,17 @@ func (d *Deputy) repeatBid(ctx context.Context, s signal, previous station, prov
 		case ok := <-proved:
 			proved = nil
 			if !ok {
-				d.bidStands(ctx) // notes a claim that has ended the proof
+				e.bidStands(ctx) // notes a claim that has ended the proof
 				return 0, false
 			}
 		default:
 		}
 		time.Sleep(spacingAfter(gap))
 		flushed, read := sent >= bidProbes && queues.done(ctx), time.Now()
-		if !d.bidStands(ctx) {
+		if !e.bidStands(ctx) {
 			return 0, false
 		}
-		won = proved == nil && flushed && d.bids.endedBy(read) && d.cluster.locks.Now()-lastSent < bindWithin
+		won = proved == nil && flushed && e.bids.endedBy(read) && e.cluster.locks.Now()-lastSent < bindWithin
 	}
 	return lastSent, true
 }
@@ -173,19 +173,19 @@ func spacingAfter(gap time.Duration) time.Duration {
 }
 
 // bidStands handles all frames that have arrived, and reports whether the bid still stands.
-func (d *Deputy) bidStands(ctx context.Context) bool {
-	read := d.link.Wire.CatchUp(ctx, d.addr)
+func (e *Elector) bidStands(ctx context.Context) bool {
+	read := e.link.Wire.CatchUp(ctx, e.addr)
 	for {
 		select {
-		case h := <-d.signals.C():
-			d.onSignal(ctx, h)
-		case c := <-d.claims.Claims():
-			d.onClaim(ctx, c)
+		case h := <-e.signals.C():
+			e.onSignal(ctx, h)
+		case c := <-e.claims.Claims():
+			e.onClaim(ctx, c)
 		default:
 			if !read {
-				d.standby.quietUntil = later(d.standby.quietUntil, time.Now().Add(bindWithin))
+				e.standby.quietUntil = later(e.standby.quietUntil, time.Now().Add(bindWithin))
 			}
-			return ctx.Err() == nil && d.standby.loss.Cause != "" && !d.standby.vetoed && time.Now().After(d.standby.quietUntil)
+			return ctx.Err() == nil && e.standby.loss.Cause != "" && !e.standby.vetoed && time.Now().After(e.standby.quietUntil)
 		}
 	}
 }

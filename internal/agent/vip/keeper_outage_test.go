@@ -167,7 +167,7 @@ func TestReadyIsRepeatedOnlyWhileTheAddressAnswers(t *testing.T) {
 			time.Sleep(4500 * time.Millisecond)
 			return nil
 		}
-		f.serve(t, tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}, func(stop stopper) {
+		f.serve(t, hold{previous: crashed.previous, before: []leasestate.Before{keeper}}, func(stop stopper) {
 			time.Sleep(10 * time.Second)
 			assert.Equal(t, 1, readies())
 			f.claim(peer.DecodeOwner(h2.Owner).InterfaceMAC())
@@ -192,7 +192,7 @@ func TestReadyFollowsAnAnswerBetweenTwoRounds(t *testing.T) {
 			time.Sleep(3 * readyInterval / 2)
 			return nil
 		}
-		f.serve(t, tenure{previous: crashed.previous, before: []leasestate.Before{keeper}}, func(stop stopper) {
+		f.serve(t, hold{previous: crashed.previous, before: []leasestate.Before{keeper}}, func(stop stopper) {
 			time.Sleep(70 * time.Millisecond)
 			f.claim(peer.DecodeOwner(h2.Owner).InterfaceMAC())
 			time.Sleep(2 * readyInterval)

@@ -1,0 +1,147 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// ownerState is what a host knows while it serves the address.
+type ownerState struct {
+	since       time.Time // see LocalState
+	generation  uint32
+	signalledAt time.Time
+	signalledAs net.HardwareAddr
+
+	lockless    bool      // it served without the lock at the last step
+	firstIndex  uint64    // of the lock when that began
+	lastIndex   uint64    // of the lock, as Consul shows it now
+	lastIndexAt time.Time // since when; zero while Consul does not answer
+
+	splitBrain splitBrainState
+}
+
+// stepOwner is the step of a host that has bound the address.
+func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) time.Duration {
+	if s.InDoubt { // a signal could make its successor yield too
+		return interval
+	}
+	if e.owner.splitBrain.goesOn() {
+		return e.stepSplitBrain(ctx, s)
+	}
+	e.endSplitBrain()
+	own := e.serving(s)
+	if !slices.Equal(e.owner.signalledAs, e.self(own).mac) {
+		e.owner.signalledAt = time.Time{} // the standbys check a MAC that no longer answers
+	}
+	if silent := time.Since(e.owner.signalledAt); failing && silent >= e.cluster.period() {
+		if silent >= 2*e.cluster.period() { // no member remembers an earlier signal, and this one may get lost
+			e.sendAsOwner(ctx, own)
+		}
+		e.sendAsOwner(ctx, own) // before it asks Consul: its session may have ended, and another member may have the lock
+	}
+	silent := e.cluster.leaderSilent() // before the next question: the keys count, however slowly they come
+	noConsul := e.cluster.lacksConsul(failing || s.Keeping || own.unfit && e.owner.signalledAt.IsZero())
+	if err := e.checkLock(s, silent); err != nil {
+		e.address.GiveWay(ctx, err, false)
+		return interval
+	}
+	if s.Keeping && !silent {
+		e.freeStoppedHolder(ctx)
+	}
+	switch wait := time.Until(e.owner.signalledAt.Add(e.cluster.period())); {
+	case !noConsul && !s.Keeping && failing:
+		return interval
+	case !noConsul && !s.Keeping:
+		return idle
+	case wait > 0:
+		return min(wait, interval)
+	}
+	e.sendAsOwner(ctx, e.serving(s))
+	return interval
+}
+
+// serving returns the signal by which this host says that it serves.
+func (e *Elector) serving(s LocalState) signal {
+	keys, _ := e.cluster.locks.State()
+	fit, group, _ := e.inGroup(keys, s)
+	return signal{kind: kindServing, unfit: !fit || group == groupElsewhere, value: e.owner.generation}
+}
+
+func (e *Elector) sendAsOwner(ctx context.Context, s signal) {
+	_ = e.messenger.send(ctx, s)
+	e.owner.signalledAt, e.owner.signalledAs = time.Now(), e.self(s).mac
+}
+
+// checkLock returns why the keys do not allow this host to serve without the lock any more, or nil.
+func (e *Elector) checkLock(s LocalState, noConsul bool) error {
+	keys, _ := e.cluster.locks.State()
+	index, v := keys.Locks[e.name].Index, &e.owner
+	if s.Keeping && !v.lockless {
+		v.firstIndex = index
+	}
+	v.lockless = s.Keeping
+	if noConsul || !s.Keeping {
+		v.lastIndexAt = time.Time{}
+		return nil
+	}
+	if v.lastIndexAt.IsZero() || v.lastIndex != index {
+		v.lastIndex, v.lastIndexAt = index, time.Now()
+	}
+	return superseded(keys, e.name, e.cluster.locks.Node(), v.firstIndex, time.Since(v.lastIndexAt), e.cluster.sessionTTL)
+}
+
+// onOwnerSignal handles a signal for a host that has bound the address.
+func (e *Elector) onOwnerSignal(ctx context.Context, s LocalState, from station) {
+	if from.at.Before(s.Since) {
+		return
+	}
+	switch from.said.kind {
+	case kindServing, kindGiveWay:
+		e.onRivalSignal(ctx, s, from)
+	case kindStopped:
+		if from.node != "" && from.at.Sub(s.Since) > maxAge { // else it is the previous owner
+			e.noteRival(from)
+		}
+	case kindHolding:
+		if time.Since(e.owner.signalledAt) > answerTime {
+			e.owner.signalledAt = time.Time{}
+		}
+	case kindVeto, kindBan:
+		if s.Keeping && e.mustObey(s, from.said) {
+			e.standby.vetoed = true
+			e.address.GiveWay(ctx, cause.Requested.Errorf("%s knows that this host may not have the address", from.name()), false)
+		}
+	case kindOffer:
+		e.onOffer(ctx, s, from)
+	}
+}
+
+// mustObey reports whether a veto is a late answer to this host's bid, or a ban comes from a member that knows better.
+func (e *Elector) mustObey(s LocalState, said signal) bool {
+	if said.kind == kindVeto {
+		return said.value == macSuffix(e.self(said).mac) && time.Since(s.Since) < maxAge
+	}
+	keys, _ := e.cluster.locks.State()
+	return newer(said.value, uint32(keys.Index)) && e.cluster.lacksConsul(true)
+}
+
+// onOffer gives way to a fit member, if this host is not fit, or that member has the rest of the group. A holder that
+// Consul answers, even late, transfers the lock instead.
+func (e *Elector) onOffer(ctx context.Context, s LocalState, from station) {
+	keys, _ := e.cluster.locks.State()
+	fit, _, groupNode := e.inGroup(keys, s)
+	reason := leasestate.ErrUnfit
+	if fit {
+		reason = leasestate.ErrApart
+	}
+	leaves := !fit || (groupNode != "" && groupNode == from.node)
+	if leaves && !vetoes(keys, e.name, from) && (s.Keeping || e.cluster.lacksConsul(true) && e.cluster.leaderSilent()) {
+		e.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), reason), true)
+	}
+}

@@ -1,0 +1,115 @@
+package failover
+
+import (
+	"context"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+)
+
+const (
+	// rivalInterval is the time between two signals while another member answers for the address.
+	rivalInterval = 250 * time.Millisecond
+	// confirmTimeout is how long Consul has to confirm the lock before the generations decide.
+	confirmTimeout = 200 * time.Millisecond
+	// lateAnswer is how long after the bind an answer of the previous owner may arrive.
+	lateAnswer = 25 * time.Millisecond
+)
+
+// splitBrainState is what an owner knows of a rival: another member that serves the address too.
+type splitBrainState struct {
+	rival                 station   // with its latest signal, if it has sent any
+	firstClaim, lastClaim time.Time // of the rival's current series of claims
+	giveWaySentAt         time.Time
+}
+
+func (b *splitBrainState) goesOn() bool { return time.Since(b.rival.at) < 2*interval }
+
+// LookForRival makes an owner poll the address, so that a rival's answer begins a split brain. It never blocks.
+func (e *Elector) LookForRival() { e.pollDue.Set() }
+
+// noteRival records a sign of a rival. The first one makes the next signal due at once.
+func (e *Elector) noteRival(rival station) {
+	if !e.owner.splitBrain.goesOn() {
+		e.owner.signalledAt = time.Time{}
+	}
+	e.owner.splitBrain.rival = rival
+}
+
+// onRivalClaim records that another member answers for the address.
+func (e *Elector) onRivalClaim(by station) {
+	b := &e.owner.splitBrain
+	if by.at.Before(e.owner.since.Add(lateAnswer)) {
+		return
+	}
+	if by.at.Sub(b.lastClaim) > 2*interval {
+		b.firstClaim = by.at
+	}
+	b.lastClaim, by.said = by.at, b.rival.said
+	e.noteRival(by)
+}
+
+// onRivalSignal unbinds the address if the sender is the one to stay.
+func (e *Elector) onRivalSignal(ctx context.Context, s LocalState, from station) {
+	e.noteRival(from)
+	b := e.splitBrain(s)
+	crossed := from.said.kind == kindServing && time.Since(e.owner.splitBrain.giveWaySentAt) < maxAge // it was not told yet
+	if !crossed && !e.resolutionAtLeast(ctx, s, b, stays) {
+		e.address.GiveWay(ctx, b.reason(), false)
+	}
+}
+
+// stepSplitBrain is the step while a rival answers. If the rival's process is dead or frozen, its kernel drops the address
+// after dead_man. Answers beyond that mean that another program has bound the address there.
+func (e *Elector) stepSplitBrain(ctx context.Context, s LocalState) time.Duration {
+	state := &e.owner.splitBrain
+	if wait := time.Until(e.owner.signalledAt.Add(rivalInterval)); wait > 0 {
+		return wait
+	}
+	if state.lastClaim.Sub(state.firstClaim) > s.DeadMan+2*interval {
+		e.address.GiveWay(ctx, cause.Conflict.Errorf("%s keeps answering for the address", state.rival.name()), false)
+		return interval
+	}
+	b := e.splitBrain(s)
+	own := b.self.said
+	if e.resolutionAtLeast(ctx, s, b, commands) {
+		own.kind, state.giveWaySentAt = kindGiveWay, time.Now()
+	}
+	// Clients may have heard the rival last. A holder that may have lost its lock lets the rival answer a signal first.
+	if s.Keeping || own.kind == kindGiveWay || !e.owner.signalledAt.IsZero() {
+		e.address.Announce()
+	}
+	e.sendAsOwner(ctx, own)
+	return rivalInterval
+}
+
+// endSplitBrain forgets a rival that has fallen silent. If its process was running, so were its hooks.
+func (e *Elector) endSplitBrain() {
+	rival := e.owner.splitBrain.rival
+	if rival.node != "" && rival.said != (signal{}) {
+		e.address.Stayed(rival.node)
+	}
+	e.owner.splitBrain = splitBrainState{}
+}
+
+// splitBrain returns what this host knows without asking Consul.
+func (e *Elector) splitBrain(s LocalState) splitBrain {
+	keys, _ := e.cluster.locks.State()
+	rival := e.owner.splitBrain.rival
+	_, member := keys.Members[rival.node]
+	return splitBrain{
+		self: e.self(e.serving(s)), rival: rival,
+		forbidden: forbidden(keys, e.name, rival.node) != nil, keptConsul: !s.Keeping && !member,
+	}
+}
+
+// resolutionAtLeast reports whether the verdict is least or stronger. It asks Consul only if that could change the result.
+func (e *Elector) resolutionAtLeast(ctx context.Context, s LocalState, b splitBrain, least resolution) bool {
+	if b.resolution() >= least {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout+time.Duration(e.cluster.count())*timeoutPerAddress)
+	defer cancel()
+	b.confirmed = true
+	return b.resolution() >= least && !s.Keeping && e.address.Confirm(ctx)
+}

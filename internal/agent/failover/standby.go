@@ -1,0 +1,217 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+const (
+	// answerTime is how long a standby waits for an answer to its poll.
+	answerTime = 100 * time.Millisecond
+	// holderQuiet is how long nobody bids after a signal of the lock's holder, and bidderQuiet after a better bid.
+	holderQuiet = time.Second
+	bidderQuiet = 100 * time.Millisecond
+	// bootSilence is how long an address must be silent before a host bids that knows only saved keys. Those do not name a
+	// stand-in, whose answers may be slow, so the host waits for its next signal.
+	bootSilence = interval
+)
+
+// standbyState is what a host knows while it does not serve the address.
+type standbyState struct {
+	watching    bool // it follows the owner on the wire, instead of in the keys
+	loss        Loss // zero while the address is served, as far as this host knows
+	lossSeenAt  time.Time
+	polledAt    time.Time       // zero unless a poll awaits its answer
+	lastVerdict time.Time       // DeadSince of the last verdict of the host check, which counts only once
+	gone        map[string]bool // members that have stopped serving, and were not heard since
+	claimants   claimants
+
+	quietUntil  time.Time     // no bid before then
+	backoff     time.Duration // the pause after the latest bind that took too long
+	vetoesUntil time.Time     // no bid before then, unless the cause of the loss becomes known
+	vetoed      bool          // no bid until Consul answers, or a member serves
+	everVetoed  bool          // no offer until Consul answers: the owner may not know of the veto, and would leave in vain
+	ownBid      *signal       // while it is being sent
+	binding     bool          // that bid is won, so the kernel answers one that begins now
+	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
+	provedAt    time.Time     // when a proof without a bid last succeeded
+}
+
+// noteOwner records that a host has the address.
+func (s *standbyState) noteOwner(by station) {
+	s.loss, s.polledAt, s.vetoesUntil, s.unwitnessed = Loss{}, time.Time{}, time.Time{}, 0
+	s.provedAt = time.Time{}
+	delete(s.gone, by.node)
+	s.claimants.note(by)
+}
+
+// noteGone takes a member out of the line until it is heard again.
+func (s *standbyState) noteGone(node string) {
+	if s.gone == nil {
+		s.gone = map[string]bool{}
+	}
+	s.gone[node] = true
+}
+
+// noteLoss records that the address has lost its owner. A known loss is replaced only if its cause is Unanswered.
+func (s *standbyState) noteLoss(l Loss) {
+	s.noteGone(l.From)
+	delete(s.claimants, l.From)
+	if s.loss.Cause == "" || s.loss.Cause == Unanswered {
+		s.loss, s.lossSeenAt = l, time.Now()
+	}
+}
+
+// awaitWitness delays the next bid after a proof that did not end, twice as long as after the one before.
+func (s *standbyState) awaitWitness() {
+	s.unwitnessed = min(max(2*s.unwitnessed, interval), longestRetry)
+	s.quietUntil = time.Now().Add(s.unwitnessed)
+}
+
+// stepStandby is the step of a host that does not serve the address.
+func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) time.Duration {
+	keys, _ := e.cluster.locks.State()
+	owner := e.knownOwner(keys)
+	if s.Dead != "" && s.Dead == owner.node && s.DeadSince != e.standby.lastVerdict {
+		e.standby.lastVerdict = s.DeadSince
+		e.standby.noteLoss(Loss{From: s.Dead, Heard: owner.mac != nil, Cause: HostDead, Since: s.DeadSince})
+	}
+	expected := e.cluster.lossExpected.Swap(false)
+	if !e.cluster.lacksConsul(failing || expected || e.standby.loss.Cause != "" || e.cluster.recalled(keys)) {
+		e.standby = standbyState{lastVerdict: e.standby.lastVerdict, quietUntil: e.standby.quietUntil}
+		e.setWatched("")
+		wait := e.stepStaleLock(ctx, keys, s, owner.at)
+		if failing {
+			return min(wait, interval)
+		}
+		return wait
+	}
+	e.watch(keys, owner.node)
+	if e.standby.loss.Cause == "" {
+		return e.poll(ctx, owner)
+	}
+	silent := e.standby.lossSeenAt
+	if e.cluster.recalled(keys) && !e.seenServed {
+		silent = silent.Add(bootSilence)
+	}
+	if !e.mayBid(keys, s) {
+		return interval
+	}
+	fit, group, _ := e.inGroup(keys, s)
+	ahead := keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return e.standby.gone[node] })
+	due := silent.Add(bidDelay(ahead, len(keys.Contenders(e.name)), fit, group))
+	if wait := max(time.Until(due), time.Until(e.standby.quietUntil)); wait > 0 {
+		return min(wait, interval)
+	}
+	own := signal{kind: kindBid, unfit: !fit || group == groupElsewhere, value: uint32(keys.Index)}
+	if e.standby.loss.Cause == Unanswered {
+		if e.standby.vetoesUntil.IsZero() {
+			_ = e.messenger.send(ctx, own)
+			e.standby.vetoesUntil = time.Now().Add(vetoTime)
+		}
+		if wait := time.Until(e.standby.vetoesUntil); wait > 0 {
+			return wait
+		}
+	}
+	if e.standby.unwitnessed > 0 {
+		if !e.prove(ctx, e.suspects(owner)...) { // that takes far fewer frames than a bid
+			e.standby.awaitWitness()
+			return 0
+		}
+		e.standby.provedAt = time.Now()
+	}
+	e.runBid(ctx, keys, owner, own)
+	return 0
+}
+
+// watch has the owner's host checked, as closely as this host's position in the line demands.
+func (e *Elector) watch(keys *leasestate.State, owner string) {
+	if before, _ := e.Watched(); before != owner {
+		e.standby.noteGone(before) // down the line, a host hears the successor before it misses the owner
+	}
+	position := int64(keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return node == owner || e.standby.gone[node] }))
+	if e.position.Swap(position) != position {
+		e.cluster.rewatch()
+	}
+	e.standby.watching = true
+	e.setWatched(owner)
+}
+
+// knownOwner returns the host that was last known to have the address: by the wire during this outage, else by the keys.
+func (e *Elector) knownOwner(keys *leasestate.State) station {
+	if s := e.otherOwner.Load(); s != nil && (e.standby.watching || e.ServedElsewhere()) {
+		return e.named(*s)
+	}
+	e.otherOwner.Store(nil)
+	if _, owner := keys.Owner(e.name); owner != e.cluster.locks.Node() {
+		return station{node: owner}
+	}
+	return station{}
+}
+
+// poll probes the address if its owner has not been heard lately. That finds a dead process, whose host answers.
+func (e *Elector) poll(ctx context.Context, owner station) time.Duration {
+	if e.standby.polledAt.IsZero() {
+		if wait := time.Until(owner.at.Add(e.cluster.period() + answerTime)); wait > 0 {
+			return min(wait, interval)
+		}
+		e.messenger.tell(ctx, signal{kind: kindPoll}, owner)
+		e.standby.polledAt = time.Now()
+	}
+	if wait := time.Until(e.standby.polledAt.Add(answerTime)); wait > 0 {
+		return wait
+	}
+	e.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: e.standby.polledAt})
+	return 0
+}
+
+// mayBid reports whether this host may bind the address, as far as it knows.
+func (e *Elector) mayBid(keys *leasestate.State, s LocalState) bool {
+	return s.Able && e.source().IsValid() && !e.standby.vetoed && forbidden(keys, e.name, e.cluster.locks.Node()) == nil
+}
+
+// onStandbySignal handles a signal for a host that does not serve the address.
+func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from station) {
+	keys, _ := e.cluster.locks.State()
+	fit, group, _ := e.inGroup(keys, s)
+	self := e.self(*cmp.Or(e.standby.ownBid, &signal{unfit: !fit || group == groupElsewhere})) // both bidders must compare the same two signals
+	_, holder := keys.Owner(e.name)
+	e.staleLock.noteSignal(from, holder, keys.Locks[e.name].Index, e.cluster.period())
+	switch from.said.kind {
+	case kindServing:
+		e.standby.noteOwner(from)
+		e.standby.vetoed = false
+		_, member := keys.Members[e.cluster.locks.Node()] // else it could get no lock
+		better := from.said.unfit && fit && group != groupElsewhere
+		if better && !e.standby.everVetoed && e.mayBid(keys, s) && e.canProve(keys, from) && (member || e.cluster.lacksConsul(true)) {
+			e.messenger.tell(ctx, signal{kind: kindOffer, value: uint32(keys.Index)}, from)
+		}
+	case kindStopped:
+		delete(e.standby.claimants, from.node)
+		if owner := e.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !e.ServedElsewhere() {
+			e.otherOwner.Store(&station{mac: from.mac, node: from.node})
+			e.standby.noteLoss(Loss{From: from.node, Heard: true, Cause: Stopped, Since: from.at})
+		}
+	case kindHolding, kindGiveWay:
+		e.standby.quietUntil, e.standby.vetoed = from.at.Add(holderQuiet), false
+		e.messenger.holder = from.mac
+		e.standby.claimants.note(from)
+	case kindBid:
+		// A host does not join the bid of an equal, or the whole line would, one by one, while a proof runs.
+		begun := e.standby.ownBid != nil || !e.standby.vetoesUntil.IsZero()
+		if (outbids(from, self) || !begun && from.said.unfit == self.said.unfit) && !e.standby.binding {
+			e.standby.quietUntil = later(e.standby.quietUntil, from.at.Add(bidderQuiet))
+		}
+	case kindVeto:
+		if from.said.value == macSuffix(self.mac) && !e.standby.vetoed {
+			e.standby.vetoed, e.standby.everVetoed = true, true
+			e.log.Warn("not taking over without Consul, because a member knows that this host may not have the address", "node", from.name())
+		}
+	}
+}
+
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
