@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -23,15 +24,15 @@ const (
 	// bidTimeout ends a bid whose proof makes no progress, as without a witness. It outlasts the second for which
 	// a proof pauses after some lost answers, and the silence after that.
 	bidTimeout = 1200*time.Millisecond + announcer.UnmeasuredSilence
-	// After such a bid the proof runs alone, until it succeeds. The pauses between these proofs grow to longestRetry.
+	// After a bid has timed out, only its proof is retried, with pauses that grow to longestRetry.
 	longestRetry = 4 * time.Second
-	// proofLasts is how long after such a proof a bid may begin without another one.
+	// proofLasts is how long a retried proof remains valid for the next bid.
 	proofLasts = 50 * time.Millisecond
 )
 
 // runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
 func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous station, own signal) {
-	if !e.heardInTime(ctx, keys, previous) { // its bids would only hold the others off
+	if !e.heardInTime(ctx, keys, previous) { // this host could not win, and its bids would keep the others from bidding
 		e.standby.quietUntil = time.Now().Add(busyPause)
 		return
 	}
@@ -127,7 +128,7 @@ func (e *Elector) canProve(keys *leasestate.State, owner station) bool {
 // when the last signal was sent, and false as soon as the bid is lost.
 func (e *Elector) repeatBid(ctx context.Context, s signal, previous station, proved <-chan bool) (lastSent time.Duration, won bool) {
 	queues := flush{elector: e, stations: e.witnesses()}
-	queues.stations.Others = append(queues.stations.Others, e.hostOf(previous)) // it may have left, and be the only one to answer
+	queues.stations.Others = append(queues.stations.Others, e.hostOf(previous)) // it may be no member any more, yet the only host that answers
 	lastSent = e.cluster.locks.Now()
 	for sent, lapsed := 1, false; !won; sent++ {
 		gap := e.cluster.locks.Now() - lastSent
@@ -135,7 +136,7 @@ func (e *Elector) repeatBid(ctx context.Context, s signal, previous station, pro
 		switch {
 		case gap > bidPause:
 			sent, lapsed = 1, false
-		case gap > bidLapse && !lapsed: // the others wait longer only after this signal, so flush again
+		case gap > bidLapse && !lapsed: // the others may think that this bid has ended, so make sure that they hear this signal
 			sent, lapsed = min(sent, bidProbes), true
 		}
 		if e.messenger.send(ctx, s) != nil {
@@ -163,8 +164,8 @@ func (e *Elector) repeatBid(ctx context.Context, s signal, previous station, pro
 	return lastSent, true
 }
 
-// spacingAfter returns how long a bidder listens after a signal that came a gap after the one before. A process that is short
-// of CPU runs in brief slices, and has to bind the address in the slice of its last signal.
+// spacingAfter returns how long a bidder listens after a signal, given the gap before that signal. A long gap means that the
+// process is short of CPU. It then listens only briefly, or it would be descheduled again and always miss bindWithin.
 func spacingAfter(gap time.Duration) time.Duration {
 	if gap >= bindWithin {
 		return quickAnswer
@@ -188,4 +189,28 @@ func (e *Elector) bidStands(ctx context.Context) bool {
 			return ctx.Err() == nil && e.standby.loss.Cause != "" && !e.standby.vetoed && time.Now().After(e.standby.quietUntil)
 		}
 	}
+}
+
+// claimants says when each member was last heard to have the address or its lock. The zero value is ready to use.
+type claimants map[string]time.Time
+
+func (c *claimants) note(s station) {
+	if *c == nil {
+		*c = claimants{}
+	}
+	if s.node != "" {
+		(*c)[s.node] = s.at
+	}
+}
+
+// suspects returns the members whose release a bid must prove: the previous owner, and those that claimed the address shortly
+// before its loss or since. If such a member's port is congested, its answer could arrive after a mere bid has ended.
+func (e *Elector) suspects(previous station) []string {
+	nodes, since := []string{previous.node}, e.standby.loss.Since.Add(-2*e.cluster.period())
+	for _, node := range slices.Sorted(maps.Keys(e.standby.claimants)) {
+		if node != previous.node && e.standby.claimants[node].After(since) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
 }

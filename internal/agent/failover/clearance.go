@@ -24,7 +24,7 @@ const (
 	standInProbes = 100
 	// answerWindow is how long the holder listens after its last signal, as long as a proof does after a probe.
 	answerWindow = 10 * time.Millisecond
-	// flushTimeout is how long the holder goes on if no station answers. All may be dead.
+	// flushTimeout is how long the holder waits for a [flush]. It then takes over anyway, because all witnesses may be dead.
 	flushTimeout = announcer.UnmeasuredSilence
 )
 
@@ -102,7 +102,7 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 	began := time.Now()
 	owner, served = c.probe()
 	if served && c.messenger.unverified != nil && !c.messenger.unverifiedAt.Before(began) {
-		return c.probe() // a switch may have answered, and now gets no broadcast
+		return c.probe() // a switch may have answered the broadcast for a dead host, so ask again by unicast
 	}
 	return owner, served
 }
@@ -111,11 +111,11 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 func (c *Clearance) probe() (owner station, served bool) {
 	e, began, needed := c.elector, time.Now(), holderProbes
 	known, standInHeard := e.activeStandIn()
-	standInHeard = standInHeard && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the elector may lag
+	standInHeard = standInHeard && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the elector may not have read "stopped" yet
 	queues := flush{elector: e, stations: e.witnesses()}
 	if standInHeard {
 		needed = standInProbes
-		if h := e.hostOf(known); h.Addr.IsValid() { // its queues count too
+		if h := e.hostOf(known); h.Addr.IsValid() { // flush through the stand-in, whose own port may be congested
 			queues.stations = announcer.Witnesses{Others: []announcer.Host{h}}
 		}
 	}
@@ -172,7 +172,8 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 	}
 }
 
-// isUnexpected reports whether a MAC is that of a member that serves without the lock, or is no previous owner.
+// isUnexpected reports whether a claim from a MAC shows a stand-in: a known one, or a member that the record does not list as a
+// previous owner. The takeover's proof deals with all other senders.
 func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	e := c.elector
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })

@@ -30,7 +30,8 @@ const (
 	// interval is the time between two periodic frames of an address, unless all together would exceed periodicRate.
 	interval     = time.Second
 	periodicRate = 200
-	// bidFrames limits the frames that one signal of all bids together takes. More would queue, and miss bindWithin.
+	// bidFrames limits concurrent bids, by the frames that they send in one round. More frames would queue, and the binds would miss
+	// bindWithin.
 	bidFrames = 48
 )
 
@@ -42,9 +43,9 @@ type Cluster struct {
 	bidSlots     *semaphore.Weighted // bidFrames
 	asking       chan struct{}       // full while an elector asks Consul
 	lastCheck    atomic.Pointer[leaderCheck]
-	lossExpected atomic.Bool // until a standby has asked Consul
+	lossExpected atomic.Bool // set by ExpectLoss, cleared by the standby that asks Consul
 	savedKeys    atomic.Pointer[leasestate.State]
-	warned       bool // of the size; owned by the caller of CheckSize
+	warned       bool // CheckSize has warned; owned by its caller
 
 	mu       sync.Mutex // guards the following field
 	electors map[string]*Elector
@@ -67,10 +68,11 @@ func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	return c
 }
 
-// lacksConsul reports whether this host must act without Consul. In doubt it asks the leader, and concurrent callers share
-// that request. A late answer then counts as none for an interval, because a bid is faster than a slow Consul.
-func (c *Cluster) lacksConsul(doubt bool) bool {
-	if silent := c.leaderSilent(); silent || !doubt {
+// lacksConsul reports whether this host must act without Consul. If ask is set, it asks the leader, and concurrent callers share
+// that request. After a timeout they get true for an interval, even if the answer arrives late, because a bid is faster than a
+// slow Consul.
+func (c *Cluster) lacksConsul(ask bool) bool {
+	if silent := c.leaderSilent(); silent || !ask {
 		return silent
 	}
 	now := c.Now()
@@ -97,8 +99,8 @@ func (c *Cluster) answers(since, timeout time.Duration) bool {
 	return c.locks.Answers(ctx, since)
 }
 
-// ExpectLoss reports that a host may soon count as dead. A standby then asks Consul's leader, which may be on that host,
-// so that the wait for the answer is over by then. It never blocks.
+// ExpectLoss reports that a host may soon be declared dead. Consul's leader may have run on that host, so a standby asks the
+// leader now, and need not wait for the timeout when it is time to bid. It never blocks.
 func (c *Cluster) ExpectLoss() {
 	c.lossExpected.Store(true)
 	c.mu.Lock()

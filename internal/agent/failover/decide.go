@@ -20,7 +20,7 @@ func outbids(a, b station) bool {
 	return bytes.Compare(a.mac, b.mac) < 0
 }
 
-// A split brain is what an owner knows when another member serves the address too.
+// A splitBrain is what an owner knows when another member serves the address too.
 type splitBrain struct {
 	self, rival station // with their latest signals
 	forbidden   bool    // the keys do not allow the rival to have the address
@@ -28,17 +28,17 @@ type splitBrain struct {
 	confirmed   bool    // Consul has just confirmed this host's lock
 }
 
-// A verdict is what an owner does in a split brain.
+// A resolution is what an owner does to end a split brain.
 type resolution int
 
 const (
 	yields   resolution = iota // it unbinds the address
-	stays                      // the rival comes to the opposite verdict by itself
+	stays                      // the rival applies the same rules, and yields by itself
 	commands                   // it stays, and must tell the rival to give way
 )
 
-// verdict decides by fitness, then by the lock, and then by the generations. Two owners must not both command without a
-// confirmed lock, or both would obey.
+// resolution decides by fitness, then by the lock, and then by the generations. Without a confirmed lock, the two owners must not
+// both command: both would give way, and the address would be down.
 func (b splitBrain) resolution() resolution {
 	self, rival := b.self.said, b.rival.said
 	switch {
@@ -94,11 +94,12 @@ func forbidden(keys *leasestate.State, name, node string) error {
 	return keys.Ineligible(name, node)
 }
 
-// newer compares two indexes of which signals carry the low bits. 0 stands for an unknown index, as in an offer of 0.5.0.
+// newer reports whether Consul index a is later than b. Signals carry only the low 32 bits, which may wrap. b is 0 if it is
+// unknown, as in an offer of 0.5.0.
 func newer(a, b uint32) bool { return b == 0 || int32(a-b) > 0 }
 
-// vetoes reports whether these keys are newer than those of a host that bids or offers, and forbid its bid. A host that has
-// been off for long may be forgotten, or the mode may have ended. The holder of the lock would then not look for it.
+// vetoes reports whether these keys forbid a host's bid or offer, and are newer than that host's. They also forbid it if they do
+// not list the host, or show that the mode is off, because a later holder of the lock would not look for that stand-in.
 func vetoes(keys *leasestate.State, name string, bidder station) bool {
 	objects := bidder.node == "" || keys.NoFailover(name) != nil || forbidden(keys, name, bidder.node) != nil
 	return objects && newer(uint32(keys.Index), bidder.said.value)
@@ -158,12 +159,11 @@ func rejoinTime(owner station, fit, forbidden bool) time.Duration {
 // transferTime is how long a new holder of the lock may take to find the stand-in and to transfer the lock to it.
 const transferTime = 3 * time.Second
 
-// superseded returns why a keeper must unbind, or nil. since is the index that the lock had when the keeping began, and
-// unchanged is how long Consul has shown the lock's current index.
+// superseded returns why a keeper must unbind because another member has the lock, or nil. since is the lock's index when the
+// keeping began, and unchanged is how long Consul has shown the current index.
 //
-// If the index is still the same, the holder is gone, and Consul ends its session within twice the TTL. A newer holder
-// whose record still names previous owners has not bound the address: it waits for the keeper to get a session, and tells
-// it when to give way. Any other cannot hear the keeper, and serves the address too.
+// If the index is still since, the holder is the dead owner, whose session ends within twice the TTL. A newer holder whose record
+// still names previous owners is waiting for the keeper. Any other holder has bound the address because it cannot hear the keeper.
 func superseded(keys *leasestate.State, name, node string, since uint64, unchanged, ttl time.Duration) error {
 	status, owner := keys.Owner(name)
 	switch l := keys.Locks[name]; {

@@ -1,15 +1,18 @@
-// Package failover orders the owners of an address on the wire while Consul cannot: on_outage = "failover".
+// Package failover elects the owner of an address on the segment while Consul is down: on_outage = "failover".
 // docs/internals/failover.md has the rules, and why they leave one owner.
 //
-// Each such address has an [Elector], whose goroutine the VIP starts and joins. While Consul answers, the elector only
-// listens. Without Consul it has one of two roles:
+// Each such address has an [Elector], whose goroutine the VIP starts and joins. While Consul answers, the elector mostly
+// listens. A bid starts and joins one goroutine for its proof, and a [Clearance] one that repeats its signal.
 //
-//   - A standby watches who answers for the address, and bids when nobody does (elector_standby.go, elector_bid.go).
-//   - The owner, which is the host that has bound the address, with or without the lock, signals that it serves
-//     (elector_owner.go). If another member serves too, the two settle which one stays (elector_contest.go).
+// # Files
 //
-// A member that gets the lock cannot see a stand-in in the keys, so it calls [AwaitClearance] before it binds (clearance.go).
-//
-// Members talk by signals, which are probes that carry five bytes (signal.go, messenger.go). The decisions are pure
-// functions (decide.go). A bid starts and joins one goroutine for its proof, and a clearance one that repeats its signal.
+//	elector.go               the loop of one address
+//	cluster.go               what all electors of a process share; finds out whether Consul answers
+//	standby.go, bid.go       a standby watches the owner, and bids when the address stops answering
+//	owner.go, splitbrain.go  an owner signals that it serves; of two owners, one yields
+//	clearance.go             a new holder of the lock looks for a stand-in before it binds
+//	stalelock.go             frees the lock of a holder that has stopped and cannot reach Consul
+//	queues.go                keeps bids and clearances safe when full queues delay frames
+//	signal.go, messenger.go  the messages, and who gets them
+//	decide.go                the decisions, as pure functions
 package failover

@@ -22,7 +22,7 @@ type Address interface {
 	LocalState() LocalState
 	// Confirm reports whether this host holds the lock, and Consul confirms that before ctx ends.
 	Confirm(ctx context.Context) bool
-	// Reserve keeps a hold from binding the address until release is called. It fails if one is about to.
+	// Reserve keeps a takeover from binding the address until release is called. It fails if one is under way.
 	Reserve() (release func(), ok bool)
 	// StandIn binds the reserved address without the lock. valid must be true before and after, or it unbinds again.
 	StandIn(l Loss, valid func() bool) bool
@@ -31,18 +31,18 @@ type Address interface {
 	Announce()
 	// Stayed runs the acquired hooks again, because those of a member that served the address too may have run later.
 	Stayed(rival string)
-	// ServedBy tells the lock's holder which member should get it, or with an empty string that none should.
+	// ServedBy names the stand-in to which this host should transfer the lock. An empty string withdraws that.
 	ServedBy(node string)
 }
 
-// LocalState is what this host does with an address, and could do.
+// LocalState says whether this host serves an address, and whether it could.
 type LocalState struct {
 	Mode    bool      // on_outage is "failover"
 	Since   time.Time // when it bound the address; zero unless it serves
 	Keeping bool      // it serves without the lock
 	InDoubt bool      // it is cut off, and leaves the address to any member that answers for it
 	Able    bool      // it could bind the address
-	// Unchecked says that it is not able only because a check has no result yet.
+	// Unchecked says that Able is false only because a health check has no result yet.
 	Unchecked bool
 	Fit       bool
 	DeadMan   time.Duration
@@ -50,11 +50,11 @@ type LocalState struct {
 
 	Dead      string    // the node whose host the host check has found dead
 	DeadSince time.Time // when that host was heard last
-	DeadUntil time.Time // until when its latest miss shows that it is silent
+	DeadUntil time.Time // when the evidence of the latest miss expires
 }
 
-// broken reports whether the address is a reason for its group to leave this host. After a stall of the switch, the
-// lock's holder goes on serving an address that it could not bind yet.
+// broken reports whether the address's group should leave this host because of this address. A fit owner is never broken: just
+// after a stall of the switch it is not Able, although it serves.
 func (s LocalState) broken() bool { return !s.Able && !s.Unchecked && !(s.serves() && s.Fit) }
 
 func (s LocalState) serves() bool { return !s.Since.IsZero() }
@@ -80,11 +80,11 @@ const (
 const (
 	// maxAge is the age at which a signal is ignored. A process that was paused finds such signals in its socket.
 	maxAge = time.Second
-	// idle is the wait of an elector that only listens. Nothing depends on the step after it.
+	// idle is the time until the next step if nothing is due. Any long time would do.
 	idle = time.Hour
 )
 
-// An Elector acts for one address while Consul cannot.
+// An Elector takes part in the election of one address's owner while Consul is down.
 type Elector struct {
 	// Set by NewElector, never changed.
 	cluster *Cluster
@@ -121,7 +121,7 @@ func NewElector(c *Cluster, a Address, addr netip.Addr, l *link.Link, log hclog.
 	return e
 }
 
-// On reports whether the mode is in effect, which needs all members.
+// On reports whether "failover" is in effect, for which all members must have configured it.
 func (e *Elector) On() bool {
 	keys, _ := e.cluster.locks.State()
 	return keys != nil && e.address.LocalState().Mode && keys.NoFailover(e.name) == nil
@@ -173,8 +173,8 @@ func (e *Elector) Stopped() {
 	}
 }
 
-// justStolen reports whether a member has stolen the lock from this host, and is about to bind the address. Any frame of this
-// host would void the verdict of its host check, and cost it a proof.
+// justStolen reports whether a member has stolen the lock from this host, and is about to bind the address. A frame from this host
+// would show that it is alive, and delay that takeover by a proof.
 func (e *Elector) justStolen() bool {
 	keys, _ := e.cluster.locks.State()
 	if failing, _ := e.cluster.locks.Outage(); failing || keys == nil {
@@ -259,7 +259,7 @@ func (e *Elector) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 		e.ownerSignal = from
 	}
 	switch s := e.address.LocalState(); {
-	case !e.On(): // a member without Consul may not know that yet, so a clearance still needs its signals
+	case !e.On(): // a member without Consul may still stand in, which is why its signal was noted above
 	case s.serves():
 		e.onOwnerSignal(ctx, s, from)
 	default:
@@ -269,7 +269,7 @@ func (e *Elector) onSignal(ctx context.Context, h announcer.ReceivedSignal) {
 
 // onClaim notes that another host has the address.
 func (e *Elector) onClaim(ctx context.Context, c announcer.Claim) {
-	if e.messenger.awaitsAnswer() || e.standby.loss.Cause != "" { // while all is well, a claim costs no frame
+	if e.messenger.awaitsAnswer() || e.standby.loss.Cause != "" { // verify only claims that matter, so that an idle cluster sends nothing
 		if e.messenger.noteClaim(ctx, c) {
 			e.standby.quietUntil = later(e.standby.quietUntil, time.Now().Add(bindWithin)) // a bid starts again
 		}
@@ -286,10 +286,10 @@ func (e *Elector) onClaim(ctx context.Context, c announcer.Claim) {
 		return
 	}
 	if s := e.ownerSignal; s.said.kind == kindServing && slices.Equal(s.mac, c.MAC) && c.Received.Sub(s.at) < 2*e.cluster.period() {
-		from.said = s.said // one signal may get lost
+		from.said = s.said // it still stands in, even if its latest signal was lost
 	}
 	if s, ok := e.activeStandIn(); ok && slices.Equal(s.mac, c.MAC) && !e.holdsLock(s.node) {
-		from.said = s.said // its process may be dead, and no record tells the next holder to wait for its kernel
+		from.said = s.said // a stand-in with a dead process sends no signals, but the next holder must still wait for its kernel
 	}
 	if c.Received.After(e.standby.loss.Since) {
 		e.otherOwner.Store(&from)

@@ -14,16 +14,17 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// unicastTime is how long a messenger sends no broadcast, after a probe was answered for a MAC that does not answer itself.
+// unicastTime is how long a messenger sends no broadcast after a switch may have answered in a host's name.
 const unicastTime = 10 * time.Second
 
-// A messenger remembers the latest maxSenders hosts that have signalled, each for senderTime. Anybody can forge signals.
+// A messenger remembers the latest maxSenders hosts that have signalled, each for senderTime. Without these limits, forged signals
+// could make the list grow for ever.
 const (
 	maxSenders = 8
 	senderTime = 10 * time.Second
 )
 
-// fewContenders is up to how many other hosts get every signal. A host whose keys are old learns of new members that way.
+// With up to fewContenders other hosts, tell sends to all of them, so that a host with old keys learns of new members.
 const fewContenders = 8
 
 // A messenger sends signals and verifies the answers, also through a switch that suppresses ARP. Such a switch drops a
@@ -36,12 +37,12 @@ type messenger struct {
 	holder  net.HardwareAddr // has signalled last that it has the lock; it may have joined since the keys were read
 	senders []station        // of signals, the latest first; the keys may not list them for the address
 
-	unverified   net.HardwareAddr // has answered a probe, but no request since; nil: none
+	unverified   net.HardwareAddr // named in an answer that may be a switch's, and has not answered itself; or nil
 	unverifiedAt time.Time
 
-	// The result of contenders, and what it follows from. A bid has no time to read hundreds of keys for each signal.
+	// A cache for contenders, with its inputs. A bid has no time to read hundreds of keys for each signal.
 	listed []net.HardwareAddr
-	keys   weak.Pointer[leasestate.State] // or each address could keep another old State in memory
+	keys   weak.Pointer[leasestate.State] // weak, or each address could keep another old State in memory
 	here   peer.Local
 }
 
@@ -131,8 +132,8 @@ func (m *messenger) noteSender(from station) {
 // awaitsAnswer reports whether a claim that arrives now may answer the last signal.
 func (m *messenger) awaitsAnswer() bool { return time.Since(m.sentAt) < answerTime }
 
-// noteClaim asks the host in whose name a probe was answered, now and with each further signal, until it answers itself.
-// It reports whether that host is a new suspect. The earlier signals have not asked it, so their silence proves nothing.
+// noteClaim verifies an answer that may be a switch's: it asks the named host directly, now and with each further signal. It
+// reports whether that host is newly unverified. A bid must then start again, because its earlier signals did not ask that host.
 func (m *messenger) noteClaim(ctx context.Context, c announcer.Claim) (isNew bool) {
 	switch same := bytes.Equal(c.MAC, m.unverified); {
 	case !c.Indirect && same:

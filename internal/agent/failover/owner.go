@@ -28,7 +28,7 @@ type ownerState struct {
 
 // stepOwner is the step of a host that has bound the address.
 func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) time.Duration {
-	if s.InDoubt { // a signal could make its successor yield too
+	if s.InDoubt { // this host yields to any rival, and a signal could make that rival yield too
 		return interval
 	}
 	if e.owner.splitBrain.goesOn() {
@@ -37,15 +37,15 @@ func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) tim
 	e.endSplitBrain()
 	own := e.serving(s)
 	if !slices.Equal(e.owner.signalledAs, e.self(own).mac) {
-		e.owner.signalledAt = time.Time{} // the standbys check a MAC that no longer answers
+		e.owner.signalledAt = time.Time{} // the MAC has changed, so signal now: the standbys still check the old one
 	}
 	if silent := time.Since(e.owner.signalledAt); failing && silent >= e.cluster.period() {
-		if silent >= 2*e.cluster.period() { // no member remembers an earlier signal, and this one may get lost
+		if silent >= 2*e.cluster.period() { // send the first signal twice, in case one gets lost
 			e.sendAsOwner(ctx, own)
 		}
-		e.sendAsOwner(ctx, own) // before it asks Consul: its session may have ended, and another member may have the lock
+		e.sendAsOwner(ctx, own) // do not wait for Consul first: another member may have the lock already
 	}
-	silent := e.cluster.leaderSilent() // before the next question: the keys count, however slowly they come
+	silent := e.cluster.leaderSilent() // read before lacksConsul asks again, or the keys of a slow Consul would never be checked
 	noConsul := e.cluster.lacksConsul(failing || s.Keeping || own.unfit && e.owner.signalledAt.IsZero())
 	if err := e.checkLock(s, silent); err != nil {
 		e.address.GiveWay(ctx, err, false)
@@ -122,7 +122,7 @@ func (e *Elector) onOwnerSignal(ctx context.Context, s LocalState, from station)
 	}
 }
 
-// mustObey reports whether a veto is a late answer to this host's bid, or a ban comes from a member that knows better.
+// mustObey reports whether a veto is a late answer to this host's bid, or a ban comes from a member with newer keys.
 func (e *Elector) mustObey(s LocalState, said signal) bool {
 	if said.kind == kindVeto {
 		return said.value == macSuffix(e.self(said).mac) && time.Since(s.Since) < maxAge

@@ -67,7 +67,8 @@ func (b *otherBids) endedBy(t time.Time) bool {
 	return !slices.ContainsFunc(b.recent, func(o otherBid) bool { return t.Sub(o.at) < o.lasts })
 }
 
-// A flush waits for a station's answer to a request behind some signals.
+// A flush finds out that the signals sent so far have left this host's queues. It sends a request behind them, and waits for the
+// answer.
 type flush struct {
 	elector  *Elector
 	stations announcer.Witnesses
@@ -86,8 +87,8 @@ func (f *flush) done(ctx context.Context) bool {
 	return !source.IsValid() || f.elector.link.Wire.Flushed(ctx, source, f.stations, f.began)
 }
 
-// heardInTime reports whether each other contender would notice a bid and a bind of this host before it binds the address
-// itself. An agent of 0.5.0 follows neither rule, so beside one this host's port must not be busy.
+// heardInTime reports whether the other contenders would hear this host's bid before they bind the address themselves. An agent of
+// 0.5.0 follows neither of the rules above. If there is one, a quick answer must show that this host's port is not congested.
 func (e *Elector) heardInTime(ctx context.Context, keys *leasestate.State, previous station) bool {
 	if peer.AllAwaitBids(keys, e.addr, e.cluster.locks.Node(), previous.node) {
 		return true

@@ -23,7 +23,7 @@ const (
 	kindBan     kind = 8 // the sender's keys forbid the one recipient to go on serving; value: their index
 )
 
-// needsAnswer reports whether the sender acts on it if no kernel answers the signal.
+// needsAnswer reports whether the sender concludes from a missing answer that no host has the address.
 func (k kind) needsAnswer() bool { return k == kindPoll || k == kindBid || k == kindHolding }
 
 // unfitFlag shares the first byte with the kind.
@@ -32,7 +32,7 @@ const unfitFlag = 0x80
 // signal is the message of one frame.
 type signal struct {
 	kind  kind
-	unfit bool // of a bidder: it goes last; of an owner: it wants to leave
+	unfit bool // a bidder loses against any fit one; an owner asks for offers
 	value uint32
 }
 

@@ -53,7 +53,7 @@ func (e *Elector) onRivalClaim(by station) {
 func (e *Elector) onRivalSignal(ctx context.Context, s LocalState, from station) {
 	e.noteRival(from)
 	b := e.splitBrain(s)
-	crossed := from.said.kind == kindServing && time.Since(e.owner.splitBrain.giveWaySentAt) < maxAge // it was not told yet
+	crossed := from.said.kind == kindServing && time.Since(e.owner.splitBrain.giveWaySentAt) < maxAge // sent before our "give way" arrived
 	if !crossed && !e.resolutionAtLeast(ctx, s, b, stays) {
 		e.address.GiveWay(ctx, b.reason(), false)
 	}
@@ -75,7 +75,8 @@ func (e *Elector) stepSplitBrain(ctx context.Context, s LocalState) time.Duratio
 	if e.resolutionAtLeast(ctx, s, b, commands) {
 		own.kind, state.giveWaySentAt = kindGiveWay, time.Now()
 	}
-	// Clients may have heard the rival last. A holder that may have lost its lock lets the rival answer a signal first.
+	// Announce, because clients may have heard the rival last. A holder whose lock is unconfirmed may be the one to yield, so it first
+	// waits for the rival's answer to one signal.
 	if s.Keeping || own.kind == kindGiveWay || !e.owner.signalledAt.IsZero() {
 		e.address.Announce()
 	}
@@ -83,7 +84,8 @@ func (e *Elector) stepSplitBrain(ctx context.Context, s LocalState) time.Duratio
 	return rivalInterval
 }
 
-// endSplitBrain forgets a rival that has fallen silent. If its process was running, so were its hooks.
+// endSplitBrain forgets a rival that has fallen silent. A rival that sent signals has also run its hooks, which may have undone
+// the work of ours, so ours run again.
 func (e *Elector) endSplitBrain() {
 	rival := e.owner.splitBrain.rival
 	if rival.node != "" && rival.said != (signal{}) {
@@ -103,7 +105,7 @@ func (e *Elector) splitBrain(s LocalState) splitBrain {
 	}
 }
 
-// resolutionAtLeast reports whether the verdict is least or stronger. It asks Consul only if that could change the result.
+// resolutionAtLeast reports whether the resolution is least or stronger. It asks Consul only if that could change the result.
 func (e *Elector) resolutionAtLeast(ctx context.Context, s LocalState, b splitBrain, least resolution) bool {
 	if b.resolution() >= least {
 		return true

@@ -17,8 +17,8 @@ var (
 	errSilent  = cause.DeadProcess.Errorf("the address has gone, and its owner did not reach Consul")
 )
 
-// staleLock is a lock that may outlast the serving of its address, because the owner cannot write to Consul. If gossip
-// still works, the session lasts for twice its TTL. So a standby that has Consul watches the address, and frees the lock.
+// staleLock is a lock whose holder cannot reach Consul's servers, and so cannot release it when it stops serving. If gossip still
+// works, the session lasts for twice its TTL. So a standby that has Consul watches the address, and frees the lock.
 type staleLock struct {
 	index    uint64  // of the lock at the owner's signal; 0: there is no such lock
 	owner    station // with its last signal
@@ -67,7 +67,7 @@ func (e *Elector) stepStaleLock(ctx context.Context, keys *leasestate.State, s L
 func (e *Elector) freeLock(ctx context.Context, keys *leasestate.State) {
 	ctx, cancel := context.WithTimeout(ctx, e.proofTimeout())
 	defer cancel()
-	holder := keys.Locks[e.name].Record.Node // it may serve, although a stand-in has stopped
+	holder := keys.Locks[e.name].Record.Node // the signal may have been a stand-in's, while the holder still serves
 	if !e.prove(ctx, e.staleLock.owner.node, holder) {
 		return
 	}
@@ -78,8 +78,8 @@ func (e *Elector) freeLock(ctx context.Context, keys *leasestate.State) {
 	e.cluster.locks.Free(ctx, e.name, e.staleLock.index, reason)
 }
 
-// freeStoppedHolder frees the lock for a stand-in that has Consul, if the holder is the member that had stopped. The bid has
-// proved the release.
+// freeStoppedHolder lets a stand-in that reaches Consul free the lock, if the holder has signalled "stopped". It needs no proof,
+// because its bid had one.
 func (e *Elector) freeStoppedHolder(ctx context.Context) {
 	keys, _ := e.cluster.locks.State()
 	l := e.staleLock

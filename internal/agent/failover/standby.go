@@ -15,8 +15,8 @@ const (
 	// holderQuiet is how long nobody bids after a signal of the lock's holder, and bidderQuiet after a better bid.
 	holderQuiet = time.Second
 	bidderQuiet = 100 * time.Millisecond
-	// bootSilence is how long an address must be silent before a host bids that knows only saved keys. Those do not name a
-	// stand-in, whose answers may be slow, so the host waits for its next signal.
+	// bootSilence delays the first bid after a start without Consul. The saved keys name no stand-in, and a slow one might not answer
+	// a bid in time, so the host waits long enough to hear its periodic signal.
 	bootSilence = interval
 )
 
@@ -36,7 +36,7 @@ type standbyState struct {
 	vetoed      bool          // no bid until Consul answers, or a member serves
 	everVetoed  bool          // no offer until Consul answers: the owner may not know of the veto, and would leave in vain
 	ownBid      *signal       // while it is being sent
-	binding     bool          // that bid is won, so the kernel answers one that begins now
+	binding     bool          // ownBid has won, and ignores later bids: this kernel will answer them
 	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
 	provedAt    time.Time     // when a proof without a bid last succeeded
 }
@@ -49,7 +49,7 @@ func (s *standbyState) noteOwner(by station) {
 	s.claimants.note(by)
 }
 
-// noteGone takes a member out of the line until it is heard again.
+// noteGone excludes a member from the ranking until it is heard again, so that no bid waits for it.
 func (s *standbyState) noteGone(node string) {
 	if s.gone == nil {
 		s.gone = map[string]bool{}
@@ -128,10 +128,10 @@ func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) t
 	return 0
 }
 
-// watch has the owner's host checked, as closely as this host's position in the line demands.
+// watch points the host check at the owner. This host's position in the ranking decides how often it checks.
 func (e *Elector) watch(keys *leasestate.State, owner string) {
 	if before, _ := e.Watched(); before != owner {
-		e.standby.noteGone(before) // down the line, a host hears the successor before it misses the owner
+		e.standby.noteGone(before) // a low-ranked host checks rarely, and may hear the new owner before it finds the old one dead
 	}
 	position := int64(keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return node == owner || e.standby.gone[node] }))
 	if e.position.Swap(position) != position {
@@ -185,7 +185,7 @@ func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from statio
 	case kindServing:
 		e.standby.noteOwner(from)
 		e.standby.vetoed = false
-		_, member := keys.Members[e.cluster.locks.Node()] // else it could get no lock
+		_, member := keys.Members[e.cluster.locks.Node()] // while Consul works, a host without a session could not take over
 		better := from.said.unfit && fit && group != groupElsewhere
 		if better && !e.standby.everVetoed && e.mayBid(keys, s) && e.canProve(keys, from) && (member || e.cluster.lacksConsul(true)) {
 			e.messenger.tell(ctx, signal{kind: kindOffer, value: uint32(keys.Index)}, from)
@@ -201,7 +201,7 @@ func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from statio
 		e.messenger.holder = from.mac
 		e.standby.claimants.note(from)
 	case kindBid:
-		// A host does not join the bid of an equal, or the whole line would, one by one, while a proof runs.
+		// Begin no bid while an equally fit host bids. Otherwise all standbys would join in, one by one, during a long proof.
 		begun := e.standby.ownBid != nil || !e.standby.vetoesUntil.IsZero()
 		if (outbids(from, self) || !begun && from.said.unfit == self.said.unfit) && !e.standby.binding {
 			e.standby.quietUntil = later(e.standby.quietUntil, from.at.Add(bidderQuiet))

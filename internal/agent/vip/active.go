@@ -11,18 +11,18 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 )
 
-// active is the role of the lock's holder. It belongs to the goroutine of Run, and its times are on the clock of the hold.
+// active is the role of an owner that holds the lock. It belongs to the goroutine of Run. Its times are readings of lock.Now.
 type active struct {
 	owner
 	hold           *hold
-	lock           heldLock // of the hold
+	lock           heldLock
 	phases         *phases
 	stopAnnouncing func()
 	previous       previousOwners
-	// unconfirmedSince is when the lifetime had ended while Consul did not answer, or 0. Another host may have got the
-	// address, so Consul must confirm the lock before the next bind.
+	// unconfirmedSince is when the address was found expired while Consul did not answer, or 0. Another host may have taken over, so
+	// Consul must confirm the lock before the next bind.
 	unconfirmedSince time.Duration
-	lastTolerated    time.Duration // when a stranger's claim last left the hold running, or 0
+	lastTolerated    time.Duration // when on_conflict last tolerated a stranger's claim, or 0
 	reconfigurations reconfigurations
 }
 
@@ -38,7 +38,7 @@ func activate(ctx context.Context, t *takeover, b *binding, l link.Listener, f f
 	if v.keepNonce.Swap(nil) != nil {
 		v.Update()
 	}
-	if v.Config().Takeover != config.TakeoverStrict { // a strict takeover has waited for their TTL
+	if v.Config().Takeover != config.TakeoverStrict { // a strict takeover has already waited for the silent owners' TTL
 		a.lock.Silent(f.unanswered, a.previous.longestLifetime())
 	}
 	a.lock.Bound(p.untilBound())
@@ -63,14 +63,14 @@ func (a *active) stopSending() {
 	a.vip.doubt.stop()
 }
 
-// review listens for ready while the record says that the address may be kept. Until the hold ends, that is all
-// that on_outage = "keep" changes: the owner stops only where it would stop without the mode.
+// review announces the address again if a previous owner that seemed dead is back. If the record says that this host may keep the
+// address, review also listens for ready, by which a later holder asks this host to give way.
 func (a *active) review(mode outageMode) (_ outcome, confirmed <-chan struct{}) {
 	a.ready.watch(a.vip.handover, mode.nonce(a.lock))
 	a.vip.doubt.follow(a.vip, a.lock)
 	heard := a.vip.notifications.take(hostHeard) && a.previous.anyMayReturn()
 	if a.previous.cameBack(a.vip.Link().Wire, a.vip.env.sessionTTL) || heard {
-		a.vip.reannounce.Set() // so that the host notices, and clients that it has answered return
+		a.vip.reannounce.Set() // so that the returned host unbinds, and its clients come back here
 		mode.lookForRival()
 	}
 	if a.binding.address == nil {
@@ -82,7 +82,7 @@ func (a *active) review(mode outageMode) (_ outcome, confirmed <-chan struct{}) 
 // announce announces the address until ctx ends.
 func (a *active) announce(ctx context.Context) {
 	v := a.vip
-	if a.hold.adopted { // nobody has listened for claims between the processes
+	if a.hold.adopted { // a conflict may have begun during the restart, while no process listened
 		_ = v.Link().Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
 	}
 	err := v.segment.announce(ctx, a.mayAnnounce, v.reannounce)

@@ -25,9 +25,8 @@ const (
 
 var errReplaced = cause.DeadHost.Errorf("taken over by another member while this host was cut off")
 
-// onClaim applies on_conflict to another station's claim, once it has ruled out the harmless senders: a previous
-// owner that is late or has returned, a member that stands in, and the next owner. A holder in doubt takes any sender
-// for the next owner, which may have joined meanwhile.
+// onClaim applies on_conflict to a claim, unless the sender is a previous owner, a stand-in or the next owner. A holder in doubt
+// treats every sender as its possible successor, because a member may have joined while this host was cut off.
 func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome {
 	keys, _ := a.vip.env.locks.State()
 	node, inDoubt := peer.MemberWith(keys, claim.MAC), a.vip.doubt.lasts.Load()
@@ -85,8 +84,9 @@ func (a *active) onReturned(ctx context.Context, claim announcer.Claim) outcome 
 // pauseClaims suspends the handling of claims. The listener keeps the latest claim until the pause ends.
 func (a *active) pauseClaims() { a.resumeClaims = time.After(defendInterval) }
 
-// ruleOutNextOwner unbinds the address at once if the claim may come from the next owner, and confirms the lock. A member
-// steals the lock before it claims the address, so after a member's claim the wait for Consul has no timeout.
+// ruleOutNextOwner guards against having lost the lock without noticing. If the claim may come from the next owner, it unbinds the
+// address at once and asks Consul. A member's claim usually means that the lock was stolen, so the wait for Consul then has no
+// timeout.
 func (a *active) ruleOutNextOwner(ctx context.Context, byMember bool) outcome {
 	certain := a.lock.Certain() && a.binding.inKernel()
 	if certain && !byMember {

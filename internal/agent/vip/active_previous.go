@@ -17,7 +17,7 @@ import (
 // the order of unicast frames, but a broadcast may overtake them.
 const lateAnswer = 25 * time.Millisecond
 
-// lateAnnouncement is how long after a move without frames the previous owner's last announcement may arrive.
+// lateAnnouncement is how late the previous owner's last announcement may arrive, if the release was learned from Consul.
 const lateAnnouncement = history.LateClaim
 
 // previousOwners tells the claims of previous owners from those of strangers. Its times are on the clock of the hold.
@@ -31,8 +31,8 @@ type previousOwners struct {
 	firstLateClaim time.Duration    // see returnsLate; 0 if there was none
 }
 
-// outdated reports whether a claim is from before the address was free, or is an answer that its sender's released frame
-// has overtaken.
+// outdated reports whether a claim arrived before the address was free, or was sent before its sender's released frame and arrived
+// just after it.
 func (p *previousOwners) outdated(claim announcer.Claim) bool {
 	age := claim.Received.Sub(p.freed.since)
 	return age < 0 || (age < lateAnswer && p.sendsReleased(claim.MAC))
@@ -62,7 +62,8 @@ func (p *previousOwners) mayReturn(mac net.HardwareAddr) bool {
 	return (p.wasSilent(mac) && p.withinLifetime(p.boundAt)) || slices.ContainsFunc(p.hold.lock.StillSilent(), has)
 }
 
-// cameBack reports, once for each, that a silent owner is heard again within a TTL. The host check awaits it only briefly.
+// cameBack reports, once for each host, that a silent previous owner has sent a frame within ttl of the takeover. The host check
+// stops watching such a host much sooner.
 func (p *previousOwners) cameBack(wire link.Wire, ttl time.Duration) bool {
 	before := len(p.awaited)
 	if before > 0 && time.Since(p.freed.since) < ttl {
@@ -85,8 +86,9 @@ func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 	return p.withinLifetime(p.firstLateClaim)
 }
 
-// overtaken reports whether a claim may have left the previous owner before the record said that it had stopped, or
-// may be a switch's answer to a proof that the released frame has cut short. node is the member that has sent it, or empty.
+// overtaken reports whether a claim just after the takeover may be a delayed frame. Either Consul delivered the previous owner's
+// release faster than the segment its last announcement, or a switch answered one of our probes in that owner's name. node is the
+// member that has the claim's MAC, or empty.
 func (p *previousOwners) overtaken(claim announcer.Claim, node string) bool {
 	r := p.hold.previous
 	named := node != "" && node == p.hold.previousNode() // a released or contested record has no MAC

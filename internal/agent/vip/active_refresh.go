@@ -10,7 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// errInterrupted ends a hold whose address was away. Only a new takeover finds out whether a member has stood in.
+// errInterrupted ends a hold whose address has expired or was unbound. A member may have stood in meanwhile, and only a new
+// takeover would find that member.
 var errInterrupted = cause.DeadProcess.Errorf("the address has left the kernel, and another member may serve it without the lock")
 
 // removalReasons are for the log of an owner.
@@ -57,8 +58,8 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 	return outcome{}
 }
 
-// checkLapse confirms the lock if the lifetime has ended although this process was running, as after a slow kernel
-// request. If both Consul and this kernel were silent, another host may have the lock and the address.
+// checkLapse confirms the lock if the address has expired although this process was running, as after a slow kernel request.
+// Another host may have found the address free meanwhile, so it is unbound if Consul does not answer.
 func (a *active) checkLapse(ctx context.Context) outcome {
 	lapsed := a.binding.address != nil && !a.binding.inKernel()
 	if !lapsed || !a.lock.Certain() || a.lock.Remaining() < time.Second {
@@ -79,7 +80,7 @@ func (a *active) unbindUntilConfirmed(reason string) outcome {
 	return a.onUnbound(reason, a.binding.unbind())
 }
 
-// onUnbound takes the result of an unbind that does not end the hold, unless it has failed.
+// onUnbound handles the result of a temporary unbind. The hold ends only if the unbind has failed.
 func (a *active) onUnbound(reason string, err error) outcome {
 	if err != nil {
 		return outcome{how: failed, err: cause.Failure.Wrap(err), unclean: true}

@@ -12,8 +12,9 @@ import (
 // longestTransfer is far more than the time from writing a handover's record to the release.
 const longestTransfer = time.Minute
 
-// passToKeeper passes the address to a keeper if an outage has ended the hold and the mode allows that. It reports
-// whether it has. A holder in doubt keeps nothing: under max_arp_rate its link may count as a dead end only much later.
+// passToKeeper starts a keeper if an outage has ended the hold and on_outage allows that, and reports whether it has. A holder in
+// doubt may have been replaced, so it starts none. The keeper would stop once the link is a dead end, but under max_arp_rate that
+// takes long to detect.
 func (a *active) passToKeeper(o outcome, mode outageMode) bool {
 	if o.how != holdEnded || !a.lock.Ended().Outage || !mode.outlasts(a.lock) || !a.binding.inKernel() || a.vip.doubt.lasts.Load() {
 		return false
@@ -36,7 +37,7 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 			record = *end.Handover
 		}
 	}
-	// A record with At is written after the unbind, and replaces ready and released.
+	// A transfer with At is written after the unbind, so the hosts exchange neither ready nor released.
 	handover := end.Kind == lease.Transferred && record.At == nil
 	v.election.beforeUnbind()
 	a.stopSending()
@@ -51,7 +52,7 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 		if handover && !a.omitsStranger(record) {
 			v.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))
 		}
-		if !(handover && ready) && end.Kind != lease.Released { // else a successor follows, or none should
+		if !(handover && ready) && end.Kind != lease.Released { // no bids if a successor is ready, or an operator has released the address
 			v.election.mode().signalStopped()
 		}
 		if o.how == gaveWay {
@@ -68,14 +69,14 @@ func (a *active) awaitReady(ctx context.Context, record leasestate.Record) bool 
 	return v.env.handovers.awaitReady(context.WithoutCancel(ctx), v.handover, v.segment.readyNonce(record), readyTimeout+v.segment.listTime())
 }
 
-// omitsStranger reports whether a stranger's claim has arrived after the record of a handover was made. The successor
-// then gets no released frame, so that it probes.
+// omitsStranger reports whether a handover's record fails to name a stranger that has just claimed the address. The successor then
+// gets no released frame, so that it probes and finds the stranger itself.
 func (a *active) omitsStranger(record leasestate.Record) bool {
 	return record.Contested == nil && a.lastTolerated != 0 && a.lock.Now()-a.lastTolerated < longestTransfer
 }
 
-// answerReady sends released to the member that has the lock. If Consul answers, the hold then ends for Consul's reason,
-// which decides whether the process exits.
+// answerReady sends released to the member that has the lock now. It then asks Consul how the lock was lost, because that decides
+// whether the process exits.
 func (a *active) answerReady(ctx context.Context) {
 	a.vip.segment.sendGaveWay(a.ready.nonce)
 	if !a.lock.Outage() {

@@ -13,7 +13,7 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// Why an address of the previous process leaves.
+// Reasons for unbinding an address of the previous process.
 var (
 	ErrNotAdopted   = cause.DeadProcess.Errorf("its process has ended, and the next one could not adopt it")
 	errReconfigured = cause.Reload.Errorf("its process was restarted, and the next one could not adopt it")
@@ -26,31 +26,31 @@ const successorTime = time.Second
 type Leftover struct {
 	Address Address
 	Until   time.Duration // its lifetime lasts at least until then
-	// MayKeep is set in a start without Consul, if the address has answered all along and the process is in no crash loop.
-	// Call [VIP.Update] afterwards.
+	// MayKeep allows a keeper to adopt the address in a start without Consul. Set it only if the address has been bound without
+	// interruption and the process is in no crash loop. Then call [VIP.Update].
 	MayKeep atomic.Bool
 }
 
-// GoneBy returns when the kernel has removed the address. It rounds the lifetime, and is up to a second late.
+// GoneBy returns when the address has expired for certain. The kernel rounds lifetimes, and acts up to a second late.
 func (l *Leftover) GoneBy() time.Duration { return l.Until + 2*time.Second }
 
-// PreviousProcess is what is known of the previous process.
+// PreviousProcess is what the agent's previous process on this host has left behind.
 type PreviousProcess struct {
 	Legacy   func() (*lease.Legacy, <-chan struct{})
-	Planned  func(netip.Addr) bool // it has left the address for a restart, with its hooks finished
+	Planned  func(netip.Addr) bool // it exited for a planned restart as the owner, after its hooks had finished
 	Now      func() time.Duration  // the clock of Until, and of all holds
-	Leftover *Leftover             // nil unless the kernel has the address just where it belongs
+	Leftover *Leftover             // nil unless the address is bound with the configured interface and prefix
 	Moved    bool                  // the kernel had it with another interface or prefix
 }
 
-// adopter is the role of a new process, until it has adopted the previous one's hold or ended it. It has no permit, so
-// the address stays as after a crash. Consul's answer or the saved state may give it one. It belongs to the goroutine of Run.
+// adopter is the role of a new process until Consul or the saved state shows whether it may adopt the previous process's address.
+// Meanwhile it renews nothing, so the lifetime runs out as after a crash. It belongs to the goroutine of Run.
 type adopter struct {
 	owner
 	PreviousProcess
 	leaveBy  time.Duration
 	kept     bool // a keeper has adopted the address
-	finished bool // the hold is adopted or has ended
+	finished bool // the previous process's hold was adopted, or has ended
 }
 
 // Adopt lets the VIP adopt what the previous process has left. Call it before Run.
@@ -80,13 +80,13 @@ func (a *adopter) run(ctx context.Context) {
 
 func (a *adopter) refresh(context.Context, outageMode) outcome { return outcome{} }
 
-// onClaim sees no conflict, because the claim is probably the successor's.
+// onClaim gives up the address. The claim is probably the successor's, so it counts as no conflict.
 func (a *adopter) onClaim(context.Context, outageMode, announcer.Claim) outcome {
 	return a.notAdopted(false)
 }
 
-// review lets an address that cannot be adopted stay until another member has the lock. That member is then probing
-// already, and binds at once.
+// review ends the role once the address can be adopted. An address that cannot stays bound until another member has the lock. That
+// member is then probing already, which keeps the gap short.
 func (a *adopter) review(outageMode) (outcome, <-chan struct{}) {
 	v := a.vip
 	legacy, known := a.Legacy()
@@ -124,7 +124,7 @@ func successorWait(keys *leasestate.State, name, node string) (wait time.Duratio
 	return 0, !own || l.Session != l.Record.Session
 }
 
-// adopt continues the hold under a permit that only extends, if the kernel has had the address all along.
+// adopt extends the leftover's lifetime, and reports whether that has succeeded. It never binds an expired address again.
 func (a *adopter) adopt(p permit) bool {
 	if a.finished {
 		return false
@@ -139,7 +139,7 @@ func (a *adopter) adopt(p permit) bool {
 	return true
 }
 
-// keep starts a keeper, if the previous process could have kept the address by the same keys. It reports whether it has.
+// keep starts a keeper if the saved keys would have allowed the previous process to keep the address, and reports whether it has.
 func (a *adopter) keep() bool {
 	v := a.vip
 	v.election.mayBind <- struct{}{}
@@ -160,10 +160,11 @@ func (a *adopter) keep() bool {
 	return a.kept
 }
 
-// onHold begins an inherited hold. The hold goes on only if the previous process served the address as this one would.
-// Any other ends without a bind, because a write of that process may still be on its way, and say that the address is free.
+// onHold handles a lock that was adopted from the previous process. The hold continues only if that process had finished its
+// takeover, with a matching configuration. Otherwise it ends without a bind: a delayed write of that process could still mark the
+// address as released.
 //
-// a is nil if the address's first VIP was replaced before Consul answered. That one has ended the hold.
+// The receiver is nil if the address's first VIP was replaced before Consul answered. That VIP has unbound the leftover.
 func (a *adopter) onHold(ctx context.Context, h *hold, continued bool) outcome {
 	if a == nil || (a.kept && !continued) {
 		return outcome{how: leftToOther, err: ErrNotAdopted, unclean: true}
@@ -190,16 +191,16 @@ func (a *adopter) notAdopted(reconfigured bool) outcome {
 	return outcome{how: adoptionFailed, err: ErrNotAdopted}
 }
 
-// end unbinds the address and reports the end of the hold, unless that is settled or there was none.
+// end unbinds the leftover and runs the hooks for its loss, unless it was adopted or has ended already.
 func (a *adopter) end(o outcome) {
 	v := a.vip
 	if a.finished {
 		return
 	}
 	a.finished = true
-	defer v.leftover.Store(nil) // only then may the elector bid
+	defer v.leftover.Store(nil) // the elector must not bid before the unbind
 	if err := a.binding.unbind(); err != nil {
-		v.logUnbind(err, nil, nil) // every proof of release fails meanwhile
+		v.logUnbind(err, nil, nil) // still safe: no other host binds while this kernel answers
 	} else if a.Leftover != nil {
 		v.log.Warn("removed an address left by a previous process")
 	}

@@ -15,7 +15,7 @@ import (
 type Address interface {
 	Refresh(lifetime time.Duration) (restored bool, err error) // adds the address if it is missing
 	Extend(lifetime time.Duration) (extended bool, err error)  // never adds it
-	RemovedByUs() bool                                         // why the last Refresh may have had to add it
+	RemovedByUs() bool                                         // it may have gone because we unbound another address of its subnet
 	Taken() error
 	Unbind() error
 }
@@ -71,24 +71,24 @@ type removal int
 const (
 	notRemoved    removal = iota
 	lifetimeEnded         // and the permit does not allow adding the address
-	foundMissing          // another program has removed it, and the permit does not allow restoring it
+	foundMissing          // the permit ended during the kernel request
 	permitEnded           // while the kernel was at work
 )
 
 // putResult is what put has done.
 type putResult struct {
 	request request
-	change  change // that the request may have made
+	change  change // the greatest that the request may have made
 	missing bool   // a refresh found the address missing, and added it
 	refused error  // the kernel's answer
-	retry   error  // a refusal that may pass while the lifetime still runs
+	retry   error  // a temporary error; the previous lifetime still runs
 	removal removal
-	stuck   error // of the unbind, if there was a removal
+	stuck   error // why the unbind of a removal has failed
 }
 
-// put is the only way into the kernel. It binds the address or extends its lifetime, as far as the permit allows. The
-// process may pause at any moment, so put checks the permit again after the kernel's answer, and unbinds the address
-// unless the permit still covers what has happened.
+// put binds the address or extends its lifetime, as far as the permit allows. No other code does either. The process may pause at
+// any moment, so put checks the permit again after the kernel's answer, and unbinds the address unless the permit still covers
+// what has happened.
 func (b *binding) put(p permit) (r putResult) {
 	began, wasInKernel := b.now(), b.inKernel()
 	allowed, lifetime := p.before()
@@ -140,7 +140,8 @@ func (b *binding) put(p permit) (r putResult) {
 	return r
 }
 
-// mayPass reports whether a refresh is worth another try. Without memory, only the kernel's answer may be lost.
+// mayPass reports whether the error of a refresh may be temporary. If memory is short, the refresh may even have worked, and only
+// the kernel's reply was lost.
 func mayPass(refused error) bool {
 	return errors.Is(refused, unix.ENOBUFS) || errors.Is(refused, unix.ENOMEM) || errors.Is(refused, netif.ErrIPv6Disabled)
 }

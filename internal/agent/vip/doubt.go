@@ -12,7 +12,8 @@ import (
 const (
 	// doubtInterval is the time between two probes, and so the longest time with two owners after a return.
 	doubtInterval = 70 * time.Millisecond
-	// lastProbes follow the answer of a witness. With more, the announcement would not come within half a second of the return.
+	// lastProbes is how many probes are still sent once a witness answers again. More would delay the announcement beyond half a
+	// second.
 	lastProbes = 3
 	// doubtRate limits the probes of all addresses in a second.
 	doubtRate = 1000
@@ -25,7 +26,7 @@ type doubt struct {
 	probedAt atomic.Pointer[time.Time] // when the probes of a doubt last ended; nil: there were none
 
 	// Owned by the goroutine of Run.
-	checked time.Time // an earlier silence of the link was dealt with
+	checked time.Time // a silence that began before this time starts no new doubt, unless Consul fails
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
 }
@@ -49,7 +50,7 @@ func (d *doubt) follow(v *VIP, h heldLock) {
 	})
 	d.done.Go(func() {
 		defer cancel()
-		if clock.Sleep(ctx, doubtInterval) { // if Consul answers, a deaf host's frames would only delay its replacement
+		if clock.Sleep(ctx, doubtInterval) { // ask Consul first: if only this link is broken, probes would delay the failover
 			probeUntilHeard(ctx, v, since)
 			d.probedAt.Store(new(time.Now()))
 			defer v.reannounce.Set() // a client may have given up on the address

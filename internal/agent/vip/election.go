@@ -8,21 +8,22 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/failover"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
-// elector connects a VIP with its [failover.Elector], for which it implements [failover.Address]. It does nothing until a
-// member has the address with on_outage = "failover". It is safe for concurrent use.
+// election connects a VIP with its [failover.Elector], for which it implements [failover.Address]. It does nothing until some
+// member configures the address with on_outage = "failover". It is safe for concurrent use.
 type election struct {
 	vip *VIP
-	// mayBind is held by the one hold or bid that may bind the address.
+	// mayBind keeps a hold and a bid from binding the address at the same time.
 	mayBind semaphore
 	yield   chan outcome // tells the owner to unbind the address
 
 	elector atomic.Pointer[failover.Elector] // nil until it is first needed
-	boundAt atomic.Pointer[time.Time]        // nil unless this host serves the address, and will go on
+	boundAt atomic.Pointer[time.Time]        // nil unless this host serves the address and is not about to stop
 	standIn atomic.Pointer[string]           // the member that serves without the lock, while this host holds the lock
 
 	mu   sync.Mutex      // guards ctx, and the start of the goroutine
@@ -30,7 +31,7 @@ type election struct {
 	done sync.WaitGroup
 }
 
-// run allows the protocol to run until stop is called.
+// run allows the elector to run until stop is called.
 func (e *election) run(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	e.mu.Lock()
@@ -46,7 +47,7 @@ func (e *election) run(ctx context.Context) (stop func()) {
 	}
 }
 
-// update starts the protocol when it is first needed, and afterwards wakes it because of a change.
+// update starts the elector when it is first needed. Later calls wake it.
 func (e *election) update() {
 	if p := e.elector.Load(); p != nil {
 		p.Wake()
@@ -64,7 +65,6 @@ func (e *election) update() {
 // canSignal reports whether this process can send the signals of "failover". They would exceed max_arp_rate.
 func (e *election) canSignal() bool { return e.vip.env.MaxARPRate == 0 && e.vip.env.Failover != nil }
 
-// mode reads the outage mode.
 func (e *election) mode() outageMode {
 	cfg := e.vip.Config()
 	m := outageMode{keep: cfg.KeepOnOutage}
@@ -79,7 +79,7 @@ func (e *election) mode() outageMode {
 	return m
 }
 
-// afterBind notes that this host serves the address. If it has served all along, the earlier time stays.
+// afterBind tells the elector that this host serves the address. A keeper that regains the lock retains its earlier time.
 func (e *election) afterBind() {
 	if e.boundAt.CompareAndSwap(nil, new(time.Now())) {
 		select {
@@ -108,8 +108,8 @@ func (e *election) describe(l *lease.Lock) {
 	}
 }
 
-// whyOff returns why this host could never bid, or an empty string. An IPv6 link-local address does not count, because
-// each return of the link takes it away for a moment.
+// whyOff returns why this host could never bid, or an empty string. A missing IPv6 link-local address is no reason, because that
+// address is missing for a moment whenever the link comes up.
 func (e *election) whyOff() string {
 	v := e.vip
 	here, _ := v.Link().State()
@@ -131,7 +131,7 @@ func (e *election) LocalState() failover.LocalState {
 		Mode: v.Config().FailoverOnOutage && e.canSignal(), Keeping: v.Keeping(), Fit: unfit == nil, DeadMan: v.Config().DeadMan,
 		Able: unable == nil, Unchecked: errors.Is(unable, ErrNotChecked), Pause: ToleratedPause(v.Config()), InDoubt: v.doubt.lasts.Load(),
 	}
-	if v.remote.Load() { // it may hear no owner, and would bid in every outage
+	if v.remote.Load() { // outside the address's subnet, this host might hear no owner and bid in every outage
 		s.Fit, s.Able = false, false
 	}
 	if since := e.boundAt.Load(); since != nil && v.Serving() {
@@ -229,5 +229,48 @@ func (e *election) Stayed(rival string) { e.vip.events.outlasted(rival) }
 func (e *election) ServedBy(node string) {
 	if before := e.standIn.Swap(&node); before != nil && *before != node || before == nil && node != "" {
 		e.vip.Update()
+	}
+}
+
+// outageMode is what on_outage means for an address at one moment. It depends on this host's configuration and on the
+// keys of all members, and both can change. So a step reads it once, with [election.mode], and passes it on.
+type outageMode struct {
+	keep bool // on_outage is "keep" or "failover" on this host
+	// elector is nil unless "failover" is in effect, for which all members must have configured it.
+	elector *failover.Elector
+	// needsClearance says that some member may stand in, so the holder must look for a stand-in before it binds. That applies even if
+	// this host lacks the mode, because a member that is cut off from Consul would not know that.
+	needsClearance bool
+}
+
+func (m outageMode) failsOver() bool { return m.elector != nil }
+
+// nonce returns the nonce by which later owners know that this hold may be kept, or an empty string.
+func (m outageMode) nonce(h heldLock) string {
+	if !m.keep {
+		return ""
+	}
+	return h.Keeps()
+}
+
+// outlasts reports whether the address may stay beyond a hold, because every later owner probes this host before it binds.
+func (m outageMode) outlasts(h heldLock) bool { return m.failsOver() || m.nonce(h) != "" }
+
+// resolves reports whether a claim is no conflict, because the electors decide which of two members stays.
+func (m outageMode) resolves(claim announcer.Claim) bool {
+	return m.failsOver() && m.elector.Resolves(claim.MAC)
+}
+
+// signalStopped tells the other members that nobody has the address, so that they bid at once.
+func (m outageMode) signalStopped() {
+	if m.failsOver() {
+		m.elector.Stopped()
+	}
+}
+
+// lookForRival asks each member whether it has the address too, because a switch may drop the announcements.
+func (m outageMode) lookForRival() {
+	if m.failsOver() {
+		m.elector.LookForRival()
 	}
 }

@@ -65,7 +65,7 @@ type Env struct {
 	handovers   *handovers
 	resetPace   *rate.Limiter // paces the batches of resets under max_arp_rate
 	doubtPace   *rate.Limiter // paces the probes of holders in doubt
-	keepable    *atomic.Int64 // counts the addresses that may be kept: the process outlives an outage for them
+	keepable    *atomic.Int64 // counts the addresses that may be kept; with any, an outage does not end the process
 
 	awaitingMiss *atomic.Int64 // counts the takeovers that wait for a miss of the host check
 }

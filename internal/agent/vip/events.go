@@ -95,7 +95,7 @@ func (e *events) stoodIn(l failover.Loss, record leasestate.Record) {
 	case failover.HostDead:
 		why, counted = cause.DeadHost, status.TookFromDead
 	case failover.Stopped:
-		why = cause.Outage // the previous owner knows better
+		why = cause.Outage // the signal does not say why; the previous owner's journal does
 	}
 	e.recorder.StoodIn(e.config().Addr(), l.From, l.Heard, record, why, l.Since)
 	e.transitions[counted].Add(1)
@@ -118,7 +118,7 @@ func (e *events) left(o outcome, end lease.End, u unbinding) {
 		LinkDown: !here.Up, Paused: u.paused || end.Paused, Lapsed: u.lapsed, Outage: end.Outage,
 	}
 	_, unfit := e.fitness.unfit()
-	d.Unfit = cmp.Or(unfit, e.link.DeadEnd()) // an owner is fit again at the first answer, which may precede its transfer
+	d.Unfit = cmp.Or(unfit, e.link.DeadEnd()) // the link may still be a dead end although a first answer has made the owner fit
 	if end.Handover != nil {
 		d.To = end.Handover.Node
 	}

@@ -13,7 +13,7 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// hold is a lock that is held: *lease.Held.
+// heldLock is a lock that is held: *lease.Held.
 type heldLock interface {
 	Now() time.Duration // the clock of the hold deadline
 	Remaining() time.Duration
@@ -31,7 +31,7 @@ type heldLock interface {
 	Ended() lease.End
 }
 
-// hold is a lock while this node holds it, with what its record said when it was acquired.
+// hold is one period in which this process holds the lock, with what the record said when it began.
 type hold struct {
 	lock     heldLock
 	previous leasestate.Record
@@ -45,7 +45,7 @@ type hold struct {
 	adopted  bool                  // the previous process has served the address, and this one goes on
 }
 
-// newHold returns the hold of a hold. dead is the latest verdict on the previous owner's host, or nil.
+// newHold describes a lock that was just acquired. dead is the host check's latest verdict on the previous owner, or nil.
 func newHold(held *lease.Held, dead *hostwatch.Dead) *hold {
 	h := &hold{lock: held, previous: held.Previous, owner: peer.DecodeOwner(held.Previous.Owner), before: held.Before, vacant: held.Vacant, stranger: held.Contested, commit: held.Committed}
 	if held.TookFrom != "" {
@@ -141,7 +141,7 @@ const (
 // decision says who may have the address, and how a takeover rules them out.
 type decision struct {
 	owners []leasestate.Before // the previous owners that must be ruled out
-	probed []leasestate.Before // the owners, and after a vacancy an unknown host, for which probes are broadcast
+	probed []leasestate.Before // owners, plus an unknown host if the address was vacant, so that probes are broadcast
 	silent []leasestate.Before // previous owners that need not be ruled out, but may return
 	needs  evidence
 }
@@ -157,7 +157,7 @@ func (h *hold) decide(r releaseKind) (d decision) {
 	case r == releasedOnReady:
 		d.owners = h.others()
 	case h.vacant, h.stranger != nil:
-		// The probes are broadcast, so lapsed owners cannot be skipped: their answers would count as a conflict.
+		// These probes are broadcast, so owners whose lifetime has ended stay listed. Else their answers would count as a conflict.
 	case h.previous.State == leasestate.RecordReleased:
 		d.owners, d.silent = splitLapsed(h.before)
 	}

@@ -25,13 +25,13 @@ var (
 // errResumed ends a keeper without an unbind.
 var errResumed = errors.New("the lock is held again")
 
-// keeper is the role of an owner whose hold has ended because Consul did not answer: on_outage = "keep". It only extends
-// the lifetime, so this kernel has answered all along, and every proof of release fails. With "failover" it also serves
-// an address that the elector has bound, and the elector deals with the other members.
+// keeper is the role of an owner without the lock, whose hold has ended in an outage: on_outage = "keep". It only extends the
+// lifetime. So this kernel answers without interruption, and no other host's proof succeeds. With "failover" a stand-in is a
+// keeper too, and the elector deals with the other members.
 type keeper struct {
 	owner
 	lastLock heldLock // nil for a stand-in, and if adopted
-	paused   bool     // a pause of this process has ended lastLock
+	paused   bool     // the hold ended because this process was paused
 	adopted  bool     // the previous process has served the address
 	nonce    string   // by which the lock's record names this keeper; empty if none does
 	cancel   context.CancelCauseFunc
@@ -94,11 +94,11 @@ func (k *keeper) check(mode outageMode, keys *leasestate.State) outcome {
 		return outcome{how: cannotKeep, err: err}
 	}
 	switch {
-	case mode.failsOver(): // the elector reads the keys
+	case mode.failsOver(): // the elector decides when the keys forbid serving
 		return outcome{}
 	case k.nonce == "":
 		return outcome{how: cannotKeep, err: errNoFailover}
-	case !k.adopted && !k.lastLock.ShowsKeeps(keys): // they are older than this keeper's record
+	case !k.adopted && !k.lastLock.ShowsKeeps(keys): // the watch lags, and does not show this keeper's record yet
 		return outcome{}
 	}
 	l, listed := keys.Locks[k.vip.Config().Addr().String()]
@@ -144,8 +144,8 @@ func (k *keeper) announce(ctx context.Context) {
 	k.probeForRivals(ctx, renewed)
 }
 
-// probeForRivals probes the kept address until ctx ends, unless the elector does that. It announces the address once after
-// a rival has fallen silent, for the clients on the rival's side, and after each receive from renewed.
+// probeForRivals probes the kept address until ctx ends, unless the elector does that. It announces the address after a rival has
+// yielded, so that the rival's clients switch to this host, and after each receive from renewed.
 func (k *keeper) probeForRivals(ctx context.Context, renewed <-chan struct{}) {
 	v := k.vip
 	for announced, due := time.Now(), false; ctx.Err() == nil; {

@@ -14,16 +14,16 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// An owner that may keep its address never stops by a deadline. So a member that gets the lock sends it ready, and
-// the owner gives way as in a handover.
+// A keeper has no deadline, so a member that gets the lock cannot wait for one. It sends the keeper ready instead, and the keeper
+// unbinds and answers with released, as in a handover.
 
 // readyInterval is how often the lock's holder repeats ready. An owner ignores a ready that is older.
 const readyInterval = time.Second
 
 var errGaveWay = cause.RemovedLock.Errorf("a member that has the lock is ready")
 
-// keepNonces returns the nonces of ready and released for a hold. They differ because the lock may have several
-// holders in a row, and none of them must mistake the ready of another for released.
+// keepNonces returns the nonces of the ready and released frames for a keeper. They differ because several holders in a row may
+// send ready, and none must mistake another's ready for the keeper's released.
 func keepNonces(keep string) (ready, released announcer.Nonce) {
 	ready = peer.Nonce(leasestate.Record{Nonce: keep})
 	for i, b := range ready {

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// rivalInterval is how often a keeper probes its own address, so that two keepers meet when a split heals.
+	// rivalInterval is how often a keeper probes its own address, so that two keepers find each other when a partition heals.
 	rivalInterval = time.Second
 	// rivalYields is the time in which the keeper with the greater MAC has probed, heard an answer and unbound.
 	rivalYields = rivalInterval * 3 / 2
 )
 
-// rivals are the other members that serve a kept address, because they got it while the segment was split. It is
-// safe for concurrent use.
+// rivals are the other members that serve a kept address, because they took over during a network partition. It is safe for
+// concurrent use.
 type rivals struct {
 	silent []leasestate.Before // previous owners that may keep, and are no members any more
 
@@ -27,8 +27,9 @@ type rivals struct {
 	first, last time.Time  // of the current series of claims
 }
 
-// outlasts reports whether the keeper with the MAC own continues in spite of a claim. The smaller MAC waits for the
-// greater one to yield, but not for a host that has the lock, whose claims go on.
+// outlasts reports whether the keeper with the MAC own continues in spite of a claim. Of two keepers, the one with the greater MAC
+// yields at once. If the claims go on for rivalYields, their sender probably has the lock, so the keeper with the smaller MAC
+// yields too.
 func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *leasestate.State) bool {
 	known := peer.MemberWith(keys, claim.MAC) != "" || mayKeep(r.silent, claim.MAC)
 	if !known || bytes.Compare(own, claim.MAC) > 0 {

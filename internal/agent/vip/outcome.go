@@ -49,13 +49,13 @@ const (
 	addressLost               // another program keeps removing the address
 	failed                    // the kernel or the wire refused something
 	kept                      // the hold has ended, and a keeper serves the address
-	adopted                   // the previous process's hold goes on with a keeper, or with its lock
-	adoptionFailed            // that hold has ended, although it fits the configuration
+	adopted                   // the previous process's address passes to a keeper, or its lock was adopted
+	adoptionFailed            // that address is still configured, but could not be adopted; the lost hooks run
 	cannotKeep                // the address cannot be served without Consul
 	gaveWay                   // another member has the lock, and waits for the released frame
-	leftToOther               // another member is to serve it, and Consul cannot transfer the lock
+	leftToOther               // a planned release without a transfer of the lock; the released hooks run
 	notCleared                // the takeover has no clearance: a member may serve without the lock, or Consul is lost
-	mayBeBack                 // a silent owner was heard again, or the host check has not missed the victim lately
+	mayBeBack                 // a previous owner that seemed dead was heard again, or the evidence has expired
 )
 
 // outcome is how a step ended. The zero outcome means that it continues.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -22,7 +23,8 @@ const (
 	activeWatchdog = 15 * time.Second
 )
 
-// A role is what an owner does differently with each permit: [active], [keeper] or [adopter]. An outcome that is done ends the loop.
+// A role is the part of serving that depends on the permit: [active], [keeper] or [adopter]. [owner.serve] returns as soon as a
+// method returns an outcome that is done.
 type role interface {
 	// review runs before each wait, which also ends when changed closes.
 	review(mode outageMode) (o outcome, changed <-chan struct{})
@@ -34,7 +36,7 @@ type role interface {
 // owner serves a bound address. Each role embeds one, and one goroutine runs both.
 type owner struct {
 	vip      *VIP
-	binding  *binding      // unbound while the lock is in doubt
+	binding  *binding      // may be unbound until Consul confirms the lock
 	listener link.Listener // nil for an adopter that has found no address
 
 	bindQueue    semaphore        // bindSem while a bind is queued, or else nil
@@ -73,7 +75,7 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 			claims = w.listener.Claims()
 		}
 		notifications, yield := v.notifications.wake, v.election.yield
-		if w.listener == nil { // they are for a stand-in, which may run beside such an adopter
+		if w.listener == nil { // an adopter without an address must not consume the events of a stand-in that runs beside it
 			notifications, yield = nil, nil
 		}
 		select {
@@ -87,7 +89,7 @@ func (w *owner) serve(ctx context.Context, r role, alive *liveness.Loop) outcome
 		case <-w.ipv6Wait.retry:
 			o = w.refreshOrQueue(ctx, r)
 		case <-notifications:
-			o = w.checkForeign() // first, because a refresh would adopt another program's address
+			o = w.checkForeign() // first, because a refresh would overwrite another program's address
 			if !o.done() && v.notifications.take(mayBeRemoved) {
 				o = w.refreshOrQueue(ctx, r)
 			}
@@ -184,3 +186,25 @@ func (w *owner) unbind(o outcome, end lease.End, u unbinding, next state, tellOt
 	o.unclean = o.unclean || failed != nil
 	return o
 }
+
+// notifications wake the goroutine that serves an address, and say why. All kinds share one channel, because each channel of a
+// select costs time at every refresh. A wake without a kind means that the configuration, the link or the fitness has changed.
+type notifications struct {
+	wake    latest.Wake
+	pending atomic.Uint32
+}
+
+// The kinds of notification.
+const (
+	mayBeRemoved uint32 = 1 << iota
+	mayBeForeign        // another program may have bound the address
+	hostHeard           // a host that counted as dead is heard again
+)
+
+func (n *notifications) set(kind uint32) {
+	n.pending.Or(kind)
+	n.wake.Set()
+}
+
+// take clears some kinds, and reports whether any of them was set.
+func (n *notifications) take(kinds uint32) bool { return n.pending.And(^kinds)&kinds != 0 }

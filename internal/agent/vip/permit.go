@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// change is what a request does to an address in the kernel. Each needs more of a permit than the one before.
+// change is what a request does to an address in the kernel. A permit that allows one also allows the smaller ones.
 type change int
 
 const (
 	noChange    change = iota
-	extension          // the kernel has answered for the address all along
+	extension          // the address was bound without interruption
 	restoration        // the address may have been away for a moment
 	addition           // it was not bound, or its lifetime had ended
 )
@@ -23,15 +23,15 @@ type permit interface {
 	after(c change) bool
 }
 
-// lockPermit is the permit of the lock's holder. While the lock is not certain, this process may have been paused, and
-// another host may own the address. So the holder then adds nothing, and only extends what has answered all along.
+// lockPermit is the permit of the lock's holder. While the lock is not certain, this process may have been paused, and another
+// host may have taken over. So the holder then only extends an address that is still bound.
 type lockPermit struct {
 	ctx     context.Context // ends with the hold
 	lock    heldLock
 	deadMan time.Duration
 	// outlastsHold lets the lifetime go beyond the hold deadline, because every later owner probes this host.
 	outlastsHold bool
-	// mayAdd reports whether no other host can have the address, although the lock alone does not show that.
+	// mayAdd is false while the lock does not suffice to add the address, for example because a member may stand in.
 	mayAdd func() bool
 	addBy  time.Duration // when the kernel must have added the address; 0: at any time
 }
@@ -70,8 +70,8 @@ func kernelLifetime(deadMan time.Duration, held heldLock) time.Duration {
 	return min(deadMan, held.Remaining()).Truncate(time.Second)
 }
 
-// keepPermit is the permit of a keeper, which has no lock. Nobody else can have bound an address for which this kernel
-// has answered all along, so it allows only extensions.
+// keepPermit is the permit of a keeper, which has no lock. It allows only extensions: if the address has been missing even for a
+// moment, another host may have found it free.
 type keepPermit struct{ deadMan time.Duration }
 
 func (p keepPermit) before() (change, time.Duration) { return extension, p.deadMan }
@@ -92,8 +92,8 @@ func (p bidPermit) before() (change, time.Duration) {
 
 func (p bidPermit) after(change) bool { return p.valid() }
 
-// adoptionPermit is the permit of a new process for the address of the previous one. It allows only an extension, because only an
-// address that has answered all along shows that no other host can have bound it.
+// adoptionPermit is the permit of a new process for the address of the previous one. It allows only an extension, for the same
+// reason as [keepPermit].
 type adoptionPermit struct{ lock lockPermit }
 
 func (p adoptionPermit) before() (change, time.Duration) {

@@ -11,9 +11,9 @@ const (
 	rebindLimit  = 5
 	rebindWindow = time.Minute
 
-	// One activation by NetworkManager removes an IPv6 address up to four times within 60 ms. So a reconfiguration
-	// lasts reconfigurationTime. It ends after reconfigurationRemovals, or a program that undoes every bind
-	// would keep the agent spinning.
+	// One activation by NetworkManager removes an IPv6 address up to four times within 60 ms. So the removals within
+	// reconfigurationTime count as one reconfiguration, but at most reconfigurationRemovals of them. Without that limit, a program
+	// that undoes every bind would keep the agent spinning.
 	reconfigurationTime     = 2 * time.Second
 	reconfigurationRemovals = 8
 

@@ -24,11 +24,11 @@ const (
 	// it is repeated, for peers that lost the first or had not learned the new MAC yet. Linux answers one such ACK
 	// in 500 ms (tcp_invalid_ratelimit).
 	promptAgain = 600 * time.Millisecond
-	// promptClientsAfter keeps the list of this host's sockets from delaying the first announcements.
+	// promptClientsAfter postpones listing this host's sockets, which would delay the first announcements.
 	promptClientsAfter = 50 * time.Millisecond
 	// successorTimeout is how long after the unbind a VIP that ends still waits for a new owner.
 	successorTimeout = time.Second
-	// resetTimeout is how long after a stop a reset may run. A handover may take as long, so the stop keeps its bound.
+	// resetTimeout is how long after a stop a reset may run. A handover may take as long, so the longest stop gets no longer.
 	resetTimeout = 2500 * time.Millisecond
 	// ratePerNeighbor is the max_arp_rate that allows the reset of one neighbor a second. The kernels of both owners
 	// ask for its MAC, up to three times, and only a fifth of the rate is left to them.
@@ -63,8 +63,8 @@ func (r *resets) enabled() bool { return r.config().ResetConnections && r.connec
 // promptClients resets this host's own connections to the previous owner. Call it after a bind, in any goroutine. It
 // sends no frame, so max_arp_rate does not limit it.
 func (r *resets) promptClients(ctx context.Context) {
-	// A busy kernel may route an IPv6 address to this host only after the first round. The previous owner's ACK can
-	// then use up the answer that the second would get.
+	// Three rounds: the first fails if a busy kernel does not route the IPv6 address locally yet. The second fails if the client has
+	// just answered the previous owner's prompt, because Linux limits the rate of such answers.
 	for _, delay := range []time.Duration{promptClientsAfter, promptAgain, promptAgain} {
 		if !clock.Sleep(ctx, delay) {
 			return
@@ -144,7 +144,8 @@ func (r *resetter) start(stillHere bool) {
 	})
 }
 
-// run lists the connections at once, because their program may close them without a word to the peer.
+// run lists the connections before it waits for a new owner. Their program may close them meanwhile, and with the address unbound
+// the peer would never learn of that.
 func (r *resetter) run(ctx, waiting context.Context) {
 	conns, err := r.parent.connections.List(ctx, r.parent.config().Addr())
 	r.parent.report(ctx, "listing them", err)
@@ -164,8 +165,8 @@ func (r *resetter) run(ctx, waiting context.Context) {
 	}
 }
 
-// resetPaced resets batches within max_arp_rate. It returns those that came before the new owner's announcement, which
-// the cap may delay for seconds. Their peers have sent their answers to this host.
+// resetPaced resets batches within max_arp_rate. It returns those that must be repeated because they preceded the new owner's
+// announcement, which the cap may delay for seconds. Their peers still sent their answers to this host's MAC.
 func (r *resetter) resetPaced(ctx, waiting context.Context, batches [][]reset.Conn) (early [][]reset.Conn) {
 	for _, batch := range batches {
 		if r.parent.pace.Wait(ctx) != nil || r.addressIsBack(ctx) {
@@ -211,7 +212,7 @@ func (r *resetter) reset(ctx, waiting context.Context, conns []reset.Conn) {
 		return
 	}
 	r.parent.report(ctx, "destroying the sockets", r.parent.connections.Destroy(ctx, conns))
-	if unreachable && !r.awaitClaim(waiting) { // which shows that the link works again
+	if unreachable && !r.awaitClaim(waiting) { // a claim shows that the link works again
 		return
 	}
 	if clock.Sleep(ctx, promptAgain) && !r.addressIsBack(ctx) {

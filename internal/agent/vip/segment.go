@@ -21,7 +21,7 @@ import (
 // cappedReleased is how long the released frame of an owner that gives way may wait for max_arp_rate.
 const cappedReleased = 2 * time.Second
 
-// segment is the other hosts on the link, as far as they concern one address: who they are, and the frames for them.
+// segment looks up the other hosts on an address's link, and sends them frames about the address.
 type segment struct {
 	config func() *config.VIP
 	link   *link.Link
@@ -47,8 +47,8 @@ func (s *segment) witnesses(without string) announcer.Witnesses {
 	return here.Witnesses(keys, announcer.Of(s.config().Addr()), without)
 }
 
-// canJudge reports whether the silence of a member says anything about it: this host's link is no dead end, and another
-// witness answers, if there is one.
+// canJudge reports whether a member's silence can be blamed on that member and not on this host's link: the link is no dead end,
+// and another witness answers, if there is one.
 func (s *segment) canJudge(ctx context.Context, node string) bool {
 	source, w := s.source(), s.witnesses(node)
 	if !source.IsValid() || s.link.DeadEnd() != nil {
@@ -132,22 +132,22 @@ func (s *segment) awaitAnswers(ctx context.Context, host announcer.Host) {
 	ctx, cancel := context.WithTimeout(ctx, announcer.UnmeasuredSilence)
 	defer cancel()
 	began, station := time.Now(), announcer.Witnesses{Others: []announcer.Host{host}}
-	lately := silence{hosts: station.Others, since: began.Add(-2 * rivalInterval)} // a keeper probes in each
+	lately := silence{hosts: station.Others, since: began.Add(-2 * rivalInterval)} // a live keeper sends a probe in each interval
 	for ctx.Err() == nil && lately.heard(s.link.Wire) && !s.link.Wire.Flushed(ctx, s.source(), station, began) {
 		clock.Sleep(ctx, step)
 	}
 }
 
-// memberAnswers reports whether a member's host answers for its own address, or sends any other frame meanwhile. It is true
-// if silence would prove nothing. Under max_arp_rate, the wait for a witness may leave no time to ask.
+// memberAnswers reports whether a member's host answers for its own address, or sends any other frame meanwhile. It is also true
+// if that cannot be found out: no witness answers, or max_arp_rate has delayed the witness until ctx ended.
 func (s *segment) memberAnswers(ctx context.Context, node string) bool {
 	host := s.memberHost(node)
 	meanwhile := silence{hosts: []announcer.Host{host}, since: time.Now()}
 	return !s.canJudge(ctx, node) || ctx.Err() != nil || s.link.Wire.Answers(ctx, s.source(), host) || meanwhile.heard(s.link.Wire)
 }
 
-// measureLateSuccessor asks a successor whose ready is late, and the witnesses, so that successorSilent need not guess
-// how long their answers take. With thousands of addresses, ready is late as a rule. Call stop to join the goroutines.
+// measureLateSuccessor measures the round trips to the successor and the witnesses if ready is late, so that successorSilent knows
+// how long to wait. It does nothing with thousands of addresses, where ready is always late. Call stop to join the goroutines.
 func (s *segment) measureLateSuccessor(ctx context.Context, record leasestate.Record) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var asking sync.WaitGroup
@@ -171,7 +171,7 @@ func (s *segment) successorSilent(ctx context.Context, record leasestate.Record)
 		return false
 	}
 	if r := keys.Locks[s.config().Addr().String()].Record; r.State == leasestate.RecordHeld && r.Node == record.Node {
-		return false // a late watch may not even show the transfer
+		return false // only the successor's own record counts: a lagging watch may still show ours
 	}
 	witnessing, cancel := context.WithTimeout(ctx, announcer.UnmeasuredSilence)
 	defer cancel()

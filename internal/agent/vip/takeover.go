@@ -38,7 +38,7 @@ const cappedMissTimeout = 6 * time.Second
 // the misses would expire unused.
 const proofCost = 4 * time.Millisecond
 
-// freed says since when no other kernel is known to have the address. Older claims are a previous owner's.
+// freed describes how a takeover has found the address free. Claims from before since are a previous owner's.
 type freed struct {
 	since time.Time
 	// gone is when this host saw a previous owner let the address go; zero if it did not.
@@ -49,21 +49,21 @@ type freed struct {
 	unanswered []leasestate.Before
 }
 
-// previousSilent reports whether the previous owner's host seems to be dead. After its release, the proof may still end by
-// the silence of a stranger.
+// previousSilent reports whether the previous owner's host seems to be dead. It is false if that host was seen to release the
+// address, although the proof may then still have ended by the silence of a stranger.
 func (f freed) previousSilent(h *hold) bool {
 	return len(f.silent) > len(h.previous.Silent) && f.gone.IsZero()
 }
 
-// takeover is a hold until its address is bound. It belongs to the goroutine of Run.
+// takeover is the first part of a hold, until the address is bound. It belongs to the goroutine of Run.
 type takeover struct {
 	vip       *VIP
 	hold      *hold
-	lock      heldLock // of the hold
+	lock      heldLock
 	began     time.Time
 	clearance *failover.Clearance // nil unless the mode needs one
-	silence   silence             // on which the next bind rests
-	proofs    int                 // since a station last answered for the address
+	silence   silence             // must still be unbroken at the bind
+	proofs    int                 // how many have ended since a machine last answered for the address
 }
 
 // run makes the address active, unless the outcome says why not. The caller closes its listener.
@@ -97,7 +97,7 @@ func (t *takeover) run(ctx context.Context) (a *active, o outcome) {
 // continueServing makes an adopted address active. The owners that were silent for the previous process may still return.
 func (t *takeover) continueServing(ctx context.Context, p *phases) *active {
 	v, silent := t.vip, t.hold.previous.Silent
-	p.once.Do(func() {}) // nothing was taken over
+	p.once.Do(func() {}) // an adoption is not logged or measured as a takeover
 	f := freed{since: time.Now(), silent: v.segment.hostsOf(silent), unanswered: silent}
 	return activate(ctx, t, v.leftover.Swap(nil), v.listen(), f, p)
 }
@@ -113,8 +113,8 @@ func (t *takeover) awaitConsul(ctx context.Context) outcome {
 	return outcome{}
 }
 
-// resume ends the keeper. It returns the kept address if no other host can have bound it: nobody else held the lock, or
-// failover made each holder probe before it bound.
+// resume ends the keeper. It returns the keeper's binding if no other host can have bound the address: either nobody else has held
+// the lock, or "failover" made each holder look for the keeper first. Otherwise the keeper unbinds.
 func (t *takeover) resume(mode outageMode) (f freed, b *binding) {
 	k, record := t.vip.keeper, t.hold.previous
 	ownRecord := k != nil && k.nonce != "" && record.State == leasestate.RecordHeld && record.Keep == k.nonce

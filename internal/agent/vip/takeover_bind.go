@@ -41,11 +41,11 @@ func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
 	return b, o
 }
 
-// maxConfirmations limits how often probes that keep arriving delay a bind. One confirmation rules out the next holder.
+// maxConfirmations keeps an endless stream of probes from preventing the bind.
 const maxConfirmations = 3
 
-// confirmForBind makes sure that Consul has confirmed the lock lately, and after the last probe of another host. If this
-// host has lost the lock unseen, that probe was the next holder's, which has found the address free.
+// confirmForBind makes sure that Consul has confirmed the lock lately, and after the last probe of another host. This host may
+// have lost the lock without noticing. The probe would then be the next holder's, which is about to bind too.
 func (t *takeover) confirmForBind(ctx context.Context) error {
 	probed := t.vip.handover.LastProbed()
 	for range maxConfirmations {
@@ -61,13 +61,13 @@ func (t *takeover) confirmForBind(ctx context.Context) error {
 	return nil
 }
 
-// bindOnce binds the address, and the kernel has a limit of time for that. It returns neither a binding nor an outcome
-// if another try may succeed.
+// bindOnce binds the address, and unbinds it again if the kernel took longer than limit. It returns neither a binding nor an
+// outcome if another try may succeed.
 func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding, outcome) {
 	v, began := t.vip, t.lock.Now()
 	permit := lockPermit{ctx: ctx, lock: t.lock, deadMan: v.Config().DeadMan, mayAdd: t.noMemberBids, addBy: began + limit}
 	switch allowed, _ := permit.before(); {
-	case allowed < restoration: // the lock is in doubt
+	case allowed < restoration: // the lock is not certain, or about to expire
 		return nil, outcome{}
 	case allowed < addition:
 		return nil, outcome{how: notCleared}

@@ -21,9 +21,8 @@ import (
 // whileProving is a timeout that does not end before the proof.
 const whileProving time.Duration = math.MaxInt64
 
-// prove returns when all previous owners have released the address, by a proof on the wire or by their released frames.
-// A station that still answers after their TTLs is a stranger, unless it may keep the address. A known stranger counts at
-// its first answer.
+// prove returns when a proof or their released frames show that no previous owner has the address. A machine that still answers
+// after the owners' TTLs is a stranger, unless it may be a keeper. A known stranger is a conflict at its first answer.
 func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f freed, o outcome) {
 	began := time.Now()
 	took := func() string { return time.Since(began).Round(10 * time.Microsecond).String() }
@@ -60,7 +59,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		t.proofs = 0
 	}
 	if proof.By != announcer.ProvedByAnswer {
-		// The unknown owner is ruled out once. If it were passed on, every later proof would have to wait for a silence.
+		// Leave the unknown owner out of the record. It can never answer, so every later proof would wait for its silence.
 		f.silent, f.unanswered = t.vip.segment.hostsOf(before), leasestate.PreviousOwners{Unproved: before}.Without("").All()
 	}
 	t.proofs++
@@ -68,7 +67,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		t.silence = silence{hosts: f.silent, since: time.Now()}
 	}
 	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
-	// If the lock was lost unseen, its next holder has waited for the same station, and binds now as well.
+	// If this host has lost the lock without noticing, the next holder has waited for the same release and binds now too.
 	t.vip.waiting.begin(waitConfirmation)
 	if t.lock.ConfirmIfBlind(ctx) != nil {
 		return f, outcome{how: holdEnded}
@@ -76,8 +75,8 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 	return f, outcome{}
 }
 
-// maxUnansweredProofs is how many proofs in a row may find nobody with the address, before the last one counts whatever is
-// heard after it. A host that sends but never answers must not prevent the bind.
+// maxUnansweredProofs limits how often a frame of a silent host forces another proof. Otherwise a host that sends frames but
+// answers no probe would prevent the bind for ever.
 const maxUnansweredProofs = 3
 
 // probe runs one proof on the wire. A released frame interrupts it: the late one of a handover, or that of a keeper
@@ -115,9 +114,9 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 			unanswered.Store(new(time.Now()))
 		}
 		t.vip.waiting.begin(proofWait(w, before))
-		// Not by a timer: those of a cold start's thousands of proofs would leave no processor for the session.
+		// Look for new witnesses here and not on a timer: in a cold start, thousands of timers would starve the session of CPU.
 		if w != announcer.WaitsForWitness {
-			looked = time.Now() // a slow witness misses single rounds, which must not cost the silence so far
+			looked = time.Now() // a slow witness misses single rounds, and a new proof would discard the evidence so far
 		} else if time.Since(looked) >= waitInterval {
 			looked = time.Now()
 			if anyNew(t.vip.segment.witnesses("").Others, c.Witnesses.Others) {
@@ -127,7 +126,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	if mac := t.hold.strangerMAC(before); mac != nil {
 		c.Strangers = []net.HardwareAddr{mac}
-		// After a first claim the record is that of an owner that served, whose proof has found all unknown hosts silent.
+		// The owner that yielded to the stranger's first claim had already ruled out unknown hosts, so a short proof suffices.
 		c.Recheck = t.hold.previous.State == leasestate.RecordContested && t.hold.stranger.Tries == 0
 	}
 	proof, err = t.vip.Link().Wire.Prove(ctx, c)
@@ -173,7 +172,7 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 	frames, answers := t.vip.Link().Wire.Handover(addr), t.vip.Link().Wire.Listen(addr) // the VIP's own are in use by the proof
 	defer frames.Close()
 	defer answers.Close()
-	if t.vip.election.mode().failsOver() { // an owner that is short of CPU may yet signal that it serves, and then gets the lock
+	if t.vip.election.mode().failsOver() { // give a slow keeper time to signal that it serves: it then gets the lock, and nothing moves
 		clock.Sleep(ctx, readyInterval/2)
 	}
 	for ask := t.vip.env.MaxARPRate == 0; ctx.Err() == nil; {
@@ -194,7 +193,7 @@ func (t *takeover) askToGiveWay(ctx context.Context, keepers []leasestate.Before
 		select {
 		case answer := <-answers.Claims():
 			round := unanswered()
-			ask = round == nil || answer.Received.After(*round) // a distant owner answers between two rounds
+			ask = round == nil || answer.Received.After(*round) // with a long round trip, the answer arrives after its round has ended
 		default:
 			ask = false
 		}

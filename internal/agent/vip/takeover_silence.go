@@ -10,12 +10,12 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 )
 
-// oldSilence is the age from which a proof by silence is checked before the bind. Of several previous owners one may
-// have answered, and its frames should not cost a takeover that did not wait a second proof.
+// oldSilence is how long a bind must be delayed after a proof before the silence is checked again. The hosts may include a live
+// one that has released the address, and its frames would otherwise force a second proof in every takeover.
 const oldSilence = 100 * time.Millisecond
 
-// silence is what a takeover rests on if previous owners do not answer: a verdict of the host check, or a proof. The bind
-// checks it again, because a partition may heal during a wait for Consul. The zero value is never broken.
+// silence is the evidence that previous owners are dead: a verdict of the host check, or a proof that they did not answer. The
+// bind checks it again, because a partition may heal during a wait for Consul. The zero value is never broken.
 type silence struct {
 	hosts   []announcer.Host
 	since   time.Time
@@ -25,8 +25,8 @@ type silence struct {
 // heard reports whether one of the hosts has sent a frame since.
 func (s silence) heard(wire link.Wire) bool { return s.anyMAC(wire.ReceivedSince, s.since) }
 
-// broken reports whether one of the hosts may be back. A verdict holds only while its latest miss is recent. Frames that
-// the kernel refused before that miss do not matter, because the host was asked after them.
+// broken reports whether one of the hosts may be back. A verdict is valid only while its latest miss is recent. If this host has
+// failed to send a frame since that miss, the silence proves nothing.
 func (s silence) broken(wire link.Wire) bool {
 	if s.verdict == nil {
 		return time.Since(s.since) >= oldSilence && s.anyMAC(wire.HeardSince, s.since)

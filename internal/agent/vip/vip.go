@@ -1,36 +1,3 @@
-// Package vip runs one floating address on this host, from standby to release.
-//
-// [VIP.Run] is a loop around lease's Hold, in one goroutine that the agent starts and joins. Each hold is
-// a straight line, so that the unbind always precedes the release of the lock:
-//
-//	standby -> acquired (type takeover) -> active -> releasing (type active) -> standby
-//
-// The address gets into the kernel only through [binding.put], which demands a permit: the lock, a kept hold or a bid.
-// One loop, [owner.serve], serves it from then on. What depends on the permit is in a [role].
-//
-// The first hold may be the previous process's. It then goes on with the address that it finds bound, or ends: see [adopter].
-//
-// With on_outage = "keep", a hold that an outage ends passes its binding to a keeper. That goroutine serves
-// beside the next Hold, and Run joins it before the next hold or its own end. A keeper starts and joins two more:
-// one probes for rivals, and one waits for ready. The takeover, the active hold and the keeper use the same parts of
-// the VIP: segment for the other hosts, fitness for this one, and events for hooks, metrics and history.
-//
-// With reset_connections, each release starts a resetter. Run joins it before the next bind or its own end. Each bind
-// starts a goroutine that prompts this host's own clients, and that ends with the announcements.
-//
-// With on_outage = "failover", Run also starts and joins an elector, which may bind the address without the lock and
-// start a keeper for it. The elector and a hold exclude each other by a semaphore.
-//
-// A hold runs its takeover on a borrowed stack (see package stack), and starts and joins these goroutines:
-//
-//   - One ends the takeover when the link goes down.
-//   - During a proof, one listens for a late released frame, and one asks keepers to give way.
-//   - The announcer stops before the unbind.
-//   - During a [doubt], one probes the address, and one waits for Consul.
-//   - With on_outage = "keep", one waits for ready.
-//
-// The agent's loop calls the other exported methods, which never wait for Run. Hooks are posted without
-// blocking, after the kernel and the wire; only pre_release is awaited, by lease before a transfer.
 package vip
 
 import (
@@ -65,7 +32,7 @@ type VIP struct {
 	doubt         doubt
 	waiting       waiting
 	strangerWatch strangerWatch
-	adopter       *adopter // nil if there is nothing to inherit
+	adopter       *adopter // nil if the previous process has left nothing
 
 	// Set by the agent's loop.
 	settings      atomic.Pointer[config.VIP]     // the prefix and the interface never change
@@ -162,8 +129,8 @@ func (v *VIP) Change(cfg config.VIP, unfit, unknown error) {
 	}
 }
 
-// setKeepable counts this address among those for which the process outlives an outage. A standby counts too: a
-// new process would not know of the outage, and would acquire the locks of addresses that other hosts keep.
+// setKeepable counts this address among those that keep the process from exiting in an outage. That includes a standby: a
+// restarted process would not know of the outage, and would acquire the locks of addresses that other hosts keep.
 func (v *VIP) setKeepable(may bool) {
 	switch {
 	case may && !v.keepable:

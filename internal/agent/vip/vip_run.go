@@ -56,12 +56,12 @@ func (v *VIP) contend(ctx context.Context, run func(context.Context, *hold) outc
 			end.Outage = h.lock.Outage() || h.lock.Remaining() <= 0
 		}
 		if h != nil && v.election.mode().failsOver() && (own.how == cannotKeep || !h.lock.Certain()) {
-			end.Outage = true // this host may have slept through an outage, in which another member stood in
+			end.Outage = true // this host may have been paused during an outage, in which another member stood in
 		}
 		if err := v.exit(end, own); err != nil {
 			return err
 		}
-		v.Update() // a silent link becomes a dead end sooner for a standby than for an owner
+		v.Update() // publish the fitness again: a silent link makes a standby unfit sooner than an owner
 		if own.how != kept && !v.Keeping() {
 			v.state.enter(stateStandby, end.Reason.Error())
 		}
@@ -133,7 +133,7 @@ func (v *VIP) exit(end lease.End, own outcome) error {
 
 func (v *VIP) exitBecause(end lease.End, own outcome) error {
 	if end.Outage && (own.how == kept || v.env.keepable.Load() > 0) {
-		return nil // an exit would take the kept addresses along, and no other host could serve them
+		return nil // an exit would unbind the kept addresses, and no other host could take them over
 	}
 	switch end.Kind {
 	case lease.SessionLost:

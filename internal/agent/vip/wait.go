@@ -112,7 +112,7 @@ func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
 	return waitRelease
 }
 
-// standby is what a host without the lock knows beside the keys.
+// standby is the local state from which a host without the lock explains its wait.
 type standby struct {
 	node                            string
 	dead                            string // the session of an owner whose host does not answer
@@ -181,7 +181,7 @@ func (w *waiting) holder() wait {
 	return reason
 }
 
-// note takes the result of a check. first reports that the wait is long, and has not had this reason before.
+// note records what [Waits.Check] has found. first reports that the wait is long, and that this reason was not logged yet.
 func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first bool) {
 	brief := reason != w.last && len(w.logged) > 0 // a new step may take only a moment, so wait for the next check
 	w.last = reason

@@ -10,10 +10,10 @@ import (
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 )
 
-// strangerWatch is a stranger whose answers hold up a takeover. The takeover waits for a whole TTL before it calls that a
-// conflict, and an operator should learn the MAC sooner. Nothing is decided by it.
+// strangerWatch finds the MAC of a stranger whose answers block a takeover. The takeover reports a conflict only after a whole
+// TTL, and an operator should learn the MAC sooner. The result is only for display.
 type strangerWatch struct {
-	answers link.Listener        // nil unless a proof has been answered for long; owned by the loop
+	answers link.Listener        // nil until the takeover has waited long for a release; owned by the loop
 	found   latest.Latest[error] // set by the loop
 }
 
@@ -23,7 +23,8 @@ func (w *strangerWatch) err() error {
 	return err
 }
 
-// follow takes the result of a check of the waits, and reports whether err has changed. Only the loop calls it.
+// follow starts or stops listening, depending on what the address waits for, and reports whether err has changed. Only the loop
+// calls it.
 func (w *strangerWatch) follow(v *VIP, reason wait, long bool) (changed bool) {
 	switch h := v.hold.Load(); {
 	case h == nil || reason == "" || v.Owning():
