@@ -137,3 +137,21 @@ const WitnessedSilence = silentProbes * answerWindow
 //
 // Deprecated: Use [UnmeasuredSilence], which is the whole silence.
 const LoneSilence = evidence.LoneFactor * WitnessedSilence
+
+// LastHeard returns when the last frame from another host was received, or the zero
+// Time. It calls [Options.Own], as a rule for one MAC and once a second.
+//
+// Deprecated: Use [Wire.Hears] to test the link, or [Wire.ReceivedSince] for one host.
+func (w *Wire) LastHeard() time.Time { return w.receiver.lastHeard() }
+
+// lastHeard returns when the last frame from another host was received, or the zero Time.
+func (r *receiver) lastHeard() time.Time {
+	r.pollPings()
+	for own := map[mac48]bool{}; ; {
+		mac, at := r.heard.latest(own)
+		if mac == (mac48{}) || !r.own.mayBeOwn(mac[:]) {
+			return at
+		}
+		own[mac] = true // of another interface of this host
+	}
+}

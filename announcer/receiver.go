@@ -205,18 +205,6 @@ func (r *receiver) awaitRead(ctx context.Context, t time.Time) (read bool, err e
 	}
 }
 
-// lastHeard returns when the last frame from another host was received, or the zero Time.
-func (r *receiver) lastHeard() time.Time {
-	r.pollPings()
-	for own := map[mac48]bool{}; ; {
-		mac, at := r.heard.latest(own)
-		if mac == (mac48{}) || !r.own.mayBeOwn(mac[:]) {
-			return at
-		}
-		own[mac] = true // of another interface of this host
-	}
-}
-
 // listen subscribes l to the claims of its address.
 func (r *receiver) listen(l *Listener) *Listener {
 	l.all = &r.listeners

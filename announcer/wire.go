@@ -261,7 +261,3 @@ func (w *Wire) ReceivedSince(mac net.HardwareAddr, t time.Time) bool {
 func (w *Wire) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 	return w.ReceivedSince(mac, t) || len(mac) == frame.MACLen && w.sender.refusedSince(t)
 }
-
-// LastHeard returns when the last frame from another host was received, or the zero
-// Time. It calls [Options.Own], as a rule for one MAC and once a second.
-func (w *Wire) LastHeard() time.Time { return w.receiver.lastHeard() }
