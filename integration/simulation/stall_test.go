@@ -128,6 +128,48 @@ func TestReplacedOwnerReturnsUnderTheCap(t *testing.T) {
 	})
 }
 
+// Behind this switch a keeper hears no announcement, and its probes find nobody. The hold deadline is at about 9 s.
+func TestReplacedOwnerWithKeepReturns(t *testing.T) {
+	for name, tt := range map[string]struct {
+		maxARPRate  int
+		cut, within time.Duration
+	}{
+		"unnoticed":                   {0, 400 * ms, 1500 * ms},
+		"capped, unnoticed":           {15, 3 * sec, 15 * sec},
+		"capped, before the deadline": {15, 7 * sec, 3 * sec},
+		"capped, after the deadline":  {15, 10 * sec, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVariants(t, 2, func(t *testing.T, seed uint64) {
+				cfg := plainConfig(4)
+				cfg.MaxARPRate, cfg.Consul.SessionTTL, cfg.Consul.CheckTTL = tt.maxARPRate, 10*sec, 5*sec
+				cfg.VIPs[1].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
+				for i := range cfg.VIPs {
+					v := &cfg.VIPs[i]
+					v.Group, v.KeepOnOutage, v.DeadMan = "g", true, 7*sec
+				}
+				s := newScript(t, seed, cfg, 3)
+				s.behind(dropsProbes)
+				s.perform(func() {
+					time.Sleep(20 * sec) // the announcements leave the cap's frames to the host check
+					old := s.owner()
+					back := s.isolate(old)
+					defer old.consul.Heal()
+					time.Sleep(tt.cut)
+					successor, replaced := s.ownershipOf(cfg.VIPs[0])
+					back()
+					time.Sleep(tt.within)
+					for _, addr := range s.addrs {
+						assert.LessOrEqual(t, len(s.ownersOf(addr)), 1, "the owners of %s", addr)
+					}
+					time.Sleep(10 * sec)
+					assert.True(t, replaced && successor.lasts(), "there is no lasting successor")
+				})
+			})
+		})
+	}
+}
+
 // The owner returns before, during and after the proof of the member that has got its lock.
 func TestTakeoverAsTheOwnerReturns(t *testing.T) {
 	returns := []time.Duration{0, 450 * ms, 490 * ms, 510 * ms, 550 * ms}
