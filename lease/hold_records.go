@@ -91,7 +91,9 @@ func (r *records) takenBack(v *state.State, handover state.Record, stopping bool
 func (r *records) final(reason error, left Left) state.Record {
 	held := r.held
 	if left.clean() && !held.isBound() && held.Previous.State != state.RecordUnknown {
-		return held.Previous.Unserved()
+		unserved := held.Previous.Unserved()
+		unserved.Unheard = r.current.Unheard // after a steal, no lock must be transferred to the dead host
+		return unserved
 	}
 	previous := r.previousOwners()
 	own := r.current.Next(r.current, previous)

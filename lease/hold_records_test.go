@@ -239,3 +239,12 @@ func TestTheRecordTellsOfTheMove(t *testing.T) {
 		require.Equal(t, "h2", b.record().Node)
 	})
 }
+
+// Otherwise the dead host would be a successor again, for all locks.
+func TestAStealThatEndsUnservedStillMarksTheDeadHost(t *testing.T) {
+	mark := &state.Unheard{Node: "h9", Member: 7}
+	r := records{held: &Held{Previous: state.ParseRecord([]byte(dead))}, current: state.Record{Unheard: mark}}
+	final := r.final(errors.New("stopped"), Left{})
+	assert.Equal(t, "h9", final.Node)
+	assert.Equal(t, mark, final.Unheard)
+}
