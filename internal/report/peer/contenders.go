@@ -29,7 +29,7 @@ func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.Hard
 	name := addr.String()
 	add := func(m leasestate.Member, d Description) {
 		switch h := d.on(l.Identity, announcer.Of(addr)); {
-		case d.has(l.MAC):
+		case d.has(l.MAC.String()):
 		case len(h.MACs) > 0:
 			macs = append(macs, h.MACs[0])
 		default: // a segment may carry several subnets, so another subnet alone does not rule a link out

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/consul-vip/consul-vip/announcer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
@@ -48,8 +49,8 @@ func ReloadRefused(s *leasestate.State, node string) bool {
 }
 
 // has reports whether a MAC is one of the host's.
-func (d Description) has(mac net.HardwareAddr) bool {
-	return slices.ContainsFunc(d.Links, func(l DescribedLink) bool { return slices.Contains(l.MACs, mac.String()) })
+func (d Description) has(mac string) bool {
+	return slices.ContainsFunc(d.Links, func(l DescribedLink) bool { return slices.Contains(l.MACs, mac) })
 }
 
 // on returns the host's address in a subnet of here (for IPv6, its link-local address there), or the zero
@@ -87,13 +88,15 @@ func MemberWith(s *leasestate.State, mac net.HardwareAddr) string {
 	if s == nil {
 		return ""
 	}
+	text := mac.String()
 	for node := range s.Members {
-		if descriptionOf(s, node).has(mac) {
+		if descriptionOf(s, node).has(text) {
 			return node
 		}
 	}
-	for node := range s.Former {
-		if lastDescriptionOf(s, node).has(mac) {
+	for node, f := range s.Former {
+		// This runs for each claim and signal, so a key without the MAC is not decoded.
+		if strings.Contains(string(f.Member.Owner), text) && lastDescriptionOf(s, node).has(text) {
 			return node
 		}
 	}
@@ -150,7 +153,7 @@ func (l Local) Members(s *leasestate.State, f announcer.Family, without string) 
 	}
 	for node := range s.Members {
 		d := descriptionOf(s, node)
-		if h := d.on(l.Identity, f); node != without && h.Addr.IsValid() && !d.has(l.MAC) {
+		if h := d.on(l.Identity, f); node != without && h.Addr.IsValid() && !d.has(l.MAC.String()) {
 			hosts = append(hosts, h)
 		}
 	}
@@ -165,7 +168,7 @@ func (l Local) Former(s *leasestate.State, f announcer.Family) (hosts []announce
 	}
 	for node := range s.Former {
 		d := lastDescriptionOf(s, node)
-		if h := d.on(l.Identity, f); h.Addr.IsValid() && !d.has(l.MAC) {
+		if h := d.on(l.Identity, f); h.Addr.IsValid() && !d.has(l.MAC.String()) {
 			hosts = append(hosts, h)
 		}
 	}
