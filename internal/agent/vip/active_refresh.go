@@ -58,14 +58,19 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 	return outcome{}
 }
 
-// checkLapse confirms the lock if the address has expired although this process was running, as after a slow kernel request.
-// Another host may have found the address free meanwhile, so it is unbound if Consul does not answer.
+// checkLapse confirms the lock before an address that has left the kernel is added again, as a takeover does. Another host may
+// have found the address free meanwhile, so it stays unbound if Consul does not answer.
 func (a *active) checkLapse(ctx context.Context) outcome {
-	lapsed := a.binding.address != nil && !a.binding.inKernel()
-	if !lapsed || !a.lock.Certain() || a.lock.Remaining() < time.Second {
+	if a.binding.inKernel() || !a.lock.Certain() || a.lock.Remaining() < time.Second || a.awaitsConfirmation() {
 		return outcome{}
 	}
-	if a.confirm(ctx, a.lock.Now()-a.binding.expiry()) == nil {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	lastProbed := func() time.Time {
+		a.vip.Link().Wire.CatchUp(ctx, a.vip.Config().Addr()) // a process that is short of CPU may not have read the probes yet
+		return a.vip.handover.LastProbed()
+	}
+	if a.lock.Confirm(ctx, a.binding.expiry()) == nil && (time.Since(lastProbed()) > longestGap || confirmForBind(ctx, a.lock, lastProbed) == nil) {
 		return outcome{}
 	}
 	a.unconfirmedSince = a.lock.Now()

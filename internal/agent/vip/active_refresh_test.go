@@ -143,6 +143,25 @@ func TestALapsedAddressIsBoundWhenConsulHasConfirmed(t *testing.T) {
 	})
 }
 
+// The session ends just after Consul has confirmed the lock, and the next holder probes before this process reads that answer.
+func TestALapsedAddressIsNotBoundAfterTheNextHoldersProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		f.serve(t, free, func(stop stopper) {
+			time.Sleep(time.Millisecond)
+			f.pause(6 * time.Second)
+			time.Sleep(3 * time.Second)
+			synctest.Wait()
+			f.ProbedAt = time.Now()
+			f.silent.Store(true)
+			f.confirm()
+			synctest.Wait()
+			assert.Equal(t, []string{"bind", "bound", "announce", "unbind", "confirm"}, f.recorded())
+			stop(stopped)
+		})
+	})
+}
+
 func TestRemovedAddressIsBoundAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)

@@ -33,7 +33,7 @@ func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
 		if left := kernelLifetime(t.vip.Config().DeadMan, t.lock); left < time.Second {
 			clock.Sleep(ctx, max(t.lock.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
 		}
-		if ctx.Err() != nil || t.confirmForBind(ctx) != nil {
+		if ctx.Err() != nil || confirmForBind(ctx, t.lock, t.vip.handover.LastProbed) != nil {
 			return nil, outcome{how: holdEnded}
 		}
 		b, o = t.bindOnce(ctx, limit)
@@ -46,13 +46,13 @@ const maxConfirmations = 3
 
 // confirmForBind makes sure that Consul has confirmed the lock lately, and after the last probe of another host. This host may
 // have lost the lock without noticing. The probe would then be the next holder's, which is about to bind too.
-func (t *takeover) confirmForBind(ctx context.Context) error {
-	probed := t.vip.handover.LastProbed()
+func confirmForBind(ctx context.Context, lock heldLock, lastProbed func() time.Time) error {
+	probed := lastProbed()
 	for range maxConfirmations {
-		if err := t.lock.Confirm(ctx, t.lock.Now()-min(time.Since(probed), longestGap)); err != nil {
+		if err := lock.Confirm(ctx, lock.Now()-min(time.Since(probed), longestGap)); err != nil {
 			return err
 		}
-		last := t.vip.handover.LastProbed()
+		last := lastProbed()
 		if !last.After(probed) {
 			break
 		}
