@@ -2,7 +2,7 @@
 // docs/internals/failover.md has the rules, and why they leave one owner.
 //
 // Each such address has an [Elector], whose goroutine the VIP starts and joins. While Consul answers, the elector mostly
-// listens. A bid starts and joins one goroutine for its proof, and a [Clearance] one that repeats its signal.
+// listens. A bid or a stale lock starts and joins one goroutine for its proof, and a [Clearance] one that repeats its signal.
 //
 // # Files
 //

@@ -68,7 +68,7 @@ func (e *Elector) freeLock(ctx context.Context, keys *leasestate.State) {
 	ctx, cancel := context.WithTimeout(ctx, e.proofTimeout())
 	defer cancel()
 	holder := keys.Locks[e.name].Record.Node // the signal may have been a stand-in's, while the holder still serves
-	if !e.prove(ctx, e.staleLock.owner.node, holder) {
+	if !e.proveWhileStale(ctx, e.staleLock.owner.node, holder) {
 		return
 	}
 	reason := errSilent
@@ -76,6 +76,25 @@ func (e *Elector) freeLock(ctx context.Context, keys *leasestate.State) {
 		reason = errStopped
 	}
 	e.cluster.locks.Free(ctx, e.name, e.staleLock.index, reason)
+}
+
+// proveWhileStale is prove, but gives up when the lock changes. The proof would otherwise go on against the next owner.
+func (e *Elector) proveWhileStale(ctx context.Context, nodes ...string) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	proved := make(chan bool)
+	go func() { proved <- e.prove(ctx, nodes...) }()
+	for {
+		keys, changed := e.cluster.locks.State()
+		if keys.Locks[e.name].Index != e.staleLock.index {
+			cancel()
+		}
+		select {
+		case ok := <-proved:
+			return ok
+		case <-changed:
+		}
+	}
 }
 
 // freeStoppedHolder lets a stand-in that reaches Consul free the lock, if the holder has signalled "stopped". It needs no proof,

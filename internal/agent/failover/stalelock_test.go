@@ -119,3 +119,16 @@ func TestPollsNoHolderWhoseLockThisHostHasTaken(t *testing.T) {
 		assert.Zero(t, r.seen().polls)
 	})
 }
+
+// Otherwise every standby would go on probing the next owner until the proof times out.
+func TestStopsProvingWhenTheLockChanges(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering = nil })
+		r.hear(h1, signal{kind: kindStopped})
+		r.pass(writeTime + fakeProofTime/2)
+		require.NotEmpty(t, r.seen().asked)
+		r.keys.Set(membersAnd())
+		r.pass(sec)
+		assert.NoError(t, r.seen().freed, "the proof has gone on")
+	})
+}
