@@ -20,8 +20,9 @@ const (
 	testedContenders = 64
 )
 
-// Contenders returns the MACs of the other hosts on this segment that may serve an address: the members that are configured
-// for it, and the former members. Rank and fitness do not count, because they change while the keys are stale.
+// Contenders returns the MACs of the other hosts on this segment that may serve an address: the members and the former members.
+// Rank, fitness and configuration change while the keys are stale. So only a large cluster leaves out the members that are not
+// configured for the address.
 func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.HardwareAddr) {
 	if s == nil {
 		return nil
@@ -40,8 +41,14 @@ func (l Local) Contenders(s *leasestate.State, addr netip.Addr) (macs []net.Hard
 			}
 		}
 	}
-	for _, i := range s.Interests(name) {
-		add(s.Members[i.Node], descriptionOf(s, i.Node))
+	if len(s.Members) <= testedContenders {
+		for _, node := range slices.Sorted(maps.Keys(s.Members)) {
+			add(s.Members[node], descriptionOf(s, node))
+		}
+	} else { // a bid has no time to ask them all
+		for _, i := range s.Interests(name) {
+			add(s.Members[i.Node], descriptionOf(s, i.Node))
+		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(s.Former)) {
 		add(s.Former[node].Member, lastDescriptionOf(s, node))

@@ -26,6 +26,7 @@ func TestContenders(t *testing.T) {
 		"on another segment":            {noInterface, `"10.9.0.2/24"`, 0},
 		"in another subnet of this one": {noInterface, `"10.1.0.2/24"`, 1},
 		"its link is down":              {noInterface, ``, 1},
+		"not configured for it yet":     {`"vips":{}`, `"10.0.0.2/24"`, 1},
 		"it names an interface":         {contends, `"10.9.0.2/24"`, 1},
 		"it names one, and is unfit":    {unfit, `"10.9.0.2/24"`, 1},
 	} {
