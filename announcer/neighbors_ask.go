@@ -52,11 +52,19 @@ func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, a
 	return awaitSlow(ctx, hosts, answeredNow), sent
 }
 
-// awaitSlow waits for late answers, for as long as the slowest of the hosts last took.
+// awaitSlow waits for late answers, for as long as the slowest of the hosts last took. It ignores a time that is much older
+// than another host's: a host that is rarely asked may have seemed slow only after a stall.
 func awaitSlow(ctx context.Context, hosts []*neighbor, answered func() bool) bool {
+	var latest time.Time
+	for _, n := range hosts {
+		_, at := n.timedAnswer()
+		latest = later(latest, at)
+	}
 	var slowest time.Duration
 	for _, n := range hosts {
-		slowest = max(slowest, n.answerTime())
+		if took, at := n.timedAnswer(); latest.Sub(at) <= longestRoundTrip {
+			slowest = max(slowest, took)
+		}
 	}
 	for until := time.Now().Add(min(slowest, maxAnswer) - answerWindow); time.Now().Before(until); {
 		if sleep(ctx, answerWindow) != nil {
@@ -71,12 +79,18 @@ func awaitSlow(ctx context.Context, hosts []*neighbor, answered func() bool) boo
 
 // answerTime returns how long the host last took to answer. Without pings, a lost request makes that seem longer.
 func (n *neighbor) answerTime() time.Duration {
+	took, _ := n.timedAnswer()
+	return took
+}
+
+// timedAnswer returns answerTime, and when it was measured.
+func (n *neighbor) timedAnswer() (took time.Duration, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if (n.pings.drops || n.stopwatch.measured.IsZero()) && !n.reply.asked.IsZero() {
-		return n.reply.at.Sub(n.reply.asked)
+		return n.reply.at.Sub(n.reply.asked), n.reply.at
 	}
-	return n.stopwatch.roundTrip
+	return n.stopwatch.roundTrip, n.stopwatch.measured
 }
 
 // askOnce sends a request to each host. It returns when it began to send, and whether any request was sent.

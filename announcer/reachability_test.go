@@ -158,3 +158,16 @@ func TestFlushedDespiteASurplusAnswer(t *testing.T) {
 		require.True(t, s.wire.Flushed(t.Context(), source, ws, began))
 	})
 }
+
+// A witness that is rarely asked may have seemed slow just after a stall. That must not delay every later silence.
+func TestAwaitSlowIgnoresAnOldAnswerTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for age, waits := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
+			now := time.Now()
+			quick := &neighbor{stopwatch: stopwatch{roundTrip: time.Millisecond, measured: now}}
+			slow := &neighbor{reply: reply{asked: now.Add(-age - maxAnswer/2), at: now.Add(-age)}}
+			awaitSlow(t.Context(), []*neighbor{quick, slow}, func() bool { return false })
+			require.Equal(t, waits, time.Since(now) > 0, "after %s", age)
+		}
+	})
+}
