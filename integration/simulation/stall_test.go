@@ -291,3 +291,27 @@ func TestHistoryOfASessionThatEndsAfterAStall(t *testing.T) {
 		}, exitLost)
 	})
 }
+
+// The holder's signals are lost while a member stands in, and this switch hides the stand-in from the proof.
+func TestHolderStallsInItsTakeover(t *testing.T) {
+	inVariants(t, 4, func(t *testing.T, seed uint64) {
+		cfg := shippedFailover()
+		cfg.VIPs[0].HostCheck.Interval = 400 * ms
+		s := newScript(t, seed, cfg, 3)
+		s.behind(dropsProbes)
+		s.perform(func() {
+			old := s.owner()
+			line := slices.Collect(s.readKeys().Line(s.addr.String(), old.name))
+			holder, standIn := s.named(line[0].Node), s.named(line[1].Node)
+			standIn.consul.Cut(false)
+			defer standIn.consul.Heal()
+			back := hostStalls(s.cluster, fault{host: s.indexOf(holder)})
+			defer drain(s.cluster, s.on(old))()
+			time.Sleep(2*sec + time.Duration(seed)*50*ms)
+			assert.True(t, s.owner() == standIn && s.holderOf(s.addr) == holder, "nobody stands in for the holder")
+			time.AfterFunc(120*ms, lineup{script: s}.separate(standIn, holder.kernel.mac)) // one more signal is lost, so that the proof ends first
+			back()
+			assert.False(t, eventually(sec, func() bool { return len(s.ownersOf(s.addr)) > 1 }), "two owners")
+		})
+	})
+}

@@ -34,16 +34,17 @@ type Clearance struct {
 	// Context ends with the clearance.
 	Context context.Context
 
-	elector   *Elector
-	messenger messenger
-	previous  []announcer.Host // the previous owners; the takeover waits for their release itself
-	handover  bool             // the previous owner has transferred the lock
-	found     station          // the latest member that was found to serve; its further signals may get lost
-	stopped   station          // the latest member that has signalled that it has stopped
-	signals   link.SignalListener
-	claims    link.Listener
-	cancel    context.CancelFunc
-	running   sync.WaitGroup
+	elector       *Elector
+	messenger     messenger
+	previous      []announcer.Host // the previous owners; the takeover waits for their release itself
+	handover      bool             // the previous owner has transferred the lock
+	found         station          // the latest member that was found to serve; its further signals may get lost
+	stopped       station          // the latest member that has signalled that it has stopped
+	signals       link.SignalListener
+	claims        link.Listener
+	cancel        context.CancelFunc
+	running       sync.WaitGroup
+	stopRepeating context.CancelFunc
 
 	signalledAt atomic.Int64 // on the clock of the Cluster; any goroutine reads it
 }
@@ -62,7 +63,7 @@ func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, 
 	for began := time.Now(); ; {
 		owner, served := c.findStandIn()
 		if !served && c.Context.Err() == nil {
-			c.running.Go(c.repeat)
+			c.startRepeating()
 			return c
 		}
 		if owner.mac != nil {
@@ -86,6 +87,24 @@ func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, 
 // Valid reports whether the other members still refrain from bidding.
 func (c *Clearance) Valid() bool {
 	return c.elector.cluster.Now()-time.Duration(c.signalledAt.Load()) < holderValid && c.Context.Err() == nil
+}
+
+// Recheck looks for a stand-in again if the address may have been free for some time, and ends the clearance if there is one.
+// This host's signals may have been lost meanwhile, and a switch may have hidden the stand-in from the proof's broadcasts.
+func (c *Clearance) Recheck(freeSince time.Time) {
+	if time.Since(freeSince) < holderInterval {
+		return
+	}
+	c.stopRepeating()
+	c.running.Wait()
+	c.messenger.onlyUnicast = true // after the proof, a switch's answer would pass for a claim
+	if !c.Valid() {
+		c.cancel()
+	} else if _, served := c.findStandIn(); served {
+		c.cancel()
+	}
+	c.messenger.onlyUnicast = false
+	c.startRepeating()
 }
 
 // Close ends the clearance.
@@ -200,13 +219,19 @@ func (c *Clearance) awaitStopped() {
 	}
 }
 
-// repeat keeps the other members from bidding, and ends the clearance if one of them serves or Consul stops answering.
-func (c *Clearance) repeat() {
-	defer c.cancel()
+func (c *Clearance) startRepeating() {
+	ctx, cancel := context.WithCancel(c.Context)
+	c.stopRepeating = cancel
+	c.running.Go(func() { c.repeat(ctx) })
+}
+
+// repeat keeps the other members from bidding until ctx ends. It ends the clearance if one of them serves or Consul stops answering.
+func (c *Clearance) repeat(ctx context.Context) {
 	cluster, since := c.elector.cluster, time.Now()
-	for asked := cluster.Now(); clock.Sleep(c.Context, holderInterval); {
+	for asked := cluster.Now(); clock.Sleep(ctx, holderInterval); {
 		_, served := c.readFrames(since, false) // a switch may answer the broadcasts of the proof
 		if continues, _ := c.signalHolding(); served || !continues {
+			c.cancel()
 			return
 		}
 		switch now := cluster.Now(); {
@@ -214,7 +239,7 @@ func (c *Clearance) repeat() {
 		case cluster.answers(asked, 0): // the signals must not wait; a later round sees the answer
 			asked = now.Truncate(interval) + interval // aligned, so that all addresses share one request
 		case now > asked+interval:
-			return
+			c.cancel()
 		}
 	}
 }

@@ -39,6 +39,7 @@ type messenger struct {
 
 	unverified   net.HardwareAddr // named in an answer that may be a switch's, and has not answered itself; or nil
 	unverifiedAt time.Time
+	onlyUnicast  bool
 
 	// A cache for contenders, with its inputs. A bid has no time to read hundreds of keys for each signal.
 	listed []net.HardwareAddr
@@ -68,7 +69,7 @@ func (m *messenger) sendTo(ctx context.Context, s signal, members []net.Hardware
 	if time.Since(m.unverifiedAt) >= unicastTime {
 		m.unverified = nil
 	}
-	if m.unverified == nil { // else the switch's answers would keep a proof from ending
+	if m.unverified == nil && !m.onlyUnicast { // else the switch's answers would keep a proof from ending
 		err = e.link.Wire.SendSignal(ctx, e.addr, s.encode())
 	}
 	for _, mac := range m.recipients(members) {

@@ -67,6 +67,9 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		t.silence = silence{hosts: f.silent, since: time.Now()}
 	}
 	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
+	if t.clearance != nil && proof.By == announcer.ProvedByAnswer { // a silence takes long enough for a regular signal
+		t.clearance.Recheck(cmp.Or(f.gone, t.began))
+	}
 	// If this host has lost the lock without noticing, the next holder has waited for the same release and binds now too.
 	t.vip.waiting.begin(waitConfirmation)
 	if t.lock.ConfirmIfBlind(ctx) != nil {
