@@ -23,6 +23,9 @@ type Hosts struct {
 	Gateway       *Host // next hop of the default route of h1, h2 and h3; nil: they have none
 }
 
+// serversAfter is the number after which Consul's three servers come, and then any further hosts. A recipe names their addresses.
+const serversAfter = 20
+
 // addHosts adds the machines of a lab to the segment.
 func (s *segment) addHosts() (hosts Hosts, err error) {
 	if s.config.Hosts > MaxHosts {
@@ -33,7 +36,7 @@ func (s *segment) addHosts() (hosts Hosts, err error) {
 		return Hosts{}, err
 	}
 	if s.config.ClientAgents {
-		hosts.ConsulServers, err = s.addSeveral("c", 3, MaxHosts, attachment{consul: true})
+		hosts.ConsulServers, err = s.addSeveral("c", 3, serversAfter, attachment{consul: true})
 		if err != nil {
 			return Hosts{}, err
 		}
@@ -62,6 +65,9 @@ func (s *segment) addHosts() (hosts Hosts, err error) {
 func (s *segment) addSeveral(name string, n int, number byte, to attachment) ([]*Host, error) {
 	var hosts []*Host
 	for i := byte(1); int(i) <= n; i++ {
+		if i == serversAfter+1 {
+			number += 3
+		}
 		h, err := s.addHost(fmt.Sprintf("%s%d", name, i), number+i, to)
 		if err != nil {
 			return nil, err
