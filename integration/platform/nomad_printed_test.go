@@ -26,7 +26,8 @@ func oddComment() string {
 	return "/* Latin-1 \xe4\n" + oddValue + strings.Join(runs, "\n") + " */\n"
 }
 
-// TestNomadPrintedJob goes from the job file of 0.6.0 to the printed job, both with the binary of 0.6.0. Then the clients fill up.
+// TestNomadPrintedJob goes from the job file of 0.6.0 to the printed job, both with the binary of 0.6.0, and also to
+// the current job file and binary. Then the clients fill up.
 func TestNomadPrintedJob(t *testing.T) {
 	t.Parallel()
 	commit := releases.Commit("0.6.0")
@@ -38,8 +39,8 @@ func TestNomadPrintedJob(t *testing.T) {
 		"-constraint=node.datacenter=dc1", "-constraint=meta.none!=true", "-max-parallel=3", s.written("vip.hcl", config),
 	))
 
-	jobFile := s.file
-	s.file = s.written("released.nomad.hcl", releasedJob(t, commit))
+	jobFile, released := s.file, s.written("released.nomad.hcl", releasedJob(t, commit))
+	s.file = released
 	tries(s.Scene, "the update moves nothing", func() {
 		s.rollsOut("-var=binary=" + oldBinary)
 		s.tasks().stays(s.ready(), func() { s.rollsOutBy("job", "run", "-detach", printed) })
@@ -53,8 +54,12 @@ func TestNomadPrintedJob(t *testing.T) {
 		s.operate("job", "plan", printed) // which fails if a second run would replace an allocation
 	})
 
-	s.file = jobFile
-	s.rollsOut()
+	tries(s.Scene, "the upgrade moves nothing", func() {
+		s.file = released
+		s.rollsOut("-var=binary=" + oldBinary)
+		s.file = jobFile
+		s.tasks().stays(s.ready(), func() { s.rollsOut() })
+	})
 	s.each("the clients are full", s.fullClients)
 }
 
