@@ -111,9 +111,12 @@ func (s *segment) witnessedSince(ctx context.Context, silentSince time.Time) boo
 // ownerServes reports whether the owner in a record answers for the address. It is true if this host cannot probe.
 func (s *segment) ownerServes(ctx context.Context, r leasestate.Record) bool {
 	addr, source, host := s.config().Addr(), s.source(), peer.DecodeOwner(r.Owner).Station()
+	if !source.IsValid() { // the link may have no wire
+		return true
+	}
 	answers := s.link.Wire.Listen(addr)
 	defer answers.Close()
-	if !source.IsValid() || s.link.Wire.Answers(ctx, source, announcer.Host{Addr: addr, MACs: host.MACs}) {
+	if s.link.Wire.Answers(ctx, source, announcer.Host{Addr: addr, MACs: host.MACs}) {
 		return true
 	}
 	s.awaitAnswers(ctx, host)
