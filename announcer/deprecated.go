@@ -101,7 +101,6 @@ const unwitnessedAfter = 4 * time.Second
 //
 // Deprecated: Use [Wire.Hears]. Witnessed also counts containers behind a bridge of this host, which need no network.
 func (w *Wire) Witnessed(ctx context.Context, source netip.Addr, ws Witnesses) bool {
-	w.receiver.pollPings()
 	hosts, began := w.neighbors.witnesses(ws, source).all(), time.Now()
 	heardSince := func(t time.Time) bool { return w.LastHeard().After(t) }
 	if !w.sender.budget.Limited() {
@@ -146,7 +145,6 @@ func (w *Wire) LastHeard() time.Time { return w.receiver.lastHeard() }
 
 // lastHeard returns when the last frame from another host was received, or the zero Time.
 func (r *receiver) lastHeard() time.Time {
-	r.pollPings()
 	for own := map[mac48]bool{}; ; {
 		mac, at := r.heard.latest(own)
 		if mac == (mac48{}) || !r.own.mayBeOwn(mac[:]) {

@@ -109,7 +109,7 @@
 //     subscribers. It never waits for a subscriber; of the caller's code it calls
 //     only [Options.Own].
 //   - The ping reader does the same for pings, if they have a socket of their own. To save wake-ups, it reads a
-//     kernel socket only once a second. Callers read that socket themselves before they count a ping as lost.
+//     kernel socket only once a second. Each look at what pings have shown reads that socket first: see pollingMutex.
 //   - The pacer sends the frames that had to wait.
 //   - The closer closes the Wire when the context ends, because nothing else
 //     interrupts a read.

@@ -48,8 +48,8 @@ func (p *pingSocket) Receive([]byte) (Inbound, error) {
 	}
 }
 
-// poll makes it a polledSocket, as that of the kernel is. The simulation has the other kind.
-func (p *pingSocket) poll([]byte) (Inbound, bool) {
+// Poll makes it a polledSocket, as that of the kernel is.
+func (p *pingSocket) Poll([]byte) (Inbound, bool) {
 	select {
 	case in := <-p.in:
 		return in, true

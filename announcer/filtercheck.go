@@ -66,9 +66,8 @@ func (w *Wire) TryProbes(ctx context.Context, t Trial) (p Passages, err error) {
 	if err != nil {
 		return p, err
 	}
-	r := &filterCheck{Trial: t, wire: w, pinger: &pinger{host: t.Owner}}
-	w.neighbors.pingers.add(t.Addr, r.pinger, nil)
-	defer w.neighbors.pingers.remove(t.Addr, r.pinger)
+	r := &filterCheck{Trial: t, wire: w, pinger: w.neighbors.newPinger(t.Owner)}
+	defer w.neighbors.countAnswers(t.Addr, r.pinger)()
 	p.Unicast, err = r.run(ctx, t.Owner.MACs[0])
 	if p.Unicast != PassageUnknown {
 		p.Broadcast, err = r.run(ctx, frame.Broadcast)
@@ -158,13 +157,11 @@ func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered 
 // ping pings the address at the owner, and returns the number of answers.
 func (t *filterCheck) ping(ctx context.Context) (int, error) {
 	w := t.wire
-	w.receiver.pollPings()
 	before := t.pinger.count()
 	for range trialPings {
 		w.sender.ping(t.Owner.MACs[0], t.Source, t.Addr)
 	}
 	err := sleep(ctx, trialWindow)
-	w.receiver.pollPings()
 	return min(int(t.pinger.count()-before), trialPings), err // another caller may ping the address too
 }
 
@@ -175,13 +172,11 @@ func (w *Wire) PingAddress(t Trial) (answered func() bool) {
 	if err != nil {
 		return func() bool { return false }
 	}
-	g := &pinger{host: t.Owner}
-	w.receiver.pollPings() // so that thousands of answers do not overflow the socket
-	w.neighbors.pingers.add(t.Addr, g, nil)
+	g := w.neighbors.newPinger(t.Owner)
+	stop := w.neighbors.countAnswers(t.Addr, g)
 	w.sender.ping(t.Owner.MACs[0], t.Source, t.Addr)
 	return func() bool {
-		w.receiver.pollPings()
-		w.neighbors.pingers.remove(t.Addr, g)
+		defer stop()
 		return g.count() > 0
 	}
 }

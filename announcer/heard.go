@@ -2,24 +2,22 @@ package announcer
 
 import (
 	"net"
-	"sync"
 	"time"
 )
 
 // maxHeard is how many MACs a Wire remembers, more than a segment should have.
 const maxHeard = 4096
 
-// heard remembers when the last frame of each MAC was received. The zero value is ready to use. It is safe for
-// concurrent use.
+// heard remembers when the last frame of each MAC was received. It is safe for concurrent use.
 type heard struct {
-	mu        sync.Mutex // guards all following fields
+	mu        pollingMutex // guards all following fields
 	last      map[mac48]time.Time
 	forgotten time.Time // the latest entry that was dropped when last was full
 }
 
 // add records a frame from mac.
 func (h *heard) add(mac net.HardwareAddr, at time.Time) {
-	h.mu.Lock()
+	h.mu.Mutex.Lock()
 	defer h.mu.Unlock()
 	key := mac48(mac)
 	if _, known := h.last[key]; !known && len(h.last) >= maxHeard {

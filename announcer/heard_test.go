@@ -86,7 +86,7 @@ func TestSilenceWhileFramesAreRefused(t *testing.T) {
 
 // The ping reader may be far behind the other one.
 func TestHeardNeverGoesBack(t *testing.T) {
-	var h heard
+	h := heard{mu: pollingMutex{receiver: &receiver{}}}
 	now := time.Now()
 	h.add(peerMAC, now)
 	h.add(peerMAC, now.Add(-time.Second))

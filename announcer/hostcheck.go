@@ -114,7 +114,7 @@ func (h *hostCheck) run(ctx context.Context) error {
 // pauseIfDeaf pauses a relaxed check while this host may have stopped receiving. Its frames would make it look alive to
 // the hosts that check it, and keep its addresses from moving.
 func (h *hostCheck) pauseIfDeaf(ctx context.Context) {
-	for r := h.wire.receiver; h.stretch() > 1 && r.requests.justStopped(time.Now()) && ctx.Err() == nil; r.pollPings() {
+	for h.stretch() > 1 && h.wire.receiver.requests.justStopped(time.Now()) && ctx.Err() == nil {
 		h.alarm.SleepUntil(time.Now().Add(h.config.Interval))
 	}
 }
@@ -300,7 +300,6 @@ func (h *hostCheck) hear(iv *interval) {
 	var last time.Time
 	for i, w := range wires {
 		if !slices.Contains(wires[:i], w) {
-			w.receiver.pollPings()
 			last = later(last, w.receiver.heard.from(h.config.Host.MACs...))
 		}
 	}

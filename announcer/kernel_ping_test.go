@@ -85,7 +85,7 @@ func TestKernelPingFilter(t *testing.T) {
 	}
 	var got []netip.Addr
 	require.Eventually(t, func() bool {
-		if in, ok := pings.poll(make([]byte, frame.MaxPayload)); ok {
+		if in, ok := pings.Poll(make([]byte, frame.MaxPayload)); ok {
 			p, _ := frame.DecodePing(in.Payload)
 			got = append(got, p.Source)
 		}

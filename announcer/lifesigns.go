@@ -65,7 +65,7 @@ const (
 )
 
 // checkerRequests remembers when each station has last asked this host for a sign of life. Other frames do not count, because
-// the kernel does not answer them. The zero value is ready to use. It is safe for concurrent use.
+// the kernel does not answer them. It is safe for concurrent use.
 type checkerRequests struct {
 	heard
 	checked atomic.Pointer[Checked] // nil: nobody checks this host, and only pings are remembered
@@ -99,7 +99,6 @@ func (r *checkerRequests) justStopped(at time.Time) (stopped bool) {
 // keepQuietIfDeaf delays the caller's next frame while justStopped is true, or until a request arrives.
 func (r *receiver) keepQuietIfDeaf(ctx context.Context) {
 	for began := time.Now(); r.requests.justStopped(time.Now().Add(requestJitter)) && sleep(ctx, answerWindow) == nil; {
-		r.pollPings()
 		if _, last := r.requests.latest(nil); last.After(began) {
 			return
 		}
@@ -147,7 +146,6 @@ func (l *lifeSigns) sleepUntil(ctx context.Context, end time.Time) bool {
 func (l *lifeSigns) readRequests() (next time.Time) {
 	checked, r := l.checked(), l.wire.receiver
 	r.requests.checked.Store(&checked)
-	r.pollPings()
 	now, wait := time.Now(), pollPause
 	for _, c := range checked.By {
 		if c.Overdue == 0 {

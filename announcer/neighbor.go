@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -80,13 +79,13 @@ type neighbor struct {
 
 	loggedSlow atomic.Bool // warnIfSlow has warned about this host
 
-	mu          sync.Mutex // guards all following fields
-	underWay    []*request // have no answer, oldest first
-	last        *request   // that was sent
-	next        *request   // not sent yet
-	reply       reply      // the last one
-	silentSince time.Time  // the first of the regular requests without an answer; zero: the host has answered
-	searched    time.Time  // the last request that searches
+	mu          pollingMutex // guards all following fields
+	underWay    []*request   // have no answer, oldest first
+	last        *request     // that was sent
+	next        *request     // not sent yet
+	reply       reply        // the last one
+	silentSince time.Time    // the first of the regular requests without an answer; zero: the host has answered
+	searched    time.Time    // the last request that searches
 	pings       pingHistory
 	stopwatch   stopwatch
 	distrusted  time.Time      // when distrust was last called
@@ -209,7 +208,7 @@ func (n *neighbor) unanswered() bool {
 }
 
 func (n *neighbor) lastReply() reply {
-	n.mu.Lock()
+	n.mu.Mutex.Lock() // no ping changes it, and each round of a proof asks every witness
 	defer n.mu.Unlock()
 	return n.reply
 }
@@ -288,7 +287,7 @@ func (n *neighbor) checkedLately() bool {
 
 // unused reports whether nobody has asked the host for ten minutes, so that no caller can still have n.
 func (n *neighbor) unused(now time.Time) bool {
-	n.mu.Lock()
+	n.mu.Mutex.Lock() // the caller has locked neighbors.mu
 	defer n.mu.Unlock()
 	asked := n.created
 	if n.last != nil {

@@ -86,7 +86,7 @@ func (n *neighbor) timePing(sequence uint16) uint16 {
 
 // answerPing records the answer to a ping.
 func (n *neighbor) answerPing(mac net.HardwareAddr, sequence uint16, at time.Time) {
-	n.mu.Lock()
+	n.mu.Mutex.Lock()
 	defer n.mu.Unlock()
 	if n.accepts(mac) {
 		n.pings.answered, n.silentSince = at, time.Time{}

@@ -3,6 +3,7 @@ package announcer
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -37,8 +38,8 @@ type neighbors struct {
 	pingers  subscribers[*pinger] // count the answers to pings for floating addresses
 	dropping sync.Map             // the addresses of the hosts that were logged for dropping pings
 
-	mu     sync.RWMutex // guards all following fields
-	byAddr map[neighborAddr][]*neighbor
+	mu     sync.RWMutex                    // guards all following fields
+	byAddr map[neighborAddr][]*neighbor    // slices are replaced, never changed
 	macs   map[netip.Addr]net.HardwareAddr // that answered last for each address
 }
 
@@ -57,13 +58,20 @@ func (ns *neighbors) of(h Host, source netip.Addr) *neighbor {
 		}
 	}
 	now := time.Now()
-	n := &neighbor{host: Host{Addr: key.host, MACs: h.MACs}, source: key.source, created: now}
+	n := &neighbor{host: Host{Addr: key.host, MACs: h.MACs}, source: key.source, created: now, mu: pollingMutex{receiver: ns.receiver}}
 	if ns.byAddr == nil {
 		ns.byAddr = map[neighborAddr][]*neighbor{}
 		ns.macs = map[netip.Addr]net.HardwareAddr{}
 	}
-	ns.byAddr[key] = append(slices.DeleteFunc(ns.byAddr[key], func(o *neighbor) bool { return o.unused(now) }), n)
+	ns.byAddr[key] = append(slices.DeleteFunc(slices.Clone(ns.byAddr[key]), func(o *neighbor) bool { return o.unused(now) }), n)
 	return n
+}
+
+// at returns the neighbors with an address that are asked from source. The caller must not change the slice.
+func (ns *neighbors) at(host, source netip.Addr) []*neighbor {
+	ns.mu.RLock()
+	defer ns.mu.RUnlock()
+	return ns.byAddr[neighborAddr{host, source}]
 }
 
 // lastMAC returns the MAC that answered last for addr, or nil if none ever has.
@@ -75,25 +83,19 @@ func (ns *neighbors) lastMAC(addr netip.Addr) net.HardwareAddr {
 
 // isMember reports whether any caller has named the MACs of n's host. A gateway comes without them, but may be a member too.
 func (ns *neighbors) isMember(n *neighbor) bool {
-	ns.mu.RLock()
-	defer ns.mu.RUnlock()
-	return slices.ContainsFunc(ns.byAddr[neighborAddr{n.host.Addr, n.source}], func(o *neighbor) bool { return len(o.host.MACs) > 0 })
+	return slices.ContainsFunc(ns.at(n.host.Addr, n.source), func(o *neighbor) bool { return len(o.host.MACs) > 0 })
 }
 
 // checked returns the hosts that a host check watches, or has watched a moment ago.
-func (ns *neighbors) checked() (all []*neighbor) {
+func (ns *neighbors) checked() []*neighbor {
 	ns.mu.RLock()
-	defer ns.mu.RUnlock()
-	for _, some := range ns.byAddr {
-		for _, n := range some {
-			n.mu.Lock()
-			if n.checkedLately() {
-				all = append(all, n)
-			}
-			n.mu.Unlock()
-		}
-	}
-	return all
+	all := slices.Concat(slices.Collect(maps.Values(ns.byAddr))...)
+	ns.mu.RUnlock()
+	return slices.DeleteFunc(all, func(n *neighbor) bool {
+		n.mu.Mutex.Lock() // no ping changes it
+		defer n.mu.Unlock()
+		return !n.checkedLately()
+	})
 }
 
 // mayBeProxied reports whether a message answers a broadcast for a changed MAC with the old MAC. A switch may do that
@@ -102,9 +104,7 @@ func (ns *neighbors) mayBeProxied(m message) bool {
 	if !m.IsAnswer() || m.verdict != VerdictOtherAddress {
 		return false
 	}
-	ns.mu.RLock()
-	defer ns.mu.RUnlock()
-	return slices.ContainsFunc(ns.byAddr[neighborAddr{m.Sender, m.Target}], func(n *neighbor) bool { return n.endSearch(m.MAC, m.received) })
+	return slices.ContainsFunc(ns.at(m.Sender, m.Target), func(n *neighbor) bool { return n.endSearch(m.MAC, m.received) })
 }
 
 // deliver records a message if it answers a request. Only a reply to an address of this host does, because only that
@@ -113,24 +113,22 @@ func (ns *neighbors) deliver(m message) {
 	if !m.IsAnswer() || m.verdict != VerdictClaim && m.verdict != VerdictOtherAddress && m.verdict != VerdictStale {
 		return
 	}
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	senders := slices.DeleteFunc(slices.Clone(ns.byAddr[neighborAddr{m.Sender, m.Target}]), func(n *neighbor) bool { return !n.accepts(m.MAC) })
+	senders := slices.DeleteFunc(slices.Clone(ns.at(m.Sender, m.Target)), func(n *neighbor) bool { return !n.accepts(m.MAC) })
 	var oldest *request
 	for _, n := range senders {
 		oldest = n.older(oldest, m.received)
 	}
 	for _, n := range senders {
+		ns.mu.Lock()
 		ns.macs[m.Sender] = m.MAC
+		ns.mu.Unlock()
 		n.answer(oldest, m.MAC, m.received)
 	}
 }
 
 // deliverPing records the answer to a ping.
 func (ns *neighbors) deliverPing(p frame.Ping, in Inbound) {
-	ns.mu.RLock()
-	defer ns.mu.RUnlock()
-	for _, n := range ns.byAddr[neighborAddr{p.Source, p.Destination}] {
+	for _, n := range ns.at(p.Source, p.Destination) {
 		n.answerPing(in.From, frame.PingSequence(in.Payload), in.Received)
 	}
 	for _, g := range ns.pingers.of(p.Source) {
@@ -196,7 +194,7 @@ func (ns *neighbors) ping(n *neighbor) (enough bool) {
 	if !ns.sender.canPing() {
 		return false
 	}
-	before, sequence := ns.pingHistory(n), ns.sender.nextSequence()
+	before, sequence := n.pinged(), ns.sender.nextSequence()
 	to, underWay := n.beginPing(sequence, before.unanswered() && !ns.receiver.pingsIdle())
 	if to != nil {
 		ns.sender.pingWith(sequence, to, n.source, n.host.Addr)
@@ -208,18 +206,9 @@ func (ns *neighbors) ping(n *neighbor) (enough bool) {
 	return (to != nil || underWay) && !drops
 }
 
-// pingHistory is n.pinged, but first looks for an unread answer to the last ping.
-func (ns *neighbors) pingHistory(n *neighbor) pingHistory {
-	if p := n.pinged(); !p.unanswered() {
-		return p
-	}
-	ns.receiver.pollPings()
-	return n.pinged()
-}
-
 // pingAgain is ping, but also reports false if the answer to the previous ping is overdue.
 func (ns *neighbors) pingAgain(n *neighbor) (enough bool) {
-	last := ns.pingHistory(n)
+	last := n.pinged()
 	missing := last.unanswered() && time.Since(last.sent) >= n.roundTrip()+requestSpacing
 	return ns.ping(n) && !missing
 }

@@ -23,10 +23,7 @@ const (
 // ask only pings.
 func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, answered func(since time.Time) bool) (heard, sent bool) {
 	began := time.Now()
-	answeredNow := func() bool {
-		ns.receiver.pollPings()
-		return answered(began)
-	}
+	answeredNow := func() bool { return answered(began) }
 	for _, n := range slices.Backward(hosts[:min(len(hosts), 2)]) { // the gateway last, because all hosts share it
 		if ns.ping(n) && sleep(ctx, answerWindow) == nil && answeredNow() {
 			return true, true

@@ -43,10 +43,8 @@ func (w *Wire) TimePings(ctx context.Context, source netip.Addr, h Host) (count 
 	if reply.mac == nil {
 		return count, 0, err
 	}
-	g := &pinger{host: h}
-	w.receiver.pollPings() // earlier answers do not count
-	w.neighbors.pingers.add(n.host.Addr, g, nil)
-	defer w.neighbors.pingers.remove(n.host.Addr, g)
+	g := w.neighbors.newPinger(h)
+	defer w.neighbors.countAnswers(n.host.Addr, g)()
 	for ; count.Sent < countedPings && err == nil; count.Sent++ {
 		w.sender.pingWith(n.timePing(w.sender.nextSequence()), reply.mac, n.source, n.host.Addr)
 		err = sleep(ctx, countPause)
@@ -83,7 +81,6 @@ func (w *Wire) resolve(ctx context.Context, n *neighbor) (reply, error) {
 // awaitPings waits for the answers that are under way. It returns their round trip, or 0 if none has come by giveUp.
 func (w *Wire) awaitPings(ctx context.Context, n *neighbor, giveUp time.Time) (roundTrip time.Duration, err error) {
 	for sent := time.Now(); err == nil; err = sleep(ctx, countPause) {
-		w.receiver.pollPings()
 		roundTrip = n.roundTrip()
 		if roundTrip > 0 {
 			giveUp = sent.Add(roundTrip)

@@ -177,7 +177,6 @@ func newProver(ns *neighbors) *prover {
 func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	began := time.Now()
 	p := &proof{prover: pr, config: c, began: began, deadline: began.Add(c.Timeout), added: latest.NewWake()}
-	pr.receiver.pollPings()
 	p.open()
 	p.reportWait()
 	if err := p.run(ctx); !errors.Is(err, errFree) {

@@ -49,7 +49,6 @@ func (w *Wire) Hears(ctx context.Context, source netip.Addr, ws Witnesses) bool 
 		}
 		return anySeenAfter(hosts, since)
 	}
-	w.receiver.pollPings()
 	lately := time.Second
 	if !w.sender.budget.Limited() { // a caller that aligns its timer comes a little early, and must still ask
 		lately -= latest.Slot
@@ -88,7 +87,6 @@ func (w *Wire) Answers(ctx context.Context, source netip.Addr, h Host) bool {
 		}
 	}
 	_, sent := w.neighbors.ask(ctx, hosts, true, answered)
-	w.receiver.pollPings() // a late answer
 	return answered(began) || (!sent && (ctx.Err() == nil || hosts[0].pinged().drops))
 }
 

@@ -166,6 +166,7 @@ func TestAwaitSlowIgnoresAnOldAnswerTime(t *testing.T) {
 			now := time.Now()
 			quick := &neighbor{stopwatch: stopwatch{roundTrip: time.Millisecond, measured: now}}
 			slow := &neighbor{reply: reply{asked: now.Add(-age - maxAnswer/2), at: now.Add(-age)}}
+			quick.mu.receiver, slow.mu.receiver = &receiver{}, &receiver{}
 			awaitSlow(t.Context(), []*neighbor{quick, slow}, func() bool { return false })
 			require.Equal(t, waits, time.Since(now) > 0, "after %s", age)
 		}

@@ -63,7 +63,7 @@ type receiver struct {
 // readFrames passes the messages of ARP or neighbor discovery to their listeners and to deliver, until ctx ends or an
 // error is final.
 func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error {
-	_, shared := r.pings.(sharedPings)
+	_, shared := r.pings.(sharedSocket)
 	return r.read(ctx, r.sock, r.loop, func(in Inbound) {
 		defer r.readUntil.Store(int64(in.Received.Sub(r.began)))
 		if ipv4 := r.readsFor.Load(); ipv4 != nil && frame.IsIPv4(in.Payload) {
@@ -94,7 +94,7 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 // readPings reads the pings until ctx ends or an error is final.
 func (r *receiver) readPings(ctx context.Context) error {
 	switch r.pings.(type) {
-	case sharedPings:
+	case sharedSocket:
 	case polledSocket:
 		for sleep(ctx, latest.Align(time.Now(), pollPause)) == nil {
 			r.pollPings()
@@ -105,8 +105,21 @@ func (r *receiver) readPings(ctx context.Context) error {
 	return nil
 }
 
-// pollPings dispatches the pings that wait in a polled socket. Call it before any conclusion from their absence. The
-// kernel has stamped each with its time, so it does not matter when they are read.
+// A pollingMutex guards state that received pings change. Lock first dispatches the pings that wait in the socket, so
+// that no reader of the state takes an unread answer for a missing one. The dispatch itself locks the inner Mutex.
+type pollingMutex struct {
+	sync.Mutex
+	receiver *receiver
+}
+
+// Lock must not be called with another pollingMutex or neighbors.mu locked, because the dispatch needs them.
+func (m *pollingMutex) Lock() {
+	m.receiver.pollPings()
+	m.Mutex.Lock()
+}
+
+// pollPings dispatches the pings that wait in a polled socket. The kernel has stamped each with its time, so it does not
+// matter when they are read.
 func (r *receiver) pollPings() {
 	sock, polled := r.pings.(polledSocket)
 	if !polled {
@@ -116,7 +129,7 @@ func (r *receiver) pollPings() {
 	defer r.polling.Unlock()
 	left := maxPolled
 	for ; left > 0; left-- {
-		in, ok := sock.poll(r.pollBuf[:])
+		in, ok := sock.Poll(r.pollBuf[:])
 		if !ok {
 			break
 		}

@@ -37,3 +37,24 @@ func TestTheReaderIsStuck(t *testing.T) {
 		require.NoError(t, <-ended)
 	})
 }
+
+// No goroutine waits for the answer to a ping, so each way to look for it must read the socket.
+func TestAnUnreadPingCounts(t *testing.T) {
+	for name, answered := range map[string]func(*Wire, *neighbor, *pinger) bool{
+		"as a frame":      func(w *Wire, _ *neighbor, _ *pinger) bool { return !w.receiver.heard.from(peerMAC).IsZero() },
+		"as an answer":    func(_ *Wire, n *neighbor, _ *pinger) bool { return !n.lastSeen().IsZero() },
+		"as a round trip": func(_ *Wire, n *neighbor, _ *pinger) bool { return n.answerTime() > 0 },
+		"in a count":      func(_ *Wire, _ *neighbor, g *pinger) bool { return g.count() > 0 },
+	} {
+		inPingScene(t, func(t *testing.T, s pingScene) {
+			ns := s.wire.neighbors
+			n, g := ns.of(peerHost, source), ns.newPinger(peerHost)
+			defer ns.countAnswers(peerAddr, g)()
+			require.False(t, answered(s.wire, n, g), name)
+			ns.ping(n)
+			time.Sleep(time.Millisecond)
+			require.False(t, s.pings.Idle(), "the answer waits in the socket")
+			require.True(t, answered(s.wire, n, g), name)
+		})
+	}
+}

@@ -54,24 +54,37 @@ func (s packetSocket) Receive(b []byte) (Inbound, error) {
 
 // A polledSocket has no reader that each frame wakes. The goroutines that need its frames read them.
 type polledSocket interface {
-	// poll is Receive, but reports false if no frame waits.
-	poll(b []byte) (Inbound, bool)
+	// Poll is Receive, but reports false if no frame waits.
+	Poll(b []byte) (Inbound, bool)
 }
 
-// kernelPings is the socket for pings of the kernel. Its Receive is never called.
+// A sharedSocket sends pings through the Wire's first socket, whose reader gets the answers.
+type sharedSocket interface {
+	// ReceiveFor makes that reader get the frames of a polledSocket too, if it can.
+	ReceiveFor(Socket) error
+}
+
+// kernelPings is the polledSocket of the kernel. Its Receive is never called.
 type kernelPings struct{ packetSocket }
 
 func (s kernelPings) Send(f Outbound) error { return s.SendUrgent(frame.Frame(f)) }
 
-func (s kernelPings) poll(b []byte) (Inbound, bool) {
-	in, ok := s.Poll(b)
+func (s kernelPings) Poll(b []byte) (Inbound, bool) {
+	in, ok := s.Packet.Poll(b)
 	return Inbound(in), ok
 }
 
-// sharedPings sends pings through the Wire's first socket, whose reader gets the answers. Its Receive is never called.
+// sharedPings is the sharedSocket of the kernel. Its Receive is never called.
 type sharedPings struct{ packetSocket }
 
 func (s sharedPings) Send(f Outbound) error { return s.SendUrgent(frame.Frame(f)) }
+
+func (s sharedPings) ReceiveFor(other Socket) error {
+	if theirs, ok := other.(kernelPings); ok {
+		return s.Packet.ReceiveFor(theirs.Packet)
+	}
+	return nil
+}
 
 func openSocket(ifi *net.Interface, t frame.Traffic, open func(*net.Interface, frame.Traffic) (*socket.Packet, error)) (packetSocket, error) {
 	// The MAC of loopback has six bytes, all zero. So has that of a bridge without ports, which may get some.

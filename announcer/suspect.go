@@ -51,7 +51,8 @@ func (p *proof) add(kind suspectKind, h Host) *suspect {
 	if named && family.has(h.Addr) {
 		s.neighbor = p.neighbors.of(h, c.Source)
 	}
-	s.pinger = &pinger{host: h, off: !named || !p.sender.canPing()}
+	s.pinger = p.neighbors.newPinger(h)
+	s.pinger.off = !named || !p.sender.canPing()
 	p.suspects = append(p.suspects, s)
 	p.added.Set()
 	return s
@@ -84,8 +85,7 @@ func (s *suspect) follow(ctx context.Context) error {
 	defer s.setHas(false)
 	s.progress = s.current()
 	if !s.pinger.off {
-		p.neighbors.pingers.add(p.config.Addr, s.pinger, nil)
-		defer p.neighbors.pingers.remove(p.config.Addr, s.pinger)
+		defer p.neighbors.countAnswers(p.config.Addr, s.pinger)()
 	}
 	if !s.pinger.off && p.capped() { // ping now: the owner may let go while the first round waits for the budget
 		s.awaitPingsEnd(ctx, time.Now().Add(2*steadyAfter))
@@ -122,7 +122,6 @@ func (s *suspect) current() evidence.Progress {
 // station. The reader has told the judge of all claims before these frames.
 func (s *suspect) report() (cleared bool) {
 	p := s.proof
-	p.receiver.pollPings()
 	if n := s.neighbor; n != nil {
 		own, echoed, heard := n.lastReply(), later(n.lastSeen(), s.pinger.timed().measured), s.witnesses.lastHeard(s.host)
 		trusted, needed := n.trustedFrom(), s.neededAnswers()

@@ -3,8 +3,7 @@ package announcer
 import (
 	"context"
 	"net"
-	"sync"
-	"sync/atomic"
+	"net/netip"
 	"time"
 )
 
@@ -30,9 +29,8 @@ const (
 // A pinger pings the floating address at one previous owner, so that a proof needs little ARP until the answers stop.
 // The goroutine of its suspect owns it.
 type pinger struct {
-	host    Host
-	off     bool // the station is not pinged
-	answers atomic.Int64
+	host Host
+	off  bool // the station is not pinged
 
 	seen    int64     // the count of answers when the last wait ended
 	stopped bool      // the last wait ended because answers were missing
@@ -41,21 +39,37 @@ type pinger struct {
 
 	falseAlarms int // each doubles the number of missing answers that end a wait
 
-	mu        sync.Mutex // guards the following field
+	mu        pollingMutex // guards all following fields
+	answers   int64
 	stopwatch stopwatch
+}
+
+func (ns *neighbors) newPinger(h Host) *pinger {
+	return &pinger{host: h, mu: pollingMutex{receiver: ns.receiver}}
+}
+
+// countAnswers passes the answers from addr to g, from now until stop is called.
+func (ns *neighbors) countAnswers(addr netip.Addr, g *pinger) (stop func()) {
+	ns.receiver.pollPings() // earlier answers do not count
+	ns.pingers.add(addr, g, nil)
+	return func() { ns.pingers.remove(addr, g) }
 }
 
 // answer counts an answer from mac. Any goroutine may call it.
 func (g *pinger) answer(mac net.HardwareAddr, sequence uint16, at time.Time) {
-	g.mu.Lock()
+	g.mu.Mutex.Lock()
 	defer g.mu.Unlock()
 	if len(g.host.MACs) == 0 || g.host.Has(mac) {
-		g.answers.Add(1)
+		g.answers++
 		g.stopwatch.stop(sequence, at)
 	}
 }
 
-func (g *pinger) count() int64 { return g.answers.Load() }
+func (g *pinger) count() int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.answers
+}
 
 // timed returns the time and the round trip of the last answer.
 func (g *pinger) timed() stopwatch {
@@ -125,11 +139,9 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 	}
 	for missing := 0; !g.stopped && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
 		_ = sleep(ctx, p.pingLimit.Reserve().Delay())
-		p.receiver.pollPings() // so that a late answer is not credited to the next ping
 		seen, sent := g.count(), time.Now()
 		s.ping()
 		_ = sleepUntil(ctx, sent.Add(minRound), nil)
-		p.receiver.pollPings()
 		switch queued := int(g.lag() / minRound); {
 		case g.count() == seen && !p.receiver.pingsIdle(): // the answer may wait unread
 		case g.count() == seen:

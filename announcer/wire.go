@@ -144,14 +144,14 @@ func OpenPinging(ifi *net.Interface, f Family, o Options) (w *Wire, err error) {
 // packet of the interface then passes one socket instead of two. Both must run for as long as either is used. It does nothing
 // unless both come from [OpenPinging].
 func (w *Wire) ReceivePingsFor(ipv4 *Wire) error {
-	ours, shared := w.receiver.pings.(sharedPings)
-	theirs, polled := ipv4.receiver.pings.(kernelPings)
+	ours, shared := w.receiver.pings.(sharedSocket)
+	_, polled := ipv4.receiver.pings.(polledSocket)
 	if !shared || !polled {
 		return nil
 	}
 	w.receiver.readsFor.Store(ipv4.receiver)
 	ipv4.receiver.readBy.Store(w.receiver)
-	return ours.ReceiveFor(theirs.Packet)
+	return ours.ReceiveFor(ipv4.receiver.pings)
 }
 
 // New returns a Wire that uses sock and closes it. Its frames carry mac.
@@ -175,6 +175,7 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 		protocol: f.protocol(), own: own, sock: sock, pings: o.Pings, loop: o.Loop, began: time.Now(),
 		tally: cmp.Or(o.Tally, new(Tally)), failures: failurelog.New(o.Logger, "receiving"),
 	}
+	r.heard.mu.receiver, r.indirect.mu.receiver, r.requests.mu.receiver = r, r, r
 	ns := &neighbors{family: f, sender: s, receiver: r, log: o.Logger}
 	r.deliverPing, r.ignores = ns.deliverPing, ns.mayBeProxied
 	w := &Wire{
@@ -253,7 +254,6 @@ func (w *Wire) CatchUp(ctx context.Context) bool {
 // ReceivedSince reports whether a frame from mac was received after t. It may also be true if more than 4,096 stations
 // have sent frames.
 func (w *Wire) ReceivedSince(mac net.HardwareAddr, t time.Time) bool {
-	w.receiver.pollPings()
 	return len(mac) == frame.MACLen && w.receiver.heard.maybeSince(mac, t)
 }
 

@@ -119,7 +119,7 @@ func (k *kernel) receive(f *frame) {
 		k.net.segment.transmit(f.answerBy(k.mac))
 	}
 	for s := range k.sockets {
-		if s.family == f.family && s.pings == f.isPing() {
+		if s.receives[frameClass{f.family, f.isPing()}] {
 			s.enqueue(f)
 		}
 	}

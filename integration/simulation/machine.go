@@ -376,6 +376,7 @@ func (m *machine) openWire(ifi *net.Interface, f announcer.Family, o announcer.O
 	if m.gate.ctx.Err() != nil {
 		return nil, errKilled
 	}
-	o.Pings, o.Unicasts = newSocket(m, ifi.Index, f, true), m.openCounter
-	return announcer.New(newSocket(m, ifi.Index, f, false), ifi.HardwareAddr, f, o), nil
+	frames, pings := openSockets(m, ifi.Index, f)
+	o.Pings, o.Unicasts = pings, m.openCounter
+	return announcer.New(frames, ifi.HardwareAddr, f, o), nil
 }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"syscall"
@@ -12,23 +13,71 @@ import (
 // socketQueue is how many frames wait in a socket.
 const socketQueue = 4096
 
-// socket is a packet socket for the frames of a family: an announcer.Socket.
+// socket is a packet socket: an announcer.Socket.
 type socket struct {
 	machine *machine
 	ifindex int
-	family  announcer.Family
-	pings   bool          // it is for pings, not for ARP or neighbor discovery
 	wake    chan struct{} // has one element if there may be a frame
 	closed  chan struct{}
 	once    sync.Once
 
 	// Guarded by the network's mutex.
-	queue []announcer.Inbound
-	busy  bool // the last frame may not be processed yet
+	receives map[frameClass]bool
+	queue    []announcer.Inbound
+	busy     bool // the last frame may not be processed yet
 }
 
-func newSocket(m *machine, ifindex int, f announcer.Family, pings bool) *socket {
-	s := &socket{machine: m, ifindex: ifindex, family: f, pings: pings, wake: make(chan struct{}, 1), closed: make(chan struct{})}
+// A frameClass is what the filter of a socket tells apart.
+type frameClass struct {
+	family announcer.Family
+	pings  bool // not ARP or neighbor discovery
+}
+
+// openSockets opens what [announcer.OpenPinging] does, so that the agents read pings as they do on Linux.
+func openSockets(m *machine, ifindex int, f announcer.Family) (frames, pings announcer.Socket) {
+	if f == announcer.IPv6 {
+		both := newSocket(m, ifindex, frameClass{f, false}, frameClass{f, true})
+		return both, sharedPings{both}
+	}
+	return newSocket(m, ifindex, frameClass{f, false}), polledPings{newSocket(m, ifindex, frameClass{f, true})}
+}
+
+// polledPings is a socket whose frames wake nobody.
+type polledPings struct{ *socket }
+
+func (s polledPings) Send(o announcer.Outbound) error { return s.send(o, decodePing) }
+
+// Poll does not wait at the gate: its caller holds a mutex, and a wait for that would stop the virtual time.
+func (s polledPings) Poll([]byte) (announcer.Inbound, bool) { return s.take() }
+
+func (polledPings) Receive([]byte) (announcer.Inbound, error) {
+	panic("the socket for pings is not polled")
+}
+
+// sharedPings sends pings through the socket for neighbor discovery.
+type sharedPings struct{ *socket }
+
+func (s sharedPings) Send(o announcer.Outbound) error { return s.send(o, decodePing) }
+
+func (sharedPings) Receive([]byte) (announcer.Inbound, error) {
+	panic("a shared socket has two readers")
+}
+
+// ReceiveFor takes over the frames of another socket.
+func (s sharedPings) ReceiveFor(other announcer.Socket) error {
+	s.machine.net.mu.Lock()
+	defer s.machine.net.mu.Unlock()
+	theirs := other.(polledPings).receives
+	maps.Copy(s.receives, theirs)
+	clear(theirs)
+	return nil
+}
+
+func newSocket(m *machine, ifindex int, classes ...frameClass) *socket {
+	s := &socket{machine: m, ifindex: ifindex, receives: map[frameClass]bool{}, wake: make(chan struct{}, 1), closed: make(chan struct{})}
+	for _, c := range classes {
+		s.receives[c] = true
+	}
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
 	if m.boots == m.boot && !m.lacks(ifindex) {
@@ -101,7 +150,9 @@ func (s *socket) Idle() bool {
 }
 
 // Send implements [announcer.Socket].
-func (s *socket) Send(o announcer.Outbound) error {
+func (s *socket) Send(o announcer.Outbound) error { return s.send(o, s.machine.net.segment.decode) }
+
+func (s *socket) send(o announcer.Outbound, decode func(from, to mac, payload []byte) *frame) error {
 	m := s.machine
 	if err := m.gate.pass(); err != nil {
 		return err
@@ -113,10 +164,6 @@ func (s *socket) Send(o announcer.Outbound) error {
 		return syscall.ENODEV
 	case m.boots != m.boot || !m.carrier:
 		return syscall.ENETDOWN
-	}
-	decode := m.net.segment.decode
-	if s.pings {
-		decode = decodePing
 	}
 	f := decode(m.mac, mac(o.To), o.Payload)
 	if m.egress == egressRefuse || f.target == unservableAddr {
