@@ -64,7 +64,7 @@ func TestStatus(t *testing.T) {
 	requireEncoding(t, "status.json", operator.Status{
 		VIP: "10.77.0.100", State: state.StatusHeld, Node: "h1", Owner: owner, Since: &since, Moved: moved, Session: "s",
 		Members: []operator.MemberStatus{{Node: "h2", Priority: 10, Drained: true, Session: "t", RanksLast: true, Unfit: "web"}},
-		Group:   "router", Service: "web", Pin: "h1", Note: "pinned to h1",
+		Group:   "router", Service: "web", Pin: "h1", Note: "pinned to h1", Ineligible: map[string]string{"h4": "no carrier"},
 	})
 }
 
