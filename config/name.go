@@ -3,7 +3,7 @@ package config
 import (
 	"fmt"
 	"net/url"
-	"path/filepath"
+	"path"
 	"regexp"
 	"strconv"
 	"strings"
@@ -83,17 +83,17 @@ func socketPath(s string) (string, string) {
 		return "", ""
 	case len(s) > longestSocket:
 		return "", fmt.Sprintf("%q has %d bytes; the path of a socket has at most %d.", s, len(s), longestSocket)
-	case !filepath.IsAbs(s) || strings.HasSuffix(s, "/") || strings.ContainsFunc(s, unicode.IsControl):
+	case !path.IsAbs(s) || strings.HasSuffix(s, "/") || strings.ContainsFunc(s, unicode.IsControl):
 		return "", fmt.Sprintf("%q is not the absolute path of a socket, such as %q. Use \"\" to disable the socket.", s, DefaultSocket)
 	}
-	return filepath.Clean(s), ""
+	return path.Clean(s), ""
 }
 
 func dataDir(s string) (string, string) {
-	if !filepath.IsAbs(s) || strings.ContainsFunc(s, unicode.IsControl) {
+	if !path.IsAbs(s) || strings.ContainsFunc(s, unicode.IsControl) {
 		return "", fmt.Sprintf("%q is not the absolute path of a directory, such as \"/var/lib/consul-vip\".", s)
 	}
-	return filepath.Clean(s), ""
+	return path.Clean(s), ""
 }
 
 func filename(s string) (string, string) {

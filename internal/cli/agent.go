@@ -1,3 +1,5 @@
+//go:build linux
+
 package cli
 
 import (
@@ -128,11 +130,6 @@ func (c *agentCommand) Run(args []string) int {
 	})
 }
 
-// addressesInEnvironment reports whether a configuration needs no file.
-func addressesInEnvironment() bool {
-	return config.Getenv(config.VIPsVariable) != "" || config.Getenv(config.PoolVariable) != ""
-}
-
 // diskOf returns where the state is saved, or nil. systemd lists the unit's state directories with colons.
 func diskOf(cfg *config.Config, stateDirectories string) saved.Disk {
 	first, _, _ := strings.Cut(stateDirectories, ":")
@@ -191,4 +188,14 @@ func unquoted(err error) error {
 		problems = append(problems, text)
 	}
 	return fmt.Errorf("%s; consul-vip validate shows more", printable.List(problems, shownProblems))
+}
+
+// maxLoggedWarnings keeps a template with thousands of addresses from flooding the log.
+const maxLoggedWarnings = 20
+
+// logWarnings logs the first warnings of a configuration; validate prints all.
+func logWarnings(log hclog.Logger, warnings []config.Warning) {
+	for _, w := range warnings[:min(len(warnings), maxLoggedWarnings)] {
+		log.Warn("configuration warning", "position", w.Position, "summary", w.Summary, "detail", w.Detail, "warnings", len(warnings))
+	}
 }

@@ -1,4 +1,7 @@
 // Package cli has the commands of consul-vip: their flags, their output and the exit codes.
+//
+// An operator's commands need only files or Consul, and also run on macOS and Windows. A host's commands need Linux.
+// The other files reach them only through host_linux.go, which host_other.go replaces.
 package cli
 
 import (
@@ -10,20 +13,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
-
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
-	"github.com/consul-vip/consul-vip/internal/system/daemon"
 )
 
 // Main runs the command line of this process, and returns the exit code. version is what the linker
 // has set, if anything.
 func Main(version string) int {
 	linkedVersion = version
-	// The garbage collector lets a process grow to twice what it needs. It must know the limit of
-	// the control group, at which the kernel kills the process. Without one this is an error.
-	_, _ = memlimit.Set()
-	return run(os.Args[1:], os.Stdout, daemon.StandardError())
+	return run(os.Args[1:], os.Stdout, prepareProcess())
 }
 
 // run is the program without its process: tests call it. It returns the exit code. Whatever a
@@ -69,11 +66,9 @@ type command interface {
 
 // commands returns all commands by name. The screen is stdout for a command that controls a terminal.
 func commands(screen, stdout, stderr io.Writer) map[string]command {
-	return map[string]command{
-		"agent":    &agentCommand{stderr: stderr},
+	table := map[string]command{
 		"validate": &validateCommand{stdout: stdout, stderr: stderr, packaged: packagedConfig},
 		"job":      &jobCommand{stdout: stdout, stderr: stderr, packaged: packagedConfig},
-		"doctor":   &doctorCommand{stdout: stdout, stderr: stderr},
 		"status":   &statusCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"history":  &historyCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"members":  &membersCommand{screen: screen, stdout: stdout, stderr: stderr},
@@ -83,11 +78,11 @@ func commands(screen, stdout, stderr io.Writer) map[string]command {
 		"release":  &releaseCommand{stdout: stdout, stderr: stderr},
 		"drain":    &drainCommand{stdout: stdout, stderr: stderr},
 		"undrain":  &undrainCommand{stdout: stdout, stderr: stderr},
-		"probe":    &probeCommand{stdout: stdout, stderr: stderr},
-		"announce": &announceCommand{stderr: stderr},
 		"import":   &importCommand{stdin: os.Stdin, stdout: stdout, stderr: stderr},
 		"version":  &versionCommand{stdout: stdout, stderr: stderr},
 	}
+	maps.Copy(table, hostCommands(stdout, stderr))
+	return table
 }
 
 // commandLine is what the program reads of its arguments before a command parses them.

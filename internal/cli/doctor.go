@@ -1,3 +1,5 @@
+//go:build linux
+
 package cli
 
 import (
@@ -14,9 +16,6 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
-
-// packagedConfig is the directory that the systemd unit names.
-const packagedConfig = "/etc/consul-vip"
 
 type doctorCommand struct{ stdout, stderr io.Writer }
 

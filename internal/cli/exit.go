@@ -7,9 +7,6 @@ import (
 	"io"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/agent/vip"
-	"github.com/consul-vip/consul-vip/internal/cli/announce"
-	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -41,12 +38,8 @@ func exitCode(err error) int {
 		return exitUsage
 	case errors.As(err, &cfg), errors.Is(err, errImport):
 		return exitConfig
-	case errors.Is(err, vip.ErrConflict), errors.Is(err, announce.ErrConflict), errors.Is(err, errSeveral):
-		return exitConflict
-	case errors.Is(err, lease.ErrLockLost), errors.Is(err, lease.ErrSessionLost), errors.Is(err, vip.ErrAddressLost):
-		return exitLost
 	}
-	return exitFailure
+	return hostExitCode(err)
 }
 
 // report prints err, unless it is nil or a request for help, and returns its

@@ -100,7 +100,7 @@ func (c *importCommand) read(name string) ([]byte, error) {
 
 // importSource describes a file, or "-" for standard input, on this host.
 func importSource(name, id string) (s keepalived.Source, err error) {
-	s = keepalived.Source{Name: filepath.Base(name), ID: id, Root: os.DirFS("/")}
+	s = keepalived.Source{Name: filepath.Base(name), ID: id}
 	if name == "-" {
 		s.Name = "standard input"
 	}
@@ -111,6 +111,8 @@ func importSource(name, id string) (s keepalived.Source, err error) {
 		}
 		s.ID, _, _ = strings.Cut(host, ".")
 	}
-	s.Dir, err = filepath.Abs(filepath.Dir(name))
+	dir, err := filepath.Abs(filepath.Dir(name))
+	drive := filepath.VolumeName(dir) // empty except on Windows
+	s.Root, s.Dir = os.DirFS(drive+"/"), filepath.ToSlash(dir[len(drive):])
 	return s, err
 }

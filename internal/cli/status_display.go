@@ -12,11 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mattn/go-isatty"
-
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
-	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -54,8 +52,8 @@ type display struct {
 
 func newDisplay(out io.Writer, f *statusFlags) *display {
 	d := &display{out: out, prefix: f.prefix, json: f.json, watch: f.watch}
-	file, ok := out.(*os.File)
-	d.terminal = ok && isatty.IsTerminal(file.Fd()) && os.Getenv("TERM") != "dumb"
+	width, _ := terminalSize(out)
+	d.terminal = width > 0 && os.Getenv("TERM") != "dumb"
 	d.colour = d.terminal && os.Getenv("NO_COLOR") == "" // https://no-color.org
 	return d
 }
@@ -114,7 +112,7 @@ func changedRows(before, now []operator.Status) (changed []operator.Status) {
 // the members ignore.
 func writeUnserved(s *sheet, keys *state.State) {
 	var rows [][]string
-	for _, g := range operator.GivenBackSince(keys, time.Now().Add(-status.GivenBackFor)) {
+	for _, g := range operator.GivenBackSince(keys, time.Now().Add(-history.GivenBackFor)) {
 		rows = append(rows, []string{g.VIP, g.Service, timeText(&g.At), fmt.Sprintf("released by %s: %s", g.Node, g.Reason)})
 	}
 	s.table("DOWN\tSERVICE\tSINCE\tREASON", rows)

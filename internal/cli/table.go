@@ -5,13 +5,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
@@ -28,20 +24,6 @@ const (
 	// listedAddresses is how many addresses a cell names.
 	listedAddresses = 3
 )
-
-// terminalSize returns the columns and lines of a terminal, or zeros if out is none.
-func terminalSize(out io.Writer) (width, height int) {
-	file, ok := out.(*os.File)
-	if !ok {
-		return 0, 0
-	}
-	size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return 0, 0
-	}
-	columns, _ := strconv.Atoi(os.Getenv("COLUMNS")) // a serial line has no size
-	return cmp.Or(int(size.Col), max(columns, 0), 80), cmp.Or(int(size.Row), 24)
-}
 
 // table aligns rows below a head. The last cell of a row is a note, which may be empty.
 type table struct {

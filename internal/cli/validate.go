@@ -7,10 +7,11 @@ import (
 	"io"
 	"os"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/consul-vip/consul-vip/config"
 )
+
+// packagedConfig is the directory that the systemd unit names.
+const packagedConfig = "/etc/consul-vip"
 
 type validateCommand struct {
 	stdout, stderr io.Writer
@@ -71,12 +72,7 @@ func counted(n int, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
-// maxLoggedWarnings keeps a template with thousands of addresses from flooding the log.
-const maxLoggedWarnings = 20
-
-// logWarnings logs the first warnings of a configuration; validate prints all.
-func logWarnings(log hclog.Logger, warnings []config.Warning) {
-	for _, w := range warnings[:min(len(warnings), maxLoggedWarnings)] {
-		log.Warn("configuration warning", "position", w.Position, "summary", w.Summary, "detail", w.Detail, "warnings", len(warnings))
-	}
+// addressesInEnvironment reports whether a configuration needs no file.
+func addressesInEnvironment() bool {
+	return config.Getenv(config.VIPsVariable) != "" || config.Getenv(config.PoolVariable) != ""
 }

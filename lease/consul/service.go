@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/consul/api"
-	"golang.org/x/sys/unix"
 )
 
 // Service is how the process is known to its local agent: a service with one TTL
@@ -88,7 +88,7 @@ func UnknownCheck(err error) bool { return HTTPStatus(err) == http.StatusNotFoun
 
 // NobodyListens reports whether err means that there is no agent at the address.
 func NobodyListens(err error) bool {
-	return errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, unix.ENOENT) // a unix socket
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) // a unix socket
 }
 
 // Deregister removes the service and its check from the local agent. Its deadline

@@ -4,21 +4,7 @@ package clock
 import (
 	"context"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
-
-// Boot reads CLOCK_BOOTTIME. Unlike Go's monotonic clock, it keeps counting while the machine is suspended.
-func Boot() time.Duration { return read(unix.CLOCK_BOOTTIME) }
-
-func read(clock int32) time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(clock, &ts); err != nil {
-		// CLOCK_BOOTTIME exists since Linux 2.6.39; without it no deadline can be kept.
-		panic("clock_gettime: " + err.Error())
-	}
-	return time.Duration(ts.Nano())
-}
 
 // Sleep reports whether d passed before ctx ended.
 func Sleep(ctx context.Context, d time.Duration) bool {
@@ -27,15 +13,5 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
-	}
-}
-
-// Suspended returns for how long the machine has been suspended since the boot, within a millisecond.
-func Suspended() time.Duration {
-	for {
-		before, awake, after := Boot(), read(unix.CLOCK_MONOTONIC), Boot()
-		if after-before < time.Millisecond { // else the thread was paused in between
-			return max(before-awake, 0)
-		}
 	}
 }

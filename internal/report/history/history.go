@@ -17,6 +17,10 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
+// GivenBackFor is how long people still see an address that a service has given back. Its job may have been
+// stopped, or have crashed.
+const GivenBackFor = 24 * time.Hour
+
 // Event is a change of the owner of addresses that moved together. Its JSON is the output of `history -json`.
 type Event struct {
 	Time      time.Time   `json:"time"`      // when To bound the addresses, or else when From unbound them

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/announcer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -22,18 +21,6 @@ type Probes struct {
 	Interface string     `json:"interface"` // of the host that has sent them
 	VIP       netip.Addr `json:"vip"`
 	Dropped   []string   `json:"dropped"` // the kinds that get no answer
-}
-
-// With returns p with the result of a filter check.
-func (p Probes) With(found announcer.Passages) Probes {
-	p.Dropped = []string{}
-	if found.Unicast == announcer.PassageDropped {
-		p.Dropped = append(p.Dropped, Unicast)
-	}
-	if found.Broadcast == announcer.PassageDropped {
-		p.Dropped = append(p.Dropped, Broadcast)
-	}
-	return p
 }
 
 // Kinds names the kinds that are dropped.
@@ -55,15 +42,4 @@ func (p Probes) Cost() string {
 // DroppedProbes returns what a member has published about probes that get no answer.
 func DroppedProbes(s *leasestate.State, node string) []Probes {
 	return descriptionOf(s, node).DroppedProbes
-}
-
-// FilterCheck returns the filter check of the probes to the owner of an address. There is none unless another host has bound the
-// address, and this one has an address to ping it from.
-func (l Local) FilterCheck(s *leasestate.State, addr netip.Addr) (t announcer.Trial, possible bool) {
-	lock := s.Locks[addr.String()]
-	if lock.Session == "" || lock.Record.State != leasestate.RecordHeld {
-		return t, false
-	}
-	t = announcer.Trial{Addr: addr, Owner: DecodeOwner(lock.Record.Owner).Station(), Source: l.Identity.Source(addr)}
-	return t, t.Source.IsValid() && len(t.Owner.MACs) > 0 && !t.Owner.Has(l.MAC)
 }

@@ -1,15 +1,9 @@
 package status
 
 import (
-	"time"
-
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 )
-
-// GivenBackFor is how long people still see an address that a service has given back. Its job may have been
-// stopped, or have crashed.
-const GivenBackFor = 24 * time.Hour
 
 // Pool is a pool of this host's configuration.
 type Pool struct {

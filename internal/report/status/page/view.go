@@ -114,7 +114,7 @@ func addressesOf(keys *leasestate.State, locks []operator.Status) (addresses []A
 		a.Problem = a.Problem || troubled[a.Group]
 		addresses = append(addresses, a)
 	}
-	for _, g := range operator.GivenBackSince(keys, time.Now().Add(-status.GivenBackFor)) {
+	for _, g := range operator.GivenBackSince(keys, time.Now().Add(-history.GivenBackFor)) {
 		note := fmt.Sprintf("released by %s: %s", g.Node, g.Reason)
 		addresses = append(addresses, Address{VIP: g.VIP, Service: g.Service, State: leasestate.StatusFree, Since: g.At, Note: note, Problem: true})
 	}

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"errors"
+	"io"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"github.com/consul-vip/consul-vip/internal/agent/vip"
+	"github.com/consul-vip/consul-vip/internal/cli/announce"
+	"github.com/consul-vip/consul-vip/internal/system/daemon"
+	"github.com/consul-vip/consul-vip/lease"
+)
+
+// hostCommands returns the commands that work on this host's network.
+func hostCommands(stdout, stderr io.Writer) map[string]command {
+	return map[string]command{
+		"agent":    &agentCommand{stderr: stderr},
+		"announce": &announceCommand{stderr: stderr},
+		"doctor":   &doctorCommand{stdout: stdout, stderr: stderr},
+		"probe":    &probeCommand{stdout: stdout, stderr: stderr},
+	}
+}
+
+// hostExitCode is exitCode for the errors of those commands.
+func hostExitCode(err error) int {
+	switch {
+	case errors.Is(err, vip.ErrConflict), errors.Is(err, announce.ErrConflict), errors.Is(err, errSeveral):
+		return exitConflict
+	case errors.Is(err, lease.ErrLockLost), errors.Is(err, lease.ErrSessionLost), errors.Is(err, vip.ErrAddressLost):
+		return exitLost
+	}
+	return exitFailure
+}
+
+// prepareProcess adapts the process to its supervisor, and returns its standard error.
+func prepareProcess() io.Writer {
+	// The garbage collector lets a process grow to twice what it needs. It must know the limit of
+	// the control group, at which the kernel kills the process. Without one this is an error.
+	_, _ = memlimit.Set()
+	return daemon.StandardError()
+}

@@ -1,0 +1,71 @@
+//go:build linux
+
+package peer
+
+import (
+	"encoding/hex"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// On completes the owner of an address with an interface of this host.
+func (o Owner) On(name string, here Local, addr netip.Addr) Owner {
+	o.Interface, o.MAC = name, here.MAC.String()
+	o.MACs = slices.DeleteFunc(FormatMACs(here.Identity.MACs), func(mac string) bool { return mac == o.MAC })
+	if source := here.Identity.Source(addr); source.IsValid() {
+		o.Host = source.String()
+	}
+	return o
+}
+
+// Station returns the owner's host as the wire identifies it. An older instance may not publish all fields.
+func (o Owner) Station() announcer.Host {
+	addr, _ := netip.ParseAddr(o.Host)
+	return announcer.Host{Addr: addr.Unmap(), MACs: ParseMACs(append([]string{o.MAC}, o.MACs...))}
+}
+
+// InterfaceMAC returns the MAC of the owner's interface, or nil if the record has no valid one.
+func (o Owner) InterfaceMAC() net.HardwareAddr {
+	if macs := ParseMACs([]string{o.MAC}); len(macs) > 0 {
+		return macs[0]
+	}
+	return nil
+}
+
+// Nonce returns the nonce that the frames of a handover carry. An older instance writes none.
+func Nonce(r leasestate.Record) (n announcer.Nonce) {
+	if b, err := hex.DecodeString(r.Nonce); err == nil && len(b) == len(n) {
+		copy(n[:], b)
+	}
+	return n
+}
+
+// MACsOf returns the MACs that a member or a former one has published.
+func MACsOf(s *leasestate.State, node string) (macs []net.HardwareAddr) {
+	for _, link := range lastDescriptionOf(s, node).Links {
+		macs = append(macs, ParseMACs(link.MACs)...)
+	}
+	return macs
+}
+
+// ParseMACs returns the valid station addresses among texts, which anybody may have written to Consul.
+func ParseMACs(texts []string) (macs []net.HardwareAddr) {
+	for _, text := range texts {
+		if mac, err := net.ParseMAC(text); err == nil && announcer.IsStation(mac) {
+			macs = append(macs, mac)
+		}
+	}
+	return macs
+}
+
+// FormatMACs is the inverse of [ParseMACs].
+func FormatMACs(macs []net.HardwareAddr) (texts []string) {
+	for _, mac := range macs {
+		texts = append(texts, mac.String())
+	}
+	return texts
+}
