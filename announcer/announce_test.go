@@ -3,7 +3,9 @@ package announcer
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -58,6 +60,30 @@ func TestAnnounceNewSchedule(t *testing.T) {
 		require.NoError(t, w.Announce(ctx, Announcement{Addr: vip, Schedule: schedule}, nil))
 		require.Equal(t, ms(0, 200, 1100, 2200, 4400, 14400, 16400, 18400),
 			sock.offsets(arp.OperationRequest, start))
+	})
+}
+
+func TestAnnounceCopies(t *testing.T) {
+	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		var sent atomic.Uint64
+		also := func() []net.HardwareAddr { return []net.HardwareAddr{peerMAC} }
+		require.NoError(t, w.Announce(t.Context(), Announcement{Addr: vip, Schedule: fixed(time.Second, 0), Also: also, Sent: &sent, Count: 2}, nil))
+		var to []net.HardwareAddr
+		for _, f := range sock.frames() {
+			require.Equal(t, vip, f.SenderIP)
+			to = append(to, f.to)
+		}
+		require.Equal(t, []net.HardwareAddr{broadcast, broadcast, peerMAC, broadcast, broadcast, peerMAC}, to)
+		require.EqualValues(t, 2, sent.Load(), "a copy has counted as an announcement")
+	})
+}
+
+func TestMoreCopiesThanTheShareAllowsAtOnce(t *testing.T) {
+	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
+		stations := slices.Repeat([]net.HardwareAddr{peerMAC}, 2*threeHosts.Frames)
+		also := func() []net.HardwareAddr { return stations }
+		require.NoError(t, s.wire.Announce(t.Context(), Announcement{Addr: vip, Schedule: fixed(time.Second, 0), Also: also, Count: 1}, nil))
+		require.Len(t, s.sock.sentTo(peerMAC, vip), len(stations))
 	})
 }
 

@@ -63,7 +63,7 @@ func (p *previousOwners) mayReturn(mac net.HardwareAddr) bool {
 }
 
 // cameBack reports, once for each host, that a silent previous owner has sent a frame within ttl of the takeover. The host check
-// stops watching such a host much sooner.
+// notices that sooner, but may not be watching the host.
 func (p *previousOwners) cameBack(wire link.Wire, ttl time.Duration) bool {
 	before := len(p.awaited)
 	if before > 0 && time.Since(p.freed.since) < ttl {

@@ -3,6 +3,7 @@ package vip
 import (
 	"bytes"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,8 +24,9 @@ const (
 type rivals struct {
 	silent []leasestate.Before // previous owners that may keep, and are no members any more
 
-	mu          sync.Mutex // guards all following fields
-	first, last time.Time  // of the current series of claims
+	mu          sync.Mutex       // guards all following fields
+	first, last time.Time        // of the current series of claims
+	claimant    net.HardwareAddr // of the last claim
 }
 
 // outlasts reports whether the keeper with the MAC own continues in spite of a claim. Of two keepers, the one with the greater MAC
@@ -40,8 +42,20 @@ func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *lea
 	if claim.Received.Sub(r.last) > rivalInterval+rivalYields {
 		r.first = claim.Received
 	}
-	r.last = claim.Received
+	r.last, r.claimant = claim.Received, claim.MAC
 	return r.last.Sub(r.first) < rivalYields
+}
+
+// withClaimant adds the sender of a recent claim to the hosts that the keeper asks. A holder's announcements alone are too far
+// apart to form a series of claims.
+func (r *rivals) withClaimant(hosts []announcer.Host) []announcer.Host {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	listed := slices.ContainsFunc(hosts, func(h announcer.Host) bool { return h.Has(r.claimant) })
+	if listed || time.Since(r.last) > rivalInterval+rivalYields {
+		return hosts
+	}
+	return append(hosts, announcer.Host{MACs: []net.HardwareAddr{r.claimant}})
 }
 
 // lastHeard returns when a rival was last heard, given the time of another host's last probe.

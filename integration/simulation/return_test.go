@@ -1,0 +1,125 @@
+package simulation
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// partition separates some hosts from all other stations. They still hear each other.
+func (s script) partition(hosts ...*host) (heal func()) {
+	var end func()
+	s.locked(func() {
+		for _, h := range hosts {
+			s.net.segment.sides[h.kernel.mac] = true
+		}
+		end = s.excuseSplit()
+		s.net.look()
+	})
+	return func() {
+		s.locked(func() {
+			clear(s.net.segment.sides)
+			s.net.look()
+			end()
+		})
+	}
+}
+
+// withLastInLine returns the owner and its last standby. In one rack, they are each other's witness when its uplink fails.
+func (s script) withLastInLine(owner *host) []*host {
+	line := slices.Collect(s.readKeys().Line(s.addr.String(), owner.name))
+	return []*host{owner, s.named(line[len(line)-1].Node)}
+}
+
+// moveTo gives a host the address, by draining the others for a while.
+func (s script) moveTo(h *host) {
+	defer time.Sleep(5 * sec)
+	for _, other := range s.standbysOf(h) {
+		defer drain(s.cluster, s.on(other))()
+	}
+	time.Sleep(5 * sec)
+}
+
+// expectOneOwner heals a partition with an owner on each side. The old one must yield within a time.
+func (s script) expectOneOwner(old *host, heal func(), within time.Duration) {
+	assert.Len(s.t, s.ownersOf(s.addr), 2, "the owners before the partition heals")
+	heal()
+	time.Sleep(within)
+	successor, alone := s.ownershipOf(s.base.VIPs[0])
+	time.Sleep(3 * sec)
+	assert.True(s.t, alone && successor.host != old && successor.lasts(), "the successor is not the only owner after %s", within)
+}
+
+// returnTime is how long docs/reference/failures.md lets a replaced owner answer after its return.
+func returnTime(v config.VIP) time.Duration {
+	if v.FailoverOnOutage {
+		return 500 * ms
+	}
+	return yieldsWithin
+}
+
+// The cut is too short for the owner to notice, and no broadcast tells it of its successor.
+func TestShortCutBehindASwitch(t *testing.T) {
+	inEachMode(t, 1, func(t *testing.T, seed uint64, cfg config.Config) {
+		cfg.VIPs[0].HostCheck.Interval = config.DefaultHostCheckInterval
+		s := newScript(t, seed, cfg, 3)
+		s.behind(dropsProbes)
+		s.perform(func() {
+			old := s.owner()
+			defer cutOff(old)()
+			heal := s.partition(old)
+			time.Sleep(500 * ms)
+			s.expectOneOwner(old, heal, returnTime(cfg.VIPs[0]))
+		})
+	})
+}
+
+// The owner has a witness all along, so it does not doubt. Its successor has to notice the return.
+func TestRackReturns(t *testing.T) {
+	cuts, switches := []time.Duration{12 * sec, 22 * sec}, []suppression{floods, dropsProbes}
+	inEachMode(t, len(cuts), func(t *testing.T, seed uint64, cfg config.Config) {
+		cfg.VIPs[0].HostCheck.Interval = config.DefaultHostCheckInterval
+		s := newScript(t, seed, cfg, 4)
+		s.behind(switches[seed])
+		s.perform(func() {
+			rack := s.withLastInLine(s.owner())
+			defer cutOff(rack...)()
+			heal := s.partition(rack...)
+			time.Sleep(cuts[seed])
+			s.expectOneOwner(rack[0], heal, returnTime(cfg.VIPs[0]))
+		}, exitLost)
+	})
+}
+
+// No host check notices the keeper's return, and its broadcast probes find nobody. The two members know each other, so no excuse
+// applies. The seeds give the keeper the smaller and the greater MAC.
+func TestKeeperMeetsTheHolderBehindASwitch(t *testing.T) {
+	for name, tt := range map[string]struct{ healsAfter, within time.Duration }{
+		"during the first announcements": {400 * ms, rivalsMeet},
+		"after the first announcements":  {5 * sec, 11*sec + rivalsMeet},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVariants(t, 2, func(t *testing.T, seed uint64) {
+				cfg := shippedConfig()
+				cfg.VIPs[0].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
+				cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].HostCheck.Misses = true, 0
+				s := newScript(t, seed, cfg, 3)
+				s.behind(dropsProbes)
+				s.perform(func() {
+					keeper := s.hosts[2*seed]
+					s.moveTo(keeper)
+					defer cutOff(keeper)()
+					heal := s.splitOff(keeper.kernel)
+					eventually(time.Minute, func() bool { return len(s.ownersOf(s.addr)) == 2 })
+					time.Sleep(tt.healsAfter)
+					s.expectOneOwner(keeper, heal, tt.within)
+				})
+			})
+		})
+	}
+}
