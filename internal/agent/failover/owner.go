@@ -135,6 +135,9 @@ func (e *Elector) mustObey(s LocalState, said signal) bool {
 // Consul answers, even late, transfers the lock instead.
 func (e *Elector) onOffer(ctx context.Context, s LocalState, from station) {
 	keys, _ := e.cluster.locks.State()
+	if e.hearsAgain(ctx, keys) {
+		return
+	}
 	fit, _, groupNode := e.inGroup(keys, s)
 	reason := leasestate.ErrUnfit
 	if fit {

@@ -186,7 +186,7 @@ func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from statio
 		e.standby.noteOwner(from)
 		e.standby.vetoed = false
 		_, member := keys.Members[e.cluster.locks.Node()] // while Consul works, a host without a session could not take over
-		better := from.said.unfit && fit && group != groupElsewhere
+		better := from.said.unfit && fit && group != groupElsewhere && e.hearsOnOtherLinks(ctx, keys)
 		if better && !e.standby.everVetoed && e.mayBid(keys, s) && e.canProve(keys, from) && (member || e.cluster.lacksConsul(true)) {
 			e.messenger.tell(ctx, signal{kind: kindOffer, value: uint32(keys.Index)}, from)
 		}

@@ -96,6 +96,13 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 	}
 }
 
+// Hears reports whether a witness has answered within a second or answers now, without waiting for the next round. It is true if
+// there is none to ask.
+func (l *Link) Hears(ctx context.Context, keys *leasestate.State) bool {
+	hears, _ := l.hears(ctx, keys)
+	return hears
+}
+
 // hears probes the witnesses, and is true if there are none. It asks each family's wire, which thereby learns when its
 // gateway falls silent. conclusive reports whether a silence would show that the fault is this host's: a gateway or a
 // named witness has answered before, or there are two other members, which publish whether they hear each other.

@@ -1,0 +1,62 @@
+package failover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// cutOffAfter is longer than the second for which [link.Link.Hears] counts an answer. A standby that still hears a witness has
+// then heard it during the owner's silence.
+const cutOffAfter = 1500 * time.Millisecond
+
+// inGroup reports whether this host is fit for the address and can serve its whole group. It also returns where the
+// group is, and with groupElsewhere on which node.
+func (e *Elector) inGroup(keys *leasestate.State, s LocalState) (fit bool, p groupPlace, node string) {
+	group := e.cluster.groupOf(keys, e.name)
+	fit = s.Fit && !slices.ContainsFunc(group, func(o *Elector) bool {
+		return o != e && o.address.LocalState().broken() || o.link != e.link && o.cutOff()
+	})
+	if len(group) == 0 || group[0] == e {
+		return fit, groupUndecided, ""
+	}
+	switch first := group[0].otherOwner.Load(); {
+	case group[0].address.LocalState().serves():
+		return fit, groupHere, ""
+	case first != nil && group[0].ServedElsewhere() && first.node != "" && !first.said.unfit:
+		return fit, groupElsewhere, first.node
+	}
+	return fit, groupUndecided, ""
+}
+
+// cutOff reports whether this host serves the address in doubt, on a link that stays silent. The group's addresses on other links
+// then ask for offers. The whole switch may have stalled instead, which hearsOnOtherLinks and hearsAgain rule out.
+func (e *Elector) cutOff() bool {
+	since := e.link.SilentSince()
+	return !since.IsZero() && time.Since(since) > cutOffAfter && e.address.LocalState().InDoubt
+}
+
+// hearsOnOtherLinks reports whether a witness answers on each other link of the group. A standby asks before it makes an offer,
+// because the owner may be the first to notice that a switch has stalled.
+func (e *Elector) hearsOnOtherLinks(ctx context.Context, keys *leasestate.State) bool {
+	return !slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return !l.Hears(ctx, keys) })
+}
+
+// hearsAgain reports whether a witness answers on another link of the group that still counts as silent. An owner asks before it
+// accepts an offer, because the standby may be the first to notice that a stall has ended.
+func (e *Elector) hearsAgain(ctx context.Context, keys *leasestate.State) bool {
+	return slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return !l.SilentSince().IsZero() && l.Hears(ctx, keys) })
+}
+
+// otherLinks returns the links of the address's group, without the address's own.
+func (e *Elector) otherLinks(keys *leasestate.State) (links []*link.Link) {
+	for _, o := range e.cluster.groupOf(keys, e.name) {
+		if o.link != e.link && !slices.Contains(links, o.link) {
+			links = append(links, o.link)
+		}
+	}
+	return links
+}

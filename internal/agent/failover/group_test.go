@@ -1,0 +1,75 @@
+package failover
+
+import (
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// fixedAddress is an address whose state never changes.
+type fixedAddress struct {
+	Address
+	state LocalState
+}
+
+func (a fixedAddress) LocalState() LocalState { return a.state }
+
+// addSecondLink groups the rig's address with one on another link, and returns that link.
+func (r *rig) addSecondLink(holder string, s LocalState, witnessAnswers bool) *link.Link {
+	const second = "10.77.0.101"
+	grouped := func(m *leasestate.Member) {
+		m.VIPs[second], m.Groups = m.VIPs[vip], map[string][]string{"router": {vip, second}}
+	}
+	r.keys.Set(keysOf(heldBy(holder), member(h1, grouped), member(h2, grouped), member(h3, grouped)))
+	var silent atomic.Bool
+	silent.Store(!witnessAnswers)
+	l := link.New(&net.Interface{HardwareAddr: macOf(h2)}, &fixture.Wire{DeadEnd: &silent})
+	l.SetIdentity(netif.Identity{MACs: []net.HardwareAddr{macOf(h2)}, Addrs: addrOf(h2)})
+	cluster := r.elector.cluster
+	r.t.Cleanup(cluster.join(NewElector(cluster, fixedAddress{state: s}, netip.MustParseAddr(second), l, r.elector.log)))
+	return l
+}
+
+func TestGroupLeavesAnOwnerWithASilentLink(t *testing.T) {
+	for name, tt := range map[string]struct {
+		silentFor               time.Duration
+		inDoubt, witnessAnswers bool
+		leaves                  bool
+	}{
+		"the link stays silent":         {silentFor: 2 * sec, inDoubt: true, leaves: true},
+		"a stall has just begun":        {silentFor: sec, inDoubt: true},
+		"a stall has just ended":        {silentFor: 2 * sec, inDoubt: true, witnessAnswers: true},
+		"Consul has confirmed the lock": {silentFor: 2 * sec},
+	} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.owns(true)
+			l := r.addSecondLink("h2", LocalState{Since: time.Now(), Fit: true, InDoubt: tt.inDoubt}, tt.witnessAnswers)
+			r.outage()
+			l.SetHearing(link.Hearing{SilentSince: time.Now(), DeadEnd: true})
+			r.pass(tt.silentFor)
+			r.hear(h3, signal{kind: kindOffer})
+			r.pass(sec / 4)
+			assert.Equal(t, tt.leaves, !r.bound(), name)
+		})
+	}
+}
+
+func TestStandbyOffersOnlyWithAWitnessOnEachLink(t *testing.T) {
+	for _, witnessAnswers := range []bool{true, false} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.addSecondLink("h1", LocalState{Able: true, Fit: true}, witnessAnswers)
+			r.outage()
+			r.hear(h1, signal{kind: kindServing, unfit: true})
+			assert.Equal(t, witnessAnswers, len(r.signals(kindOffer)) > 0)
+		})
+	}
+}
