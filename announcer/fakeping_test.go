@@ -3,6 +3,7 @@ package announcer
 import (
 	"bytes"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ type pingSocket struct {
 	stations []*station
 	filters  map[*station]pingRule
 	pinged   map[netip.Addr]int
+	delays   []time.Duration // of the next answers
 }
 
 // A pingRule decides whether a station answers a ping for an address that it has, or does not have.
@@ -78,7 +80,11 @@ func (p *pingSocket) Send(o Outbound) error {
 			has = rule(m.Destination, has)
 		}
 		if reached && has {
-			time.AfterFunc(20*time.Microsecond, func() {
+			delay := 20 * time.Microsecond
+			if len(p.delays) > 0 {
+				delay, p.delays = p.delays[0], p.delays[1:]
+			}
+			time.AfterFunc(delay, func() {
 				p.in <- Inbound{From: s.mac, Payload: frame.Ping{Source: m.Destination, Destination: m.Source, Reply: true}.Encode(frame.PingSequence(o.Payload)), Received: time.Now()}
 			})
 		}
@@ -91,6 +97,13 @@ func (p *pingSocket) filter(s *station, rule pingRule) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.filters[s] = rule
+}
+
+// holdBack delays the next n answers, so that ARP and later pings overtake them.
+func (p *pingSocket) holdBack(n int, d time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.delays = slices.Repeat([]time.Duration{d}, n)
 }
 
 func (p *pingSocket) count(addr netip.Addr) int {

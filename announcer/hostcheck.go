@@ -348,7 +348,11 @@ func (h *hostCheck) countMissed(at time.Time) {
 		roundTrip = max(roundTrip, UnmeasuredSilence/2) // unmeasured: the host sent frames, but did not answer for its own address
 	}
 	outwaited := time.Since(later(h.silence.firstMiss, h.silence.canary)) > roundTrip
-	dies := !h.state.Dead && missed >= h.config.Misses && outwaited && h.established() && !h.cutOff()
+	dies := !h.state.Dead && missed >= h.config.Misses && outwaited && h.established()
+	if dies && h.cutOff() {
+		dies = false
+		h.logCutOff()
+	}
 	if dies {
 		h.silence.dead = time.Now()
 	}
@@ -372,6 +376,14 @@ func (h *hostCheck) cutOff() bool {
 	together := max(splitTime, splitIntervals*h.config.Interval) + 2*h.config.Interval // answers may have got lost before
 	members := h.witnesses.members()
 	return anySeenAfter(members, h.state.Since.Add(-together)) && !anySeenAfter(members, h.halfway)
+}
+
+// logCutOff says once in each silence why the host is not declared dead.
+func (h *hostCheck) logCutOff() {
+	if !h.silence.logged {
+		h.silence.logged = true
+		h.wire.log.Warn("not taking over yet, because all other members fell silent at once", "host", h.config.Host.Addr.String())
+	}
 }
 
 func (h *hostCheck) setMissed(n int) {

@@ -109,6 +109,16 @@ func TestCheckHostWhereICMPIsFiltered(t *testing.T) {
 	}
 }
 
+func TestCheckDoesNotLogLatePingsAsDropped(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		_, stop := s.watch(t, nil)
+		defer stop()
+		s.pings.holdBack(16, 9*checkInterval)
+		time.Sleep(2 * pingPause)
+		require.Zero(t, s.warnings())
+	})
+}
+
 func TestPingsPauseAndResume(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
 		s.pings.filter(s.peer, dropAll)
@@ -166,6 +176,7 @@ func TestPingsNoticeASplit(t *testing.T) {
 			time.Sleep(time.Second)
 			require.Empty(t, told.all())
 			require.LessOrEqual(t, len(s.sock.frames()), 40)
+			require.Equal(t, 1, s.log.count("all other members fell silent at once"))
 			s.third.die(false)
 			time.Sleep(2 * retryPause)
 			require.Len(t, told.all(), 1)

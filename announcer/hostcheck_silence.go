@@ -40,6 +40,7 @@ type hostSilence struct {
 	firstMiss time.Time
 	canary    time.Time // when the canary was first asked for; its answer needs a round trip from then
 	dead      time.Time // when the host counted as dead, or zero
+	logged    bool      // by logCutOff
 }
 
 // hostFacts is what decides about a follow-up besides the silence.

@@ -101,6 +101,12 @@ func (n *neighbor) pinged() pingHistory {
 	return n.pings
 }
 
+func (n *neighbor) lostPing() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.stopwatch.lost()
+}
+
 // roundTrip returns how long the host's last answers to pings took.
 func (n *neighbor) roundTrip() time.Duration {
 	n.mu.Lock()

@@ -200,7 +200,7 @@ func (ns *neighbors) ping(n *neighbor) (enough bool) {
 		ns.sender.pingWith(sequence, to, n.source, n.host.Addr)
 	}
 	drops := n.pinged().drops
-	if drops && !before.drops {
+	if drops && n.lostPing() {
 		ns.logDropped(n.host.Addr, n.host.Addr)
 	}
 	return (to != nil || underWay) && !drops

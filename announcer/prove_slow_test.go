@@ -213,7 +213,7 @@ func TestStopwatch(t *testing.T) {
 	require.Equal(t, 150*time.Millisecond, s.roundTrip, "the first one was lost")
 	s.stop(3, at(195))
 	require.Equal(t, 140*time.Millisecond, s.roundTrip, "it falls slowly")
-	require.Empty(t, s.open)
+	require.Len(t, s.open, 1, "the first ping may still be answered")
 }
 
 // The rounds of each proof are seconds apart, and the latest answer is one to another proof.

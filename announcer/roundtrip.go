@@ -36,5 +36,10 @@ func (s *stopwatch) stop(sequence uint16, at time.Time) {
 		return
 	}
 	s.roundTrip, s.measured = max(at.Sub(s.open[i].at), s.roundTrip-at.Sub(s.measured)/2), at
-	s.open = slices.Delete(s.open, 0, i+1)
+	s.open = slices.Delete(s.open, i, i+1) // this answer may have overtaken earlier ones
+}
+
+// lost reports whether a ping has had no answer for so long that the answer is not merely late.
+func (s *stopwatch) lost() bool {
+	return len(s.open) > 0 && time.Since(s.open[0].at) > s.roundTrip+UnmeasuredSilence/2
 }

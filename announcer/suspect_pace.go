@@ -103,6 +103,9 @@ func (s *suspect) awaitLateAnswer(ctx context.Context) {
 // pause waits until the next round is due, or ctx ends.
 func (s *suspect) pause(ctx context.Context, f finding) {
 	p, began, lack := s.proof, s.rounds.began, s.progress.Lack
+	if f == owned && s.pinger.dropped() && s.pinger.lostPing() {
+		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
+	}
 	var claimed, direct bool
 	p.locked(func() { claimed, direct = p.claims > 0, p.result.Answered })
 	switch until := p.began.Add(lack.Until); {

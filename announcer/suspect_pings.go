@@ -78,6 +78,12 @@ func (g *pinger) timed() stopwatch {
 	return g.stopwatch
 }
 
+func (g *pinger) lostPing() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.stopwatch.lost()
+}
+
 // lag returns how long answers wait in a queue, or 0 on an idle link.
 func (g *pinger) lag() time.Duration { return g.timed().roundTrip.Truncate(minRound) }
 
@@ -134,7 +140,6 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 	p, g := s.proof, s.pinger
 	g.owned(time.Now())
 	if g.dropped() {
-		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
 		return
 	}
 	for missing := 0; !g.stopped && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {

@@ -56,6 +56,14 @@ func TestProveWhereICMPIsFiltered(t *testing.T) {
 	}
 }
 
+func TestProveDoesNotLogLatePingsAsDropped(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.pings.holdBack(40, 100*time.Millisecond)
+		s.awaitRelease(t, 3*time.Second)
+		require.Zero(t, s.warnings())
+	})
+}
+
 // NAT or IPVS answer pings for an address that the kernel does not have.
 func TestARPOverrulesPings(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
