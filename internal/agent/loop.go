@@ -111,7 +111,7 @@ type slot struct {
 	ended  chan struct{} // closes when vip has ended
 	next   *placement    // starts when vip has ended; may be nil
 
-	inSubnet bool // this host has the address's subnet; see markRemote
+	onSegment bool // this host or a neighbor has the address's subnet; see markRemote
 }
 
 // end tells the VIP to end.

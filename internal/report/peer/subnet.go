@@ -23,17 +23,13 @@ func AnyHasInterface(s *leasestate.State, addr netip.Addr, name string) bool {
 	return false
 }
 
-// OtherAddrs returns the own addresses of all members but node; s may be nil. A member that has lost its session counts
+// OtherLinks returns the links of all members but node; s may be nil. A member that has lost its session counts
 // while its key exists, because it may serve through an outage of Consul.
-func OtherAddrs(s *leasestate.State, node string) (addrs []netip.Prefix) {
+func OtherLinks(s *leasestate.State, node string) (links []DescribedLink) {
 	if s == nil {
 		return nil
 	}
-	add := func(other string) {
-		for _, l := range lastDescriptionOf(s, other).Links {
-			addrs = append(addrs, l.Addrs...)
-		}
-	}
+	add := func(other string) { links = append(links, lastDescriptionOf(s, other).Links...) }
 	for other := range s.Members {
 		if other != node {
 			add(other)
@@ -44,15 +40,32 @@ func OtherAddrs(s *leasestate.State, node string) (addrs []netip.Prefix) {
 			add(other)
 		}
 	}
-	return addrs
+	return links
 }
 
 // Remote reports whether addr is in a subnet of others, in which this host has none of its own addresses. A /32 or /128
 // there is enough, as DHCPv6 assigns it. addr itself, which another program may have bound, shows no subnet.
-func Remote(addr netip.Addr, own, others []netip.Prefix) bool {
-	return slices.ContainsFunc(others, func(subnet netip.Prefix) bool {
+func Remote(addr netip.Addr, own []netip.Prefix, others []DescribedLink) bool {
+	lacked := func(subnet netip.Prefix) bool {
 		return subnet.Contains(addr) && subnet.Addr() != addr &&
 			!slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.IsSingleIP() && subnet.Contains(p.Addr()) || p.Contains(addr) })
+	}
+	return slices.ContainsFunc(others, func(l DescribedLink) bool { return slices.ContainsFunc(l.Addrs, lacked) })
+}
+
+// NeighborHasSubnet reports whether addr is in a subnet of one of the others that shares a segment with the link whose addresses
+// are here. The address then belongs on that segment, as in a routed block of which only one host has a fixed address.
+func NeighborHasSubnet(addr netip.Addr, here []netip.Prefix, others []DescribedLink) bool {
+	return slices.ContainsFunc(others, func(l DescribedLink) bool {
+		return l.hasSubnet(addr) && slices.ContainsFunc(here, l.neighbors)
+	})
+}
+
+// neighbors reports whether the link and a host's own address are on one segment. Subnets of different segments may nest, so each
+// must contain the other's address. The link-local subnet is on every segment.
+func (l DescribedLink) neighbors(own netip.Prefix) bool {
+	return !own.Addr().IsLinkLocalUnicast() && slices.ContainsFunc(l.Addrs, func(there netip.Prefix) bool {
+		return there.Addr() != own.Addr() && there.Contains(own.Addr()) && own.Contains(there.Addr())
 	})
 }
 

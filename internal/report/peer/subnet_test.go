@@ -46,7 +46,28 @@ func TestRemote(t *testing.T) {
 		"a /32 elsewhere":          {"10.1.0.1/32", "10.0.0.2/24", true},
 		"bound by another program": {"10.1.0.1/24", "10.0.0.100/24", false},
 	} {
-		own, others := []netip.Prefix{netip.MustParsePrefix(tt.own)}, []netip.Prefix{netip.MustParsePrefix(tt.other)}
+		own, others := []netip.Prefix{netip.MustParsePrefix(tt.own)}, []DescribedLink{{Addrs: []netip.Prefix{netip.MustParsePrefix(tt.other)}}}
 		assert.Equal(t, tt.want, Remote(netip.MustParseAddr("10.0.0.100"), own, others), name)
+	}
+}
+
+func TestNeighborHasSubnet(t *testing.T) {
+	addr, block := netip.MustParseAddr("203.0.113.5"), netip.MustParsePrefix("203.0.113.2/29")
+	for name, tt := range map[string]struct {
+		own, other string
+		want       bool
+	}{
+		"the same subnet":          {"10.0.0.1/24", "10.0.0.2/24", true},
+		"in the other family":      {"fd00::1/64", "fd00::2/64", true},
+		"another subnet":           {"10.1.0.1/24", "10.0.0.2/24", false},
+		"nested in the other's":    {"10.0.1.1/24", "10.0.0.2/16", false},
+		"the other's is nested":    {"10.0.1.1/16", "10.0.0.2/24", false},
+		"link-local":               {"169.254.0.1/16", "169.254.0.2/16", false},
+		"one address on each host": {"10.0.0.1/24", "10.0.0.1/24", false},
+	} {
+		here, other := []netip.Prefix{netip.MustParsePrefix(tt.own)}, netip.MustParsePrefix(tt.other)
+		assert.Equal(t, tt.want, NeighborHasSubnet(addr, here, []DescribedLink{{Addrs: []netip.Prefix{other, block}}}), name)
+		twoLinks := []DescribedLink{{Addrs: []netip.Prefix{other}}, {Addrs: []netip.Prefix{block}}}
+		assert.False(t, NeighborHasSubnet(addr, here, twoLinks), "%s, and the block is on another link", name)
 	}
 }
