@@ -9,6 +9,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -88,7 +89,7 @@ func senders(keys *leasestate.State) (hosts, holders []string) {
 		}
 	}
 	holders = slices.Sorted(maps.Keys(holding))
-	hosts = slices.Concat(holders, slices.Collect(maps.Keys(keys.Members)))
+	hosts = slices.Concat(holders, peer.SharingARPRate(keys))
 	slices.Sort(hosts)
 	return slices.Compact(hosts), holders
 }

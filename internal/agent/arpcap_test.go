@@ -17,16 +17,36 @@ func TestSenders(t *testing.T) {
 	lock := func(node, session string, unbound bool) leasestate.Lock {
 		return leasestate.Lock{Session: session, Record: leasestate.Record{Node: node, Session: session, Unbound: unbound}}
 	}
-	hosts, holders := senders(&leasestate.State{
-		Members: map[string]leasestate.Member{"h3": {}, "h2": {}, "h5": {}},
-		Former:  map[string]leasestate.Former{"h4": {}},
-		Locks: map[string]leasestate.Lock{
-			"a": lock("h3", "s3", false), "b": lock("h3", "s3", false), "of an owner that stops": lock("h1", "s1", false),
-			"free": lock("h6", "", false), "unbound": lock("h2", "s2", true), "of consul lock": {Session: "other"},
-		},
+	keys := fixture.KeysWith(map[string][2]string{
+		"p/.members/h3": {"{}", "s3"}, "p/.members/h2": {"{}", "s2"}, "p/.members/h5": {"{}", "s5"}, "p/.members/h4": {"{}", ""},
 	})
+	keys.Locks = map[string]leasestate.Lock{
+		"a": lock("h3", "s3", false), "b": lock("h3", "s3", false), "of an owner that stops": lock("h1", "s1", false),
+		"free": lock("h6", "", false), "unbound": lock("h2", "s2", true), "of consul lock": {Session: "other"},
+	}
+	hosts, holders := senders(keys)
 	assert.Equal(t, []string{"h1", "h2", "h3", "h5"}, hosts)
 	assert.Equal(t, []string{"h1", "h3"}, holders)
+}
+
+func TestAnIdleMemberCountsOnlyBesideAnOlderOne(t *testing.T) {
+	const (
+		idle   = `{"skips_idle":true}`
+		linked = `{"skips_idle":true,"links":[{"interface":"eth0"}]}`
+	)
+	for name, tt := range map[string]struct {
+		h3   string
+		want []string
+	}{
+		"all skip it":          {linked, []string{"h1", "h3"}},
+		"an older member":      {`{"links":[{"interface":"eth0"}]}`, []string{"h1", "h2", "h3"}},
+		"an older idle member": {`{}`, []string{"h1", "h2", "h3"}},
+	} {
+		hosts, _ := senders(fixture.KeysWith(map[string][2]string{
+			"p/.members/h1": {linked, "s1"}, "p/.members/h2": {idle, "s2"}, "p/.members/h3": {tt.h3, "s3"},
+		}))
+		assert.Equal(t, tt.want, hosts, name)
+	}
 }
 
 func TestTheLogSaysWhatTheCapCosts(t *testing.T) {

@@ -34,7 +34,7 @@ func (a *agent) describe() {
 	unreachable, _ := a.prober.Unreachable()
 	a.member.Describe(a.links.Describe(peer.Description{
 		Pools: a.pools.published, Settings: a.settings.shared, OwnSettings: a.settings.own,
-		DroppedProbes: dropped, Unreachable: unreachable, ReloadRefused: a.reloadErr != nil,
+		DroppedProbes: dropped, Unreachable: unreachable, ReloadRefused: a.reloadErr != nil, SkipsIdle: a.arpCap.rate > 0,
 	}))
 }
 

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -26,6 +27,8 @@ type Description struct {
 	ReloadRefused bool `json:"reload_refused,omitempty"`
 	// AwaitsBids says that the instance binds no address while another member bids for it. Version 0.5.0 may.
 	AwaitsBids bool `json:"awaits_bids,omitempty"`
+	// SkipsIdle says that the instance can divide max_arp_rate among the members with links only. Version 0.7.0 counts all.
+	SkipsIdle bool `json:"skips_idle,omitempty"`
 }
 
 // DescribedLink is a link of an instance that has, or may get, addresses.
@@ -44,6 +47,16 @@ func descriptionOf(s *leasestate.State, node string) Description {
 // ReloadRefused reports whether a member has refused its last reload.
 func ReloadRefused(s *leasestate.State, node string) bool {
 	return descriptionOf(s, node).ReloadRefused
+}
+
+// SharingARPRate returns the members that get a share of max_arp_rate, in any order. An idle member, which has no link, sends no
+// frame. But all members must compute the same shares, so it counts until each of them publishes [Description].SkipsIdle.
+func SharingARPRate(s *leasestate.State) []string {
+	nodes := slices.Collect(maps.Keys(s.Members))
+	if slices.ContainsFunc(nodes, func(node string) bool { return !descriptionOf(s, node).SkipsIdle }) {
+		return nodes
+	}
+	return slices.DeleteFunc(nodes, func(node string) bool { return len(descriptionOf(s, node).Links) == 0 })
 }
 
 // has reports whether a MAC is one of the host's.
