@@ -53,9 +53,11 @@ func interruptOf(getenv func(string) string) (interrupt, error) {
 // which costs a handover, whereas a restart that never comes costs a crash.
 func (i interrupt) stopReason(ctx context.Context, signal error) error {
 	if i == interruptAsksNomad {
-		switch restarts, err := nomad.Restarts(ctx); {
+		switch restarts, reason, err := nomad.Restarts(ctx); {
 		case err != nil:
 			return fmt.Errorf("%w, and Nomad could not be asked why: %w", signal, err)
+		case !restarts && reason != "": // older agents know a stop by the beginning of this text
+			return fmt.Errorf("%w, from Nomad: %s", signal, reason)
 		case !restarts:
 			return signal
 		}

@@ -30,9 +30,10 @@ const (
 
 // allocation is what Nomad's servers want of an allocation.
 type allocation struct {
-	DesiredStatus     string
-	DesiredTransition struct{ Migrate bool } // by a drain, or by `nomad alloc stop`
-	NextAllocation    string                 // that of a system job is on the same host
+	DesiredStatus      string
+	DesiredDescription string
+	DesiredTransition  struct{ Migrate bool } // by a drain, or by `nomad alloc stop`
+	NextAllocation     string                 // that of a system job is on the same host
 }
 
 // restarts reports whether a task that gets its kill signal is followed by another one.
@@ -40,16 +41,24 @@ func (a allocation) restarts() bool {
 	return !a.DesiredTransition.Migrate && (a.DesiredStatus == "run" || a.NextAllocation != "")
 }
 
+// reason returns Nomad's words for why it stops the task. They may be empty.
+func (a allocation) reason() string {
+	if a.DesiredTransition.Migrate { // Nomad's description names neither cause
+		return strings.TrimSpace(a.DesiredDescription + " (node drain or alloc stop)")
+	}
+	return a.DesiredDescription
+}
+
 // Restarts asks Nomad whether it starts this process's task again, in this allocation or in the next one. Nomad has the
-// same signal for an update, a restart and a stop. Restarts returns within half a second.
-func Restarts(ctx context.Context) (bool, error) {
+// same signal for an update, a restart and a stop. The reason of a stop may be empty. Restarts returns within half a second.
+func Restarts(ctx context.Context) (restarts bool, reason string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	a, err := askTaskAPI(ctx)
 	if err != nil {
 		a, err = askHTTP(ctx)
 	}
-	return err == nil && a.restarts(), err
+	return err == nil && a.restarts(), a.reason(), err
 }
 
 // Check tries both ways of [Restarts], and logs what is missing before it matters.

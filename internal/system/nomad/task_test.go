@@ -73,10 +73,22 @@ func TestWhatIsARestart(t *testing.T) {
 	}
 }
 
+func TestAStopHasNomadsReason(t *testing.T) {
+	for allocation, want := range map[string]string{
+		`{"DesiredStatus":"evict","DesiredDescription":"Preempted"}`:             "Preempted",
+		`{"DesiredDescription":"migrated","DesiredTransition":{"Migrate":true}}`: "migrated (node drain or alloc stop)",
+	} {
+		asTask(t, answers("identity", allocation), httptest.NewServer(fails(http.StatusForbidden)))
+		_, reason, err := Restarts(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, want, reason)
+	}
+}
+
 func TestNoAnswerIsNoRestart(t *testing.T) {
 	hangs := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	asTask(t, hangs, httptest.NewServer(hangs))
-	restarts, err := Restarts(t.Context())
+	restarts, _, err := Restarts(t.Context())
 	assert.ErrorIs(t, err, context.DeadlineExceeded)
 	assert.False(t, restarts)
 }
@@ -121,6 +133,6 @@ func TestTheTokenFollowsNoRedirect(t *testing.T) {
 	defer other.Close()
 	redirect := http.RedirectHandler(other.URL, http.StatusTemporaryRedirect)
 	asTask(t, redirect, httptest.NewServer(redirect))
-	_, err := Restarts(t.Context())
+	_, _, err := Restarts(t.Context())
 	require.ErrorContains(t, err, "307 Temporary Redirect")
 }
