@@ -30,7 +30,7 @@ const maxSize = 32 << 20
 // an error, unless a file reads it with env(). So is a configuration that exceeds the limits on
 // size, nesting or evaluation. Any error is an *Error.
 func Load(environ []string, paths ...string) (*Config, error) {
-	return newSources(environ, ofThisProcess).load(paths)
+	return Texts(nil).Load(environ, paths...)
 }
 
 // File is a file of a configuration. Its text is converted from UTF-16, and has no byte order mark.
@@ -42,6 +42,20 @@ type File struct {
 // Collect is [Load] for an agent that will run elsewhere, with the environment env. The function env()
 // reads that, and never the variables of this process. Collect also returns the files in the order of reading.
 func Collect(env map[string]string, paths ...string) (*Config, []File, error) {
+	return Texts(nil).Collect(env, paths...)
+}
+
+// Texts are files that the caller has read already, such as standard input, in UTF-8 and by name. Its methods
+// look for each path here before they turn to the file system.
+type Texts map[string][]byte
+
+// Load is [Load] with these texts.
+func (t Texts) Load(environ []string, paths ...string) (*Config, error) {
+	return newSources(environ, ofThisProcess).load(t, paths)
+}
+
+// Collect is [Collect] with these texts.
+func (t Texts) Collect(env map[string]string, paths ...string) (*Config, []File, error) {
 	var environ []string
 	for name, value := range env {
 		environ = append(environ, name+"="+value)
@@ -49,7 +63,7 @@ func Collect(env map[string]string, paths ...string) (*Config, []File, error) {
 	s := newSources(environ, envSource{func(name string) string { return env[name] }, "set it with -env"})
 	var files []File
 	s.onFile = func(f File) { files = append(files, f) }
-	cfg, err := s.load(paths)
+	cfg, err := s.load(t, paths)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -99,12 +113,17 @@ func newSources(environ []string, from envSource) *sources {
 	return s
 }
 
-func (s *sources) load(paths []string) (*Config, error) {
+func (s *sources) load(texts Texts, paths []string) (*Config, error) {
 	if len(paths) == 0 && !s.env.hasAddresses() {
 		s.fail("No configuration", "Specify at least one file or directory, or set "+VIPsVariable+".", nil)
 	}
 	for _, path := range paths {
-		s.add(path)
+		switch text, given := texts[path]; {
+		case !given:
+			s.add(path)
+		case s.order[path] == 0 && !s.exceeded():
+			s.addText(path, bytes.Clone(text), nil)
+		}
 	}
 	return s.config()
 }

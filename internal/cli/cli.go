@@ -67,8 +67,8 @@ type command interface {
 // commands returns all commands by name. The screen is stdout for a command that controls a terminal.
 func commands(screen, stdout, stderr io.Writer) map[string]command {
 	table := map[string]command{
-		"validate": &validateCommand{stdout: stdout, stderr: stderr, packaged: packagedConfig},
-		"job":      &jobCommand{stdout: stdout, stderr: stderr, packaged: packagedConfig},
+		"validate": &validateCommand{stdin: os.Stdin, stdout: stdout, stderr: stderr, packaged: packagedConfig},
+		"job":      &jobCommand{stdin: os.Stdin, stdout: stdout, stderr: stderr, packaged: packagedConfig},
 		"status":   &statusCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"history":  &historyCommand{screen: screen, stdout: stdout, stderr: stderr},
 		"members":  &membersCommand{screen: screen, stdout: stdout, stderr: stderr},

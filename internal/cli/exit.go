@@ -36,7 +36,7 @@ func exitCode(err error) int {
 		return exitOK
 	case errors.As(err, &usage), errors.Is(err, consul.ErrDatacenter):
 		return exitUsage
-	case errors.As(err, &cfg), errors.Is(err, errImport):
+	case errors.As(err, &cfg), errors.Is(err, errImport), errors.Is(err, errStdin):
 		return exitConfig
 	}
 	return hostExitCode(err)

@@ -102,7 +102,7 @@ func (c *importCommand) read(name string) ([]byte, error) {
 func importSource(name, id string) (s keepalived.Source, err error) {
 	s = keepalived.Source{Name: filepath.Base(name), ID: id}
 	if name == "-" {
-		s.Name = "standard input"
+		s.Name = stdinName
 	}
 	if id == "" {
 		host, err := os.Hostname()

@@ -13,6 +13,7 @@ import (
 )
 
 type jobCommand struct {
+	stdin          io.Reader
 	stdout, stderr io.Writer
 	packaged       string // the directory to read if there is nothing else
 }
@@ -23,7 +24,8 @@ func (c *jobCommand) Help() string {
 	fs, _ := c.flags(nil)
 	return help("job [options] [FILE|DIR ...]", `
   Checks the files as the agent does, and prints a Nomad system job that runs the
-  agent with them on every client. After a mistake it prints no job.
+  agent with them on every client. After a mistake it prints no job. The file -
+  is standard input.
 
     consul-vip job vip.hcl | nomad job run -
 
@@ -47,7 +49,8 @@ func (*jobCommand) flags(out io.Writer) (*flag.FlagSet, *jobOptions) {
 	fs.StringVar(&o.Binary, "binary", "consul-vip", "the program's `path` on the clients, or its name in Nomad's PATH")
 	fs.StringVar(&o.Image, "image", "", "run this `image` in Docker, instead of a binary with raw_exec")
 	fs.Func("nomad-version", "Nomad's `version`, such as 1.10, or the output of nomad version", o.SetNomadVersion)
-	fs.Func("constraint", "run only on clients that meet a `condition`, such as meta.edge=true or node.class!=batch; may be repeated", o.AddConstraint)
+	fs.Func("constraint", "run only on clients that meet a `condition`, such as meta.edge=true or node.class!=batch; may be repeated, and several values with = for one attribute mean one of them", o.AddConstraint)
+	fs.Func("node-pool", "run on the clients of this node `pool`, or of all pools with all (default: Nomad's default pool)", o.SetNodePool)
 	fs.Func("env", "a `variable` for the agent, as NAME=VALUE; may be repeated", o.AddVariable)
 	fs.IntVar(&o.Memory, "memory", 0, "`megabytes` to reserve on each client (default: 128, and more from 500 addresses on)")
 	fs.IntVar(&o.MaxParallel, "max-parallel", 1, "the `number` of clients that are updated at a time")
@@ -74,6 +77,9 @@ func (o *jobOptions) check(fs *flag.FlagSet) error {
 	case o.MaxParallel < 1:
 		return usageError("-max-parallel must be at least 1")
 	}
+	if err := o.CheckPlacement(); err != nil {
+		return usageError(err.Error())
+	}
 	return nil
 }
 
@@ -99,7 +105,11 @@ func (c *jobCommand) print(o *jobOptions) error {
 		}
 		o.files = paths{c.packaged}
 	}
-	text, warnings, err := job.Render(o.Options, o.files...)
+	texts, files, err := readStdin(c.stdin, o.files)
+	if err != nil {
+		return err
+	}
+	text, warnings, err := job.Render(o.Options, texts, files...)
 	if err != nil {
 		return err
 	}

@@ -10,11 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// ownConsul names the Consul agent at each client's own address.
+const ownConsul = `consul { address = "${env("NOMAD_IP_http", "127.0.0.1")}:8500" }`
+
 func TestJob(t *testing.T) {
 	t.Setenv("ADDRESS", "of the caller")
 	t.Setenv("CONSUL_VIP_LOG_LEVEL", "of the caller")
 	const (
 		one      = "vip \"10.77.0.1\" {}\n"
+		token    = one + `consul { token_file = "vip.token" }`
 		byEnv    = one + `consul { address = env("ADDRESS") }`
 		ofClient = `vip "10.77.0.1" { interface = "none7" }
 			consul { token_file = "${env("NOMAD_SECRETS_DIR")}/none" }
@@ -41,7 +45,29 @@ func TestJob(t *testing.T) {
 		{one + `node_name = "h1"`, "", exitOK, "only one agent can use h1"},
 		{one + `http { address = "10.77.0.11:80" }`, "", exitOK, "only one agent can use 10.77.0.11:80"},
 		{"", "-vip=10.77.0.1 -vip=fd77::1/64", exitOK, `CONSUL_VIP_VIPS="10.77.0.1,fd77::1/64"`},
+		{one, "-node-pool=edge", exitOK, `node_pool = "edge"`},
+		{one, "-constraint=node.pool=edge", exitOK, `node_pool = "edge"`},
+		{one, "-constraint=node.pool=edge -constraint=node.pool=default", exitOK, `node_pool = "all"`},
+		{one, "-node-pool=all -constraint=node.pool!=default", exitOK, `node_pool = "all"`},
+		{one, "-constraint=meta.a=h.2 -constraint=meta.a=h1", exitOK, `value     = "^(h\\.2|h1)$"`},
+		{one, "-constraint=meta.a=h1 -constraint=meta.a=h1 -constraint=meta.b=h2", exitOK, `value     = "h1"`},
+		{token, "-image=vip:1", exitOK, "consul.token_file: Warning: Relative path"},
+		{one, "-env=NOMAD_CACERT=ca.pem", exitOK, "NOMAD_CACERT: Warning: Relative path"},
+		{one + "hook \"tell\" {\non = [\"acquired\"]\ncommand = [\"./tell.sh\"]\n}", "", exitOK, `hook "tell": Warning: Relative path`},
+		{one + `check "web" { command = ["sh", "./up.sh"] }`, "", exitOK, `check "web": Warning: Relative path`},
+		{`vip "10.77.0.1" { priority = 100 }`, "", exitOK, "nomad node meta apply"},
+		{"pool \"p\" {\naddresses = [\"10.77.0.0/28\"]\npriority = 5\n}", "", exitOK, "nomad node meta apply"},
 
+		{token, "", exitConfig, "does not carry vip.token"},
+		{one, "-env=CONSUL_HTTP_TOKEN_FILE=~/token", exitConfig, "Relative path in CONSUL_HTTP_TOKEN_FILE"},
+		{one, `-env=CONSUL_CACERT=C:\ca.pem`, exitConfig, "Relative path in CONSUL_CACERT"},
+		{one, "-env=CONSUL_CLIENT_KEY=local/../key.pem", exitConfig, "Relative path in CONSUL_CLIENT_KEY"},
+		{one, "-env=CONSUL_HTTP_ADDR=unix://consul.sock", exitConfig, "Relative path in CONSUL_HTTP_ADDR"},
+		{one, "-binary=bin/consul-vip", exitConfig, "Relative path in -binary"},
+		{one, "-env=CONSUL_HTTP_ADDR=${attr.unique.network.ip-address}:8500", exitConfig, ownConsul},
+		{one, "-env=CONSUL_VIP_CONSUL_ADDRESS=$IP:8500", exitConfig, ownConsul},
+		{one, "-env=CONSUL_HTTP_ADDR=h:85000", exitConfig, "Impossible address"},
+		{one, "-env=NOMAD_ADDR=http://${NOMAD_IP_http}:4646", exitConfig, "Impossible address in NOMAD_ADDR"},
 		{one + one, "", exitConfig, "vip.hcl:2:5"},
 		{byEnv, "", exitConfig, "-env"},
 		{one, "-env=CONSUL_VIP_VIP_ON_OUTAGE=stay", exitConfig, "Invalid on_outage"},
@@ -60,6 +86,14 @@ func TestJob(t *testing.T) {
 		{one, "-constraint=edge=true", exitUsage, "ATTRIBUTE=VALUE"},
 		{one, "-constraint=meta.edge==true", exitUsage, "ATTRIBUTE=VALUE"},
 		{one, `-constraint=meta.edge="true"`, exitUsage, "without quotes"},
+		{one, "-constraint=meta.a=1 -constraint=meta.a!=1", exitUsage, "both require and exclude"},
+		{one, "-constraint=node.pool!=default", exitUsage, "use -node-pool=all"},
+		{one, "-constraint=node.pool=all", exitUsage, "use -node-pool=all"},
+		{one, "-node-pool=a -constraint=node.pool=b", exitUsage, "use -node-pool=all"},
+		{one, "-node-pool=a,b", exitUsage, "one node pool"},
+		{one, "-node-pool=a -node-pool=b", exitUsage, "one node pool"},
+		{one, "-node-pool=a -nomad-version=1.5", exitUsage, "1.6 or later"},
+		{"", "- -", exitUsage, "only once"},
 		{one, "-env=ADDRESS", exitUsage, "NAME=VALUE"},
 		{one, "-env=CONSUL_VIP_HTTP_ADDRESS=:80", exitUsage, "readiness check"},
 		{one, "-env=ASK_NOMAD_KILL_SIGNAL=", exitUsage, "reserved"},
@@ -70,8 +104,32 @@ func TestJob(t *testing.T) {
 			args = append(args, dir)
 		}
 		var stdout, stderr strings.Builder
-		assert.Equal(t, test.code, (&jobCommand{&stdout, &stderr, dir + "/none"}).Run(args), "%v: %s", test, &stderr)
+		assert.Equal(t, test.code, (&jobCommand{nil, &stdout, &stderr, dir + "/none"}).Run(args), "%v: %s", test, &stderr)
 		assert.Contains(t, stdout.String()+stderr.String(), test.says, test)
 		assert.Equal(t, test.code == exitOK, stdout.Len() > 0, "%v: whether a job is printed", test)
 	}
+}
+
+func TestJobAcceptsWhatWorksWithoutAWarning(t *testing.T) {
+	for _, test := range []struct{ block, args string }{
+		{ownConsul, "-env=OTHER=${attr.cpu.arch} -env=CONSUL_VIP_VIP_PRIORITY=7"},
+		{`consul { token_file = "secrets/token" }`, "-env=CONSUL_HTTP_TOKEN_FILE=unused"},
+		{`pool "p" { addresses = ["10.77.1.0/28"] }`, "-env=CONSUL_CAPATH=./local -env=CONSUL_CLIENT_KEY=../alloc/key -env=CONSUL_CACERT='/ca'"},
+		{"group \"g\" {\nvip \"10.77.0.2\" {}\nvip \"10.77.0.3\" {}\n}", "-env=CONSUL_HTTP_ADDR=https://[::1]:8501/ -binary=${meta.dir}/consul-vip"},
+		{"hook \"tell\" {\non = [\"acquired\"]\ncommand = [\"curl\", \"example.com/a\"]\n}", "-env=CONSUL_HTTP_ADDR=unix:///run/consul.sock"},
+	} {
+		var stdout, stderr strings.Builder
+		c := &jobCommand{stdin: strings.NewReader("vip \"10.77.0.1\" {}\n" + test.block), stdout: &stdout, stderr: &stderr}
+		assert.Equal(t, exitOK, c.Run(strings.Fields("- -nomad-version=1.10 "+test.args)), test)
+		assert.Empty(t, stderr.String(), test)
+		assert.Contains(t, stdout.String(), "\nvip \"10.77.0.1\" {}\n")
+	}
+}
+
+func TestThePlainJobIsWhatJobPrints(t *testing.T) {
+	shipped, err := os.ReadFile("../../nomad/agent.nomad.hcl")
+	require.NoError(t, err)
+	var stdout, stderr strings.Builder
+	require.Equal(t, exitOK, run([]string{"job", "../../examples/minimal.hcl"}, &stdout, &stderr))
+	assert.Equal(t, string(shipped), stdout.String())
 }

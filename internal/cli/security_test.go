@@ -66,6 +66,7 @@ func TestFilesAndPrograms(t *testing.T) {
 		"internal/cli/doctor/readsystemd.go",
 		"internal/cli/import.go",
 		"internal/cli/keepalived/include.go",
+		"internal/cli/stdin.go",
 		"internal/report/status/socket.go",
 		"internal/system/command/command.go",
 		"internal/system/daemon/holders.go",

@@ -14,6 +14,7 @@ import (
 const packagedConfig = "/etc/consul-vip"
 
 type validateCommand struct {
+	stdin          io.Reader
 	stdout, stderr io.Writer
 	packaged       string // the directory to read if there is nothing else
 }
@@ -28,6 +29,7 @@ func (c *validateCommand) Help() string {
   Without a file it checks the environment alone if that has addresses, and
   otherwise reads /etc/consul-vip. It contacts neither Consul nor the network. A
   needless or unwise setting is a warning, which leaves the configuration valid.
+  The file - is standard input.
 
   Exit codes: 0 valid, 2 usage, 3 at least one problem.`, fs)
 }
@@ -50,7 +52,11 @@ func (c *validateCommand) Run(args []string) int {
 		}
 		files = []string{c.packaged}
 	}
-	cfg, err := config.Load(os.Environ(), files...)
+	texts, files, err := readStdin(c.stdin, files)
+	if err != nil {
+		return report(c.stderr, err)
+	}
+	cfg, err := texts.Load(os.Environ(), files...)
 	if err != nil {
 		return report(c.stderr, err)
 	}

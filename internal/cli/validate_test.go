@@ -29,8 +29,27 @@ func TestValidateWithoutAnArgument(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(config.VIPsVariable, test.vips)
 			var out bytes.Buffer
-			assert.Equal(t, test.code, (&validateCommand{&out, &out, test.packaged}).Run(nil), &out)
+			assert.Equal(t, test.code, (&validateCommand{nil, &out, &out, test.packaged}).Run(nil), &out)
 			assert.Contains(t, out.String(), test.says)
 		})
+	}
+}
+
+func TestValidateReadsStandardInput(t *testing.T) {
+	for _, test := range []struct {
+		text string
+		code int
+		says string
+	}{
+		{"\ufeffvip \"10.77.0.100\" {}\r\n", exitOK, "1 VIP."},
+		{`{"vip": {"10.77.0.100": {}}}`, exitOK, "1 VIP."},
+		{`vip "10.77.0" {}`, exitConfig, "standard input:1:5"},
+		{"\xff\xfe\x00\x00", exitConfig, "UTF-32"},
+		{"", exitConfig, "1 problem"},
+	} {
+		var out bytes.Buffer
+		c := &validateCommand{stdin: bytes.NewBufferString(test.text), stdout: &out, stderr: &out}
+		assert.Equal(t, test.code, c.Run([]string{"-"}), &out)
+		assert.Contains(t, out.String(), test.says)
 	}
 }

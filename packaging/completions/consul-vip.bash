@@ -141,6 +141,7 @@ _consul_vip_command() {
             '-image=image'
             '-max-parallel=number'
             '-memory=megabytes'
+            '-node-pool=pool'
             '-nomad-version=version'
             '-vip=address'
             '-help'

@@ -8,14 +8,10 @@ import (
 	"embed"
 	"fmt"
 	"maps"
-	"net/netip"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"text/template"
-
-	"github.com/hashicorp/hcl/v2"
 
 	"github.com/consul-vip/consul-vip/config"
 )
@@ -46,24 +42,30 @@ var sources embed.FS
 
 // Render checks the configuration in these files and directories, and returns the job in HCL. The same
 // input gives the same text. A problem in the configuration is a [*config.Error].
-func Render(o Options, paths ...string) (string, []config.Warning, error) {
+func Render(o Options, texts config.Texts, paths ...string) (string, []config.Warning, error) {
+	r := review{Options: o}
+	r.checkOptions()
+	if err := r.err(); err != nil {
+		return "", nil, err
+	}
 	env := maps.Clone(onClient)
 	maps.Copy(env, o.Env)
-	cfg, files, err := config.Collect(env, paths...)
+	cfg, files, err := texts.Collect(env, paths...)
 	if err != nil {
 		return "", nil, err
 	}
-	if slices.Contains(cfg.HTTP, config.Endpoint{Network: "tcp", Address: onClient[listenVariable]}) {
-		return "", nil, &config.Error{Diagnostics: hcl.Diagnostics{{
-			Severity: hcl.DiagError, Summary: "Duplicate address",
-			Detail: "The job already listens at " + listenVariable + ". Remove the http block with that address.",
-		}}}
+	r.checkSharing(cfg)
+	r.checkPriority(env, files)
+	r.checkFiles(cfg)
+	r.checkPrograms(cfg)
+	if err := r.err(); err != nil {
+		return "", nil, err
 	}
 	funcs := template.FuncMap{"quote": quote, "literal": literal, "assignment": assignment}
 	tmpl := template.Must(template.New("job.tmpl").Delims("<%", "%>").Funcs(funcs).ParseFS(sources, "frame.tmpl", "job.tmpl"))
 	var text strings.Builder
 	err = tmpl.Execute(&text, newValues(o, len(cfg.VIPs), files))
-	return text.String(), append(cfg.Warnings, warnings(o, cfg)...), err
+	return text.String(), append(cfg.Warnings, r.warnings...), err
 }
 
 // values are what the templates read.
@@ -72,6 +74,7 @@ type values struct {
 	Docker        bool
 	HasDisconnect bool
 	KillTimeout   int // in seconds
+	NodePool      string
 	Constraints   []constraint
 	Files         []file
 }
@@ -85,7 +88,7 @@ func newValues(o Options, addresses int, files []config.File) values {
 	o.Memory = cmp.Or(o.Memory, baseMemory+addresses/addressesPerStep*memoryPerStep)
 	v := values{
 		Options: o, Docker: o.Image != "", HasDisconnect: o.nomad.atLeast(1, 8),
-		KillTimeout: 30 + addresses/100, Constraints: o.constraints,
+		KillTimeout: 30 + addresses/100, NodePool: o.pool(), Constraints: o.constraintBlocks(),
 	}
 	for _, f := range files {
 		if len(f.Text) == 0 { // Nomad refuses an empty template
@@ -96,29 +99,4 @@ func newValues(o Options, addresses int, files []config.File) values {
 		v.Files = append(v.Files, file{name, string(f.Text)})
 	}
 	return v
-}
-
-// warnings names what may not fit every cluster or client. They are no errors, because env() may have another value there.
-func warnings(o Options, cfg *config.Config) (list []config.Warning) {
-	if o.nomad == nil {
-		list = append(list, config.Warning{
-			Position: "-nomad-version", Summary: "Not set",
-			Detail: "Without it, Nomad 1.10 and later replace the agent of a client that has missed heartbeats.",
-		})
-	}
-	ofOneHost := func(key, value string) {
-		list = append(list, config.Warning{
-			Position: key, Summary: "Setting of one host",
-			Detail: fmt.Sprintf("All clients get the same files, but only one agent can use %s.", value),
-		})
-	}
-	if cfg.NodeName != "" {
-		ofOneHost("node_name", cfg.NodeName)
-	}
-	for _, e := range cfg.HTTP {
-		if at, err := netip.ParseAddrPort(e.Address); err == nil && at.Addr().IsGlobalUnicast() {
-			ofOneHost("http.address", e.Address)
-		}
-	}
-	return list
 }

@@ -64,7 +64,7 @@ func written(t *testing.T, name, text string) string {
 
 func TestFiles(t *testing.T) {
 	texts := []string{"# Latin-1 \xe4\r\nvip \"10.77.0.1\" {}", `{"vip": {"10.77.0.2": {}}}` + "\n", "log_level = \"warn\"\n"}
-	job, _, err := Render(Options{},
+	job, _, err := Render(Options{}, nil,
 		written(t, "vip.hcl", texts[0]), written(t, "empty.hcl", ""), filepath.Dir(written(t, "vip.hcl", texts[1])), written(t, `${a} "b`, texts[2]))
 	require.NoError(t, err)
 	assert.Equal(t, texts, rendered(t, job)[2:])
@@ -81,7 +81,7 @@ func TestMemoryGrowsInSteps(t *testing.T) {
 		for i := range addresses {
 			text += fmt.Sprintf("vip \"fd77::1:%x\" {}\n", i)
 		}
-		job, _, err := Render(Options{}, written(t, "vip.hcl", text))
+		job, _, err := Render(Options{}, nil, written(t, "vip.hcl", text))
 		require.NoError(t, err)
 		assert.Contains(t, job, fmt.Sprintf("memory = %d\n", memory))
 	}

@@ -19,6 +19,7 @@ type Options struct {
 	MaxParallel int               // the clients that are updated at a time
 
 	nomad       version
+	nodePool    string
 	constraints []constraint
 }
 
@@ -27,12 +28,9 @@ type version []int
 
 func (v version) atLeast(major, minor int) bool { return slices.Compare(v, version{major, minor}) >= 0 }
 
-type constraint struct{ Attribute, Operator, Value string }
-
 var (
-	versionSyntax    = regexp.MustCompile(`^\s*(?:Nomad )?v?(\d{1,3})\.(\d{1,3})\b`)
-	constraintSyntax = regexp.MustCompile(`^((?:node|attr|meta)(?:\.[A-Za-z_][\w-]*)+) *(!?=) *([^= ].*)$`)
-	variableSyntax   = regexp.MustCompile(`^[A-Za-z_]\w*=`)
+	versionSyntax  = regexp.MustCompile(`^\s*(?:Nomad )?v?(\d{1,3})\.(\d{1,3})\b`)
+	variableSyntax = regexp.MustCompile(`^[A-Za-z_]\w*=`)
 )
 
 // SetNomadVersion takes a version such as "1.10", or the output of "nomad version".
@@ -47,16 +45,6 @@ func (o *Options) SetNomadVersion(text string) error {
 	if !o.nomad.atLeast(1, 5) { // which brought the block identity
 		return errors.New("the job needs Nomad 1.5 or later")
 	}
-	return nil
-}
-
-// AddConstraint takes ATTRIBUTE=VALUE or ATTRIBUTE!=VALUE.
-func (o *Options) AddConstraint(text string) error {
-	found := constraintSyntax.FindStringSubmatch(strings.TrimSpace(text))
-	if found == nil || strings.ContainsAny(text, `"'`) { // a value with quotes would match no client, and stop all agents
-		return errors.New("write ATTRIBUTE=VALUE or ATTRIBUTE!=VALUE without quotes, with an attribute such as node.class, attr.cpu.arch or meta.edge")
-	}
-	o.constraints = append(o.constraints, constraint{found[1], found[2], found[3]})
 	return nil
 }
 
