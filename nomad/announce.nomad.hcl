@@ -15,30 +15,6 @@
 #     config { enabled = true }
 #   }
 
-variable "ip" {
-  type        = string
-  description = "The floating address. A prefix length may follow, /32 is the default."
-  default     = "10.77.0.100"
-}
-
-variable "command" {
-  type        = string
-  description = "The program of the service. It listens on all addresses of the host."
-  default     = "/usr/bin/python3"
-}
-
-variable "args" {
-  type        = list(string)
-  description = "The arguments of the program."
-  default     = ["-m", "http.server", "8080"]
-}
-
-variable "binary" {
-  type        = string
-  description = "The program's path on the clients, or its name in Nomad's PATH."
-  default     = "consul-vip"
-}
-
 job "floating" {
   type = "service"
 
@@ -93,4 +69,28 @@ job "floating" {
       }
     }
   }
+}
+
+variable "ip" {
+  type        = string
+  description = "The floating address. A prefix length may follow, /32 is the default."
+  default     = "10.77.0.100"
+}
+
+variable "command" {
+  type        = string
+  description = "The program of the service. It listens on all addresses of the host."
+  default     = "/usr/bin/python3"
+}
+
+variable "args" {
+  type        = list(string)
+  description = "The arguments of the program."
+  default     = ["-m", "http.server", "8080"]
+}
+
+variable "binary" {
+  type        = string
+  description = "The program's path on the clients, or its name in Nomad's PATH."
+  default     = "consul-vip"
 }

@@ -24,42 +24,6 @@
 #
 # This job uses the driver raw_exec. With Docker the blocks "template" are the same.
 
-variable "on_outage" {
-  type        = string
-  description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
-  default     = "release"
-
-  validation {
-    error_message = "The value of on_outage must be release, keep or failover."
-
-    condition = contains(["release", "keep", "failover"], var.on_outage) || var.on_outage != replace(var.on_outage, "{", "")
-  }
-}
-
-variable "binary" {
-  type        = string
-  description = "The program's path on the clients, or its name in Nomad's PATH."
-  default     = "consul-vip"
-}
-
-variable "prefix" {
-  type        = string
-  description = "The folder in Consul's KV store, as in the ACL policy."
-  default     = "consul-vip"
-}
-
-variable "log_level" {
-  type        = string
-  description = "trace, debug, info, warn or error."
-  default     = "info"
-
-  validation {
-    error_message = "The value of log_level must be trace, debug, info, warn or error."
-
-    condition = contains(["trace", "debug", "info", "warn", "error"], var.log_level) || var.log_level != replace(var.log_level, "{", "")
-  }
-}
-
 job "consul-vip" {
   type = "system"
 
@@ -195,5 +159,41 @@ job "consul-vip" {
         EOT
       }
     }
+  }
+}
+
+variable "on_outage" {
+  type        = string
+  description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
+  default     = "release"
+
+  validation {
+    error_message = "The value of on_outage must be release, keep or failover."
+
+    condition = contains(["release", "keep", "failover"], var.on_outage) || var.on_outage != replace(var.on_outage, "{", "")
+  }
+}
+
+variable "binary" {
+  type        = string
+  description = "The program's path on the clients, or its name in Nomad's PATH."
+  default     = "consul-vip"
+}
+
+variable "prefix" {
+  type        = string
+  description = "The folder in Consul's KV store, as in the ACL policy."
+  default     = "consul-vip"
+}
+
+variable "log_level" {
+  type        = string
+  description = "trace, debug, info, warn or error."
+  default     = "info"
+
+  validation {
+    error_message = "The value of log_level must be trace, debug, info, warn or error."
+
+    condition = contains(["trace", "debug", "info", "warn", "error"], var.log_level) || var.log_level != replace(var.log_level, "{", "")
   }
 }

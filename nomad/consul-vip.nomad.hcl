@@ -22,90 +22,6 @@
 # Each client needs a Consul agent; consul-vip expects it at 127.0.0.1:8500. Checks, hooks,
 # a token and TLS go into the variables config and env: see docs/reference/nomad.md.
 
-variable "image" {
-  type        = string
-  description = "The consul-vip image with its tag."
-}
-
-variable "vips" {
-  type        = list(string)
-  description = "The floating addresses. A prefix length may follow, /32 is the default. If no variable has an address, 10.77.0.100."
-  default     = []
-
-  validation {
-    error_message = "Each entry of vips must be one host address, such as 10.77.0.100, 10.77.0.100/24 or fd77::100."
-
-    condition = !contains([for v in [for v in var.vips : trimspace(v) if v == replace(v, "{", "")] : (
-      can(cidrhost(regex_replace(v, "^([^/]*)(/255(\\.(0|128|192|224|24[08]|25[245])){3})?$", "$1/32"), 0)) &&
-      v == regex_replace(v, "^(0|127|22[4-9]|23\\d)\\.|/[0-7]$|(^|[./])0\\d+([./]|$)|\\.(0|255)/24$", "")
-    )], false)
-  }
-
-  validation {
-    error_message = "An address stands twice in vips."
-
-    condition = length(keys({ for v in var.vips : regex_replace(trimspace(v), "/[0-9.]+$", "") => v... })) == length(var.vips)
-  }
-}
-
-variable "pool" {
-  type        = list(string)
-  description = "The addresses, ranges and CIDR blocks that services may ask for by a tag."
-  default     = []
-
-  validation {
-    error_message = "Each entry of pool must be an address, a rising range such as 10.77.0.110-10.77.0.150, or a block such as 10.77.0.128/28."
-
-    condition = !contains([for v in [for v in var.pool : trimspace(v) if v == replace(v, "{", "")] : try(
-      cidrhost(v, 0) == cidrhost(regex_replace(v, "/.*", v == replace(v, ":", "") ? "/32" : "/128"), 0),
-      can([for end in split("-", v) : cidrhost("${trimspace(end)}/32", 0)]) && length(split("-", v)) <= 2 &&
-      try(format("%03d%03d%03d%03d", split(".", trimspace(split("-", v)[0]))...) <= format("%03d%03d%03d%03d", split(".", trimspace(split("-", v)[1]))...), true),
-    )], false)
-  }
-}
-
-variable "on_outage" {
-  type        = string
-  description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
-  default     = "release"
-
-  validation {
-    error_message = "The value of on_outage must be release, keep or failover."
-
-    condition = contains(["release", "keep", "failover"], var.on_outage) || var.on_outage != replace(var.on_outage, "{", "")
-  }
-}
-
-variable "prefix" {
-  type        = string
-  description = "The folder in Consul's KV store, as in the ACL policy."
-  default     = "consul-vip"
-}
-
-variable "log_level" {
-  type        = string
-  description = "trace, debug, info, warn or error."
-  default     = "info"
-
-  validation {
-    error_message = "The value of log_level must be trace, debug, info, warn or error."
-
-    condition = contains(["trace", "debug", "info", "warn", "error"], var.log_level) || var.log_level != replace(var.log_level, "{", "")
-  }
-}
-
-variable "config" {
-  type        = string
-  description = "Your own configuration of consul-vip, in HCL. The agent reads it unchanged, beside vips and pool."
-  default     = ""
-}
-
-variable "env" {
-  type        = map(string)
-  description = "The agent's environment, for example the addresses, tokens and certificates for Consul and Nomad."
-  default     = {}
-}
-
 job "consul-vip" {
   type = "system"
 
@@ -276,4 +192,88 @@ job "consul-vip" {
       }
     }
   }
+}
+
+variable "image" {
+  type        = string
+  description = "The consul-vip image with its tag."
+}
+
+variable "vips" {
+  type        = list(string)
+  description = "The floating addresses. A prefix length may follow, /32 is the default. If no variable has an address, 10.77.0.100."
+  default     = []
+
+  validation {
+    error_message = "Each entry of vips must be one host address, such as 10.77.0.100, 10.77.0.100/24 or fd77::100."
+
+    condition = !contains([for v in [for v in var.vips : trimspace(v) if v == replace(v, "{", "")] : (
+      can(cidrhost(regex_replace(v, "^([^/]*)(/255(\\.(0|128|192|224|24[08]|25[245])){3})?$", "$1/32"), 0)) &&
+      v == regex_replace(v, "^(0|127|22[4-9]|23\\d)\\.|/[0-7]$|(^|[./])0\\d+([./]|$)|\\.(0|255)/24$", "")
+    )], false)
+  }
+
+  validation {
+    error_message = "An address stands twice in vips."
+
+    condition = length(keys({ for v in var.vips : regex_replace(trimspace(v), "/[0-9.]+$", "") => v... })) == length(var.vips)
+  }
+}
+
+variable "pool" {
+  type        = list(string)
+  description = "The addresses, ranges and CIDR blocks that services may ask for by a tag."
+  default     = []
+
+  validation {
+    error_message = "Each entry of pool must be an address, a rising range such as 10.77.0.110-10.77.0.150, or a block such as 10.77.0.128/28."
+
+    condition = !contains([for v in [for v in var.pool : trimspace(v) if v == replace(v, "{", "")] : try(
+      cidrhost(v, 0) == cidrhost(regex_replace(v, "/.*", v == replace(v, ":", "") ? "/32" : "/128"), 0),
+      can([for end in split("-", v) : cidrhost("${trimspace(end)}/32", 0)]) && length(split("-", v)) <= 2 &&
+      try(format("%03d%03d%03d%03d", split(".", trimspace(split("-", v)[0]))...) <= format("%03d%03d%03d%03d", split(".", trimspace(split("-", v)[1]))...), true),
+    )], false)
+  }
+}
+
+variable "on_outage" {
+  type        = string
+  description = "While Consul is down: release, keep or failover. Use failover if the clients are also Consul's servers."
+  default     = "release"
+
+  validation {
+    error_message = "The value of on_outage must be release, keep or failover."
+
+    condition = contains(["release", "keep", "failover"], var.on_outage) || var.on_outage != replace(var.on_outage, "{", "")
+  }
+}
+
+variable "prefix" {
+  type        = string
+  description = "The folder in Consul's KV store, as in the ACL policy."
+  default     = "consul-vip"
+}
+
+variable "log_level" {
+  type        = string
+  description = "trace, debug, info, warn or error."
+  default     = "info"
+
+  validation {
+    error_message = "The value of log_level must be trace, debug, info, warn or error."
+
+    condition = contains(["trace", "debug", "info", "warn", "error"], var.log_level) || var.log_level != replace(var.log_level, "{", "")
+  }
+}
+
+variable "config" {
+  type        = string
+  description = "Your own configuration of consul-vip, in HCL. The agent reads it unchanged, beside vips and pool."
+  default     = ""
+}
+
+variable "env" {
+  type        = map(string)
+  description = "The agent's environment, for example the addresses, tokens and certificates for Consul and Nomad."
+  default     = {}
 }

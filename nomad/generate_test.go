@@ -10,6 +10,8 @@ import (
 	"text/template"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/cli/job"
 )
 
 // update writes the files instead of checking them.
@@ -33,14 +35,21 @@ func TestGenerated(t *testing.T) {
 		{path: "../packaging/pack/templates/consul-vip.nomad.tpl", withConfig: true, Docker: true},
 		{path: "../packaging/pack/variables.hcl", withConfig: true},
 	} {
-		want := o.generate(t)
-		if *update {
-			require.NoError(t, os.WriteFile(o.path, []byte(want), 0o644))
-		}
-		found, err := os.ReadFile(o.path)
-		require.NoError(t, err)
-		require.Equal(t, want, string(found), "%s: change nomad/source, and run make docs", o.path)
+		requireFile(t, o.path, o.generate(t))
 	}
+	plain, _, err := job.Render(job.Options{Binary: "consul-vip", MaxParallel: 1}, nil, "../examples/minimal.hcl")
+	require.NoError(t, err)
+	requireFile(t, plainJob, plain)
+}
+
+func requireFile(t *testing.T, path, want string) {
+	t.Helper()
+	if *update {
+		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
+	}
+	found, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, want, string(found), "%s: change its template, and run make docs", path)
 }
 
 // generate reads the templates from the most general to the file's own. A later definition replaces an earlier one.

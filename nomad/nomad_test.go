@@ -34,6 +34,8 @@ var drivers = map[string]string{
 const (
 	// traefikJob is the job whose address follows Traefik.
 	traefikJob = "consul-vip-traefik.nomad.hcl"
+	// plainJob is what consul-vip job prints.
+	plainJob = "agent.nomad.hcl"
 	// announceJob is the job that needs no Consul.
 	announceJob = "announce.nomad.hcl"
 )
@@ -41,8 +43,8 @@ const (
 func TestNoJobIsForgotten(t *testing.T) {
 	files, err := filepath.Glob("*.nomad.hcl")
 	require.NoError(t, err)
-	require.Len(t, files, len(drivers)+1)
-	require.Contains(t, files, announceJob)
+	require.Len(t, files, len(drivers)+2)
+	require.Subset(t, files, []string{plainJob, announceJob})
 }
 
 // The sidecar of the announcer must start again without a limit, and wait for the one that

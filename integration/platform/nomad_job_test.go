@@ -128,7 +128,7 @@ func lacksDisconnect(t *testing.T) bool {
 // adapted returns a job with the line that the lab's Nomad needs.
 func adapted(t *testing.T, text string) string {
 	t.Helper()
-	if !lacksDisconnect(t) || !strings.Contains(text, disconnect) {
+	if !lacksDisconnect(t) || !strings.Contains(text, "  "+disconnect) { // a comment does not count
 		return text
 	}
 	require.Contains(t, text, "Before Nomad 1.8, replace the line with: "+olderDisconnect)
