@@ -13,13 +13,24 @@ import (
 	"strings"
 )
 
-// platform is a processor for which there is a release.
-type platform struct{ arch, arm string } // GOARCH and GOARM
+// platform is a system and a processor for which there is a release.
+type platform struct{ os, arch, arm string } // GOOS, GOARCH and GOARM
 
-var platforms = []platform{{arch: "amd64"}, {arch: "arm64"}, {arch: "arm", arm: "7"}}
+var platforms = []platform{
+	{"linux", "amd64", ""}, {"linux", "arm64", ""}, {"linux", "arm", "7"},
+	{"darwin", "amd64", ""}, {"darwin", "arm64", ""}, {"windows", "amd64", ""},
+}
 
-// String is the name in the names of files: amd64, arm64 or armv7.
-func (p platform) String() string { return p.arch + p.variant() }
+// runsAgent reports whether the platform gets packages and an image. The others have only an operator's commands.
+func (p platform) runsAgent() bool { return p.os == "linux" }
+
+// String is a name such as armv7 for Linux, or darwin-arm64.
+func (p platform) String() string {
+	if p.runsAgent() {
+		return p.arch + p.variant()
+	}
+	return p.os + "-" + p.arch
+}
 
 // variant is the name of GOARM in images.
 func (p platform) variant() string {
@@ -72,9 +83,11 @@ func (r release) build(ctx context.Context, platforms []platform) (map[string][]
 	if err != nil {
 		return nil, err
 	}
-	files["consul-vip-"+r.version+"-image.tar"], err = r.image(programs, notices)
-	if err != nil {
-		return nil, err
+	if agents := slices.DeleteFunc(programs, func(p program) bool { return !p.runsAgent() }); len(agents) > 0 {
+		files["consul-vip-"+r.version+"-image.tar"], err = r.image(agents, notices)
+		if err != nil {
+			return nil, err
+		}
 	}
 	files["SHA256SUMS"] = sums(files)
 	return files, nil
@@ -87,6 +100,9 @@ func (r release) distribute(p program, notices []byte, files map[string][]byte) 
 		return err
 	}
 	files[name] = archive
+	if !p.runsAgent() {
+		return nil
+	}
 	for _, f := range formats {
 		name, data, err := r.pack(f, p, notices)
 		if err != nil {
@@ -106,7 +122,7 @@ func (r release) compile(ctx context.Context, p platform) ([]byte, error) {
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "consul-vip")
 	// The variables rule out what the machine may have set. GOARM64 and GOAMD64 are Go's defaults.
-	_, err = r.output(ctx, "env", "GOOS=linux", "GOARCH="+p.arch, "GOARM="+p.arm, "GOAMD64=v1", "GOARM64=v8.0",
+	_, err = r.output(ctx, "env", "GOOS="+p.os, "GOARCH="+p.arch, "GOARM="+p.arm, "GOAMD64=v1", "GOARM64=v8.0",
 		"GOFLAGS=-buildvcs=false", "GOWORK=off", "MAKEFLAGS=", "make", "--silent", "build", "BIN="+file, "VERSION="+r.version)
 	if err != nil {
 		return nil, err

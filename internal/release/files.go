@@ -2,6 +2,7 @@ package main
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"bytes"
 	"compress/gzip"
 	"errors"
@@ -131,15 +132,35 @@ func (t *tree) tar() []byte {
 	return b.Bytes()
 }
 
+// zip returns the files as a zip archive.
+func (t *tree) zip() []byte {
+	var b bytes.Buffer
+	w := zip.NewWriter(&b)
+	for _, f := range t.files {
+		entry, err := w.CreateHeader(&zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: t.time.UTC()})
+		if err == nil {
+			_, err = entry.Write(f.data)
+		}
+		t.err = errors.Join(t.err, err)
+	}
+	t.err = errors.Join(t.err, w.Close())
+	return b.Bytes()
+}
+
 // archive is for a system without packages. The files have the places that they have in the
 // repository, which README.md of packaging explains.
 func (r release) archive(p program, notices []byte) (name string, data []byte, err error) {
-	name = fmt.Sprintf("consul-vip-%s-linux-%s", r.version, p)
+	name = fmt.Sprintf("consul-vip-%s-%s-%s", r.version, p.os, p.arch+p.variant())
 	t := &tree{release: r}
-	t.add(name+"/consul-vip", 0o755, p.binary)
 	t.add(name+"/NOTICES", 0o644, notices)
 	t.copy(name, "LICENSE", "CHANGELOG.md", "packaging/README.md", "packaging/man/*", "packaging/completions/*", "examples/consul-vip.service")
 	t.copy(name, examples...)
+	if p.os == "windows" {
+		t.add(name+"/consul-vip.exe", 0o755, p.binary)
+		data = t.zip()
+		return name + ".zip", data, t.err
+	}
+	t.add(name+"/consul-vip", 0o755, p.binary)
 	data = t.gzip(t.tar())
 	return name + ".tar.gz", data, t.err
 }

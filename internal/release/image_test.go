@@ -14,11 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+var ofLinux = platforms[:3]
+
 // unpackedImage is the directory of an image for all platforms, with short texts as programs.
 func unpackedImage(t *testing.T, r release) string {
 	t.Helper()
 	var programs []program
-	for _, p := range platforms {
+	for _, p := range ofLinux {
 		programs = append(programs, program{p, []byte("for " + p.String())})
 	}
 	archive, err := r.image(programs, []byte("notices"))
@@ -66,7 +68,7 @@ func TestImageForOldDocker(t *testing.T) {
 	require.NoError(t, err)
 	var images []dockerImage
 	require.NoError(t, json.Unmarshal(text, &images))
-	require.Len(t, images, len(platforms))
+	require.Len(t, images, len(ofLinux))
 	require.Equal(t, []string{"consul-vip:" + r.version + "-armv7"}, images[2].RepoTags)
 	for _, img := range images {
 		require.Len(t, img.Layers, 1)

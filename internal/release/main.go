@@ -1,5 +1,5 @@
-// Command release builds everything that a release consists of: an archive, a deb and an rpm for
-// each platform, one image for all platforms, a list of the modules in the program, and their
+// Command release builds everything that a release consists of: an archive for each platform,
+// debs, rpms and one image for Linux, a list of the modules in the program, and their
 // checksums. Once Go has the modules, it needs no network. The same commit gives the same bytes on
 // every machine with the same version of Go.
 package main

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"archive/zip"
 	"bytes"
 	"debug/elf"
 	"io/fs"
@@ -135,6 +136,21 @@ func TestArchive(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(dir, "packaging/man/consul-vip.1"))
 	require.NoError(t, err)
 	require.Contains(t, string(page), `"2025-12-17" "consul\-vip `+version+`" "consul\-vip manual"`)
+}
+
+func TestOtherSystemsGetOnlyAnArchive(t *testing.T) {
+	r, files := trial(t, root), map[string][]byte{}
+	for _, p := range platforms[len(ofLinux):] {
+		require.NoError(t, r.distribute(program{p, []byte(p.String())}, nil, files))
+	}
+	require.Len(t, files, 3)
+	require.Contains(t, files, "consul-vip-"+r.version+"-darwin-arm64.tar.gz")
+	name := "consul-vip-" + r.version + "-windows-amd64"
+	archive, err := zip.NewReader(bytes.NewReader(files[name+".zip"]), int64(len(files[name+".zip"])))
+	require.NoError(t, err)
+	binary, err := fs.ReadFile(archive, name+"/consul-vip.exe")
+	require.NoError(t, err)
+	require.Equal(t, "windows-amd64", string(binary))
 }
 
 func TestBillOfMaterials(t *testing.T) {

@@ -45,7 +45,7 @@ func TestChangelog(t *testing.T) {
 func TestPlatforms(t *testing.T) {
 	one, err := named("armv7")
 	require.NoError(t, err)
-	require.Equal(t, []platform{{arch: "arm", arm: "7"}}, one)
+	require.Equal(t, []platform{{os: "linux", arch: "arm", arm: "7"}}, one)
 	_, err = named("mips")
-	require.EqualError(t, err, `"mips" is none of the platforms [amd64 arm64 armv7]`)
+	require.EqualError(t, err, `"mips" is none of the platforms [amd64 arm64 armv7 darwin-amd64 darwin-arm64 windows-amd64]`)
 }
