@@ -209,7 +209,7 @@ func (s *State) Situation(name string) string {
 // Remarks are the notes that people see beside a lock's owner: how the lock became free, why no member takes it, and what
 // operators have asked for.
 func (s *State) Remarks(name string) []string {
-	remarks := []string{s.failing(name), s.history(name), s.taken(name), s.PinText(name), s.absence(name), s.failoverRemark(name)}
+	remarks := []string{s.failing(name), s.history(name), s.taken(name), s.PinText(name), s.absence(name), s.removalRemark(name), s.failoverRemark(name)}
 	if _, owner := s.Owner(name); owner != "" && s.Drained(owner) {
 		remarks = append(remarks, owner+" is drained")
 	}
@@ -254,6 +254,9 @@ func (s *State) history(name string) string {
 	switch {
 	case !r.crashed():
 		return fmt.Sprintf("given up by %s: %s", r.Node, r.Reason)
+	case r.Service == "" && s.Members[r.Node].Session != "" && s.unconfigured(name):
+		// An agent that restarts without the address releases the lock, but leaves the record as it was.
+		return "removed from the configuration of " + r.Node
 	case r.Keep != "":
 		return r.Node + " " + reasonCrashed + ", or keeps it without the lock"
 	}
@@ -326,4 +329,19 @@ func (s *State) absence(name string) string {
 		return "all members are drained"
 	}
 	return ""
+}
+
+// unconfigured reports whether a lock is free, and agents run but none of them has its address.
+func (s *State) unconfigured(name string) bool {
+	l, exists := s.Locks[name]
+	return exists && l.Session == "" && !s.Filtered && len(s.Members) > 0 && len(s.Interests(name)) == 0
+}
+
+// removalRemark names the command that takes an unconfigured address off the list. Anybody may have written the name,
+// so only a plain address gets into a command line.
+func (s *State) removalRemark(name string) string {
+	if addr, err := netip.ParseAddr(name); err != nil || addr.Zone() != "" || !s.unconfigured(name) || s.unwanted(name) {
+		return ""
+	}
+	return "if it is no longer needed, run `consul kv delete " + s.keys.Lock(name) + "`"
 }

@@ -178,3 +178,13 @@ func TestNoRemarkRepeatsAnother(t *testing.T) {
 	assert.Equal(t, []string{"released by h1: release requested", "pinned to nobody"}, remarks("released: release requested", pin))
 	assert.Equal(t, []string{"released by h1", "no members; h1 cannot take it: the link is down"}, remarks("the link is down", down))
 }
+
+func TestRemarksOnARemovedAddress(t *testing.T) {
+	remarks := func(name, member string) string {
+		k := keys{name + "/.lock": `{"state":"held","node":"h1","session":"s1"}`, ".members/" + member: `{"vips":{"b":1}}@s1`}
+		return strings.Join(k.state().Remarks(name), "; ")
+	}
+	assert.Regexp(t, `^removed from the configuration of h1; .*consul kv delete \S+/10.0.0.1/.lock`, remarks("10.0.0.1", "h1"))
+	assert.Regexp(t, `^h1 stopped without releasing it; .*consul kv delete`, remarks("10.0.0.1", "h2"), "h1 may have been its only host")
+	assert.NotContains(t, remarks("fe80::1%a b", "h1"), "consul kv")
+}
