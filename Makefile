@@ -88,6 +88,9 @@ lint-quickly:
 	@echo '== misspell'
 	@git ls-files | grep -v 'go\.sum$$' | xargs $(LINT) misspell -error -i $(TYPOS)
 
+# The tests need Linux, so this names the other files of the package whose code differs. It compiles all that they import.
+VET_FOR = export GOOS=$1 GOARCH=$2; cd internal/cli && go vet $$(go list -f '{{join .GoFiles " "}}')
+
 lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, spelling
 	@echo '== go mod tidy'
 	go mod tidy -diff
@@ -96,6 +99,9 @@ lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, s
 	@echo '== the program that builds releases'
 	go -C $(RELEASE) vet ./...
 	cd $(RELEASE) && $(LINT) staticcheck ./...
+	@echo '== go vet for macOS and Windows'
+	@$(call VET_FOR,darwin,arm64)
+	@$(call VET_FOR,windows,amd64)
 	@echo '== nilnil, unparam'
 	$(LINT) nilnil $(PKG)
 	$(LINT) unparam $(PKG)
