@@ -73,7 +73,6 @@ func testShippedPolicies(t *testing.T, s *scene.Access) {
 	p := s.Start(h1, scene.WithToken(first.SecretID))
 	s.Await(s.OwnedBy(h1))
 	s.StartStandby(h2, scene.WithToken(second.SecretID))
-	s.Await(scene.Mentions(p, "is a server"))
 
 	_, err := s.ConsulServer.API.Session().Destroy(s.Store.Session(), &api.WriteOptions{Token: second.SecretID})
 	s.ErrorContains(err, "Permission denied", "ending another host's session")

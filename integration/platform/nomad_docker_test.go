@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
@@ -29,6 +30,10 @@ func TestNomadDocker(t *testing.T) {
 	s.each("status in a container", func(t *testing.T) {
 		out := s.operate("alloc", "exec", "-job", job, "/consul-vip", "status", "-prefix="+s.Name)
 		require.Contains(t, out, s.VIP.String())
+	})
+	s.each("doctor on the host", func(*testing.T) {
+		all := s.CLI.Findings(s.Servers[0], lab.Command{Args: []string{s.ConsulVIP, "doctor", "-json"}})
+		s.Contains(s.CLI.Found(all, "reload", "ok").Found, "has the same settings")
 	})
 	s.each("it saves its state", func(*testing.T) {
 		s.Retry("reading the saved state", func() error {

@@ -61,6 +61,7 @@ func TestNomadGuide(t *testing.T) {
 	r.sees("nomad alloc exec", `10.77.0.100 +held .* h1:100 h2:100 h3:100`, first)
 	r.sees("nomad service info", `(?s)(10\.77\.0\.1\d:\d+.*){3}`, first)
 	r.sees("nomad alloc logs", `only Nomad's Task API answers.*NOMAD_CACERT`, first)
+	r.Await(r.prints(first, "consul-vip doctor || true", `(?s)ok +checks +this host passes web.*ok +acl`)) // by the job's token and certificates
 	restart := r.page.next("nomad job restart")
 	tries(r.Scene, "job restart", func() { tasks.stays(r.allContend(), func() { r.does(first, restart) }) })
 

@@ -22,9 +22,14 @@ func TestQuickStart(t *testing.T) {
 	r.startsNomad("plugin \"raw_exec\" {\n  config { enabled = true }\n}\n")
 	r.nomadIsReady(first)
 
-	r.runs("echo 'vip", first)
+	r.runs("chmod 700", r.systems...)
+	r.NotContains(r.does(first, "exec 2>&1\n"+r.page.next("echo 'vip")), "Warning")
 	read := r.page.next("consul kv get")
 	r.Await(r.prints(first, read, `(?s)Session +\w{8}-.*Value +\{"state":"held","node":"`+r.allContend().Name+`","interface":"eth0"`))
+	r.doctorSeesTheJob(first)
+	for _, h := range r.Servers {
+		r.NotContains(r.tasks().read(h), `"@level":"warn"`)
+	}
 	r.takesByHand(first, strings.Split(strings.TrimSpace(r.page.next("consul-vip release -hold")), "\n"))
 
 	owner, began := r.allContend(), time.Now()
@@ -34,13 +39,25 @@ func TestQuickStart(t *testing.T) {
 		r.Holds(r.tasks().logs(owner, began, "lock transferred", "stopped by signal")) // the host may go down now
 	})
 	back()
+	r.Await(r.prints(first, "consul-vip history", `stopped by signal: interrupt, from Nomad: .*node drain`))
 
 	r.does(first, "nomad job stop -detach consul-vip")
 	r.Await(r.Addresses.Unbound())
 	r.Await(r.prints(first, "! pgrep -x consul-vip", ""))
 	r.Await(r.prints(first, read, `Session +-\n`))
+	r.Await(r.prints(first, "! consul-vip doctor", `problem +owners .*no agent contends`))
 	r.runs("install -D", first)
 	r.Await(r.OwnedBy(first.Host))
+}
+
+// doctorSeesTheJob runs doctor beside the job's agent: without a file, with the job's file, and with a changed one.
+func (r *recipe) doctorSeesTheJob(b *scene.System) {
+	r.T.Helper()
+	const same = `(?s)ok +configuration +valid in Nomad's allocation.*ok +reload +the running agent has the same settings`
+	r.Await(r.prints(b, "consul-vip doctor", same))
+	r.Await(r.prints(b, "consul-vip doctor -config=vip.hcl", same))
+	write(b, "changed.hcl", `vip "10.77.0.100" { priority = 5 }`)
+	r.Regexp(`differ in priority\n.*\n +fix: print and run the job again`, r.does(b, "! consul-vip doctor -config=changed.hcl"))
 }
 
 // takesByHand runs the two commands by which an operator borrows the address, and ends the second as by Ctrl-C.

@@ -41,6 +41,9 @@ func (c *doctorCommand) Help() string {
   the agent's environment and token, because it checks that token's permissions.
   It finds a Nomad client at port 4646, or by NOMAD_ADDR and NOMAD_TOKEN.
 
+  If Nomad runs the agent, it takes the files and variables from that task
+  instead. With -config it then compares your files with what the task runs.
+
   Exit codes: 0 no problem (there may be warnings), 1 a problem, 2 usage,
   3 invalid configuration.`, c.flags(nil).FlagSet)
 }
@@ -61,10 +64,13 @@ func (c *doctorCommand) Run(args []string) int {
 	if err := noArguments(f.FlagSet, f.Args()); err != nil {
 		return report(c.stderr, err)
 	}
-	if len(f.files) == 0 && config.HasFiles(packagedConfig) {
-		f.files = paths{packagedConfig}
+	cfg, task, err := doctor.ConfigOfTask(f.files)
+	if task == nil {
+		if len(f.files) == 0 && config.HasFiles(packagedConfig) {
+			f.files = paths{packagedConfig}
+		}
+		cfg, err = configToExamine(f.files)
 	}
-	cfg, err := configToExamine(f.files)
 	if err != nil {
 		return report(c.stderr, err)
 	}
@@ -72,7 +78,7 @@ func (c *doctorCommand) Run(args []string) int {
 	defer stop()
 	ctx, cancel := withTimeout(ctx, 2*defaultTimeout)
 	defer cancel()
-	facts, err := doctor.Gather(ctx, cfg, f.files, &f.consul)
+	facts, err := doctor.Gather(ctx, cfg, f.files, task, &f.consul)
 	if err != nil {
 		return report(c.stderr, err)
 	}

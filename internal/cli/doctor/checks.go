@@ -36,7 +36,7 @@ func programs(f *Facts) (findings []Finding) {
 
 // serviceChecks finds the required checks that fail on this host.
 func serviceChecks(f *Facts) (findings []Finding) {
-	if f.Inferred {
+	if f.Inferred || f.Task != nil && f.Agent == nil {
 		return publishedChecks(f)
 	}
 	var fit []string

@@ -107,15 +107,12 @@ func consulLocal(_ *Facts, a *consul.Agent) []Finding {
 	}}
 }
 
+// consulClient only informs, because the hosts of a small cluster are its servers. consulLeader finds what that costs.
 func consulClient(_ *Facts, a *consul.Agent) []Finding {
-	if !a.Server {
-		return ok("the Consul agent is a client")
+	if a.Server {
+		return ok("the Consul agent is a server")
 	}
-	return []Finding{{
-		Status: Warning, Found: "the Consul agent is a server",
-		Cost: "its restarts and its load also end or delay this node's session",
-		Fix:  "run consul-vip beside client agents, unless all hosts are the servers of a small cluster",
-	}}
+	return ok("the Consul agent is a client")
 }
 
 func consulLeave(_ *Facts, a *consul.Agent) []Finding {

@@ -10,7 +10,7 @@ func (f *Facts) readDataDir() {
 	switch {
 	case f.Agent != nil:
 		f.SaveFailed = f.Agent.SaveFailed
-	case f.Config.DataDir != "":
+	case f.Config.DataDir != "" && f.Task == nil:
 		f.SaveFailed = printable.Error(saved.Directory(f.Config.DataDir).Check())
 	}
 }

@@ -241,7 +241,7 @@ func TestConsul(t *testing.T) {
 		"new": {func(f *Facts) { f.Consul.Version = "2.0.0" }, OK, ""},
 	})
 	expect(t, "consul-local", map[string]situation{"remote": {func(f *Facts) { f.Consul.Remote = "10.77.0.12:8500" }, Problem, "10.77.0.12"}})
-	expect(t, "consul-client", map[string]situation{"server": {func(f *Facts) { f.Consul.Server = true }, Warning, "server"}})
+	expect(t, "consul-client", map[string]situation{"server": {func(f *Facts) { f.Consul.Server = true }, OK, "server"}})
 	expect(t, "consul-leave", map[string]situation{"leaves": {func(f *Facts) { f.Consul.LeaveOnTerm = true }, Problem, "leave_on_terminate = false\n"}})
 	server := func(ttl, least, election time.Duration) func(*Facts) {
 		return func(f *Facts) {

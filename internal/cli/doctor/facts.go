@@ -19,6 +19,8 @@ type Facts struct {
 	Config *config.Config
 	// Inferred: there is no configuration. Config has the defaults, and the addresses of this node's member key.
 	Inferred bool
+	// Task is nil unless Nomad runs the agent.
+	Task *Task
 	// Exposed are the files of this configuration, and of the running agents, that any user can replace.
 	Exposed []Exposed
 
@@ -85,9 +87,9 @@ type Unplaced struct {
 func (u Unplaced) String() string { return u.Addr.String() }
 
 // Gather reads all facts. A cfg without addresses and pools stands for no configuration. The errors of Consul, Nomad
-// and the agent become facts. The error says that the host cannot be read. files are the paths of cfg.
-func Gather(ctx context.Context, cfg *config.Config, files []string, flags *consul.Flags) (*Facts, error) {
-	f := &Facts{Config: cfg, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0, Anonymous: flags.Anonymous(cfg.Consul.TokenFile)}
+// and the agent become facts. The error says that the host cannot be read. files are the paths of cfg. task may be nil.
+func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task, flags *consul.Flags) (*Facts, error) {
+	f := &Facts{Config: cfg, Task: task, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0, Anonymous: flags.Anonymous(cfg.Consul.TokenFile)}
 	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
 	if err == nil {
 		defer client.Close()
@@ -108,7 +110,13 @@ func Gather(ctx context.Context, cfg *config.Config, files []string, flags *cons
 	f.readPings(ctx)
 	floating := f.floatingSet()
 	f.Listeners = filter(readSockets("tcp", stateListen), func(l netip.AddrPort) bool { return floating[l.Addr()] })
-	f.UDPSockets, f.Sandbox = readSockets("udp", stateClose), unitSandbox(ctx)
+	f.UDPSockets = readSockets("udp", stateClose)
+	switch {
+	case task == nil:
+		f.Sandbox = unitSandbox(ctx)
+	case task.container:
+		f.Programs = nil // they were searched on the host
+	}
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
 	f.readResults(ctx, client)
 	f.readProbes(ctx)

@@ -22,14 +22,15 @@ var nomadTask = regexp.MustCompile(`^(.+?)(?:/alloc)?/[0-9a-f]{8}(?:-[0-9a-f]{4}
 // fileModes finds a configuration that any local user can replace.
 func fileModes(f *Facts) (findings []Finding) {
 	for _, e := range f.Exposed {
-		fix := shell("chmod", "o-w", e.Writable)
+		cost, fix := "that user can add a hook, which runs with the agent's privileges and token", shell("chmod", "o-w", e.Writable)
 		if match := nomadTask.FindStringSubmatch(e.Writable); match != nil { // Nomad sets the modes inside each allocation
 			fix = shell("chmod", "700", match[1])
+			cost += "; but after the fix, raw_exec tasks with a user cannot start on this client, so beside those use consul-vip job -image"
 		}
 		if !slices.ContainsFunc(findings, func(found Finding) bool { return found.Fix == fix }) {
 			findings = append(findings, Finding{
 				Status: Warning, Found: fmt.Sprintf("any local user may write %s, and so replace %s", e.Writable, e.Path),
-				Cost: "that user can add a hook, which runs with the agent's privileges and token", Fix: fix,
+				Cost: cost, Fix: fix,
 			})
 		}
 	}

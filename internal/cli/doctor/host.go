@@ -19,6 +19,9 @@ func configuration(f *Facts) (findings []Finding) {
 	for _, w := range f.Config.Warnings {
 		findings = append(findings, Finding{Status: Warning, Found: w.Position + ": " + w.Summary, Fix: w.Detail})
 	}
+	if f.Task != nil {
+		return orOK(findings, "valid in Nomad's allocation %.8s", f.Task.allocation())
+	}
 	return orOK(findings, "valid")
 }
 

@@ -84,8 +84,8 @@ func members(f *Facts) (findings []Finding) {
 		onlyHere, onlyThere := without(here, there), without(there, here)
 		switch {
 		case node == f.node():
-			if running, _ := f.loaded(); len(running) == 0 { // an older agent, which reload leaves out
-				findings = append(findings, outdated(slices.Concat(onlyHere, onlyThere))...)
+			if running, _ := f.loaded(); len(running) == 0 && len(onlyHere)+len(onlyThere) > 0 { // an older agent, which reload leaves out
+				findings = append(findings, f.notApplied(list(slices.Concat(onlyHere, onlyThere)))...)
 			}
 		case len(onlyHere) < len(here):
 			peers, alone = append(peers, node), without(alone, f.placedOn(node, there))
@@ -118,16 +118,6 @@ func (f *Facts) placedOn(node string, names []string) []string {
 	return filter(names, func(name string) bool {
 		return !f.Keys.Members[node].IsRemote(name) && !strings.HasPrefix(f.Keys.WhyIneligible(name, node), netif.ErrNoInterface.Error())
 	})
-}
-
-func outdated(addrs []string) []Finding {
-	if len(addrs) == 0 {
-		return nil
-	}
-	return []Finding{{
-		Status: Problem, Found: "the running agent and this configuration differ in " + list(addrs),
-		Cost: "the change takes effect by surprise, at the agent's next restart", Fix: "systemctl reload consul-vip, or send it SIGHUP",
-	}}
 }
 
 func differs(node string, onlyHere, onlyThere []string) (findings []Finding) {

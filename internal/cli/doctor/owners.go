@@ -1,8 +1,10 @@
 package doctor
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -22,11 +24,33 @@ func owners(f *Facts) (findings []Finding) {
 		down[h] = append(down[h], name)
 	}
 	for _, h := range causes {
+		fix := h.fix
+		if h == abandoned {
+			fix += deletions(f, down[h])
+		}
 		findings = append(findings, Finding{
-			Status: Problem, Found: "no member serves " + list(down[h]) + ": " + h.cause, Cost: "clients cannot reach the service there", Fix: h.fix,
+			Status: Problem, Found: "no member serves " + list(down[h]) + ": " + h.cause, Cost: "clients cannot reach the service there", Fix: fix,
 		})
 	}
 	return orOK(findings, "no pin, conflict or lack of hosts keeps an address down")
+}
+
+// pins finds the pins of addresses that have an owner, which are easy to forget. The check owners reports the others.
+func pins(f *Facts) (findings []Finding) {
+	seen := map[string]bool{}
+	for _, name := range f.Keys.Names() {
+		group, _ := f.Keys.GroupOf(name)
+		pinned := cmp.Or(group.Name, name)
+		if f.Keys.Pin(name) == "" || f.Keys.Locks[name].Session == "" || seen[pinned] {
+			continue
+		}
+		seen[pinned] = true
+		findings = append(findings, Finding{
+			Status: Warning, Found: pinned + " is " + f.Keys.PinText(name),
+			Cost: "no other host takes over when its owner fails, stops or is drained", Fix: operate(f, "unpin") + " " + shell(pinned),
+		})
+	}
+	return findings
 }
 
 // subnets finds addresses whose owner lacks their subnet, which another member has.
@@ -50,6 +74,18 @@ func subnets(f *Facts) []Finding {
 // hindrance is what keeps an address down. The zero value means nothing.
 type hindrance struct{ cause, fix string }
 
+// abandoned is the hindrance of an address that has had an owner, and that no member has now.
+var abandoned = hindrance{"no agent contends for it", "start the agents, or read in their logs why they exit; if you have removed the address: "}
+
+// deletions returns the command line that deletes the locks of the addresses that a finding lists.
+func deletions(f *Facts, names []string) string {
+	var commands []string
+	for _, name := range names[:min(len(names), maxListed)] {
+		commands = append(commands, shell("consul", "kv", "delete", leasestate.NewKeys(f.Config.Consul.Prefix).Lock(name)))
+	}
+	return strings.Join(commands, " && ")
+}
+
 // hindranceOf returns what keeps an address down. nodes are the members, in order.
 func hindranceOf(f *Facts, name string, nodes []string) hindrance {
 	const evict = "remove the address from that machine, or choose another one"
@@ -65,6 +101,9 @@ func hindranceOf(f *Facts, name string, nodes []string) hindrance {
 			if why := keys.WhyIneligible(name, node); why != "" {
 				return hindrance{"none can take it; on " + node + ": " + why, "correct the address, or remove that cause on one of the hosts"}
 			}
+		}
+		if lock.Record.State != leasestate.RecordUnknown && !keys.Filtered { // before the first start there is no record
+			return abandoned
 		}
 	case keys.Pin(name) != "":
 		return hindrance{"it is " + keys.PinText(name), operate(f, "unpin") + " " + shell(name)}

@@ -52,10 +52,12 @@ func (f *Facts) readResults(ctx context.Context, client *consul.Client) {
 		told, known := f.agentsResult(c.Name, own)
 		r.Name = c.Name
 		switch {
-		case c.Command != nil && findProgram(c.Command) != nil:
+		case f.Task == nil && c.Command != nil && findProgram(c.Command) != nil:
 			r.Reason = "its program cannot be run"
 		case known:
 			r.State = health.State{Known: true, Fit: told.Fit, Reason: told.Reason}
+		case f.Task != nil: // this process has neither its directory nor its mounts
+			r.Reason = "the job's agent has not reported one"
 		case c.Service != "" && client == nil:
 			r.Reason = "Consul cannot be asked"
 		default:

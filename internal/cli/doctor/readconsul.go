@@ -40,8 +40,7 @@ func needed(cfg *config.Config, node string) []consul.Permission {
 	return append(all, consul.ReadServices(cfg.ReadServices())...)
 }
 
-// inferAddresses takes the addresses from the agent that runs on this host. Under Nomad, its configuration
-// is in a directory that an operator has to search for.
+// inferAddresses takes the addresses from the agent that runs on this host.
 func (f *Facts) inferAddresses() {
 	cfg := *f.Config
 	m, _ := f.member()

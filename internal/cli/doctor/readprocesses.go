@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"iter"
 	"os"
 	"path/filepath"
@@ -27,6 +28,26 @@ func shares(process, link string) bool {
 	here, _ := os.Stat("/proc/self/" + link)
 	there, _ := os.Stat(process + "/" + link)
 	return os.SameFile(here, there)
+}
+
+// environmentOf returns the variables with which a process was started.
+func environmentOf(process string) map[string]string {
+	environ, _ := os.ReadFile(process + "/environ")
+	env := map[string]string{}
+	for entry := range strings.SplitSeq(string(environ), "\x00") {
+		if name, value, found := strings.Cut(entry, "="); found {
+			env[name] = value
+		}
+	}
+	return env
+}
+
+// runsAsThisUser reports whether a process runs a program as this process's user. It looks at the program's file, because
+// another user can start a setuid program under any name.
+func runsAsThisUser(process, program string) bool {
+	file, _ := os.Readlink(process + "/exe")
+	status, _ := os.ReadFile(process + "/status")
+	return strings.HasPrefix(filepath.Base(file), program) && strings.Contains(string(status), fmt.Sprintf("\nUid:\t%d\t", os.Getuid()))
 }
 
 // flagsIn yields each argument as the name of a flag, with the value that it would have.

@@ -54,15 +54,26 @@ func unloaded(f *Facts) []Finding {
 	}
 	switch {
 	case len(changed) > 0:
-		return []Finding{{
-			Status: Problem, Found: fmt.Sprintf("the running agent of %s and this configuration differ in %s", cmp.Or(f.node(), "this host"), strings.Join(changed, ", ")),
-			Cost: "the change takes effect by surprise, at the agent's next restart",
-			Fix:  "systemctl reload consul-vip, or restart it for a key that needs that; if the agent has CONSUL_VIP_ variables, give doctor the same",
-		}}
+		return f.notApplied(strings.Join(changed, ", "))
 	case f.Agent == nil:
 		return ok("the running agent's member key shows no other settings; doctor needs its socket to compare all")
 	}
 	return ok("the running agent has the same settings")
+}
+
+// notApplied describes settings in which the running agent differs, with the cure that its supervisor offers.
+func (f *Facts) notApplied(settings string) []Finding {
+	finding := Finding{
+		Status: Problem, Found: fmt.Sprintf("the running agent of %s and this configuration differ in %s", cmp.Or(f.node(), "this host"), settings),
+		Cost: "the change takes effect by surprise, at the agent's next restart",
+		Fix: "systemctl reload consul-vip, or restart it for a key that needs that; if the agent has CONSUL_VIP_ variables, give doctor the same; " +
+			"under Nomad, run doctor as root",
+	}
+	if f.Task != nil {
+		finding.Cost = "the agent goes on with its old settings"
+		finding.Fix = "print and run the job again; if the job has the change already: " + shell("nomad", "alloc", "restart", f.Task.allocation())
+	}
+	return []Finding{finding}
 }
 
 // loaded returns the settings and the vip blocks of this host's agent. Its socket tells all settings, and its member key some.

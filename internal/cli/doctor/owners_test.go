@@ -1,0 +1,41 @@
+package doctor
+
+import (
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// stored replaces the keys by a lock of vip4, its pin unless that is empty, and the members.
+func stored(record, session, pin string, members ...leasestate.Member) func(*Facts) {
+	keys := leasestate.NewKeys("consul-vip")
+	pairs := api.KVPairs{{Key: keys.Lock(vip4), Value: []byte(record), Session: session}}
+	if pin != "" {
+		pairs = append(pairs, &api.KVPair{Key: keys.Pin(vip4), Value: []byte(pin)})
+	}
+	for _, m := range members {
+		pairs = append(pairs, &api.KVPair{Key: keys.Member(m.Node), Value: m.Encode(), Session: m.Session})
+	}
+	return func(f *Facts) { f.Keys = leasestate.Next(nil, keys, leasestate.List{Pairs: pairs, Index: 1}) }
+}
+
+const heldByH1 = `{"state":"held","node":"h1","session":"s1"}`
+
+func TestARecordNeedsAContender(t *testing.T) {
+	expect(t, "owners", map[string]situation{
+		"before the first start":  {func(f *Facts) { f.join() }, OK, ""},
+		"left by consul lock":     {stored("", "", ""), OK, ""},
+		"about to be taken":       {stored(heldByH1, "", "", member(2, vip4)), OK, ""},
+		"given back by a service": {stored(`{"state":"released","service":"web"}`, "", "", member(1)), OK, ""},
+		"all agents exit":         {stored(heldByH1, "", ""), Problem, "why they exit"},
+		"removed":                 {stored(heldByH1, "", "", member(1, vip6)), Problem, "consul kv delete consul-vip/10.77.0.100/.lock\n"},
+	})
+}
+
+func TestAPinIsAWarning(t *testing.T) {
+	expect(t, "pins", map[string]situation{
+		"served": {stored(heldByH1, "s1", "h1", member(1, vip4)), Warning, "consul-vip unpin 10.77.0.100\n"},
+	})
+}
