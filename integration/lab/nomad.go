@@ -44,6 +44,8 @@ type NomadConfig struct {
 	ConsulToken string
 	// Docker are the engines on the hosts, in the same order. Without them, jobs can use raw_exec only.
 	Docker []*Engine
+	// NodePools has the pool of each client that is not in the default one.
+	NodePools map[*Host]string
 }
 
 // NomadCluster is a Nomad cluster with a client on each of some hosts and one
@@ -98,6 +100,9 @@ func (n *NomadCluster) Boot(h *Host) (*Process, error) {
 			"endpoint": "unix://" + n.config.Docker[i].Socket, "allow_caps": allowedCapabilities,
 			"gc": map[string]bool{"image": false}, // else Nomad deletes the image some minutes after its last job
 		}}
+	}
+	if pool := n.config.NodePools[h]; pool != "" {
+		config["client"].(map[string]any)["node_pool"] = pool
 	}
 	text, err := json.Marshal(config)
 	if err != nil {
