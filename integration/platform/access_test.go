@@ -70,7 +70,7 @@ func testShippedPolicies(t *testing.T, s *scene.Access) {
 	policy := scene.HostPolicy(t, h1)
 	_, first := s.Grant(policy)
 	_, second := s.Grant(scene.HostPolicy(t, h2))
-	p := s.Start(h1, scene.WithToken(first.SecretID))
+	s.Start(h1, scene.WithToken(first.SecretID))
 	s.Await(s.OwnedBy(h1))
 	s.StartStandby(h2, scene.WithToken(second.SecretID))
 
