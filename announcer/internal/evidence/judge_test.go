@@ -40,14 +40,11 @@ func TestFreeSoonAfterwards(t *testing.T) {
 
 // smallWorlds returns the worlds of one host with each stall, blackout and run of losses that begins within some ticks.
 // The host never lets go, because one that does looks the same until then.
-func smallWorlds(ticks int) (all []world) {
-	terms := Terms{Probes: 3, Pause: 2 * tick, Answer: 3 * instant}
-	for _, witness := range []Time{never, 0, 3 * instant} {
+func smallWorlds(ticks, probes int, witnesses ...Time) (all []world) {
+	terms := Terms{Probes: probes, Pause: 2 * tick, Answer: 3 * instant}
+	for _, witness := range witnesses {
 		for _, h := range []host{{}, {unasked: true}, {roundTrip: terms.Answer}, {roundTrip: terms.Answer, unasked: true}} {
 			w := world{terms: terms, needed: 3, expiry: forever, witness: witness, distinct: true}
-			if witness == never {
-				w.terms.Probes = 2 // so that a lone silence fits into the ticks
-			}
 			add := func(blackout, stall span, passes, lost int) {
 				h.until, h.stall, h.passes, h.lost = forever, stall, passes, lost
 				w.blackout, w.hosts = blackout, []host{h}
@@ -71,16 +68,17 @@ func smallWorlds(ticks int) (all []world) {
 
 func TestAllSchedules(t *testing.T) {
 	const ticks, schedules = 5, 1 << (2 * 5)
-	worlds := smallWorlds(ticks)
+	// Only with two probes does a silence fit into a stall, and one without a witness into the ticks.
+	worlds := append(smallWorlds(ticks, 2, never, 0), smallWorlds(ticks, 3, 0, 3*instant)...)
 	for _, w := range worlds {
 		for schedule := range frames(schedules) {
 			at := w.prove(ticks*tick+2*w.terms.Answer, func(i int) frames { return schedule >> (2 * i) & (probes | requests) })
 			if at != forever {
-				require.Failf(t, "an owned address is free", "at %s with the schedule %010b in %+v", at, schedule, w)
+				require.Failf(t, "wrong verdict", "an owned address is free at %s with the schedule %010b in %+v", at, schedule, w)
 			}
 		}
 		w.hosts[0].until = 0
-		require.NotEqual(t, forever, w.proveSteadily(w.bound()), "a released address is not free in %+v", w)
+		require.NotEqual(t, forever, w.proveSteadily(w.bound()), "wrong verdict: a released address is not free in %+v", w)
 	}
 	t.Log(len(worlds)*schedules, "proofs")
 }

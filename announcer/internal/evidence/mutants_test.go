@@ -1,18 +1,11 @@
 package evidence
 
 import (
-	"encoding/json"
-	"flag"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
+	"slices"
 	"testing"
 
-	"github.com/stretchr/testify/require"
+	"github.com/consul-vip/consul-vip/internal/testkit/mutant"
 )
-
-var mutations = flag.Bool("mutations", false, "compile each broken rule, and expect the model to find it")
 
 // brokenRules each break one part of a rule.
 var brokenRules = []struct{ name, file, right, wrong string }{
@@ -46,23 +39,15 @@ var brokenRules = []struct{ name, file, right, wrong string }{
 	{"9 a silence is trusted", "suspect.go", "s.terms.Pause, s.trusted)", "s.terms.Pause, 0)"},
 }
 
-// Without -mutations, this only checks that the table fits the source.
+// foundExhaustively are broken rules that TestAllSchedules must find alone, because a silence rests on them.
+var foundExhaustively = []string{"6 no pause", "6 no witness is needed"}
+
 func TestMutations(t *testing.T) {
 	for _, m := range brokenRules {
-		t.Run(m.name, func(t *testing.T) {
-			source, err := os.ReadFile(m.file)
-			require.NoError(t, err)
-			require.Equal(t, 1, strings.Count(string(source), m.right))
-			if !*mutations {
-				return
-			}
-			broken, overlay := filepath.Join(t.TempDir(), m.file), filepath.Join(t.TempDir(), "overlay.json")
-			replace, err := json.Marshal(map[string]any{"Replace": map[string]string{m.file: broken}})
-			require.NoError(t, err)
-			require.NoError(t, os.WriteFile(overlay, replace, 0o600))
-			require.NoError(t, os.WriteFile(broken, []byte(strings.Replace(string(source), m.right, m.wrong, 1)), 0o600))
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-failfast", "-run", "Free|AllSchedules").CombinedOutput()
-			require.Regexp(t, "wrong verdict|address is (not )?free", string(out))
-		})
+		tests := "Free|AllSchedules"
+		if slices.Contains(foundExhaustively, m.name) {
+			tests = "AllSchedules"
+		}
+		t.Run(m.name, func(t *testing.T) { mutant.Find(t, m.file, m.right, m.wrong, tests) })
 	}
 }
