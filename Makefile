@@ -207,8 +207,8 @@ else
 	  $(OF_KINDS) -seed $(SEED) -faults $(or $(FAULTS),20000) -part PART -parts $(PARTS)
 endif
 
-mutations: overlay ## break the program on purpose in several ways; the simulation or the model of the proof must find each
-	go test -count=1 -run TestMutations ./announcer/internal/evidence -args -mutations
+mutations: overlay ## break the program on purpose in several ways; the simulation or a model must find each
+	go test -count=1 -run TestMutations ./announcer/internal/evidence ./announcer/internal/heartbeat -args -mutations
 	go test $(EXACTLY) -count=1 -timeout 2h -v -run 'TestMutations$$|TestFewFaults|TestViolationsRepeat' $(SIMULATION) -args -mutations
 
 # By default, Go may spend all of a minute on making one interesting input shorter. A process of

@@ -75,8 +75,8 @@
 //
 // # Host check
 //
-// [Wire.CheckHost] sends a request once per interval, and tells after several missed
-// intervals in a row that the host is dead. Each miss needs an answer of a witness.
+// [Wire.CheckHost] sends a request once per interval, and reports to the package internal/heartbeat, which alone finds
+// the host dead. Its rules are on the same page.
 // A flood may drop all of these requests, so the checked host runs [Wire.ShowLife].
 //
 // # Order

@@ -3,10 +3,9 @@ package announcer
 import (
 	"cmp"
 	"context"
-	"math"
-	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/announcer/internal/heartbeat"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
 
@@ -20,11 +19,6 @@ const (
 
 	// missLasts is for how many intervals a miss shows that the host is still silent. The next miss takes one and a half.
 	missLasts = 2
-
-	// Hosts that fall silent within splitTime, or splitIntervals if that is longer, may be behind the same partition. The
-	// witnesses are pinged three times within splitTime.
-	splitTime      = 3 * refreshPause
-	splitIntervals = 5
 )
 
 // CheckHost asks a host once per interval for its own address, until ctx ends (nil) or
@@ -50,7 +44,8 @@ func (w *Wire) CheckHost(ctx context.Context, c HostCheckConfig, changed func(Ho
 	return nil
 }
 
-// hostCheck is one call of CheckHost, whose goroutine owns it. Its methods return ErrClosed or the cause of ctx.
+// hostCheck is one call of CheckHost, whose goroutine owns it. It paces and sends the frames, and reports to its judge.
+// Its methods return ErrClosed or the cause of ctx.
 type hostCheck struct {
 	wire      *Wire
 	config    HostCheckConfig
@@ -59,11 +54,11 @@ type hostCheck struct {
 	witnesses *witnesses
 	alarm     alarm // woken by each ARP answer of the host, and at the end of the context
 
-	state     HostState
+	judge     *heartbeat.Judge
+	indirect  bool // see HostState.Indirect
 	sampler   lossSampler
 	silence   hostSilence
 	refreshed time.Time // when the witnesses were last pinged while the host answered
-	halfway   time.Time // when the silence had reached half of the misses
 	load      int       // this check's part of Wire.checkLoad
 	canary    Canary    // its Wire is not nil
 	listener  *Listener // to the canary; nil: none
@@ -86,7 +81,8 @@ func newHostCheck(w *Wire, c HostCheckConfig, changed func(HostState)) *hostChec
 	n := w.neighbors.of(c.Host, c.Source)
 	return &hostCheck{
 		wire: w, config: c, changed: changed, neighbor: n, witnesses: &witnesses{}, alarm: newAlarm(w.sender.sock),
-		state: HostState{Since: time.Now()}, sampler: lossSampler{neighbors: w.neighbors, neighbor: n}, canary: Canary{Wire: w},
+		judge:   heartbeat.New(c.Interval, c.Misses, c.Presumed, time.Now()),
+		sampler: lossSampler{neighbors: w.neighbors, neighbor: n}, canary: Canary{Wire: w},
 	}
 }
 
@@ -137,12 +133,12 @@ func (h *hostCheck) reserve(ctx context.Context) (pace.Reservation, error) {
 
 // needsARP reports whether the next interval of a silent host is worth frames of the budget.
 func (h *hostCheck) needsARP() bool {
-	if !h.wire.sender.canPing() || h.neighbor.pinged().drops || h.silence.intervals <= 1 {
+	if !h.wire.sender.canPing() || h.neighbor.pinged().drops || h.silentFor() <= 1 {
 		return false
 	}
 	host := h.facts(true)
 	next := h.silence.next(host, time.Now())
-	return (!h.state.Dead || host.needed) && (next == hostByARP || next == byARP)
+	return (!host.Dead() || host.needed) && (next == hostByARP || next == byARP)
 }
 
 // once runs one interval. While the host answers, the check wakes only at its end.
@@ -152,67 +148,34 @@ func (h *hostCheck) once(ctx context.Context, iv *interval) error {
 		return err
 	}
 	asked := pinged || !iv.unsent
-	if h.state.Dead { // look early for a ping's answer, which wakes nobody: if the host is back, the caller must announce
+	h.judge.Asked(heartbeat.Round{Began: iv.began, Sent: asked, ByARP: iv.followUp == byARP && !iv.unsent})
+	if h.judge.State().Dead() { // look early for a ping's answer, which wakes nobody: if the host is back, the caller must announce
 		h.awaitAnswer(ctx, iv, iv.began.Add(minRound))
 	}
 	for _, part := range []time.Duration{iv.length / 2, iv.length} {
-		if h.silence.intervals > 0 {
+		if h.silentFor() > 0 {
 			h.awaitAnswer(ctx, iv, iv.began.Add(part))
-		}
-		if h.silence.intervals > 0 && asked && !iv.missed {
-			h.judge(ctx, iv)
+			h.reportWitnesses(ctx, iv)
 		}
 	}
-	if h.silence.intervals == 0 {
+	if h.silentFor() == 0 {
 		h.awaitTick(ctx, iv)
 	}
 	h.sampler.count(iv.began, asked)
+	h.judge.Ended()
+	s := h.judge.State()
 	if !iv.heard {
-		h.silence.add(iv.began, iv.usedARP, iv.missed && (h.state.Dead || h.silence.missed < h.config.Misses))
+		h.silence.add(iv.began, iv.usedARP, iv.missed && (s.Dead() || s.Missed < s.Misses))
 		return nil
 	}
-	h.countHeard()
+	if s.Heard == s.Misses {
+		h.tellState()
+	}
 	return h.refreshWitnesses(ctx, iv)
 }
 
-// judge counts a miss if a witness has answered again, and the host has not. The witness was asked after the host, so a
-// full send queue or a late process delays both alike and causes no miss.
-func (h *hostCheck) judge(ctx context.Context, iv *interval) {
-	at, ok := h.witnessed()
-	if !ok {
-		return
-	}
-	if h.silence.missed+1 >= h.config.Misses { // the host may be a little slower than the witness
-		h.awaitAnswer(ctx, iv, at.Add(h.config.Interval/2))
-	}
-	if h.backlogged() { // usually the reader is only busy with one frame
-		h.awaitAnswer(ctx, iv, time.Now().Add(iv.length/8))
-	}
-	backlogged := h.backlogged()
-	h.hear(iv)
-	if !iv.heard && !backlogged && ctx.Err() == nil {
-		iv.missed, h.silence.witnessed = true, at
-		h.countMissed(at)
-	}
-}
-
-// witnessed returns the time of a witness's answer that has not yet confirmed a miss. The last misses need an answer by
-// ARP, because a switch that drops ARP but passes pings could make a living host look dead.
-func (h *hostCheck) witnessed() (at time.Time, ok bool) {
-	s := &h.silence
-	at = h.witnesses.lastReply().at
-	s.byARP.expire(at)
-	if at.After(s.witnessed) && s.byARP.close(at) {
-		return at, true
-	}
-	at = h.witnesses.lastSeen()
-	return at, at.After(s.witnessed) && !s.deciding(h.config.Misses)
-}
-
-// backlogged reports whether an answer of the host may wait unread.
-func (h *hostCheck) backlogged() bool {
-	return !h.wire.receiver.idle() || !h.canary.Wire.receiver.idle()
-}
+// silentFor returns how many intervals have ended since the host was heard.
+func (h *hostCheck) silentFor() int { return h.judge.State().Intervals }
 
 // length returns the length of an interval, which is longer than configured if there are many checks.
 func (h *hostCheck) length() time.Duration {
@@ -221,26 +184,22 @@ func (h *hostCheck) length() time.Duration {
 
 // stretch returns how many ordinary intervals one of this check lasts.
 func (h *hostCheck) stretch() int {
-	if h.config.Relaxed != nil && h.config.Relaxed() && !h.state.Dead {
+	if h.config.Relaxed != nil && h.config.Relaxed() && !h.judge.State().Dead() {
 		return relaxation
 	}
 	return 1
 }
 
-// established reports whether the host may be declared dead. If it has hardly ever answered, the check may be filtered.
-func (h *hostCheck) established() bool { return h.config.Presumed || h.state.Heard >= h.config.Misses }
-
 // begin starts an interval. The one after the first silent interval is half as long, to make up for noticing the silence late.
 func (h *hostCheck) begin(res pace.Reservation) *interval {
 	frames := 1
-	if h.silence.missed > 0 {
+	if h.judge.State().Missed > 0 {
 		frames = 4 // also a request, a witness and the canary
 	}
 	h.setLoad(frames)
 	iv := &interval{began: time.Now(), length: h.length(), res: res}
-	if h.silence.intervals == 1 {
+	if h.silentFor() == 1 {
 		iv.length /= 2
-		h.silence.witnessed = iv.began.Add(-1)
 	}
 	return iv
 }
@@ -287,108 +246,5 @@ func (h *hostCheck) listenTo(canary Canary) {
 				h.alarm.Wake()
 			}
 		})
-	}
-}
-
-// hear checks whether the host has sent a frame since the last call. Any frame shows that it lives: it may have no address
-// of its own at the moment, or not answer for it.
-func (h *hostCheck) hear(iv *interval) {
-	wires := append(make([]*Wire, 0, 4), h.wire, h.canary.Wire) // with room for both families, it stays on the stack
-	if h.config.Others != nil {
-		wires = append(wires, h.config.Others()...)
-	}
-	var last time.Time
-	for i, w := range wires {
-		if !slices.Contains(wires[:i], w) {
-			last = later(last, w.receiver.heard.from(h.config.Host.MACs...))
-		}
-	}
-	last = later(last, h.neighbor.lastSeen()) // after a flood of MACs, heard has forgotten the host
-	if !last.After(h.state.Since) {
-		return
-	}
-	h.state.Since, iv.heard = last, true
-	h.silence = hostSilence{}
-	h.setMissed(0)
-	if h.state.Dead {
-		h.state.Dead = false
-		h.state.Indirect = slices.ContainsFunc(wires, func(w *Wire) bool { return !w.receiver.indirect.from(h.config.Host.MACs...).Before(last) })
-		h.changed(h.state)
-	}
-}
-
-func (h *hostCheck) countHeard() {
-	if h.state.Heard == math.MaxInt {
-		return // after some months, where an int has 32 bits
-	}
-	h.state.Heard++
-	if h.state.Heard == h.config.Misses {
-		h.changed(h.state)
-	}
-}
-
-// countMissed counts a miss that a witness confirmed at the given time, and declares the host dead after enough of them.
-func (h *hostCheck) countMissed(at time.Time) {
-	missed := h.silence.missed + 1
-	h.setMissed(missed)
-	if missed == 1 {
-		h.silence.firstMiss = at
-	}
-	if missed == (h.config.Misses+1)/2 {
-		h.halfway = at
-		if h.config.Halfway != nil {
-			h.config.Halfway()
-		}
-	}
-	if h.config.AllMissed != nil {
-		h.config.AllMissed.Add(1)
-	}
-	roundTrip := h.neighbor.roundTrip() // when a stalled switch resumes, a near witness answers that much sooner than the host
-	if h.state.Heard > 0 && h.state.Since.Sub(h.neighbor.lastSeen()) > maxAnswer {
-		roundTrip = max(roundTrip, UnmeasuredSilence/2) // unmeasured: the host sent frames, but did not answer for its own address
-	}
-	outwaited := time.Since(later(h.silence.firstMiss, h.silence.canary)) > roundTrip
-	dies := !h.state.Dead && missed >= h.config.Misses && outwaited && h.established()
-	if dies && h.cutOff() {
-		dies = false
-		h.logCutOff()
-	}
-	if dies {
-		h.silence.dead = time.Now()
-	}
-	if (dies || h.state.Dead) && h.config.Silent != nil {
-		h.config.Silent(at.Add(missLasts * h.length()))
-	}
-	if dies {
-		h.state.Dead = true
-		h.changed(h.state)
-	}
-}
-
-// cutOff reports whether the other members fell silent together with the host, and none has answered since half of the
-// misses were counted. Then this host is on the small side of a partition, and must not declare the host dead. The
-// gateway cannot show that: in some fabrics each switch answers for it, on both sides.
-func (h *hostCheck) cutOff() bool {
-	if h.wire.sender.budget.Limited() { // members that drop pings are not asked regularly, so assume that they were up
-		members := h.witnesses.presentMembers()
-		return len(members) > 0 && !anySeenAfter(members, h.halfway)
-	}
-	together := max(splitTime, splitIntervals*h.config.Interval) + 2*h.config.Interval // answers may have got lost before
-	members := h.witnesses.members()
-	return anySeenAfter(members, h.state.Since.Add(-together)) && !anySeenAfter(members, h.halfway)
-}
-
-// logCutOff says once in each silence why the host is not declared dead.
-func (h *hostCheck) logCutOff() {
-	if !h.silence.logged {
-		h.silence.logged = true
-		h.wire.log.Warn("not taking over yet, because all other members fell silent at once", "host", h.config.Host.Addr.String())
-	}
-}
-
-func (h *hostCheck) setMissed(n int) {
-	h.silence.missed = n
-	if h.config.Missed != nil {
-		h.config.Missed.Store(int64(n))
 	}
 }

@@ -8,20 +8,18 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/heartbeat"
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
-
-// refreshPause is how often a host check pings some witnesses, to know which of them answered before a silence.
-const refreshPause = 500 * time.Millisecond
 
 // ask sends the frames of an interval, and reports whether the host is watched by ping.
 //
 // A switch that limits the rate of ARP could drop each request to the host, and pass a later one to the witness. So the
 // witness is asked right after the host.
 func (h *hostCheck) ask(ctx context.Context, iv *interval) (pinged bool, err error) {
-	unread := h.silence.intervals == 1 && !h.wire.receiver.pingsIdle() // the missing answer may only be unread, so spend no ARP yet
+	unread := h.silentFor() == 1 && !h.wire.receiver.pingsIdle() // the missing answer may only be unread, so spend no ARP yet
 	pinged = h.wire.neighbors.ping(h.neighbor)
-	if h.silence.intervals > 0 {
+	if h.silentFor() > 0 {
 		iv.followUp = h.silence.next(h.facts(pinged), iv.began)
 	}
 	if unread && pinged {
@@ -41,23 +39,19 @@ func (h *hostCheck) ask(ctx context.Context, iv *interval) (pinged bool, err err
 			return pinged, err
 		}
 	}
-	err = h.askAround(ctx, iv)
-	if iv.followUp == byARP && !iv.unsent {
-		h.silence.byARP.add(iv.began)
-	}
-	return pinged, err
+	return pinged, h.askAround(ctx, iv)
 }
 
 func (h *hostCheck) facts(pinged bool) hostFacts {
-	c := h.config
+	c, s := h.config, h.judge.State()
 	roundTrip := h.neighbor.roundTrip() // on a slow link the caller's takeover is slow too, so give it longer
 	return hostFacts{
-		misses:      c.Misses,
-		established: h.established(),
-		capped:      h.wire.sender.budget.Limited(),
-		drops:       !pinged,
-		doubted:     h.state.Since.Sub(h.neighbor.pinged().answered) > 2*c.Interval,
-		needed:      h.state.Dead && (c.Needed == nil || c.Needed(max(time.Since(h.silence.dead)-2*roundTrip, 0))),
+		State:   s,
+		awaited: h.judge.Awaited(),
+		capped:  h.wire.sender.budget.Limited(),
+		drops:   !pinged,
+		doubted: s.Since.Sub(h.neighbor.pinged().answered) > 2*c.Interval,
+		needed:  s.Dead() && (c.Needed == nil || c.Needed(max(time.Since(s.Died)-2*roundTrip, 0))),
 	}
 }
 
@@ -87,31 +81,29 @@ func (h *hostCheck) findWitnesses() {
 	h.witnesses = ws
 }
 
-// refreshWitnesses pings the gateways and some members once per refreshPause. When the host falls silent, the check then
+// refreshWitnesses pings the gateways and some members twice a second. When the host falls silent, the check then
 // already knows which of them were up, and which drop pings.
 func (h *hostCheck) refreshWitnesses(ctx context.Context, iv *interval) error {
 	now := time.Now()
-	if !h.wire.sender.canPing() || now.Sub(h.refreshed) < refreshPause {
+	if !h.wire.sender.canPing() || now.Sub(h.refreshed) < heartbeat.RefreshPause {
 		return nil
 	}
 	h.refreshed = now
 	h.findWitnesses()
 	h.witnesses.warnIfSlow()
 	hosts := append(h.witnesses.metGateways(), h.witnesses.someMembers(0)...)
-	_, err := h.witnesses.refresh(ctx, iv.res, now.Add(-refreshPause/2), hosts...) // another check may have pinged them
+	_, err := h.witnesses.refresh(ctx, iv.res, now.Add(-heartbeat.RefreshPause/2), hosts...) // another check may have pinged them
 	return err
 }
 
-// askAround asks for the canary from the first miss on. It also asks other members, to rule out a partition (see
-// cutOff).
+// askAround asks for the canary from the first miss on. It also asks other members, to rule out a partition.
 func (h *hostCheck) askAround(ctx context.Context, iv *interval) error {
-	missed := h.silence.missed
-	if missed == 0 {
+	s := h.judge.State()
+	if s.Missed == 0 {
 		return nil
 	}
 	// Count intervals, not misses: on a congested link misses are confirmed late, and the members will answer late too.
-	half := (h.config.Misses + 1) / 2
-	if h.silence.intervals > half && !h.state.Dead && (missed < half || h.cutOff()) {
+	if s.Intervals > s.Half() && !s.Dead() && (s.Missed < s.Half() || h.judge.CutOff(h.members())) {
 		byARP, err := h.witnesses.refresh(ctx, iv.res, iv.began, h.witnesses.someMembers(h.silence.batch)...)
 		h.silence.batch++
 		if err != nil {
@@ -137,9 +129,7 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 	if h.listener == nil {
 		return nil
 	}
-	if h.silence.canary.IsZero() {
-		h.silence.canary = time.Now()
-	}
+	h.judge.AskedCanary(time.Now())
 	if w.sender.canPing() && w.family.has(canary.Source) {
 		w.sender.ping(to, canary.Source, canary.Addr) // hear notices the answer, as it does any frame of the host
 		if iv.followUp != byARP {

@@ -29,7 +29,7 @@ func TestAHostCheckAtRestWakesOncePerInterval(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*checkInterval)
 		defer cancel()
 		require.ErrorIs(t, h.run(ctx), context.DeadlineExceeded)
-		require.InDelta(t, 100, h.state.Heard, 1)
+		require.InDelta(t, 100, h.judge.State().Heard, 1)
 		require.InDelta(t, 100, counted.sleeps, 1)
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/heartbeat"
 )
 
 // watch checks the peer, with the third host as another member, until the peer is established.
@@ -166,7 +168,7 @@ func TestPingedWitnessDoesNotVouchForARP(t *testing.T) {
 
 // The other member falls silent together with the host, at any moment between two greetings.
 func TestPingsNoticeASplit(t *testing.T) {
-	for at := time.Duration(0); at < refreshPause; at += 70 * time.Millisecond {
+	for at := time.Duration(0); at < heartbeat.RefreshPause; at += 70 * time.Millisecond {
 		inPingScene(t, func(t *testing.T, s pingScene) {
 			told, stop := s.watch(t, nil)
 			defer stop()
@@ -222,14 +224,15 @@ func TestEachHostPingsAnotherMember(t *testing.T) {
 // On a link that loses frames, a long silence has many intervals without the witness's answer.
 func TestOnlyWasteInARowSlowsTheCheck(t *testing.T) {
 	const misses = 4 * checkMisses
-	host, now := hostFacts{misses: misses, established: true}, time.Now()
+	host, now := hostFacts{State: heartbeat.State{Misses: misses, Presumed: true}}, time.Now()
 	var s hostSilence
-	for ; s.missed < misses; now = now.Add(checkInterval) {
-		require.NotEqual(t, noFollowUp, s.next(host, now), "after %d misses", s.missed)
-		witnessed := s.intervals%3 != 0
+	for ; host.Missed < misses; now = now.Add(checkInterval) {
+		require.NotEqual(t, noFollowUp, s.next(host, now), "after %d misses", host.Missed)
+		witnessed := host.Intervals%3 != 0
+		host.Intervals++
 		s.add(now, true, witnessed)
 		if witnessed {
-			s.missed++
+			host.Missed++
 		}
 	}
 	for range maxWasted {
@@ -241,31 +244,35 @@ func TestOnlyWasteInARowSlowsTheCheck(t *testing.T) {
 func TestNextFollowUp(t *testing.T) {
 	now := time.Now()
 	lately, before := now.Add(-checkInterval), now.Add(-retryPause)
-	known := hostFacts{misses: checkMisses, established: true}
-	capped := hostFacts{misses: checkMisses, established: true, capped: true}
+	type found = heartbeat.Silence
+	unheard, heard := heartbeat.State{Misses: checkMisses}, heartbeat.State{Misses: checkMisses, Heard: checkMisses}
+	known := hostFacts{State: heard}
+	capped := hostFacts{State: heard, capped: true}
 	for name, tc := range map[string]struct {
+		found   found
 		silence hostSilence
 		host    hostFacts
 		want    followUp
 	}{
-		"first interval":        {hostSilence{intervals: 1}, known, hostByARP},
-		"second interval":       {hostSilence{intervals: 2, missed: 1, asked: lately}, known, byPing},
-		"third last miss":       {hostSilence{intervals: 6, missed: 5, asked: lately}, known, byARP},
-		"three misses in all":   {hostSilence{intervals: 1}, hostFacts{misses: 3, established: true}, byARP},
-		"misses on their way":   {hostSilence{intervals: 6, asked: lately}, known, byARP},
-		"the same, capped":      {hostSilence{intervals: 6, asked: lately}, capped, byPing},
-		"capped, awaiting":      {hostSilence{intervals: 7, missed: 5, asked: lately, byARP: openRounds{lately}}, capped, noFollowUp},
-		"inconclusive for long": {hostSilence{intervals: 10, asked: before}, known, byARP},
-		"in vain":               {hostSilence{intervals: 10, missed: 5, wasted: maxWasted, asked: lately}, known, noFollowUp},
-		"in vain, rested":       {hostSilence{intervals: 10, missed: 5, wasted: maxWasted, asked: before}, known, byARP},
-		"drops pings":           {hostSilence{intervals: 2, missed: 1, asked: lately}, hostFacts{misses: checkMisses, drops: true}, byARP},
-		"doubted":               {hostSilence{intervals: 2, missed: 1, asked: lately}, hostFacts{misses: checkMisses, established: true, doubted: true}, byARP},
-		"never heard":           {hostSilence{intervals: 7, missed: 5, asked: lately}, hostFacts{misses: checkMisses}, noFollowUp},
-		"never heard, rested":   {hostSilence{intervals: 7, missed: 5, asked: before}, hostFacts{misses: checkMisses}, hostByARP},
-		"dead":                  {hostSilence{intervals: 10, missed: 8, asked: before, dead: before}, known, noFollowUp},
-		"dead for long":         {hostSilence{intervals: 49, missed: 8, asked: now.Add(-deadPause), dead: before}, known, byARP},
-		"dead, needed":          {hostSilence{intervals: 9, missed: 8, asked: lately, dead: now}, hostFacts{misses: checkMisses, established: true, needed: true}, byARP},
+		"first interval":        {found{Intervals: 1}, hostSilence{}, known, hostByARP},
+		"second interval":       {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, known, byPing},
+		"third last miss":       {found{Intervals: 6, Missed: 5}, hostSilence{asked: lately}, known, byARP},
+		"three misses in all":   {found{Intervals: 1}, hostSilence{}, hostFacts{State: heartbeat.State{Misses: 3, Heard: 3}}, byARP},
+		"misses on their way":   {found{Intervals: 6}, hostSilence{asked: lately}, known, byARP},
+		"the same, capped":      {found{Intervals: 6}, hostSilence{asked: lately}, capped, byPing},
+		"capped, awaiting":      {found{Intervals: 7, Missed: 5}, hostSilence{asked: lately}, hostFacts{State: heard, capped: true, awaited: lately}, noFollowUp},
+		"inconclusive for long": {found{Intervals: 10}, hostSilence{asked: before}, known, byARP},
+		"in vain":               {found{Intervals: 10, Missed: 5}, hostSilence{wasted: maxWasted, asked: lately}, known, noFollowUp},
+		"in vain, rested":       {found{Intervals: 10, Missed: 5}, hostSilence{wasted: maxWasted, asked: before}, known, byARP},
+		"drops pings":           {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, hostFacts{State: unheard, drops: true}, byARP},
+		"doubted":               {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, hostFacts{State: heard, doubted: true}, byARP},
+		"never heard":           {found{Intervals: 7, Missed: 5}, hostSilence{asked: lately}, hostFacts{State: unheard}, noFollowUp},
+		"never heard, rested":   {found{Intervals: 7, Missed: 5}, hostSilence{asked: before}, hostFacts{State: unheard}, hostByARP},
+		"dead":                  {found{Intervals: 10, Missed: 8, Died: before}, hostSilence{asked: before}, known, noFollowUp},
+		"dead for long":         {found{Intervals: 49, Missed: 8, Died: before}, hostSilence{asked: now.Add(-deadPause)}, known, byARP},
+		"dead, needed":          {found{Intervals: 9, Missed: 8, Died: now}, hostSilence{asked: lately}, hostFacts{State: heard, needed: true}, byARP},
 	} {
+		tc.host.Silence = tc.found
 		require.Equal(t, tc.want, tc.silence.next(tc.host, now), name)
 	}
 }

@@ -2,7 +2,6 @@ package announcer
 
 import (
 	"context"
-	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -15,12 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/consul-vip/consul-vip/announcer/internal/heartbeat"
 	"github.com/consul-vip/consul-vip/internal/latest"
 )
 
 const (
-	checkInterval = 25 * time.Millisecond
-	checkMisses   = 8
+	checkInterval  = 25 * time.Millisecond
+	checkMisses    = 8
+	decidingMisses = heartbeat.DecidingMisses
 )
 
 func checkConfig() HostCheckConfig {
@@ -226,13 +227,6 @@ func TestCheckHostHeardAgain(t *testing.T) {
 			intervals(3)
 		}
 	})
-}
-
-// With 32 bits, the count of a host that is asked every 5 ms is full after four months. The host can still die.
-func TestHeardForMonths(t *testing.T) {
-	h := &hostCheck{config: checkConfig(), state: HostState{Heard: math.MaxInt}}
-	h.countHeard()
-	require.GreaterOrEqual(t, h.state.Heard, checkMisses)
 }
 
 // A host cannot be dead before it has been heard often enough.

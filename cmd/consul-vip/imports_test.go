@@ -47,18 +47,19 @@ var arrows = map[string]string{
 	"cli/job":            "config",
 	"cli/sandbox":        "",
 	"config":             "config/internal/bounded",
-	"announcer":          "announcer/internal/evidence announcer/internal/frame announcer/internal/pace announcer/internal/socket",
+	"announcer":          "announcer/internal/evidence announcer/internal/frame announcer/internal/heartbeat announcer/internal/pace announcer/internal/socket",
 	"netif":              "",
 	"lease":              "lease/state lease/consul",
 	"lease/operator":     "lease/state lease/consul",
 	"lease/consul":       "lease/state",
 	"lease/state":        "",
 
-	"config/internal/bounded":     "",
-	"announcer/internal/evidence": "",
-	"announcer/internal/frame":    "",
-	"announcer/internal/pace":     "",
-	"announcer/internal/socket":   "announcer/internal/frame",
+	"config/internal/bounded":      "",
+	"announcer/internal/evidence":  "",
+	"announcer/internal/frame":     "",
+	"announcer/internal/heartbeat": "",
+	"announcer/internal/pace":      "",
+	"announcer/internal/socket":    "announcer/internal/frame",
 }
 
 // TestImports holds what the binary really imports against arrows: it has nothing that is meant for tests

@@ -72,8 +72,8 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a host is dead although no witness answers",
-		"announcer/hostcheck.go",
-		"at, ok := h.witnessed()", "at, ok := iv.began, true\nh.witnesses = &witnesses{}",
+		"announcer/hostcheck_report.go",
+		"h.witnesses.lastReply().at, h.witnesses.lastSeen())", "iv.began, iv.began)\nh.witnesses = &witnesses{}",
 		"which it could hear|moved because of a short fault", "^(stall of the switch|frames filtered|move|pause)$",
 	},
 	{
@@ -90,8 +90,8 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a witness that answers pings vouches for ARP",
-		"announcer/hostcheck.go",
-		"return at, at.After(s.witnessed) && !s.deciding(h.config.Misses)", "h.witnesses.ping()\nreturn at, at.After(s.witnessed)",
+		"announcer/hostcheck_report.go",
+		"due, ok := h.judge.Witnessed(h.witnesses.lastReply().at,", "h.witnesses.ping()\ndue, ok := h.judge.Witnessed(h.witnesses.lastSeen(),",
 		"which it could hear", "^(ARP policed|move|pause)$",
 	},
 	{

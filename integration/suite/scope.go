@@ -38,7 +38,7 @@ var coreLabTests = []string{
 var shipping = []string{"examples", "examples/cloud", "internal/compat", "packaging"}
 
 // sequential are packages that start no goroutine, and whose tests would take minutes with the race detector.
-var sequential = []string{"announcer/internal/evidence", "config"}
+var sequential = []string{"announcer/internal/evidence", "announcer/internal/heartbeat", "config"}
 
 // In the packages withTools, the toolTests need a shell, a browser or keepalived, and so are not in the core.
 var withTools = []string{"internal/cli", "internal/cli/keepalived", "internal/report/status/page"}
