@@ -85,6 +85,7 @@ func Private(cfg *config.Config) Settings {
 	s["log_level"], s["log_json"], s["node_name"] = cfg.LogLevel.String(), fmt.Sprint(cfg.LogJSON), cfg.NodeName
 	s["http"], s["service"] = fmt.Sprint(cfg.HTTP), cfg.Consul.Service
 	maps.Copy(s, Own(cfg))
+	// These lists are part of the form: a new field of a block needs a key of its own.
 	for _, c := range cfg.Required() {
 		s[CheckKey(c.Name)] = digest(fmt.Sprintf("%q %v", []any{c.HTTP, c.Header, c.ExpectText, c.TCP, c.Command, c.Service, c.Interface, c.Process},
 			[]any{c.TLSSkipVerify, c.ExpectStatus, c.Interval, c.Timeout, c.Rise, c.Fall}))

@@ -8,8 +8,6 @@ package health
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -47,12 +45,6 @@ const reasonInterval = 10 * time.Second
 
 // errTimeout means that a run took too long.
 var errTimeout = errors.New("timed out")
-
-// Digest identifies the definition of a check, without showing its secrets.
-func Digest(c config.Check) string {
-	definition, _ := json.Marshal(c) // it has only strings and numbers
-	return fmt.Sprintf("%.8x", sha256.Sum256(definition))
-}
 
 // Check runs a check once per interval until ctx ends. It goes on from last if that is known, and otherwise begins unfit. It
 // calls report at the start, and then after every change. report must not block.
