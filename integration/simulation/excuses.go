@@ -313,6 +313,21 @@ var excuses = []*excuse{
 		when:   "DOWN is too short, and the switch answers in the owner's place",
 		covers: "all", bound: whileItLasts, manual: "docs/reference/commands.md#history",
 	},
+	{
+		name: "history: lost entry", entry: falsehood.namesOnlyHolder,
+		when:   "the event names a host that got the lock, and says that its takeover is not recorded",
+		covers: "those of that event", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: unknown cause", entry: falsehood.cannotKnowCause,
+		when:   "the cause is unknown, and Consul refuses requests or a host has lacked it within 40 s",
+		covers: "those of that event", bound: whileItLasts, manual: gapsInHistory,
+	},
+	{
+		name: "history: last witness", entry: falsehood.lostLastWitness,
+		when:   "the cause is lost-link for an owner whose only witness, the other host, has crashed",
+		covers: "those of that owner", bound: whileItLasts, manual: needlessMoves,
+	},
 	// The next owner counts from when Consul tells it that the lock is free.
 	{
 		name: "history: late watch", entry: falsehood.learnedLate,

@@ -108,7 +108,7 @@ func TestHistoryMayLackACauseOnlySoonAfterAnOutage(t *testing.T) {
 			ended = s.log.elapsed()
 		}))
 		accepted := func(says cause.Cause, after time.Duration) bool {
-			return falsehood{cluster: s.cluster, event: history.Event{Cause: says}, at: ended + after}.cannotKnowCause()
+			return falsehood{cluster: s.cluster, about: falseCause, event: history.Event{Cause: says}, at: ended + after}.cannotKnowCause()
 		}
 		assert.True(t, accepted(cause.Unknown, 29*sec))
 		assert.False(t, accepted(cause.Unknown, 41*sec))

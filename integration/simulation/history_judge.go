@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 )
 
@@ -86,13 +84,13 @@ func (c *cluster) falsehoods(e history.Event, tracks map[string]*track) (found [
 			continue
 		}
 		f.seen = f.track.sight(e, f.at)
-		if !f.track.follow(e, f.at) && !f.namesOnlyHolder() {
+		if !f.track.follow(e, f.at) {
 			add(falseOwner, "%s did not go there", addr)
 		}
 		if f.seen.fault.kind == "" {
 			continue
 		}
-		if !fitsFault(e.Cause, f.seen.fault.kind) && !f.cannotKnowCause() && !f.lostLastWitness() {
+		if !fitsFault(e.Cause, f.seen.fault.kind) {
 			add(falseCause, "the fault was %q", f.seen.fault.kind)
 		}
 		if e.From != "" && f.seen.from != "" && e.From != f.seen.from {
@@ -111,26 +109,6 @@ func (c *cluster) falsehoods(e history.Event, tracks map[string]*track) (found [
 		add(longDown, "the client has waited only %s", waited)
 	}
 	return found
-}
-
-// namesOnlyHolder reports whether the event claims no more than who got the lock, and is right about that.
-// That happens if the new owner's entry is lost. The owner may have bound the address later than the event says, or never.
-func (f falsehood) namesOnlyHolder() bool {
-	return strings.HasSuffix(f.event.Detail, history.Unconfirmed) && f.ledger.held(f.lockOf(f.track.addr), f.event.To, f.at-batchSpan)
-}
-
-// cannotKnowCause reports whether the event says that its cause is unknown, and Consul has indeed failed shortly before.
-// No member knows the cause if an agent dies within 30 s after an outage, or loses its session within 15 s after a failed request.
-func (f falsehood) cannotKnowCause() bool {
-	const shortly = 40 * sec // 30 s after the first request that succeeds again
-	lacked := func(h *host) bool { return f.outages.lacked(h, f.at-shortly, f.at) }
-	return f.event.Cause == cause.Unknown && (f.nuisances.has(refusals) || slices.ContainsFunc(f.hosts, lacked))
-}
-
-// lostLastWitness reports whether the event rightly says that an owner heard nobody, because the only other host had died.
-func (f falsehood) lostLastWitness() (lost bool) {
-	f.locked(func() { lost = len(f.hosts) == 2 && !f.net.hasGateway() })
-	return lost && f.event.Cause == cause.LostLink && f.seen.fault.kind == "crash"
 }
 
 // track follows the events of one address through its periods.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/state"
@@ -242,5 +243,27 @@ func TestHistoryAfterTheIndexWasSetBack(t *testing.T) {
 			restore()
 			assert.Equal(t, []string{first + ">" + second + " drain", second + ">" + first + " removed-lock"}, events())
 		})
+	})
+}
+
+// Each of these excuses is counted, and covers only one aspect of an event.
+func TestExcusesOfTheHistoryAreCounted(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, cheapConfig(1), 2)
+		withoutGateway(s)
+		assert.Empty(t, s.judged(func() {
+			s.suffers("agent cut off", s.hosts[0], sec)
+			for name, f := range map[string]falsehood{
+				"history: lost entry":    {about: falseOwner, event: history.Event{To: s.owner().name, Detail: history.Unconfirmed}},
+				"history: unknown cause": {about: falseCause, event: history.Event{Cause: cause.Unknown}},
+				"history: last witness":  {about: falseCause, event: history.Event{Cause: cause.LostLink}},
+			} {
+				f.cluster, f.track, f.at, f.seen.fault.kind = s.cluster, &track{addr: s.addr}, s.log.elapsed(), "crash"
+				assert.True(t, f.excused(), name)
+				assert.Equal(t, 1, s.net.needs.of(name), name)
+				f.about = longDown
+				assert.False(t, f.excused(), name)
+			}
+		}))
 	})
 }
