@@ -233,7 +233,7 @@ func (h *hold) handOver(ctx context.Context, record state.Record, written writeI
 // stopsFirst reports whether the lock is transferred only after this process has stopped serving.
 func (h *hold) stopsFirst() bool {
 	lock, _ := h.held.contender.wanted.Get()
-	return h.held.process.cfg.StopFirst && !lock.Unbound
+	return (h.held.process.cfg.StopFirst || lock.Remote) && !lock.Unbound
 }
 
 // successorSilent reports whether a transfer that stops first would go to a dead host. Taking the lock back afterwards

@@ -37,7 +37,8 @@ type Lock struct {
 	Unfit           error
 	UnfitIneligible bool
 	// Remote says that this host lacks the address's subnet, which another member has. It then ranks behind the unfit
-	// members, and a held lock is transferred to any member that is not remote.
+	// members, and a held lock is transferred to any member that is not remote. That works as with [Config].StopFirst,
+	// because no frame may reach the successor.
 	Remote bool
 	// Unbound says that this process does not bind the address while it holds the lock. The record says so, because
 	// the next owner then cannot know whose kernel has the address.
