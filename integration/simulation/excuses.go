@@ -72,7 +72,7 @@ var excuses = []*excuse{
 	{
 		name:   forgottenHost,
 		when:   "the switch drops probes, and a host binds whose keys, saved or from Consul, have never named the other owner",
-		covers: "that address, with failover", bound: untilDeadline, manual: "docs/internals/rare-cases.md#a-forgotten-host",
+		covers: "that address, with failover", bound: untilDeadline, manual: "docs/internals/rare-cases.md#members-that-do-not-know-each-other",
 	},
 	{
 		name:   keepersApart,

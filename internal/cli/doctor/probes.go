@@ -125,9 +125,8 @@ func reachable(f *Facts) (findings []Finding) {
 
 // reliance is what the addresses of one link and family need probes for.
 type reliance struct {
-	proves    bool // a successor binds after a proof of release, without waiting for the previous owner's deadline
-	keeps     bool
-	failsOver bool
+	proves bool // a successor binds after a proof of release, without waiting for the previous owner's deadline
+	keeps  bool // on_outage is "keep" or "failover"
 }
 
 func (f *Facts) dependingOn(p Probed) (r reliance) {
@@ -135,8 +134,7 @@ func (f *Facts) dependingOn(p Probed) (r reliance) {
 		for _, v := range l.VIPs {
 			if l.Name == p.Interface && announcer.Of(v.Addr()) == announcer.Of(p.VIP) {
 				r.proves = r.proves || v.Takeover != config.TakeoverStrict
-				r.keeps = r.keeps || v.KeepOnOutage && !v.FailoverOnOutage
-				r.failsOver = r.failsOver || v.FailoverOnOutage
+				r.keeps = r.keeps || v.KeepOnOutage
 			}
 		}
 	}
@@ -154,11 +152,13 @@ func droppedProbes(p Probed, r reliance) Finding {
 	}
 	switch {
 	case p.Results.Unicast != announcer.PassageDropped:
-		finding.Cost += broadcastCost(r)
+		if r.keeps {
+			finding.Cost += "; keep and failover promise one owner only among members that know each other, and a host without Consul does not know one that joins"
+		}
 		finding.Fix += "; turn ARP suppression off for the VLAN, because it often withholds the announcements too"
 	case !r.proves:
 		finding.Cost = `takeover = "strict" prevents two owners, but a takeover does not find another machine that has the address`
-	case r.keeps || r.failsOver:
+	case r.keeps:
 		finding.Status = Problem
 		finding.Cost += ", also for as long as an outage of Consul lasts"
 	default:
@@ -167,15 +167,4 @@ func droppedProbes(p Probed, r reliance) Finding {
 		finding.Fix += `, or set takeover = "strict"`
 	}
 	return finding
-}
-
-// broadcastCost is what on_outage adds to the cost of dropped broadcasts. Failover sends its frames to each known MAC too.
-func broadcastCost(r reliance) string {
-	switch {
-	case r.keeps:
-		return ", and two hosts that keep it after a split both serve until Consul is back"
-	case r.failsOver:
-		return "; failover works, but a host without Consul can overlook a member that joins meanwhile"
-	}
-	return ""
 }

@@ -31,8 +31,8 @@ func TestProbes(t *testing.T) {
 		"unicast, keep":       {probed(dropped, open, nil, keep), Problem, "as long as an outage"},
 		"unicast, strict":     {probed(dropped, open, nil, strict), Warning, "prevents two owners"},
 		"broadcast":           {probed(open, dropped, nil, plain), Warning, "does not find another machine"},
-		"broadcast, keep":     {probed(open, dropped, nil, keep), Warning, "both serve until Consul is back"},
-		"broadcast, failover": {probed(open, dropped, nil, failover), Warning, "a member that joins"},
+		"broadcast, keep":     {probed(open, dropped, nil, keep), Warning, "only among members that know each other"},
+		"broadcast, failover": {probed(open, dropped, nil, failover), Warning, "only among members that know each other"},
 		"no pings":            {probed(unknown, unknown, nil, plain), Skipped, "too few pings"},
 		"no socket":           {probed(unknown, unknown, errors.New("not permitted"), plain), Skipped, "not permitted"},
 	})
