@@ -190,15 +190,26 @@ func (w *waiter) remember(l state.Lock) {
 	}
 }
 
-// rememberHolder counts the member whose session is on an overwritten key as a previous owner. An unknown host would get only
-// broadcast probes, which a switch may drop.
+// rememberHolder names the likely owners of an erased record: the member whose session is on the key, and the contenders that
+// have died. An unknown host would get only broadcast probes, which a switch may drop, and no time for a pause.
 func (w *waiter) rememberHolder(v *state.State, l state.Lock) {
-	if l.Record.State != state.RecordUnknown || l.Session == "" {
+	if w.last.State != state.RecordUnknown {
 		return
 	}
-	for node, m := range v.Members {
-		if m.Session == l.Session && !slices.ContainsFunc(w.last.Before, func(b state.Before) bool { return b.Node == node }) {
+	add := func(node string) {
+		if !slices.ContainsFunc(w.last.Before, func(b state.Before) bool { return b.Node == node }) {
 			w.last.Before = append(w.last.Before, state.Before{Node: node})
+		}
+	}
+	for node, m := range v.Members {
+		if l.Session != "" && m.Session == l.Session {
+			add(node)
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(v.Former)) {
+		f := v.Former[node]
+		if _, contended := f.Member.VIPs[w.name]; contended && f.Index != 0 && node != w.process.Node() {
+			add(node)
 		}
 	}
 }
