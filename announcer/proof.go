@@ -30,6 +30,7 @@ type proof struct {
 	began     time.Time
 	deadline  time.Time     // from then on an answer is an InUseError
 	roundTrip time.Duration // the longest on the segment
+	measured  bool          // some station has answered, so that roundTrip is known
 	added     latest.Wake   // set after a suspect was added
 	end       context.CancelCauseFunc
 

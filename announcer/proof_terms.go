@@ -35,7 +35,8 @@ func termsFor(roundTrip, stall time.Duration) evidence.Terms {
 func (p *proof) open() {
 	c, family, checked := p.config, p.neighbors.family, p.checkedHosts()
 	for _, n := range append(p.neighbors.witnesses(c.Witnesses, c.Source).all(), checked...) {
-		p.roundTrip = max(p.roundTrip, n.answerTime())
+		took, at := n.timedAnswer()
+		p.roundTrip, p.measured = max(p.roundTrip, took), p.measured || !at.IsZero()
 	}
 	p.judge = evidence.Judge{Terms: termsFor(p.roundTrip, c.Pause), Expiry: c.Timeout, Distinct: family == IPv6 && family.has(c.Source)}
 	for _, h := range c.Owners {
@@ -59,11 +60,15 @@ func (p *proof) open() {
 // firstTerms returns the terms for a suspect that stays silent. They are shorter if it is unlikely to have the address,
 // or if a host check has already waited for it.
 func (p *proof) firstTerms(s *suspect, checked []*neighbor) evidence.Terms {
+	short := min(max(answerWindow, 2*p.roundTrip), longestSilence)
+	if !p.measured {
+		short = p.judge.Terms.Answer
+	}
 	switch {
 	case s.kind == stranger:
-		return evidence.Terms{Probes: 1, Answer: answerWindow}
+		return evidence.Terms{Probes: 1, Answer: short}
 	case s.unknown() && p.config.Recheck:
-		return evidence.Terms{Probes: silentProbes / s.burst(), Answer: min(max(answerWindow, 2*p.roundTrip), longestSilence)}
+		return evidence.Terms{Probes: silentProbes / s.burst(), Answer: short}
 	case s.unknown():
 		return termsFor(p.roundTrip, 0)
 	}

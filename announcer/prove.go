@@ -33,7 +33,7 @@ type ProofConfig struct {
 	// then take 20 ms instead of half a second, unless there is a budget.
 	Recheck bool
 
-	// Strangers are stations that claimed Addr. Each must be silent for 20 ms.
+	// Strangers are stations that claimed Addr. Each must be silent for 20 ms, or longer on a slow or unmeasured link.
 	Strangers []net.HardwareAddr
 
 	// Witnesses prove that silence means something. A host that has had the address counts only after it has answered

@@ -3,6 +3,7 @@ package announcer
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"testing"
 	"time"
@@ -32,6 +33,22 @@ func (s *scene) askedByOthers(t *testing.T, hosts ...Host) (stop func()) {
 			_ = s.wire.neighbors.requestOne(ctx, s.wire.neighbors.of(h, source), normalRank)
 		}
 	})
+}
+
+func TestAStrangerOnASlowLinkIsNotSilent(t *testing.T) {
+	const roundTrip = 26 * time.Millisecond
+	for _, measured := range []bool{true, false} {
+		inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+			stranger := newStation(thirdMAC, vip)
+			stranger.delay = roundTrip
+			sock.connect(t, stranger)
+			if measured {
+				w.knowRoundTrip(peerMAC, roundTrip)
+			}
+			_, err := w.Prove(t.Context(), ProofConfig{Addr: vip, Source: source, Strangers: []net.HardwareAddr{thirdMAC}})
+			require.ErrorAs(t, err, new(*InUseError), "measured: %v", measured)
+		})
+	}
 }
 
 func TestASlowWitnessCostsOneRoundTrip(t *testing.T) {
