@@ -20,6 +20,7 @@
 //	hostcheck*.go, lifesigns.go   the host check, and the checked host's part in it
 //	reachability.go               does a host or a witness answer now?
 //	filtercheck.go, pingcount.go  does the network drop probes, answers or pings?
+//	sourcefilter*.go              does it drop all frames from 0.0.0.0?
 //	witnesses.go                  which witnesses count, and which to ask
 //	neighbor*.go                  requests and pings to a host, matched with their answers
 //	losses.go, roundtrip.go       the loss and the delay of the path to a host
@@ -43,6 +44,7 @@
 //     the [Nonce] of the handover. The successor sends ready when it waits for the
 //     address; the owner sends released after it has removed the address.
 //   - A [Signal] is a probe whose nonce carries five bytes of the caller.
+//   - A copy repeats a probe to one MAC from an address of this host, so that it passes a source filter.
 //   - A request asks for a host's own address, from an address of this
 //     host. Its answer shows that the host is alive.
 //   - A ping is an ICMP echo request, sent to a known MAC with a hop limit of 1.
@@ -55,10 +57,12 @@
 //	                     IPv4 (RFC 826, RFC 5227)    IPv6 (RFC 4861, RFC 4862)
 //	announcement         gratuitous request, reply   unsolicited advertisement to all nodes
 //	request              from our own address        for its link-local address, from ours
-//	probe of one host    from 0.0.0.0                as a request; only we get the answer
+//	probe of one host    from 0.0.0.0                as a copy; only we get the answer
 //	broadcast probe,     from 0.0.0.0                from ::; the owner answers to all
 //	ready, released                                  nodes, so these are rare
 //	nonce                the target MAC              the Nonce option (RFC 3971)
+//	copy                 a request with the nonce,   a solicitation with the Nonce option
+//	                     padded with "consul-vip"
 //	claim                any frame whose sender      an advertisement for the address, or a
 //	                     is the address              solicitation from it
 //	heard because        it is a broadcast           we join the solicited-node group

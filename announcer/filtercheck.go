@@ -48,9 +48,10 @@ type Passage int
 
 // The results.
 const (
-	PassageUnknown Passage = iota // the owner has answered too few pings to tell
-	PassageOpen                   // the owner answers
-	PassageDropped                // the owner answers pings, and no probe
+	PassageUnknown  Passage = iota // the owner has answered too few pings to tell
+	PassageOpen                    // the owner answers
+	PassageDropped                 // the owner answers pings, and no probe
+	PassageFiltered                // the same for broadcasts behind a source filter, where all else works; only with [Options.Source]
 )
 
 // Passages are the result of a [Trial].
@@ -71,6 +72,9 @@ func (w *Wire) TryProbes(ctx context.Context, t Trial) (p Passages, err error) {
 	p.Unicast, err = r.run(ctx, t.Owner.MACs[0])
 	if p.Unicast != PassageUnknown {
 		p.Broadcast, err = r.run(ctx, frame.Broadcast)
+	}
+	if p == (Passages{PassageOpen, PassageDropped}) && r.behindSourceFilter() {
+		p.Broadcast = PassageFiltered
 	}
 	return p, err
 }
@@ -96,6 +100,16 @@ type filterCheck struct {
 	pinger *pinger
 }
 
+// behindSourceFilter tells that from ARP suppression, given that broadcast probes are dropped. IPv6 has no test for a filter,
+// but there suppression also withholds the owner's announcements.
+func (t *filterCheck) behindSourceFilter() bool {
+	w := t.wire
+	if t.Addr.Is4() {
+		return w.sender.filter.drops()
+	}
+	return w.Copies(t.Addr) && !w.receiver.indirect.from(t.Owner.MACs...).IsZero()
+}
+
 // run tries the probes to one MAC.
 func (t *filterCheck) run(ctx context.Context, to net.HardwareAddr) (Passage, error) {
 	var answers, misses, silence int
@@ -113,6 +127,9 @@ func (t *filterCheck) run(ctx context.Context, to net.HardwareAddr) (Passage, er
 			answers++
 		case pings == 2*trialPings:
 			answers, misses = 0, misses+1
+			if misses == 2 && IsStation(to) { // more than a lost frame; a source filter would make the next probes copies
+				t.wire.neighbors.tryFilter(ctx, t.Owner)
+			}
 		}
 		if err == nil {
 			err = sleep(ctx, t.Pause)
@@ -132,7 +149,8 @@ func (t *filterCheck) run(ctx context.Context, to net.HardwareAddr) (Passage, er
 // probe sends one probe and pings behind it. It returns whether the probe was answered, and how many of the pings.
 func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered bool, pings int, err error) {
 	w := t.wire
-	indirect := t.Addr.Is4() || !IsStation(to) // what an answer to this probe looks like; see Claim.Indirect
+	copied := IsStation(to) && w.sender.filter.drops()
+	indirect := t.Addr.Is4() && !copied || !IsStation(to) // what an answer to this probe looks like; see Claim.Indirect
 	var heard atomic.Bool
 	l := w.receiver.onClaim(t.Addr, func(c Claim) {
 		if c.Indirect == indirect && t.Owner.Has(c.MAC) {
@@ -142,6 +160,9 @@ func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered 
 	defer l.Close()
 	err = w.sender.sendOne(ctx, pace.ProbeClass, func(own net.HardwareAddr) frame.Frame {
 		heard.Store(false) // ignore claims that came while the frame waited for the budget
+		if copied {
+			return w.sender.protocol.Copy(to, own, t.Source, t.Addr, Nonce{})
+		}
 		return w.sender.protocol.Probe(to, own, t.Source, t.Addr, t.Owner.Addr)
 	})
 	if err != nil {
@@ -204,7 +225,7 @@ func (w *Wire) TryAddress(ctx context.Context, t Trial) (Passage, error) {
 	})
 	var behind *request
 	if err == nil && sleep(ctx, trialWindow) == nil && !byOwner.Load() && w.family.has(t.Owner.Addr) {
-		behind, err = w.requestOwn(ctx, t)
+		behind, err = w.neighbors.requestAtLeisure(ctx, w.neighbors.of(t.Owner, t.Source))
 	}
 	err = errors.Join(err, sleep(ctx, t.Pause))
 	alive := err == nil && behind != nil && behind.answered() && w.CatchUp(ctx)
@@ -215,14 +236,4 @@ func (w *Wire) TryAddress(ctx context.Context, t Trial) (Passage, error) {
 		return PassageDropped, nil
 	}
 	return PassageUnknown, err
-}
-
-// requestOwn asks the owner of a trial for its own address.
-func (w *Wire) requestOwn(ctx context.Context, t Trial) (*request, error) {
-	res, err := w.sender.reserve(ctx, pace.Demand{Class: pace.ProbeClass, Frames: 1})
-	if err != nil {
-		return nil, err
-	}
-	defer res.Release()
-	return w.neighbors.request(ctx, res, w.neighbors.of(t.Owner, t.Source), normalRank)
 }

@@ -45,18 +45,19 @@ func (n *neighborSocket) Idle() bool { return true }
 
 func (n *neighborSocket) Send(o Outbound) error {
 	m, kind := frame.NDP.Decode(o.Payload, ourMAC)
-	if kind != frame.Claim || m.Reply || m.Target != n.addr {
+	if kind != frame.Probe || m.Reply || m.Target != n.addr {
 		return nil
 	}
+	asker := netip.AddrFrom16([16]byte(o.Payload[8:24]))
 	answer, err := ndp.MarshalMessageChecksum(&ndp.NeighborAdvertisement{
 		Solicited: true, Override: true, TargetAddress: n.addr,
 		Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: n.mac}},
-	}, n.addr, m.Sender)
+	}, n.addr, asker)
 	if err != nil {
 		return err
 	}
 	header := []byte{6 << 4, 0, 0, 0, 0, byte(len(answer)), unix.IPPROTO_ICMPV6, 255}
-	n.in <- Inbound{From: n.mac, Payload: slices.Concat(header, n.addr.AsSlice(), m.Sender.AsSlice(), answer), Received: time.Now()}
+	n.in <- Inbound{From: n.mac, Payload: slices.Concat(header, n.addr.AsSlice(), asker.AsSlice(), answer), Received: time.Now()}
 	return nil
 }
 

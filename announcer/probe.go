@@ -30,13 +30,24 @@ func (w *Wire) Request(ctx context.Context, addr, source netip.Addr, to net.Hard
 	})
 }
 
-// sendProbes sends a probe for addr that carries n to each MAC, even if one fails.
+// Copies reports whether ready, released and signals about addr take two frames for a single MAC; see [Options.Source].
+// They cannot wait for a test, so they are copied until one has ruled a filter out. With IPv6 none does.
+func (w *Wire) Copies(addr netip.Addr) bool {
+	return (w.family == IPv6 || w.sender.filter.mayDrop()) && w.sender.source(addr).IsValid()
+}
+
+// sendProbes sends a probe for addr that carries n to each MAC, even if one fails. Only the first may be a station's.
 func (w *Wire) sendProbes(ctx context.Context, class pace.Class, addr netip.Addr, n Nonce, macs ...net.HardwareAddr) error {
 	addr, err := w.family.unmap(addr)
 	if err != nil {
 		return err
 	}
-	res, err := w.sender.reserve(ctx, pace.Demand{Class: class, Frames: len(macs)})
+	frames := len(macs)
+	copied := IsStation(macs[0]) && w.Copies(addr) // any proxy would answer the copy of a broadcast
+	if copied {
+		frames++
+	}
+	res, err := w.sender.reserve(ctx, pace.Demand{Class: class, Frames: frames})
 	if err != nil {
 		return err
 	}
@@ -44,6 +55,9 @@ func (w *Wire) sendProbes(ctx context.Context, class pace.Class, addr netip.Addr
 	for _, to := range macs {
 		encode := func(own net.HardwareAddr) frame.Frame { return w.sender.protocol.NonceProbe(to, own, addr, n) }
 		err = errors.Join(err, w.sender.send(ctx, res, normalRank, encode))
+	}
+	if copied {
+		err = errors.Join(err, w.sender.sendCopy(ctx, res, normalRank, macs[0], addr, n))
 	}
 	return err
 }

@@ -36,6 +36,8 @@ type sender struct {
 	failures *failurelog.Log
 	open     context.Context // ends when the Wire is closed
 	shut     context.CancelFunc
+	source   func(netip.Addr) netip.Addr // see Options.Source
+	filter   sourceFilter
 
 	sequence atomic.Uint32             // of the last ping
 	refused  atomic.Pointer[time.Time] // when the kernel last refused a frame
@@ -102,6 +104,12 @@ func (s *sender) sendIf(ctx context.Context, res pace.Reservation, rank int, all
 		return fmt.Errorf("%w: %w", ErrNotSent, err)
 	}
 	return nil
+}
+
+// sendCopy repeats a probe from this host's own address, if there is one.
+func (s *sender) sendCopy(ctx context.Context, res pace.Reservation, rank int, to net.HardwareAddr, addr netip.Addr, n Nonce) error {
+	source := s.source(addr)
+	return s.sendIf(ctx, res, rank, source.IsValid, func(own net.HardwareAddr) frame.Frame { return s.protocol.Copy(to, own, source, addr, n) })
 }
 
 // refusedSince reports whether the kernel has refused a frame after t.

@@ -125,6 +125,9 @@ func (s *suspect) report() (cleared bool) {
 	if n := s.neighbor; n != nil {
 		own, echoed, heard := n.lastReply(), later(n.lastSeen(), s.pinger.timed().measured), s.witnesses.lastHeard(s.host)
 		trusted, needed := n.trustedFrom(), s.neededAnswers()
+		if !s.reached(own.flushed) {
+			own.flushed = time.Time{} // the answer shows that the station lives, but confirms no probe
+		}
 		p.locked(func() {
 			s.facts.Distrust(p.at(trusted))
 			s.facts.Answered(p.at(own.flushed), p.at(own.at), needed)

@@ -78,6 +78,9 @@ func (s *suspect) nextFrames() int {
 	if s.extraTarget() != nil {
 		frames++
 	}
+	if s.needsCopy() || s.needsFilterTest() {
+		frames++
+	}
 	if s.rounds.silent() || s.rounds.count == 0 {
 		frames += s.witnesses.frames()
 	}
@@ -91,13 +94,33 @@ func (s *suspect) extraTarget() net.HardwareAddr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case s.unknown(), s.rounds.has, s.rounds.toBroadcast > 0:
+	case s.unknown(), s.rounds.has, s.rounds.toBroadcast > 0, s.needsCopy():
 	case p.claims == 0:
 		return frame.Broadcast
 	case s.host.Addr.Is6() && s.progress.LetGo == 0: // if it has lost its own address, only a probe to the multicast group reaches it
 		return s.target()
 	}
 	return nil
+}
+
+// needsCopy reports whether a source filter drops the probes. With IPv6 they come from this host's own address anyway.
+func (s *suspect) needsCopy() bool { return !s.unknown() && s.proof.sender.filter.drops() }
+
+// reached reports whether a probe that was sent at a time has passed all source filters, as far as this Wire can tell.
+// s.neighbor is not nil.
+func (s *suspect) reached(sent time.Time) bool {
+	sender, addr := s.proof.sender, s.proof.config.Addr
+	return addr.Is6() || !sender.source(addr).IsValid() || sender.filter.reaches(s.host.Addr, sent)
+}
+
+// needsFilterTest reports whether the next round should find out if probes reach the station.
+func (s *suspect) needsFilterTest() bool {
+	n := s.neighbor
+	if n == nil || s.reached(time.Now()) {
+		return false
+	}
+	open, _ := s.proof.sender.filter.flushed(s.host.Addr, n.lastReply().flushed)
+	return !open && !s.needsCopy() && (n.hasItsAddress() || s.answeredSince(s.proof.began))
 }
 
 // burst returns how many probes a round has.
@@ -121,6 +144,13 @@ func (s *suspect) probe(ctx context.Context, res pace.Reservation) error {
 		_ = sleep(ctx, minRound) // send notices the end of ctx
 		_, err = s.send(ctx, res, s.target(), s.host.Addr)
 	}
+	switch p := s.proof; {
+	case err != nil:
+	case s.needsFilterTest():
+		err = p.sender.send(ctx, res, s.rank(), p.neighbors.filterTest(s.neighbor))
+	case s.needsCopy():
+		err = p.sender.sendCopy(ctx, res, s.rank(), s.target(), p.config.Addr, Nonce{})
+	}
 	if err == nil {
 		s.rounds.began = at
 		s.proof.locked(func() { s.facts.Probed(s.proof.at(at)) })
@@ -128,13 +158,18 @@ func (s *suspect) probe(ctx context.Context, res pace.Reservation) error {
 	return err
 }
 
+// rank returns the rank of the probes at the pacer.
+func (s *suspect) rank() int {
+	if s.rounds.has {
+		return ownedRank
+	}
+	return normalRank
+}
+
 // send sends one probe, and returns when the pacer let it go. host is the receiver's own address, or zero.
 func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.HardwareAddr, host netip.Addr) (at time.Time, err error) {
-	p, rank := s.proof, normalRank
-	if s.rounds.has {
-		rank = ownedRank
-	}
-	err = p.sender.send(ctx, res, rank, func(own net.HardwareAddr) frame.Frame {
+	p := s.proof
+	err = p.sender.send(ctx, res, s.rank(), func(own net.HardwareAddr) frame.Frame {
 		at = time.Now()
 		if !IsStation(to) {
 			p.locked(func() { p.broadcasts, p.broadcastAt = p.broadcasts+1, at })

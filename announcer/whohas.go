@@ -39,6 +39,8 @@ type Answer struct {
 // their first answers. It asks everybody q.Tries times, and then each station that has
 // answered by itself, which takes one more window. This host does not answer.
 //
+// If nobody answers and [Wire.Copies] is true, it starts again and asks as a client does. A proxy may answer that.
+//
 // The error wraps ErrNotSent if no frame could be sent: whether anybody has the address is
 // then unknown. Else it wraps ErrUnsupportedFamily, or is ErrClosed or the cause of ctx.
 func (w *Wire) WhoHas(ctx context.Context, q Query) ([]Answer, error) {
@@ -52,6 +54,16 @@ func (w *Wire) WhoHas(ctx context.Context, q Query) ([]Answer, error) {
 	c := &whoHas{sender: w.sender, addr: addr, source: q.Source, asked: map[mac48]time.Time{}}
 	l := w.receiver.onClaim(addr, c.record)
 	defer l.Close()
+	found, err := c.run(ctx, q)
+	if err == nil && len(found) == 0 && q.Source.IsValid() && w.Copies(addr) {
+		c.asClient = true
+		return c.run(ctx, q)
+	}
+	return found, err
+}
+
+// run asks everybody, and then each station that has answered.
+func (c *whoHas) run(ctx context.Context, q Query) ([]Answer, error) {
 	for range q.Tries {
 		if err := c.ask(ctx, frame.Broadcast); err != nil {
 			return nil, err
@@ -76,9 +88,10 @@ func (w *Wire) WhoHas(ctx context.Context, q Query) ([]Answer, error) {
 
 // whoHas is one call of WhoHas.
 type whoHas struct {
-	sender *sender
-	addr   netip.Addr
-	source netip.Addr
+	sender   *sender
+	addr     netip.Addr
+	source   netip.Addr
+	asClient bool // it sends requests instead of probes
 
 	mu      sync.Mutex          // guards all following fields
 	asked   map[mac48]time.Time // when each station was last probed, and the broadcast address
@@ -91,6 +104,9 @@ func (c *whoHas) ask(ctx context.Context, to net.HardwareAddr) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.asked[mac48(to)] = time.Now()
+		if c.asClient {
+			return c.sender.protocol.Request(to, own, c.source, c.addr)
+		}
 		return c.sender.protocol.Probe(to, own, c.source, c.addr, netip.Addr{})
 	})
 }

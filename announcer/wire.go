@@ -52,6 +52,11 @@ type Options struct {
 	// not forward any.
 	Router func() bool
 
+	// Source returns this host's own address for asking about addr, or the zero Addr. It must not block. Source filters drop
+	// frames from 0.0.0.0 and ::, so the Wire repeats those for a single MAC from that address. With IPv4 it does so only where
+	// [Wire.TrySourceFilter] or a proof finds a filter. Nil: no frame is repeated.
+	Source func(addr netip.Addr) netip.Addr
+
 	// Pings is a second socket, for IP packets of the Wire's family. With it the Wire watches other hosts by ICMP echo
 	// requests, and needs ARP or neighbor discovery only to decide. The Wire closes it. [OpenPinging] sets it. Nil: no
 	// ping is sent.
@@ -162,13 +167,16 @@ func New(sock Socket, mac net.HardwareAddr, f Family, o Options) *Wire {
 	if o.Own == nil {
 		o.Own = func(net.HardwareAddr) (bool, error) { return false, nil }
 	}
+	if o.Source == nil {
+		o.Source = func(netip.Addr) netip.Addr { return netip.Addr{} }
+	}
 	if o.Router == nil || f == IPv4 { // ARP does not say who is a router
 		o.Router = func() bool { return false }
 	}
 	own := &ownMACs{lookup: o.Own, failures: failurelog.New(o.Logger, "looking up this host's MACs")}
 	s := &sender{
 		protocol: f.protocol(), own: own, sock: sock, pings: o.Pings, pacer: pace.NewPacer(), budget: (*pace.Budget)(o.Budget),
-		sent: cmp.Or(o.Sent, new(Sent)), failures: failurelog.New(o.Logger, "sending"),
+		sent: cmp.Or(o.Sent, new(Sent)), failures: failurelog.New(o.Logger, "sending"), source: o.Source,
 	}
 	s.open, s.shut = context.WithCancel(context.Background())
 	r := &receiver{
@@ -202,6 +210,9 @@ func (w *Wire) Run(ctx context.Context) error {
 	})
 	g.Go(func() error {
 		return w.receiver.readFrames(ctx, func(m message) {
+			if m.AnswersProbe() {
+				w.sender.filter.answered(m.Sender, m.MAC)
+			}
 			w.probes.deliver(m)
 			w.neighbors.deliver(m)
 			w.receiver.requests.deliver(m)

@@ -39,6 +39,7 @@ type kernel struct {
 	stalled   bool // frames are dropped in both directions, although there is a carrier
 	egress    egress
 	traffic   traffic
+	proxyARP  bool
 	mute      bool          // it does not answer for its own addresses
 	still     *standstill   // the whole machine stands still; nil: it runs
 	held      chan struct{} // requests wait until it closes; nil: they do not
@@ -115,7 +116,7 @@ func (k *kernel) receive(f *frame) {
 	if k.net.chance(k.traffic.loss) {
 		return
 	}
-	if f.senderMAC != k.mac && k.has(f.target) && k.net.asks(k.mac, f) && k.egress != egressDrop {
+	if f.senderMAC != k.mac && (k.has(f.target) || k.proxies(f)) && k.net.asks(k.mac, f) && k.egress != egressDrop {
 		k.net.segment.transmit(f.answerBy(k.mac))
 	}
 	for s := range k.sockets {
@@ -123,6 +124,11 @@ func (k *kernel) receive(f *frame) {
 			s.enqueue(f)
 		}
 	}
+}
+
+// proxies reports whether proxy ARP answers a frame. Linux never does that for a probe.
+func (k *kernel) proxies(f *frame) bool {
+	return k.proxyARP && f.target.Is4() && f.operation == opRequest && !f.probes() && !f.announces() && !k.net.isOwn(f.target)
 }
 
 // has reports whether the kernel answers for an address.

@@ -72,20 +72,20 @@ func (n *network) chatter() {
 	for _, addr := range []netip.Addr{other.v4, other.v6} {
 		n.segment.transmit(probe(from, addr))
 	}
-	if n.segment.suppression == dropsProbes {
+	if n.segment.suppression.dropsBroadcastProbes() {
 		n.segment.transmit(newARP(from, everybody, opRequest, other.v4, newOwnAddrs(254).v4))
 	}
 }
 
 // checkSender checks what a host says that it is: a host asks for another one from an
 // address of its own. A probe for the address of a host would look like a duplicate of
-// that (RFC 5227, section 2.4; RFC 4862, section 5.4.3).
+// that (RFC 5227, section 2.4; RFC 4862, section 5.4.3). Only the test for a source filter is one, with IPv4 and to one MAC.
 func (n *network) checkSender(k *kernel, f *frame) {
 	if f.isPing() {
 		n.checkPing(k, f)
 	}
 	switch {
-	case f.probes() && n.isOwn(f.target):
+	case f.probes() && n.isOwn(f.target) && (f.target.Is6() || f.to.isGroup()):
 		n.client.violated("%s probes for %s, which is the own address of a machine", k.name, f.target)
 	case n.isOwn(f.sender) && (!k.own.has(f.sender) || f.senderMAC != k.mac):
 		n.client.violated("%s sends as %s at %s, which it is not", k.name, f.sender, f.senderMAC)

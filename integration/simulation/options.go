@@ -41,6 +41,7 @@ var options = append([]option{
 	{"firewalls", func(c *cluster) bool { return c.net.firewalled }},
 	{"flooding switch", func(c *cluster) bool { return c.net.segment.suppression == floods }},
 	{"switch drops probes", func(c *cluster) bool { return c.net.segment.suppression == dropsProbes }},
+	{"source filter", func(c *cluster) bool { return c.net.segment.suppression == filtersSources }},
 	{"switch answers probes", func(c *cluster) bool { return c.net.segment.suppression == answersProbes }},
 	{"single faults", func(c *cluster) bool { return c.theme == singleFaults }},
 }, nuisanceOptions()...)

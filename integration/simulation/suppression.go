@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// suppression is what a switch does to spare the segment broadcasts. Frames to one MAC always pass.
+// suppression is what a switch withholds, as a rule to spare the segment broadcasts.
 type suppression int
 
 const (
@@ -18,7 +18,12 @@ const (
 	// answersProbes answers each broadcast request from a table that it learns from all frames, and floods only requests
 	// for other addresses (RFC 9161, section 3.3). The entries of hosts outlast the cluster.
 	answersProbes
+	// filtersSources drops all frames from 0.0.0.0 and ::, also those to one MAC, as the port security of hypervisors does.
+	filtersSources
 )
+
+// dropsBroadcastProbes reports whether a probe reaches only the hosts whose MACs the sender knows.
+func (s suppression) dropsBroadcastProbes() bool { return s == dropsProbes || s == filtersSources }
 
 // forgetsStranger is how long a switch answers for a machine outside the cluster after its last frame. Real ones take
 // minutes, in which the same happens.
@@ -45,6 +50,8 @@ func (s *segment) suppresses(f *frame) bool {
 	switch s.suppression {
 	case dropsProbes:
 		return f.to.isGroup() && (f.probes() || f.announces())
+	case filtersSources:
+		return f.probes()
 	case answersProbes:
 		return s.answersFromTable(f)
 	}
@@ -76,7 +83,7 @@ func (s *segment) answersFromTable(f *frame) bool {
 
 // drawSuppression draws the switch of a cluster.
 func drawSuppression(seed uint64) suppression {
-	return pick(rand.New(rand.NewPCG(seed, 60)), floods, floods, floods, floods, dropsProbes, answersProbes)
+	return pick(rand.New(rand.NewPCG(seed, 60)), floods, floods, floods, filtersSources, dropsProbes, answersProbes)
 }
 
 // behind puts a cluster that has not started behind a switch.

@@ -13,7 +13,7 @@ import (
 
 // behindEachSwitch runs a script on three hosts with on_outage = "failover", behind each kind of switch and in each family.
 func behindEachSwitch(t *testing.T, test func(*testing.T, script)) {
-	for name, kind := range map[string]suppression{"floods": floods, "drops": dropsProbes, "answers": answersProbes} {
+	for name, kind := range map[string]suppression{"floods": floods, "drops": dropsProbes, "answers": answersProbes, "filters": filtersSources} {
 		for family, addr := range map[string]netip.Addr{"IPv4": newOwnAddrs(50).v4, "IPv6": newOwnAddrs(50).v6} {
 			t.Run(name+" "+family, func(t *testing.T) {
 				inVariants(t, 2, func(t *testing.T, seed uint64) {

@@ -175,10 +175,11 @@ func assemble(m Machine, o Options) *agent {
 		Loops:      m.Loops,
 		Renewed:    metrics.Renewed,
 	})
-	open := func(ifi *net.Interface) link.Wire {
+	open := func(ifi *net.Interface, l *link.Link) link.Wire {
 		return link.NewWire(func(f announcer.Family) (*announcer.Wire, error) {
 			return m.OpenWire(ifi, f, announcer.Options{
 				Own:    m.Host.Own,
+				Source: l.Source,
 				Router: func() bool { return m.Host.Router(ifi.Name) },
 				Loop:   m.Loops.Add(fmt.Sprintf("wire %s %s", ifi.Name, f)),
 				Tally:  frames,
@@ -199,7 +200,7 @@ func assemble(m Machine, o Options) *agent {
 type parts struct {
 	member   member
 	hooks    hookRunner
-	open     func(*net.Interface) link.Wire
+	open     func(*net.Interface, *link.Link) link.Wire
 	metrics  *status.Metrics
 	frames   *announcer.Tally // received on all links
 	sent     *announcer.Sent  // on all links

@@ -214,7 +214,7 @@ func (h *fakeHost) Identity(ifindex int) (netif.Identity, error) {
 	return h.identity[ifindex], nil
 }
 
-func (h *fakeHost) open(ifi *net.Interface) link.Wire {
+func (h *fakeHost) open(ifi *net.Interface, _ *link.Link) link.Wire {
 	h.record("open " + ifi.Name)
 	return &fixture.Wire{Checks: &h.checks, DeadEnd: &h.deadEnd, HearsIn: h.hearsIn, OnRun: func(ctx context.Context) error {
 		var gone chan struct{}

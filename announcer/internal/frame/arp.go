@@ -1,6 +1,7 @@
 package frame
 
 import (
+	"bytes"
 	"net"
 	"net/netip"
 
@@ -12,7 +13,12 @@ const (
 	arpEthernet = 1
 	arpIPv4     = 0x0800
 	ipv4Len     = 4
+	arpLen      = 28
 )
+
+// copyMark follows the copy of a probe, where Ethernet has padding. Some clients put a target MAC into their requests, which
+// must not pass for a nonce.
+const copyMark = "consul-vip"
 
 // arpAnnouncements encodes a gratuitous request and a gratuitous reply.
 func arpAnnouncements(own net.HardwareAddr, addr netip.Addr, _ bool) []Frame {
@@ -40,6 +46,13 @@ func arpRequest(to, own net.HardwareAddr, source, target netip.Addr) Frame {
 // a plain probe.
 func arpNonceProbe(to, own net.HardwareAddr, addr netip.Addr, n Nonce) Frame {
 	return arpFrame(to, arp.OperationRequest, own, netip.IPv4Unspecified(), n[:], addr)
+}
+
+// arpCopy encodes a request that carries a nonce as target MAC, and copyMark.
+func arpCopy(to, own net.HardwareAddr, source, addr netip.Addr, n Nonce) Frame {
+	f := arpFrame(to, arp.OperationRequest, own, source, n[:], addr)
+	f.Payload = append(f.Payload, copyMark...)
+	return f
 }
 
 func arpFrame(to net.HardwareAddr, op arp.Operation,
@@ -74,7 +87,10 @@ func decodeARP(payload []byte, _ net.HardwareAddr) (Message, Kind) {
 		return Message{}, Foreign
 	}
 	m := Message{MAC: p.SenderHardwareAddr, Sender: p.SenderIP, Target: p.TargetIP, Reply: p.Operation == arp.OperationReply}
-	if !p.SenderIP.IsUnspecified() {
+	if !m.Reply && m.Sender != m.Target && bytes.HasPrefix(payload[arpLen:], []byte(copyMark)) {
+		m.Sender = netip.IPv4Unspecified()
+	}
+	if !m.Sender.IsUnspecified() {
 		return m, Claim
 	}
 	if !m.Reply { // the target MAC of a reply is the receiver's

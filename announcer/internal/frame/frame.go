@@ -93,6 +93,10 @@ type Protocol struct {
 	// NonceProbe encodes a probe from the unspecified address that carries n.
 	NonceProbe func(to, own net.HardwareAddr, addr netip.Addr, n Nonce) Frame
 
+	// Copy encodes a NonceProbe that passes source filters. A kernel takes it for a request from source, and Decode for
+	// the probe.
+	Copy func(to, own net.HardwareAddr, source, addr netip.Addr, n Nonce) Frame
+
 	// Decode decodes a payload that came from a MAC.
 	Decode func(payload []byte, from net.HardwareAddr) (Message, Kind)
 }
@@ -101,11 +105,11 @@ type Protocol struct {
 var (
 	ARP = Protocol{
 		Frames: Traffic{unix.ETH_P_ARP, nil}, Pings: Traffic{unix.ETH_P_IP, icmpFilter},
-		Announcements: arpAnnouncements, Request: arpRequest, Probe: arpProbe, NonceProbe: arpNonceProbe, Decode: decodeARP,
+		Announcements: arpAnnouncements, Request: arpRequest, Probe: arpProbe, NonceProbe: arpNonceProbe, Copy: arpCopy, Decode: decodeARP,
 	}
 	NDP = Protocol{
 		Frames: Traffic{unix.ETH_P_IPV6, ndpFilter}, Pings: Traffic{unix.ETH_P_IPV6, icmpv6Filter},
 		Both:          Traffic{unix.ETH_P_IPV6, slices.Concat(ndpFilter[:len(ndpFilter)-1], icmpv6Filter)}, // the ping filter replaces the final drop
-		Announcements: ndpAnnouncements, Request: ndpRequest, Probe: ndpProbe, NonceProbe: ndpNonceProbe, Decode: decodeNDP,
+		Announcements: ndpAnnouncements, Request: ndpRequest, Probe: ndpProbe, NonceProbe: ndpNonceProbe, Copy: ndpCopy, Decode: decodeNDP,
 	}
 )

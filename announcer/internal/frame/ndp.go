@@ -76,12 +76,12 @@ func ndpAnnouncements(own net.HardwareAddr, addr netip.Addr, router bool) []Fram
 }
 
 // ndpProbe encodes a solicitation for addr. The answer to one from :: goes to all nodes,
-// so a single host is asked from source, if there is one.
+// so a single host is asked from source, if there is one. An empty nonce tells that from a client's solicitation.
 func ndpProbe(to, own net.HardwareAddr, source, addr, host netip.Addr) Frame {
 	if !IsStation(to) || !source.IsValid() {
 		return ndpNonceProbe(to, own, addr, Nonce{})
 	}
-	return ndpSolicit(to, own, source, addr, host)
+	return ndpSolicit(to, own, source, addr, host, nonceAsOption(Nonce{}))
 }
 
 // ndpRequest encodes a solicitation for target, a host's own address.
@@ -97,14 +97,14 @@ func ndpRequest(to, own net.HardwareAddr, source, target netip.Addr) Frame {
 // queues, and the links of a bond, keep only the order of packets between the same two addresses. Any
 // other solicitation is sent to the group: a host that does not have the target would forward a packet
 // to the target itself.
-func ndpSolicit(to, own net.HardwareAddr, source, target, host netip.Addr) Frame {
+func ndpSolicit(to, own net.HardwareAddr, source, target, host netip.Addr, more ...ndp.Option) Frame {
 	destination := SolicitedNode(target)
 	if IsStation(to) && host.IsLinkLocalUnicast() {
 		destination = host
 	}
 	return ndpFrame(ndpTarget(to, target), source, destination, &ndp.NeighborSolicitation{
 		TargetAddress: target,
-		Options:       []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: own}},
+		Options:       append([]ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: own}}, more...),
 	})
 }
 
@@ -113,10 +113,17 @@ func ndpSolicit(to, own net.HardwareAddr, source, target, host netip.Addr) Frame
 func ndpNonceProbe(to, _ net.HardwareAddr, addr netip.Addr, n Nonce) Frame {
 	m := &ndp.NeighborSolicitation{TargetAddress: addr}
 	if n != (Nonce{}) {
-		m.Options = []ndp.Option{&ndp.RawOption{Type: ndpNonce, Length: 1, Value: n[:]}}
+		m.Options = []ndp.Option{nonceAsOption(n)}
 	}
 	return ndpFrame(ndpTarget(to, addr), netip.IPv6Unspecified(), SolicitedNode(addr), m)
 }
+
+// ndpCopy encodes a solicitation from source that carries n.
+func ndpCopy(to, own net.HardwareAddr, source, addr netip.Addr, n Nonce) Frame {
+	return ndpSolicit(to, own, source, addr, netip.Addr{}, nonceAsOption(n))
+}
+
+func nonceAsOption(n Nonce) ndp.Option { return &ndp.RawOption{Type: ndpNonce, Length: 1, Value: n[:]} }
 
 // ndpTarget returns the MAC to send a solicitation to: that of the target's group in place of a broadcast.
 func ndpTarget(to net.HardwareAddr, target netip.Addr) net.HardwareAddr {
@@ -201,14 +208,15 @@ func icmpv6Sum(source, destination netip.Addr, body []byte) uint16 {
 // 4861, section 7.2.3).
 func solicitation(p *ndp.NeighborSolicitation, source, destination netip.Addr, from net.HardwareAddr) (Message, Kind) {
 	mac, has := linkLayerAddress(p.Options, ndp.Source)
+	nonce, hasNonce := nonceOption(p.Options)
 	m := Message{MAC: slices.Clone(from), Sender: source, Target: p.TargetAddress}
 	switch {
 	case p.TargetAddress.IsMulticast():
 		return Message{}, Malformed
 	case source.IsUnspecified() && (has || destination != SolicitedNode(p.TargetAddress)):
 		return Message{}, Malformed
-	case source.IsUnspecified():
-		m.Nonce = nonceOption(p.Options)
+	case source.IsUnspecified(), hasNonce:
+		m.Sender, m.Nonce = netip.IPv6Unspecified(), nonce
 		return m, Probe
 	case has:
 		m.MAC = mac
@@ -240,13 +248,13 @@ func linkLayerAddress(options []ndp.Option, of ndp.Direction) (net.HardwareAddr,
 }
 
 // nonceOption returns the nonce of a solicitation, if it is one of ours: six bytes.
-func nonceOption(options []ndp.Option) (n Nonce) {
+func nonceOption(options []ndp.Option) (n Nonce, found bool) {
 	for _, o := range options {
 		if nonce, ok := o.(*ndp.Nonce); ok {
 			if b, err := hex.DecodeString(nonce.String()); err == nil && len(b) == len(n) {
-				copy(n[:], b)
+				return Nonce(b), true
 			}
 		}
 	}
-	return n
+	return n, false
 }

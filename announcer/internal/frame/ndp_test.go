@@ -132,6 +132,7 @@ func FuzzNDPMessage(f *testing.F) {
 	f.Add(ndpAnnouncements(peerMAC, vip6, true)[0].Payload, true)
 	f.Add(ndpRequest(peerMAC, ourMAC, source6, vip6).Payload, true)
 	f.Add(ndpNonceProbe(Broadcast, ourMAC, vip6, nonce).Payload, true)
+	f.Add(ndpCopy(peerMAC, ourMAC, source6, vip6, nonce).Payload, true)
 	f.Add([]byte{}, false)
 	f.Fuzz(func(t *testing.T, b []byte, mend bool) {
 		if mend && len(b) >= 64 {
@@ -154,7 +155,7 @@ func FuzzNDPMessage(f *testing.F) {
 			require.Equal(t, b[48:64], m.Sender.AsSlice())
 			require.Equal(t, b[24:40], m.Target.AsSlice())
 		} else {
-			require.Equal(t, b[8:24], m.Sender.AsSlice())
+			require.True(t, kind == Probe || slices.Equal(b[8:24], m.Sender.AsSlice()), "the sender")
 			require.Equal(t, b[48:64], m.Target.AsSlice())
 		}
 		before := slices.Clone(m.MAC)

@@ -74,8 +74,7 @@ func (m *messenger) sendTo(ctx context.Context, s signal, members []net.Hardware
 	}
 	for _, mac := range m.recipients(members) {
 		err = errors.Join(err, e.link.Wire.SendSignalTo(ctx, e.addr, s.encode(), mac))
-		// With IPv6 the answer to a signal is a multicast, which the switch may drop.
-		if s.kind.needsAnswer() && (e.addr.Is6() || bytes.Equal(mac, m.unverified)) {
+		if s.kind.needsAnswer() && bytes.Equal(mac, m.unverified) && !e.link.Wire.Copies(e.addr) { // a copy is such a request
 			err = errors.Join(err, m.request(ctx, mac))
 		}
 	}
@@ -83,10 +82,10 @@ func (m *messenger) sendTo(ctx context.Context, s signal, members []net.Hardware
 	return err
 }
 
-// frames returns how many frames a signal that needs an answer takes.
+// frames returns how many frames a signal takes.
 func (m *messenger) frames() int {
 	n := len(m.recipients(m.contenders()))
-	if m.elector.addr.Is6() {
+	if e := m.elector; e.link.Wire.Copies(e.addr) {
 		return 1 + 2*n
 	}
 	return 1 + n

@@ -195,7 +195,7 @@ func (p *Prober) try(ctx context.Context, key filterCheckKey, to target) {
 			p.warned[w] = true
 			log.Warn("the network drops probes: an owner answers pings, but no probe", "dropped", found.Kinds(), "cost", found.Cost())
 		}
-	case results.Broadcast == announcer.PassageOpen:
+	case results.Broadcast == announcer.PassageOpen, results.Broadcast == announcer.PassageFiltered:
 		*t = filterCheck{}
 		log.Debug("an owner answers probes")
 	}

@@ -46,7 +46,7 @@ func probe(t *testing.T, cfg *config.Config, test func(*probing)) {
 		p := &probing{results: allOpen}
 		log := hclog.New(&hclog.LoggerOptions{Output: &p.log, JSONFormat: true, Mutex: &p.mu})
 		l, _, err := link.NewSet(link.Config{
-			OpenWire: func(*net.Interface) link.Wire { return p },
+			OpenWire: func(*net.Interface, *link.Link) link.Wire { return p },
 			Identity: func(int) (netif.Identity, error) { return onSegment, nil },
 			Cluster:  &p.cluster, Spawn: func(func(context.Context) error) context.CancelFunc { return func() {} }, Log: log,
 		}).Open(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 7}, Flags: net.FlagUp | net.FlagRunning}, cfg.VIPs[0].Addr())

@@ -58,7 +58,7 @@ func watch(t *testing.T, cfg *config.Config, identity netif.Identity, test func(
 		h := &host{verdicts: map[netip.Addr]*Dead{}}
 		log := hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
 		l, _, err := link.NewSet(link.Config{
-			OpenWire: func(*net.Interface) link.Wire { return &fixture.Wire{Checks: &h.checks} },
+			OpenWire: func(*net.Interface, *link.Link) link.Wire { return &fixture.Wire{Checks: &h.checks} },
 			Identity: func(int) (netif.Identity, error) { return identity, nil },
 			Cluster:  h, Spawn: spawn, Log: log,
 		}).Open(&net.Interface{Index: 7, Name: "eth0", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 7}}, cfg.VIPs[0].Addr())

@@ -2,7 +2,7 @@
 //
 // The agent's loop owns the [Set]. Its methods return the links that have changed, and the loop passes that
 // on; VIPs follow [Link.State]. An open link runs these goroutines until it is closed: the wire of each
-// family in use, one that introduces the gateways to the wire, and one that detects a dead end.
+// family in use, one that introduces the gateways to the wire, one that detects a dead end, and one that detects a source filter.
 package link
 
 import (
@@ -50,6 +50,12 @@ type Link struct {
 
 // State returns the latest state, and a channel that closes when there is a newer one.
 func (l *Link) State() (State, <-chan struct{}) { return l.state.Get() }
+
+// Source returns this host's own address for asking about addr, or the zero Addr.
+func (l *Link) Source(addr netip.Addr) netip.Addr {
+	state, _ := l.state.Get()
+	return state.Identity.Source(addr)
+}
 
 // Unusable returns why no address can be served on the link, or nil.
 func (l *Link) Unusable() error {

@@ -30,7 +30,7 @@ type Cluster interface {
 
 // Config is what a [Set] depends on.
 type Config struct {
-	OpenWire func(*net.Interface) Wire
+	OpenWire func(*net.Interface, *Link) Wire
 	Identity func(ifindex int) (netif.Identity, error)
 	Cluster  Cluster
 	// Spawn starts a goroutine, whose error is a failure of the agent.
@@ -76,7 +76,8 @@ func (s *Set) Open(ifi *net.Interface, addr netip.Addr) (l *Link, opened bool, e
 	if i := slices.IndexFunc(s.links, func(l *Link) bool { return l.Is(ifi) }); i >= 0 {
 		return s.links[i], false, s.links[i].Use(addr)
 	}
-	l = New(ifi, s.OpenWire(ifi))
+	l = New(ifi, nil)
+	l.Wire = s.OpenWire(ifi, l)
 	if err := l.Use(addr); err != nil {
 		return l, false, err
 	}
@@ -89,6 +90,7 @@ func (s *Set) Open(ifi *net.Interface, addr netip.Addr) (l *Link, opened bool, e
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return l.Wire.Run(ctx) })
 		g.Go(func() error { l.meetGateways(ctx); return nil })
+		g.Go(func() error { s.followSourceFilter(ctx, l); return nil })
 		s.followHearing(ctx, l)
 		if err := g.Wait(); err != nil {
 			return &Error{l, err}

@@ -166,6 +166,16 @@ func (w *wires) Request(ctx context.Context, addr, source netip.Addr, to net.Har
 	return w.wire(addr).Request(ctx, addr, source, to)
 }
 
+func (w *wires) Copies(addr netip.Addr) bool { return w.wire(addr).Copies(addr) }
+
+// TrySourceFilter is [announcer.Wire.TrySourceFilter], which only floating addresses of IPv4 need.
+func (w *wires) TrySourceFilter(ctx context.Context, hosts []announcer.Host) bool {
+	w.mu.Lock()
+	wire, needed := w.of[announcer.IPv4], slices.Contains(w.floating, announcer.IPv4)
+	w.mu.Unlock()
+	return needed && wire.TrySourceFilter(ctx, hosts)
+}
+
 // CatchUp is [announcer.Wire.CatchUp] for the wire of an address.
 func (w *wires) CatchUp(ctx context.Context, addr netip.Addr) bool { return w.wire(addr).CatchUp(ctx) }
 
@@ -276,11 +286,13 @@ type Wire interface {
 	SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error
 	SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error
 	Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error
+	Copies(addr netip.Addr) bool
 	CatchUp(ctx context.Context, addr netip.Addr) bool
 	Flushed(ctx context.Context, source netip.Addr, w announcer.Witnesses, t time.Time) bool
 
 	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
 	ShowLife(ctx context.Context, source netip.Addr, checked func() announcer.Checked)
+	TrySourceFilter(ctx context.Context, hosts []announcer.Host) bool
 	TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error)
 	PingAddress(t announcer.Trial) (answered func() bool)
 	TryAddress(ctx context.Context, t announcer.Trial) (announcer.Passage, error)

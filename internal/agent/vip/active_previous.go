@@ -87,13 +87,13 @@ func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 }
 
 // overtaken reports whether a claim just after the takeover may be a delayed frame. Either Consul delivered the previous owner's
-// release faster than the segment its last announcement, or a switch answered one of our probes in that owner's name. node is the
+// release faster than the segment its last announcement, or the released frame has overtaken an answer of that owner or of a switch. node is the
 // member that has the claim's MAC, or empty.
 func (p *previousOwners) overtaken(claim announcer.Claim, node string) bool {
 	r := p.hold.previous
 	named := node != "" && node == p.hold.previousNode() // a released or contested record has no MAC
 	stopped := (r.Stopped() || r.State == leasestate.RecordContested) && (named || p.hold.owner.Station().Has(claim.MAC))
-	return (stopped || (claim.Indirect && p.sendsReleased(claim.MAC))) && claim.Received.Sub(p.freed.since) < lateAnnouncement
+	return (stopped || p.sendsReleased(claim.MAC)) && claim.Received.Sub(p.freed.since) < lateAnnouncement
 }
 
 func (p *previousOwners) wasSilent(mac net.HardwareAddr) bool {

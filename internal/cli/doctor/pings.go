@@ -93,7 +93,7 @@ func (f *Facts) witnessesOn(l Link, family announcer.Family) announcer.Witnesses
 
 // openWire opens a wire, and runs it until ctx ends or closeWire is called.
 func openWire(ctx context.Context, l Link, family announcer.Family) (wire *announcer.Wire, closeWire func(), err error) {
-	wire, err = announcer.OpenPinging(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, family, announcer.Options{})
+	wire, err = announcer.OpenPinging(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, family, announcer.Options{Source: l.Identity.Source})
 	if err != nil {
 		return nil, nil, err
 	}

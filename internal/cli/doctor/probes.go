@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -97,6 +98,8 @@ func probes(f *Facts) (findings []Finding) {
 		switch {
 		case len(p.Dropped) > 0:
 			findings = append(findings, droppedProbes(p, f.dependingOn(p)))
+		case p.Results.Broadcast == announcer.PassageFiltered:
+			findings = append(findings, sourceFilter(p, f.dependingOn(p)))
 		case p.Err != nil:
 			findings = append(findings, skipped("could not probe %s on %s: %v", p.VIP, p.Interface, p.Err)...)
 		case p.Results.Broadcast == announcer.PassageUnknown:
@@ -141,6 +144,20 @@ func (f *Facts) dependingOn(p Probed) (r reliance) {
 	return r
 }
 
+// sourceFilter says what a source filter still costs, although the agents' copies pass it.
+func sourceFilter(p Probed, r reliance) Finding {
+	from := netip.IPv4Unspecified()
+	if p.VIP.Is6() {
+		from = netip.IPv6Unspecified()
+	}
+	return Finding{
+		Status: Warning, Found: fmt.Sprintf("a filter on %s drops probes from %s; %s answers those from this host's own address", p.Interface, from, p.Owner),
+		Cost:  p.Cost() + broadcastCost(r),
+		Fix:   fmt.Sprintf("none is needed as a rule; docs/reference/network.md#source-filters says when to allow %s", from),
+		Where: "the hypervisor or the switch of this host",
+	}
+}
+
 // droppedProbes says what it costs that probes are dropped.
 func droppedProbes(p Probed, r reliance) Finding {
 	finding := Finding{
@@ -152,10 +169,8 @@ func droppedProbes(p Probed, r reliance) Finding {
 	}
 	switch {
 	case p.Results.Unicast != announcer.PassageDropped:
-		if r.keeps {
-			finding.Cost += "; keep and failover promise one owner only among members that know each other, and a host without Consul does not know one that joins"
-		}
-		finding.Fix += "; turn ARP suppression off for the VLAN, because it often withholds the announcements too"
+		finding.Cost += broadcastCost(r)
+		finding.Fix += "; if the cause is ARP suppression, turn it off for the VLAN, because it often withholds the announcements too"
 	case !r.proves:
 		finding.Cost = `takeover = "strict" prevents two owners, but a takeover does not find another machine that has the address`
 	case r.keeps:
@@ -167,4 +182,12 @@ func droppedProbes(p Probed, r reliance) Finding {
 		finding.Fix += `, or set takeover = "strict"`
 	}
 	return finding
+}
+
+// broadcastCost is what on_outage adds to the cost of dropped broadcasts.
+func broadcastCost(r reliance) string {
+	if !r.keeps {
+		return ""
+	}
+	return "; keep and failover promise one owner only among members that know each other, and a host without Consul does not know one that joins"
 }

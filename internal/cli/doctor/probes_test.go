@@ -33,6 +33,7 @@ func TestProbes(t *testing.T) {
 		"broadcast":           {probed(open, dropped, nil, plain), Warning, "does not find another machine"},
 		"broadcast, keep":     {probed(open, dropped, nil, keep), Warning, "only among members that know each other"},
 		"broadcast, failover": {probed(open, dropped, nil, failover), Warning, "only among members that know each other"},
+		"source filter":       {probed(open, announcer.PassageFiltered, nil, plain), Warning, "does not find another machine"},
 		"no pings":            {probed(unknown, unknown, nil, plain), Skipped, "too few pings"},
 		"no socket":           {probed(unknown, unknown, errors.New("not permitted"), plain), Skipped, "not permitted"},
 	})

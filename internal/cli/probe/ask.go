@@ -93,12 +93,19 @@ func (a *Asker) wire(ctx context.Context, t Target) (*net.Interface, *announcer.
 	if w := a.wires[key]; w != nil {
 		return ifi, w, nil
 	}
-	w, err := announcer.Open(ifi, key.family, announcer.Options{Own: a.host.Own, Logger: a.log})
+	identity, err := a.host.Identity(ifi.Index)
+	if err != nil {
+		return nil, nil, err
+	}
+	w, err := announcer.Open(ifi, key.family, announcer.Options{Own: a.host.Own, Source: identity.Source, Logger: a.log})
 	if err != nil {
 		return nil, nil, err
 	}
 	a.wires[key] = w
 	a.wiresRunning.Go(func() { _ = w.Run(ctx) }) // WhoHas returns the same error
+	if identity.Gateway.IsValid() {              // where probes pass, WhoHas need not send requests, which a proxy would answer
+		w.TrySourceFilter(ctx, []announcer.Host{{Addr: identity.Gateway}})
+	}
 	return ifi, w, nil
 }
 

@@ -1,0 +1,130 @@
+package announcer
+
+import (
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+// filterMisses in a row show a source filter. On a link that loses a tenth of all probes, one test in a million finds
+// a filter that is not there.
+const filterMisses = 6
+
+// sourceFilter knows whether the network drops ARP from 0.0.0.0, as the port security of hypervisors does. A probe to one
+// MAC then needs a copy from this host's own address. Copies are not sent everywhere, because a host with proxy ARP
+// answers them for an address that it does not have. Nor can they replace the probes: with arp_ignore = 2 or rp_filter, an
+// owner may answer only those.
+//
+// The test is a probe for another host's own address. It is a miss if the host answers only a request behind it. Silence
+// changes nothing. The filter sits at this host's port, so one host's misses count for all.
+//
+// The zero value is ready to use. It is safe for concurrent use.
+type sourceFilter struct {
+	mu     sync.Mutex                 // guards all following fields
+	paths  map[netip.Addr]*testedPath // by the other host's address
+	found  time.Time                  // since when some path has filterMisses; zero: none has
+	passed bool                       // some host has answered a test
+	alone  bool                       // there is no host to test
+	turn   int
+}
+
+// A testedPath is what the tests of one host have shown.
+type testedPath struct {
+	host   Host
+	probed time.Time // of the test that has no result yet; zero: there is none
+	misses int       // in a row
+	passed bool      // the host has answered a test
+}
+
+// probed records that a test was sent to a host.
+func (f *sourceFilter) probed(h Host, at time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.paths == nil {
+		f.paths = map[netip.Addr]*testedPath{}
+	}
+	if f.paths[h.Addr] == nil {
+		f.paths[h.Addr] = new(testedPath)
+	}
+	f.paths[h.Addr].host, f.paths[h.Addr].probed = h, at
+}
+
+// answered records an answer to a probe for addr.
+func (f *sourceFilter) answered(addr netip.Addr, from net.HardwareAddr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if p := f.paths[addr]; p != nil && p.host.Has(from) {
+		p.probed, p.misses, p.passed, f.passed = time.Time{}, 0, true, true
+		f.reconsider()
+	}
+}
+
+// flushed records that a host has answered a request that was sent at a time, and returns the state of its tests.
+func (f *sourceFilter) flushed(addr netip.Addr, asked time.Time) (open bool, misses int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	p := f.paths[addr]
+	if p == nil {
+		return false, 0
+	}
+	if !p.probed.IsZero() && !asked.Before(p.probed) {
+		p.probed, p.misses = time.Time{}, p.misses+1
+		if p.misses >= filterMisses && f.found.IsZero() {
+			f.found = time.Now()
+		}
+	}
+	return !p.probed.IsZero(), p.misses
+}
+
+// reconsider ends a finding that no path supports any more. f.mu is locked.
+func (f *sourceFilter) reconsider() {
+	for _, p := range f.paths {
+		if p.misses >= filterMisses {
+			return
+		}
+	}
+	f.found = time.Time{}
+}
+
+// next returns the one of the members whose turn it is. Each wire begins at another offset, so that a large cluster does not
+// test one host at once. It forgets the hosts that have left, but a finding ends only with the next answer.
+func (f *sourceFilter) next(members []Host, offset int) (h Host, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.alone = len(members) == 0
+	if f.alone {
+		return h, false
+	}
+	maps.DeleteFunc(f.paths, func(addr netip.Addr, _ *testedPath) bool {
+		return !slices.ContainsFunc(members, func(m Host) bool { return m.Addr == addr })
+	})
+	f.turn++
+	return members[(offset+f.turn)%len(members)], true
+}
+
+// drops reports whether a filter was found.
+func (f *sourceFilter) drops() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.found.IsZero()
+}
+
+// mayDrop is drops, but is also true while the first test has no result.
+func (f *sourceFilter) mayDrop() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.found.IsZero() || !f.passed && !f.alone
+}
+
+// reaches reports whether a probe that was sent to a host at a time is known to arrive, itself or as a copy.
+func (f *sourceFilter) reaches(addr netip.Addr, sent time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.found.IsZero() {
+		return !sent.Before(f.found)
+	}
+	return f.paths[addr] != nil && f.paths[addr].passed
+}
