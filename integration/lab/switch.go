@@ -131,11 +131,14 @@ func (h *Host) Resume() error {
 }
 
 // SetPort is [Lab.SetSwitch] for the host's port alone.
-func (h *Host) SetPort(on bool) error {
+func (h *Host) SetPort(on bool) error { return h.SetPortOf(serviceInterface, on) }
+
+// SetPortOf is SetPort for any of the host's interfaces.
+func (h *Host) SetPortOf(ifname string, on bool) error {
 	if on {
-		return h.setPortOf(serviceInterface, portForwarding)
+		return h.setPortState(ifname, portForwarding)
 	}
-	return h.setPortOf(serviceInterface, portDisabled)
+	return h.setPortState(ifname, portDisabled)
 }
 
 // signalAll sends a signal to every process that was started on the host.
@@ -154,14 +157,14 @@ func (h *Host) signalAll(sig syscall.Signal) error {
 // setPorts sets the state of the bridges' ports to which the host's cables lead. That
 // takes microseconds, unlike a change of the firewall.
 func (h *Host) setPorts(state byte) error {
-	err := h.setPortOf(serviceInterface, state)
+	err := h.setPortState(serviceInterface, state)
 	if h.consulMAC != nil {
-		err = errors.Join(err, h.setPortOf(ConsulInterface, state))
+		err = errors.Join(err, h.setPortState(ConsulInterface, state))
 	}
 	return err
 }
 
-func (h *Host) setPortOf(ifname string, state byte) error {
+func (h *Host) setPortState(ifname string, state byte) error {
 	link, err := h.nl.LinkByName(ifname)
 	if err != nil {
 		return err
