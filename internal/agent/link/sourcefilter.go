@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
@@ -22,7 +21,10 @@ func (s *Set) followSourceFilter(ctx context.Context, l *Link) {
 	for ctx.Err() == nil {
 		keys, joined := s.Cluster.State()
 		here, _ := l.state.Get()
-		members := slices.Concat(here.Members(keys, announcer.IPv4, ""), here.Former(keys, announcer.IPv4))
+		members := here.Members(keys, announcer.IPv4, "")
+		if len(members) == 0 { // only then, because a former member that answers is not forgotten
+			members = here.Former(keys, announcer.IPv4)
+		}
 		if len(members) > 0 {
 			joined = nil
 		}
