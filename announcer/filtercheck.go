@@ -149,8 +149,7 @@ func (t *filterCheck) run(ctx context.Context, to net.HardwareAddr) (Passage, er
 // probe sends one probe and pings behind it. It returns whether the probe was answered, and how many of the pings.
 func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered bool, pings int, err error) {
 	w := t.wire
-	copied := IsStation(to) && w.sender.filter.drops()
-	indirect := t.Addr.Is4() && !copied || !IsStation(to) // what an answer to this probe looks like; see Claim.Indirect
+	indirect := t.Addr.Is4() && !w.sender.filter.drops() || !IsStation(to) // what an answer to this probe looks like; see Claim.Indirect
 	var heard atomic.Bool
 	l := w.receiver.onClaim(t.Addr, func(c Claim) {
 		if c.Indirect == indirect && t.Owner.Has(c.MAC) {
@@ -160,10 +159,7 @@ func (t *filterCheck) probe(ctx context.Context, to net.HardwareAddr) (answered 
 	defer l.Close()
 	err = w.sender.sendOne(ctx, pace.ProbeClass, func(own net.HardwareAddr) frame.Frame {
 		heard.Store(false) // ignore claims that came while the frame waited for the budget
-		if copied {
-			return w.sender.protocol.Copy(to, own, t.Source, t.Addr, Nonce{})
-		}
-		return w.sender.protocol.Probe(to, own, t.Source, t.Addr, t.Owner.Addr)
+		return w.sender.probeOrCopy(to, own, t.Source, t.Addr, t.Owner.Addr)
 	})
 	if err != nil {
 		return false, 0, err

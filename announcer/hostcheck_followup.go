@@ -138,7 +138,7 @@ func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
 	}
 	iv.usedARP = true
 	encode := func(own net.HardwareAddr) frame.Frame {
-		return w.sender.protocol.Probe(to, own, canary.Source, canary.Addr, netip.Addr{})
+		return w.sender.probeOrCopy(to, own, canary.Source, canary.Addr, netip.Addr{})
 	}
 	if w.sender.budget != h.wire.sender.budget { // each family has its own
 		return iv.noteUnsent(w.sender.sendOne(ctx, pace.CheckClass, encode))

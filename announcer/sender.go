@@ -112,6 +112,14 @@ func (s *sender) sendCopy(ctx context.Context, res pace.Reservation, rank int, t
 	return s.sendIf(ctx, res, rank, source.IsValid, func(own net.HardwareAddr) frame.Frame { return s.protocol.Copy(to, own, source, addr, n) })
 }
 
+// probeOrCopy encodes the one of the two that arrives, for a caller that proves no release by its silence.
+func (s *sender) probeOrCopy(to, own net.HardwareAddr, source, addr, host netip.Addr) frame.Frame {
+	if IsStation(to) && source.IsValid() && s.filter.drops() {
+		return s.protocol.Copy(to, own, source, addr, Nonce{})
+	}
+	return s.protocol.Probe(to, own, source, addr, host)
+}
+
 // refusedSince reports whether the kernel has refused a frame after t.
 func (s *sender) refusedSince(t time.Time) bool {
 	at := s.refused.Load()
