@@ -73,7 +73,18 @@ func TestProxyARPWithoutASourceFilter(t *testing.T) {
 		for _, h := range s.hosts[:proxies[seed]] {
 			h.kernel.proxyARP = true
 		}
-		s.perform(s.failsOverAsUsual)
+		s.perform(func() {
+			owner, _ := s.ownershipOf(s.base.VIPs[0])
+			owner.host.consul.Cut(false)
+			resume := switchStalls(s.cluster, s.on(owner.host))
+			time.Sleep(3 * sec)
+			resume()
+			time.Sleep(sec)
+			assert.True(t, owner.lasts(), "the owner has taken a proxy for its successor")
+			owner.host.consul.Heal()
+			time.Sleep(20 * sec)
+			s.failsOverAsUsual()
+		})
 	})
 }
 
