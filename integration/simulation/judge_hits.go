@@ -20,6 +20,7 @@ type hit struct {
 	peer   *host        // that it concerns too, or nil
 	addrs  []netip.Addr // nil: it concerns all addresses
 	exits  bool         // a process may exit because of these addresses, and hand its others over
+	claims bool         // another machine may claim the addresses
 	began  time.Duration
 	over   time.Duration // when the fault has ended; 0: it lasts
 
@@ -32,6 +33,7 @@ type hit struct {
 // hitOf returns the beginning of a fault.
 func (c *cluster) hitOf(f fault) hit {
 	h := hit{fault: f.number, cause: f.kind.cause, blocks: f.kind.blocks, exits: len(f.kind.exits) > 0}
+	h.claims = slices.Contains(f.kind.exits, exitConflict)
 	switch {
 	case f.kind.scripted():
 		h.cause, h.blocks = availability.NoConsul, true
@@ -158,6 +160,7 @@ func (j *judge) chargeFor(e *excuse, addr netip.Addr, cause availability.Cause, 
 	if j.crowded(addr) {
 		a.settings.Proofs = j.c.settings(addr, availability.Return).Proofs
 	}
+	a.settings.Answering = !j.crowded(addr) && !slices.ContainsFunc(j.hits, func(h *hit) bool { return h.claims })
 	checked := a.settings.HostCheck > 0 && (cause == availability.DeadHost || cause == availability.DeadLink)
 	slow := excusesWhere(func(e *excuse) bool { return checked && e.slow != nil && e.slow(s) })
 	a.checked = checked && slowed(a.settings, slow, nil).HostCheck > 0

@@ -61,6 +61,8 @@ type Settings struct {
 	// Announced is how many first announcements a client may have to wait for under the cap: four fit into a round.
 	Announced int
 
+	// Answering means that only a known host that still answers may have the address, so that a proof needs no silence.
+	Answering bool
 	// Failover means that Consul is down, and on_outage = "failover" is to move the address.
 	Failover bool
 	// Proxied means that a switch answers the signals of that mode for a dead host, so that a proof follows the host check.
@@ -97,7 +99,15 @@ func (s Slowness) Hearing(times int) time.Duration {
 const proofRounds = 18
 
 // Bound returns the longest time from a cause until a client gets answers again.
-func (s Settings) Bound(c Cause) time.Duration { return table[c].bound(s) }
+func (s Settings) Bound(c Cause) time.Duration {
+	s.Answering = s.Answering && c.leavesHostAnswering() && !s.Contested && !s.Failover
+	return table[c].bound(s)
+}
+
+// leavesHostAnswering reports whether the last owner's host is still on the segment after a cause.
+func (c Cause) leavesHostAnswering() bool {
+	return c != TakeBack && c != DeadHost && c != DeadLink && c != Return
+}
 
 // Ceiling returns the most that bounds add up to, from the latest cause on: by then every session has ended.
 func (s Settings) Ceiling() time.Duration { return s.Bound(NoConsul) + s.Bound(Return) }
@@ -148,7 +158,10 @@ func (s Settings) handover() time.Duration {
 
 // takeover is the time from a free lock to a bound address.
 func (s Settings) takeover() time.Duration {
-	d := time.Duration(s.Members)*ranking + proof + silence + s.LongerPause() + s.Slow.Proof() + 2*s.Consul + s.cappedProofs()
+	d := time.Duration(s.Members)*ranking + proof + s.Slow.Proof() + 2*s.Consul + s.cappedProofs()
+	if !s.Answering {
+		d += silence + s.LongerPause()
+	}
 	if s.Lossy {
 		d += silentPause
 	}

@@ -40,6 +40,8 @@ func TestDocumentation(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(head + "| --- | --- | --- | --- |\n")
 	row := func(c Cause) {
+		defaults, capped := defaults, capped
+		defaults.Answering, capped.Answering = c != LockLost, c != LockLost // a foreign machine must fall silent
 		fmt.Fprintf(&b, "| %s | %s | %.1f s | %.1f s |\n", c, table[c].formula, roundUp(defaults.Bound(c)), roundUp(capped.Bound(c)))
 	}
 	for c := Handover; int(c) < len(table); c++ {
@@ -61,4 +63,12 @@ func TestDocumentation(t *testing.T) {
 func roundUp(d time.Duration) float64 {
 	const step = 100 * time.Millisecond
 	return (d + step - 1).Truncate(step).Seconds()
+}
+
+func TestOnlyASilenceWaitsForThePause(t *testing.T) {
+	s := Settings{Members: 3, Pause: time.Second, Answering: true}
+	require.Equal(t, 800*time.Millisecond, s.Bound(LockLost))
+	require.Equal(t, serf+1850*time.Millisecond, s.Bound(DeadHost))
+	s.Contested = true
+	require.Equal(t, 1850*time.Millisecond, s.Bound(LockLost))
 }
