@@ -18,7 +18,7 @@ RACING = $(filter-out %/compat %/examples %/examples/cloud %/packaging %/replay 
 # The packages below integration that have tests which need no lab.
 HARNESSES := $(addprefix ./integration/,bench chaos demo lab scene simulation/replay suite)
 # Many tests wait for a shell or the kernel, so more run at a time than there are processors.
-AT_A_TIME := -p $(shell expr $$(nproc) + 1)
+AT_A_TIME := -p $(shell expr $$(nproc 2>/dev/null || echo 1) + 1)
 
 # The linters have a module of their own, so that the product's has none of their
 # dependencies. `go tool` builds them once and keeps them in Go's build cache.
@@ -38,10 +38,18 @@ TYPOS := adress,interfase,prefered
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help build check ci fuzzable simulate-briefly simulate-racing lint-quickly lint test test-rest test-all unit simulation core-deps releases integration soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench overlay simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
+.PHONY: help namespaces build check ci fuzzable simulate-briefly simulate-racing lint-quickly lint test test-rest test-all unit simulation releases integration soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench overlay simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
-help: ## show the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
+help:
+	@$(call HELP,Start here,build demo check test ci)
+	@$(call HELP,Parts of the tests,lint unit simulation integration compat test-rest test-all deps)
+	@$(call HELP,Long tests,simulate chaos mutations fuzz repeat clock kernels soak soak-simulate soak-chaos soak-lab)
+	@$(call HELP,Documentation,docs site bench recording screenshot)
+	@$(call HELP,Shipping,install release clean)
+
+# Its arguments are a heading and the targets below it.
+HELP = echo '$1:'; for target in $2; do \
+  awk -F ':.*[\#] ' -v target=$$target '$$1 == target { printf "  make %-14s %s\n", $$1, $$2 }' Makefile; done
 
 build: ## build the static binary
 	go build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/consul-vip
@@ -113,15 +121,16 @@ lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, s
 	  *) echo "$$found"; exit 1 ;; \
 	  esac
 
-test: ## run the unit tests, the scripted simulation, and the main cases with Consul and Nomad; RACE=1 adds the race detector
+test: namespaces ## run the unit tests, the scripted simulation, and the main cases with Consul and Nomad; RACE=1 adds the race detector
 	@$(call PLAN,core,Consul,Nomad)
-	@$(SUITE) -scope core -first 'core-deps consul nomad build overlay' unit simulation lab
+	@sh integration/deps.sh core
+	@$(SUITE) -scope core -first 'consul nomad build overlay' unit simulation lab
 
-test-rest: ## run the tests that make test leaves out; installs Docker, PostgreSQL, Chromium and more
+test-rest: namespaces ## run the tests that make test leaves out; installs Docker, PostgreSQL, Chromium and more
 	@$(PLAN_ALL)
 	@$(SUITE) -scope rest -first 'deps $(PROGRAMS)' -beside '$(BESIDE) site' unit lab
 
-test-all: ## run the tests of make test and of make test-rest
+test-all: namespaces ## run the tests of make test and of make test-rest
 	@$(PLAN_ALL)
 	@$(SUITE) -first 'deps $(PROGRAMS) overlay' -beside site unit simulation lab
 
@@ -131,7 +140,7 @@ unit: ## run all unit tests, and those of the shipped files
 simulation: ## run the scripted tests in virtual time
 	@$(SUITE) -first overlay simulation
 
-integration: ## run the tests with Consul and Nomad in network namespaces; AREA=outage, RUN=regexp, LABS=n side by side
+integration: namespaces ## run the tests with Consul and Nomad in network namespaces; AREA=outage, RUN=regexp, LABS=n side by side
 	@$(SUITE) $(if $(AREA),-area '$(AREA)') $(if $(RUN),-run '$(value RUN)') -first 'deps $(PROGRAMS)' lab
 
 # It runs tests, goes on after a failure, and sums up.
@@ -282,10 +291,10 @@ install: $(BIN) ## install the binary, the systemd unit, the manual, the complet
 deps: ## install the Debian packages that all tests need
 	@sh integration/deps.sh test
 
-core-deps: # those that make test needs
-	@sh integration/deps.sh core
+namespaces: # fails at once on a machine that cannot run the lab
+	@sh integration/namespaces.sh
 
-lab: # the Debian packages without which there are no hosts
+lab: namespaces # the Debian packages without which there are no hosts
 	@sh integration/deps.sh
 
 consul nomad traefik prometheus: # uses CONSUL_BIN or the like, else the program on PATH (not for prometheus), else builds or installs it

@@ -2,8 +2,8 @@
 # Usage: deps.sh [-n] [core|test|long|bench|kernels]
 #
 # Installs the missing Debian packages that the lab needs, and those for "make test", all tests, the
-# long tests, the benchmark or kernels.sh. Prints nothing if no package is missing. Without root or
-# sudo it prints the command to run and exits with 1. With -n it only names the missing packages.
+# long tests, the benchmark or kernels.sh. Prints nothing if no package is missing. Without apt-get, or
+# without root or sudo, it says what to install and exits with 1. With -n it only names the missing packages.
 set -eu
 
 dry=false
@@ -21,7 +21,7 @@ need() {
 	"$@" >/dev/null 2>&1 || missing="$missing $package"
 }
 
-PATH=$PATH:/usr/sbin:/sbin
+PATH=$PATH:${SBIN-/usr/sbin:/sbin}
 need iproute2 command -v ip  # the hosts are made with it
 need nftables command -v nft # a host is disconnected with its firewall
 case "${1-}" in
@@ -79,15 +79,29 @@ if $dry; then
 fi
 [ -n "$missing" ] || exit 0
 
+if ! command -v apt-get >/dev/null 2>&1; then
+	if [ "${1-core}" = core ] && command -v dnf >/dev/null 2>&1; then
+		install="sudo dnf install"
+		for package in $missing; do
+			case $package in
+			iproute2) package=iproute ;;
+			procps) package=procps-ng ;;
+			esac
+			install="$install $package"
+		done
+		printf 'missing packages, install them:\n  %s\n' "$install" >&2
+	else
+		echo "missing packages, install them; Debian calls them:$missing" >&2
+	fi
+	exit 1
+fi
+
 if [ "$(id -u)" -eq 0 ]; then
 	sudo=""
 elif sudo -n true 2>/dev/null; then
 	sudo="sudo -n"
 else
-	sudo=no
-fi
-if [ "$sudo" = no ] || ! command -v apt-get >/dev/null 2>&1; then
-	echo "missing packages, install them; on Debian:" >&2
+	echo "missing packages, install them:" >&2
 	echo "  sudo apt-get install --no-install-recommends$missing" >&2
 	exit 1
 fi
