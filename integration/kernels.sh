@@ -16,22 +16,23 @@ sh integration/deps.sh kernels
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# fetch RELEASE: unpacks the release's newest kernel into the cache.
+# download SOURCE...: downloads the newest kernel of these sources of apt into $apt, and sets package.
+download() {
+	printf 'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] %s main\n' "$@" >"$apt/sources"
+	options="-qq -o Dir::Etc::SourceList=$apt/sources -o Dir::Etc::SourceParts=- -o Dir::State::Lists=$apt/lists -o Dir::Cache=$apt/cache -o APT::Sandbox::User="
+	# shellcheck disable=SC2086 # a list of options
+	apt-get $options update &&
+		package=$(apt-cache $options depends linux-image-amd64 | sed -n 's/.*Depends: \(linux-image-[^ ]*\)$/\1/p' | head -n 1) &&
+		[ -n "$package" ] &&
+		(cd "$apt" && apt-get $options download "$package")
+}
+
+# fetch RELEASE: unpacks the release's newest kernel into the cache. Debian moves old releases to another archive.
 fetch() {
 	apt=$work/apt-$1
 	mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$cache"
-	signed="signed-by=/usr/share/keyrings/debian-archive-keyring.gpg"
-	cat >"$apt/sources" <<-EOF
-		deb [$signed] http://deb.debian.org/debian $1 main
-		deb [$signed] http://deb.debian.org/debian-security $1-security main
-	EOF
-	options="-qq -o Dir::Etc::SourceList=$apt/sources -o Dir::Etc::SourceParts=- -o Dir::State::Lists=$apt/lists -o Dir::Cache=$apt/cache -o APT::Sandbox::User="
-	# shellcheck disable=SC2086 # a list of options
-	{
-		apt-get $options update
-		package=$(apt-cache $options depends linux-image-amd64 | sed -n 's/.*Depends: \(linux-image-[^ ]*\)$/\1/p' | head -n 1)
-		(cd "$apt" && apt-get $options download "$package")
-	}
+	download "http://deb.debian.org/debian $1" "http://deb.debian.org/debian-security $1-security" ||
+		download "http://archive.debian.org/debian $1"
 	dpkg-deb -x "$apt/$package"_*.deb "$apt/root"
 	mv "$apt/root" "$cache/$1"
 }
