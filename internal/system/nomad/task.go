@@ -62,8 +62,10 @@ func Restarts(ctx context.Context) (restarts bool, reason string, err error) {
 }
 
 // Check tries both ways of [Restarts], and logs what is missing before it matters.
-func Check(ctx context.Context, log hclog.Logger) {
-	trial, cancel := context.WithTimeout(ctx, checkTimeout)
+func Check(ctx context.Context, log hclog.Logger) { checkWithin(ctx, checkTimeout, log) }
+
+func checkWithin(ctx context.Context, timeout time.Duration, log hclog.Logger) {
+	trial, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_, byTaskAPI := askTaskAPI(trial)
 	_, byHTTP := askHTTP(trial)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
@@ -109,7 +110,7 @@ func TestCheckSaysWhatIsMissing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			asTask(t, tt.taskAPI, tt.start(tt.agent))
 			var log strings.Builder
-			Check(t.Context(), hclog.New(&hclog.LoggerOptions{Output: &log}))
+			checkWithin(t.Context(), time.Hour, hclog.New(&hclog.LoggerOptions{Output: &log})) // every server answers, however late
 			assert.Regexp(t, tt.logs, log.String())
 		})
 	}
