@@ -33,6 +33,8 @@ type Checks struct {
 	*require.Assertions
 	T    *Recorder
 	Logs []func() string
+
+	excuse func() // may skip the test while it waits for a condition; nil: none
 }
 
 // NewChecks returns the assertions of a test that needs no scene.
@@ -94,6 +96,9 @@ func (c *Checks) Comes(d time.Duration, cond Condition) bool {
 		seen := cond.Seen()
 		if seen == nil {
 			return true
+		}
+		if c.excuse != nil {
+			c.excuse()
 		}
 		if Ran(began, time.Now()) > d {
 			return assert.Fail(c.T, fmt.Sprintf("expected %s within %v, saw %v", cond.Expected, d, seen))

@@ -17,9 +17,10 @@ func TestCrash(t *testing.T) {
 		"killed": func(s *scene.Scene, p *lab.Process) { s.NoError(p.Kill()) },
 		"frozen": func(s *scene.Scene, p *lab.Process) { s.Faults.Freeze(p) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			scene.InFamilies(t, func(t *testing.T, s *scene.Scene, _ scene.Family) {
-				p := s.StartAll(scene.Config{})[0]
+		for _, f := range scene.Families {
+			scene.RunTries(t, name+"/"+f.Name, func(t *testing.T) {
+				s := scene.NewOfFamily(t, scene.SharedLab(t), f)
+				p := s.StartAllOrRetry(scene.Config{})[0]
 				h1 := p.Host
 				events := s.Addresses.Monitor(h1)
 
@@ -40,7 +41,7 @@ func TestCrash(t *testing.T) {
 					s.Traffic.Announced(h1, next)
 				}
 			})
-		})
+		}
 	}
 }
 

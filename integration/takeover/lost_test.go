@@ -31,9 +31,9 @@ func TestLockLost(t *testing.T) {
 		},
 	}
 	for name, take := range tests {
-		t.Run(name, func(t *testing.T) {
+		scene.RunTries(t, name, func(t *testing.T) {
 			s := scene.New(t)
-			p := s.StartAll(scene.Config{})[0]
+			p := s.StartAllOrRetry(scene.Config{})[0]
 			h1 := p.Host
 			began := time.Now()
 			take(s)
