@@ -14,7 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
-// MaxConns is the most connections to the Consul agent that one process uses,
+// MaxConns is the most connections to the Consul agent that one [Client] uses,
 // whatever the number of locks: one each for the watch, the renewals and the
 // check, two for writes and single reads. An agent grants 200 to each client
 // address (http_max_conns_per_client).

@@ -31,7 +31,9 @@
 //
 // # Facts about Consul
 //
-// These were measured with Consul 1.22.3 or read in its source.
+// These were measured with Consul 1.22.3 or read in its source. The tests run Consul 1.14.11, where
+// TestConformity checks the answers about keys, transactions, sessions, TTL checks and ACLs. They
+// do not measure the times and counts below again.
 //
 // Sessions and locks:
 //

@@ -145,7 +145,7 @@ func TestConsulInAnOutage(t *testing.T) {
 func TestHost(t *testing.T) {
 	expect(t, "kernel", map[string]situation{
 		"RHEL 8": {func(f *Facts) { f.Kernel = "4.18.0-553.el8_10.x86_64" }, OK, ""},
-		"4.17":   {func(f *Facts) { f.Kernel = "4.17.15" }, Warning, "4.19"},
+		"4.17":   {func(f *Facts) { f.Kernel = "4.17.15" }, Warning, "4.18"},
 	})
 	lacks := errors.New("missing capability")
 	expect(t, "capabilities", map[string]situation{

@@ -33,7 +33,7 @@ func kernel(f *Facts) []Finding {
 	return []Finding{{
 		Status: Warning, Found: fmt.Sprintf("Linux %s drops the tag by which the agent recognizes its addresses", f.Kernel),
 		Cost: "after a crash, the agent takes its leftover address for another program's until dead_man has passed",
-		Fix:  "upgrade to Linux 4.19 or newer",
+		Fix:  "upgrade to Linux 4.18 or newer",
 	}}
 }
 

@@ -72,7 +72,7 @@ var families = []family{
 		}},
 	{"host_check_misses_total", counter, []string{"peer"}, "Intervals in which the host of another member did not answer on the wire, while it was watched.",
 		func(s *Snapshot, add adder) { addAll(s.Counters.HostCheckMisses, add) }},
-	{"keeping", gauge, []string{"vip"}, `1 if this agent serves the address without its lock because Consul does not answer (on_outage = "keep"), else 0.`,
+	{"keeping", gauge, []string{"vip"}, `1 if this agent serves the address without its lock because Consul does not answer (on_outage = "keep" or "failover"), else 0.`,
 		ofVIP(func(v *Address) float64 { return number(v.Keeping) })},
 	{"standing_in", gauge, []string{"vip"}, "1 if this agent took the address over without its lock because Consul does not answer, else 0.",
 		ofVIP(func(v *Address) float64 { return number(v.State == StandingIn) })},

@@ -8,10 +8,11 @@
 //   - A [Consul] is a cluster without latency, of one host, for unit tests. A test can
 //     answer single requests itself.
 //
-// Both do what Consul 1.22.3 does with the requests that consul-vip sends, and with
+// Both were modelled on Consul 1.22.3, for the requests that consul-vip sends and
 // those of its operators. [Conformity] is a table of requests and answers, which a test
 // of this package runs against the simulation and one in integration against a real
-// Consul.
+// Consul, by default 1.14.11. It covers keys, transactions, sessions, TTL checks and
+// ACLs, but not the faults.
 package simconsul
 
 import (
