@@ -3,7 +3,7 @@
 // inside one synctest bubble. Faults are drawn from a seed, and invariants are checked
 // at every step.
 //
-//   - cluster.go assembles a cluster, and rounds.go runs it. configuration.go, options.go and nuisances.go draw what it
+//   - cluster.go assembles a cluster, and rounds.go runs it. configuration.go, layout.go and nuisances.go draw what it
 //     is like, and faults.go what breaks it. Each faults_*.go has some kinds, and strains.go makes stations slow.
 //   - The judge of safety is in invariants.go, client.go, take.go and keepers.go. wanted.go says where configurations,
 //     services and operators want each address in the end.
@@ -51,6 +51,7 @@ type cluster struct {
 	nuisances nuisances
 	strains   []strain // of the nuisances
 	gone      *host    // a member that dies or leaves for good, and is not among hosts; nil: none
+	elsewhere []*host  // the members on other segments, which are not among hosts either
 
 	ledger  *ledger
 	judge   *judge
@@ -138,6 +139,7 @@ func newCluster(seed uint64) *cluster {
 	if c.nuisances.has(deadMember) || c.nuisances.has(leftMember) {
 		c.gone = c.newHost(hosts, draw)
 	}
+	c.drawLayout(seed)
 	if seed%5 == 0 {
 		c.lengthenList()
 	}

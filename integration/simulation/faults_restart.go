@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/agent"
@@ -108,7 +109,7 @@ func restartInHandover(c *cluster, f fault) func() {
 	defer c.written(c.keys.Release(addr.String()), owner.name)()
 	moved.await(pick(draw, 0, 2*ms, sec, sec))
 	time.Sleep(pick(draw, 0, 0, ms, 5*ms, 60*ms))
-	if successor := c.named(c.ledger.lock(key).Record.Node); successor != nil && draw.IntN(2) == 0 && successor != c.gone {
+	if successor := c.named(c.ledger.lock(key).Record.Node); successor != nil && draw.IntN(2) == 0 && slices.Contains(c.hosts, successor) {
 		owner = successor
 	}
 	f.host = c.indexOf(owner)

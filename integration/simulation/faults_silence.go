@@ -318,6 +318,9 @@ func (c *cluster) named(name string) *host {
 			return h
 		}
 	}
+	if i := slices.IndexFunc(c.elsewhere, func(h *host) bool { return h.name == name }); i >= 0 {
+		return c.elsewhere[i]
+	}
 	if c.gone != nil && c.gone.name == name {
 		return c.gone
 	}

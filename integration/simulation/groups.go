@@ -65,14 +65,14 @@ func regroupOne(c *cluster, f fault) func() { return c.reconfigure(c.at(f), c.re
 func regroupAll(c *cluster, f fault) func() {
 	var undo []func()
 	pause := pick(f.rand(), 0, ms, 300*ms)
-	for _, h := range c.hosts {
+	for _, h := range c.allHosts() {
 		c.judge.again(f, h)
 		undo = append(undo, c.reconfigure(h, c.regrouping(f)))
 		time.Sleep(pause)
 	}
 	return func() {
 		for i, one := range undo {
-			c.judge.again(f, c.hosts[i])
+			c.judge.again(f, c.allHosts()[i])
 			one()
 			time.Sleep(pause)
 		}
@@ -90,7 +90,7 @@ func (c *cluster) groupOf(addr netip.Addr) []netip.Addr {
 			name, group = v.Group, config.Groups(h.config.VIPs)[v.Group]
 		}
 	}
-	for _, h := range c.hosts {
+	for _, h := range c.allHosts() {
 		own := config.Groups(h.config.VIPs)[name]
 		hasPart := len(own) > 0 || slices.ContainsFunc(h.config.VIPs, func(v config.VIP) bool { return slices.Contains(group, v.Addr()) })
 		if hasPart && !slices.Equal(own, group) {

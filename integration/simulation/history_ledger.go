@@ -35,7 +35,7 @@ func (c *chronicle) note(n *network, addr netip.Addr) {
 		return
 	}
 	p := period{since: n.log.elapsed()}
-	for _, k := range n.kernels {
+	for _, k := range slices.Concat(n.kernels, n.elsewhere) {
 		if a := k.addresses[addr]; a != nil && a.ours {
 			p.bound = append(p.bound, k.name)
 			if k.answers(addr) {

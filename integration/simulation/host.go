@@ -162,6 +162,7 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 		Services:  services{p},
 		Discovery: services{p},
 		Disk:      disk{p},
+		MayIdle:   p.host.kernel.elsewhere,
 		Version:   "simulated",
 		Logger:    log,
 		Reload:    p.reload,

@@ -48,12 +48,16 @@ func (c *cluster) rotationDelay() time.Duration {
 	return s.Bound(availability.LockLost)
 }
 
-// members counts the hosts, and one that has gone for as long as it may still count.
+// members counts the hosts, a remote one, and one that has gone for as long as it may still count. Idle agents must cost nothing.
 func (c *cluster) members() int {
-	if c.gone != nil && c.log.elapsed() < c.goneAt()+formerMemberCounts {
-		return len(c.hosts) + 1
+	n := len(c.hosts)
+	if c.net.layout.remote {
+		n++
 	}
-	return len(c.hosts)
+	if c.gone != nil && c.log.elapsed() < c.goneAt()+formerMemberCounts {
+		n++
+	}
+	return n
 }
 
 // checkTime is how long the slowest check of an address takes to notice a failure.

@@ -29,6 +29,9 @@ type kernel struct {
 	mac  mac
 	own  ownAddrs
 
+	fixed     bool // it has fixedAddrs as well
+	elsewhere bool // it is on another segment
+
 	spareMAC mac // of the idle member of a bond; zero: the interface is no bond
 
 	on        bool // the host is powered
@@ -133,7 +136,7 @@ func (k *kernel) proxies(f *frame) bool {
 
 // has reports whether the kernel answers for an address.
 func (k *kernel) has(addr netip.Addr) bool {
-	return k.addresses[addr] != nil || k.own.has(addr) && !k.mute
+	return k.addresses[addr] != nil || k.owns(addr) && !k.mute
 }
 
 // answers reports whether a station that hears everybody gets an answer for addr.

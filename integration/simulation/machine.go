@@ -101,11 +101,14 @@ func (m *machine) heldUp() bool {
 }
 
 // interfaces is the interface of a host at one moment, or none: an agent.Interfaces.
-type interfaces struct{ only *net.Interface }
+type interfaces struct {
+	only      *net.Interface
+	elsewhere bool
+}
 
 // Interfaces implements agent.Host.
 func (m *machine) Interfaces() (agent.Interfaces, error) {
-	var has interfaces
+	has := interfaces{elsewhere: m.elsewhere}
 	err := m.call(func() error {
 		if !m.absent {
 			has.only = &net.Interface{Index: m.ifindex, Name: ifname, MTU: 1500, HardwareAddr: slices.Clone(m.mac[:]),
@@ -119,7 +122,7 @@ func (m *machine) Interfaces() (agent.Interfaces, error) {
 
 // Find implements agent.Interfaces.
 func (i interfaces) Find(_ netip.Addr, name string) (*net.Interface, error) {
-	if name == "" { // every host is in the addresses' subnets, so it refuses a reload that names a missing interface
+	if name == "" && !i.elsewhere { // a host on the addresses' segment refuses a reload that names a missing interface
 		return nil, netif.ErrAmbiguous
 	}
 	if name != ifname || i.only == nil {
@@ -151,14 +154,14 @@ func (m *machine) Identity(int) (id netif.Identity, err error) {
 	err = m.call(func() error {
 		id = netif.Identity{
 			MACs:      []net.HardwareAddr{slices.Clone(m.mac[:])},
-			Addrs:     []netip.Prefix{netip.PrefixFrom(m.own.v4, 24), netip.PrefixFrom(m.own.v6, 64)},
+			Addrs:     m.prefixes(),
 			LinkLocal: m.own.linkLocal,
 		}
 		if m.spareMAC != (mac{}) {
 			id.MACs = append(id.MACs, slices.Clone(m.spareMAC[:]))
 		}
-		if m.net.router != m.own {
-			id.Gateway, id.Gateway6 = m.net.router.v4, m.net.router.linkLocal
+		if router := m.router(); router != m.own {
+			id.Gateway, id.Gateway6 = router.v4, router.linkLocal
 		}
 		return nil
 	})

@@ -24,9 +24,11 @@ type network struct {
 	mu         sync.Mutex // guards all following fields and everything in them
 	rand       *rand.Rand
 	segment    *segment
+	layout     layout
 	kernels    []*kernel
-	gateway    *gateway // nil: there is none, or it is one of the hosts
-	router     ownAddrs // the next hop of every host's default routes; zero: none
+	elsewhere  []*kernel // of the members on other segments
+	gateway    *gateway  // nil: there is none, or it is one of the hosts
+	router     ownAddrs  // the next hop of every host's default routes; zero: none
 	strangers  map[netip.Addr]*stranger
 	firewalls  map[mac]*firewall
 	firewalled bool // all stations have one for as long as the cluster exists
@@ -87,14 +89,14 @@ func (n *network) checkSender(k *kernel, f *frame) {
 	switch {
 	case f.probes() && n.isOwn(f.target) && (f.target.Is6() || f.to.isGroup()):
 		n.client.violated("%s probes for %s, which is the own address of a machine", k.name, f.target)
-	case n.isOwn(f.sender) && (!k.own.has(f.sender) || f.senderMAC != k.mac):
+	case n.isOwn(f.sender) && (!k.owns(f.sender) || f.senderMAC != k.mac):
 		n.client.violated("%s sends as %s at %s, which it is not", k.name, f.sender, f.senderMAC)
 	}
 }
 
 // isOwn reports whether a machine has an address as its own.
 func (n *network) isOwn(addr netip.Addr) bool {
-	return gatewayAddrs.has(addr) || slices.ContainsFunc(n.kernels, func(k *kernel) bool { return k.own.has(addr) })
+	return gatewayAddrs.has(addr) || slices.ContainsFunc(n.kernels, func(k *kernel) bool { return k.owns(addr) })
 }
 
 // between draws a duration. Call it with the mutex held.

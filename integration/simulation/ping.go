@@ -87,7 +87,8 @@ func (n *network) asks(station mac, f *frame) bool {
 // checkPing checks that a ping goes to one of the cluster's hosts or to the gateway.
 func (n *network) checkPing(k *kernel, f *frame) {
 	isGateway := n.gateway != nil && f.to == n.gateway.mac
-	if !isGateway && !slices.ContainsFunc(n.kernels, func(o *kernel) bool { return o.mac == f.to || o.spareMAC == f.to }) {
+	isPinged := func(o *kernel) bool { return o.mac == f.to || o.spareMAC == f.to }
+	if !isGateway && !slices.ContainsFunc(n.kernels, isPinged) && !slices.ContainsFunc(n.elsewhere, isPinged) {
 		n.client.violated("%s pings %s, which is neither a member nor the gateway", k.name, f.to)
 	}
 }

@@ -45,7 +45,7 @@ func (c *cluster) start() {
 	c.judge.upheaval()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, h := range c.hosts {
+	for _, h := range c.allHosts() {
 		h.ensure()
 	}
 	if c.gone != nil {
@@ -180,7 +180,7 @@ func (c *cluster) setCalm(calm bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calm = calm
-	for _, h := range c.hosts {
+	for _, h := range c.allHosts() {
 		if calm {
 			h.ensure()
 		}
@@ -200,7 +200,7 @@ func (c *cluster) withdraw() {
 // stop stops every instance, and everything that runs.
 func (c *cluster) stop() {
 	c.mu.Lock()
-	for _, h := range c.hosts {
+	for _, h := range c.allHosts() {
 		h.stopForGood()
 	}
 	c.mu.Unlock()

@@ -170,6 +170,10 @@ func (s *socket) send(o announcer.Outbound, decode func(from, to mac, payload []
 		m.refused[f.sender], m.refused[f.target] = m.net.log.elapsed(), m.net.log.elapsed()
 		return syscall.ENOBUFS
 	}
+	if m.elsewhere {
+		m.sendElsewhere(f)
+		return nil
+	}
 	m.net.checkSender(m.kernel, f)
 	if m.egress == egressSent && !m.stalled {
 		m.net.segment.transmit(f)

@@ -134,7 +134,7 @@ func (c *cluster) judgeTake(t *take, by string) {
 // is locked for it: a host is checked by these two. A dead process cannot publish that its own address has changed.
 func (c *cluster) silent(t *take) bool {
 	k := t.victim.kernel
-	mute := k.mute || (t.asked.IsValid() && !k.own.has(t.asked))
+	mute := k.mute || (t.asked.IsValid() && !k.owns(t.asked))
 	return mute && slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool {
 		locked := v.Addr() == t.vip.Addr() || c.ledger.lock(c.keys.Lock(v.Addr().String())).Record.Node == t.victim.name
 		return locked && k.addresses[v.Addr()] == nil

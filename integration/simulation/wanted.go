@@ -21,6 +21,11 @@ func (c *cluster) wrong(excused func(netip.Addr) bool) string {
 			return wrong
 		}
 	}
+	for _, h := range c.elsewhere {
+		if _, wrong := c.member(h, keys); wrong != "" {
+			return wrong
+		}
+	}
 	for _, addr := range c.addrs {
 		if wrong := c.wrongOwner(addr, keys.Members); wrong != "" && !excused(addr) {
 			return wrong
@@ -97,8 +102,9 @@ func (c *cluster) wrongOwner(addr netip.Addr, members map[string]state.Member) s
 	record := lock.Record
 	owner := c.named(record.Node)
 	serving := record.State == state.RecordHeld || record.State == state.RecordHandover // after a restored snapshot
+	lastResort := slices.Contains(c.elsewhere, owner) && c.pinOf(addr) == ""
 	switch {
-	case lock.Session == "" && owners == "" && len(w.willing) == 0:
+	case (lock.Session == "" || lastResort) && owners == "" && len(w.willing) == 0:
 		return ""
 	case len(w.able) == 0:
 		return fmt.Sprintf("nobody may have %s, which %s answers for and session %q holds", addr, owners, lock.Session)

@@ -1,0 +1,100 @@
+package simulation
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// withRoutedAddress runs a script in each family. All hosts are in one subnet, and the address is in none of theirs.
+func withRoutedAddress(t *testing.T, cfg config.Config, faults func(s script, owner *host)) {
+	for family, addr := range map[string]netip.Addr{"IPv4": newOwnAddrs(100).v4, "IPv6": newOwnAddrs(100).v6} {
+		t.Run(family, func(t *testing.T) {
+			inVariants(t, 1, func(t *testing.T, seed uint64) {
+				cfg.VIPs[0].Prefix = netip.PrefixFrom(addr, addr.BitLen())
+				s := newScript(t, seed, cfg, 3)
+				s.arrange(layout{routed: true}, s.rand)
+				s.perform(func() { faults(s, s.owner()) })
+			})
+		})
+	}
+}
+
+// giveFixedAddress gives one host an address of its own in the routed block.
+func (s script) giveFixedAddress(h *host) {
+	s.locked(func() {
+		h.kernel.fixed = true
+		h.kernel.report(event{identity: true})
+	})
+	time.Sleep(5 * sec)
+}
+
+func TestRoutedAddressLeavesAnUnfitOwner(t *testing.T) {
+	cfg := shippedConfig()
+	cfg.Checks = []config.Check{web}
+	cfg.VIPs[0].Require, cfg.VIPs[0].WhenNoneFit = []string{web.Name}, config.NoneFitKeep
+	withRoutedAddress(t, cfg, func(s script, owner *host) {
+		s.giveFixedAddress(owner)
+		defer owner.killService(web.Service)()
+		time.Sleep(2 * sec)
+		assert.True(s.t, s.ownerHoldsLock() && s.owner() != owner, "the address has not moved")
+	})
+}
+
+func TestRoutedAddressFailsOverInAnOutage(t *testing.T) {
+	withRoutedAddress(t, shippedFailover(), func(s script, owner *host) {
+		s.giveFixedAddress(owner)
+		s.consul.StopServers(10 * sec)
+		s.replacedWithin(500 * ms)()
+	})
+}
+
+func TestFixedAddressOfAStandbyMovesNothing(t *testing.T) {
+	withRoutedAddress(t, shippedConfig(), func(s script, owner *host) {
+		moves := s.watchMoves()
+		s.giveFixedAddress(s.otherThan(owner))
+		assert.Zero(s.t, moves())
+	})
+}
+
+// With a fourth share of this cap, the hosts would probe in rotation, and only Consul would notice the death.
+func TestIdleAgentsTakeNoShareOfTheCap(t *testing.T) {
+	for _, idle := range []int{0, 1, 9} {
+		t.Run(fmt.Sprint(idle, " idle"), func(t *testing.T) {
+			inVariants(t, 1, func(t *testing.T, seed uint64) {
+				cfg := shippedConfig()
+				cfg.MaxARPRate = 15
+				s := newScript(t, seed, cfg, 3)
+				s.arrange(layout{idle: idle}, s.rand)
+				s.perform(func() {
+					time.Sleep(20 * sec) // the first announcements are over
+					assert.Len(t, s.readKeys().Members, 3+idle)
+					s.replacedWithin(5 * sec)()
+				})
+			})
+		})
+	}
+}
+
+// A remote member cannot hear the previous owner, so its proof must not count for the host to which it hands the address back.
+func TestAddressReturnsFromAnotherSegment(t *testing.T) {
+	waits := []time.Duration{0, 12 * sec}
+	inEachMode(t, len(waits), func(t *testing.T, seed uint64, cfg config.Config) {
+		s := newScript(t, seed, cfg, 2)
+		s.arrange(layout{remote: true}, s.rand)
+		s.perform(func() {
+			owner := s.owner()
+			undrain := drain(s.cluster, s.on(s.otherThan(owner)))
+			defer cutOff(owner)()
+			assert.True(t, eventually(20*sec, func() bool { return s.has(s.elsewhere[0]) }), "the remote member has not taken over")
+			time.Sleep(waits[seed])
+			undrain()
+			s.neverTwo(30 * sec)
+		}, exitLost)
+	})
+}
