@@ -31,7 +31,7 @@ func (d disk) Read() ([]byte, error) {
 	if h.drive.file == nil {
 		return nil, fs.ErrNotExist
 	}
-	d.p.recalled.Store(new(h.drive.file))
+	d.p.acquaintances.noteFile(h.drive.file)
 	return h.drive.file, nil
 }
 

@@ -70,9 +70,9 @@ var excuses = []*excuse{
 		covers: "that address", bound: whileItLasts, manual: "docs/reference/failures.md#another-machine-has-the-address",
 	},
 	{
-		name:   forgottenHost,
+		name:   unknownMember,
 		when:   "the switch drops probes, and a host binds whose keys, saved or from Consul, have never named the other owner",
-		covers: "that address, with failover", bound: untilDeadline, manual: "docs/internals/rare-cases.md#members-that-do-not-know-each-other",
+		covers: "that address, with failover, or with keep and an erased record", bound: untilDeadline, manual: "docs/internals/rare-cases.md#members-that-do-not-know-each-other",
 	},
 	{
 		name:   keepersApart,
@@ -328,6 +328,11 @@ var excuses = []*excuse{
 		when:   "the cause is lost-link for an owner whose only witness, the other host, has crashed",
 		covers: "those of that owner", bound: whileItLasts, manual: needlessMoves,
 	},
+	{
+		name: "history: remote member", entry: falsehood.judgedFromAfar,
+		when:   "the cause is dead-host, and the new owner is on another segment, where every host is silent",
+		covers: "those of that event", bound: whileItLasts, manual: gapsInHistory,
+	},
 	// The next owner counts from when Consul tells it that the lock is free.
 	{
 		name: "history: late watch", entry: falsehood.learnedLate,
@@ -395,7 +400,7 @@ const (
 	removedInShortPause = "removed in a short pause"
 	boundByOther        = "bound by another program"
 	besideStranger      = "beside a stranger"
-	forgottenHost       = "forgotten host"
+	unknownMember       = "unknown member"
 	keepersApart        = "keepers apart"
 	lateWrite           = "late write"
 	muteVictim          = "mute victim"

@@ -44,6 +44,10 @@ func (f falsehood) hiddenBySwitch() bool {
 	return f.about == shortDown && f.net.segment.suppression == answersProbes
 }
 
+func (f falsehood) judgedFromAfar() bool {
+	return f.blames(cause.DeadHost) && slices.Contains(f.elsewhere, f.named(f.event.To))
+}
+
 // learnedLate allows for an answer of the watch that was under way at the release, and for the next one.
 func (f falsehood) learnedLate() bool {
 	return f.about == shortDown && f.nuisances.has(lateWatch) && f.seen.down-f.event.Down.Duration() <= 2*watchDelay+100*ms

@@ -107,5 +107,8 @@ func (t gatedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := t.gate.pass(); err != nil {
 		return nil, err
 	}
+	if err == nil {
+		t.acquaintances.noteAnswer(t.host.cluster, r, answer)
+	}
 	return answer, err
 }

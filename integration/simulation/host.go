@@ -64,8 +64,6 @@ type host struct {
 	left      time.Duration // when it has gone for good; 0: it has not
 
 	intruders, hidden, reloading int // faults of its services that are under way
-
-	keyDeleted time.Duration // when its member key was; 0: it has one; guarded by the network's mutex
 }
 
 // process is one instance.
@@ -90,7 +88,7 @@ type process struct {
 	hindered bool // it was paused, or its kernel was slow
 	done     chan struct{}
 
-	recalled atomic.Pointer[[]byte] // the file that it has read; nil once it has written its member key
+	acquaintances acquaintances
 
 	restarts  bool           // it was told of a planned restart
 	hurried   bool           // it may have given up waiting for its moves and hooks

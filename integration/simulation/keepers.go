@@ -101,8 +101,8 @@ func (c *cluster) checkRivals(addr netip.Addr, running []*host) {
 	if !c.net.segment.whole() || slices.ContainsFunc(o.owners, hindered) {
 		o.unheard = now
 	}
-	forgotten := o.grant != nil && o.grant.excuse.name == forgottenHost // they have the bound of that excuse
-	if failsOver && !forgotten && now-max(o.unheard, o.since) > electorsMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
+	unknown := o.grant != nil && o.grant.excuse.name == unknownMember // they have the bound of that excuse
+	if failsOver && !unknown && now-max(o.unheard, o.since) > electorsMeet && !slices.ContainsFunc(o.owners, func(k *kernel) bool { return !k.addresses[addr].ours }) {
 		c.violate("two hosts answer for %s although frames have arrived for %s: %s", addr, electorsMeet, names(o.owners))
 	}
 	if o.overdue && now-o.unheard > c.rivalsMeetWithin() {

@@ -59,6 +59,7 @@ func (c *cluster) arrange(l layout, draw *rand.Rand) {
 // addElsewhere adds a member on another segment. The client does not hear it, and no fault is aimed at it.
 func (c *cluster) addElsewhere(draw *rand.Rand) *host {
 	h := c.newHost(len(c.net.kernels)+len(c.elsewhere), draw)
+	h.setFate(nil) // the nuisances of Consul apply to it too
 	k, n := h.kernel, c.net
 	k.elsewhere, k.own = true, k.own.inOtherSubnet()
 	n.kernels = slices.DeleteFunc(n.kernels, func(o *kernel) bool { return o == k })

@@ -82,19 +82,57 @@ func TestIdleAgentsTakeNoShareOfTheCap(t *testing.T) {
 }
 
 // A remote member cannot hear the previous owner, so its proof must not count for the host to which it hands the address back.
+// That host's own broadcast probes do not help if the switch drops them, or if the cap lets it bind without any.
 func TestAddressReturnsFromAnotherSegment(t *testing.T) {
-	waits := []time.Duration{0, 12 * sec}
-	inEachMode(t, len(waits), func(t *testing.T, seed uint64, cfg config.Config) {
-		s := newScript(t, seed, cfg, 2)
+	for name, tt := range map[string]struct {
+		suppression suppression
+		maxARPRate  int
+		away        time.Duration
+		stops       bool
+	}{
+		"at once":             {suppression: dropsProbes},
+		"after dead_man":      {suppression: dropsProbes, away: 10 * sec},
+		"with max_arp_rate":   {maxARPRate: 40, away: 10 * sec},
+		"the member has left": {away: 10 * sec, stops: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVariants(t, 2, func(t *testing.T, seed uint64) {
+				cfg := shippedConfig()
+				cfg.MaxARPRate, cfg.VIPs[0].KeepOnOutage = tt.maxARPRate, seed == 1
+				s := newScript(t, seed, cfg, 2)
+				s.behind(tt.suppression).arrange(layout{remote: true}, s.rand)
+				s.perform(func() {
+					owner, standby, remote := s.owner(), s.otherThan(s.owner()), s.elsewhere[0]
+					undrain := drain(s.cluster, s.on(standby))
+					defer cutOff(owner)()
+					assert.True(t, eventually(20*sec, func() bool { return s.has(remote) }), "the remote member has not taken over")
+					time.Sleep(tt.away)
+					if tt.stops {
+						s.mu.Lock()
+						remote.stopForGood()
+						s.mu.Unlock()
+						time.Sleep(sec)
+					}
+					undrain()
+					s.neverTwo(30 * sec)
+					assert.True(t, s.owner() == standby, "the address has not come back")
+				}, exitLost)
+			})
+		})
+	}
+}
+
+// To a remote member, a killed process is as silent as a dead host.
+func TestHistoryOfARemoteMember(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, cheapConfig(1), 2)
 		s.arrange(layout{remote: true}, s.rand)
 		s.perform(func() {
-			owner := s.owner()
-			undrain := drain(s.cluster, s.on(s.otherThan(owner)))
-			defer cutOff(owner)()
-			assert.True(t, eventually(20*sec, func() bool { return s.has(s.elsewhere[0]) }), "the remote member has not taken over")
-			time.Sleep(waits[seed])
-			undrain()
-			s.neverTwo(30 * sec)
-		}, exitLost)
+			owner, events := s.owner(), s.watchHistory()
+			defer drain(s.cluster, s.on(s.otherThan(owner)))()
+			defer forLong(kill)(s.cluster, s.on(owner))()
+			time.Sleep(10 * sec)
+			assert.Equal(t, []string{owner.name + ">h3 dead-host"}, events())
+		})
 	})
 }

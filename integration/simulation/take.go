@@ -183,7 +183,6 @@ func (c *cluster) noteMember(change simconsul.Change) {
 	for _, h := range c.hosts {
 		if change.Key == c.keys.Member(h.name) {
 			c.takes.written[h.name], c.takes.behind[h.name] = c.log.elapsed(), ranksLast(change.New)
-			c.noteKnown(h, change)
 		}
 	}
 	for _, t := range c.takes.felt {

@@ -4,13 +4,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// TestForgottenHost shows both ways in which a host binds beside one that it does not know. A switch that floods prevents both.
-func TestForgottenHost(t *testing.T) {
+// TestUnknownMember shows the ways in which a host binds beside one that it does not know. A switch that floods prevents all.
+func TestUnknownMember(t *testing.T) {
 	for name, faults := range map[string]func(s script, first, second *host){
 		"the saved state is older than the owner": func(s script, owner, standby *host) { s.startUnaware(standby, owner, 10*sec) },
+		"the owner has joined since the host lost Consul": func(s script, owner, standby *host) {
+			join := s.stopProcess(owner)
+			s.stopProcess(standby)()
+			time.Sleep(5 * sec)
+			plug := linkDown(s.cluster, s.on(standby))
+			time.Sleep(3 * sec)
+			defer cutOff(standby)()
+			join()
+			eventually(time.Minute, func() bool { return s.owner() == owner })
+			plug()
+			time.Sleep(10 * sec)
+		},
 		"the holder has never seen the stand-in's key": func(s script, holder, standIn *host) {
 			startStandIn, startHolder := s.stopProcess(standIn), s.stopProcess(holder)
 			defer cutOff(standIn)()
@@ -27,22 +40,57 @@ func TestForgottenHost(t *testing.T) {
 					s := newScript(t, seed, shippedFailover(), 2)
 					s.behind(kind)
 					s.perform(func() { faults(s, s.owner(), s.otherThan(s.owner())) })
-					require.Equal(t, kind == dropsProbes, s.net.needs.of(forgottenHost) > 0)
+					require.Equal(t, kind == dropsProbes, s.net.needs.of(unknownMember) > 0)
 				})
 			})
 		}
 	}
 }
 
+// A new process finds neither the keeper's record nor its member key, as after an old snapshot was restored.
+func TestUnknownKeeper(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := shippedConfig()
+		cfg.VIPs[0].KeepOnOutage = true
+		s := newScript(t, seed, cfg, 2)
+		s.behind(dropsProbes)
+		s.perform(func() {
+			keeper := s.owner()
+			start := s.stopProcess(s.otherThan(keeper))
+			defer cutOff(keeper)()
+			time.Sleep(cfg.Consul.SessionTTL)
+			keyDeleted(s.cluster, fault{})
+			assert.NoError(t, s.consul.Delete(s.keys.Member(keeper.name)))
+			start()
+			time.Sleep(10 * sec)
+		})
+		require.Positive(t, s.net.needs.of(unknownMember))
+	})
+}
+
+// The script plays a faulty agent, which binds the address beside an owner that it knows.
+func TestKnownMemberHasNoExcuse(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedFailover(), 2)
+		s.behind(dropsProbes)
+		violations := s.attempt(func() {
+			standby := s.otherThan(s.owner())
+			s.locked(func() { standby.kernel.set(s.addr, sec) })
+		})
+		require.Contains(t, violations, "two hosts answer")
+		require.Zero(t, s.net.needs.of(unknownMember))
+	})
+}
+
 // The two never hear each other, so only Consul ends this. The judge must not wait for it without a limit.
-func TestForgottenHostHasABound(t *testing.T) {
+func TestUnknownMemberHasABound(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		s := newScript(t, seed, cheapConfig(1), 2)
 		withFailover(s)
 		s.behind(dropsProbes)
 		violations := s.attempt(func() { s.startUnaware(s.otherThan(s.owner()), s.owner(), 25*sec) })
 		require.Contains(t, violations, "two hosts answer")
-		require.Positive(t, s.net.needs.of(forgottenHost))
+		require.Positive(t, s.net.needs.of(unknownMember))
 	})
 }
 
