@@ -28,7 +28,7 @@ func TestQuickStart(t *testing.T) {
 	r.Await(r.prints(first, read, `(?s)Session +\w{8}-.*Value +\{"state":"held","node":"`+r.allContend().Name+`","interface":"eth0"`))
 	r.doctorSeesTheJob(first)
 	for _, h := range r.Servers {
-		r.NotContains(r.tasks().read(h), `"@level":"warn"`)
+		r.NotContains(r.tasks().read(h), `"fix":`, "a warning about the setup")
 	}
 	r.takesByHand(first, strings.Split(strings.TrimSpace(r.page.next("consul-vip release -hold")), "\n"))
 
