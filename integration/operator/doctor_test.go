@@ -157,8 +157,8 @@ func TestDoctorOnBrokenHosts(t *testing.T) {
 
 	s.NoError(os.WriteFile(up, nil, 0o644))
 	s.StartWith(blocks(h1, web, "true", scene.RequireWeb), h1)
-	s.StartWith(blocks(h2, web, "true", scene.RequireWeb+"\npriority = 120\ninterface = \"eth0\""), h2)
 	s.Await(s.OwnedBy(h1))
+	s.StartWith(blocks(h2, web, "true", scene.RequireWeb+"\npriority = 120\ninterface = \"eth0\""), h2)
 	all = s.CLI.Doctor(h1)
 	for _, check := range []string{"checks", "programs", "reload", "settings"} {
 		s.CLI.Found(all, check, "ok")
