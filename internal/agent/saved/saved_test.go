@@ -72,6 +72,17 @@ func TestAddedFields(t *testing.T) {
 	assert.JSONEq(t, string(data), string(rewritten))
 }
 
+// An agent of version 0.7.0 wrote this file as the owner of a group with failover.
+func TestFileOfARunningAgent(t *testing.T) {
+	data, err := os.ReadFile("testdata/0.7.0.json")
+	require.NoError(t, err)
+	s, err := decode(data)
+	require.NoError(t, err)
+	rewritten, err := s.encode()
+	require.NoError(t, err)
+	assert.JSONEq(t, string(data), string(rewritten))
+}
+
 // FuzzDecode checks that a file which is read can be used, and says the same after it was rewritten.
 func FuzzDecode(f *testing.F) {
 	f.Add(format1(f))

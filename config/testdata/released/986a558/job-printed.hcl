@@ -1,0 +1,2 @@
+http { address = env("NOMAD_ADDR_http") }
+vip "10.77.0.100" {}
