@@ -54,6 +54,8 @@ func TestNetworkChecksItself(t *testing.T) {
 	}
 
 	s.NoError(h1.Filter(t.Context(), unfiltered+fmt.Sprintf(dropRules, s.VIPs[0], s.VIPs[1].AsSlice())))
+	// ARP suppression also withholds the announcements, which tells it from a source filter.
+	s.Faults.Withhold(h3, fmt.Sprintf("ip6 saddr %s ip6 daddr ff02::1 drop", s.VIPs[1]))
 	warned := s.StartWith(fmt.Sprintf("socket = %q\n", s.CLI.SocketOf(h3))+s.HTTP.Listening()+s.HCL(scene.Config{}), h3)[0]
 	unicast := fmt.Sprintf("h1 answers pings for %s on eth0, but no unicast probe", s.VIPs[0])
 	broadcast := fmt.Sprintf("h1 answers pings for %s on eth0, but no broadcast probe", s.VIPs[1])
