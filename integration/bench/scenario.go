@@ -41,6 +41,9 @@ const (
 	slowGateway   = "power loss, slow gateway"
 	flooded       = "flood"
 	switchStall   = "after a stall of the switch"
+	filteredStop  = "planned stop, port security"
+	filteredKill  = "process killed, port security"
+	filteredLoss  = "power loss, port security"
 )
 
 // scenario is a failure of the host that owns the address.
@@ -58,6 +61,8 @@ type scenario struct {
 	ofLeader bool
 	// defaultTiming: with ofLeader, Consul has its default timing, and there is a gateway.
 	defaultTiming bool
+	// filtered: the ports of the hosts have a source filter.
+	filtered bool
 	// hostGone: the host has nothing bound any more.
 	hostGone bool
 	// allGone: neither has any other, so any host that answers is a new owner.
@@ -155,6 +160,19 @@ var scenarios = []scenario{
 		name: switchStall, watch: restartWatch, mayStay: true, oneNetwork: true, cause: stallSwitch,
 		action:  "The switch passes no frame for 6 s and keeps the carrier. Consul is behind it too. The time counts from its return.",
 		lineups: []lineup{slowly(standard, defaultVRRP), slowly(failingOver, fastestVRRP)},
+	},
+	{
+		name: filteredStop, watch: shortWatch, filtered: true, cause: stop,
+		action:  "Each host's port passes ARP only from the host's own address and the virtual IP.",
+		lineups: []lineup{some(standard), some(failingOver), some(defaultVRRP, fastestVRRP)},
+	},
+	{
+		name: filteredKill, watch: longWatch, filtered: true, cause: kill,
+		lineups: []lineup{some(standard), once(failingOver), slow(defaultVRRP, fastestVRRP)},
+	},
+	{
+		name: filteredLoss, watch: shortWatch, filtered: true, hostGone: true, cause: killHost,
+		lineups: []lineup{some(standard), some(failingOver), some(defaultVRRP, fastestVRRP)},
 	},
 	{
 		name: "cut-off from Consul", watch: longWatch, cause: cutOff,

@@ -62,6 +62,11 @@ var comparisons = []comparison{
 		[]string{busyPort, slowGateway, flooded, switchStall},
 		[]peer{standard, failingOver, defaultVRRP, fastestVRRP},
 	},
+	{
+		"Behind a source filter", "",
+		[]string{filteredStop, filteredKill, filteredLoss},
+		[]peer{standard, failingOver, defaultVRRP, fastestVRRP},
+	},
 }
 
 // table returns a comparison in Markdown.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -73,7 +74,7 @@ func (t *trial) play(ctx context.Context) (undo undo, err error) {
 			return undo, err
 		}
 	}
-	if err := t.chooseOwner(); err != nil {
+	if err := errors.Join(t.chooseOwner(), t.securePorts(ctx)); err != nil {
 		return undo, err
 	}
 	frames, err := t.countFrames()
@@ -124,6 +125,18 @@ func (t *trial) chooseOwner() error {
 	}
 	t.owner = t.hosts[0]
 	return nil
+}
+
+// securePorts allows the entries' addresses at a source filter, if the scenario has one.
+func (t *trial) securePorts(ctx context.Context) error {
+	if !t.scenario.filtered {
+		return nil
+	}
+	var allowed []netip.Addr
+	for _, e := range t.entries {
+		allowed = append(allowed, e.addrs...)
+	}
+	return t.SecurePorts(ctx, allowed...)
 }
 
 // checkRole returns an error unless the owner still answers, and is Consul's leader if it must be.
