@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 )
@@ -33,7 +32,7 @@ func (rs results) section() string {
 	}
 	return text + part("Other cases", "", rs.others()) + rs.reaction() +
 		part("Frames a second", framesText, rs.framesTable()) +
-		part("How the failures are measured", fmt.Sprintf(methodText, longWatch/time.Second), rs.actions())
+		part("How the failures are measured", "", fmt.Sprintf(methodText, longWatch/time.Second))
 }
 
 // part returns a part of a section, or "" if its figures were not measured.
@@ -64,17 +63,6 @@ func (rs results) doubles() string {
 		}
 	}
 	return fmt.Sprintf(doubleText, len(where(runs, func(r result) bool { return r.double > 0 })), len(runs))
-}
-
-// actions returns the table that explains the failures of the run.
-func (rs results) actions() (rows string) {
-	for _, sc := range scenarios {
-		ran := slices.ContainsFunc(peers, func(p peer) bool { return rs.cell(sc, p) != notMeasured })
-		if ran && sc.action != "" {
-			rows += fmt.Sprintf("| %s | %s |\n", sc, sc.action)
-		}
-	}
-	return below("| failure | what happens |\n| --- | --- |\n", rows)
 }
 
 // conditions returns the table of what the figures were measured with.

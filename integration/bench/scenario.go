@@ -48,10 +48,8 @@ const (
 
 // scenario is a failure of the host that owns the address.
 type scenario struct {
-	name string
-	// action explains the name on the page. It is empty where another scenario explains it.
-	action string
-	watch  time.Duration // shortWatch, longWatch or restartWatch
+	name  string
+	watch time.Duration // shortWatch, longWatch or restartWatch
 
 	hosts int // 0: three
 
@@ -85,85 +83,85 @@ type scenario struct {
 // scenarios are in the order of the tables.
 var scenarios = []scenario{
 	{
+		// The owner's daemon gets SIGTERM.
 		name: plannedStop, watch: shortWatch, cause: stop,
-		action:  "The owner's daemon gets SIGTERM.",
 		lineups: []lineup{often(standard), often(failingOver), some(overIPv6), often(fastestVRRP), often(defaultVRRP, consulLock{})},
 	},
 	{
+		// A new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as under systemd, and the others SIGTERM.
 		name: agentRestart, watch: restartWatch, mayStay: true, cause: restart,
-		action:  "A new process starts as soon as the owner's has ended. consul-vip gets SIGINT, as under systemd, and the others SIGTERM.",
 		lineups: []lineup{some(standard), once(failingOver), once(defaultVRRP, fastestVRRP, consulLock{})},
 	},
 	{
+		// All processes of the owner's daemon get SIGKILL, except the script of "consul lock". No new one starts.
 		name: processKilled, watch: longWatch, cause: kill,
-		action:  "All processes of the owner's daemon get SIGKILL, except the script of `consul lock`. No new one starts.",
 		lineups: []lineup{often(standard), often(failingOver), oftenSlowly(defaultVRRP, fastestVRRP), slow(consulLock{})},
 	},
 	{
+		// All cables of the owner are pulled, and its processes are killed.
 		name: powerLoss, watch: shortWatch, hostGone: true, cause: killHost,
-		action:  "All cables of the owner are pulled, and its processes are killed.",
 		lineups: []lineup{often(standard), often(quickCheck), often(failingOver), some(overIPv6), often(defaultVRRP, fastestVRRP), slow(consulLock{})},
 	},
 	{
+		// The cable of the address is pulled.
 		name: carrierLoss, watch: longWatch, cause: unplug,
-		action:  "The cable of the address is pulled.",
 		lineups: []lineup{some(standard), once(failingOver), once(fastestVRRP), slow(defaultVRRP, consulLock{})},
 	},
 	{
+		// An unknown MAC announces the address once. The client believes it until it is corrected.
 		name: foreignClaim, watch: shortWatch, mayStay: true, cause: claim,
-		action:  "An unknown MAC announces the address once. The client believes it until it is corrected.",
 		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP, fastestVRRP, consulLock{})},
 	},
 	{
+		// Each host is a Consul server with one cable, and the owner is the leader. Consul has its default raft_multiplier of 5.
 		name: leaderLoss, watch: shortWatch, hostGone: true, ofLeader: true, defaultTiming: true, cause: killHost,
-		action:  "Each host is a Consul server with one cable, and the owner is the leader. Consul has its default `raft_multiplier` of 5.",
 		lineups: []lineup{often(failingOver), often(defaultVRRP, fastestVRRP), oftenSlowly(standard), slowly(keeping)},
 	},
 	{
+		// The same with a raft_multiplier of 1, and without a gateway.
 		name: leaderLoss + ", quick election", watch: shortWatch, hostGone: true, ofLeader: true, cause: killHost,
-		action:  "The same with a `raft_multiplier` of 1, and without a gateway.",
 		lineups: []lineup{some(standard)},
 	},
 	{
+		// All three servers are killed 5 s before the failure, and stay down.
 		name: lossInOutage, watch: shortWatch, hostGone: true, cause: inOutage(killHost),
-		action:  "All three servers are killed 5 s before the failure, and stay down.",
 		lineups: []lineup{often(failingOver), often(defaultVRRP, fastestVRRP), oftenSlowly(standard), slow(keeping)},
 	},
 	{name: "planned stop while Consul is down", watch: shortWatch, cause: inOutage(stop), lineups: []lineup{some(failingOver)}},
 	{
+		// All three servers are killed, and started a minute later.
 		name: minuteOutage, watch: shortWatch, mayStay: true, cause: stopConsul,
-		action:  "All three servers are killed, and started a minute later.",
 		lineups: []lineup{slow(standard), slow(keeping), slow(failingOver, defaultVRRP)},
 	},
 	{
+		// All hosts and Consul's servers lose power, but not the gateway. The hosts return without Consul, and the time counts
+		// from the start of their daemons. consul-vip has a data_dir.
 		name: powerCut, watch: shortWatch, hostGone: true, allGone: true, cause: cutPower,
-		action: "All hosts and Consul's servers lose power, but not the gateway. The hosts return without Consul, and the time counts " +
-			"from the start of their daemons. consul-vip has a `data_dir`.",
 		lineups: []lineup{some(failingOver), once(defaultVRRP, fastestVRRP), slow(standard), slow(keeping)},
 	},
 	{
+		// A TCP transfer fills each standby's port, which has 10 Mbit/s and a queue of 30 ms.
 		name: busyPort, watch: shortWatch, hostGone: true, cause: killHostBesideTransfers,
-		action:  "A TCP transfer fills each standby's port, which has 10 Mbit/s and a queue of 30 ms.",
 		lineups: []lineup{often(standard), often(failingOver), often(defaultVRRP), often(fastestVRRP)},
 	},
 	{
+		// The gateway answers after 120 ms.
 		name: slowGateway, watch: shortWatch, hostGone: true, cause: killHostBesideSlowGateway,
-		action:  "The gateway answers after 120 ms.",
 		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP, fastestVRRP)},
 	},
 	{
+		// Each host's port has 10 Mbit/s and a queue of 30 ms. For 5 s, datagrams for the address arrive at ten times that rate.
 		name: flooded, watch: shortWatch, mayStay: true, cause: flood,
-		action:  "Each host's port has 10 Mbit/s and a queue of 30 ms. For 5 s, datagrams for the address arrive at ten times that rate.",
 		lineups: []lineup{some(standard), some(failingOver), once(defaultVRRP), once(fastestVRRP)},
 	},
 	{
+		// The switch passes no frame for 6 s and keeps the carrier. Consul is behind it too. The time counts from its return.
 		name: switchStall, watch: restartWatch, mayStay: true, oneNetwork: true, cause: stallSwitch,
-		action:  "The switch passes no frame for 6 s and keeps the carrier. Consul is behind it too. The time counts from its return.",
 		lineups: []lineup{slowly(standard, defaultVRRP), slowly(failingOver, fastestVRRP)},
 	},
 	{
+		// Each host's port passes ARP only from the host's own address and the virtual IP.
 		name: filteredStop, watch: shortWatch, filtered: true, cause: stop,
-		action:  "Each host's port passes ARP only from the host's own address and the virtual IP.",
 		lineups: []lineup{some(standard), some(failingOver), some(defaultVRRP, fastestVRRP)},
 	},
 	{
@@ -175,18 +173,18 @@ var scenarios = []scenario{
 		lineups: []lineup{some(standard), some(failingOver), some(defaultVRRP, fastestVRRP)},
 	},
 	{
+		// A firewall isolates the owner's Consul agent.
 		name: "cut-off from Consul", watch: longWatch, cause: cutOff,
-		action:  "A firewall isolates the owner's Consul agent.",
 		lineups: []lineup{slow(standard), slow(consulLock{})},
 	},
 	{
+		// The owner's session is destroyed through Consul's API.
 		name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession,
-		action:  "The owner's session is destroyed through Consul's API.",
 		lineups: []lineup{some(standard)},
 	},
 	{
+		// A required check fails. It runs every 100 ms with rise and fall of 1.
 		name: "service dies", watch: shortWatch, service: true, cause: killService,
-		action:  "A required check fails. It runs every 100 ms with `rise` and `fall` of 1.",
 		lineups: []lineup{some(standard)},
 	},
 	{name: "group of 10, planned stop", watch: shortWatch, group: true, cause: stop, lineups: []lineup{some(standard)}},

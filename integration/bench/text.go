@@ -44,6 +44,9 @@ first request that is not answered within 100 ms to the next one that is. Of sev
 observer probes for each address every 10 ms, or every 50 ms if there are several. A run ends at least a second after the
 takeover, or up to %d s after it if the previous owner keeps the address.
 
+A power loss pulls the owner's cables and kills its processes. Consul's leader dies with the default timing, unless the election is called quick.
+A busy or flooded port has 10 Mbit/s and a queue of 30 ms, and a slow gateway answers after 120 ms. After a stall of 6 s or a power cut, the time counts
+from the return. [The list of scenarios](../../integration/bench/scenario.go) says how each failure is produced.
 `
 
 const labText = `
