@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
@@ -37,7 +38,7 @@ func TestNetworkChecksItself(t *testing.T) {
 		// filterChecks is how long the agent needs for both families, with a second for each probe.
 		filterChecks = 30 * time.Second
 	)
-	s := scene.NewDual(t, scene.SharedLab(t))
+	s := scene.NewDual(t, scene.OwnLab(t, lab.ServersOnHosts.Cluster())) // h3 must hear no announcement of other tests
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	s.StartOn(scene.Config{}, h1)
 	healthy := s.StartStandby(h2, scene.Config{})
