@@ -10,8 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
-// An owner that may no longer read its lock does not take it for deleted. But it
-// does not serve for ever without seeing it.
+// If the token may no longer read the lock, the owner does not conclude that it was deleted. But it serves only for a
+// limited time.
 func TestAnOwnerThatCannotSeeItsLock(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
@@ -33,7 +33,7 @@ func TestAnOwnerThatCannotSeeItsLock(t *testing.T) {
 	})
 }
 
-// The agent reports the check under the token of the registration.
+// The Consul agent reports the check under the token of the registration.
 func TestRegistersAgainWithANewToken(t *testing.T) {
 	const register, session = "PUT /v1/agent/service/register", "PUT /v1/session/create"
 	bubble(t, func(b *instance) {
@@ -54,7 +54,7 @@ func TestRegistersAgainWithANewToken(t *testing.T) {
 	})
 }
 
-// Consul refuses a transaction for a missing permission as for any other reason.
+// A refused transaction does not say whether a permission is missing, so the permissions are checked.
 func TestRefusedTransactionChecksThePermissions(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()

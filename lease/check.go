@@ -10,7 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// The check lives in the local agent, and must survive the agent's restart. Consul 1.22.3 (agent.go:
+// The check lives in the local Consul agent, and must survive that agent's restart. Consul 1.22.3 (agent.go:
 // persistCheckState, loadChecks, loadCheckState) writes each refresh to the agent's data_dir, with its expiry rounded
 // down to a second. A starting agent finds the check passing until that time, and critical afterwards. Its first sync
 // with the servers, at most 3 s later, ends the session of a critical check. So an agent may always be away for CheckTTL

@@ -49,7 +49,7 @@ func TestCheckIsRefreshedTwiceASecond(t *testing.T) {
 	})
 }
 
-// An agent that starts must find the check passed before it tells the servers.
+// A restarted Consul agent must get a refresh before it reports the expired check to the servers.
 func TestCheckIsRetriedSoon(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }))
@@ -65,7 +65,7 @@ func TestCheckIsRetriedSoon(t *testing.T) {
 	})
 }
 
-func TestAnAgentThatHangsDoesNotDelayTheNextTry(t *testing.T) {
+func TestHangingRefreshDoesNotDelayTheNextOne(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, b.consul.OrHang(nil)))
 		sleep(10 * time.Second)
@@ -78,7 +78,7 @@ func TestAnAgentThatHangsDoesNotDelayTheNextTry(t *testing.T) {
 	})
 }
 
-func TestAnAgentThatRefusesIsNotAskedFasterForLong(t *testing.T) {
+func TestCheckRetriesSlowDownAfterLastingErrors(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, simconsul.Answer(403, "text/plain", "Permission denied")))
 		sleep(2 * time.Second)
@@ -90,9 +90,9 @@ func TestAnAgentThatRefusesIsNotAskedFasterForLong(t *testing.T) {
 	})
 }
 
-// An agent that starts tells the servers of an expired check some 30 ms after it begins
+// A Consul agent that starts tells the servers of an expired check some 30 ms after it begins
 // to listen.
-func TestAnAgentThatDoesNotListenIsTriedAtOnce(t *testing.T) {
+func TestCheckRetriesRefusedConnectionQuickly(t *testing.T) {
 	c := ttlCheck{process: &Keeper{cfg: Config{CheckTTL: 3 * time.Second}}}
 	refused := fmt.Errorf("refreshing: %w", &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", unix.ECONNREFUSED)})
 	for range 100 {
@@ -102,7 +102,7 @@ func TestAnAgentThatDoesNotListenIsTriedAtOnce(t *testing.T) {
 	}
 }
 
-func TestAnAgentThatLostItsStateLearnsOfTheServiceAtOnce(t *testing.T) {
+func TestCheckRegistersAgainWhenConsulHasLostTheService(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		before := b.consul.Count("PUT " + register)
 		unknown := simconsul.Only(refresh, simconsul.Answer(404, "text/plain", "Unknown check ID"))

@@ -11,7 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 )
 
-// Every look at the clock lies between two at the kernel's, and none before the one before.
+// Each reading lies between two readings of the kernel's clock, and the clock never goes back.
 func TestBootClock(t *testing.T) {
 	c := newBootClock()
 	var looks sync.WaitGroup

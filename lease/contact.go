@@ -18,7 +18,7 @@ const outageGrace = 15 * time.Second
 
 // Contact is what a Keeper knows of Consul and of its own session, at one moment.
 type Contact struct {
-	Node    string        // this instance's name; empty until the local agent has answered
+	Node    string        // this agent's name; empty until the local Consul agent has answered
 	Session string        // empty: there is none
 	Left    time.Duration // until the session's hold deadline; 0: it has passed, or there is no session
 
@@ -35,7 +35,7 @@ type Period struct{ From, Until time.Time }
 
 // contact tracks whether Consul answers. Its durations are times on the Keeper's clock. It is safe for concurrent use.
 type contact struct {
-	agent   gaps                // pauses between the answers of the local agent
+	agent   gaps                // pauses between the answers of the local Consul agent
 	leader  watermark           // when the latest request that Consul's leader answered was sent
 	failing latest.Latest[bool] // the latest request had no answer; set with mu locked
 
@@ -97,8 +97,8 @@ func (c *contact) noteSevere(now time.Duration) {
 	c.outage.severeEnds = now + outageGrace
 }
 
-// noteAgent is noteRequest for a request that tests the local agent: the check's refresh, or the watch if there is no check. A
-// missing answer is severe at once, because a hanging agent can end the session before any other request times out.
+// noteAgent is noteRequest for a request that tests the local Consul agent: the check's refresh, or the watch if there is no check. A
+// missing answer is severe at once, because a hanging Consul agent can end the session before any other request times out.
 func (c *contact) noteAgent(err error, now time.Duration) {
 	c.noteRequest(err, now)
 	if unanswered(err) {

@@ -26,7 +26,7 @@ func TestContactWithoutASession(t *testing.T) {
 	})
 }
 
-// TestContact follows what an instance knows of Consul, before and during an outage that ends
+// TestContact follows what an agent knows of Consul, before and during an outage that ends
 // its session, and after it.
 func TestContact(t *testing.T) {
 	bubble(t, func(b *instance) {

@@ -105,7 +105,7 @@ func TestGroupIsPreemptedAtOnce(t *testing.T) {
 	})
 }
 
-// A lock that is not served yet cannot be transferred. If the others went ahead, they would gather again.
+// A lock that is not served yet cannot be transferred. If the group's other locks moved first, they would have to move back.
 func TestGroupIsNotPreemptedInParts(t *testing.T) {
 	bubble(t, func(b *instance) {
 		slow, quick := ours, ours

@@ -104,7 +104,7 @@ func TestSetDoesNotTouchTheHold(t *testing.T) {
 		assert.Equal(t, changed.Owner, b.record().Owner, "the next owner must know whom to ask")
 		before := b.consul.Get(lockKey).ModifyIndex
 
-		// A changed delay counts from the start of the wait; with none the owner stays.
+		// A changed preemption delay counts from the start of the wait. If preemption is turned off, the owner keeps the lock.
 		changed.PreemptDelay = 0
 		c.Set(changed)
 		sleep(time.Minute)

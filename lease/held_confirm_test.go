@@ -141,7 +141,7 @@ func TestConfirmIfBlind(t *testing.T) {
 	})
 }
 
-// A restored snapshot shows another history, whose indexes are lower.
+// After a snapshot is restored, the keys have lower indexes than this process has seen. They count all the same.
 func TestARestoredSnapshotShowsALostLock(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Advance(100_000)
@@ -184,7 +184,7 @@ func TestConfirmationsShareAListThatIsUnderWay(t *testing.T) {
 	})
 }
 
-func TestAHandoverAmongManyKeysIsConfirmedByItsOwn(t *testing.T) {
+func TestAHandoverAmongManyKeysIsConfirmedByReadingOneKey(t *testing.T) {
 	bubble(t, func(b *instance) {
 		for i := range manyKeys {
 			b.consul.Put("p/other/"+strconv.Itoa(i), "", "")

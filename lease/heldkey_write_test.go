@@ -18,7 +18,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// Tests of writes that arrive late or twice, and of another history of Consul.
+// Tests of writes that arrive late or twice, and of restored snapshots.
 
 // body reads a request's body and leaves it to be read again.
 func body(r *http.Request) string {
@@ -233,8 +233,8 @@ func TestSessionEndsAlthoughWritesHang(t *testing.T) {
 	})
 }
 
-// A reload may replace a contender. The next one must not take the lock for its own because of a State
-// from before the release: that the lock was transferred to this process is over.
+// A reload may replace a contender. The new one may see a State from before the release, which still shows a transfer to
+// this process. It must not conclude that it holds the lock.
 func TestNextContenderAndAnOldState(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()

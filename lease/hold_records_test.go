@@ -16,7 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// Tests of what the records of a lock say about the owners before.
+// Tests of what a lock's records say about previous owners.
 
 const dead = `{"state":"held","node":"h9","mac":"02:00:00:00:00:09","ttl":"15s"}`
 
@@ -45,9 +45,8 @@ func TestARecordNamesTheOwnersBeforeUntilTheAddressIsBound(t *testing.T) {
 	})
 }
 
-// TestAnUnboundOwnerKnowsNothing holds the lock of an address that is not bound here. Another kernel
-// may have it, whatever the record before has said.
-func TestAnUnboundOwnerKnowsNothing(t *testing.T) {
+// With bind = false the owner runs no proof. So another kernel may have the address, whatever the previous record said.
+func TestAnOwnerThatDoesNotBindProvesNoRelease(t *testing.T) {
 	for name, transferred := range map[string]bool{"released": false, "transferred": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
@@ -74,8 +73,7 @@ func TestAnUnboundOwnerKnowsNothing(t *testing.T) {
 	}
 }
 
-// The successor of an owner that died before it had bound the address must make
-// sure of both.
+// If an owner dies before it has bound the address, its successor must probe both that owner and the one before.
 func TestTheOwnersBeforeAreNotForgotten(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Put(lockKey, dead, "")
@@ -96,8 +94,8 @@ func TestTheOwnersBeforeAreNotForgotten(t *testing.T) {
 	})
 }
 
-// A lock that is found under our session, and was not transferred, is taken by a
-// write, so that a release that is still under way cannot undo it.
+// If a lock already has our session but was not transferred, the hold begins with a write. That keeps a delayed release from
+// unlocking it.
 func TestAHoldBeginsWithAWrite(t *testing.T) {
 	bubble(t, func(b *instance) {
 		arrive := b.detain()
@@ -117,8 +115,8 @@ func TestAHoldBeginsWithAWrite(t *testing.T) {
 	})
 }
 
-// The first write of a hold that began by a transfer does not delay it, is tried
-// until it works, and every later write is conditional on it.
+// After a transfer, the hold does not wait for its first write. That write is retried until it succeeds, and later writes
+// are conditional on it.
 func TestTheFirstWriteAfterATransfer(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
@@ -138,7 +136,7 @@ func TestTheFirstWriteAfterATransfer(t *testing.T) {
 	})
 }
 
-// give transfers h1's lock to h2, in a record with these fields more.
+// give transfers h1's lock to h2, and adds these fields to the record.
 func (b *instance) give(more string) {
 	member := b.consul.Get("p/.members/h2").Session
 	b.consul.Put(lockKey, `{"state":"handover","from":"h1","node":"h2","mac":"02:00:00:00:00:01","session":"`+member+`"`+more+`}`, member)
@@ -216,9 +214,8 @@ func TestOurOwnRecordProvesNothing(t *testing.T) {
 	})
 }
 
-// A deleted key tells nothing about those before, but its last record does, and anybody
-// else who had the lock since is a member.
-func TestBeforeADeletedKey(t *testing.T) {
+// After a key is deleted, the previous owners are those of its last record, and any member that may have had the lock since.
+func TestPreviousOwnersOfADeletedKey(t *testing.T) {
 	trio(t, func(c *cluster) {
 		c.h1.consul.Delete(lockKey)
 		got := c.second.acquired()

@@ -42,8 +42,7 @@ func TestPreempt(t *testing.T) {
 	})
 }
 
-// While a preemption waits for its delay, Consul's leader dies. A transfer now would take the address
-// from both.
+// Consul's leader dies during the preemption delay. A transfer now would leave the address without an owner.
 func TestPreemptWithoutALeader(t *testing.T) {
 	overtaken(t, patient(), func(b *instance, h, next *holdCall) {
 		sleep(5 * time.Second)

@@ -15,14 +15,14 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// preparation counts what Prepare and Kept of a lock are called for.
+// preparation records the calls of a lock's Prepare and Kept.
 type preparation struct {
 	takes       time.Duration
 	calls, kept atomic.Int32
 	reason      atomic.Pointer[error]
 }
 
-// lock is ours with a Prepare that takes so long.
+// lock returns the test's lock with a Prepare that takes the given time.
 func (p *preparation) lock(timeout time.Duration) Lock {
 	lock := ours
 	lock.PrepareTimeout = timeout
@@ -38,7 +38,7 @@ func (p *preparation) lock(timeout time.Duration) Lock {
 	return lock
 }
 
-// The lock stays while Prepare runs, for its timeout at most, and goes then.
+// The owner keeps the lock until Prepare returns or times out.
 func TestPrepareComesBeforeTheEnd(t *testing.T) {
 	for name, end := range map[string]struct {
 		leave  func(b *instance, h *holdCall)
@@ -80,7 +80,7 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 	}
 }
 
-// A lock that is lost is lost at once, whatever Prepare does.
+// The loss of a lock ends the hold at once, even while Prepare runs.
 func TestPrepareDoesNotDelayALoss(t *testing.T) {
 	p := &preparation{takes: time.Minute}
 	pair(t, p.lock(time.Minute), func(b, _ *instance, h, _ *holdCall, _ *Held) {
@@ -139,7 +139,7 @@ func TestKept(t *testing.T) {
 }
 
 // A transfer does not happen if it is not wanted any more when Prepare returns.
-func TestPrepareInVain(t *testing.T) {
+func TestTransferIsCancelledDuringPrepare(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
 	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
 		b.drain("h1")

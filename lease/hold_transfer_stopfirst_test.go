@@ -14,7 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// stoppingFirst stops a hold of h1, whose function leaves the lock so after a second, and returns the hold of h2.
+// stoppingFirst stops a hold of h1, whose function returns the given result after a second. It returns the hold of h2.
 func stoppingFirst(t *testing.T, left Left, test func(end End, next *Held)) {
 	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		ctx, stop := context.WithCancelCause(context.Background())

@@ -21,10 +21,10 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// second runs another instance, of node h2, on the same Consul.
+// second runs another agent, of node h2, on the same Consul.
 func (b *instance) second() *instance { return b.node("h2") }
 
-// node runs another instance on the same Consul.
+// node runs another agent on the same Consul.
 func (b *instance) node(name string) *instance {
 	client, closeIdle := b.consul.NewClient(consul.Transport)
 	o := &instance{t: b.t, consul: b.consul, start: b.start, contenders: map[string]*Contender{}}

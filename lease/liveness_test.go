@@ -21,8 +21,8 @@ func stuck(l *liveness.Loops) (names []string) {
 	return names
 }
 
-// The loops turn while Consul answers, and while it does not.
-func TestLoopsTurn(t *testing.T) {
+// No loop counts as stuck, whether Consul answers or not.
+func TestLoopsAreNotStuckInAnOutage(t *testing.T) {
 	var loops *liveness.Loops
 	bubbleWith(t, func(c *Config) { loops = liveness.New(); c.Loops = loops }, func(b *instance) {
 		for range 10 {
@@ -54,7 +54,7 @@ func TestTheRenewalIsStuck(t *testing.T) {
 	})
 }
 
-// blocked is a log that takes no line from a moment on, like a pipe that nobody reads.
+// blocked is a log whose writes can be made to block, like a pipe that nobody reads.
 type blocked struct {
 	full    atomic.Bool
 	release chan struct{}

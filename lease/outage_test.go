@@ -168,7 +168,7 @@ func TestASilentKeeperIsNamedUntilItRejoins(t *testing.T) {
 	})
 }
 
-// With a short TTL, the key has not been seen for that long before the hold deadline has come.
+// With a short TTL, the watch has been silent for a whole TTL before the hold deadline comes.
 func TestAnOutageEndsAHoldWithAShortTTL(t *testing.T) {
 	for _, lock := range []Lock{ours, keptLock()} {
 		for phase := range time.Duration(10) {
@@ -200,7 +200,7 @@ func TestAnOutageIsOverWhenConsulAnswers(t *testing.T) {
 	})
 }
 
-// An agent that hangs for check_ttl ends the session, and no other request has timed out by then.
+// A Consul agent that hangs for check_ttl ends the session, and no other request has timed out by then.
 func TestAnUnansweredCheckIsAnOutage(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.holdLock(keptLock())
@@ -215,7 +215,7 @@ func TestAnUnansweredCheckIsAnOutage(t *testing.T) {
 
 // The outage has ended the session, and a member that was back sooner has one of the locks. That must not end a
 // process which keeps other addresses.
-func TestALockIsAnothersAfterAnOutage(t *testing.T) {
+func TestAnotherMemberHasTheLockAfterAnOutage(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
 		held := h.acquired()
@@ -304,7 +304,7 @@ func TestASilentAgentIsASevereOutageWithoutACheck(t *testing.T) {
 	})
 }
 
-// withKeeper runs test when the lock of h2, an owner with keep, has just become free. The local agent fails every 9 s.
+// withKeeper runs test when the lock of h2, an owner with keep, has just become free. The local Consul agent fails every 9 s.
 func withKeeper(t *testing.T, serves func() bool, test func(b *instance, h *holdCall)) {
 	bubble(t, func(b *instance) {
 		b.consul.Begin("s2", sessionName)

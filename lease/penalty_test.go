@@ -45,9 +45,8 @@ func TestPenalty(t *testing.T) {
 	assert.Equal(t, firstPenalty, s.length, "ten calm minutes have passed")
 }
 
-// The record tells the owner that its lock was taken by a member, also if that has left
-// the lock meanwhile.
-func TestTakenIsNotLost(t *testing.T) {
+// The record shows the owner that a member has stolen its lock, even if that member has released the lock since.
+func TestAStolenLockDoesNotCountAsLost(t *testing.T) {
 	for name, by := range map[string]string{"held": "other", "left": ""} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
@@ -71,7 +70,7 @@ func TestTakenIsNotLost(t *testing.T) {
 	}
 }
 
-// takenBy has h2 take the lock, and leaves the session on the key; empty: none.
+// takenBy has h2 steal the lock. It leaves the given session on the key, or none if that is empty.
 func (b *instance) takenBy(session string) {
 	const record = `{"state":"held","node":"h2","session":"other","reason":"host-dead","took_from":"h1"}`
 	if session != "" {
@@ -82,7 +81,7 @@ func (b *instance) takenBy(session string) {
 	require.NoError(b.t, b.consul.Release(lockKey, record, own))
 }
 
-// A host that stands still twice loses two locks, and is a successor as soon as it is back.
+// A host that is paused twice loses two locks, and can be a successor as soon as it is back.
 func TestTakenTwice(t *testing.T) {
 	other := ours
 	other.Name = "10.77.0.101"
@@ -117,8 +116,8 @@ func TestTakenTwice(t *testing.T) {
 	})
 }
 
-// A lock that was taken is not taken again at once, by a host that hears nobody for example.
-func TestATakenLockIsSafe(t *testing.T) {
+// A stolen lock cannot be stolen again at once, for example by a host that hears nobody.
+func TestAStolenLockIsNotStolenAgainAtOnce(t *testing.T) {
 	trio(t, func(c *cluster) {
 		began := time.Now()
 		c.h2.finds(ours, "h1")
@@ -150,7 +149,7 @@ func (b *instance) unlocked() func() int32 {
 }
 
 // A victim ranks last and leaves a steal to the others, but it is a member and may be the successor.
-func TestAVictim(t *testing.T) {
+func TestTheVictimOfAStealRanksLast(t *testing.T) {
 	var out syncBuffer
 	trioLogging(t, hclog.New(&hclog.LoggerOptions{Output: &out}), func(c *cluster) {
 		began := time.Now()
@@ -175,7 +174,7 @@ func TestAVictim(t *testing.T) {
 		assert.Less(t, time.Since(began), 10*time.Second)
 		c.second = c.h2.holdLock(ours)
 		_ = c.second.release("done")
-		// The victim is the only one.
+		// The victim is the only candidate.
 		c.last.stops("stopped")
 		c.owner.acquired()
 		assert.Equal(t, 1101, c.h1.priority("h1"))
@@ -259,8 +258,8 @@ func TestTakenSighting(t *testing.T) {
 
 var writtenValue = regexp.MustCompile(`"Value":"([^"]*)"`)
 
-// A lock is taken from an owner that gives it up at the same moment, because its link is down: it learns
-// only from the next owner's record that it counts as dead, and shows that it lives.
+// A lock is stolen just as its owner gives it up because its link is down. That owner learns only from the next record that
+// it counts as dead, and then shows that it is alive.
 func TestAVictimThatHadGivenUp(t *testing.T) {
 	bubble(t, func(b *instance) {
 		fail, result := make(chan error), make(chan End, 1)

@@ -22,7 +22,7 @@ type leftovers struct {
 	beside  string // the key of a lock that another member holds, if any
 }
 
-// succeeding runs test with a Keeper that follows a process which has died. It has found out what that has left.
+// succeeding runs test with a Keeper that replaces a dead process, once it has read what that process left in Consul.
 func succeeding(t *testing.T, change func(*leftovers), test func(b *instance, legacy *Legacy, session string)) {
 	t.Helper()
 	watched(t, func(t *testing.T) {

@@ -18,7 +18,7 @@ var errOtherMachine = errors.New("another machine has the name")
 // longestUnrenewed is how long a session lives without a renewal: Consul waits twice its TTL, and we add a margin.
 func (k *Keeper) longestUnrenewed() time.Duration { return 2*k.cfg.SessionTTL + 5*time.Second }
 
-// identify reads who this host is from the local agent. It runs before each session, because the agent may have been
+// identify reads who this host is from the local Consul agent. It runs before each session, because the Consul agent may have been
 // restarted under another name, which ends the sessions of the old one.
 func (k *Keeper) identify(ctx context.Context) error {
 	agent, err := k.consul.Agent(ctx)
@@ -54,7 +54,7 @@ func (k *Keeper) rename(ctx context.Context, from, to string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, firstCheckTimeout)
 	defer cancel()
-	_ = k.check.deregister(ctx) // else the agent removes it a minute after its check has expired
+	_ = k.check.deregister(ctx) // else the Consul agent removes it a minute after its check has expired
 	k.lastSession, k.check.registered = "", false
 	k.log.Warn("the Consul agent has another node name, following it", "from", from, "node", to)
 	return nil
@@ -91,7 +91,7 @@ func (k *Keeper) evictPrevious(ctx context.Context) error {
 	return nil
 }
 
-// checkNodeName returns ErrNodeTaken if Consul knows another machine by the local agent's node name.
+// checkNodeName returns ErrNodeTaken if Consul knows another machine by the local Consul agent's node name.
 func (k *Keeper) checkNodeName(ctx context.Context) error {
 	other, err := k.consul.Namesake(ctx, k.agent)
 	if err == nil && other.IsValid() {
@@ -100,7 +100,7 @@ func (k *Keeper) checkNodeName(ctx context.Context) error {
 	return err
 }
 
-// evict ends a session that has this instance's name, if it is of this machine. m is the member with that name.
+// evict ends a session that has this agent's name, if it is of this machine. m is the member with that name.
 func (k *Keeper) evict(ctx context.Context, id string, m state.Member) error {
 	previous, err := k.ownSession(ctx, id, m)
 	if err != nil || previous.Name != sessionName {
@@ -110,12 +110,12 @@ func (k *Keeper) evict(ctx context.Context, id string, m state.Member) error {
 	return k.consul.DestroySession(ctx, id)
 }
 
-// ownSession reads a session that has this instance's name. It returns an error if an instance on another machine has it.
+// ownSession reads a session that has this agent's name. It returns an error if an agent on another machine has it.
 func (k *Keeper) ownSession(ctx context.Context, id string, m state.Member) (consul.Session, error) {
 	previous, err := k.consul.Session(ctx, id)
 	switch {
 	case err != nil || previous.Name != sessionName:
-	case id == k.lastSession: // the agent may have another name or ID by now
+	case id == k.lastSession: // the Consul agent may have another name or ID by now
 	case previous.Node != k.agent.NodeName:
 		err = fmt.Errorf("%w: %q is in use by a member on Consul's node %q", ErrNodeTaken, k.Node(), previous.Node)
 	case id == m.Session && m.Agent.Differs(k.agent.Identity()):

@@ -80,7 +80,8 @@ func TestWhoseSessionItIs(t *testing.T) {
 	}
 }
 
-// Only time tells a live original from an earlier installation.
+// Another machine's session has this node's name. Only waiting shows whether that machine is alive, or is an earlier
+// installation of this host.
 func TestAnotherMachinesSessionIsAwaited(t *testing.T) {
 	for _, lives := range []bool{false, true} {
 		watched(t, func(t *testing.T) {
@@ -105,7 +106,7 @@ func TestAnotherMachinesSessionIsAwaited(t *testing.T) {
 	}
 }
 
-// An instance of another datacenter than its agent's could never have a session.
+// An agent could never get a session in another datacenter than that of its Consul agent.
 func TestAnotherDatacenterEndsTheKeeper(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		assert.NotContains(t, r.URL.Path, "/v1/session/create")

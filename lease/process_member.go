@@ -67,7 +67,7 @@ func (k *Keeper) publishMember(s *session) {
 		case s.ctx.Err() != nil:
 		case errors.Is(err, consul.ErrConflict) && !leaving:
 			// Our session has ended, which the next renewal would show only seconds later. Or another session has
-			// the key, because two instances with the same name have started together.
+			// the key, because two agents with the same name have started together.
 			_ = k.renewOnce(s.ctx, s)
 			if s.ctx.Err() == nil {
 				failures.Record(err)

@@ -90,7 +90,7 @@ func (k *Keeper) establish(ctx context.Context) (*session, error) {
 			k.log.Info("session created", "session", s.id, "node", k.Node())
 			return s, nil
 		}
-		// The adoption has failed, and the local agent is down. Retry without back-off: other members can take over only after
+		// The adoption has failed, and the local Consul agent is down. Retry without back-off: other members can take over only after
 		// we have destroyed the old session, and the addresses of the previous process are about to expire.
 		urgent := k.served != nil && k.lastSession == "" && consul.NobodyListens(err) && k.now()-began < k.cfg.SessionTTL
 		// Do not log the first failures: the check may just not have reached the catalog yet.
@@ -124,7 +124,7 @@ func (k *Keeper) tryEstablish(ctx context.Context) (*session, error) {
 }
 
 // createSession retries quickly. The servers refuse a session until they know that its check passes, which they learn
-// some milliseconds after the agent. With a longer pause, the check could expire before each attempt.
+// some milliseconds after the Consul agent. With a longer pause, the check could expire before each attempt.
 func (k *Keeper) createSession(ctx context.Context) (*session, error) {
 	for try := 1; ; try++ {
 		sent, _ := k.readClock() // so that the wait for a session is not later taken for a pause

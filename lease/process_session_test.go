@@ -38,7 +38,7 @@ func (w withToken) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.RoundTripper.RoundTrip(r)
 }
 
-// on runs an instance with this agent, whose token is the node's name.
+// on runs a Keeper with this Consul agent. Its token is the node's name.
 func on(t *testing.T, a *simconsul.Agent, checkTTL time.Duration) *instance {
 	t.Helper()
 	b := &instance{t: t, start: time.Now().Add(1), contenders: map[string]*Contender{}}
@@ -83,7 +83,7 @@ func TestASessionAlthoughConsulIsSlow(t *testing.T) {
 	}
 }
 
-// An agent that registers a service again takes its check for reported, also if the report has failed.
+// After a new registration, the Consul agent treats the check as synced, even if its report to the servers has failed.
 func TestTheReportOfTheCheckIsLost(t *testing.T) {
 	for seed := range uint64(8) {
 		timed(t, seed, func(t *testing.T, c *simconsul.Cluster) {
@@ -140,9 +140,8 @@ func TestALostLockThatCannotBeReleased(t *testing.T) {
 	})
 }
 
-// The answer that shows a transfer to this member waits in an agent that stands still, until another one has
-// the lock.
-func TestATransferThatAnAgentHasKept(t *testing.T) {
+// A frozen Consul agent delays the answer that shows a transfer to this member, until another member has the lock.
+func TestATransferDelayedByAFrozenConsulAgent(t *testing.T) {
 	timed(t, 1, func(t *testing.T, c *simconsul.Cluster) {
 		b, o := on(t, c.Agent("h1"), 5*time.Second), on(t, c.Agent("h2"), 5*time.Second)
 		h := b.hold()

@@ -59,7 +59,7 @@ func watched(t *testing.T, test func(t *testing.T)) {
 		defer watchdog.Stop()
 		t.Cleanup(func() {
 			if t.Failed() {
-				time.Sleep(time.Minute) // its instances end with the test's context
+				time.Sleep(time.Minute) // its agents end with the test's context
 			}
 		})
 		test(t)
@@ -211,7 +211,7 @@ func (h *holdCall) release(why string) End {
 	return receive(h.b.t, h.result, "the end of the hold")
 }
 
-// stops ends the hold as a stop would, which loses nothing.
+// stops ends the hold as a stop would, and requires that the lock was not lost.
 func (h *holdCall) stops(why string) {
 	h.b.t.Helper()
 	end := h.release(why)
@@ -232,8 +232,7 @@ func (b *instance) run(lock Lock, fn func(context.Context, *Held) Left) End {
 	return b.contender(lock).Hold(b.t.Context(), fn)
 }
 
-// holdUntil starts a Hold whose function binds the address, and leaves so when its
-// context ends.
+// holdUntil starts a Hold whose function binds the address, and returns the given result when its context ends.
 func (b *instance) holdUntil(left Left) (serving <-chan struct{}, result <-chan End) {
 	return b.holdBy(func(h *Held) { h.Bound(0) }, left)
 }

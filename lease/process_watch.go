@@ -50,7 +50,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		k.contact.noteQuery(err, k.now())
 		k.absences.end(func(node string) bool { return err != nil || a.Members[node].Session != "" })
 		if err != nil {
-			if k.cfg.CheckTTL == 0 && consul.HTTPStatus(err) == 0 { // any HTTP status shows that the local agent works
+			if k.cfg.CheckTTL == 0 && consul.HTTPStatus(err) == 0 { // any HTTP status shows that the local Consul agent works
 				k.contact.noteAgent(err, k.now())
 			}
 			continue
@@ -63,7 +63,7 @@ func (k *Keeper) watch(ctx context.Context) {
 		}
 		// Consul answers a blocking query right at the change, so the answer is normally current. If this process or the local
 		// agent was paused meanwhile, the answer may be as old as the query.
-		if k.cfg.CheckTTL > 0 { // otherwise the agent gets too few requests to tell
+		if k.cfg.CheckTTL > 0 { // otherwise the Consul agent gets too few requests to tell
 			agentGap, _ := k.contact.agent.observe(now)
 			gap = max(gap, agentGap)
 		}

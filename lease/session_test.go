@@ -158,8 +158,8 @@ func TestOnlyConsulEndsASession(t *testing.T) {
 	}
 }
 
-// A leader that replays its log answers with history, except to consistent requests.
-func TestHistoryIsIgnored(t *testing.T) {
+// A leader that replays its log answers with old data, except to consistent requests.
+func TestStaleAnswersOfANewLeaderAreIgnored(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Put("p/.members/h2", `{"node":"h2"}`, "dead")
 		b.consul.Begin("dead", sessionName)
@@ -255,7 +255,7 @@ func TestStopIsQuickWhateverConsulDoes(t *testing.T) {
 	})
 }
 
-// The servers hear of the check some milliseconds after the agent. With the pause of
+// The servers hear of the check some milliseconds after the Consul agent. With the pause of
 // a long outage between two tries, the check would run out each time.
 func TestACheckThatReachesTheServersLate(t *testing.T) {
 	bubble(t, func(b *instance) {

@@ -11,7 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// unfit is the lock of an instance whose service is dead.
+// unfit is the lock of an agent whose service is dead.
 func unfit(release bool) Lock {
 	lock := ours
 	lock.Unfit, lock.UnfitIneligible = errors.New("traefik: status 500"), release
@@ -46,7 +46,7 @@ func TestUnfitOwnerTransfers(t *testing.T) {
 	}
 }
 
-// With nobody fit the owner serves on, and goes to the first that becomes fit.
+// If no member is fit, the owner goes on serving. It hands over to the first member that becomes fit.
 func TestNobodyIsFit(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		o.contenders[vip].Set(unfit(false))
@@ -61,7 +61,7 @@ func TestNobodyIsFit(t *testing.T) {
 	})
 }
 
-// Without an owner, those that are not fit contend as if they were.
+// If there is no owner and no fit member, the unfit members contend for the lock.
 func TestNobodyIsFitAtAStart(t *testing.T) {
 	overtaken(t, unfit(false), func(_ *instance, _, next *holdCall) { next.acquired() })
 }
@@ -84,7 +84,7 @@ func TestNobodyIsFitAndNobodyMayHaveIt(t *testing.T) {
 	})
 }
 
-// The reason is the output of a program. Not all of it comes back from Consul as it was written.
+// The reason is a program's output, and may have bytes that do not survive the round trip through Consul.
 func TestUnprintableReason(t *testing.T) {
 	for _, reason := range []string{"db\tdown", "d\xc3"} {
 		pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {

@@ -56,7 +56,7 @@ func TestAnObsoleteAcquisitionIsNotSent(t *testing.T) {
 	})
 }
 
-// A lock must not begin as one that has not been seen for a long time.
+// A new lock counts as confirmed when its write was sent, and not when that write was queued.
 func TestALockIsKnownAsOfWhenItsWriteLeft(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.occupy()

@@ -17,8 +17,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// A take is carried out although its connection breaks before the answer, or long after.
-func TestATakeWhoseAnswerIsLost(t *testing.T) {
+// Consul commits a steal although its connection breaks. The commit may also come long after the break.
+func TestAStealWhoseAnswerIsLost(t *testing.T) {
 	for name, late := range map[string]time.Duration{"at once": 0, "late": stealRetry / 2} {
 		t.Run(name, func(t *testing.T) {
 			trio(t, func(c *cluster) {
@@ -44,8 +44,8 @@ func TestATakeWhoseAnswerIsLost(t *testing.T) {
 	}
 }
 
-// A take hangs in Consul, which has carried it out.
-func TestATakeThatHangs(t *testing.T) {
+// Consul commits a steal, but its answer hangs.
+func TestAStealThatHangs(t *testing.T) {
 	trio(t, func(c *cluster) {
 		var taken atomic.Bool
 		c.h1.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
@@ -65,9 +65,8 @@ func TestATakeThatHangs(t *testing.T) {
 	})
 }
 
-// Our own record of a take in a restored snapshot proves nothing about the owners since,
-// but still tells the victim.
-func TestATakeInARestoredSnapshot(t *testing.T) {
+// A restored snapshot shows our own record of a steal. It proves nothing about later owners, but still names the victim.
+func TestAStealInARestoredSnapshot(t *testing.T) {
 	trio(t, func(c *cluster) {
 		c.h2.finds(ours, "h1")
 		c.second.acquired()
@@ -89,8 +88,8 @@ func TestATakeInARestoredSnapshot(t *testing.T) {
 	})
 }
 
-// The key changes right before the take arrives. It is read anew, and taken then.
-func TestATakeIsRefusedBecauseTheIndexMoved(t *testing.T) {
+// The key changes just before the steal arrives. The member reads the key again, and then steals the lock.
+func TestAStealIsRefusedBecauseTheIndexMoved(t *testing.T) {
 	trio(t, func(c *cluster) {
 		victim := c.h1.session("h1")
 		var refused atomic.Int32
@@ -112,9 +111,8 @@ func TestATakeIsRefusedBecauseTheIndexMoved(t *testing.T) {
 	})
 }
 
-// While Consul refuses everything, tries are few; once the host answers again there are
-// none.
-func TestATakeIsGivenUp(t *testing.T) {
+// While Consul refuses all requests, the steal is retried slowly. The retries end when the host answers again.
+func TestAStealIsGivenUp(t *testing.T) {
 	trio(t, func(c *cluster) {
 		var tries atomic.Int32
 		c.h1.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
@@ -135,9 +133,8 @@ func TestATakeIsGivenUp(t *testing.T) {
 	})
 }
 
-// The host that died is that of Consul's leader. Whatever was on its way to it hangs, in
-// both slots for writes; the take passes soon after there is another leader.
-func TestATakeDuringAnElection(t *testing.T) {
+// The dead host was Consul's leader, so requests hang in both slots for writes. The steal succeeds soon after the election.
+func TestAStealDuringAnElection(t *testing.T) {
 	const election = 2300 * time.Millisecond
 	for name, fails := range map[string]func(*simconsul.Consul){
 		"frozen": func(f *simconsul.Consul) { f.FreezeLeader(election, 5*time.Minute) },

@@ -17,16 +17,16 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// gather is how long the Client lets a take wait for others.
+// gather is how long the Client delays a steal, so that others can share its transaction.
 const gather = 2 * time.Millisecond
 
-// lesser is ours for a member that is not as well placed.
+// lesser is the test's lock with a worse priority.
 var lesser = Lock{Name: vip, Priority: 200, Owner: `{"mac":"02:00:00:00:00:03"}`}
 
 // session is the session of a member.
 func (b *instance) session(node string) string { return b.consul.Get("p/.members/" + node).Session }
 
-// finds tells the instance that the host of node is dead.
+// finds tells the agent that the host of node is dead.
 func (b *instance) finds(lock Lock, node string) {
 	lock.Dead = b.session(node)
 	b.contenders[lock.Name].Set(lock)
@@ -42,7 +42,7 @@ type cluster struct {
 // trio runs test with a cluster.
 func trio(t *testing.T, test func(c *cluster)) { trioLogging(t, hclog.NewNullLogger(), test) }
 
-// trioLogging has h1 log.
+// trioLogging is trio with a logger for h1.
 func trioLogging(t *testing.T, log hclog.Logger, test func(c *cluster)) {
 	bubbleLogging(t, log, func(b *instance) {
 		c := &cluster{h1: b, owner: b.hold()}
@@ -58,7 +58,7 @@ func trioLogging(t *testing.T, log hclog.Logger, test func(c *cluster)) {
 	})
 }
 
-func TestTakenByTheBestPlaced(t *testing.T) {
+func TestTheFirstStandbySteals(t *testing.T) {
 	trio(t, func(c *cluster) {
 		c.h3.finds(lesser, "h1")
 		sleep(time.Minute)
@@ -111,7 +111,7 @@ func TestALateWatchDoesNotUndoASteal(t *testing.T) {
 	})
 }
 
-// A hold that was not taken tells that, and how long its write took.
+// A hold that began without a steal says so, and reports how long its write took.
 func TestHowALockWasAcquired(t *testing.T) {
 	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
 		h.stops("stopped")
@@ -134,9 +134,8 @@ func TestHowALockWasAcquired(t *testing.T) {
 	})
 }
 
-// Nothing is taken if the host of another session is dead, or if this node must not have
-// the lock.
-func TestNotTaken(t *testing.T) {
+// A member does not steal if the dead host is not the owner's, or if this node must not have the lock.
+func TestWhenALockIsNotStolen(t *testing.T) {
 	down := ours
 	down.Ineligible = errors.New("the link is down")
 	for name, prepare := range map[string]func(c *cluster) Lock{
@@ -170,8 +169,8 @@ func TestNotTaken(t *testing.T) {
 	}
 }
 
-// The best placed member is dead as well, as another lock tells: the next one takes.
-func TestTakenByASurvivor(t *testing.T) {
+// h3 steals the lock once its host check for another address shows that h2, the first standby, is dead too.
+func TestTheSecondStandbyStealsIfTheFirstIsDead(t *testing.T) {
 	trio(t, func(c *cluster) {
 		other := Lock{Name: "10.77.0.101"}
 		held := c.h2.holdLock(other)
@@ -191,9 +190,9 @@ func TestTakenByASurvivor(t *testing.T) {
 	})
 }
 
-// The best placed member has come into line too late to notice the death. The one that it has overtaken
-// takes the lock, but lets it go first.
-func TestTakenByAnOvertakenMember(t *testing.T) {
+// The best placed member has come into line too late to notice the owner's death. The member that was first before waits for
+// it, and then steals the lock.
+func TestAnOvertakenStandbySteals(t *testing.T) {
 	overtaken := lesser
 	overtaken.Overtaken = true
 	trio(t, func(c *cluster) {
@@ -214,9 +213,8 @@ func TestTakenByAnOvertakenMember(t *testing.T) {
 	})
 }
 
-// Two members take the lock at the same moment, because each knows something else of the
-// other hosts. One of them gets it.
-func TestTwoTakes(t *testing.T) {
+// Two members steal at the same moment, because they disagree about which hosts are dead. Exactly one gets the lock.
+func TestOneOfTwoConcurrentStealsWins(t *testing.T) {
 	trio(t, func(c *cluster) {
 		other := Lock{Name: "10.77.0.101"}
 		held := c.h2.holdLock(other)
@@ -238,8 +236,8 @@ func TestTwoTakes(t *testing.T) {
 	})
 }
 
-// All locks of a host are taken in a few transactions, and are one penalty.
-func TestAHundredLocksAreTakenTogether(t *testing.T) {
+// All locks of a host are stolen in a few transactions, and the victim gets only one penalty.
+func TestAHundredLocksAreStolenTogether(t *testing.T) {
 	var out syncBuffer
 	bubbleLogging(t, hclog.New(&hclog.LoggerOptions{Output: &out}), func(b *instance) {
 		o := b.second()
@@ -286,7 +284,7 @@ func TestAHundredLocksAreTakenTogether(t *testing.T) {
 
 // The dead owner had got the lock by a transfer, and had not written its record yet: the
 // owner before it may still serve, too.
-func TestTakenFromASuccessor(t *testing.T) {
+func TestStealFromASuccessor(t *testing.T) {
 	trio(t, func(c *cluster) {
 		dead := "5e551011-dead"
 		c.h1.consul.Begin(dead, sessionName)
@@ -302,9 +300,9 @@ func TestTakenFromASuccessor(t *testing.T) {
 	})
 }
 
-// An instance of an older version holds the lock: its record and its member key have
+// An agent of an older version holds the lock: its record and its member key have
 // none of the newest fields.
-func TestTakenFromAnOlderInstance(t *testing.T) {
+func TestStealFromAnOlderAgent(t *testing.T) {
 	bubble(t, func(b *instance) {
 		older := "5e551011-01de"
 		b.consul.Begin(older, sessionName)

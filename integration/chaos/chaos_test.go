@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestChaos is a short run in each world, at the same time. Its faults are always the same.
+// TestChaos is a short run in each layout, at the same time. Its faults are always the same.
 func TestChaos(t *testing.T) {
 	if err := lab.Wanted(); err != nil {
 		t.Skip(err)

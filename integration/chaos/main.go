@@ -2,7 +2,7 @@
 // Consul, whose agents there are clients or servers, it causes all kinds of faults, one after the other or two at a time, while an
 // observer asks every ten milliseconds which host has each of ten addresses, and a client uses them.
 //
-// The faults and their times depend only on the world and the seed, which are printed
+// The faults and their times depend only on the layout and the seed, which are printed
 // and can be given. invariants.go has what must always hold, and judge.go for how long an address
 // may be down. For every violation, chaos writes a file
 // with all logs, faults and observations around it.

@@ -35,7 +35,7 @@ const (
 // nuisances are those of a run.
 type nuisances []nuisance
 
-// nuisancesOf returns all that a world can have. Servers on the hosts have no gateway, and a fourth one would
+// nuisancesOf returns all that a layout can have. Servers on the hosts have no gateway, and a fourth one would
 // change the quorum.
 func nuisancesOf(w lab.World) nuisances {
 	if w == lab.Clients {

@@ -77,7 +77,7 @@ type traits struct {
 	consul bool
 	// long means that it outlasts a session. Only a run with -keep has such faults.
 	long bool
-	// world is the only one that has the kind; "" means all.
+	// world is the only layout that has the kind; "" means all.
 	world lab.World
 }
 
@@ -124,7 +124,7 @@ var kinds = map[Kind]traits{
 // outage reports whether no host reaches Consul for longer than a session lasts.
 func (t traits) outage() bool { return t.long && t.target == consul }
 
-// kindsOf returns the kinds of faults of a world, in order, with or without the long ones.
+// kindsOf returns the kinds of faults of a layout, in order, with or without the long ones.
 func kindsOf(w lab.World, long bool) []Kind {
 	var found []Kind
 	for k, t := range kinds {

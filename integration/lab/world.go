@@ -2,7 +2,7 @@ package lab
 
 import "fmt"
 
-// World is a way to run Consul, by the name that commands have for it.
+// World names a layout of the lab, which is a way to run Consul.
 type World string
 
 const (
@@ -26,7 +26,7 @@ func (w World) Cluster() ClusterConfig {
 // String and Set implement [flag.Value].
 func (w *World) String() string { return string(*w) }
 
-// Set takes the name of a world.
+// Set takes the name of a layout.
 func (w *World) Set(name string) error {
 	for _, known := range Worlds {
 		if name == string(known) {

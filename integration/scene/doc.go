@@ -3,8 +3,8 @@
 // of an address and an observer on the wire see, at "ip address" on every host, at Consul's KV,
 // and at how the process ends.
 //
-// The tests stand in rooms: the packages beside this one whose TestMain calls [Main]. What one
-// room alone needs stays in that room. A test begins with a [Scene], does something, and waits
+// The tests stand in areas: the packages beside this one whose TestMain calls [Main]. What one
+// area alone needs stays in that area. A test begins with a [Scene], does something, and waits
 // for a [Condition]:
 //
 //	s := scene.New(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// ReadFile returns the text of a file. The working directory is the room's.
+// ReadFile returns the text of a file. The working directory is the area's.
 func ReadFile(t *testing.T, path ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(path...))

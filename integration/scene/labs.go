@@ -16,7 +16,7 @@ func startLab(c lab.ClusterConfig) (*lab.Lab, error) {
 	return lab.Start(context.Background(), lab.Config{Programs: programs, Cluster: c})
 }
 
-// sharedLabs are the labs that most tests share, one in each world.
+// sharedLabs are the labs that most tests share, one in each layout.
 var sharedLabs = map[lab.World]*shared{
 	lab.ServersOnHosts: newShared(lab.ServersOnHosts),
 	lab.Clients:        newShared(lab.Clients),
@@ -56,7 +56,7 @@ func SharedLab(t *testing.T) *lab.Lab {
 	return SharedLabOf(t, lab.ServersOnHosts)
 }
 
-// SharedLabOf returns the lab that the tests in a world share.
+// SharedLabOf returns the lab that the tests in a layout share.
 func SharedLabOf(t *testing.T, w lab.World) *lab.Lab {
 	t.Helper()
 	l, err := StartShared(w)

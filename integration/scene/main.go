@@ -18,7 +18,7 @@ var programs lab.Programs
 // Binary returns the path of the consul-vip under test.
 func Binary() string { return programs.ConsulVIP }
 
-// Main is the TestMain of a room, and does not return. After the tests it calls closers, which end what the room's
+// Main is the TestMain of an area, and does not return. After the tests it calls closers, which end what the area's
 // tests share, while the shared labs are still there.
 func Main(m *testing.M, closers ...func() error) {
 	flag.Parse()

@@ -15,7 +15,7 @@ import (
 const (
 	// Unit is the name of the shipped unit.
 	Unit = "consul-vip.service"
-	// UnitFile is its path from a room.
+	// UnitFile is its path from an area.
 	UnitFile = "../../examples/consul-vip.service"
 )
 

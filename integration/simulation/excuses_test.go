@@ -58,7 +58,7 @@ func (s script) suffers(name string, h *host, lasts time.Duration) {
 	time.Sleep(lasts)
 }
 
-// otherThan returns the first host but one.
+// otherThan returns the first host that is not h.
 func (s script) otherThan(h *host) *host {
 	return s.hostsWhere(func(o *host) bool { return o != h })[0]
 }

@@ -37,8 +37,8 @@ func noted(s *scene.Scene, by *lab.Host, note string, want bool) scene.Condition
 	})
 }
 
-// inWorlds runs a test in each world.
-func inWorlds(t *testing.T, test func(t *testing.T, s *scene.Scene)) {
+// inLayouts runs a test in each layout.
+func inLayouts(t *testing.T, test func(t *testing.T, s *scene.Scene)) {
 	t.Helper()
 	for _, w := range lab.Worlds {
 		scene.RunTries(t, string(w), func(t *testing.T) { test(t, scene.NewIn(t, scene.SharedLabOf(t, w))) })
@@ -48,7 +48,7 @@ func inWorlds(t *testing.T, test func(t *testing.T, s *scene.Scene)) {
 // TestHostDeath ends the owner's host. Another one has its address long before Consul
 // ends the session.
 func TestHostDeath(t *testing.T) {
-	inWorldsAndFamilies(t, func(_ *testing.T, s *scene.Scene) {
+	inLayoutsAndFamilies(t, func(_ *testing.T, s *scene.Scene) {
 		procs := s.StartOn(scene.Config{}, s.Ranked(false)...)
 		victim, witness := procs[0].Host, procs[1].Host
 		s.UseServerBut(victim)
@@ -102,7 +102,7 @@ func TestHostDeathManyAddresses(t *testing.T) {
 // TestHostStalled stops the owner's host for so long that another one takes its address.
 // That happens once: the host that comes back neither exits nor takes it back.
 func TestHostStalled(t *testing.T) {
-	inWorldsAndFamilies(t, func(t *testing.T, s *scene.Scene) {
+	inLayoutsAndFamilies(t, func(t *testing.T, s *scene.Scene) {
 		procs := s.StartOn(scene.Config{DeadMan: scene.LongDeadMan}, s.Ranked(false)...)
 		p := procs[0]
 		s.UseServerBut(p.Host)
@@ -148,7 +148,7 @@ func stalledAndTaken(s *scene.Scene, h *lab.Host) (next *lab.Host, back time.Tim
 // heard and takes the address. Without one, it cannot be: it waits for Consul, and says at
 // the start that it will.
 func TestTwoHosts(t *testing.T) {
-	inWorldsAndFamilies(t, func(_ *testing.T, s *scene.Scene) {
+	inLayoutsAndFamilies(t, func(_ *testing.T, s *scene.Scene) {
 		procs := s.StartOn(scene.Config{}, s.Ranked(false)[:2]...)
 		victim, other := procs[0].Host, procs[1].Host
 		s.UseServerBut(victim)
@@ -235,11 +235,11 @@ func takeOwnAddress(s *scene.Scene, h *lab.Host) {
 	})
 }
 
-// inWorldsAndFamilies runs a test in each world, and with an IPv6 address in the one that
+// inLayoutsAndFamilies runs a test in each layout, and with an IPv6 address in the one that
 // is common.
-func inWorldsAndFamilies(t *testing.T, test func(t *testing.T, s *scene.Scene)) {
+func inLayoutsAndFamilies(t *testing.T, test func(t *testing.T, s *scene.Scene)) {
 	t.Helper()
-	inWorlds(t, test)
+	inLayouts(t, test)
 	scene.RunTries(t, string(lab.Clients)+", "+scene.IPv6.Name, func(t *testing.T) {
 		test(t, scene.NewOfFamily(t, scene.SharedLabOf(t, lab.Clients), scene.IPv6))
 	})

@@ -94,7 +94,7 @@ func TestConsulLock(t *testing.T) {
 	s.Traffic.Seen(h1, h2)
 }
 
-// TestCutOff cuts the owner off from Consul, in both worlds at the same time. It lets go of
+// TestCutOff cuts the owner off from Consul, in both layouts at the same time. It lets go of
 // the address at its hold deadline, and no successor has the address before.
 func TestCutOff(t *testing.T) {
 	t.Run(string(lab.ServersOnHosts), func(t *testing.T) {

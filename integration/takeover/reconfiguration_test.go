@@ -11,7 +11,7 @@ import (
 )
 
 // TestReconfigurationMovesNothing replays two activations by NetworkManager on the owner. TestNetworkManager of the
-// platform room has the real one.
+// platform area has the real one.
 func TestReconfigurationMovesNothing(t *testing.T) {
 	scene.Tries(t, func(t *testing.T) {
 		s := scene.NewOfFamily(t, scene.SharedLabOf(t, lab.Clients), scene.IPv6)

@@ -53,8 +53,8 @@ func (a *agent) findLeftovers() error {
 	return nil
 }
 
-// leftWait is how long a start waits for the disk. Only the saved state knows of an ownership whose address and session are
-// gone, and its last hook must precede those of the next ownership.
+// leftWait is how long a start waits for the saved state. If the previous process's address and session have both expired,
+// only that file shows that it was the owner. Its final hook must run before the hooks of a new ownership.
 const leftWait = 500 * time.Millisecond
 
 // beginAdoption has the member adopt the session of a previous process, if that may have left an ownership.
@@ -77,7 +77,8 @@ func (ad *adoption) after(c <-chan Restart) <-chan Restart {
 	return c
 }
 
-// leftover returns the address that the previous process has left just where it belongs, or nil.
+// leftover returns the previous process's address if it is bound with the configured interface and prefix, and otherwise
+// nil.
 func (ad *adoption) leftover(cfg config.VIP, s site) *vip.Leftover {
 	if cfg.Unbound || s.link.Missing != nil || ad.started[cfg.Addr()] {
 		return nil

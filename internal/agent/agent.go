@@ -92,9 +92,8 @@ func Run(ctx context.Context, o Options) error {
 	if err := daemon.CheckCapabilities(daemon.NetAdmin, daemon.NetRaw); err != nil {
 		return err
 	}
-	// With the same prefix two would destroy each other's session and remove each other's
-	// addresses, as those of a previous process. With the same service they would refresh
-	// each other's check.
+	// Keep out a second agent. With the same prefix, each would take the other for its previous process, destroy its session
+	// and remove its addresses. With the same service, they would refresh each other's check.
 	c := o.Config.Consul
 	locked, err := daemon.LockInstance(ctx, o.Logger, "prefix="+c.Prefix, "service="+c.Service)
 	switch {

@@ -13,9 +13,9 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// A host that hears nobody for a while leaves its place to others, and is behind them for a while after
-// it hears them again. Its own addresses it keeps from that moment on.
-func TestHearing(t *testing.T) {
+// A host that hears no witness for a while ranks behind the other members, and stays there for a while after it hears one
+// again. For the addresses that it owns, it is fit again at once.
+func TestHostThatHearsNoWitnessRanksLast(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), onSegment, func(h *fakeHost) {
 		unfit := func() error {
 			h.mu.Lock()
@@ -108,7 +108,7 @@ func TestHearingWithoutAGateway(t *testing.T) {
 	})
 }
 
-// Where nobody could answer, silence says nothing.
+// Without any witness, a silent link does not count as broken.
 func TestHearingWithoutWitnesses(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.deadEnd.Store(true)

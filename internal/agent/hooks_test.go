@@ -16,7 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// An address that is not bound ignores the kernel and the links.
+// An address with bind = false ignores the kernel and the links.
 func TestUnboundAddress(t *testing.T) {
 	cfg := fixture.Config(t, `hook "attach" {
 		on = ["acquired"]
@@ -37,7 +37,7 @@ func TestUnboundAddress(t *testing.T) {
 		assert.NoError(t, h.ineligible("10.0.0.1"))
 		require.ErrorIs(t, h.ineligible("10.0.0.2"), link.ErrDown)
 
-		// It becomes one that is bound.
+		// A reload sets bind = true.
 		calls := h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2") })
 		assert.Contains(t, calls, "release 10.0.0.1: "+errMoved.Error())
 		assert.Equal(t, "eth0", h.agent.slots[netip.MustParseAddr("10.0.0.1")].vip.Link().Name)
@@ -71,7 +71,7 @@ func TestHooksOfFitness(t *testing.T) {
 	})
 }
 
-// A reload takes hooks up, and touches no address.
+// A reload applies changed hooks without touching any address.
 func TestReloadOfHooks(t *testing.T) {
 	const prepare = `hook "drain" {
 		on = ["pre_release"]

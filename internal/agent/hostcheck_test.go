@@ -40,7 +40,7 @@ func (h *fakeHost) lockOf(vip string) lease.Lock {
 
 func (h *fakeHost) dead(vip string) string { return h.lockOf(vip).Dead }
 
-// Two reloads at once close an interface and open it anew. The check on the closed one has ended.
+// Two quick reloads close an interface and reopen it. The host check has ended with the old link, and must start again.
 func TestHostCheckOnAnInterfaceOpenedAnew(t *testing.T) {
 	const other = `10.0.0.2 interface = "eth1"`
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", other), onSegment, func(h *fakeHost) {
@@ -76,7 +76,7 @@ func TestADeadHostLosesItsAddresses(t *testing.T) {
 }
 
 // Keys that change while the loop does something else are not overlooked.
-func TestKeysThatChangeMeanwhile(t *testing.T) {
+func TestLoopSeesKeysThatChangeWhileItIsBusy(t *testing.T) {
 	const vip = "10.0.0.1"
 	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
 		time.Sleep(lineDebounce) // the checks of the start are over
@@ -93,8 +93,8 @@ func TestKeysThatChangeMeanwhile(t *testing.T) {
 	})
 }
 
-// A member that comes first in line when the owner's host falls silent has not heard it, and cannot find it
-// dead. So the lock learns that this host was first until then.
+// A member that becomes first in line just as the owner dies has never heard the owner, and cannot declare it dead. So this
+// host, which was first until then, sets Overtaken on its lock.
 func TestOvertakenInLine(t *testing.T) {
 	const vip = "10.0.0.1"
 	for name, test := range map[string]struct {

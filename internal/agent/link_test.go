@@ -45,7 +45,7 @@ func TestLinkDown(t *testing.T) {
 	})
 }
 
-// Two links whose times to come back end one after the other.
+// Two links go down, and their debounce times end one after the other.
 func TestLinksDown(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", `10.0.0.2 interface = "eth1"`), nil, func(h *fakeHost) {
 		for index := 7; index <= 8; index++ {
@@ -64,7 +64,7 @@ func TestLinksDown(t *testing.T) {
 	})
 }
 
-// The first report tells what nobody knew: it needs no time to come back.
+// A link that is down in the kernel's first report is unusable at once, without the debounce time.
 func TestLinkThatIsDownAtTheStart(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.since(func() { h.events <- netif.LinkChanged{Index: 7, Name: "eth0"} })
@@ -72,7 +72,7 @@ func TestLinkThatIsDownAtTheStart(t *testing.T) {
 	})
 }
 
-// Nobody can ask this host on a link that is down, but its MACs are known still.
+// For a link that is down, the member key lists the MACs, but no address to probe.
 func TestDescribeALinkThatIsDown(t *testing.T) {
 	identities := func(h *fakeHost) {
 		mac := net.HardwareAddr{2, 0, 0, 0, 0, 7}

@@ -42,8 +42,9 @@ func (a *agent) newLocator() (locator, error) {
 	return locator{a, has, map[string]*link.Link{}}, err
 }
 
-// locate returns the site of an address that was at another one, or at none, and opens its link if necessary. If
-// there is no interface, or its wire cannot be opened, the link is a missing one. Only the latter is an error.
+// locate finds the current site of an address, given its previous site if it had one, and opens the link if necessary. If
+// there is no interface, or its wire cannot be opened, the site gets a link with Missing set. Only the second case is an
+// error.
 func (l locator) locate(v config.VIP, was site) (site, error) {
 	if v.Unbound {
 		return site{link: l.noLink}, nil
@@ -234,7 +235,7 @@ func (s *slot) wanted() *placement {
 	return &placement{cfg: *s.vip.Config(), site: site{s.vip.Link(), s.last}}
 }
 
-// moveTo changes the site of what is wanted. On another link it needs another VIP.
+// moveTo changes the site of the slot's wanted VIP. A move to another link needs a new VIP.
 func (s *slot) moveTo(to site) {
 	switch {
 	case s.ending:

@@ -214,7 +214,7 @@ func (a *agent) loop(ctx context.Context, o Options, events <-chan netif.Event) 
 		var err error
 		alive.Turn(loopWatchdog)
 		select {
-		case now := <-tick.C: // also shows that the loop turns
+		case now := <-tick.C: // also shows that the loop is not stuck
 			a.noteFormerHeard(keys, now.Add(-loopWatchdog))
 			a.env.Failover.CheckSize()
 		case <-stopped:

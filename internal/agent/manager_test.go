@@ -78,7 +78,7 @@ func TestServiceManagerHearsOfReadiness(t *testing.T) {
 	}
 }
 
-// A reload is told with its time, also one that was refused, and then that it is over.
+// The service manager is told when a reload begins and when it ends, even if the reload is refused.
 func TestServiceManagerHearsOfReloads(t *testing.T) {
 	m := &told{}
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), managed(m, 0), func(h *fakeHost) {
@@ -99,7 +99,7 @@ func TestServiceManagerHearsOfReloads(t *testing.T) {
 	})
 }
 
-// The watchdog hears nothing while a loop is stuck.
+// The agent sends no watchdog notification while a loop is stuck.
 func TestServiceManagerWatchdog(t *testing.T) {
 	m := &told{}
 	prepare := func(h *fakeHost) {
@@ -124,7 +124,7 @@ func TestServiceManagerWatchdog(t *testing.T) {
 	})
 }
 
-// A service manager that does not read keeps nothing from the end of the process.
+// A service manager that does not read its socket cannot block the agent's exit.
 func TestServiceManagerDoesNotRead(t *testing.T) {
 	unread := func(ctx context.Context, _ string) error { <-ctx.Done(); return ctx.Err() }
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) { h.manager = daemon.ServiceManager{Notify: unread} }, func(h *fakeHost) {

@@ -56,7 +56,7 @@ func (p *pools) start(known []discovery.Instance, b *background) {
 	})
 }
 
-// restore goes on from the instances that the previous process knew, unless the Consul agent has answered.
+// restore starts from the service instances that the previous process saved, unless the Consul agent has answered.
 func (p *pools) restore(known []discovery.Instance, b *background) {
 	poll, _ := p.poll.Get()
 	if answered := len(poll.Instances) > 0 || (poll.Instances != nil && poll.Err == nil); !answered {

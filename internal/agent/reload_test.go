@@ -342,8 +342,9 @@ func TestInterfaceIsDeletedAfterAReload(t *testing.T) {
 	}
 }
 
-// A killed owner's address must stay until its lock is free, which the check_ttl that runs decides.
-func TestReloadKeepsAddressesForTheRunningCheck(t *testing.T) {
+// A killed owner's address must stay bound until its lock is free. That depends on the running check_ttl, which a reload
+// cannot change.
+func TestReloadRaisesDeadManForTheRunningCheckTTL(t *testing.T) {
 	from, err := config.Parse("from.hcl", []byte(`
 		consul {
 			session_ttl = "2m"
@@ -359,7 +360,7 @@ func TestReloadKeepsAddressesForTheRunningCheck(t *testing.T) {
 	assert.Equal(t, config.DefaultDeadMan, to.VIPs[0].DeadMan, "the file says so after a restart")
 }
 
-// A dead_man that is short for its own check_ttl is the operator's choice.
+// A reload accepts a dead_man that is too short for the check_ttl in the same file, because the operator chose both.
 func TestReloadKeepsAShortDeadMan(t *testing.T) {
 	cfg, err := config.Parse("test.hcl", []byte(`vip "10.0.0.1" { dead_man = "3s" }`))
 	require.NoError(t, err)

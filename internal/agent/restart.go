@@ -18,7 +18,8 @@ import (
 // The limits of the waits before a restart. The addresses are served meanwhile, and giving up would move them all.
 const (
 	restartStep = time.Second // for moves that are under way, and for the disk
-	// restartStall is for Consul, for which the process that follows a crash waits as long. The checks wait as long for the disk.
+	// restartStall limits the wait for Consul. A new process waits equally long for Consul after a crash, and so do the checks
+	// for their saved results.
 	restartStall = 3 * time.Second
 	// restartPerAddress is added to both, because the keys are written and read as a whole.
 	restartPerAddress = 10 * time.Millisecond
@@ -65,7 +66,8 @@ func (a *agent) beginRestart(r Restart) {
 	})
 }
 
-// endUnadoptable hands over the addresses that a reload of next would. Only this process is sure to have their hooks.
+// endUnadoptable hands over the addresses that the configuration next removes or moves. The next process may no longer have
+// their hooks.
 func (a *agent) endUnadoptable(next *config.Config) {
 	d, err := a.decide(next)
 	if err != nil {
@@ -92,8 +94,8 @@ func owning(vips []*vip.VIP) []*vip.VIP {
 	return slices.DeleteFunc(slices.Clone(vips), func(v *vip.VIP) bool { return !v.Owning() })
 }
 
-// prepareRestart leaves word for the next process, in Consul and in the saved state. It returns why this one has to stop as
-// usual, or nil. Even then it saves the state, for the results of the checks.
+// prepareRestart records the planned restart in Consul and in the saved state. It returns an error if this process has to
+// stop as usual instead. Even then it saves the state, so that the next process has the results of the checks.
 func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle error) error {
 	extra := time.Duration(len(vips)) * restartPerAddress
 	save := func(left []netip.Addr) error {

@@ -69,7 +69,7 @@ func (s *serviceChecks) update(to *config.Config) {
 	}
 }
 
-// start starts a check, which goes on from a state if that is known.
+// start starts a check from its previous state, if that is known.
 func (s *serviceChecks) start(cfg config.Check, from health.State) *serviceCheck {
 	c, previousResult := &serviceCheck{cfg: cfg, digest: health.Digest(cfg), since: time.Now()}, s.previousResult
 	c.state.Set(from)
@@ -101,7 +101,7 @@ func (s *serviceChecks) results() (map[string]health.State, map[string]string) {
 	return states, digests
 }
 
-// restore lets the checks that have no result, because they ask the Consul agent, go on from that of the previous process.
+// restore gives the previous process's results to the checks that have none yet because the Consul agent does not answer.
 func (s *serviceChecks) restore(results map[string]health.State) {
 	for name, c := range s.running {
 		if state, _ := c.state.Get(); !state.Known && c.cfg.Service != "" && results[name].Known {

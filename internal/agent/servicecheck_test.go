@@ -18,7 +18,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// fakeServices is a Consul agent with services, of which some are not fit, by the reason.
+// fakeServices is a fake Consul agent. It has a reason for each service that is unfit.
 type fakeServices struct {
 	mu    sync.Mutex // guards all following fields
 	unfit map[string]string
@@ -132,7 +132,7 @@ func TestReloadOfServiceChecks(t *testing.T) {
 		assert.Equal(t, asked, f.count("web"), "it does not run any more")
 		reload(load(twoChecks, `require = ["web", "db"]`), errors.New("check web: no disk"))
 
-		// A check that is the same goes on, another one begins anew.
+		// An unchanged check keeps running, and a changed one restarts.
 		before := f.count("web")
 		reload(load(twoChecks, `require = ["web", "db"]; priority = 7`), errors.New("check web: no disk"))
 		assert.InDelta(t, before+1, f.count("web"), 1)
@@ -146,9 +146,9 @@ func TestReloadOfServiceChecks(t *testing.T) {
 	})
 }
 
-// A reload changes what an address requires, and what becomes of it if no host is fit, at once: an owner
-// that is not fit for what was required must not release the address for that.
-func TestReloadOfFitnessAtOnce(t *testing.T) {
+// A reload changes require and when_none_fit in one step. Otherwise an owner could release the address because of a check
+// that is no longer required.
+func TestReloadChangesRequireAndWhenNoneFitTogether(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
 	from := fixture.Config(t, twoChecks, `10.0.0.1 require = ["web"]`, `10.0.0.2 require = ["db"]`)
 	to := fixture.Config(t, twoChecks, `10.0.0.1 require = ["db"]; when_none_fit = "release"`, `10.0.0.2 require = ["db"]`)

@@ -241,7 +241,7 @@ func (r *reporter) serviceState(ctx context.Context) (line string, ready bool) {
 	return strings.Join(texts, "; "), ready
 }
 
-// served describes the addresses that this host serves, of so many.
+// served returns a line such as "serves 2 of 3 addresses: ...".
 func served(names []string, of int) string {
 	slices.Sort(names)
 	text := fmt.Sprintf("serves %d of %d addresses", len(names), of)

@@ -24,7 +24,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// status returns what the agent tells of itself.
+// status returns the agent's local status.
 func (h *fakeHost) status(t *testing.T) *status.Snapshot {
 	t.Helper()
 	synctest.Wait()
@@ -33,7 +33,7 @@ func (h *fakeHost) status(t *testing.T) *status.Snapshot {
 	return s
 }
 
-// A standby tells of its addresses, its checks and Consul.
+// A standby's status shows its addresses, its checks and its contact with Consul.
 func TestLocalStatusOfAStandby(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
 	cfg := fixture.Config(t, twoChecks+"\nnode_name = \"h1\"", "10.0.0.3",
@@ -84,7 +84,7 @@ func TestLocalStatusOfAStandby(t *testing.T) {
 	})
 }
 
-// Checks that have not run are not known, and a link that is down is a reason.
+// The status shows a check that has not run as unknown, and names a link that is down as the reason for being ineligible.
 func TestLocalStatusOfAnIneligibleHost(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{}, asked: map[string]int{}}
 	cfg := fixture.Config(t, "check \"web\" {\nservice = \"web\"\nrise = 9\n}", `10.0.0.1 require = ["web"]`, "10.0.0.2")
@@ -125,7 +125,7 @@ func TestLocalStatusOfADrainedHost(t *testing.T) {
 	}
 }
 
-// A check of another host tells what it has missed.
+// The status shows the misses of a host check.
 func TestLocalStatusOfAHostCheck(t *testing.T) {
 	vips := []string{"10.0.0.1", "10.0.0.2"}
 	runFakeHost(t, fixture.Config(t, "", vips...), onSegment, func(h *fakeHost) {
@@ -202,7 +202,7 @@ func counted(s *status.Snapshot) (all []status.Address) {
 	return all
 }
 
-// The socket, /v1/status and the metrics say of an address what its lock was told.
+// The socket, /v1/status and the metrics all agree with what the agent passes to package lease.
 func TestViewsAgree(t *testing.T) {
 	const addr = "10.0.0.1"
 	for name, test := range map[string]struct {
@@ -249,7 +249,7 @@ func TestViewsAgree(t *testing.T) {
 	}
 }
 
-// Every series exists from the start, and changes with what it is about.
+// Every metric series exists from the start, and counts its events.
 func TestCounters(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
 	prepare := func(h *fakeHost) { onSegment(h); h.services = f }
@@ -286,7 +286,7 @@ func TestCounters(t *testing.T) {
 	})
 }
 
-// The keys of the time before Consul went away are no news: without a session this host takes nothing.
+// Without a session this host takes no address, whatever the keys said before the outage.
 func TestStatusWithoutASession(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		contested := leasestate.Record{State: leasestate.RecordContested, Contested: &leasestate.Contested{MAC: "02:00:00:00:00:99"}}
@@ -326,7 +326,7 @@ func TestReady(t *testing.T) {
 	})
 }
 
-// A kernel that does not answer the loop is found.
+// The loop is reported as stuck if a request to the kernel hangs.
 func TestStuckLoops(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) {
 		h.onPrioritize = func() { time.Sleep(time.Minute) }

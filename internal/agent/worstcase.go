@@ -31,7 +31,7 @@ func logWorstCases(log hclog.Logger, cfg *config.Config) {
 	deadMan, proving, bound := time.Duration(0), announcer.UnmeasuredSilence, false
 	checking, slowest := true, time.Duration(0)
 	for _, v := range cfg.Settings() {
-		if v.Unbound { // Consul alone says who has it
+		if v.Unbound { // only the lock decides the owner
 			checking = false
 			continue
 		}
@@ -54,7 +54,7 @@ func logWorstCases(log hclog.Logger, cfg *config.Config) {
 	worst := func(failure string, args ...any) {
 		log.Info("worst case", append([]any{"failure", failure}, args...)...)
 	}
-	if !bound { // where the addresses lead meanwhile is up to the hooks
+	if !bound { // with bind = false, hooks move the address, so only the lock's times are known
 		worst("this process is killed or frozen", "taken_over_within", detected.String())
 		worst("this host dies, or cannot reach Consul's servers", "taken_over_within", (2 * ttl).String(), "usually", "some 6s, as Serf notices")
 		return

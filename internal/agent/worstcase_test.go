@@ -41,7 +41,7 @@ func TestWorstCasesOfAStrictTakeover(t *testing.T) {
 	}
 }
 
-// Nothing removes an address that only hooks serve.
+// With bind = false the kernel does not remove the address, so the log gives no time for that.
 func TestWorstCasesOfUnboundAddresses(t *testing.T) {
 	const hook = `hook "attach" {
 		on      = ["acquired"]

@@ -82,7 +82,7 @@ func (j *journal) news() (lines []string) {
 	return lines
 }
 
-// needed are the permissions of an instance.
+// needed are the permissions of an agent.
 var needed = []Permission{
 	{"key", "write", "p/"}, {"session", "read", ""}, {"session", "write", "h1"}, {"agent", "read", "h1"}, {"service", "write", "s"},
 }

@@ -63,8 +63,7 @@ func TestAnEndlessAnswer(t *testing.T) {
 	}
 }
 
-// TestFollowUntilTheDeadline has answers come faster than they are asked for: the next request
-// would be sent after the deadline.
+// Consul answers at once, so Follow pauses between its requests. The deadline falls into such a pause.
 func TestFollowUntilTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		none := func() io.Reader { return strings.NewReader("[]") }
@@ -79,8 +78,8 @@ func TestFollowUntilTheDeadline(t *testing.T) {
 	})
 }
 
-// FuzzAnswers gives each kind of request an answer that may not be Consul's. Nothing may be
-// concluded from it that it does not say.
+// FuzzAnswers gives each kind of request an arbitrary answer. The client must not report anything that the answer does not
+// say.
 func FuzzAnswers(f *testing.F) {
 	const lock = `[{"Key":"p/a/.lock","Value":"e30=","Session":"id","ModifyIndex":7,"CreateIndex":7,"Flags":0}]`
 	for kind, body := range []string{

@@ -29,7 +29,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// self is an agent that tells its name, and keeps the tokens of the requests.
+// self is a fake Consul agent that returns its name, and records the tokens of the requests.
 type self struct{ tokens []string }
 
 func (s *self) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -242,8 +242,8 @@ func TestClientCertificateIsAskedFor(t *testing.T) {
 	assert.Equal(t, 1, bytes.Count(log.Bytes(), []byte("CONSUL_CLIENT_CERT")), log.String())
 }
 
-// The next connection shows a certificate that was replaced, but not one that is
-// half written: then it shows the last one, because the first may have expired.
+// The next connection uses a replaced certificate. If the file is half written, it uses the last good certificate, and not
+// the first one, which may have expired.
 func TestClientCertificateReplaced(t *testing.T) {
 	noEnvironment(t)
 	var shown []string
@@ -310,7 +310,7 @@ func TestCAReplaced(t *testing.T) {
 	}
 }
 
-// A connection that the agent accepts and never answers keeps its place for seconds only.
+// If the TLS handshake hangs, the connection is given up within seconds.
 func TestHandshakeHangs(t *testing.T) {
 	noEnvironment(t)
 	server := httptest.NewUnstartedServer(new(self))
@@ -328,7 +328,7 @@ func TestHandshakeHangs(t *testing.T) {
 	ask(t, client)
 }
 
-// hanging keeps its first connection to itself.
+// hanging accepts its first connection, and never answers on it.
 type hanging struct {
 	net.Listener
 	first net.Conn

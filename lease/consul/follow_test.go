@@ -252,9 +252,8 @@ func TestHistoryCountsWhenTheIndexGoesBack(t *testing.T) {
 	})
 }
 
-// A leader that has not replayed its log yet answers with a lower index, but is not
-// another history.
-func TestALateLeaderIsNotAnotherHistory(t *testing.T) {
+// A leader that has not replayed its log yet answers with a lower index. That must not count as a restored snapshot.
+func TestALateLeaderIsNotTakenForARestore(t *testing.T) {
 	followed(t, func(f *following) {
 		<-f.news
 		f.Advance(100)
@@ -337,7 +336,7 @@ func TestFollowEndsWithItsContextDuringAReread(t *testing.T) {
 
 // A snapshot may be restored before an answer has shown the last write. The index
 // then never goes back from one answer to the next.
-func TestAnIndexBelowAWriteOfOursIsAnotherHistory(t *testing.T) {
+func TestAnIndexBelowOurLastWriteShowsARestore(t *testing.T) {
 	f := follower{client: &Client{writer: &writer{}}, keys: state.NewKeys("p")}
 	f.client.writer.wrote(160)
 	f.client.writer.wrote(150)
@@ -355,7 +354,7 @@ func TestAnIndexBelowAWriteOfOursIsAnotherHistory(t *testing.T) {
 
 // After a restore, a write to another key may get the index of a lost one. A member that waits for a
 // later index, because its write must have one, would wait for ever.
-func TestAnotherKeyAtTheSameIndexIsAnotherHistory(t *testing.T) {
+func TestAnotherKeyAtTheSameIndexShowsARestore(t *testing.T) {
 	list := func(a, b uint64) listResult {
 		return listResult{List: state.List{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}}
 	}
@@ -418,7 +417,7 @@ func TestFollowAfterManyRereads(t *testing.T) {
 }
 
 // While the watch fails, a snapshot is restored and a key is written at the index that it had before.
-func TestAnotherValueAtTheSameIndexIsAnotherHistory(t *testing.T) {
+func TestAnotherValueAtTheSameIndexShowsARestore(t *testing.T) {
 	followed(t, func(f *following) {
 		write := func(node string) { f.Put("p/a/.lock", `{"state":"held","node":"`+node+`"}`, "") }
 		latest := func() seen {

@@ -52,9 +52,9 @@ func (c *Client) startTake(i int) <-chan result {
 	return start(func() error { _, err := c.Take(context.Background(), nil, lockOp(i, "s")); return err })
 }
 
-// Two writes hang on a dead leader. A take breaks off the older one as soon as it is
-// TakeTry old. From then on takes have a slot of their own.
-func TestATakeDoesNotWaitForATransactionThatHangs(t *testing.T) {
+// Two writes hang on a dead leader. A steal cancels the older one as soon as it is TakeTry old. From then on steals have a
+// slot of their own.
+func TestAStealDoesNotWaitForATransactionThatHangs(t *testing.T) {
 	written(t, func(c *Client, f *simconsul.Consul) {
 		f.On(f.OrHang(nil))
 		first := c.startCommit(1)
@@ -79,8 +79,8 @@ func TestATakeDoesNotWaitForATransactionThatHangs(t *testing.T) {
 	})
 }
 
-// A single read gives its slot away as well.
-func TestATakeDoesNotWaitForAReadThatHangs(t *testing.T) {
+// A steal also cancels a single read that hangs.
+func TestAStealDoesNotWaitForAReadThatHangs(t *testing.T) {
 	written(t, func(c *Client, f *simconsul.Consul) {
 		f.On(f.OrHang(nil))
 		var reads [2]<-chan result
@@ -97,8 +97,8 @@ func TestATakeDoesNotWaitForAReadThatHangs(t *testing.T) {
 	})
 }
 
-// A transaction of a Consul that is well is not broken off.
-func TestATakeWaitsForATransactionThatIsAnswered(t *testing.T) {
+// A steal does not cancel a transaction that Consul answers in time.
+func TestAStealWaitsForATransactionThatIsAnswered(t *testing.T) {
 	written(t, func(c *Client, f *simconsul.Consul) {
 		f.On(simconsul.Only("/v1/txn", func(http.ResponseWriter, *http.Request) bool {
 			time.Sleep(20 * time.Millisecond)
@@ -116,8 +116,8 @@ func TestATakeWaitsForATransactionThatIsAnswered(t *testing.T) {
 	})
 }
 
-// Takes that hang give up their slots after TakeTry, and leave one to others.
-func TestTakesDoNotKeepOthersWaiting(t *testing.T) {
+// Steals that hang give up their slots after TakeTry, and leave one slot to other writes.
+func TestStealsDoNotBlockOtherWrites(t *testing.T) {
 	written(t, func(c *Client, f *simconsul.Consul) {
 		f.On(f.OrHang(nil))
 		ctx, cancel := context.WithCancel(context.Background())
@@ -140,8 +140,8 @@ func TestTakesDoNotKeepOthersWaiting(t *testing.T) {
 	})
 }
 
-// The takes of one moment share transactions.
-func TestTakesShareTransactions(t *testing.T) {
+// Concurrent steals share transactions.
+func TestStealsShareTransactions(t *testing.T) {
 	written(t, func(c *Client, f *simconsul.Consul) {
 		sizes := transactions(f)
 		var takes []<-chan result
@@ -159,8 +159,8 @@ func TestTakesShareTransactions(t *testing.T) {
 	})
 }
 
-// A take that nobody wants any more is not sent.
-func TestATakeThatIsNotWanted(t *testing.T) {
+// A steal is not sent if its caller no longer wants it.
+func TestAnObsoleteStealIsNotSent(t *testing.T) {
 	written(t, func(c *Client, f *simconsul.Consul) {
 		var wanted atomic.Bool
 		take := start(func() error { _, err := c.Take(context.Background(), wanted.Load, lockOp(1, "s")); return err })

@@ -26,8 +26,7 @@ type sent struct {
 	body  string
 }
 
-// sentBy returns what a client with these flags sends when use calls it. Nothing is
-// answered well.
+// sentBy returns the requests that a client with these flags sends when use calls it. No request gets a valid answer.
 func sentBy(t *testing.T, flags Flags, use func(context.Context, *Client)) []sent {
 	t.Helper()
 	var (
@@ -70,8 +69,8 @@ var requests = map[string]func(context.Context, *Client){
 	"/v1/agent/service/deregister/id": func(ctx context.Context, c *Client) { _ = c.Deregister(ctx, "id") },
 }
 
-// bodies are the parts of a body that name a namespace and a partition of their own.
-// Consul takes the ones of the address for none of them.
+// bodies are the parts of a request's body that must name the namespace and the partition themselves. Consul does not apply
+// the URL's parameters to them.
 var bodies = map[string]struct {
 	parts     func(t *testing.T, body string) []map[string]any
 	partition bool // a part also names its partition

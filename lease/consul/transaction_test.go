@@ -78,8 +78,7 @@ func TestWritesShareTransactions(t *testing.T) {
 	})
 }
 
-// TestLongValues writes together what is too much for one transaction, and a value that is too long
-// for any.
+// TestLongValues writes values that together exceed one transaction, and one value that exceeds it alone.
 func TestLongValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := simconsul.New(t)

@@ -6,11 +6,11 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// LocalNode is the node name of the local Consul agent. An instance beside it has
+// LocalNode is the node name of the local Consul agent. An agent beside it has
 // the same name unless its configuration sets another. It needs read access to the
-// agent.
+// Consul agent.
 //
-// Deprecated: Use [Operator.LocalInstance], which also finds an instance with a configured name.
+// Deprecated: Use [Operator.LocalInstance], which also finds an agent with a configured name.
 func (o *Operator) LocalNode(ctx context.Context) (string, error) {
 	agent, err := o.consul.Agent(ctx)
 	return agent.NodeName, o.explain(ctx, err, consul.Permission{Resource: "agent", Access: "read", Segment: agent.NodeName})

@@ -30,7 +30,7 @@ type Drained struct {
 // Kept is an address that a drained node still holds, and why.
 type Kept struct{ VIP, Why string }
 
-// Drain tells the instance called node to transfer every address and to contend
+// Drain tells the agent called node to transfer every address and to contend
 // for none, until Undrain. It waits until the node holds only addresses that no
 // other member can take. A node that is not a member can be drained as well. The
 // error is ErrPending if ctx ended before that; the node stays drained.

@@ -102,7 +102,7 @@ func TestHandOverRefused(t *testing.T) {
 	})
 }
 
-// Each ends the wait for an owner that does not react, and leaves no request behind.
+// The owner does not react. However the command's wait ends, it leaves no request in Consul.
 func TestHandOverThatDoesNotHappen(t *testing.T) {
 	for want, happens := range map[string]func(cluster){
 		"not done yet: h1 holds it (release requested from h1 to h3); time is up": func(cluster) {},

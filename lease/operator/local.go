@@ -11,12 +11,12 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// errRenaming means that an instance is about to follow its Consul agent to a new name.
+// errRenaming means that an agent is about to follow its Consul agent to a new name.
 var errRenaming = errors.New("has not followed its Consul agent to the new node name yet")
 
-// LocalInstance returns the name of the instance that uses the local Consul agent, which its configuration may have
-// set. If the keys show none, it is the agent's node name. If the agent has just got a new name, LocalInstance waits
-// until the instance's session under the old one has ended. It needs read access to the agent.
+// LocalInstance returns the name of the agent that uses the local Consul agent, which its configuration may have
+// set. If the keys show none, it is the Consul agent's node name. If the Consul agent has just got a new name, LocalInstance waits
+// until the agent's session under the old one has ended. It needs read access to the Consul agent.
 func (o *Operator) LocalInstance(ctx context.Context) (node string, err error) {
 	agent, err := o.consul.Agent(ctx)
 	if err != nil {
@@ -42,7 +42,7 @@ func (o *Operator) LocalInstance(ctx context.Context) (node string, err error) {
 	return node, err
 }
 
-// instanceBeside returns the name of the instance that uses an agent, or else of the one that last did.
+// instanceBeside returns the name of the agent that uses a Consul agent, or else of the one that last did.
 func instanceBeside(s *state.State, agent consul.Agent) (string, error) {
 	here := agent.Identity()
 	beside := func(m state.Member) bool { return here.Address != "" && m.Agent.Address == here.Address }

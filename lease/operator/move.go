@@ -12,7 +12,7 @@ import (
 
 // Move pins the address vip to a node and waits until that node serves it; the owner keeps
 // it. Without a node (to is empty) it chooses the best placed of those that do not hold
-// it, in the instances' own order.
+// it, in the agents' own order.
 //
 // Nothing is written where the address is not known, or where the node does not
 // contend for it, is drained, may be dead or is not fit although another is. The

@@ -1,7 +1,7 @@
-// Package operator is what an operator's commands do: it shows what the instances
+// Package operator is what an operator's commands do: it shows what the agents
 // below a prefix keep in Consul, and writes the keys by which an operator tells
 // them what to do. It has no session and takes part in nothing; its [state.State]
-// is the instances' own, so that it comes to the same conclusions.
+// is the agents' own, so that it comes to the same conclusions.
 //
 // A command reads before it writes and refuses what cannot come true. Then it
 // writes or deletes one key and follows the keys until it sees the result. No
@@ -35,7 +35,7 @@ var errOverruled = errors.New("another client has overridden the request")
 // writeTimeout bounds a write after the command's own context has ended.
 const writeTimeout = 5 * time.Second
 
-// Operator sees and steers the instances below a prefix. Its methods are safe for
+// Operator sees and steers the agents below a prefix. Its methods are safe for
 // concurrent use.
 //
 // Seeing needs read access to the keys, and to sessions for the name of a foreign
@@ -47,7 +47,7 @@ type Operator struct {
 	foreign atomic.Pointer[map[string]consul.Session] // those that hold foreign locks, by ID
 }
 
-// New returns an Operator for the instances that have this prefix.
+// New returns an Operator for the agents that have this prefix.
 func New(client *consul.Client, prefix string) *Operator {
 	return &Operator{consul: client, keys: state.NewKeys(prefix)}
 }

@@ -28,7 +28,7 @@ const (
 	lockKey = "p/10.77.0.100/.lock"
 )
 
-// cluster is a Consul without instances but for those that a test makes up.
+// cluster is a fake Consul. No agent runs; the tests write the members' keys themselves.
 type cluster struct{ *simconsul.Consul }
 
 // operated runs test with an Operator on such a Consul, in a synctest bubble. ctx
@@ -44,13 +44,13 @@ func operated(t *testing.T, test func(ctx context.Context, o *Operator, f cluste
 	})
 }
 
-// join makes an instance a member that contends for the address.
+// join makes an agent a member that contends for the address.
 func (f cluster) join(node string) {
 	f.Begin("of-"+node, "consul-vip")
 	f.Put("p/.members/"+node, fmt.Sprintf(`{"node":%q,"vips":{%q:100}}`, node, vip), "of-"+node)
 }
 
-// hold makes that instance the owner, with the record that it would write itself.
+// hold makes that agent the owner, with the record that it would write itself.
 func (f cluster) hold(node string) {
 	f.Put(lockKey, fmt.Sprintf(`{"state":"held","node":%q,"session":"of-%s"}`, node, node), "of-"+node)
 }
@@ -84,7 +84,7 @@ func TestOperatorRefuses(t *testing.T) {
 	})
 }
 
-// filtered leaves out of every list the keys that begin so.
+// filtered hides the keys with a prefix from every list, as ACLs do.
 func (f cluster) filtered(hidden ...string) {
 	f.On(func(w http.ResponseWriter, r *http.Request) bool {
 		if !r.URL.Query().Has("recurse") {

@@ -11,11 +11,11 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// Release asks the instance that holds the address vip to release it, once: it
+// Release asks the agent that holds the address vip to release it, once: it
 // transfers it to the best placed of the others or, where there is none, releases
 // it and leaves it to others for ten seconds. Release waits for that.
 //
-// Nothing is written where no instance holds the address, where it is fit only there, or where
+// Nothing is written where no agent holds the address, where it is fit only there, or where
 // nobody could take it afterwards.
 // The error is ErrPending if ctx ended before it was released; a request that was not
 // accepted by then is withdrawn.
@@ -97,7 +97,7 @@ func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)
 }
 
-// Withhold pins the address vip to nobody and waits until no instance holds it.
+// Withhold pins the address vip to nobody and waits until no agent holds it.
 // Then it is free, or held by another program that has waited for its lock. It
 // stays so until the pin is changed or deleted. The error is ErrPending if ctx
 // ended before the owner had released it; the pin stays.

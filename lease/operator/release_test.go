@@ -15,8 +15,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// TestReleaseToNobodyFit: the other host would give the address back at once.
-func TestReleaseToNobodyFit(t *testing.T) {
+// The only other host is unfit, and would give the address back at once.
+func TestReleaseWithoutAFitSuccessor(t *testing.T) {
 	operated(t, func(ctx context.Context, o *Operator, f cluster) {
 		f.join("h1")
 		f.hold("h1")
@@ -153,7 +153,7 @@ func TestReleaseWithdrawsARequestThatIsHidden(t *testing.T) {
 	})
 }
 
-// TestReleaseOfAPinnedAddress: nobody would have it for ten seconds, and then the same node.
+// After the release of a pinned address, it would be down for ten seconds and then return to the same node.
 func TestReleaseOfAPinnedAddress(t *testing.T) {
 	operated(t, func(ctx context.Context, o *Operator, f cluster) {
 		f.join("h1")
@@ -166,9 +166,8 @@ func TestReleaseOfAPinnedAddress(t *testing.T) {
 	})
 }
 
-// TestReleaseToNobodyAtAll: the owner would not take the address again after ten seconds, as it does
-// when it is only the last member.
-func TestReleaseToNobodyAtAll(t *testing.T) {
+// No member could take the address. Not even the owner would take it back after ten seconds, as a last member usually does.
+func TestReleaseWithoutAnyEligibleMember(t *testing.T) {
 	for want, key := range map[string]struct{ name, value string }{
 		"h1 holds it (h1 is drained)":                       {"p/.drain/h1", ""},
 		"h1 holds it (pinned to h9, which is not a member)": {"p/" + vip + "/pin", "h9"},

@@ -14,7 +14,7 @@ import (
 
 const sibling = "fd77::100"
 
-// joinWeb makes an instance a member with the group "web", of which it can take these addresses.
+// joinWeb makes an agent a member with the group "web", of which it can take these addresses.
 func (f cluster) joinWeb(node string, vips ...string) {
 	m := state.Member{VIPs: map[string]int{}, Groups: map[string][]string{"web": {vip, sibling}}, Moves: true}
 	for _, name := range vips {

@@ -6,7 +6,7 @@ import "time"
 const contestedBackoffLimit = time.Minute
 
 // Contested describes a stranger: a station that had a lock's address, and is not one of the
-// instances. It stays in the records of the lock for some minutes.
+// agents. It stays in the records of the lock for some minutes.
 type Contested struct {
 	MAC string `json:"mac"` // of the stranger
 	By  string `json:"by"`  // the node that met it last
@@ -16,7 +16,7 @@ type Contested struct {
 	At    time.Time `json:"at"`    // when it was met last
 }
 
-// Backoff is for how long every instance leaves the lock alone after it has seen
+// Backoff is for how long every agent leaves the lock alone after it has seen
 // the record: not at all after the first encounter, which may have been a single
 // forged frame, then 1 s, doubling up to a minute.
 func (c *Contested) Backoff() time.Duration {

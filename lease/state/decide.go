@@ -31,7 +31,7 @@ var (
 )
 
 // Ineligible is why node must not contend for a lock, or nil if s shows no reason. It ignores that a [State.Filtered] list may
-// hide a pin or a drain. Otherwise an instance with a token of least privilege would take no lock at all.
+// hide a pin or a drain. Otherwise an agent with a token of least privilege would take no lock at all.
 func (s *State) Ineligible(name, node string) error {
 	switch pin := s.Pin(name); {
 	case s.Drained(node):

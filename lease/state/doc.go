@@ -1,7 +1,7 @@
-// Package state interprets the keys below the prefix: which instance holds which lock, which
+// Package state interprets the keys below the prefix: which agent holds which lock, which
 // members there are, what operators have requested, and what follows from that.
 //
-// Every instance and every command must reach the same conclusion from the same keys. So
+// Every agent and every command must reach the same conclusion from the same keys. So
 // everything here is a pure function of the keys: the package has no Consul client, no clock and
 // no goroutine. docs/internals/formats.md describes the keys and their JSON.
 //

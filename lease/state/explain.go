@@ -14,7 +14,7 @@ import (
 
 // The states of a lock as seen from outside.
 const (
-	StatusHeld    = "held"    // an instance holds it
+	StatusHeld    = "held"    // an agent holds it
 	StatusForeign = "foreign" // another program holds it, such as `consul lock`
 	StatusFree    = "free"    // no session is on it
 	StatusUnknown = "unknown" // its key is not in a list that is incomplete

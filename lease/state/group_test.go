@@ -199,8 +199,8 @@ func TestDisagreementPreemptsNothingAmongEquals(t *testing.T) {
 	}
 }
 
-// Whatever the members can serve and wherever the locks are, the moves end. The group is then together if
-// one member is fit for all of it.
+// From any placement and any fitness of the members, the locks stop moving. The group is then together if one member is fit
+// for all of it.
 func TestGroupsComeToRest(t *testing.T) {
 	locks := []string{"a", "b", "c"}
 	for seed := range uint64(1000) {

@@ -14,8 +14,8 @@ import (
 // largest is the longest value that Consul stores (limits.kv_max_value_size).
 const largest = 512 << 10
 
-// TestHostileValues writes what no instance writes into the keys of an address and of a node.
-// It must cost little, and nothing follows from it for others.
+// TestHostileValues writes malformed values into the keys of an address and of a node. Reading them must be cheap, and must
+// not affect other addresses.
 func TestHostileValues(t *testing.T) {
 	many := func(format string) string {
 		var b strings.Builder
@@ -50,8 +50,7 @@ func TestHostileValues(t *testing.T) {
 	}
 }
 
-// beside is a healthy address, a, beside values that somebody has written for another address
-// and another node of that name.
+// beside returns keys with a healthy address, a, and with the given values for another address and another node.
 func beside(name string, lock, member, text []byte) *State {
 	pairs := api.KVPairs{
 		{Key: "p/" + name + "/.lock", ModifyIndex: 4, Value: lock},

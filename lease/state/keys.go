@@ -35,7 +35,7 @@ func (k Keys) Pin(name string) string { return k.key(name, pinBase) }
 // lock once.
 func (k Keys) Release(name string) string { return k.key(name, releaseBase) }
 
-// Member is the key of a node's instance. The instance's session is on it, its
+// Member is the key of a node's agent. The agent's session is on it, its
 // value is a [Member].
 func (k Keys) Member(node string) string { return k.key(membersDir, node) }
 
@@ -46,7 +46,7 @@ func (k Keys) Drain(node string) string { return k.key(drainDir, node) }
 func (k Keys) key(dir, base string) string { return k.prefix + "/" + dir + "/" + base }
 
 // split returns the folder and the base of a key below the prefix. Deeper keys are those of others,
-// perhaps of instances with a longer prefix.
+// perhaps of agents with a longer prefix.
 func (k Keys) split(key string) (dir, base string, ok bool) {
 	dir, base, ok = strings.Cut(strings.TrimPrefix(key, k.Folder()), "/")
 	return dir, base, ok && !strings.Contains(base, "/")

@@ -8,23 +8,23 @@ import (
 // MaxPriority is the last of the priorities that a member may be given; 0 is the first.
 const MaxPriority = 1000
 
-// lastRank is added to a member's priorities after a lock was stolen from it. Older instances then
+// lastRank is added to a member's priorities after a lock was stolen from it. Older agents then
 // sort it last too, without knowing why.
 const lastRank = MaxPriority + 1
 
 // unfitRank is added to a member's priority for a lock while its host is unfit, so that it ranks
-// behind all fit members, also for older instances.
+// behind all fit members, also for older agents.
 const unfitRank = 2 * lastRank
 
 // remoteRank is added while its host lacks the subnet of the address, so that it ranks behind the unfit members too.
-// To older instances it is unfit.
+// To older agents it is unfit.
 const remoteRank = 2 * unfitRank
 
-// Member is the value of a member key: an instance that can take locks over.
+// Member is the value of a member key: an agent that can take locks over.
 type Member struct {
 	Node    string `json:"node"`
 	Session string `json:"session"`
-	// VIPs are the locks that the instance holds or contends for, with its
+	// VIPs are the locks that the agent holds or contends for, with its
 	// priority for each; lower goes first. See [Member.Priority].
 	VIPs map[string]int `json:"vips"`
 	// Ineligible are the other locks in its configuration, by the reason why it cannot take them now.
@@ -56,7 +56,7 @@ type Member struct {
 	Restarts  bool    `json:"restarts,omitempty"`
 	// Agent is the Consul agent that it uses.
 	Agent ConsulAgent `json:"consul_agent,omitzero"`
-	// Owner is what the instance wants the others to know about itself: all other
+	// Owner is what the agent wants the others to know about itself: all other
 	// fields of the value.
 	Owner Owner `json:"-"`
 }
@@ -166,10 +166,10 @@ func (m Member) Tier(name string) int { return max(m.VIPs[name], 0) / unfitRank 
 type ConsulAgent struct {
 	Node    string `json:"node"`
 	ID      string `json:"id"`      // Consul's node ID
-	Address string `json:"address"` // host and port, as the other agents reach it
+	Address string `json:"address"` // host and port, as the other Consul agents reach it
 }
 
-// Differs reports whether two agents are known to be different ones, or different installations.
+// Differs reports whether two Consul agents are known to be different ones, or different installations.
 func (a ConsulAgent) Differs(o ConsulAgent) bool {
 	return a.Address != "" && o.Address != "" && (a.Address != o.Address || a.ID != o.ID)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Older instances read and write the first of these.
+// Older agents read and write the first of these.
 func TestMemberAsJSON(t *testing.T) {
 	for name, test := range map[string]struct {
 		member Member
@@ -44,7 +44,7 @@ func TestMemberAsJSON(t *testing.T) {
 			other := m
 			other.Owner = `{"y":2}`
 			assert.False(t, m.Same(other))
-			// An older instance reads its own fields and leaves out the rest.
+			// An older agent reads its own fields and leaves out the rest.
 			var older plainMember
 			require.NoError(t, json.Unmarshal([]byte(test.json), &older))
 			assert.Equal(t, m.VIPs, older.VIPs)
@@ -56,8 +56,7 @@ func TestMemberAsJSON(t *testing.T) {
 	}
 }
 
-// A member that describes nothing reads back what it has written: else it would write its key
-// again and again, which Consul takes for no change.
+// A member key without a description must decode to what was written. Otherwise the member would rewrite its key for ever.
 func TestMemberDescribesNothing(t *testing.T) {
 	owner, err := NewOwner(struct{}{})
 	require.NoError(t, err)
@@ -67,8 +66,7 @@ func TestMemberDescribesNothing(t *testing.T) {
 	assert.True(t, read.Same(written))
 }
 
-// A member that is not fit comes after every one that is, also after one that ranks last,
-// and for older instances too.
+// An unfit member ranks behind all fit ones, even those with a penalty. Older agents compute the same order.
 func TestUnfit(t *testing.T) {
 	for _, priority := range []int{0, 100, MaxPriority} {
 		for _, last := range []bool{false, true} {
@@ -91,7 +89,7 @@ func TestUnfit(t *testing.T) {
 	}
 }
 
-// A member that ranks last comes after every other one, for older instances too.
+// A member that ranks last comes after every other one, for older agents too.
 func TestRankLast(t *testing.T) {
 	for _, priority := range []int{0, 100, MaxPriority} {
 		m := Member{VIPs: map[string]int{"a": priority}}

@@ -10,7 +10,7 @@ import (
 	json "github.com/go-json-experiment/json/v1"
 )
 
-// Owner is what an instance wants readers of a record to know about itself: the
+// Owner is what an agent wants readers of a record to know about itself: the
 // text of a JSON object, or empty. Its fields become fields of the record. This
 // package does not know their meaning; their names must differ from the names of
 // a [Record]'s own fields.

@@ -51,7 +51,7 @@ type ranking struct {
 }
 
 // rankings are the rankings of one State. Each is computed on first use, and is the same on
-// every instance.
+// every agent.
 type rankings struct {
 	free       func() *ranking               // which member should take a lock that is free
 	ideal      func() *ranking               // which member should have it if all locks were free

@@ -176,8 +176,8 @@ func TestBestPlacedIgnoresThePin(t *testing.T) {
 	assert.False(t, ok, "no member contends for it")
 }
 
-// The place in line counts those that would get the lock before: not its owner, and with
-// a pin nobody but that node.
+// A member's position counts the members that would get the lock first. The owner does not count. With a pin, only the
+// pinned node is in line.
 func TestInLine(t *testing.T) {
 	const name = "10.77.0.100"
 	s := contended(1, threeNodes, map[string]string{name: "h1"})

@@ -67,7 +67,7 @@ type Record struct {
 	Hops int `json:"hops,omitempty"`
 	// Nonce is in every RecordHandover whose owner From still serves. The ready and released
 	// frames repeat it, so that no other frame passes for them. It has 12 hexadecimal digits;
-	// older instances write none. In a RecordHeld it only makes the record of a new hold differ
+	// older agents write none. In a RecordHeld it only makes the record of a new hold differ
 	// from the last under the same session, because Consul ignores a write of the same value.
 	Nonce string `json:"nonce,omitempty"`
 	// Keep, in a RecordHeld or a RecordHandover, says that the owner may serve beyond its session if

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Operators' scripts and older instances read this JSON: names, values and the
+// Operators' scripts and older agents read this JSON: names, values and the
 // order of the fields stay as they are.
 func TestRecordAsJSON(t *testing.T) {
 	at := time.Date(2026, 11, 22, 5, 11, 37, 0, time.UTC)
@@ -66,16 +66,16 @@ func TestValuesThatAreNoRecord(t *testing.T) {
 }
 
 // A newer version may add fields, which a rewritten record keeps.
-func TestUnknownFieldsAreTheOwners(t *testing.T) {
+func TestARewrittenRecordKeepsUnknownFields(t *testing.T) {
 	const value = `{"state":"held","node":"h1","host":"10.77.0.1","link":[{"a":1}],"session":"s1"}`
 	r := ParseRecord([]byte(value))
 	assert.Equal(t, Owner(`{"host":"10.77.0.1","link":[{"a":1}]}`), r.Owner)
 	assert.JSONEq(t, value, string(r.Encode()))
 }
 
-// An instance without the newest fields takes them for its own or the owner's, and
-// writes them again. A newer one that reads that knows them.
-func TestAnOlderInstanceKeepsTheNewestFields(t *testing.T) {
+// An older agent does not know the newest fields, but keeps them when it rewrites the record. A newer agent can then still
+// read them.
+func TestAnOlderAgentKeepsTheNewestFields(t *testing.T) {
 	older := slices.DeleteFunc(slices.Clone(recordFields), func(f string) bool { return f == "nonce" || f == "took_from" })
 	for name, value := range map[string]string{
 		"handover": `{"state":"handover","from":"h1","node":"h3","mac":"02:00:00:00:00:01","session":"s3","nonce":"0123456789ab"}`,
@@ -92,7 +92,7 @@ func TestAnOlderInstanceKeepsTheNewestFields(t *testing.T) {
 			assert.JSONEq(t, value, string(read.Encode()))
 			assert.Equal(t, r, ParseRecord(read.Encode()))
 
-			// As an owner before: the fields are lost on nobody, and mean nothing there.
+			// In the entry of a previous owner, the fields are kept but have no effect.
 			before := Record{State: RecordHeld, Node: "h4", Before: read.MayAnswer()}
 			again := ParseRecord(before.Encode())
 			assert.Equal(t, before, again)
@@ -149,7 +149,7 @@ func TestWhatARecordProves(t *testing.T) {
 	assert.False(t, Record{State: RecordHeld, Node: "h2"}.TransferredTo("h2"))
 }
 
-// The next owner makes sure of everybody whose kernel may still have the address.
+// The next owner probes every host whose kernel may still have the address.
 func TestMayAnswer(t *testing.T) {
 	at := time.Unix(0, 0)
 	earlier := []Before{{Node: "h9", TTL: "15s"}}
@@ -223,7 +223,7 @@ func TestRecordOfADeletedKey(t *testing.T) {
 	assert.Equal(t, []Before{{Node: "h2", TTL: "30s"}, h1}, passing.Deleted([]string{"h1", "h2"}).MayAnswer(), "both may have it")
 }
 
-func TestATakeIsToldOnce(t *testing.T) {
+func TestAnUnservedRecordOmitsTheSteal(t *testing.T) {
 	took := Record{State: RecordHeld, Node: "h2", TookFrom: "h1", Reason: ReasonHostDead, Before: []Before{{Node: "h1"}}}
 	assert.Equal(t, Record{State: RecordHeld, Node: "h2", Before: took.Before}, took.Unserved())
 }

@@ -26,7 +26,7 @@ func (s *State) ignore(p *api.KVPair) {
 }
 
 // Strays lists the keys that have no effect, in order. It leaves out those that may
-// belong to instances with a longer prefix.
+// belong to agents with a longer prefix.
 func (s *State) Strays() (strays []Stray) {
 	if len(s.ignored)+len(s.Pins)+len(s.Requests)+len(s.Drains) == 0 {
 		return nil

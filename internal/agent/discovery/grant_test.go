@@ -19,7 +19,7 @@ import (
 
 const a, b = "10.0.0.100", "10.0.0.101"
 
-// host is h1, which decides again and again.
+// host is h1 with its latest decision.
 type host struct {
 	Situation
 	Decision

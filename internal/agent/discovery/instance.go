@@ -43,8 +43,8 @@ type Instance struct {
 	Detail      string // why it is Unhealthy or Unchecked; it does not change with a check's output
 }
 
-// tracked is an instance that the agent has listed. Each doubt about the agent's answers has a start, which no later
-// failure moves, so that an agent that fails now and then is still believed.
+// tracked is an instance that the Consul agent has listed. Each grace period keeps its first start time. Otherwise a Consul
+// agent that fails now and then could prolong it for ever.
 type tracked struct {
 	Instance
 	confirming     bool      // the latest poll found it new, or without a critical check for the first time

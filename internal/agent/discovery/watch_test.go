@@ -191,7 +191,7 @@ func TestReloadOfTheAgentChangesNothing(t *testing.T) {
 	})
 }
 
-func TestAnAgentThatFailsNowAndThenIsBelieved(t *testing.T) {
+func TestIntermittentErrorsDoNotProlongTheGracePeriod(t *testing.T) {
 	for name, c := range map[string]struct {
 		err    error
 		change func(*fakeAgent)

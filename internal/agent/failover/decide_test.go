@@ -37,7 +37,7 @@ func consulLock() *api.KVPair {
 
 func pinTo(node string) *api.KVPair { return &api.KVPair{Key: vip + "/pin", Value: []byte(node)} }
 
-// Of two hosts exactly one goes on, whichever asks.
+// Of two bidders exactly one wins, and both compute the same winner.
 func TestOutbids(t *testing.T) {
 	for name, tt := range map[string]struct{ winner, loser station }{
 		"the lower MAC":          {host(1, signal{}), host(2, signal{})},
@@ -182,7 +182,7 @@ func TestSuperseded(t *testing.T) {
 	}
 }
 
-// TestSignalBytes holds the frames, which other versions read.
+// TestSignalBytes pins the encoding of signals, which other versions read.
 func TestSignalBytes(t *testing.T) {
 	for want, s := range map[announcer.Signal]signal{
 		{0x01, 1, 2, 3, 4}: {kind: kindBid, value: 0x01020304},

@@ -50,7 +50,7 @@ func TestOwnerWithoutConsulRepeatsItsSignal(t *testing.T) {
 	})
 }
 
-func TestOwnerReceives(t *testing.T) {
+func TestOwnerReactsToSignals(t *testing.T) {
 	for name, tt := range map[string]struct {
 		withLock, unfit bool
 		from            byte
@@ -83,7 +83,8 @@ func TestOwnerReceives(t *testing.T) {
 	}
 }
 
-// One refused request makes an owner signal, and a standby offers if it is not fit. With Consul, the ranking decides that.
+// After one refused request, an unfit owner signals and gets offers. It ignores them while Consul answers, because the
+// ranking then chooses the successor.
 func TestAHolderWithConsulTakesNoOffer(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(true)
@@ -186,7 +187,7 @@ func TestHooksRunAgainAfterASplitBrain(t *testing.T) {
 }
 
 // The kernel of a dead process answers until dead_man has passed.
-func TestOwnerOutwaitsMereAnswers(t *testing.T) {
+func TestOwnerWaitsDeadManForARivalWithoutSignals(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(false)
 		r.set(func() { r.answering = []byte{h1} })
@@ -229,7 +230,8 @@ func TestStoppedIsSentTwice(t *testing.T) {
 	})
 }
 
-// An unknown host with newer keys has joined since. Any other is forgotten, and the owner would veto its bid.
+// An unknown host with newer keys has joined recently, so its offer counts. Any other unknown host is a former member, whose
+// bid the owner would veto.
 func TestOfferOfAnUnknownHost(t *testing.T) {
 	for index, stays := range map[uint32]bool{0: true, 99: true, 101: false} {
 		inRig(t, func(t *testing.T, r *rig) {

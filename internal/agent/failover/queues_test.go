@@ -11,7 +11,7 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-func TestABidOutlastsItsQueue(t *testing.T) {
+func TestBidWaitsUntilItsSignalsHaveLeftTheQueue(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
 		r.set(func() { r.queue = 150 * ms })
@@ -21,7 +21,7 @@ func TestABidOutlastsItsQueue(t *testing.T) {
 }
 
 // The worse bidder has not heard of the better one yet, and may bind the address.
-func TestABidOutlastsAWorseOne(t *testing.T) {
+func TestBidWaitsUntilAWorseBidHasEnded(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
 		r.ownerDies()
@@ -31,7 +31,7 @@ func TestABidOutlastsAWorseOne(t *testing.T) {
 }
 
 // A bidder that is short of CPU goes on after a gap in which another bid would have ended.
-func TestABidOutlastsOneWithGaps(t *testing.T) {
+func TestBidWaitsLongerForAStarvedBidder(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()
 		r.ownerDies()
@@ -42,7 +42,7 @@ func TestABidOutlastsOneWithGaps(t *testing.T) {
 	})
 }
 
-func TestAClearanceOutlastsItsQueue(t *testing.T) {
+func TestClearanceWaitsUntilItsSignalsHaveLeftTheQueue(t *testing.T) {
 	for queue, takes := range map[time.Duration]time.Duration{150 * ms: 150 * ms, time.Hour: flushTimeout} {
 		inRig(t, func(t *testing.T, r *rig) {
 			r.set(func() { r.queue = queue })
@@ -53,7 +53,7 @@ func TestAClearanceOutlastsItsQueue(t *testing.T) {
 	}
 }
 
-func TestAClearanceOutlastsABid(t *testing.T) {
+func TestClearanceWaitsUntilABidHasEnded(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		cleared := r.awaitClearance(false)
 		r.keepHearing(h3, signal{kind: kindBid, value: 100}, bidSpacing, 300*ms)
@@ -63,7 +63,7 @@ func TestAClearanceOutlastsABid(t *testing.T) {
 	})
 }
 
-// A near gateway says nothing about the queues of a stand-in.
+// A quick answer of the gateway does not show that the signals have reached a stand-in with a congested port.
 func TestAClearanceWaitsForTheStandInItself(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.hear(h3, signal{kind: kindServing})
@@ -100,7 +100,7 @@ func TestAClearanceWaitsForTheKernelOfAFrozenStandIn(t *testing.T) {
 	})
 }
 
-// The better bidder has only begun, and gets the kernel's answer. An unbind would cost a second takeover.
+// The better bidder has only just begun, and will give up when this kernel answers. An unbind would cost a second takeover.
 func TestABetterBidDuringTheBindIsTooLate(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.outage()

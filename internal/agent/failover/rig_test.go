@@ -95,7 +95,7 @@ type world struct {
 
 	sent      []sentSignal
 	polls     int
-	freed     error            // why the lock was
+	freed     error            // why the lock was freed
 	asked     []announcer.Host // by the latest proof
 	stoodIn   []Loss
 	gaveWay   string // the reason
@@ -153,7 +153,7 @@ func (r *rig) set(change func()) {
 	synctest.Wait()
 }
 
-// pass lets time pass, and everything that is due then.
+// pass advances the time, and lets everything run that is due then.
 func (r *rig) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()

@@ -11,8 +11,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
-// FuzzEnvironment checks that a program gets each text of others as the value of one variable,
-// in one short line, and all other variables as they are.
+// FuzzEnvironment checks that untrusted text reaches a hook as one short line in one variable, and changes no other
+// variable.
 func FuzzEnvironment(f *testing.F) {
 	f.Add("h1", "h2", "eth0", "the lock was released")
 	f.Add("h1\x00LD_PRELOAD=/tmp/x.so", "$(reboot)", "", "a\nb\x1b[2J")

@@ -90,7 +90,7 @@ func (r *run) log() []string {
 	return ran
 }
 
-// serve has the address acquired.
+// serve posts the address's acquired event.
 func (r *run) serve() {
 	r.Post(Event{Kind: config.HookAcquired, Address: vip})
 	r.log()
@@ -135,8 +135,8 @@ func TestHooksRunInOrder(t *testing.T) {
 	})
 }
 
-// Of what comes and goes while a hook hangs, the last is reported.
-func TestEventsWait(t *testing.T) {
+// Of the events that arrive while a hook hangs, only the last one is reported.
+func TestEventsMergeWhileAHookRuns(t *testing.T) {
 	bubble(t, hooks(5*time.Second, "a"), func(r *run) {
 		r.set(time.Second, nil)
 		for _, kind := range []config.HookEvent{
@@ -156,7 +156,7 @@ func TestEventsWait(t *testing.T) {
 	})
 }
 
-// A hook that fails or hangs keeps nobody for longer than its timeout.
+// A hook that fails or hangs delays later hooks by its timeout at most.
 func TestHookHangs(t *testing.T) {
 	for name, test := range map[string]struct {
 		takes time.Duration
@@ -181,7 +181,7 @@ func TestHookHangs(t *testing.T) {
 	}
 }
 
-// A hook that must succeed is tried again, later and later, until it does or something else comes.
+// With Insist, a failed hook is retried with growing pauses, until it succeeds or another event replaces it.
 func TestInsist(t *testing.T) {
 	for name, end := range map[string]func(r *run){
 		"succeeds": func(r *run) { r.set(0, nil) },
@@ -213,8 +213,8 @@ func TestInsist(t *testing.T) {
 	}
 }
 
-// The hook that fails is replaced by another, which has to succeed as well.
-func TestInsistOnAReplacement(t *testing.T) {
+// A reload replaces the failing hook, and the retries go on with the new one.
+func TestInsistRetriesAReplacedHook(t *testing.T) {
 	bubble(t, hooks(5*time.Second, "a", "b"), func(r *run) {
 		r.set(0, errors.New("status 500"))
 		var last error
@@ -232,7 +232,7 @@ func TestInsistOnAReplacement(t *testing.T) {
 	})
 }
 
-// An address leaves the configuration together with its hook, which still hears that it was released.
+// A reload removes an address and its hook. That hook still runs for the released event.
 func TestHooksOfARemovedAddress(t *testing.T) {
 	list := hooks(5*time.Second, "a", "b")
 	list[0].VIPs = []netip.Addr{vip}
@@ -270,7 +270,7 @@ func TestFormerAddressesAreForgotten(t *testing.T) {
 	require.Contains(t, r.former, vip)
 }
 
-// A program that must succeed for an ownership is killed when that ends; no other is.
+// The end of an ownership kills a running hook only if its event has Insist.
 func TestInsistEndsWithTheOwnership(t *testing.T) {
 	for insist, want := range map[bool]time.Duration{true: time.Second, false: 5 * time.Second} {
 		bubble(t, hooks(5*time.Second, "a"), func(r *run) {
@@ -291,7 +291,7 @@ func TestInsistEndsWithTheOwnership(t *testing.T) {
 }
 
 // Only the hooks that failed are run again.
-func TestInsistOnTheRest(t *testing.T) {
+func TestInsistRetriesOnlyFailedHooks(t *testing.T) {
 	bubble(t, hooks(5*time.Second, "a", "b"), func(r *run) {
 		r.program = func(ctx context.Context, args, env []string) command.Result {
 			result := r.start(ctx, args, env)
@@ -306,7 +306,7 @@ func TestInsistOnTheRest(t *testing.T) {
 	})
 }
 
-// While an address leaves, nothing tries to get it. If it stays, that begins anew.
+// The retries of the acquired hook stop at pre_release. They start again if the address stays.
 func TestInsistEndsBeforeARelease(t *testing.T) {
 	bubble(t, hooks(5*time.Second, "a"), func(r *run) {
 		r.set(0, errors.New("status 500"))
@@ -323,8 +323,8 @@ func TestInsistEndsBeforeARelease(t *testing.T) {
 	})
 }
 
-// An address that was to be given away is lost, and only then it is known that nobody else takes it.
-func TestStaysNoMore(t *testing.T) {
+// The address is lost during a planned move. When the move is then cancelled, the acquired hook must not run again.
+func TestStillEventIsDroppedAfterALoss(t *testing.T) {
 	bubble(t, hooks(5*time.Second, "a"), func(r *run) {
 		r.serve()
 		stays := Event{Kind: config.HookAcquired, Address: vip, Still: true}
@@ -361,9 +361,8 @@ func TestAwait(t *testing.T) {
 	})
 }
 
-// At the end everything that was posted is run, nothing is tried again, and no hook keeps the
-// process for ever.
-func TestEnd(t *testing.T) {
+// At shutdown all queued events run without retries, and a hook that hangs cannot block the exit.
+func TestShutdownRunsQueuedEvents(t *testing.T) {
 	t.Run("runs", func(t *testing.T) {
 		bubble(t, hooks(5*time.Second, "a"), func(r *run) {
 			r.set(time.Second, errors.New("exit status 1"))
@@ -399,7 +398,7 @@ func TestEnd(t *testing.T) {
 	})
 }
 
-// A thousand addresses at once start no thousand programs.
+// The number of concurrent programs is limited, even if a thousand addresses arrive at once.
 func TestManyAddresses(t *testing.T) {
 	bubble(t, hooks(5*time.Second, "a"), func(r *run) {
 		r.set(10*time.Millisecond, nil)
@@ -429,7 +428,7 @@ func TestEnvironment(t *testing.T) {
 	}, env)
 }
 
-// A real program gets all that.
+// A real program receives the hook's environment.
 func TestRealProgram(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "out")
 	r := New(hclog.NewNullLogger(), command.Run)

@@ -26,7 +26,7 @@ func (w *Watcher) checkers() int {
 	return maxCheckers
 }
 
-// A stake is what this host could get from one owner.
+// A stake lists the addresses of one owner for which this host is in line.
 type stake struct {
 	owned  map[netip.Addr]*ownerSeen // the addresses for which it is among the checkers
 	lowest netip.Addr                // of all for which it is in line

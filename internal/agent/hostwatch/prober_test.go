@@ -100,7 +100,7 @@ func (p *probing) warnings() []any {
 	return fixture.Logged(p.log.String(), "the network drops probes: an owner answers pings, but no probe", "dropped")
 }
 
-func TestWhoTriesAnOwner(t *testing.T) {
+func TestWhichStandbysTestForDroppedProbes(t *testing.T) {
 	for name, test := range map[string]struct {
 		lines                  string
 		position, filterChecks int

@@ -77,8 +77,8 @@ func (r *reach) update(keys *leasestate.State, addresses iter.Seq[Address]) {
 	r.wanted.Set(wanted)
 }
 
-// inquires reports whether a node is one of the first two standbys by name. The line will not do, because a pin or a drain
-// empties it. Members of other versions do not count, because they may not inquire.
+// inquires reports whether a node is one of the first two standbys by name. It does not use the ranking, because a pin or a
+// drain removes standbys from that. Members of other versions do not count, because they may lack this check.
 func inquires(keys *leasestate.State, name, node string) bool {
 	ahead := 0
 	for _, i := range keys.Interests(name) {

@@ -16,7 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease"
 )
 
-// network is what lies between a probing and the owner, and what has been sent there.
+// network is the fake network between the Prober and the owner. It records what was sent.
 type network struct {
 	blocked           []string
 	noPings, noConsul bool
@@ -106,7 +106,7 @@ func TestUnreachableAddresses(t *testing.T) {
 	}
 }
 
-func TestWhoInquires(t *testing.T) {
+func TestWhichStandbysTestReachability(t *testing.T) {
 	values := map[string][2]string{"p/10.0.0.1/.lock": {`{"state":"held","node":"h2","session":"s2"}`, "s2"}}
 	for n, version := range []string{"old", "new", "new", "new", "new"} {
 		member := fmt.Sprintf(`{"node":"h%d","session":"s%[1]d","vips":{"10.0.0.1":100},"version":%q}`, n+1, version)

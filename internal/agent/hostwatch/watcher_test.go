@@ -242,8 +242,8 @@ func TestAHostThatWasNotDead(t *testing.T) {
 	})
 }
 
-// No miss limit spares a host whose cable is pulled for a second.
-func TestARightVerdictDoublesNothing(t *testing.T) {
+// A cable is pulled for a second. Even the highest miss limit would not have covered that, so the limit is not doubled.
+func TestALongSilenceDoesNotRaiseTheMissLimit(t *testing.T) {
 	const vip = "10.0.0.1"
 	for silent, misses := range map[time.Duration]int{790 * time.Millisecond: 16, 810 * time.Millisecond: 8, 3 * time.Second: 8} {
 		watch(t, fixture.Config(t, "", vip), onSegment, func(h *host) {
@@ -308,8 +308,8 @@ func TestHostCheckWithoutAWitness(t *testing.T) {
 	})
 }
 
-// The first takes after several hosts have died move this host up in the line for another address, whose
-// host it has watched all the while.
+// After several hosts have died, the first steals move this host up in the line for another address. Its running check of
+// that address's owner must still count.
 func TestHostCheckMovesUpInLine(t *testing.T) {
 	vips := []string{"10.0.0.1", "10.0.0.2"}
 	watch(t, fixture.Config(t, "", vips...), onSegment, func(h *host) {
@@ -323,8 +323,8 @@ func TestHostCheckMovesUpInLine(t *testing.T) {
 	})
 }
 
-// Only IPv6 addresses float, but the hosts have IPv4 addresses too, so that the check goes by ARP. So must
-// the questions to the others, or a split passes for a dead host.
+// Only IPv6 addresses float, but the hosts also have IPv4 addresses, so the check uses ARP. The other members must be asked
+// by ARP too, or a partition would look like a dead host.
 func TestHostCheckByARPForIPv6Addresses(t *testing.T) {
 	const vip = "fd00::1"
 	identity := netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), LinkLocal: netip.MustParseAddr("fe80::11"), Gateway: netip.MustParseAddr("10.0.0.254")}

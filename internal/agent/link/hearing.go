@@ -19,11 +19,11 @@ const (
 	// A round beyond slowRound has waited for a witness that seemed slow. That wait counts towards the interval, or a
 	// keeper would stop late. A wait for frames under max_arp_rate does not, nor does a long pause of the process.
 	slowRound = hearingInterval / 4
-	// After deadEndAfter silent rounds the link is a dead end for the addresses of others, until as many
-	// rounds have had an answer. So owners rank first when a whole segment comes back, and nothing moves.
+	// After deadEndAfter silent rounds the link is a dead end for addresses that this host does not own, until as many rounds
+	// have had an answer. So owners rank first when a whole segment comes back, and nothing moves.
 	deadEndAfter = 3
-	// After ownerAfter silent rounds it is one for this host's own addresses too. By then Consul has removed a
-	// member whose host has died, so the owner cannot hand over to it.
+	// After ownerAfter silent rounds the link is also a dead end for the addresses that this host owns. By then Consul has
+	// removed a member whose host has died, so the owner cannot hand over to it.
 	ownerAfter = 12
 	// Under max_arp_rate a round may take many seconds. One more than deadEndAfter is then enough, after this long.
 	ownerAfterSlowRounds = 2 * ownerAfter * hearingInterval

@@ -13,8 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// TestMeetGateways has a link meet its gateways, again after they have changed, and after
-// an address has begun to use the wire.
+// A link probes its gateways at the start, after they have changed, and after an address has begun to use the wire.
 func TestMeetGateways(t *testing.T) {
 	met := make(chan [2]string)
 	wire := &fixture.Wire{OnMeet: func(source, host netip.Addr) { met <- [2]string{source.String(), host.String()} }}

@@ -155,7 +155,7 @@ func TestPromptIsAnsweredAndHarmless(t *testing.T) {
 	})
 }
 
-// A server that has vanished without a word stands for the previous owner.
+// The previous owner is played by a server whose socket has vanished without a FIN or a reset.
 func TestPromptClientsResetsOnlyDeadConnections(t *testing.T) {
 	onHosts(t, func(h *host) {
 		dead, server := h.connect(h.own, h.vip)

@@ -13,7 +13,7 @@ import (
 // maxSize is many times what thousands of addresses need. A larger file could exhaust the memory.
 const maxSize = 64 << 20
 
-// A Disk has the file, and belongs to a machine that boots.
+// A Disk stores the file, and identifies the machine's current boot.
 type Disk interface {
 	Read() ([]byte, error)
 	// Write replaces the file. After a power cut it has its old content or the new one.

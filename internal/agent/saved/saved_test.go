@@ -24,7 +24,8 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// format1 returns a file of the first format, which every later release must read. It was written when a bubble begins.
+// format1 returns a file of the first format, which every later release must read. Its date is the start time of a synctest
+// bubble.
 func format1(t testing.TB) []byte {
 	data, err := os.ReadFile("testdata/1.json")
 	require.NoError(t, err)
@@ -242,7 +243,7 @@ func TestAHugeFileIsIgnored(t *testing.T) {
 	assert.Contains(t, log.String(), "ignoring the saved state")
 }
 
-func TestAClockThatWasResetIsNoReason(t *testing.T) {
+func TestAFileDatedInTheFutureIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := previous(t, &fakeDisk{file: []byte(strings.Replace(string(format1(t)), "2000-", "2030-", 1))})
 		assert.NoError(t, err)

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// A write follows a change after settle, when a takeover is over. The disk then rests for some times as long as the
-	// write took, so that thousands of addresses that move do not keep a processor busy.
+	// A write comes settle after a change, so that a takeover is over by then. The saver then pauses for a multiple of the
+	// write's duration, so that thousands of moving addresses do not keep a processor busy.
 	settle      = 100 * time.Millisecond
 	restFactor  = 20
 	longestRest = 2 * time.Second

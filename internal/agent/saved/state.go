@@ -46,7 +46,7 @@ type State struct {
 	learned time.Time
 }
 
-// Boot is the life of a kernel so far.
+// Boot identifies a boot of the machine, and says for how long it has been suspended since.
 type Boot struct {
 	ID        string
 	Suspended time.Duration // in all
@@ -67,8 +67,8 @@ var errSuspended = errors.New("the machine was suspended")
 // Age returns how old the keys are. A start without Consul does not make them younger.
 func (s *State) Age() time.Duration { return time.Since(s.learned) }
 
-// check returns why a file is of no use at a start, or nil. A time in the future is no reason: a host without a battery
-// forgets the date in a power cut.
+// check returns why a file is of no use at a start, or nil. It accepts a file that is dated in the future, because a host
+// without a battery forgets the date in a power cut.
 func (s *State) check(at Start) error {
 	switch {
 	case s.Prefix != at.Prefix:

@@ -69,7 +69,7 @@ func TestConflictPolicies(t *testing.T) {
 	}
 }
 
-// At most one exit: a stranger that claims again within ten minutes moves one address only.
+// Only a stranger's first claim ends the process. Another claim within ten minutes moves only that address.
 func TestAnotherClaimOfAStranger(t *testing.T) {
 	known := hold{stranger: &leasestate.Contested{MAC: strangerMAC.String(), Tries: 2}}
 	other := net.HardwareAddr{2, 0, 0, 0, 0, 8}
@@ -157,7 +157,7 @@ func TestClaimWhileNotCertain(t *testing.T) {
 	})
 }
 
-// After the address's lifetime has ended, and before the session is lost.
+// The claim arrives after the address's lifetime has ended, and before the session is lost.
 func TestClaimAtTheHoldDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)

@@ -97,8 +97,8 @@ func TestNothingIsAddedWhileNotCertain(t *testing.T) {
 	}
 }
 
-// A kernel that answers after the address's lifetime has ended ends nothing, and is no
-// other program.
+// If the kernel answers a refresh only after the lifetime has ended, the hold goes on, and no other program is blamed for
+// the removal.
 func TestSlowKernelWhileActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)

@@ -52,7 +52,7 @@ func TestUnbindFails(t *testing.T) {
 	})
 }
 
-// The words of a handover carry the nonce of its record, if the successor knows it.
+// Ready and released carry the nonce of the handover's record, unless the successor is too old to send one.
 func TestReleaseNamesTheHandover(t *testing.T) {
 	for node, calls := range map[string][]string{
 		"h3": {"await ready, nonce 0102030405ff", "unbind", "send released 02:00:00:00:00:33, nonce 0102030405ff"},

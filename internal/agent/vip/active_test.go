@@ -148,8 +148,7 @@ func TestChangesWhileActive(t *testing.T) {
 	}
 }
 
-// TestIdentityChanges has another program change the default route or a bridge of containers: other hosts
-// find the address where it was.
+// Another program changes the default route or a container bridge. That must not disturb an active address.
 func TestIdentityChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)

@@ -34,7 +34,7 @@ func (f *fakeVIP) showLock(session string, r leasestate.Record, members ...strin
 	f.keys = leasestate.Next(nil, names, leasestate.List{Pairs: pairs})
 }
 
-// A new process only extends. Whatever else it finds ends the hold, and it binds nothing.
+// A new process only extends an address that is still bound. In all other cases the hold ends without a bind.
 func TestAdopt(t *testing.T) {
 	for name, test := range map[string]struct {
 		change             func(*fakeVIP)

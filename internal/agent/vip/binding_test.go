@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A verdict is also a permit that always says the same.
+// A verdict implements permit with fixed answers.
 func (v verdict) before() (change, time.Duration) { return v.allowed, v.lifetime }
 func (v verdict) after(c change) bool             { return c <= v.covered }
 

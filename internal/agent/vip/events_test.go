@@ -105,7 +105,8 @@ func TestUnboundHold(t *testing.T) {
 	})
 }
 
-// The history says that an address stays with a rival, so only a member's agent is one, and only for that address.
+// The history reports a rival as the remaining owner. So only another member's agent counts as a rival, and only for the
+// contested address.
 func TestRival(t *testing.T) {
 	f := newFakeVIP(func(c *config.VIP) { c.KeepOnOutage = true })
 	withMembers(f)

@@ -43,7 +43,7 @@ func TestHandoversBeginInTurn(t *testing.T) {
 	})
 }
 
-// The next handovers confirm their locks together, and do not keep their turns waiting for Consul.
+// Queued handovers confirm their locks in advance and together, so that they need not wait for Consul when their turn comes.
 func TestHandoversConfirmAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const all, request = handoversAhead, 100 * time.Millisecond
@@ -113,7 +113,7 @@ func TestOwnerWaitsWhileSuccessorsAreReady(t *testing.T) {
 	})
 }
 
-// An address that others overtake again and again would lose its lifetime with the owner.
+// Handovers begin in FIFO order. Otherwise an address could wait until its lifetime at the owner ends.
 func TestHandoversBeginInTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 50

@@ -121,7 +121,7 @@ func TestKeepServesAsLongAsRelease(t *testing.T) {
 }
 
 // An exit in an outage would take the kept addresses along, and no other host could serve them.
-func TestOneAddressEndsNoProcessThatKeeps(t *testing.T) {
+func TestAFailedAddressCausesNoExitWhileOthersAreKept(t *testing.T) {
 	for name, event := range map[string]func(lockedVIP){
 		"a claim": func(r lockedVIP) { r.claim(strangerMAC) },
 		"the kernel refuses": func(r lockedVIP) {
@@ -153,7 +153,7 @@ func TestOneAddressEndsNoProcessThatKeeps(t *testing.T) {
 	}
 }
 
-// Under max_arp_rate, each ready for a keeper that is gone would delay the proof that it is.
+// Under max_arp_rate, each ready that is sent to a dead keeper would delay the proof of release.
 func TestReadyIsRepeatedOnlyWhileTheAddressAnswers(t *testing.T) {
 	keeper := h2
 	keeper.Keep = keepNonce

@@ -134,8 +134,7 @@ func TestForeignAddress(t *testing.T) {
 	})
 }
 
-// The other program may have removed the address before this process knew that the
-// event matters.
+// The other program may remove the address before this process begins to watch for the removal.
 func TestForeignAddressThatIsGoneAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
@@ -174,8 +173,7 @@ func TestManyAddressesAreBoundInTurn(t *testing.T) {
 	})
 }
 
-// However many addresses there are, and however long the kernel takes for each: all
-// come up, and none that is up is refreshed too late.
+// With many addresses and a slow kernel, all addresses come up, and no bound address is refreshed too late.
 func TestColdStartOfThousands(t *testing.T) {
 	const addresses = 1000
 	synctest.Test(t, func(t *testing.T) {

@@ -103,7 +103,7 @@ func TestALateSuccessorCannotDateTheRelease(t *testing.T) {
 	}
 }
 
-// A released frame that comes while the wire is asked leaves only the others to ask.
+// If the released frame arrives during the proof, only the other previous owners are still probed.
 func TestReleasedDuringTheProof(t *testing.T) {
 	both := transferred
 	both.before = []leasestate.Before{h2, h3}
@@ -198,8 +198,8 @@ func TestStrictTakeoverWaitsForTheTTL(t *testing.T) {
 	}
 }
 
-// An address that has had no owner for a while is asked for. So is one whose owner has a clock that is slow.
-// Neither is a reason to wait for a TTL.
+// An address that was released long ago is probed before the bind. A slow clock at the previous owner has the same effect.
+// Neither case waits for a TTL.
 func TestTakeoverOfAVacantAddress(t *testing.T) {
 	for _, mode := range []config.Takeover{config.TakeoverProbe, config.TakeoverStrict} {
 		synctest.Test(t, func(t *testing.T) {
@@ -242,7 +242,7 @@ func TestStrictTakeoverHearsReleased(t *testing.T) {
 }
 
 func TestTakeoverFindsAStranger(t *testing.T) {
-	// A stranger of the configuration ends the proof at once, as the wire does.
+	// Like the real wire, the fake ends the proof at once if the ProofConfig names the stranger.
 	answers := func(mac net.HardwareAddr, d time.Duration) func(announcer.ProofConfig) error {
 		return func(c announcer.ProofConfig) error {
 			stranger := slices.ContainsFunc(c.Strangers, func(s net.HardwareAddr) bool { return s.String() == mac.String() })
@@ -302,7 +302,7 @@ func TestTakeoverFindsAStranger(t *testing.T) {
 	}
 }
 
-// A node whose frames do not leave it must not take the lock again and again.
+// A node that cannot send frames must not take the lock again and again.
 func TestFramesThatCannotBeSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
@@ -331,7 +331,7 @@ func TestFramesThatCannotBeSent(t *testing.T) {
 	})
 }
 
-// A link that goes down while a lock is acquired has the time of the debounce.
+// If the link goes down while the lock is acquired, the takeover waits for the link until the debounce time ends.
 func TestTakeoverWaitsForTheLink(t *testing.T) {
 	for name, test := range map[string]struct {
 		down time.Duration
@@ -361,7 +361,7 @@ func TestTakeoverWaitsForTheLink(t *testing.T) {
 	}
 }
 
-// A link that is lost ends a wait, however long that would be.
+// The loss of the link ends a takeover, whatever it is waiting for.
 func TestTakeoverEndsWithTheLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.Takeover = config.TakeoverStrict })

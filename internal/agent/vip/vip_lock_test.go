@@ -60,8 +60,7 @@ func TestChangeIsNotLost(t *testing.T) {
 	}
 }
 
-// A lock that is not contended for any more is not changed: it may be another
-// contender's by then.
+// After Close, the VIP must not update its lock, which another VIP may contend for by then.
 func TestNoChangeAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)

@@ -16,7 +16,7 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// The time that is left to an owner becomes less, and is gone with the address.
+// The remaining times in an owner's status count down, and disappear when the address is released.
 func TestLocalStatusOfAnOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
@@ -79,7 +79,7 @@ func TestCountsOfAHold(t *testing.T) {
 	}
 }
 
-// While Consul has to say whose the lock is, the address waits, however long that takes.
+// An address that waits for Consul to confirm its lock never counts as stuck.
 func TestWaitingForConsulIsNotStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.OnConflict = config.ConflictContend })
@@ -95,7 +95,7 @@ func TestWaitingForConsulIsNotStuck(t *testing.T) {
 	})
 }
 
-// An address that has failed on this host tells for how long it is left to others.
+// After a failure on this host, the status shows the remaining back-off.
 func TestLocalStatusDuringABackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(nil)
@@ -111,7 +111,7 @@ func TestLocalStatusDuringABackOff(t *testing.T) {
 	})
 }
 
-// A kernel that does not answer an owner is found.
+// An owner is reported as stuck if a request to the kernel hangs.
 func TestStuckOwner(t *testing.T) {
 	release := make(chan struct{})
 	synctest.Test(t, func(t *testing.T) {

@@ -20,7 +20,7 @@ func addresses(f *Facts) (findings []Finding) {
 	for _, l := range f.Links {
 		fixed := f.fixedOn(l)
 		for _, v := range l.VIPs {
-			if use := fixed[v.Addr()]; use != "" && v.Pool == "" { // the check pools has the others
+			if use := fixed[v.Addr()]; use != "" && v.Pool == "" { // the check "pools" covers the addresses of pools
 				findings = append(findings, Finding{
 					Status: Problem, Found: fmt.Sprintf("%s is %s", v.Addr(), use),
 					Cost: "it cannot float, and a host that takes it draws traffic that is meant for others",
@@ -33,7 +33,7 @@ func addresses(f *Facts) (findings []Finding) {
 	return orOK(findings, "no floating address is a gateway's or a member's own")
 }
 
-// fixedOn says what each address is that has a fixed use on a link.
+// fixedOn maps each address that has a fixed use on a link, such as the gateway's, to a description of that use.
 func (f *Facts) fixedOn(l Link) map[netip.Addr]string {
 	fixed := map[netip.Addr]string{}
 	for _, gateway := range []netip.Addr{l.Identity.Gateway, l.Identity.Gateway6} {

@@ -46,7 +46,7 @@ func ownAddressFloats(f *Facts) {
 	f.Links[0].Identity.Addrs, f.Links[0].Foreign = nil, []netip.Addr{ip("10.77.0.11")}
 }
 
-// Following such advice would take a machine off the network.
+// doctor must not advise making a host's own address float, or removing it. That would take the host off the network.
 func TestNoAdviceToSpreadOrRemoveOwnAddress(t *testing.T) {
 	for name, change := range map[string]func(*Facts){
 		"a member's, here":   set("", vip4+"/32", "10.77.0.12/32"),

@@ -95,11 +95,12 @@ func publishedChecks(f *Facts) (findings []Finding) {
 	return findings
 }
 
-// declines matches the reason of a service that answers, and says that it is not the one for the address.
+// declines matches the reason of a check that fails on purpose, as on a database's replica.
 var declines = regexp.MustCompile(`^(?:status 503|exit status)`)
 
-// failing describes a check that fails on this host. That is intended where an address follows a role, such as a database's
-// primary: the service declines, an unfit host never serves the address, and another member is fit.
+// failing describes a check that fails on this host. The failure is intended where an address follows a role, such as a
+// database's primary. In that case the reason matches declines, an unfit host never serves the address, and another member
+// is fit.
 func (f *Facts) failing(check, reason string, d dependents) Finding {
 	finding := Finding{
 		Status: Problem, Found: fmt.Sprintf("check %q fails: %s", check, reason),

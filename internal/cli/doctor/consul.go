@@ -16,7 +16,7 @@ import (
 
 const consulConfiguration = "Consul's configuration"
 
-// ofConsul makes a check that needs the settings of the Consul agent.
+// ofConsul wraps a check that can run only if the Consul agent's settings are known.
 func ofConsul(run func(*Facts, *consul.Agent) []Finding) func(*Facts) []Finding {
 	return func(f *Facts) []Finding {
 		if f.Consul == nil {
@@ -107,7 +107,8 @@ func consulLocal(_ *Facts, a *consul.Agent) []Finding {
 	}}
 }
 
-// consulClient only informs, because the hosts of a small cluster are its servers. consulLeader finds what that costs.
+// consulClient never warns, because the hosts of a small cluster are often Consul's servers too. consulLeader reports what
+// that costs.
 func consulClient(_ *Facts, a *consul.Agent) []Finding {
 	if a.Server {
 		return ok("the Consul agent is a server")
@@ -137,8 +138,9 @@ func consulDetects(bind, addr netip.Addr) bool {
 	return addr.Is4() == bind.Is4() && private == bind.Is4()
 }
 
-// consulBind finds a Consul agent that chooses its address itself: it starts only if there is exactly one
-// candidate, or it has an advertise_addr, as it must if what it advertises is no candidate.
+// consulBind finds a Consul agent that chooses its own address, and so may not start while this host has a floating one.
+// Consul starts only if it finds exactly one candidate address, or has an advertise_addr. If it advertises an address that
+// is no candidate, it must have that setting.
 func consulBind(f *Facts, a *consul.Agent) []Finding {
 	switch {
 	case a.Remote != "":

@@ -139,7 +139,8 @@ func filter[T any](items []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
 }
 
-// older reports whether a version such as "1.14.11+ent" precedes major.minor. One that it cannot read does not.
+// older reports whether a version such as "1.14.11+ent" precedes major.minor. It returns false if it cannot parse the
+// version.
 func older(version string, major, minor int) bool {
 	var x, y int
 	_, err := fmt.Sscanf(version, "%d.%d", &x, &y)

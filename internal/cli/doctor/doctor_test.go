@@ -79,11 +79,11 @@ func member(number int, vips ...string) leasestate.Member {
 	return m
 }
 
-// situation is a change of healthy, and the first finding of a check afterwards.
+// situation is a test case: a change to the healthy facts, and the first finding that a check should then report.
 type situation struct {
 	change func(*Facts)
 	status Status
-	text   string // in what it has found, its cost or its fix
+	text   string // expected in Found, Cost or Fix
 }
 
 func expect(t *testing.T, check string, situations map[string]situation) {
@@ -292,7 +292,7 @@ func TestMembers(t *testing.T) {
 }
 
 func TestNomad(t *testing.T) {
-	// finds takes Nomad's addresses in its order; one of another network than the default is network=address.
+	// finds sets the addresses that Nomad has found, in its order. Write network=address for a network other than the default.
 	finds := func(vip string, addrs ...string) func(*Facts) {
 		return func(f *Facts) {
 			f.serve(vip)

@@ -68,7 +68,7 @@ func failover(f *Facts) (findings []Finding) {
 	return orOK(append(findings, f.oversize(all)...), "the members can take %s over without Consul", list(all))
 }
 
-// oversize finds, on each link, the first of some addresses that has more hosts than a failover is tested with.
+// oversize reports, for each link, the first address that has more hosts than failover is tested with.
 func (f *Facts) oversize(addrs []netip.Addr) (findings []Finding) {
 	for _, l := range f.Links {
 		for _, v := range filter(l.VIPs, func(v config.VIP) bool { return slices.Contains(addrs, v.Addr()) }) {

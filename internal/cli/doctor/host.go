@@ -106,7 +106,7 @@ func linkFaults(l Link) (findings []Finding) {
 			Fix: shell("ip", "link", "set", l.Name, "up"),
 		})
 	}
-	foreign := filter(l.Foreign, func(addr netip.Addr) bool { return !l.onlyAddress(addr) }) // the check addresses has the others
+	foreign := filter(l.Foreign, func(addr netip.Addr) bool { return !l.onlyAddress(addr) }) // the check "addresses" reports the rest
 	if len(foreign) > 0 {
 		findings = append(findings, Finding{
 			Status: Problem, Found: "another program has bound " + list(foreign),
@@ -152,7 +152,7 @@ func listeners(f *Facts) []Finding {
 	return ok("no TCP listener depends on a floating address")
 }
 
-// witness checks that the host check can work. Of the other members, one is the host that is being checked.
+// witness checks that the host check has a witness. One other member is not enough, because that is the host being checked.
 func witness(f *Facts) (findings []Finding) {
 	for _, l := range f.Links {
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {

@@ -13,7 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/netif"
 )
 
-// ofKeys makes a check that needs all keys, and this host's name.
+// ofKeys wraps a check that can run only if all keys and this host's name are known.
 func ofKeys(run func(*Facts) []Finding) func(*Facts) []Finding {
 	return func(f *Facts) []Finding {
 		if f.Keys == nil || f.Keys.Filtered || f.node() == "" {
@@ -84,7 +84,7 @@ func members(f *Facts) (findings []Finding) {
 		onlyHere, onlyThere := without(here, there), without(there, here)
 		switch {
 		case node == f.node():
-			if running, _ := f.loaded(); len(running) == 0 && len(onlyHere)+len(onlyThere) > 0 { // an older agent, which reload leaves out
+			if running, _ := f.loaded(); len(running) == 0 && len(onlyHere)+len(onlyThere) > 0 { // the check "reload" skips agents of older versions
 				findings = append(findings, f.notApplied(list(slices.Concat(onlyHere, onlyThere)))...)
 			}
 		case len(onlyHere) < len(here):

@@ -26,7 +26,7 @@ func outage(f *Facts) (findings []Finding) {
 		switch m := f.Keys.Members[node]; {
 		case len(without(kept, configured(m))) == len(kept):
 			return nil
-		case m.Groups == nil: // no version with groups lacks on_outage
+		case m.Groups == nil: // every version that has groups also has on_outage
 			return []Finding{{
 				Status: Warning, Found: fmt.Sprintf(`%s runs %s, which does not know on_outage = "keep"`, who, m.Version),
 				Cost: "if it gets the lock of a kept address, it marks the address as contested instead of taking it over",

@@ -35,7 +35,8 @@ func owners(f *Facts) (findings []Finding) {
 	return orOK(findings, "no pin, conflict or lack of hosts keeps an address down")
 }
 
-// pins finds the pins of addresses that have an owner, which are easy to forget. The check owners reports the others.
+// pins reports pinned addresses that have an owner, because such pins are easy to forget. The check "owners" reports those
+// without one.
 func pins(f *Facts) (findings []Finding) {
 	seen := map[string]bool{}
 	for _, name := range f.Keys.Names() {

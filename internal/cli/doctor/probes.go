@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// With these pauses doctor sends five probes a second, or fewer than the three that max_arp_rate = 15 leaves to others.
+	// With these pauses doctor sends five probes a second. Under max_arp_rate it sends fewer than three, which is what a cap of
+	// 15 leaves to other programs.
 	probePause       = 100 * time.Millisecond
 	cappedProbePause = 250 * time.Millisecond
 	// probeTimeout is twice as long as it takes to find that both kinds of probe are dropped.
@@ -23,7 +24,7 @@ const (
 	maxProbed = 3
 )
 
-// Probed is what became of probes to another member's address.
+// Probed is the result of probing another member's address.
 type Probed struct {
 	peer.Probes
 	Results announcer.Passages

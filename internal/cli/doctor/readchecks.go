@@ -122,7 +122,8 @@ func findProgram(args []string) error {
 	return nil
 }
 
-// lookPath is [exec.LookPath] with errors for people. A program that only other users may run, as the agent's, counts.
+// lookPath is [exec.LookPath] with clearer errors. It accepts a program that only other users may run, because the agent may
+// run as one of them.
 func lookPath(name string) (string, error) {
 	program, err := exec.LookPath(name)
 	info, unseen := os.Stat(name)

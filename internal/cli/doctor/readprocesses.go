@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// agentProcesses returns the processes of this network namespace that run `PROGRAM agent`: their further arguments, by
-// their directories in /proc. The name of the program's file may go on, as with a version. Only root sees all.
+// agentProcesses finds the processes of this network namespace that run `PROGRAM agent`. It maps each one's directory in
+// /proc to its remaining arguments. The program's name may have a suffix, such as a version. Only root sees all processes.
 func agentProcesses(program string) map[string][]string {
 	found := map[string][]string{}
 	processes, _ := filepath.Glob("/proc/[0-9]*")

@@ -45,7 +45,8 @@ func sandboxed(f *Facts) (findings []Finding) {
 	return orOK(findings, "the unit hides nothing that a check or hook is known to need")
 }
 
-// examine returns what the sandbox keeps a program from. A script may cope with most of that, so it is only a warning.
+// examine reports what a program cannot do in the sandbox. A script may cope with most of these limits, so they are only
+// warnings.
 func (s *Sandbox) examine(p Program) (findings []Finding) {
 	if p.Process != "" && s.NoProcesses {
 		return []Finding{s.blind(fmt.Sprintf("%s looks for %s, but the unit keeps it from other users' processes", p.Name, p.Process))}
@@ -79,7 +80,8 @@ func (s *Sandbox) blind(found string) Finding {
 	}
 }
 
-// consulUnit finds a unit of Consul that holds the agent back just when the agent should serve without Consul.
+// consulUnit finds a consul.service that delays the agent's start during an outage, when the agent should serve without
+// Consul.
 func consulUnit(f *Facts) []Finding {
 	switch {
 	case f.Sandbox == nil || f.Sandbox.ConsulType == "" || !slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }):
