@@ -88,6 +88,7 @@
 // A witness is asked right after the silent host, so both requests wait in the same queues of this host. Its answer may
 // take up to a second, while further rounds go out. Each answer confirms only one round. Otherwise the first answer
 // after a stall of the switch would confirm all rounds that the switch dropped, and a living host would count as dead.
+// ARP has no sequence numbers, so an answer belongs to the oldest open request.
 //
 // # Pings
 //
@@ -95,6 +96,7 @@
 // answer proves nothing, because firewalls drop and limit ICMP: it only makes the Wire turn to ARP. Prove pings the
 // address while an owner still has it, and sends only two rounds a second. CheckHost pings the host, and uses ARP for
 // the first interval of a silence and for the last three. A host that drops pings is always asked by ARP.
+// A silence counts only if a witness answers by ARP, because a switch may drop ARP and pass pings.
 //
 // # Budget
 //

@@ -59,6 +59,8 @@ func (p *proof) open() {
 
 // firstTerms returns the terms for a suspect that stays silent. They are shorter if it is unlikely to have the address,
 // or if a host check has already waited for it.
+//
+// TestAnOwnerThatStallsIsNotSilent, TestHowLongASilenceLasts and TestRecheck check the terms.
 func (p *proof) firstTerms(s *suspect, checked []*neighbor) evidence.Terms {
 	short := min(max(answerWindow, 2*p.roundTrip), longestSilence)
 	if !p.measured {

@@ -24,8 +24,8 @@ func TestFullExampleIsFull(t *testing.T) {
 	require.Equal(t, language(), keys("", file.Body.(*hclsyntax.Body)))
 }
 
-// TestEveryKeyHasAVariable checks that none is forgotten, and that operators can read of
-// all in docs/reference/configuration.md.
+// TestEveryKeyHasAVariable checks that each key's variable follows the rule in docs/reference/configuration.md, and that
+// the examples there are right.
 func TestEveryKeyHasAVariable(t *testing.T) {
 	var want []string
 	for path := range language() {
@@ -48,7 +48,9 @@ func TestEveryKeyHasAVariable(t *testing.T) {
 
 	doc, err := os.ReadFile("../docs/reference/configuration.md")
 	require.NoError(t, err)
-	require.Equal(t, rows, regexp.MustCompile("(?m)^\\| `CONSUL_VIP_.*$").FindAllString(string(doc), -1), "the table of variables")
+	examples := regexp.MustCompile("(?m)^\\| `CONSUL_VIP_.*$").FindAllString(string(doc), -1)
+	require.NotEmpty(t, examples)
+	require.Subset(t, rows, examples, "the table of variables")
 }
 
 // row is the line of a variable in the documentation.

@@ -126,6 +126,7 @@ groups:
             run, and whether Consul's catalog lists them with the tag "metrics".
 
       - alert: ConsulVIPInstanceDown
+        # If you have removed the host, run "consul force-leave".
         # Consul removes an agent that has died from the catalog after a minute, and
         # Prometheus then forgets it.
         expr: >-
@@ -182,6 +183,7 @@ groups:
       # Consul.
 
       - alert: ConsulVIPHoldLow
+        # Only a session_ttl well above the default leaves time to react.
         # Between two renewals, a sixth of the time passes. An election may take half. The second part
         # is for an agent that was restarted with a shorter session_ttl.
         expr: >-

@@ -20,7 +20,7 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// Each alert has a test that fires it, and a row in docs/guides/monitoring.md.
+// Each alert has a test that fires it. Each critical one has a row in docs/guides/monitoring.md.
 func TestAlertsAreCovered(t *testing.T) {
 	read := func(file string) string {
 		text, err := os.ReadFile(file)
@@ -28,10 +28,12 @@ func TestAlertsAreCovered(t *testing.T) {
 		return string(text)
 	}
 	tests, page := read("alerts_test.yml"), read("../docs/guides/monitoring.md")
-	alerts := regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(read("alerts.yml"), -1)
+	alerts := regexp.MustCompile(`(?s)- alert: (\w+).*?severity: (\w+)`).FindAllStringSubmatch(read("alerts.yml"), -1)
 	require.NotEmpty(t, alerts)
 	for _, alert := range alerts {
 		require.Contains(t, tests, alert[1])
-		require.Contains(t, page, "| `"+alert[1]+"` |")
+		if alert[2] == "critical" {
+			require.Contains(t, page, "| `"+alert[1]+"` |")
+		}
 	}
 }

@@ -38,7 +38,7 @@
 //
 // Three answers prove three different things:
 //
-//   - A refresh of the check proves only that the local agent is alive.
+//   - A refresh of the check proves only that the local Consul agent is alive.
 //   - A renewal proves the session, and moves its hold deadline.
 //   - The watch, a consistent read or a write of our own proves a lock, as of the time when the
 //     request was sent ([Held.Certain], [Held.Confirm]).

@@ -92,6 +92,9 @@ func (k *Keeper) evictPrevious(ctx context.Context) error {
 }
 
 // checkNodeName returns ErrNodeTaken if Consul knows another machine by the local Consul agent's node name.
+//
+// The copy of a live machine exits at once if it has another node ID and its token may read its own node. Otherwise it exits
+// after 2 x session_ttl, and only if the original is a member.
 func (k *Keeper) checkNodeName(ctx context.Context) error {
 	other, err := k.consul.Namesake(ctx, k.agent)
 	if err == nil && other.IsValid() {

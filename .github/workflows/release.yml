@@ -1,4 +1,4 @@
-# Publishes the files of a release when its tag is pushed; see docs/internals/testing.md#making-a-release.
+# Publishes the files of a release when its tag is pushed; see packaging/README.md#making-a-release.
 name: release
 on:
   push:

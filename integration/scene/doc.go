@@ -21,4 +21,20 @@
 // Most tests spend their time waiting. A test may call [testing.T.Parallel] if it harms no
 // host, Consul agent, cable or switch of a shared lab, and compares no time without an
 // answer with a bound tighter than [LongestGap]. Parallel tests run after all others.
+//
+// These variables change a run:
+//   - INTEGRATION_BIN names the binary to test, instead of building one.
+//   - INTEGRATION_LONG=1 also runs the tests that wait for half a minute or more.
+//   - INTEGRATION_PATRONI=1 also runs the long tests with Patroni.
+//
+// Further variables make single tests longer or larger. Each is described beside its test, and soak-lab in the Makefile sets
+// most.
+//
+// The areas are:
+//   - takeover: stops, crashes, dead hosts and links, conflicts, groups and ranking
+//   - operator: the commands, reloads, the status page and telemetry
+//   - outage: Consul's outages and restarts, with each on_outage
+//   - platform: systemd, Nomad, Docker, the packages, upgrades, ACLs, the recipes and the tutorials
+//   - services: checks, pools, hooks and Patroni
+//   - limits: thousands of addresses, ARP rates, and shortages of memory, processor time and descriptors
 package scene

@@ -350,8 +350,19 @@ var excuses = []*excuse{
 //   - A host check can take one more interval if the gateway left its last ARP request unanswered. The next request is a
 //     broadcast, whose answer does not count.
 //   - With max_arp_rate, a restart that turns into a stop can take 10 s if neither Consul nor the successor answers.
+//   - Moves take a second or two longer if frames get lost. Repair the link, and let pings pass.
+//   - An address stays down for some seconds after an outage. Its agent has exited during the outage, and left its session
+//     behind. Let the supervisor always restart the agent.
+//   - Some of thousands of addresses go down in a handover. They wait for their turn for longer than dead_man. Raise
+//     dead_man.
 //
 // Needless moves:
+//   - With preempt, an address moves once a minute. The preferred host cannot bind it, for example because it lacks IPv6.
+//     Repair or drain that host.
+//   - One host tries a contested address again and again. Only that host hears the other machine. Remove the address from
+//     that machine.
+//   - A conflict names the MAC of a member. A virtual machine has resumed after a long pause, in which its address moved
+//     twice. Drain a host before you pause it.
 //   - Consul's servers hang for check_ttl while another service or check of the host changes. The session may end afterwards.
 //   - With keep, only the owner was restarted during a short outage. It may hand the address over when Consul returns.
 //   - With failover, an owner loses Consul, and several of its signals get lost just before another member gets the lock. That

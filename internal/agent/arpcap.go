@@ -14,6 +14,8 @@ import (
 )
 
 // arpCap keeps this host within its share of max_arp_rate. The zero arpCap is no limit.
+//
+// If the members probe in rotation, each round of a proof takes up to 1.4 s longer for each host that owns addresses.
 type arpCap struct {
 	rate    int
 	budgets map[announcer.Family]*announcer.Budget

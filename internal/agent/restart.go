@@ -29,6 +29,18 @@ const (
 var errRestart = cause.Stop.Errorf("stopped for a restart")
 
 // A Restart is what is known of the process that is about to replace this one.
+//
+// A restart is a handover if:
+//
+//   - the new configuration is invalid;
+//   - the operator has changed node_name, prefix, service or session_ttl in a file, or check_ttl to or from 0;
+//   - systemd is older than 244.
+//
+// The addresses move as after a crash if:
+//
+//   - the operator has made such a change by an environment variable;
+//   - the new process starts late, or Consul refuses its token;
+//   - the agent crashes for the fifth time in a minute.
 type Restart struct {
 	Config   *config.Config // nil if it is not known
 	Obstacle error          // why that process could adopt nothing; may be nil
@@ -41,6 +53,9 @@ type restartRound struct{ vips, owned []*vip.VIP }
 func (r *restartRound) outdated() bool { return !slices.Equal(owning(r.vips), r.owned) }
 
 // beginRestart starts to prepare a restart. The result goes to restartReady.
+//
+// The process first hands over what the new configuration removes. It then lets its moves and hooks finish, and notes that
+// in its member key. If it serves nothing, or can write neither to Consul nor to its file, it stops as usual.
 func (a *agent) beginRestart(r Restart) {
 	a.stopping.Set()
 	if r.Config != nil {
@@ -185,6 +200,8 @@ const resultsLast = 15 * time.Second
 
 // previousResult returns the result that a check had when the previous process ended for a restart. It is not known if
 // that was long ago, or if the check has changed. Any goroutine may call it.
+//
+// The results need a data_dir. After a crash, the checks start again.
 func (a *agent) previousResult(ctx context.Context, c config.Check) health.State {
 	s := a.cache.previous(ctx, restartStall)
 	if time.Since(s.Restarted).Abs() > resultsLast || s.Definitions[c.Name] != health.Digest(c) {

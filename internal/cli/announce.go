@@ -36,6 +36,11 @@ func (c *announceCommand) Help() string {
 
   A duration is a value such as 10s or 500ms; a bare number means seconds.
 
+  The flags of noodle work, except that --log is -log-level. Unlike in noodle, the
+  newcomer yields, -arp-reply means replies only, -jitter can shorten an interval,
+  and -delay precedes the bind. In place of "arping -c 4 -U", use -count=4
+  -unmanaged-ip.
+
   Exit codes: 0 stopped, all announcements sent, or -watch=quit and another
   station has the address, 1 failure, 2 usage, 5 another station has the address.`, c.flags(nil).FlagSet)
 }

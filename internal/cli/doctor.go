@@ -44,6 +44,27 @@ func (c *doctorCommand) Help() string {
   If Nomad runs the agent, it takes the files and variables from that task
   instead. With -config it then compares your files with what the task runs.
 
+  Run it as root. It sends frames, asks the running agent, and searches the Consul
+  agent's files for advertise_addr. The agent does not search them, so it warns
+  about bind_addr even if you have set advertise_addr.
+
+  If Nomad has ACLs or TLS, set NOMAD_ADDR to this host's client, and NOMAD_TOKEN
+  (agent and node read), NOMAD_CACERT, NOMAD_CLIENT_CERT and NOMAD_CLIENT_KEY.
+
+  The checks have these limits:
+
+    - doctor does not read /etc/default/consul-vip or the unit's credentials.
+    - If the agent has no result for a required check, doctor runs the check once,
+      as your user. A failure is only a warning where an address follows a role,
+      as on a database's replica.
+    - It tests "listeners" only on the owner, and "probes" only on a standby. It
+      does not find a switch that answers for a dead host.
+    - It pings at most 16 members on a link, the owners first.
+    - "udp" skips ports from 32768 on, and "consul-rpc" sees only the version of
+      the local Consul agent.
+    - If the members use the virtual IP as their own gateway, "addresses" reports
+      it until a member has bound it.
+
   Exit codes: 0 no problem (there may be warnings), 1 a problem, 2 usage,
   3 invalid configuration.`, c.flags(nil).FlagSet)
 }

@@ -55,6 +55,10 @@ func (c *historyCommand) Help() string {
   With -follow it goes on to show new events, a second or more after they happen,
   until SIGINT or SIGTERM stops it. With -follow and -json each event is one line.
 
+  "dead-process" can also mean that the owner has lost its Consul agent, and
+  "conflict" that another program has removed the address. After an "outage", the
+  owner may be the same as before.
+
   Exit codes: 0 shown, 1 failure, or the history cannot be read, 2 usage.`, c.flags(nil).FlagSet)
 }
 

@@ -35,6 +35,26 @@ func (c *importCommand) Help() string {
   Run it on each host, because priorities differ. docs/guides/keepalived.md describes
   the migration.
 
+  It converts as follows:
+
+    - A vrrp_sync_group, or an instance with several addresses, becomes a group.
+    - vrrp_script and track_script become a check and require. when_none_fit is
+      "keep" if a tracked script has a weight, and otherwise "release".
+    - vrrp_track_process and "killall -0" become a check with process, or with
+      pgrep if the arguments must match too.
+    - track_interface, and addresses on several interfaces, become a check with
+      interface for each.
+    - notify_master becomes a hook on acquired, which runs once for a group.
+    - notify_backup, notify_fault and notify_stop become hooks on released, lost
+      and conflict.
+    - notify becomes three hooks with keepalived's arguments.
+    - garp_master_refresh becomes the interval of the announce block.
+    - advert_int and down_timer_adverts become a host_check that waits as long, if
+      they tolerate more than the default of 3 s of silence.
+
+  It reads up to 4 MiB as keepalived 2.2 does, with definitions and @ conditions.
+  It refuses ~SEQ and ~LST.
+
   Exit codes: 0 converted, 1 failure or a warning with -strict, 2 usage, 3 FILE cannot be
   read or converted.`, fs)
 }

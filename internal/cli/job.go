@@ -33,6 +33,17 @@ func (c *jobCommand) Help() string {
   your own environment: env() and the CONSUL_VIP_... settings come from -env. For a
   change that has no option, save the job and edit it. See docs/guides/nomad.md.
 
+  The job carries the text of each file byte for byte, in UTF-8 if the file was
+  UTF-16. The same files and options give the same job, so a second run changes
+  nothing.
+
+    - To read a variable that only a client has, give it a default, as in
+      env("NOMAD_DC", "dc1"). job checks the default. NOMAD_ALLOC_DIR,
+      NOMAD_TASK_DIR and NOMAD_SECRETS_DIR need none.
+    - Unless you set these keys, the job turns on log_json, puts data_dir into the
+      allocation, and takes priority from the client's metadata vip_priority.
+    - Your own http blocks open listeners in addition to the job's.
+
   Exit codes: 0 printed, 1 failure, 2 usage, 3 a problem in the configuration.`, fs)
 }
 

@@ -24,11 +24,14 @@ var loggers = []string{
 	"../agent/failover", "../report/history", "../agent/saved", "../report/status", "../report/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 
-// TestLogLinesAreDocumented holds docs/reference/logs.md against the source.
+// TestLogLinesAreDocumented compares the source with docs/reference/logs.md, and with the list of the messages that need no
+// explanation.
 func TestLogLinesAreDocumented(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/reference/logs.md")
 	require.NoError(t, err)
-	var rows []string
+	plain, err := os.ReadFile("testdata/plain-log-lines.txt")
+	require.NoError(t, err)
+	rows := strings.Split(strings.TrimSpace(string(plain)), "\n")
 	for _, m := range regexp.MustCompile("(?m)^\\| (?:(?:info|warn|error) \\| )?(`.*?`) \\|").FindAllStringSubmatch(string(doc), -1) {
 		for _, text := range regexp.MustCompile("`[^`]+`").FindAllString(m[1], -1) {
 			rows = append(rows, strings.Trim(text, "`"))
@@ -41,7 +44,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 	require.Greater(t, len(lines), 50)
 	for _, line := range lines {
 		documented := func(row string) bool { return strings.HasPrefix(line, row) || strings.HasSuffix(row, line) }
-		assert.True(t, slices.ContainsFunc(rows, documented), "docs/reference/logs.md lacks %q", line)
+		assert.True(t, slices.ContainsFunc(rows, documented), "docs/reference/logs.md and testdata/plain-log-lines.txt lack %q", line)
 	}
 	for _, row := range rows {
 		there := func(line string) bool { return strings.HasPrefix(line, row) || strings.HasSuffix(row, line) }

@@ -59,6 +59,9 @@ func (c *probeCommand) Help() string {
   With Consul, it probes an address that has a problem three times, a second apart,
   because the address may be moving. It needs only CAP_NET_RAW.
 
+  Unless arp_ignore is set, probe mistakes a second network card of this host on
+  the same segment for another machine.
+
   Exit codes: 0 every address has one owner, which matches Consul, 1 no answer, another
   problem, or failure, 2 usage, 3 configuration, 5 an address has several owners.`, c.flags(nil).FlagSet)
 }

@@ -88,10 +88,10 @@ func copyOfRepository(t *testing.T) string {
 	return dir
 }
 
-// TestFiles compares the names of the files with those that docs/internals/testing.md promises.
+// TestFiles compares the names of the files with those that packaging/README.md promises.
 func TestFiles(t *testing.T) {
 	r := trial(t, root)
-	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "testing.md"))
+	page, err := os.ReadFile(filepath.Join(root, "packaging", "README.md"))
 	require.NoError(t, err)
 	for name := range buildOnce(t) {
 		require.Contains(t, string(page), "`"+strings.ReplaceAll(name, r.version, "VERSION")+"`")

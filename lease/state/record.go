@@ -51,13 +51,16 @@ type Record struct {
 	// A RecordHeld that is left of an unfinished handover has only a Reason.
 	At     *time.Time `json:"at,omitempty"`
 	Reason string     `json:"reason,omitempty"`
-	// Cause is Reason for programs: a word of docs/reference/commands.md#causes-of-moves. Older agents write none.
+	// Cause is Reason for programs: one of the words in "consul-vip help history". Older agents write none.
 	Cause string `json:"cause,omitempty"`
 	// Before are the owners before this one whose kernel may still have the address.
-	// An owner clears it after it has bound the address itself.
+	// An owner clears it after it has bound the address itself. An entry without a node is an unknown host.
 	Before []Before `json:"before,omitempty"`
 	// Silent, in a RecordHandover or a RecordHeld, are previous owners that never answered and whose
 	// lifetime of the address may not have ended. Unlike Before, they delay no successor.
+	// An entry stays for its TTL, and a keeper's until that host rejoins. It is marked as lapsed once the
+	// lifetime has ended. After a proof, an unknown host counts as silent. The entries move to Before if
+	// the lock leaves without a handover.
 	Silent []Before `json:"silent,omitempty"`
 	// Contested describes a stranger that had the address in the last minutes.
 	Contested *Contested `json:"contested,omitempty"`

@@ -52,4 +52,4 @@ nav:
       - Failover without Consul: internals/failover.md
       - Rare cases: internals/rare-cases.md
       - Formats: internals/formats.md
-      - Testing and releasing: internals/testing.md
+      - Testing: internals/testing.md

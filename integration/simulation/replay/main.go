@@ -4,6 +4,13 @@
 // The overlay is made from the installed Go: edits.go changes some lines, and _runtime.go joins the runtime. If that does
 // not fit, the command says so and writes an overlay that changes nothing. Go's build cache goes by the content of the
 // files, so all checkouts share what was compiled with it.
+//
+// With the same commit, Go version and kind of processor, a seed gives the same trace, whose digest the run prints. After a
+// violation, the simulation leaves out the faults that it does not need. It prints the command that repeats the rest, and
+// names a file with the logs and frames. A run with ONLY always writes that file. An added log line keeps the order of events; an added
+// timer or select may change it.
+//
+// Without the overlay, as in go test ./... and in the first step of make soak, a violation may not repeat.
 package main
 
 import (

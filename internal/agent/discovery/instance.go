@@ -86,6 +86,8 @@ func (t *tracked) passing() {
 // hasRun reports whether a critical check has a result. A check is critical without output until its first run, also
 // after a restart of the agent. With discard_check_output every failure looks the same, so that doubt ends when the
 // run is due.
+//
+// With that setting, the address leaves a dead service later, by the check's interval and another 2 s.
 func (t *tracked) hasRun(c consul.CriticalCheck) bool {
 	wait := restartGrace
 	if interval, err := time.ParseDuration(c.Interval); err == nil {

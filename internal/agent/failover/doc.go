@@ -16,4 +16,10 @@
 //	queues.go                keeps bids and clearances safe when full queues delay frames
 //	signal.go, messenger.go  the messages, and who gets them
 //	decide.go                the decisions, as pure functions
+//
+// # Cost
+//
+// In a move, the new owner sends six ARP frames for each host that can serve: about 80 in all with 12 hosts, and 400 with
+// 64. In a takeover without Consul among 64 hosts it sends about 850, or thousands if it waits for a proof. It then takes
+// over one address at a time.
 package failover

@@ -31,6 +31,14 @@ const fewContenders = 8
 // broadcast probe, or answers it from its table in the name of a host that may be gone (RFC 9161). So a signal also
 // goes to each member's MAC, and an answer that the switch may have given is checked by a request to one MAC. A messenger
 // belongs to one goroutine.
+//
+// Keys are stale in an outage, so a member gets signals whatever its rank and fitness. With up to 64 members, it gets them
+// even if it is not configured for the address.
+// A member is on another segment only if it has found no interface for the address, and shares no subnet with the sender. If
+// that changes during an outage, the others learn of it from its signals, as of a new member.
+//
+// A former member gets signals too, because it may run without Consul. The agents forget it, and delete its key, after ten
+// minutes in which Consul has answered and that host was silent.
 type messenger struct {
 	elector *Elector
 	sentAt  time.Time

@@ -89,6 +89,8 @@ func (f *flush) done(ctx context.Context) bool {
 
 // heardInTime reports whether the other contenders would hear this host's bid before they bind the address themselves. An agent of
 // 0.5.0 follows neither of the rules above. If there is one, a quick answer must show that this host's port is not congested.
+//
+// Such an agent lacks awaits_bids in its member key. The quick answer is needed both before and after the bid.
 func (e *Elector) heardInTime(ctx context.Context, keys *leasestate.State, previous station) bool {
 	if peer.AllAwaitBids(keys, e.addr, e.cluster.locks.Node(), previous.node) {
 		return true

@@ -9,6 +9,21 @@ import (
 )
 
 // kind is what a signal says. The numbers are on the wire, and never change.
+//
+// Agents ignore a kind that they do not know. docs/internals/failover.md explains "bid" and "holding". The others are:
+//   - "serving" is sent by a keeper each second, and by an owner whose latest request to Consul has failed. It says whether
+//     the host wants to leave.
+//   - "offer" is sent by a fit standby that could prove a release, and has had no veto in this outage. The owner unbinds if
+//     it is unfit, or if that member has its group's first address. It stays if it would veto that member's bid.
+//   - "stopped" starts the bids at once. Each member waits for the better placed ones that are not known to be gone, and
+//     begins no bid while an equally fit one bids.
+//   - "veto" is sent by a member whose keys are newer than the bidder's: see vetoes. The bidder stops until Consul answers,
+//     or the lock holder or an owner sends a signal.
+//   - "ban" answers "serving" if the keys show release -hold, consul lock, or a pin to another member that can take the
+//     address. A keeper without Consul unbinds if its own keys are older, and then waits as after a veto.
+//   - "give way" is sent by the lock holder before its takeover, and by a host that stays for another reason than its
+//     generation. Its value is the generation if the sender serves. The other owner unbinds, unless Consul confirms its
+//     lock.
 type kind byte
 
 const (
@@ -30,6 +45,9 @@ func (k kind) needsAnswer() bool { return k == kindPoll || k == kindBid || k == 
 const unfitFlag = 0x80
 
 // signal is the message of one frame.
+//
+// The probe's nonce has six bytes: [announcer.SignalMark], the kind with unfitFlag, and the big-endian value. An index is
+// sent as its low 32 bits, and 0 counts as older than any index.
 type signal struct {
 	kind  kind
 	unfit bool // a bidder loses against any fit one; an owner asks for offers

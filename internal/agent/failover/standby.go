@@ -21,6 +21,10 @@ const (
 )
 
 // standbyState is what a host knows while it does not serve the address.
+//
+// Without Consul, the first twelve in line check the host that answers for the address, at the same rates as with Consul.
+// Every standby polls the address if that host has not signalled for a second. A standby whose host check has failed may bid
+// even if Consul then answers late, because a bid is faster than a slow Consul.
 type standbyState struct {
 	watching    bool // it follows the owner on the wire, instead of in the keys
 	loss        Loss // zero while the address is served, as far as this host knows

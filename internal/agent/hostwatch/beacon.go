@@ -18,6 +18,8 @@ import (
 
 // Beacon is the owner's side of the host check. It tells the wires which members check this host, so that they can show
 // that it lives while its port is flooded. It belongs to the agent's loop.
+//
+// To notice a flood in time, an owner wakes ten times a second.
 type Beacon struct {
 	addresses iter.Seq[Address]
 	spawn     func(func(context.Context) error) (stop context.CancelFunc)

@@ -33,6 +33,8 @@ const (
 // Prober finds a network that drops probes, before a takeover relies on them. It tries each owner once for each link and
 // family, one at a time. It also finds addresses that cannot be reached at their owners. It moves nothing.
 // The agent's loop calls [Prober.Update], and one goroutine calls [Prober.Run].
+//
+// A loss is reported after about 12 s, in the log, in the status and by an alert.
 type Prober struct {
 	cluster   Cluster
 	addresses iter.Seq[Address]

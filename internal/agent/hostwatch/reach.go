@@ -38,6 +38,9 @@ type Member interface {
 
 // reach finds addresses that cannot be reached at their owners. A source filter lists single addresses, so it pings each
 // one after each move. It asks by ARP for those that do not answer, one at a time. Then it rests.
+//
+// The check needs a standby. A finding takes about 10 s, longer with max_arp_rate, and some seconds more for each further
+// address. status and doctor list the first five findings. The address does not move.
 type reach struct {
 	member Member
 	log    hclog.Logger

@@ -4,6 +4,9 @@
 // them, [Kernel.Prompt] makes the peers send, so that the new owner resets them, and [Kernel.Destroy] ends this
 // host's sockets. On the new owner, [Kernel.PromptClients] resets its own connections to the previous owner. All
 // work in the network namespace of the calling thread, and start no goroutine.
+//
+// Without CONFIG_INET_DIAG_DESTROY in the kernel, programs on the previous owner keep waiting. Without CONFIG_INET_TCP_DIAG,
+// nothing is reset.
 package reset
 
 import (

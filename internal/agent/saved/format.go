@@ -23,25 +23,26 @@ const version = 1
 
 // file is the format. Later releases must read it, so it shares no type with the rest of the program.
 type file struct {
-	Version int       `json:"version"`
+	Version int       `json:"version"` // a reader ignores a file with a higher one
 	Written time.Time `json:"written"`
-	Learned time.Time `json:"learned,omitzero"`
+	Learned time.Time `json:"learned,omitzero"` // see State.learned; the file's age counts from then
 	Node    string    `json:"node"`
 	Prefix  string    `json:"prefix"`
 
 	Index    uint64 `json:"index"`
 	Filtered bool   `json:"filtered,omitempty"`
-	Keys     []key  `json:"keys"`
+	Keys     []key  `json:"keys"` // the locks, member keys, pins and drains, as the agent last read them
 
-	Boot      string            `json:"boot"`
-	Suspended int64             `json:"suspended_ms,omitempty"`
-	Adoptions []int64           `json:"adoptions,omitempty"`
-	Left      []netip.Addr      `json:"left,omitempty"`
-	Checks    map[string]result `json:"checks,omitempty"`
-	Services  []service         `json:"services,omitempty"`
+	Boot      string            `json:"boot"`                   // the kernel's boot ID; all following fields count only in that boot
+	Suspended int64             `json:"suspended_ms,omitempty"` // for how long the machine had been suspended
+	Adoptions []int64           `json:"adoptions,omitempty"`    // when new processes continued the session, in ms since the boot
+	Left      []netip.Addr      `json:"left,omitempty"`         // left bound by a planned restart, with their hooks finished
+	Checks    map[string]result `json:"checks,omitempty"`       // the latest results
+	Services  []service         `json:"services,omitempty"`     // those that ask for addresses, with their health
 
-	Restarted   time.Time         `json:"restarted,omitzero"`
-	Definitions map[string]string `json:"definitions,omitempty"`
+	// These decide whether the next process inherits the result of a check.
+	Restarted   time.Time         `json:"restarted,omitzero"`    // the time of a planned restart
+	Definitions map[string]string `json:"definitions,omitempty"` // a digest of each check
 }
 
 // key is a key of Consul's.

@@ -1,5 +1,4 @@
-// Package saved keeps what an agent knows in a file, so that its next process can do without Consul. docs/internals/formats.md has
-// the format.
+// Package saved keeps what an agent knows in a file, so that its next process can do without Consul. format.go has the format.
 //
 // The file is a cache. No argument for one owner depends on what it says, and an agent without it waits for Consul.
 // [Saver.Run] starts one goroutine, which does all reading and writing.

@@ -45,6 +45,10 @@ type PreviousProcess struct {
 
 // adopter is the role of a new process until Consul or the saved state shows whether it may adopt the previous process's address.
 // Meanwhile it renews nothing, so the lifetime runs out as after a crash. It belongs to the goroutine of Run.
+//
+// The process tries to adopt the session for 3 s, and otherwise destroys it as soon as it can. It then unbinds an address
+// when another member has the lock, so that the successor is probing already. It also unbinds at any claim, when the lock
+// has been free for a second, and before it contends for that lock itself.
 type adopter struct {
 	owner
 	PreviousProcess
@@ -184,6 +188,9 @@ func (a *adopter) onHold(ctx context.Context, h *hold, continued bool) outcome {
 }
 
 // notAdopted is an outcome that runs the released hooks if the configuration ends the hold, and otherwise the lost hooks.
+//
+// The lost hooks also run after a crash. They may be missing if the process starts after both the address and the session
+// have expired. For a pool's address, the process must also have read the services.
 func (a *adopter) notAdopted(reconfigured bool) outcome {
 	if reconfigured || a.Moved {
 		return outcome{how: leftToOther, err: errReconfigured}

@@ -13,7 +13,7 @@ import (
 // Cause is why an address changed its owner. Records and journals store it, so a value never changes.
 type Cause string
 
-// The causes. docs/reference/commands.md#causes-of-moves lists them.
+// The causes. "consul-vip help history" explains them.
 const (
 	Requested   Cause = "requested"
 	Drain       Cause = "drain"

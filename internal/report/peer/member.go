@@ -11,6 +11,9 @@ import (
 )
 
 // Description is the host of a member: the fields of the member key that package lease does not know.
+//
+// A value in settings is text: the value of most addresses, and then the exceptions, of which a digest replaces all but the
+// first. own_settings has only digests.
 type Description struct {
 	Links      []DescribedLink `json:"links,omitempty"`
 	Pools      Pools           `json:"pools,omitzero"`
