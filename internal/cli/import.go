@@ -39,7 +39,7 @@ func (c *importCommand) Help() string {
 
     - A vrrp_sync_group, or an instance with several addresses, becomes a group.
     - vrrp_script and track_script become a check and require. when_none_fit is
-      "keep" if a tracked script has a weight, and otherwise "release".
+      keep if a tracked script has a weight, and otherwise release.
     - vrrp_track_process and "killall -0" become a check with process, or with
       pgrep if the arguments must match too.
     - track_interface, and addresses on several interfaces, become a check with
