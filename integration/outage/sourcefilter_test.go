@@ -94,16 +94,20 @@ func TestWithoutASourceFilter(t *testing.T) {
 		name, settings string
 		hosts          []*lab.Host
 		vip            netip.Addr
+		routes         []string
 	}{
-		{"proxy ARP on one host", proxy, l.Servers[1:2], scene.IPv4.Next()},
-		{"proxy ARP on all hosts", proxy, l.Servers, scene.IPv4.Next()},
-		{"arp_ignore and a routed address", "proxy_arp_pvlan=0 arp_ignore=2", l.Servers, scene.Addr(192, 0, 2, 100)},
+		{"proxy ARP on one host", proxy, l.Servers[1:2], scene.IPv4.Next(), nil},
+		{"proxy ARP on all hosts", proxy, l.Servers, scene.IPv4.Next(), nil},
+		{"arp_ignore and a routed address", "proxy_arp_pvlan=0 arp_ignore=2", l.Servers, scene.Addr(192, 0, 2, 100), nil},
+		{"rp_filter and policy routing", "arp_ignore=0 rp_filter=1", l.Servers, scene.Addr(192, 0, 2, 101),
+			[]string{"route replace default dev " + l.Servers[0].ConsulInterface + " table 100", "rule add from 192.0.2.101 table 100"}},
 	} {
 		scene.RunTries(t, tt.name, func(t *testing.T) {
 			s := scene.NewWith(t, l, scene.EveryAddress, tt.vip)
 			s.Excused = func(lab.Double) bool { return tt.settings == proxy }
 			for _, h := range tt.hosts {
 				s.Shell(h, "for s in "+tt.settings+"; do echo ${s#*=} >/proc/sys/net/ipv4/conf/eth0/${s%=*}; done")
+				s.IP(h, tt.routes...)
 			}
 			s.StartWith(s.HCL(scene.Config{VIP: failoverLine + "\ninterface = \"eth0\""}), s.Servers...)
 			s.Await(s.Addresses.AllBound())
