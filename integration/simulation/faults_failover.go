@@ -111,7 +111,7 @@ func (c *cluster) failOwner(f fault, owner *host, e failure) (end func()) {
 func (c *cluster) openOutage(draw *rand.Rand) (end func()) {
 	switch draw.IntN(3) {
 	case 0:
-		return cutOff(c.hosts...)
+		return cutOff(c.allHosts()...)
 	case 1:
 		return c.killConsulAgents(draw)
 	}

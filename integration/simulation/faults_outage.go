@@ -56,7 +56,7 @@ func (c *cluster) outage(f fault, lasts time.Duration) (await func()) {
 		pick(draw, serversStopped, leaderKilled)(c, f)
 	} else {
 		begin := pick(draw, agentKilled, agentLeft, agentFrozen, agentCut)
-		for f.host = range c.hosts {
+		for f.host = range c.allHosts() {
 			undo = append(undo, begin(c, f))
 		}
 	}
@@ -254,7 +254,7 @@ func outageAndEvent(c *cluster, f fault) func() {
 	}
 	e := pick(f.rand(), c.endings(t.vip)...)
 	e.within += c.net.slowness().Exchange()
-	defer cutOff(c.hosts...)()
+	defer cutOff(c.allHosts()...)()
 	time.Sleep(f.lasts)
 	if c.theme != outageFaults {
 		return nil // the other faults are the events
@@ -295,7 +295,7 @@ func outageAndSplit(c *cluster, f fault) func() {
 	c.awaitMove(t)
 	forAll := f.draw%3 != 0
 	if forAll {
-		defer cutOff(c.hostsWhere(func(h *host) bool { return h != t.host })...)()
+		defer cutOff(slices.DeleteFunc(c.allHosts(), func(h *host) bool { return h == t.host })...)()
 		time.Sleep(f.lasts)
 	}
 	time.Sleep(time.Duration(f.draw) * ms)

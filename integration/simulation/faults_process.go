@@ -23,7 +23,7 @@ var processFaults = []kind{
 }
 
 // at returns the fault's host.
-func (c *cluster) at(f fault) *host { return c.hosts[f.host] }
+func (c *cluster) at(f fault) *host { return c.allHosts()[f.host] }
 
 // ownerAt returns the owner of the fault's address, or nil.
 func (c *cluster) ownerAt(f fault) *host { return c.ownerOf(c.addrs[f.addr]) }

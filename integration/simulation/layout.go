@@ -56,7 +56,7 @@ func (c *cluster) arrange(l layout, draw *rand.Rand) {
 	}
 }
 
-// addElsewhere adds a member on another segment. The client does not hear it, and no fault is aimed at it.
+// addElsewhere adds a member on another segment. The client does not hear it, and only the faults of all hosts reach it.
 func (c *cluster) addElsewhere(draw *rand.Rand) *host {
 	h := c.newHost(len(c.net.kernels)+len(c.elsewhere), draw)
 	h.setFate(nil) // the nuisances of Consul apply to it too
