@@ -123,3 +123,18 @@ func TestKeeperMeetsTheHolderBehindASwitch(t *testing.T) {
 		})
 	}
 }
+
+// A standby has lost Consul without knowing it yet, so only a signal tells it of a move. The new owner then pauses for less than
+// the host check tolerates. The previous owner's release must not be enough for a bid.
+func TestPauseAfterAMoveThatAStandbyHasMissed(t *testing.T) {
+	lineupSetting{failover: true, misses: 190}.inEachFamily(t, 3, func(t *testing.T, l lineup) {
+		next, standby := l.line[0], l.line[1]
+		standby.consul.Cut(false)
+		defer standby.consul.Heal()
+		defer drain(l.cluster, l.on(l.holder))()
+		time.Sleep(sec)
+		assert.True(t, l.owner() == next, "the address has not moved")
+		defer hostStalls(l.cluster, fault{host: l.indexOf(next)})()
+		assert.False(t, eventually(4500*ms, func() bool { return l.has(standby) }), "the standby has bound the address")
+	})
+}

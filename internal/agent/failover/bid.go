@@ -212,5 +212,9 @@ func (e *Elector) suspects(previous station) []string {
 			nodes = append(nodes, node)
 		}
 	}
+	// The keys may have been stale for seconds before this host noticed that it lacks Consul.
+	if last := e.standby.lastHolder; last != "" && !slices.Contains(nodes, last) {
+		nodes = append(nodes, last)
+	}
 	return nodes
 }

@@ -33,6 +33,7 @@ type standbyState struct {
 	lastVerdict time.Time       // DeadSince of the last verdict of the host check, which counts only once
 	gone        map[string]bool // members that have stopped serving, and were not heard since
 	claimants   claimants
+	lastHolder  string // the last member to signal a takeover, unless another one has signalled that it serves
 
 	quietUntil  time.Time     // no bid before then
 	backoff     time.Duration // the pause after the latest bind that took too long
@@ -86,7 +87,7 @@ func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) t
 	}
 	expected := e.cluster.lossExpected.Swap(false)
 	if !e.cluster.lacksConsul(failing || expected || e.standby.loss.Cause != "" || e.cluster.recalled(keys)) {
-		e.standby = standbyState{lastVerdict: e.standby.lastVerdict, quietUntil: e.standby.quietUntil}
+		e.standby = standbyState{lastVerdict: e.standby.lastVerdict, quietUntil: e.standby.quietUntil, lastHolder: e.standby.lastHolder}
 		e.setWatched("")
 		wait := e.stepStaleLock(ctx, keys, s, owner.at)
 		if failing {
@@ -188,7 +189,7 @@ func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from statio
 	switch from.said.kind {
 	case kindServing:
 		e.standby.noteOwner(from)
-		e.standby.vetoed = false
+		e.standby.vetoed, e.standby.lastHolder = false, ""
 		_, member := keys.Members[e.cluster.locks.Node()] // while Consul works, a host without a session could not take over
 		better := from.said.unfit && fit && group != groupElsewhere && e.hearsOnOtherLinks(ctx, keys)
 		if better && !e.standby.everVetoed && e.mayBid(keys, s) && e.canProve(keys, from) && (member || e.cluster.lacksConsul(true)) {
@@ -196,13 +197,16 @@ func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from statio
 		}
 	case kindStopped:
 		delete(e.standby.claimants, from.node)
+		if e.standby.lastHolder == from.node {
+			e.standby.lastHolder = ""
+		}
 		if owner := e.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !e.ServedElsewhere() {
 			e.otherOwner.Store(&station{mac: from.mac, node: from.node})
 			e.standby.noteLoss(Loss{From: from.node, Heard: true, Cause: Stopped, Since: from.at})
 		}
 	case kindHolding, kindGiveWay:
 		e.standby.quietUntil, e.standby.vetoed = from.at.Add(holderQuiet), false
-		e.messenger.holder = from.mac
+		e.messenger.holder, e.standby.lastHolder = from.mac, from.node
 		e.standby.claimants.note(from)
 	case kindBid:
 		// Begin no bid while an equally fit host bids. Otherwise all standbys would join in, one by one, during a long proof.
