@@ -45,7 +45,7 @@ func (n *neighborSocket) Idle() bool { return true }
 
 func (n *neighborSocket) Send(o Outbound) error {
 	m, kind := frame.NDP.Decode(o.Payload, ourMAC)
-	if kind != frame.Probe || m.Reply || m.Target != n.addr {
+	if kind != frame.Probe && kind != frame.Claim || m.Reply || m.Target != n.addr {
 		return nil
 	}
 	asker := netip.AddrFrom16([16]byte(o.Payload[8:24]))
