@@ -79,6 +79,8 @@ func TestFileOfARunningAgent(t *testing.T) {
 	require.NoError(t, err)
 	s, err := decode(data)
 	require.NoError(t, err)
+	assert.Equal(t, s.Written, s.learned)
+	s.learned = time.Time{} // an agent that has Consul does not write it
 	rewritten, err := s.encode()
 	require.NoError(t, err)
 	assert.JSONEq(t, string(data), string(rewritten))
