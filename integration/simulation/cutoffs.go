@@ -24,7 +24,7 @@ func toleratedPause(check config.HostCheck) time.Duration {
 // the tolerated pause. Call it and end with the network's mutex held.
 func (c *cluster) excuseCutOff(host string) (end func()) {
 	var ends []func()
-	for _, v := range c.base.VIPs {
+	for _, v := range append(c.nuisances.addresses(&c.base), c.base.VIPs...) {
 		g := grant{host: host, addr: v.Addr(), after: bindsWithin}
 		g.from = c.log.elapsed() + c.toleratedByAll(v)
 		for _, earlier := range c.net.grants {
