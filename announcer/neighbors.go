@@ -166,13 +166,17 @@ func (ns *neighbors) request(ctx context.Context, res pace.Reservation, n *neigh
 
 // requestOne sends a request with a reservation of its own.
 func (ns *neighbors) requestOne(ctx context.Context, n *neighbor, rank int) error {
-	res, err := ns.sender.reserve(ctx, pace.Demand{Class: pace.CheckClass, Frames: 1})
+	_, err := ns.reserveAndRequest(ctx, pace.CheckClass, n, rank)
+	return err
+}
+
+func (ns *neighbors) reserveAndRequest(ctx context.Context, class pace.Class, n *neighbor, rank int) (*request, error) {
+	res, err := ns.sender.reserve(ctx, pace.Demand{Class: class, Frames: 1})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer res.Release()
-	_, err = ns.request(ctx, res, n, rank)
-	return err
+	return ns.request(ctx, res, n, rank)
 }
 
 // requestAll sends a request to each host for whose answer no other caller waits.

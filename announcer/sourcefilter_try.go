@@ -48,12 +48,7 @@ func (ns *neighbors) awaitRequest(ctx context.Context, n *neighbor) bool {
 
 // requestAtLeisure sends a request that leaves a budget to proofs and host checks first.
 func (ns *neighbors) requestAtLeisure(ctx context.Context, n *neighbor) (*request, error) {
-	res, err := ns.sender.reserve(ctx, pace.Demand{Class: pace.ProbeClass, Frames: 1})
-	if err != nil {
-		return nil, err
-	}
-	defer res.Release()
-	return ns.request(ctx, res, n, normalRank)
+	return ns.reserveAndRequest(ctx, pace.ProbeClass, n, normalRank)
 }
 
 // filterTest encodes a probe for the own address of a host that has answered.
