@@ -2,8 +2,12 @@ package takeover
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -24,10 +28,11 @@ const (
 func TestStall(t *testing.T) {
 	scene.Tries(t, func(t *testing.T) {
 		var vips []netip.Addr
-		blocks := ""
+		blocks, modes := "", map[netip.Addr]string{}
 		for _, mode := range []string{"release", "keep", "failover"} {
 			for _, vip := range []netip.Addr{scene.IPv4.Next(), scene.IPv6.Next()} {
 				vips, blocks = append(vips, vip), blocks+scene.Block(vip, fmt.Sprintf("on_outage = %q", mode))
+				modes[vip] = mode
 			}
 		}
 		s := scene.NewWith(t, scene.SharedLabOf(t, lab.Clients), 20*time.Millisecond, vips...)
@@ -43,9 +48,29 @@ func TestStall(t *testing.T) {
 		switchStalls(s, owner, clients)
 		ownerIsReplaced(s, owner, clients)
 		s.Running(procs...)
-		moves := s.CLI.Succeed(s.Servers[1], "history")
-		s.Contains(moves, "dead-host")
-		s.NotRegexp("dead-process|failed-check|outage|unknown", moves)
+		for _, vip := range vips {
+			s.Await(movedFromDeadHost(s, vip, owner, modes[vip]))
+		}
+	})
+}
+
+// movedFromDeadHost is met if an address's history has only its first owner and one takeover from that host. With "failover", the
+// successor does not wait for a Consul that takes over 50 ms, as it does on a busy machine. It then gets the lock afterwards.
+func movedFromDeadHost(s *scene.Scene, vip netip.Addr, owner *lab.Host, mode string) scene.Condition {
+	type event struct{ From, To, Cause string }
+	next := s.Addresses.Hosts()[vip]
+	return scene.Expect(fmt.Sprintf("the history to show one takeover of %s", vip), func() error {
+		out := s.CLI.Succeed(next, "history", "-json", vip.String())
+		var events []event
+		s.NoError(json.Unmarshal([]byte(out), &events))
+		want := []event{{"", owner.Name, "vacant"}, {owner.Name, next.Name, "dead-host"}}
+		if mode == "failover" && strings.Contains(out, "taken over without the lock") {
+			want = append(want, event{next.Name, next.Name, "outage"})
+		}
+		if !slices.Equal(events, want) {
+			return errors.New(out)
+		}
+		return nil
 	})
 }
 
