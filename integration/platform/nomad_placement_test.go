@@ -22,7 +22,7 @@ func TestNomadPlacement(t *testing.T) {
 		// Nothing answers at the default, so the variable must have a value.
 		config := fmt.Sprintf("consul { address = %s }\n", `"${env("NOMAD_IP_http", "10.77.0.9")}:8500"`) + scene.Block(s.VIP) + more
 		options = append(options, "-binary="+s.ConsulVIP, "-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, s.written("vip.hcl", config))
-		s.operate("job", "run", "-detach", s.written("job.nomad.hcl", s.printJob(options...)))
+		s.operate("job", "run", "-detach", s.written("job.nomad.hcl", s.printJob(s.ConsulVIP, options...)))
 	}
 	hasNoAgent := func(h *lab.Host) {
 		_, err := nomad.Allocation(job, agents, h)

@@ -34,7 +34,7 @@ func TestNomadPrintedJob(t *testing.T) {
 	oldBinary := scene.ReleasedBinary(t, commit)
 	s := ownJob(t, lab.ClusterConfig{})
 	config := fmt.Sprintf("vip %q {}\n", s.VIP) + oddComment() + ownConfig
-	printed := s.written("printed.nomad.hcl", s.printJob(
+	printed := s.written("printed.nomad.hcl", s.printJob(s.ConsulVIP,
 		"-binary="+oldBinary, "-env=ODD="+oddValue, "-env=NOMAD_DC=dc1", "-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, "-env=CONSUL_VIP_VIP_PRIORITY=7",
 		"-constraint=node.datacenter=dc1", "-constraint=meta.none!=true", "-max-parallel=3", s.written("vip.hcl", config),
 	))
@@ -61,6 +61,22 @@ func TestNomadPrintedJob(t *testing.T) {
 		s.tasks().stays(s.ready(), func() { s.rollsOut() })
 	})
 	s.each("the clients are full", s.fullClients)
+}
+
+// TestNomadPrintedJobOverARelease goes from the job that the last release prints for its own binary to the current one.
+func TestNomadPrintedJobOverARelease(t *testing.T) {
+	t.Parallel()
+	oldBinary := scene.ReleasedBinary(t, releases.Last().Commit)
+	s := ownJob(t, lab.ClusterConfig{})
+	config := s.written("vip.hcl", fmt.Sprintf("vip %q {}\n", s.VIP)+ownConfig)
+	run := func(binary string) {
+		printed := s.printJob(binary, "-binary="+binary, "-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, "-max-parallel=3", config)
+		s.rollsOutBy("job", "run", "-detach", s.written("printed.nomad.hcl", printed))
+	}
+	tries(s.Scene, "the upgrade moves nothing", func() {
+		run(oldBinary)
+		s.tasks().stays(s.ready(), func() { run(s.ConsulVIP) })
+	})
 }
 
 // fullClients has a more important job than most ask for all memory. Then the agents ask for more than is left.
@@ -99,11 +115,11 @@ func (s *jobScene) sleeper(name string, priority, memory int) string {
 	}`, name, priority, memory))
 }
 
-// printJob returns the job that the binary prints for the lab's Nomad.
-func (s *jobScene) printJob(args ...string) string {
+// printJob returns the job that a binary prints for the lab's Nomad.
+func (s *jobScene) printJob(binary string, args ...string) string {
 	s.T.Helper()
 	args = append([]string{"job", "-nomad-version=" + scene.VersionOf(s.T.T, lab.Nomad)}, args...)
-	out, err := exec.CommandContext(s.T.Context(), s.ConsulVIP, args...).CombinedOutput() // Nomad would refuse a warning
+	out, err := exec.CommandContext(s.T.Context(), binary, args...).CombinedOutput() // Nomad would refuse a warning
 	s.NoError(err, "%s", out)
 	return string(out)
 }
