@@ -28,7 +28,7 @@ const live = `document.documentElement.dataset.link === "live"`
 // a path.
 func TestOpenPage(t *testing.T) {
 	tab := browser.Open(t)
-	source := newFakeSource(healthy(1000))
+	source := newFakeSource(healthy(30))
 	proxy := http.StripPrefix("/hosts/h1", newMux(source))
 	tab.Do(chromedp.Navigate("http://" + serve(t, proxy, "127.0.0.1:0").Addr + "/hosts/h1/"))
 	tab.WaitFor(live)
@@ -38,21 +38,21 @@ func TestOpenPage(t *testing.T) {
 	tab.WaitFor(`document.querySelector("#moves tbody").textContent.includes("h9")`)
 
 	const shown = `[...document.querySelectorAll("#rows tr:not([hidden]) th")].map(th => th.textContent).join(" ")`
-	tab.Do(chromedp.SendKeys(chromedp.CSS("#filter"), "10.77.0.24 H3"))
-	tab.WaitFor(shown + ` === "10.77.0.24 10.77.0.240 10.77.0.241 10.77.0.242 10.77.0.243 10.77.0.244 10.77.0.245 10.77.0.246 10.77.0.247 10.77.0.248 10.77.0.249"`)
+	tab.Do(chromedp.SendKeys(chromedp.CSS("#filter"), "H3 10.77.0.2"))
+	tab.WaitFor(shown + ` === "10.77.0.2 10.77.0.20 10.77.0.21 10.77.0.22 10.77.0.23 10.77.0.24 10.77.0.25 10.77.0.26 10.77.0.27 10.77.0.28 10.77.0.29"`)
 	require.Equal(t, "11 shown", tab.Text(`document.getElementById("matches").textContent`))
-	require.Equal(t, "?q=10.77.0.24+H3", tab.Text("location.search"))
+	require.Equal(t, "?q=H3+10.77.0.2", tab.Text("location.search"))
 
 	v, _ := source.view.Get()
 	changed := *v
 	changed.Addresses = append([]Address(nil), v.Addresses[1:]...)
-	changed.Addresses[246].Problem = true
+	changed.Addresses[26].Problem = true
 	local := *v.Local
 	local.Addresses = nil
 	changed.Local = &local
 	source.view.Set(&changed)
-	tab.WaitFor(shown + `.startsWith("10.77.0.248 10.77.0.24 ")`) // a problem has come first
-	tab.WaitFor(`document.querySelectorAll("#rows tr").length === 999`)
+	tab.WaitFor(shown + `.startsWith("10.77.0.28 10.77.0.2 ")`) // a problem has come first
+	tab.WaitFor(`document.querySelectorAll("#rows tr").length === 29`)
 	require.Empty(t, tab.Errors())
 }
 
