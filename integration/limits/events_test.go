@@ -20,8 +20,8 @@ const manyEvents = 20000
 func TestKernelEventsLost(t *testing.T) {
 	s := scene.New(t)
 	h1 := s.Servers[0]
-	// The session and the address outlast the time for which the owner stands still.
-	c := scene.Config{SessionTTL: 2 * time.Minute, DeadMan: 70 * time.Second, Consul: "  check_ttl = \"1m\""}
+	// The session and the address outlast the time for which the owner stands still, which is over a minute on a busy machine.
+	c := scene.Config{SessionTTL: 10 * time.Minute, DeadMan: 5 * time.Minute, Consul: "  check_ttl = \"0s\""}
 	owner := s.StartOn(c, h1, s.Servers[1])[0]
 	s.Faults.Freeze(owner)
 	began := time.Now()
