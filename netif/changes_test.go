@@ -85,12 +85,12 @@ func newWatcher(t testing.TB, h *Host) (*watcher, chan Event) {
 	events := make(chan Event, 10*maxCoalesced)
 	w := &watcher{host: h, events: events, known: make(map[int]link)}
 	require.NoError(t, w.reportLinks(t.Context()))
-	for _, name := range []string{"eth0", "peer0"} {
-		for index := linkNamed(t, name).Attrs().Index; !w.known[index].up(); {
-			receive(t, w)
-		}
+	up := func(name string) bool { return w.known[linkNamed(t, name).Attrs().Index].up() }
+	drainWatcher(t, w) // the queued events are older than the list, and may end with a link that is down
+	for !up("eth0") || !up("peer0") {
+		receive(t, w)
+		drainWatcher(t, w)
 	}
-	drainWatcher(t, w)
 	identities(events)
 	return w, events
 }
@@ -98,12 +98,13 @@ func newWatcher(t testing.TB, h *Host) (*watcher, chan Event) {
 // drainWatcher reads all queued events, and reports them. It returns how many it read.
 func drainWatcher(t testing.TB, w *watcher) (read int) {
 	t.Helper()
-	for ; w.queued(); read++ {
-		require.NoError(t, w.reportIdentity(t.Context()))
+	for ; ; read++ {
+		require.NoError(t, w.reportIdentity(t.Context())) // it reports nothing if an event has just arrived
+		if !w.queued() {
+			return read
+		}
 		receive(t, w)
 	}
-	require.NoError(t, w.reportIdentity(t.Context()))
-	return read
 }
 
 func receive(t testing.TB, w *watcher) {
