@@ -224,6 +224,16 @@ func TestLockIsTakenBackWithASlowWitness(t *testing.T) {
 	}
 }
 
+// The owner's watch does not show its own transfer yet.
+func TestLockIsTakenBackWhileTheWatchIsLate(t *testing.T) {
+	lineupSetting{}.run(t, 2, func(t *testing.T, l lineup) {
+		l.holder.delayWatch()
+		defer l.powerOff(l.line[0])()
+		defer forLong(terminate)(l.cluster, l.on(l.holder))()
+		assert.True(t, eventually(3*sec, func() bool { return strings.Contains(l.log.String(), "lock taken back") }), "the dead host has the lock")
+	})
+}
+
 // The witness answers only when the process has nearly given up.
 func TestStarvedOwnerStopsBesideADeadSuccessor(t *testing.T) {
 	lineupSetting{}.run(t, 2, func(t *testing.T, l lineup) {

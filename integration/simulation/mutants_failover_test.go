@@ -7,7 +7,7 @@ var failoverMutations = []mutation{
 		"the holder of the lock overlooks a member that stands in",
 		failoverDir + "clearance.go",
 		"owner, served = c.readFrames(began, true)", "_ = began",
-		"two hosts answer", "long outage and owners",
+		"two owners", "TestHolderStallsInItsTakeover",
 	},
 	{
 		"a bidder ignores a veto",

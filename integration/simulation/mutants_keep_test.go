@@ -64,6 +64,6 @@ var successorMutations = []mutation{
 		"a lock is not taken back while the watch is late",
 		"lease/heldkey_write.go",
 		"case !k.written.shownBy(v):", "case false:",
-		"was dead when|is down", "successor dead|move|pause",
+		"the dead host has the lock", "TestLockIsTakenBackWhileTheWatchIsLate",
 	},
 }
