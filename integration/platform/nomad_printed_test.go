@@ -70,7 +70,7 @@ func TestNomadPrintedJobOverARelease(t *testing.T) {
 	s := ownJob(t, lab.ClusterConfig{})
 	config := s.written("vip.hcl", fmt.Sprintf("vip %q {}\n", s.VIP)+ownConfig)
 	run := func(binary string) {
-		printed := s.printJob(binary, "-binary="+binary, "-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, "-max-parallel=3", config)
+		printed := s.printJob(binary, "-binary="+binary, "-env=NOMAD_DC=dc1", "-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, "-max-parallel=3", config)
 		s.rollsOutBy("job", "run", "-detach", s.written("printed.nomad.hcl", printed))
 	}
 	tries(s.Scene, "the upgrade moves nothing", func() {
