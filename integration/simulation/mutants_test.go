@@ -164,7 +164,7 @@ var serviceMutations = []mutation{
 		"only the first of several checks counts",
 		"internal/agent/servicecheck.go",
 		"for _, name := range required {", "for _, name := range required[:min(len(required), 1)] {",
-		"fit|contends for|know of", "service|move|pause",
+		"the address has not moved", "TestAddressMovesWhenItsSecondCheckFails",
 	},
 	{
 		"the loop does not hear of a check",

@@ -34,3 +34,17 @@ func TestOwnerWhoseCheckHasRecoveredKeepsItsGroup(t *testing.T) {
 		})
 	})
 }
+
+func TestAddressMovesWhenItsSecondCheckFails(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(1)
+		cfg.Checks = []config.Check{web, store}
+		cfg.VIPs[0].Require, cfg.VIPs[0].WhenNoneFit = []string{web.Name, store.Name}, config.NoneFitKeep
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			owner := s.owner()
+			defer owner.killService(store.Service)()
+			assert.True(t, eventually(3*sec, func() bool { return s.owner() == s.otherThan(owner) }), "the address has not moved")
+		})
+	})
+}
