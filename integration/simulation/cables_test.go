@@ -78,6 +78,24 @@ func TestPreemptWaitsForFlappingCable(t *testing.T) {
 	})
 }
 
+// A host whose lock was stolen ranks last for 10 s, even if preempt_delay is shorter.
+func TestPreemptWaitsAfterASteal(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := shippedConfig()
+		cfg.VIPs[0].PreemptDelay = sec
+		s := newScript(t, seed, cfg, 3)
+		preferred := s.hosts[1]
+		s.prefer(preferred)
+		s.perform(func() {
+			back := func() bool { return s.owner() == preferred }
+			s.stallFor(preferred, 500*ms)
+			time.Sleep(sec)
+			assert.False(t, eventually(8*sec, back), "it is back too soon")
+			assert.True(t, eventually(5*sec, back), "it does not return")
+		})
+	})
+}
+
 // TestSuccessorThatHasNotWrittenIsChecked transfers the lock to a host that answers on the wire but has just lost Consul,
 // and then pulls that host's cable.
 func TestSuccessorThatHasNotWrittenIsChecked(t *testing.T) {

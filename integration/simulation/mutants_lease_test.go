@@ -24,7 +24,7 @@ var leaseMutations = []mutation{
 		"a victim ranks first again soon",
 		"lease/penalty.go",
 		"firstPenalty   = 10 * time.Second", "firstPenalty   = 2100 * time.Millisecond",
-		"after a lock was taken from it", "^(stall in turn|move|pause)$",
+		"it is back too soon", "TestPreemptWaitsAfterASteal",
 	},
 	{
 		"a contested address is taken at once",

@@ -124,7 +124,7 @@ var takeoverMutations = []mutation{
 		"func (n *victim) silence() silence {",
 		"func renew[T any](p **T) { *p = new(T) }\nfunc (n *victim) silence() silence {\n" +
 			"renew(&n.dead.Silent)\nn.dead.Since = time.Now().Add(time.Hour)\nn.dead.Silent.Set(hostwatch.Miss{At: n.dead.Since, Until: n.dead.Since})",
-		"from which it was taken", "",
+		"from which it was taken", "TestStealConfirmedAfterTheOwnersReturn",
 	},
 }
 

@@ -62,8 +62,7 @@ func TestMutations(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
 			output := m.find(t, m.overlay(t), "0s")
-			line, _, _ := strings.Cut(output[strings.Index(output, ": seed ")+2:], "\n")
-			t.Log(line)
+			t.Log(strings.TrimSpace(regexp.MustCompile(".*(" + m.want + ").*").FindString(output)))
 		})
 	}
 }
