@@ -38,6 +38,7 @@ type Contender struct {
 	written  writeID          // our last write to the key
 	stranger strangerSighting // the latest stranger in the lock's record
 	last     state.Record     // the last valid record, in case the key is deleted or overwritten
+	informed bool             // the key has had a valid record since this process began to contend
 	stolen   stealSighting    // the latest steal in the lock's record
 }
 
@@ -95,7 +96,7 @@ func (c *Contender) hold(ctx context.Context, h *hold, fn func(context.Context, 
 	left := h.serve(ctx, fn)
 	end := h.conclude(ctx, left)
 	end.Clean = left.clean()
-	c.written, c.last = h.key.written, h.records.current
+	c.written, c.last, c.informed = h.key.written, h.records.current, true
 	return end
 }
 

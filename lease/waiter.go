@@ -184,7 +184,7 @@ func (w *waiter) perPosition(delay time.Duration) time.Duration {
 func (w *waiter) remember(l state.Lock) {
 	switch {
 	case l.Record.State != state.RecordUnknown:
-		w.last = l.Record
+		w.last, w.informed = l.Record, true
 	case l.Index != 0:
 		w.last = w.last.Outdated()
 	}
@@ -192,6 +192,9 @@ func (w *waiter) remember(l state.Lock) {
 
 // rememberHolder names the likely owners of an erased record: the member whose session is on the key, and the contenders that
 // have died. An unknown host would get only broadcast probes, which a switch may drop, and no time for a pause.
+//
+// If neither a session nor an earlier record tells, any contender may be the owner, because a session outlasts a killed process.
+// A missing key is exempt, or each first start would need a proof for each member.
 func (w *waiter) rememberHolder(v *state.State, l state.Lock) {
 	if w.last.State != state.RecordUnknown {
 		return
@@ -204,6 +207,13 @@ func (w *waiter) rememberHolder(v *state.State, l state.Lock) {
 	for node, m := range v.Members {
 		if l.Session != "" && m.Session == l.Session {
 			add(node)
+		}
+	}
+	if l.Index != 0 && l.Session == "" && !w.informed {
+		for _, node := range v.Contenders(w.name) {
+			if node != w.process.Node() {
+				add(node)
+			}
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(v.Former)) {

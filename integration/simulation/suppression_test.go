@@ -53,7 +53,12 @@ func TestSuppression(t *testing.T) {
 }
 
 // The successor has never seen the record of the killed owner, and its broadcasts do not arrive.
-func TestOverwrittenKeyBehindASwitch(t *testing.T) {
+func TestErasedRecordBehindASwitch(t *testing.T) {
+	t.Run("overwritten", func(t *testing.T) { erasedBehindASwitch(t, keyOverwritten) })
+	t.Run("unlocked", func(t *testing.T) { erasedBehindASwitch(t, keyUnlocked) })
+}
+
+func erasedBehindASwitch(t *testing.T, erase func(*cluster, fault) func()) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		s := newScript(t, seed, shippedConfig(), 2)
 		s.behind(dropsProbes)
@@ -65,7 +70,7 @@ func TestOverwrittenKeyBehindASwitch(t *testing.T) {
 			owner.kill()
 			standby.kill()
 			s.mu.Unlock()
-			keyOverwritten(s.cluster, s.on(owner))
+			erase(s.cluster, s.on(owner))
 			s.neverTwo(12 * sec)
 			assert.Equal(t, standby, s.owner())
 		})
