@@ -1,12 +1,10 @@
 package main
 
-import (
-	"regexp"
-	"slices"
-)
+import "slices"
 
-// containerTests share a release, Docker engines and a Nomad cluster, which take long to set up.
-var containerTests = regexp.MustCompile(`^Test(Nomad|JobFiles|Docker|Package)`)
+// undivided is the area whose tests run in one process. They share a release and Docker engines, which take long to
+// set up. Many boot Nomad or systemd on three hosts, so several processes of them would overload a small machine.
+const undivided = "platform"
 
 // smallestBatch is how many tests are worth the seconds in which a process starts its labs.
 const smallestBatch = 5
@@ -15,7 +13,7 @@ const smallestBatch = 5
 type batch []labTest
 
 // batches divides tests, which are sorted by area, into batches, of which n run at a time and in this order. The long
-// batches come first: the tests with containers, and the parallel ones, which would all load the machine at once if
+// batches come first: the undivided area, and the parallel tests, which would all load the machine at once if
 // every batch ended with some. The others follow in ever smaller batches, so that all end at about the same time.
 func batches(tests []labTest, n int) []batch {
 	if n == 1 {
@@ -26,7 +24,7 @@ func batches(tests []labTest, n int) []batch {
 	parallel := 0
 	for _, test := range tests {
 		switch {
-		case containerTests.MatchString(test.name):
+		case test.area == undivided:
 			all[0] = append(all[0], test)
 		case test.parallel:
 			all[1+parallel%(n/2)] = append(all[1+parallel%(n/2)], test)

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -14,8 +15,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// solitary are the tests that run after all others, because the program needs the processors to meet its deadlines.
-var solitary = []string{"TestThousandsOfAddresses"}
+// solitary are the tests that run after all others, because the program or Nomad needs the processors to meet a deadline.
+var solitary = []string{"TestThousandsOfAddresses", "TestNomadGuide"}
+
+// testsAtOnce is how many parallel tests one process runs at a time.
+var testsAtOnce = min(max(runtime.NumCPU(), 2), 3)
 
 // lab runs the tests below integration. Most of their time they wait, and many disturb a whole
 // lab, so several processes with labs of their own divide them.
@@ -94,7 +98,7 @@ func (b binaries) compile(ctx context.Context, tests batch) *exec.Cmd {
 func (b binaries) run(ctx context.Context, tests batch) *exec.Cmd {
 	area := tests[0].area
 	return b.goIn(ctx, area, "tool", "test2json", "-t", "-p", "integration/"+area, b.of(area), "-test.v=test2json",
-		"-test.parallel=3", "-test.timeout=60m", "-test.run=^("+strings.Join(tests.names(), "|")+")$")
+		fmt.Sprint("-test.parallel=", testsAtOnce), "-test.timeout=60m", "-test.run=^("+strings.Join(tests.names(), "|")+")$")
 }
 
 // goIn runs the go command in a directory below integration, with the tests in the lab switched on.

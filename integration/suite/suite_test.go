@@ -56,17 +56,17 @@ func TestSuccessNeedsATest(t *testing.T) {
 
 func TestBatches(t *testing.T) {
 	var tests []labTest
-	for _, area := range []string{"one TestNomad P Q a b c d e f g h i j k l m n o", "two TestDocker R p q r s t u v", "three w x"} {
+	for _, area := range []string{"one P Q a b c d e f g h i j k l m n o", "platform S y", "two R p q r s t u v", "three w x"} {
 		words := strings.Fields(area)
 		for _, name := range words[1:] {
-			tests = append(tests, labTest{words[0], name, slices.Contains([]string{"P", "Q", "R", "TestDocker"}, name)})
+			tests = append(tests, labTest{words[0], name, slices.Contains([]string{"P", "Q", "R", "S"}, name)})
 		}
 	}
 	// A "+" separates the processes of a batch.
 	for n, want := range map[int][]string{
-		1: {"TestNomad P Q a b c d e f g h i j k l m n o + TestDocker R p q r s t u v + w x"},
-		2: {"TestNomad + TestDocker", "P Q + R", "a b c d e f g h", "i j k l m n o", "p q r s t u v", "w x"},
-		5: {"TestNomad + TestDocker", "P + R", "Q", "a b c d e", "f g h i j", "k l m n o", "p q r s t u v", "w x"},
+		1: {"P Q a b c d e f g h i j k l m n o + S y + R p q r s t u v + w x"},
+		2: {"S y", "P Q + R", "a b c d e f g h", "i j k l m n o", "p q r s t u v", "w x"},
+		5: {"S y", "P + R", "Q", "a b c d e", "f g h i j", "k l m n o", "p q r s t u v", "w x"},
 	} {
 		var got []string
 		for _, b := range batches(tests, n) {
