@@ -31,6 +31,8 @@ func TestRadvd(t *testing.T) {
 		s.NoError(h.AddAddress("lo", scene.PrefixOf(remote)))
 		s.IP(h, "route add fd00:1::/64 dev eth0")
 		write(b, "/etc/consul-vip/vip.hcl", s.Head(scene.Config{})+block)
+		// Debian runs radvd at idle priority, so on a busy machine its start would time out.
+		write(b, "/etc/systemd/system/radvd.service.d/priority.conf", "[Service]\nCPUSchedulingPolicy=other\n")
 		r.systems = append(r.systems, b)
 	}
 	const dropIn = "/etc/systemd/system/radvd.service.d/shared.conf"
