@@ -50,14 +50,18 @@ func plain(cell string) string {
 		return "stays down"
 	case err != nil, strings.HasSuffix(cell, "failed"):
 		return cell
-	case open:
-		return "at times stays down"
 	}
-	text := rounded(ms)
+	var flaws []string
+	if open { // a run may end a second after the takeover, so it does not show that the address stays down
+		flaws = append(flaws, "longer")
+	}
 	if strings.Contains(cell, "two owners") {
-		text += ", at times two owners"
+		flaws = append(flaws, "two owners")
 	}
-	return text
+	if len(flaws) == 0 {
+		return rounded(ms)
+	}
+	return rounded(ms) + ", at times " + strings.Join(flaws, " or ")
 }
 
 // rounded gives milliseconds only as precisely as they repeat on another machine.

@@ -19,7 +19,8 @@ func TestReadmeHasTheFiguresOfThePage(t *testing.T) {
 func TestPlain(t *testing.T) {
 	for cell, want := range map[string]string{
 		"8.1 / 9.0, moves after 7.1 s (5)":            "under 20 ms",
-		"> 36 / 1018 (5)":                             "at times stays down",
+		"> 36 / 1018 (5)":                             "40 ms, at times longer",
+		"> 61 / 1017, two owners for 15 ms (5)":       "60 ms, at times longer or two owners",
 		"0, two owners (5)":                           "two owners",
 		"47 / 64, two owners for 20 ms in 2 of 5 (5)": "50 ms, at times two owners",
 		"5 failed": "5 failed",

@@ -16,7 +16,7 @@ This section is from another run than [the rest](#the-lab): %s, %s, Linux %s, %d
 const failuresText = `
 A figure is the client's longest time without an answer, in milliseconds. "No answer" means none within %d s, and a dash
 that the case is not measured. "Two owners" means that two hosts answer for the address, without a time if they still
-do at the end of the run.`
+do at the end of the run. ">" means that a run ended during a gap.`
 
 const doubleText = ` consul-vip had two owners in %d of %d runs.
 `
@@ -30,7 +30,7 @@ After a foreign claim, consul-vip unbound the address in %s ms.
 `
 
 const framesText = `These are the most ARP frames, or pings, that any host with one address sent in one second of any run, its kernel's
-included. "At rest" begins 1.5 s after the start, so it has some of the first announcements.
+included. "At rest" begins 1.5 s after the start, so it has some of the first announcements. A start sends most behind a source filter.
 
 `
 
