@@ -78,3 +78,26 @@ func TestALapsedKeeperNeedsNoProofAfterARelease(t *testing.T) {
 		assert.Equal(t, test.silent, d.silent, name)
 	}
 }
+
+func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
+	type owners = []leasestate.Before
+	keeper := leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
+	for name, test := range map[string]struct {
+		facts          hold
+		release        releaseKind
+		probed, silent owners
+		needed         evidence
+	}{
+		"lost session":        {hold{}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
+		"vacant":              {hold{vacant: true}, notReleased, owners{h2, keeper, {}}, owners{h3}, needProof},
+		"steal":               {hold{victim: &victim{}}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
+		"steal with failover": {hold{victim: &victim{}, askedAll: true}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
+		"handover":            {hold{}, releasedOnReady, owners{}, owners{h3, keeper}, needNothing},
+	} {
+		test.facts.previous, test.facts.before = leasestate.Record{From: "h2", Silent: owners{h3, keeper}}, owners{h2}
+		d := test.facts.decide(test.release)
+		assert.Equal(t, test.probed, d.probed, name)
+		assert.Equal(t, test.silent, d.silent, name)
+		assert.Equal(t, test.needed, d.needs, name)
+	}
+}

@@ -47,12 +47,14 @@ type freed struct {
 	silent []announcer.Host
 	// unanswered are the same owners as a record names them.
 	unanswered []leasestate.Before
+	// ownerHeard says that the last owner's host was heard in a proof that ended by the silence of another host.
+	ownerHeard bool
 }
 
 // previousSilent reports whether the previous owner's host seems to be dead. It is false if that host was seen to release the
 // address, although the proof may then still have ended by the silence of a stranger.
 func (f freed) previousSilent(h *hold) bool {
-	return len(f.silent) > len(h.previous.Silent) && f.gone.IsZero()
+	return len(f.silent) > len(h.previous.Silent) && f.gone.IsZero() && !f.ownerHeard
 }
 
 // takeover is the first part of a hold, until the address is bound. It belongs to the goroutine of Run.
@@ -211,6 +213,7 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 			f.gone = f.since
 		}
 	}
+	t.hold.askedAll = t.clearance != nil && t.vip.election.mode().failsOver()
 	d := t.hold.decide(release)
 	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
 		d = t.awaitTTL(usable, d, t.hold.ttlBegan(t.began))

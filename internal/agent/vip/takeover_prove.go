@@ -61,6 +61,8 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 	if proof.By != announcer.ProvedByAnswer {
 		// Leave the unknown owner out of the record. It can never answer, so every later proof would wait for its silence.
 		f.silent, f.unanswered = t.vip.segment.hostsOf(before), leasestate.PreviousOwners{Unproved: before}.Without("").All()
+		owner := silence{hosts: []announcer.Host{t.hold.owner.Station()}, since: began}
+		f.ownerHeard = len(f.unanswered) > 1 && owner.heard(t.vip.Link().Wire)
 	}
 	t.proofs++
 	if t.proofs < maxUnansweredProofs {
@@ -164,7 +166,7 @@ func anyNew(hosts, known []announcer.Host) bool {
 
 // keepers returns those of the previous owners, other than this host, that may keep the address.
 func (t *takeover) keepers(before []leasestate.Before) []leasestate.Before {
-	return slices.DeleteFunc(slices.Clone(before), func(b leasestate.Before) bool { return b.Keep == "" || b.Node == t.vip.env.locks.Node() })
+	return slices.DeleteFunc(slices.Clone(before), func(b leasestate.Before) bool { return !isKeeper(b) || b.Node == t.vip.env.locks.Node() })
 }
 
 // askToGiveWay sends ready to previous owners while the lock is certain. It repeats ready only while the address answers

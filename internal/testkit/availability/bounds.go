@@ -128,7 +128,7 @@ func (c Cause) End() Cause {
 
 func (c Cause) String() string { return table[c].cause }
 
-// table has the bounds. There is no term for on_outage = "keep": it must never make an address wait longer.
+// table has the bounds. There is no term for on_outage = "keep": after a single fault, it must not make an address wait longer.
 var table = [...]struct {
 	cause, formula string
 	bound          func(Settings) time.Duration

@@ -1,0 +1,117 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+func shippedKeep() config.Config {
+	cfg := shippedConfig()
+	cfg.VIPs[0].KeepOnOutage = true
+	return cfg
+}
+
+// partitioned is a cluster in which two hosts serve. The keeper is cut off from Consul and from the other hosts, and the
+// holder's record lists it as silent.
+type partitioned struct {
+	script
+	keeper, holder, standby *host
+	heal                    func() // ends the partition; the keeper still lacks Consul
+}
+
+// inPartitions runs a test in both modes that keep an address, with and without broadcast probes.
+func inPartitions(t *testing.T, test func(partitioned)) {
+	for mode, cfg := range map[string]func() config.Config{"keep": shippedKeep, "failover": shippedFailover} {
+		for name, behind := range map[string]suppression{"plain switch": floods, "dropped probes": dropsProbes} {
+			t.Run(mode+", "+name, func(t *testing.T) {
+				inVariants(t, 1, func(t *testing.T, seed uint64) {
+					s := newScript(t, seed, cfg(), 3)
+					s.behind(behind)
+					s.perform(func() {
+						p := partitioned{script: s, keeper: s.hosts[0], holder: s.hosts[1], standby: s.hosts[2]}
+						s.moveTo(p.keeper) // it has the smallest MAC, so it stays when two keepers meet
+						defer cutOff(p.keeper)()
+						p.heal = s.splitOff(p.keeper.kernel)
+						assert.True(t, eventually(time.Minute, func() bool { return len(s.ownersOf(s.addr)) == 2 }))
+						time.Sleep(sec)
+						if s.has(p.standby) {
+							p.holder, p.standby = p.standby, p.holder
+						}
+						test(p)
+					})
+				})
+			})
+		}
+	}
+}
+
+// healInOutage ends the partition after the holder has become a keeper too. The holder yields, and cannot write that.
+func (p partitioned) healInOutage() {
+	time.Sleep(35 * sec)
+	p.heal()
+	time.Sleep(15 * sec)
+	assert.True(p.t, p.owner() == p.keeper, "the earlier keeper does not serve alone")
+}
+
+func (p partitioned) expectStandbyToTakeOver() {
+	p.neverTwo(40 * sec)
+	assert.True(p.t, p.owner() == p.standby, "the standby does not serve alone")
+}
+
+func TestSilentKeeperIsProbedAfterALostSession(t *testing.T) {
+	inPartitions(t, func(p partitioned) {
+		defer cutOff(p.holder)()
+		reconnect := cutOff(p.standby)
+		p.healInOutage()
+		reconnect()
+		p.expectStandbyToTakeOver()
+	})
+}
+
+// The holder's session outlasts an outage of the servers, so the standby steals the lock when that host dies.
+func TestSilentKeeperIsProbedAfterASteal(t *testing.T) {
+	inPartitions(t, func(p partitioned) {
+		p.consul.StopServers(time.Hour)
+		p.healInOutage()
+		p.holder.consul.Cut(false)
+		defer p.holder.consul.Heal()
+		p.consul.StopServers(sec)
+		time.Sleep(25 * sec)
+		defer p.powerOff(p.holder)()
+		p.expectStandbyToTakeOver()
+	})
+}
+
+// The first dead host stays in the record as a keeper. Only "keep" has to wait for its silence again, which takes half a second.
+func TestSilentKeeperAndASecondDeadHost(t *testing.T) {
+	for bound, cfg := range map[time.Duration]func() config.Config{800 * ms: shippedKeep, 300 * ms: shippedFailover} {
+		inVariants(t, 1, func(t *testing.T, seed uint64) {
+			s := newScript(t, seed, cfg(), 4)
+			s.perform(func() {
+				defer s.replacedWithin(300 * ms)()
+				time.Sleep(time.Minute)
+				defer s.replacedWithin(bound)()
+			})
+		})
+	}
+}
+
+// The proof ends by the silence of the first dead host. The history must not call the second host dead too.
+func TestSilentKeeperAndAKilledOwner(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedKeep(), 4)
+		s.perform(func() {
+			defer s.powerOff(s.owner())()
+			time.Sleep(time.Minute)
+			owner, events := s.owner(), s.watchHistory()
+			defer forLong(kill)(s.cluster, s.on(owner))()
+			s.locked(func() { owner.kernel.remove(s.addr, "by another program") })
+			time.Sleep(10 * sec)
+			assert.Equal(t, []string{owner.name + ">" + s.owner().name + " dead-process"}, events())
+		})
+	})
+}
