@@ -218,23 +218,31 @@ func separate(s *scene.Scene, a, b *lab.Host) (heal func()) {
 	return func() { there(); back() }
 }
 
+// startTwoKeepers makes keepers of the first two hosts, which cannot hear each other until heal. No host has Consul afterwards.
+func startTwoKeepers(s *scene.Scene, hosts ...*lab.Host) (procs []*lab.Process, fronts []*lab.Front, heal func()) {
+	s.T.Helper()
+	procs, fronts = startKeeping(s, scene.Config{Env: []string{"CONSUL_VIP_HTTP_ADDRESS=" + s.HTTP.Address()}}, hosts...)
+	s.Await(s.HTTP.MetricIs(hosts[0], "members", float64(len(hosts)))) // a keeper yields to a rival that it does not know
+	s.Excused = func(lab.Double) bool { return true }
+	withoutLeader(fronts[2:]...)
+	withoutLeader(fronts[0])
+	s.Faults.Freeze(procs[1]) // or it may get the lock while frames still pass
+	heal = separate(s, hosts[0], hosts[1])
+	s.Signal(procs[1], syscall.SIGCONT)
+	s.AwaitWithin(leftToKeeper+scene.Soon, scene.InState(procs[1], "active"))
+	s.Store.Index(s.VIP) // waits until the record lists the first host as silent
+	withoutLeader(fronts[1])
+	keeps(s, procs[0])
+	keeps(s, procs[1])
+	return procs, fronts, heal
+}
+
 // TestKeepersMeet heals a split during an outage, with a keeper on each side.
 func TestKeepersMeet(t *testing.T) {
 	for _, f := range scene.Families {
 		t.Run(f.Name, func(t *testing.T) {
 			s := scene.NewOfFamily(t, scene.SharedLabOf(t, lab.Clients), f)
-			procs, fronts := startKeeping(s, scene.Config{Env: []string{"CONSUL_VIP_HTTP_ADDRESS=" + s.HTTP.Address()}}, s.Servers[:2]...)
-			s.Await(s.HTTP.MetricIs(procs[0].Host, "members", 2)) // a keeper yields to a rival that it does not know
-			s.Excused = func(lab.Double) bool { return true }
-			withoutLeader(fronts[0])
-			s.Faults.Freeze(procs[1]) // or it may get the lock while frames still pass
-			heal := separate(s, procs[0].Host, procs[1].Host)
-			s.Signal(procs[1], syscall.SIGCONT)
-			s.AwaitWithin(leftToKeeper+scene.Soon, scene.InState(procs[1], "active"))
-			withoutLeader(fronts[1])
-			keeps(s, procs[0])
-			keeps(s, procs[1])
-
+			procs, _, heal := startTwoKeepers(s, s.Servers[:2]...)
 			heal()
 			healed := time.Now()
 			s.Await(s.Addresses.AllOn(procs[0].Host, s.VIP)) // which has the smaller MAC

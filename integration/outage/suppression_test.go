@@ -1,9 +1,10 @@
 package outage
 
-// on_outage = "failover" behind a switch that suppresses ARP.
+// on_outage = "keep" and "failover" behind a switch that suppresses ARP.
 
 import (
 	"testing"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -47,4 +48,22 @@ func TestFailoverBehindASwitchThatAnswersProbes(t *testing.T) {
 	s.OwnerHeard()
 	withoutLeader(fronts...)
 	standsIn(s, failsOver(s, "the death", h2, s.Faults.PowerOff))
+}
+
+// TestSilentKeeperGivesWay lets the record's owner yield to an earlier keeper during an outage. A third host then gets the lock,
+// and must find that keeper without a broadcast.
+func TestSilentKeeperGivesWay(t *testing.T) {
+	t.Parallel()
+	s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
+	s.NoError(s.DropProbes(t.Context()))
+	procs, fronts, heal := startTwoKeepers(s, s.Servers...)
+	heal()
+	s.Await(s.Addresses.AllOn(procs[0].Host, s.VIP))
+	s.Pass(scene.Calm)
+	alone := time.Now()
+	s.Excused = func(d lab.Double) bool { return d.At.Before(alone) }
+
+	fronts[2].PassOn()
+	s.AwaitWithin(leftToKeeper+2*scene.Soon, s.OwnedBy(procs[2].Host))
+	s.Await(scene.Tells(procs[0], "released the address", "a member that has the lock is ready"))
 }
