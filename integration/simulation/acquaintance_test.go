@@ -50,8 +50,7 @@ func TestUnknownMember(t *testing.T) {
 // A new process finds neither the keeper's record nor its member key, as after an old snapshot was restored.
 func TestUnknownKeeper(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		cfg := shippedConfig()
-		cfg.VIPs[0].KeepOnOutage = true
+		cfg := shippedKeep()
 		s := newScript(t, seed, cfg, 2)
 		s.behind(dropsProbes)
 		s.perform(func() {

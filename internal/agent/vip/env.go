@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
 	"github.com/consul-vip/consul-vip/internal/agent/failover"
@@ -67,7 +68,8 @@ type Env struct {
 	doubtPace   *rate.Limiter // paces the probes of holders in doubt
 	keepable    *atomic.Int64 // counts the addresses that may be kept; with any, an outage does not end the process
 
-	awaitingMiss *atomic.Int64 // counts the takeovers that wait for a miss of the host check
+	awaitingMiss *atomic.Int64       // counts the takeovers that wait for a miss of the host check
+	askingHosts  *singleflight.Group // by link and host
 }
 
 // NewEnv returns the environment for the VIPs of a process.
@@ -76,6 +78,7 @@ func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logg
 		kernel: k, locks: l, hooks: h, process: peer.ProcessOwner(), sessionTTL: sessionTTL,
 		log: log, loops: loops, metrics: m, transitions: transitions,
 		Waits: newWaits(), resetPace: rate.NewLimiter(1, 1), doubtPace: rate.NewLimiter(doubtRate, doubtRate/10),
-		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64), awaitingMiss: new(atomic.Int64),
+		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64),
+		awaitingMiss: new(atomic.Int64), askingHosts: &singleflight.Group{},
 	}
 }

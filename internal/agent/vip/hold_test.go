@@ -91,6 +91,7 @@ func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
 		"lost session":        {hold{}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
 		"vacant":              {hold{vacant: true}, notReleased, owners{h2, keeper, {}}, owners{h3}, needProof},
 		"steal":               {hold{victim: &victim{}}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
+		"steal under the cap": {hold{victim: &victim{}, capped: true}, notReleased, owners{h2, keeper}, owners{h3}, needMiss},
 		"steal with failover": {hold{victim: &victim{}, askedAll: true}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
 		"handover":            {hold{}, releasedOnReady, owners{}, owners{h3, keeper}, needNothing},
 	} {

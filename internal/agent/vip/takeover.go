@@ -26,18 +26,6 @@ const (
 	unknownTTL = 30 * time.Second
 )
 
-// missTimeout is how long a takeover waits for the host check's next miss before it starts a proof. A process that is short
-// of CPU may find each miss expired.
-const missTimeout = 300 * time.Millisecond
-
-// cappedMissTimeout replaces missTimeout under max_arp_rate, where the frames of a miss wait behind the announcements
-// of the victim's addresses.
-const cappedMissTimeout = 6 * time.Second
-
-// proofCost extends the timeout for each takeover that waits already. Hundreds of proofs at once would make all timers late, and
-// the misses would expire unused.
-const proofCost = 4 * time.Millisecond
-
 // freed describes how a takeover has found the address free. Claims from before since are a previous owner's.
 type freed struct {
 	since time.Time
@@ -214,16 +202,16 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 		}
 	}
 	t.hold.askedAll = t.clearance != nil && t.vip.election.mode().failsOver()
+	t.hold.capped = t.vip.env.MaxARPRate > 0
 	d := t.hold.decide(release)
 	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
 		d = t.awaitTTL(usable, d, t.hold.ttlBegan(t.began))
 		f.since = time.Now()
 	}
 	t.silence = silence{}
-	switch victim := t.hold.victim; {
+	switch {
 	case d.needs == needNothing:
-	case d.needs == needMiss && victim.sure && t.proofs == 0 && t.awaitMiss(usable):
-		t.silence = victim.silence()
+	case d.needs == needMiss && t.proveByMiss(usable, t.vip.segment.hostsOf(d.keepers)):
 		f.silent, f.unanswered = t.silence.hosts, d.probed
 	default:
 		gone := f.gone
@@ -331,30 +319,4 @@ func (t *takeover) ttlOf(before []leasestate.Before) (longest time.Duration) {
 		longest = max(longest, b.OwnerTTL(max(unknownTTL, t.vip.env.sessionTTL)))
 	}
 	return longest
-}
-
-// awaitMiss reports whether the victim is still silent. It waits for the next miss if the latest one is old, because
-// Consul or this process was slow. That is cheaper than a proof: one miss counts for all addresses of the host.
-func (t *takeover) awaitMiss(ctx context.Context) bool {
-	t.vip.waiting.begin(waitMiss)
-	s, timeout := t.hold.victim.silence(), missTimeout
-	if t.vip.env.MaxARPRate > 0 {
-		timeout = cappedMissTimeout
-	}
-	ahead := t.vip.env.awaitingMiss.Add(1) - 1
-	defer t.vip.env.awaitingMiss.Add(-1)
-	ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(ahead)*proofCost)
-	defer cancel()
-	for ctx.Err() == nil && !s.heard(t.vip.Link().Wire) {
-		_, missed := s.verdict.Silent.Get()
-		if !s.broken(t.vip.Link().Wire) {
-			return true
-		}
-		s.verdict.RequestMiss()
-		select {
-		case <-missed:
-		case <-ctx.Done():
-		}
-	}
-	return false
 }

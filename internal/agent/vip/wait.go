@@ -106,7 +106,7 @@ func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
 		return waitBudget
 	case w != announcer.WaitsForRelease:
 		return waitProof
-	case slices.ContainsFunc(before, func(b leasestate.Before) bool { return b.Keep != "" }):
+	case slices.ContainsFunc(before, isKeeper):
 		return waitKeeper
 	}
 	return waitRelease

@@ -129,6 +129,7 @@ func (c Cause) End() Cause {
 func (c Cause) String() string { return table[c].cause }
 
 // table has the bounds. There is no term for on_outage = "keep": after a single fault, it must not make an address wait longer.
+// The wait for one earlier keeper that is still dead must fit into the same bounds.
 var table = [...]struct {
 	cause, formula string
 	bound          func(Settings) time.Duration
