@@ -1,14 +1,18 @@
 package simulation
 
 import (
+	"context"
 	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"runtime"
 	"runtime/debug"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -59,4 +63,39 @@ func TestReplay(t *testing.T) {
 		require.NoError(t, err, "%s", output)
 		require.Contains(t, string(output), "digest "+want.String(), "cluster %d", seed)
 	}
+}
+
+// A stopped timer stays in the runtime's heap until another one is added. If it is reset before that, it draws no new random number.
+func TestReplayOfStoppedTimersBesideTheCollector(t *testing.T) {
+	if !replays(t) {
+		t.Skip("needs the overlay for exact replay, which make check adds")
+	}
+	drawAfterTimers := func() (drawn uint64) {
+		synctest.Test(t, func(*testing.T) {
+			var timers [2]*time.Timer
+			for i := range timers {
+				timers[i] = time.AfterFunc(sec, func() {})
+				timers[i].Stop()
+			}
+			for i := range 2_000_000 {
+				timers[i%2].Reset(sec)
+				timers[i%2].Stop()
+			}
+			drawn = rand.Uint64()
+		})
+		return drawn
+	}
+	want := drawAfterTimers()
+
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	ctx, stop := context.WithCancel(t.Context())
+	var collecting sync.WaitGroup
+	defer collecting.Wait()
+	defer stop()
+	collecting.Go(func() {
+		for ctx.Err() == nil {
+			runtime.GC()
+		}
+	})
+	require.Equal(t, want, drawAfterTimers())
 }

@@ -190,7 +190,9 @@ func run(t *testing.T, seed uint64, chosen []int, ended func(*cluster)) (c *clus
 	var running atomic.Pointer[cluster]
 	over := make(chan struct{})
 	defer close(over)
-	go watch(seed, &running, over)
+	look := time.NewTicker(stuckAfter) // not in watch: the process's first timer takes a mutex, at which the bubble must not wait
+	defer look.Stop()
+	go watch(seed, &running, look.C, over)
 	synctest.Test(t, func(*testing.T) {
 		c = newCluster(seed).withChronicle()
 		running.Store(c)
@@ -201,12 +203,10 @@ func run(t *testing.T, seed uint64, chosen []int, ended func(*cluster)) (c *clus
 }
 
 // watch ends the test if the cluster is stuck before it is over.
-func watch(seed uint64, running *atomic.Pointer[cluster], over <-chan struct{}) {
-	look := time.NewTicker(stuckAfter)
-	defer look.Stop()
+func watch(seed uint64, running *atomic.Pointer[cluster], look <-chan time.Time, over <-chan struct{}) {
 	for last := time.Duration(-1); ; {
 		select {
-		case <-look.C:
+		case <-look:
 		case <-over:
 			return
 		}

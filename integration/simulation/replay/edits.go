@@ -24,6 +24,9 @@ var edits = []edit{
 	{"runtime/select.go", "if c.timer != nil {\n\t\t\tblockTimerChan(c)", "}; for _, i := range pollorder { c = scases[i].c; $0"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(replayRand())"},
 
+	// Stopped timers stay in the heap if the collector waits for the goroutine, and then draw no new place when they are reset.
+	{"runtime/time.go", "if gp.preemptStop {", "if gp.preemptStop && gp.bubble == nil {"},
+
 	// The order of maps. They do not draw from the stream, which a cache that only the first bubble fills would shift.
 	{"runtime/rand.go", "globalRand.state.Init(*seed)", "clear(seed[:]); $0"},
 	{"runtime/rand.go", "func rand() uint64 {", "$0 if b := getg().bubble; b != nil { return replayHash(uint64(b.now)) };"},
