@@ -64,12 +64,14 @@ func (c *Contender) Waiting() string {
 
 // Close ends the contention. Call it after the last Hold has returned.
 func (c *Contender) Close() {
+	now := c.process.now()
 	c.process.contenders.change(func(all *contenders) {
 		if all.byName[c.name] == c {
 			delete(all.byName, c.name)
 			delete(all.adopted, c.name)
 		}
 		all.wrote(c.written)
+		all.memory.put(c.name, c.last, now)
 		all.markDead(c, "")
 	})
 }

@@ -26,6 +26,7 @@ type contenders struct {
 	orphans        map[string]bool // by name: the lock is being released as an orphan
 	written        writeID         // the last write to a lock without a Contender; a new one must wait to see it
 	releaseGivenUp time.Duration   // when a release was last left unanswered; only a later consistent read shows its result
+	memory         ownerMemory
 	penalty        penalty
 	owner          state.Owner // see Describe
 	offset         int         // added to all priorities: see Prioritize

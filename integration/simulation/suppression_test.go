@@ -77,6 +77,26 @@ func erasedBehindASwitch(t *testing.T, erase func(*cluster, fault) func()) {
 	})
 }
 
+// The agent starts an address anew when its interface returns. It must still know the killed owner, whose key is gone.
+func TestDeletedKeyAndANewInterfaceBehindASwitch(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 2)
+		s.behind(dropsProbes)
+		s.perform(func() {
+			owner := s.owner()
+			standby := s.otherThan(owner)
+			defer forLong(kill)(s.cluster, s.on(owner))()
+			create := interfaceDeleted(s.cluster, s.on(standby))
+			time.Sleep(200 * ms)
+			keyDeleted(s.cluster, s.on(owner))
+			time.Sleep(200 * ms)
+			create()
+			s.neverTwo(12 * sec)
+			assert.True(t, s.owner() == standby, "the standby does not serve alone")
+		})
+	})
+}
+
 // The switch answers the successor's probes in the name of the dead owner. That must not slow down the next failover.
 func TestASwitchDoesNotRefuteAVerdict(t *testing.T) {
 	lineupSetting{failover: true, suppression: answersProbes}.inEachFamily(t, 3, func(t *testing.T, l lineup) {
