@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"net/http"
 	"net/netip"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
 // partition separates some hosts from all other stations. They still hear each other.
@@ -136,5 +138,27 @@ func TestPauseAfterAMoveThatAStandbyHasMissed(t *testing.T) {
 		assert.True(t, l.owner() == next, "the address has not moved")
 		defer hostStalls(l.cluster, fault{host: l.indexOf(next)})()
 		assert.False(t, eventually(4500*ms, func() bool { return l.has(standby) }), "the standby has bound the address")
+	})
+}
+
+// The standby's last keys lack the lock, so it does not know the killed owner. Its host still gets the pause that the host check tolerates.
+func TestPauseOfAnOwnerThatTheKeysDoNotName(t *testing.T) {
+	lineupSetting{failover: true, misses: 190}.inEachFamily(t, 2, func(t *testing.T, l lineup) {
+		standby := l.line[0]
+		l.replace(standby, terminate) // the new process has heard no takeover
+		defer forLong(kill)(l.cluster, l.on(l.holder))()
+		defer hostStalls(l.cluster, fault{host: l.indexOf(l.holder)})()
+		standby.setFate(func(r simconsul.Request) (fate simconsul.Fate) { // it must not get the lock
+			if r.Path == "/v1/txn" {
+				fate.Status = http.StatusInternalServerError
+			}
+			return fate
+		})
+		defer standby.setFate(nil)
+		keyDeleted(l.cluster, l.on(l.holder))
+		time.Sleep(50 * ms)
+		defer cutOff(standby)()
+		assert.False(t, eventually(4*sec, func() bool { return l.has(standby) }), "the standby has bound the address")
+		assert.True(t, eventually(10*sec, func() bool { return l.has(standby) }), "the standby has not taken over")
 	})
 }

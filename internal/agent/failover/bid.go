@@ -54,7 +54,7 @@ func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous s
 	proved := make(chan bool, 1)
 	suspects := e.suspects(previous)
 	needless := len(suspects) == 1 && e.stillDead(previous) || time.Since(e.standby.provedAt) < proofLasts
-	proving.Go(func() { proved <- needless || e.prove(ctx, suspects...) })
+	proving.Go(func() { proved <- needless || e.proveForBid(ctx, suspects) })
 
 	loss := e.standby.loss
 	e.standby.ownBid = &own
@@ -97,6 +97,18 @@ func (e *Elector) warnOfSize() bool {
 func (e *Elector) stillDead(previous station) bool {
 	s := e.address.LocalState()
 	return s.Dead == previous.node && time.Now().Before(s.DeadUntil)
+}
+
+// proveForBid is prove, but lets an unknown owner pause for as long as a known one. A proof gives it only the shortest pause, so
+// the proof is repeated. The keys name no owner if they were last read while the lock was free, deleted or hidden.
+func (e *Elector) proveForBid(ctx context.Context, suspects []string) bool {
+	const unknown, lateAnswer = "", announcer.UnmeasuredSilence / 2
+	pauseEnd := time.Now().Add(e.address.LocalState().Pause + lateAnswer)
+	proved := e.prove(ctx, suspects...)
+	for proved && slices.Contains(suspects, unknown) && time.Now().Before(pauseEnd) {
+		proved = e.prove(ctx, unknown)
+	}
+	return proved
 }
 
 // prove reports whether the previous owners have released the address. Their silence counts only if a witness answers.

@@ -123,7 +123,7 @@ func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) t
 		}
 	}
 	if e.standby.unwitnessed > 0 {
-		if !e.prove(ctx, e.suspects(owner)...) { // that takes far fewer frames than a bid
+		if !e.proveForBid(ctx, e.suspects(owner)) { // that takes far fewer frames than a bid
 			e.standby.awaitWitness()
 			return 0
 		}
