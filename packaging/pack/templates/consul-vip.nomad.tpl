@@ -99,8 +99,9 @@ job "[[ var "job_name" . ]]" {
 
       # The agent asks Nomad why it is stopped, and leaves its addresses bound if another task follows.
       # With Nomad's ACLs, the task's identity needs a policy with read-job.
+      # If keepalived or another program still has the addresses on this client, the agent waits.
       kill_signal = "SIGINT"
-      env         = merge({ ASK_NOMAD_KILL_SIGNAL = "SIGINT" }, [[ $env ]])
+      env         = merge({ ASK_NOMAD_KILL_SIGNAL = "SIGINT", WAIT_IF_BOUND = "true" }, [[ $env ]])
       identity { file = true }
 
       # Allow a second for each 100 addresses. Above 30s, raise max_kill_timeout of the clients too.
