@@ -18,7 +18,7 @@ group "router" {
 # An additional route for the owner. Linux removes an IPv4 route of the main table together with
 # its "src" address, so no hook has to, and none is left behind if the agent is killed.
 hook "route" {
-  groups  = ["router"]
+  vips    = ["10.77.0.100"] # not the group, whose inner address may arrive first
   on      = ["acquired"]
   command = ["ip", "route", "replace", "198.51.100.0/24", "via", "10.77.0.1", "src", "10.77.0.100"]
 }

@@ -286,7 +286,7 @@ func routeOfAGroup(t *testing.T) {
 	s := newGroupScene(t, 2)
 	h1, h2 := s.Servers[0], s.Servers[1]
 	example := scene.Example(t, "router.hcl")
-	hook := strings.NewReplacer("10.77.0.100", s.VIP.String(), `"router"`, `"web"`).Replace(example[strings.Index(example, `hook "`):])
+	hook := strings.ReplaceAll(example[strings.Index(example, `hook "`):], "10.77.0.100", s.VIP.String())
 	diary := func(h *lab.Host) string { return filepath.Join(h.Dir, s.Name+".diary") }
 	for _, h := range []*lab.Host{h1, h2} {
 		s.StartWith(s.Head(scene.Config{})+scene.GroupBlock("web", "", s.VIPs...)+hook+fmt.Sprintf(`hook "diary" {
