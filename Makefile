@@ -66,7 +66,7 @@ check: lint-quickly overlay ## run the quick linters and the unit tests; needs o
 # It prints only the packages that ran, and each skipped test with its reason.
 GO_TEST = sh internal/lint/go-test.sh -short $(AT_A_TIME)
 
-ci: ## do all that must pass before a merge: lint, all tests, the race detector, and 4,000 simulated faults
+ci: ## do all that must pass before a merge: lint, make test-all, the race detector, and 4,000 simulated faults
 	@bash .ci/run
 
 fuzzable:
@@ -292,7 +292,7 @@ deps: ## install the Debian packages that all tests need
 	@sh integration/deps.sh test
 
 namespaces: # fails at once on a machine that cannot run the lab
-	@sh integration/namespaces.sh
+	@sh integration/namespaces.sh $(MAKECMDGOALS)
 
 lab: namespaces # the Debian packages without which there are no hosts
 	@sh integration/deps.sh

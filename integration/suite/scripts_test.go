@@ -22,6 +22,7 @@ func TestScriptsSayWhatAMachineLacks(t *testing.T) {
 		"macOS":           {"namespaces.sh", programs{"uname": "echo Darwin"}, "need Linux"},
 		"a container":     {"namespaces.sh", programs{"uname": linux, "unshare": fails, "id": root}, `--privileged.\n"make check"`},
 		"Ubuntu 24.04":    {"namespaces.sh", programs{"uname": linux, "unshare": fails, "id": user, "cat": "echo 1"}, "sysctl kernel.apparmor"},
+		"no namespaces":   {"namespaces.sh", programs{"uname": linux, "unshare": fails, "id": user}, `sudo env "PATH=\$PATH" make core\n`},
 		"Debian":          {"deps.sh", programs{"id": user, "sudo": fails, "apt-get": fails}, `apt-get install .* procps\n`},
 		"Fedora":          {"deps.sh", programs{"id": user, "sudo": fails, "dnf": fails}, `dnf install .* procps-ng\n`},
 		"another Linux":   {"deps.sh", programs{"id": user, "sudo": fails}, `Debian calls them: .* procps\n`},
