@@ -43,7 +43,7 @@ jobs:
           key: programs-${{ matrix.name }}-${{ hashFiles('integration/lab/provision.go', 'integration/tools/*/go.mod', 'integration/tools/*/go.sum', 'internal/testkit/releases/list') }}
       # It fetches Nomad and Traefik. CI is set, so a test that lacks them fails.
       - if: matrix.name == 'lab'
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
