@@ -341,30 +341,16 @@ var excuses = []*excuse{
 	},
 }
 
-// These known limits have no row of their own. Compare a new violation with them first.
+// These known limits have no row of their own, and no remedy. Those with a remedy are in docs/internals/rare-cases.md.
+// Compare a new violation with both first.
 //
 // Late takeovers, beyond the circumstances in availability.Settings:
-//   - For an owner that drops pings, frames that were lost earlier lengthen the proof too.
 //   - If the switch answers IPv4 probes, its answer counts as the owner's. A proof then takes one round trip longer if the
 //     successor's port is busy, and a takeover needs two proofs if the lock's record was erased.
 //   - A host check can take one more interval if the gateway left its last ARP request unanswered. The next request is a
 //     broadcast, whose answer does not count.
-//   - With max_arp_rate, a restart that turns into a stop can take 10 s if neither Consul nor the successor answers.
-//   - Moves take a second or two longer if frames get lost. Repair the link, and let pings pass.
-//   - An address stays down for some seconds after an outage. Its agent has exited during the outage, and left its session
-//     behind. Let the supervisor always restart the agent.
-//   - Some of thousands of addresses go down in a handover. They wait for their turn for longer than dead_man. Raise
-//     dead_man.
 //
 // Needless moves:
-//   - With preempt, an address moves once a minute. The preferred host cannot bind it, for example because it lacks IPv6.
-//     Repair or drain that host.
-//   - One host tries a contested address again and again. Only that host hears the other machine. Remove the address from
-//     that machine.
-//   - A conflict names the MAC of a member. A virtual machine has resumed after a long pause, in which its address moved
-//     twice. Drain a host before you pause it.
-//   - Consul's servers hang for check_ttl while another service or check of the host changes. The session may end afterwards.
-//   - With keep, only the owner was restarted during a short outage. It may hand the address over when Consul returns.
 //   - With failover, an owner loses Consul, and several of its signals get lost just before another member gets the lock. That
 //     member takes over at once, as with keep.
 //   - With failover, a lock is forwarded back to a host that has just signalled "stopped", and Consul tells that host late. A

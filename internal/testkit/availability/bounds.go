@@ -43,12 +43,6 @@ const (
 )
 
 // Settings are the options and circumstances on which the bounds of an address depend.
-//
-// These add to the bounds:
-//   - takeover = "strict" adds session_ttl to a takeover, and at least 30 s.
-//   - max_arp_rate adds a proof for each address and previous owner.
-//   - During an outage with failover, every handover counts as a takeover, and a takeover takes 3 s longer.
-//   - A slow Consul, a busy network and a shortage of CPU delay each step.
 type Settings struct {
 	SessionTTL, CheckTTL, DeadMan time.Duration
 	// HostCheck is interval x misses. It is 0 if the check is off or gives no verdict, as without a witness.
