@@ -220,6 +220,6 @@ func (ns *neighbors) pingAgain(n *neighbor) (enough bool) {
 // logDropped logs, once for each host, that pings for one of its addresses have no answers.
 func (ns *neighbors) logDropped(host, addr netip.Addr) {
 	if _, logged := ns.dropping.LoadOrStore(host, true); !logged {
-		ns.log.Warn("a host drops or limits ICMP pings, probing it by ARP or neighbor discovery", "host", host.String(), "address", addr.String())
+		ns.log.Warn("a host drops or limits ICMP pings, or is dead and a switch answers for it; probing it by ARP or neighbor discovery", "host", host.String(), "address", addr.String())
 	}
 }
