@@ -33,6 +33,7 @@ type seen struct {
 // following is a Follow under way on a fake Consul.
 type following struct {
 	*simconsul.Consul
+	t      *testing.T
 	client *Client
 	reread latest.Wake
 	news   chan seen
@@ -42,7 +43,7 @@ type following struct {
 // followed runs test beside a Follow of the keys below p/.
 func followed(t *testing.T, test func(f *following)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &following{Consul: simconsul.New(t), reread: latest.NewWake(), news: make(chan seen, 1000), start: time.Now()}
+		f := &following{Consul: simconsul.New(t), t: t, reread: latest.NewWake(), news: make(chan seen, 1000), start: time.Now()}
 		client, closeClient := f.Client(Transport)
 		defer closeClient()
 		c := New(client, nil)
@@ -444,10 +445,20 @@ func TestAnotherValueAtTheSameIndexShowsARestore(t *testing.T) {
 }
 
 // fill writes a long list.
-func (f *following) fill(value string) {
+func fill(c *simconsul.Consul, value string) {
 	for i := range longList + 1 {
-		f.Put(fmt.Sprintf("p/%d/pin", i), value, "")
+		c.Put(fmt.Sprintf("p/%d/pin", i), value, "")
 	}
+}
+
+// swap gives the keys of fill another value at the same index. It takes one step, so the watch sees nothing in between.
+func (f *following) swap(value string) {
+	other := simconsul.New(f.t)
+	defer other.Close()
+	other.Replace(f.Index() - longList - 1)
+	fill(other, value)
+	require.Equal(f.t, f.Index(), other.Index())
+	require.NoError(f.t, f.Restore(other.Snapshot()))
 }
 
 func TestFollowQuietList(t *testing.T) {
@@ -457,18 +468,16 @@ func TestFollowQuietList(t *testing.T) {
 		pin        string
 		consistent bool
 	}{
-		"nothing":                   {func(*following) {}, watchWait, "h1", false},
-		"a change":                  {func(f *following) { f.Put("p/0/pin", "h2", "") }, 0, "h2", false},
-		"a reread":                  {func(f *following) { f.reread.Set() }, 0, "h1", true},
-		"a lower index":             {func(f *following) { f.Replace(1); f.Put("p/0/pin", "h2", "") }, watchWait, "h2", true},
-		"a write that is not shown": {func(f *following) { f.client.writer.written.Store(f.Index() + 1) }, 2 * watchWait, "h1", true},
-		"other values at the same index": {
-			func(f *following) { f.Replace(f.Index() - longList - 1); f.fill("h2") }, 30 * time.Second, "h2", true,
-		},
+		"nothing":                        {func(*following) {}, watchWait, "h1", false},
+		"a change":                       {func(f *following) { f.Put("p/0/pin", "h2", "") }, 0, "h2", false},
+		"a reread":                       {func(f *following) { f.reread.Set() }, 0, "h1", true},
+		"a lower index":                  {func(f *following) { f.Replace(1); f.Put("p/0/pin", "h2", "") }, watchWait, "h2", true},
+		"a write that is not shown":      {func(f *following) { f.client.writer.written.Store(f.Index() + 1) }, 2 * watchWait, "h1", true},
+		"other values at the same index": {func(f *following) { f.swap("h2") }, 30 * time.Second, "h2", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			followed(t, func(f *following) {
-				f.fill("h1")
+				fill(f.Consul, "h1")
 				time.Sleep(watchWait + time.Second)
 				f.all()
 				tt.event(f)
