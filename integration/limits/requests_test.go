@@ -25,6 +25,10 @@ const requestRate = 10
 func TestRequestLimits(t *testing.T) {
 	t.Parallel()
 	scene.NeedsVersion(t, lab.Consul, "1.15")
+	scene.Tries(t, requestLimits)
+}
+
+func requestLimits(t *testing.T) {
 	cluster := lab.Clients.Cluster()
 	cluster.Limits = map[string]any{"request_limits": map[string]any{
 		"mode": "enforcing", "read_rate": requestRate, "write_rate": requestRate,
@@ -116,6 +120,10 @@ func refusals(s *scene.Scene) (n int) {
 // so many addresses. The instances say so, and serve the addresses all the same.
 func TestValueLimit(t *testing.T) {
 	t.Parallel()
+	scene.Tries(t, valueLimit)
+}
+
+func valueLimit(t *testing.T) {
 	cluster := lab.Clients.Cluster()
 	cluster.Limits = map[string]any{"kv_max_value_size": 1500}
 	s := scene.NewWith(t, scene.OwnLab(t, cluster), 200*time.Millisecond, scene.Addrs(11, 1, 100)...)

@@ -98,7 +98,9 @@ func TestOwnerSurvivesShortOutage(t *testing.T) {
 
 // TestOwnerExpiresInOutage has the owner's Consul agent fail for good. The address
 // stays up until the hold deadline, and the successor waits for it.
-func TestOwnerExpiresInOutage(t *testing.T) {
+func TestOwnerExpiresInOutage(t *testing.T) { scene.Tries(t, ownerExpiresInOutage) }
+
+func ownerExpiresInOutage(t *testing.T) {
 	s := scene.New(t)
 	h1, h2 := s.Servers[0], s.Servers[1]
 	f := s.Faults.Front(h1)
@@ -119,7 +121,9 @@ func TestOwnerExpiresInOutage(t *testing.T) {
 
 // TestConsulAgentDies kills the Consul agent of the owner's host for good. When Consul
 // has declared the host failed, the successor still waits for the owner.
-func TestConsulAgentDies(t *testing.T) {
+func TestConsulAgentDies(t *testing.T) { scene.Tries(t, consulAgentDies) }
+
+func consulAgentDies(t *testing.T) {
 	s := scene.New(t)
 	p := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan})[0]
 	h1 := p.Host
@@ -134,7 +138,9 @@ func TestConsulAgentDies(t *testing.T) {
 
 // TestQuorumLost takes Consul's quorum away. The owner lets go at its hold deadline;
 // the standbys, which have lost their agents, contend again when Consul is back.
-func TestQuorumLost(t *testing.T) {
+func TestQuorumLost(t *testing.T) { scene.Tries(t, quorumLost) }
+
+func quorumLost(t *testing.T) {
 	s := scene.New(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	procs := s.StartOn(scene.Config{DeadMan: scene.LongDeadMan}, h1, h2, h3)

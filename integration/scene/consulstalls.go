@@ -2,6 +2,7 @@ package scene
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -25,8 +26,7 @@ func (s *Scene) StartAllOrRetry(c Config) []*lab.Process {
 	s.excuse = func() {
 		if silent := silences.longest(); silent >= harmfulSilence {
 			s.ConsulReady() // or the next try would meet the same stall
-			excusedTests.Store(s.T.T, true)
-			s.T.Skipf("expected Consul to answer during the set-up, saw it stall for %v", silent.Round(time.Millisecond))
+			tryAgain(s.T, fmt.Sprintf("expected Consul to answer during the set-up, saw it stall for %v", silent.Round(time.Millisecond)))
 		}
 	}
 	defer func() { s.excuse = nil }()

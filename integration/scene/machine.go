@@ -3,27 +3,18 @@ package scene
 import (
 	"fmt"
 	"strings"
-	"sync"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-const (
-	// excusingPart is which part of a time limit the machine must have stalled to excuse a miss: a fifth. The meter
-	// takes samples, so it sees only some of the delays that the programs suffer.
-	excusingPart = 5
-	// mostTries is how often a test runs while the machine makes it miss.
-	mostTries = 5
-)
+// excusingPart is which part of a time limit the machine must have stalled to excuse a miss: a fifth. The meter
+// takes samples, so it sees only some of the delays that the programs suffer.
+const excusingPart = 5
 
 // stalls measures the machine for all tests of this process.
 var stalls *lab.StallMeter
-
-// excusedTests has each *testing.T that the machine has made miss.
-var excusedTests sync.Map
 
 // Ran returns the time between two moments, less the stalls of the machine in it.
 func Ran(from, to time.Time) time.Duration { return to.Sub(from) - stalls.Stalled(from, to) }
@@ -45,8 +36,7 @@ func (c *Checks) MissedInSteps(expected string, from, to time.Time, step time.Du
 	if !excuses(stalled, allowed) {
 		c.FailNow(report + ": the program was late")
 	}
-	excusedTests.Store(c.T.T, true)
-	c.T.Skip(report)
+	tryAgain(c.T, report)
 }
 
 // RestartWithin is how soon after the end of a process the next one must start to have half a second before the old one's
@@ -56,37 +46,12 @@ const RestartWithin = 3 * time.Second
 // StartedLate skips a test whose supervisor has taken too long to start the program, and [Tries] repeats it.
 func (c *Checks) StartedLate(took, allowed time.Duration) {
 	c.T.Helper()
-	excusedTests.Store(c.T.T, true)
-	c.T.Skipf("expected the supervisor to start the program within %v, saw it take %v", allowed, took.Round(time.Millisecond))
+	tryAgain(c.T, fmt.Sprintf("expected the supervisor to start the program within %v, saw it take %v", allowed, took.Round(time.Millisecond)))
 }
 
 // excuses reports whether the machine has stalled for enough of a time to be the cause of a miss.
 func excuses(stalled, allowed time.Duration) bool {
 	return allowed > 0 && stalled >= allowed/excusingPart
-}
-
-// Tries runs a test again, from its start, after the machine has made it miss; see [Checks.Missed]. One that misses
-// every time fails: a machine that is always busy must not hide a program that is always late. The test must not call
-// t.Parallel.
-func Tries(t *testing.T, test func(t *testing.T)) {
-	t.Helper()
-	for i := range mostTries {
-		var try *testing.T
-		passed := t.Run(fmt.Sprint("try ", i+1), func(t *testing.T) {
-			try = t
-			test(t)
-		})
-		if _, excused := excusedTests.LoadAndDelete(try); !passed || !excused {
-			return
-		}
-	}
-	t.Errorf("expected one of %d tries to be in time, saw none", mostTries)
-}
-
-// RunTries is [Tries] in a subtest.
-func RunTries(t *testing.T, name string, test func(t *testing.T)) {
-	t.Helper()
-	t.Run(name, func(t *testing.T) { Tries(t, test) })
 }
 
 // Adopts runs replace, which has a new process follow an old one, and requires the sign of an adoption. The new process

@@ -100,7 +100,7 @@ func TestCutOff(t *testing.T) {
 	t.Run(string(lab.ServersOnHosts), func(t *testing.T) {
 		t.Parallel()
 		for _, role := range []string{"follower", "leader"} {
-			t.Run("with a "+role, func(t *testing.T) {
+			scene.RunTries(t, "with a "+role, func(t *testing.T) {
 				s := scene.New(t)
 				hosts := s.ByRole(role)
 				s.ConsulServer = s.Cluster.Of(hosts[1])
@@ -111,7 +111,7 @@ func TestCutOff(t *testing.T) {
 	t.Run(string(lab.Clients), func(t *testing.T) {
 		t.Parallel()
 		for _, f := range scene.Families {
-			t.Run(f.Name, func(t *testing.T) {
+			scene.RunTries(t, f.Name, func(t *testing.T) {
 				s := scene.NewOfFamily(t, scene.SharedLabOf(t, lab.Clients), f)
 				expiresWhenCutOff(s, s.Servers)
 			})
