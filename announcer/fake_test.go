@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,8 +43,9 @@ type fakeSocket struct {
 	mu      sync.Mutex // guards all following fields
 	sent    []sentFrame
 	sendErr error
-	idle    func() bool     // nil: the receiver has processed all frames
-	onSend  func(sentFrame) // called for each frame sent
+	refused net.HardwareAddr // frames to it cannot be sent
+	idle    func() bool      // nil: the receiver has processed all frames
+	onSend  func(sentFrame)  // called for each frame sent
 }
 
 type received struct {
@@ -92,6 +94,9 @@ func (f *fakeSocket) Send(o Outbound) error {
 	if f.sendErr != nil {
 		return f.sendErr
 	}
+	if f.refused != nil && bytes.Equal(o.To, f.refused) {
+		return syscall.ENOBUFS
+	}
 	s := sentFrame{at: time.Now(), to: o.To}
 	if err := s.UnmarshalBinary(o.Payload); err != nil {
 		return err
@@ -112,6 +117,12 @@ func (f *fakeSocket) failWith(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.sendErr = err
+}
+
+func (f *fakeSocket) refuse(to net.HardwareAddr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refused = to
 }
 
 func (f *fakeSocket) frames() []sentFrame {
