@@ -59,10 +59,15 @@ func TestAFrameJustBeforeTheVerdictCounts(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s, c := arrange(t, w, sock), checkConfig()
 		c.Missed = new(atomic.Int64)
+		var lastInterval atomic.Bool
+		c.Canary = func() Canary { // the check calls it at the start of an interval
+			lastInterval.Store(c.Missed.Load() == checkMisses-1)
+			return Canary{}
+		}
 		s.survives(t, c, func() {
 			s.peer.die(true)
 			sock.setIdle(func() bool {
-				if c.Missed.Load() == checkMisses-1 {
+				if lastInterval.Swap(false) {
 					w.receiver.heard.add(peerMAC, time.Now())
 				}
 				return true

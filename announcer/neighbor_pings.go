@@ -3,6 +3,7 @@ package announcer
 import (
 	"math/bits"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -22,6 +23,7 @@ const (
 // ARP request right after it has one. The mutex of the neighbor guards it.
 type pingHistory struct {
 	sent        time.Time // the last ping
+	sequence    uint16    // of that ping
 	answered    time.Time // when the last answer was received
 	arpAnswered bool      // the ARP request after the last ping was answered, and no ping just before
 
@@ -29,10 +31,23 @@ type pingHistory struct {
 	streak    int       // answered pings since the last one that was overtaken
 	drops     bool      // the host is asked by ARP
 	paused    time.Time // no ping is sent until then
+
+	// missing are the last pings that were overtaken, oldest first. A late answer clears its entry.
+	missing [dropsAfter]sentPing
 }
 
 // unanswered reports whether the last ping has no answer.
 func (p *pingHistory) unanswered() bool { return p.answered.Before(p.sent) }
+
+// answer records the answer to any ping.
+func (p *pingHistory) answer(sequence uint16, at time.Time) {
+	p.answered = at
+	for i, ping := range p.missing {
+		if ping.sequence == sequence {
+			p.missing[i] = sentPing{}
+		}
+	}
+}
 
 // settle counts the last ping, before the next one is sent.
 func (p *pingHistory) settle(now time.Time) {
@@ -43,6 +58,8 @@ func (p *pingHistory) settle(now time.Time) {
 		p.drops = p.drops && p.streak < trustedAfter
 	case p.arpAnswered:
 		p.overtaken, p.streak = p.overtaken<<1|1, 0
+		copy(p.missing[:], p.missing[1:])
+		p.missing[dropsAfter-1] = sentPing{p.sequence, p.sent}
 		p.drops = p.drops || bits.OnesCount16(p.overtaken) >= dropsAfter
 		if p.drops {
 			p.paused = now.Add(pingPause)
@@ -70,7 +87,7 @@ func (n *neighbor) beginPing(sequence uint16, unread bool) (to net.HardwareAddr,
 		to = n.host.MACs[0]
 	}
 	if to != nil {
-		p.sent = now
+		p.sent, p.sequence = now, sequence
 		n.stopwatch.start(sequence, now)
 	}
 	return to, false
@@ -89,7 +106,8 @@ func (n *neighbor) answerPing(mac net.HardwareAddr, sequence uint16, at time.Tim
 	n.mu.Mutex.Lock()
 	defer n.mu.Unlock()
 	if n.accepts(mac) {
-		n.pings.answered, n.silentSince = at, time.Time{}
+		n.silentSince = time.Time{}
+		n.pings.answer(sequence, at)
 		n.stopwatch.stop(sequence, at)
 	}
 }
@@ -101,10 +119,11 @@ func (n *neighbor) pinged() pingHistory {
 	return n.pings
 }
 
+// lostPing reports whether the last overtaken pings were lost. Where the round trip varies, they are only late.
 func (n *neighbor) lostPing() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.stopwatch.lost()
+	return !slices.Contains(n.pings.missing[:], sentPing{}) && n.stopwatch.overdue(n.pings.missing[dropsAfter-1])
 }
 
 // roundTrip returns how long the host's last answers to pings took.

@@ -39,7 +39,10 @@ func (s *stopwatch) stop(sequence uint16, at time.Time) {
 	s.open = slices.Delete(s.open, i, i+1) // this answer may have overtaken earlier ones
 }
 
-// lost reports whether a ping has had no answer for so long that the answer is not merely late.
-func (s *stopwatch) lost() bool {
-	return len(s.open) > 0 && time.Since(s.open[0].at) > s.roundTrip+UnmeasuredSilence/2
+// lost reports whether more pings are lost than a link loses by chance.
+func (s *stopwatch) lost() bool { return len(s.open) >= dropsAfter && s.overdue(s.open[dropsAfter-1]) }
+
+// overdue reports whether a ping was sent so long ago that a missing answer is not merely late.
+func (s *stopwatch) overdue(p sentPing) bool {
+	return time.Since(p.at) > s.roundTrip+UnmeasuredSilence/2
 }
