@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 )
 
@@ -125,7 +126,8 @@ func (t *track) last() period { return t.periods[len(t.periods)-1] }
 func (t *track) follow(e history.Event, at time.Duration) bool {
 	t.owner = e.To
 	fits := func(p period) bool {
-		return p.since <= at+batchSpan && (slices.Contains(p.bound, e.To) || (e.To == "" && len(p.answering) != 1))
+		there := slices.Contains(p.bound, e.To) || (e.Cause == cause.Conflict && slices.Contains(p.foreign, e.To))
+		return p.since <= at+batchSpan && (there || (e.To == "" && len(p.answering) != 1))
 	}
 	i := slices.IndexFunc(t.periods[t.passed:], fits)
 	t.passed += max(i, 0)

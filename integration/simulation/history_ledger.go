@@ -26,7 +26,12 @@ type period struct {
 	since     time.Duration
 	bound     []string  // the hosts whose agents have bound it
 	answering []string  // those of them that the client hears
+	foreign   []string  // the hosts on which another program has bound it
 	fault     loneFault // that began it
+}
+
+func (p period) sameHosts(o period) bool {
+	return slices.Equal(p.bound, o.bound) && slices.Equal(p.answering, o.answering) && slices.Equal(p.foreign, o.foreign)
 }
 
 // note begins a period if an address has other hosts than before.
@@ -36,7 +41,11 @@ func (c *chronicle) note(n *network, addr netip.Addr) {
 	}
 	p := period{since: n.log.elapsed()}
 	for _, k := range slices.Concat(n.kernels, n.elsewhere) {
-		if a := k.addresses[addr]; a != nil && a.ours {
+		switch a := k.addresses[addr]; {
+		case a == nil:
+		case !a.ours:
+			p.foreign = append(p.foreign, k.name)
+		default:
 			p.bound = append(p.bound, k.name)
 			if k.answers(addr) {
 				p.answering = append(p.answering, k.name)
@@ -44,7 +53,7 @@ func (c *chronicle) note(n *network, addr netip.Addr) {
 		}
 	}
 	all := c.periods[addr]
-	if last := len(all) - 1; last >= 0 && slices.Equal(all[last].bound, p.bound) && slices.Equal(all[last].answering, p.answering) {
+	if last := len(all) - 1; last >= 0 && all[last].sameHosts(p) {
 		return
 	}
 	p.fault = c.faults[addr]

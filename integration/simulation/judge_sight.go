@@ -158,6 +158,9 @@ func (c *cluster) rightTo(addr netip.Addr) *right {
 	if !ok || t.process == nil || !t.host.fitFor(addr) || t.host.backsOff(addr) {
 		return nil
 	}
+	if holder := c.holderOf(addr); holder != nil && holder != t.host {
+		return nil // it has transferred the lock, and must let go
+	}
 	return &right{ownership: t, reached: c.log.elapsed()}
 }
 

@@ -8,7 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // TestJudgeAwaitsACappedTransfer has a look fall between the unbind and the transfer that explains it.
@@ -74,4 +77,51 @@ func TestADrainMayKeepAGroupApart(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestAnOwnerThatHasTransferredItsLockIsOwedNothing(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedConfig(), 2)
+		s.perform(func() {
+			owner, next := s.owner(), s.otherThan(s.owner())
+			assert.NotNil(t, s.rightTo(s.addr))
+			assert.NoError(t, s.consul.Put(s.keys.Pin(s.addr.String()), next.name))
+			for began := time.Now(); s.holderOf(s.addr) != next && time.Since(began) < sec; {
+				time.Sleep(10 * time.Microsecond)
+			}
+			assert.True(t, owner == s.owner(), "it still serves")
+			assert.True(t, s.rightTo(s.addr) == nil)
+		})
+	})
+}
+
+func TestARemoteMemberMayKeepWhatIsPinnedToAnUnfitHost(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := cheapConfig(1)
+		cfg.VIPs[0].WhenNoneFit = config.NoneFitRelease
+		s := newScript(t, seed, cfg, 2)
+		s.arrange(layout{remote: true}, s.rand)
+		s.perform(func() {
+			for _, h := range s.hosts {
+				defer h.killService(web.Service)()
+			}
+			time.Sleep(5 * sec)
+			wrongWithPin := func(node string) string {
+				assert.NoError(t, s.consul.Put(s.keys.Pin(s.addr.String()), node))
+				return s.wrongOwner(s.addr, s.readKeys().Members)
+			}
+			assert.Empty(t, wrongWithPin(s.hosts[0].name))
+			assert.Contains(t, wrongWithPin(state.Nobody), "nobody may have")
+		})
+	})
+}
+
+func TestOnlyAConflictMayNameTheHostOfAnotherProgram(t *testing.T) {
+	follows := func(c cause.Cause, to string) bool {
+		claimed := track{periods: []period{{bound: []string{"h3"}, foreign: []string{"h1"}}}}
+		return claimed.follow(history.Event{To: to, Cause: c}, 0)
+	}
+	assert.True(t, follows(cause.Conflict, "h1"))
+	assert.False(t, follows(cause.Conflict, "h2"))
+	assert.False(t, follows(cause.DeadHost, "h1"))
 }
