@@ -207,13 +207,18 @@ overlay:
 PARTS ?= $(shell nproc)
 quoted = '$(subst ','\'',$(value $1))'
 OF_KINDS = -kinds $(call quoted,KINDS) -without $(call quoted,WITHOUT)
+# The parts collect the lesser violations of a fresh seed, which are then counted together.
+FINDINGS = bin/findings-$(SEED).jsonl
+RUN_SIMULATION = bin/simulation -faults $(or $(FAULTS),20000) -findings $(FINDINGS)
 simulate: overlay ## inject random faults into clusters in virtual time; SEED=n FAULTS=n PARTS=n KINDS=regexp WITHOUT=regexp; ONLY=n INJECT=n,n repeats some faults of one cluster
 ifdef ONLY
 	go test $(EXACTLY) -v -cpu 1 -run TestSimulate $(SIMULATION) -args $(OF_KINDS) -only $(ONLY) $(if $(INJECT),-inject $(INJECT) -shrink 0)
 else
 	go test $(EXACTLY) -c -o bin/simulation $(SIMULATION)
-	seq 0 $$(($(PARTS) - 1)) | GOMAXPROCS=1 xargs -P 0 -I PART bin/simulation -test.run TestSimulate -test.timeout 3h \
-	  $(OF_KINDS) -seed $(SEED) -faults $(or $(FAULTS),20000) -part PART -parts $(PARTS)
+	@: >$(FINDINGS)
+	seq 0 $$(($(PARTS) - 1)) | GOMAXPROCS=1 xargs -P 0 -I PART $(RUN_SIMULATION) -test.run TestSimulate -test.timeout 3h \
+	  $(OF_KINDS) -seed $(SEED) -part PART -parts $(PARTS); \
+	  parts=$$?; $(RUN_SIMULATION) -test.run TestFindingsAreFew && exit $$parts
 endif
 
 mutations: overlay ## break the program on purpose in several ways; the simulation or a model must find each

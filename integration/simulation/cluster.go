@@ -14,6 +14,7 @@
 //     are what a process sees of it, and gate.go stops the process.
 //   - kernel.go, gateway.go, segment.go, suppression.go, delivery.go and frame.go are the network, and sight.go is what
 //     a host hears of another one.
+//   - violations.go collects what the judges report, and tells the grave violations from the others.
 //   - log.go keeps what happened, stats.go counts, and shrink.go leaves out faults that a violation does not need.
 //   - The command in replay makes a seed repeat exactly, and trace.go digests a run to show that.
 package simulation

@@ -1,11 +1,8 @@
 package simulation
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 )
 
@@ -23,49 +20,6 @@ const (
 	// prepareWithin is how long a restart may wait for moves, hooks and Consul, before it turns into a stop.
 	prepareWithin = 4*time.Second + 200*time.Millisecond + 2*hookTimeout
 )
-
-// violations are the invariants that did not hold. They are safe for concurrent use.
-type violations struct {
-	mu    sync.Mutex // guards all following fields
-	texts []string
-	first string // the format of the first
-}
-
-func (v *violations) add(format string, args ...any) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if len(v.texts) == 0 {
-		v.first = format
-	}
-	if len(v.texts) < 5 {
-		v.texts = append(v.texts, fmt.Sprintf(format, args...))
-	}
-}
-
-func (v *violations) any() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return len(v.texts) > 0
-}
-
-// kind tells violations of different invariants apart; empty: there is none.
-func (v *violations) kind() string {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.first
-}
-
-func (v *violations) String() string {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return strings.Join(v.texts, "\n")
-}
-
-// violate records a violation, and the log gets it too.
-func (c *cluster) violate(format string, args ...any) {
-	c.log.add("VIOLATED", format, args...)
-	c.failures.add(format, args...)
-}
 
 // settleLimit is how long after the last fault every address has an owner again: the
 // servers end a session at twice its TTL, a scheduler starts a process again, and a
@@ -124,8 +78,15 @@ func (c *cluster) checkSettling(waited time.Duration, recovering map[netip.Addr]
 	excused := func(addr netip.Addr) bool {
 		return c.excusedBy(settlesLate, addr, recovering[addr] && over <= excuseNamed(settlesLate).bound.lasts)
 	}
-	if wrong := c.wrong(excused); wrong != "" {
-		c.violate("%s after the last fault: %s", waited, wrong)
+	wrong := c.wrong(excused)
+	if wrong == "" {
+		return
+	}
+	c.violate("%s after the last fault: %s", waited, wrong)
+	for _, addr := range c.addrs {
+		if w := c.wanted(addr); len(c.ownersOf(addr)) == 0 && len(w.willing) > 0 && len(w.unbound) == 0 && !excused(addr) {
+			c.violate("%s stays down after the last fault", addr)
+		}
 	}
 }
 

@@ -174,11 +174,25 @@ func (j *judge) run(stop <-chan struct{}) {
 			h.followHandicaps()
 		}
 		for _, addr := range j.c.addrs {
-			if err := j.look(addr, j.cases[addr]); err != nil && !j.c.failures.any() {
-				j.c.violate("%s %v", addr, err)
+			if err := j.look(addr, j.cases[addr]); err != nil {
+				j.object(addr, err)
 			}
 		}
 	})
+}
+
+// object reports a cluster's first violation. It reports a late address again if that stays down until every session must
+// have ended.
+func (j *judge) object(addr netip.Addr, err error) {
+	if !j.c.failures.any() {
+		j.c.violate("%s %v", addr, err)
+	}
+	a := j.cases[addr]
+	_, from, bound := a.Excused()
+	overdue := j.c.log.elapsed() - max(from+bound, a.served)
+	if a.down && overdue > a.settings.Ceiling() && !j.c.failures.anyGrave() {
+		j.c.violate("%s stays down, %s beyond its bound", addr, overdue)
+	}
 }
 
 // noteLeader counts Consul's return as a cause for the addresses whose holds it may have been too late for.
@@ -268,7 +282,7 @@ func (a *judged) remember(v view) {
 
 // awaitServed waits until every address is served that can be. A fault that lasts so long cannot hide a late takeover.
 func (j *judge) awaitServed() {
-	for pending := true; pending && !j.c.failures.any(); {
+	for pending := true; pending && !j.c.failures.anyGrave(); {
 		time.Sleep(2 * settleStep)
 		j.mu.Lock()
 		pending = j.pending

@@ -33,6 +33,9 @@ func (c *cluster) run(rounds [][]fault) {
 		c.net.needs.nextRound()
 		c.play(round)
 	}
+	if c.failures.any() {
+		c.judge.awaitServed() // to tell a late address from one that stays down
+	}
 	close(judged)
 	judging.Wait()
 	c.judgeHistory()

@@ -38,6 +38,9 @@ var (
 // perCluster is how many faults one cluster gets.
 const perCluster = 40
 
+// clustersPerSeed is how many seeds of clusters belong to the seed of a run.
+const clustersPerSeed = 1_000_000
+
 // TestSimulate runs as many clusters as the faults need. It runs one at a time: two that met at a mutex would not
 // repeat exactly.
 func TestSimulate(t *testing.T) {
@@ -107,7 +110,7 @@ func seeds(t *testing.T) (seeds []uint64) {
 		return []uint64{*only}
 	}
 	const hopeless = 10_000 // clusters; any few options meet much sooner
-	first := *seed * 1_000_000
+	first := *seed * clustersPerSeed
 	for i, next := 0, first; i < (*faults+perCluster-1)/perCluster; next++ {
 		if i == 0 && next == first+hopeless {
 			t.Fatalf("none of %d clusters has the options %s; -kinds or -without may rule one out", hopeless, cmp.Or(*with, *half))
@@ -145,10 +148,12 @@ func simulate(t *testing.T, seed uint64, chosen []int) digest {
 	c := run(t, seed, chosen, stats.add)
 	t.Logf("cluster %d has the digest %s", seed, c.log.digest())
 	switch {
+	case c.failures.any() && *findingsFile != "" && tolerable(seed, *only != 0, &c.failures):
+		finding{Kind: c.failures.kind(), Text: c.failures.String(), Repeat: repeat(seed)}.appendTo(t, *findingsFile)
 	case c.failures.any() && regexp.MustCompile(*find).MatchString(c.failures.String()):
 		few := withFewFaults(t, seed, c)
-		t.Errorf("seed %d: %s\n%d faults are enough, with the digest %s: %s\nlog: %s", seed, &few.failures,
-			len(few.injected()), few.log.digest(), repeat(seed, few.injected()), few.write(t, seed))
+		t.Errorf("seed %d: %s\n%d faults are enough, with the digest %s: %s INJECT=%s\nlog: %s", seed, &few.failures,
+			len(few.injected()), few.log.digest(), repeat(seed), formatNumbers(few.injected()), few.write(t, seed))
 	case *only != 0:
 		fmt.Println("log:", c.write(t, seed))
 	}
@@ -159,7 +164,7 @@ func simulate(t *testing.T, seed uint64, chosen []int) digest {
 func withFewFaults(t *testing.T, seed uint64, c *cluster) *cluster {
 	shrink(c.injected(), time.Now().Add(*shrinks), func(fewer []int) bool {
 		again := run(t, seed, fewer, func(*cluster) {})
-		fails := again.failures.kind() == c.failures.kind()
+		fails := again.failures.kind() == c.failures.kind() && again.failures.anyGrave() == c.failures.anyGrave()
 		if fails {
 			c = again
 		}
@@ -169,9 +174,9 @@ func withFewFaults(t *testing.T, seed uint64, c *cluster) *cluster {
 }
 
 // repeat is the command that runs a cluster again. The kinds decide which faults its seed draws.
-func repeat(seed uint64, numbers []int) string {
+func repeat(seed uint64) string {
 	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-	command := fmt.Sprintf("make simulate ONLY=%d INJECT=%s", seed, formatNumbers(numbers))
+	command := fmt.Sprintf("make simulate ONLY=%d", seed)
 	if *within != "" {
 		command += " KINDS=" + quote(*within)
 	}

@@ -1,0 +1,45 @@
+# The tests that take too long for each change; see docs/internals/testing.md#the-long-tests.
+name: weekly
+on:
+  schedule:
+    - cron: '17 3 * * 1'
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  make:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: fresh seed
+            make: simulate SEED="$(date +%s)" FAULTS=100000
+          - name: lab
+            make: soak-lab
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    container:
+      image: golang:1.26-bookworm
+      # The tests make network namespaces and control groups.
+      options: --privileged --cgroupns=host --volume=/sys/fs/cgroup:/sys/fs/cgroup
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # a test builds the version before
+      - run: git config --global --add safe.directory "$PWD"
+      # Consul, Prometheus and the earlier releases take minutes to build.
+      - if: matrix.name == 'lab'
+        uses: actions/cache@v6
+        with:
+          path: ~/.cache/consul-vip
+          key: programs-${{ matrix.name }}-${{ hashFiles('integration/lab/provision.go', 'integration/tools/*/go.mod', 'integration/tools/*/go.sum', 'internal/testkit/releases/list') }}
+      # It fetches Nomad and Traefik. CI is set, so a test that lacks them fails.
+      - if: matrix.name == 'lab'
+        uses: mamba-org/setup-micromamba@v3
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
+      - run: make ${{ matrix.make }}
