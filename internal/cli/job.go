@@ -60,7 +60,7 @@ func (*jobCommand) flags(out io.Writer) (*flag.FlagSet, *jobOptions) {
 	fs.StringVar(&o.Binary, "binary", "consul-vip", "the program's `path` on the clients, or its name in Nomad's PATH")
 	fs.StringVar(&o.Image, "image", "", "run this `image` in Docker, instead of a binary with raw_exec")
 	fs.Func("nomad-version", "Nomad's `version`, such as 1.10, or the output of nomad version", o.SetNomadVersion)
-	fs.Func("constraint", "run only on clients that meet a `condition`, such as meta.edge=true or node.class!=batch; may be repeated, and several values with = for one attribute mean one of them", o.AddConstraint)
+	fs.Func("constraint", "run only on clients that meet a `condition`, such as meta.edge=true or node.unique.name!=h1; may be repeated, and several values with = for one attribute mean one of them", o.AddConstraint)
 	fs.Func("node-pool", "run on the clients of this node `pool`, or of all pools with all (default: Nomad's default pool)", o.SetNodePool)
 	fs.Func("env", "a `variable` for the agent, as NAME=VALUE; may be repeated", o.AddVariable)
 	fs.IntVar(&o.Memory, "memory", 0, "`megabytes` to reserve on each client (default: 128, and more from 500 addresses on)")

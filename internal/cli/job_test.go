@@ -55,6 +55,9 @@ func TestJob(t *testing.T) {
 		{one, "-env=NOMAD_CACERT=ca.pem", exitOK, "NOMAD_CACERT: Warning: Relative path"},
 		{one + "hook \"tell\" {\non = [\"acquired\"]\ncommand = [\"./tell.sh\"]\n}", "", exitOK, `hook "tell": Warning: Relative path`},
 		{one + `check "web" { command = ["sh", "./up.sh"] }`, "", exitOK, `check "web": Warning: Relative path`},
+		{`vip "10.77.0.1" { interface = "eno1" }`, "", exitOK, "a client without eno1 cannot take over"},
+		{"pool \"p\" {\naddresses = [\"10.77.0.0/28\"]\ninterface = \"eno1\"\n}", "", exitOK, "a client without eno1"},
+		{one, "-constraint=node.unique.name=h1", exitOK, `attribute = "${node.unique.name}"`},
 		{`vip "10.77.0.1" { priority = 100 }`, "", exitOK, "nomad node meta apply"},
 		{"pool \"p\" {\naddresses = [\"10.77.0.0/28\"]\npriority = 5\n}", "", exitOK, "nomad node meta apply"},
 
@@ -83,6 +86,8 @@ func TestJob(t *testing.T) {
 		{one, "-max-parallel=0", exitUsage, "at least 1"},
 		{one, "-nomad-version=latest", exitUsage, "not a version"},
 		{one, "-nomad-version=1.4", exitUsage, "1.5 or later"},
+		{one, "-constraint=node.name=h1", exitUsage, "use one of node.unique.name, "},
+		{one, "-constraint=node.region!=eu", exitUsage, "node.region is unknown"},
 		{one, "-constraint=edge=true", exitUsage, "ATTRIBUTE=VALUE"},
 		{one, "-constraint=meta.edge==true", exitUsage, "ATTRIBUTE=VALUE"},
 		{one, `-constraint=meta.edge="true"`, exitUsage, "without quotes"},
@@ -113,6 +118,7 @@ func TestJob(t *testing.T) {
 func TestJobAcceptsWhatWorksWithoutAWarning(t *testing.T) {
 	for _, test := range []struct{ block, args string }{
 		{ownConsul, "-env=OTHER=${attr.cpu.arch} -env=CONSUL_VIP_VIP_PRIORITY=7"},
+		{`vip "fe80::1" { interface = "eth1" }`, "-env=CONSUL_VIP_VIP_INTERFACE=eth0"},
 		{`consul { token_file = "secrets/token" }`, "-env=CONSUL_HTTP_TOKEN_FILE=unused"},
 		{`pool "p" { addresses = ["10.77.1.0/28"] }`, "-env=CONSUL_CAPATH=./local -env=CONSUL_CLIENT_KEY=../alloc/key -env=CONSUL_CACERT='/ca'"},
 		{"group \"g\" {\nvip \"10.77.0.2\" {}\nvip \"10.77.0.3\" {}\n}", "-env=CONSUL_HTTP_ADDR=https://[::1]:8501/ -binary=${meta.dir}/consul-vip"},

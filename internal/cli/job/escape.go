@@ -35,17 +35,22 @@ var (
 
 // literal returns the lines of a heredoc that a template block renders as text, byte for byte. An ordinary
 // line stays readable. Any other line becomes an action that prints it.
+//
+// A pipe or an editor on Windows may add a CR to each line of the job. HCL refuses two in a row, and keeps one in the
+// script of a hook. So from its first CR or heredoc on, the text brings its own line ends.
 func literal(text string) string {
 	var lines strings.Builder
-	for line := range strings.Lines(text) {
-		line, ended := strings.CutSuffix(line, "\n")
-		switch quoted := hideFromHCL.Replace(strconv.QuoteToASCII(line)); {
-		case !ended:
-			fmt.Fprintf(&lines, "{{ %s -}}\n", quoted) // the dash removes the heredoc's last newline
+	ownEnds := false
+	quoted := func(s string) string { return hideFromHCL.Replace(strconv.QuoteToASCII(s)) }
+	for whole := range strings.Lines(text) {
+		ownEnds = ownEnds || strings.Contains(whole, "\r") || strings.Contains(whole, "<<")
+		switch line, ended := strings.CutSuffix(whole, "\n"); {
+		case ownEnds || !ended:
+			fmt.Fprintf(&lines, "{{ %s -}}\n", quoted(whole)) // the dash removes the heredoc's line end
 		case ordinary(line):
 			fmt.Fprintln(&lines, escapeForHCL.Replace(line))
 		default:
-			fmt.Fprintf(&lines, "{{ %s }}\n", quoted)
+			fmt.Fprintf(&lines, "{{ %s }}\n", quoted(line))
 		}
 	}
 	return lines.String()

@@ -55,6 +55,7 @@ func Render(o Options, texts config.Texts, paths ...string) (string, []config.Wa
 		return "", nil, err
 	}
 	r.checkSharing(cfg)
+	r.checkInterfaces(cfg)
 	r.checkPriority(env, files)
 	r.checkFiles(cfg)
 	r.checkPrograms(cfg)

@@ -14,13 +14,20 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
 // rendered returns what Nomad makes of each attribute named data. A real Nomad does so in integration/platform.
 func rendered(t *testing.T, job string) (texts []string) {
 	t.Helper()
-	file, diags := hclsyntax.ParseConfig([]byte(printable.Text(job)), "job", hcl.InitialPos)
+	return renderedWith(t, job, "\n")
+}
+
+// renderedWith is rendered behind a pipe that writes this line end.
+func renderedWith(t *testing.T, job, lineEnd string) (texts []string) {
+	t.Helper()
+	file, diags := hclsyntax.ParseConfig([]byte(strings.ReplaceAll(printable.Text(job), "\n", lineEnd)), "job", hcl.InitialPos)
 	require.Empty(t, diags)
 	require.Empty(t, hclsyntax.VisitAll(file.Body.(*hclsyntax.Body), func(n hclsyntax.Node) hcl.Diagnostics {
 		a, ok := n.(*hclsyntax.Attribute)
@@ -84,5 +91,20 @@ func TestMemoryGrowsInSteps(t *testing.T) {
 		job, _, err := Render(Options{}, nil, written(t, "vip.hcl", text))
 		require.NoError(t, err)
 		assert.Contains(t, job, fmt.Sprintf("memory = %d\n", memory))
+	}
+}
+
+func TestLineEnds(t *testing.T) {
+	const text = "vip \"10.77.0.1\" {}\n\nhook \"h\" {\n  on = [\"acquired\"]\n  command = [\"sh\", \"-c\", <<EOT\n  true\nEOT\n  ]\n}\n"
+	for name, file := range map[string]string{"LF": text, "CRLF": strings.ReplaceAll(text, "\n", "\r\n"), "mixed": strings.Replace(text, "\n", "\r\n", 3)} {
+		checked, err := config.Parse("vip.hcl", []byte(file))
+		require.NoError(t, err)
+		job, _, err := Render(Options{}, nil, written(t, "vip.hcl", file))
+		require.NoError(t, err)
+		for _, pipe := range []string{"\n", "\r\n"} {
+			loaded, err := config.Parse("vip.hcl", []byte(renderedWith(t, job, pipe)[2]))
+			require.NoError(t, err, "%s through %q", name, pipe)
+			assert.Equal(t, checked, loaded, "%s through %q", name, pipe)
+		}
 	}
 }

@@ -18,6 +18,9 @@ const (
 	allPools      = "all"
 )
 
+// nodeAttributes are the node.* that Nomad's scheduler resolves (resolveTarget in its feasible.go). It lacks node.region.
+var nodeAttributes = []string{"node.unique.name", "node.unique.id", "node.datacenter", "node.class", poolAttribute}
+
 type constraint struct{ Attribute, Operator, Value string }
 
 var (
@@ -39,6 +42,9 @@ func (o *Options) AddConstraint(text string) error {
 	found := constraintSyntax.FindStringSubmatch(strings.TrimSpace(text))
 	if found == nil || strings.ContainsAny(text, `"'`) { // a value with quotes would match no client, and stop all agents
 		return errors.New("write ATTRIBUTE=VALUE or ATTRIBUTE!=VALUE without quotes, with an attribute such as node.class, attr.cpu.arch or meta.edge")
+	}
+	if strings.HasPrefix(found[1], "node.") && !slices.Contains(nodeAttributes, found[1]) {
+		return fmt.Errorf("%s is unknown to Nomad's constraints; use one of %s", found[1], strings.Join(nodeAttributes, ", "))
 	}
 	o.constraints = append(o.constraints, constraint{found[1], found[2], found[3]})
 	return nil

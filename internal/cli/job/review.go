@@ -100,6 +100,27 @@ func (r *review) checkSharing(cfg *config.Config) {
 	}
 }
 
+// checkInterfaces warns of interfaces that the files name, as an import from one host's keepalived does. An IPv6 link-local
+// address cannot do without one.
+func (r *review) checkInterfaces(cfg *config.Config) {
+	const forAll = "CONSUL_VIP_VIP_INTERFACE"
+	named := map[string]bool{}
+	for _, v := range cfg.VIPs {
+		if v.Addr().Is4() || !v.Addr().IsLinkLocalUnicast() {
+			named[v.Interface] = true
+		}
+	}
+	for _, p := range cfg.Pools {
+		named[p.Template.Interface] = true
+	}
+	delete(named, "")
+	delete(named, r.variable(forAll))
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		r.warn("interface", "Setting of one host", fmt.Sprintf("All clients get the same files, and a client without %s cannot take over. "+
+			"Remove the key, and each client finds its interface by the subnet. Keep it for an address that is routed to the segment.", name))
+	}
+}
+
 // checkPriority loads the files as a client with the metadata vip_priority would, and warns if they override that.
 func (r *review) checkPriority(env map[string]string, files []config.File) {
 	const unusual = 997
