@@ -56,12 +56,20 @@ func (c *checker) http(raw []rawHTTP) (endpoints []Endpoint) {
 	return endpoints
 }
 
-// notFloating reports an endpoint at a floating address, which this host does not always
-// have.
+// notFloating reports an endpoint at a floating address, which this host does not always have. In the shipped jobs that is
+// only a warning: Nomad has chosen the address, and no change to the configuration would let the agent start.
 func (c *checker) notFloating(e Endpoint, at hcl.Range) {
-	if host, err := netip.ParseAddrPort(e.Address); err == nil && c.isFloating(host.Addr()) {
-		c.report("Invalid address", at, fmt.Sprintf("%s is a floating address, which this host has only while it is the owner. Listen on a permanent address of this host.", host.Addr()))
+	host, err := netip.ParseAddrPort(e.Address)
+	if err != nil || !c.isFloating(host.Addr()) {
+		return
 	}
+	found := fmt.Sprintf("%s is a floating address, which this host has only while it is the owner.", host.Addr())
+	if c.read["NOMAD_ADDR_http"] {
+		c.warn("Listener at a floating address", at, found+" The metrics and the job's check fail at other times. "+
+			"If Nomad takes the address for the host's own, consul-vip doctor prints the cure.")
+		return
+	}
+	c.report("Invalid address", at, found+" Listen on a permanent address of this host.")
 }
 
 // endpoint accepts host:port, with an IP address, "localhost" or no host, and the URL of a

@@ -64,3 +64,11 @@ func TestCheckTTLIgnoresUnboundAddresses(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, config.DefaultCheckTTL, cfg.Consul.CheckTTL)
 }
+
+func TestNomadMayChooseAFloatingAddress(t *testing.T) {
+	t.Setenv("NOMAD_ADDR_http", "10.77.0.100:20000")
+	cfg, err := config.Parse("job.hcl", []byte(atTop(`http { address = env("NOMAD_ADDR_http") }`)))
+	require.NoError(t, err)
+	require.Len(t, cfg.Warnings, 1)
+	require.Contains(t, cfg.Warnings[0].Detail, "10.77.0.100 is a floating address")
+}
