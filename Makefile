@@ -121,14 +121,14 @@ lint: lint-quickly ## format, modules, static analysis, known vulnerabilities, s
 	  *) echo "$$found"; exit 1 ;; \
 	  esac
 
-test: namespaces ## run the unit tests, the scripted simulation, and the main cases with Consul and Nomad; RACE=1 adds the race detector
+test: namespaces ## run the unit tests, the short scripts of the simulation, and the main cases with Consul and Nomad; RACE=1 adds the race detector
 	@$(call PLAN,core,Consul,Nomad)
 	@sh integration/deps.sh core
 	@$(SUITE) -scope core -first 'consul nomad build overlay' unit simulation lab
 
 test-rest: namespaces ## run the tests that make test leaves out; installs Docker, PostgreSQL, Chromium and more
 	@$(PLAN_ALL)
-	@$(SUITE) -scope rest -first 'deps $(PROGRAMS)' -beside '$(BESIDE) site' unit lab
+	@$(SUITE) -scope rest -first 'deps $(PROGRAMS) overlay' -beside '$(BESIDE) site' unit simulation lab
 
 test-all: namespaces ## run the tests of make test and of make test-rest
 	@$(PLAN_ALL)

@@ -84,7 +84,7 @@ const simulation = module + "integration/simulation"
 // rare violation by chance. The soak runs them that way.
 func (s *suite) simulation(ctx context.Context) {
 	defer s.report.phase("simulation" + inBackground)()
-	s.test("simulation", whenIdle(goTest(ctx, "-overlay", "bin/replay/overlay.json", "-cpu=1", simulation)))
+	s.test("simulation", whenIdle(goTest(ctx, "-overlay", "bin/replay/overlay.json", "-cpu=1", s.scope.scripts(), simulation)))
 }
 
 // release tests the program that builds releases, which is a module of its own.

@@ -33,6 +33,44 @@ var coreLabTests = []string{
 	"TestOwnerSurvivesShortOutage", "TestOwnerExpiresInOutage", "TestQuickStart",
 }
 
+// longScripts are the tests of the simulation that need a processor for 3 s or more. They are not in the core, whose
+// simulation has to fit into the time in which the other tests wait.
+var longScripts = []string{
+	"TestADeafOwnerIsReplacedAsFastAsADeadOne",
+	"TestAFloodedOwnerIsNotTakenForDead",
+	"TestAFloodedOwnerLosesItsSession",
+	"TestBusyBidders",
+	"TestBusyPowerLoss",
+	"TestCappedCrash",
+	"TestConsulUpgradeMovesNothing",
+	"TestHistoryOfASessionThatEndsAfterAStall",
+	"TestManyHosts",
+	"TestMutationsFit",
+	"TestOnlyFitHostKeepsTheAddressWithoutConsul",
+	"TestRackReturns",
+	"TestReplay",
+	"TestRestartsInAnOutageMoveNothing",
+	"TestSilentKeeperIsProbedAfterASteal",
+	"TestSimulate",
+	"TestStandInOutlastsRestartOfConsulAgents",
+	"TestSwitchAndDeathsDuringAnOutage",
+	"TestSwitchAndKilledStandIn",
+	"TestSwitchStallsWithOtherSettings",
+	"TestTypeCheckerRejectsWhatTheCompilerRejects",
+}
+
+// scripts returns the flag of "go test" that selects this scope's share of the simulation.
+func (s scope) scripts() string {
+	long := "^(" + strings.Join(longScripts, "|") + ")$"
+	switch s {
+	case core:
+		return "-skip=" + long
+	case rest:
+		return "-run=" + long
+	}
+	return "-run=."
+}
+
 // shipping are the packages that test the shipped files and the earlier releases, by running other programs. They are
 // not in the core, and gain nothing from the race detector.
 var shipping = []string{"examples", "examples/cloud", "internal/compat", "packaging"}

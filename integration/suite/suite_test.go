@@ -106,6 +106,16 @@ func TestCoreAndRestShareTheTests(t *testing.T) {
 	}
 }
 
+func TestCoreAndRestShareTheScripts(t *testing.T) {
+	scripts, err := findTests("..", []string{"simulation"})
+	require.NoError(t, err)
+	require.Subset(t, batch(scripts).names(), longScripts, "a test was renamed")
+	skipped := strings.TrimPrefix(core.scripts(), "-skip=")
+	require.Equal(t, "-run="+skipped, rest.scripts())
+	require.Regexp(t, skipped, "TestCappedCrash")
+	require.NotRegexp(t, skipped, "TestLimits")
+}
+
 func TestTimes(t *testing.T) {
 	var events, out strings.Builder
 	for i := range 12 {
