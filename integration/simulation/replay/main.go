@@ -106,7 +106,7 @@ func (o overlay) write(src string, files map[string]string) error {
 	for name, text := range files {
 		changed := filepath.Join(string(o), strings.ReplaceAll(name, "/", "-")+".txt")
 		replace[filepath.Join(src, name)] = changed
-		if err := os.WriteFile(changed, []byte(text), 0o644); err != nil {
+		if err := update(changed, text); err != nil {
 			return err
 		}
 	}
@@ -114,5 +114,13 @@ func (o overlay) write(src string, files map[string]string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(o.index(), index, 0o644)
+	return update(o.index(), string(index))
+}
+
+// update leaves a file alone that has this text already, because another target of make may be compiling it.
+func update(name, text string) error {
+	if old, err := os.ReadFile(name); err == nil && string(old) == text {
+		return nil
+	}
+	return os.WriteFile(name, []byte(text), 0o644)
 }
