@@ -102,7 +102,7 @@ func (c *cluster) wrongOwner(addr netip.Addr, members map[string]state.Member) s
 	record := lock.Record
 	owner := c.named(record.Node)
 	serving := record.State == state.RecordHeld || record.State == state.RecordHandover // after a restored snapshot
-	lastResort := slices.Contains(c.elsewhere, owner) && c.pinOf(addr) != state.Nobody // a pin moves nothing to a host that is not willing
+	lastResort := slices.Contains(c.elsewhere, owner) && c.pinOf(addr) != state.Nobody  // a pin moves nothing to a host that is not willing
 	switch {
 	case (lock.Session == "" || lastResort) && owners == "" && len(w.willing) == 0:
 		return ""
