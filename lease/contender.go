@@ -35,11 +35,12 @@ type Contender struct {
 	idle bool // see setIdle; owned by the hold
 
 	// Owned by the goroutine of Hold.
-	written  writeID          // our last write to the key
-	stranger strangerSighting // the latest stranger in the lock's record
-	last     state.Record     // the last valid record, in case the key is deleted or overwritten
-	informed bool             // the key has had a valid record since this process began to contend
-	stolen   stealSighting    // the latest steal in the lock's record
+	written    writeID          // our last write to the key
+	stranger   strangerSighting // the latest stranger in the lock's record
+	last       state.Record     // the last valid record, in case the key is deleted or overwritten
+	informed   bool             // the key has had a valid record since this process began to contend
+	stolen     stealSighting    // the latest steal in the lock's record
+	earlyTries earlyTries       // at the latest stranger
 }
 
 // Set replaces how to contend for the lock, whose name must be the same. During a hold, a changed Owner is written to
@@ -105,7 +106,7 @@ func (c *Contender) hold(ctx context.Context, h *hold, fn func(context.Context, 
 // acquire waits until this process has the lock. It returns false when ctx has ended.
 func (c *Contender) acquire(ctx context.Context) (*hold, bool) {
 	w := &waiter{Contender: c, failures: failurelog.New(c.log, "acquiring the lock")}
-	defer c.waitReason.Store("")
+	defer w.forgetFree()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {

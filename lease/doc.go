@@ -107,6 +107,7 @@
 // [Contender.Hold] runs in the caller's goroutine. While the lock is held it has two more,
 // which it joins: hold.run, and one that carries out the write in flight. Hold and hold.run
 // make each decision in stack.Borrow, so that thousands of waiting goroutines keep small stacks.
+// While the lock is contested, Hold may run and join one that calls [Lock].AwaitStranger.
 //
 // They share state through [latest.Latest] values. A State wakes only the contenders whose locks
 // have changed. Callbacks of context.AfterFunc end a session, a hold or a wait with its parent;

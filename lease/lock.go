@@ -60,6 +60,10 @@ type Lock struct {
 	// OwnerServes, if not nil, reports whether the owner in the record of a free lock still serves the address. After a severe
 	// outage, a keeper that still serves gets some seconds to acquire its lock again, so that nothing moves.
 	OwnerServes func(ctx context.Context, r state.Record) bool
+	// AwaitStranger, if not nil, returns when the stranger with this MAC no longer answers for the address, or ctx ends. It
+	// reports whether the stranger has answered meanwhile. The first two members in line call it in a goroutine of its own
+	// while they leave a contested lock alone, and its return ends that back-off.
+	AwaitStranger func(ctx context.Context, mac string) (answered bool)
 	// MemberAnswers, if not nil, reports whether a member's host is alive; it is false if ctx ends first. With
 	// [Config].StopFirst, a successor is asked before the function of the hold ends.
 	MemberAnswers func(ctx context.Context, node string) bool

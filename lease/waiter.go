@@ -63,6 +63,9 @@ type freeLock struct {
 	from        time.Duration // when it was first seen free, or when to try again
 	keeperAsked time.Duration // when its keeper last answered for the address; 0: never
 	keeperGone  time.Duration // when its keeper was found not to serve any more; 0: never
+
+	question     *strangerQuestion // nil unless this process asks its stranger
+	strangerGone bool              // its stranger has fallen silent, which ends the back-off
 }
 
 // step considers the lock once the latest State shows all our writes to it.
@@ -113,8 +116,8 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 	w.last = w.rollback.addTo(w.last)
 	w.rememberHolder(v.State, l)
 	if l.Session != "" || ineligible != nil || heldOff > 0 {
-		w.free.seen, w.running = false, true
-		w.waitReason.Store("")
+		w.forgetFree()
+		w.running = true
 	}
 	switch {
 	case l.Session == s.id:
@@ -133,8 +136,9 @@ func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Loc
 	if wait := w.awaitKeeper(ctx, v.State, s, l.Record, lock); wait > 0 {
 		return nil, wait
 	}
+	recheck := w.followStranger(ctx, v.State, l, lock)
 	if wait := w.rankingDelay(v.State, s, l, lock); wait > 0 {
-		return nil, wait
+		return nil, min(wait, recheck)
 	}
 	w.waitReason.Store("")
 	return w.tryAcquire(ctx, s, l, w.newHold(v, s, w.assumedRecord(v.State, l), lock))
@@ -153,12 +157,21 @@ func (w *waiter) noteFree(v *state.State, l state.Lock) {
 	if w.free.seen && w.free.index == l.Index {
 		return
 	}
+	w.forgetFree()
 	w.free = freeLock{seen: true, index: l.Index, from: w.process.now()}
-	w.waitReason.Store("")
 	if backoff := w.backoff(v, l); backoff > 0 {
 		w.log.Warn("leaving a contested address alone", "mac", l.Record.Contested.MAC, "tries", l.Record.Contested.Tries, "for", backoff.String())
 		w.waitReason.Store(fmt.Sprintf("%s has claimed the address, so it is left alone for %s", l.Record.Contested.MAC, backoff))
 	}
+}
+
+// forgetFree ends the wait for a free lock, if there is one.
+func (w *waiter) forgetFree() {
+	if w.free.question != nil {
+		w.free.question.stop()
+	}
+	w.free.seen, w.free.question = false, nil
+	w.waitReason.Store("")
 }
 
 // rankingDelay is how much longer to leave the free lock l to better placed members, after any back-off. The wait counts
@@ -246,7 +259,7 @@ func unlessRestored(v *state.State, r state.Record, index uint64) state.Record {
 // backoff is how long to leave a contested address alone. A later pin to this node is an operator's decision to try now.
 func (w *waiter) backoff(v *state.State, l state.Lock) time.Duration {
 	pin := v.Pins[w.name]
-	if l.Record.State != state.RecordContested || (pin.Node == w.process.Node() && pin.Index > l.Index) {
+	if l.Record.State != state.RecordContested || w.free.strangerGone || (pin.Node == w.process.Node() && pin.Index > l.Index) {
 		return 0
 	}
 	return l.Record.Contested.Backoff()

@@ -20,6 +20,9 @@ func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lo
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
 	record.Service = lock.Service
 	vacant := previous.Stopped() && previous.At != nil && time.Since(*previous.At) > vacantAfter
+	if previous.State == state.RecordContested && previous.Contested.Backoff() > 0 && lock.AwaitStranger != nil {
+		vacant = true // the stranger may just have left it to another machine
+	}
 	if vacant && len(record.Before) == 0 {
 		record.Before = []state.Before{{}} // the takeover has to probe, so the address does not count as served yet
 	}

@@ -30,6 +30,7 @@ type network struct {
 	gateway    *gateway  // nil: there is none, or it is one of the hosts
 	router     ownAddrs  // the next hop of every host's default routes; zero: none
 	strangers  map[netip.Addr]*stranger
+	silences   silences
 	firewalls  map[mac]*firewall
 	firewalled bool // all stations have one for as long as the cluster exists
 	client     *client
@@ -42,6 +43,7 @@ func newNetwork(log *journal, seed uint64) *network {
 	n := &network{log: log, rand: rand.New(rand.NewPCG(seed, 1)), strangers: map[netip.Addr]*stranger{}, firewalls: map[mac]*firewall{}, sights: map[[2]*kernel]sight{}}
 	n.slow.Store(&availability.Slowness{})
 	n.segment = newSegment(n)
+	n.silences = newSilences()
 	n.client = newClient(n)
 	n.needs = newNeeds(log)
 	return n

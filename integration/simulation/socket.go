@@ -91,6 +91,7 @@ func (s *socket) enqueue(f *frame) {
 	if len(s.queue) == socketQueue {
 		return
 	}
+	s.machine.net.silences.received(s.machine.mac, f)
 	s.queue = append(s.queue, announcer.Inbound{From: f.from[:], Payload: f.payload, Received: time.Now()})
 	s.wakeReceiver()
 }
@@ -159,13 +160,14 @@ func (s *socket) send(o announcer.Outbound, decode func(from, to mac, payload []
 	}
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
+	f := decode(m.mac, mac(o.To), o.Payload)
+	m.net.silences.sent(f)
 	switch {
 	case m.lacks(s.ifindex):
 		return syscall.ENODEV
 	case m.boots != m.boot || !m.carrier:
 		return syscall.ENETDOWN
 	}
-	f := decode(m.mac, mac(o.To), o.Payload)
 	if m.egress == egressRefuse || f.target == unservableAddr {
 		m.refused[f.sender], m.refused[f.target] = m.net.log.elapsed(), m.net.log.elapsed()
 		return syscall.ENOBUFS

@@ -79,6 +79,7 @@ func (c *cluster) changed(change simconsul.Change, before, after state.Record) {
 	if strings.HasPrefix(change.Reason, "txn") { // an instance has written it
 		c.judgeQuarantine(v, before, after)
 	}
+	c.net.silences.follow(v.Addr(), after)
 	if change.New.Session != "" && change.Old.Session != change.New.Session {
 		c.judgeTransfer(v, after)
 	}
@@ -142,9 +143,16 @@ func (c *cluster) silent(t *take) bool {
 }
 
 // judgeQuarantine checks that an address that a stranger had is left alone for a while, unless
-// an operator has pinned it since.
+// an operator has pinned it since, or the member has asked the stranger in vain. A keeper may take its lock back.
 func (c *cluster) judgeQuarantine(v config.VIP, before, after state.Record) {
-	if before.State != state.RecordContested || after.State != state.RecordHeld || (v.FailoverOnOutage && c.servesAlready(after.Node, v)) {
+	if before.State != state.RecordContested || after.State != state.RecordHeld {
+		return
+	}
+	keeper := slices.ContainsFunc(before.Before, func(b state.Before) bool { return b.Node == after.Node && b.Keep != "" })
+	if (keeper || v.FailoverOnOutage) && c.servesAlready(after.Node, v) {
+		return
+	}
+	if c.base.MaxARPRate == 0 && c.net.silences.since(c.named(after.Node).kernel.mac, v.Addr(), *before.At) {
 		return
 	}
 	name := v.Addr().String()

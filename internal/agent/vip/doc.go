@@ -23,6 +23,7 @@
 //	adopt.go               continues with the previous process's address
 //	fitness.go             whether this host can serve
 //	segment.go             the other hosts, and frames to them
+//	stranger*.go           waits for a machine or a program that has the address
 //	reset.go               reset_connections
 //	events.go, state.go    hooks, metrics, history and the logged state
 //	wait*.go               tells the operator why an address is not served yet

@@ -64,6 +64,7 @@ type Env struct {
 	transitions *status.History
 	bindSem     semaphore
 	handovers   *handovers
+	strangers   *strangers
 	resetPace   *rate.Limiter // paces the batches of resets under max_arp_rate
 	doubtPace   *rate.Limiter // paces the probes of holders in doubt
 	keepable    *atomic.Int64 // counts the addresses that may be kept; with any, an outage does not end the process
@@ -78,7 +79,7 @@ func NewEnv(k Kernel, l Locks, h Hooks, sessionTTL time.Duration, log hclog.Logg
 		kernel: k, locks: l, hooks: h, process: peer.ProcessOwner(), sessionTTL: sessionTTL,
 		log: log, loops: loops, metrics: m, transitions: transitions,
 		Waits: newWaits(), resetPace: rate.NewLimiter(1, 1), doubtPace: rate.NewLimiter(doubtRate, doubtRate/10),
-		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, keepable: new(atomic.Int64),
+		bindSem: make(semaphore, concurrentBinds), handovers: &handovers{}, strangers: &strangers{}, keepable: new(atomic.Int64),
 		awaitingMiss: new(atomic.Int64), askingHosts: &singleflight.Group{},
 	}
 }

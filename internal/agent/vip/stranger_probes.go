@@ -1,0 +1,151 @@
+package vip
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+)
+
+const (
+	// A stranger is asked every strangerInterval while it answers, and every strangerRetry while it does not.
+	strangerInterval = 200 * time.Millisecond
+	strangerRetry    = 50 * time.Millisecond
+	// strangerMisses make a silence. With the proof that follows, that is longer than a VRRP backup needs to replace a master
+	// that has stopped: 0.6 s at priority 100, and 0.8 s at 50 (RFC 9568, Skew_Time). The backup would bind beside this host.
+	strangerMisses = 6
+	// furtherMisses for the next address show that the stranger has given up all its addresses.
+	furtherMisses = 2
+)
+
+// strangers are the machines that the addresses of this process wait for. The zero value is ready for concurrent use.
+type strangers struct {
+	mu  sync.Mutex // guards all, and stranger.addresses
+	all map[strangerID]*stranger
+}
+
+type strangerID struct {
+	link *link.Link
+	mac  string
+}
+
+// stranger is a machine that has contested addresses. They take turns to ask it, so that the rate of the probes does not depend
+// on their number.
+type stranger struct {
+	mac       net.HardwareAddr
+	addresses int
+	answers   atomic.Uint64
+	gone      latest.Latest[struct{}] // set when it has given up all addresses
+	turn      semaphore
+
+	// Owned by the address whose turn it is.
+	nextProbe time.Time
+	silent    bool // in the last turn
+}
+
+// awaitStranger is [lease.Lock].AwaitStranger.
+func (v *VIP) awaitStranger(ctx context.Context, text string) (answered bool) {
+	mac, _ := net.ParseMAC(text)
+	if !announcer.IsStation(mac) { // anybody may have written the record
+		<-ctx.Done()
+		return false
+	}
+	s, leave := v.env.strangers.join(v.Link(), mac)
+	defer leave()
+	return s.awaitSilence(ctx, &v.segment)
+}
+
+// join returns the stranger with a MAC on a link. It is forgotten when each address has called leave.
+func (ss *strangers) join(l *link.Link, mac net.HardwareAddr) (s *stranger, leave func()) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	id := strangerID{l, string(mac)}
+	if ss.all == nil {
+		ss.all = map[strangerID]*stranger{}
+	}
+	if ss.all[id] == nil {
+		ss.all[id] = &stranger{mac: mac, turn: make(semaphore, 1)}
+	}
+	s = ss.all[id]
+	s.addresses++
+	return s, func() {
+		ss.mu.Lock()
+		defer ss.mu.Unlock()
+		s.addresses--
+		if s.addresses == 0 {
+			delete(ss.all, id)
+		}
+	}
+}
+
+// awaitSilence returns when the stranger no longer answers for an address, or ctx ends. It reports whether the stranger has
+// answered meanwhile, for any address.
+func (s *stranger) awaitSilence(ctx context.Context, on *segment) (answered bool) {
+	_, gone := s.gone.Get()
+	before := s.answers.Load()
+	for stays := true; stays; {
+		select {
+		case s.turn <- struct{}{}:
+			stays = s.takeTurn(ctx, on)
+			<-s.turn
+		case <-gone:
+			stays = false
+		case <-ctx.Done():
+			stays = false
+		}
+	}
+	return s.answers.Load() > before
+}
+
+// takeTurn asks for one address, and reports whether the stranger answers before ctx ends.
+func (s *stranger) takeTurn(ctx context.Context, on *segment) bool {
+	if !clock.Sleep(ctx, time.Until(s.nextProbe)) {
+		return false
+	}
+	claims := on.link.Wire.Listen(on.config().Addr())
+	defer claims.Close()
+	misses := strangerMisses
+	if s.silent {
+		misses = furtherMisses
+	}
+	for range misses {
+		s.nextProbe = time.Now().Add(strangerInterval)
+		on.askAt(ctx, s.mac)
+		if s.awaitAnswer(ctx, claims) {
+			s.answers.Add(1)
+			s.silent = false
+			return true
+		}
+		if ctx.Err() != nil {
+			return false
+		}
+	}
+	if s.silent {
+		s.gone.Set(struct{}{})
+	}
+	s.silent, s.nextProbe = !s.silent, time.Now()
+	return false
+}
+
+// awaitAnswer reports whether the stranger claims the address within strangerRetry.
+func (s *stranger) awaitAnswer(ctx context.Context, claims link.Listener) bool {
+	for over := time.After(strangerRetry); ; {
+		select {
+		case claim := <-claims.Claims():
+			if bytes.Equal(claim.MAC, s.mac) {
+				return true
+			}
+		case <-over:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
