@@ -180,11 +180,15 @@ const shownCommands = 3
 // owner is not known, or nil.
 func (f *statusFlags) ownerless(keys *state.State, rows []operator.Status) error {
 	found := map[string][]string{}
+	awaited := map[string]bool{}
 	var unpin, texts []string
 	for _, row := range rows {
+		who := peer.Awaited(keys, row.VIP)
 		switch {
 		case row.State == state.StatusFree && row.Pin != "" && plainAddress(row.VIP):
 			unpin = append(unpin, f.hint("unpin", row.VIP))
+		case who != "":
+			row.State, awaited[who] = state.StatusFree, true
 		case keys.ServedBy(row.VIP) == "" && keys.WhyFailing(row.VIP) != "": // the lock's holder cannot bind it
 			row.State = state.StatusFree
 		}
@@ -192,6 +196,10 @@ func (f *statusFlags) ownerless(keys *state.State, rows []operator.Status) error
 	}
 	if free := found[state.StatusFree]; len(free) > 0 {
 		texts = append(texts, "no owner: "+strings.Join(free, ", "))
+	}
+	if len(awaited) > 0 {
+		who := printable.List(slices.Sorted(maps.Keys(awaited)), printable.Few)
+		texts = append(texts, "the agents wait for "+who+", and take over when it lets go")
 	}
 	if len(unpin) > 0 {
 		texts = append(texts, "to let any member take a pinned address, run "+printable.List(unpin, shownCommands))

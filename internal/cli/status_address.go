@@ -83,7 +83,9 @@ type account struct {
 }
 
 func (a *account) owner() {
-	switch r, host := a.row, peer.DecodeOwner(a.row.Owner); {
+	switch r, host, awaited := a.row, peer.DecodeOwner(a.row.Owner), peer.Awaited(a.keys, a.row.VIP); {
+	case awaited != "":
+		a.say("  The agents wait for %s, and take over when it lets go.", awaited)
 	case r.State == state.StatusHeld && r.Since != nil:
 		on := ""
 		if host.Interface != "" {

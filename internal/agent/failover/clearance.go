@@ -40,6 +40,7 @@ type Clearance struct {
 	handover      bool             // the previous owner has transferred the lock
 	found         station          // the latest member that was found to serve; its further signals may get lost
 	stopped       station          // the latest member that has signalled that it has stopped
+	waited        bool             // a member that answers has had the time to signal
 	signals       link.SignalListener
 	claims        link.Listener
 	cancel        context.CancelFunc
@@ -81,6 +82,7 @@ func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, 
 			_ = c.messenger.send(c.Context, signal{kind: kindGiveWay})
 		}
 		c.awaitStopped()
+		c.waited = true
 	}
 }
 
@@ -192,14 +194,15 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 }
 
 // isUnexpected reports whether a claim from a MAC shows a stand-in: a known one, or a member that the record does not list as a
-// previous owner. The takeover's proof deals with all other senders.
+// previous owner. The takeover's proof deals with all other senders, and with another program on a member's host.
 func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	e := c.elector
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
 	if last, _ := e.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
 		return !previous || !c.handover // a keeper that hands over has got the lock back since its signal
 	}
-	return !previous && e.identify(mac).node != ""
+	node := e.identify(mac).node
+	return !previous && node != "" && !(c.waited && e.reportsProgram(node))
 }
 
 // awaitStopped waits for holderInterval, or until a member signals that it has stopped.

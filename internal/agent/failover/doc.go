@@ -10,6 +10,7 @@
 //	cluster.go               what all electors of a process share; finds out whether Consul answers
 //	standby.go, bid.go       a standby watches the owner, and bids when the address stops answering
 //	owner.go, splitbrain.go  an owner signals that it serves; of two owners, one yields
+//	program.go               tells another program on a member's host from that member's agent
 //	group.go                 keeps the addresses of a group on one host
 //	clearance.go             a new holder of the lock looks for a stand-in before it binds
 //	stalelock.go             frees the lock of a holder that has stopped and cannot reach Consul

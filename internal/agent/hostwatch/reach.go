@@ -73,7 +73,7 @@ func (r *reach) update(keys *leasestate.State, addresses iter.Seq[Address]) {
 		name := v.Config.Addr().String()
 		l := keys.Locks[name]
 		served := l.Session != "" && l.Record.State == leasestate.RecordHeld && len(l.Record.Before) == 0 && !l.Record.Unbound
-		if served && !v.Config.Unbound && l.Record.Node != node && inquires(keys, name, node) {
+		if served && !v.Config.Unbound && l.Record.Node != node && inquires(keys, name, node) && !peer.MayWait(keys, name) {
 			wanted[hold{v.Config.Addr(), l.Record.Node, l.Session}] = v
 		}
 	}

@@ -45,7 +45,7 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		case errors.Is(err, errNewWitness):
 		case !errors.As(err, &inUse):
 			return f, t.vip.fitness.proofFailed(err)
-		case mayKeep(t.keepers(left), inUse.MAC):
+		case mayKeep(t.keepers(left), inUse.MAC) && !errors.Is(err, errOtherProgram):
 			t.vip.log.Warn("the previous owner keeps the address and does not give way", "mac", inUse.MAC.String())
 		default:
 			o = t.hold.stillContested(announcer.Claim{Addr: t.vip.Config().Addr(), MAC: inUse.MAC})
@@ -111,7 +111,8 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 		Addr: t.vip.Config().Addr(), Source: t.vip.segment.source(), Owners: t.vip.segment.hostsOf(before), Witnesses: t.vip.segment.witnesses(""),
 		Pause: ToleratedPause(t.vip.Config()), Timeout: t.ttlOf(before),
 	}
-	looked := time.Now()
+	looked, program := time.Now(), programWatch{vip: t.vip, hold: t.hold}
+	defer program.close()
 	c.Waiting = func(w announcer.ProofWait) {
 		if w == announcer.WaitsForRelease {
 			unanswered.Store(nil)
@@ -119,6 +120,9 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 			unanswered.Store(new(time.Now()))
 		}
 		t.vip.waiting.begin(proofWait(w, before))
+		if err := program.check(w); err != nil {
+			cancel(err)
+		}
 		// Look for new witnesses here and not on a timer: in a cold start, thousands of timers would starve the session of CPU.
 		if w != announcer.WaitsForWitness {
 			looked = time.Now() // a slow witness misses single rounds, and a new proof would discard the evidence so far

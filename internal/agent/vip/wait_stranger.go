@@ -1,7 +1,6 @@
 package vip
 
 import (
-	"fmt"
 	"net"
 	"slices"
 
@@ -35,7 +34,7 @@ func (w *strangerWatch) follow(v *VIP, reason wait, long bool) (changed bool) {
 		select {
 		case answer := <-w.answers.Claims():
 			if isStranger(v, h, answer.MAC) {
-				w.found.Set(fmt.Errorf("another machine answers for the address, with the MAC %s", answer.MAC))
+				w.found.Set(peer.StrangerError(answer.MAC))
 				return true
 			}
 		default:
@@ -55,13 +54,17 @@ func (w *strangerWatch) forget() (changed bool) {
 	return changed
 }
 
-// isStranger reports whether a MAC is neither a member's nor a previous owner's.
+// isStranger reports whether a MAC is neither a member's nor a previous owner's, or another program has bound the address there.
 func isStranger(v *VIP, h *hold, mac net.HardwareAddr) bool {
+	keys, _ := v.env.locks.State()
+	node := peer.MemberWith(keys, mac)
+	if peer.HasOtherProgram(keys, v.state.vip, node) {
+		return true
+	}
 	for _, b := range h.before {
 		if slices.Contains(peer.FormatMACs(peer.DecodeOwner(b.Owner).Station().MACs), mac.String()) {
 			return false
 		}
 	}
-	keys, _ := v.env.locks.State()
-	return peer.MemberWith(keys, mac) == ""
+	return node == ""
 }

@@ -56,13 +56,19 @@ func (f *Facts) fixedOn(l Link) map[netip.Addr]string {
 	for _, node := range f.others() {
 		for _, there := range leasestate.Described[peer.Description](f.Keys, node).Links {
 			for _, own := range there.Addrs {
-				if hasSubnet(own) { // that is often another program's floating address
+				if hasSubnet(own) && !f.mayFloat(node, there, own.Addr()) { // one without a subnet is often keepalived's
 					fixed[own.Addr()] = "the member " + node + "'s own address"
 				}
 			}
 		}
 	}
 	return fixed
+}
+
+// mayFloat reports whether a member waits for another program to give up an address, and has another one of that family on the link.
+func (f *Facts) mayFloat(node string, l peer.DescribedLink, addr netip.Addr) bool {
+	awaits := func(a netip.Addr) bool { return peer.HasOtherProgram(f.Keys, a.String(), node) }
+	return awaits(addr) && slices.ContainsFunc(l.Addrs, func(own netip.Prefix) bool { return own.Addr().Is4() == addr.Is4() && !awaits(own.Addr()) })
 }
 
 // fixed returns the addresses, in order, that no member should be advised to add to its configuration.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"encoding/json"
 	"net/netip"
 	"testing"
 
@@ -26,7 +27,15 @@ func TestAddresses(t *testing.T) {
 			f.Links[0].Identity.Addrs = []netip.Prefix{netip.MustParsePrefix(subnet)}
 		}
 	}
+	boundOnH2 := func(addrs string) func(*Facts) {
+		m := member(2)
+		m.Ineligible = map[string][]string{new(netif.ForeignError).Error(): {vip4}}
+		m.Owner, _ = leasestate.NewOwner(json.RawMessage(`{"links":[{"addrs":[` + addrs + `]}]}`))
+		return func(f *Facts) { f.join(m) }
+	}
 	expect(t, "addresses", map[string]situation{
+		"keepalived's":            {boundOnH2(`"10.77.0.12/24","10.77.0.100/24"`), OK, ""},
+		"a member's only one":     {boundOnH2(`"10.77.0.100/24"`), Problem, "h2's own address"},
 		"the gateway":             {gateway, Problem, "10.77.0.1 is the gateway of eth0"},
 		"without Consul":          {func(f *Facts) { gateway(f); f.Keys = nil }, Problem, "is the gateway"},
 		"not bound yet":           {held(leasestate.Before{}), Problem, "is the gateway"},

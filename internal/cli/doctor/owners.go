@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -24,12 +25,15 @@ func owners(f *Facts) (findings []Finding) {
 		down[h] = append(down[h], name)
 	}
 	for _, h := range causes {
-		fix := h.fix
-		if h == abandoned {
+		fix, cost := h.fix, "clients cannot reach the service there"
+		switch {
+		case h == abandoned:
 			fix += deletions(f, down[h])
+		case fix == evict:
+			cost = "clients reach that machine instead"
 		}
 		findings = append(findings, Finding{
-			Status: Problem, Found: "no member serves " + list(down[h]) + ": " + h.cause, Cost: "clients cannot reach the service there", Fix: fix,
+			Status: Problem, Found: "no member serves " + list(down[h]) + ": " + h.cause, Cost: cost, Fix: fix,
 		})
 	}
 	return orOK(findings, "no pin, conflict or lack of hosts keeps an address down")
@@ -75,6 +79,9 @@ func subnets(f *Facts) []Finding {
 // hindrance is what keeps an address down. The zero value means nothing.
 type hindrance struct{ cause, fix string }
 
+// evict is the fix for an address that another machine or program has.
+const evict = "stop keepalived or remove the address there, and an agent takes over; or choose another address"
+
 // abandoned is the hindrance of an address that has had an owner, and that no member has now.
 var abandoned = hindrance{"no agent contends for it", "start the agents, or read in their logs why they exit; if you have removed the address: "}
 
@@ -89,12 +96,11 @@ func deletions(f *Facts, names []string) string {
 
 // hindranceOf returns what keeps an address down. nodes are the members, in order.
 func hindranceOf(f *Facts, name string, nodes []string) hindrance {
-	const evict = "remove the address from that machine, or choose another one"
 	keys := f.Keys
 	lock, contenders := keys.Locks[name], keys.Contenders(name)
-	switch {
-	case keys.ServedBy(name) == "" && keys.WhyFailing(name) != "":
-		return hindrance{keys.WhyFailing(name), evict}
+	switch awaited := peer.Awaited(keys, name); {
+	case awaited != "":
+		return hindrance{"the agents wait for " + awaited, evict}
 	case lock.Session != "":
 		return hindrance{}
 	case len(contenders) == 0:
@@ -108,8 +114,6 @@ func hindranceOf(f *Facts, name string, nodes []string) hindrance {
 		}
 	case keys.Pin(name) != "":
 		return hindrance{"it is " + keys.PinText(name), operate(f, "unpin") + " " + shell(name)}
-	case lock.Record.State == leasestate.RecordContested:
-		return hindrance{"it is contested by " + lock.Record.Contested.MAC, evict}
 	}
 	return hindrance{}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -30,10 +31,16 @@ func UnreachableIn(s *leasestate.State) []Unreachable {
 	found := map[Unreachable]bool{}
 	for node := range s.Members {
 		for _, u := range descriptionOf(s, node).Unreachable {
-			if _, owner := s.Owner(u.VIP.String()); owner != "" && owner == u.Owner {
+			if _, owner := s.Owner(u.VIP.String()); owner != "" && owner == u.Owner && !MayWait(s, u.VIP.String()) {
 				found[u] = true
 			}
 		}
 	}
 	return slices.SortedFunc(maps.Keys(found), func(a, b Unreachable) int { return a.VIP.Compare(b.VIP) })
+}
+
+// MayWait reports whether the holder of an address's lock may be waiting for a stranger. It then does not answer for the address,
+// although its record may name no previous owner.
+func MayWait(s *leasestate.State, vip string) bool {
+	return len(OtherPrograms(s, vip)) > 0 || strings.HasPrefix(s.WhyFailing(vip), strangerAnswers)
 }

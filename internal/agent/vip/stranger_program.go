@@ -1,0 +1,50 @@
+package vip
+
+import (
+	"errors"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+)
+
+// errOtherProgram ends a proof in which another program answers, such as keepalived.
+var errOtherProgram = errors.New("another program has bound the address on a member")
+
+// programWatch ends a proof that waits for another program on a member's host. Such an address has no lifetime, so there is no
+// TTL to wait for. And the proof would bind the moment that the program stops, just before keepalived's next host does.
+type programWatch struct {
+	vip     *VIP
+	hold    *hold
+	answers link.Listener // nil until a member reports such a program
+}
+
+// check returns errOtherProgram with an *announcer.InUseError if the program has answered, and otherwise nil. Call it after each
+// round. Under max_arp_rate the proof goes on, because nobody would ask the program during a back-off.
+func (p *programWatch) check(w announcer.ProofWait) error {
+	if w != announcer.WaitsForRelease || p.vip.segment.capped {
+		return nil
+	}
+	keys, _ := p.vip.env.locks.State()
+	name := p.vip.state.vip
+	if len(peer.OtherPrograms(keys, name)) == 0 {
+		return nil
+	}
+	if p.answers == nil {
+		p.answers = p.vip.listen()
+	}
+	select {
+	case answer := <-p.answers.Claims():
+		if isStranger(p.vip, p.hold, answer.MAC) { // which a virtual MAC is too
+			return errors.Join(errOtherProgram, &announcer.InUseError{Addr: answer.Addr, MAC: answer.MAC})
+		}
+	default:
+	}
+	return nil
+}
+
+func (p *programWatch) close() {
+	if p.answers != nil {
+		p.answers.Close()
+	}
+}

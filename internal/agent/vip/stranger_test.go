@@ -1,0 +1,104 @@
+package vip
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+)
+
+// strangerWire is a segment on which a stranger has the addresses from 10.0.1.first on.
+type strangerWire struct {
+	fixture.Wire
+	first, asked, lost atomic.Int64
+}
+
+func (w *strangerWire) SendSignalTo(_ context.Context, addr netip.Addr, _ announcer.Signal, to net.HardwareAddr) error {
+	w.asked.Add(1)
+	if w.lost.Add(-1) < 0 && int64(addr.As4()[3]) >= w.first.Load() {
+		w.Claimed <- announcer.Claim{Addr: addr, MAC: to}
+	}
+	return nil
+}
+
+func TestAddressesShareTheProbesToAStranger(t *testing.T) {
+	for _, n := range []int64{1, 2, 250} {
+		synctest.Test(t, func(t *testing.T) {
+			wire := &strangerWire{Wire: fixture.Wire{Claimed: make(chan announcer.Claim, 1)}}
+			l, env := link.New(&net.Interface{}, wire), Env{strangers: &strangers{}}
+			var silent atomic.Int64
+			var waiting sync.WaitGroup
+			for i := range n {
+				cfg := &config.VIP{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}), 32)}
+				v := &VIP{env: env, segment: segment{link: l, config: func() *config.VIP { return cfg }}}
+				waiting.Go(func() {
+					assert.True(t, v.awaitStranger(t.Context(), "02:00:00:00:00:66"), "it has answered")
+					silent.Add(1)
+				})
+			}
+			time.Sleep(time.Minute - time.Millisecond)
+			assert.EqualValues(t, 5*60, wire.asked.Load(), "probes in a minute for %d addresses", n)
+
+			wire.lost.Store(strangerMisses - 1)
+			time.Sleep(time.Minute)
+			assert.Zero(t, silent.Load(), "after a few lost probes")
+
+			wire.first.Store(1)
+			time.Sleep(time.Minute)
+			assert.EqualValues(t, 1, silent.Load(), "after it has given up one of %d addresses", n)
+
+			began := time.Now()
+			wire.first.Store(n)
+			waiting.Wait()
+			assert.LessOrEqual(t, time.Since(began), 600*time.Millisecond, "until %d addresses are tried", n)
+			assert.Empty(t, env.strangers.all)
+		})
+	}
+}
+
+func TestWhoAsksAStranger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		assert.NotNil(t, newFakeVIP(nil).vip.lock().AwaitStranger)
+		assert.Nil(t, newFakeVIP(nil, func(e *Env) { e.MaxARPRate = 15 }).vip.lock().AwaitStranger)
+		assert.Nil(t, newFakeVIP(func(c *config.VIP) { c.Unbound = true }).vip.lock().AwaitStranger)
+	})
+}
+
+func TestAnotherProgramEndsAProof(t *testing.T) {
+	const program = "it is already bound to eth0 by another program"
+	for name, tt := range map[string]struct {
+		reason, answers string
+		rate            int
+		ends            bool
+	}{
+		"the program answers":        {program, "02:00:00:00:00:33", 0, true},
+		"by a virtual MAC":           {program, "00:00:5e:00:01:3d", 0, true},
+		"under the cap":              {program, "02:00:00:00:00:33", 15, false},
+		"the previous owner answers": {program, "02:00:00:00:00:02", 0, false},
+		"no program is known":        {"the link is down", "02:00:00:00:00:33", 0, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeVIP(nil, func(e *Env) { e.MaxARPRate = tt.rate })
+			f.keys = fixture.KeysWith(map[string][2]string{"p/.members/h3": {
+				`{"node":"h3","session":"s3","ineligible":{"` + tt.reason + `":["` + f.vip.state.vip + `"]},"links":[{"macs":["02:00:00:00:00:33"]}]}`, "s3",
+			}})
+			mac, _ := net.ParseMAC(tt.answers)
+			f.Claimed = make(chan announcer.Claim, 1)
+			f.Claimed <- announcer.Claim{MAC: mac}
+			p := programWatch{vip: f.vip, hold: &crashed}
+			defer p.close()
+			assert.Equal(t, tt.ends, p.check(announcer.WaitsForRelease) != nil, name)
+		})
+	}
+}

@@ -1,0 +1,57 @@
+package peer
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// The members of all versions report these two facts only in words.
+const (
+	boundByOther    = " by another program" // the end of a netif.ForeignError
+	strangerAnswers = "another machine answers for the address, with the MAC "
+)
+
+// StrangerError is what the holder of a lock reports while a stranger blocks its takeover.
+func StrangerError(mac net.HardwareAddr) error { return errors.New(strangerAnswers + mac.String()) }
+
+// HasOtherProgram reports whether a member's key says that another program has bound an address on its host. s may be nil.
+func HasOtherProgram(s *leasestate.State, vip, node string) bool {
+	return s != nil && strings.HasSuffix(s.WhyIneligible(vip, node), boundByOther)
+}
+
+// OtherPrograms returns the members for which [HasOtherProgram] is true, in order.
+func OtherPrograms(s *leasestate.State, vip string) (nodes []string) {
+	if s == nil {
+		return nil
+	}
+	for node, m := range s.Members {
+		if len(m.Ineligible) > 0 && HasOtherProgram(s, vip, node) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
+// Awaited names the program or the machine that has an address while the members wait for it, as a part of a sentence. It is
+// empty if they wait for none.
+func Awaited(s *leasestate.State, vip string) string {
+	record, nodes := s.Locks[vip].Record, OtherPrograms(s, vip)
+	mac, blocks := strings.CutPrefix(s.WhyFailing(vip), strangerAnswers)
+	switch status, _ := s.Owner(vip); {
+	case status == leasestate.StatusForeign, s.Pin(vip) == leasestate.Nobody, s.ServedBy(vip) != "" && !blocks:
+		return ""
+	case len(nodes) > 0:
+		return "keepalived or another program on " + printable.List(nodes, printable.Few)
+	case blocks:
+		return "the machine with the MAC " + mac
+	case record.State == leasestate.RecordContested && len(s.Contenders(vip)) > 0:
+		return "the machine with the MAC " + record.Contested.MAC
+	}
+	return ""
+}

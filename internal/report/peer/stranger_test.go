@@ -1,0 +1,42 @@
+package peer
+
+import (
+	"fmt"
+	"net"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/assert"
+
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+func TestWhomTheMembersWaitFor(t *testing.T) {
+	const (
+		contested = `{"state":"contested","contested":{"mac":"02:00:00:00:00:66","tries":1}}`
+		held      = `{"state":"held","node":"h1","session":"s1"}`
+		machine   = "the machine with the MAC 02:00:00:00:00:66"
+	)
+	program, blocked := new(netif.ForeignError).Error(), StrangerError(net.HardwareAddr{2, 0, 0, 0, 0, 0x66}).Error()
+	for name, tt := range map[string]struct {
+		record, session, failing, ineligible, want string
+		blamesFilter                               bool
+	}{
+		"a machine":               {contested, "", "", "the link is down", machine, false},
+		"a program":               {contested, "", "", program, "keepalived or another program on h2", false},
+		"during the proof":        {held, "s1", blocked, "", machine, false},
+		"served beside a program": {held, "s1", "", program, "", false},
+		"a hook fails":            {held, "s1", "exit status 1", "", "", true},
+		"consul lock":             {"", "s9", "", program, "", false},
+	} {
+		s := leasestate.Next(nil, leasestate.NewKeys("p"), leasestate.List{Index: 1, Pairs: api.KVPairs{
+			{Key: "p/10.0.0.1/.lock", Session: tt.session, Value: []byte(tt.record)},
+			{Key: "p/.members/h1", Session: "s1", Value: fmt.Appendf(nil, `{"node":"h1","session":"s1","vips":{"10.0.0.1":1},"failing":{%q:["10.0.0.1"]}}`, tt.failing)},
+			{Key: "p/.members/h2", Session: "s2", Value: fmt.Appendf(nil,
+				`{"node":"h2","session":"s2","ineligible":{%q:["10.0.0.1"]},"unreachable":[{"vip":"10.0.0.1","owner":"h1"}]}`, tt.ineligible)},
+		}})
+		assert.Equal(t, tt.want, Awaited(s, "10.0.0.1"), name)
+		assert.Equal(t, tt.blamesFilter, len(UnreachableIn(s)) > 0, name)
+	}
+}
