@@ -153,7 +153,9 @@ func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 		return err
 	}
 	*stale = false
-	return c.process.consul.PassCheck(ctx, c.id, c.timeout())
+	err = c.process.consul.PassCheck(ctx, c.id, c.timeout())
+	c.process.warnOfNewID(ctx)
+	return err
 }
 
 // pause is the time until the next refresh; failing is the time since the last success. An agent that does not answer may be

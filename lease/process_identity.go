@@ -43,6 +43,29 @@ func (k *Keeper) identify(ctx context.Context) error {
 	return nil
 }
 
+// identityTimeout limits a question to the local Consul agent that would delay a restart, or the refresh of the check.
+const identityTimeout = 250 * time.Millisecond
+
+// currentIdentity asks the local Consul agent who it is now. Without an answer it returns the previous one.
+func (k *Keeper) currentIdentity(ctx context.Context) state.ConsulAgent {
+	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+	defer cancel()
+	_, _ = k.consul.Agent(ctx) // KnownAgent has the result
+	if agent, _ := k.consul.KnownAgent(); agent != nil {
+		return agent.Identity()
+	}
+	return state.ConsulAgent{}
+}
+
+// warnOfNewID logs if the Consul agent has drawn another node ID during this session. The servers keep the old ID for as long as
+// the node seems alive, and refuse all that the Consul agent reports. So the check's expiry no longer ends the session.
+func (k *Keeper) warnOfNewID(ctx context.Context) {
+	if was, is := k.agent.Identity(), k.currentIdentity(ctx); is.ID != was.ID {
+		k.log.Error("the Consul agent has a new node ID, so the servers refuse its checks", "from", was.ID, "to", is.ID,
+			"fix", "drain this host, run consul leave, start Consul again, and undrain the host")
+	}
+}
+
 // rename removes the session and the service of the old name. A drain is meant for the host, so it moves to the new name. If
 // this process never had a session under the old name, the drain may be another machine's, and stays.
 func (k *Keeper) rename(ctx context.Context, from, to string) error {

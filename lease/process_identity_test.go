@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -127,4 +128,34 @@ func TestAnotherDatacenterEndsTheKeeper(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	require.ErrorIs(t, keeper.Run(ctx), consul.ErrDatacenter)
+}
+
+func TestNoRestartAfterTheConsulAgentHasChanged(t *testing.T) {
+	for name, test := range map[string]struct {
+		id, addr string
+		want     error
+	}{
+		"the same":        {"a", "10.0.0.1", nil},
+		"another node ID": {"b", "10.0.0.1", ErrIdentityChanged},
+		"another address": {"a", "10.0.0.2", ErrIdentityChanged},
+	} {
+		t.Run(name, func(t *testing.T) {
+			watched(t, func(t *testing.T) {
+				f := simconsul.New(t)
+				client, closeClient := f.Client(consul.Transport)
+				defer closeClient()
+				f.On(agentIs("h1", "a", "10.0.0.1"))
+				k := New(Config{Client: consul.New(client, nil), Prefix: "p", SessionTTL: ttl, Logger: hclog.NewNullLogger()})
+				var running sync.WaitGroup
+				defer running.Wait()
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				running.Go(func() { assert.NoError(t, k.Run(ctx)) })
+				sleep(time.Second)
+				f.On(agentIs("h1", test.id, test.addr))
+				k.Rest(ctx)
+				require.ErrorIs(t, k.AnnounceRestart(ctx, true), test.want)
+			})
+		})
+	}
 }

@@ -8,6 +8,9 @@ import (
 // errRestarting is why a process that is about to be replaced takes no further lock.
 var errRestarting = errors.New("its process restarts")
 
+// ErrIdentityChanged means that the next process would take this one's session for another machine's, and wait for its end.
+var ErrIdentityChanged = errors.New("the Consul agent has another node ID or address than when the session began")
+
 // Rest prepares this process for being replaced by one that adopts its session: from now on it takes no lock, and begins
 // no transfer. It returns once no takeover or handover is under way, or ctx ends, with the number of locks that it holds.
 func (k *Keeper) Rest(ctx context.Context) (held int) {
@@ -34,16 +37,21 @@ func (k *Keeper) Rest(ctx context.Context) (held int) {
 }
 
 // AnnounceRestart follows Rest. It returns nil once the member key shows that this process takes no further lock, so that the
-// process may end without stopping the Keeper. finished becomes [Legacy].Planned. The error is the cause of ctx.
+// process may end without stopping the Keeper. finished becomes [Legacy].Planned. The error is [ErrIdentityChanged], or the
+// cause of ctx.
 func (k *Keeper) AnnounceRestart(ctx context.Context, finished bool) error {
 	k.contenders.change(func(a *contenders) { a.finished = finished })
 	since := k.now()
+	identity := k.currentIdentity(ctx)
 	for {
 		v, changed := k.latest.Get()
 		if s, _ := k.session.Get(); s != nil && v.State != nil {
 			entry, _, _ := k.contenders.member()
 			m := v.Members[k.Node()]
 			if m.Session == s.id && m.Restarts == finished && len(m.VIPs) == len(entry.VIPs) && k.Answers(ctx, since) {
+				if m.Agent.Differs(identity) {
+					return ErrIdentityChanged
+				}
 				return nil
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/system/health"
+	"github.com/consul-vip/consul-vip/lease"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -34,6 +35,7 @@ var errRestart = cause.Stop.Errorf("stopped for a restart")
 //
 //   - the new configuration is invalid;
 //   - the operator has changed node_name, prefix, service or session_ttl in a file, or check_ttl to or from 0;
+//   - the Consul agent has got another node ID or address;
 //   - systemd is older than 244.
 //
 // The addresses move as after a crash if:
@@ -146,7 +148,7 @@ func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle er
 	switch {
 	case unanswered == nil && slices.ContainsFunc(vips, (*vip.VIP).Keeping):
 		return stop(errors.New("an address is served without its lock"))
-	case unanswered != nil && !keeps:
+	case unanswered != nil && !keeps, errors.Is(unanswered, lease.ErrIdentityChanged):
 		return stop(unanswered)
 	}
 
