@@ -2,6 +2,8 @@ package platform
 
 import (
 	"fmt"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -110,6 +112,51 @@ func hostReinstalled(s *scene.Scene) {
 	s.NoError(agent.Start())
 
 	s.AwaitWithin(registration, scene.InState(s.Start(p.Host, scene.Config{}), "active"))
+}
+
+// TestNewNodeID restarts the owner's Consul agent with an empty data_dir, before the servers miss it.
+func TestNewNodeID(t *testing.T) {
+	scene.Tries(t, func(t *testing.T) {
+		s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
+		h1, h2 := s.Servers[0], s.Servers[1]
+		// With a saved state, an owner in this mode restarts without Consul's consent.
+		c := scene.Config{SessionTTL: 2 * time.Minute, VIP: scene.KeepLine, Env: []string{scene.Restartable, "STATE_DIRECTORY=" + t.TempDir()}}
+		owner, consul := s.StartOn(c, h1)[0], s.Cluster.Of(h1)
+		s.StartStandby(h2, scene.Config{VIP: scene.KeepLine})
+		first, killed := s.Store.Session(), time.Now()
+		s.NoError(consul.Kill())
+		s.NoError(consul.Wipe())
+		s.NoError(consul.Start())
+		s.Retry("asking the servers", func() error {
+			_, err := consul.API.Status().Leader()
+			return err
+		})
+		const unnoticed = 4 * time.Second // by Serf
+		if took := time.Since(killed); took > unnoticed && s.Comes(scene.Calm, s.Store.SessionGone(first)) {
+			s.StartedLate(took, unnoticed)
+		}
+		s.Await(scene.Mentions(owner, "the Consul agent has a new node ID"))
+		before, after, _ := strings.Cut(s.CLI.Found(s.CLI.Doctor(h1), "consul-id", "problem").Fix, " && systemctl restart consul && sleep 10 && ")
+
+		s.Signal(owner, syscall.SIGINT)
+		s.Exits(owner, 0, scene.Soon)
+		s.Contains(owner.String(), "another node ID or address")
+		s.Await(s.OwnedBy(h2))
+		s.Traffic.NoLongGap()
+
+		next := s.StartStandby(h1, c)
+		stale := s.Store.Get(scene.MemberKey(h1)).Session
+		s.Shell(h1, strings.Replace(before, "consul leave", s.Consul+" leave", 1))
+		s.Await(s.Store.SessionGone(stale))
+		s.NoError(consul.Kill())
+		s.NoError(consul.Start())
+		s.AwaitWithin(registration, s.Store.MemberOn(h1))
+		s.Shell(h1, after)
+		s.Empty(scene.WithStatus(s.CLI.Doctor(h1), "problem"))
+		session := s.Store.Get(scene.MemberKey(h1)).Session
+		s.NoError(next.Kill())
+		s.Await(s.Store.SessionGone(session)) // by its check
+	})
 }
 
 // nodeFailed is met when Consul has noticed that the agent of a host is gone. Until then it refuses another node

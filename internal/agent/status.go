@@ -132,6 +132,7 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 		s.SaveFailed = printable.Error(i.saver.Failure())
 	}
 	s.Keys, _ = r.member.State()
+	s.NotMember = printable.Error(r.notMember(s.Keys))
 	s.Addresses = make([]status.Address, 0, len(i.vips))
 	for _, v := range slices.SortedFunc(slices.Values(i.vips), byAddr) { // a copy, because callers may share i
 		a := v.Status()
@@ -156,9 +157,8 @@ func (r *reporter) Snapshot(ctx context.Context) (*status.Snapshot, error) {
 	return &s, nil
 }
 
-// Ready implements [status.Source].
-func (r *reporter) Ready(ctx context.Context) error {
-	keys, _ := r.member.State()
+// notMember returns why the agent is not a member, or nil. keys may be nil.
+func (r *reporter) notMember(keys *leasestate.State) error {
 	switch session := r.member.Contact().Session; {
 	case keys == nil:
 		return errNoState
@@ -166,8 +166,15 @@ func (r *reporter) Ready(ctx context.Context) error {
 		return errNoSession
 	case keys.Members[r.member.Node()].Session != session:
 		return errNoMember
-	case len(keys.Members[r.member.Node()].VIPs) > 0:
-		return nil
+	}
+	return nil
+}
+
+// Ready implements [status.Source].
+func (r *reporter) Ready(ctx context.Context) error {
+	keys, _ := r.member.State()
+	if err := r.notMember(keys); err != nil || len(keys.Members[r.member.Node()].VIPs) > 0 {
+		return err
 	}
 	i, err := r.request(ctx)
 	if err != nil {

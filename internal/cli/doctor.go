@@ -36,6 +36,9 @@ func (c *doctorCommand) Help() string {
   without a running agent. It asks that agent for the results of the service
   checks, or else runs each once. It runs no hook, and changes nothing.
 
+  It fails if this host's agent cannot use Consul, is not a member, or keeps
+  exiting under systemd or Nomad, and it quotes the agent's reason.
+
   Without -config it reads /etc/consul-vip. If there is no configuration, it
   assumes the defaults and the addresses of this host's running agent. Give it
   the agent's environment and token, because it checks that token's permissions.
@@ -49,7 +52,8 @@ func (c *doctorCommand) Help() string {
   about bind_addr even if you have set advertise_addr.
 
   If Nomad has ACLs or TLS, set NOMAD_ADDR to this host's client, and NOMAD_TOKEN
-  (agent and node read), NOMAD_CACERT, NOMAD_CLIENT_CERT and NOMAD_CLIENT_KEY.
+  (agent and node read, read-job, read-logs), NOMAD_CACERT, NOMAD_CLIENT_CERT
+  and NOMAD_CLIENT_KEY.
 
   The checks have these limits:
 

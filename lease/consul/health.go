@@ -14,6 +14,7 @@ import (
 // ServiceInstance is the health of an instance of a service that is registered with the local agent.
 type ServiceInstance struct {
 	ID     string
+	Port   int    // 0 if it has none
 	Checks int    // how many it has, those of the node included
 	Reason string // why it is not fit, in one line; empty if all its checks are passing or only warning
 }
@@ -32,7 +33,7 @@ func (c *Client) ServiceInstances(ctx context.Context, service string) ([]Servic
 	for i, s := range found {
 		instances[i] = ServiceInstance{Checks: len(s.Checks), Reason: reasonOf(s.Checks)}
 		if s.Service != nil {
-			instances[i].ID = s.Service.ID
+			instances[i].ID, instances[i].Port = s.Service.ID, s.Service.Port
 		}
 	}
 	slices.SortFunc(instances, func(a, b ServiceInstance) int { return cmp.Compare(a.ID, b.ID) })

@@ -46,15 +46,27 @@ func (c *Client) Namesake(ctx context.Context, a Agent) (netip.Addr, error) {
 	return addr, nil
 }
 
+// NodeID returns the ID that the catalog has for a node. It is empty if there is no such node, or the token may not see it.
+func (c *Client) NodeID(ctx context.Context, name string) (string, error) {
+	node, err := c.node(ctx, name)
+	return node.ID, err
+}
+
 // HasNode reports whether the catalog has a node of this name, as far as the token may see.
 func (c *Client) HasNode(ctx context.Context, name string) (bool, error) {
+	node, err := c.node(ctx, name)
+	return node.Node != "" && strings.EqualFold(node.Node, name), err // Consul also finds a node by its ID
+}
+
+// node returns the catalog's entry of a node, or the zero Node.
+func (c *Client) node(ctx context.Context, name string) (api.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	found, _, err := c.api.Catalog().Node(name, query(ctx))
 	if err != nil || found == nil || found.Node == nil {
-		return false, c.failedUnlessHidden(err)
+		return api.Node{}, c.failedUnlessHidden(err)
 	}
-	return strings.EqualFold(found.Node.Node, name), nil // Consul also finds a node by its ID
+	return *found.Node, nil
 }
 
 // failedUnlessHidden wraps the error of a read of the catalog, which a token or a proxy need not allow.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,6 +16,10 @@ import (
 )
 
 const consulConfiguration = "Consul's configuration"
+
+// raiseLimits is the fix for status 429. All programs that reach Consul from one address share the limit on connections.
+const raiseLimits = "raise limits { http_max_conns_per_client } of the Consul agent, or stop the program that uses up its connections; " +
+	"if the error speaks of a rate, raise request_limits of the servers"
 
 // ofConsul wraps a check that can run only if the Consul agent's settings are known.
 func ofConsul(run func(*Facts, *consul.Agent) []Finding) func(*Facts) []Finding {
@@ -36,6 +41,8 @@ func consulAnswers(f *Facts) []Finding {
 			return ok("answers, but not without a token")
 		}
 		return ok("answers, but refuses this token")
+	case consul.HTTPStatus(f.KeysErr) == http.StatusTooManyRequests:
+		finding.Fix = raiseLimits
 	case err == nil:
 		finding.Fix = "check that the Consul agent has joined, and that the servers have a leader: consul operator raft list-peers"
 	case consul.NobodyListens(err):
@@ -124,6 +131,23 @@ func consulLeave(_ *Facts, a *consul.Agent) []Finding {
 		Status: Problem, Found: "the Consul agent leaves the cluster when it stops",
 		Cost: "each restart of Consul ends this node's session, and its addresses move without a handover",
 		Fix:  "leave_on_terminate = false", Where: consulConfiguration,
+	}}
+}
+
+// consulID finds a Consul agent that has come back with an empty data_dir before the servers missed it. If the token may not
+// read the catalog, the member key has the old ID for as long as the agent's session lasts.
+func consulID(f *Facts, a *consul.Agent) []Finding {
+	known := f.CatalogID
+	if m, _ := f.member(); known == "" && m.Agent.Address == a.Identity().Address {
+		known = m.Agent.ID
+	}
+	if known == "" || known == a.NodeID || f.Namesake.IsValid() {
+		return nil
+	}
+	return []Finding{{
+		Status: Problem, Found: fmt.Sprintf("the Consul agent has the new node ID %s, but the servers know %s, and refuse its checks", a.NodeID, known),
+		Cost: "if the agent is killed, its addresses are down for up to twice session_ttl",
+		Fix:  operate(f, "drain") + " && consul leave && systemctl restart consul && sleep 10 && " + operate(f, "undrain"),
 	}}
 }
 

@@ -236,6 +236,18 @@ func TestConsul(t *testing.T) {
 		"public IPv6":      {func(f *Facts) { binds("::", "3fff::11", "3fff::100/128")(f); f.Addrs[1] = ip("3fff::11") }, Problem, `"3fff::11"`},
 		"on the address":   {binds(vip4, vip4), Problem, "bind_addr = \"10.77.0.11\"\n"},
 	})
+	expect(t, "consul", map[string]situation{
+		"too many connections": {func(f *Facts) { f.KeysErr = api.StatusError{Code: 429} }, Problem, "http_max_conns_per_client"},
+	})
+	expect(t, "consul-id", map[string]situation{
+		"by the catalog": {func(f *Facts) { f.Consul.NodeID, f.CatalogID = "new", "old" }, Problem, "consul leave"},
+		"by the member key": {func(f *Facts) {
+			m := member(1, vip4)
+			m.Agent = leasestate.ConsulAgent{ID: "old", Address: "10.77.0.11:8301"}
+			f.Consul.NodeID, f.Consul.Gossip = "new", netip.MustParseAddrPort(m.Agent.Address)
+			f.join(m)
+		}, Problem, "the servers know old"},
+	})
 	expect(t, "consul-version", map[string]situation{
 		"old": {func(f *Facts) { f.Consul.Version = "1.9.17+ent" }, Problem, "1.14"},
 		"new": {func(f *Facts) { f.Consul.Version = "2.0.0" }, OK, ""},

@@ -30,6 +30,7 @@ type Facts struct {
 	Unplaced     []Unplaced
 	Addrs        []netip.Addr     // of all interfaces that are up, except loopback and the floating ones
 	Listeners    []netip.AddrPort // TCP sockets that listen on a floating address
+	Unserved     []Unserved
 	UDPSockets   []netip.AddrPort // that are bound and not connected
 	Sysctls      Sysctls
 	Pings        []Pinged
@@ -40,6 +41,10 @@ type Facts struct {
 
 	// Agent is what the running agent tells at its socket, or nil. Its Settings are nil if it is of an older version.
 	Agent *status.Snapshot
+	// AgentErr is why the socket gave no status. It is nil if it gave that of another prefix.
+	AgentErr error
+	// Supervisors are those that are meant to run an agent on this host. They are not asked beside a steady agent.
+	Supervisors []Supervisor
 	// SaveFailed is why the state cannot be saved in data_dir, or empty.
 	SaveFailed string
 
@@ -47,6 +52,7 @@ type Facts struct {
 	ConsulErr error         // why it is unknown
 	// Advertises: the Consul agent is known to have an advertise_addr.
 	Advertises bool
+	CatalogID  string     // the ID that the servers have for its node; empty if the token may not read it
 	Namesake   netip.Addr // of another machine that is in the catalog under the agent's node name
 	Anonymous  bool       // there is no token
 	Lacking    []consul.Permission
@@ -67,6 +73,8 @@ type Link struct {
 	peer.Local
 	VIPs    []config.VIP
 	Foreign []netip.Addr // those of VIPs that another program has bound on this host
+	Bound   []netip.Addr // those of VIPs that it has now
+	Ahead   []netip.Addr // those of Bound that Linux lists before all of its own addresses
 	// NetworkFile is the file by which systemd-networkd configures it, or empty. Kept says that networkd keeps
 	// the addresses of other programs.
 	NetworkFile string
@@ -90,6 +98,7 @@ func (u Unplaced) String() string { return u.Addr.String() }
 // and the agent become facts. The error says that the host cannot be read. files are the paths of cfg. task may be nil.
 func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task, flags *consul.Flags) (*Facts, error) {
 	f := &Facts{Config: cfg, Task: task, Inferred: len(cfg.VIPs)+len(cfg.Pools) == 0, Anonymous: flags.Anonymous(cfg.Consul.TokenFile)}
+	f.readAgent(ctx) // first, so that the keys show an agent that has just joined
 	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
 	if err == nil {
 		defer client.Close()
@@ -97,7 +106,6 @@ func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task,
 	} else {
 		f.ConsulErr, f.ACLErr, f.KeysErr = err, err, err
 	}
-	f.readAgent(ctx)
 	if f.Inferred {
 		f.inferAddresses()
 	}
@@ -118,7 +126,9 @@ func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task,
 		f.Programs = nil // they were searched on the host
 	}
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
+	f.readSupervisors(ctx)
 	f.readResults(ctx, client)
+	f.readServices(ctx, client)
 	f.readProbes(ctx)
 	return f, nil
 }

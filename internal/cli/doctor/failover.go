@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
@@ -42,6 +43,25 @@ func (f *Facts) noFailover(v config.VIP) error {
 	return f.Keys.NoFailover(v.Addr().String())
 }
 
+// unwitnessed returns the addresses on whose links no witness is left when the owner has died.
+func (f *Facts) unwitnessed() map[netip.Addr]bool {
+	if f.Keys == nil || f.Keys.Filtered {
+		return nil
+	}
+	found := map[netip.Addr]bool{}
+	for _, l := range f.Links {
+		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
+			if w := f.witnessesOn(l, family); w.Gateway.Addr.IsValid() || len(w.Named) > 0 || len(w.Others) > 1 {
+				continue
+			}
+			for _, addr := range l.floating(func(addr netip.Addr) bool { return announcer.Of(addr) == family }) {
+				found[addr] = true
+			}
+		}
+	}
+	return found
+}
+
 // failover finds addresses with on_outage = "failover" that no standby would take over without Consul.
 func failover(f *Facts) (findings []Finding) {
 	var all []netip.Addr
@@ -63,6 +83,14 @@ func failover(f *Facts) (findings []Finding) {
 			Status: Warning, Found: fmt.Sprintf("failover acts as keep for %s: %s", list(byReason[reason]), reason),
 			Cost: "if the owner fails while Consul does not answer, no host takes over",
 			Fix:  `give all members this version and on_outage = "failover", without max_arp_rate`,
+		})
+	}
+	unwitnessed := f.unwitnessed()
+	if addrs := filter(all, func(addr netip.Addr) bool { return unwitnessed[addr] }); len(addrs) > 0 {
+		findings = append(findings, Finding{
+			Status: Warning, Found: fmt.Sprintf("the members cannot take %s over without Consul: the link has no witness", list(addrs)),
+			Cost: "if the owner's host dies while Consul does not answer, no host takes over",
+			Fix:  "name a machine on that link in host_check { witnesses }, or start a third member",
 		})
 	}
 	return orOK(append(findings, f.oversize(all)...), "the members can take %s over without Consul", list(all))
@@ -100,15 +128,20 @@ func consulLeader(f *Facts, a *consul.Agent) []Finding {
 	}
 	var waiting []netip.Addr
 	var fixes []string
+	unwitnessed := f.unwitnessed()
 	for _, v := range f.Config.VIPs {
-		if !v.Unbound && f.noFailover(v) != nil {
+		if !v.Unbound && (f.noFailover(v) != nil || unwitnessed[v.Addr()]) {
 			waiting = append(waiting, v.Addr())
 		}
 	}
 	if len(waiting) == 0 {
 		return ok("if this host dies as Consul's leader, its addresses move without waiting for an election")
 	}
-	if f.Config.MaxARPRate == 0 {
+	switch {
+	case f.Config.MaxARPRate > 0:
+	case len(unwitnessed) > 0:
+		fixes = append(fixes, `name a witness, with on_outage = "failover" on all members`)
+	default:
 		fixes = append(fixes, `set on_outage = "failover" on all members`)
 	}
 	if a.ElectionTimeout > time.Second {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -15,10 +16,16 @@ func failsOver(there []string) func(*Facts) {
 	return func(f *Facts) {
 		f.Config.VIPs[0].KeepOnOutage, f.Config.VIPs[0].FailoverOnOutage = true, true
 		f.Consul.Server, f.Consul.ElectionTimeout = true, 5*time.Second
+		f.Links[0].Identity.Gateway = ip("10.77.0.1")
 		members := []leasestate.Member{member(1, vip4), member(2, vip4)}
 		members[0].Failover, members[1].Failover = []string{vip4}, there
 		f.join(members...)
 	}
+}
+
+func withoutWitness(f *Facts) {
+	failsOver([]string{vip4})(f)
+	f.Links[0].Identity.Gateway = netip.Addr{}
 }
 
 func capped(f *Facts) {
@@ -44,6 +51,7 @@ func crowded(members, contenders int) func(*Facts) {
 func TestFailover(t *testing.T) {
 	expect(t, "failover", map[string]situation{
 		"all agree":     {failsOver([]string{vip4}), OK, "without Consul"},
+		"no witness":    {withoutWitness, Warning, "cannot take " + vip4 + " over without Consul"},
 		"an old member": {failsOver(nil), Warning, "acts as keep for " + vip4 + ": h2 runs an older version"},
 		"another mode":  {failsOver([]string{}), Warning, "h2 has another on_outage"},
 		"the cap":       {capped, Warning, "sets max_arp_rate"},
@@ -70,6 +78,7 @@ func TestConsulLeader(t *testing.T) {
 		"default timing": {server(5), Warning, `"failover" on all members, or set performance { raft_multiplier = 1 }`},
 		"fast timing":    {server(1), Warning, `"failover" on all members, or serve`},
 		"failover":       {failsOver([]string{vip4}), OK, "without waiting"},
+		"no witness":     {withoutWitness, Warning, "name a witness"},
 		"acts as keep":   {failsOver(nil), Warning, "waits for an election"},
 		"the cap":        {capped, Warning, "\nset performance"},
 	})

@@ -131,10 +131,17 @@ func linkFaults(l Link) (findings []Finding) {
 	return findings
 }
 
-// listeners finds services that can start only on the owner.
-func listeners(f *Facts) []Finding {
+// listeners finds services that can start only on the owner, or that do not listen on their floating address.
+func listeners(f *Facts) (findings []Finding) {
 	if len(f.Links) == 0 {
 		return nil
+	}
+	for _, u := range f.Unserved {
+		findings = append(findings, Finding{
+			Status: Warning, Found: fmt.Sprintf("the service %s accepts connections at %s, but not at %s", u.Service, u.Own, u.Floating),
+			Cost: "its check passes, but clients of the floating address do not reach it",
+			Fix:  "make it listen on all addresses; under Nomad, use the host's network, and NOMAD_PORT_<label> instead of NOMAD_ADDR_<label>",
+		})
 	}
 	for _, l := range f.Listeners {
 		nonlocal := nonlocalBind4
@@ -142,14 +149,14 @@ func listeners(f *Facts) []Finding {
 			nonlocal = nonlocalBind6
 		}
 		if f.Sysctls[nonlocal] == 0 {
-			return []Finding{{
+			return append(findings, Finding{
 				Status: Warning, Found: fmt.Sprintf("a service listens on %s instead of all addresses", l),
 				Cost: "unless it uses IP_FREEBIND, it cannot start on a standby, and connections are refused after a move",
 				Fix:  shell("sysctl", "-w", nonlocal+"=1"),
-			}}
+			})
 		}
 	}
-	return ok("no TCP listener depends on a floating address")
+	return orOK(findings, "no TCP listener depends on a floating address")
 }
 
 // witness checks that the host check has a witness. One other member is not enough, because that is the host being checked.

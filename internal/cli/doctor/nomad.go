@@ -6,10 +6,16 @@ import (
 	"slices"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
 
 // Nomad is what the Nomad client of this host found at its start, in its order.
-type Nomad struct{ Addrs []NomadAddr }
+type Nomad struct {
+	Addrs []NomadAddr
+
+	api  nomad.API
+	node string // its ID; empty if this host has no client
+}
 
 // NomadAddr is an address that Nomad gives to the ports of a host network.
 type NomadAddr struct {
@@ -43,6 +49,15 @@ func nomadAddresses(f *Facts) []Finding {
 			Fix:  operate(f, "drain") + " && systemctl restart nomad && sleep 10 && " + operate(f, "undrain"),
 		}}
 	}
+	for _, l := range f.Links {
+		if len(own) > 0 && l.Name == own[0].Device && len(l.Ahead) > 0 && l.Ahead[0].Is4() == own[0].Addr.Is4() {
+			return []Finding{{
+				Status: Problem, Found: fmt.Sprintf("%s lists %s before the host's own address, which was added again later", l.Name, list(l.Ahead)),
+				Cost: "if Nomad starts now, new allocations get the floating address, and are unreachable when it moves",
+				Fix:  operate(f, "drain") + " && " + operate(f, "undrain"),
+			}}
+		}
+	}
 	return ok("Nomad gives allocations the host's own address")
 }
 
@@ -54,7 +69,7 @@ func operate(f *Facts, command string) string {
 	return shell("consul-vip", command)
 }
 
-// listedFirst returns the floating addresses that Linux lists before the first of the host's own.
+// listedFirst returns the floating addresses that Linux always lists before the first of the host's own.
 func listedFirst(links []Link, first NomadAddr) []netip.Addr {
 	i := slices.IndexFunc(links, func(l Link) bool { return l.Name == first.Device })
 	if i < 0 || first.Addr.Is4() {

@@ -28,8 +28,9 @@ type Pinged struct {
 	RoundTrip time.Duration
 	Err       error // why Count is unknown
 
-	wire     string // the interface and the family
-	gateway  bool   // or a named witness
+	wire     string     // the interface and the family
+	gateway  bool       // or a named witness
+	source   netip.Addr // of this host
 	host     announcer.Host
 	floating announcer.Host // an address that it owns, or zero
 }
@@ -118,7 +119,7 @@ func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pin
 			p := &targets[i]
 			clock.Sleep(ctx, time.Duration(i)*pingStagger)
 			source := l.Identity.Source(p.host.Addr)
-			p.wire = fmt.Sprintf("%s (%s)", l.Name, family)
+			p.wire, p.source = fmt.Sprintf("%s (%s)", l.Name, family), source
 			p.Count, p.RoundTrip, p.Err = wire.TimePings(ctx, source, p.host)
 			if p.Count.TooFew() || !p.floating.Addr.IsValid() {
 				return
@@ -154,7 +155,7 @@ func icmp(f *Facts) (findings []Finding) {
 			answering = append(answering, p.Name)
 		}
 	}
-	findings = found.all()
+	findings = append(unanswered(f.Pings), found.all()...)
 	if len(silent) > 0 {
 		findings = append(findings, skipped("no answer to ARP or neighbor discovery from %s", list(silent))...)
 	}
@@ -162,4 +163,29 @@ func icmp(f *Facts) (findings []Finding) {
 		return findings
 	}
 	return orOK(findings, "pings are answered by %s", list(answering))
+}
+
+// unanswered finds the links on which no member answers this host. The gateway does not count: it may be the switch itself.
+func unanswered(pings []Pinged) (findings []Finding) {
+	members := filter(pings, func(p Pinged) bool { return !p.gateway && p.Err == nil })
+	settled := map[string]bool{}
+	for _, p := range members {
+		settled[p.wire] = settled[p.wire] || p.Count.Sent > 0
+	}
+	for _, p := range members {
+		if settled[p.wire] {
+			continue
+		}
+		settled[p.wire] = true
+		finding := Finding{
+			Status: Warning, Found: fmt.Sprintf("no member answers this host's address %s on %s", p.source, p.wire),
+			Cost: "this host may take a living owner for dead, and the address then has two owners",
+			Fix:  "let ARP pass between the members", Where: "the hypervisor or the switch",
+		}
+		if p.source.Is6() {
+			finding.Fix = "allow each member's link-local address on its port; port security often knows only the one that is made from the MAC"
+		}
+		findings = append(findings, finding)
+	}
+	return findings
 }

@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,24 +20,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-const (
-	// agentTimeout is how long the running agent may take to answer. It gives up by itself after a second.
-	agentTimeout = 3 * time.Second
-	// checksAtOnce keeps many checks from slowing each other down beyond their timeouts.
-	checksAtOnce = 4
-)
-
-// readAgent asks the running agent. There may be none, or its socket may be another user's, or that of another prefix.
-func (f *Facts) readAgent(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
-	defer cancel()
-	s, err := status.Get(ctx, f.Config.Socket)
-	if err != nil || s.Prefix != f.Config.Consul.Prefix {
-		return
-	}
-	s.Settings, _ = status.GetSettings(ctx, f.Config.Socket) // an older agent has none
-	f.Agent = s
-}
+// checksAtOnce keeps many checks from slowing each other down beyond their timeouts.
+const checksAtOnce = 4
 
 // readResults finds the result of each required check. The running agent's goes first, because a check may behave
 // differently for its user and in its sandbox. client may be nil.

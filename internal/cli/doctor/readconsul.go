@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/history"
@@ -14,7 +15,7 @@ import (
 
 // readConsul reads the local agent's settings, the token's permissions and the keys.
 func (f *Facts) readConsul(ctx context.Context, client *consul.Client) {
-	agent, err := client.Agent(ctx)
+	agent, err := askConsulAgent(ctx, client)
 	if err == nil {
 		err = client.CheckDatacenter(agent)
 	}
@@ -22,6 +23,7 @@ func (f *Facts) readConsul(ctx context.Context, client *consul.Client) {
 	switch {
 	case err == nil:
 		f.Consul, f.Advertises = &agent, agent.Bind.IsUnspecified() && consulAdvertises()
+		f.CatalogID, _ = client.NodeID(ctx, agent.NodeName)
 		f.Namesake, _ = client.Namesake(ctx, agent) // reading the keys reports a failure
 	case !consul.MayLackPermission(err):
 		f.ACLErr, f.KeysErr = err, err
@@ -31,6 +33,18 @@ func (f *Facts) readConsul(ctx context.Context, client *consul.Client) {
 	lacking, _ := client.Lacking(ctx, []consul.Permission{history.Permission(f.Config.Consul.Prefix, "write")}) // it fails as above
 	f.NoHistory = len(lacking) > 0
 	f.Keys, f.KeysErr = operator.New(client, f.Config.Consul.Prefix).State(ctx)
+}
+
+// askConsulAgent repeats a request that breaks at once. At its limit of connections, Consul sends status 429 without waiting
+// for the request, and net/http drops an answer that comes so early.
+func askConsulAgent(ctx context.Context, client *consul.Client) (consul.Agent, error) {
+	const tries, within = 20, time.Second
+	for try, began := 1, time.Now(); ; try++ {
+		agent, err := client.Agent(ctx)
+		if err == nil || consul.HTTPStatus(err) != 0 || consul.NobodyListens(err) || try == tries || time.Since(began) > within {
+			return agent, err
+		}
+	}
 }
 
 // needed returns the permissions that an agent with this configuration needs on a Consul node.

@@ -54,6 +54,7 @@ func (f *Facts) readHost() error {
 		// Before Linux 5.18, the addresses of an agent up to version 0.6.0 look like the host's own.
 		l.Identity.Addrs = filter(l.Identity.Addrs, func(p netip.Prefix) bool { return !floating[p.Addr()] })
 		l.Foreign = l.floating(func(addr netip.Addr) bool { return foreign[onLink(addr, l.Index)] })
+		l.Bound, l.Ahead = boundOn(l.Index, listed, floating)
 		l.NetworkFile, l.Kept = readNetworkd(os.DirFS("/"), l.Index)
 		l.Profile = readNetworkManager(os.DirFS("/"), l.Index)
 	}
@@ -73,6 +74,22 @@ func (f *Facts) sortOut(listed []netif.Listed, floating map[netip.Addr]bool) (fo
 		}
 	}
 	return foreign
+}
+
+// boundOn returns the floating addresses of an interface, and those of them that precede all its other addresses.
+func boundOn(ifindex int, listed []netif.Listed, floating map[netip.Addr]bool) (bound, ahead []netip.Addr) {
+	leading := true
+	for _, a := range filter(listed, func(a netif.Listed) bool { return a.Index == ifindex }) {
+		if !floating[a.Addr] {
+			leading = false
+			continue
+		}
+		bound = append(bound, a.Addr)
+		if leading {
+			ahead = append(ahead, a.Addr)
+		}
+	}
+	return bound, ahead
 }
 
 // onLink tells apart the same IPv6 link-local address on different interfaces.

@@ -61,7 +61,7 @@ func readNomadAt(ctx context.Context, api nomad.API, own []netip.Addr) (*Nomad, 
 	if err := api.Get(ctx, "/v1/node/"+url.PathEscape(id), &node); err != nil {
 		return nil, err
 	}
-	found := new(Nomad)
+	found := &Nomad{api: api, node: id}
 	for _, network := range node.NodeResources.NodeNetworks {
 		for _, a := range network.Addresses {
 			found.Addrs = append(found.Addrs, NomadAddr{a.Address, network.Device, a.Alias})

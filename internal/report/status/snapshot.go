@@ -26,6 +26,8 @@ type Snapshot struct {
 	Prefix  string    `json:"prefix"`
 	Started time.Time `json:"started"`
 	Consul  Consul    `json:"consul"`
+	// NotMember is why the agent is not a member. It is empty if it is one.
+	NotMember string `json:"not_member,omitempty"`
 	// ReloadFailed is the error of the latest reload, if it failed.
 	ReloadFailed string `json:"reload_failed,omitempty"`
 	// SaveFailed is why the state cannot be saved in data_dir.

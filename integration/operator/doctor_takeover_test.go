@@ -1,0 +1,80 @@
+package operator
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// TestDoctorFindsUselessHosts has hosts that look healthy, but would not serve the address.
+func TestDoctorFindsUselessHosts(t *testing.T) {
+	t.Parallel()
+	w := scene.OwnLab(t, lab.ClusterConfig{})
+	t.Run("the agent's word", func(t *testing.T) { testDoctorAsksTheAgent(scene.NewIn(t, w)) })
+	t.Run("a service on one address", func(t *testing.T) { testDoctorTriesTheService(scene.NewIn(t, w)) })
+	t.Run("a filtered link-local address", func(t *testing.T) { testDoctorLinkLocal(scene.NewOfFamily(t, w, scene.IPv6)) })
+	t.Run("too many connections", func(t *testing.T) { testDoctorConnections(scene.NewIn(t, w)) })
+}
+
+func testDoctorAsksTheAgent(s *scene.Scene) {
+	h := s.Servers[0]
+	file := s.Configure(h, fmt.Sprintf("socket = %q\n", s.CLI.SocketOf(h))+s.HCL(scene.Config{}))
+	s.CLI.Found(s.CLI.Doctor(h), "agent", "ok")
+	p := s.StartFrom(h, file, "CONSUL_HTTP_ADDR=127.0.0.1:1")
+	s.Await(scene.Mentions(p, "answering status -local"))
+	all := s.CLI.Doctor(h)
+	s.CLI.Found(all, "consul", "ok")
+	s.Regexp("cannot use Consul: .*connection refused", s.CLI.Found(all, "agent", "problem").Found)
+	s.Faults.Freeze(p)
+	s.Contains(s.CLI.Found(s.CLI.Doctor(h), "agent", "problem").Found, "hangs")
+	s.Signal(p, syscall.SIGCONT)
+}
+
+func testDoctorTriesTheService(s *scene.Scene) {
+	h := s.Servers[0]
+	s.NoError(s.Cluster.Of(h).API.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: s.Name + "-web", Port: scene.WebPort}))
+	scene.Followers["service check"](s, h)
+	s.Await(s.OwnedBy(h))
+	s.CLI.Found(s.CLI.Doctor(h), "listeners", "ok") // it may use UDP
+	for addr, status := range map[netip.Addr]string{h.Addr: "warning", netip.IPv4Unspecified(): "ok"} {
+		var l net.Listener
+		s.Retry("listening", func() (err error) {
+			l, err = h.Listen("tcp", netip.AddrPortFrom(addr, scene.WebPort).String())
+			return err
+		})
+		s.CLI.Found(s.CLI.Doctor(h), "listeners", status)
+		s.NoError(l.Close())
+	}
+}
+
+func testDoctorLinkLocal(s *scene.Scene) {
+	h1, h2 := s.Servers[0], s.Servers[1]
+	c := scene.Config{VIP: `on_outage = "failover"`}
+	s.StartOn(c, h1)
+	s.Configure(h2, s.HCL(c))
+	s.Faults.Withhold(h1, fmt.Sprintf("ether saddr %s ip6 saddr fe80::/10 drop", h2.MAC))
+	all := s.CLI.Doctor(h2)
+	s.Contains(s.CLI.Found(all, "icmp", "warning").Fix, "link-local")
+	s.Contains(s.CLI.Found(all, "failover", "warning").Found, "no witness")
+}
+
+func testDoctorConnections(s *scene.Scene) {
+	const beyondLimit = 220
+	h := s.Servers[0]
+	s.Configure(h, s.HCL(scene.Config{}))
+	for range beyondLimit {
+		conn, err := h.Dial(s.T.Context(), "tcp", "127.0.0.1:8500")
+		s.NoError(err)
+		defer conn.Close()
+	}
+	for range 20 { // the answer races with the request
+		s.Contains(s.CLI.Found(s.CLI.Doctor(h), "consul", "problem").Fix, "http_max_conns_per_client")
+	}
+}

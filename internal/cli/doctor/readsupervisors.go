@@ -1,0 +1,148 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
+	"github.com/consul-vip/consul-vip/internal/system/command"
+)
+
+const (
+	// taskName is that of the agent in all shipped jobs.
+	taskName = "consul-vip"
+	// logTail is how much of a task's log is searched for the reason of its exit, in bytes.
+	logTail = 16 << 10
+)
+
+// readSupervisors asks systemd and Nomad, because an agent that keeps exiting is rarely there to be asked.
+func (f *Facts) readSupervisors(ctx context.Context) {
+	if f.Agent != nil && time.Since(f.Agent.Started) >= steadyAfter {
+		return
+	}
+	if s, wanted := readUnit(ctx); wanted {
+		f.Supervisors = append(f.Supervisors, s)
+	}
+	if s, wanted := readAllocation(ctx, f.Nomad); wanted {
+		f.Supervisors = append(f.Supervisors, s)
+	}
+}
+
+func readUnit(ctx context.Context) (s Supervisor, wanted bool) {
+	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
+	defer cancel()
+	unit := show(ctx, "consul-vip.service", "ActiveState,SubState,Result,NRestarts,ExecMainStartTimestampMonotonic")
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // cannot fail
+	s, wanted = unitState(unit, time.Duration(now.Nano()))
+	if !wanted || !s.failing() {
+		return s, wanted
+	}
+	journal := command.Run(ctx, []string{"journalctl", "--unit=consul-vip.service", "--boot", "--priority=err", "--reverse", "--lines=50", "--output=cat"}, nil)
+	s.Reason = cmp.Or(exitReason(strings.Split(journal.Output, "\n")), s.Reason)
+	// Up to systemd 250, the unit fails until it has a configuration.
+	return s, !strings.Contains(s.Reason, "Empty directory")
+}
+
+// unitState reads the properties of the unit at a time of CLOCK_MONOTONIC.
+func unitState(unit sandbox.Unit, now time.Duration) (s Supervisor, wanted bool) {
+	started, _ := time.ParseDuration(unit["ExecMainStartTimestampMonotonic"] + "us")
+	s = Supervisor{Name: "systemd", Uptime: now - started, Log: "journalctl -u consul-vip"}
+	s.Exits, _ = strconv.Atoi(unit["NRestarts"])
+	if unit["Result"] != "success" {
+		s.Reason = unit["Result"]
+	}
+	state := unit["ActiveState"]
+	s.Down = state == "failed" || unit["SubState"] == "auto-restart" || state == "activating" && s.Exits > 0
+	return s, state != "" && state != "inactive"
+}
+
+// allocation is an entry of Nomad's list of allocations.
+type allocation struct {
+	ID, Namespace, JobID, DesiredStatus, ClientStatus string
+	CreateIndex                                       uint64
+	TaskStates                                        map[string]struct {
+		State     string
+		Failed    bool
+		StartedAt time.Time
+		Events    []struct { // the latest ten
+			Type, DisplayMessage string
+			ExitCode             int
+		}
+	}
+}
+
+// readAllocation reads the agent's newest allocation on this client. A token without read-job sees none.
+func readAllocation(ctx context.Context, n *Nomad) (s Supervisor, wanted bool) {
+	if n == nil || n.node == "" {
+		return s, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, nomadTimeout)
+	defer cancel()
+	var all []allocation
+	query := url.Values{"namespace": {"*"}, "filter": {fmt.Sprintf("NodeID == %q", n.node)}}
+	err := n.api.Get(ctx, "/v1/allocations?"+query.Encode(), &all)
+	all = filter(all, func(a allocation) bool { return a.TaskStates[taskName].State != "" })
+	if err != nil || len(all) == 0 {
+		return s, false
+	}
+	a := slices.MaxFunc(all, func(a, b allocation) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
+	s, wanted = a.state(time.Now())
+	if !wanted || !s.failing() {
+		return s, wanted
+	}
+	namespace := "?namespace=" + url.QueryEscape(a.Namespace)
+	var job struct{ Stop bool } // a failed allocation outlasts its job
+	if err := n.api.Get(ctx, "/v1/job/"+url.PathEscape(a.JobID)+namespace, &job); err != nil || job.Stop {
+		return s, false
+	}
+	var log struct{ Data []byte } // stays empty without read-logs
+	_ = n.api.Get(ctx, fmt.Sprintf("/v1/client/fs/logs/%s%s&task=%s&type=stderr&origin=end&offset=%d", url.PathEscape(a.ID), namespace, taskName, logTail), &log)
+	lines := strings.Split(string(log.Data), "\n")
+	slices.Reverse(lines)
+	s.Reason = cmp.Or(exitReason(lines), s.Reason)
+	return s, true
+}
+
+func (a allocation) state(now time.Time) (s Supervisor, wanted bool) {
+	task := a.TaskStates[taskName]
+	s = Supervisor{Name: "Nomad", Uptime: now.Sub(task.StartedAt), Log: shell("nomad", "alloc", "logs", "-stderr", a.ID, taskName)}
+	for _, e := range task.Events {
+		if e.ExitCode != 0 || strings.Contains(e.Type, "Fail") { // such as "Driver Failure"
+			s.Exits, s.Reason = s.Exits+1, e.DisplayMessage
+		}
+	}
+	s.Down = task.Failed || task.State != "running" && s.Exits > 0
+	return s, a.DesiredStatus == "run" && a.ClientStatus != "complete"
+}
+
+// exitReason finds the agent's last words among the lines of its log, in text or JSON.
+func exitReason(newestFirst []string) string {
+	for _, line := range newestFirst {
+		var entry struct {
+			Message string `json:"@message"`
+			Reason  string
+		}
+		if json.Unmarshal([]byte(line), &entry) == nil && entry.Message == "consul-vip stopped" {
+			return entry.Reason
+		}
+		if _, fields, found := strings.Cut(line, "consul-vip stopped: reason="); found {
+			return fields
+		}
+		for _, prefix := range []string{"consul-vip: ", "Error: ", "panic: "} {
+			if reason, found := strings.CutPrefix(line, prefix); found {
+				return reason
+			}
+		}
+	}
+	return ""
+}
