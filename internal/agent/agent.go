@@ -69,6 +69,8 @@ type Options struct {
 
 	// MayIdle lets the agent start on a host outside the subnets of all its addresses, as a system job must.
 	MayIdle bool
+	// WaitIfBound lets it start although another program has bound all its addresses, as on keepalived's master.
+	WaitIfBound bool
 
 	// Reload delivers configurations that replace the running one, and Refused why
 	// one could not be read. Priority delivers steps to add to the priority of every

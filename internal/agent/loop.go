@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"time"
@@ -148,8 +147,8 @@ func (a *agent) run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	if n := len(found.foreign); n > 0 && n == len(p.added) && len(p.cfg.Pools) == 0 {
-		return fmt.Errorf("no address can be served: %w", found.foreign[p.added[0].Addr()])
+	if err := found.checkForeign(p, o.WaitIfBound); err != nil {
+		return err
 	}
 	a.startSaver(o.Config)
 	a.beginAdoption(o.Config)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -49,6 +50,9 @@ func (c *agentCommand) Help() string {
   With RESTART_KILL_SIGNAL=SIGINT in the environment, SIGINT announces a restart:
   the agent exits with 0, and leaves its addresses bound for the next process.
   With ASK_NOMAD_KILL_SIGNAL=SIGINT it does so only if Nomad starts the task again.
+
+  If another program, such as keepalived, has bound all addresses on this host,
+  the agent exits with 1. With WAIT_IF_BOUND=true it waits for them instead.
 
   Exit codes: 0 stopped, 1 failure, 2 usage, 3 configuration, 4 lock, session
   or address lost, 5 address conflict.`, fs)
@@ -102,6 +106,10 @@ func (c *agentCommand) Run(args []string) int {
 	if err != nil {
 		return report(stderr, err)
 	}
+	wait, err := waitIfBound(os.Getenv(waitVariable))
+	if err != nil {
+		return report(stderr, err)
+	}
 	ctx, restart, stop := sigint.untilStopOrRestart(func(ctx context.Context) agent.Restart {
 		return nextProcess(ctx, os.Args[0], *files, cfg)
 	})
@@ -117,6 +125,7 @@ func (c *agentCommand) Run(args []string) int {
 		Restart:     restart,
 		Exit:        exit,
 		MayIdle:     sigint == interruptAsksNomad, // the mark of the shipped jobs, which run on every client
+		WaitIfBound: wait,
 		Config:      cfg,
 		Disk:        diskOf(cfg, os.Getenv("STATE_DIRECTORY")),
 		Client:      client,
@@ -128,6 +137,19 @@ func (c *agentCommand) Run(args []string) int {
 		Version:     buildVersion(),
 		Logger:      log,
 	})
+}
+
+// waitVariable is set by the shipped jobs and unit. Those may run an older binary, which would refuse a new flag, or a new
+// variable that begins with CONSUL_VIP_.
+const waitVariable = "WAIT_IF_BOUND"
+
+// waitIfBound parses the value of waitVariable.
+func waitIfBound(value string) (bool, error) {
+	wait, err := strconv.ParseBool(cmp.Or(value, "false"))
+	if err != nil {
+		return false, usageError(fmt.Sprintf("%s is %q, but can only be true or false", waitVariable, value))
+	}
+	return wait, nil
 }
 
 // diskOf returns where the state is saved, or nil. systemd lists the unit's state directories with colons.
