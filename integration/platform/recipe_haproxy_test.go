@@ -61,7 +61,7 @@ func TestRecipeHAProxy(t *testing.T) {
 // migrates follows docs/guides/keepalived.md while keepalived has the address on the owner. No agent may have to start twice.
 func (r *recipe) migrates(owner, standby *scene.System, v visitor) {
 	r.T.Helper()
-	defer r.follows("guides/keepalived.md#Migrate without downtime")()
+	defer r.follows(keepalivedGuide + "#Migrate with a pin")()
 	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
 	r.runs("systemctl disable --now keepalived", standby)
 	r.sees("consul-vip members", `(?m)^h2 +alive +\S+ +no[ -]*$`, standby)

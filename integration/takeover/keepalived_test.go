@@ -1,0 +1,164 @@
+package takeover
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
+	"github.com/consul-vip/consul-vip/lease/state"
+)
+
+// TestBesideKeepalived runs agents beside keepalived, for a group of both families. keepalived is stopped in the worst order, so
+// that each backup is the master once. Later it returns on a standby.
+func TestBesideKeepalived(t *testing.T) {
+	for _, mode := range []string{"release", "failover"} {
+		scene.RunTries(t, mode, func(t *testing.T) {
+			s := scene.NewDual(t, scene.SharedLabOf(t, lab.Clients))
+			var daemons, agents []*lab.Process
+			for _, h := range s.Servers {
+				daemons = append(daemons, startKeepalived(s, h, "1"))
+				s.Await(s.ServesAll(s.Servers[0]))
+			}
+			s.RestartClient()
+			env := []string{"WAIT_IF_BOUND=true", "CONSUL_VIP_VIP_ON_CONFLICT=contend"}
+			group := scene.GroupBlock("web", fmt.Sprintf("on_outage = %q", mode), s.VIPs...)
+			for _, h := range slices.Backward(s.Servers) {
+				agents = append(agents, s.StartFrom(h, s.Configure(h, s.Head(scene.Config{})+group), env...))
+				s.Await(scene.Mentions(s.InstanceOn(h), "session created"))
+			}
+			for i, p := range daemons {
+				s.Await(s.ServesAll(p.Host))
+				s.Await(backsOffFrom(s, p.Host, 3+i))
+				awaits(s, p.Host)
+				began := time.Now()
+				stopKeepalived(s, p)
+				within(s, began, s.Addresses.AllBound())
+				if len(s.Wire.Doubles()) > 0 {
+					s.Excused = func(lab.Double) bool { return true }
+					s.Missed("keepalived's backup to take over before an agent", began, time.Now())
+				}
+			}
+			owner := groupOwner(s)
+			t.Log("migration:", s.Pinger.Report())
+			s.Traffic.GapsBelow(2 * time.Second)
+
+			standby := s.Servers[(slices.Index(s.Servers, owner)+1)%len(s.Servers)]
+			began := time.Now()
+			s.Excused = func(d lab.Double) bool { return d.At.After(began) }
+			forgotten := startKeepalived(s, standby, "0.05")
+			s.Await(scene.Outputs(forgotten, "Entering MASTER STATE"))
+			within(s, time.Now(), s.ServesAll(standby))
+			yielded := time.Now()
+			s.Excused = func(d lab.Double) bool { return d.At.After(began) && d.At.Before(yielded.Add(time.Second)) }
+			s.Await(backsOffFrom(s, standby, 3))
+			awaits(s, standby)
+			if d := s.Wire.Doubles(); len(d) > 0 {
+				t.Logf("two hosts answered for %v", d[len(d)-1].At.Sub(d[0].At))
+			}
+			stopKeepalived(s, forgotten)
+			within(s, time.Now(), s.Addresses.AllBound())
+			s.Running(agents...)
+		})
+	}
+}
+
+// startKeepalived starts keepalived with the scene's addresses, and with so many seconds between adverts. The first host is preferred.
+func startKeepalived(s *scene.Scene, h *lab.Host, advert string) *lab.Process {
+	s.T.Helper()
+	const config = `vrrp_instance WEB {
+  version 3
+  interface eth0
+  virtual_router_id 61
+  priority %d
+  advert_int %s
+  virtual_ipaddress {
+    %s
+  }
+  virtual_ipaddress_excluded {
+    %s
+  }
+}
+`
+	file, err := h.WriteFile(s.Name+"-keepalived.conf", fmt.Appendf(nil, config, 200-50*slices.Index(s.Servers, h), advert, s.VIPs[0], s.VIPs[1]))
+	s.NoError(err)
+	p := s.Launch(h, "keepalived", lab.Command{Args: []string{
+		needs.Program(s.T, "keepalived"), "-n", "-l", "-G", "-f", file, "-p", file + ".pid", "-r", file + ".vrrp.pid",
+	}})
+	s.T.Cleanup(func() { // a kill would leave the addresses bound
+		_ = p.Signal(syscall.SIGTERM) // an error says that it has ended
+		s.Await(scene.Ended(p))
+	})
+	return p
+}
+
+// stopKeepalived returns when keepalived has removed its addresses.
+func stopKeepalived(s *scene.Scene, p *lab.Process) {
+	s.T.Helper()
+	s.Signal(p, syscall.SIGTERM)
+	s.Await(scene.Expect("keepalived to remove its addresses", func() error {
+		out, err := p.Host.Run(s.T.Context(), lab.Command{Args: []string{"ip", "address", "show", "permanent"}}) // an agent's have a lifetime
+		for _, vip := range s.VIPs {
+			if strings.Contains(string(out), vip.String()+"/") {
+				return fmt.Errorf("%s", out)
+			}
+		}
+		return err
+	}))
+}
+
+// within requires that a condition is met sooner than the back-off or dead_man would allow.
+func within(s *scene.Scene, began time.Time, c scene.Condition) {
+	s.T.Helper()
+	const limit = scene.LongestGap
+	s.Await(c)
+	s.T.Logf("%s: after %v", c.Expected, time.Since(began).Round(time.Millisecond))
+	if time.Since(began) > limit {
+		s.Missed(fmt.Sprintf("%s within %v", c.Expected, limit), began, time.Now())
+	}
+}
+
+// backsOffFrom is met when the members leave all addresses to a host, after at least so many tries.
+func backsOffFrom(s *scene.Scene, h *lab.Host, tries int) scene.Condition {
+	return scene.Expect("a back-off from "+h.Name, func() error {
+		for _, vip := range s.VIPs {
+			pair := s.Store.Get(scene.LockKey(vip))
+			if pair == nil {
+				return fmt.Errorf("no lock of %s", vip)
+			}
+			r := state.NewLock(pair).Record
+			if r.State != state.RecordContested || r.Contested.MAC != h.MAC.String() || r.Contested.Tries < tries {
+				return fmt.Errorf("%s", pair.Value)
+			}
+		}
+		return nil
+	})
+}
+
+// awaits requires that status fails, and names keepalived's host.
+func awaits(s *scene.Scene, h *lab.Host) {
+	s.T.Helper()
+	want := "the agents wait for keepalived or another program on " + h.Name + ", and take over when it lets go"
+	s.Await(scene.Expect("status to say that "+want, func() error {
+		if r := s.CLI.Fail(h, "status"); !strings.Contains(r.Stderr, want) {
+			return errors.New(r.Stderr)
+		}
+		return nil
+	}))
+}
+
+// groupOwner waits until one host serves all addresses, and returns it.
+func groupOwner(s *scene.Scene) (owner *lab.Host) {
+	s.T.Helper()
+	s.Await(scene.Expect("one host to serve the group", func() error {
+		owner = s.Owner()
+		return s.ServesAll(owner).Seen()
+	}))
+	return owner
+}
