@@ -69,6 +69,49 @@ func TestBesideKeepalived(t *testing.T) {
 	}
 }
 
+// TestDefendAgainstAProgram has an owner with failover apply on_conflict to another program on a standby.
+func TestDefendAgainstAProgram(t *testing.T) {
+	t.Parallel()
+	scene.Tries(t, func(t *testing.T) {
+		s := scene.NewWithClients(t)
+		agents := s.StartAllOrRetry(unhurried("on_outage = \"failover\"\non_conflict = \"defend\""))
+		s.OwnerHeard()
+		session, began := s.Store.Session(), time.Now()
+		bindsBeside(s, agents[2].Host)
+		s.Await(scene.Mentions(agents[0], "address conflict"))
+		s.Pass(time.Second)
+		if pair, _ := s.Store.LockOf(s.VIP); pair.Session != session || s.Addresses.NotOn(agents[0].Host).Seen() == nil {
+			s.Missed("the owner to confirm its lock, and to defend the address", began, time.Now())
+		}
+	})
+}
+
+// TestProgramOnAFormerMember has another program bind the address on a host whose agent has stopped, and cannot report that.
+func TestProgramOnAFormerMember(t *testing.T) {
+	t.Parallel()
+	s := scene.NewWithClients(t)
+	former := s.StartAll(scene.Config{VIP: `on_outage = "failover"`})[2]
+	s.OwnerHeard()
+	s.Stop(former)
+	bindsBeside(s, former.Host)
+	s.AwaitWithin(2*scene.Soon, scene.Expect("status to name the machine, and no source filter", func() error {
+		r := s.CLI.Run(former.Host, "status")
+		if !strings.Contains(r.Stderr, "wait for the machine with the MAC "+former.Host.MAC.String()) || strings.Contains(r.Stdout, "port security") {
+			return errors.New(r.Stdout + r.Stderr)
+		}
+		return nil
+	}))
+}
+
+// bindsBeside binds and announces the address on a host as keepalived does, until the end of the test.
+func bindsBeside(s *scene.Scene, h *lab.Host) {
+	s.T.Helper()
+	s.Excused = func(d lab.Double) bool { return slices.Contains(d.Hosts, h.Name) }
+	s.NoError(h.AddAddress("eth0", scene.PrefixOf(s.VIP)))
+	s.T.Cleanup(func() { s.NoError(h.RemoveAddress("eth0", scene.PrefixOf(s.VIP))) })
+	s.NoError(h.Send("eth0", lab.Gratuitous(lab.ARPRequest, h.MAC, s.VIP).Frame()))
+}
+
 // startKeepalived starts keepalived with the scene's addresses, and with so many seconds between adverts. The first host is preferred.
 func startKeepalived(s *scene.Scene, h *lab.Host, advert string) *lab.Process {
 	s.T.Helper()

@@ -39,6 +39,8 @@ func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.C
 		return outcome{}
 	case !inDoubt && a.previous.mayReturn(claim.MAC):
 		return a.onReturned(ctx, claim)
+	case mode.failsOver() && peer.HasOtherProgram(keys, a.vip.state.vip, node):
+		node = "" // the elector has ruled out that member's agent, and an unbind would end the hold whatever on_conflict says
 	}
 	if o := a.ruleOutNextOwner(ctx, node != "" || inDoubt); o.done() {
 		return o

@@ -3,6 +3,7 @@ package vip
 import (
 	"net"
 	"slices"
+	"time"
 
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/latest"
@@ -28,12 +29,12 @@ func (w *strangerWatch) follow(v *VIP, reason wait, long bool) (changed bool) {
 	switch h := v.hold.Load(); {
 	case h == nil || reason == "" || v.Owning():
 		return w.forget()
-	case w.answers == nil && long && reason == waitRelease:
+	case w.answers == nil && long && (reason == waitRelease || outlivesAgent(v, reason)):
 		w.answers = v.listen()
 	case w.answers != nil && w.err() == nil:
 		select {
 		case answer := <-w.answers.Claims():
-			if isStranger(v, h, answer.MAC) {
+			if isStranger(v, h, answer.MAC) || outlivesAgent(v, reason) {
 				w.found.Set(peer.StrangerError(answer.MAC))
 				return true
 			}
@@ -67,4 +68,11 @@ func isStranger(v *VIP, h *hold, mac net.HardwareAddr) bool {
 		}
 	}
 	return node == ""
+}
+
+// outlivesAgent reports whether a member's kernel has answered without a signal for longer than an agent's address lives. Then
+// another program has the address, on a host whose agent has ended and cannot report that. Only the loop calls it.
+func outlivesAgent(v *VIP, reason wait) bool {
+	standIn := v.election.standIn.Load()
+	return reason == waitMember && (standIn == nil || *standIn == "") && time.Since(v.waiting.since) > v.Config().DeadMan+time.Second
 }
