@@ -24,7 +24,7 @@ var commands = map[string]string{
 	"drain":    operatorFlags + " -node=x -force",
 	"history":  operatorFlags + " -follow -node=x -since=1h",
 	"import":   "-config-id=x -strict",
-	"job":      "-binary=x -config=x -constraint=meta.a=b -env=A=b -image=x -max-parallel=1 -memory=128 -nomad-version=1.10 -vip=10.77.0.100",
+	"job":      "-binary=x -config=x -constraint=meta.a=b -env=A=b -image=x -max-parallel=1 -memory=128 -node-pool=x -nomad-version=1.10 -vip=10.77.0.100",
 	"members":  operatorFlags,
 	"move":     operatorFlags + " -to=x -pin=false",
 	"pools":    operatorFlags,

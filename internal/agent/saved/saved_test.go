@@ -73,17 +73,19 @@ func TestAddedFields(t *testing.T) {
 	assert.JSONEq(t, string(data), string(rewritten))
 }
 
-// An agent of version 0.7.0 wrote this file as the owner of a group with failover.
+// An agent of each version wrote its file as the owner of a group with failover.
 func TestFileOfARunningAgent(t *testing.T) {
-	data, err := os.ReadFile("testdata/0.7.0.json")
-	require.NoError(t, err)
-	s, err := decode(data)
-	require.NoError(t, err)
-	assert.Equal(t, s.Written, s.learned)
-	s.learned = time.Time{} // an agent that has Consul does not write it
-	rewritten, err := s.encode()
-	require.NoError(t, err)
-	assert.JSONEq(t, string(data), string(rewritten))
+	for _, version := range []string{"0.7.0", "0.8.0"} {
+		data, err := os.ReadFile("testdata/" + version + ".json")
+		require.NoError(t, err)
+		s, err := decode(data)
+		require.NoError(t, err)
+		assert.Equal(t, s.Written, s.learned)
+		s.learned = time.Time{} // an agent that has Consul does not write it
+		rewritten, err := s.encode()
+		require.NoError(t, err)
+		assert.JSONEq(t, string(data), string(rewritten), version)
+	}
 }
 
 // FuzzDecode checks that a file which is read can be used, and says the same after it was rewritten.
