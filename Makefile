@@ -38,12 +38,12 @@ TYPOS := adress,interfase,prefered
 # The packages that `make lint` reads, for example: make lint PKG=./lease/...
 PKG ?= ./...
 
-.PHONY: help namespaces build check ci fuzzable simulate-briefly simulate-racing lint-quickly lint test test-rest test-all unit simulation releases integration soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench overlay simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
+.PHONY: help namespaces build check ci fuzzable simulate-briefly simulate-racing costs check-costs lint-quickly lint test test-rest test-all unit simulation releases integration soak soak-simulate soak-chaos soak-lab repeat demo recording docs screenshot site bench overlay simulate mutations fuzz chaos clock kernels release deps lab consul nomad traefik prometheus clean
 
 help:
 	@$(call HELP,Start here,build demo check test ci)
-	@$(call HELP,Parts of the tests,lint unit simulation integration compat test-rest test-all deps)
-	@$(call HELP,Long tests,simulate chaos mutations fuzz repeat clock kernels soak soak-simulate soak-chaos soak-lab)
+	@$(call HELP,Parts of the tests,lint unit simulation check-costs integration compat test-rest test-all deps)
+	@$(call HELP,Long tests,costs simulate chaos mutations fuzz repeat clock kernels soak soak-simulate soak-chaos soak-lab)
 	@$(call HELP,Documentation,docs site bench recording screenshot)
 	@$(call HELP,Shipping,install release clean)
 
@@ -66,7 +66,7 @@ check: lint-quickly overlay ## run the quick linters and the unit tests; needs o
 # It prints only the packages that ran, and each skipped test with its reason.
 GO_TEST = sh internal/lint/go-test.sh -short $(AT_A_TIME)
 
-ci: ## do all that must pass before a merge: lint, make test-all, the race detector, and 4,000 simulated faults
+ci: ## do all that must pass before a merge: lint, make test-all, the race detector, the table of costs, and 4,000 simulated faults
 	@bash .ci/run
 
 fuzzable:
@@ -220,6 +220,13 @@ else
 	  $(OF_KINDS) -seed $(SEED) -part PART -parts $(PARTS); \
 	  parts=$$?; $(RUN_SIMULATION) -test.run TestFindingsAreFew && exit $$parts
 endif
+
+COSTS = go test $(EXACTLY) -count=1 -cpu 1 -timeout 1h -run '^TestCosts$$/($(value ROWS))' $(SIMULATION) -args -costs
+costs: overlay ## measure what ordinary events cost, and rewrite the rows of integration/simulation/costs.txt that have changed; ROWS=regexp
+	$(COSTS) write
+
+check-costs: overlay ## fail if an ordinary event costs more than integration/simulation/costs.txt says; ROWS=regexp
+	$(COSTS) check
 
 mutations: overlay ## break the program on purpose in several ways; the simulation or a model must find each
 	go test -count=1 -run TestMutations ./announcer/internal/evidence ./announcer/internal/heartbeat -args -mutations

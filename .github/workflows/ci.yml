@@ -19,7 +19,7 @@ jobs:
           - name: unit tests
             make: unit RACE=1
           - name: simulation
-            make: simulation simulate-briefly simulate-racing
+            make: simulation check-costs simulate-briefly simulate-racing
           - name: lab
             make: integration
           - name: kernels

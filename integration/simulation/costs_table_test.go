@@ -1,0 +1,122 @@
+package simulation
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const costsFile = "costs.txt"
+
+// The columns of the table.
+const (
+	downMillis  = iota // the longest time in which no host had an address
+	movedMillis        // from the event to the last move
+	arpFrames          // ARP and ND, from all stations
+	pingFrames
+	moveCount
+	exitCount // of processes that nobody has ended
+	columns
+)
+
+type cost [columns]int
+
+func (c cost) String() string {
+	return fmt.Sprintf("[down_ms %d, moved_ms %d, arp %d, pings %d, moves %d, exits %d]", c.cells()...)
+}
+
+func (c cost) cells() (cells []any) {
+	for _, n := range c {
+		cells = append(cells, n)
+	}
+	return cells
+}
+
+// slack is by how much a column may grow, beyond half of its old value. Moves and exits may not grow.
+var slack = cost{downMillis: 50, movedMillis: 3000, arpFrames: 50, pingFrames: 500}
+
+func (c cost) exceeds(old cost) bool {
+	for i := range c {
+		if c[i] > old[i]+old[i]/2+slack[i] || slack[i] == 0 && c[i] > old[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// A spread has the best and the worst value of each column in some runs.
+type spread struct {
+	best, worst cost
+	runs        int
+}
+
+func (s *spread) add(c cost) {
+	if s.runs == 0 {
+		s.best = c
+	}
+	s.runs++
+	for i := range c {
+		s.best[i], s.worst[i] = min(s.best[i], c[i]), max(s.worst[i], c[i])
+	}
+}
+
+// fits reports whether the runs are neither clearly worse nor clearly better than a row.
+func (s spread) fits(row cost) bool { return !s.best.exceeds(row) && !row.exceeds(s.worst) }
+
+// costTable has the rows of costsFile by their names.
+type costTable map[string]cost
+
+func readCosts(t *testing.T) costTable {
+	text, err := os.ReadFile(costsFile)
+	require.NoError(t, err)
+	table := costTable{}
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		name, c := "", cost{}
+		_, err := fmt.Sscan(line, &name, &c[0], &c[1], &c[2], &c[3], &c[4], &c[5])
+		require.NoError(t, err, line)
+		table[name] = c
+	}
+	return table
+}
+
+func (table costTable) write(t *testing.T) {
+	const format = "%-52v %8v %8v %6v %6v %5v %5v\n"
+	text := []byte("# What ordinary events cost in the simulation. `make costs` writes this file; see docs/internals/testing.md.\n")
+	text = fmt.Appendf(text, format, "# event,on_outage,site", "down_ms", "moved_ms", "arp", "pings", "moves", "exits")
+	for _, c := range costCases() {
+		if row, known := table[c.String()]; known {
+			text = fmt.Appendf(text, format, append([]any{c}, row.cells()...)...)
+		}
+	}
+	require.NoError(t, os.WriteFile(costsFile, text, 0o644))
+}
+
+func TestSpreadOfCosts(t *testing.T) {
+	for name, tt := range map[string]struct {
+		row         cost
+		runs        []cost
+		worse, fits bool
+	}{
+		"noise":              {row: cost{downMillis: 5}, runs: []cost{{downMillis: 20}}, fits: true},
+		"a longer gap":       {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 510}}, worse: true},
+		"a shorter gap":      {row: cost{downMillis: 500}, runs: []cost{{downMillis: 5}}},
+		"a jump":             {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 5}}, fits: true},
+		"twice the frames":   {row: cost{arpFrames: 800}, runs: []cost{{arpFrames: 1600}}, worse: true},
+		"one move in twenty": {row: cost{moveCount: 20}, runs: []cost{{moveCount: 21}}, worse: true},
+		"an exit":            {runs: []cost{{exitCount: 1}}, worse: true},
+	} {
+		var s spread
+		for _, c := range tt.runs {
+			s.add(c)
+		}
+		assert.Equal(t, tt.worse, s.best.exceeds(tt.row), name)
+		assert.Equal(t, tt.fits, s.fits(tt.row), name)
+	}
+}
