@@ -40,6 +40,10 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		case len(released) > 0:
 			t.vip.log.Info("the previous owner has released the address", "from", released[0].Node)
 			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
+			if released[0].Node == t.hold.previousNode() { // it has served until now, so it has yielded to no earlier keeper
+				f.unanswered, left = split(left, func(b leasestate.Before) bool { return t.staysSilent(b, began) })
+				f.silent = t.vip.segment.hostsOf(f.unanswered)
+			}
 			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.hold.stranger == nil
 			f.gone = proof.Since
 		case errors.Is(err, errNewWitness):
@@ -78,6 +82,12 @@ func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f fre
 		return f, outcome{how: holdEnded}
 	}
 	return f, outcome{}
+}
+
+// staysSilent reports whether a previous owner was silent for the last owner, and has sent this host no frame since a time.
+func (t *takeover) staysSilent(b leasestate.Before, since time.Time) bool {
+	s := silence{hosts: []announcer.Host{t.vip.segment.hostOf(b)}, since: since}
+	return slices.Contains(t.hold.previous.Silent, b) && !s.heard(t.vip.Link().Wire)
 }
 
 // maxUnansweredProofs limits how often a frame of a silent host forces another proof. Otherwise a host that sends frames but
