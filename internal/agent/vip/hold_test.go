@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/config"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -93,6 +94,7 @@ func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
 		"steal":               {hold{victim: &victim{}}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
 		"steal under the cap": {hold{victim: &victim{}, capped: true}, notReleased, owners{h2, keeper}, owners{h3}, needMiss},
 		"steal with failover": {hold{victim: &victim{}, askedAll: true}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
+		"scrapped host":       {hold{victim: &victim{}, departed: owners{keeper}}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
 		"handover":            {hold{}, releasedOnReady, owners{}, owners{h3, keeper}, needNothing},
 	} {
 		test.facts.previous, test.facts.before = leasestate.Record{From: "h2", Silent: owners{h3, keeper}}, owners{h2}
@@ -101,4 +103,16 @@ func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
 		assert.Equal(t, test.silent, d.silent, name)
 		assert.Equal(t, test.needed, d.needs, name)
 	}
+}
+
+func TestDeparted(t *testing.T) {
+	silent := []leasestate.Before{{Node: "member"}, {Node: "no session"}, {Node: "key deleted"}, {Node: "forgotten"}}
+	keys := &leasestate.State{
+		Members: map[string]leasestate.Member{"member": {Session: "s"}},
+		Former:  map[string]leasestate.Former{"no session": {Index: 7}, "key deleted": {}},
+	}
+	assert.Equal(t, silent[2:], departed(silent, keys, config.TakeoverProbe))
+	assert.Empty(t, departed(silent, keys, config.TakeoverStrict))
+	keys.Filtered = true
+	assert.Empty(t, departed(silent, keys, config.TakeoverProbe), "the token may hide their keys")
 }

@@ -203,6 +203,8 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 	}
 	t.hold.askedAll = t.clearance != nil && t.vip.election.mode().failsOver()
 	t.hold.capped = t.vip.env.MaxARPRate > 0
+	keys, _ := t.vip.env.locks.State()
+	t.hold.departed = departed(t.hold.previous.Silent, keys, t.vip.Config().Takeover)
 	d := t.hold.decide(release)
 	if t.vip.Config().Takeover == config.TakeoverStrict && len(d.owners) > 0 {
 		d = t.awaitTTL(usable, d, t.hold.ttlBegan(t.began))
@@ -226,6 +228,18 @@ func (t *takeover) awaitFree(ctx context.Context) (f freed, o outcome) {
 		o = outcome{how: linkDown, err: link.ErrDown}
 	}
 	return f, o
+}
+
+// departed returns the silent owners that have no member key any more. The members delete that key after ten minutes in which
+// they have not heard the host. Without this rule, a scrapped host would delay every failover for ever.
+func departed(silent []leasestate.Before, keys *leasestate.State, mode config.Takeover) []leasestate.Before {
+	if keys == nil || keys.Filtered || mode == config.TakeoverStrict {
+		return nil
+	}
+	gone, _ := split(silent, func(b leasestate.Before) bool {
+		return keys.Members[b.Node].Session == "" && keys.Former[b.Node].Index == 0
+	})
+	return gone
 }
 
 // awaitLink waits until the link is up, for [link.CarrierDebounce] at most.
