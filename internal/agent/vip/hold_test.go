@@ -116,3 +116,9 @@ func TestDeparted(t *testing.T) {
 	keys.Filtered = true
 	assert.Empty(t, departed(silent, keys, config.TakeoverProbe), "the token may hide their keys")
 }
+
+func TestASuccessorNeedsNoProofAgainstItself(t *testing.T) {
+	silent := []leasestate.Before{{Node: "h1"}, h3}
+	facts := hold{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h1", Silent: silent}}
+	assert.Equal(t, silent[1:], facts.decide(releasedEarly).probed)
+}
