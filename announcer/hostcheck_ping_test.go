@@ -269,6 +269,7 @@ func TestNextFollowUp(t *testing.T) {
 		"never heard":           {found{Intervals: 7, Missed: 5}, hostSilence{asked: lately}, hostFacts{State: unheard}, noFollowUp},
 		"never heard, rested":   {found{Intervals: 7, Missed: 5}, hostSilence{asked: before}, hostFacts{State: unheard}, hostByARP},
 		"dead":                  {found{Intervals: 10, Missed: 8, Died: before}, hostSilence{asked: before}, known, noFollowUp},
+		"dead, drops pings":     {found{Intervals: 10, Missed: 8, Died: before}, hostSilence{asked: before}, hostFacts{State: heard, drops: true}, noFollowUp},
 		"dead for long":         {found{Intervals: 49, Missed: 8, Died: before}, hostSilence{asked: now.Add(-deadPause)}, known, byARP},
 		"dead, needed":          {found{Intervals: 9, Missed: 8, Died: now}, hostSilence{asked: lately}, hostFacts{State: heard, needed: true}, byARP},
 	} {

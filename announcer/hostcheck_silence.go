@@ -47,10 +47,10 @@ type hostFacts struct {
 func (s hostSilence) next(host hostFacts, now time.Time) followUp {
 	rested := now.Sub(s.asked) >= retryPause
 	switch {
-	case host.drops:
-		return byARP
 	case host.Dead() && !host.needed && now.Sub(s.asked) < deadPause:
 		return noFollowUp
+	case host.drops:
+		return byARP
 	case s.wasted >= maxWasted && !rested:
 		return noFollowUp
 	case !host.Established() && (host.Intervals == 1 || rested):
