@@ -154,6 +154,7 @@ func (e *Elector) repeatBid(ctx context.Context, s signal, previous station, pro
 		if e.messenger.send(ctx, s) != nil {
 			return 0, false
 		}
+		e.messenger.stayUnicast()
 		if sent == bidProbes {
 			queues.begin(ctx)
 		}

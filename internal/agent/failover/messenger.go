@@ -90,6 +90,10 @@ func (m *messenger) sendTo(ctx context.Context, s signal, members []net.Hardware
 	return err
 }
 
+// stayUnicast lets unicastTime begin again, if it is running. A bid may take longer than that, and would start again at the
+// switch's answer to its next broadcast.
+func (m *messenger) stayUnicast() { m.unverifiedAt = time.Now() }
+
 // frames returns how many frames a signal takes.
 func (m *messenger) frames() int {
 	n := len(m.recipients(m.contenders()))

@@ -21,3 +21,15 @@ func TestSignalsReachAHostThatWasOnlyHeard(t *testing.T) {
 		})
 	}
 }
+
+// With a slow host check, a bid's proof outlasts unicastTime.
+func TestLongBidBehindASwitchThatAnswers(t *testing.T) {
+	const pause = unicastTime + sec
+	inRig(t, func(t *testing.T, r *rig) {
+		r.outage()
+		r.set(func() { r.remembered, r.standing.Pause, r.proofIsLate = h1, pause, pause })
+		r.ownerDies()
+		r.pass(pause + sec)
+		assert.True(t, r.bound())
+	})
+}
