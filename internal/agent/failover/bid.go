@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -54,7 +55,8 @@ func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous s
 	proved := make(chan bool, 1)
 	suspects := e.suspects(previous)
 	needless := len(suspects) == 1 && e.stillDead(previous) || time.Since(e.standby.provedAt) < proofLasts
-	proving.Go(func() { proved <- needless || e.proveForBid(ctx, suspects) })
+	silentSince := e.standby.silentSince
+	proving.Go(func() { proved <- needless || e.proveForBid(ctx, suspects, silentSince) })
 
 	loss := e.standby.loss
 	e.standby.ownBid = &own
@@ -101,9 +103,11 @@ func (e *Elector) stillDead(previous station) bool {
 
 // proveForBid is prove, but lets an unknown owner pause for as long as a known one. A proof gives it only the shortest pause, so
 // the proof is repeated. The keys name no owner if they were last read while the lock was free, deleted or hidden.
-func (e *Elector) proveForBid(ctx context.Context, suspects []string) bool {
+//
+// The pause counts from silentSince, unless that is zero. Few addresses bid at a time, and they need not each wait it out in turn.
+func (e *Elector) proveForBid(ctx context.Context, suspects []string, silentSince time.Time) bool {
 	const unknown, lateAnswer = "", announcer.UnmeasuredSilence / 2
-	pauseEnd := time.Now().Add(e.address.LocalState().Pause + lateAnswer)
+	pauseEnd := cmp.Or(silentSince, time.Now()).Add(e.address.LocalState().Pause + lateAnswer)
 	proved := e.prove(ctx, suspects...)
 	for proved && slices.Contains(suspects, unknown) && time.Now().Before(pauseEnd) {
 		proved = e.prove(ctx, unknown)

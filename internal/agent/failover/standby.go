@@ -30,6 +30,7 @@ type standbyState struct {
 	loss        Loss // zero while the address is served, as far as this host knows
 	lossSeenAt  time.Time
 	polledAt    time.Time       // zero unless a poll awaits its answer
+	silentSince time.Time       // of an unknown owner: the poll that it left unanswered; zero if this host may have been deaf then or since
 	lastVerdict time.Time       // DeadSince of the last verdict of the host check, which counts only once
 	gone        map[string]bool // members that have stopped serving, and were not heard since
 	claimants   claimants
@@ -49,7 +50,7 @@ type standbyState struct {
 // noteOwner records that a host has the address.
 func (s *standbyState) noteOwner(by station) {
 	s.loss, s.polledAt, s.vetoesUntil, s.unwitnessed = Loss{}, time.Time{}, time.Time{}, 0
-	s.provedAt = time.Time{}
+	s.provedAt, s.silentSince = time.Time{}, time.Time{}
 	delete(s.gone, by.node)
 	s.claimants.note(by)
 }
@@ -74,7 +75,7 @@ func (s *standbyState) noteLoss(l Loss) {
 // awaitWitness delays the next bid after a proof that did not end, twice as long as after the one before.
 func (s *standbyState) awaitWitness() {
 	s.unwitnessed = min(max(2*s.unwitnessed, interval), longestRetry)
-	s.quietUntil = time.Now().Add(s.unwitnessed)
+	s.quietUntil, s.silentSince = time.Now().Add(s.unwitnessed), time.Time{}
 }
 
 // stepStandby is the step of a host that does not serve the address.
@@ -98,6 +99,9 @@ func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) t
 	e.watch(keys, owner.node)
 	if e.standby.loss.Cause == "" {
 		return e.poll(ctx, owner)
+	}
+	if here, _ := e.link.State(); !here.Up || !e.link.SilentSince().IsZero() {
+		e.standby.silentSince = time.Time{}
 	}
 	silent := e.standby.lossSeenAt
 	if e.cluster.recalled(keys) && !e.seenServed {
@@ -123,7 +127,7 @@ func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) t
 		}
 	}
 	if e.standby.unwitnessed > 0 {
-		if !e.proveForBid(ctx, e.suspects(owner)) { // that takes far fewer frames than a bid
+		if !e.proveForBid(ctx, e.suspects(owner), time.Now()) { // that takes far fewer frames than a bid
 			e.standby.awaitWitness()
 			return 0
 		}
@@ -167,11 +171,20 @@ func (e *Elector) poll(ctx context.Context, owner station) time.Duration {
 		e.messenger.tell(ctx, signal{kind: kindPoll}, owner)
 		e.standby.polledAt = time.Now()
 	}
+	if owner.node == "" && e.pollWitnessed(ctx) {
+		e.standby.silentSince = e.standby.polledAt
+	}
 	if wait := time.Until(e.standby.polledAt.Add(answerTime)); wait > 0 {
 		return wait
 	}
 	e.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: e.standby.polledAt})
 	return 0
+}
+
+// pollWitnessed reports whether a witness has answered a request that followed the poll. If not, it sends such a request.
+func (e *Elector) pollWitnessed(ctx context.Context) bool {
+	f := flush{elector: e, stations: e.witnesses(), began: e.standby.polledAt}
+	return f.done(ctx)
 }
 
 // mayBid reports whether this host may bind the address, as far as it knows.

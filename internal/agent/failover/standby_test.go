@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/agent/link"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -311,6 +312,31 @@ func TestBidProvesTheReleaseOfEachClaimant(t *testing.T) {
 				}
 				assert.Equal(t, tt.asked, asked)
 			})
+		})
+	}
+}
+
+// The address is silent for longer than an owner may pause before this host can bid.
+func TestPauseOfAnUnknownOwnerCountsOnlyWhileThisHostHears(t *testing.T) {
+	const pause = 3 * sec
+	for name, tt := range map[string]struct {
+		witnessTakes time.Duration
+		later        link.Hearing
+		waits        time.Duration
+	}{
+		"it hears all along":     {},
+		"it is deaf at its poll": {witnessTakes: time.Hour, waits: pause},
+		"it is deaf later":       {later: link.Hearing{SilentSince: time.Now()}, waits: pause},
+	} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.keys.Set(membersAnd())
+			r.set(func() { r.answering, r.queue, r.standing.Able, r.standing.Pause = nil, tt.witnessTakes, false, pause })
+			r.outage()
+			r.elector.link.SetHearing(tt.later)
+			r.pass(pause)
+			r.elector.link.SetHearing(link.Hearing{})
+			r.set(func() { r.queue, r.standing.Able = 0, true })
+			assert.Equal(t, tt.waits, r.untilBound(2*pause).Truncate(sec), name)
 		})
 	}
 }
