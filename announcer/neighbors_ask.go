@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// ask sends requests to up to maxAsked hosts in each of askWindows windows. A window in which this process was late
-	// does not count, but there are at most maxAskWindows.
+	// ask pings the first pingedFirst hosts. It then sends requests in askWindows windows: see toAskIn. A window in which this
+	// process was late does not count, but there are at most maxAskWindows.
+	pingedFirst   = 2
 	maxAsked      = 4
 	askWindows    = 5
 	maxAskWindows = 4 * askWindows
@@ -24,17 +25,16 @@ const (
 func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, answered func(since time.Time) bool) (heard, sent bool) {
 	began := time.Now()
 	answeredNow := func() bool { return answered(began) }
-	for _, n := range slices.Backward(hosts[:min(len(hosts), 2)]) { // the gateway last, because all hosts share it
+	for _, n := range slices.Backward(hosts[:min(len(hosts), pingedFirst)]) { // the gateway last, because all hosts share it
 		if ns.ping(n) && sleep(ctx, answerWindow) == nil && answeredNow() {
 			return true, true
 		}
 	}
+	if len(hosts) > maxAsked {
+		hosts = slices.Concat(hosts[:pingedFirst], likeliestFirst(hosts[pingedFirst:]))
+	}
 	for window, silent := 0, 0; silent < askWindows && window < maxAskWindows; window++ {
-		some := hosts[:min(len(hosts), maxAsked)]
-		if ns.sender.budget.Limited() && len(hosts) > 0 { // one after the other
-			some = hosts[window%len(hosts):][:1]
-		}
-		asked, anySent, err := ns.askOnce(ctx, some, mayWait)
+		asked, anySent, err := ns.askOnce(ctx, toAskIn(window, hosts, ns.sender.budget.Limited()), mayWait)
 		sent = sent || anySent
 		if err != nil || sleep(ctx, answerWindow) != nil {
 			return false, sent
@@ -47,6 +47,32 @@ func (ns *neighbors) ask(ctx context.Context, hosts []*neighbor, mayWait bool, a
 		}
 	}
 	return awaitSlow(ctx, hosts, answeredNow), sent
+}
+
+// toAskIn returns the hosts to ask in a window: the first maxAsked, and after the first window as many others in turn, because a
+// whole rack may have lost power. With a budget it returns one host after the other.
+func toAskIn(window int, hosts []*neighbor, capped bool) []*neighbor {
+	switch {
+	case capped && len(hosts) > 0:
+		return hosts[window%len(hosts):][:1]
+	case window == 0 || len(hosts) <= maxAsked:
+		return hosts[:min(len(hosts), maxAsked)]
+	}
+	rest := hosts[maxAsked:]
+	rest = rest[(window-1)*maxAsked%len(rest):]
+	return slices.Concat(hosts[:maxAsked], rest[:min(len(rest), maxAsked)])
+}
+
+// likeliestFirst puts those hosts last that have left a request unanswered most recently. So the next call of ask continues
+// with other hosts, and stays with one that answers.
+func likeliestFirst(hosts []*neighbor) []*neighbor {
+	failed := map[*neighbor]time.Time{}
+	for _, n := range hosts {
+		if asked := n.lastAsked(); asked.After(n.lastSeen()) {
+			failed[n] = asked
+		}
+	}
+	return slices.SortedStableFunc(slices.Values(hosts), func(a, b *neighbor) int { return failed[a].Compare(failed[b]) })
 }
 
 // awaitSlow waits for late answers, for as long as the slowest of the hosts last took. It ignores a time that is much older

@@ -2,6 +2,7 @@ package announcer
 
 import (
 	"context"
+	"net"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -82,6 +83,23 @@ func TestHears(t *testing.T) {
 		sock.failWith(unix.ENOBUFS)
 		require.True(t, w.Hears(t.Context(), source, witness), "no frame can be sent")
 	})
+}
+
+func TestHearsTheOnlyLivingMember(t *testing.T) {
+	for dead, silentRounds := range map[byte]int{4: 0, 19: 0, 30: 1} {
+		inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+			arrange(t, w, sock)
+			var members []Host
+			for i := range dead {
+				members = append(members, Host{Addr: netip.AddrFrom4([4]byte{203, 0, 113, i}), MACs: []net.HardwareAddr{{2, 0, 0, 0, 9, i}}})
+			}
+			members = append(members, thirdHost)
+			for round := range 5 {
+				time.Sleep(time.Second)
+				require.Equal(t, round >= silentRounds, w.Hears(t.Context(), source, Witnesses{Others: members}), "%d dead, round %d", dead, round)
+			}
+		})
+	}
 }
 
 // TestMeet meets a gateway that comes later. Until then it is asked ever more rarely.

@@ -110,3 +110,22 @@ func gapAfterElection(t *testing.T, cfg config.Config, fail func(*cluster, fault
 	})
 	return gap
 }
+
+// Consul and the hosts after the owner lose power together. There is no gateway, so the last host is the only witness.
+func TestKeeperWithOneLivingWitness(t *testing.T) {
+	for hosts, cfg := range map[int]config.Config{6: shippedKeep(), 8: cappedKeep(8, 1)} {
+		inVariants(t, 1, func(t *testing.T, seed uint64) {
+			s := newScript(t, seed, cfg, hosts)
+			withoutGateway(s)
+			s.prefer(s.hosts[0])
+			s.perform(func() {
+				time.Sleep(10 * sec)
+				s.consul.StopServers(time.Minute)
+				for _, h := range s.hosts[1 : hosts-1] {
+					defer s.powerOff(h)()
+				}
+				assert.False(t, eventually(45*sec, func() bool { return !s.has(s.hosts[0]) }), "the owner has unbound the address")
+			})
+		})
+	}
+}
