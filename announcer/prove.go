@@ -48,6 +48,10 @@ type ProofConfig struct {
 	// covered. The time for which [Wire.CheckHost] has asked the owner in vain counts towards it.
 	Pause time.Duration
 
+	// Lifetime is how much longer a kernel may have the address if its owner's process has died. A station that answers for
+	// longer is asked only every 20 ms. 0: every station is asked each millisecond until Timeout.
+	Lifetime time.Duration
+
 	// Timeout is how long answers may keep coming. With 0 the first one ends Prove, unless it may be a switch's.
 	Timeout time.Duration
 
@@ -185,11 +189,6 @@ func (pr *prover) prove(ctx context.Context, c ProofConfig) (Proof, error) {
 	result := p.result
 	result.Took = time.Since(began)
 	return result, nil
-}
-
-// ownedSpacing is the time between two frames for an address that its owner still has.
-func (pr *prover) ownedSpacing() time.Duration {
-	return time.Duration(pr.owned.Load()) * time.Second / ownedRate
 }
 
 // capped reports whether frames wait for a budget.

@@ -15,6 +15,9 @@ const (
 	// maxRound is the longest time between the rounds of a silent host. It keeps a long wait at 30 frames a second.
 	maxRound = 100 * time.Millisecond
 
+	// A station that keeps answering is asked slowFactor times less often. It may go on for a whole TTL.
+	slowFactor = 20
+
 	// After an answer, quickRounds silent rounds follow without a pause, so that one lost frame does not slow the proof.
 	quickRounds = 3
 
@@ -110,7 +113,7 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 	p.locked(func() { claimed, direct = p.claims > 0, p.result.Answered })
 	switch until := p.began.Add(lack.Until); {
 	case f == owned && !s.pinger.dropped() && (direct || s.pinger.count() > 0):
-		s.awaitPingsEnd(ctx, began.Add(max(ownedPause, leastPings*p.ownedSpacing())))
+		s.awaitPingsEnd(ctx, began.Add(max(ownedPause, leastPings*s.ownedSpacing())))
 	case p.capped() && p.strangerAnswers():
 		_ = sleepUntil(ctx, began.Add(cappedStrangerPause), nil)
 	case !s.rounds.silent():
@@ -123,18 +126,39 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 		s.rest(ctx, until.Add(-answerWindow))
 	}
 	s.space(ctx, began)
+	if s.keepsAnswering() {
+		s.progress = s.current() // a claim during the wait is no answer to the next round
+	}
 }
 
-// space waits at least minRound after the last frame. While the station has the address it may wait longer, to keep
-// within ownedRate. That wait ends when the host releases another address, because its addresses often expire together.
+// space waits at least minRound after the last frame. While the station has the address it may wait longer: see
+// ownedSpacing. That wait ends when the host releases another address, because its addresses often expire together.
 func (s *suspect) space(ctx context.Context, last time.Time) {
 	var released <-chan struct{}
 	if s.rounds.has && s.neighbor != nil {
 		_, released = s.neighbor.released.Get()
 	}
 	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.has && !s.pinger.stopped {
-		_ = sleepUntil(ctx, last.Add(s.proof.ownedSpacing()), released)
+		_ = sleepUntil(ctx, last.Add(s.ownedSpacing()), released)
 	}
+}
+
+// ownedSpacing is the time between two frames for an address that the station still has.
+func (s *suspect) ownedSpacing() time.Duration {
+	shared := time.Duration(s.proof.owned.Load()) * time.Second / ownedRate
+	if s.keepsAnswering() {
+		return slowFactor * max(shared, minRound)
+	}
+	return shared
+}
+
+// keepsAnswering reports whether the station has claimed the address in the last round, later than a killed owner's kernel could.
+func (s *suspect) keepsAnswering() bool {
+	quickFor := s.proof.config.Lifetime
+	if s.kind != owner { // its release is proved by a silence, beside which some milliseconds do not matter
+		quickFor = min(quickFor, steadyAfter)
+	}
+	return quickFor > 0 && time.Since(s.proof.began) >= quickFor && s.rounds.has && s.rounds.fruitless == 0
 }
 
 // rest waits until a time, or for a late answer of the station.

@@ -247,7 +247,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	a.env = vip.NewEnv(m.Host, p.member, p.hooks, empty.Consul.SessionTTL, a.log, m.Loops, p.metrics, &a.reporter.history)
 	a.env.Failover = failover.NewCluster(p.member, empty.Consul.SessionTTL, a.hosts.Rewatch)
 	a.hosts.Halfway, a.hosts.Capped = a.env.Failover.ExpectLoss, empty.MaxARPRate > 0
-	a.env.MaxARPRate, a.env.Connections = empty.MaxARPRate, m.Connections
+	a.env.MaxARPRate, a.env.CheckTTL, a.env.Connections = empty.MaxARPRate, empty.Consul.CheckTTL, m.Connections
 	return a
 }
 

@@ -48,6 +48,7 @@ type Kernel interface {
 // Env is what the VIPs of a process share.
 type Env struct {
 	MaxARPRate  int // 0 if frames need not wait
+	CheckTTL    time.Duration
 	Waits       *Waits
 	Recorder    *history.Recorder // may be nil
 	Failover    *failover.Cluster // nil if on_outage = "failover" acts as "keep"

@@ -119,7 +119,7 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	c := announcer.ProofConfig{
 		Addr: t.vip.Config().Addr(), Source: t.vip.segment.source(), Owners: t.vip.segment.hostsOf(before), Witnesses: t.vip.segment.witnesses(""),
-		Pause: ToleratedPause(t.vip.Config()), Timeout: t.ttlOf(before),
+		Pause: ToleratedPause(t.vip.Config()), Lifetime: lifetimeAfterKill(t.vip.Config().DeadMan, t.vip.env.CheckTTL), Timeout: t.ttlOf(before),
 	}
 	looked, program := time.Now(), programWatch{vip: t.vip, hold: t.hold}
 	defer program.close()
@@ -166,6 +166,12 @@ func ToleratedPause(c *config.VIP) time.Duration {
 		return 0
 	}
 	return c.HostCheck.Interval * time.Duration(c.HostCheck.Misses)
+}
+
+// lifetimeAfterKill returns how long a killed owner's kernel may keep the address after its check has expired. The last refresh of
+// the check may be half a second older than that of the address, and the kernel may take a second longer.
+func lifetimeAfterKill(deadMan, checkTTL time.Duration) time.Duration {
+	return max(deadMan-checkTTL, 0) + 1500*time.Millisecond
 }
 
 // errNewWitness ends a proof, so that the next one has another witness.
