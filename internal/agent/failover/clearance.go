@@ -20,6 +20,9 @@ const (
 	holderSpacing  = time.Millisecond
 	holderInterval = 200 * time.Millisecond
 	holderValid    = 3 * holderQuiet / 4
+	// While a stand-in answers each signal with one of its own, a single signal in each waitingInterval is enough. Without any, a
+	// standby might free the lock as a [staleLock].
+	waitingInterval = 3 * holderInterval
 	// standInProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
 	standInProbes = 100
 	// answerWindow is how long the holder listens after its last signal, as long as a proof does after a probe.
@@ -39,8 +42,10 @@ type Clearance struct {
 	previous      []announcer.Host // the previous owners; the takeover waits for their release itself
 	handover      bool             // the previous owner has transferred the lock
 	found         station          // the latest member that was found to serve; its further signals may get lost
+	serving       station          // the latest signal that a member serves, unless a member has stopped since
 	stopped       station          // the latest member that has signalled that it has stopped
 	waited        bool             // a member that answers has had the time to signal
+	searchedAt    time.Time        // when the search began that found no stand-in
 	signals       link.SignalListener
 	claims        link.Listener
 	cancel        context.CancelFunc
@@ -61,9 +66,17 @@ func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, 
 	c.Context, c.cancel = context.WithCancel(ctx)
 	e.clearing.Store(true)
 	defer e.address.ServedBy("")
-	for began := time.Now(); ; {
-		owner, served := c.findStandIn()
+	for began, overdue := time.Now(), false; ; {
+		asked := time.Now()
+		owner, served := c.serving, true
+		switch {
+		case overdue || time.Since(owner.at) > waitingInterval+answerTime:
+			owner, served = c.findStandIn()
+		case time.Since(c.messenger.sentAt) >= waitingInterval:
+			_, _ = c.signalHolding()
+		}
 		if !served && c.Context.Err() == nil {
+			c.searchedAt = asked
 			c.startRepeating()
 			return c
 		}
@@ -78,10 +91,11 @@ func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, 
 		}
 		keys, _ := e.cluster.locks.State()
 		fit := e.address.LocalState().Fit
-		if time.Since(began) > rejoinTime(owner, fit, forbidden(keys, e.name, owner.node) != nil) {
+		overdue = time.Since(began) > rejoinTime(owner, fit, forbidden(keys, e.name, owner.node) != nil)
+		if overdue {
 			_ = c.messenger.send(c.Context, signal{kind: kindGiveWay})
 		}
-		c.awaitStopped()
+		c.awaitStopped(asked)
 		c.waited = true
 	}
 }
@@ -94,7 +108,7 @@ func (c *Clearance) Valid() bool {
 // Recheck looks for a stand-in again if the address may have been free for some time, and ends the clearance if there is one.
 // This host's signals may have been lost meanwhile, and a switch may have hidden the stand-in from the proof's broadcasts.
 func (c *Clearance) Recheck(freeSince time.Time) {
-	if time.Since(freeSince) < holderInterval {
+	if time.Since(later(freeSince, c.searchedAt)) < holderInterval {
 		return
 	}
 	c.stopRepeating()
@@ -132,7 +146,7 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 func (c *Clearance) probe() (owner station, served bool) {
 	e, began, needed := c.elector, time.Now(), holderProbes
 	known, standInHeard := e.activeStandIn()
-	standInHeard = standInHeard && !(slices.Equal(known.mac, c.stopped.mac) && known.at.Before(c.stopped.at)) // the elector may not have read "stopped" yet
+	standInHeard = standInHeard && !c.hasStopped(known) // the elector may not have read "stopped" yet
 	queues := flush{elector: e, stations: e.witnesses()}
 	if standInHeard {
 		needed = standInProbes
@@ -156,12 +170,20 @@ func (c *Clearance) probe() (owner station, served bool) {
 			sent, done = 1, false
 		}
 		owner, served = c.readFrames(began, true)
+		if standInHeard && c.hasStopped(known) { // a few signals are enough now
+			return c.probe()
+		}
 		done, served = done && e.bids.endedBy(read), served || (standInHeard && err != nil)
 	}
 	if served && owner.node == "" {
 		owner = known
 	}
 	return owner, served
+}
+
+// hasStopped reports whether a member has signalled that it has stopped, after it was last heard to serve.
+func (c *Clearance) hasStopped(s station) bool {
+	return slices.Equal(s.mac, c.stopped.mac) && s.at.Before(c.stopped.at)
 }
 
 // signalHolding sends a signal. continues is false if the previous one had expired, so that others may have bid.
@@ -179,9 +201,7 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 	for {
 		select {
 		case h := <-c.signals.C():
-			from := c.elector.identifySignal(h)
-			c.elector.bids.note(from)
-			if from.said.kind == kindServing && !from.at.Before(since) {
+			if from := c.noteSignal(h); from.said.kind == kindServing && !from.at.Before(since) {
 				return from, true
 			}
 		case claim := <-c.claims.Claims():
@@ -191,6 +211,19 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 			return station{}, served
 		}
 	}
+}
+
+// noteSignal remembers a signal, and returns its sender.
+func (c *Clearance) noteSignal(h announcer.ReceivedSignal) station {
+	from := c.elector.identifySignal(h)
+	c.elector.bids.note(from)
+	switch from.said.kind {
+	case kindServing:
+		c.serving = from
+	case kindStopped:
+		c.serving, c.stopped = station{}, from
+	}
+	return from
 }
 
 // isUnexpected reports whether a claim from a MAC shows a stand-in: a known one, or a member that the record does not list as a
@@ -205,15 +238,12 @@ func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	return !previous && node != "" && !(c.waited && e.reportsProgram(node))
 }
 
-// awaitStopped waits for holderInterval, or until a member signals that it has stopped.
-func (c *Clearance) awaitStopped() {
-	for over := time.After(holderInterval); ; {
+// awaitStopped waits for holderInterval, or until a member has signalled after a time that it has stopped.
+func (c *Clearance) awaitStopped(since time.Time) {
+	for over := time.After(holderInterval); !c.stopped.at.After(since); {
 		select {
 		case h := <-c.signals.C():
-			if from := c.elector.identifySignal(h); from.said.kind == kindStopped {
-				c.stopped = from
-				return
-			}
+			c.noteSignal(h)
 		case <-over:
 			return
 		case <-c.Context.Done():

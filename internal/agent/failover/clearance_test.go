@@ -150,6 +150,34 @@ func TestClearanceIsQuickAfterStopped(t *testing.T) {
 	})
 }
 
+// The stand-in may stop while the holder waits for that, or while it probes.
+func TestClearanceIsQuickWheneverTheStandInStops(t *testing.T) {
+	for after := ms / 2; after < holderInterval+5*ms; after += ms {
+		inRig(t, func(t *testing.T, r *rig) {
+			began := time.Now()
+			result := r.awaitClearanceBeside(signal{kind: kindServing, unfit: true})
+			r.pass(2*sec + after)
+			r.with(func() { r.answering, r.reply = nil, nil })
+			r.hear(h3, signal{kind: kindStopped})
+			stopped := time.Now()
+			(<-result).Recheck(began)
+			assert.Less(t, time.Since(stopped), 2*answerWindow, "after %v", after)
+		})
+	}
+}
+
+func TestClearanceAsksAStandInSlowly(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		result := r.awaitClearanceBeside(signal{kind: kindServing, value: 1})
+		r.pass(10 * sec)
+		assert.Len(t, r.signals(kindHolding), 17, "one in 0.6 s")
+		assert.Empty(t, result)
+		r.set(func() { r.answering, r.reply = nil, nil })
+		r.pass(sec)
+		assert.Len(t, result, 1, "its host has died")
+	})
+}
+
 // A keeper that has got the lock back and hands it over answers until the successor is ready.
 func TestClearanceInAHandoverFromAKeeper(t *testing.T) {
 	for handover, cleared := range map[bool]int{true: 1, false: 0} {
