@@ -136,3 +136,30 @@ func TestGroupIsNotPreemptedInParts(t *testing.T) {
 		require.NoError(t, o.stop())
 	})
 }
+
+// The second steal comes while h1 still ranks last. Among equals, the group would gather at h2, which holds more of it.
+func TestGroupFollowsTheLatestSteal(t *testing.T) {
+	bubble(t, func(b *instance) {
+		last := ours
+		last.Name, last.Group = webLocks[2], "web"
+		holds := b.holdGroup(ours)
+		for _, h := range holds {
+			h.acquired()
+		}
+		o := b.second()
+		for _, steal := range []struct {
+			by   *instance
+			from string
+		}{{o, "h1"}, {b, "h2"}} {
+			next := steal.by.holdGroup(ours)
+			sleep(stealHoldOff + time.Second)
+			steal.by.finds(last, steal.from)
+			for i, end := range []Kind{Transferred, Transferred, Taken} {
+				next[i].acquired()
+				holds[i].ends(end)
+			}
+			holds = next
+		}
+		require.NoError(t, o.stop())
+	})
+}

@@ -270,8 +270,6 @@ func (a *contenders) member() (m state.Member, leaving bool, changed <-chan stru
 	}
 	slices.Sort(m.Strict)
 	slices.Sort(m.Failover)
-	if a.penalty.active {
-		m.RankLast()
-	}
+	a.penalty.applyTo(m)
 	return m, false, changed
 }

@@ -2,7 +2,11 @@ package lease
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"time"
+
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 var errLinkDown = errors.New("a link of this host went down")
@@ -21,6 +25,7 @@ type penalty struct {
 	taken  int           // the number of stolen locks since the start of the process
 	until  time.Duration // the end of the latest penalty
 	length time.Duration // of the latest penalty; 0: there was none
+	spared []string      // the groups for which the penalty does not count: see [Keeper.outrankVictim]
 }
 
 // begin records a steal at the time now, and reports whether a penalty begins. A steal during a penalty prolongs it.
@@ -34,7 +39,7 @@ func (s *penalty) begin(now time.Duration) (begun bool) {
 	default:
 		s.length = min(2*s.length, longestPenalty)
 	}
-	s.active, s.until = true, now+s.length
+	s.active, s.until, s.spared = true, now+s.length, nil
 	return begun
 }
 
@@ -45,4 +50,33 @@ func (s *penalty) left(now time.Duration) (left time.Duration, ended bool) {
 	}
 	s.active = now < s.until
 	return max(s.until-now, 0), !s.active
+}
+
+// applyTo ranks a member last while the penalty lasts, except in the spared groups.
+func (s *penalty) applyTo(m state.Member) {
+	if !s.active {
+		return
+	}
+	priorities := maps.Clone(m.VIPs)
+	m.RankLast()
+	for _, group := range s.spared {
+		for _, name := range m.Groups[group] {
+			if priority, listed := priorities[name]; listed {
+				m.VIPs[name] = priority
+			}
+		}
+	}
+}
+
+// outrankVictim ends this host's penalty for a group from which it has just stolen a lock. If both hosts ranked last, the group
+// might gather at the victim, whose link has failed more recently.
+func (k *Keeper) outrankVictim(group string) {
+	if group == "" || k.penaltyLeft() == 0 {
+		return
+	}
+	k.contenders.change(func(a *contenders) {
+		if !slices.Contains(a.penalty.spared, group) {
+			a.penalty.spared = append(a.penalty.spared, group)
+		}
+	})
 }

@@ -294,3 +294,21 @@ func TestAVictimThatHadGivenUp(t *testing.T) {
 		require.NoError(t, o.stop())
 	})
 }
+
+// Otherwise preempt would return the other addresses to a host with a flapping cable.
+func TestPenaltySparesOnlyAGroupUntilTheNextFailure(t *testing.T) {
+	var s penalty
+	ranksLast := func(name string) bool {
+		m := state.Member{VIPs: map[string]int{"inner": 1, "web": 1}, Groups: map[string][]string{"router": {"inner", "ineligible"}}}
+		s.applyTo(m)
+		assert.NotContains(t, m.VIPs, "ineligible")
+		_, last := m.Priority(name)
+		return last
+	}
+	s.begin(0)
+	s.spared = []string{"router"}
+	assert.False(t, ranksLast("inner"))
+	assert.True(t, ranksLast("web"))
+	s.begin(time.Second)
+	assert.True(t, ranksLast("inner"))
+}

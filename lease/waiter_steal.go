@@ -106,6 +106,7 @@ func (w *waiter) steal(ctx context.Context, v observed, s *session, l state.Lock
 		w.failures.Record(nil)
 		w.log.Warn("lock taken from a host that does not answer", "node", h.held.TookFrom, "commit", (answered - sent).String())
 		h.held.Answered = true
+		k.outrankVictim(lock.Group)
 		return h.acquired(index, sent, answered-sent), retryNow
 	case ctx.Err() != nil:
 		return nil, idleRecheck
@@ -144,6 +145,7 @@ func (w *waiter) holdStolen(v observed, s *session, l state.Lock, lock *Lock) *h
 	h.records.current, h.records.committed, h.key.written.index = l.Record, true, l.Index
 	h.held.TookFrom, h.held.Committed = l.Record.TookFrom, w.process.now()-a.sent
 	h.held.known.Set(v.known)
+	w.process.outrankVictim(lock.Group)
 	w.log.Warn("lock taken from a host that does not answer, confirmed late", "node", h.held.TookFrom)
 	return h
 }
