@@ -9,7 +9,7 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// cutOffAfter is longer than the second for which [link.Link.Hears] counts an answer. A standby that still hears a witness has
+// cutOffAfter is longer than the second for which [link.Link.Deaf] counts an answer. A standby that still hears a witness has
 // then heard it during the owner's silence.
 const cutOffAfter = 1500 * time.Millisecond
 
@@ -39,16 +39,18 @@ func (e *Elector) cutOff() bool {
 	return !since.IsZero() && time.Since(since) > cutOffAfter && e.address.LocalState().InDoubt
 }
 
-// hearsOnOtherLinks reports whether a witness answers on each other link of the group. A standby asks before it makes an offer,
+// hearsOnOtherLinks reports whether this host is deaf on no other link of the group. A standby asks before it makes an offer,
 // because the owner may be the first to notice that a switch has stalled.
 func (e *Elector) hearsOnOtherLinks(ctx context.Context, keys *leasestate.State) bool {
-	return !slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return !l.Hears(ctx, keys) })
+	return !slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return l.Deaf(ctx, keys) })
 }
 
 // hearsAgain reports whether a witness answers on another link of the group that still counts as silent. An owner asks before it
 // accepts an offer, because the standby may be the first to notice that a stall has ended.
+//
+// It is also true of a pair's silent link without a witness. Neither host can tell a stall from a dead port there, so nothing moves.
 func (e *Elector) hearsAgain(ctx context.Context, keys *leasestate.State) bool {
-	return slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return !l.SilentSince().IsZero() && l.Hears(ctx, keys) })
+	return slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return !l.SilentSince().IsZero() && !l.Deaf(ctx, keys) })
 }
 
 // otherLinks returns the links of the address's group, without the address's own.

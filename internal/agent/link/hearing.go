@@ -96,11 +96,11 @@ func (s *Set) followHearing(ctx context.Context, l *Link) {
 	}
 }
 
-// Hears reports whether a witness has answered within a second or answers now, without waiting for the next round. It is true if
-// there is none to ask.
-func (l *Link) Hears(ctx context.Context, keys *leasestate.State) bool {
-	hears, _ := l.hears(ctx, keys)
-	return hears
+// Deaf reports whether no witness has answered within a second, and none answers now. It does not wait for the next round.
+// It is false if there is nobody to ask but one other member, whose own link may be the broken one.
+func (l *Link) Deaf(ctx context.Context, keys *leasestate.State) bool {
+	hears, conclusive := l.hears(ctx, keys)
+	return !hears && conclusive
 }
 
 // hears probes the witnesses, and is true if there are none. It asks each family's wire, which thereby learns when its
