@@ -18,6 +18,7 @@ const plainLink, consulLink = "eth0", lab.ConsulInterface
 // "failover" would give up by its session_ttl.
 const (
 	byConsul  = scene.QuickEnough + time.Second // a group may wait a second before it gathers
+	byOffer   = 4 * time.Second
 	bySignals = 7 * time.Second
 	bySession = 2*scene.SessionTTL + scene.Slack
 )
@@ -28,12 +29,15 @@ func TestGroupOnTwoLinks(t *testing.T) {
 	losesCarrier := (*lab.Host).Unplug
 	leadsNowhere := func(h *lab.Host, link string) error { return h.SetPortOf(link, false) }
 	for name, test := range map[string]func(*testing.T){
-		"Consul's link loses its carrier":       linkFault{consulLink, losesCarrier, bySession, bySignals}.run,
-		"Consul's link leads nowhere":           linkFault{consulLink, leadsNowhere, bySession, bySignals}.run,
-		"other link loses its carrier":          linkFault{plainLink, losesCarrier, byConsul, byConsul}.run,
-		"other link leads nowhere":              linkFault{plainLink, leadsNowhere, byConsul, byConsul}.run,
-		"other link leads nowhere in an outage": linkLeadsNowhereInOutage,
-		"either link stalls, or both":           linksStall,
+		"Consul's link loses its carrier":                          linkFault{consulLink, losesCarrier, bySession, bySignals}.run,
+		"Consul's link leads nowhere":                              linkFault{consulLink, leadsNowhere, bySession, bySignals}.run,
+		"other link loses its carrier":                             linkFault{plainLink, losesCarrier, byConsul, byConsul}.run,
+		"other link leads nowhere":                                 linkFault{plainLink, leadsNowhere, byConsul, byConsul}.run,
+		"other link leads nowhere in an outage":                    linkLeadsNowhereInOutage,
+		"either link stalls, or both":                              linksStall,
+		"a pair's link without a witness loses its carrier":        pairLosesCarrier,
+		"a pair's link without a witness stalls, or leads nowhere": pairFallsSilent,
+		"both routers of a pair fail in turn":                      pairFailsInTurn,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -87,7 +91,55 @@ func linksStall(t *testing.T) {
 	r.Holds(scene.Tells(r.Instances[0], "this host hears neither the gateway nor another member"))
 }
 
-// routers are three agents with two groups, each with an address on either link. A group follows its lowest address, which
+// startPair starts two routers. Consul's link has no gateway, so there they hear only each other.
+func startPair(t *testing.T) routers {
+	t.Helper()
+	cluster := lab.Clients.Cluster()
+	cluster.Hosts, cluster.SlowSerf = 2, true
+	r := startRouters(t, scene.OwnLab(t, cluster), "failover", time.Minute)
+	r.OwnerHeard()
+	return r
+}
+
+// pairLosesCarrier expects only the addresses of the other link to move. Those without a witness wait for Consul.
+func pairLosesCarrier(t *testing.T) {
+	r := startPair(t)
+	began := time.Now()
+	r.NoError(r.Servers[0].Unplug(consulLink))
+	r.AwaitWithin(2*scene.Soon, r.Addresses.AllOn(r.Servers[1], r.VIPs[0], r.VIPs[2]))
+	r.tookAtMost(byOffer, began)
+}
+
+// pairFallsSilent expects no move, because a pair cannot tell whose port leads nowhere.
+func pairFallsSilent(t *testing.T) {
+	r := startPair(t)
+	owner := r.Servers[0]
+	events := r.Addresses.Monitor(owner)
+	r.stall([]string{consulLink})
+	r.Pass(stallTime)
+	r.NoError(owner.SetPortOf(consulLink, false))
+	r.Pass(stallTime)
+	for _, vip := range r.VIPs {
+		r.Holds(scene.Removed(events, vip, false))
+	}
+}
+
+// pairFailsInTurn breaks the second router's link while the first one still ranks last.
+func pairFailsInTurn(t *testing.T) {
+	const stealHoldOff = 5 * time.Second
+	r := startPair(t)
+	first, second := r.Servers[0], r.Servers[1]
+	r.NoError(first.Unplug(plainLink))
+	r.Await(r.Addresses.AllOn(second, r.VIPs...))
+	r.NoError(first.Plug(plainLink))
+	r.Pass(stealHoldOff + time.Second)
+	began := time.Now()
+	r.NoError(second.SetPortOf(plainLink, false))
+	r.AwaitWithin(2*scene.Soon, r.Addresses.AllOn(first, r.VIPs...))
+	r.tookAtMost(byConsul, began)
+}
+
+// routers are agents with two groups, each with an address on either link. A group follows its lowest address, which
 // is on the plain link in one group and on Consul's link in the other.
 type routers struct {
 	*scene.Scene
@@ -151,9 +203,15 @@ func (r routers) move(broken string, began time.Time, within time.Duration) {
 		}
 		return err
 	}))
-	r.T.Logf("%s: together after %v", r.onOutage, time.Since(began).Round(100*time.Millisecond))
+	r.tookAtMost(within, began)
+}
+
+// tookAtMost requires that a move which has just ended was quick enough.
+func (r routers) tookAtMost(within time.Duration, began time.Time) {
+	r.T.Helper()
+	r.T.Logf("%s: moved after %v", r.onOutage, time.Since(began).Round(100*time.Millisecond))
 	if scene.Ran(began, time.Now()) > within {
-		r.Missed("each group together with on_outage = "+r.onOutage, began, began.Add(within))
+		r.Missed("the move with on_outage = "+r.onOutage, began, began.Add(within))
 	}
 }
 
