@@ -52,6 +52,7 @@ func rollingUpgrade(t *testing.T, old string, c scene.Config) {
 	for _, h := range s.Servers {
 		u.start(h, old)
 		s.Await(s.Store.MemberOn(h))
+		s.Await(s.Addresses.AllOn(s.Servers[0], s.VIPs...)) // 0.1.0 refuses a move to the owner
 	}
 	s.Settled()
 
