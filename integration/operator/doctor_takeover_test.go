@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -66,15 +67,24 @@ func testDoctorLinkLocal(s *scene.Scene) {
 }
 
 func testDoctorConnections(s *scene.Scene) {
-	const beyondLimit = 220
-	h := s.Servers[0]
+	const limit = 200
+	h := s.Servers[2] // it has had no agent, whose blocking queries would still count
 	s.Configure(h, s.HCL(scene.Config{}))
-	for range beyondLimit {
-		conn, err := h.Dial(s.T.Context(), "tcp", "127.0.0.1:8500")
-		s.NoError(err)
-		defer conn.Close()
+	occupy := func(n int) {
+		for range n {
+			conn, err := h.Dial(s.T.Context(), "tcp", "127.0.0.1:8500")
+			s.NoError(err)
+			s.T.Cleanup(func() { _ = conn.Close() })
+		}
 	}
+	gotThrough := func(f scene.Finding) bool { return f.Check == "consul" && f.Status == "ok" }
+	occupy(limit)
 	for range 20 { // the answer races with the request
-		s.Contains(s.CLI.Found(s.CLI.Doctor(h), "consul", "problem").Fix, "http_max_conns_per_client")
+		all := s.CLI.Doctor(h)
+		if slices.ContainsFunc(all, gotThrough) { // the lab has closed a connection of its own, which counted too
+			occupy(limit)
+			all = s.CLI.Doctor(h)
+		}
+		s.Contains(s.CLI.Found(all, "consul", "problem").Fix, "http_max_conns_per_client")
 	}
 }
