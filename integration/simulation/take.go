@@ -56,10 +56,14 @@ type takes struct {
 	victims map[string]time.Duration // when a lock was last taken from a session
 	written map[string]time.Duration // when the member key of a host last changed
 	behind  map[string]bool          // that key says that the host ranks last
+	spared  map[string]bool          // the session has taken a lock of a group since it was a victim, which ends its penalty for that group
 }
 
 func newTakes() takes {
-	return takes{last: map[netip.Addr]*take{}, victims: map[string]time.Duration{}, written: map[string]time.Duration{}, behind: map[string]bool{}}
+	return takes{
+		last: map[netip.Addr]*take{}, victims: map[string]time.Duration{}, written: map[string]time.Duration{},
+		behind: map[string]bool{}, spared: map[string]bool{},
+	}
 }
 
 // changed is called for each change of a key.
@@ -107,6 +111,7 @@ func (c *cluster) took(t *take, by string) {
 	t.end = c.net.grant(takenWhileAway, grant{host: t.victim.name, addr: t.vip.Addr()})
 	c.takes.felt = append(c.takes.felt, t)
 	c.takes.last[t.vip.Addr()], c.takes.victims[t.from] = t, t.at
+	c.takes.spared[t.from], c.takes.spared[by] = false, c.takes.spared[by] || t.vip.Group != ""
 	stats.took()
 }
 
@@ -115,6 +120,7 @@ func (c *cluster) judgeTake(t *take, by string) {
 	addr, successor, victim := t.vip.Addr(), t.successor.name, t.victim.name
 	last := c.takes.last[addr]
 	penalized, isVictim := c.takes.victims[by]
+	isVictim = isVictim && !(c.takes.spared[by] && t.vip.Group != "")
 	unaware := slices.ContainsFunc(c.takes.felt, func(o *take) bool { return o.from == by })
 	excused := func() bool {
 		return c.excusedBy(muteVictim, addr, c.silent(t)) || c.excusedBy(lateWrite, addr, c.late())
