@@ -49,6 +49,7 @@ func TestBesideKeepalived(t *testing.T) {
 			t.Log("migration:", s.Pinger.Report())
 			s.Traffic.GapsBelow(2 * time.Second)
 
+			s.Pass(5 * time.Second) // one of the owner's first announcements could cross keepalived's, and mislead the client
 			standby := s.Servers[(slices.Index(s.Servers, owner)+1)%len(s.Servers)]
 			began := time.Now()
 			s.Excused = func(d lab.Double) bool { return d.At.After(began) }
