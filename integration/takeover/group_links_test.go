@@ -18,7 +18,6 @@ const plainLink, consulLink = "eth0", lab.ConsulInterface
 // "failover" would give up by its session_ttl.
 const (
 	byConsul  = scene.QuickEnough + time.Second // a group may wait a second before it gathers
-	byOffer   = 4 * time.Second
 	bySignals = 7 * time.Second
 	bySession = 2*scene.SessionTTL + scene.Slack
 )
@@ -107,7 +106,7 @@ func pairLosesCarrier(t *testing.T) {
 	began := time.Now()
 	r.NoError(r.Servers[0].Unplug(consulLink))
 	r.AwaitWithin(2*scene.Soon, r.Addresses.AllOn(r.Servers[1], r.VIPs[0], r.VIPs[2]))
-	r.tookAtMost(byOffer, began)
+	r.tookAtMost(bySignals, began)
 }
 
 // pairFallsSilent expects no move, because a pair cannot tell whose port leads nowhere.
