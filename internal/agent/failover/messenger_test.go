@@ -33,3 +33,16 @@ func TestLongBidBehindASwitchThatAnswers(t *testing.T) {
 		assert.True(t, r.bound())
 	})
 }
+
+// The rival's answers to signals look like a switch's, and its answer to the first request is lost or late.
+func TestOwnerAsksAnUnverifiedRivalAgain(t *testing.T) {
+	for _, withLock := range []bool{true, false} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.owns(withLock)
+			r.set(func() { r.claim(h3, false) })
+			r.set(func() { r.claim(h3, true) })
+			r.pass(rivalInterval)
+			assert.Equal(t, 2, r.seen().requests, "with the lock: %t", withLock)
+		})
+	}
+}

@@ -95,6 +95,7 @@ type world struct {
 
 	sent      []sentSignal
 	polls     int
+	requests  int
 	freed     error            // why the lock was freed
 	asked     []announcer.Host // by the latest proof
 	stoodIn   []Loss
@@ -372,6 +373,11 @@ func (s *segment) SendSignalTo(_ context.Context, _ netip.Addr, _ announcer.Sign
 			s.r.claim(n, false)
 		}
 	})
+	return nil
+}
+
+func (s *segment) Request(context.Context, netip.Addr, netip.Addr, net.HardwareAddr) error {
+	s.r.with(func() { s.r.requests++ })
 	return nil
 }
 

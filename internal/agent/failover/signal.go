@@ -38,8 +38,10 @@ const (
 	kindBan     kind = 8 // the sender's keys forbid the one recipient to go on serving; value: their index
 )
 
-// needsAnswer reports whether the sender concludes from a missing answer that no host has the address.
-func (k kind) needsAnswer() bool { return k == kindPoll || k == kindBid || k == kindHolding }
+// needsAnswer reports whether the sender concludes from a missing answer that no other host has the address.
+func (k kind) needsAnswer() bool {
+	return k == kindPoll || k == kindBid || k == kindHolding || k == kindServing || k == kindGiveWay
+}
 
 // unfitFlag shares the first byte with the kind.
 const unfitFlag = 0x80
