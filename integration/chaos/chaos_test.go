@@ -48,10 +48,14 @@ func testChaos(t *testing.T, world lab.World) {
 	t.Parallel()
 	o := options{programs: programs, world: world, seed: 1, faults: 20, limit: shortRun, dir: t.TempDir(), out: t.Output()}
 	found, err := chaos(t.Context(), o)
-	require.NoError(t, err)
 	for i := range found {
 		text, err := os.ReadFile(filepath.Join(o.dir, fmt.Sprintf("chaos-%d-%d.log", o.seed, i+1)))
 		require.NoError(t, err)
 		t.Errorf("%s", text)
 	}
+	// The logs are long, so the causes come last, in the form that the suite's summary repeats.
+	for _, v := range found {
+		t.Logf("FAILED %s %s: %s, during %s", t.Name(), v.invariant, v.text, v.during)
+	}
+	require.NoError(t, err)
 }
