@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -11,6 +12,9 @@ import (
 // stopLimit is how long an instance may take to stop: 4 s, and what a busy machine may
 // add.
 const stopLimit = 7 * time.Second
+
+// restartWait is how long an instance that is told to restart waits for Consul, before it stops instead.
+const restartWait = 3 * time.Second
 
 // Documented exit codes of consul-vip.
 const (
@@ -52,7 +56,11 @@ func checkExit(e lab.Exit, output string) []string {
 		if e.Thawed.After(since) {
 			since = e.Thawed
 		}
-		if took := e.At.Sub(since); took > stopLimit {
+		limit := stopLimit
+		if e.Signal == syscall.SIGINT {
+			limit += restartWait
+		}
+		if took := e.At.Sub(since); took > limit {
 			wrong("it took %v to stop", took.Round(time.Millisecond))
 		}
 	}

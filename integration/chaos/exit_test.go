@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,7 +17,8 @@ func TestWatchdogIsAViolation(t *testing.T) {
 }
 
 func TestCheckExit(t *testing.T) {
-	stopped := lab.Actions{Signalled: noon}
+	stopped := lab.Actions{Signalled: noon, Signal: syscall.SIGTERM}
+	restarted := lab.Actions{Signalled: noon, Signal: syscall.SIGINT}
 	for name, test := range map[string]struct {
 		code   int
 		done   lab.Actions
@@ -26,6 +28,8 @@ func TestCheckExit(t *testing.T) {
 	}{
 		"stopped":               {exitOK, stopped, time.Second, "", ""},
 		"stopped late":          {exitOK, stopped, stopLimit + time.Second, "", "it took 8s to stop"},
+		"restarted, no Consul":  {exitOK, restarted, 7100 * time.Millisecond, "", ""},
+		"restarted late":        {exitOK, restarted, 11 * time.Second, "", "it took 11s to stop"},
 		"stopped while frozen":  {exitOK, lab.Actions{Signalled: noon, Thawed: at(9 * time.Second)}, 10 * time.Second, "", ""},
 		"killed while stopping": {exitKilled, lab.Actions{Signalled: noon, Killed: true}, time.Minute, "", ""},
 		"stopped by itself":     {exitOK, lab.Actions{}, 0, "", "no signal told it to stop"},

@@ -61,6 +61,7 @@ type SupervisorEvents struct {
 // Actions are what was done to a process through its supervisor.
 type Actions struct {
 	Signalled time.Time // when it was first told to stop
+	Signal    os.Signal // that told it so
 	Killed    bool
 	Thawed    time.Time // when its last freeze ended
 }
@@ -220,7 +221,7 @@ func (s *Supervisor) end(sig os.Signal, delay time.Duration) (*Process, error) {
 		if sig == syscall.SIGKILL {
 			s.actions.Killed = true
 		} else if s.actions.Signalled.IsZero() {
-			s.actions.Signalled = time.Now()
+			s.actions.Signalled, s.actions.Signal = time.Now(), sig
 		}
 	})
 }
