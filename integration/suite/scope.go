@@ -33,29 +33,47 @@ var coreLabTests = []string{
 	"TestOwnerSurvivesShortOutage", "TestOwnerExpiresInOutage", "TestQuickStart",
 }
 
-// longScripts are the tests of the simulation that need a processor for 3 s or more. They are not in the core, whose
+// longScripts are the tests of the simulation that need a processor for 2 s or more. They are not in the core, whose
 // simulation has to fit into the time in which the other tests wait.
 var longScripts = []string{
 	"TestADeafOwnerIsReplacedAsFastAsADeadOne",
 	"TestAFloodedOwnerIsNotTakenForDead",
 	"TestAFloodedOwnerLosesItsSession",
+	"TestBehindASourceFilter",
 	"TestBusyBidders",
 	"TestBusyPowerLoss",
 	"TestCappedCrash",
 	"TestConsulUpgradeMovesNothing",
+	"TestHealedSplit",
+	"TestHistoryOfALongStall",
 	"TestHistoryOfASessionThatEndsAfterAStall",
+	"TestHostsThatHaveLeftAreForgotten",
+	"TestKilledOwnerIsDisturbedAsItsLockFrees",
+	"TestLimits",
 	"TestManyHosts",
 	"TestMutationsFit",
 	"TestOnlyFitHostKeepsTheAddressWithoutConsul",
+	"TestPowerCut",
 	"TestRackReturns",
+	"TestReplacedOwnerReturns",
+	"TestReplacedOwnerReturnsAfterASecondMove",
+	"TestReplacedOwnerWithKeepReturns",
 	"TestReplay",
+	"TestReplayOfStoppedTimersBesideTheCollector",
 	"TestRestartsInAnOutageMoveNothing",
+	"TestRestartsMoveNothing",
+	"TestSilentKeeperIsProbedAfterALostSession",
 	"TestSilentKeeperIsProbedAfterASteal",
 	"TestSimulate",
 	"TestStandInOutlastsRestartOfConsulAgents",
 	"TestSwitchAndDeathsDuringAnOutage",
+	"TestSwitchAndKillDuringAnOutage",
 	"TestSwitchAndKilledStandIn",
+	"TestSwitchStalls",
 	"TestSwitchStallsWithOtherSettings",
+	"TestTakeoverAsTheOwnerReturns",
+	"TestTrafficOfAHundredMembersInAnOutage",
+	"TestTwoStandbysOfTwelveHostsDieToo",
 	"TestTypeCheckerRejectsWhatTheCompilerRejects",
 }
 

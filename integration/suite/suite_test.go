@@ -113,7 +113,7 @@ func TestCoreAndRestShareTheScripts(t *testing.T) {
 	skipped := strings.TrimPrefix(core.scripts(), "-skip=")
 	require.Equal(t, "-run="+skipped, rest.scripts())
 	require.Regexp(t, skipped, "TestCappedCrash")
-	require.NotRegexp(t, skipped, "TestLimits")
+	require.NotRegexp(t, skipped, "TestPowerCutServesNothing")
 }
 
 func TestTimes(t *testing.T) {
