@@ -94,6 +94,19 @@ func (a *agent) passLeftover(v *vip.VIP, p placement) {
 			Legacy: a.member.Legacy, Planned: a.planned, Now: a.member.Now, Leftover: l, Moved: l == nil && ad.bound[p.cfg.Addr().String()],
 		})
 		ad.started[p.cfg.Addr()] = true
+		if p.cfg.Unbound {
+			a.removeLeftoversOf(p.cfg.Addr())
+		}
+	}
+}
+
+// removeLeftoversOf removes an address that now has bind = false. It cannot be left to its lifetime, because this member may
+// publish no MAC any more, at which a successor could ask for it.
+func (a *agent) removeLeftoversOf(addr netip.Addr) {
+	for place, l := range a.adoption.leftovers {
+		if place.Prefix.Addr() == addr {
+			a.removeLeftover(addr, l)
+		}
 	}
 }
 

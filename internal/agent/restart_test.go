@@ -114,6 +114,21 @@ func TestAdoption(t *testing.T) {
 	}
 }
 
+// With bind = false the member publishes no MAC, so a successor may have no way to ask this host for the address.
+func TestRestartWithoutBindingRemovesTheAddress(t *testing.T) {
+	cfg := oneAddress()
+	cfg.VIPs[0].Unbound, cfg.VIPs[0].Interface = true, ""
+	runFakeHost(t, cfg, func(h *fakeHost) {
+		h.leftovers = map[Place]Leftover{}
+		for _, addr := range []string{"10.0.0.1", "10.0.0.3"} { // the second is another agent's
+			h.leftovers[Place{7, netip.MustParsePrefix(addr + "/32")}] = Leftover{leftAddress{host: h, name: addr}, 5 * time.Second}
+		}
+	}, func(h *fakeHost) {
+		require.Contains(t, h.recorded(), "unbind 10.0.0.1", "it must not wait for Consul")
+		require.NotContains(t, h.recorded(), "unbind 10.0.0.3")
+	})
+}
+
 // Another member has transferred two locks to the session after the previous process had ended. One is still configured.
 func TestNoHookForALockThatCameTooLate(t *testing.T) {
 	runFakeHost(t, oneAddress(), func(h *fakeHost) {
