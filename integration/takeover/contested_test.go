@@ -61,8 +61,8 @@ func unhurried(vip string) scene.Config {
 	return scene.Config{VIP: vip, SessionTTL: 3 * scene.SessionTTL, DeadMan: 22 * time.Second, Consul: `  check_ttl = "20s"`}
 }
 
-// TestContestedMoved has an operator end the back-off of an address when the foreign
-// machine has left.
+// TestContestedMoved has an operator move an address when the foreign machine has left.
+// The address also follows by itself, so another host may serve it before the command acts.
 func TestContestedMoved(t *testing.T) {
 	t.Parallel()
 	s := scene.NewWithClients(t)
@@ -77,7 +77,9 @@ func TestContestedMoved(t *testing.T) {
 	t.Logf("served %v after the command began", time.Since(began))
 	s.Running(procs...)
 	// Every member has held the lock meanwhile, and none has served.
-	want := regexp.MustCompile(` h\d +- +conflict .*\n.* - +` + procs[2].Host.Name + ` +vacant .*\n$`)
+	to := procs[2].Host.Name
+	direct, viaAnother := to+` +vacant`, `h\d +vacant .*\n.* h\d +`+to+` +requested`
+	want := regexp.MustCompile(` h\d +- +conflict .*\n.* - +(` + direct + `|` + viaAnother + `) .*\n$`)
 	s.Await(scene.Expect("the history to show one gap", func() error {
 		out := s.CLI.Run(procs[2].Host, "history", s.VIP.String()).Stdout
 		if !want.MatchString(out) {
