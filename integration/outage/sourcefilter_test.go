@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -103,10 +106,16 @@ func TestWithoutASourceFilter(t *testing.T) {
 			[]string{"route replace default dev " + l.Servers[0].ConsulInterface + " table 100", "rule add from 192.0.2.101 table 100"}},
 	} {
 		scene.RunTries(t, tt.name, func(t *testing.T) {
+			// This precedes the scene, whose observer would get answers from the proxies of the row before.
+			for _, h := range tt.hosts {
+				for setting := range strings.FieldsSeq(tt.settings) {
+					name, value, _ := strings.Cut(setting, "=")
+					require.NoError(t, h.SetSysctl("net/ipv4/conf/eth0/"+name, value))
+				}
+			}
 			s := scene.NewWith(t, l, scene.EveryAddress, tt.vip)
 			s.Excused = func(lab.Double) bool { return tt.settings == proxy }
 			for _, h := range tt.hosts {
-				s.Shell(h, "for s in "+tt.settings+"; do echo ${s#*=} >/proc/sys/net/ipv4/conf/eth0/${s%=*}; done")
 				s.IP(h, tt.routes...)
 			}
 			s.StartWith(s.HCL(scene.Config{VIP: failoverLine + "\ninterface = \"eth0\""}), s.Servers...)
