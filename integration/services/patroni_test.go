@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -121,10 +123,7 @@ func TestPatroniOutage(t *testing.T) {
 	}
 	s.Pass(15 * time.Second) // twice the lifetime of an address
 	s.Await(scene.Outputs(s.patroni[h1], "failsafe mode is enabled"))
-	for _, server := range s.Cluster.Servers {
-		s.NoError(server.Start())
-	}
-	s.ConsulReady()
+	s.startServers()
 	s.AwaitWithin(2*scene.Soon, s.OwnedBy(h1))
 	s.Equal(replica, s.serves(h1))
 	s.Equal(before, clients())
@@ -132,4 +131,25 @@ func TestPatroniOutage(t *testing.T) {
 
 	s.switchover(h1, replica)
 	s.serves(replica)
+}
+
+// startServers starts Consul's servers, and lets the hosts use them once the leader has applied its log. Before that, the leader
+// can answer that a session does not exist, and Patroni then demotes its primary.
+func (s *databaseScene) startServers() {
+	s.T.Helper()
+	const refuseRPC = "table inet lab { chain out { type filter hook output priority 0; tcp dport 8300 reject with tcp reset; }; }\n"
+	for _, h := range s.Servers {
+		s.NoError(h.Filter(s.T.Context(), refuseRPC))
+	}
+	for _, server := range s.Cluster.Servers {
+		s.NoError(server.Start())
+	}
+	s.Retry("a consistent read", func() error {
+		_, _, err := s.ConsulServer.API.Session().List(&api.QueryOptions{RequireConsistent: true})
+		return err
+	})
+	for _, h := range s.Servers {
+		s.NoError(h.Heal(s.T.Context()))
+	}
+	s.ConsulReady()
 }
