@@ -65,7 +65,7 @@ func (n *network) drawFirewall(draw *rand.Rand) *firewall {
 	)
 }
 
-// setFirewall gives a station a rule, or with nil none.
+// setFirewall gives a station a rule, or with nil none. While the cluster runs, call it with the network's mutex held.
 func (n *network) setFirewall(station mac, w *firewall) {
 	n.firewalls[station] = w
 	if w != nil {

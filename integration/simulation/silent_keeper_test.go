@@ -1,13 +1,11 @@
 package simulation
 
 import (
-	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"golang.org/x/time/rate"
 
 	"github.com/consul-vip/consul-vip/config"
 )
@@ -114,8 +112,8 @@ func TestSilentKeeperThatIsHardToHear(t *testing.T) {
 	for name, begin := range map[string]func(partitioned) func(){
 		"no answer for its own address": func(p partitioned) func() { return ownUnanswered(p.cluster, p.on(p.keeper)) },
 		"no answer to pings": func(p partitioned) func() {
-			p.net.setFirewall(p.keeper.kernel.mac, &firewall{"drops pings", func(netip.Addr) bool { return false }, rate.NewLimiter(0, 0)})
-			return func() { p.net.setFirewall(p.keeper.kernel.mac, nil) }
+			p.locked(func() { p.dropPings(p.keeper.kernel.mac) })
+			return func() { p.locked(func() { p.net.setFirewall(p.keeper.kernel.mac, nil) }) }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
