@@ -78,7 +78,7 @@ simulate-briefly:
 	@echo '== 4,000 faults in virtual time'
 	@$(MAKE) --no-print-directory simulate SEED=1 FAULTS=4000 PARTS=2
 
-# The scripted tests would take ten minutes more.
+# The scripted tests would take over half an hour more.
 simulate-racing: overlay
 	@echo '== 400 faults with the race detector'
 	CGO_ENABLED=1 go test $(EXACTLY) -count=1 -race -exec 'env GOMAXPROCS=1' -timeout 1h -run '^TestSimulate$$' $(SIMULATION)
@@ -161,7 +161,7 @@ releases:
 	@for commit in $(RELEASES); do ! git cat-file -e $$commit 2>/dev/null || sh internal/compat/build.sh $$commit || exit 1; done
 
 # The simulation needs all processors, so it comes first. The mutants get the time that the labs leave.
-soak: soak-simulate ## run soak-simulate, then mutations beside soak-lab and soak-chaos; takes two and a half hours on two cores
+soak: soak-simulate ## run soak-simulate, then mutations beside soak-lab and soak-chaos; takes several hours on two cores
 	printf '%s\n' 'chrt --idle 0 $(MAKE) mutations' '$(MAKE) --keep-going soak-lab soak-chaos' | xargs -P 2 -L 1 env
 
 soak-simulate: ## inject 200,000 faults in virtual time, from a fresh seed; SEED=n FAULTS=n
