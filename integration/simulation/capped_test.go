@@ -1,13 +1,11 @@
 package simulation
 
 import (
-	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/time/rate"
 
 	"github.com/consul-vip/consul-vip/config"
 )
@@ -88,7 +86,7 @@ func newCapped(hosts, addrs int, dropsPings bool) *cluster {
 	for _, s := range c.net.segment.stations {
 		var rule *firewall
 		if dropsPings {
-			rule = &firewall{"drops pings", func(netip.Addr) bool { return false }, rate.NewLimiter(0, 0)}
+			rule = dropAllPings()
 		}
 		c.net.setFirewall(s.address(), rule)
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"golang.org/x/time/rate"
 
 	"github.com/consul-vip/consul-vip/config"
 )
@@ -74,7 +73,7 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 }
 
 func (s script) dropPings(station mac) {
-	s.net.setFirewall(station, &firewall{"drops pings", func(netip.Addr) bool { return false }, rate.NewLimiter(0, 0)})
+	s.net.setFirewall(station, dropAllPings())
 }
 
 // separate drops the frames of some stations for a host. It excuses nothing.

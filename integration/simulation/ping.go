@@ -55,12 +55,15 @@ type firewall struct {
 	limit  *rate.Limiter         // of the others
 }
 
+func sparesNone(netip.Addr) bool { return false }
+
+func dropAllPings() *firewall { return &firewall{"drops pings", sparesNone, rate.NewLimiter(0, 0)} }
+
 // drawFirewall draws a rule that drops or limits pings.
 func (n *network) drawFirewall(draw *rand.Rand) *firewall {
-	none := func(netip.Addr) bool { return false }
 	return pick(draw,
-		&firewall{"drops pings", none, rate.NewLimiter(0, 0)},
-		&firewall{"limits pings", none, rate.NewLimiter(5, 5)},
+		dropAllPings(),
+		&firewall{"limits pings", sparesNone, rate.NewLimiter(5, 5)},
 		&firewall{"drops pings for floating addresses", n.isOwn, rate.NewLimiter(0, 0)},
 	)
 }
