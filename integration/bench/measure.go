@@ -18,7 +18,7 @@ type result struct {
 	lost    int           // requests in that gap
 	open    bool          // the gap had not ended when the repetition ended
 	double  time.Duration // with two owners
-	left    bool          // the old host still has the address
+	leftOn  string        // the host that has lost the clients and still has the address, or ""
 	frames  *frameRates   // nil if the peer has shared the ports with others
 
 	next      string        // the host that answered the client then, "" if no other did
@@ -44,8 +44,8 @@ func (r result) String() string {
 	if r.open {
 		text += "; no answer at the end"
 	}
-	if r.left {
-		text += "; the address is still on " + r.owner
+	if r.leftOn != "" {
+		text += "; the address is still on " + r.leftOn
 	}
 	if r.frames != nil {
 		text += fmt.Sprintf("; up to %d ARP or ND frames a second", r.frames.failure)

@@ -81,7 +81,7 @@ func TestResultInOneLine(t *testing.T) {
 		owner: "h1", next: "h2", takenOver: 7 * time.Millisecond, gap: 680 * time.Microsecond, lost: 1,
 	}
 	require.Equal(t, "from h1 to h2 after 7.0 ms; longest gap 0.68 ms (1 lost), two owners 0 ms", r.String())
-	r = result{owner: "h1", gap: 40 * time.Second, lost: 40000, open: true, left: true, reaction: 540 * time.Microsecond}
+	r = result{owner: "h1", gap: 40 * time.Second, lost: 40000, open: true, leftOn: "h1", reaction: 540 * time.Microsecond}
 	require.Equal(t, "stays on h1; longest gap 40000 ms (40000 lost), two owners 0 ms; no answer at the end; "+
 		"the address is still on h1; unbound after 0.54 ms", r.String())
 	require.Equal(t, "FAILED: broken", result{err: errors.New("broken")}.String())
@@ -123,6 +123,24 @@ func TestAddSeesAReturn(t *testing.T) {
 		var r result
 		r.add(lab.Report{Owned: reigns[:n]}, false, "h1", failure)
 		require.Equal(t, want, r.returned, "after %d owners", n)
+	}
+}
+
+func TestLoser(t *testing.T) {
+	moved := result{owner: "h1", next: "h2"}
+	for name, c := range map[string]struct {
+		result   result
+		scenario scenario
+		want     string
+	}{
+		"moved":             {moved, scenario{}, "h1"},
+		"moved, may stay":   {moved, scenario{mayStay: true}, "h1"},
+		"moved, host gone":  {moved, scenario{hostGone: true}, ""},
+		"moved and back":    {result{owner: "h1", next: "h2", returned: true}, scenario{}, "h2"},
+		"not taken over":    {result{owner: "h1"}, scenario{}, "h1"},
+		"stayed, as it may": {result{owner: "h1"}, scenario{mayStay: true}, ""},
+	} {
+		require.Equal(t, c.want, c.result.loser(c.scenario), name)
 	}
 }
 

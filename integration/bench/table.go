@@ -151,7 +151,7 @@ const twoOwnersFor, movesAfter = "two owners for %s ms", "moves after %.1f s"
 // note returns what the gap does not tell of a repetition, or "".
 func (r result) note(sc scenario) string {
 	switch {
-	case r.double > 0 && r.left:
+	case r.double > 0 && r.leftOn != "":
 		return "two owners"
 	case r.double > 0:
 		return twoOwnersFor

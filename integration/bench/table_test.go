@@ -35,8 +35,8 @@ func TestCells(t *testing.T) {
 		"gap, stays once":       {"2.0, moves in 2 of 3, stays in 1 of 3", gapCell(foreign, with(gaps(2, 2, 2), 0, stays))},
 		"there and back":        {"2.0, moves and returns", gapCell(foreign, with(gaps(2), 0, func(r *result) { r.returned = true }))},
 		"two owners, ended":     {"1.0, two owners for 10 ms", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.double = 10 * time.Millisecond }))},
-		"two owners, going on":  {"1.0, two owners", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.double, r.left = 10*time.Millisecond, true }))},
-		"left, but no two":      {"1.0", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.left = true }))},
+		"two owners, going on":  {"1.0, two owners", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.double, r.leftOn = 10*time.Millisecond, "h1" }))},
+		"left, but no two":      {"1.0", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.leftOn = "h1" }))},
 		"taken over at once":    {"1.0", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.takenOver = 8 * time.Millisecond }))},
 		"taken over late":       {"1.0, moves after 7.0 s", gapCell(ordinary, with(gaps(1), 0, func(r *result) { r.takenOver = 7 * time.Second }))},
 		"never answered":        {"no answer", gapCell(ordinary, with(gaps(55000), 0, func(r *result) { r.next, r.open = "", true }))},
@@ -93,7 +93,7 @@ func TestWholePage(t *testing.T) {
 			d := time.Duration(i+1) * time.Second
 			r := result{gap: d, takenOver: d, reaction: d, next: "h2", frames: &frameRates{}}
 			if !strings.HasPrefix(k.peer, "consul-vip") {
-				r.double, r.left, r.frames = d, true, nil
+				r.double, r.leftOn, r.frames = d, "h1", nil
 			}
 			found.failures[k] = append(found.failures[k], r)
 		}

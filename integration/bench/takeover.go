@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -91,15 +92,30 @@ func (e *entry) collect(ctx context.Context) (r result, err error) {
 	}
 	e.clients = nil
 	r.double = time.Duration(doublesAfter(e.wire.Doubles(), e.at)) * e.scenario.observeInterval()
-	if !e.scenario.hostGone && !r.returned && (r.next != "" || !e.scenario.mayStay) {
-		left, err := e.boundOn(ctx, e.owner)
+	loser := r.loser(e.scenario)
+	if i := slices.IndexFunc(e.hosts, func(h *lab.Host) bool { return h.Name == loser }); i >= 0 {
+		left, err := e.boundOn(ctx, e.hosts[i])
 		if err != nil {
 			return r, err
 		}
-		r.left = len(left) > 0
+		if len(left) > 0 {
+			r.leftOn = loser
+		}
 	}
 	r.reaction, _ = e.old.Reaction()
 	return r, nil
+}
+
+// loser returns the name of the running host that should not have the address at the end, or "". If two hosts have
+// it, the clients follow the one that announced it last, which may be the old owner.
+func (r result) loser(sc scenario) string {
+	switch {
+	case r.returned:
+		return r.next
+	case sc.hostGone, r.next == "" && sc.mayStay:
+		return ""
+	}
+	return r.owner
 }
 
 // add adds what the client of one address saw. Of several addresses, the longest gap and

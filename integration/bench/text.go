@@ -31,6 +31,7 @@ After a foreign claim, consul-vip unbound the address in %s ms.
 
 const framesText = `These are the most ARP frames, or pings, that any host with one address sent in one second of any run, its kernel's
 included. "At rest" begins 1.5 s after the start, so it has some of the first announcements. A start sends most behind a source filter.
+Runs that two programs share are not counted, among them the stall of the switch.
 
 `
 
