@@ -245,6 +245,9 @@ func TestSwitchStallsWithOtherSettings(t *testing.T) {
 		"many addresses": {120, 0, func(v *config.VIP) { v.Group = "g" }, sec},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if race && tt.addrs > 100 {
+				t.Skip("takes minutes with the race detector; the smaller group runs the same code with it")
+			}
 			inVariants(t, 1, func(t *testing.T, seed uint64) {
 				cfg := plainConfig(tt.addrs)
 				cfg.Consul, cfg.MaxARPRate = shippedConfig().Consul, tt.maxARPRate
