@@ -253,7 +253,7 @@ clock: deps consul nomad prometheus ## run some tests with a clock that is set b
 kernels: ## run the tests on the kernel with those of Debian 11 to 13, in emulated machines; takes about half an hour
 	@sh integration/kernels.sh
 
-bench: consul build ## compare with keepalived and consul lock for about 45 minutes, at most LIMIT; writes the table in README.md, and docs/reference/benchmarks.md or only its SECTIONS=failures,host,fleet,scale,pool
+bench: consul build ## compare with keepalived and consul lock for about 50 minutes, at most LIMIT; writes the table in README.md, and docs/reference/benchmarks.md or only its SECTIONS=failures,host,fleet,scale,pool
 	@sh integration/deps.sh bench
 	go run ./integration/bench -bin $(BIN) -limit $(or $(LIMIT),1h) $(if $(SECTIONS),-sections $(SECTIONS)) -out docs/reference/benchmarks.md -readme README.md
 
