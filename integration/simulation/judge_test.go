@@ -125,3 +125,23 @@ func TestOnlyAConflictMayNameTheHostOfAnotherProgram(t *testing.T) {
 	assert.False(t, follows(cause.Conflict, "h2"))
 	assert.False(t, follows(cause.DeadHost, "h1"))
 }
+
+// The owner hands the address to a standby that has just lost Consul, as a preemption may. The standby then serves it
+// before an operator takes it down, and cannot learn of that.
+func TestCutOffStandbyThatServesAlreadyBringsNothingUp(t *testing.T) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
+		cfg := shippedFailover()
+		cfg.VIPs[0].PreemptDelay = 10 * sec
+		s := newScript(t, seed, cfg, 2)
+		s.theme = outageFaults
+		s.perform(func() {
+			owner := s.owner()
+			standby := s.standbysOf(owner)[0]
+			undrain := make(chan func(), 1)
+			time.AfterFunc(100*ms, func() { undrain <- drain(s.cluster, s.on(owner)) })
+			outageForStandby(s.cluster, s.on(standby))
+			assert.True(t, s.has(standby), "the standby serves the address")
+			(<-undrain)()
+		})
+	})
+}
