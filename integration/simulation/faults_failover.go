@@ -133,9 +133,7 @@ func outageForStandby(c *cluster, f fault) func() {
 	defer cutOff(standby)()
 	time.Sleep(pick(f.rand(), sec, keepsAfter))
 	c.expect(t.lasts() || c.mayMove(t.vip), "%s has left %s, because %s has no Consul", t.host.name, addr, standby.name)
-	var serves bool
-	c.locked(func() { serves = standby.kernel.answers(addr) })
-	if serves { // it was handed the address before Consul missed it, so there is nothing to bring up
+	if slices.Contains(c.ownersOf(addr), standby) { // it was handed the address before Consul missed it, so there is nothing to bring up
 		return nil
 	}
 	c.judge.then(f, availability.Handover, nil)
