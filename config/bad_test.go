@@ -152,7 +152,7 @@ var badSources = []struct {
 	{"command as text", inCheck(`command = "/bin/ok"`), "2:12", "list of string required"},
 	{"check service", inCheck(`service = "a_b"`), "2:11", "is not a service name"},
 	{"check interval low", inTCP(`interval = "99ms"`), "3:12", "too short. interval must be between 100ms and 1h"},
-	{"check timeout", inTCP("interval = \"1s\"\ntimeout = \"1s\""), "4:11", "less than interval (1s)"},
+	{"check timeout", inTCP("interval = \"1s\"\ntimeout = \"61m\""), "4:11", "between 1ms and 1h"},
 	{"check timeout zero", inTCP(`timeout = "0s"`), "3:11", "too short"},
 	{"rise", inTCP(`rise = 0`), "3:8", "is not an integer between 1 and 100"},
 	{"fall", inTCP(`fall = 1.5`), "3:8", "is not an integer between 1 and 100"},

@@ -166,7 +166,7 @@ func requireSoundChecks(t *testing.T, cfg *config.Config) {
 		require.Equal(t, 1, targets)
 		require.True(t, 1 <= c.Rise && c.Rise <= 100 && 1 <= c.Fall && c.Fall <= 100)
 		requireBetween(t, 100*time.Millisecond, c.Interval, time.Hour)
-		requireBetween(t, time.Millisecond, c.Timeout, c.Interval-1)
+		requireBetween(t, time.Millisecond, c.Timeout, time.Hour)
 	}
 	for _, vip := range cfg.VIPs {
 		require.NotEmpty(t, vip.WhenNoneFit)

@@ -45,8 +45,8 @@ type Check struct {
 	Interface string // a network interface that must be up, with a carrier
 	Process   string // the name of a process that must run
 
-	// Interval is the time between two runs, 100ms to 1h, and Timeout, which is less, how
-	// long one may take.
+	// Interval is the time between the starts of two runs, 100ms to 1h, and Timeout how long one
+	// may take, 1ms to 1h. Runs never overlap: one that outlasts Interval delays the next.
 	Interval time.Duration
 	Timeout  time.Duration
 	// Rise and Fall are how many runs in a row, 1 to 100, must succeed before the service
@@ -81,7 +81,7 @@ func (c *checker) check(raw rawCheck) Check {
 		rise, fall = 1, 1 // Consul's own checks have their own thresholds
 	}
 	check.Interval = value(c, raw.Interval, DefaultCheckInterval, checkInterval)
-	check.Timeout = value(c, raw.Timeout, min(DefaultCheckTimeout, check.Interval/2), checkTimeout(check.Interval))
+	check.Timeout = value(c, raw.Timeout, min(DefaultCheckTimeout, check.Interval/2), checkTimeout)
 	check.Rise = value(c, raw.Rise, rise, runs)
 	check.Fall = value(c, raw.Fall, fall, runs)
 	if !isSet(raw.HTTP) {
@@ -203,12 +203,10 @@ func checkNames(names []string) ([]string, string) {
 	return names, ""
 }
 
-var checkInterval = duration(100*time.Millisecond, time.Hour, "interval must be between 100ms and 1h.")
-
-// checkTimeout accepts less than the interval, so that runs never overlap.
-func checkTimeout(interval time.Duration) func(string) (time.Duration, string) {
-	return duration(time.Millisecond, interval-1, fmt.Sprintf("timeout must be at least 1ms and less than interval (%s).", interval))
-}
+var (
+	checkInterval = duration(100*time.Millisecond, time.Hour, "interval must be between 100ms and 1h.")
+	checkTimeout  = duration(time.Millisecond, time.Hour, "timeout must be between 1ms and 1h.")
+)
 
 func runs(n float64) (int, string) {
 	if n < 1 || n > 100 || n != math.Trunc(n) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/stretchr/testify/assert"
@@ -39,5 +40,14 @@ func TestACheckRefusesTheKeysOfOtherKinds(t *testing.T) {
 		}
 		_, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\ntcp = \"127.0.0.1:80\"\n%s = \"x\"\n}", key))
 		assert.Regexp(t, "applies only to a check with http|already sets", fmt.Sprint(err), "%s is missing from httpOnly or from oneTarget", key)
+	}
+}
+
+func TestTimeoutOfACheck(t *testing.T) {
+	for timeout, want := range map[string]time.Duration{`null`: 100 * time.Millisecond, `"200ms"`: 200 * time.Millisecond, `"2s"`: 2 * time.Second} {
+		cfg, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\ntcp = \"127.0.0.1:80\"\ninterval = \"200ms\"\ntimeout = %s\n}", timeout))
+		require.NoError(t, err)
+		assert.Equal(t, want, cfg.Checks[0].Timeout)
+		assert.Equal(t, 200*time.Millisecond, cfg.Checks[0].Interval)
 	}
 }
