@@ -60,32 +60,17 @@ func namesProgram(block *directive) bool {
 // read reads a vrrp_script or a vrrp_track_process.
 func (k *check) read(block *directive) error {
 	k.comment = titled(block)
-	var timeout *directive
 	for _, d := range k.inPlace(block.keyword(), block.block) {
 		if err := k.setting(d); err != nil {
 			return d.at.wrap(err)
 		}
-		if d.keyword() == "timeout" {
-			timeout = d
-		}
 	}
-	interval, tooLong := k.Interval, k.Timeout > k.Interval
-	k.Interval, k.Timeout = schedule(k.Interval, k.Timeout)
-	if tooLong {
-		k.warn(timeout, "a timeout must be shorter than the interval, so the check runs every %s instead of every %s", k.Interval, interval)
-	}
+	k.Timeout = cmp.Or(k.Timeout, k.Interval-timeoutMargin)
 	return nil
 }
 
-// timeoutMargin keeps a timeout below the interval, as consul-vip requires.
+// In keepalived the default timeout is the interval. With timeoutMargin less, a script that hangs does not delay its next run.
 const timeoutMargin = 10 * time.Millisecond
-
-// schedule returns the interval and the timeout of a check. It keeps a timeout that is set, since
-// a shorter one would fail a slow script for ever. In keepalived the default is the interval.
-func schedule(interval, timeout time.Duration) (_, _ time.Duration) {
-	timeout = min(cmp.Or(timeout, interval-timeoutMargin), maxDuration-timeoutMargin)
-	return max(interval, timeout+timeoutMargin), timeout
-}
 
 // setting reads a directive of a vrrp_script or a vrrp_track_process.
 func (k *check) setting(d *directive) (err error) {

@@ -242,7 +242,7 @@ func (o oracle) checks(instance string, v config.VIP) {
 		assert.Equal(o.t, script.value("Command"), quoted(k.Command))
 		interval, timeout := o.seconds(script.value("Interval")), o.seconds(script.value("Timeout"))
 		assert.InDelta(o.t, cmp.Or(timeout, interval), k.Timeout, float64(timeoutMargin), "timeout of %s", name)
-		assert.InDelta(o.t, max(timeout, interval), k.Interval, float64(timeoutMargin), "interval of %s", name)
+		assert.Equal(o.t, interval, k.Interval, "interval of %s", name)
 	}
 	assert.Equal(o.t, len(v.Require) > 0 && !weighted, v.WhenNoneFit == config.NoneFitRelease, "release of %s", v.Addr())
 	assert.True(o.t, !weighted || o.warned("there are no weights"), "a warning of the weights of %s", v.Addr())

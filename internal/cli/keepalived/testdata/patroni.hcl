@@ -14,11 +14,9 @@
 # vrrp_script primary, line 7
 # - Warning: line 8, script: operators such as | and > are plain arguments, as in keepalived 2.
 #   For the shell of keepalived 1.2, write ["sh", "-c", "..."].
-# - Warning: line 10, timeout: a timeout must be shorter than the interval, so the check runs
-#   every 5.01s instead of every 3s.
 check "primary" {
   command  = ["/usr/bin/curl", "-s", "http://127.0.0.1:8008/patroni", "|", "grep", "-q", "\"role\": \"primary\""]
-  interval = "5.01s"
+  interval = "3s"
   timeout  = "5s"
   rise     = 1
 }
