@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/cli/doctor"
@@ -32,9 +33,11 @@ func (c *doctorCommand) Help() string {
 	return help("doctor [-config=FILE|DIR ...] [-json] [options]", `
   Checks what the agent requires of this host and of Consul, and what floating
   addresses do to Consul and Nomad on this host. For each requirement it prints
-  ok, or what is wrong, what that costs and how to fix it. It works with or
-  without a running agent. It asks that agent for the results of the service
-  checks, or else runs each once. It runs no hook, and changes nothing.
+  ok, or what is wrong, what that costs and how to fix it. Warnings and problems
+  come last.
+
+  It works with or without a running agent. It asks that agent for the results of
+  the service checks, or else runs each once. It runs no hook, and changes nothing.
 
   It fails if this host's agent cannot use Consul, is not a member, or keeps
   exiting under systemd or Nomad, and it quotes the agent's reason.
@@ -132,9 +135,12 @@ func configToExamine(files []string) (*config.Config, error) {
 	}, err
 }
 
-// printFindings prints a line for each finding, and below it the cost and the fix.
+// printFindings prints a line for each finding, and below it the cost and the fix. The warnings and then the problems come
+// last, where they stay on the screen.
 func printFindings(out io.Writer, findings []doctor.Finding) {
-	for _, f := range findings {
+	severity := map[doctor.Status]int{doctor.Warning: 1, doctor.Problem: 2}
+	bySeverity := func(a, b doctor.Finding) int { return cmp.Compare(severity[a.Status], severity[b.Status]) }
+	for _, f := range slices.SortedStableFunc(slices.Values(findings), bySeverity) {
 		fmt.Fprintf(out, "%-8s %-16s %s\n", f.Status, f.Check, printable.Line(f.Found))
 		for _, detail := range [][2]string{{"cost:", f.Cost}, {"fix:", f.Fix}, {"in:", f.Where}} {
 			if detail[1] != "" {

@@ -32,6 +32,18 @@ problem  consul-leave     it leaves
 	assert.Equal(t, exitFailure, exitCode(problemsIn(findings)))
 }
 
+func TestWarningsAndProblemsComeLast(t *testing.T) {
+	var out strings.Builder
+	printFindings(&out, []doctor.Finding{
+		{Check: "a", Status: doctor.Problem},
+		{Check: "b", Status: doctor.Warning},
+		{Check: "c", Status: doctor.Skipped},
+		{Check: "d", Status: doctor.Problem},
+		{Check: "e", Status: doctor.OK},
+	})
+	assert.Equal(t, "skipped c ok e warning b problem a problem d", strings.Join(strings.Fields(out.String()), " "))
+}
+
 func TestDoctorRefusesBadInput(t *testing.T) {
 	assert.Equal(t, exitUsage, run([]string{"doctor", "vip.hcl"}, io.Discard, io.Discard))
 	assert.Equal(t, exitConfig, run([]string{"doctor", "-config=" + t.TempDir()}, io.Discard, io.Discard))

@@ -22,7 +22,7 @@ type check struct {
 	warning string
 }
 
-// checks are all requirements, in the order of the output.
+// checks are all requirements, in the order of their findings.
 var checks = []check{
 	{"configuration", configuration, ""},
 	{"file-modes", fileModes, "any local user can replace the configuration"},
