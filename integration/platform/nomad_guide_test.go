@@ -51,7 +51,7 @@ func TestNomadGuide(t *testing.T) {
 
 	write(first, "vip.hcl", strings.Replace(config, "require", "requires", 1))
 	_, err := r.shell(first, printJob)
-	r.ErrorContains(err, "vip.hcl:12:3")
+	r.ErrorContains(err, "vip.hcl:15:3")
 	_, err = r.shell(first, run)
 	r.Error(err)
 	r.Contains(r.does(first, "nomad job status"), "No running jobs")
@@ -87,7 +87,7 @@ func TestNomadGuide(t *testing.T) {
 // tokenForNomad creates the token that an older Nomad needs, and returns the options that give it to the job.
 func (r *recipe) tokenForNomad(b *scene.System) string {
 	r.T.Helper()
-	defer r.follows("reference/nomad.md#A token for Nomad")()
+	defer r.follows(nomadGuide + "#A token for Nomad")()
 	secret := regexp.MustCompile(`Secret ID += (\S+)`).FindStringSubmatch(r.does(b, r.page.next("nomad acl token create")))
 	r.Len(secret, 2, "the token")
 	return strings.Replace(r.page.next("-env NOMAD_ADDR"), "SECRET_ID", secret[1], 1)

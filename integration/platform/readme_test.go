@@ -33,7 +33,8 @@ func TestQuickStart(t *testing.T) {
 	r.takesByHand(first, strings.Split(strings.TrimSpace(r.page.next("consul-vip release -hold")), "\n"))
 
 	owner, began := r.allContend(), time.Now()
-	back := r.follows(nomadGuide + "#Shutting down a host")
+	back := r.follows("guides/operating.md#Reboot a host")
+	r.page.blocks = r.page.blocks[1:2] // TestRecipeHAProxy runs the others
 	r.tasks().handsOver(owner, "stopped by signal", func() {
 		r.runs("nomad node drain", r.systemOf(owner))
 		r.Holds(r.tasks().logs(owner, began, "lock transferred", "stopped by signal")) // the host may go down now

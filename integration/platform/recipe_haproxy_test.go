@@ -20,10 +20,10 @@ const keepalivedConfig = `vrrp_instance WEB {
 }
 `
 
-// TestRecipeHAProxy follows docs/recipes/haproxy.md with Debian's HAProxy and keepalived.
+// TestRecipeHAProxy follows docs/guides/systemd.md with Debian's HAProxy and keepalived.
 func TestRecipeHAProxy(t *testing.T) {
 	t.Parallel()
-	r := newRecipe(t, "recipes/haproxy.md", lab.ClusterConfig{Hosts: 2, ClientAgents: true})
+	r := newRecipe(t, "guides/systemd.md#Set up two hosts", lab.ClusterConfig{Hosts: 2, ClientAgents: true})
 	h1, h2 := r.systems[0], r.systems[1]
 	web := visitor{r.Client, "http://10.77.0.100/"}
 	for _, app := range r.ConsulServers[:2] {
@@ -36,21 +36,25 @@ func TestRecipeHAProxy(t *testing.T) {
 	}
 
 	r.createsTokens()
+	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
 	r.writes("/etc/haproxy/haproxy.cfg")
 	r.runs("systemctl reload haproxy", h1, h2)
 	r.writes("/etc/consul-vip/vip.hcl")
 	r.writes("/etc/systemd/system/consul-vip.service.d/site.conf")
 	r.runs("consul-vip validate", h1, h2)
 	r.migrates(h1, h2, web)
+	r.runs("systemctl enable --now consul-vip", h1, h2)
 	r.sees("consul-vip doctor", `10.77.0.100 +held .* h1:100 h2:100`, h1, h2)
 	p := r.addsAlerts(r.bootInstalled(r.Observer), "web")
 
 	unfit, _ := r.moves("a stop of HAProxy", web, r.byCommand("systemctl stop haproxy"))
 	r.Await(p.fires("ConsulVIPCheckUnfit", unfit.Host.Name))
-	r.runs("systemctl start haproxy", unfit)
+	r.sees("systemctl start haproxy", `10.77.0.100 +`+unfit.Host.Name+` .* failed-check`, unfit)
 	r.allReady(p)
 
+	defer r.follows("guides/operating.md#Reboot a host")()
 	drained, _ := r.moves("a drain", web, r.byCommand("consul-vip drain"))
+	r.page.next("nomad node drain") // TestQuickStart runs it
 	r.runs("consul-vip undrain", drained)
 	r.allReady(p)
 
@@ -62,11 +66,9 @@ func TestRecipeHAProxy(t *testing.T) {
 func (r *recipe) migrates(owner, standby *scene.System, v visitor) {
 	r.T.Helper()
 	defer r.follows(keepalivedGuide + "#Migrate with a pin")()
-	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
 	r.runs("systemctl disable --now keepalived", standby)
 	r.sees("consul-vip members", `(?m)^h2 +alive +\S+ +no[ -]*$`, standby)
 	r.moves("the switch from keepalived", v, r.byCommand("consul-vip unpin"))
-	r.env = nil
 	for _, b := range r.systems {
 		r.Equal("NRestarts=0\n", b.Does("systemctl", "show", "--property=NRestarts", scene.Unit), "on %s", b.Host.Name)
 	}

@@ -15,15 +15,16 @@ markdown_extensions: [sane_lists]
 nav:
   - Overview: index.md
   - Start:
+      - An ingress on three servers: start/ingress.md
       - Concepts: start/concepts.md
       - Install: start/install.md
-      - Your first address: start/first-address.md
       - Comparison: start/comparison.md
   - Guides:
       - Nomad: guides/nomad.md
-      - systemd: guides/systemd.md
+      - Without Nomad: guides/systemd.md
       - Services: guides/services.md
       - Groups and routes: guides/groups.md
+      - Two routers: recipes/routers.md
       - Pools: guides/pools.md
       - Outages of Consul: guides/outages.md
       - From keepalived: guides/keepalived.md
@@ -31,16 +32,11 @@ nav:
       - Monitoring: guides/monitoring.md
       - Troubleshooting: guides/troubleshooting.md
       - Upgrade: guides/upgrade.md
-  - Recipes:
-      - Two HAProxy hosts: recipes/haproxy.md
-      - Three servers: recipes/servers.md
-      - Two routers: recipes/routers.md
   - Reference:
       - Failures and limits: reference/failures.md
       - Configuration: reference/configuration.md
       - Commands: reference/commands.md
       - Placement: reference/placement.md
-      - Nomad jobs: reference/nomad.md
       - Hooks: reference/hooks.md
       - Network: reference/network.md
       - Metrics: reference/metrics.md
@@ -50,6 +46,8 @@ nav:
       - Architecture: internals/architecture.md
       - Protocol: internals/protocol.md
       - Failover without Consul: internals/failover.md
+      - Longest times without an owner: internals/bounds.md
       - Rare cases: internals/rare-cases.md
       - Formats: internals/formats.md
       - Testing: internals/testing.md
+      - Benchmark method: internals/benchmark-method.md

@@ -14,7 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-var update = flag.Bool("update", false, "write the table of bounds to docs/reference/failures.md")
+var update = flag.Bool("update", false, "write the table of bounds to docs/internals/bounds.md")
 
 // defaults are the settings of three hosts with one address and one check.
 var defaults = func() Settings {
@@ -28,13 +28,13 @@ var defaults = func() Settings {
 	return Settings{
 		SessionTTL: cfg.Consul.SessionTTL, CheckTTL: cfg.Consul.CheckTTL, DeadMan: v.DeadMan, Members: 3, Proofs: 1, Announced: 1,
 		HostCheck: time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval,
-		Check:     time.Duration(check.Fall)*check.Interval + check.Timeout,
+		Check:     time.Duration(check.Fall)*max(check.Interval, check.Timeout) + check.Timeout,
 	}
 }()
 
 // TestDocumentation checks that the manual shows the bounds by which the tests judge.
 func TestDocumentation(t *testing.T) {
-	const file, head = "../../../docs/reference/failures.md", "| cause | bound | by default | with `max_arp_rate = 15` |\n"
+	const file, head = "../../../docs/internals/bounds.md", "| cause | bound | by default | with `max_arp_rate = 15` |\n"
 	capped := defaults
 	capped.MaxARPRate = config.MinARPRate
 	var b strings.Builder
