@@ -5,6 +5,7 @@ package platform
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
 	"sync"
 	"syscall"
@@ -25,7 +26,13 @@ type visits struct {
 // visit sends a request every 20 ms until stop is called. One that is under way during a move may fail.
 func visit(s *scene.Scene, from *lab.Host, url string) (v *visits, stop func()) {
 	v = &visits{last: time.Now()}
-	client := http.Client{Timeout: scene.Slack, Transport: &http.Transport{DisableKeepAlives: true, DialContext: from.Dial}}
+	// A host dials one connection at a time, so one whose first packet is lost must not hold up the others for a second.
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		return from.Dial(ctx, network, address)
+	}
+	client := http.Client{Timeout: scene.Slack, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 	request := func() {
 		resp, err := client.Get(url)
 		v.mu.Lock()
