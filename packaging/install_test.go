@@ -45,6 +45,7 @@ func TestMakeInstall(t *testing.T) {
 	assert.Contains(t, unit, "\nExecStart=/opt/vip/bin/consul-vip agent ")
 	assert.Contains(t, unit, "\nExecReload=/opt/vip/bin/consul-vip validate ")
 	assert.NotContains(t, unit, "/usr/local")
+	assert.Regexp(t, `^\[Service]\n(#.*\n)*ExecStop=-\+/opt/vip/bin/consul-vip stop `, read(t, prefix, "lib/systemd/system/consul.service.d/consul-vip.conf"))
 
 	for installed, source := range map[string]string{
 		"man/man1/consul-vip.1":                     "man/consul-vip.1",

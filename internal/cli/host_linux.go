@@ -19,6 +19,7 @@ func hostCommands(stdout, stderr io.Writer) map[string]command {
 		"announce": &announceCommand{stderr: stderr},
 		"doctor":   &doctorCommand{stdout: stdout, stderr: stderr},
 		"probe":    &probeCommand{stdout: stdout, stderr: stderr},
+		"stop":     &stopCommand{stdout: stdout, stderr: stderr},
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 
 func hostCommands(_, stderr io.Writer) map[string]command {
 	table := map[string]command{}
-	for _, name := range []string{"agent", "announce", "doctor", "probe"} {
+	for _, name := range []string{"agent", "announce", "doctor", "probe", "stop"} {
 		table[name] = linuxCommand{name, stderr}
 	}
 	return table

@@ -93,7 +93,8 @@ func (r release) info(f format, p program, contents files.Contents) *nfpm.Info {
 func (r release) installed(f format, p program, notices []byte) *tree {
 	t := &tree{release: r}
 	t.add("usr/bin/consul-vip", 0o755, p.binary)
-	t.add("usr/lib/systemd/system/consul-vip.service", 0o644, t.unit())
+	t.add("usr/lib/systemd/system/consul-vip.service", 0o644, t.unit("consul-vip.service"))
+	t.add("usr/lib/systemd/system/consul.service.d/consul-vip.conf", 0o644, t.unit("consul-shutdown.conf"))
 	t.add("etc/default/consul-vip", 0o644, t.read("packaging/consul-vip.default"))
 	t.as(files.TypeConfigNoReplace)
 	t.add("etc/consul-vip", 0o755, nil)
@@ -122,13 +123,13 @@ func (r release) installed(f format, p program, notices []byte) *tree {
 	return t
 }
 
-// unit is the systemd unit of the examples, for a program that a package has installed.
-func (t *tree) unit() []byte {
-	_, unit, found := strings.Cut(string(t.read("examples/consul-vip.service")), "[Unit]\n") // after a comment on how to install it
-	if !found || !strings.Contains(unit, "=/usr/local/bin/") {
-		t.err = errors.Join(t.err, errors.New("examples/consul-vip.service is not as expected"))
+// unit is a systemd unit or drop-in of the examples, for a program that a package has installed.
+func (t *tree) unit(example string) []byte {
+	_, unit, _ := strings.Cut(string(t.read("examples/"+example)), "\n\n") // after a comment on how to install it
+	if !strings.HasPrefix(unit, "[") || !strings.Contains(unit, "/usr/local/bin/") {
+		t.err = errors.Join(t.err, fmt.Errorf("examples/%s is not as expected", example))
 	}
-	return []byte("[Unit]\n" + strings.ReplaceAll(unit, "=/usr/local/bin/", "=/usr/bin/"))
+	return []byte(strings.ReplaceAll(unit, "/usr/local/bin/", "/usr/bin/"))
 }
 
 // debianChangelog is about the package. The changes of the program are in another file.

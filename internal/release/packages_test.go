@@ -13,6 +13,7 @@ import (
 // installed are files that each package must have.
 var installed = []string{
 	"/etc/consul-vip", "/etc/default/consul-vip", "/usr/bin/consul-vip", "/usr/lib/systemd/system/consul-vip.service",
+	"/usr/lib/systemd/system/consul.service.d/consul-vip.conf",
 	"/usr/share/bash-completion/completions/consul-vip", "/usr/share/fish/vendor_completions.d/consul-vip.fish",
 	"/usr/share/doc/consul-vip/changelog.gz", "/usr/share/doc/consul-vip/copyright", "/usr/share/doc/consul-vip/notices.gz",
 	"/usr/share/doc/consul-vip/examples/see-processes.conf",
@@ -106,7 +107,7 @@ func TestMasked(t *testing.T) {
 	for _, sub := range []string{"usr/bin", "usr/lib/systemd/system", "etc/systemd/system"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, sub), 0o755))
 	}
-	unit := (&tree{release: trial(t, root)}).unit()
+	unit := (&tree{release: trial(t, root)}).unit("consul-vip.service")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "usr/lib/systemd/system/consul-vip.service"), unit, 0o644))
 	require.NoError(t, os.Symlink("/dev/null", filepath.Join(dir, "etc/systemd/system/consul-vip.service")))
 	for name, script := range map[string]string{
@@ -122,14 +123,15 @@ func TestMasked(t *testing.T) {
 	runs(t, filepath.Join(root, "packaging/deb/postinst"), "configure", "")
 }
 
-// TestUnit compares the unit of the packages with that of the examples.
+// TestUnit compares the unit and the drop-in of the packages with those of the examples.
 func TestUnit(t *testing.T) {
 	tree := &tree{release: trial(t, root)}
-	unit := string(tree.unit())
+	unit := string(tree.unit("consul-vip.service"))
 	require.NoError(t, tree.err)
 	require.True(t, strings.HasPrefix(unit, "[Unit]\nDescription="))
 	require.Contains(t, unit, "\nExecStart=/usr/bin/consul-vip agent -config=/etc/consul-vip\n")
 	require.Contains(t, unit, "\nExecReload=/usr/bin/consul-vip validate /etc/consul-vip\n")
 	require.NotContains(t, unit, "/usr/local")
 	require.Contains(t, string(tree.read("examples/consul-vip.service")), strings.ReplaceAll(unit, "/usr/bin/", "/usr/local/bin/"))
+	require.Regexp(t, `^\[Service]\n(#.*\n)*ExecStop=-\+/usr/bin/consul-vip stop `, string(tree.unit("consul-shutdown.conf")))
 }

@@ -276,6 +276,12 @@ _consul_vip_command() {
         )
         kind='ADDRESS'
         ;;
+    stop)
+        flags=(
+            '-if-shutting-down'
+            '-help'
+        )
+        ;;
     undrain)
         flags=(
             '-ca-file=file'
@@ -347,7 +353,7 @@ _consul_vip() {
     typed=${line##*[[:blank:]]}
     read -ra words <<<"${line%"$typed"}"
     if ((COMP_CWORD == 1)) || [[ ${COMP_WORDS[1]} == help ]]; then
-        _consul_vip_offer help agent announce doctor drain history import job members move pools probe release status undrain unpin validate version
+        _consul_vip_offer help agent announce doctor drain history import job members move pools probe release status stop undrain unpin validate version
         return
     fi
     _consul_vip_command "${COMP_WORDS[1]}"

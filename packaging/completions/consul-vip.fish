@@ -15,7 +15,7 @@ end
 
 complete -c consul-vip -f
 complete -c consul-vip -n __fish_use_subcommand -a help -d 'Show the help text of a command'
-complete -c consul-vip -n '__fish_seen_subcommand_from help' -a 'agent announce doctor drain history import job members move pools probe release status undrain unpin validate version'
+complete -c consul-vip -n '__fish_seen_subcommand_from help' -a 'agent announce doctor drain history import job members move pools probe release status stop undrain unpin validate version'
 
 complete -c consul-vip -n __fish_use_subcommand -a agent -d 'Contend for the configured addresses and serve them'
 complete -c consul-vip -n '__fish_seen_subcommand_from agent' -o ca-file -r -F -d 'file with the CA certificate of Consul'
@@ -246,6 +246,10 @@ complete -c consul-vip -n '__fish_seen_subcommand_from status' -o token -x -d 'A
 complete -c consul-vip -n '__fish_seen_subcommand_from status' -o token-file -r -F -d 'file with the ACL token'
 complete -c consul-vip -n '__fish_seen_subcommand_from status' -o watch -d 'keep running and show every change'
 complete -c consul-vip -n '__fish_seen_subcommand_from status' -o help -d 'show the help text'
+
+complete -c consul-vip -n __fish_use_subcommand -a stop -d 'Stop this host\'s agent, as for a shutdown'
+complete -c consul-vip -n '__fish_seen_subcommand_from stop' -o if-shutting-down -d 'do nothing unless systemd is shutting this host down'
+complete -c consul-vip -n '__fish_seen_subcommand_from stop' -o help -d 'show the help text'
 
 complete -c consul-vip -n __fish_use_subcommand -a undrain -d 'Let a node contend for addresses again'
 complete -c consul-vip -n '__fish_seen_subcommand_from undrain' -o ca-file -r -F -d 'file with the CA certificate of Consul'

@@ -1,5 +1,6 @@
 // Package daemon makes the program a well-behaved Linux process: it checks capabilities before the kernel
-// refuses a request, keeps out a second instance, logs without blocking, returns memory, and reports to systemd.
+// refuses a request, keeps out a second instance, stops a running one, logs without blocking, returns memory, and
+// reports to systemd.
 //
 // An [Instance] runs one goroutine for each name until Close. [OpenLog] starts one that owns standard error
 // until closeLog. [ServiceManager.Report] and [ReturnMemory] run in their caller's goroutine.
