@@ -72,7 +72,7 @@ func (h *Host) start(c Command, w *watchdog) (*Process, error) {
 	cmd := exec.Command(c.Args[0], c.Args[1:]...)
 	// The hosts share the machine's /run, where an agent would create its socket.
 	socket := fmt.Sprintf("CONSUL_VIP_SOCKET=%s/%x.sock", h.Dir, rand.Uint32())
-	cmd.Env = slices.Concat(os.Environ(), h.env(), []string{socket}, c.Env)
+	cmd.Env = slices.Concat(inherited(), h.env(), []string{socket}, c.Env)
 	cmd.Stdin = c.Stdin
 	cmd.Dir = h.Dir
 	cmd.WaitDelay = drainTime
@@ -112,7 +112,7 @@ func (h *Host) env() []string {
 func (n *namespace) command(ctx context.Context, name, dir string, c Command) ([]byte, error) {
 	var stdout, stderr strings.Builder
 	cmd := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...)
-	cmd.Env = append(os.Environ(), c.Env...)
+	cmd.Env = append(inherited(), c.Env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Stdin, &stdout, &stderr
 	cmd.Dir = dir
 	cmd.WaitDelay = drainTime

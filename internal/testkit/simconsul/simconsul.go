@@ -29,6 +29,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/require"
+
+	_ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv" // Consul's client reads the environment
 )
 
 // Consul is a cluster of one host, whose requests take no time. Create it with [New]

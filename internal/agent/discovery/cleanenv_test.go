@@ -1,0 +1,3 @@
+package discovery
+
+import _ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"

@@ -1,0 +1,3 @@
+package hook
+
+import _ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"

@@ -1,0 +1,3 @@
+package announce
+
+import _ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"

@@ -1,0 +1,3 @@
+package nomad_test
+
+import _ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"
