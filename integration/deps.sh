@@ -12,6 +12,7 @@ if [ "${1-}" = -n ]; then
 	shift
 fi
 
+list=${1-}
 missing=""
 
 # need PACKAGE COMMAND...: adds PACKAGE to the missing ones if COMMAND fails.
@@ -24,13 +25,13 @@ need() {
 PATH=$PATH:${SBIN-/usr/sbin:/sbin}
 need iproute2 command -v ip  # the hosts are made with it
 need nftables command -v nft # a host is disconnected with its firewall
-case "${1-}" in
+case $list in
 core | test)
 	need systemd-container command -v systemd-nspawn # it boots systemd on the hosts
 	need procps command -v pgrep                     # tests look for processes with it
 	;;
 esac
-case "${1-}" in
+case $list in
 test)
 	need nginx-light command -v nginx                # a web server behind the address
 	need curl command -v curl                        # its client
@@ -64,6 +65,8 @@ long)
 bench)
 	need keepalived command -v keepalived # its service does not start without a configuration
 	need iputils-arping command -v arping # the script below "consul lock" announces with it
+	need nginx-light command -v nginx     # the service that crashes or hangs
+	need curl command -v curl             # keepalived checks it with this
 	;;
 kernels)
 	need qemu-system-x86 command -v qemu-system-x86_64 # it runs the kernels of Debian releases
@@ -73,6 +76,24 @@ kernels)
 	;;
 esac
 
+# Debian's systemd-container needs exactly its own version of systemd. One test of "make test" is
+# no reason to upgrade the systemd of somebody's machine, so this takes it off the list in that case.
+spare_systemd() {
+	[ "$list" = core ] && [ "${CI-}" != true ] || return 0
+	case $missing in *" systemd-container"*) ;; *) return 0 ;; esac
+	# An upgrade has the installed version in brackets: Inst systemd [252.36-1] (252.39-1 ...)
+	upgrades=$(apt-get install --simulate --no-install-recommends systemd-container 2>/dev/null |
+		while read -r action package version _; do
+			case "$action $version" in "Inst ["*) printf ' %s' "$package" ;; esac
+		done)
+	[ -n "$upgrades" ] || return 0
+	missing=${missing% systemd-container*}${missing#* systemd-container}
+	$dry || printf '%s\n' "systemd-container is not installed, because that would upgrade:$upgrades" \
+		'A test that boots systemd cannot run without it. To install it:' \
+		'  sudo apt-get install --no-install-recommends systemd-container' >&2
+}
+
+spare_systemd
 if $dry; then
 	echo "${missing:- none}"
 	exit 0
@@ -80,7 +101,7 @@ fi
 [ -n "$missing" ] || exit 0
 
 if ! command -v apt-get >/dev/null 2>&1; then
-	if [ "${1-core}" = core ] && command -v dnf >/dev/null 2>&1; then
+	if [ "${list:-core}" = core ] && command -v dnf >/dev/null 2>&1; then
 		install="sudo dnf install"
 		for package in $missing; do
 			case $package in
@@ -106,6 +127,10 @@ else
 	exit 1
 fi
 
+$sudo apt-get update -qq >&2
+spare_systemd # the new lists may have a newer systemd
+[ -n "$missing" ] || exit 0
+
 # Some packages would also run services on this machine, now and after each boot.
 services=""
 if [ -d /run/systemd/system ]; then
@@ -122,7 +147,6 @@ echo "installing:$missing" >&2
 # shellcheck disable=SC2086 # all are lists of words
 {
 	[ -z "$services" ] || $sudo systemctl mask --runtime $services
-	$sudo apt-get update -qq
 	$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing
 	[ -z "$services" ] || $sudo systemctl unmask --runtime $services
 	[ -z "$services" ] || $sudo systemctl disable $services

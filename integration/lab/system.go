@@ -7,16 +7,19 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // System is a systemd that runs on a host. It has the files of this machine, below an overlay
-// that takes all changes and is gone at its end.
+// that takes all changes and is gone at its end. It lacks those of the machine's own Consul and Nomad.
 type System struct {
 	*Process // unshare(1)
 	host     *Host
-	group    string // of its processes
+	group    string   // of its processes
+	parents  []string // the control groups below which it has that group
+	hidden   []string // the files and directories of the machine that it lacks
 }
 
 // cgroupTops are where control groups for systemd can be: that of version 2, or those of a machine
@@ -24,19 +27,31 @@ type System struct {
 var cgroupTops = []string{cgroupRoot, cgroupRoot + "/systemd", cgroupRoot + "/unified"}
 
 // bootScript starts systemd in a control group of its own: two of them would share the default
-// one. $1 is the name of the group and $2 the directory for the files; nspawn wants another one
-// than "/". The rest are arguments of nspawn.
+// one. $1 is the name of the group and $2 the directory for the files. The rest are arguments of nspawn.
+// PARENTS and HIDDEN have a path on each line. In an overlay, the device 0,0 marks a file as deleted.
 const bootScript = `set -e
-group=$1 root=$2
+group=$1 dir=$2 IFS='
+'
 shift 2
-for all in $TOPS; do
-	[ -e "$all/cgroup.procs" ] || continue
-	mkdir -p "$all/$group"
-	echo $$ > "$all/$group/cgroup.procs"
+for parent in $PARENTS; do
+	[ -e "$parent/cgroup.procs" ] || continue
+	mkdir -p "$parent/$group"
+	if [ -e "$parent/cpuset.effective_cpus" ]; then # a new cpuset of version 1 is empty
+		cp "$parent/cpuset.cpus" "$parent/cpuset.mems" "$parent/$group"
+	fi
+	echo $$ > "$parent/$group/cgroup.procs"
 done
-mkdir -p "$root"
-mount --bind / "$root"
-exec systemd-nspawn --boot --quiet --directory="$root" --volatile=overlay --register=no --keep-unit \
+umask 022
+mkdir -p "$dir"
+mount -t tmpfs none "$dir"
+cd "$dir"
+mkdir changes work root
+for file in $HIDDEN; do
+	mkdir -p "changes${file%/*}"
+	mknod "changes$file" c 0 0
+done
+mount -t overlay -o lowerdir=/,upperdir=changes,workdir=work overlay root
+exec systemd-nspawn --boot --quiet --directory="$dir/root" --machine="$group" --register=no --keep-unit \
 	--console=pipe --network-namespace-path=/proc/self/ns/net --capability=CAP_NET_ADMIN,CAP_NET_RAW \
 	"$@" -- --unit=lab.target`
 
@@ -47,10 +62,23 @@ const bootTarget = "[Unit]\nRequires=basic.target\nAfter=basic.target\nWants=%s\
 // directories, by their paths there, and can change only those whose path ends with a slash. It needs the
 // machine's own root.
 func (h *Host) Boot(ctx context.Context, files map[string]string, enabled ...string) (*System, error) {
-	s := &System{host: h, group: newGroupName()}
+	s := h.newSystem()
+	if err := s.boot(ctx, files, enabled); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (h *Host) newSystem() *System {
+	return &System{host: h, group: newGroupName(), parents: slices.Clone(cgroupTops), hidden: installed("/")}
+}
+
+// boot starts the system, and waits until it can run services.
+func (s *System) boot(ctx context.Context, files map[string]string, enabled []string) error {
+	h := s.host
 	target, err := h.WriteFile(s.group+".target", fmt.Appendf(nil, bootTarget, strings.Join(enabled, " ")))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	// In a process namespace of their own, no process outlives the first one.
 	args := []string{"unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
@@ -63,9 +91,10 @@ func (h *Host) Boot(ctx context.Context, files map[string]string, enabled ...str
 		}
 		args = append(args, option+here+":"+there)
 	}
-	s.Process, err = h.Start(Command{Args: args, Env: []string{"TOPS=" + strings.Join(cgroupTops, " ")}})
+	env := []string{"PARENTS=" + strings.Join(s.parents, "\n"), "HIDDEN=" + strings.Join(s.hidden, "\n")}
+	s.Process, err = h.Start(Command{Args: args, Env: env})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	err = awaitEvery(ctx, startInterval, func() error {
 		if !s.Running() {
@@ -78,9 +107,9 @@ func (h *Host) Boot(ctx context.Context, files map[string]string, enabled ...str
 		err = errors.New("it has ended")
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("systemd on %s: %w: %s", h.Name, err, s.Process), s.Close())
+		return errors.Join(fmt.Errorf("systemd on %s: %w: %s", h.Name, err, s.Process), s.Close())
 	}
-	return s, nil
+	return nil
 }
 
 // Run runs a program in the system to its end and returns what it has written. The error is
@@ -119,7 +148,7 @@ func childOf(pid string) (child string, err error) {
 
 // Close kills the system as if the machine lost its power. Its addresses stay with the host.
 func (s *System) Close() error {
-	return errors.Join(s.Kill(), awaitNoCgroups(cgroupTops, s.group))
+	return errors.Join(s.Kill(), awaitNoCgroups(s.parents, s.group))
 }
 
 // awaitNoCgroups removes a control group of each of these hierarchies when its last process has left it.

@@ -16,8 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// Program returns the path of a program from conda-forge, or skips the test if there is none. With CI=true it fails
-// the test instead, so that a machine without the program cannot approve a change.
+// Program returns the path of a program from conda-forge, or ends the test if there is none.
 func Program(t *testing.T, p lab.Program) string {
 	t.Helper()
 	path, err := p.Find()
@@ -25,12 +24,19 @@ func Program(t *testing.T, p lab.Program) string {
 		require.NoError(t, err)
 		return path
 	}
-	missing := fmt.Sprintf("needs %s: set %s, put it into PATH, or install micromamba, which gets it from conda-forge", p, p.Env())
-	if os.Getenv("CI") == "true" {
-		t.Fatal(missing)
-	}
-	t.Skip(missing)
+	skipUnlessCI(t, fmt.Sprintf("needs %s: set %s, put it into PATH, or install micromamba, which gets it from conda-forge", p, p.Env()))
 	return ""
+}
+
+// skipUnlessCI skips a test that lacks a program. With CI=true it fails the test instead, so that a machine without the
+// program cannot approve a change.
+func skipUnlessCI(t testing.TB, reason string) {
+	t.Helper()
+	end := t.Skip
+	if os.Getenv("CI") == "true" {
+		end = t.Fatal
+	}
+	end(reason)
 }
 
 // HasNomad skips the test if there is no Nomad.
@@ -48,11 +54,14 @@ func NeedsNomad(t *testing.T) {
 	}
 }
 
-// NeedsSystemd skips the test where no systemd can be booted.
-func NeedsSystemd(t *testing.T) {
+// NeedsSystemd ends the test where no systemd can be booted.
+func NeedsSystemd(t testing.TB) {
 	t.Helper()
 	if lab.Nested() {
 		t.Skip("systemd needs the machine's own root: it makes control groups")
+	}
+	if _, err := exec.LookPath("systemd-nspawn"); err != nil {
+		skipUnlessCI(t, "needs systemd-nspawn; this may upgrade systemd: sudo apt-get install --no-install-recommends systemd-container")
 	}
 }
 
@@ -68,7 +77,7 @@ func NeedsVersion(t *testing.T, p lab.Program, oldest string) {
 func Older(a, b string) bool { return version.Compare("go"+a, "go"+b) < 0 }
 
 // VersionOf returns the version of a program, such as "1.6.3".
-func VersionOf(t *testing.T, p lab.Program) string {
+func VersionOf(t testing.TB, p lab.Program) string {
 	t.Helper()
 	bin, err := p.Find()
 	require.NoError(t, err)

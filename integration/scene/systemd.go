@@ -46,8 +46,12 @@ func (s *Scene) BootShipped(h *lab.Host, hcl string) *System {
 // Boot starts systemd with these files and enabled units.
 func (b *System) Boot(files map[string]string, enabled ...string) {
 	b.Scene.T.Helper()
+	boot := b.Host.Boot
+	if _, hasNomad := files["/usr/bin/nomad"]; hasNomad && !Older(VersionOf(b.Scene.T, lab.Nomad), "1.7") {
+		boot = b.Host.BootWithControllers
+	}
 	var err error
-	b.System, err = b.Host.Boot(b.Scene.T.Context(), files, enabled...)
+	b.System, err = boot(b.Scene.T.Context(), files, enabled...)
 	b.Scene.NoError(err)
 	b.Scene.T.Cleanup(func() {
 		if b.Scene.T.Failed() {
