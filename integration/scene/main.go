@@ -26,8 +26,7 @@ func Main(m *testing.M, closers ...func() error) {
 		os.Exit(m.Run()) // needs no lab
 	}
 	if err := lab.Wanted(); err != nil {
-		fmt.Fprintln(os.Stderr, "integration: all tests are skipped:", err)
-		os.Exit(0)
+		os.Exit(skipAll(m, err))
 	}
 	code, err := run(m, closers)
 	if err != nil {
@@ -35,6 +34,14 @@ func Main(m *testing.M, closers ...func() error) {
 		code = 1
 	}
 	os.Exit(code)
+}
+
+// skipAll gives the reason, which "go test ./..." shows only with -v, and selects no test. Then the area's line
+// ends with "[no tests to run]", so nobody takes its "ok" for a result.
+func skipAll(m *testing.M, reason error) (code int) {
+	fmt.Println("SKIP: each test of this area", reason)
+	_ = flag.Set("test.run", "^$") // any text is valid
+	return m.Run()
 }
 
 // run provides the programs, runs the tests and closes what they share.
