@@ -24,6 +24,9 @@ var testsAtOnce = min(max(runtime.NumCPU(), 2), 3)
 // lab runs the tests below integration. Most of their time they wait, and many disturb a whole
 // lab, so several processes with labs of their own divide them.
 func (s *suite) lab(ctx context.Context) {
+	if s.scope == versions && !s.findVersions(ctx) {
+		return
+	}
 	dir, err := filepath.Abs("bin")
 	if err != nil {
 		s.report.fail("lab", err.Error())
@@ -36,7 +39,7 @@ func (s *suite) lab(ctx context.Context) {
 		return
 	}
 	wanted := batch(slices.DeleteFunc(found, func(t labTest) bool {
-		return !s.only.MatchString(t.name) || !s.scope.has(slices.Contains(coreLabTests, t.name))
+		return !s.only.MatchString(t.name) || !s.scope.hasLabTest(t.name)
 	}))
 	if len(wanted) == 0 {
 		s.report.fail("lab", "no test matches "+s.only.String())

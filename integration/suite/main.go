@@ -23,7 +23,7 @@ const mostLabs = 5
 func main() {
 	s := suite{scope: all, report: newReport(os.Stdout)}
 	flag.IntVar(&s.labs, "labs", min(runtime.NumCPU()+1, mostLabs), "`number` of processes that run tests in labs side by side")
-	flag.Func("scope", "which tests run: core, rest or all (default)", s.scope.set)
+	flag.Func("scope", "which tests run: core, rest, versions or all (default)", s.scope.set)
 	flag.BoolVar(&s.race, "race", false, "run the unit tests with the race detector")
 	first := flag.String("first", "", "`targets` of make that provide what the tests need")
 	beside := flag.String("beside", "", "`targets` of make that run in the processor time which the tests leave")
@@ -47,7 +47,8 @@ func main() {
 	if err != nil {
 		refuse(fmt.Errorf("-run: %w", err))
 	}
-	s.tools = *area == "" && *only == "" && s.scope != core
+	s.tools = *area == "" && *only == "" && !s.scope.small()
+	s.report.strict = s.scope == versions
 	code := lab.Main("suite", func(ctx context.Context) error {
 		s.run(ctx, strings.Fields(*first), flag.Args(), strings.Fields(*beside))
 		return nil

@@ -155,7 +155,7 @@ func (s *suite) list(name string, cmd *exec.Cmd) []string {
 // test runs a command that prints the events of "go test -json".
 func (s *suite) test(name string, cmd *exec.Cmd) {
 	cmd.Env = append(cmd.Environ(), "INTEGRATION=1") // no test may be skipped for lack of a lab or a program
-	if s.scope == core {
+	if s.scope.small() {
 		cmd.Env = append(cmd.Env, needs.CoreEnv+"=1")
 	}
 	events, err := cmd.StdoutPipe()

@@ -33,7 +33,9 @@ func (e event) name() string {
 // report prints results as they come, and sums them up. Subtests count as tests. Its methods
 // are safe for concurrent use.
 type report struct {
-	mu      sync.Mutex // guards all fields, and writing to out
+	strict bool // a skipped test fails; set before the first result
+
+	mu      sync.Mutex // guards the following fields, and writing to out
 	out     io.Writer
 	passed  int
 	failed  []string            // names, each with its causes
@@ -170,10 +172,12 @@ func (p *process) testEnded(e event, output string) {
 		e.Elapsed = p.longest[test]
 		p.report.timed(e.name(), time.Duration(e.Elapsed*float64(time.Second)))
 	}
-	switch e.Action {
-	case "fail":
+	switch {
+	case e.Action == "fail":
 		p.fail(e, output)
-	case "skip":
+	case e.Action == "skip" && p.report.strict && !isSubtest: // scene.Tries skips a subtest in order to repeat it
+		p.report.fail(e.name()+" could not run: "+messages(output), "")
+	case e.Action == "skip":
 		p.report.skip(e.name(), messages(output))
 	default:
 		p.report.pass()

@@ -13,19 +13,33 @@ const (
 	core scope = "core" // what "make test" runs: it needs only Consul and Nomad
 	rest scope = "rest"
 	all  scope = "all"
+
+	// versions is what "make test-versions" runs in the lab. It needs no more than the core, and allows no skip.
+	versions scope = "versions"
 )
 
 // set takes the value of a flag.
 func (s *scope) set(name string) error {
 	*s = scope(name)
-	if *s != core && *s != rest && *s != all {
-		return fmt.Errorf("must be %s, %s or %s", core, rest, all)
+	if *s != core && *s != rest && *s != all && *s != versions {
+		return fmt.Errorf("must be %s, %s, %s or %s", core, rest, all, versions)
 	}
 	return nil
 }
 
 // has reports whether a test runs in this scope.
 func (s scope) has(inCore bool) bool { return s == all || inCore == (s == core) }
+
+// hasLabTest reports whether a test of the lab runs in this scope.
+func (s scope) hasLabTest(name string) bool {
+	if s == versions {
+		return slices.Contains(versionTests, name)
+	}
+	return s.has(slices.Contains(coreLabTests, name))
+}
+
+// small reports whether the tests must do with Consul, Nomad and the packages of "make test".
+func (s scope) small() bool { return s == core || s == versions }
 
 // coreLabTests show with real parts what consul-vip is for.
 var coreLabTests = []string{

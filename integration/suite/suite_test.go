@@ -54,6 +54,31 @@ func TestSuccessNeedsATest(t *testing.T) {
 	require.True(t, r.summarize())
 }
 
+func TestStrictReportFailsForASkippedTest(t *testing.T) {
+	for skipped, ok := range map[string]bool{"TestA/try_1": true, "TestB": false} {
+		var out strings.Builder
+		r := newReport(&out)
+		r.strict = true
+		r.read(strings.NewReader(fmt.Sprintf(`{"Action":"output","Package":"p","Test":%q,"Output":"    a.go:1: needs root"}
+{"Action":"skip","Package":"p","Test":%[1]q}
+{"Action":"pass","Package":"p","Test":"TestA"}`, skipped)))
+		require.Equal(t, ok, r.summarize(), skipped)
+		require.Contains(t, out.String(), "needs root")
+	}
+}
+
+func TestFindVersions(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("mine", []byte("#!/bin/sh\necho Mine v9.9.9; echo Revision\n"), 0o755))
+	t.Setenv("CONSUL_BIN", "./mine")
+	t.Setenv("NOMAD_BIN", "./missing")
+	var out strings.Builder
+	s := suite{report: newReport(&out)}
+	require.False(t, s.findVersions(t.Context()))
+	require.Regexp(t, `^testing Mine v9.9.9, /.*/mine\nFAIL  nomad\nNOMAD_BIN: `, out.String())
+	require.True(t, filepath.IsAbs(os.Getenv("CONSUL_BIN")))
+}
+
 func TestBatches(t *testing.T) {
 	var tests []labTest
 	for _, area := range []string{"one P Q a b c d e f g h i j k l m n o", "platform S y", "two R p q r s t u v", "three w x"} {
@@ -92,7 +117,7 @@ func TestFindTests(t *testing.T) {
 		{"outage", "TestAgentRestart", false}, // only its subtests are parallel
 	})
 	require.NotContains(t, batch(tests).names(), "TestMain")
-	require.Subset(t, batch(tests).names(), slices.Concat(coreLabTests, solitary), "a test was renamed")
+	require.Subset(t, batch(tests).names(), slices.Concat(coreLabTests, versionTests, solitary), "a test was renamed")
 }
 
 func TestCoreAndRestShareTheTests(t *testing.T) {
